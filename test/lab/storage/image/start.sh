@@ -18,6 +18,11 @@ END
 # Ganeti wants a volume group of 20 GiB. The file is sparse.
 truncate -s 32G $disk
 
+# On a loaded machine this kernel can lose its timer for good (run, 6.12). Then it spins, and no timeout of DRBD ever
+# ends. Any SIGALRM makes it set the timer again.
+trap '' ALRM
+while sleep 1 && kill -ALRM $$; do :; done &
+
 card() { echo "vec$1:transport=tap,ifname=$2,depth=128,gro=1,mac=02:00:00:01:0$1:0$number"; }
 # A system call in that kernel is a switch between two processes. On one core that is several times faster.
 mapfile -t cores < <(python3 -IS -c 'import os; print(*os.sched_getaffinity(0), sep="\n")')
