@@ -7,7 +7,7 @@ import type { CommandIo, Env } from '../env/env.ts';
 import { pingConfd } from '../ganeti/confd.ts';
 import { askClock } from '../ganeti/noded.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import { runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
+import { runOnNode, SSH_FAILED, type SshTargets } from '../ganeti/ssh.ts';
 
 /** Ganeti's init script alone may take five minutes on an old master. */
 const MAX_BOOT_MS = 10 * 60_000;
@@ -42,7 +42,7 @@ export async function observeReadiness(env: Env, ssconf: Ssconf, node: string): 
 }
 
 interface BootingNode {
-  readonly ssconf: Pick<Ssconf, 'sshPorts'>;
+  readonly ssconf: SshTargets;
   readonly node: string;
   /** What the caller has just seen. */
   readonly first: Readiness;
@@ -76,7 +76,7 @@ export async function awaitBoot(
 
 async function askSystem(
   env: Env,
-  ssconf: Pick<Ssconf, 'sshPorts'>,
+  ssconf: SshTargets,
   node: string,
 ): Promise<'starting' | 'silent' | 'other'> {
   const words = ['systemctl', 'is-system-running'];

@@ -8,6 +8,7 @@ import { formatProblem } from '../../health/texts.ts';
 import { is } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
 import type { Readiness } from '../node-hook.ts';
+import { assessLookups } from './dns.ts';
 import {
   type Answer,
   type CheckFacts,
@@ -31,6 +32,7 @@ export const GANETI_QUESTIONS: Readonly<Record<string, Question>> = {
   'job-queue': onMaster(assessQueue),
   'maintenance-daemon': onMaster((_, facts) => assessDaemon(facts)),
   clocks: onMaster(assessClocks),
+  dns: onMaster(assessLookups),
   certificates: assessCertificates,
   versions: onMaster(assessVersions),
   'drbd-split-brain': onMaster(assessDrbd),

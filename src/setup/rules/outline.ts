@@ -9,6 +9,8 @@ import { reportOfMaster } from './remote.ts';
 interface Pieces {
   /** The steps that give each node the passwords of the fence devices. */
   readonly passwords: readonly MembershipStep[];
+  /** The steps that change /etc/hosts. */
+  readonly hosts: readonly MembershipStep[];
   readonly steps: readonly MembershipStep[];
   readonly notify: readonly string[];
   readonly parts: readonly Part[];
@@ -18,7 +20,7 @@ interface Pieces {
 /** At most ten lines. Each begins with a verb. */
 export function outlinePlan(
   facts: SetupFacts,
-  { passwords, steps, notify, parts, last }: Pieces,
+  { passwords, hosts, steps, notify, parts, last }: Pieces,
 ): readonly string[] {
   const join = (pieces: readonly { readonly text: string }[]): readonly string[] =>
     pieces.length === 0 ? [] : [listSome([...new Set(pieces.map(({ text }) => text))], '; ')];
@@ -33,6 +35,6 @@ export function outlinePlan(
       : ['store the password of the fence devices on each node, for root only']),
     ...parts.map(({ text }) => text),
     ...notify,
-    ...join(last),
+    ...join([...hosts, ...last]),
   ];
 }

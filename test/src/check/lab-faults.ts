@@ -42,6 +42,12 @@ const certificate = (days: number): string =>
 
 export const FAULTS: readonly Fault[] = [
   {
+    id: 'dns',
+    status: 'warning',
+    make: runOn('h2', 'cp /etc/hosts /root/hosts; grep -v gcluster /root/hosts >/etc/hosts'),
+    mend: runOn('h2', 'cat /root/hosts >/etc/hosts'),
+  },
+  {
     id: 'notifications',
     status: 'warning',
     make: 'install -m 755 /bin/true /etc/ganeti-ha/notify.d/only-here',

@@ -27,7 +27,7 @@ async function wait(system: (at: number) => string | undefined, readiness: (at: 
   const io = { print: (text: string) => printed.push(text) };
   await awaitBoot(
     { env, io },
-    { ssconf: { sshPorts: new Map() }, node: 'h3', first: readiness(0) },
+    { ssconf: { sshPorts: new Map(), primaryIps: new Map() }, node: 'h3', first: readiness(0) },
     async () => readiness(seconds),
   );
   return { seconds, printed };

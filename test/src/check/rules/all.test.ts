@@ -30,6 +30,7 @@ type Changes = Partial<CheckFacts>;
 
 const NODES = ['a', 'b', 'c'];
 const NOTIFY = { receivers: ['mail'], refusals: [], hasCron: true };
+const NO_LOOKUPS = { names: [], devices: [], isServerFirst: false };
 const DAY_MS = 86_400_000;
 
 function pacemakerNode(name: string): PacemakerNode {
@@ -101,6 +102,7 @@ function readinessOf(me: string, ofB: readonly string[] = ['fence-b'], result = 
     missingPaths: [],
     simulations: [],
     notify: NOTIFY,
+    lookups: NO_LOOKUPS,
     obstacles: [],
     doubts: [],
     serial: 7,

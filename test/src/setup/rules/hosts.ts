@@ -33,6 +33,7 @@ const PACKAGES = {
   passwordHash: '',
   secondPasswordHash: '',
   receivers: [],
+  hosts: { entries: [], isByTool: false },
   bmcAddresses: [],
   sbd: { ...IDLE_SBD, isInstalled: false },
   maintenanceMode: 'off',
@@ -61,12 +62,13 @@ export function facts(
   }));
   return {
     clusterName: 'gnt',
+    masterIp: '192.0.2.100',
     self: 'h1.lab.test',
     nodes,
     offline,
     hasSystemd: true,
     maxMembers: 16,
-    ssh: { sshPorts: new Map() },
+    ssh: { sshPorts: new Map(), primaryIps: new Map() },
   };
 }
 
