@@ -272,6 +272,7 @@ const ACCEPTED: TagGroup = {
       CLUSTER,
       'A node whose [BMC dies with it](power-loss.md) cannot be fenced.',
     ),
+    yours(`${ACCEPT_PREFIX}dns`, CLUSTER, 'A failover may [wait for a name server](dns.md).'),
     yours(`${ACCEPT_PREFIX}single-link`, CLUSTER, 'Corosync has only one network.'),
     yours(
       `${ACCEPT_PREFIX}no-notifications`,

@@ -166,6 +166,8 @@ function install(ganeti: Ganeti, ganetiHost: GanetiHost, config: Configuration):
   disk.put(`${DATA_DIR}/client.pem`, `certificate of ${ganetiName}\n`, { mode: 0o440 });
   disk.put(`${DATA_DIR}/queue/serial`, '0\n');
   for (const name of ['queue/version', 'rapi.pem']) disk.put(`${DATA_DIR}/${name}`, '1\n');
+  const nodes = ganeti.world.hosts.map((host) => `${host.address} ${host.ganetiName} ${host.name}\n`);
+  disk.put('/etc/hosts', `${nodes.join('')}${config.cluster.master_ip} ${config.cluster.cluster_name}\n`);
   writeConfigFiles(ganetiHost, config);
   addComputedProcFiles(ganeti, ganetiHost);
 }
