@@ -61,10 +61,16 @@ drill(
   },
 );
 
-test('setup --undo leaves /etc/hosts as it was', async () => {
+test('the lines follow gnt-node remove, and setup --undo leaves /etc/hosts as it was', async () => {
   const lab = labAt(ownFolder());
   assert.ok(!(await readHostsFiles(lab)).includes(BARE_HOSTS), 'the drill before has added lines');
   await setNameServer(lab, 'answers');
+  await lab.exec(await masterOf(lab), 'gnt-node remove h1', { timeoutMs: 120_000 });
+  const hasFollowed = async (): Promise<true | NotYet> => {
+    const files = await readHostsFiles(lab);
+    return files.every((text) => !text.includes('h1') && text.includes('h2')) || new NotYet(files.join());
+  };
+  await lab.waitFor('no line for h1', hasFollowed, 60_000);
   assert.match(await setUpAgain(lab, '--undo', '--yes'), /added to \/etc\/hosts are removed/);
   assert.deepEqual(await readHostsFiles(lab), [BARE_HOSTS, BARE_HOSTS]);
 });
