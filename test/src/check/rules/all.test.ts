@@ -30,6 +30,7 @@ type Changes = Partial<CheckFacts>;
 
 const NODES = ['a', 'b', 'c'];
 const NOTIFY = { receivers: ['mail'], refusals: [], hasCron: true };
+const NO_LOOKUPS = { names: [], devices: [], isServerFirst: false };
 const DAY_MS = 86_400_000;
 
 function pacemakerNode(name: string): PacemakerNode {
@@ -101,6 +102,7 @@ function readinessOf(me: string, ofB: readonly string[] = ['fence-b'], result = 
     missingPaths: [],
     simulations: [],
     notify: NOTIFY,
+    lookups: NO_LOOKUPS,
     obstacles: [],
     doubts: [],
     serial: 7,
@@ -348,6 +350,25 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'warning',
     'notifications',
   ],
+  [
+    'a node whose name needs DNS',
+    answering('b', { lookups: { ...NO_LOOKUPS, names: ['b'] } }),
+    'warning',
+    'dns',
+  ],
+  [
+    'a BMC whose name needs DNS',
+    answering('b', { lookups: { ...NO_LOOKUPS, devices: ['bmc-a'] } }),
+    'warning',
+    'dns',
+  ],
+  [
+    'a node that asks DNS first',
+    answering('b', { lookups: { ...NO_LOOKUPS, isServerFirst: true } }),
+    'warning',
+    'dns',
+  ],
+  ['a node that does not say which names need DNS', answering('b', { lookups: undefined }), 'unknown', 'dns'],
   ['a node without a device', fencingOfB([]), 'failed', NO_FENCING],
   ['a device that only one other node may use', answering('a', { usable: { b: [], c: ['fence-c'] } }), 'ok'],
   ['a device with two addresses', deviceOfB({ options: { ip: 'b', ipaddr: 'c' } }), 'failed', NO_FENCING],
