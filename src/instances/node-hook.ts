@@ -50,6 +50,7 @@ export type GuestsReport = v.InferOutput<typeof GUESTS_REPORT>;
  * first closes the connections of migrations to these dead nodes. With `GANETI_MAINTD_EXPORT` it first ends the
  * transfers that write a backup of that instance here. Ends within `QMP_TIMEOUT_MS` after that.
  * With `GANETI_MAINTD_COPIES` (words `MINOR:GROUP/VOLUME`) it only reads DRBD's metadata in these volumes.
+ * The script of the hook answers `GANETI_MAINTD_FINGERPRINT` by itself: see `askFingerprint`.
  */
 export async function reportGuests(env: Env): Promise<GuestsReport> {
   const copies = env.vars.GANETI_MAINTD_COPIES;

@@ -4,7 +4,7 @@ import type { Env } from '../env/env.ts';
 import { stackOf } from '../env/format.ts';
 import type { GuestNode } from '../ganeti/guest-config.ts';
 import { ringIdentity } from '../pacemaker/membership.ts';
-import { askNode, type NodeAccess } from './ask-nodes.ts';
+import { askFingerprint, askNode, isFingerprintCheaper, type NodeAccess } from './ask-nodes.ts';
 import type { NodeAnswer } from './facts.ts';
 
 /** The daemon looks at its clock once a second. So each node is asked at least every 10 s. */
@@ -18,6 +18,15 @@ export interface Reachability {
   readonly returned: ReadonlySet<string>;
 }
 
+interface Fingerprint {
+  readonly text: string;
+  /**
+   * The node has had this text in two rounds, and has given the same whole answer in both. One round proves nothing,
+   * because a mirror may change between the two questions.
+   */
+  readonly isConfirmed: boolean;
+}
+
 /** Decides nothing: a change starts a pass, and that pass asks again. */
 export class InstanceWatch implements Reachability {
   /** Grows with each round in which an answer differs from the one before. */
@@ -26,6 +35,7 @@ export class InstanceWatch implements Reachability {
   readonly returned = new Set<string>();
   readonly #env: Env;
   readonly #lastAnswers = new Map<string, string>();
+  readonly #fingerprints = new Map<string, Fingerprint>();
   readonly #beingAsked = new Set<string>();
   #access: NodeAccess | undefined;
   #dueMs = 0;
@@ -45,7 +55,7 @@ export class InstanceWatch implements Reachability {
     readonly answers: ReadonlyMap<string, NodeAnswer>;
   }): void {
     this.#access = access;
-    for (const [node, answer] of answers) this.#lastAnswers.set(node, summarize(answer));
+    for (const [node, answer] of answers) this.#remember(node, answer);
   }
 
   /** Begins a round if one is due or the membership has changed, and does not wait for it. Offline nodes are asked, too. */
@@ -54,17 +64,32 @@ export class InstanceWatch implements Reachability {
     if (access === undefined) return;
     const nowMs = this.#env.clock.monotonic();
     const ring = ringIdentity(this.#env);
-    if (nowMs < this.#dueMs && ring === this.#ring) return;
+    const isNewRing = ring !== this.#ring;
+    if (nowMs < this.#dueMs && !isNewRing) return;
     this.#ring = ring;
     this.#dueMs = nowMs + ROUND_MS;
     for (const node of access.config.nodes.values()) {
       if (this.#beingAsked.has(node.name)) continue;
       this.#beingAsked.add(node.name);
-      void askNode(access, node, 'list')
-        .then((answer) => this.#note(node, answer))
+      void this.#ask(access, node, isNewRing)
         .catch((error: unknown) => this.#env.log('error', `GNH011 a round failed: ${stackOf(error)}`))
         .finally(() => this.#endQuestion(node.name));
     }
+  }
+
+  /** Each question is a TLS connection. So a node whose fingerprint has not changed is asked nothing else. */
+  async #ask(access: NodeAccess, node: GuestNode, isNewRing: boolean): Promise<void> {
+    const { name } = node;
+    const mayBeUnchanged = !isNewRing && !node.offline && !this.noReply.has(name);
+    const text =
+      mayBeUnchanged && isFingerprintCheaper(access, node) ? await askFingerprint(access, node) : undefined;
+    const last = this.#fingerprints.get(name);
+    if (last?.isConfirmed === true && last.text === text) return;
+    const answer = await askNode(access, node, 'list');
+    this.#note(node, answer);
+    if (text === undefined || answer.kind !== 'answered' || answer.drbd.size === 0)
+      this.#fingerprints.delete(name);
+    else this.#fingerprints.set(name, { text, isConfirmed: this.#fingerprints.get(name)?.text === text });
   }
 
   /**
@@ -83,9 +108,16 @@ export class InstanceWatch implements Reachability {
     else this.noReply.delete(name);
     if (offline && answer.kind === 'answered') this.returned.add(name);
     else this.returned.delete(name);
+    if (this.#remember(name, answer)) this.#hasNews = true;
+  }
+
+  /** Returns whether the answer is another one than the last. Then no fingerprint stands for it. */
+  #remember(node: string, answer: NodeAnswer): boolean {
     const summary = summarize(answer);
-    if (this.#lastAnswers.get(name) !== summary) this.#hasNews = true;
-    this.#lastAnswers.set(name, summary);
+    if (this.#lastAnswers.get(node) === summary) return false;
+    this.#lastAnswers.set(node, summary);
+    this.#fingerprints.delete(node);
+    return true;
   }
 }
 

@@ -1,9 +1,10 @@
-// The last failure as a picture: a timeline with a bar for each step and each instance.
+// The last failure as a picture: a timeline with a bar for each step, and for each instance or group of them.
 
 import { formatAge } from '../env/format.ts';
 import type { ClusterHealth } from '../health/rules/health.ts';
 import type { FailureRecord } from '../report/records.ts';
-import { describeFailure, describeInstance, describeStep, makeReport } from '../report/rules/report.ts';
+import { type InstanceRow, listInstanceRows, toRow } from '../report/rules/instance-rows.ts';
+import { describeFailure, describeStep, makeReport } from '../report/rules/report.ts';
 import { type Html, html, type Tone } from './html.ts';
 
 interface Bar {
@@ -13,9 +14,6 @@ interface Bar {
   /** Null: it has no end. */
   readonly seconds: number | null;
 }
-
-/** The slowest instances are shown. The others are folded. */
-const MAX_OPEN = 12;
 
 export function failureSection(
   failure: FailureRecord,
@@ -27,26 +25,21 @@ export function failureSection(
   const steps = report.steps.map(
     (step): Bar => ({ ...step, text: describeStep(step), tone: step.step === 'died' ? 'bad' : 'busy' }),
   );
-  const instances = (report.instances ?? []).map((instance): Bar => {
-    const waiting = report.isOver ? 'bad' : 'warn';
-    return {
-      ...instance,
-      text: describeInstance(instance),
-      tone: instance.seconds === null ? waiting : 'good',
-    };
-  });
+  const waiting = report.isOver ? 'bad' : 'warn';
+  const toBar = (row: InstanceRow): Bar => ({ ...row, tone: row.seconds === null ? waiting : 'good' });
+  const instances = (report.instances ?? []).map((instance) => toBar(toRow([instance])));
+  const groups = listInstanceRows(report.instances ?? []).map(toBar);
   const ends = [...steps, ...instances].map(({ seconds, sinceSeconds }) => seconds ?? 1.2 * sinceSeconds);
   const total = Math.max(1, ...ends);
   const draw = (bars: readonly Bar[]): Html =>
     html`<ol class="timeline">${bars.map((bar) => barHtml({ ...bar, text: shorten(bar.text) }, total))}</ol>`;
-  const folded = instances.slice(0, -MAX_OPEN);
   return html`<section id="failure">
 <h2>Last ${report.kind}, ${formatAge(nowMs - report.atMs)} ago</h2>
 <p>${shorten(describeFailure(report))}. <b>${report.result}</b></p>
 ${report.notes.map((note) => html`<p>${shorten(note)}</p>`)}
 ${draw(steps)}
-${folded.length === 0 ? [] : html`<details id="faster"><summary>${folded.length} more instances</summary>${draw(folded)}</details>`}
-${draw(instances.slice(-MAX_OPEN))}
+${draw(groups)}
+${groups.length === instances.length ? [] : html`<details id="each-instance"><summary>Each of the ${instances.length} instances</summary>${draw(instances)}</details>`}
 </section>`;
 }
 

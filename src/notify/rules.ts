@@ -206,7 +206,7 @@ function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyF
         kind === 'rehearsal'
           ? `${what}, and is marked offline`
           : `${what}. ${report.result.replace(/\.$/, '')}`,
-      text: formatReport({ ...report, left: problems }, MAX.instances),
+      text: formatReport({ ...report, left: problems }),
       problems,
       failure: id,
       open: isLeft ? listNewKeys(logbook, health).map(([key]) => key) : [],

@@ -10,56 +10,79 @@ import { median } from './measure.ts';
 import { nodeName } from './repair-cluster.ts';
 import type { RoundFigures } from './rounds-master.ts';
 
-const NODES = 500;
-const INSTANCES = 10_000;
-const BUDGET_MS = 2_000;
+interface Size {
+  readonly nodes: number;
+  readonly instances: number;
+}
+
+const SIZES: readonly Size[] = [
+  { nodes: 100, instances: 4_000 },
+  { nodes: 500, instances: 10_000 },
+];
+
+/** The daemon begins a round after 8 to 9 s. */
+const ROUND_MS = 8_000;
 
 /**
- * `npm run bench -- instances [ROUNDS]`: measures the CPU time of the master for one round over 500 nodes with 10,000 KVM
- * instances, half of them with DRBD. Each call has its own TLS connection on loopback, as noded closes each one. The
- * nodes run in this process, which is not measured. Exit code 1 if the budget is missed.
+ * For each node. The connections are exact, and they are most of the cost. The CPU time is about twice what a machine
+ * with two cores has needed, so that a slower machine passes, too.
+ */
+const BUDGETS = [
+  { kind: 'watch', title: 'a round in which nothing has changed', connections: 1, cpuMs: 6 },
+  { kind: 'pass', title: 'a pass: config.data, QEMU and all states', connections: 3, cpuMs: 20 },
+  { kind: 'withoutTls', title: 'a pass without its connections', connections: 0, cpuMs: 4 },
+] as const;
+
+/**
+ * `npm run bench -- instances [ROUNDS]`: measures the CPU time of the master for its questions to 100 and to 500 nodes
+ * with KVM instances, half of them with DRBD. Each call has its own TLS connection on loopback, as noded closes each one.
+ * The nodes run in this process, which is not measured. Exit code 1 if a budget is missed.
  */
 export async function benchRounds(rounds = '3'): Promise<number> {
-  const world = await makeWorld({ size: NODES, candidates: [1, 2, 3] });
+  const kept: boolean[] = [];
+  for (const size of SIZES) kept.push(report(size, await measure(size, rounds)));
+  console.log(`\n${kept.includes(false) ? 'NOT within' : 'within'} the budget`);
+  return kept.includes(false) ? 1 : 0;
+}
+
+function describeCluster(size: Size): ClusterDescription {
+  const instances = Array.from({ length: size.instances }, (_, index): InstanceDescription => {
+    const [name, pnode] = [`web${index}.lab.test`, nodeName((index % size.nodes) + 1)];
+    return index < size.instances / 2
+      ? { name, template: 'drbd', pnode, snode: nodeName(((index + 1) % size.nodes) + 1) }
+      : { name, template: 'sharedfile', pnode };
+  });
+  const nodes = Array.from({ length: size.nodes }, (_, index) => ({ name: nodeName(index + 1) }));
+  return { hypervisor: 'kvm', nodes, instances };
+}
+
+async function measure(size: Size, count: string): Promise<readonly RoundFigures[]> {
+  const world = await makeWorld({ size: size.nodes, candidates: [1, 2, 3] });
   try {
-    await using _ = await clusterOnWorld(world, describeCluster(), { remembered: true });
-    const isKept = await measureAndCheck(world.root, rounds);
-    console.log(`\n${isKept ? 'within' : 'NOT within'} the budget: ${BUDGET_MS} ms of CPU time for a round`);
-    return isKept ? 0 : 1;
+    await using _ = await clusterOnWorld(world, describeCluster(size), { remembered: true });
+    const master = join(import.meta.dirname, 'rounds-master.ts');
+    const { stdout } = await promisify(execFile)(process.execPath, [master, world.root, count]);
+    return JSON.parse(stdout);
   } finally {
     await world.close();
   }
 }
 
-function describeCluster(): ClusterDescription {
-  const instances = Array.from({ length: INSTANCES }, (_, index): InstanceDescription => {
-    const [name, pnode] = [`web${index}.lab.test`, nodeName((index % NODES) + 1)];
-    return index < INSTANCES / 2
-      ? { name, template: 'drbd', pnode, snode: nodeName(((index + 1) % NODES) + 1) }
-      : { name, template: 'sharedfile', pnode };
-  });
-  const nodes = Array.from({ length: NODES }, (_, index) => ({ name: nodeName(index + 1) }));
-  return { hypervisor: 'kvm', nodes, instances };
-}
-
-async function measureAndCheck(root: string, count: string): Promise<boolean> {
-  const master = join(import.meta.dirname, 'rounds-master.ts');
-  const { stdout } = await promisify(execFile)(process.execPath, [master, root, count]);
-  const rounds: readonly RoundFigures[] = JSON.parse(stdout);
-  const wrong = rounds.find(({ running, inSync }) => running !== INSTANCES || inSync !== INSTANCES / 2);
+/** Returns whether all budgets are kept. Throws if something else was measured. */
+function report({ nodes, instances }: Size, rounds: readonly RoundFigures[]): boolean {
+  const wrong = rounds.find(({ running, inSync }) => running !== instances || inSync !== instances / 2);
   if (wrong !== undefined) throw new Error(`a round did not see all instances: ${JSON.stringify(wrong)}`);
-  console.log(`\n${NODES} nodes, ${INSTANCES} instances: median of ${rounds.length}`);
-  const medians = (['watch', 'pass', 'withoutTls'] as const).map((kind) => {
+  console.log(`\n${nodes} nodes, ${instances} instances: median of ${rounds.length}`);
+  const kept = BUDGETS.map(({ kind, title, ...budget }) => {
     const cpuMs = median(rounds.map((round) => round[kind].cpuMs));
-    const calls = median(rounds.map((round) => round[kind].calls));
-    console.log(`  ${TITLES[kind].padEnd(58)}${cpuMs.toFixed(0).padStart(6)} ms CPU, ${calls} connections`);
-    return cpuMs;
+    const calls = Math.max(...rounds.map((round) => round[kind].calls));
+    const cost = `${cpuMs.toFixed(0).padStart(6)} ms CPU, ${String(calls).padStart(4)} connections`;
+    console.log(
+      `  ${title.padEnd(42)}${cost}; budget ${budget.cpuMs * nodes} and ${budget.connections * nodes}`,
+    );
+    return cpuMs <= budget.cpuMs * nodes && calls <= budget.connections * nodes;
   });
-  return medians.every((cpuMs) => cpuMs <= BUDGET_MS);
+  const percent = (100 * median(rounds.map(({ watch }) => watch.cpuMs))) / ROUND_MS;
+  console.log(`  the rounds take ${percent.toFixed(1)} % of a core`);
+  return !kept.includes(false);
 }
-
-const TITLES = {
-  watch: 'the round every 8 s: guests and mirrors',
-  pass: 'the round of a pass: also config.data, QEMU and all states',
-  withoutTls: 'the round of a pass, without its connections',
-} as const;

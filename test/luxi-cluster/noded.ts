@@ -29,7 +29,10 @@ export function answerOnNode(
     case 'blockdev_getmirrorstatus_multi':
       return [true, describeMirrors(cluster, node, v.parse(DISKS, args)[0])];
     case 'hooks_runner':
-      return [true, Array.isArray(args) && args[0] === 'maintd-guests' ? [runGuestsHook(cluster, node)] : []];
+      return [
+        true,
+        Array.isArray(args) && args[0] === 'maintd-guests' ? [runGuestsHook(cluster, node, args[2])] : [],
+      ];
     case 'instance_shutdown':
       killProcess(named(), node);
       return [true, null];
@@ -52,9 +55,21 @@ function listGuests({ instances }: Cluster, node: ClusterNode) {
 
 const HOOK_SUCCEEDED = 2;
 
-function runGuestsHook(cluster: Cluster, node: ClusterNode): readonly unknown[] {
-  const report = { guests: listGuests(cluster, node), userDown: [] };
-  return ['maintd-guests-post.d/ganeti-ha', HOOK_SUCCEEDED, JSON.stringify(report)];
+function runGuestsHook(cluster: Cluster, node: ClusterNode, vars: unknown): readonly unknown[] {
+  const output =
+    'GANETI_MAINTD_FINGERPRINT' in Object(vars)
+      ? takeFingerprint(cluster, node)
+      : JSON.stringify({ guests: listGuests(cluster, node), userDown: [] });
+  return ['maintd-guests-post.d/ganeti-ha', HOOK_SUCCEEDED, output];
+}
+
+function takeFingerprint(cluster: Cluster, node: ClusterNode): string {
+  const mirrored = cluster.instances.filter(
+    ({ pnode, snode }) => snode !== undefined && [pnode, snode].includes(node.name),
+  );
+  const disks = mirrored.map((instance) => ({ uuid: formatDiskUuid(instance) }));
+  const devices = describeMirrors(cluster, node, disks).map((device) => JSON.stringify(device));
+  return [...listGuests(cluster, node).map(({ name }) => name), ...devices, 'complete'].join('\n');
 }
 
 function killProcess(instance: ClusterInstance, node: ClusterNode): void {

@@ -1,7 +1,7 @@
 // Tests the shell scripts that the package installs as Ganeti's hooks.
 
 import assert from 'node:assert/strict';
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { uptime } from 'node:os';
 import { join } from 'node:path';
@@ -189,5 +189,65 @@ describe('the hooks for diagnoses and repairs', () => {
 
   test('the hook for repairs always calls the binary', () => {
     assert.equal(nodedHook('repair'), 'called: ganeti-node-hook repair\n');
+  });
+});
+
+describe('the fingerprint of guests and mirrors', () => {
+  const PID_FILE = '/var/run/ganeti/kvm-hypervisor/pid/web';
+  const CONNECTED = 'cs:Connected ro:Primary/Secondary ds:UpToDate/UpToDate';
+
+  /** `written`: DRBD's counters. */
+  function putMirror(state: string, written = 0): void {
+    script('/proc/drbd', ` 0: ${state} C r-----\n    ns:${written} nr:0 dw:${written} dr:0 al:8 bm:0 oos:0`);
+  }
+
+  function takeFingerprint(): string {
+    const file = join(import.meta.dirname, '../../packaging/hooks/maintd-guests-post.d/ganeti-ha');
+    const text = readFileSync(file, 'utf8').replaceAll(/ \/(?=var\/|usr\/|proc\/drbd)/g, ` ${root}/`);
+    const env = { GANETI_MAINTD_FINGERPRINT: 'yes' };
+    return execFileSync('/bin/sh', ['-c', text], { env, encoding: 'utf8', stdio: 'pipe' });
+  }
+
+  beforeEach(() => {
+    script(BINARY, 'exit 65');
+    script(PID_FILE, '');
+    putMirror(CONNECTED);
+  });
+
+  test('stays the same while a guest writes, and needs no start of the binary', () => {
+    const before = takeFingerprint();
+    assert.match(before, /^complete$/m);
+    putMirror(CONNECTED, 4096);
+    assert.equal(takeFingerprint(), before);
+  });
+
+  test('changes with the connection, the disk and the existence of a mirror', () => {
+    const states = [
+      CONNECTED,
+      CONNECTED.replace('Connected', 'WFConnection'),
+      CONNECTED.replace('ds:UpToDate', 'ds:Diskless'),
+      CONNECTED.replace('/UpToDate', '/Diskless'),
+      'cs:Unconfigured',
+    ];
+    const fingerprints = states.map((state) => {
+      putMirror(state);
+      return takeFingerprint();
+    });
+    assert.equal(new Set(fingerprints).size, states.length);
+  });
+
+  test('changes when a guest is killed, although its pid file stays and nobody has waited for it', (t) => {
+    const guest = spawn('sleep', ['60']);
+    t.after(() => guest.kill());
+    writeFileSync(root + PID_FILE, `${guest.pid}\n`);
+    const before = takeFingerprint();
+    guest.kill('SIGKILL');
+    while (!readFileSync(`/proc/${guest.pid}/stat`, 'utf8').includes(') Z ')) execFileSync('sleep', ['0.01']);
+    assert.notEqual(takeFingerprint(), before);
+  });
+
+  test('is not complete if the mirrors cannot be read', () => {
+    rmSync(`${root}/proc/drbd`);
+    assert.doesNotMatch(takeFingerprint(), /complete/);
   });
 });

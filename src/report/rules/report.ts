@@ -2,11 +2,12 @@
 
 import { formatCount, formatTime, listSome } from '../../env/format.ts';
 import type { ClusterHealth } from '../../health/rules/health.ts';
-import { type InstanceHealth, isUnwell } from '../../health/rules/instances.ts';
+import { isUnwell } from '../../health/rules/instances.ts';
 import { formatProblem } from '../../health/texts.ts';
 import { findRequesterOf } from '../../pacemaker/fencing.ts';
 import { HOLD_TEXTS } from '../../pacemaker/holds.ts';
 import type { FailedNode, FailureRecord } from '../records.ts';
+import { listInstanceRows, type ReportInstance } from './instance-rows.ts';
 
 /** `fencing`: nobody saw the node fail. It may have run until its power was cut. */
 export type ReportKind = 'failure' | 'fencing' | 'rehearsal';
@@ -20,17 +21,6 @@ interface ReportStep {
   readonly node: string;
   readonly sinceSeconds: number;
   readonly seconds: number;
-}
-
-interface ReportInstance {
-  readonly instance: string;
-  readonly from: string;
-  /** Where it was started. Null, like `seconds`, if the recovery has not started it. */
-  readonly to: string | null;
-  readonly sinceSeconds: number;
-  readonly seconds: number | null;
-  /** Null if that is not known here, or if it was removed. */
-  readonly now: Pick<InstanceHealth, 'node' | 'state'> | null;
 }
 
 export interface Report {
@@ -248,32 +238,19 @@ export function describeStep({ step, node }: ReportStep): string {
   }
 }
 
-export function describeInstance({ instance, to, now }: ReportInstance): string {
-  if (to !== null) {
-    const isSame = now === null || (now.state === 'running' && now.node === to);
-    return `${instance} runs on ${to}${isSame ? '' : `; now it is ${now.state} on ${now.node}`}`;
-  }
-  // The record is older than `now`. So only `now` can say that the instance does not run.
-  if (now === null || now.state === 'unknown') return `${instance} was not seen running again`;
-  if (now.state === 'down') return `${instance} is not started`;
-  if (now.state === 'busy') return `${instance} is on ${now.node}, and a job of Ganeti works on it`;
-  return `${instance} is ${now.state} on ${now.node} now`;
-}
-
-/** Formats the report. Beyond `maxInstances` it leaves out the fastest instances. */
-export function formatReport(report: Report, maxInstances = Number.POSITIVE_INFINITY): string {
+export function formatReport(report: Report): string {
   const { steps, left } = report;
   const instances = report.instances ?? [];
-  const hidden = Math.max(0, instances.length - maxInstances);
-  const row = (seconds: number | null, text: string): string =>
+  const rows = listInstanceRows(instances);
+  const formatRow = (seconds: number | null, text: string): string =>
     `${(seconds === null ? '-' : `${seconds.toFixed(1)} s`).padStart(9)}  ${text}`;
   return [
     `${describeFailure(report)}. ${report.result}`,
     ...report.notes,
     '',
-    ...steps.map((step) => row(step.seconds, describeStep(step))),
-    ...(hidden === 0 ? [] : [row(null, `${formatCount(hidden, 'instance')} left out here: gnt-ha report`)]),
-    ...instances.slice(hidden).map((instance) => row(instance.seconds, describeInstance(instance))),
+    ...steps.map((step) => formatRow(step.seconds, describeStep(step))),
+    ...rows.map(({ seconds, text }) => formatRow(seconds, text)),
+    ...(rows.length < instances.length ? ['', 'For each instance, run: gnt-ha report --output=json'] : []),
     ...(left === null ? [] : ['', left.length === 0 ? 'Nothing is left for you.' : 'left for you:']),
     ...(left ?? []).map((text) => `  ${text}`),
     '',

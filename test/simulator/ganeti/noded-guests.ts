@@ -78,6 +78,16 @@ export function runGuestsHook(ganeti: Ganeti, ganetiHost: GanetiHost, vars: unkn
   };
 }
 
+/** What the script of the hook prints for a round. It has the state of each device, but not the progress of a resync. */
+export function takeFingerprint(ganeti: Ganeti, ganetiHost: GanetiHost): string {
+  const guests = [...ganetiHost.guests].map(([name, qemu]) => `${name} ${pidOf(qemu)}`);
+  const devices = [...ganetiHost.drbd.keys()].map((name) => {
+    const status = readDrbdStatus(ganeti, ganetiHost, name);
+    return [name, status?.is_degraded, status?.ldisk_status, status?.sync_percent === null].join(' ');
+  });
+  return [...guests, ...devices, 'complete'].join('\n');
+}
+
 /** What `drbdmeta` reads, also without a device. `copies`: words such as `0:xenvg/VOLUME_meta`. */
 function listIncomplete(ganetiHost: GanetiHost, copies: string): number[] {
   return copies.split(' ').flatMap((word) => {

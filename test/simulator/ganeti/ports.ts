@@ -17,7 +17,7 @@ import type { HttpAnswer, TcpAnswer } from '../world/world.ts';
 import { type Configuration, masterOf } from './config.ts';
 import { stopMaster } from './daemons.ts';
 import { readConfig, readSsconfMaster, takeDownMasterIp } from './network.ts';
-import { executeGuestCall, runGuestsHook } from './noded-guests.ts';
+import { executeGuestCall, runGuestsHook, takeFingerprint } from './noded-guests.ts';
 import { setLocalDrainFlag } from './queue.ts';
 import {
   createTask,
@@ -148,6 +148,8 @@ function executeNodedCall(ganeti: Ganeti, path: string, to: GanetiHost, args: re
         const read = to.host.disk.read(`${FENCING_REASONS_DIR}/${Object(vars).GANETI_MAINTD_REQUEST}`);
         return [[`${FENCED_HOOK}-post.d/ganeti-ha`, 2, read.kind === 'text' ? read.text : '']];
       }
+      if (argument === GUESTS_HOOK && 'GANETI_MAINTD_FINGERPRINT' in Object(vars))
+        return [[`${GUESTS_HOOK}-post.d/ganeti-ha`, 2, takeFingerprint(ganeti, to)]];
       const output =
         argument === GUESTS_HOOK
           ? runGuestsHook(ganeti, to, vars)
