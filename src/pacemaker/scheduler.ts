@@ -1,5 +1,6 @@
 // Asks Pacemaker's own scheduler what it would do after a failure.
 
+import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { type AgentInstance, findPacemakerMasters } from './cib.ts';
 import type { PacemakerNode } from './crm-mon.ts';
@@ -19,6 +20,9 @@ export type ScheduleAnswer = Schedule | { readonly kind: 'unknown'; readonly mes
 
 const TIMEOUT_MS = 10_000;
 
+/** Each remote node that fails needs a program that reads the whole configuration. */
+const LOCATE_AT_ONCE = 4;
+
 /**
  * Runs crm_simulate(8) on a copy of the live configuration, which it never changes. It does not count votes, so the
  * caller says whether there is quorum.
@@ -29,7 +33,7 @@ export async function querySchedule(
   hasQuorum: boolean,
   agents: readonly AgentInstance[],
 ): Promise<ScheduleAnswer> {
-  const failures = await Promise.all(failed.map((node) => formatFailure(env, node)));
+  const failures = await mapLimited(failed, LOCATE_AT_ONCE, (node) => formatFailure(env, node));
   const args = ['--live-check', '--simulate', `--quorum=${hasQuorum}`, ...failures];
   const outcome = await env.run({ program: 'crm_simulate', args, timeoutMs: TIMEOUT_MS });
   const schedule =

@@ -12,6 +12,7 @@ import { decideNoVoting } from '../../master/rules/no-voting.ts';
 import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
 import { is } from '../../ocf/reasons.ts';
 import type { Schedule } from '../../pacemaker/scheduler.ts';
+import type { RepairFacts } from '../../repair/facts.ts';
 import {
   applyNeeds,
   type InstancePrediction,
@@ -289,6 +290,9 @@ export function assessCandidate(
   );
 }
 
+/** Three answers need the plan for each failure, and all plans of 32 nodes take half a second. Inner key: the failed nodes. */
+const planned = new WeakMap<RepairFacts, Map<string, readonly InstancePrediction[]>>();
+
 /** What becomes of the instances once the nodes are offline. Undefined if that is not known. */
 export function predictRepairs(
   { problems }: CheckFacts,
@@ -303,7 +307,10 @@ export function predictRepairs(
     const answer = readiness.get(node);
     return answer?.kind === 'known' ? answer.value.missingPaths : undefined;
   };
-  return predictInstances(facts, failed).map((prediction) => applyNeeds(prediction, needs, findMissing));
+  const known = planned.get(facts) ?? new Map<string, readonly InstancePrediction[]>();
+  const predictions = known.get(failed.join()) ?? predictInstances(facts, failed);
+  planned.set(facts, known.set(failed.join(), predictions));
+  return predictions.map((prediction) => applyNeeds(prediction, needs, findMissing));
 }
 
 /**
