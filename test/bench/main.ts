@@ -6,6 +6,7 @@ import { configurePcs } from '../lab/configure.ts';
 import { closeLab, type Lab, openLab } from '../lab/lab.ts';
 import { BUDGET, missed, type Row } from './budget.ts';
 import { type Case, casesOf } from './cases.ts';
+import { benchCheck } from './check.ts';
 import { measureIdleDaemon } from './daemon.ts';
 import { benchDemo } from './demo.ts';
 import { benchFailover } from './failover.ts';
@@ -34,7 +35,7 @@ async function bench(): Promise<number> {
   await makePackage();
   const dir = process.env.LAB_DIR ?? join(PROJECT, '.lab', 'bench');
   console.log('bringing up a cluster of three hosts');
-  const lab = await openLab({ hosts: 3, dir, tied: true });
+  const lab = await openLab({ hosts: 3, watcher: false, dir, tied: true });
   try {
     await configurePcs(lab);
     return await measureAndCheck(lab);
@@ -82,6 +83,9 @@ async function measureAll(lab: Lab, cases: readonly Case[]): Promise<readonly Ro
 }
 
 switch (process.argv[2]) {
+  case 'check':
+    process.exitCode = await benchCheck();
+    break;
   case 'failover':
     process.exitCode = await benchFailover(process.argv[3], process.argv[4], process.argv[5]);
     break;
