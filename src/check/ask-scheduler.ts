@@ -16,7 +16,7 @@ type Cluster = Pick<CheckFacts, 'snapshot' | 'votes' | 'placement'>;
  * Up to this many failures, each has a run of its own. A run takes a core for 0.07 s with 6 nodes, and for 2 s with 32,
  * however many of them fail (run, 2.1.5).
  */
-const MAX_SINGLE_RUNS = 8;
+const MAX_SINGLE_RUNS = 4;
 
 /** `failures`: for each one, Ganeti's names of the nodes that fail together. `atOnce`: how many runs at a time. */
 export async function askScheduler(
