@@ -81,8 +81,11 @@ export class InstanceWatch implements Reachability {
   async #ask(access: NodeAccess, node: GuestNode, isNewRing: boolean): Promise<void> {
     const { name } = node;
     const mayBeUnchanged = !isNewRing && !node.offline && !this.noReply.has(name);
-    const text =
-      mayBeUnchanged && isFingerprintCheaper(access, node) ? await askFingerprint(access, node) : undefined;
+    const isTaken = mayBeUnchanged && isFingerprintCheaper(access, node);
+    const fingerprint = isTaken ? await askFingerprint(access, node) : undefined;
+    // A second wait for a dead node would delay the news of its peers.
+    if (fingerprint?.kind === 'no-reply') return this.#note(node, fingerprint);
+    const text = fingerprint?.kind === 'taken' ? fingerprint.text : undefined;
     const last = this.#fingerprints.get(name);
     if (last?.isConfirmed === true && last.text === text) return;
     const answer = await askNode(access, node, 'list');

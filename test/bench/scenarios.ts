@@ -3,19 +3,14 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { median } from './measure.ts';
 
-/**
- * `npm run bench -- scenarios`: measures how long all scenarios take, including the start of the test program. Exit
- * code 1 if the budget is missed twice in a row. Needs no root.
- */
-const ROUNDS = 3;
 const SUITE = 'test/scenarios/scenarios.test.ts';
 const PROJECT = join(import.meta.dirname, '../..');
 export const SUITE_BUDGET = {
   // pve-ha-manager has 144, more than any other comparable project.
   scenarios: 150,
-  wallS: 60,
+  /** Of CPU time, on average. A limit for the whole suite would forbid new scenarios. */
+  msEach: 400,
 };
 
 export interface Suite {
@@ -26,33 +21,18 @@ export interface Suite {
   readonly cpuS: number;
 }
 
+/**
+ * `npm run bench -- scenarios`: measures how long all scenarios take in one process, including its start. Exit code 1 if
+ * the budget is missed. Needs no root.
+ */
 export function benchScenarios(): number {
-  let problems: readonly string[] = [];
-  for (const attempt of ['first', 'second'] as const) {
-    const rounds = Array.from({ length: ROUNDS }, runAll);
-    const suite = typical(rounds);
-    const all = rounds.map(({ wallS }) => wallS.toFixed(1)).join(', ');
-    console.log(
-      `${suite.passed} scenarios: ${suite.wallS.toFixed(1)} s, median of ${all}; ${suite.cpuS.toFixed(1)} s of CPU`,
-    );
-    problems = missedBySuite(suite);
-    if (problems.length === 0) break;
-    console.log(`\nover the budget at the ${attempt} try:`);
-    for (const problem of problems) console.log(`  ${problem}`);
-  }
-  const words = `at least ${SUITE_BUDGET.scenarios} scenarios within ${SUITE_BUDGET.wallS} s`;
+  const suite = runAll();
+  console.log(`${suite.passed} scenarios: ${suite.wallS.toFixed(1)} s; ${suite.cpuS.toFixed(1)} s of CPU`);
+  const problems = missedBySuite(suite);
+  for (const problem of problems) console.log(`  ${problem}`);
+  const words = `at least ${SUITE_BUDGET.scenarios} scenarios, with ${SUITE_BUDGET.msEach} ms of CPU for each`;
   console.log(`\n${problems.length === 0 ? 'within' : 'NOT within'} the budget: ${words}`);
   return problems.length === 0 ? 0 : 1;
-}
-
-/** Returns the median times, the lowest number of passed scenarios and the highest number of failed ones. */
-function typical(rounds: readonly Suite[]): Suite {
-  return {
-    passed: Math.min(...rounds.map(({ passed }) => passed)),
-    failed: Math.max(...rounds.map(({ failed }) => failed)),
-    wallS: median(rounds.map(({ wallS }) => wallS)),
-    cpuS: median(rounds.map(({ cpuS }) => cpuS)),
-  };
 }
 
 function runAll(): Suite {
@@ -85,11 +65,12 @@ export function countsIn(report: string): Pick<Suite, 'passed' | 'failed'> {
 }
 
 /** Returns one sentence for each limit that the suite misses. A missing figure also misses its limit. */
-export function missedBySuite({ passed, failed, wallS }: Omit<Suite, 'cpuS'>): readonly string[] {
-  const { scenarios, wallS: most } = SUITE_BUDGET;
+export function missedBySuite({ passed, failed, cpuS }: Omit<Suite, 'wallS'>): readonly string[] {
+  const { scenarios, msEach } = SUITE_BUDGET;
   const problems: string[] = [];
   if (failed !== 0) problems.push(`${failed} scenarios failed`);
   if (!(passed >= scenarios)) problems.push(`${passed} scenarios, at least ${scenarios} are asked for`);
-  if (!(wallS <= most)) problems.push(`${wallS.toFixed(1)} s for all of them, at most ${most} s are allowed`);
+  const ms = (1_000 * cpuS) / (passed + failed);
+  if (!(ms <= msEach)) problems.push(`${ms.toFixed(0)} ms for each, at most ${msEach} ms are allowed`);
   return problems;
 }
