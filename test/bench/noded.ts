@@ -27,7 +27,7 @@ const GUESTS = [
  * A real noded locks its memory for each request, which is most of the cost. No service of a lab may do that: see
  * host/boot.sh. So it is started without systemd, and the command fails unless its memory is locked.
  */
-const RESTART_NODED = `systemctl stop ganeti-noded && ganeti-noded &&
+const RESTART_NODED = `/usr/lib/ganeti/daemon-util stop ganeti-noded && ganeti-noded &&
   grep -E '^VmLck:\\s+[1-9]' "/proc/$(cat /run/ganeti/ganeti-noded.pid)/status"`;
 
 /** Exit code 1 if the budget is missed. */
