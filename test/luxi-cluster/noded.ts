@@ -69,7 +69,8 @@ function takeFingerprint(cluster: Cluster, node: ClusterNode): string {
   );
   const disks = mirrored.map((instance) => ({ uuid: formatDiskUuid(instance) }));
   const devices = describeMirrors(cluster, node, disks).map((device) => JSON.stringify(device));
-  return [...listGuests(cluster, node).map(({ name }) => name), ...devices, 'complete'].join('\n');
+  // noded escapes the end of each line.
+  return [...listGuests(cluster, node).map(({ name }) => name), ...devices, 'complete'].join('\\n');
 }
 
 function killProcess(instance: ClusterInstance, node: ClusterNode): void {

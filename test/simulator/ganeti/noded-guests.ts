@@ -85,7 +85,8 @@ export function takeFingerprint(ganeti: Ganeti, ganetiHost: GanetiHost): string 
     const status = readDrbdStatus(ganeti, ganetiHost, name);
     return [name, status?.is_degraded, status?.ldisk_status, status?.sync_percent === null].join(' ');
   });
-  return [...guests, ...devices, 'complete'].join('\n');
+  // noded escapes the end of each line.
+  return [...guests, ...devices, 'complete'].join('\\n');
 }
 
 /** What `drbdmeta` reads, also without a device. `copies`: words such as `0:xenvg/VOLUME_meta`. */
