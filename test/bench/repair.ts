@@ -38,12 +38,14 @@ export async function benchRepair(): Promise<number> {
     return 1;
   }
   await makePackage();
-  const large = await worldThatLost(NODES, INSTANCES);
+  // Large worlds of one process have the same addresses, so one ends before the next begins.
   const small = await worldThatLost(NODES, INSTANCES / 10);
+  const fewer = await callsOfOnePlan(small).finally(small.close);
+  const large = await worldThatLost(NODES, INSTANCES);
   try {
     let problems: readonly string[] = [];
     for (const attempt of ['first', 'second'] as const) {
-      problems = await measureAndCheck(large, small);
+      problems = await measureAndCheck(large, fewer);
       if (problems.length === 0) break;
       console.log(`\nover the budget at the ${attempt} try:`);
       for (const problem of problems) console.log(`  ${problem}`);
@@ -53,14 +55,12 @@ export async function benchRepair(): Promise<number> {
     return problems.length === 0 ? 0 : 1;
   } finally {
     await large.close();
-    await small.close();
   }
 }
 
-async function measureAndCheck(large: RepairWorld, small: RepairWorld): Promise<readonly string[]> {
+async function measureAndCheck(large: RepairWorld, fewer: readonly string[]): Promise<readonly string[]> {
   const [ours, harep] = await measure(large);
   const calls = await callsOfOnePlan(large);
-  const fewer = await callsOfOnePlan(small);
   console.log(`\none node of ${NODES} lost, ${INSTANCES} instances: median of ${ROUNDS}`);
   console.log(line('gnt-ha repair --dry-run', ours));
   console.log(line('harep --dry-run', harep));
