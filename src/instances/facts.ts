@@ -113,4 +113,6 @@ export interface ObservedInstance {
   readonly guests: readonly Guest[];
   /** The nodes on which it may have a process, and that did not answer. */
   readonly unseenOn: readonly string[];
+  /** A migration has failed, and its target does not answer. So nobody could prove the guest gone if its node died. */
+  readonly hasSilentTarget?: true;
 }

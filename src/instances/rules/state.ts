@@ -134,6 +134,12 @@ export function listUnseenNodes(sighting: Sighting): readonly string[] {
   return unanswered.filter((node) => node === instance.primary || possible.includes(node));
 }
 
+/** Whether the death of its primary node would leave the guest unknown. Scenario: `a-silent-target-of-a-migration-ends-the-protection`. */
+export function hasSilentTarget(sighting: Sighting): boolean {
+  if (sighting.failedMigration === undefined) return false;
+  return listUnseenNodes({ ...sighting, guests: [] }).some((node) => node !== sighting.instance.primary);
+}
+
 /**
  * Returns the nodes whose answers are needed. Only a migration takes a guest to another node behind Ganeti's back.
  * Without a trace of one, a node that is switched off must not hold up all failovers.

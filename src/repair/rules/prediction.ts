@@ -120,7 +120,8 @@ function findRisk(
   if (action.kind === 'wait' && action.wait === 'no-resources') return 'no-room';
   if (action.kind !== 'repair' || action.step !== 'failover') return 'blocked';
   if (facts.hasLastingExport === true) return 'backup-runs';
-  return observed.state.kind === 'unknown' || observed.mirror === 'unknown' ? 'unknown' : undefined;
+  const isUnknown = observed.state.kind === 'unknown' || observed.mirror === 'unknown';
+  return isUnknown || observed.hasSilentTarget === true ? 'unknown' : undefined;
 }
 
 /** `facts`: those from before the failure, because the job that copies a mirror would die with the primary node. */

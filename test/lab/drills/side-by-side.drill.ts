@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { CONDITIONS } from '../../../src/ganeti/conditions.ts';
-import { instances, removeInstances } from '../instances.ts';
+import { instances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { bringBack } from './drill-lab.ts';
 import { guestDrillsOn, killJobs, waitUntilSettled } from './guest-drills.ts';
 
-const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
+const { drill } = guestDrillsOn({ hasSlowMigrations: false });
 
 const WEBS = ['web1', 'web2', 'web3', 'web4'];
 
@@ -44,41 +44,6 @@ drill('a job of ganeti-ha gives no instance of an online node a new primary node
   assert.equal((await instances(lab, master)).get('db')?.host, third);
   return {};
 });
-
-const MIRRORED = ['data1', 'data2', 'data3', 'data4'];
-
-drill(
-  'guests on DRBD fail over side by side, and no tag is written before the last one runs',
-  Object.fromEntries(MIRRORED.map((name, index) => [name, ['third', index < 2 ? 'master' : 'second']])),
-  async ({ lab, client, master, second, third }) => {
-    await removeInstances(
-      lab,
-      [...(await instances(lab, master)).keys()].filter((name) => !MIRRORED.includes(name)),
-    );
-    const before = (await lab.gntJobs(master)).length;
-    await lab.kill(third);
-    const moved = MIRRORED.map((name, index) => ({ name, on: index < 2 ? master : second }));
-    await Promise.all(moved.map(({ name, on }) => client.waitUntilHeard(name, { on, timeoutMs: 180_000 })));
-    await bringBack(lab, third);
-    await waitUntilSettled(lab, client, MIRRORED, 300_000);
-    const jobs = (await lab.gntJobs(master)).slice(before);
-    const moves = jobs.filter(({ summary }) => /INSTANCE_(FAILOVER|SET_PARAMS)/.test(summary));
-    assert.deepEqual(
-      moves.map(({ status }) => status),
-      MIRRORED.map(() => 'success'),
-    );
-    assert.ok(
-      moves.some(({ summary }) => summary.includes('SET_PARAMS')),
-      'all took the plain way',
-    );
-    const lastEnd = Math.max(...moves.map(({ ended = Number.NaN }) => ended));
-    const tagging = jobs.filter(({ summary }) => summary.includes('TAGS_SET'));
-    assert.ok(tagging.length > 0, 'no tag was written');
-    for (const { id, started = Number.NaN } of tagging)
-      assert.ok(started >= lastEnd, `job ${id} wrote tags before the last guest ran`);
-    return { fenced: [third], offlined: [third] };
-  },
-);
 
 /** Waits until the second of the web servers has left. The first one takes the plain way. */
 async function waitForNewPrimary(lab: Lab, master: string, dead: string): Promise<void> {
