@@ -3,7 +3,7 @@
 import type { Env } from '../env/env.ts';
 import { UNCHANGED_FILE } from '../env/paths.ts';
 import type { Problem } from '../ocf/result.ts';
-import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
+import { cibIdentity, hasRingChangedWithin, ringIdentity } from '../pacemaker/membership.ts';
 import { isNumber, isText, readStateFile } from '../state/state-file.ts';
 
 /**
@@ -45,8 +45,15 @@ export function unresolvedProblems(env: Env): readonly Problem[] | undefined {
     : undefined;
 }
 
-/** Returns the current marks. Call it before a pass, or a change during the pass would be missed. */
+/** Pacemaker shows a new membership only after its DC has written it, perhaps after an election (run, 3.0.0). */
+const CATCH_UP_MS = 10_000;
+
+/**
+ * Returns the current marks. Call it before a pass, or a change during the pass would be missed. Undefined if the result
+ * of this pass must not be reused, because Pacemaker may still show the old membership.
+ */
 export function readChangeMarks(env: Env): ChangeMarks | undefined {
+  if (hasRingChangedWithin(env, CATCH_UP_MS)) return undefined;
   const ring = ringIdentity(env);
   const cib = cibIdentity(env);
   return ring === undefined || cib === undefined ? undefined : { ring, cib };
