@@ -50,10 +50,10 @@ const CATCH_UP_MS = 10_000;
 
 /**
  * Returns the current marks. Call it before a pass, or a change during the pass would be missed. Undefined if the result
- * of this pass must not be reused, because Pacemaker may still show the old membership.
+ * of this pass must not be reused. `trigger`: the action. Only a monitor can come before Pacemaker knows a new membership.
  */
-export function readChangeMarks(env: Env): ChangeMarks | undefined {
-  if (hasRingChangedWithin(env, CATCH_UP_MS)) return undefined;
+export function readChangeMarks(env: Env, trigger?: string): ChangeMarks | undefined {
+  if (trigger === 'monitor' && hasRingChangedWithin(env, CATCH_UP_MS)) return undefined;
   const ring = ringIdentity(env);
   const cib = cibIdentity(env);
   return ring === undefined || cib === undefined ? undefined : { ring, cib };

@@ -140,14 +140,9 @@ function afterPass(title: string, body: (machine: Machine) => void): void {
   onMachine(title, (machine) => {
     machine.put(RING, Buffer.alloc(8, 1));
     machine.put(CIB, '<cib/>');
-    rememberUnchanged(machine.env, readMarksLater(machine), PROBLEMS);
+    rememberUnchanged(machine.env, readChangeMarks(machine.env), PROBLEMS);
     body(machine);
   });
-}
-
-/** As if the membership had lasted for a while. */
-function readMarksLater({ env }: Machine): ReturnType<typeof readChangeMarks> {
-  return readChangeMarks({ ...env, clock: { ...env.clock, now: () => Date.now() + 11_000 } });
 }
 
 function unresolved(machine: Machine, laterMs = 0): readonly Problem[] | undefined {
@@ -192,15 +187,15 @@ for (const text of [
 }
 
 afterPass('the result is not used if the membership changed during the pass', (machine) => {
-  const changeMarks = readMarksLater(machine);
+  const changeMarks = readChangeMarks(machine.env);
   machine.put(RING, Buffer.alloc(8, 3));
   rememberUnchanged(machine.env, changeMarks, []);
   assert.equal(unresolved(machine), undefined);
 });
 
-afterPass('the result of a pass just after a change of the membership is not reused', (machine) => {
+afterPass('the result of a monitor just after a change of the membership is not reused', (machine) => {
   machine.put(RING, Buffer.alloc(8, 3));
-  rememberUnchanged(machine.env, readChangeMarks(machine.env), []);
+  rememberUnchanged(machine.env, readChangeMarks(machine.env, 'monitor'), []);
   assert.equal(unresolved(machine), undefined);
 });
 
