@@ -15,6 +15,8 @@ const KILLS = 50;
 
 const PREFIX = 'ganeti:watcher:autorepair:';
 
+const SUSPEND = `${PREFIX}suspend`;
+
 /** Kills the daemon and starts it again, after a pause that is never the same. */
 const KILL = `i=0
 while [ $i -lt ${KILLS} ]; do
@@ -26,8 +28,9 @@ done`;
 drill('a maintenance daemon that is killed fifty times repairs each instance once', async ({ lab, mark }) => {
   const master = await masterOf(lab);
   const [, victim = ''] = lab.hosts.filter((host) => host !== master);
-  const created = Array.from({ length: 20 }, (_, index): NewInstance => {
-    return { name: `web${index + 1}`, template: 'sharedfile', host: victim };
+  // A daemon that is killed while it submits jobs does not log them. So web0 waits, and shows that the last one logs.
+  const created = Array.from({ length: 21 }, (_, index): NewInstance => {
+    return { name: `web${index}`, template: 'sharedfile', host: victim, tags: index === 0 ? [SUSPEND] : [] };
   });
   await addInstances(lab, created);
   await lab.exec(master, ['gnt-cluster', 'add-tags', `${PREFIX}failover`]);
@@ -36,6 +39,7 @@ drill('a maintenance daemon that is killed fifty times repairs each instance onc
   const { stdout } = await lab.exec(master, KILL, { timeoutMs: 300_000, check: false });
   const killed = stdout.split('\n').filter((line) => line === 'killed').length;
   assert.equal(killed, KILLS);
+  await lab.exec(master, ['gnt-instance', 'remove-tags', fullName('web0'), SUSPEND]);
   const all = await lab.waitFor(
     'every repair to have its result',
     async () => {
