@@ -49,7 +49,8 @@ export function followGuests(
     if (kind === 'running' || kind === 'paused')
       seen.set(name, { node, pid, seenMs: observation.askedMs, ring: view?.ring });
     if (last === undefined) continue;
-    if (kind === 'busy') seen.set(name, last);
+    // A QEMU that dies while it is asked does not answer. Scenario: `a-crash-counts-although-one-pass-got-no-answer`.
+    if (kind === 'busy' || kind === 'unknown') seen.set(name, last);
     // ganeti-watcher may be faster than the next round. Scenario: `a-crash-counts-although-the-watcher-was-faster`.
     const isReplaced = kind === 'running' && pid !== undefined && last.pid !== undefined && pid !== last.pid;
     if ((observed.state.kind === 'down' && observed.state.isPoweredOff !== true) || isReplaced)
