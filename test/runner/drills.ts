@@ -16,10 +16,9 @@ const LABS = isVagrant ? 1 : 2;
 
 /** Each takes more than five minutes. They start first, in this order, so that none of them runs alone at the end. */
 const LONG =
-  `remote ok-is-proven away bring-back check crashes faulty-node guests hooks incidents layouts left-behind maintenance
-  migrations mirrors prediction reboots upgrades repair repair-interrupted shunning side-by-side strangers told watchdog`.split(
-    /\s+/,
-  );
+  `ok-is-proven incidents away maintenance resyncs broken-mirrors remote upgrades crashes reboots told migrations check
+  faulty-node drbd keeps-power bring-back full-mode hooks layouts left-behind mirrors repair-interrupted shunning
+  side-by-side side-by-side-drbd guests strangers watchdog`.split(/\s+/);
 
 /** These hold a promise in seconds. The load of a second lab would count as the product's time. */
 const ALONE = ['good-words', 'killed-qemu'];
