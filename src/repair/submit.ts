@@ -1,36 +1,25 @@
 // Turns a repair plan into Ganeti jobs and submits them.
 
-import { failOverIfUnmoved, failOverInSteps, OLD_COPY_REASON, startIfUp } from '../ganeti/conditions.ts';
+import { OLD_COPY_REASON } from '../ganeti/conditions.ts';
 import { submitManyJobs } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import {
-  type Destination,
-  delay,
-  failover,
-  ignoringInstancePolicy,
   type JobDependencies,
   type JobReason,
-  migrate,
-  move,
   type Opcode,
   OpcodeRefusedError,
-  reinstall,
   removeTags,
-  replaceSecondary,
   setTags,
   type TagTarget,
   withDependencies,
   withReasonElement,
 } from '../ganeti/opcodes.ts';
-import { breaksPolicy } from '../placement/rules/broken.ts';
 import { openEvacuations } from '../state/incident-tags.ts';
 import type {
-  Action,
   NotSubmitted,
   PolicySource,
   RepairFacts,
   RepairInstance,
-  RepairLimits,
   RepairPlan,
   Submitted,
   TagChange,
@@ -38,10 +27,9 @@ import type {
 import type { RepairSnapshot } from './load.ts';
 import { canDefer, formatDeferred, includeDeferred } from './rules/deferred.ts';
 import { addRecords, findGivenUpTags } from './rules/departure.ts';
-import { STORAGE } from './rules/diagnose.ts';
 import { formatJobSource, isUrgent } from './rules/jobs.ts';
 import { isRecovering, orderUrgentSteps } from './rules/order.ts';
-import { permits } from './rules/policy.ts';
+import { buildStepOpcodes, type RepairAction } from './step-opcodes.ts';
 import { readStartTag, readTag } from './tags.ts';
 
 /** A job to submit. */
@@ -141,86 +129,6 @@ function findRepairId(tag: string): string | undefined {
   const read = readTag(tag);
   if (read?.kind === 'pending') return read.pending.id;
   return read?.kind === 'result' ? read.result.id : readStartTag(tag);
-}
-
-type RepairAction = Extract<Action, { kind: 'repair' }>;
-
-/** Ganeti enforces the limits for failovers, because all failovers are submitted at once. */
-interface StepContext extends Pick<RepairFacts, 'nowMs' | 'iallocator' | 'limits'> {
-  /** The text for Ganeti's reason trail. */
-  readonly because: string;
-  /** How long the job waits before its first step. */
-  readonly delaySeconds: number;
-  /** A failover that lets others run beside it. */
-  readonly isInSteps?: boolean;
-}
-
-/** The opcodes of one step. Throws OpcodeRefusedError. */
-export function buildStepOpcodes(
-  action: RepairAction,
-  instance: RepairInstance,
-  context: StepContext,
-): readonly Opcode[] {
-  const { step, pending, target } = action;
-  const why: JobReason = {
-    source: formatJobSource(pending.id),
-    text: `${step} of ${instance.name}: ${context.because}`,
-    nowMs: context.nowMs,
-    ...(isUrgent(step) ? { limits: failoverLimits(action, instance, context.limits) } : {}),
-  };
-  const to = target ?? instance.secondary;
-  const strict =
-    context.isInSteps === true && to !== undefined
-      ? failOverInSteps(instance.name, to, why)
-      : opcodesOf(action, instance, context.iallocator, why);
-  const ops = breaksPolicy(action.broken) ? ignoringInstancePolicy(strict) : strict;
-  return context.delaySeconds > 0 ? [delay(context.delaySeconds, why), ...ops] : ops;
-}
-
-/** Ganeti's rate limits for failovers and starts: in the whole cluster, and to the node that takes the instance. */
-function failoverLimits(
-  { step, target }: RepairAction,
-  { template, primary, secondary }: RepairInstance,
-  { cluster, node }: RepairLimits,
-): Readonly<Record<string, number>> {
-  const to = step === 'start' ? primary : template === 'drbd' ? secondary : target;
-  return {
-    'gnt-ha failovers': cluster,
-    ...(to === undefined ? {} : { [`gnt-ha failovers to ${to}`]: node }),
-  };
-}
-
-function opcodesOf(
-  { step, pending, start, target }: RepairAction,
-  instance: RepairInstance,
-  iallocator: string,
-  why: JobReason,
-): readonly Opcode[] {
-  const { name, adminState, template } = instance;
-  const isShared = STORAGE[template] === 'shared';
-  const otherNode: Destination =
-    target === undefined ? { kind: 'allocated', by: iallocator } : { kind: 'node', name: target };
-  const to: Destination = isShared ? otherNode : { kind: 'secondary' };
-  switch (step) {
-    case 'start':
-      return [startIfUp(name, why)];
-    case 'replace-secondary':
-      return [replaceSecondary(name, { kind: 'allocated', by: iallocator }, why)];
-    case 'migrate': {
-      // Ganeti migrates only running instances. A failover moves one that is down, and starts it if it should run.
-      if (adminState !== 'up' || instance.observed.state.kind === 'down') return [failover(name, to, why)];
-      return [migrate(name, to, { allowFailover: permits(pending.type, 'failover') }, why)];
-    }
-    case 'failover':
-      return failOverIfUnmoved(name, instance.primary, to, why);
-    case 'move':
-      if (target === undefined) throw new OpcodeRefusedError('OP_INSTANCE_MOVE', '', 'node');
-      return [move(name, target, why)];
-    case 'reinstall':
-      return reinstall(name, { iallocator, up: adminState === 'up', start }, why);
-    default:
-      return step satisfies never;
-  }
 }
 
 export type PassAttempt = Submitted | NotSubmitted;

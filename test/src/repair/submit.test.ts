@@ -9,7 +9,8 @@ import type { RepairFacts, RepairInstance, RepairType, StepKind } from '../../..
 import { toRepairJob } from '../../../src/repair/load-jobs.ts';
 import { findTagFailures } from '../../../src/repair/rules/jobs.ts';
 import { planAhead } from '../../../src/repair/rules/plan.ts';
-import { buildStepOpcodes, type JobRequest, submitAll, submitPlan } from '../../../src/repair/submit.ts';
+import { buildStepOpcodes } from '../../../src/repair/step-opcodes.ts';
+import { type JobRequest, submitAll, submitPlan } from '../../../src/repair/submit.ts';
 import { clusterOf, instance, job, NOW_MS, offliningBy, P, planned } from './small-cluster.ts';
 
 const tags = [`${P}failover`];

@@ -1,0 +1,101 @@
+// The opcodes of each step of a repair.
+
+import { failOverIfUnmoved, failOverInSteps, startIfUp } from '../ganeti/conditions.ts';
+import {
+  type Destination,
+  delay,
+  failover,
+  ignoringInstancePolicy,
+  type JobReason,
+  migrate,
+  move,
+  type Opcode,
+  OpcodeRefusedError,
+  reinstall,
+  replaceSecondary,
+} from '../ganeti/opcodes.ts';
+import { breaksPolicy } from '../placement/rules/broken.ts';
+import type { Action, RepairFacts, RepairInstance, RepairLimits } from './facts.ts';
+import { STORAGE } from './rules/diagnose.ts';
+import { formatJobSource, isUrgent } from './rules/jobs.ts';
+import { permits } from './rules/policy.ts';
+
+export type RepairAction = Extract<Action, { kind: 'repair' }>;
+
+/** Ganeti enforces the limits for failovers, because all failovers are submitted at once. */
+interface StepContext extends Pick<RepairFacts, 'nowMs' | 'iallocator' | 'limits'> {
+  /** The text for Ganeti's reason trail. */
+  readonly because: string;
+  /** How long the job waits before its first step. */
+  readonly delaySeconds: number;
+  /** A failover that lets others run beside it. */
+  readonly isInSteps?: boolean;
+}
+
+/** The opcodes of one step. Throws OpcodeRefusedError. */
+export function buildStepOpcodes(
+  action: RepairAction,
+  instance: RepairInstance,
+  context: StepContext,
+): readonly Opcode[] {
+  const { step, pending, target } = action;
+  const why: JobReason = {
+    source: formatJobSource(pending.id),
+    text: `${step} of ${instance.name}: ${context.because}`,
+    nowMs: context.nowMs,
+    ...(isUrgent(step) ? { limits: failoverLimits(action, instance, context.limits) } : {}),
+  };
+  const to = target ?? instance.secondary;
+  const strict =
+    context.isInSteps === true && to !== undefined
+      ? failOverInSteps(instance.name, to, why)
+      : opcodesOf(action, instance, context.iallocator, why);
+  const ops = breaksPolicy(action.broken) ? ignoringInstancePolicy(strict) : strict;
+  return context.delaySeconds > 0 ? [delay(context.delaySeconds, why), ...ops] : ops;
+}
+
+/** Ganeti's rate limits for failovers and starts: in the whole cluster, and to the node that takes the instance. */
+function failoverLimits(
+  { step, target }: RepairAction,
+  { template, primary, secondary }: RepairInstance,
+  { cluster, node }: RepairLimits,
+): Readonly<Record<string, number>> {
+  const to = step === 'start' ? primary : template === 'drbd' ? secondary : target;
+  return {
+    'gnt-ha failovers': cluster,
+    ...(to === undefined ? {} : { [`gnt-ha failovers to ${to}`]: node }),
+  };
+}
+
+function opcodesOf(
+  { step, pending, start, target }: RepairAction,
+  instance: RepairInstance,
+  iallocator: string,
+  why: JobReason,
+): readonly Opcode[] {
+  const { name, adminState, template } = instance;
+  const isShared = STORAGE[template] === 'shared';
+  const otherNode: Destination =
+    target === undefined ? { kind: 'allocated', by: iallocator } : { kind: 'node', name: target };
+  const to: Destination = isShared ? otherNode : { kind: 'secondary' };
+  switch (step) {
+    case 'start':
+      return [startIfUp(name, why)];
+    case 'replace-secondary':
+      return [replaceSecondary(name, { kind: 'allocated', by: iallocator }, why)];
+    case 'migrate': {
+      // Ganeti migrates only running instances. A failover moves one that is down, and starts it if it should run.
+      if (adminState !== 'up' || instance.observed.state.kind === 'down') return [failover(name, to, why)];
+      return [migrate(name, to, { allowFailover: permits(pending.type, 'failover') }, why)];
+    }
+    case 'failover':
+      return failOverIfUnmoved(name, instance.primary, to, why);
+    case 'move':
+      if (target === undefined) throw new OpcodeRefusedError('OP_INSTANCE_MOVE', '', 'node');
+      return [move(name, target, why)];
+    case 'reinstall':
+      return reinstall(name, { iallocator, up: adminState === 'up', start }, why);
+    default:
+      return step satisfies never;
+  }
+}
