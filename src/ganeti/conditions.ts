@@ -64,8 +64,9 @@ export function failOverIfUnmoved(
 /**
  * A failover from an offline node. Ganeti's failover locks that node until the instance has started. These steps unlock
  * it before the start, and are less work. Ganeti checks nothing about `target` before it moves the instance: see
- * src/repair/rules/order.ts. For DRBD it must be the secondary node. The admin state never changes. So after an interruption the
- * instance should run and does not, and it is started as after a crash. Throws OpcodeRefusedError.
+ * src/repair/rules/order.ts. For DRBD it must be the secondary node.
+ * The admin state never changes. So after an interruption the instance should run and does not, and it is started as
+ * after a crash. Throws OpcodeRefusedError.
  * Scenario: `failovers-side-by-side-survive-the-death-of-the-master`.
  */
 export function failOverInSteps(instance: string, target: string, why: JobReason): readonly Opcode[] {

@@ -52,14 +52,15 @@ export function orderUrgentSteps<Step extends UrgentStep>(
         (left, right) => Number(waitsForDrbd(left)) - Number(waitsForDrbd(right)),
       );
       const followers = findFollowers(sorted, facts);
+      const following = new Set(followers.map(({ step }) => step));
       // DRBD refuses the start while it believes in its peer. Ganeti's failover would wait for that with the dead node's lock.
       // Scenario: `failovers-of-drbd-run-side-by-side-when-drbd-has-noticed-the-death`.
       const isHeld = ({ instance }: Step): boolean => instance.observed.isSecondaryConnected === true;
       return {
         after: underWay.flatMap((job) => (job.rank > own ? [job.id] : [])),
-        plain: sorted.filter((step) => !followers.some((follower) => follower.step === step)),
+        plain: sorted.filter((step) => !following.has(step)),
         inSteps: followers.filter(({ step }) => !isHeld(step)),
-        held: followers.map(({ step }) => step).filter(isHeld),
+        held: [...following].filter(isHeld),
       };
     });
 }
@@ -122,11 +123,12 @@ function findFollowers<Step extends UrgentStep>(
       nodes.get(target ?? '')?.hasBridges === true,
   );
   // An earlier pass has submitted the first one.
-  const hasLeader = facts.jobs.some(
-    ({ status, step, repair }) => status === 'unfinished' && step === 'failover' && repair !== undefined,
-  );
+  const hasLeader =
+    facts.jobs.some(
+      ({ status, step, repair }) => status === 'unfinished' && step === 'failover' && repair !== undefined,
+    ) && isRecovering(facts);
   return [...Map.groupBy(possible, ({ instance }) => instance.primary).values()].flatMap((group) => {
-    if (hasLeader && isRecovering(facts)) return group.map((step) => ({ step, leader: undefined }));
+    if (hasLeader) return group.map((step) => ({ step, leader: undefined }));
     const [leader, ...others] = group;
     return group.length < MIN_SIDE_BY_SIDE ? [] : others.map((step) => ({ step, leader }));
   });
