@@ -44,6 +44,7 @@ const DOC = 'usr/share/doc/ganeti-ha';
 const NODE_HOOKS = [
   'cluster-rename-post',
   'node-add-post',
+  'node-add-pre',
   'node-modify-post',
   'node-modify-pre',
   'node-remove-post',

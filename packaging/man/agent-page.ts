@@ -39,7 +39,7 @@ export function agentPage(agent: AgentDescription, { version, date }: Edition): 
     verbatim(agent.examples.pcs),
     heading('EXIT REASONS'),
     paragraph(
-      'crm_mon and pcs status show one line for a failure or a degraded state. The line begins with one of these codes.',
+      'gnt-ha status and Pacemaker show one line for a failure or a degraded state. The line begins with one of these codes.',
     ),
     ...reasonsOf(agent.name).map(([code, words]) => entry(code, [`${words}.`])),
     heading('SIMULATION'),

@@ -33,12 +33,10 @@ export function fencePage({ version, date }: Edition): string {
     entry('0', ['The action succeeded. Of status: the node is on.']),
     entry('1', ['The action failed, or the state of the node is unknown. Standard error says why.']),
     entry('2', ['Of status: the node is off.']),
-    heading('EXAMPLE PCS'),
-    verbatim(
-      'pcs stonith create fence-ganeti fence_ganeti pcmk_action_limit=-1 \\\n    meta resource-stickiness=1000',
-    ),
+    heading('EXAMPLE'),
+    verbatim('gnt-ha setup --fence ganeti-oob'),
     heading('SEE ALSO'),
-    paragraph('gnt-node(8), gnt-cluster(8), gnt-ha(8), stonith_admin(8), pcs(8)'),
+    paragraph('gnt-node(8), gnt-cluster(8), gnt-ha(8), stonith_admin(8)'),
   ]);
 }
 

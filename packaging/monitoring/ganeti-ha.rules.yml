@@ -39,7 +39,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.cluster }} has no quorum"
-          description: "No failed node is marked offline, and the master stops. Bring nodes back. See: crm_mon -1"
+          description: "No failed node is marked offline, and the master stops. Bring nodes back. See: gnt-ha status"
           page: /usr/share/ganeti-ha/docs/reasons/GNH102.md
 
       - alert: GanetiHaNoMaster
@@ -105,7 +105,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.node }} is down, and its fencing failed"
-          description: "Nothing replaces this node until it is fenced. Check its fence device. See: pcs stonith history"
+          description: "Nothing replaces this node until it is fenced. Check its fence device. See: gnt-ha status"
           page: /usr/share/ganeti-ha/docs/reasons/GNH303.md
 
       - alert: GanetiHaPausedForLong

@@ -42,7 +42,7 @@ export interface PacemakerSetup {
 export interface AgentSetup {
   /** The name for constraints: the id of the clone, if there is one. */
   readonly id: string;
-  /** The name for `pcs resource update`. */
+  /** The id of the resource itself. */
   readonly primitive: string;
   /** `ganeti-node`, `ganeti-master` or `ganeti-master-promotable`. */
   readonly type: string;

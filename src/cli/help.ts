@@ -30,9 +30,12 @@ export const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>>
     readmit: { summary: 'set a repaired node online', example: 'readmit --bring-back node3' },
     repair: { summary: 'repair instances now, or show how their repairs stand', example: 'repair status' },
     release: { summary: 'go on although too many nodes have failed at once', example: 'release node3' },
+    fence: { summary: 'cut the power of a node', example: 'fence node3' },
+    cleanup: { summary: 'let Pacemaker try again, and end what holds it back', example: 'cleanup' },
   },
   'Planned work:': {
     maintenance: { summary: 'empty a node for a reboot, and use it again', example: 'maintenance node3 on' },
+    switchover: { summary: 'move the master role', example: 'switchover node2' },
     pause: { summary: 'hold back repairs and fencing', example: 'pause --for 2h --reason "new switches"' },
     resume: { summary: 'end a pause', example: 'resume --all' },
   },

@@ -3,7 +3,9 @@
 import { Command, CommanderError } from 'commander';
 import type { CommandIo, Env, LogLevel } from '../env/env.ts';
 import { checkCommand } from './check.ts';
+import { cleanupCommand } from './cleanup.ts';
 import { explainCommand } from './explain.ts';
+import { fenceCommand } from './fence.ts';
 import { harepCommand } from './harep.ts';
 import { findHelp } from './help.ts';
 import { incidentsCommand } from './incidents.ts';
@@ -20,6 +22,7 @@ import { reportCommand } from './report.ts';
 import { setupCommand } from './setup.ts';
 import { type Subcommand, USAGE_ERROR } from './shared.ts';
 import { statusCommand } from './status.ts';
+import { switchoverCommand } from './switchover.ts';
 import { overwriteText, type Terminal } from './terminal.ts';
 import { historyCommand, whyCommand } from './why.ts';
 
@@ -44,7 +47,10 @@ export const SUBCOMMANDS: readonly Subcommand[] = [
   readmitCommand,
   repairCommand,
   releaseCommand,
+  fenceCommand,
+  cleanupCommand,
   maintenanceCommand,
+  switchoverCommand,
   pauseCommand,
   resumeCommand,
   metricsCommand,

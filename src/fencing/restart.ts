@@ -1,8 +1,9 @@
 // Has a fence device started again when its BMC is back.
 
 import type { Env } from '../env/env.ts';
-import type { Placement } from '../pacemaker/cib.ts';
-import { enableResource, forgetFailedStarts } from '../pacemaker/cleanup.ts';
+import { type Placement, readStoredConfiguration } from '../pacemaker/cib.ts';
+import { applyChange, deleteElement, enableResource, forgetFailedStarts } from '../pacemaker/cleanup.ts';
+import { childOf, childrenOf } from '../pacemaker/tools.ts';
 import { type ConfiguredDevice, isWaitDevice } from './devices.ts';
 import { listNamedNodes } from './rules.ts';
 import { canBeTried, readLocalFencingSetup, tryConfiguredDevice } from './trial.ts';
@@ -19,6 +20,8 @@ export async function restartAnsweringDevices(
   env: Env,
   { brokenDevices, bans }: Placement,
 ): Promise<readonly string[]> {
+  if (bans.some(({ kind, resource }) => kind === 'banned' && isWaitDevice(resource)))
+    await freeWaitDevices(env);
   if (brokenDevices.length === 0) return [];
   // Pacemaker skips each level with a disabled device. So no node could be fenced.
   for (const id of brokenDevices.filter(isWaitDevice))
@@ -34,4 +37,12 @@ export async function restartAnsweringDevices(
     return kind !== 'no-answer' && (await forgetFailedStarts(env, device.id, failed)) ? [device.id] : [];
   };
   return (await Promise.all(devices.filter(({ id }) => brokenDevices.includes(id)).map(restart))).flat();
+}
+
+/** A member cannot use a device that is banned there. A constraint that names other resources too is not ours to delete. */
+async function freeWaitDevices(env: Env): Promise<void> {
+  const constraints = childrenOf(childOf(await readStoredConfiguration(env), 'constraints'), 'rsc_location');
+  for (const { id = '', rsc = '' } of constraints.map(({ attributes }) => attributes))
+    if (isWaitDevice(rsc) && (await applyChange(env, deleteElement('rsc_location', id))).kind === 'done')
+      env.log('info', `the rule ${id} was deleted, because each fencing needs ${rsc}`);
 }

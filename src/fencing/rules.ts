@@ -159,7 +159,7 @@ function findFault(device: FenceDevice): string | undefined {
       return `With the option ${name} the device of one node would be used for another. Leave it out`;
     if (CHOOSES_ACTION.test(name)) return `The option ${name} could switch a healthy node off. Leave it out`;
     if (DOES_MORE.test(name) && !isPasswordProgram(name, value))
-      return `With the option ${name} a trial could do more than ask. Add it after the setup, with pcs stonith update`;
+      return `With the option ${name} a trial could do more than ask. Leave it out`;
     if (/[\p{Cc}\p{Zl}\p{Zp}]/u.test(value))
       return `The value of ${name} has a line break or a control character`;
     if (/\s/.test(value) && !MAY_HAVE_BLANKS.test(name))

@@ -111,7 +111,7 @@ function toNameMatch(name: string, all: ReadonlyMap<string, NameCandidates>): Na
   const found = all.get(name)?.nodes ?? [];
   const how = all.get(name)?.how ?? 'exact';
   const [node, ...others] = found;
-  const remedy = `Set its name: crm_attribute -N PCMK-NAME -n ${GANETI_NAME_ATTRIBUTE} -v ${name}`;
+  const remedy = 'Run on the master: gnt-ha setup';
   if (node === undefined) {
     const text = `no Pacemaker node is ${name}, by exact name, short name or attribute ${GANETI_NAME_ATTRIBUTE}`;
     return { kind: 'none', text, remedy };
@@ -121,7 +121,7 @@ function toNameMatch(name: string, all: ReadonlyMap<string, NameCandidates>): Na
       id === undefined ? entryName : `${entryName} (id ${id})`,
     );
     const text = `several Pacemaker nodes could be ${name}: ${list.join(', ')}`;
-    return { kind: 'ambiguous', text, remedy: how === 'attribute' ? remedy : removalAdvice(found) };
+    return { kind: 'ambiguous', text, remedy: how === 'attribute' ? remedy : REMOVE_OLD_ENTRY };
   }
   const attribute = ganetiNameAttributeOf(node);
   if (attribute !== '' && !isSameNode(attribute, name) && !isShortNameOf(attribute, name)) {
@@ -139,17 +139,8 @@ function toNameMatch(name: string, all: ReadonlyMap<string, NameCandidates>): Na
   return { kind: 'mapped', pacemaker: node.name, how };
 }
 
-/**
- * If two entries have the same name, an attribute cannot distinguish them: Pacemaker's tools set it for both. Only
- * the id can (2.1.5 and 3.0, tried). The old entry is the offline one. If both are offline, corosync.conf has the id
- * of the right one.
- */
-function removalAdvice(found: readonly NamedNode[]): string {
-  const old = found.filter(({ online }) => online === false);
-  const [only] = old;
-  const id = old.length === 1 && found.length === 2 ? only?.id : undefined;
-  return `Remove the old entry: crm_node --remove=${id ?? 'ID'} --force`;
-}
+/** If two entries have the same name, an attribute cannot distinguish them: Pacemaker's tools set it for both. */
+const REMOVE_OLD_ENTRY = 'Remove the old entry: gnt-ha cleanup';
 
 function ganetiNameAttributeOf(node: NamedNode): string {
   return node.attributes[GANETI_NAME_ATTRIBUTE]?.trim() ?? '';

@@ -140,6 +140,6 @@ async function askNode(
     .slice(0, MAX.problems)
     .map((problem) => addOrigin(problem, node));
   if (valid.some(({ source }) => source === NODE_MONITOR)) return { found };
-  const text = `The monitor of ganeti-node has not run lately on ${node}, so the problems of that node are not known. See: crm_mon -1`;
+  const text = `The monitor of ganeti-node has not run lately on ${node}, so the problems of that node are not known. See: gnt-ha explain GNH381`;
   return { found, silence: { code: 'GNH381', node, text, isPublic: true } };
 }

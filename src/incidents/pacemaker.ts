@@ -90,11 +90,12 @@ export async function observeSwitchover(env: Env, ssconf: Ssconf): Promise<Obser
   return { preferences, able: [...preferences.keys()], obstacles, tried, isOpen: open !== undefined };
 }
 
-/** Asks Pacemaker to move the master role, and does not wait for it. */
+/** Asks Pacemaker to move the master role, and does not wait for it. `trigger`: for the event log. */
 export async function requestSwitchover(
   env: Env,
   { to, text }: SwitchoverStep,
   { preferences, tried }: ObservedSwitchover,
+  trigger = 'maintd',
 ): Promise<Attempt> {
   const open = preferences.get(to);
   if (open === undefined) return failure(`Pacemaker cannot start the role on ${to}`);
@@ -102,7 +103,7 @@ export async function requestSwitchover(
   const record: Switchovers = { tried: [...tried, to], atMs: env.clock.now(), open };
   const written = env.files.write(SWITCHOVERS, JSON.stringify(record));
   if (written.kind === 'failed') return written;
-  appendEvents(env, 'maintd', [{ event: 'master-handed-over', to, text }]);
+  appendEvents(env, trigger, [{ event: 'master-handed-over', to, text }]);
   return await setAttributeOf(env, open.node, open.name, open.value, TIMEOUT_MS);
 }
 

@@ -87,8 +87,9 @@ async function checkOpcode(env: Env, call: LuxiCall, name: string): Promise<Gate
     ignoresMirror: op.ignore_consistency === true,
   });
   if (danger === undefined) return PASS;
-  const node = pacemakerNameOf(membership.view.names, danger.unproven ?? '');
-  const remedy = node === undefined ? 'See: gnt-ha repair status' : adviseProof(node);
+  const node = danger.unproven ?? '';
+  const isKnown = pacemakerNameOf(membership.view.names, node) !== undefined;
+  const remedy = isKnown ? adviseProof(node) : 'See: gnt-ha repair status';
   const force = `To do it all the same, add: --reason=${FORCE_REASON}`;
   return {
     kind: 'refusal',

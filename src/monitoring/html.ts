@@ -20,7 +20,7 @@ export function html(
 }
 
 /** A command in a message. It ends with the sentence, or before a comma, a semicolon or a bracket. */
-const COMMAND = /\b((?:gnt-[a-z]+|pcs|crm_mon) .*?)(?=[.,](?:\s|$)|;|\s\(|\)|$)/s;
+const COMMAND = /\b((?:gnt-[a-z]+|journalctl|systemctl) .*?)(?=[.,](?:\s|$)|;|\s\(|\)|$)/s;
 
 /** Makes commands stand out, because they are what an administrator has to do. */
 export function messageHtml(text: string): Html {

@@ -137,11 +137,9 @@ async function stopAfterError(
 function internalError(env: Env, call: OcfCall, error: unknown): ActionResult {
   const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
   env.log('error', `GNH011 internal error in ${call.action}: ${text}`);
-  // Pacemaker's commands need the name of the resource. Clone instances have a number behind it, such as `:0`.
-  const resource = call.instance.replace(/:\d+$/, '');
   return actionFailure(
     'GNH011',
-    `Internal error in ${call.action} (${error instanceof Error ? error.message : text}); it was not completed. See the log, then run: pcs resource cleanup ${resource}`,
+    `Internal error in ${call.action} (${error instanceof Error ? error.message : text}); it was not completed. See the log, then run: gnt-ha cleanup`,
   );
 }
 

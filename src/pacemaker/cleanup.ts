@@ -1,6 +1,9 @@
-// Makes Pacemaker forget failures whose cause has passed, as `pcs resource cleanup` does.
+// Makes Pacemaker forget failures whose cause has passed, and ends settings that hold it back.
 
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { escapeXml } from '../ocf/metadata.ts';
+import { describeOutcome } from './tools.ts';
 
 const TIMEOUT_MS = 30_000;
 
@@ -10,7 +13,8 @@ async function runTool(env: Env, program: string, ...args: string[]): Promise<st
   return outcome.kind === 'exited' && outcome.code === 0 ? outcome.stdout : undefined;
 }
 
-async function isPacemakerIdle(env: Env): Promise<boolean> {
+/** Whether Pacemaker starts, stops and fences nothing now. False also if it does not answer. */
+export async function isPacemakerIdle(env: Env): Promise<boolean> {
   const dc = (await runTool(env, 'crmadmin', '--quiet', '--dc_lookup'))?.trim();
   return !!dc && (await runTool(env, 'crmadmin', '--status', dc))?.includes('S_IDLE') === true;
 }
@@ -40,6 +44,27 @@ export async function forgetFailedStarts(env: Env, id: string, nodes: readonly s
     ),
   );
   return outputs.some((output) => output !== undefined);
+}
+
+/** Like `forgetFailedStarts`, for the failures of all actions on one node. */
+export async function forgetFailCounts(env: Env, id: string, node: string): Promise<void> {
+  const pattern = `--pattern=^fail-count-${id}#`;
+  await runTool(env, 'crm_attribute', `--node=${node}`, '--lifetime=reboot', pattern, '--delete');
+}
+
+/** A command that changes Pacemaker's configuration. */
+export type Change = readonly [program: string, ...args: string[]];
+
+/** `name`: of the XML element, such as `nvpair`. */
+export function deleteElement(name: string, id: string): Change {
+  return ['cibadmin', '--delete', '--xml-text', `<${name} id="${escapeXml(id)}"/>`];
+}
+
+export async function applyChange(env: Env, [program, ...args]: Change): Promise<Attempt> {
+  const outcome = await env.run({ program, args, timeoutMs: TIMEOUT_MS });
+  return outcome.kind === 'exited' && outcome.code === 0
+    ? DONE
+    : failure(`${program}: ${describeOutcome(outcome)}`);
 }
 
 export async function enableResource(env: Env, id: string): Promise<boolean> {

@@ -54,8 +54,8 @@ export async function listUsableDevices(
 /** Longer than the 120 s that stonith_admin gives a device. */
 const POWER_TIMEOUT_MS = 300_000;
 
-/** Why ganeti-ha asks for a fencing: a rehearsal, a node that stays away, or a fault that the node has reported. */
-const PURPOSES = ['rehearsal', 'missing', 'fault'] as const;
+/** Why ganeti-ha asks for a fencing: a rehearsal, a node that stays away, a fault that the node has reported, or `gnt-ha fence`. */
+const PURPOSES = ['rehearsal', 'missing', 'fault', 'person'] as const;
 
 type Purpose = (typeof PURPOSES)[number];
 
@@ -92,7 +92,7 @@ export function findLastFencing(
   return ended.toSorted((a, b) => (b.completedMs ?? 0) - (a.completedMs ?? 0))[0];
 }
 
-/** For a node whose fencing has failed. `name`: Pacemaker's. A false confirmation lets instances run twice. */
+/** For a node whose fencing has failed. A false confirmation lets instances run twice. */
 export function adviseFencingByHand(name: string): string {
-  return `Repair its fence device. Or cut its power by hand, and only then run: stonith_admin --confirm ${name}`;
+  return `Repair its fence device. Or cut its power by hand, and only then run: gnt-ha recover ${name}`;
 }

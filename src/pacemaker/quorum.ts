@@ -1,6 +1,8 @@
 // Asks the running Corosync for its votes. Its file does not say whether a quorum device votes.
 
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { readCorosyncConf } from './corosync-conf.ts';
 import { describeOutcome } from './tools.ts';
 
 export interface Votes {
@@ -38,4 +40,18 @@ export async function queryVotes(env: Env): Promise<VotesAnswer> {
     needed,
     byNode: new Map(rows.map(([, id = '', votes]) => [id, Number(votes)])),
   };
+}
+
+/**
+ * With `two_node`, a node that has booted alone has no quorum until it has seen the other one (votequorum(5),
+ * `wait_for_all`). Call this only when that node is proven off. Does nothing in other clusters.
+ */
+export async function stopWaitingForSecondNode(env: Env): Promise<Attempt> {
+  const corosync = readCorosyncConf(env);
+  if (corosync.kind === 'unknown' || !corosync.conf.twoNode) return DONE;
+  const args = ['-s', 'quorum.cancel_wait_for_all', 'u8', '1'];
+  const outcome = await env.run({ program: 'corosync-cmapctl', args, timeoutMs: TIMEOUT_MS });
+  return outcome.kind === 'exited' && outcome.code === 0
+    ? DONE
+    : failure(`Corosync may still wait for it: ${describeOutcome(outcome)}. Run the same command again`);
 }

@@ -89,7 +89,7 @@ export function keepProperties(present: XmlElement | undefined): { xml: string; 
     if (pair === undefined) return line;
     if (pair.attributes.value !== wanted)
       conflicts.push(
-        `Your property ${name}=${pair.attributes.value} stays. For ganeti-ha this is better: crm_attribute -n ${name} -v ${wanted}`,
+        `Your property ${name}=${pair.attributes.value} stays. For ganeti-ha the value ${wanted} is better.`,
       );
     return '';
   });

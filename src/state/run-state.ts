@@ -12,6 +12,7 @@ import {
   NO_VOTING,
   NO_VOTING_ENV,
   NODE_STARTED,
+  OLD_CONFIG_ACCEPTED,
   PROMOTABLE_STARTED,
 } from '../env/paths.ts';
 import { isOwnerRunning, ownerLine } from '../env/process.ts';
@@ -159,4 +160,17 @@ export function rememberOffline({ files }: Env, serial: number): void {
 
 export function forgetOffline({ files }: Env): void {
   if (files.stat(KNOWN_OFFLINE).kind === 'file') files.remove(KNOWN_OFFLINE);
+}
+
+/** The consent is for the failure of now, not for a later one. */
+const OLD_CONFIG_ACCEPTED_MS = 600_000;
+
+/** For ten minutes, the master role starts on this node as with `stale_config=allow`. */
+export function acceptOldConfiguration({ files }: Env): Attempt {
+  return files.write(OLD_CONFIG_ACCEPTED, '');
+}
+
+export function isOldConfigurationAccepted({ files, clock }: Env): boolean {
+  const file = files.stat(OLD_CONFIG_ACCEPTED);
+  return file.kind === 'file' && Math.abs(clock.now() - file.mtimeMs) < OLD_CONFIG_ACCEPTED_MS;
 }

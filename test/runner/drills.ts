@@ -16,7 +16,7 @@ const LABS = isVagrant ? 1 : 2;
 
 /** Each takes more than five minutes. They start first, in this order, so that none of them runs alone at the end. */
 const LONG =
-  `ok-is-proven incidents away maintenance resyncs broken-mirrors remote upgrades crashes reboots told migrations check
+  `ok-is-proven incidents away year maintenance resyncs broken-mirrors remote upgrades crashes reboots told migrations check
   faulty-node drbd keeps-power bring-back full-mode hooks layouts left-behind mirrors repair-interrupted shunning
   side-by-side side-by-side-drbd guests strangers watchdog`.split(/\s+/);
 

@@ -77,12 +77,12 @@ function assessOffline(predictions: readonly Prediction[]): Finding {
 }
 
 function assessIsolation({ isolated }: CheckFacts): Finding {
-  if (isolated.kind === 'unknown') return unknown(isolated.message, 'See: crm_mon -1');
+  if (isolated.kind === 'unknown') return unknown(isolated.message, 'See: systemctl status pacemaker');
   return isolated.fenced.length === 0
     ? ok('a node without quorum would fence no other node')
     : warning(
         'a node that loses its network would try to fence the healthy nodes',
-        'Run: pcs property set no-quorum-policy=stop',
+        'To set no-quorum-policy=stop again: gnt-ha cleanup',
       );
 }
 

@@ -12,6 +12,7 @@ import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import type { Readiness } from '../node-hook.ts';
 import {
+  adviseSetting,
   type CheckFacts,
   type Finding,
   failed,
@@ -171,14 +172,14 @@ function describeMissing(name: string, unresponsive: readonly string[]): Finding
       )
     : failed(
         `no other member has a fence device, or a complete level, for ${name}`,
-        'Create or enable one, or remove its ban. See: pcs stonith; pcs constraint',
+        'If one is disabled or banned: gnt-ha cleanup. To make one: gnt-ha setup --fence AGENT',
       );
 }
 
 /** These succeed only if the node is down anyway, or never alone. */
 const HARMLESS_AGENTS = ['fence_kdump', 'fence_watchdog'];
 
-const CORRECT = 'Correct it at once, or switch it off: pcs stonith disable';
+const CORRECT = adviseSetting('Correct the device at once');
 
 /** `way`: devices whose success together counts as a fencing. */
 function findHarm(
@@ -191,10 +192,7 @@ function findHarm(
     .filter(({ agent }) => !HARMLESS_AGENTS.includes(agent));
   const [first] = devices;
   if (first !== undefined && !devices.some(cutsPower))
-    return failed(
-      `${first.id} does not cut the power, so the instances of ${name} could run twice`,
-      `${CORRECT} ${first.id}`,
-    );
+    return failed(`${first.id} does not cut the power, so the instances of ${name} could run twice`, CORRECT);
   const trials = [...readiness.values()].flatMap((answer) => answer.trials);
   return findWorst(
     devices.filter(cutsPower).map((configured) => {
@@ -206,7 +204,7 @@ function findHarm(
         ? `${id} says that ${name} is off, but it runs: the device belongs to another machine`
         : (findAmbiguousTarget(configured) ??
           findForeignBmc(name, bmcAddresses.get(id) ?? [], readiness.get(name)?.bmcAddresses ?? []));
-      return text === undefined ? undefined : failed(text, `${CORRECT} ${id}`);
+      return text === undefined ? undefined : failed(text, CORRECT);
     }),
   );
 }
@@ -240,7 +238,10 @@ function assessTrials(
     };
   }
   if (trials.some(({ result }) => result.kind === 'off') && !cutsPower(device))
-    return unknown(`${id} says that ${name} is cut off already`, 'See: pcs stonith config');
+    return unknown(
+      `${id} says that ${name} is cut off already`,
+      adviseSetting('Check its address and its plug'),
+    );
   const { options } = aimAt(device, name);
   const waitSeconds = ['delay', 'power_wait'].reduce(
     (sum, option) => sum + (Number(options[option]) || 0),

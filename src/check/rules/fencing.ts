@@ -1,5 +1,6 @@
 // The questions of `gnt-ha check` about fencing.
 
+import { RUN_CLEANUP } from '../../cluster/rules/successors.ts';
 import { formatMinute, listSome } from '../../env/format.ts';
 import { BMC_PASSWORD_FILE } from '../../env/paths.ts';
 import { type ConfiguredDevice, canHoldFencing } from '../../fencing/devices.ts';
@@ -17,6 +18,7 @@ import { HOLD_TEXTS, MAX_ATTEMPTS } from '../../pacemaker/holds.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 import { collectFencingFacts, type FencingPlan, planFencing } from './fencing-plan.ts';
 import {
+  adviseSetting,
   type CheckFacts,
   CONFIGURATION_UNREADABLE,
   type Finding,
@@ -35,7 +37,7 @@ import {
 
 const NO_STARTUP_FENCING = warning(
   'startup-fencing is off. After a start of the cluster, Pacemaker takes a missing node for stopped without fencing it, although that node may still be the master',
-  'Run: pcs property set startup-fencing=true',
+  RUN_CLEANUP,
 );
 
 /** Can each node be fenced? Without fencing no dead node is marked offline. */
@@ -45,7 +47,7 @@ export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
     if (answer.kind === 'unavailable') return pacemakerUnavailable(facts);
     if (answer.state.stonithEnabled)
       return facts.setup?.hasStartupFencing === false ? NO_STARTUP_FENCING : ok('fencing is on');
-    const remedy = 'When each node has a fence device, run: pcs property set stonith-enabled=true';
+    const remedy = 'Switch it on: gnt-ha setup --fence AGENT';
     return facts.snapshot.settings.evidence === 'lost'
       ? warning('fencing is off, and you allow to go on without it: an instance may run twice', remedy)
       : failed('fencing is off, so no dead node is marked offline', remedy);
@@ -103,14 +105,14 @@ function assessDevices(plans: Plans, { fencing }: PacemakerSetup, { bmcAddresses
     findWorst([
       shared === undefined
         ? undefined
-        : failed(shared, 'Correct the address, the plug or pcmk_host_list. See: pcs stonith config'),
+        : failed(shared, adviseSetting('Correct the address, the plug or pcmk_host_list')),
       ...[...plans.values()].map(({ deviceProblem }) => deviceProblem),
     ]) ?? ok('another member could cut the power of each node')
   );
 }
 
 function assessAnswers(plans: Plans, { unmonitored }: PacemakerSetup, { fencing }: CheckFacts): Finding {
-  if (fencing.kind === 'unknown') return unknown(fencing.message, 'See: crm_mon -1');
+  if (fencing.kind === 'unknown') return unknown(fencing.message, 'See: systemctl status pacemaker');
   const used = [...new Set([...plans.values()].flatMap(({ devices }) => devices))];
   const ofMonitors = used.map((id) => {
     const state = fencing.report.devices.get(id);
@@ -122,7 +124,7 @@ function assessAnswers(plans: Plans, { unmonitored }: PacemakerSetup, { fencing 
     return unmonitored.includes(id)
       ? warning(
           `Pacemaker never asks ${id} whether it works`,
-          `Run: pcs stonith update ${id} op monitor interval=60s`,
+          adviseSetting('Add a monitor with interval=60s'),
         )
       : undefined;
   });
@@ -149,7 +151,7 @@ function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup,
   if (hasty.length < nodes.length && setup.givesUpFencing)
     return failed(
       'Pacemaker gives up a fencing that a pause holds back, so a dead node would stay unfenced after the pause',
-      `Run: pcs property set ${MAX_ATTEMPTS.property}=${MAX_ATTEMPTS.value}`,
+      adviseSetting(`Set ${MAX_ATTEMPTS.property}=${MAX_ATTEMPTS.value}`),
     );
   const held = fenceEvents.find(({ status, heldFor }) => status === 'pending' && heldFor !== undefined);
   if (held?.heldFor !== undefined)
@@ -197,7 +199,7 @@ function assessLoggedSecret(device: ConfiguredDevice): Finding | undefined {
     ? undefined
     : warning(
         `${option} of ${device.id} is in Pacemaker's configuration and log`,
-        `Move it into a file on each node: cibsecret stash ${device.id} ${option}`,
+        'A password goes into a file on each node with: gnt-ha setup --password-file FILE. For other secrets see security.md',
       );
 }
 
@@ -210,7 +212,7 @@ function formatOptions(options: Readonly<Record<string, string>>): string {
 /** Pacemaker forgets its fencing history when the whole cluster stops. So a node without an entry is no problem. */
 function assessLastFencing(state: ClusterState, nodes: readonly string[]): Finding {
   if (!state.fenceHistoryKnown)
-    return unknown('the fencing history is not known', 'See: stonith_admin -H "*"');
+    return unknown('the fencing history is not known', 'See: journalctl -u pacemaker');
   const last = nodes.flatMap((node) => findLastFencing(state, node) ?? []);
   const failures = last.filter(({ status }) => status === 'failed');
   const isAwaited = ({ target }: { readonly target: string }): boolean =>

@@ -210,6 +210,11 @@ export function unknown(text: string, remedy: string): Finding {
   return { status: 'unknown', text, remedy };
 }
 
+/** The remedy for a setting in Pacemaker that differs from the documented one. `change`: what must be done. */
+export function adviseSetting(change: string): string {
+  return `${change}. If you configure Pacemaker by hand, see configure.md. Otherwise run: gnt-ha setup`;
+}
+
 export const NO_PACEMAKER = { key: 'no-pacemaker', subject: '' } as const;
 
 /** The answer to every question about Pacemaker while it does not answer. */

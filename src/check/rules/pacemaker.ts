@@ -2,12 +2,13 @@
 
 import { countTolerableFailures, listMayBeOff } from '../../cluster/rules/quorum.ts';
 import { isInMaintenanceMode } from '../../cluster/rules/snapshot.ts';
-import { areMastersSame, explainUnmanaged } from '../../cluster/rules/successors.ts';
+import { areMastersSame, RUN_CLEANUP } from '../../cluster/rules/successors.ts';
 import { listSome } from '../../env/format.ts';
 import { is } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
 import type { AgentSetup } from '../read-cib.ts';
 import {
+  adviseSetting,
   type CheckFacts,
   CONFIGURATION_UNREADABLE,
   type Finding,
@@ -55,12 +56,9 @@ function findUnmanaged({ placement, snapshot }: CheckFacts): Finding | undefined
   if (instance.blocked)
     return failed(
       `the stop of ${[id, ...nodes].join(' on ')} has failed`,
-      `To try the agent again now: pcs resource cleanup ${id}`,
+      'To try the agent again now: gnt-ha cleanup',
     );
-  return failed(
-    `Pacemaker does not manage ${[id, ...nodes].join(' on ')}`,
-    explainUnmanaged(instance, listPacemakerNodes(snapshot)).remedy,
-  );
+  return failed(`Pacemaker does not manage ${[id, ...nodes].join(' on ')}`, RUN_CLEANUP);
 }
 
 function findWrongAgents(agents: readonly AgentSetup[]): Finding {
@@ -74,13 +72,13 @@ function findWrongAgents(agents: readonly AgentSetup[]): Finding {
       const ids = resources.map(({ id }) => id);
       return failed(
         `${ids.join(' and ')} do the same, and disturb each other`,
-        `Delete all but one: pcs resource delete ${ids.at(-1)}`,
+        'Delete all but one, with the tool that made them',
       );
     }
   if (!node.cloned)
     return failed(
       `${node.id} is no clone, so it runs on one node only`,
-      `Run: pcs resource clone ${node.id} meta notify=true interleave=true`,
+      'Make it a clone, with the tool that made it: see configure.md',
     );
   return ok('ganeti-node and the master role are configured');
 }
@@ -92,7 +90,7 @@ function assessNotify(agents: readonly AgentSetup[]): Finding {
     ? ok('Pacemaker reports fenced nodes at once')
     : warning(
         `${first.id} has no notify=true, so a dead node is marked offline up to 20 s later`,
-        `Run: pcs resource meta ${first.id} notify=true`,
+        adviseSetting('Set notify=true'),
       );
 }
 
@@ -103,7 +101,7 @@ function assessNoNotify(agents: readonly AgentSetup[]): Finding {
     ? ok('no failover waits for a notification of a remote node')
     : warning(
         `${notified.id} has notify=true. With remote nodes, this can delay a failover by two minutes`,
-        `Run: pcs resource meta ${notified.id} notify=false`,
+        adviseSetting('Set notify=false'),
       );
 }
 
@@ -114,7 +112,7 @@ function findNeverRetried({ setup }: CheckFacts): Finding | undefined {
   if (ids.length === 0) return undefined;
   return warning(
     `Pacemaker never tries ${listSome(ids)} again after a failed start, because failure-timeout is not set`,
-    `${SETUP}. For a resource that you made yourself: crm_resource -r ${ids[0]} --meta -p failure-timeout -v 10min`,
+    adviseSetting('Set failure-timeout=10min'),
   );
 }
 
@@ -123,28 +121,24 @@ function findShortTimeouts(agents: readonly AgentSetup[]): Finding {
   if (unwatched !== undefined)
     return failed(
       `${unwatched.primitive} has no monitor`,
-      `Run: pcs resource update ${unwatched.primitive} op monitor interval=20s timeout=30s`,
+      adviseSetting('Add one with interval=20s and timeout=30s'),
     );
   const short = agents.flatMap(({ primitive, short: timeouts }) =>
     (timeouts ?? []).map((timeout) => ({ primitive, ...timeout })),
   );
-  const [first] = short;
-  if (first !== undefined) {
+  if (short.length > 0) {
     const texts = short.map(
       ({ primitive, operation, seconds, neededSeconds }) =>
         `${primitive} ${operation} ${seconds} s instead of ${neededSeconds} s`,
     );
-    return warning(
-      `too short: ${texts.join(', ')}`,
-      `Run: pcs resource update ${first.primitive} op ${first.operation} timeout=${first.neededSeconds}s`,
-    );
+    return warning(`too short: ${texts.join(', ')}`, adviseSetting('Raise these timeouts'));
   }
   const withoutTimeouts = agents.find(({ short: timeouts }) => timeouts === undefined);
   return withoutTimeouts === undefined
     ? ENOUGH_TIME
     : unknown(
         `${withoutTimeouts.type} does not say how much time it needs`,
-        `See: crm_resource --show-metadata ocf:ganeti:${withoutTimeouts.type}`,
+        'Install the package ganeti-ha again',
       );
 }
 
@@ -167,31 +161,27 @@ function assessConstraints({ setup }: CheckFacts): Finding {
   const master = setup.agents.find(({ type }) => type === 'ganeti-master');
   const node = setup.agents.find(({ type }) => type === 'ganeti-node');
   if (master === undefined || node === undefined) return ok('none are needed');
-  const run = 'Run: pcs constraint';
   if (!colocation)
-    return warning(
-      `${master.id} may run where ${node.id} does not`,
-      `${run} colocation add ${master.id} with ${node.id}`,
-    );
+    return warning(`${master.id} may run where ${node.id} does not`, adviseSetting('Add the colocation'));
   if (!candidates)
     return warning(
       'Pacemaker may try the master role on nodes that are no master candidates',
-      `${run} location ${master.id} rule score=-INFINITY ganeti-master-candidate eq false`,
+      adviseSetting('Add the rule on ganeti-master-candidate'),
     );
   if (order === 'mandatory')
     return warning(
       `the order is mandatory, so a failed monitor of ${node.id} restarts the master role`,
-      `Delete the order: pcs constraint order remove ${master.id}. Then add it with kind=Optional`,
+      adviseSetting('Give the order kind=Optional'),
     );
   if (order === 'none')
     return warning(
       `${master.id} may start before ${node.id}`,
-      `${run} order start ${node.id} then start ${master.id} kind=Optional`,
+      adviseSetting('Add an order with kind=Optional'),
     );
   if (!manualFailover)
     return warning(
       'Pacemaker does not follow a manual gnt-cluster master-failover',
-      `${run} location ${master.id} rule score=5000 ganeti-master-moved eq true`,
+      adviseSetting('Add the rule on ganeti-master-moved'),
     );
   return ok('order, colocation and rules are as documented');
 }
@@ -200,7 +190,7 @@ function assessQuorum(facts: CheckFacts): Finding {
   const { answer } = facts.snapshot.cluster;
   if (answer.kind === 'unavailable') return pacemakerUnavailable(facts);
   const { votes, snapshot } = facts;
-  if (votes.kind === 'unknown') return unknown(votes.message, 'See: corosync-quorumtool');
+  if (votes.kind === 'unknown') return unknown(votes.message, 'See: systemctl status corosync');
   const off = listMayBeOff(snapshot);
   const down = answer.state.nodes
     .filter(({ type, online, pending }) => type === 'member' && !online && !pending)
@@ -209,7 +199,7 @@ function assessQuorum(facts: CheckFacts): Finding {
   const remedy =
     away.length > 0
       ? `Bring back ${away.join(', ')}`
-      : 'Add a node, set two_node, or start the quorum device. See: corosync-quorumtool';
+      : 'Add a node, set two_node, or start the quorum device: see two-nodes.md';
   if (!answer.state.quorum) return failed('this partition has no quorum', remedy);
   const mayFail = countTolerableFailures(votes, snapshot.cluster, off);
   return mayFail === 0
@@ -223,7 +213,7 @@ function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
   if (corosync.kind === 'unknown') return unknown(corosync.message, 'Run gnt-ha as root on a cluster node');
   const { nodes, twoNode, others } = corosync.conf;
   const edit = (setting: string): string =>
-    `Set ${setting} in the section quorum of ${COROSYNC_CONF} on all nodes. Then run: corosync-cfgtool -R`;
+    `Set ${setting} in the section quorum of ${COROSYNC_CONF} on all nodes. Then restart Corosync on one node after the other`;
   if (nodes > 2 && twoNode)
     return failed(`two_node is set, but there are ${nodes} nodes`, edit('two_node: 0'));
   if (nodes !== 2) return ok('not a cluster of two nodes');
@@ -252,7 +242,7 @@ function assessLinks(facts: CheckFacts): Finding {
     links.includes(false) ? (listPacemakerNodes(snapshot).find((node) => node.id === id)?.name ?? id) : [],
   );
   if (broken.length > 0)
-    return warning(`a link of Corosync to ${listSome(broken)} is down`, 'See: corosync-cfgtool -n');
+    return warning(`a link of Corosync to ${listSome(broken)} is down`, 'See: journalctl -u corosync');
   const fewest = Math.min(...detection.peers.map(({ links }) => links.length));
   return fewest > 1
     ? ok(`Corosync reaches each member over ${fewest} links`)
@@ -296,10 +286,7 @@ function assessMaster(facts: CheckFacts): Finding {
 function assessPause(facts: CheckFacts): Finding {
   const { cluster, overrides } = facts.snapshot;
   if (cluster.answer.kind === 'ok' && cluster.answer.state.maintenanceMode)
-    return failed(
-      'the cluster is in maintenance mode, so no node is fenced',
-      'To end it: pcs property set maintenance-mode=false',
-    );
+    return failed('the cluster is in maintenance mode, so no node is fenced', 'To end it: gnt-ha cleanup');
   if (overrides.kind === 'unknown') return unknown(overrides.message, 'See: gnt-ha pause --list');
   return (
     selectProblems(facts, hasCode('GNH320', 'GNH322'), () => true) ?? ok('no pause, no maintenance mode')

@@ -57,7 +57,7 @@ export interface NodePrediction {
   readonly blocked: string | undefined;
 }
 
-const SEE_SCHEDULER = 'See: crm_simulate --live-check --run --node-fail=NODE';
+const SEE_SETTINGS = 'If something was set by hand in Pacemaker, this names it: gnt-ha cleanup --dry-run';
 
 export function predictFailure(
   facts: CheckFacts,
@@ -65,7 +65,7 @@ export function predictFailure(
   { failed, schedule }: SimulatedFailure,
 ): Prediction {
   if (schedule.kind === 'unknown')
-    return predictNothing(failed, unknown(schedule.message, SEE_SCHEDULER), 'unknown');
+    return predictNothing(failed, unknown(schedule.message, SEE_SETTINGS), 'unknown');
   const { snapshot, votes } = facts;
   if (
     votes.kind === 'known' &&
@@ -144,12 +144,7 @@ function predictFencing(
   if (answer.kind === 'ok' && !answer.state.stonithEnabled && snapshot.settings.evidence === 'lost')
     return unfenced(undefined);
   if (!schedule.fenced.includes(target.name) || target.maintenance || setup === undefined)
-    return unfenced(
-      failure(
-        `Pacemaker would not fence ${node}`,
-        target.maintenance ? `Run: pcs node unmaintenance ${target.name}` : SEE_SCHEDULER,
-      ),
-    );
+    return unfenced(failure(`Pacemaker would not fence ${node}`, SEE_SETTINGS));
   const failing = failed.flatMap((name) => pacemakerNameOf(names, name) ?? []);
   const { by, devices, deviceProblem, answerProblem } = planFencing(
     collectFencingFacts(facts, setup.fencing, master),
@@ -213,8 +208,8 @@ function predictMaster(
   if (next === undefined || failed.includes(next) || more.length > 0) {
     const successors = successorsOf(ssconf, cluster, facts.placement);
     return successors?.able.every((node) => failed.includes(node)) === true
-      ? none(obstaclesText(successors), successors.remedy ?? SEE_SCHEDULER)
-      : none('Pacemaker would start the role on no node', SEE_SCHEDULER);
+      ? none(obstaclesText(successors), successors.remedy ?? SEE_SETTINGS)
+      : none('Pacemaker would start the role on no node', SEE_SETTINGS);
   }
   // Pacemaker starts nothing while it waits for a fencing.
   const isWaiting = failed.some((node) => findNodeState(cluster, node) === 'unknown');
@@ -224,7 +219,7 @@ function predictMaster(
       master: next,
       problem: failure(
         `ganeti-node would not run on the master ${next}, so no node would be marked offline`,
-        'See: crm_mon -1',
+        SEE_SETTINGS,
       ),
     };
   if (next === ssconf.masterNode) return { master: next, problem: undefined };

@@ -31,7 +31,7 @@ export function hasOldProof(state: ObservedNodeState | undefined): boolean {
   return state?.reasons.some(({ rule }) => rule === 'fencing-not-observed') === true;
 }
 
-/** How a person gets the proof. `name`: Pacemaker's name of the node. */
+/** How a person gets the proof. `name`: of the node. */
 export function adviseProof(name: string): string {
-  return `To cut its power: stonith_admin --fence ${name}. Only if its power is off already: stonith_admin --confirm ${name}`;
+  return `To cut its power: gnt-ha fence ${name}. Only if its power is off already: gnt-ha recover ${name}`;
 }

@@ -31,7 +31,7 @@ export function listLoweredProtection(
   });
   const remedies = [
     ...(ssconf.clusterTags.includes(REPAIR_OFF) ? [`gnt-cluster remove-tags ${REPAIR_OFF}`] : []),
-    ...(daemon === 'off' ? ['pcs resource update ganeti-master maintenance_daemon=on'] : []),
+    ...(daemon === 'off' ? ['gnt-ha cleanup'] : []),
   ];
   const off = remedies.map(
     (remedy): Problem => ({
@@ -49,7 +49,7 @@ export function findFencingOff(
 ): readonly Problem[] {
   if (answer?.kind !== 'ok' || answer.state.stonithEnabled || evidence !== 'fenced') return [];
   const text =
-    'Fencing is off; no failed node will be marked offline. Configure it, then: pcs property set stonith-enabled=true';
+    'Fencing is off; no failed node will be marked offline. Switch it on: gnt-ha setup --fence AGENT';
   return [{ code: 'GNH205', text }];
 }
 

@@ -23,6 +23,9 @@ interface Obstacle {
   readonly why: string;
 }
 
+/** The remedy for failures that Pacemaker remembers, and for all that a person has set to hold it back. */
+export const RUN_CLEANUP = 'Run: gnt-ha cleanup';
+
 type SsconfFacts = Pick<Ssconf, 'nodeList' | 'masterNode' | 'masterCandidates' | 'offlineNodes'>;
 
 /** Returns undefined if Pacemaker did not answer, or has no resource for the master role. */
@@ -46,15 +49,13 @@ export function successorsOf(
   });
   const inMaintenance = maintenanceMode ? 'the cluster is in maintenance mode' : null;
   const unmanaged = role.unmanaged === true ? explainUnmanaged(role, nodes) : undefined;
-  const stopped = role.disabled ? 'the role is disabled' : (inMaintenance ?? unmanaged?.why ?? null);
+  const stopped = role.disabled ? 'the role is disabled' : (inMaintenance ?? unmanaged ?? null);
   const free = others.filter((node) => !unable.some((obstacle) => obstacle.node === node));
   const able = stopped === null ? free : [];
   const remedy = (): string => {
-    if (role.disabled) return `Run: pcs resource enable ${role.id}`;
-    if (maintenanceMode) return 'To end it: pcs property set maintenance-mode=false';
-    if (unmanaged !== undefined) return unmanaged.remedy;
+    if (stopped !== null) return RUN_CLEANUP;
     const isUp = states.some(({ node, state }) => node === ssconf.masterNode && state === 'member');
-    return remedyFor(unable, role.id, isUp ? undefined : ssconf.masterNode);
+    return remedyFor(unable, isUp ? undefined : ssconf.masterNode);
   };
   return { able, unable, stopped, remedy: able.length > 0 ? null : remedy() };
 }
@@ -63,14 +64,9 @@ export function successorsOf(
 export function explainUnmanaged(
   { id, nodes: activeOn }: AgentInstance,
   nodes: readonly PacemakerNode[],
-): { readonly why: string; readonly remedy: string } {
+): string {
   const node = nodes.find(({ name, maintenance }) => maintenance && activeOn.includes(name));
-  return node === undefined
-    ? { why: `${id} is unmanaged`, remedy: `Run: pcs resource manage ${id}` }
-    : {
-        why: `${node.name} is in Pacemaker's maintenance mode`,
-        remedy: `Run: pcs node unmaintenance ${node.name}`,
-      };
+  return node === undefined ? `${id} is unmanaged` : `${node.name} is in Pacemaker's maintenance mode`;
 }
 
 /**
@@ -133,15 +129,12 @@ function findPlacementObstacle(
 }
 
 /** Returns the remedy for the first obstacle that can be removed at once. */
-function remedyFor(unable: readonly Obstacle[], id: string, deadMaster: string | undefined): string {
+function remedyFor(unable: readonly Obstacle[], deadMaster: string | undefined): string {
   const findFirst = (wanted: Obstacle['kind']): Obstacle | undefined =>
     unable.find(({ kind }) => kind === wanted);
-  const ban = findFirst('banned');
-  if (ban !== undefined)
-    return ban.why.includes(' cli-') ? `Run: pcs resource clear ${id}` : 'See: pcs constraint';
-  if (findFirst('failed') !== undefined) return `Run: pcs resource cleanup ${id}`;
+  if ((findFirst('banned') ?? findFirst('failed')) !== undefined) return RUN_CLEANUP;
   const nonCandidate = findFirst('no-candidate');
-  if (nonCandidate === undefined) return 'See: crm_mon -1';
+  if (nonCandidate === undefined) return 'See: gnt-ha explain GNH347';
   // Only master candidates have Ganeti's configuration, and only a running master can add candidates.
   return deadMaster === undefined
     ? `Run: gnt-node modify -C yes ${nonCandidate.node}`

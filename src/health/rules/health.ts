@@ -94,7 +94,7 @@ const LAST_VOTE = publicProblem(
 
 const NO_LUXID = publicProblem('GNH302', 'luxid does not answer on the master. See: gnt-cluster master-ping');
 
-const NO_VOTES = publicProblem('GNH301', 'Corosync does not name its votes. See: corosync-quorumtool -s');
+const NO_VOTES = publicProblem('GNH301', 'Corosync does not name its votes. See: systemctl status corosync');
 
 /** Returns the health of the cluster, its problems, and the state and the protection of each instance. */
 export function assessHealth(facts: HealthFacts): ClusterHealth {
@@ -200,7 +200,10 @@ function findDoubt(facts: HealthFacts): Problem | undefined {
   if (mayFail === null && !isRemote) return NO_VOTES;
   if (caller !== undefined) return undefined;
   if (lostMonitors === null)
-    return publicProblem('GNH301', 'Pacemaker does not say which monitors run. See: cibadmin --query');
+    return publicProblem(
+      'GNH301',
+      'Pacemaker does not say which monitors run. See: systemctl status pacemaker',
+    );
   if (!snapshot.onMaster) return undefined;
   if (instanceList === null)
     return publicProblem(
@@ -211,7 +214,7 @@ function findDoubt(facts: HealthFacts): Problem | undefined {
   if (silent.length > 0)
     return publicProblem(
       'GNH381',
-      `The monitor on ${listSome(silent)} has not reported yet. If this lasts, see: crm_mon -1`,
+      `The monitor on ${listSome(silent)} has not reported yet. If this lasts, see: gnt-ha explain GNH381`,
     );
   return checked === null
     ? publicProblem(
@@ -223,7 +226,7 @@ function findDoubt(facts: HealthFacts): Problem | undefined {
 
 function findLostMonitors({ lostMonitors, caller }: HealthFacts): readonly Problem[] {
   if (lostMonitors === null || lostMonitors.length === 0 || caller !== undefined) return [];
-  const text = `Pacemaker no longer monitors ${listSome(lostMonitors)}, so a failure may not be handled. If this lasts for two minutes, run: crm_resource --cleanup`;
+  const text = `Pacemaker no longer monitors ${listSome(lostMonitors)}, so a failure may not be handled. If this lasts for two minutes, run: gnt-ha cleanup`;
   return [publicProblem('GNH381', text)];
 }
 
@@ -232,7 +235,7 @@ function listBlockedAgents({ placement, snapshot: { cluster } }: HealthFacts): r
   const agents = placement?.instances.filter(({ type, blocked }) => type === 'ganeti-node' && blocked) ?? [];
   return [...nodesWithState(cluster, 'member')].flatMap((node) => {
     const name = pacemakerNameOf(cluster.names, node) ?? node;
-    const text = `The stop of ganeti-node has failed on ${node}, so no monitor runs there. When the cause is mended, run: crm_resource --cleanup --node ${name}`;
+    const text = `The stop of ganeti-node has failed on ${node}, so no monitor runs there. When the cause is mended, run: gnt-ha cleanup`;
     return agents.some(({ nodes }) => nodes.includes(name))
       ? [{ ...publicProblem('GNH381', text), node }]
       : [];
@@ -240,14 +243,10 @@ function listBlockedAgents({ placement, snapshot: { cluster } }: HealthFacts): r
 }
 
 /** Returns a problem if this node is in the maintenance mode of Pacemaker. */
-function findUnmanaged(
-  { cluster: { states, names } }: Inspection['snapshot'],
-  node: string,
-): Problem | undefined {
+function findUnmanaged({ cluster: { states } }: Inspection['snapshot'], node: string): Problem | undefined {
   const seen = states.find((entry) => entry.node === node);
   if (seen?.state !== 'member' || !seen.reasons.some(({ rule }) => rule === 'maintenance')) return undefined;
-  const remedy = `crm_attribute --node ${pacemakerNameOf(names, node)} --name maintenance --delete`;
-  const text = `${node} is in the maintenance mode of Pacemaker, so its failure would not be handled. To end it: ${remedy}`;
+  const text = `${node} is in the maintenance mode of Pacemaker, so its failure would not be handled. To end it: gnt-ha cleanup`;
   return { code: 'GNH335', node, text, isPublic: true };
 }
 
@@ -282,7 +281,8 @@ function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
   const { masterNode } = snapshot.ssconf;
   const gone = plan.states.flatMap(({ node, state }) => (state === 'member' ? [] : [node]));
   if (!plan.input.quorum) {
-    const remedy = gone.length === 0 ? 'See: crm_mon -1' : `Bring nodes back: ${listSome(gone)}`;
+    const remedy =
+      gone.length === 0 ? 'See: systemctl status corosync' : `Bring nodes back: ${listSome(gone)}`;
     return [publicProblem('GNH102', `This partition has no quorum, so no node is marked offline. ${remedy}`)];
   }
   const isMasterLost = findNodeState(snapshot.cluster, masterNode) === 'lost';
@@ -290,9 +290,9 @@ function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
     roleHolders?.length === 0 || isMasterLost
       ? publicProblem(
           'GNH378',
-          'Pacemaker runs the master role on no node that is up, so no instance is repaired. See: crm_mon -1',
+          'Pacemaker runs the master role on no node that is up, so no instance is repaired. See: gnt-ha explain GNH378',
         )
-      : publicProblem('GNH109', 'Pacemaker and Ganeti name different masters. See: crm_mon -1');
+      : publicProblem('GNH109', 'Pacemaker and Ganeti name different masters. See: gnt-ha explain GNH109');
   const noSuccessor = successors?.able.length === 0 && describeNoSuccessor(successors);
   return [(mastersAgree === false || isMasterLost) && masters, noSuccessor].filter(
     (found) => found !== false,

@@ -67,7 +67,7 @@ function explainStandby(problem: Problem, { cluster: { answer, names } }: Snapsh
   const isStandby =
     answer.kind === 'ok' && answer.state.nodes.some((node) => node.name === name && node.standby);
   if (problem.code !== 'GNH381' || !isStandby) return problem;
-  const text = `${problem.node} is in Pacemaker's standby, so no monitor runs there, and its problems are not known. To end that: crm_standby --node ${name} --delete`;
+  const text = `${problem.node} is in Pacemaker's standby, so no monitor runs there, and its problems are not known. To end that: gnt-ha cleanup`;
   return { ...problem, text };
 }
 

@@ -51,7 +51,7 @@ export function decideNoVoting(view: ClusterSnapshot, ssconf: Ssconf, me: string
   if (unproven.length > 0) {
     const names = unproven.map(({ node, state }) => `${node} (${state})`).join(', ');
     return refuse(
-      `${names} may still be up, so luxid and wconfd do not start without Ganeti's vote; ${counted}. Bring them back, or run: stonith_admin --fence NODE`,
+      `${names} may still be up, so luxid and wconfd do not start without Ganeti's vote; ${counted}. Bring them back, or run: gnt-ha fence NODE`,
     );
   }
   const nonMembers = view.states.flatMap(({ node, state }) =>

@@ -151,7 +151,7 @@ function describeFencingByHand(
   const name = pacemakerNameOf(names, node);
   const events = answer.kind === 'ok' && answer.state.stonithEnabled ? answer.state.fenceEvents : [];
   return events.some(({ target, status }) => target === name && status === 'failed')
-    ? `${adviseFencingByHand(name ?? node)}. `
+    ? `${adviseFencingByHand(node)}. `
     : '';
 }
 
@@ -190,7 +190,7 @@ function remedyOf(rule: OfflineBlocker, node: string, names: NameMap): string {
   switch (rule) {
     case 'evidence':
     case 'fencing':
-      return `Check its fencing: pcs stonith history show ${pacemakerNameOf(names, node) ?? node}`;
+      return `Check its fencing: gnt-ha why ${node}`;
     case 'limit':
     case 'cooldown':
     case 'candidates':
@@ -200,7 +200,7 @@ function remedyOf(rule: OfflineBlocker, node: string, names: NameMap): string {
     case 'pause-unknown':
       return 'Check: gnt-ha status';
     case 'no-quorum':
-      return 'Bring nodes back; see: crm_mon -1';
+      return 'Bring nodes back; see: gnt-ha status';
     case 'name':
       return nameRemedy(names, node);
     case 'answers':

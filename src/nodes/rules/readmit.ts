@@ -161,14 +161,14 @@ function pacemakerObjections(node: string, { cluster }: Snapshot): readonly Read
   if (state === undefined || !isFullMember(state))
     found.push({
       text: `${node} is not a member of the cluster: ${because}`,
-      remedy: 'If it is off, switch it on. See: crm_mon -1',
+      remedy: `If it is off, switch it on. See: gnt-ha why ${node}`,
     });
   const name = pacemakerNameOf(cluster.names, node);
   const events = cluster.answer.kind === 'ok' ? cluster.answer.state.fenceEvents : [];
   const isBeingFenced = events.some(({ target, status }) => target === name && status === 'pending');
   if (isBeingFenced || state?.reasons.some(({ rule }) => rule === 'unclean-online') === true)
-    found.push({ text: `${node} is about to be fenced`, remedy: 'See: pcs stonith history' });
-  if (!hasQuorum(cluster)) found.push({ text: 'this partition has no quorum', remedy: 'See: crm_mon -1' });
+    found.push({ text: `${node} is about to be fenced`, remedy: `See: gnt-ha why ${node}` });
+  if (!hasQuorum(cluster)) found.push({ text: 'this partition has no quorum', remedy: 'See: gnt-ha status' });
   return found;
 }
 

@@ -37,7 +37,6 @@ interface LivenessEvidence {
   /** The node's own answer on the network. Undefined if it was not asked. */
   readonly answer: NetworkAnswer | undefined;
   readonly isOfflineSinceProof?: boolean;
-  readonly pacemakerName?: string | undefined;
 }
 
 /** Combines Ganeti's flags, the node state by Pacemaker, and the node's answer on the network. */
@@ -106,7 +105,7 @@ function isMemberMissing(state: ObservedNodeState | undefined): boolean {
 
 function findLiveness(
   { name, offline }: ConfiguredNode,
-  { state, needsFencingProof, answer, pacemakerName, isOfflineSinceProof }: LivenessEvidence,
+  { state, needsFencingProof, answer, isOfflineSinceProof }: LivenessEvidence,
 ): { readonly life: Liveness; readonly because: string; readonly isSilent?: true } {
   const stateText = state?.reasons[0]?.text ?? 'Pacemaker reports nothing about it';
   const nodeState = state?.state;
@@ -125,7 +124,7 @@ function findLiveness(
     ? { life: 'no-reply', because: answer.what }
     : {
         life: 'not-asked',
-        because: `it is offline in Ganeti, but not fenced, so its guests may still run. ${adviseProof(pacemakerName ?? name)}`,
+        because: `it is offline in Ganeti, but not fenced, so its guests may still run. ${adviseProof(name)}`,
         isSilent: true,
       };
 }

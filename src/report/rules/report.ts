@@ -112,7 +112,7 @@ function listNotes({ nodes, instances }: FailureRecord): readonly string[] {
     ),
     ...nodes
       .filter(({ hasFailedFencing }) => hasFailedFencing)
-      .map(({ node }) => `Attempts to fence ${node} have failed. See: stonith_admin --history '*'`),
+      .map(({ node }) => `Attempts to fence ${node} have failed. See: gnt-ha check`),
     ...kept.map(({ instance, to }) => `${instance} kept running: a migration had already taken it to ${to}.`),
   ];
 }
@@ -133,6 +133,8 @@ function describeCause({ node, request, fencedMs }: FailedNode): string | undefi
       return `ganeti-ha asked for the fencing of ${node}, because the node stayed away from the cluster.`;
     case 'fault':
       return `ganeti-ha asked for the fencing of ${node}, because the node reported a fault. See: gnt-ha incidents`;
+    case 'person':
+      return `The fencing of ${node} was not Pacemaker's decision: somebody used gnt-ha fence on ${origin}.`;
     case 'other':
       return `The fencing of ${node} was not Pacemaker's decision: somebody used ${client.replace(/\.\d+$/, '')} on ${origin}.`;
     default:

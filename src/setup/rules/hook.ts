@@ -15,6 +15,8 @@ export function readNodeChange(vars: Readonly<Record<string, string | undefined>
   return isDemoted || vars.GANETI_DRAINED === 'True' ? 'demote' : undefined;
 }
 
+const FORCE = `To do it all the same, add: --reason=${FORCE_REASON}`;
+
 interface HookFacts {
   readonly nodes: readonly Pick<GanetiNode, 'name' | 'role' | 'masterCapable'>[];
   /** By Ganeti's names. Empty if Pacemaker does not answer, and then nothing is refused. */
@@ -27,11 +29,10 @@ interface HookFacts {
 export function findRefusal(node: string, change: NodeChange, facts: HookFacts): string | undefined {
   const role = facts.nodes.find(({ name }) => name === node)?.role;
   if (!facts.members.has(node) || role === 'offline') return undefined;
-  const force = `To do it all the same, add: --reason=${FORCE_REASON}`;
   if (role === 'candidate' && !hasSuccessorWithout(node, facts))
-    return `Not done: only ${node} could take the master role. First make another candidate: gnt-node modify -C yes NODE. ${force}`;
+    return `Not done: only ${node} could take the master role. First make another candidate: gnt-node modify -C yes NODE. ${FORCE}`;
   if (change === 'offline')
-    return `Not done: ${node} is up. If it is offline, a failover starts its instances a second time. To switch it off: gnt-ha maintenance ${node} on. ${force}`;
+    return `Not done: ${node} is up. If it is offline, a failover starts its instances a second time. To switch it off: gnt-ha maintenance ${node} on. ${FORCE}`;
   return undefined;
 }
 
@@ -45,15 +46,55 @@ function hasSuccessorWithout(node: string, { nodes, members, poolSize }: HookFac
   );
 }
 
+/** What Pacemaker needs to follow a removal by itself. */
+interface RemovalFacts {
+  /** The other two members would reset themselves at the next failure. */
+  readonly isNeededForWatchdog: boolean;
+  readonly mayLeave: boolean;
+}
+
+/** For a member of a cluster from `gnt-ha setup`. After its removal the master has no ssh to it, and could not stop it. */
+export function findRemovalRefusal(node: string, facts: RemovalFacts): string | undefined {
+  if (facts.isNeededForWatchdog)
+    return `Not done: the watchdog needs three votes. First add another node, or run: gnt-ha setup --qdevice HOST. ${FORCE}`;
+  return facts.mayLeave
+    ? undefined
+    : `Not done: Pacemaker on ${node} stops by itself only while all nodes are up and online, without maintenance mode. See: gnt-ha status. If the quorum allows it, first run there: systemctl disable --now pacemaker corosync. ${FORCE}`;
+}
+
+/** What Pacemaker needs to follow an addition by itself. */
+interface AdditionFacts {
+  readonly hasDevice: boolean;
+  /** `unknown`: the node has not answered in time. */
+  readonly program: 'installed' | 'missing' | 'unknown';
+}
+
+/** For a cluster from `gnt-ha setup`. Ganeti would put instances on a node whose failure nobody handles. */
+export function findAdditionRefusal(node: string, { hasDevice, program }: AdditionFacts): string | undefined {
+  const steps = [
+    ...(program === 'missing' ? ['install the package ganeti-ha there'] : []),
+    ...(hasDevice ? [] : [`give its fence device: gnt-ha setup --bmc ${node}=ADDRESS`]),
+  ];
+  return steps.length === 0
+    ? undefined
+    : `Not done: Pacemaker could not watch ${node}. First ${steps.join(', and ')}. ${FORCE}`;
+}
+
+const FOLLOW = 'If another tool made the Pacemaker cluster, use that one. Otherwise run: gnt-ha setup';
+
 /**
  * Returns what is left to do if Pacemaker's nodes differ from Ganeti's after a hook.
- * `name`: of the node in Pacemaker, if it is there.
+ * `seen`: the node in Pacemaker, if it is there. After `--readd` it is, but a new machine has not joined.
  */
-export function findAdvice(hook: string, node: string, name: string | undefined): string | undefined {
-  if (hook === 'node-add' && name === undefined)
-    return `${node} was added, but Pacemaker does not watch it yet. Run your gnt-ha setup command again. If pcs made the cluster: pcs cluster node add NODE`;
-  if (hook === 'node-remove' && name !== undefined)
-    return `${node} was removed, but Pacemaker still has it. Run your gnt-ha setup command again. If pcs made the cluster: pcs cluster node remove ${name}`;
+export function findAdvice(
+  hook: string,
+  node: string,
+  seen: Pick<PacemakerNode, 'online'> | undefined,
+): string | undefined {
+  if (hook === 'node-add' && seen?.online !== true)
+    return `${node} was added, but Pacemaker does not watch it yet. ${FOLLOW}`;
+  if (hook === 'node-remove' && seen !== undefined)
+    return `${node} was removed, but Pacemaker still has it. ${FOLLOW}`;
   return undefined;
 }
 

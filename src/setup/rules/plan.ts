@@ -128,12 +128,12 @@ export function planMembership(facts: SetupFacts): Membership {
 /** Setup changes nothing below Pacemaker in a cluster that an administrator has made. */
 function planForeignCluster({ tokenMs, watchdog, qdevice }: SetupFacts): Membership {
   const options = [
-    [tokenMs, '--token', 'pcs cluster config update totem token=MS'],
-    [watchdog, '--watchdog', 'pcs stonith sbd'],
-    [qdevice, '--qdevice', 'pcs quorum device'],
+    [tokenMs, '--token'],
+    [watchdog, '--watchdog'],
+    [qdevice, '--qdevice'],
   ] as const;
-  const [, option, command] = options.find(([value]) => value !== undefined) ?? [];
-  const text = `gnt-ha setup has not made this cluster, so ${option} cannot be used. Run: ${command}`;
+  const [, option] = options.find(([value]) => value !== undefined) ?? [];
+  const text = `gnt-ha setup has not made this cluster, so ${option} cannot be used. Set that with the tool that made the cluster`;
   return option === undefined ? { kind: 'planned', steps: [], remote: [] } : { kind: 'refused', text };
 }
 
@@ -158,7 +158,7 @@ function findQuorumRisk(
   const isVoting = running.every(({ report }) => report?.qdevice.isConnected);
   if (2 * (running.length + Number(isVoting)) > count + Number(hasQuorumDevice(conf))) return undefined;
   return hasQuorumDevice(conf) && !isVoting
-    ? 'The quorum device does not vote, so the cluster would lose quorum. See: corosync-qdevice-tool -s'
+    ? 'The quorum device does not vote, so the cluster would lose quorum. See: systemctl status corosync-qdevice'
     : TOO_MANY_NEW;
 }
 
@@ -194,7 +194,7 @@ function findObstacle(facts: SetupFacts, online: readonly SetupNode[]): string |
   const names = missing.map(({ name }) => name).join(', ');
   return missing.length === 0
     ? undefined
-    : `${foreign.name} is in a Pacemaker cluster without ${names}. Add the missing nodes: pcs cluster node add NODE`;
+    : `${foreign.name} is in a Pacemaker cluster without ${names}. Add the missing nodes with the tool that made that cluster`;
 }
 
 /** Our own file may be changed. So may the cluster of one node that has no resources. */

@@ -1,8 +1,7 @@
 // An administrator restarts services, upgrades packages and removes ganeti-ha. No real guest may notice.
 
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
@@ -11,10 +10,11 @@ import { configureBySetup } from '../configure.ts';
 import { addGuests, assertNothingLost, listenToGuests } from '../guests/guests.ts';
 import { masterOf } from '../instances.ts';
 import { closeLab, type Lab } from '../lab.ts';
-import { builtPackage, downloadedPackage } from '../layer/build.ts';
+import { downloadedPackage } from '../layer/build.ts';
 import { openOwnLab, SETTLE, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway } from './guest-drills.ts';
 import { checkHistory, type Expected, markNow } from './invariants.ts';
+import { packNewer } from './newer-package.ts';
 
 const GUESTS = [
   { name: 'shop', host: 'h1' },
@@ -24,16 +24,6 @@ const GUESTS = [
 const DEBIANS = ['ganeti', 'corosync', 'pacemaker'];
 
 let lab: Lab;
-
-/** Our package as its next version, without compression. */
-function packNewer(folder: string): string {
-  const [tree, deb] = [join(folder, 'tree'), join(folder, 'newer.deb')];
-  execFileSync('dpkg-deb', ['--raw-extract', builtPackage() ?? assert.fail('no package'), tree]);
-  const control = join(tree, 'DEBIAN/control');
-  writeFileSync(control, readFileSync(control, 'utf8').replace(/^Version: .*/m, '$&+1'));
-  execFileSync('dpkg-deb', ['--build', '-Znone', tree, deb]);
-  return deb;
-}
 
 before(async () => {
   const folder = mkdtempSync(join(tmpdir(), 'upgrades-'));
@@ -120,13 +110,13 @@ step('Ganeti, Corosync and Pacemaker are installed again on one node after the o
 
 step('the cluster is stopped on all nodes at once, as documented', async () => {
   const master = await masterOf(lab);
-  await run(master, 'gnt-ha pause && pcs property set maintenance-mode=true');
+  await run(master, 'gnt-ha pause --maintenance-mode');
   await runOnAll('systemctl stop pacemaker');
   await runOnAll('systemctl stop corosync');
   await runOnAll('systemctl start corosync pacemaker');
   const isWhole = async () => (await lab.membersOnline()).length === lab.hosts.length;
   await lab.waitFor('all nodes online', isWhole, 90_000, 1_000);
-  await run(master, 'pcs property set maintenance-mode=false && gnt-ha resume');
+  await run(master, 'gnt-ha cleanup --yes && gnt-ha resume');
   await settle();
   assert.equal(await masterOf(lab), master);
 });

@@ -4,8 +4,10 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { GanetiNode } from '../../../../src/ganeti/queries.ts';
 import {
+  findAdditionRefusal,
   findAdvice,
   findRefusal,
+  findRemovalRefusal,
   mayLeave,
   type NodeChange,
   readNodeChange,
@@ -52,11 +54,32 @@ it('each flag that ends a candidacy is a change, and its opposite is none', () =
 });
 
 it('there is an advice only if Ganeti and Pacemaker have different nodes', () => {
-  assert.match(findAdvice('node-add', 'h4.test', undefined) ?? '', /gnt-ha setup/);
-  assert.match(findAdvice('node-remove', 'h4.test', 'h4') ?? '', /node remove h4$/);
-  assert.equal(findAdvice('node-add', 'h4.test', 'h4'), undefined);
+  assert.match(findAdvice('node-add', 'h4.test', undefined) ?? '', /does not watch it.*gnt-ha setup$/);
+  assert.match(findAdvice('node-remove', 'h4.test', { online: true }) ?? '', /still has it.*gnt-ha setup$/);
+  assert.equal(findAdvice('node-add', 'h4.test', { online: true }), undefined);
   assert.equal(findAdvice('node-remove', 'h4.test', undefined), undefined);
 });
+
+it('a new machine under an old name has to join, although Pacemaker knows the name', () =>
+  assert.match(findAdvice('node-add', 'h4.test', { online: false }) ?? '', /does not watch it/));
+
+for (const [title, hasDevice, program, expected] of [
+  ['is added if it has the package and a fence device', true, 'installed', ALLOWED],
+  ['is added if it does not answer in time', true, 'unknown', ALLOWED],
+  ['is not added without the package', true, 'missing', /First install the package ganeti-ha there\. /],
+  ['is not added without a fence device', false, 'installed', /First give its fence device/],
+  ['is told all that it lacks at once', false, 'missing', /install the package.*, and give its fence device/],
+] as const)
+  it(`a new node ${title}`, () =>
+    assert.match(findAdditionRefusal('h4', { hasDevice, program }) ?? 'allowed', expected));
+
+for (const [title, isNeededForWatchdog, mayLeave, expected] of [
+  ['is removed if it can stop its Pacemaker', false, true, ALLOWED],
+  ['is not removed if its Pacemaker would go on running', false, false, /only while all nodes are up/],
+  ['is not removed if the watchdog needs its vote', true, true, /needs three votes/],
+] as const)
+  it(`a member ${title}`, () =>
+    assert.match(findRemovalRefusal('h4', { isNeededForWatchdog, mayLeave }) ?? 'allowed', expected));
 
 const UP = { online: true, shutdown: false };
 

@@ -1,0 +1,67 @@
+// `gnt-ha fence`: has Pacemaker cut the power of a node.
+
+import { Command } from 'commander';
+import { findNodeState } from '../cluster/rules/snapshot.ts';
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import type { CommandIo, Env } from '../env/env.ts';
+import { pacemakerNameOf, resolveName } from '../ganeti/names.ts';
+import { viewCluster } from '../health/observe.ts';
+import { findFenceRefusal } from '../maintenance/rules/fence.ts';
+import { readCorosyncConf } from '../pacemaker/corosync-conf.ts';
+import { adviseFencingByHand, switchPower } from '../pacemaker/fencing.ts';
+import { stopWaitingForSecondNode } from '../pacemaker/quorum.ts';
+import type { Subcommand } from './shared.ts';
+
+/** Fails if the node must not be fenced now. */
+async function prepare(env: Env, typed: string) {
+  const view = await viewCluster(env);
+  if (view.kind !== 'seen') return failure(view.text);
+  const { cluster, ganeti, ssconf } = view.snapshot;
+  const node = resolveName(typed, ssconf.nodeList);
+  if (node === undefined)
+    return failure(`The node name "${typed}" is unknown or ambiguous. See: gnt-node list`);
+  const corosync = readCorosyncConf(env);
+  const isTwoNode = corosync.kind === 'known' && corosync.conf.twoNode;
+  const refusal = findFenceRefusal(node, { cluster, ganeti, votes: view.votes, isTwoNode, me: view.me });
+  if (refusal !== undefined) return failure(refusal);
+  const isUp = findNodeState(cluster, node) === 'member';
+  return { kind: 'ready', node, name: pacemakerNameOf(cluster.names, node) ?? node, isUp } as const;
+}
+
+async function fence(env: Env, typed: string, isConfirmed: boolean, io: CommandIo): Promise<Attempt> {
+  const refuse = (why: string): Attempt => failure(`Nothing was done. ${why}`);
+  if (!isConfirmed) {
+    const first = await prepare(env, typed);
+    if (first.kind === 'failed') return refuse(first.message);
+    const warning = first.isUp ? `${first.node} is up, and its guests would stop at once. ` : '';
+    if (!(await io.confirm(`${warning}Cut the power of ${first.node}?`)))
+      return refuse('To go on without a question, add --yes.');
+  }
+  // The answer may have taken minutes.
+  const target = await prepare(env, typed);
+  if (target.kind === 'failed') return refuse(target.message);
+  const { node, name } = target;
+  io.print(`waiting: Pacemaker fences ${node}\n`);
+  const fenced = await switchPower(env, name, 'off', 'person');
+  if (fenced.kind === 'failed')
+    return failure(`${node} is not known to be off: ${fenced.message}. ${adviseFencingByHand(node)}`);
+  const alone = await stopWaitingForSecondNode(env);
+  if (alone.kind === 'failed') return failure(`${node} is off, but ${alone.message}`);
+  io.print(`${node} is off. To follow what happens now: gnt-ha status --watch\n`);
+  return DONE;
+}
+
+export const fenceCommand: Subcommand = {
+  describe: () =>
+    new Command('fence')
+      .description(
+        'cut the power of a node with its fence device. It is then marked offline, and its instances are repaired, as after a failure. Refuses if the cluster would lose its quorum. Needs no master',
+      )
+      .argument('<node>', "Ganeti's name of the node, or the short one")
+      .option('-y, --yes', 'do not ask'),
+  run: async (env, command, io) => {
+    const fenced = await fence(env, command.args[0] ?? '', command.opts().yes === true, io);
+    if (fenced.kind === 'failed') io.warn(`${fenced.message}\n`);
+    return fenced.kind === 'done' ? 0 : 1;
+  },
+};

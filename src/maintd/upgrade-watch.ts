@@ -1,0 +1,54 @@
+// Keeps a pause while `gnt-cluster upgrade` runs, which stops Ganeti's daemons on all nodes and rewrites its configuration.
+
+import { endPause, writePause } from '../cluster/stored-overrides.ts';
+import type { Env } from '../env/env.ts';
+import { GANETI_DATA_DIR } from '../env/paths.ts';
+import { isInPacemaker } from '../pacemaker/cib.ts';
+
+/** Only the master has it: `OLD-VERSION,NEW-VERSION,PID` (lib/client/gnt_cluster.py). Ganeti has no hook for an upgrade. */
+const INTENT_FILE = `${GANETI_DATA_DIR}/intent-to-upgrade`;
+
+const PAUSE = { id: 'upgrade', who: 'ganeti-maintd', why: 'gnt-cluster upgrade runs' } as const;
+
+/** The pause holds back fencing. So it must end soon if the master dies during the upgrade. */
+const PAUSE_MS = 300_000;
+
+const RENEW_MS = 60_000;
+
+export class UpgradeWatch {
+  readonly #env: Env;
+  /** Monotonic clock. Undefined while this daemon keeps no pause. */
+  #renewMs: number | undefined;
+  #isWriting = false;
+
+  constructor(env: Env) {
+    this.#env = env;
+  }
+
+  /** Never rejects, so that the daemon need not wait for it. */
+  async followUpgrade(): Promise<void> {
+    const env = this.#env;
+    const isUpgrading = isUpgradeRunning(env);
+    const isDue = isUpgrading ? env.clock.monotonic() >= (this.#renewMs ?? 0) : this.#renewMs !== undefined;
+    if (this.#isWriting || !isDue || !isInPacemaker(env)) return;
+    this.#isWriting = true;
+    const sinceMs = env.clock.now();
+    const written = await (isUpgrading
+      ? writePause(env, { ...PAUSE, sinceMs, untilMs: sinceMs + PAUSE_MS })
+      : endPause(env, PAUSE.id));
+    if (written.kind === 'failed')
+      env.log('warning', `the pause for the upgrade of Ganeti: ${written.message}`);
+    // A pause that was not ended ends by its time.
+    if (!isUpgrading) this.#renewMs = undefined;
+    else if (written.kind === 'done') this.#renewMs = env.clock.monotonic() + RENEW_MS;
+    this.#isWriting = false;
+  }
+}
+
+/** The file stays after an upgrade that was killed, and its process id may then be that of another program. */
+function isUpgradeRunning({ files }: Env): boolean {
+  const intent = files.read(INTENT_FILE);
+  const pid = intent.kind === 'text' ? /,(\d+)$/.exec(intent.text.trim())?.[1] : undefined;
+  const command = pid === undefined ? undefined : files.read(`/proc/${pid}/cmdline`);
+  return command?.kind === 'text' && command.text.includes('gnt-cluster');
+}

@@ -1,0 +1,92 @@
+// Lets Pacemaker work again: ends what a person has set there, and makes it forget failures.
+
+import { observeForCommand } from '../cluster/observe.ts';
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import type { CommandIo, Env } from '../env/env.ts';
+import { readNodeUse } from '../ganeti/guest-config.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import { type Placement, queryPlacement } from '../pacemaker/cib.ts';
+import { applyChange, cleanUpResources, forgetFailCounts, isPacemakerIdle } from '../pacemaker/cleanup.ts';
+import { COROSYNC_CONF, listEntries } from '../pacemaker/corosync-conf.ts';
+import { queryClusterState } from '../pacemaker/crm-mon.ts';
+import { queryConfiguration } from '../setup/observe.ts';
+import { isInMaintenance } from '../state/maintenance-tags.ts';
+import { type CleanupFacts, listHindrances } from './rules/cleanup.ts';
+
+const TIMEOUT_MS = 10_000;
+
+/** Needs no master. Undefined if Pacemaker does not answer. */
+export async function observeForCleanup(env: Env, ssconf: Ssconf): Promise<CleanupFacts | undefined> {
+  const cluster = await observeForCommand(env, ssconf.nodeList);
+  const configuration = await queryConfiguration(env);
+  if (cluster.answer.kind !== 'ok' || configuration === undefined) return undefined;
+  const conf = env.files.read(COROSYNC_CONF);
+  const ids = listEntries(conf.kind === 'text' ? conf.text : '').map(({ id }) => id);
+  return {
+    configuration,
+    cluster,
+    master: ssconf.masterNode,
+    inService: [...readNodeUse(env)].flatMap(([node, { tags }]) => (isInMaintenance(tags) ? [] : node)),
+    memberIds: ids.every((id) => id > 0) ? ids.map(String) : [],
+  };
+}
+
+/** Asks for each setting, because its author may still need it. Returns false if one could not be ended. */
+export async function endHindrances(env: Env, facts: CleanupFacts, io: CommandIo): Promise<boolean> {
+  let isDone = true;
+  for (const { text, change, obstacle } of listHindrances(facts)) {
+    if (obstacle === undefined && !(await io.confirm(`Found: ${text}. End that?`))) {
+      io.warn(`This stays: ${text}.\n`);
+      continue;
+    }
+    const ended = obstacle === undefined ? await applyChange(env, change) : failure(obstacle);
+    if (ended.kind === 'done') io.print(`Ended: ${text}.\n`);
+    else io.warn(`Not ended: ${text}. ${ended.message}\n`);
+    isDone &&= ended.kind === 'done';
+  }
+  return isDone;
+}
+
+/**
+ * Covers our agents, the fence devices that Pacemaker has given up, and the remote nodes that are not connected. This also
+ * starts the monitors that a maintenance mode has stopped.
+ */
+export async function forgetFailures(env: Env, io: CommandIo): Promise<Attempt> {
+  const [placement, answer] = [
+    await queryPlacement(env, TIMEOUT_MS),
+    await queryClusterState(env, TIMEOUT_MS),
+  ];
+  if (placement === undefined || answer.kind !== 'ok') return failure('Pacemaker does not answer');
+  const remote = answer.state.nodes.flatMap(({ name, type, online }) =>
+    type === 'remote' && !online ? name : [],
+  );
+  const ids = [
+    ...new Set([...placement.instances.map(({ id }) => id), ...placement.brokenDevices, ...remote]),
+  ];
+  await liftFailureBans(env, placement, ids);
+  if (!(await awaitIdle(env, io)))
+    return failure(`Pacemaker still acts after ${IDLE_TIMEOUT_MS / 60_000} minutes`);
+  return (await cleanUpResources(env, ids)) ? DONE : failure('Pacemaker has refused that, or acts again');
+}
+
+/** These come first, so that no start meets the cleanup: see `forgetFailedStarts`. */
+async function liftFailureBans(env: Env, { bans }: Placement, ids: readonly string[]): Promise<void> {
+  for (const { kind, resource, node } of bans)
+    if (kind === 'failed' && ids.includes(resource)) await forgetFailCounts(env, resource, node);
+}
+
+/** The timeout of the master role's start. */
+const IDLE_TIMEOUT_MS = 300_000;
+
+/** Pacemaker needs a moment until it acts on a change. */
+const POLL_MS = 2_000;
+
+async function awaitIdle(env: Env, { print }: CommandIo): Promise<boolean> {
+  const endMs = env.clock.monotonic() + IDLE_TIMEOUT_MS;
+  for (let isFirst = true; env.clock.monotonic() < endMs; isFirst = false) {
+    await env.clock.sleep(POLL_MS);
+    if (await isPacemakerIdle(env)) return true;
+    if (isFirst) print('waiting: Pacemaker acts\n');
+  }
+  return false;
+}

@@ -1,0 +1,72 @@
+// Decides whether the master role can move now. It asks all that the start on the next master will ask.
+
+import { obstaclesText, type Successors } from '../../cluster/rules/successors.ts';
+import { explainSilence, masterByNoded, type Poll } from '../../cluster/rules/votes.ts';
+import type { UnfinishedJob } from '../../ganeti/jobs.ts';
+
+/** All names are Ganeti's. */
+export interface MoveFacts {
+  readonly master: string;
+  /** Undefined: any node will do. */
+  readonly wanted: string | undefined;
+  readonly hasQuorum: boolean;
+  /** Pacemaker has the role on the master, and starts, stops or fences nothing. */
+  readonly isAtRest: boolean;
+  readonly successors: Successors;
+  /** Those of `successors.able` to which Pacemaker can be asked to move the role. */
+  readonly preferable: readonly string[];
+  /** False if the rule is missing by which Pacemaker follows that request. */
+  readonly hasRule: boolean;
+  /** ConfD of the other candidates that are up, and noded of each possible successor. */
+  readonly poll: Poll;
+  readonly jobs: readonly Pick<UnfinishedJob, 'id' | 'status'>[];
+}
+
+export type MoveDecision =
+  | { readonly kind: 'move'; readonly to: string }
+  | { readonly kind: 'wait' | 'refuse'; readonly text: string };
+
+export function decideMove(facts: MoveFacts): MoveDecision {
+  const refusal = findRefusal(facts);
+  if (refusal !== undefined) return { kind: 'refuse', text: refusal };
+  const { wanted, successors, preferable, poll, master, jobs } = facts;
+  const answering = (wanted === undefined ? successors.able : [wanted]).filter(
+    (node) => masterByNoded(poll, node) === master,
+  );
+  if (answering.length === 0)
+    return {
+      kind: 'refuse',
+      text: `noded on ${wanted ?? 'each successor'} does not answer, or names another master. See: gnt-cluster verify`,
+    };
+  if (!facts.isAtRest) return { kind: 'wait', text: 'Pacemaker has to end what it does' };
+  // A job that runs fails when the role moves. The next master starts those that are queued.
+  const job = jobs.find(({ status }) => status !== 'queued');
+  if (job !== undefined) return { kind: 'wait', text: `job ${job.id} has to end` };
+  const to = answering.find((node) => preferable.includes(node) && isCurrent(node, poll));
+  return to === undefined
+    ? {
+        kind: 'wait',
+        text: `${answering[0]} needs the newest configuration. If this lasts: gnt-cluster redist-conf`,
+      }
+    : { kind: 'move', to };
+}
+
+function findRefusal({ wanted, hasQuorum, successors, hasRule, poll }: MoveFacts): string | undefined {
+  if (!hasQuorum) return 'This partition has no quorum. See: gnt-ha status';
+  if (successors.able.length === 0)
+    return `No other node can take the role: ${obstaclesText(successors)}. ${successors.remedy}`;
+  if (wanted !== undefined && !successors.able.includes(wanted)) {
+    const why = successors.unable.find(({ node }) => node === wanted)?.why ?? 'a remote node';
+    return `${wanted} cannot take the role (${why}). These can: ${successors.able.join(', ')}`;
+  }
+  if (!hasRule) return 'Pacemaker lacks the rule on ganeti-master-moved. See: gnt-ha check';
+  const silent = poll.peerAnswers.filter(({ report }) => report.kind === 'no-reply');
+  if (silent.length === 0) return undefined;
+  const { cause = 'its ConfD does not answer', remedy } = explainSilence(silent);
+  return `No node would take the role while the configuration of ${silent.map(({ peer }) => peer).join(', ')} is not known: ${cause}. ${remedy}`;
+}
+
+function isCurrent(node: string, { peerAnswers, mySerial }: Poll): boolean {
+  const report = peerAnswers.find(({ peer }) => peer === node)?.report;
+  return report?.kind === 'answered' && mySerial !== undefined && report.serial >= mySerial;
+}

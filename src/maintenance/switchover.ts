@@ -1,0 +1,117 @@
+// Moves the master role because an administrator wants that, in the same way as after a fault of the master.
+
+import { readSetup } from '../check/read-cib.ts';
+import { pollPeers } from '../cluster/peers.ts';
+import { nodesWithState } from '../cluster/rules/snapshot.ts';
+import { otherOnlineCandidates } from '../cluster/rules/votes.ts';
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { SWITCHOVERS } from '../env/paths.ts';
+import { queryUnfinishedJobs } from '../ganeti/jobs.ts';
+import { pacemakerNameOf } from '../ganeti/names.ts';
+import { readMasterNode } from '../ganeti/ssconf.ts';
+import { type ClusterView, viewCluster } from '../health/observe.ts';
+import { endSwitchover, observeSwitchover, requestSwitchover } from '../incidents/pacemaker.ts';
+import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
+import { isPacemakerIdle } from '../pacemaker/cleanup.ts';
+import { type Progress, repeat, type Session } from './maintain.ts';
+import { decideMove, type MoveFacts } from './rules/switchover.ts';
+import { withMaster } from './steps.ts';
+
+const TIMEOUT_MS = 10_000;
+
+/** Run it on the master. `wanted`: Ganeti's name, or undefined for any node. Changes nothing until all checks have passed. */
+export async function moveMasterRole(session: Session, wanted: string | undefined): Promise<Attempt> {
+  return (await repeat(session, () => tryMove(session, wanted))) ?? failure('The role was not moved');
+}
+
+async function tryMove(session: Session, wanted: string | undefined): Promise<Progress<Attempt>> {
+  const { env, io, operator, options } = session;
+  const refuse = (why: string) => ({ end: failure(`The role was not moved. ${why}`) });
+  const view = await viewCluster(env);
+  if (view.kind !== 'seen' || !view.snapshot.onMaster) return refuse('This node is no longer the master');
+  const { ssconf } = view.snapshot;
+  const switchover = await observeSwitchover(env, ssconf);
+  const { successors } = view;
+  if (switchover === undefined || successors === null)
+    return refuse(
+      'Pacemaker does not manage it, or does not answer. Without Pacemaker, run on the next master: gnt-cluster master-failover',
+    );
+  const facts = await observeMove(session, view, successors);
+  const decision = decideMove({ ...facts, wanted, preferable: switchover.able });
+  if (decision.kind !== 'move') {
+    const isWaiting = decision.kind === 'wait' && options.dryRun !== true;
+    return isWaiting ? { wait: decision.text } : refuse(decision.text);
+  }
+  const { to } = decision;
+  if (options.dryRun === true) {
+    io.print(`The master role would move to ${to}. Nothing was done.\n`);
+    return { end: DONE };
+  }
+  const text = `${operator} moves the master role to ${to}`;
+  const requested = await requestSwitchover(env, { kind: 'switchover', to, text }, switchover, 'switchover');
+  if (requested.kind === 'failed') return refuse(requested.message);
+  io.print(`waiting: the master role moves to ${to}\n`);
+  return { end: await awaitMove(session, view, to) };
+}
+
+async function observeMove(
+  session: Session,
+  { snapshot: { ssconf, cluster }, mastersAgree }: ClusterView,
+  successors: MoveFacts['successors'],
+): Promise<Omit<MoveFacts, 'wanted' | 'preferable'>> {
+  const { env } = session;
+  const setup = await readSetup(env, TIMEOUT_MS);
+  const members = nodesWithState(cluster, 'member');
+  const candidates = otherOnlineCandidates(ssconf).filter((node) => members.has(node));
+  const poll = await pollPeers(env, ssconf, [
+    { ask: 'confd', nodes: candidates, explainsSilence: true },
+    { ask: 'noded', nodes: successors.able },
+  ]);
+  const jobs = await withMaster(session, (call) => queryUnfinishedJobs(call, []));
+  return {
+    master: ssconf.masterNode,
+    hasQuorum: cluster.answer.kind === 'ok' && cluster.answer.state.quorum,
+    isAtRest: mastersAgree === true && (await isPacemakerIdle(env)),
+    successors,
+    hasRule: setup?.constraints.manualFailover === true || setup?.agents.some(isPromotable) === true,
+    poll,
+    // A luxid that does not answer is a reason to move the role, and no job ends without it.
+    jobs: jobs.kind === 'ok' ? jobs.value : [],
+  };
+}
+
+function isPromotable({ type }: { readonly type: string }): boolean {
+  return type === 'ganeti-master-promotable';
+}
+
+/** `begin`: until `endSwitchover` takes the request back. `end`: with the timeout of the role's start. */
+const MOVE_MS = { begin: 125_000, end: 330_000 } as const;
+
+const POLL_MS = 1_000;
+
+/** Judges by where the role is in the end. */
+async function awaitMove({ env, io }: Session, { snapshot }: ClusterView, to: string): Promise<Attempt> {
+  const [here, there] = [snapshot.ssconf.masterNode, to].map((node) =>
+    pacemakerNameOf(snapshot.cluster.names, node),
+  );
+  const beganMs = env.clock.monotonic();
+  for (;;) {
+    await env.clock.sleep(POLL_MS);
+    const placement = await queryPlacement(env, TIMEOUT_MS);
+    const holders = placement === undefined ? '' : findPacemakerMasters(placement).join();
+    const master = readMasterNode(env.files);
+    if (holders === there && master.kind === 'ok' && master.name === to) {
+      env.files.remove(SWITCHOVERS);
+      io.print(`${to} is the master now. Run the commands of Ganeti there.\n`);
+      return DONE;
+    }
+    const role = placement?.instances.find(({ type }) => type.startsWith('ganeti-master'));
+    const ban = placement?.bans.find(({ node, resource }) => node === there && resource === role?.id);
+    if (ban !== undefined) return failure(`The role has not moved to ${to} (${ban.why}). See: gnt-ha status`);
+    if (env.clock.monotonic() - beganMs < MOVE_MS[holders === here ? 'begin' : 'end']) continue;
+    await endSwitchover(env);
+    return failure(
+      `The role has not moved to ${to} in time. A rule may tie it to its node. See: gnt-ha cleanup --dry-run`,
+    );
+  }
+}

@@ -1,0 +1,88 @@
+// The commands that our messages name work on hosts without pcs, and an upgrade of Ganeti needs none of them.
+
+import assert from 'node:assert/strict';
+import { after, before } from 'node:test';
+import { runSetup } from '../configure.ts';
+import { closeLab, type Lab, NotYet } from '../lab.ts';
+import { waitForOffline } from '../timeline.ts';
+import { readStatus } from './ready.ts';
+import { openLabWithoutPcs, run, stepsOn, waitForHealth } from './without-pcs.ts';
+
+let lab: Lab;
+
+const step = stepsOn(() => lab);
+
+before(async () => {
+  lab = await openLabWithoutPcs(3);
+  await runSetup(lab);
+});
+
+after(() => closeLab(lab));
+
+const onMaster = (script: string, expected = 0) => run(lab, 'h1', script, expected);
+
+step(
+  'gnt-cluster upgrade fails no monitor in full mode, although it stops all daemons for long',
+  async (t) => {
+    await onMaster('gnt-cluster add-tags ocf:ganeti-master:mode:full ocf:ganeti-node:mode:full');
+    // Ganeti makes its backup while all daemons are stopped.
+    await onMaster(`printf '#!/bin/sh\\nsleep 30; gnt-ha pause --list >/root/pauses\\nexec /bin/tar "$@"\\n' >/usr/local/bin/tar
+    chmod +x /usr/local/bin/tar`);
+    const upgrade =
+      'PATH=/usr/local/bin:$PATH gnt-cluster upgrade --to "$(basename "$(readlink /etc/ganeti/lib)")"';
+    // The lab's nodes do not pass the final `gnt-cluster verify`.
+    const output = await onMaster(`${upgrade} 2>&1; rm /usr/local/bin/tar`);
+    t.diagnostic(output);
+    assert.match(output, /^Verifying cluster/m);
+    assert.match(await onMaster('cat /root/pauses'), /^upgrade by ganeti-maintd/);
+    await waitForHealth(lab, lab.hosts);
+  },
+);
+
+step('the daemon deletes a ban of the device that each fencing needs', async () => {
+  await onMaster('crm_resource --ban --resource ganeti-wait-1 --node h2');
+  const isFree = async (): Promise<true | NotYet> => {
+    const constraints = await onMaster('cibadmin --query --scope constraints');
+    return !constraints.includes('ganeti-wait-1') || new NotYet(constraints);
+  };
+  await lab.waitFor('no ban of ganeti-wait-1', isFree, 90_000, 1_000);
+});
+
+step('gnt-ha cleanup ends a ban, a standby and the maintenance mode, but only with consent', async () => {
+  await onMaster(
+    'crm_resource --ban --resource ganeti-master --node h2 && crm_standby --node h3 --update on',
+  );
+  assert.match(
+    await onMaster('gnt-ha switchover', 1),
+    /No other node can take the role.*Run: gnt-ha cleanup/,
+  );
+  await onMaster('crm_resource --wait && gnt-ha pause --maintenance-mode');
+  assert.equal((await onMaster('gnt-ha cleanup </dev/null')).match(/^This stays/gm)?.length, 3);
+  assert.equal((await run(lab, 'h2', 'gnt-ha cleanup --yes')).match(/^Ended/gm)?.length, 3);
+  await onMaster('gnt-ha resume');
+  await waitForHealth(lab, lab.hosts);
+});
+
+step('a switchover that fails says so, and gnt-ha cleanup lets that node try again', async (t) => {
+  const simulation = '/etc/ganeti-ha/simulate.d/ganeti-master.start-fails';
+  await run(lab, 'h2', `touch ${simulation}`);
+  assert.match(await onMaster('gnt-ha switchover h2', 1), /has not moved to h2\.lab\.test \(failed there/);
+  await run(lab, 'h2', `rm ${simulation}`);
+  t.diagnostic(await run(lab, 'h3', 'gnt-ha cleanup'));
+  await waitForHealth(lab, lab.hosts);
+  assert.equal((await readStatus(lab)).successors?.able.length, 2);
+  return { failures: [{ resource: 'ganeti-master', action: 'start', reason: 'GNH009' }] };
+});
+
+step('gnt-ha fence cuts the power of one node, and keeps the one that the quorum needs', async () => {
+  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const [first = '', second = ''] = lab.hosts.filter((host) => host !== master);
+  const sinceSeconds = Date.now() / 1000;
+  await run(lab, master, `gnt-ha fence --yes ${first}`);
+  await waitForOffline(lab, first, sinceSeconds, 90_000);
+  assert.match(await run(lab, master, `gnt-ha fence --yes ${second}`, 1), /may have no quorum/);
+  const hasReport = async () =>
+    /somebody used gnt-ha fence/.test(await run(lab, master, 'gnt-ha report; true'));
+  await lab.waitFor('the report', hasReport, 30_000, 1_000);
+  return { fenced: [first], offlined: [first] };
+});

@@ -1,0 +1,53 @@
+// For drills on hosts without pcs and crmsh. They wait for `gnt-ha status`, and clean nothing up behind the product.
+
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { forgetPacemaker } from '../configure.ts';
+import { masterOf } from '../instances.ts';
+import { type Lab, NotYet } from '../lab.ts';
+import { openOwnLab } from './drill-lab.ts';
+import { checkHistory, type Expected, markNow } from './invariants.ts';
+import { readStatus } from './ready.ts';
+
+/** Ganeti runs, and Pacemaker does not. No watcher starts a daemon that the product has forgotten. */
+export async function openLabWithoutPcs(hosts: number): Promise<Lab> {
+  const lab = await openOwnLab(hosts);
+  await forgetPacemaker(lab);
+  await Promise.all(lab.hosts.map((host) => run(lab, host, 'dpkg --remove pcs crmsh && ! which pcs crm')));
+  return lab;
+}
+
+/** Returns all that the script prints. */
+export async function run(lab: Lab, host: string, script: string, expected = 0): Promise<string> {
+  const options = { check: false, env: { DEBIAN_FRONTEND: 'noninteractive' }, timeoutMs: 240_000 };
+  const { code, stdout, stderr } = await lab.exec(host, script, options);
+  assert.equal(code, expected, `${host}: ${script}: ${stdout}${stderr}`);
+  return stdout + stderr;
+}
+
+/** Waits until the cluster is healthy with exactly these hosts. */
+export async function waitForHealth(lab: Lab, hosts: readonly string[]): Promise<void> {
+  const master = await masterOf(lab);
+  const isHealthy = async (): Promise<true | NotYet> => {
+    const { health, problems } = await readStatus(lab, master);
+    return health === 'healthy' || new NotYet(problems.join('\n'));
+  };
+  await lab.waitFor('gnt-ha status says healthy', isHealthy, 120_000, 2_000);
+  assert.deepEqual(await lab.membersOnline(master), hosts);
+}
+
+/** Defines steps that build on each other. Unless a step returns another expectation, nothing is fenced and nothing fails. */
+export function stepsOn(getLab: () => Lab) {
+  return (title: string, act: (t: TestContext) => Promise<Expected | undefined>): void => {
+    test(title, async (t) => {
+      const lab = getLab();
+      const mark = markNow(lab);
+      try {
+        checkHistory(lab, mark, await act(t));
+      } catch (error) {
+        t.diagnostic(`evidence in ${await lab.collect(title)}`);
+        throw error;
+      }
+    });
+  };
+}

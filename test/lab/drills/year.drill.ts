@@ -1,0 +1,147 @@
+// A year of changes on hosts without pcs. Each change is one command, and the cluster is healthy after each.
+
+import assert from 'node:assert/strict';
+import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before } from 'node:test';
+import { MAINTD_PID_FILE, SETUP_LOG } from '../../../src/env/paths.ts';
+import { setupCommand } from '../configure.ts';
+import { addInstances } from '../instances.ts';
+import { closeLab, type Lab, NotYet } from '../lab.ts';
+import { bmcAddress, bmcLogin, bmcPort } from '../network.ts';
+import { runsOn } from '../running.ts';
+import { waitForOffline } from '../timeline.ts';
+import { packNewer } from './newer-package.ts';
+import { waitUntilMoved } from './ready.ts';
+import { openLabWithoutPcs, run, stepsOn, waitForHealth } from './without-pcs.ts';
+
+const THREE = ['h1', 'h2', 'h3'];
+
+const FOUR = [...THREE, 'h4'];
+
+/** The cluster of one node that Debian's package starts. */
+const DEBIANS_CONF = `totem {
+  version: 2
+  cluster_name: debian
+}
+quorum {
+  provider: corosync_votequorum
+}
+nodelist {
+  node {
+    name: node1
+    nodeid: 1
+    ring0_addr: 127.0.0.1
+  }
+}
+`;
+
+let lab: Lab;
+
+const step = stepsOn(() => lab);
+
+/** The host dies, and has a disk with only the packages at its next boot. The master may log in there. */
+async function dieAndForget(host: string): Promise<void> {
+  const key = await run(lab, 'h1', 'cat /root/.ssh/id_rsa.pub');
+  await lab.freeze(host);
+  const state = '/var/lib/{ganeti,ganeti-ha,pacemaker,corosync} /etc/{ganeti-ha,corosync}';
+  const wipe = `find ${state} -type f -delete; cat >/etc/corosync/corosync.conf`;
+  await lab.exec(host, wipe, { input: DEBIANS_CONF });
+  await lab.exec(host, 'cat >/root/.ssh/authorized_keys', { input: key });
+  await lab.kill(host);
+}
+
+async function bootNew(host: string): Promise<void> {
+  await lab.boot(host);
+  await run(lab, host, 'systemctl start ssh pacemaker');
+}
+
+/** Runs a command of Ganeti, and waits for the setup that its hook starts. */
+async function changeNodes(master: string, command: string): Promise<void> {
+  assert.match(await run(lab, master, `rm -f ${SETUP_LOG}; ${command}`), /Pacemaker follows/);
+  const hasEnded = async (): Promise<string | NotYet> => {
+    const log = await run(lab, master, `cat ${SETUP_LOG}`);
+    return /^Done|Nothing was changed|same command again/m.test(log) ? log : new NotYet(log);
+  };
+  assert.match(await lab.waitFor('the setup of the hook', hasEnded, 150_000, 1_000), /^Done/m);
+}
+
+before(async () => {
+  lab = await openLabWithoutPcs(4);
+  await run(lab, 'h1', 'gnt-node remove h4');
+  await dieAndForget('h4');
+  await addInstances(lab, [
+    { name: 'web', template: 'sharedfile', host: 'h1' },
+    { name: 'shop', template: 'sharedfile', host: 'h3' },
+  ]);
+  await Promise.all([bootNew('h4'), run(lab, 'h1', `${setupCommand(THREE)} --yes`)]);
+});
+
+after(() => closeLab(lab));
+
+step('gnt-node add refuses a node without a fence device, and then adds it to Pacemaker, too', async () => {
+  const add = 'gnt-node add --no-ssh-key-check h4.lab.test';
+  assert.match(await run(lab, 'h1', add, 1), /First give its fence device/);
+  assert.doesNotMatch(await run(lab, 'h1', 'gnt-node list -o name'), /h4/);
+  await run(lab, 'h1', `${add} --reason=ha-force && ${setupCommand(FOUR)} --yes`);
+  await waitForHealth(lab, FOUR);
+});
+
+step('gnt-node add --readd replaces a dead node by a new machine', async () => {
+  const sinceSeconds = Date.now() / 1000;
+  await dieAndForget('h3');
+  await waitForOffline(lab, 'h3', sinceSeconds, 90_000);
+  await waitUntilMoved(lab, 'shop', 'h3', sinceSeconds);
+  const empty = runsOn(lab, 'shop').includes('h4') ? 'h2' : 'h4';
+  assert.match(await run(lab, 'h1', `gnt-node remove ${empty}`, 1), /only while all nodes are up/);
+  await bootNew('h3');
+  await changeNodes('h1', 'gnt-node add --readd --no-ssh-key-check h3.lab.test');
+  await waitForHealth(lab, FOUR);
+  return { fenced: ['h3'], offlined: ['h3'] };
+});
+
+step('gnt-ha setup gives all nodes the new password of the BMCs', async () => {
+  for (const host of FOUR) {
+    const login = `-I lanplus -C 3 -H ${bmcAddress} -p ${bmcPort(host)} -U ${bmcLogin.user} -P ${bmcLogin.password}`;
+    await run(lab, 'h1', `ipmitool ${login} user set password 2 newer`);
+  }
+  await run(lab, 'h1', `${setupCommand(FOUR).replace(/^echo \S+/, 'echo newer')} --yes`);
+  await waitForHealth(lab, FOUR);
+});
+
+step('a newer package is installed on one node after the other, and its daemon takes over', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'year-'));
+  const deb = packNewer(folder);
+  for (const host of FOUR) copyFileSync(deb, join(lab.paths.shared, host, 'ganeti-ha.deb'));
+  rmSync(folder, { recursive: true });
+  const old = await run(lab, 'h1', `cat ${MAINTD_PID_FILE}`);
+  for (const host of FOUR.toReversed()) await run(lab, host, 'dpkg -i /lab/ganeti-ha.deb');
+  const isReplaced = async () => (await run(lab, 'h1', `cat ${MAINTD_PID_FILE}`)) !== old;
+  await lab.waitFor('a new maintenance daemon', isReplaced, 60_000, 1_000);
+  await waitForHealth(lab, FOUR);
+});
+
+step('gnt-ha switchover moves the master role to the new machine', async () => {
+  assert.match(await run(lab, 'h1', 'gnt-ha switchover h3'), /^h3\.lab\.test is the master now/m);
+  assert.equal(await lab.ganetiMaster(), 'h3');
+  await waitForHealth(lab, FOUR);
+});
+
+step('gnt-node remove takes the first master out of Pacemaker, too', async () => {
+  await run(lab, 'h3', 'gnt-ha maintenance h1 on');
+  await changeNodes('h3', 'gnt-node remove h1');
+  await run(lab, 'h1', '! pidof corosync pacemakerd');
+  await run(lab, 'h3', '! cibadmin --query --scope configuration | grep -w h1');
+  await waitForHealth(lab, ['h2', 'h3', 'h4']);
+});
+
+step('after an undo and a purge only Ganeti is left, and its instances run', async () => {
+  await run(lab, 'h3', 'gnt-ha setup --undo --yes');
+  await Promise.all(FOUR.map((host) => run(lab, host, 'dpkg --purge ganeti-ha')));
+  const left = 'pidof corosync pacemakerd; ls -d /etc/ganeti-h? /{run,var/lib}/ganeti-h? 2>/dev/null; true';
+  for (const host of FOUR) assert.equal(await run(lab, host, left), '', host);
+  await run(lab, 'h3', 'gnt-cluster redist-conf');
+  for (const name of ['web', 'shop']) assert.match(runsOn(lab, name).join(), /^h[234]$/, name);
+  return { isUndone: true };
+});
