@@ -58,9 +58,14 @@ describe('the Debian package', () => {
         (name) => `./etc/ganeti/hooks/instance-${name}-pre.d/ganeti-ha -> /usr/share/ganeti-ha/instance-hook`,
       ),
       ...HOOKS.map((hook) => `.${hook}`),
-      ...['node-add-post', 'node-add-pre', 'node-modify-post', 'node-modify-pre', 'node-remove-post', 'node-remove-pre'].map(
-        link,
-      ),
+      ...[
+        'node-add-post',
+        'node-add-pre',
+        'node-modify-post',
+        'node-modify-pre',
+        'node-remove-post',
+        'node-remove-pre',
+      ].map(link),
       `.${LOGROTATE}`,
       './usr/lib/ganeti-ha/ganeti-ha',
       './usr/lib/ganeti-ha/ganeti-shun -> ganeti-ha',

@@ -22,10 +22,16 @@ const { root, script } = scriptRoot();
 const BINARY = '/usr/lib/ganeti-ha/ganeti-ha';
 
 /** Returns the exit code of the hook for h3, with the test folder in place of `/`. */
-function hook(phase = 'pre'): number | null {
+function hook(phase = 'pre', path = 'node-modify'): number | null {
   const text = readFileSync(join(import.meta.dirname, '../../packaging/ganeti-hook'), 'utf8');
-  const env = { GANETI_HOOKS_PHASE: phase, GANETI_OP_TARGET: 'h3', GANETI_DATA_DIR: root };
-  return spawnSync('/bin/sh', ['-c', text.replaceAll(/ \/(run|usr|var)\//g, ` ${root}/$1/`)], { env }).status;
+  const env = {
+    GANETI_HOOKS_PHASE: phase,
+    GANETI_HOOKS_PATH: path,
+    GANETI_OP_TARGET: 'h3',
+    GANETI_DATA_DIR: root,
+  };
+  return spawnSync('/bin/sh', ['-c', text.replaceAll(/([ =])\/(run|usr|var)\//g, `$1${root}/$2/`)], { env })
+    .status;
 }
 
 function runJob(node: string, source: string): void {
@@ -61,6 +67,14 @@ describe('the hook for changes of nodes', () => {
     assert.equal(hook(), 0);
     rmSync(root + BINARY);
     assert.equal(hook(), 0);
+  });
+
+  test('starts a stopped ConfD after gnt-node add, and after no other change', () => {
+    script('/usr/lib/ganeti/daemon-util', `[ "$1" = start ] && echo "$2" >>${root}/started`);
+    hook('post');
+    hook('pre', 'node-add');
+    hook('post', 'node-add');
+    assert.equal(readFileSync(`${root}/started`, 'utf8'), 'ganeti-confd\n');
   });
 
   test('makes the next monitor run a new pass after a change', () => {

@@ -132,7 +132,7 @@ tests:
           - exp_labels: {cluster: c1, severity: critical}
             exp_annotations:
               summary: "c1 has no quorum"
-              description: "No failed node is marked offline, and the master stops. Bring nodes back. See: crm_mon -1"
+              description: "No failed node is marked offline, and the master stops. Bring nodes back. See: gnt-ha status"
               page: "/usr/share/ganeti-ha/docs/reasons/GNH102.md"
   - name: the master is gone
     interval: 1m
@@ -227,7 +227,7 @@ tests:
           - exp_labels: {cluster: c1, node: h3, severity: critical}
             exp_annotations:
               summary: "h3 is down, and its fencing failed"
-              description: "Nothing replaces this node until it is fenced. Check its fence device. See: pcs stonith history"
+              description: "Nothing replaces this node until it is fenced. Check its fence device. See: gnt-ha status"
               page: "/usr/share/ganeti-ha/docs/reasons/GNH303.md"
   - name: too many nodes failed
     interval: 1m

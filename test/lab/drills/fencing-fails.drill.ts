@@ -151,7 +151,7 @@ async function assertOfflineIsReported(lab: Lab, master: string, victim: string)
  */
 async function waitForReason(lab: Lab, host: string, victim: string): Promise<void> {
   const shown = new RegExp(
-    `op_key="ganeti-node_monitor_5000" node="${host}" [^>]*exitreason="(GNH303 ${victim} is gone without a clean shutdown; its fencing[^"]*Check its fencing: pcs stonith history show ${victim})"`,
+    `op_key="ganeti-node_monitor_5000" node="${host}" [^>]*exitreason="(GNH303 ${victim} is gone without a clean shutdown; its fencing[^"]*Check its fencing: gnt-ha why ${victim}[.a-z]*)"`,
   );
   await lab.waitFor(
     `crm_mon shows why nothing is done about ${victim} on ${host}`,

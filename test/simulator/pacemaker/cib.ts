@@ -11,10 +11,14 @@ export function writeCib({ configuration, members }: Cluster, member: Member): v
     const pairs = [...(configuration.permanent.get(name) ?? [])];
     return `<node id="${id}" uname="${name}"><instance_attributes id="nodes-${id}">${nvpairs(`nodes-${id}`, pairs)}</instance_attributes></node>`;
   });
-  const text = `<cib crm_feature_set="3.16.1" epoch="${configuration.epoch + member.properties.version}" num_updates="0" admin_epoch="0"><configuration>${crmConfigXml(configuration, member)}<nodes>${nodes.join('')}</nodes>${resourcesXml(configuration, members)}${configuration.fencingWaits ? levelsXml(members) : ''}</configuration></cib>\n`;
+  const text = `<cib crm_feature_set="3.16.1" epoch="${configuration.epoch + member.properties.version}" num_updates="0" admin_epoch="0"><configuration>${crmConfigXml(configuration, member)}<nodes>${nodes.join('')}</nodes>${resourcesXml(configuration, members)}${configuration.fencingWaits ? levelsXml(members) : ''}${MOVED_RULE}</configuration></cib>\n`;
   const before = member.host.disk.read(CIB_FILE);
   if (before.kind !== 'text' || before.text !== text) member.host.disk.put(CIB_FILE, text, { mode: 0o600 });
 }
+
+/** The scheduler has all documented constraints. This one is also read, before a switchover. */
+const MOVED_RULE =
+  '<constraints><rsc_location rsc="ganeti-master"><rule><expression attribute="ganeti-master-moved" operation="eq" value="true"/></rule></rsc_location></constraints>';
 
 function levelsXml(members: readonly Member[]): string {
   const levels = members.map(

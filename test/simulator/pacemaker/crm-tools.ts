@@ -1,6 +1,7 @@
 // Pacemaker's command line programs, as the agents see them.
 
 import type { Outcome } from '../../../src/env/env.ts';
+import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
 import type { SimHost } from '../world/world.ts';
 import { crmConfigXml, escapeXml, setProperty, writeCib } from './cib.ts';
@@ -199,6 +200,7 @@ export function addCrmPrograms(
   cluster: Cluster,
   changed: (partition: Partition) => void,
   setPermanent: (node: string, name: string, value: string | undefined) => void,
+  cleanUp: (resource: ResourceId) => void,
 ): void {
   const { world, members, faults } = cluster;
   const memberOf = (host: SimHost): Member | undefined =>
@@ -234,7 +236,8 @@ export function addCrmPrograms(
   program('crm_simulate', CRM_MON_MS, ({ partition, args }) =>
     exited(0, simulateFailure(cluster, partition, args)),
   );
-  program('crm_resource', SMALL_PROGRAM_MS, runCrmResource);
+  program('crm_resource', SMALL_PROGRAM_MS, (call) => runCrmResource(call, cleanUp));
+  program('crmadmin', SMALL_PROGRAM_MS, runCrmadmin);
 }
 
 /** One run of a program on a member. */
@@ -305,7 +308,14 @@ function runCrmAttribute(call: ProgramCall): Outcome {
   return exited(0, '');
 }
 
+function runCrmadmin({ partition: { dc, planning }, args }: ProgramCall): Outcome {
+  if (dc === undefined) return exited(1, '', 'no DC');
+  return exited(0, args.includes('--dc_lookup') ? dc.name : planning ? 'S_TRANSITION_ENGINE' : 'S_IDLE');
+}
+
 function runCibadmin({ cluster, member, partition, args }: ProgramCall): Outcome {
+  const stored = args.join() === '--query' ? member.host.disk.read(CIB_FILE) : undefined;
+  if (stored?.kind === 'text') return exited(0, stored.text);
   return args.includes('--query')
     ? exited(
         0,
@@ -314,8 +324,12 @@ function runCibadmin({ cluster, member, partition, args }: ProgramCall): Outcome
     : exited(EXIT_USAGE, '', 'usage');
 }
 
-function runCrmResource({ cluster, args }: ProgramCall): Outcome {
+function runCrmResource({ cluster, args }: ProgramCall, cleanUp: (resource: ResourceId) => void): Outcome {
   const resource = RESOURCES.find((id) => id === optionsOf(args).get('--resource'));
+  if (args.includes('--cleanup') && resource !== undefined) {
+    cleanUp(resource);
+    return exited(0, '');
+  }
   if (!args.includes('--digests') || resource === undefined) return exited(EXIT_USAGE, '', 'usage');
   const given = Object.entries(cluster.configuration.parameters[resource]);
   const parameters = given.map(([name, value]) => ` ${name}="${escapeXml(value)}"`).join('');

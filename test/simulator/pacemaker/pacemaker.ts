@@ -41,7 +41,7 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
     },
   });
   const pacemaker = makeSimPacemaker(cluster, daemons, changed);
-  addCrmPrograms(cluster, changed, pacemaker.setPermanentAttribute);
+  addCrmPrograms(cluster, changed, pacemaker.setPermanentAttribute, pacemaker.cleanup);
   addStonithAdmin(cluster, { changed, fencedButRunning: (member: Member) => daemons.kill(member) });
   for (const member of members) writeCib(cluster, member);
   watchRemoteNodes(cluster, changed);

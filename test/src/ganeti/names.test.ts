@@ -55,20 +55,20 @@ describe('two Pacemaker entries for one node whose id has changed', () => {
   });
 
   for (const name of ['h3', 'H3', 'h3.example.com'])
-    it(`named h3 and ${name}: the remedy removes the old entry by its id`, () => {
+    it(`named h3 and ${name}: the remedy removes the old entry`, () => {
       const entries = [entry('h3', '3', false), entry(name, '33', true)];
       const found = match(entries, ['h3.example.com'], 'h3.example.com');
       assert.deepEqual(found, {
         kind: 'ambiguous',
         text: `several Pacemaker nodes could be h3.example.com: ${name === 'h3.example.com' ? `${name} (id 33), h3 (id 3)` : `h3 (id 3), ${name} (id 33)`}`,
-        remedy: 'Remove the old entry: crm_node --remove=3 --force',
+        remedy: 'Remove the old entry: gnt-ha cleanup',
       });
     });
 
-  it('both offline: the remedy names no id, because it is unknown which entry is old', () => {
+  it('both offline: the remedy is the same, because corosync.conf tells which entry is old', () => {
     const found = match([entry('h3', '3', false), entry('h3', '33', false)], ['h3'], 'h3');
     assert.partialDeepStrictEqual(found, {
-      remedy: 'Remove the old entry: crm_node --remove=ID --force',
+      remedy: 'Remove the old entry: gnt-ha cleanup',
     });
   });
 

@@ -10,7 +10,13 @@ import { capture, printed } from '../pacemaker/fixtures.ts';
 
 const machine = scopedMachine();
 const BMC = '<primitive id="bmc" class="stonith" type="fence_ipmilan"/>';
-machine.put(CIB_FILE, capture('cib/documented.xml').replace('<resources>', `$&${BMC}`));
+const BANS = ['ganeti-wait-1', 'bmc'].map((id) => `<rsc_location id="ban-${id}" rsc="${id}" node="h2"/>`);
+machine.put(
+  CIB_FILE,
+  capture('cib/documented.xml')
+    .replace('<resources>', `$&${BMC}`)
+    .replace('<constraints>', `$&${BANS.join('')}`),
+);
 
 const HEALTHY = { placement: capture('crm_mon/banned.xml'), history: '<none/>', state: 'S_IDLE', bmcCode: 0 };
 
@@ -32,7 +38,7 @@ async function cleanupsAfter(...looks: readonly Partial<typeof HEALTHY>[]): Prom
   let [nowMs, pacemaker] = [0, HEALTHY];
   const cleaned: string[] = [];
   const run: Env['run'] = async ({ program, args }) => {
-    if (program === 'crm_resource') cleaned.push(args.at(-1) ?? '');
+    if (program === 'crm_resource' || args[1] === '--xml-text') cleaned.push(args.at(-1) ?? '');
     if (program === 'attrd_updater') cleaned.push(args.at(-2) ?? '');
     if (program === 'fence_ipmilan') return printed('', pacemaker.bmcCode);
     if (program === 'crmadmin') return printed(args.includes('--status') ? pacemaker.state : 'h1\n');
@@ -60,6 +66,11 @@ describe('the maintenance daemon', () => {
   it('has a fence device started again only when it answers, and by its fail count alone', async () => {
     const looks = [{ placement: GIVEN_UP, bmcCode: 1 }, { placement: GIVEN_UP }];
     assert.deepEqual(await cleanupsAfter(...looks), ['', 'fail-count-bmc#start_0']);
+  });
+
+  it('deletes a ban of the device that each fencing needs, and no other ban', async () => {
+    const placement = HEALTHY.placement.replace(/(?<=<ban .*resource=")[^"]*/, 'ganeti-wait-1');
+    assert.deepEqual(await cleanupsAfter({ placement }), ['<rsc_location id="ban-ganeti-wait-1"/>']);
   });
 
   it('has the monitors started again after a maintenance mode, and not during it', async () => {

@@ -135,7 +135,7 @@ describe('a node with the offline flag', () => {
         answer: answer(false),
       });
       assert.equal(state, 'unknown');
-      assert.match(because, /not fenced.*stonith_admin --confirm h2\.lab\.test$/);
+      assert.match(because, /not fenced.*gnt-ha recover h2\.lab\.test$/);
       assert.equal(stateOf(OFFLINE, lost, answer(true), true), 'offline-running');
     }
   });

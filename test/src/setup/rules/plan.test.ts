@@ -140,7 +140,10 @@ describe('the configuration of Pacemaker', () => {
       await parse(ROLE_CONFIGURATION.replace('value="stop"', 'value="freeze"')),
     );
     assert.doesNotMatch(xml, /no-quorum-policy/);
-    assert.match(conflicts.join('\n'), /^Your property no-quorum-policy=freeze stays.* -v stop$/);
+    assert.match(
+      conflicts.join('\n'),
+      /^Your property no-quorum-policy=freeze stays.* the value stop is better\.$/,
+    );
   });
 
   it('names our agents that have other ids', async () => {
@@ -314,10 +317,7 @@ describe('corosync.conf', () => {
 
   it('of a cluster that a person has made is not changed by --token', () => {
     const report = { corosyncConf: DEBIAN_DEFAULT, resources: 3, members: ['h1', 'h2'] };
-    assert.match(
-      refusal({ ...facts({ h1: report, h2: report }), tokenMs: 5_000 }),
-      /pcs cluster config update/,
-    );
+    assert.match(refusal({ ...facts({ h1: report, h2: report }), tokenMs: 5_000 }), /--token cannot be used/);
   });
 });
 

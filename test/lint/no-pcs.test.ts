@@ -1,0 +1,73 @@
+// Tests that nothing which we print or install sends an administrator to a tool of Pacemaker or Corosync.
+
+import assert from 'node:assert/strict';
+import { statSync } from 'node:fs';
+import { join } from 'node:path';
+import { it } from 'node:test';
+import { PROJECT, readText } from '../docs/project.ts';
+import { filesOf } from '../runner/files.ts';
+
+const TOOL =
+  '(?:crm_(?!config)[a-z]+|crmadmin|cibadmin|cibsecret|stonith_admin|attrd_updater|corosync-(?:quorumtool|cfgtool|cmapctl|qdevice-tool))';
+
+/** Our code never runs these two, so each use with a word after it is advice. */
+const SHELLS = /\b(?:pcs|crm) [a-z]/;
+
+/** The code runs the other tools, and names them in errors. Advice has an option, or words that lead to the command. */
+const ADVICE = new RegExp(
+  `\\b${TOOL} -|(?:(?<!message): |\\b(?:run|see|use|with) )\\\\?\`?${TOOL}\\b(?!:)`,
+  'i',
+);
+
+/** In a page each mention is advice. */
+const MENTION = new RegExp(`\\b(?:pcs|crmsh|crm|${TOOL})\\b`);
+
+/** Commands that the product runs itself, lists in a dry run, or names in an error. */
+const OWN_USES = [
+  'message: `crm_node -',
+  'crm_node --list printed',
+  'cibadmin --modify --allow-create --xml-pipe <<END',
+  'timeout -s KILL 5 cibadmin --query',
+  "'corosync-qdevice-tool -s | grep",
+  'done; corosync-qdevice-tool -s; exit 1',
+];
+
+const COMMENT = /^\s*(?:\/\/|\/\*|\*|#)/;
+
+function isAdvice(line: string): boolean {
+  if (COMMENT.test(line) || OWN_USES.some((use) => line.includes(use))) return false;
+  return SHELLS.test(line) || ADVICE.test(line);
+}
+
+function findLines(isFound: (line: string) => boolean, ...patterns: readonly string[]): readonly string[] {
+  const files = filesOf(...patterns).filter((file) => statSync(join(PROJECT, file)).isFile());
+  assert.ok(files.length > 0);
+  return files.flatMap((file) =>
+    readText(file)
+      .split('\n')
+      .flatMap((line) => (isFound(line) ? `${file}: ${line.trim()}` : [])),
+  );
+}
+
+it('advice is told from a call and from an error', () => {
+  const advice = ["'Run: pcs status'", "'See: crm_mon'", "'see `crm_node`'", "'Or crm_resource --cleanup'"];
+  assert.deepEqual(advice.filter(isAdvice), advice);
+  assert.deepEqual(["program: 'crm_mon',", "'crm_mon: no answer'", '// crm_mon -1'].filter(isAdvice), []);
+});
+
+it('no message, script, alert or man page needs a tool of Pacemaker', () => {
+  assert.deepEqual(findLines(isAdvice, 'src/**/*.ts', 'agents/*.ts', 'packaging/**/*'), []);
+});
+
+/** The pages for those who configure by hand are missing here, and those with a section for them. */
+const DAILY =
+  `after-a-failure check failures gnt-ha hooks incidents maintenance maintenance-daemon nodes-that-stay-away
+  practice reboots repairs setup troubleshooting`.split(/\s+/);
+
+it('no page of a reason, no page for daily work, and not the README names one', () => {
+  const pages = ['README.md', 'docs/reasons/*.md', ...DAILY.map((page) => `docs/${page}.md`)];
+  assert.deepEqual(
+    findLines((line) => MENTION.test(line), ...pages),
+    [],
+  );
+});
