@@ -280,6 +280,7 @@ export const INSTANCE_SHAPE = v.strictObject({
     kind: v.picklist(['none', 'wait', 'tag', 'repair']),
     wait: v.optional(WAIT),
     step: v.optional(STEP),
+    target: v.optional(v.string()),
     set: v.optional(v.array(v.string())),
     remove: v.optional(v.array(v.string())),
     outcome: v.optional(OUTCOME),
