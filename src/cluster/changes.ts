@@ -4,6 +4,7 @@ import type { Env } from '../env/env.ts';
 import { UNCHANGED_FILE } from '../env/paths.ts';
 import type { Problem } from '../ocf/result.ts';
 import { cibIdentity, hasRingChangedWithin, ringIdentity } from '../pacemaker/membership.ts';
+import { areKnownProblems } from '../state/problems.ts';
 import { isNumber, isText, readStateFile } from '../state/state-file.ts';
 
 /**
@@ -32,7 +33,7 @@ export function unresolvedProblems(env: Env): readonly Problem[] | undefined {
     ring: isText,
     cib: isText,
     until: isNumber,
-    problems: Array.isArray,
+    problems: areKnownProblems,
   });
   if (
     lastPass === undefined ||

@@ -95,10 +95,19 @@ const MESSAGE = v.object({
   waitsFor: TEXTS,
 });
 
+/** An entry that only a newer version can read does not hide the others. */
+function listOf<Entry>(entry: v.GenericSchema<unknown, Entry>) {
+  return v.pipe(
+    v.array(v.fallback(v.optional(entry), undefined)),
+    v.transform((entries) => entries.filter((read) => read !== undefined)),
+  );
+}
+
+/** Nodes with different versions exchange it. So a new field must be optional: see stored-logbook.ts. */
 export const LOGBOOK = v.object({
-  failures: v.array(FAILURE),
-  crashes: v.optional(v.array(CRASH), []),
-  messages: v.array(MESSAGE),
+  failures: listOf(FAILURE),
+  crashes: v.optional(listOf(CRASH), []),
+  messages: listOf(MESSAGE),
 });
 
 export type FailedNode = v.InferOutput<typeof FAILED_NODE>;

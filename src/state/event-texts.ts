@@ -118,7 +118,7 @@ function maintenanceEventText(entry: LogEntry): string | undefined {
     case 'crashed':
       return `${entry.instance}: ${entry.text}`;
     case 'balanced':
-      return balancedText(entry);
+      return entry.instance === undefined ? undefined : balancedText(entry);
     case 'incident':
       return `${entry.node}: fault ${entry.outcome}, job ${entry.job}: ${entry.text}`;
     default:

@@ -4,9 +4,9 @@ import type { Env } from '../env/env.ts';
 import { PROBLEMS_DIR } from '../env/paths.ts';
 import { uptimeMs } from '../env/process.ts';
 import { asciiJson } from '../ganeti/json.ts';
-import { is } from '../ocf/reasons.ts';
+import { is, isReasonCode } from '../ocf/reasons.ts';
 import type { Problem } from '../ocf/result.ts';
-import { isNumber, readStateFile } from './state-file.ts';
+import { hasFields, isNumber, readStateFile } from './state-file.ts';
 
 /**
  * Who has found the problems; also the name of the file. The hook `maintd-problems` hands all `own-` files of a node to
@@ -69,6 +69,12 @@ export function noteProblem(env: Env, problem: Problem): void {
   publishProblems(env, `own-${keyOf(problem).replaceAll(/[^\w.-]/g, '-')}`, [problem], EVENT_MS);
 }
 
+/** For a list in one of our files. After a downgrade it may have codes that this version cannot look up. */
+export function areKnownProblems(list: unknown): boolean {
+  const code = (value: unknown): boolean => isReasonCode(String(value));
+  return Array.isArray(list) && list.every((problem) => hasFields(problem, { code }));
+}
+
 /** Returns what is still valid. */
 export function readPublications(env: Pick<Env, 'files'>): readonly Publication[] {
   const sources = env.files.list(PROBLEMS_DIR).flatMap((file) => /^(.+)\.json$/.exec(file)?.[1] ?? []);
@@ -79,7 +85,7 @@ function readPublication(env: Pick<Env, 'files'>, source: string): Publication |
   const stored = readStateFile<Publication>(env, `${PROBLEMS_DIR}/${source}.json`, {
     source: (value) => value === source,
     untilMs: isNumber,
-    problems: Array.isArray,
+    problems: areKnownProblems,
   });
   return stored !== undefined && (uptimeMs(env) ?? 0) <= stored.untilMs ? stored : undefined;
 }

@@ -6,6 +6,7 @@ import { isOwnerRunning } from '../env/process.ts';
 import { REASONS } from '../ocf/reasons.ts';
 import type { Problem } from '../ocf/result.ts';
 import type { Incident } from './incident-tags.ts';
+import { areKnownProblems } from './problems.ts';
 import { isFlag, isNumber, isObject, isOptional, isText, readStateFile } from './state-file.ts';
 
 /** What the last repair pass of the maintenance daemon left. The agents and `gnt-ha status` show it. */
@@ -101,7 +102,7 @@ export function readRepairState(
     open: isFlag,
     counts: isObject,
     observed: isOptional(isObject),
-    reasons: Array.isArray,
+    reasons: areKnownProblems,
     waits: Array.isArray,
     incidents: Array.isArray,
     balancing: isOptional(isText),

@@ -15,6 +15,7 @@ import {
   PROMOTABLE_STARTED,
 } from '../env/paths.ts';
 import { isOwnerRunning, ownerLine } from '../env/process.ts';
+import { isNumber, type LastingFile, replaceLastingFile } from './state-file.ts';
 
 /**
  * Whether luxid and wconfd start without Ganeti's vote, however they are started. Only checks two files, because
@@ -150,13 +151,15 @@ export async function withStartMarker<T>(env: Env, start: () => Promise<T>): Pro
   }
 }
 
+const OFFLINE_FILE: LastingFile = { path: KNOWN_OFFLINE, rewrite: (serial) => isNumber(serial) && serial };
+
 /** Records the serial in which this node is offline. It survives a reboot, because the outdated configuration does. */
 export function rememberOffline({ files }: Env, serial: number): void {
   const text = `${serial}\n`;
   const known = files.read(KNOWN_OFFLINE);
-  if (known.kind !== 'text' || known.text !== text) files.write(KNOWN_OFFLINE, text);
+  if (known.kind !== 'text' || known.text !== text) replaceLastingFile({ files }, OFFLINE_FILE, text);
 }
 
 export function forgetOffline({ files }: Env): void {
-  if (files.stat(KNOWN_OFFLINE).kind === 'file') files.remove(KNOWN_OFFLINE);
+  if (files.stat(KNOWN_OFFLINE).kind === 'file') replaceLastingFile({ files }, OFFLINE_FILE, undefined);
 }

@@ -1,8 +1,9 @@
 // This host's list of shunned nodes. Each node has a copy, and any two copies can be merged.
 
+import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { SHUNNED_FILE } from '../env/paths.ts';
-import { hasFields, isNumber, isText, readStateFile } from './state-file.ts';
+import { hasFields, isNumber, isText, readStateFile, replaceLastingFile } from './state-file.ts';
 
 /** The last order about one node. It stays after `power-on`, so that an older copy does not shun the node again. */
 export interface ShunEntry {
@@ -27,10 +28,24 @@ export function isShunEntry(value: unknown): value is ShunEntry {
 
 /** Empty if the file is missing or damaged. The maintenance daemon then sends the list of the other nodes. */
 export function readShunEntries(env: Pick<Env, 'files'>): readonly ShunEntry[] {
-  const stored = readStateFile<{ entries: readonly unknown[] }>(env, SHUNNED_FILE, {
-    entries: Array.isArray,
+  return listEntries(readStateFile(env, SHUNNED_FILE, {}));
+}
+
+function listEntries(content: unknown): readonly ShunEntry[] {
+  const isList = hasFields<{ entries: readonly unknown[] }>(content, { entries: Array.isArray });
+  return isList ? content.entries.filter(isShunEntry) : [];
+}
+
+export function writeShunEntries(env: Pick<Env, 'files'>, entries: readonly ShunEntry[]): Attempt {
+  const rewrite = (content: unknown) => ({
+    entries: listEntries(content).map(({ node, addresses, state, serial }) => ({
+      node,
+      addresses,
+      state,
+      serial,
+    })),
   });
-  return stored?.entries.filter(isShunEntry) ?? [];
+  return replaceLastingFile(env, { path: SHUNNED_FILE, rewrite }, `${JSON.stringify({ entries })}\n`);
 }
 
 /** Whether this host has a list, but cannot tell from it which nodes are shunned. */

@@ -1,6 +1,8 @@
-// Reads our own JSON files, and checks their fields.
+// Reads our own JSON files, and replaces them without destroying what another version has written.
 
+import { type Attempt, DONE } from '../env/attempt.ts';
 import type { Files } from '../env/env.ts';
+import { parseJson } from '../ganeti/json.ts';
 
 /** For each field, whether a value is valid. */
 type Fields<T> = { readonly [K in keyof T]-?: (value: unknown) => boolean };
@@ -22,6 +24,50 @@ export function readStateFile<T extends object>(
   } catch {
     return undefined;
   }
+}
+
+/**
+ * A JSON file below /var/lib, which a newer version may have written before a downgrade. Files below /run need no such
+ * care: each version makes them again from what it observes.
+ */
+export interface LastingFile {
+  readonly path: string;
+  readonly mode?: number;
+  /** Returns what this version would write after reading `content`. Must not throw, whatever that is. */
+  readonly rewrite: (content: unknown) => unknown;
+}
+
+/**
+ * The only way to replace or remove a lasting file. If the file has anything that this version would drop, a copy
+ * stays as `FILE.kept-NUMBER`. Fails, and changes nothing, if that copy cannot be written. `text`: undefined removes it.
+ */
+export function replaceLastingFile(
+  { files }: { readonly files: Files },
+  file: LastingFile,
+  text: string | undefined,
+): Attempt {
+  const kept = keepUnknown(files, file);
+  if (kept.kind === 'failed') return kept;
+  return text === undefined ? files.remove(file.path) : files.write(file.path, text, file.mode);
+}
+
+function keepUnknown(files: Files, { path, rewrite }: LastingFile): Attempt {
+  const read = files.read(path);
+  if (read.kind !== 'text' || read.text === '') return DONE;
+  const content = parseJson(read.text);
+  if (content !== undefined && isPartOf(content, rewrite(content))) return DONE;
+  for (let number = 1; ; number++) {
+    const copy = files.read(`${path}.kept-${number}`);
+    if (copy.kind === 'text' && copy.text === read.text) return DONE;
+    if (copy.kind !== 'text') return files.write(`${path}.kept-${number}`, read.text, 0o600);
+  }
+}
+
+function isPartOf(part: unknown, whole: unknown): boolean {
+  if (typeof part !== 'object' || part === null) return part === whole;
+  if (typeof whole !== 'object' || whole === null) return false;
+  const fields = new Map(Object.entries(whole));
+  return Object.entries(part).every(([name, value]) => isPartOf(value, fields.get(name)));
 }
 
 /** Whether the value is an object in which all these fields are valid. */
