@@ -11,10 +11,13 @@ export interface Release {
   readonly version: string;
   /** Midnight UTC of the release day, in seconds since the epoch. */
   readonly epoch: number;
+  /** Its section without the title, in Markdown. */
+  readonly notes: string;
+  /** The items of its lists, each in one line. */
   readonly changes: readonly string[];
 }
 
-/** Parses CHANGELOG.md, newest release first. Each section is `## VERSION (YYYY-MM-DD)` with a list of changes. */
+/** Parses CHANGELOG.md, newest release first. Each section is `## VERSION (YYYY-MM-DD)` with lists of changes. */
 export function readReleases(text = readFileSync(join(PROJECT, 'CHANGELOG.md'), 'utf8')): Release[] {
   return text
     .split(/^## /m)
@@ -27,11 +30,10 @@ export function readReleases(text = readFileSync(join(PROJECT, 'CHANGELOG.md'), 
           `CHANGELOG.md has a section that is not "VERSION (YYYY-MM-DD)": ${section.slice(0, 40)}`,
         );
       }
-      const changes = section
-        .split(/^- /m)
-        .slice(1)
-        .map((change) => change.replaceAll(/\s+/g, ' ').trim());
-      return { version, epoch: Date.parse(`${day}T00:00:00Z`) / 1000, changes };
+      const notes = section.slice(section.indexOf('\n')).trim();
+      const items = notes.match(/^- .*(?:\n +.*)*/gm) ?? [];
+      const changes = items.map((item) => item.slice('- '.length).replaceAll(/\s+/g, ' ').trim());
+      return { version, epoch: Date.parse(`${day}T00:00:00Z`) / 1000, notes, changes };
     });
 }
 

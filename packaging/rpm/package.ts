@@ -2,7 +2,7 @@
 
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { BUNDLED_PACKAGES, buildRoot, ROOT } from '../binary/build.ts';
 import { stageContents } from '../deb/contents.ts';
 import { newestRelease } from '../deb/package.ts';
@@ -32,7 +32,8 @@ function readScript(name: string): string {
   return text.replace(/^#!.*\n/, '').replaceAll('%', '%%');
 }
 
-if (import.meta.main) {
+/** Builds the package and returns its path, `build/ganeti-ha-VERSION-1.x86_64.rpm`. Needs rpmbuild. */
+export async function makeRpm(): Promise<string> {
   mkdirSync(BUILD, { recursive: true });
   const folder = mkdtempSync(join(BUILD, 'rpm-'));
   try {
@@ -40,11 +41,17 @@ if (import.meta.main) {
     execFileSync(program, args, { cwd: folder, stdio: 'inherit' });
     const name = `ganeti-ha-${newestRelease().version}-1.x86_64.rpm`;
     renameSync(join(folder, 'RPMS/x86_64', name), join(BUILD, name));
-    console.log(`build/${name} is ready`);
+    return join(BUILD, name);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+if (import.meta.main) {
+  try {
+    console.log(`build/${basename(await makeRpm())} is ready`);
   } catch (error) {
     console.error(`No package was made: ${error instanceof Error ? error.message : String(error)}`);
     process.exitCode = 1;
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
   }
 }

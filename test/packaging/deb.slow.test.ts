@@ -204,7 +204,7 @@ describe('the Debian package', () => {
 describe('the Debian changelog', () => {
   it('is made from CHANGELOG.md, with the day of the release and wrapped lines', () => {
     const releases = readReleases(
-      '# Changes\n\n## 1.2.0 (2026-03-01)\n\n- One\n  and a half.\n- Two.\n\n## 1.1.0 (2026-02-01)\n\n- Zero.\n',
+      '# Changes\n\n## 1.2.0 (2026-03-01)\n\nA summary.\n\n- One\n  and a half.\n\n### More\n\n- Two.\n\n## 1.1.0 (2026-02-01)\n\n- Zero.\n',
     );
     assert.equal(
       debianChangelog(releases).replaceAll(/ -- .*> {2}/g, ' -- X  '),
