@@ -1,5 +1,6 @@
 // Where the hooks start that diagnose a node, repair it, report its guests and its readiness, and shun nodes.
 
+import project from '../package.json' with { type: 'json' };
 import { realEnv } from '../src/env/real.ts';
 import { asciiJson } from '../src/ganeti/json.ts';
 import { answerWithReports } from '../src/incidents/kept-reports.ts';
@@ -25,7 +26,7 @@ export async function main([task = '']: readonly string[]): Promise<void> {
       return;
     case 'check': {
       const { reportReadiness } = await import('../src/check/node-hook.ts');
-      process.stdout.write(`${asciiJson(await reportReadiness(env))}\n`);
+      process.stdout.write(`${asciiJson(await reportReadiness(env, project.version))}\n`);
       return;
     }
     case 'logbook': {

@@ -188,7 +188,7 @@ function renewalOf(file: string): readonly string[] {
 
 const OLDEST_GANETI = 3;
 
-function assessVersions({ nodes, programs }: MasterFacts, { fencing }: CheckFacts): Finding {
+function assessVersions({ nodes, programs, readiness }: MasterFacts, { fencing }: CheckFacts): Finding {
   const { known, unresponsive } = splitAnswers(nodes);
   const releases = groupNodes(known.map(([node, { release }]) => [node, release]));
   const old = known.find(([, { release }]) => Number.parseInt(release, 10) < OLDEST_GANETI);
@@ -200,6 +200,14 @@ function assessVersions({ nodes, programs }: MasterFacts, { fencing }: CheckFact
   const bare = sizes.known.flatMap(([node, size]) => (size === 'missing' ? [node] : []));
   if (bare.length > 0)
     return failed(`ganeti-ha is not installed on ${bare.join(', ')}`, 'Install the package ganeti-ha there');
+  const versions = groupNodes(
+    splitAnswers(readiness).known.map(([node, { version = '0.1.0' }]) => [node, version]),
+  );
+  if (versions.size > 1)
+    return warning(
+      `ganeti-ha differs: ${describeGroups(versions)}`,
+      'Install the newest version on all nodes. Then run gnt-ha check again',
+    );
   const builds = groupNodes(sizes.known.map(([node, size]) => [node, String(size)]));
   if (builds.size > 1) {
     const sides = [...builds.values()].map((names) => names.join(', ')).join(' and on ');

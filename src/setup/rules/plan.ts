@@ -177,9 +177,6 @@ function findObstacle(facts: SetupFacts, online: readonly SetupNode[]): string |
     report === undefined ? [failure ?? `${name} did not answer`] : [],
   );
   if (masterReport === undefined || failures.length > 0) return failures.join('. ');
-  const mismatched = online.find(({ report }) => report?.version !== masterReport.version);
-  if (mismatched !== undefined)
-    return `${mismatched.name} has ganeti-ha ${mismatched.report?.version}, and ${self} has ${masterReport.version}. Install the same version on all nodes`;
   const member = online.find(({ report }) => isOwnCluster(report));
   if (member !== undefined && !isOwnCluster(masterReport))
     return `${member.name} is in a Pacemaker cluster without ${self}. First move the master role there. Run on ${member.name}: gnt-cluster master-failover`;

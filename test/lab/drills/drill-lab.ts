@@ -111,7 +111,7 @@ export function ownFolder(): string {
  */
 export async function openOwnLab(
   hosts: number,
-  options: Pick<UpOptions, 'realGuests' | 'blockStorage' | 'packages' | 'watcher'> = {},
+  options: Pick<UpOptions, 'realGuests' | 'blockStorage' | 'packages' | 'watcher' | 'deb'> = {},
 ): Promise<Lab> {
   const dir = ownFolder();
   const old = labAt(dir);

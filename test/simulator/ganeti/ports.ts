@@ -111,7 +111,7 @@ function runCheckHook({ world }: Ganeti, { host }: GanetiHost, vars: unknown): P
       vars: { GANETI_MAINTD_REQUEST: JSON.stringify(request) },
       timeoutMs: 60_000,
       pid: 1_000_000 + Math.floor(world.clock.now()),
-      run: async (env) => resolve(await reportReadiness(env)),
+      run: async (env) => resolve(await reportReadiness(env, 'simulated')),
     }),
   );
 }

@@ -14,7 +14,8 @@ const LAST = '/dev/disk/by-id/lun-1199';
 
 const HOOK_CALL = v.tuple([v.string(), v.string(), v.object({ GANETI_MAINTD_REQUEST: v.string() })]);
 
-const ASKED = v.object({ paths: v.array(v.string()) });
+/** A node with version 0.1.0 needs `dataDir`. */
+const ASKED = v.object({ paths: v.array(v.string()), dataDir: v.literal('/var/lib/ganeti') });
 
 const NOTHING = { usable: {}, trials: [], bmcAddresses: [], simulations: [], obstacles: [], doubts: [] };
 

@@ -583,6 +583,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['a clock that is 11 s slow', onB({ clockMs: -11_000 }), 'warning', 'clocks'],
   ['a clock that Ganeti refuses', onB({ clockMs: 151_000 }), 'failed', 'clocks'],
   ['an older Ganeti', onB({ release: '3.0.1' }), 'warning', 'versions'],
+  ['a newer ganeti-ha on b', answering('b', { version: '0.2.0' }), 'warning', 'versions'],
   ['a Ganeti that is too old', onB({ release: '2.16.1' }), 'failed', 'versions'],
   [
     'no ganeti-ha on b',

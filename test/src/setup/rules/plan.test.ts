@@ -113,9 +113,8 @@ describe('the Pacemaker cluster of a Ganeti cluster', () => {
     assert.match(refusal(facts({ h1: report, h2: report, h3: {} })), /without h3\.lab\.test/);
   });
 
-  it('is not formed while a node does not answer, or another version', () => {
+  it('is not formed while a node does not answer', () => {
     assert.match(refusal(facts({ h1: {}, h2: undefined })), /h2\.lab\.test did not answer/);
-    assert.match(refusal(facts({ h1: {}, h2: { version: '0' } })), /h2\.lab\.test has ganeti-ha 0/);
   });
 });
 
