@@ -1,44 +1,33 @@
-// Where `gnt-ha setup` gets its fence devices from, and how it tries them.
+// Which fence devices `gnt-ha setup` configures, and how it tries them.
 
-import { type Failure, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { formatCount } from '../env/format.ts';
-import {
-  type FenceDevice,
-  findForeignBmc,
-  findUnsafeDevice,
-  isHarmless,
-  type ResolvedDevice,
-} from '../fencing/rules.ts';
-import { hashPassword, readPasswordHash, resolveBmc, tryFenceDevice } from '../fencing/trial.ts';
+import { type FenceDevice, findForeignBmc, findUnsafeDevice, type ResolvedDevice } from '../fencing/rules.ts';
+import { resolveBmc, type Trial, tryConfiguredDevice } from '../fencing/trial.ts';
 import type { XmlElement } from '../pacemaker/tools.ts';
-import { hasFenceDevices, readOwnDevices } from '../setup/cib.ts';
+import { deviceId, hasFenceDevices, readOwnDevices } from '../setup/cib.ts';
 import { isOwnConf } from '../setup/rules/corosync.ts';
 import {
-  type DeviceOptions,
+  compareDevice,
   type DevicePlan,
   deriveDevices,
-  PASSWORDS,
+  findPlace,
+  listFilesOf,
+  NO_DEVICES,
   planDevices,
-  planPasswordFile,
   planSecondDevices,
 } from '../setup/rules/devices.ts';
+import type { Mistake } from '../setup/rules/entries.ts';
 import type { MembershipStep, SetupFacts } from '../setup/rules/facts.ts';
 import { isRemoteNow } from '../setup/rules/remote.ts';
+import type { Settings } from '../setup/settings.ts';
 import { USAGE_ERROR } from './shared.ts';
 
-export interface FencingOptions extends DeviceOptions {
+export interface FencingOptions {
   readonly nodesOnly?: boolean;
-  /** False: the administrator agreed to work without fencing. */
+  /** False: the administrator agreed to work without fencing. Then the entries about devices rest. */
   readonly fencing: boolean;
-  readonly passwordFile?: string;
-  readonly fenceOptionsFile?: string;
-  readonly secondFence?: string;
-  readonly secondPlugs?: string;
-  readonly secondUser?: string;
-  readonly secondPasswordFile?: string;
-  readonly secondOption: readonly string[];
-  readonly secondOptionsFile?: string;
+  readonly settings: Settings;
 }
 
 interface ClusterToFence {
@@ -50,50 +39,67 @@ interface ClusterToFence {
 }
 
 type WorkingDevices =
-  /** `steps`: they give each node the password. */
+  /** `removals`: they take options out of the devices. */
   | {
       readonly kind: 'working';
       readonly devices: readonly FenceDevice[];
-      readonly steps: readonly MembershipStep[];
+      readonly removals: readonly MembershipStep[];
     }
   | { readonly kind: 'failed'; readonly exitCode: number };
 
-/** Reads the fence devices from the options, and tries each. If that fails, prints why and returns the exit code. */
+/**
+ * Plans the fence devices, and tries those that are new or change. A BMC that is broken must not hold up another
+ * change, and the check at the end asks all. After a failure, prints why and returns the exit code.
+ */
 export async function findWorkingDevices(
   env: Env,
   options: FencingOptions,
   cluster: ClusterToFence,
   io: CommandIo,
 ): Promise<WorkingDevices> {
-  const { facts } = cluster;
+  const [{ facts, present }, { settings }] = [cluster, options];
   const refuse = (text: string, exitCode = USAGE_ERROR): WorkingDevices => {
     io.warn(`${text}\n`);
     return { kind: 'failed', exitCode };
   };
-  const first = planFirst(env, options, cluster, io);
-  if (first.kind === 'failed') return refuse(`${first.message}. ${SEE_HELP}`);
-  const second = planSecond(env, options, facts, io);
-  if (second.kind === 'failed') return refuse(`${second.message}. ${SEE_HELP}`);
-  const resolving = [first, second].flatMap(({ devices, password }) =>
-    devices.map(async (device) => ({ ...device, password, addresses: await resolveBmc(env, device) })),
+  const [first, second] = [planFirst(options, cluster), planSecond(options, cluster)];
+  if (first.kind === 'failed') return refuse(`${settings.explain(first)}. ${SEE_HELP}`);
+  if (second.kind === 'failed') return refuse(`${settings.explain(second)}. ${SEE_HELP}`);
+  const devices = [...first.devices, ...second.devices];
+  const resolved = await Promise.all(
+    devices.map(async (device) => ({ ...device, addresses: await resolveBmc(env, device) })),
   );
-  const resolved = await Promise.all(resolving);
-  const unsafe = findUnsafeDevice(resolved);
+  const unsafe = findUnsafe(resolved, settings, facts);
   if (unsafe !== undefined) return refuse(`${unsafe}. Nothing was changed, and no device was asked.`);
   const missing = first.devices.length === 0 ? findMissingFencing(options, cluster) : undefined;
   if (missing !== undefined) return refuse(`${missing}\nNothing was changed.`);
-  if (!(await tryDevices(env, resolved, facts, io)))
-    return refuse('Nothing was changed. Correct the options of the fence devices.', 1);
-  const steps = (
-    [
-      [PASSWORDS.first, first],
-      [PASSWORDS.second, second],
-    ] as const
-  ).flatMap(([place, { password }]) => {
-    const hash = password === undefined ? readPasswordHash(env, place.file) : hashPassword(env, password);
-    return planPasswordFile(facts, place, password, hash);
-  });
-  return { kind: 'working', devices: [...first.devices, ...second.devices], steps };
+  const changes = resolved.map((device) =>
+    compareDevice(device, present, settings.record?.optionNames ?? []),
+  );
+  const untried = changes.filter(
+    ({ device, isChanged }) =>
+      isChanged || listFilesOf(device).some((path) => settings.changed.includes(path)),
+  );
+  const isWorking = await tryDevices(
+    env,
+    { devices: untried.map(({ device }) => device), settings, facts },
+    io,
+  );
+  if (!isWorking) return refuse('Nothing was changed. Correct the options of the fence devices.', 1);
+  const removals = options.nodesOnly === true ? [] : changes.flatMap((change) => change.removals);
+  return { kind: 'working', devices, removals };
+}
+
+/** The message points to the first device with which the list becomes unsafe. */
+function findUnsafe(
+  devices: readonly ResolvedDevice[],
+  settings: Settings,
+  facts: SetupFacts,
+): string | undefined {
+  const message = findUnsafeDevice(devices);
+  if (message === undefined) return undefined;
+  const device = devices.find((_, index) => findUnsafeDevice(devices.slice(0, index + 1)) !== undefined);
+  return settings.explain({ message, place: device && findPlace(settings.entries, facts, device) });
 }
 
 const SEE_HELP = 'Nothing was changed. See: gnt-ha setup --help';
@@ -110,59 +116,30 @@ function findMissingFencing(
   return steps.length > 0 && hasNewNode && readOwnDevices(present).length === 0 ? NODES_CHANGED : undefined;
 }
 
-/** Without `--fence` the devices stay, and a new node gets a copy if that is safe. */
-function planFirst(env: Env, options: FencingOptions, cluster: ClusterToFence, io: CommandIo): DevicePlan {
+/** For a hook, and without the entry `fence`, the devices stay. A new node gets a copy if that is safe. */
+function planFirst({ nodesOnly, fencing, settings }: FencingOptions, cluster: ClusterToFence): DevicePlan {
   const { facts, present, steps } = cluster;
-  const isKept = options.fence === undefined && options.fencing && steps.length > 0;
-  if (options.nodesOnly === true || (isKept && readOwnDevices(present).length > 0))
-    return deriveDevices(facts, present);
-  const read = readSecrets(env, options, '--fence-options-file', io);
-  return read.kind === 'failed' ? read : planDevices({ ...options, ...read }, read.password, facts);
+  if (!fencing) return NO_DEVICES;
+  const described = planDevices(settings, facts, present);
+  const hasOwn = readOwnDevices(present).length > 0;
+  if (nodesOnly === true)
+    return deriveDevices(facts, present, described.kind === 'planned' && hasOwn ? described.devices : []);
+  return settings.entries.fence === undefined && steps.length > 0 && hasOwn
+    ? deriveDevices(facts, present)
+    : described;
 }
 
-function planSecond(env: Env, options: FencingOptions, facts: SetupFacts, io: CommandIo): DevicePlan {
-  const given = {
-    fence: options.secondFence,
-    bmc: options.secondPlugs,
-    user: options.secondUser,
-    fenceOption: options.secondOption,
-    passwordFile: options.secondPasswordFile,
-    fenceOptionsFile: options.secondOptionsFile,
-  };
-  const read = readSecrets(env, given, '--second-options-file', io);
-  return read.kind === 'failed' ? read : planSecondDevices({ ...given, ...read }, read.password, facts);
-}
-
-interface Secrets {
-  readonly fenceOption: readonly string[];
-  readonly passwordFile?: string | undefined;
-  readonly fenceOptionsFile?: string | undefined;
-}
-
-/** Returns the password, and the options from the file and from the command line. */
-function readSecrets(env: Env, options: Secrets, fileOption: string, { warn }: CommandIo) {
-  const [password, more] = [readFile(env, options.passwordFile), readFile(env, options.fenceOptionsFile)];
-  if (password?.kind === 'failed') return password;
-  if (more?.kind === 'failed') return more;
-  const names = options.fenceOption.map((pair) => pair.split('=')[0] ?? '');
-  const secrets = names.filter((name) => !isHarmless(name));
-  if (secrets.length > 0)
-    warn(`Other users may have seen the value of ${secrets.join(', ')}. For a secret use: ${fileOption}\n`);
-  const lines = (more?.text ?? '').split('\n').filter((line) => !/^\s*(?:#|$)/.test(line));
-  return { kind: 'read', password: password?.text, fenceOption: [...lines, ...options.fenceOption] } as const;
-}
-
-function readFile(
-  { files }: Env,
-  path: string | undefined,
-): { kind: 'text'; text: string } | Failure | undefined {
-  if (path === undefined) return undefined;
-  const read = files.read(path);
-  return read.kind === 'text' ? read : failure(`${path} cannot be read`);
+/** A hook only adds the devices of a new node, if the file has its plugs. */
+function planSecond({ nodesOnly, fencing, settings }: FencingOptions, cluster: ClusterToFence): DevicePlan {
+  const described = fencing ? planSecondDevices(settings, cluster.facts) : NO_DEVICES;
+  if (nodesOnly !== true) return described;
+  const known = readOwnDevices(cluster.present, 'second').map(({ node }) => node);
+  if (described.kind === 'failed' || known.length === 0) return NO_DEVICES;
+  return { kind: 'planned', devices: described.devices.filter(({ node }) => !known.includes(node)) };
 }
 
 const NODES_CHANGED =
-  'The nodes have changed, and each needs a fence device. Give the same options for fencing as the first time.';
+  'The nodes have changed, and each needs a fence device. Name the devices of all nodes: --fence AGENT --bmc NODE=ADDRESS,...';
 
 const WITHOUT_FENCING = `Pacemaker has no fence devices. Without them no dead node is marked offline, and no instance fails over.
 Give a fence agent: --fence ipmilan --bmc NODE=ADDRESS,... --user NAME --password-file FILE
@@ -174,35 +151,60 @@ const SLOW_DEVICE_MS = 5_000;
 
 const DEVICE_TIMEOUT_MS = 60_000;
 
+interface Trials {
+  readonly devices: readonly ResolvedDevice[];
+  readonly settings: Settings;
+  readonly facts: SetupFacts;
+}
+
 /** Asks each device for the power status of its node. Returns whether all belong to their nodes, and say "on". */
-async function tryDevices(
-  env: Env,
-  devices: readonly (ResolvedDevice & { readonly password: string | undefined })[],
-  { nodes }: SetupFacts,
-  { print, warn }: CommandIo,
-): Promise<boolean> {
-  let isFine = true;
+async function tryDevices(env: Env, trials: Trials, { print, warn }: CommandIo): Promise<boolean> {
+  const { devices, settings } = trials;
+  const problems = new Set<string>();
   let slowestMs = 0;
   if (devices.length > 0) print(`Trying ${formatCount(devices.length, 'fence device')} ...\n`);
   for (const device of devices) {
-    const { node, cord, addresses = [], password } = device;
-    const name =
-      cord === undefined
-        ? `The fence device of ${node}`
-        : `Plug ${device.options.plug} of ${device.options.ip} for ${node}`;
-    const own = nodes.find(({ report }) => report?.hostname === node)?.report?.bmcAddresses ?? [];
-    const foreign = findForeignBmc(node, addresses, own);
-    const trial = await tryFenceDevice(env, device, DEVICE_TIMEOUT_MS, password);
-    isFine &&= foreign === undefined && trial.kind === 'on';
-    if (foreign !== undefined) warn(`${foreign}\n`);
-    else if (trial.kind === 'off')
-      warn(`${name} says "off", but that node runs. It belongs to another machine\n`);
-    else if (trial.kind === 'no-answer') warn(`${name} does not answer: ${trial.message}\n`);
-    else slowestMs = Math.max(slowestMs, trial.durationMs);
+    const path = listFilesOf(device).find((file) => settings.copies.has(file)) ?? '';
+    const { content, source } = settings.copies.get(path) ?? {};
+    const configured = { ...device, id: deviceId(device) };
+    const trial = await tryConfiguredDevice(env, configured, device.node, DEVICE_TIMEOUT_MS, content?.trim());
+    const problem = findProblem(device, trial, trials);
+    if (problem !== undefined) problems.add(settings.explain(problem));
+    if (trial.kind === 'on') slowestMs = Math.max(slowestMs, trial.durationMs);
+    if (trial.kind === 'no-answer' && settings.changed.includes(path) && settings.isCopied(source))
+      problems.add(`${source} has another password than the last setup. If that file is outdated, delete it`);
   }
-  if (isFine && devices.length > 0)
+  for (const problem of problems) warn(`${problem}\n`);
+  if (problems.size === 0 && devices.length > 0)
     print(`All answer, the slowest after ${(slowestMs / 1_000).toFixed(1)} s.\n`);
   if (slowestMs > SLOW_DEVICE_MS)
     warn(`That is slow, and delays each failover. With fence_ipmilan try: --fence-option cipher=3\n`);
-  return isFine;
+  return problems.size === 0;
+}
+
+function findProblem(
+  device: ResolvedDevice,
+  trial: Trial,
+  { settings: { entries, record }, facts }: Trials,
+): Pick<Mistake, 'message' | 'place'> | undefined {
+  const { node, agent, cord, options, addresses = [] } = device;
+  const name =
+    cord === undefined ? `The fence device of ${node}` : `Plug ${options.plug} of ${options.ip} for ${node}`;
+  const own = facts.nodes.find(({ report }) => report?.hostname === node)?.report?.bmcAddresses ?? [];
+  const [foreign, place] = [findForeignBmc(node, addresses, own), findPlace(entries, facts, device)];
+  if (foreign !== undefined) return { message: foreign, place };
+  switch (trial.kind) {
+    case 'off':
+      return { message: `${name} says "off", but that node runs. It belongs to another machine`, place };
+    case 'no-answer':
+      return { message: `${name} does not answer: ${trial.message}`, place };
+    case 'on': {
+      const unknown = trial.ignored?.find(
+        (option) => record?.optionNames.includes(option) && option in options && !option.startsWith('pcmk_'),
+      );
+      if (unknown === undefined) return undefined;
+      const message = `${agent} does not know the option ${unknown}. Remove it`;
+      return { message, place: findPlace(entries, facts, device, unknown) };
+    }
+  }
 }

@@ -158,7 +158,8 @@ function findFault(device: FenceDevice): string | undefined {
     if (CHOOSES_NODES.test(name))
       return `With the option ${name} the device of one node would be used for another. Leave it out`;
     if (CHOOSES_ACTION.test(name)) return `The option ${name} could switch a healthy node off. Leave it out`;
-    if (DOES_MORE.test(name) && !isPasswordProgram(name, value))
+    if (isPasswordProgram(name, value)) continue;
+    if (DOES_MORE.test(name))
       return `With the option ${name} a trial could do more than ask. Add it after the setup, with pcs stonith update`;
     if (/[\p{Cc}\p{Zl}\p{Zp}]/u.test(value))
       return `The value of ${name} has a line break or a control character`;
@@ -172,10 +173,12 @@ function findFault(device: FenceDevice): string | undefined {
   );
 }
 
+/** The agent gives `password_script` to a shell. Its argument is the address of a BMC with a password of its own. */
 function isPasswordProgram(name: string, value: string): boolean {
+  const script = value.replace(/ [\w.:%[\]-]+$/, '');
   return name === 'ipmitool_path'
     ? value === IPMITOOL_WRAPPER
-    : name === 'password_script' && [BMC_PASSWORD_SCRIPT, SECOND_PASSWORD_SCRIPT].includes(value);
+    : name === 'password_script' && [BMC_PASSWORD_SCRIPT, SECOND_PASSWORD_SCRIPT].includes(script);
 }
 
 /** The options with which an agent gets its password from a file on the node, and not from Pacemaker. */
@@ -262,7 +265,7 @@ export function readTrial(outcome: Outcome): 'on' | 'off' | 'no-answer' {
 
 /** Agents have many names for secrets, such as `community` and `snmp_priv_passwd`. So only these are shown. */
 const HARMLESS =
-  /^(?:ip|ipaddr|ipport|plug|port|username|login|lanplus|cipher|privlvl|method|ipmitool_path|password_script|pcmk_\w+|\w+_(?:timeout|wait))$/;
+  /^(?:ip|ipaddr|ipport|plug|port|username|login|lanplus|cipher|privlvl|method|auth|target|delay|inet[46]_only|secure|ssh|ssl(?:_secure|_insecure)?|notls|(?:redfish|systems)_uri|snmp_(?:version|sec_level|\w+_prot)|ipmitool_path|password_script|pcmk_\w+|\w+_(?:timeout|wait))$/;
 
 export function isHarmless(name: string): boolean {
   return HARMLESS.test(name);

@@ -1,7 +1,6 @@
 // Asks a fence device for its power status, and a node for the address of its own BMC.
 
 import type { Env, Outcome } from '../env/env.ts';
-import { BMC_PASSWORD_FILE } from '../env/paths.ts';
 import { readStoredConfiguration } from '../pacemaker/cib.ts';
 import { listUsableDevices } from '../pacemaker/fencing.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
@@ -18,7 +17,8 @@ import {
 } from './rules.ts';
 
 export type Trial =
-  | { readonly kind: 'on'; readonly durationMs: number }
+  /** `ignored`: the names of options that the agent does not know. */
+  | { readonly kind: 'on'; readonly durationMs: number; readonly ignored?: readonly string[] }
   | { readonly kind: 'off' }
   /** `message` has no secret. */
   | { readonly kind: 'no-answer'; readonly message: string };
@@ -41,7 +41,11 @@ export async function tryFenceDevice(
   });
   const kind = readTrial(outcome);
   if (kind === 'off') return { kind };
-  if (kind === 'on' && outcome.kind === 'exited') return { kind, durationMs: outcome.durationMs };
+  if (kind === 'on' && outcome.kind === 'exited') {
+    // The warning is that of fencing.py (fence-agents 4.12 and 4.16).
+    const ignored = outcome.stderr.match(/(?<=Ignoring unknown option ')\w+/g);
+    return { kind, durationMs: outcome.durationMs, ...(ignored && { ignored }) };
+  }
   const why =
     outcome.kind === 'not-found'
       ? 'it is not installed (package fence-agents)'
@@ -65,8 +69,10 @@ export function canBeTried({ agent }: ConfiguredDevice): boolean {
   return /^fence_\w+$/.test(agent) && !/^fence_(?:kdump|watchdog|heuristics_\w+)$/.test(agent);
 }
 
+type StoredDevice = Pick<ConfiguredDevice, 'id' | 'agent' | 'options'>;
+
 /** cibsecret(8) keeps the value in a file on each node. */
-function addSecrets({ files }: Env, device: ConfiguredDevice): ConfiguredDevice {
+function addSecrets({ files }: Env, device: StoredDevice): StoredDevice {
   const options = Object.entries(device.options).map(([name, value]) => {
     const read =
       value === IN_CIBSECRET ? files.read(`/var/lib/pacemaker/lrm/secrets/${device.id}/${name}`) : undefined;
@@ -78,11 +84,12 @@ function addSecrets({ files }: Env, device: ConfiguredDevice): ConfiguredDevice 
 /** Tries a device of Pacemaker's configuration. `node`: Pacemaker's name. */
 export function tryConfiguredDevice(
   env: Env,
-  device: ConfiguredDevice,
+  device: StoredDevice,
   node: string,
   timeoutMs: number,
+  password?: string,
 ): Promise<Trial> {
-  return tryFenceDevice(env, aimAt(addSecrets(env, device), node), timeoutMs);
+  return tryFenceDevice(env, aimAt(addSecrets(env, device), node), timeoutMs, password);
 }
 
 /** Reads this member's copy of Pacemaker's configuration. Without one, there are no devices. */
@@ -150,14 +157,4 @@ export async function resolveHost(env: Env, address: string): Promise<readonly s
     timeoutMs: LOCAL_TIMEOUT_MS,
   });
   return outcome.kind === 'exited' ? [...new Set(outcome.stdout.match(/^[\d.]+/gm))] : [];
-}
-
-/** Shows whether two nodes have the same password. Empty if this node has none. */
-export function readPasswordHash(env: Pick<Env, 'files' | 'host'>, file = BMC_PASSWORD_FILE): string {
-  const read = env.files.read(file);
-  return read.kind === 'text' ? hashPassword(env, read.text) : '';
-}
-
-export function hashPassword({ host }: Pick<Env, 'host'>, password: string): string {
-  return host.hmacSha1('', password.trim());
 }

@@ -181,13 +181,17 @@ export function deviceId({ node, cord }: Pick<FenceDevice, 'node' | 'cord'>): st
   return cord === undefined ? `fence-${node}` : `fence2-${node}-${cord}`;
 }
 
-/** Reads what `fencingConfiguration` wrote. Empty while fencing is off, so that no hook switches it on again. */
+/**
+ * Reads what `fencingConfiguration` wrote.
+ * Without `isOffIncluded` it is empty while fencing is off, so that no hook switches it on again.
+ */
 export function readOwnDevices(
   configuration: XmlElement | undefined,
   level: 'first' | 'second' = 'first',
+  isOffIncluded = false,
 ): readonly FenceDevice[] {
   const properties = pairsOf(childOf(configuration, 'crm_config'), 'cluster_property_set');
-  if (!isTrue(properties['stonith-enabled'] ?? 'true')) return [];
+  if (!isOffIncluded && !isTrue(properties['stonith-enabled'] ?? 'true')) return [];
   return listTopDevices(configuration).flatMap((element) => {
     const { id = '', type: agent = '' } = element.attributes;
     const { pcmk_host_list: node = '', ...options } = pairsOf(element, 'instance_attributes');

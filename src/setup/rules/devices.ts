@@ -1,75 +1,117 @@
-// Decides which fence device each node gets: from the options of `gnt-ha setup`, or from the devices that exist.
+// Decides which fence device each node gets: from the entries of setup's file, or from the devices that exist.
 
-import { type Failure, failure } from '../../env/attempt.ts';
+import { failure } from '../../env/attempt.ts';
 import {
   BMC_PASSWORD_FILE,
   BMC_PASSWORD_SCRIPT,
+  FENCE_OPTIONS_FILE,
+  SECOND_OPTIONS_FILE,
   SECOND_PASSWORD_FILE,
   SECOND_PASSWORD_SCRIPT,
 } from '../../env/paths.ts';
 import {
   type FenceDevice,
+  findUnsafeDevice,
   isInsideNode,
   listPasswordOptions,
   needsPasswordFile,
 } from '../../fencing/rules.ts';
-import { resolveName } from '../../ganeti/names.ts';
 import type { XmlElement } from '../../pacemaker/tools.ts';
-import { hasFenceDevices, readOwnDevices } from '../cib.ts';
+import { deviceId, hasFenceDevices, readOwnDevices } from '../cib.ts';
+import type { Copies } from './copies.ts';
 import { planConf } from './corosync.ts';
+import { type Entries, findKey, type Mistake, mistake, type Pairs, type Place } from './entries.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
-import { copyTo } from './remote.ts';
+import { isCalled } from './remote.ts';
 import { hasQuorumDevice } from './watchdog.ts';
 
-/** As the administrator typed them. */
-export interface DeviceOptions {
-  readonly fence?: string | undefined;
-  readonly bmc?: string | undefined;
-  readonly user?: string | undefined;
-  readonly fenceOption: readonly string[];
+export type DevicePlan = { readonly kind: 'planned'; readonly devices: readonly FenceDevice[] } | Mistake;
+
+export const NO_DEVICES = { kind: 'planned', devices: [] } as const;
+
+/** What setup was told, and the secrets that it has read. */
+interface Told {
+  readonly entries: Entries;
+  readonly copies: Copies;
 }
 
-/** `password`: it goes into a file on each node, and not into the devices. */
-export type DevicePlan =
-  | {
-      readonly kind: 'planned';
-      readonly devices: readonly FenceDevice[];
-      readonly password?: string | undefined;
-    }
-  | Failure;
+/** The entries of each level, and the copy of its file with options. */
+const LEVELS = {
+  first: {
+    agent: 'fence',
+    addresses: 'bmc',
+    user: 'user',
+    options: 'fenceOption',
+    optionsFile: 'fenceOptionsFile',
+    copy: FENCE_OPTIONS_FILE,
+  },
+  second: {
+    agent: 'secondFence',
+    addresses: 'secondPlugs',
+    user: 'secondUser',
+    options: 'secondOption',
+    optionsFile: 'secondOptionsFile',
+    copy: SECOND_OPTIONS_FILE,
+  },
+} as const;
 
 /** Reads ADDRESS or ADDRESS:PORT. An IPv6 address has several colons, and no port. */
-function bmcOptions(address: string): Readonly<Record<string, string>> {
+function bmcOptions(address: string): Pairs {
   const [, ip, ipport] = /^([^:]+):(\d+)$/.exec(address) ?? [];
   return ip === undefined || ipport === undefined ? { ip: address } : { ip, ipport };
 }
 
-/** The agent, and the options that all nodes have in common. `fromFile`: the content of the password file. */
-function planAgent(
-  { fence = '', user, fenceOption }: DeviceOptions,
-  fromFile: string | undefined,
-  passwordScript: string,
-) {
+/** The reverse of `bmcOptions`. */
+export function formatAddress({ ip, ipport }: Pairs): string | undefined {
+  return ipport === undefined || ip?.includes(':') !== false ? ip : `${ip}:${ipport}`;
+}
+
+/** Where a BMC may have a password of its own, in the order in which packaging/fencing/bmc-password looks. */
+export function listPasswordFiles(address: string | undefined): readonly string[] {
+  const names = address === undefined ? [] : [address, bmcOptions(address).ip];
+  return [...new Set(names)].map((name) => `${BMC_PASSWORD_FILE}.${name}`);
+}
+
+/** The files in which a device looks for its password. The first that exists counts. */
+export function listFilesOf(device: FenceDevice): readonly string[] {
+  if (!needsPasswordFile(device)) return [];
+  if (device.cord !== undefined) return [SECOND_PASSWORD_FILE];
+  return [...listPasswordFiles(formatAddress(device.options)), BMC_PASSWORD_FILE];
+}
+
+/** Reads lines NAME=VALUE, and skips comments. Undefined if a line has another form. */
+export function readOptionsFile(text = ''): Pairs | undefined {
+  const lines = text.split('\n').filter((line) => !/^\s*(?:#|$)/.test(line));
+  const pairs = lines.map((line) => /^(\w+)=(.*)$/s.exec(line)?.slice(1));
+  return pairs.every((pair) => pair !== undefined) ? Object.fromEntries(pairs) : undefined;
+}
+
+/** The agent, and the options that all nodes have in common. No entry may hide another one. */
+function planAgent({ entries, copies }: Told, level: keyof typeof LEVELS) {
+  const names = LEVELS[level];
+  const [fence, user, open = {}] = [entries[names.agent] || '', entries[names.user], entries[names.options]];
   const agent = fence === 'ganeti-oob' ? 'fence_ganeti' : fence.replace(/^(?!fence_)/, 'fence_');
-  if (!/^fence_\w+$/.test(agent)) return failure(`"${fence}" is no name of a fence agent`);
-  const pairs = fenceOption.map((pair) => /^(\w+)=(.*)$/s.exec(pair));
-  if (pairs.includes(null)) return failure('Each option of a fence agent needs the form NAME=VALUE');
-  const {
-    password = fromFile?.trim(),
-    passwd,
-    ...common
-  }: FenceDevice['options'] = Object.fromEntries(
-    pairs.flatMap((pair) => (pair === null ? [] : [[pair[1], pair[2]]])),
-  );
-  const secret = passwd ?? password;
-  if (/\p{Cc}/u.test(secret ?? '')) return failure('The password has a line break or a control character');
-  const shared: FenceDevice['options'] = {
+  const unsafe = findUnsafeDevice([{ node: '', agent, options: {} }]);
+  if (unsafe !== undefined) return mistake(unsafe, names.agent);
+  const hidden = readOptionsFile(copies.get(names.copy)?.content) ?? {};
+  const taken = [
+    ...(entries[names.addresses] === undefined ? [] : ['ip', ...(level === 'second' ? ['plug'] : [])]),
+    ...((user ?? (level === 'first' ? entries.bmcUser : undefined)) ? ['username', 'login'] : []),
+  ];
+  const twice = Object.keys(open).find((name) => taken.includes(name) || name in hidden);
+  if (twice !== undefined) return mistake(`Another entry sets ${twice}, too`, names.options, twice);
+  const name = [...taken, 'password', 'passwd'].find((known) => known in hidden);
+  if (name !== undefined)
+    return mistake(`Leave ${name} out there: it has an option of its own`, names.optionsFile);
+  const wrong = findUnsafeDevice([{ node: '', agent, options: hidden }]);
+  if (wrong !== undefined) return mistake(wrong, names.optionsFile);
+  const shared: Pairs = {
     ...(agent === 'fence_ipmilan' ? { lanplus: '1' } : {}),
     ...(user === undefined ? {} : { username: user }),
-    ...(secret === undefined ? {} : listPasswordOptions(agent, passwordScript)),
-    ...common,
+    ...hidden,
+    ...open,
   };
-  return { kind: 'planned', agent, shared, password: secret } as const;
+  return { kind: 'planned', agent, shared } as const;
 }
 
 /** The name of a node that is offline is not known. If it was set up before, it keeps its devices. */
@@ -79,135 +121,156 @@ function listOnline({ nodes }: SetupFacts): readonly { readonly name: string; re
   );
 }
 
-/** Plans one fence device for each node. `fromFile`: the content of `--password-file`. */
-export function planDevices(
-  given: DeviceOptions,
-  fromFile: string | undefined,
-  facts: SetupFacts,
-): DevicePlan {
-  if (given.fence === undefined) return { kind: 'planned', devices: [] };
-  const plan = planAgent(given, fromFile, BMC_PASSWORD_SCRIPT);
-  if (plan.kind === 'failed') return plan;
-  const addresses = readAddresses(given.bmc ?? '', facts);
-  const without = listOnline(facts).filter(({ name }) => given.bmc !== undefined && !addresses.has(name));
-  if (without.length > 0)
-    return failure(`--bmc has no address for ${without.map(({ name }) => name).join(', ')}`);
-  const devices = listOnline(facts).map(({ name, hostname }) => {
-    const address = addresses.get(name);
-    const options = {
-      ...(address === undefined ? {} : bmcOptions(address)),
-      ...headStart(facts, name),
-      ...plan.shared,
-    };
-    return { node: hostname, agent: plan.agent, options };
-  });
-  return { kind: 'planned', devices, password: plan.password };
+/** `node`: Ganeti's name. */
+function findValue(pairs: Pairs | undefined, node: string, { nodes }: SetupFacts): string | undefined {
+  const names = nodes.map(({ name }) => name);
+  return pairs?.[findKey(pairs, node, names) ?? ''];
 }
 
-/** Plans one device for each power cord. `given.bmc`: NODE=ADDRESS[:PORT]/PLUG+ADDRESS[:PORT]/PLUG,... */
-export function planSecondDevices(
-  given: DeviceOptions,
-  fromFile: string | undefined,
-  facts: SetupFacts,
-): DevicePlan {
-  if (given.fence === undefined)
-    return [given.bmc, given.user, fromFile, ...given.fenceOption].every((value) => value === undefined)
-      ? { kind: 'planned', devices: [] }
-      : failure('The second devices need an agent: --second-fence');
-  const plan = planAgent(given, fromFile, SECOND_PASSWORD_SCRIPT);
+/** Plans one fence device for each node. `present`: undefined if the cluster does not exist yet. */
+export function planDevices(told: Told, facts: SetupFacts, present: XmlElement | undefined): DevicePlan {
+  const { entries, copies } = told;
+  if (entries.fence === undefined) return NO_DEVICES;
+  const plan = planAgent(told, 'first');
   if (plan.kind === 'failed') return plan;
-  const { agent, shared, password } = plan;
-  if (isInsideNode(plan)) return failure(`${agent} talks to a BMC, which loses its power with the node`);
-  const plugs = readAddresses(given.bmc ?? '', facts);
+  const { agent, shared } = plan;
+  const login = (['bmc', 'user', 'passwordFile'] as const).find((entry) => entries[entry] !== undefined);
+  if (agent === 'fence_ganeti' && login !== undefined)
+    return mistake("Ganeti's out-of-band program needs no address and no login. Remove this entry", login);
+  const without = listOnline(facts).filter(({ name }) => entries.bmc && !findValue(entries.bmc, name, facts));
+  if (without.length > 0)
+    return mistake(
+      `There is no address for ${without.map(({ name }) => name).join(', ')}. Add: --bmc NODE=ADDRESS`,
+      'bmc',
+    );
+  const devices = listOnline(facts).map(({ name, hostname }) => {
+    const [address, username] = [entries.bmc, entries.bmcUser].map((pairs) => findValue(pairs, name, facts));
+    const hasOwnPassword = listPasswordFiles(address).some((path) => copies.has(path));
+    const script = hasOwnPassword ? `${BMC_PASSWORD_SCRIPT} ${address}` : BMC_PASSWORD_SCRIPT;
+    const options = {
+      ...headStart(facts, name, present),
+      ...shared,
+      ...(address === undefined ? {} : bmcOptions(address)),
+      ...(username === undefined ? {} : { username }),
+      ...(hasOwnPassword || entries.passwordFile !== undefined ? listPasswordOptions(agent, script) : {}),
+    };
+    return { node: hostname, agent, options };
+  });
+  return { kind: 'planned', devices };
+}
+
+/** Plans one device for each power cord. */
+export function planSecondDevices(told: Told, facts: SetupFacts): DevicePlan {
+  const { secondFence, secondPlugs, secondPasswordFile } = told.entries;
+  if (!secondFence) return NO_DEVICES;
+  const plan = planAgent(told, 'second');
+  if (plan.kind === 'failed') return plan;
+  const { agent, shared } = plan;
+  if (isInsideNode(plan))
+    return mistake(`${agent} talks to a BMC, which loses its power with the node`, 'secondFence');
+  const password = secondPasswordFile === undefined ? {} : listPasswordOptions(agent, SECOND_PASSWORD_SCRIPT);
   const devices: FenceDevice[] = [];
   for (const { name, hostname: node } of listOnline(facts))
-    for (const [index, text] of (plugs.get(name) ?? '').split('+').entries()) {
+    for (const [index, text] of (findValue(secondPlugs, name, facts) ?? '').split('+').entries()) {
       const [, address, plug] = /^([^/]+)\/(.+)$/.exec(text) ?? [];
       if (address === undefined || plug === undefined)
-        return failure(`--second-plugs has no ADDRESS/PLUG for ${name}`);
-      devices.push({ node, agent, cord: index + 1, options: { ...bmcOptions(address), plug, ...shared } });
+        return mistake(
+          `--second-plugs has no ADDRESS/PLUG for ${name}`,
+          secondPlugs === undefined ? 'secondFence' : 'secondPlugs',
+        );
+      const options = { ...shared, ...bmcOptions(address), plug, ...password };
+      devices.push({ node, agent, cord: index + 1, options });
     }
-  return { kind: 'planned', devices, password };
+  return { kind: 'planned', devices };
 }
 
-/** Where each node has the password of a level, and where it reports the hash of that. */
-export const PASSWORDS = {
-  first: { file: BMC_PASSWORD_FILE, reported: 'passwordHash' },
-  second: { file: SECOND_PASSWORD_FILE, reported: 'secondPasswordHash' },
-} as const;
+/** The entry to which a message about this device points. `option`: the name of the option that it is about. */
+export function findPlace(entries: Entries, facts: SetupFacts, device: FenceDevice, option?: string): Place {
+  const { agent, addresses, options, optionsFile } = LEVELS[device.cord === undefined ? 'first' : 'second'];
+  if (option !== undefined)
+    return entries[options]?.[option] === undefined
+      ? { entry: optionsFile }
+      : { entry: options, key: option };
+  const names = facts.nodes.map(({ name }) => name);
+  const node = listOnline(facts).find(({ hostname }) => hostname === device.node)?.name ?? '';
+  const key = findKey(entries[addresses], node, names);
+  return key === undefined ? { entry: agent } : { entry: addresses, key };
+}
+
+/** What a planned device means for the one that Pacemaker has. */
+export interface DeviceChange {
+  /** As it will be: with the options that a person has added. */
+  readonly device: FenceDevice;
+  readonly isChanged: boolean;
+  /** `cibadmin --modify` removes no option. */
+  readonly removals: readonly MembershipStep[];
+}
+
+/** `optionNames`: see `SetupRecord`. Another agent keeps only the options of Pacemaker. */
+export function compareDevice(
+  planned: FenceDevice,
+  present: XmlElement | undefined,
+  optionNames: readonly string[],
+): DeviceChange {
+  const id = deviceId(planned);
+  const level = planned.cord === undefined ? 'first' : 'second';
+  const old = readOwnDevices(present, level, true).find((device) => deviceId(device) === id);
+  const isRemoved = ([name, value]: readonly [string, string]): boolean =>
+    !(name in planned.options) &&
+    ([...optionNames, 'ip', 'ipport', 'username'].includes(name) ||
+      needsPasswordFile({ options: { [name]: value } }) ||
+      (needsPasswordFile(planned) && ['password', 'passwd'].includes(name)) ||
+      (old?.agent !== planned.agent && !name.startsWith('pcmk_')));
+  const { removed = [], kept = [] } = Object.groupBy(Object.entries(old?.options ?? {}), (pair) =>
+    isRemoved(pair) && !ADDED_BY_LEVELS.test(pair[0]) ? 'removed' : 'kept',
+  );
+  const isSame =
+    old?.agent === planned.agent &&
+    Object.entries(planned.options).every(([name, value]) => old.options[name] === value);
+  return {
+    device: { ...planned, options: { ...Object.fromEntries(kept), ...planned.options } },
+    isChanged: !isSame || removed.length > 0 || readOwnDevices(present, level).length === 0,
+    removals: removed.map(([name]) => ({
+      text: `remove the option ${name} from ${id}`,
+      program: 'crm_resource',
+      args: ['-r', id, '--delete-parameter', name],
+    })),
+  };
+}
+
+/** The next run would add them again. */
+const ADDED_BY_LEVELS = /^pcmk_(?:off|reboot)_(?:retries|timeout)$/;
 
 /**
- * Gives each node the password before a device needs it. `password`: undefined if that of the master stays. `hash`: of
- * that password.
+ * If two nodes lose contact, both fence each other at the same moment. The master gets a head start, unless a quorum
+ * device decides. A head start stays with its node, or both would have one after a move of the master role.
  */
-export function planPasswordFile(
-  { nodes, self }: SetupFacts,
-  { file, reported }: (typeof PASSWORDS)[keyof typeof PASSWORDS],
-  password: string | undefined,
-  hash: string,
-): readonly MembershipStep[] {
-  const stale = nodes.filter(
-    ({ report }) => report !== undefined && hash !== '' && report[reported] !== hash,
+function headStart(facts: SetupFacts, name: string, present: XmlElement | undefined): Pairs | undefined {
+  const isDelayed = readOwnDevices(present, 'first', true).some(
+    ({ node, options }) => 'pcmk_delay_base' in options && facts.nodes.some((known) => isCalled(node, known)),
   );
-  const others = stale.filter(({ name }) => name !== self);
-  const write = { text: `write ${file}`, file, isSecret: true, content: `${password}\n` } as const;
-  return [...(stale.length > others.length ? [write] : []), ...copyTo(others, file)];
-}
-
-/** `cibadmin --modify` removes nothing. A password that was set by hand would stay in the device. */
-export function planPasswordRemovals(
-  devices: readonly FenceDevice[],
-  present: XmlElement | undefined,
-): readonly MembershipStep[] {
-  const changed = readOwnDevices(present).filter(({ node }) =>
-    devices.some((device) => device.node === node && device.cord === undefined && needsPasswordFile(device)),
-  );
-  return changed.flatMap(({ node, options }) =>
-    ['password', 'passwd']
-      .filter((name) => name in options)
-      .map((name) => ({
-        text: `remove the password from the fence device of ${node}`,
-        program: 'crm_resource',
-        args: ['-r', `fence-${node}`, '--delete-parameter', name],
-      })),
-  );
-}
-
-/** Reads NODE=ADDRESS,... The keys are Ganeti's names. */
-function readAddresses(bmc: string, { nodes }: SetupFacts): ReadonlyMap<string, string> {
-  return new Map(
-    bmc.split(',').flatMap((pair) => {
-      const [name = '', address = ''] = pair.split('=');
-      const node = resolveName(
-        name,
-        nodes.map((entry) => entry.name),
-      );
-      return node === undefined || address === '' ? [] : [[node, address]];
-    }),
-  );
-}
-
-/** If two nodes lose contact, both fence each other at the same moment. The master gets a head start, unless a quorum device decides. */
-function headStart(facts: SetupFacts, name: string): FenceDevice['options'] | undefined {
-  return facts.nodes.length === 2 && name === facts.self && !hasQuorumDevice(planConf(facts))
+  return facts.nodes.length === 2 && name === facts.self && !isDelayed && !hasQuorumDevice(planConf(facts))
     ? { pcmk_delay_base: '5s' }
     : undefined;
 }
 
-/** For a run without `--fence`: plans the devices that are new or change. */
-export function deriveDevices(facts: SetupFacts, present: XmlElement | undefined): DevicePlan {
-  if (!hasFenceDevices(present)) return { kind: 'planned', devices: [] };
+/**
+ * For a hook, or without the entry `fence`: plans only the devices of new nodes, and a head start. `described`: the
+ * devices that the file asks for.
+ */
+export function deriveDevices(
+  facts: SetupFacts,
+  present: XmlElement | undefined,
+  described: readonly FenceDevice[] = [],
+): DevicePlan {
+  if (!hasFenceDevices(present)) return NO_DEVICES;
   const ownDevices = readOwnDevices(present);
-  const isDelayed = ownDevices.some(
-    ({ node, options }) =>
-      'pcmk_delay_base' in options && facts.nodes.some(({ report }) => report?.hostname === node),
-  );
   const devices: FenceDevice[] = [];
   for (const { name, hostname } of listOnline(facts)) {
-    const device = deviceFor(ownDevices, hostname);
+    const device = deviceFor(ownDevices, hostname) ?? described.find(({ node }) => node === hostname);
     if (device === undefined)
-      return failure(`The fence device of ${name} is not known. Run your whole gnt-ha setup command`);
-    const delay = isDelayed ? undefined : headStart(facts, name);
+      return failure(`The fence device of ${name} is not known. Run: gnt-ha setup --bmc ${name}=ADDRESS`);
+    const delay = headStart(facts, name, present);
     if (!ownDevices.includes(device) || delay !== undefined)
       devices.push({ ...device, options: { ...delay, ...device.options } });
   }

@@ -51,9 +51,9 @@ function hasSuccessorWithout(node: string, { nodes, members, poolSize }: HookFac
  */
 export function findAdvice(hook: string, node: string, name: string | undefined): string | undefined {
   if (hook === 'node-add' && name === undefined)
-    return `${node} was added, but Pacemaker does not watch it yet. Run your gnt-ha setup command again. If pcs made the cluster: pcs cluster node add NODE`;
+    return `${node} was added, but Pacemaker does not watch it yet. Run: gnt-ha setup. If pcs made the cluster: pcs cluster node add NODE`;
   if (hook === 'node-remove' && name !== undefined)
-    return `${node} was removed, but Pacemaker still has it. Run your gnt-ha setup command again. If pcs made the cluster: pcs cluster node remove ${name}`;
+    return `${node} was removed, but Pacemaker still has it. Run: gnt-ha setup. If pcs made the cluster: pcs cluster node remove ${name}`;
   return undefined;
 }
 

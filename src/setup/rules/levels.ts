@@ -39,6 +39,8 @@ interface LevelFacts {
   readonly present: XmlElement | undefined;
   /** Undefined without a watchdog. */
   readonly waitSeconds: number | undefined;
+  /** `--no-second-fence`. */
+  readonly dropsSecond?: boolean;
 }
 
 export interface LevelPlan {
@@ -52,10 +54,11 @@ export interface LevelPlan {
   readonly foreign: readonly string[];
 }
 
-export function planLevels({ facts, devices, present, waitSeconds }: LevelFacts): LevelPlan {
+export function planLevels({ facts, devices, present, waitSeconds, dropsSecond }: LevelFacts): LevelPlan {
   const isNode = (name: string): boolean => facts.nodes.some((node) => isCalled(name, node));
   const old = [...readOwnDevices(present), ...readOwnDevices(present, 'second')];
-  const all = [...old.filter((device) => isNode(device.node) && !isReplaced(device, devices)), ...devices];
+  const kept = old.filter(({ node, cord }) => isNode(node) && !(dropsSecond && cord));
+  const all = [...kept.filter((device) => !isReplaced(device, devices)), ...devices];
   const nodes = [...new Set(all.map(({ node }) => node))];
   const { own = [], other = [] } = Object.groupBy(
     readFencingSetup(present).levels.map(({ target }) => target),
@@ -72,7 +75,7 @@ export function planLevels({ facts, devices, present, waitSeconds }: LevelFacts)
       !isNode(target) || (nodes.includes(target) && !needed.some((level) => levelId(level) === id)),
   );
   const oldDevices = old.filter(
-    (device) => device.cord && !all.some((kept) => deviceId(kept) === deviceId(device)),
+    (device) => device.cord && !all.some((other) => deviceId(other) === deviceId(device)),
   );
   const leveled = all.filter(({ node }) => levels.some((level) => level.node === node && level.index > 1));
   const [added, properties] = planTimes(leveled, present, waitSeconds);

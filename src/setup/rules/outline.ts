@@ -7,8 +7,8 @@ import type { MembershipStep, SetupFacts } from './facts.ts';
 import { reportOfMaster } from './remote.ts';
 
 interface Pieces {
-  /** The steps that give each node the passwords of the fence devices. */
-  readonly passwords: readonly MembershipStep[];
+  /** What happens to the file of setup, and to the secrets. */
+  readonly copies: readonly string[];
   /** The steps that change /etc/hosts. */
   readonly hosts: readonly MembershipStep[];
   readonly steps: readonly MembershipStep[];
@@ -20,7 +20,7 @@ interface Pieces {
 /** At most ten lines. Each begins with a verb. */
 export function outlinePlan(
   facts: SetupFacts,
-  { passwords, hosts, steps, notify, parts, last }: Pieces,
+  { copies, hosts, steps, notify, parts, last }: Pieces,
 ): readonly string[] {
   const join = (pieces: readonly { readonly text: string }[]): readonly string[] =>
     pieces.length === 0 ? [] : [listSome([...new Set(pieces.map(({ text }) => text))], '; ')];
@@ -30,9 +30,7 @@ export function outlinePlan(
     ...(isNew
       ? [`form a new Pacemaker cluster of ${listSome(nodes)}, which starts at each boot`]
       : join(steps)),
-    ...(passwords.length === 0
-      ? []
-      : ['store the password of the fence devices on each node, for root only']),
+    ...copies,
     ...parts.map(({ text }) => text),
     ...notify,
     ...join([...hosts, ...last]),

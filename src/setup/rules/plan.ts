@@ -14,6 +14,7 @@ import {
 import {
   chooseRemoteNodes,
   copyTo,
+  DEFAULT_MEMBERS,
   deleteDevice,
   findMemberWithoutKey,
   findRemoteObstacle,
@@ -73,7 +74,7 @@ export function planNodesOnly(facts: SetupFacts): Membership {
   if (members.length + before.length - 2 * kept.length > 1) doubts.push('More than one member would change');
   return doubts.length === 0
     ? plan
-    : { kind: 'refused', text: `${doubts[0]}. Run your whole gnt-ha setup command, and read its plan` };
+    : { kind: 'refused', text: `${doubts[0]}. Run gnt-ha setup, and read its plan` };
 }
 
 function findDoubt(facts: SetupFacts, node: SetupNode): string | undefined {
@@ -94,7 +95,7 @@ function findDoubt(facts: SetupFacts, node: SetupNode): string | undefined {
  */
 export function planMembership(facts: SetupFacts): Membership {
   const online = facts.nodes.filter(({ name }) => !facts.offline.includes(name));
-  const refused = findObstacle(facts, online);
+  const refused = findObstacle(facts);
   if (refused !== undefined) return { kind: 'refused', text: refused };
   if (online.some(({ report }) => report !== undefined && !isReplaceable(report)))
     return planForeignCluster(facts);
@@ -105,12 +106,15 @@ export function planMembership(facts: SetupFacts): Membership {
   const missing = findRemoteObstacle(members, remote) ?? findMemberWithoutKey(facts, oldMembers, remote);
   if (missing !== undefined) return { kind: 'refused', text: missing };
   const conf = planConf({ ...facts, nodes: facts.nodes.filter((node) => !remote.includes(node)) });
-  const unusable =
-    findConfObstacle(conf, facts.tokenMs) ??
-    findWatchdogObstacle(facts, members, conf) ??
-    findQdeviceObstacle(members, conf) ??
-    (wantsWatchdog(facts) && remote.length > 0 ? ONLY_MEMBERS : undefined);
-  if (unusable !== undefined) return { kind: 'refused', text: unusable };
+  const obstacles = [
+    [undefined, findConfObstacle(conf, undefined)],
+    ['token', findConfObstacle(conf, facts.tokenMs)],
+    ['watchdog', findWatchdogObstacle(facts, members, conf)],
+    ['qdevice', findQdeviceObstacle(members, conf)],
+    ['watchdog', wantsWatchdog(facts) && remote.length > 0 ? ONLY_MEMBERS : undefined],
+  ] as const;
+  const [entry, unusable] = obstacles.find(([, text]) => text !== undefined) ?? [];
+  if (unusable !== undefined) return { kind: 'refused', text: unusable, entry };
   const { steps, last, isRestart } = planMembers(facts, members, conf);
   const risk = isRestart ? findRestartObstacle(facts, remote) : findQuorumRisk(members, oldMembers, conf);
   if (risk !== undefined) return { kind: 'refused', text: risk };
@@ -126,15 +130,16 @@ export function planMembership(facts: SetupFacts): Membership {
 }
 
 /** Setup changes nothing below Pacemaker in a cluster that an administrator has made. */
-function planForeignCluster({ tokenMs, watchdog, qdevice }: SetupFacts): Membership {
+function planForeignCluster({ tokenMs, watchdog, qdevice, maxMembers }: SetupFacts): Membership {
   const options = [
-    [tokenMs, '--token', 'pcs cluster config update totem token=MS'],
-    [watchdog, '--watchdog', 'pcs stonith sbd'],
-    [qdevice, '--qdevice', 'pcs quorum device'],
+    [tokenMs, 'token', 'pcs cluster config update totem token=MS'],
+    [watchdog, 'watchdog', 'pcs stonith sbd'],
+    [qdevice, 'qdevice', 'pcs quorum device'],
+    [maxMembers === DEFAULT_MEMBERS ? undefined : maxMembers, 'members', 'pcs cluster node add-remote'],
   ] as const;
-  const [, option, command] = options.find(([value]) => value !== undefined) ?? [];
-  const text = `gnt-ha setup has not made this cluster, so ${option} cannot be used. Run: ${command}`;
-  return option === undefined ? { kind: 'planned', steps: [], remote: [] } : { kind: 'refused', text };
+  const [, entry, command] = options.find(([value]) => value !== undefined) ?? [];
+  const text = `gnt-ha setup has not made this cluster, so --${entry} cannot be used. Run: ${command}`;
+  return entry === undefined ? { kind: 'planned', steps: [], remote: [] } : { kind: 'refused', text, entry };
 }
 
 const ONLY_MEMBERS = 'A watchdog is set up only if all nodes are full members. Raise --members';
@@ -170,8 +175,10 @@ function isRunningMember({ report }: SetupNode): boolean {
 const TOO_MANY_NEW =
   'With so many new members at once the cluster would lose quorum. Leave some for the next run: gnt-node modify --offline=yes NODE';
 
-function findObstacle(facts: SetupFacts, online: readonly SetupNode[]): string | undefined {
+/** Returns why no plan can be made, whatever the settings are. */
+export function findObstacle(facts: SetupFacts): string | undefined {
   const { self } = facts;
+  const online = facts.nodes.filter(({ name }) => !facts.offline.includes(name));
   const masterReport = online.find(({ name }) => name === self)?.report;
   const failures = online.flatMap(({ name, report, failure }) =>
     report === undefined ? [failure ?? `${name} did not answer`] : [],

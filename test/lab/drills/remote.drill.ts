@@ -74,7 +74,7 @@ async function prepare(lab: Lab): Promise<void> {
 async function setUp(lab: Lab): Promise<void> {
   // Debian has started the daemon at its installation, with the key of that host.
   const daemon = await run(lab, 'h6', 'pidof pacemaker-remoted');
-  assert.match(await run(lab, 'h1', `${SETUP} --dry-run`), /<primitive id="h6" .* type="remote"/);
+  assert.match(await run(lab, 'h1', `${SETUP} --dry-run; [ $? = 4 ]`), /<primitive id="h6" .* type="remote"/);
   assert.equal(await run(lab, 'h6', 'pidof pacemaker-remoted'), daemon, 'a dry run restarts nothing');
   assert.match(await run(lab, 'h1', `${SETUP} --yes`), /^Done/m);
   assert.match(await run(lab, 'h1', `${setupCommand(lab.hosts)} --yes`), /Nothing was changed/);
@@ -178,7 +178,7 @@ async function removeAndUndo(lab: Lab): Promise<void> {
   await run(lab, master, 'gnt-node remove h6');
   const refusal = 'grep "h1.lab.test is offline" /var/log/ganeti-ha/setup.log';
   await lab.waitFor('the refusal of the hook', () => lab.exec(master, refusal), 60_000);
-  const plan = await run(lab, master, 'gnt-ha setup --dry-run');
+  const plan = await run(lab, master, 'gnt-ha setup --dry-run; [ $? = 4 ]');
   assert.match(plan, /crm_node --force --remove h6/);
   assert.doesNotMatch(plan, /--allow-create/, 'nothing is configured again');
   // With a member offline the check at the end has FAILED.

@@ -13,7 +13,9 @@ const SPARE_AGENT = "printf '#!/bin/sh\\nexit 2\\n' >/usr/sbin/fence_spare; chmo
 const REFUSED = [
   ['--fence-option action=off', /action could switch a healthy node off/],
   ["--fence-option 'cipher=3 chassis power off'", /cipher has a blank/],
-  ['--fence-option ipport=9621', /h1 and h2 and h3 have the same fence device/],
+  ['--bmc h2=192.0.2.1:9621', /h1 and h2 have the same fence device/],
+  ['--fence-option community=Secret1', /community may be a secret/],
+  ['--fence-option ssl_insecure=1', /fence_ipmilan does not know the option ssl_insecure/],
   ['--fence-option ipaddr=192.0.2.11', /ip and ipaddr differ/],
   ["--fence-option 'pcmk_host_list=h1 h2 h3'", /would be used for another/],
   ['--fence scsi', /does not cut the power/],
@@ -35,10 +37,11 @@ test('a dry run refuses unsafe fence devices, shows no secret, and switches no n
       assert.match(stdout, reason);
       assert.notEqual(code, 0, options);
     }
-    const { code, stdout } = await dryRun('--fence-option community=Secret1');
-    assert.equal(code, 0, stdout);
-    assert.match(stdout, /name="community" value="\*\*\*"/);
-    assert.doesNotMatch(stdout, /Secret1/);
+    await lab.exec('h1', 'echo verbose_level=0 >/root/options');
+    const { code, stdout } = await dryRun('--fence-options-file /root/options --notify https://h2/Secret1');
+    assert.equal(code, 4, stdout);
+    assert.match(stdout, /name="verbose_level" value="\*\*\*"/);
+    assert.doesNotMatch(stdout, /Secret1|verbose_level=0/);
     await lab.exec('h3', 'rm /etc/ssh/ssh_host_*; ssh-keygen -A; pkill -HUP -o sshd; sleep 1');
     assert.match((await dryRun('')).stdout, /ssh to h3.lab.test failed: Host key verification failed/);
     assert.deepEqual(

@@ -17,8 +17,11 @@ const BMCS: readonly FenceDevice[] = ['h1', 'h2'].map((node) => ({
   options: { ip: `${node}-bmc` },
 }));
 
-const planStrips = (bmc: string, fence = 'apc') =>
-  planSecondDevices({ fence, bmc, fenceOption: [] }, 'x', TWO);
+function planStrips(plugs: string, secondFence = 'apc') {
+  const secondPlugs = Object.fromEntries(plugs.split(',').map((pair) => pair.split('=')));
+  const entries = { secondFence, secondPlugs, secondPasswordFile: '/root/strip' };
+  return planSecondDevices({ entries, copies: new Map() }, TWO);
+}
 
 function strips(plugs: string): readonly FenceDevice[] {
   const plan = planStrips(plugs);

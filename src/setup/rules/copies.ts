@@ -1,0 +1,132 @@
+// Decides how the file of setup and the secrets that it names get to each node, and whose copies are the newest.
+
+import { type Failure, failure } from '../../env/attempt.ts';
+import { listSome } from '../../env/format.ts';
+import { BMC_PASSWORD_FILE, SETUP_FILE, SETUP_RECORD } from '../../env/paths.ts';
+import type { MembershipStep, SetupFacts, SetupNode, SetupRecord } from './facts.ts';
+import { copyTo, reportOfMaster, runOn } from './remote.ts';
+
+/** The files that setup keeps equal on all nodes. Their names become parts of commands. */
+export const COPY_PATH =
+  /^\/etc\/ganeti-ha\/(?:setup\.yaml|(?:bmc|second)-password|bmc-password\.[\w.:%[\]-]+|(?:fence|second)-options|webhook-[\w.-]*[0-9a-f]{8})$/;
+
+/** One of these files, as it shall be. */
+export interface Copy {
+  /** The file that an administrator has named. The path of the copy itself, if there is no other. */
+  readonly source: string;
+  readonly content: string;
+  readonly hash: string;
+}
+
+/** By path. */
+export type Copies = ReadonlyMap<string, Copy>;
+
+/**
+ * Returns the node whose files count. That is the master, unless it has no file, or was away during a setup. Its old
+ * file would undo that setup. Fails if somebody has edited that old file, because one of two changes would be lost.
+ */
+export function chooseNewest(
+  facts: SetupFacts,
+): { readonly kind: 'chosen'; readonly node: SetupNode } | Failure {
+  const timeOf = ({ report }: SetupNode): number => report?.record?.timeMs ?? 0;
+  const rank = ({ name, report }: SetupNode): number =>
+    (report?.copies[SETUP_FILE] === undefined ? 0 : 2) + Number(name === facts.self);
+  const [node] = facts.nodes.toSorted((a, b) => timeOf(b) - timeOf(a) || rank(b) - rank(a));
+  const master = reportOfMaster(facts);
+  if (node === undefined || master === undefined) return failure(`${facts.self} did not answer`);
+  return isEdited(master) && master.copies[SETUP_FILE] !== node.report?.copies[SETUP_FILE]
+    ? failure(
+        `${facts.self} has missed a setup, and its ${SETUP_FILE} was edited. ${node.name} has the file of that setup. To use that one, delete the file here. To use this one, copy it there`,
+      )
+    : { kind: 'chosen', node };
+}
+
+/** Whether the file of a node is not the one that setup has applied. */
+export function isEdited(report: SetupNode['report']): boolean {
+  const hash = report?.copies[SETUP_FILE];
+  return hash !== undefined && hash !== report?.record?.copies[SETUP_FILE]?.hash;
+}
+
+/** The record of this run. It is `before` itself if nothing changes. Its time grows also with a wrong clock. */
+export function planRecord(
+  before: SetupRecord | undefined,
+  copies: Copies,
+  optionNames: readonly string[],
+  nowMs: number,
+): SetupRecord {
+  const described = [...copies].map(([path, { source, hash }]) => [path, { source, hash }] as const);
+  const record = {
+    timeMs: before?.timeMs ?? 0,
+    copies: Object.fromEntries(described.toSorted(([a], [b]) => a.localeCompare(b))),
+    optionNames: [...new Set([...(before?.optionNames ?? []), ...optionNames])].toSorted(),
+  };
+  return JSON.stringify(record) === JSON.stringify(before)
+    ? record
+    : { ...record, timeMs: Math.max(nowMs, record.timeMs + 1) };
+}
+
+export interface CopyPlan {
+  readonly steps: readonly MembershipStep[];
+  readonly outline: readonly string[];
+}
+
+/**
+ * Gives each node the files before a device needs them. The record comes last, so a run after an interruption finds the
+ * same difference. `hasDevices`: the file describes the first fence devices. Otherwise their passwords stay.
+ */
+export function planCopies(
+  facts: SetupFacts,
+  { copies, record }: { readonly copies: Copies; readonly record: SetupRecord | undefined },
+  hasDevices: boolean,
+): CopyPlan {
+  const online = facts.nodes.filter(({ report }) => report !== undefined);
+  const share = (file: string, content: string, stale: readonly SetupNode[]): readonly MembershipStep[] => {
+    const others = stale.filter(({ name }) => name !== facts.self);
+    const write = { text: `write ${file}`, file, content, ...(file !== SETUP_FILE && { isSecret: true }) };
+    return [...(stale.length > others.length ? [write] : []), ...copyTo(others, file)];
+  };
+  const files = [...copies].flatMap(([path, { content, hash }]) =>
+    share(
+      path,
+      content,
+      online.filter(({ report }) => report?.copies[path] !== hash),
+    ),
+  );
+  const removals = online.flatMap((node) => {
+    const unused = listUnused(node, copies, hasDevices).map((path) => `"${path}"`);
+    return runOn(
+      'remove secrets that are not used',
+      unused.length > 0 ? [node] : [],
+      `rm -f ${unused.join(' ')}`,
+    );
+  });
+  const behind = online.filter(({ report }) => report?.record?.timeMs !== record?.timeMs);
+  const steps = [
+    ...files,
+    ...removals,
+    ...(record ? share(SETUP_RECORD, JSON.stringify(record), behind) : []),
+  ];
+  const lost = online.filter(
+    ({ name, report }) =>
+      name !== facts.self && isEdited(report) && report?.copies[SETUP_FILE] !== copies.get(SETUP_FILE)?.hash,
+  );
+  const newest = chooseNewest(facts);
+  const source = newest.kind === 'chosen' ? newest.node.name : facts.self;
+  const outline = [
+    ...(source === facts.self ? [] : [`take the settings of ${source}, because this node has missed them`]),
+    `keep the settings in ${SETUP_FILE} on each node, and their secrets beside it, for root only`,
+    ...(lost.length > 0
+      ? [`replace what was edited in that file on ${listSome(lost.map(({ name }) => name))}`]
+      : []),
+  ];
+  return { steps, outline: steps.length === 0 ? [] : outline };
+}
+
+/** Only files that setup has made. A device that the file no longer describes may still need its password. */
+function listUnused({ report }: SetupNode, copies: Copies, hasDevices: boolean): readonly string[] {
+  return Object.entries(report?.record?.copies ?? {}).flatMap(([path, { source }]) => {
+    const isOwn = source !== path || path.includes('/webhook-');
+    const isPassword = path.endsWith('-password') || (path.startsWith(BMC_PASSWORD_FILE) && !hasDevices);
+    return isOwn && !isPassword && !copies.has(path) && report?.copies[path] !== undefined ? [path] : [];
+  });
+}

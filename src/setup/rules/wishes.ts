@@ -1,0 +1,65 @@
+// Compares the entries of setup's file with the cluster: which are fulfilled, which rest, and what becomes of a tag.
+
+import { resolveName } from '../../ganeti/names.ts';
+import { parseConf, readSetting } from '../../pacemaker/corosync-syntax.ts';
+import { AUTOREPAIR_PREFIX } from '../../repair/tags.ts';
+import { readEntries } from './corosync.ts';
+import { type Entries, listNodePlaces, type Mistake, mistake } from './entries.ts';
+import type { MembershipStep, SetupFacts } from './facts.ts';
+import { isOwnClusterRunning } from './plan.ts';
+import { reportOfMaster } from './remote.ts';
+
+/**
+ * Leaves out two entries where they hold already. A quorum device that is down, or that this master cannot reach by ssh,
+ * must not hold up each later run. And only without `watchdog: false` is sbd kept off on a new node.
+ */
+export function dropFulfilled(entries: Entries, given: Entries, facts: SetupFacts): Entries {
+  const report = reportOfMaster(facts);
+  const host = readSetting(parseConf(report?.corosyncConf ?? ''), 'quorum.device.net.host');
+  const hasQdevice = !given.qdevice && entries.qdevice === host && !!report?.qdevice.authorityHash;
+  const isSbdOff =
+    isOwnClusterRunning(facts) &&
+    report?.watchdogSeconds === undefined &&
+    !facts.nodes.some((node) => node.report?.sbd.isRunning);
+  return {
+    ...entries,
+    qdevice: hasQdevice ? undefined : entries.qdevice,
+    watchdog: entries.watchdog === false && isSbdOff ? undefined : entries.watchdog,
+  };
+}
+
+/** Returns a note for each entry that is kept for later, and has no effect now. `isFencing`: the devices are used. */
+export function listResting(entries: Entries, facts: SetupFacts, isFencing: boolean): readonly Mistake[] {
+  const nodes = facts.nodes.map(({ name }) => name);
+  const absent = listNodePlaces(entries).filter(({ key }) => resolveName(key, nodes) === undefined);
+  const notes = absent.map(({ entry, key }) =>
+    mistake(`${key} is no node now. This entry counts when you add it`, entry, key),
+  );
+  if (!isFencing && entries.fence !== undefined)
+    notes.push(
+      mistake(`Fencing is off, so the devices rest. To use them: --fence ${entries.fence}`, 'fence'),
+    );
+  if (entries.secondFence === false && entries.secondPlugs !== undefined)
+    notes.push(mistake('The second devices rest. To use them: --second-fence AGENT', 'secondPlugs'));
+  const members = readEntries(reportOfMaster(facts)?.corosyncConf ?? '').length;
+  if (entries.members !== undefined && members > Number(entries.members))
+    notes.push(mistake(`All ${members} members stay. Only further nodes become remote nodes`, 'members'));
+  return notes;
+}
+
+/**
+ * Makes `wanted` the only repair that the cluster's tags allow: of two tags the weaker one would count. The new tag comes
+ * first, so that no moment is without one. `policies`: the present tags. Undefined leaves them as they are.
+ */
+export function planAutorepair(
+  policies: readonly string[],
+  wanted: Entries['autorepair'],
+): readonly MembershipStep[] {
+  if (wanted === undefined) return [];
+  const [program, tag] = ['gnt-cluster', `${AUTOREPAIR_PREFIX}${wanted}`];
+  const add = { text: `allow the repair "${wanted}" for all instances`, program, args: ['add-tags', tag] };
+  const removals = policies
+    .filter((policy) => policy !== tag)
+    .map((policy) => ({ text: `remove the tag ${policy}`, program, args: ['remove-tags', policy] }));
+  return wanted === false || policies.includes(tag) ? removals : [add, ...removals];
+}

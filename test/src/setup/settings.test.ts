@@ -1,0 +1,257 @@
+// The file of setup: what options change in it, its mistakes, its secrets, and which node has the newest one.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { describeSetup } from '../../../src/cli/setup-options.ts';
+import { BMC_PASSWORD_FILE, SETUP_FILE, SETUP_RECORD } from '../../../src/env/paths.ts';
+import { fencingConfiguration } from '../../../src/setup/cib.ts';
+import { ENTRIES, ENTRY_NAMES, type Entry } from '../../../src/setup/rules/entries.ts';
+import { listTargets } from '../../../src/setup/settings.ts';
+import { facts, planned } from './rules/hosts.ts';
+import { FIRST_LINE, Site } from './sites.ts';
+
+const BY_HAND = `# Managed by the team
+user: admin # ticket 7
+fence: ipmilan
+
+# rack 4
+bmc:
+  h1.lab.test: b1
+  h2: b2 # the old one
+  h3: b3
+`;
+
+describe('the file of setup', () => {
+  it('has the options of the first run on all nodes, and a second run changes nothing', async (t) => {
+    const site = new Site(t);
+    await site.setUp(`${FIRST_LINE} --fence-option cipher=3 --no-watchdog --notify mailto:ops@example.org`);
+    assert.equal(
+      site.read('h3', SETUP_FILE)?.replaceAll(/^#.*\n+/gm, ''),
+      'fence: ipmilan\nbmc:\n  h1: b1\n  h2: b2\n  h3: b3\nuser: admin\npassword-file: /root/bmc\n' +
+        'fence-option:\n  cipher: 3\nwatchdog: false\nnotify:\n  - mailto:ops@example.org\n',
+    );
+    for (const line of ['', FIRST_LINE, '--nodes-only']) assert.deepEqual((await site.setUp(line)).steps, []);
+  });
+
+  it('keeps its comments, its order and all other entries when an option changes one', async (t) => {
+    const site = new Site(t);
+    site.write('h1', SETUP_FILE, BY_HAND);
+    await site.setUp('--user root --bmc h1=c1,h2=c2 --token 4000');
+    const wanted = BY_HAND.replace('admin', 'root').replace('b1', 'c1').replace('b2', 'c2');
+    assert.equal(site.read('h2', SETUP_FILE), `${wanted}token: 4000\n`);
+  });
+
+  it('loses an entry or a pair by an empty value', async (t) => {
+    const site = new Site(t);
+    site.write('h1', SETUP_FILE, `${BY_HAND}fence-option: {cipher: 3}\n`);
+    const { entries } = await site.setUp("--user '' --bmc h3= --fence-option cipher=");
+    assert.deepEqual(entries, { fence: 'ipmilan', bmc: { 'h1.lab.test': 'b1', h2: 'b2' } });
+    assert.match(site.read('h1', SETUP_FILE) ?? '', /^# Managed by the team\n/);
+  });
+
+  it('keeps each byte that a tool has written, and only goes to nodes that have another one', async (t) => {
+    const site = new Site(t);
+    const text = '---\nwatchdog:    False\nnotify: [ "mailto:root" ]';
+    for (const host of ['h1', 'h2']) site.write(host, SETUP_FILE, text);
+    const { steps, entries } = await site.setUp('--no-watchdog');
+    assert.deepEqual(entries, { watchdog: false, notify: ['mailto:root'] });
+    assert.deepEqual(steps[0], { text: `copy ${SETUP_FILE}`, nodes: ['h3.lab.test'], copy: SETUP_FILE });
+    assert.equal(site.read('h3', SETUP_FILE), text);
+  });
+
+  it('keeps the devices while fencing is off, and --fence alone ends that', async (t) => {
+    const site = new Site(t);
+    const { entries } = await site.setUp(FIRST_LINE);
+    assert.deepEqual((await site.setUp('--no-fencing')).entries, { ...entries, fencing: false });
+    assert.equal((await site.setUp('--user admin')).entries.fencing, false);
+    assert.deepEqual((await site.setUp('--fence ipmilan')).entries, entries);
+  });
+
+  it('has an entry for each option that is not about the run itself', () => {
+    const names = new Set(describeSetup().options.map((option) => option.attributeName()));
+    assert.deepEqual([...names], ['dryRun', 'yes', ...ENTRY_NAMES, 'nodesOnly', 'undo', 'report']);
+    for (const { needs = [], endedBy = [] } of Object.values<Entry>(ENTRIES))
+      for (const name of [needs, endedBy].flat()) assert.ok(name in ENTRIES, name);
+  });
+});
+
+describe('a mistake names its line:', () => {
+  for (const [title, more, message] of [
+    ['a broken syntax', 'token: [4000\n', /line 1[01]: /],
+    ['an unknown key', 'tokn: 4000\n', /line 10: The key tokn is unknown/],
+    ['a key that comes twice', 'user: root\n', /line 10: .*unique/],
+    ['a key without a value', 'token:\n', /line 10: token needs one value/],
+    ['a number out of range', 'members: 2\n', /line 10: It must be a number from 3 to 32/],
+    ['a word in place of true', 'watchdog: perhaps\n', /line 10: watchdog must be true or false/],
+    ['an unknown repair', 'autorepair: all\n', /line 10: It must be one of /],
+    ['an address with a command', '  h4: b4;reboot\n', /line 10: It must be ADDRESS/],
+    ['one node under two names', '  h1: b4\n', /line 10: h1 and h1.lab.test are the same node/],
+    ['a login without a BMC', 'bmc-user:\n  h2: a\n  h4: b\n', /line 12: bmc has no address for h4/],
+    ['an entry that needs another one', 'second-user: a\n', /line 10: second-user needs a fence agent/],
+    ['an option that switches', 'fence-option:\n  cipher: 3\n  action: off\n', /line 12: .*could switch/],
+    ['a password', 'fence-option:\n  password: SECRET\n', /line 11: password may be a secret/],
+    [
+      'a webhook',
+      'notify:\n  - mailto:a\n  - https://a/SECRET\n',
+      /line 12: The URL of a webhook is a secret/,
+    ],
+    ['a value for Ansible alone', 'token: !vault SECRET\n', /line 10: /],
+    ['a relative path', 'password-file: bmc\n', /line 10: The path must begin with \//],
+    ['a file that was never read', 'password-file: /root/bnc\n', /line 10: \/root\/bnc cannot be read/],
+  ] as const)
+    it(title, async (t) => {
+      const site = new Site(t);
+      await site.setUp(FIRST_LINE);
+      site.write('h1', SETUP_FILE, BY_HAND + more);
+      const refusal = await site.refusal();
+      assert.match(refusal, message);
+      assert.ok(refusal.startsWith(SETUP_FILE) && !refusal.includes('SECRET'), refusal);
+    });
+});
+
+describe('setup refuses an option that could have no effect:', () => {
+  for (const [line, message] of [
+    ['--password-file /root/bmc', /^--password-file: password-file needs a fence agent/],
+    [`${FIRST_LINE} --bmc h22=b4`, /^--bmc: "h22" is not exactly one node/],
+    [`${FIRST_LINE} --no-fencing`, /^--no-fencing: It contradicts --fence/],
+  ] as const)
+    it(line, async (t) => assert.match(await new Site(t).refusal(line), message));
+
+  it('beside --undo', () => {
+    const command = describeSetup()
+      .exitOverride()
+      .configureOutput({ writeErr: () => {} });
+    assert.throws(() => command.parse(['--undo', '--no-watchdog'], { from: 'user' }), /cannot be used with/);
+  });
+});
+
+describe('a secret', () => {
+  it('is only in files for root, also that of a webhook or of an option', async (t) => {
+    const site = new Site(t);
+    site.write('h1', '/root/options', 'api_key=second-secret\n');
+    const url = 'https://chat.example.org/third-secret';
+    const { copies } = await site.setUp(`${FIRST_LINE} --fence-options-file /root/options --notify ${url}`);
+    for (const path of [SETUP_FILE, SETUP_RECORD])
+      assert.doesNotMatch(site.read('h2', path) ?? '-secret', /-secret/);
+    assert.deepEqual(
+      [...copies.keys()].map((path) => site.modeOf('h2', path)),
+      [0o644, 0o600, 0o600, 0o600],
+    );
+    site.master = 'h2';
+    assert.deepEqual(listTargets(await site.setUp()), [url]);
+    await site.setUp('--no-notify');
+    assert.equal(site.read('h3', [...copies.keys()].at(-1) ?? ''), undefined);
+  });
+
+  it('is read again in each run, and a new one is marked for a trial', async (t) => {
+    const site = new Site(t);
+    await site.setUp(FIRST_LINE);
+    site.write('h1', '/root/bmc', 'new');
+    assert.deepEqual((await site.setUp()).changed, [BMC_PASSWORD_FILE]);
+    assert.equal(site.read('h3', BMC_PASSWORD_FILE), 'new\n');
+  });
+
+  it('comes from its copy if only the former master has the file, but not if an option names that', async (t) => {
+    const site = new Site(t);
+    await site.setUp(FIRST_LINE);
+    site.master = 'h2';
+    assert.deepEqual((await site.setUp()).steps, []);
+    assert.match(await site.refusal('--password-file /root/bmc'), /^--password-file: \S+ cannot be read/);
+  });
+
+  it('of one BMC goes with its entry, and one that a person has put there stays', async (t) => {
+    const site = new Site(t);
+    site.write('h1', '/root/own', 'own');
+    site.write('h1', `${BMC_PASSWORD_FILE}.b3`, 'by hand');
+    await site.setUp(`${FIRST_LINE} --bmc-password-file h2=/root/own`);
+    assert.equal(site.read('h3', `${BMC_PASSWORD_FILE}.b2`), 'own\n');
+    assert.ok((await site.setUp('--bmc-password-file h2=')).changed.includes(`${BMC_PASSWORD_FILE}.b2`));
+    assert.equal(site.read('h3', `${BMC_PASSWORD_FILE}.b2`), undefined);
+    assert.equal(site.read('h3', `${BMC_PASSWORD_FILE}.b3`), 'by hand');
+  });
+});
+
+describe('a master that was down during a setup', () => {
+  async function missSetup(site: Site): Promise<void> {
+    await site.setUp(FIRST_LINE);
+    site.down = ['h3'];
+    site.write('h1', '/root/bmc', 'new');
+    await site.setUp('--user root');
+    [site.down, site.master] = [[], 'h3'];
+  }
+
+  it('takes the file and the password of the others, and does not undo that setup', async (t) => {
+    const site = new Site(t);
+    await missSetup(site);
+    const { entries, outline } = await site.setUp();
+    assert.equal(entries.user, 'root');
+    assert.match(outline[0] ?? '', /^take the settings of h1/);
+    assert.equal(site.read('h3', BMC_PASSWORD_FILE), 'new\n');
+    assert.deepEqual((await site.setUp()).steps, []);
+  });
+
+  it('refuses if its old file was edited, until another node has the same one', async (t) => {
+    const site = new Site(t);
+    await missSetup(site);
+    site.write('h3', SETUP_FILE, BY_HAND);
+    assert.match(await site.refusal(), /^h3.lab.test has missed a setup, and its \S+ was edited/);
+    site.write('h1', SETUP_FILE, BY_HAND);
+    assert.equal((await site.setUp()).entries.user, 'admin');
+  });
+});
+
+it('a file that was deleted on the master comes back from another node', async (t) => {
+  const site = new Site(t);
+  const { entries } = await site.setUp(FIRST_LINE);
+  site.remove('h1', SETUP_FILE);
+  assert.deepEqual((await site.setUp()).entries, entries);
+});
+
+it('the plan says that an edit on another node is replaced', async (t) => {
+  const site = new Site(t);
+  await site.setUp(FIRST_LINE);
+  site.write('h2', SETUP_FILE, BY_HAND);
+  assert.match((await site.setUp()).outline.join(), /replace what was edited in that file on h2/);
+});
+
+describe('the setup of a hook', () => {
+  it('gives a new node the file and the secrets, and reads no new password', async (t) => {
+    const site = new Site(t);
+    site.down = ['h3'];
+    await site.setUp(FIRST_LINE);
+    site.down = [];
+    site.write('h1', '/root/bmc', 'untried');
+    await site.setUp('--nodes-only');
+    for (const path of [SETUP_FILE, SETUP_RECORD]) assert.equal(site.read('h3', path), site.read('h1', path));
+    assert.equal(site.read('h3', BMC_PASSWORD_FILE), 'first-secret\n');
+  });
+
+  it('applies no edit that nobody has confirmed', async (t) => {
+    const site = new Site(t);
+    await site.setUp(FIRST_LINE);
+    site.write('h1', SETUP_FILE, BY_HAND);
+    assert.deepEqual((await site.setUp('--nodes-only')).entries, {});
+  });
+});
+
+it('a cluster from before the file gets one from its devices, so a new password alone is enough', async (t) => {
+  const site = new Site(t);
+  const common = { lanplus: '1', username: 'u', cipher: '3', ipmitool_path: '/usr/share/ganeti-ha/ipmitool' };
+  const devices = ['h1', 'h2', 'h3'].map((node, index) => ({
+    node,
+    agent: 'fence_ipmilan',
+    options: { ...common, ip: 'b', ipport: `${index}`, api_key: 'SECRET' },
+  }));
+  site.write('h1', '/etc/corosync/corosync.conf', planned(facts({ h1: {}, h2: {}, h3: {} })).conf);
+  site.write('h1', '/var/lib/pacemaker/cib/cib.xml', `<cib>${fencingConfiguration(devices)}</cib>`);
+  site.write('h1', BMC_PASSWORD_FILE, 'old\n');
+  const { entries, changed } = await site.setUp('--password-file /root/bmc');
+  assert.deepEqual(entries, {
+    fence: 'ipmilan',
+    bmc: { 'h1.lab.test': 'b:0', 'h2.lab.test': 'b:1', 'h3.lab.test': 'b:2' },
+    user: 'u',
+    passwordFile: '/root/bmc',
+    fenceOption: { cipher: '3' },
+  });
+  assert.ok(changed.includes(BMC_PASSWORD_FILE));
+});

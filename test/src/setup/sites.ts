@@ -1,0 +1,113 @@
+// Three nodes whose files are real, and on which the part of setup runs that keeps its file and its secrets.
+
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { TestContext } from 'node:test';
+import { describeSetup, readGiven } from '../../../src/cli/setup-options.ts';
+import type { Command, Env, Files, Outcome } from '../../../src/env/env.ts';
+import { realFiles } from '../../../src/env/real.ts';
+import { reportHost } from '../../../src/setup/observe.ts';
+import { planCopies } from '../../../src/setup/rules/copies.ts';
+import type { MembershipStep, SetupFacts } from '../../../src/setup/rules/facts.ts';
+import { loadSettings, type Settings } from '../../../src/setup/settings.ts';
+import { facts } from './rules/hosts.ts';
+
+export const FIRST_LINE = '--fence ipmilan --bmc h1=b1,h2=b2,h3=b3 --user admin --password-file /root/bmc';
+
+export class Site {
+  master = 'h1';
+  /** Offline in Ganeti. */
+  down: readonly string[] = [];
+  readonly #folder = mkdtempSync(join(tmpdir(), 'ganeti-ha-site-'));
+
+  constructor(t: TestContext) {
+    t.after(() => rmSync(this.#folder, { recursive: true }));
+    this.write('h1', '/root/bmc', 'first-secret\n');
+  }
+
+  #filesOf(node: string): Files {
+    return realFiles(join(this.#folder, node.split('.')[0] ?? ''));
+  }
+
+  write(host: string, path: string, text: string): void {
+    assert.equal(this.#filesOf(host).write(path, text).kind, 'done');
+  }
+
+  remove(host: string, path: string): void {
+    this.#filesOf(host).remove(path);
+  }
+
+  read(host: string, path: string): string | undefined {
+    const read = this.#filesOf(host).read(path);
+    return read.kind === 'text' ? read.text : undefined;
+  }
+
+  modeOf(host: string, path: string): number | undefined {
+    const stat = this.#filesOf(host).stat(path);
+    return stat.kind === 'file' ? stat.mode : undefined;
+  }
+
+  /** A real shell, with the paths of that node. */
+  #shell(node: string, line: string): string {
+    const root = join(this.#folder, node.split('.')[0] ?? '');
+    return execFileSync('sh', ['-c', line.replaceAll('/etc/', `${root}/etc/`)], { encoding: 'utf8' });
+  }
+
+  /** Its clock stands still, and ssh is its only program. */
+  #envOf(host: string): Env {
+    const run = async ({ program, args }: Command): Promise<Outcome> => {
+      if (program !== 'ssh') return { kind: 'not-found', program };
+      const [node = ''] = /h\d\.lab\.test/.exec(args.join()) ?? [];
+      const stdout = `Welcome${this.#shell(node, args.at(-1) ?? '')}`;
+      return { kind: 'exited', code: 0, stdout, stderr: '', durationMs: 1 };
+    };
+    const clock = { now: () => 1_000, monotonic: () => 0 };
+    return { files: this.#filesOf(host), run, clock, vars: {}, host: { nodename: host } } as unknown as Env;
+  }
+
+  async observe(): Promise<SetupFacts> {
+    const reports = ['h1', 'h2', 'h3'].map(async (host) => [
+      host,
+      this.down.includes(host) ? undefined : await reportHost(this.#envOf(host), '1'),
+    ]);
+    return { ...facts(Object.fromEntries(await Promise.all(reports))), self: `${this.master}.lab.test` };
+  }
+
+  async #load(line: string): ReturnType<typeof loadSettings> {
+    const words = line === '' ? [] : line.split(' ').map((word) => (word === "''" ? '' : word));
+    const command = describeSetup().exitOverride().parse(words, { from: 'user' });
+    const env = this.#envOf(this.master);
+    return await loadSettings(env, await this.observe(), readGiven(env, command), line === '--nodes-only');
+  }
+
+  async refusal(line = ''): Promise<string> {
+    const settings = await this.#load(line);
+    return settings.kind === 'failed' ? settings.message : assert.fail('it was accepted');
+  }
+
+  /** Carries out the steps for the files. */
+  async setUp(line = ''): Promise<Settings & ReturnType<typeof planCopies>> {
+    const settings = await this.#load(line);
+    if (settings.kind === 'failed') assert.fail(settings.message);
+    const plan = planCopies(await this.observe(), settings, settings.entries.fence !== undefined);
+    for (const step of plan.steps) this.#carryOut(step);
+    return { ...settings, ...plan };
+  }
+
+  #carryOut(step: MembershipStep): void {
+    const { master } = this;
+    if ('file' in step) this.#filesOf(master).write(step.file, step.content, step.isSecret ? 0o600 : 0o644);
+    for (const node of 'nodes' in step ? step.nodes : []) {
+      if ('command' in step) this.#shell(node, step.command);
+      if ('copy' in step)
+        this.#filesOf(node).write(
+          step.copy,
+          this.read(master, step.copy) ?? '',
+          this.modeOf(master, step.copy),
+        );
+    }
+  }
+}
