@@ -38,7 +38,7 @@ export interface LastingFile {
 }
 
 /**
- * The only way to replace or remove a lasting file. If the file has anything that this version would drop, a copy
+ * Replaces or removes a lasting file. If the file has anything that this version would drop, a copy
  * stays as `FILE.kept-NUMBER`. Fails, and changes nothing, if that copy cannot be written. `text`: undefined removes it.
  */
 export function replaceLastingFile(
@@ -46,12 +46,13 @@ export function replaceLastingFile(
   file: LastingFile,
   text: string | undefined,
 ): Attempt {
-  const kept = keepUnknown(files, file);
+  const kept = keepUnknown({ files }, file);
   if (kept.kind === 'failed') return kept;
   return text === undefined ? files.remove(file.path) : files.write(file.path, text, file.mode);
 }
 
-function keepUnknown(files: Files, { path, rewrite }: LastingFile): Attempt {
+/** Makes that copy, if one is needed. By itself it is only for a file that another node replaces. */
+export function keepUnknown({ files }: { readonly files: Files }, { path, rewrite }: LastingFile): Attempt {
   const read = files.read(path);
   if (read.kind !== 'text' || read.text === '') return DONE;
   const content = parseJson(read.text);

@@ -7,6 +7,7 @@ import * as paths from '../../../src/env/paths.ts';
 import { ReportCopies } from '../../../src/incidents/kept-reports.ts';
 import { deleteDrainRecord, writeDrainRecord } from '../../../src/master/queue-drain.ts';
 import { OwnLogbook, removeLogbook } from '../../../src/report/logbook.ts';
+import { readRecord } from '../../../src/setup/observe.ts';
 import { readEntriesSince } from '../../../src/state/event-log.ts';
 import { logEntryText } from '../../../src/state/event-texts.ts';
 import { readPublications } from '../../../src/state/problems.ts';
@@ -46,6 +47,14 @@ const WRITERS: Readonly<Record<string, Writer>> = {
     write: (env, number) => writeDrainRecord(env, { why: 'switchover', leaving: number === 1 }),
     remove: deleteDrainRecord,
   },
+  // Setup asks each node for its report, and then copies the new record there.
+  [paths.SETUP_RECORD]: {
+    write: (env, timeMs) => {
+      readRecord(env);
+      const copies = { [paths.SETUP_FILE]: { source: paths.SETUP_FILE, hash: 'a' } };
+      env.files.write(paths.SETUP_RECORD, JSON.stringify({ timeMs, copies, optionNames: [] }));
+    },
+  },
   [paths.KNOWN_OFFLINE]: { write: rememberOffline, remove: forgetOffline },
 };
 
@@ -64,7 +73,7 @@ const CHANGES: Readonly<Record<string, (text: string) => string>> = {
   'a new field in its last entry': (text) =>
     text.includes('{') ? text.replace(/\{(?=")(?!.*\{")/, '{"moon":1,') : '[1]',
   'a new kind of entry': (text) =>
-    text.replace(/"(?:restarted|evacuate|free|switchover)"|^\d+/, '"moonrise"'),
+    text.replace(/"(?:restarted|evacuate|free|switchover)"|^\d+|(?<="timeMs":)\d+/, '"moonrise"'),
   'another format': () => 'moon: full\n',
 };
 
