@@ -10,6 +10,12 @@ const PAGES = {
   crmsh: 'docs/configure-crmsh.md',
   'pcs-promotable': 'docs/promotable.md',
   'crmsh-promotable': 'docs/promotable.md',
+  'setup-file': 'docs/setup-file.md',
+  ansible: 'docs/setup-file.md',
+  redfish: 'docs/bmcs.md',
+  'own-login': 'docs/bmcs.md',
+  'new-password': 'docs/bmcs.md',
+  firewall: 'docs/firewall.md',
 } as const;
 
 export type SnippetName = keyof typeof PAGES;

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isVagrant } from '../backend.ts';
 import type { Lab } from '../cluster.ts';
-import { fullName } from '../network.ts';
+import { fullName, hostAddress, hostNumber } from '../network.ts';
 
 /** Runs the script on each host, with a file of this folder as its input. */
 async function runWithFile(lab: Lab, script: string, name: string): Promise<void> {
@@ -23,6 +23,26 @@ export async function addPowerStrips(lab: Lab): Promise<string> {
   await lab.exec('h1', 'echo strip-secret >/root/strip');
   const plugs = lab.hosts.map((host) => `${host}=left/${host}.1+right/${host}.2`);
   return `--second-fence strip --second-plugs ${plugs.join()} --second-password-file /root/strip`;
+}
+
+/** Debian 12 has all fence agents in one package, Debian 13 has a package for each. */
+export const REDFISH_PACKAGE =
+  '?or(?exact-name(fence-agents-redfish),?narrow(?exact-name(fence-agents),?version(^4.12)))';
+
+/** The stand-ins for all hosts run on h1, so only the others can be fenced with them. */
+export function redfishAddress(host: string): string {
+  return `${hostAddress('h1')}:${8440 + hostNumber(host)}`;
+}
+
+/** Gives each BMC a stand-in for Redfish. `logins`: USER:PASSWORD, by host. */
+export async function addRedfish(lab: Lab, logins: Readonly<Record<string, string>>): Promise<void> {
+  await runWithFile(lab, 'cat >/root/redfish-bmc', 'redfish-bmc');
+  for (const [host, input] of Object.entries(logins)) {
+    const [address, port] = redfishAddress(host).split(':');
+    const start = `cat >/root/redfish-${host}; systemd-run python3 /root/redfish-bmc ${host} ${port}`;
+    await lab.exec('h1', start, { input });
+    await lab.waitFor(`Redfish for ${host}`, () => lab.exec('h1', `</dev/tcp/${address}/${port}`), 20_000);
+  }
 }
 
 /** Takes the host out of Ganeti's cluster, starts `corosync-qnetd` there, and lets root on h1 log in. */

@@ -1,0 +1,159 @@
+// The examples about setup's file, as the pages have them: the firewall, Ansible, passwords and Redfish.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SETUP_FILE, SETUP_RECORD } from '../../../src/env/paths.ts';
+import { forgetPacemaker, startedOn } from '../configure.ts';
+import { addRedfish, REDFISH_PACKAGE, redfishAddress } from '../fencing/hardware.ts';
+import { closeLab, type Lab } from '../lab.ts';
+import { bmcAddress, bmcLogin, bmcPort, fullName } from '../network.ts';
+import { documentedSnippet, type SnippetName } from '../snippet.ts';
+import { readTimeline, waitForOffline } from '../timeline.ts';
+import { bringBack, openOwnLab } from './drill-lab.ts';
+
+const ipmiAddress = (host: string): string => `${bmcAddress}:${bmcPort(host)}`;
+
+/** The example, with the names, addresses and user of the lab. */
+function example(name: SnippetName, addressOf = ipmiAddress): string {
+  return (documentedSnippet(name) ?? assert.fail(`no example ${name}`))
+    .replaceAll(/node(\d)/g, 'h$1')
+    .replaceAll(/10\.0\.9\.(\d)/g, (_, number) => addressOf(`h${number}`))
+    .replace(/(?<=user:? )admin/, bmcLogin.user)
+    .trimEnd();
+}
+
+/** Returns all that the line prints. */
+async function run(lab: Lab, line: string, wantedCode = 0, host = 'h1'): Promise<string> {
+  const { code, stdout } = await lab.exec(host, `exec 2>&1; ${line}`, { check: false, timeoutMs: 400_000 });
+  assert.equal(code, wantedCode, `${line}\n${stdout}`);
+  return stdout;
+}
+
+async function write(lab: Lab, path: string, input: string, host = 'h1'): Promise<void> {
+  await lab.exec(host, ['tee', path], { input: `${input}\n` });
+}
+
+const CONFIGURATION = 'cibadmin --query --scope configuration';
+
+async function runPlay(lab: Lab): Promise<void> {
+  for (const host of lab.hosts) await lab.exec(host, 'nft -f -', { input: `${example('firewall')}\n` });
+  await write(lab, '/root/setup.yaml', example('setup-file'));
+  await write(lab, '/root/play.yaml', example('ansible'));
+  await write(lab, '/root/inventory', ['[ganeti]', ...lab.hosts.map(fullName)].join('\n'));
+  const variables = 'LC_ALL=C.UTF-8 ANSIBLE_HOST_KEY_CHECKING=False ANSIBLE_PIPELINING=True';
+  const play = `${variables} ansible-playbook -i /root/inventory -e bmc_password=${bmcLogin.password} /root/play.yaml`;
+  const countChanges = async () =>
+    (await run(lab, `set -o pipefail; : | ${play} 2>&1 | cat`)).match(/changed=\d+/g);
+  assert.deepEqual(await countChanges(), ['changed=4', 'changed=2', 'changed=2']);
+  assert.deepEqual(await countChanges(), ['changed=0', 'changed=0', 'changed=0']);
+  assert.equal(startedOn(await lab.crmMon(), 'ganeti-node').length, 3);
+}
+
+async function makeMistakes(lab: Lab): Promise<void> {
+  const before = await run(lab, CONFIGURATION);
+  for (const [right, wrong, message] of [
+    ['user:', 'usr:', /setup.yaml, line 6: The key usr is unknown/],
+    [ipmiAddress('h3'), ipmiAddress('h2'), /setup.yaml, line 5: h2 and h3 have the same fence device/],
+  ] as const) {
+    await write(lab, SETUP_FILE, example('setup-file').replace(right, wrong));
+    assert.match(await run(lab, 'gnt-ha setup --yes', 64), message);
+    await run(lab, `cmp ${SETUP_FILE} -  <<END\n${example('setup-file')}\nEND`, 0, 'h2');
+  }
+  await write(lab, SETUP_FILE, example('setup-file'));
+  assert.equal(await run(lab, CONFIGURATION), before);
+}
+
+function askBmc(lab: Lab, host: string, password: string, words: string): Promise<string> {
+  const login = `-H ${bmcAddress} -p ${bmcPort(host)} -U ${bmcLogin.user} -P ${password}`;
+  return run(lab, `ipmitool -I lanplus -C 3 ${login} ${words}`);
+}
+
+async function changePassword(lab: Lab): Promise<void> {
+  await write(lab, '/root/bmc', 'new-secret');
+  assert.match(
+    await run(lab, `${example('new-password')} --yes`, 1),
+    /does not answer.*Nothing was changed/s,
+  );
+  for (const host of lab.hosts) await askBmc(lab, host, bmcLogin.password, 'user set password 2 new-secret');
+  // The restart only saves the wait for the next monitor.
+  const setRole = 'crm_resource -r fence-h2 --meta -p target-role -v';
+  await run(lab, `${setRole} Stopped; crm_resource --wait; ${setRole} Started; crm_resource --wait`);
+  assert.deepEqual(startedOn(await lab.crmMon(), 'fence-h2'), [], 'Pacemaker has given the device up');
+  await run(lab, `${example('new-password')} --yes`);
+  for (const host of lab.hosts) assert.equal(startedOn(await lab.crmMon(), `fence-${host}`).length, 1, host);
+  await run(lab, `${CONFIGURATION} | cat - ${SETUP_FILE} | grep new-secret`, 1);
+}
+
+async function giveOwnLogin(lab: Lab): Promise<void> {
+  await askBmc(lab, 'h2', 'new-secret', 'user set password 2 own-secret');
+  await askBmc(lab, 'h2', 'own-secret', 'user set name 2 root');
+  await write(lab, '/root/bmc-h2', 'own-secret');
+  assert.match(await run(lab, `${example('own-login')} --yes`), /Trying 1 fence device /);
+}
+
+async function loseFile(lab: Lab): Promise<void> {
+  const before = await run(lab, CONFIGURATION);
+  for (const host of lab.hosts) await run(lab, `rm ${SETUP_FILE} ${SETUP_RECORD}`, 0, host);
+  await run(lab, 'gnt-ha setup --dry-run', 4);
+  await run(lab, 'gnt-ha setup --yes');
+  assert.equal(await run(lab, CONFIGURATION), before);
+  assert.match(
+    await run(lab, `cat ${SETUP_FILE}`, 0, 'h3'),
+    /^fence: ipmilan$.*^bmc-user:.*^ {2}cipher: 3$/ms,
+  );
+  await run(lab, 'gnt-ha setup --dry-run');
+}
+
+async function useRedfish(lab: Lab): Promise<void> {
+  await run(lab, 'nft insert rule inet node input tcp dport 8441-8443 accept');
+  await addRedfish(lab, { h1: 'u:new-secret', h2: 'u:new-secret', h3: 'u:own-secret' });
+  const logins = "--bmc-user '' --bmc-password-file h3=/root/bmc-h2";
+  const line = `${example('redfish', redfishAddress)} ${logins} --yes`;
+  assert.match(await run(lab, line, 1), /line \d+: fence_redfish does not know the option cipher/);
+  await run(lab, `${line} --fence-option cipher=`);
+  assert.doesNotMatch(await run(lab, CONFIGURATION), /ipmi|lanplus|cipher/);
+  const cutSeconds = Date.now() / 1_000;
+  await lab.cut('h3');
+  await waitForOffline(lab, 'h3', cutSeconds, 120_000);
+  assert.deepEqual(await lab.hostsOn(), ['h1', 'h2']);
+}
+
+async function missSetup(lab: Lab): Promise<void> {
+  await run(lab, 'echo u:last-secret | tee /root/redfish-h1 >/root/redfish-h2; echo last-secret >/root/bmc');
+  // With a member offline the check at the end has FAILED.
+  assert.match(await run(lab, 'gnt-ha setup --yes --no-notify', 2), /Offline nodes get no change: h3/);
+  const file = await run(lab, `cat ${SETUP_FILE}`);
+  await bringBack(lab, 'h3');
+  await run(lab, 'gnt-cluster master-failover || true', 0, 'h3');
+  const isMoved = async () => startedOn(await lab.crmMon(), 'ganeti-master').join() === 'h3';
+  await lab.waitFor('the master role on h3', isMoved, 120_000, 1_000);
+  // Ansible has put the first password there.
+  assert.match(await run(lab, 'gnt-ha setup --yes', 1, 'h3'), /\/root\/bmc has another password/);
+  assert.match(await run(lab, 'rm /root/bmc; gnt-ha setup --yes', 0, 'h3'), /take the settings of h1/);
+  assert.equal(
+    await run(lab, `cat ${SETUP_FILE} /etc/ganeti-ha/bmc-password`, 0, 'h3'),
+    `${file}last-secret\n`,
+  );
+}
+
+const STEPS = [
+  ['behind the firewall the play sets the cluster up, and its second run changes nothing', runPlay],
+  ['a mistake in the file names its line, and changes nothing', makeMistakes],
+  ['a new password alone is used, and the stopped device starts again', changePassword],
+  ['one BMC gets a user and a password of its own', giveOwnLogin],
+  ['a cluster without the file gets one, and stays as it is', loseFile],
+  ['fence_redfish takes over, and fences a node that is cut off', useRedfish],
+  ['a master that has missed a setup does not undo it', missSetup],
+] as const;
+
+test('the examples about the file of setup work as they are written', async (t) => {
+  const lab = await openOwnLab(3, { packages: ['ansible-core', REDFISH_PACKAGE] });
+  try {
+    await forgetPacemaker(lab);
+    for (const [title, step] of STEPS) await t.test(title, () => step(lab));
+    const switched = readTimeline(lab).filter(({ event }) => event === 'bmc-done');
+    assert.deepEqual([...new Set(switched.map(({ host }) => host))], ['h3']);
+  } finally {
+    await closeLab(lab);
+  }
+});
