@@ -3,9 +3,10 @@
 import type { Option } from 'commander';
 import { findHelp } from '../../src/cli/help.ts';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
+import { DIFFERS } from '../../src/cli/setup-options.ts';
 import { type Subcommand, USAGE_ERROR } from '../../src/cli/shared.ts';
 import { REPAIR_USAGE_ERROR } from '../../src/cli/texts.ts';
-import { DOCS_DIR, EVENT_LOG_FILE } from '../../src/env/paths.ts';
+import { DOCS_DIR, EVENT_LOG_FILE, SETUP_FILE } from '../../src/env/paths.ts';
 import type { Edition } from './agent-page.ts';
 import { entry, heading, page, paragraph, subheading, title } from './roff.ts';
 
@@ -47,6 +48,8 @@ export function gntHaPage({ version, date }: Edition): string {
     entry('1', ['A step was refused, or has failed.']),
     entry('2', ['All steps are done, but the check has FAILED.']),
     entry('3', ['All steps are done, but the result of the check is unknown.']),
+    entry(`${DIFFERS}`, ['Only with --dry-run: setup would change something.']),
+    entry(`${USAGE_ERROR}`, ['An option or a line of the file is wrong. Nothing was changed.']),
     paragraph('Of harep:'),
     entry('0', ['The round is complete. Repairs can have failed.']),
     entry('1', ['Nothing could be done.']),
@@ -60,6 +63,7 @@ export function gntHaPage({ version, date }: Edition): string {
     entry(DOCS_DIR, [
       'The documentation. Begin with README.md. The folder reasons has the page of each code, which gnt-ha explain prints.',
     ]),
+    entry(SETUP_FILE, ['What setup was told, in YAML. Each key is the name of one of its options.']),
     entry(EVENT_LOG_FILE, [
       'What the agents observed, decided and did, and what they did not do and why. One JSON object per line.',
     ]),

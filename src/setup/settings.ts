@@ -17,8 +17,8 @@ import { listPasswordFiles, readOptionsFile } from './rules/devices.ts';
 import {
   ENTRIES,
   type Entries,
+  findContradiction,
   findKey,
-  findOptionsMistake,
   findUnusedEntry,
   findValueMistake,
   IN_FILE,
@@ -88,7 +88,7 @@ export async function loadSettings(
   const explain = explainWith(given, old === undefined ? () => undefined : before.findLine);
   const [inFile, inOptions] = [findValueMistake(before.entries), findValueMistake(given)];
   if (inFile !== undefined) return refuse(explainLine(inFile));
-  const wrong = inOptions ?? findOptionsMistake(given, nodes);
+  const wrong = inOptions ?? findContradiction(given);
   if (wrong !== undefined) return refuse(explain(wrong));
   const edited = editFile(text, planEdits(before.entries, given, nodes));
   const after = parseFile(edited);

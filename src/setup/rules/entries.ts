@@ -288,14 +288,10 @@ export function findUnusedEntry(entries: Entries, nodes: readonly string[]): Mis
   return undefined;
 }
 
-/** Finds an option that contradicts another one, or that names a node which does not exist. */
-export function findOptionsMistake(given: Entries, nodes: readonly string[]): Mistake | undefined {
-  const both = ENTRY_NAMES.find((name) => given[name] !== undefined && findEnder(name, given) !== undefined);
-  if (both !== undefined) return mistake(`It contradicts --${keyOf(findEnder(both, given) ?? '')}`, both);
-  const unknown = listNodePlaces(given).find(
-    ({ key, text }) => text !== '' && resolveName(key, nodes) === undefined,
-  );
-  return unknown && mistake(`"${unknown.key}" is not exactly one node. See: gnt-node list`, unknown.entry);
+/** Finds an option that contradicts another one of the same command line. */
+export function findContradiction(given: Entries): Mistake | undefined {
+  const name = ENTRY_NAMES.find((entry) => given[entry] !== undefined && findEnder(entry, given));
+  return name && mistake(`It contradicts --${keyOf(findEnder(name, given) ?? '')}`, name);
 }
 
 function findEnder(name: EntryName, given: Entries): string | undefined {

@@ -33,7 +33,7 @@ export function listResting(entries: Entries, facts: SetupFacts, isFencing: bool
   const nodes = facts.nodes.map(({ name }) => name);
   const absent = listNodePlaces(entries).filter(({ key }) => resolveName(key, nodes) === undefined);
   const notes = absent.map(({ entry, key }) =>
-    mistake(`${key} is no node now. This entry counts when you add it`, entry, key),
+    mistake(`${key} is no node of this cluster now. The entry counts when you add that node`, entry, key),
   );
   if (!isFencing && entries.fence !== undefined)
     notes.push(

@@ -112,7 +112,6 @@ describe('a mistake names its line:', () => {
 describe('setup refuses an option that could have no effect:', () => {
   for (const [line, message] of [
     ['--password-file /root/bmc', /^--password-file: password-file needs a fence agent/],
-    [`${FIRST_LINE} --bmc h22=b4`, /^--bmc: "h22" is not exactly one node/],
     [`${FIRST_LINE} --no-fencing`, /^--no-fencing: It contradicts --fence/],
   ] as const)
     it(line, async (t) => assert.match(await new Site(t).refusal(line), message));

@@ -41,6 +41,22 @@ const levelsIn = (xml = ''): readonly string[] =>
   );
 
 describe('the fencing levels', () => {
+  it('lose the second devices with --no-second-fence', async () => {
+    const level = '<fencing-level id="gnt-ha-level-h2-2" target="h2" index="2" devices="fence2-h2-1"/>';
+    const present = await configured([...BMCS, ...STRIPS], level);
+    const { removals } = planLevels({
+      facts: TWO,
+      devices: [],
+      present,
+      waitSeconds: undefined,
+      dropsSecond: true,
+    });
+    assert.deepEqual(
+      removals.map(({ text }) => text.split(' ').at(-1)),
+      ['gnt-ha-level-h2-2', 'fence2-h1-1', 'fence2-h1-2', 'fence2-h2-1'],
+    );
+  });
+
   it('are the BMC, then all cords together, then the watchdog', () => {
     const { xml } = planLevels({
       facts: TWO,

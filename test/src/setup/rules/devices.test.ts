@@ -1,0 +1,118 @@
+// The fence devices that the entries of the file describe, and what they change in those that Pacemaker has.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { BMC_PASSWORD_FILE, BMC_PASSWORD_SCRIPT, FENCE_OPTIONS_FILE } from '../../../../src/env/paths.ts';
+import { type FenceDevice, findUnsafeDevice } from '../../../../src/fencing/rules.ts';
+import { parseXml } from '../../../../src/pacemaker/tools.ts';
+import { fencingConfiguration } from '../../../../src/setup/cib.ts';
+import { compareDevice, deriveDevices, planDevices } from '../../../../src/setup/rules/devices.ts';
+import type { Entries, Pairs } from '../../../../src/setup/rules/entries.ts';
+import { facts } from './hosts.ts';
+
+const TWO = facts({ h1: {}, h2: {} });
+
+const REDFISH = {
+  fence: 'redfish',
+  bmc: { h1: 'b1', h2: 'b2:8443' },
+  user: 'admin',
+  passwordFile: '/root/bmc',
+};
+
+function told(entries: Entries, contents: Pairs = {}) {
+  const copies = Object.entries(contents).map(
+    ([path, content]) => [path, { source: path, content, hash: '' }] as const,
+  );
+  return { entries, copies: new Map(copies) };
+}
+
+function devicesOf(plan: ReturnType<typeof planDevices>): readonly FenceDevice[] {
+  return plan.kind === 'planned' ? plan.devices : assert.fail(plan.message);
+}
+
+it('a BMC with a login of its own gets that, and the others the common one', () => {
+  const given = told(
+    { ...REDFISH, bmcUser: { 'h2.lab.test': 'root' } },
+    { [`${BMC_PASSWORD_FILE}.b2:8443`]: 'own' },
+  );
+  const devices = devicesOf(planDevices(given, TWO, undefined));
+  assert.deepEqual(
+    devices.map(({ options }) => [options.username, options.password_script]),
+    [
+      ['admin', BMC_PASSWORD_SCRIPT],
+      ['root', `${BMC_PASSWORD_SCRIPT} b2:8443`],
+    ],
+  );
+  assert.equal(findUnsafeDevice(devices), undefined);
+});
+
+it('the program for the password takes an address, and no command', () => {
+  const options = { password_script: `${BMC_PASSWORD_SCRIPT} b2;reboot` };
+  assert.match(findUnsafeDevice([{ node: 'h1', agent: 'fence_redfish', options }]) ?? '', /more than ask/);
+});
+
+describe('an entry that would be ignored is refused:', () => {
+  for (const [title, entries, options, entry] of [
+    ['a second user', { ...REDFISH, fenceOption: { username: 'a' } }, '', 'fenceOption'],
+    ['a second address', { ...REDFISH, fenceOption: { ip: 'a' } }, '', 'fenceOption'],
+    [
+      'an option that is also in the file',
+      { ...REDFISH, fenceOption: { delay: '1' } },
+      'delay=2',
+      'fenceOption',
+    ],
+    ['a password among the options', REDFISH, 'password=a', 'fenceOptionsFile'],
+    ["a BMC for Ganeti's own program", { ...REDFISH, fence: 'ganeti-oob' }, '', 'bmc'],
+  ] as const)
+    it(title, () => {
+      const plan = planDevices(told(entries, { [FENCE_OPTIONS_FILE]: options }), TWO, undefined);
+      assert.equal(plan.kind === 'failed' && plan.place?.entry, entry);
+    });
+});
+
+it('of two nodes only one has a head start, also after a move of the master role', async () => {
+  const first = devicesOf(planDevices(told(REDFISH), TWO, undefined));
+  const present = await parseXml(fencingConfiguration(first));
+  const later = devicesOf(planDevices(told(REDFISH), { ...TWO, self: 'h2.lab.test' }, present));
+  const changes = later.map((device) => compareDevice(device, present, []));
+  assert.deepEqual(
+    changes.map(({ device, isChanged }) => [device.options.pcmk_delay_base, isChanged]),
+    [
+      ['5s', false],
+      [undefined, false],
+    ],
+  );
+});
+
+it('a hook takes the device of a new node from the file, and changes no other', async () => {
+  const present = await parseXml(fencingConfiguration(devicesOf(planDevices(told(REDFISH), TWO, undefined))));
+  const three = facts({ h1: {}, h2: {}, h3: {} });
+  const described = devicesOf(
+    planDevices(told({ ...REDFISH, bmc: { ...REDFISH.bmc, h3: 'b3' } }), three, present),
+  );
+  assert.deepEqual(devicesOf(deriveDevices(three, present, described)), described.slice(2));
+  assert.equal(deriveDevices(three, present).kind, 'failed');
+});
+
+describe('a device that Pacemaker has', () => {
+  const old = { ip: 'a', ipport: '1', cipher: '3', by_hand: '1', pcmk_off_retries: '1' };
+  const removedBy = async (agent: string): Promise<readonly string[]> => {
+    const present = await parseXml(
+      fencingConfiguration([{ node: 'h1', agent: 'fence_ipmilan', options: old }]),
+    );
+    const { removals } = compareDevice({ node: 'h1', agent, options: { ip: 'a' } }, present, ['cipher']);
+    return removals.map((step) => ('args' in step && step.args.at(-1)) || '');
+  };
+
+  it('loses the options that have left the file, and keeps those of a person', async () =>
+    assert.deepEqual(await removedBy('fence_ipmilan'), ['ipport', 'cipher']));
+
+  it('loses all options of its old agent', async () =>
+    assert.deepEqual(await removedBy('fence_redfish'), ['ipport', 'cipher', 'by_hand']));
+
+  it('counts as changed while fencing is off, so that it is tried before it is used again', async () => {
+    const device = { node: 'h1', agent: 'fence_ipmilan', options: { ip: 'a' } };
+    const present = await parseXml(fencingConfiguration([device]).replace('"true"', '"false"'));
+    assert.equal(compareDevice(device, present, []).isChanged, true);
+  });
+});
