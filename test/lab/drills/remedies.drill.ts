@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, before } from 'node:test';
 import { runSetup } from '../configure.ts';
+import { masterOf } from '../instances.ts';
 import { closeLab, type Lab, NotYet } from '../lab.ts';
 import { waitForOffline } from '../timeline.ts';
 import { readStatus } from './ready.ts';
@@ -23,7 +24,7 @@ const onMaster = (script: string, expected = 0) => run(lab, 'h1', script, expect
 
 step(
   'gnt-cluster upgrade fails no monitor in full mode, although it stops all daemons for long',
-  async (t) => {
+  async () => {
     await onMaster('gnt-cluster add-tags ocf:ganeti-master:mode:full ocf:ganeti-node:mode:full');
     // Ganeti makes its backup while all daemons are stopped.
     await onMaster(`printf '#!/bin/sh\\nsleep 30; gnt-ha pause --list >/root/pauses\\nexec /bin/tar "$@"\\n' >/usr/local/bin/tar
@@ -32,7 +33,6 @@ step(
       'PATH=/usr/local/bin:$PATH gnt-cluster upgrade --to "$(basename "$(readlink /etc/ganeti/lib)")"';
     // The lab's nodes do not pass the final `gnt-cluster verify`.
     const output = await onMaster(`${upgrade} 2>&1; rm /usr/local/bin/tar`);
-    t.diagnostic(output);
     assert.match(output, /^Verifying cluster/m);
     assert.match(await onMaster('cat /root/pauses'), /^upgrade by ganeti-maintd/);
     await waitForHealth(lab, lab.hosts);
@@ -69,8 +69,7 @@ step('a switchover that fails says so, and gnt-ha cleanup lets that node try aga
   assert.match(await onMaster('gnt-ha switchover h2', 1), /has not moved to h2\.lab\.test \(failed there/);
   await run(lab, 'h2', `rm ${simulation}`);
   t.diagnostic(await run(lab, 'h3', 'gnt-ha cleanup'));
-  await waitForHealth(lab, lab.hosts);
-  assert.equal((await readStatus(lab)).successors?.able.length, 2);
+  assert.equal((await readStatus(lab, await masterOf(lab))).successors?.able.length, 2);
   return { failures: [{ resource: 'ganeti-master', action: 'start', reason: 'GNH009' }] };
 });
 

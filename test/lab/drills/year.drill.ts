@@ -84,7 +84,8 @@ step('gnt-node add refuses a node without a fence device, and then adds it to Pa
   const add = 'gnt-node add --no-ssh-key-check h4.lab.test';
   assert.match(await run(lab, 'h1', add, 1), /First give its fence device/);
   assert.doesNotMatch(await run(lab, 'h1', 'gnt-node list -o name'), /h4/);
-  await run(lab, 'h1', `${add} --reason=ha-force && ${setupCommand(FOUR)} --yes`);
+  await run(lab, 'h1', `gnt-ha setup --yes --bmc h4=${bmcAddress}:${bmcPort('h4')}`);
+  await changeNodes('h1', add);
   await waitForHealth(lab, FOUR);
 });
 
@@ -106,7 +107,7 @@ step('gnt-ha setup gives all nodes the new password of the BMCs', async () => {
     const login = `-I lanplus -C 3 -H ${bmcAddress} -p ${bmcPort(host)} -U ${bmcLogin.user} -P ${bmcLogin.password}`;
     await run(lab, 'h1', `ipmitool ${login} user set password 2 newer`);
   }
-  await run(lab, 'h1', `${setupCommand(FOUR).replace(/^echo \S+/, 'echo newer')} --yes`);
+  await run(lab, 'h1', 'echo newer >/root/bmc && gnt-ha setup --yes --password-file /root/bmc');
   await waitForHealth(lab, FOUR);
 });
 
