@@ -9,6 +9,7 @@ import { groupOnlineNodes, STORAGE } from '../repair/rules/diagnose.ts';
 import { createPolicyLookup } from '../repair/rules/policy.ts';
 import { readRepairTagState } from '../repair/tags.ts';
 import { findEvacuation } from '../state/incident-tags.ts';
+import { findPlannedWork } from '../state/maintenance-tags.ts';
 
 /** Each job of the daemon has this in its reason trail (Ganeti's doc/design-repaird.rst). */
 export const JOB_MARK = 'gnt:daemon:maintd';
@@ -144,15 +145,18 @@ function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string
   const { nowMs, stopped, jobs } = facts;
   // `stopped` may quote the reason of a pause, which the page must not show.
   if (stopped !== undefined) return REPAIRS_STOPPED;
+  const planned = findPlannedWork(facts.nodes.values(), nowMs);
+  if (planned !== undefined) return planned;
   const emptied = [...facts.nodes.values()].find(({ tags }) => findEvacuation(tags) !== undefined);
   if (emptied !== undefined) return `${emptied.name} has reported a fault, and is being emptied`;
   const open = plan.instances.find(({ state, action }) => state === 'pending' || action.kind !== 'none');
   if (open !== undefined) return `the repair of ${open.instance} has not ended`;
   const busy = jobs.find(({ status, instances }) => status === 'unfinished' && instances.length > 0);
   if (busy !== undefined) return `job ${busy.id} works on ${busy.instances[0]}`;
-  for (const { name, state, offlineBy } of facts.nodes.values()) {
+  for (const { name, state, offlineBy, isGoingDown, isOff } of facts.nodes.values()) {
     if (state === 'unknown') return `it is not known whether ${name} is up`;
-    // Ganeti still has this node as online, so hbal could move instances to it.
+    // Ganeti still has these nodes as online, so hbal could move instances to them.
+    if (isGoingDown === true || isOff === true) return `${name} goes down, or is switched off`;
     if (offlineBy !== undefined) return `job ${offlineBy} marks ${name} offline`;
     // hbal ignores the load of all nodes if one does not report it. Then it would move other instances than before.
     if (state === 'offline' && settings.load !== undefined)

@@ -8,7 +8,7 @@ import {
   isLiveRepairId,
   readIncidentTags,
 } from '../../state/incident-tags.ts';
-import { isInMaintenance } from '../../state/maintenance-tags.ts';
+import { findPlannedWork } from '../../state/maintenance-tags.ts';
 import type { NodeAnswers } from './common.ts';
 import type { Block } from './evacuation.ts';
 
@@ -22,11 +22,13 @@ export function findLiveRepairBlock(
   { facts, living, tagging }: RepairSnapshot,
   { reports }: NodeAnswers,
 ): Block | undefined {
+  const planned = findPlannedWork(facts.nodes.values(), facts.nowMs);
+  if (planned !== undefined) return { kind: 'wait', text: `it waits, because ${planned}` };
   const blocks = [...facts.nodes.values()].flatMap((other): Block | [] => {
     if (other.name === name) return [];
     if (other.name === begun || hasLiveRepair(other.tags) || tagging.has(`node ${other.name}`))
       return { kind: 'wait', text: `it waits until the repair of ${other.name} has ended` };
-    if (other.state === 'unknown' || isInMaintenance(other.tags))
+    if (other.state === 'unknown')
       return { kind: 'wait', text: `it waits until ${other.name} is in service again` };
     return findUnhealed(name, other, living.includes(other.name), reports.get(other.name)) ?? [];
   });

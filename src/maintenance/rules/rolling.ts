@@ -1,15 +1,15 @@
 // Decides the order of a rolling maintenance, and when its command has ended.
 
-import { isInMaintenance, PREFIX } from '../../state/maintenance-tags.ts';
+import { DONE_PREFIX, isInMaintenance } from '../../state/maintenance-tags.ts';
 import { rollingTag } from './tags.ts';
 
 /** The rolling maintenance with this ID has finished the node at this time. */
 export function doneTag(run: string, nowMs: number): string {
-  return `${PREFIX}done:${run}:${Math.floor(nowMs / 1_000)}`;
+  return `${DONE_PREFIX}${run}:${Math.floor(nowMs / 1_000)}`;
 }
 
 export function findDoneTags(tags: readonly string[], run: string): readonly string[] {
-  return tags.filter((tag) => tag.startsWith(`${PREFIX}done:${run}:`));
+  return tags.filter((tag) => tag.startsWith(`${DONE_PREFIX}${run}:`));
 }
 
 const ABANDONED_AFTER_MS = 7 * 86_400_000;

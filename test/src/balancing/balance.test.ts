@@ -13,6 +13,7 @@ import {
 import type { Env } from '../../../src/env/env.ts';
 import { LUXI_SOCKET } from '../../../src/env/paths.ts';
 import { realEnv } from '../../../src/env/real.ts';
+import { doneTag } from '../../../src/maintenance/rules/rolling.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
 import { logEntryText } from '../../../src/state/event-texts.ts';
 import type { ClusterOpcode } from '../../luxi-cluster/opcode.ts';
@@ -241,6 +242,16 @@ describe('hbal', () => {
       /^h4\.lab\.test has reported a fault/,
       withNodeTag(clusterOf([web]), 'h4.lab.test', `maintd:event:${'0'.repeat(36)}:evacuate:1`),
     ],
+    [
+      'a node is in a rehearsal',
+      /^h4\.lab\.test is in a rehearsal/,
+      withNodeTag(clusterOf([web]), 'h4.lab.test', 'ocf:maintenance:rehearsal'),
+    ],
+    [
+      'a rolling maintenance is between two nodes',
+      /^a rolling maintenance/,
+      withNodeTag(clusterOf([web]), 'h4.lab.test', doneTag('run', clusterOf([web]).nowMs - 60_000)),
+    ],
     ['no instance may move', nothing, clusterOf([web]), { moved: new Set(['web']) }],
     ['there is no instance', nothing, clusterOf([])],
     ['only one node can take instances', nothing, clusterOf([web], {}, oneOnline)],
@@ -251,6 +262,14 @@ describe('hbal', () => {
       assert.ok(plan.kind === 'wait', JSON.stringify(plan));
       assert.match(plan.because, because);
     });
+
+  it('runs although a rolling maintenance was given up an hour ago', () => {
+    const facts = clusterOf([web]);
+    assert.equal(
+      decide(withNodeTag(facts, 'h4.lab.test', doneTag('run', facts.nowMs - 3_600_000))).kind,
+      'run',
+    );
+  });
 
   it('runs although a finished job and a job for a node are in the queue', () => {
     const jobs = [job(1, { status: 'success' }), job(2, { status: 'unfinished', instances: [] })];
