@@ -4,7 +4,7 @@ import type { InstanceState } from '../../instances/facts.ts';
 import { isAbsent, toShownState } from '../../instances/rules/health.ts';
 import type { Problem } from '../../ocf/result.ts';
 import type { HealthState, RepairFacts, RepairPlan } from '../../repair/facts.ts';
-import { RISKS } from '../../repair/rules/prediction.ts';
+import { createRiskLookup, RISKS } from '../../repair/rules/prediction.ts';
 
 /** Why an instance would not come back after a failure of its node. The names are labels of a metric. */
 export const ALL_RISKS = {
@@ -37,7 +37,12 @@ export interface InstanceList {
   /** A hash of `describeInstanceBasis`. */
   readonly basis: string;
   /** Sorted by name. */
-  readonly instances: readonly Omit<InstanceHealth, 'protection'>[];
+  readonly instances: readonly ListedInstance[];
+}
+
+interface ListedInstance extends Omit<InstanceHealth, 'protection'> {
+  /** Why it is not protected, as far as the pass alone shows that. No check runs during a recovery. */
+  readonly risk?: AtRisk | 'accepted' | undefined;
 }
 
 /** What a run of all checks on the master has found. */
@@ -71,13 +76,18 @@ export function listInstances({
   readonly plan: RepairPlan;
 }): InstanceList['instances'] {
   const repairs = new Map(plan.instances.map(({ instance, state }) => [instance, state]));
-  const lines = facts.instances.map(({ name, primary, adminState, observed }) => ({
-    instance: name,
-    node: primary,
-    state: toShownState(observed.state),
-    isAbsent: adminState === 'up' && isAbsent(observed.state),
-    repair: repairs.get(name) ?? 'healthy',
-  }));
+  const riskOf = createRiskLookup(facts);
+  const lines = facts.instances.map((instance) => {
+    const { name, primary, adminState, observed } = instance;
+    return {
+      instance: name,
+      node: primary,
+      state: toShownState(observed.state),
+      isAbsent: adminState === 'up' && isAbsent(observed.state),
+      repair: repairs.get(name) ?? 'healthy',
+      risk: riskOf(instance),
+    };
+  });
   return lines.sort((left, right) => (left.instance < right.instance ? -1 : 1));
 }
 
@@ -89,9 +99,9 @@ export function addProtections(
 ): readonly InstanceHealth[] {
   const isCurrent = checked?.basis.cluster === clusterBasis && checked.basis.instances === basis;
   const protections = new Map(isCurrent ? checked.protections : []);
-  return instances.map((line) => {
+  return instances.map(({ risk, ...line }) => {
     const { state } = line;
-    const predicted = protections.get(line.instance) ?? 'not-checked';
+    const predicted = protections.get(line.instance) ?? risk ?? 'not-checked';
     const isStopped = ['stopped', 'user-down', 'down'].includes(state) || (state === 'busy' && line.isAbsent);
     // The planner leaves it alone only until its job has ended.
     const protection = state === 'busy' && predicted === 'blocked' ? 'not-checked' : predicted;

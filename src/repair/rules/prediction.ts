@@ -2,12 +2,12 @@
 
 import type { Needs } from '../../ganeti/needs.ts';
 import { describeBroken } from '../../placement/rules/broken.ts';
-import type { InstancePlan, RepairFacts, RepairInstance, RepairNode } from '../facts.ts';
+import type { InstancePlan, Policy, RepairFacts, RepairInstance, RepairNode } from '../facts.ts';
 import { UNPROTECTED } from '../tags.ts';
 import { selectReason } from '../texts.ts';
 import { STORAGE } from './diagnose.ts';
 import { planAhead } from './plan.ts';
-import { lacksTag } from './policy.ts';
+import { createPolicyLookup, lacksTag } from './policy.ts';
 
 /** Why an instance would not come back. The values are labels of a metric, so they never change. */
 export const RISKS = {
@@ -103,18 +103,11 @@ function findRisk(
   { state, policy, diagnosis, action }: InstancePlan,
   facts: RepairFacts,
 ): Risk | undefined {
-  const { template, observed, mayUseOldCopy } = instance;
-  if (STORAGE[template] === 'local') return 'local-disks';
-  if (lacksTag(policy)) return 'no-tag';
-  if (state === 'suspended') return 'suspended';
+  const { observed } = instance;
+  const evident = findEvidentRisk(instance, policy, facts);
+  if (evident !== undefined) return evident;
   if (state === 'failed' && action.kind === 'none') return 'repair-failed';
-  const ofSecondary = template === 'drbd' ? findSecondaryRisk(instance, facts) : undefined;
-  if (ofSecondary !== undefined) return ofSecondary;
-  // The daemon has not tagged a mirror that has just fallen behind.
-  const isBehind = observed.mirror === 'behind' && mayUseOldCopy !== true;
-  const isUnusable = observed.mirror === 'syncing' || observed.badCopies !== undefined;
-  if (isBehind || isUnusable || (diagnosis.kind === 'blocked' && diagnosis.rule === 'old-copy'))
-    return 'mirror-behind';
+  if (diagnosis.kind === 'blocked' && diagnosis.rule === 'old-copy') return 'mirror-behind';
   if (action.kind === 'wait' && action.wait === 'stopped') return 'repairs-stopped';
   if (action.kind === 'tag' && state === 'needs-repair-allowed') return 'no-room';
   if (action.kind === 'wait' && action.wait === 'no-resources') return 'no-room';
@@ -122,6 +115,32 @@ function findRisk(
   if (facts.hasLastingExport === true) return 'backup-runs';
   const isUnknown = observed.state.kind === 'unknown' || observed.mirror === 'unknown';
   return isUnknown || observed.hasSilentTarget === true ? 'unknown' : undefined;
+}
+
+/** The risks that need no plan, and no answer of a node beyond those of each pass. */
+function findEvidentRisk(instance: RepairInstance, policy: Policy, facts: RepairFacts): Risk | undefined {
+  const { template, observed, mayUseOldCopy } = instance;
+  if (STORAGE[template] === 'local') return 'local-disks';
+  if (lacksTag(policy)) return 'no-tag';
+  if (policy.kind === 'suspended') return 'suspended';
+  const ofSecondary = template === 'drbd' ? findSecondaryRisk(instance, facts) : undefined;
+  if (ofSecondary !== undefined) return ofSecondary;
+  // The daemon has not tagged a mirror that has just fallen behind.
+  const isBehind = observed.mirror === 'behind' && mayUseOldCopy !== true;
+  const isUnusable = observed.mirror === 'syncing' || observed.badCopies !== undefined;
+  return isBehind || isUnusable ? 'mirror-behind' : undefined;
+}
+
+/** Returns a function that says why an instance is not protected, whatever a check would find. Undefined: no such reason. */
+export function createRiskLookup(
+  facts: RepairFacts,
+): (instance: RepairInstance) => Risk | 'accepted' | undefined {
+  const policyOf = createPolicyLookup(facts);
+  return (instance) => {
+    const risk =
+      instance.adminState === 'up' ? findEvidentRisk(instance, policyOf(instance), facts) : undefined;
+    return risk !== undefined && instance.tags.includes(UNPROTECTED) ? 'accepted' : risk;
+  };
 }
 
 /** `facts`: those from before the failure, because the job that copies a mirror would die with the primary node. */

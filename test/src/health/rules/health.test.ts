@@ -118,6 +118,11 @@ describe('an instance that the last check called protected', () => {
   for (const [title, given, snapshot] of changes)
     it(`is not checked after a change of ${title}`, () =>
       assert.equal(protectionAfter(given, snapshot), 'not-checked'));
+
+  it('is not protected at once if the last pass shows why', () => {
+    const instanceList = { basis: 'new', instances: [{ ...lineOf('web'), risk: 'no-secondary' as const }] };
+    assert.equal(protectionAfter({ instanceList }), 'no-secondary');
+  });
 });
 
 describe('a fence device that Pacemaker has stopped', () => {
