@@ -26,6 +26,7 @@ export function isAbout(entry: LogEntry, node: string): boolean {
     case 'repair-blocked':
       return entry.instances.includes(node) || entry.text.includes(node);
     case 'repair-submitted':
+    case 'request':
       return entry.instance === node;
     case 'repair-ended':
     case 'repair-cancelled':

@@ -259,5 +259,8 @@ function textOf(value: unknown): string {
 /** Returns `user@host` for messages, with the user who called `sudo`. The name can be forged and proves nothing. */
 export function operatorName({ vars, host }: Env): string {
   const user = [vars.SUDO_USER, vars.LOGNAME, vars.USER].find((name) => name !== undefined && name !== '');
-  return `${user ?? `uid${host.uid}`}@${host.nodename}`.replaceAll(/[^\w.@-]/g, '_');
+  return `${user ?? (host.uid === 0 ? 'root' : `uid${host.uid}`)}@${host.nodename}`.replaceAll(
+    /[^\w.@-]/g,
+    '_',
+  );
 }

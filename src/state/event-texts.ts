@@ -119,6 +119,8 @@ function maintenanceEventText(entry: LogEntry): string | undefined {
       return `${entry.instance}: ${entry.text}`;
     case 'balanced':
       return entry.instance === undefined ? undefined : balancedText(entry);
+    case 'request':
+      return `${'node' in entry ? entry.node : entry.instance}: "${entry.did}" by ${entry.by}`;
     case 'incident':
       return `${entry.node}: fault ${entry.outcome}, job ${entry.job}: ${entry.text}`;
     default:

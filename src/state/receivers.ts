@@ -33,6 +33,6 @@ export function describeReceiver({ files }: Pick<Env, 'files'>, name: string): s
   const [, variable, value = ''] =
     /^(TO|URL)='([^']*)' exec /m.exec(read.kind === 'text' ? read.text : '') ?? [];
   const host = URL.parse(value)?.host;
-  if (variable === 'TO') return `${name} (mail to ${value})`;
-  return variable === 'URL' && host !== undefined ? `${name} (the webhook at ${host})` : name;
+  if (variable === 'TO') return `the mail server for ${value}`;
+  return variable === 'URL' && host !== undefined ? `the webhook at ${host}` : `${NOTIFY_DIR}/${name}`;
 }

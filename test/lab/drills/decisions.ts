@@ -108,6 +108,8 @@ function decisionOf(entry: EventLine): Decision | undefined {
     case 'repair-blocked':
     case 'repair-cancelled':
     case 'balanced':
+    // It is what a person has asked for.
+    case 'request':
     // It is about an instance, and no decision on a node.
     case 'crashed':
     case 'instance':

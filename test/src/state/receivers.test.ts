@@ -25,6 +25,6 @@ it('a receiver of setup is named with its address, but without the secrets of a 
   files.put(`${NOTIFY_DIR}/c`, '#!/bin/sh\n');
   assert.deepEqual(
     ['a', 'b', 'c'].map((name) => describeReceiver({ files }, name)),
-    ['a (mail to ops@example.org)', 'b (the webhook at chat.example.org)', 'c'],
+    ['the mail server for ops@example.org', 'the webhook at chat.example.org', `${NOTIFY_DIR}/c`],
   );
 });
