@@ -93,10 +93,11 @@ function decideFailed(instanceCase: InstanceCase): InstanceDecision | undefined 
   const tags = records.failures.map(({ tag }) => tag);
   const isOver = records.failures.every(({ type }) => isFailureOver(type, instanceCase));
   if (!isOver || decideSkipped(instanceCase) !== undefined) {
-    const remedy = `gnt-instance remove-tags ${instance.name} ${tags.join(' ')}`;
+    const remedy = `gnt-ha repair --retry ${instance.name}`;
+    const check = records.failures.some(({ type }) => type === 'reinstall') ? ' Its disks may be empty.' : '';
     return doNothing(
       'failed',
-      `its repair ${failure.id} failed; no new repair starts. To allow one: ${remedy}`,
+      `its repair has failed; no new repair starts.${check} To allow one: ${remedy}`,
     );
   }
   const busy = findRunningWork(instanceCase);
@@ -218,7 +219,7 @@ function failRepair(
   type: RepairType,
   why: string,
 ): InstanceDecision {
-  const because = `the repair ${pending.id} failed: ${why}. It is not tried again until you remove its result tag`;
+  const because = `its repair has failed: ${why}. To try it again: gnt-ha repair --retry ${instanceCase.instance.name}`;
   return changeTags(
     'failed',
     endRepairs(instanceCase, [{ ...pending, type }], 'failure'),

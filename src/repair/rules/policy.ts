@@ -114,8 +114,9 @@ function findHarepTagWarning(on: PolicySource, tag: string): string | undefined 
 }
 
 function checkRecords(on: PolicySource, tags: readonly string[]): readonly string[] {
+  const remedy = `gnt-ha repair --retry ${on.name}`;
   return readRepairTagState(tags).unclear.map(({ tag, because }) =>
-    formatWarning(on, tag, `blocks the repairs of this instance: ${because}`),
+    formatWarning(on, tag, `blocks the repairs of this instance: ${because}`, remedy),
   );
 }
 
@@ -153,11 +154,16 @@ function formatMisplaced(on: PolicySource, tag: string): string {
   return formatWarning(on, tag, `has no effect on ${on.object === 'instance' ? 'an' : 'a'} ${on.object}`);
 }
 
-function formatWarning({ object, name }: PolicySource, tag: string, consequence: string): string {
+function formatWarning(
+  { object, name }: PolicySource,
+  tag: string,
+  consequence: string,
+  remedy?: string,
+): string {
   const owner = object === 'cluster' ? '' : ` of ${object} ${name}`;
   const arguments_ = object === 'cluster' ? tag : `${name} ${tag}`;
   const subject = object === 'cluster' ? 'The cluster tag' : 'The tag';
-  return `${subject} ${tag}${owner} ${consequence}. Remove it: gnt-${object} remove-tags ${arguments_}`;
+  return `${subject} ${tag}${owner} ${consequence}. Remove it: ${remedy ?? `gnt-${object} remove-tags ${arguments_}`}`;
 }
 
 type TaggedInstance = Pick<RepairInstance, 'name' | 'primary' | 'tags'>;

@@ -302,10 +302,10 @@ function findRemedy(host: string, role: string, isInMaintenance: boolean): reado
 async function allowNewRepairs({ lab, report }: Chaos): Promise<true | NotYet> {
   const master = await masterOf(lab);
   for (const { name, tags } of (await instances(lab, master)).values()) {
-    for (const tag of tags.filter((text) => text.includes(':failure:'))) {
-      report(`the tag ${tag} of ${name} is removed`);
-      await lab.exec(master, ['gnt-instance', 'remove-tags', name, tag]);
-    }
+    const failure = tags.find((text) => text.includes(':failure:'));
+    if (failure === undefined) continue;
+    report(`the tag ${failure} of ${name} is removed`);
+    await lab.exec(master, ['gnt-ha', 'repair', '--retry', name], { check: false, timeoutMs: 240_000 });
   }
   const { code, stdout } = await lab.exec(master, ['gnt-ha', 'repair', 'status'], { check: false });
   return code === 0 || new NotYet(stdout);

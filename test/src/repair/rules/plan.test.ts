@@ -137,7 +137,7 @@ table('the reason why an instance is not repaired', {
   'has one command that removes all failure tags': [
     [
       { tags: [`${P}reinstall`, ...FAILURES, pending('c')] },
-      { state: 'failed', because: new RegExp(`: gnt-instance remove-tags web1 ${FAILURES.join(' ')}$`) },
+      { state: 'failed', because: /: gnt-ha repair --retry web1$/ },
     ],
   ],
   'names the object that has the suspend tag': [

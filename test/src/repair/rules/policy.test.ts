@@ -282,8 +282,8 @@ describe('a warning about a tag', () => {
     const db = [`${P}pending:failover:a:1:`, `${P}pending:migrate:a:1:`];
     assert.deepEqual(tagWarnings(taggedCluster({ instances: { web, db } })), [
       `The tag ${P}Failover of instance web blocks repairs: it is neither fix-storage, migrate, failover, reinstall nor suspend. Remove it: gnt-instance remove-tags web ${P}Failover`,
-      `The tag ${web[1]} of instance web blocks the repairs of this instance: its time is not in seconds since 1970. Remove it: gnt-instance remove-tags web ${web[1]}`,
-      `The tag ${db[1]} of instance db blocks the repairs of this instance: ${db[0]} has the same id and another type. Remove it: gnt-instance remove-tags db ${db[1]}`,
+      `The tag ${web[1]} of instance web blocks the repairs of this instance: its time is not in seconds since 1970. Remove it: gnt-ha repair --retry web`,
+      `The tag ${db[1]} of instance db blocks the repairs of this instance: ${db[0]} has the same id and another type. Remove it: gnt-ha repair --retry db`,
     ]);
   });
 

@@ -1,0 +1,47 @@
+// `gnt-ha repair --retry`: forgets the failed repairs of instances, so that new ones may start.
+
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { operatorName } from '../env/process.ts';
+import { removeTags, setTags } from '../ganeti/opcodes.ts';
+import { attemptOnMaster, runJob } from '../maintenance/steps.ts';
+import type { RepairRequest } from '../repair/facts.ts';
+import type { RepairSnapshot } from '../repair/load.ts';
+import { logEvents } from '../repair/pass.ts';
+import { forgetFailures } from '../repair/rules/forget.ts';
+
+/** `snapshot`: of the selected instances. Fails without a change if no new repair could follow now. */
+export async function forgetFailedRepairs(
+  { env, trigger }: RepairRequest,
+  snapshot: RepairSnapshot,
+): Promise<Attempt> {
+  const { facts, plan } = snapshot;
+  const refuse = (why: string): Attempt => failure(`Nothing was done: ${why}. See: gnt-ha repair status`);
+  if (facts.stopped !== undefined) return refuse(facts.stopped);
+  const held = plan.instances.find(({ policy }) => policy.kind === 'suspended' || policy.kind === 'unclear');
+  if (held !== undefined) return refuse(`a tag forbids repairs of ${held.instance}`);
+  const changes = facts.instances
+    .filter(({ name }) => plan.instances.some(({ instance }) => instance === name))
+    .map(({ name, tags, writtenTags = tags }) => ({ name, ...forgetFailures(writtenTags) }))
+    .filter(({ remove }) => remove.length > 0);
+  if (changes.length === 0) return DONE;
+  const busy = facts.jobs.find(
+    ({ status, instances }) =>
+      status === 'unfinished' && changes.some(({ name }) => instances.includes(name)),
+  );
+  if (busy !== undefined) return refuse(`job ${busy.id} has to end first`);
+  const operator = operatorName(env);
+  const why = { source: 'gnt-ha', text: `repair --retry by ${operator}`, nowMs: env.clock.now() };
+  const ops = changes.flatMap(({ name, set, remove }) => [
+    ...(set.length === 0 ? [] : [setTags({ kind: 'instance', name }, set, why)]),
+    removeTags({ kind: 'instance', name }, remove, why),
+  ]);
+  const removed = await attemptOnMaster({ env, operator }, (call) => runJob(call, env, ops));
+  if (removed.kind === 'failed') return failure(`${removed.message}. To try again, run the same command.`);
+  const request = { event: 'request', did: 'repair --retry', by: operator } as const;
+  logEvents(
+    env,
+    trigger,
+    changes.map(({ name }) => ({ ...request, instance: name })),
+  );
+  return DONE;
+}
