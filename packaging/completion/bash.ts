@@ -8,6 +8,8 @@ import { REASONS } from '../../src/ocf/reasons.ts';
 /** Arguments of `compgen` for each kind of value, named as in the help. They use only local files, no network. */
 const SOURCES: Readonly<Record<string, string>> = {
   node: '-W "$(cat /var/lib/ganeti/ssconf_node_list 2>/dev/null)"',
+  // Those of `gnt-ha maintenance`.
+  words: '-W "on off $(cat /var/lib/ganeti/ssconf_node_list 2>/dev/null)"',
   instance: '-W "$(cat /var/lib/ganeti/ssconf_instance_list 2>/dev/null)"',
   code: `-W '${Object.keys(REASONS).join(' ')}'`,
   folder: '-d',

@@ -53,7 +53,7 @@ export const RECORDS: TagGroup = {
       `${AUTOREPAIR_PREFIX}result:TYPE:ID:TIME:failure:JOBS`,
       INSTANCE,
       REPAIR,
-      'The repair was given up, and is not tried again until you remove this tag. [When it goes by itself](repairs.md#after-a-failed-repair).',
+      'The repair was given up, and is not tried again until `gnt-ha repair --retry` removes this tag. [When it goes by itself](repairs.md#after-a-failed-repair).',
     ),
     ours('ocf:repair:start:ID', INSTANCE, REPAIR, 'The instance must be started after its reinstallation.'),
     ours(
@@ -108,13 +108,13 @@ export const RECORDS: TagGroup = {
       formatFinalTag('repairready', 'ID'),
       NODE,
       DAEMON,
-      'The reaction to the fault is complete. Remove the tag when you have [repaired the node](incidents.md#what-you-do).',
+      'The reaction to the fault is complete. [`gnt-ha incidents done`](incidents.md#end-an-incident) removes the tag.',
     ),
     ours(
       formatFinalTag('repairfailed', 'ID'),
       NODE,
       DAEMON,
-      'The reaction to the fault has failed. Remove the tag when you have repaired the node.',
+      'The reaction to the fault has failed. `gnt-ha incidents done` or `retry` removes the tag.',
     ),
     ours(
       formatFinalTag('repaircanceled', 'ID'),

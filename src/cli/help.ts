@@ -24,7 +24,7 @@ export const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>>
     why: { summary: 'what is decided about a node, and why', example: 'why node3' },
     explain: { summary: 'what a code means, and what to do', example: 'explain GNH330' },
     history: { summary: 'each job and decision of this node', example: 'history --since 2h' },
-    incidents: { summary: 'faults that nodes have reported', example: 'incidents' },
+    incidents: { summary: 'faults that nodes have reported, and their end', example: 'incidents done node3' },
   },
   'After a failure:': {
     readmit: { summary: 'set a repaired node online', example: 'readmit --bring-back node3' },

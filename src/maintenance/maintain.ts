@@ -1,15 +1,17 @@
 // The loop of `gnt-ha maintenance` for one node: observes, takes the next step, and prints it.
 
 import { locateMaster } from '../cluster/self.ts';
-import type { Attempt } from '../env/attempt.ts';
-import type { CommandIo } from '../env/env.ts';
+import { type Attempt, type Failure, failure } from '../env/attempt.ts';
+import type { CommandIo, Env } from '../env/env.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { formatProblem } from '../health/texts.ts';
 import { askHail } from '../placement/observe.ts';
+import { logEvents } from '../repair/pass.ts';
+import { isInMaintenance } from '../state/maintenance-tags.ts';
 import { isUnsynced, moveInstances } from './moves.ts';
-import { predictStep } from './rules/predict.ts';
+import { predictEmptying, predictStep } from './rules/predict.ts';
 import {
   decideOff,
   decideOn,
@@ -114,19 +116,52 @@ export async function maintainOnce(session: StepSession, order: Order): Promise<
       isMoving ? listRequests({ ...observed, settled }) : [],
     );
     if (hail.problem !== undefined) io.warn(`${formatProblem(hail.problem)}\n`);
-    const facts = {
-      ...observed,
-      places: { ...observed.places, advice: hail.advice },
-      settled,
-      mayStop: options.failover === true,
-      isRehearsal: session.isRehearsal === true,
-      isShutdown: session.isShutdown === true,
-    };
-    if (options.dryRun === true) return { end: showSteps(session, facts, wanted) };
+    const places = { ...observed.places, advice: hail.advice };
+    const facts = { ...observed, ...toWishes(session), places, settled };
     const step = wanted === 'on' ? decideOn(facts) : decideOff(facts);
+    if (isRefusedAhead(session, facts, step)) return { end: 'failed' };
+    if (options.dryRun === true) return { end: showSteps(session, facts, wanted) };
     return await takeStep(call, session, { ssconf, node, wanted, run, settled, flags: facts.node }, step);
   });
   return result.kind === 'failed' ? { wait: result.message } : result.value;
+}
+
+function toWishes({ options, isRehearsal = false, isShutdown = false }: StepSession) {
+  return { mayStop: options.failover === true, isRehearsal, isShutdown };
+}
+
+/** Before the first change. Prints why. A node that goes down anyway gets rid of as many instances as it can. */
+function isRefusedAhead({ io }: StepSession, facts: MaintenanceFacts, step: MaintenanceStep): boolean {
+  if (step.kind !== 'mark' || isInMaintenance(facts.node.tags) || facts.isShutdown === true) return false;
+  const predicted = predictEmptying(facts);
+  if (predicted.kind === 'failed') io.warn(`Nothing was done. ${predicted.message}\n`);
+  return predicted.kind === 'failed';
+}
+
+/** For a command that will empty this node later: see `predictEmptying`. Also fails if luxid does not answer. */
+export async function checkEmptyingAhead(
+  session: StepSession,
+  ssconf: Ssconf,
+  node: string,
+): Promise<ReturnType<typeof predictEmptying>> {
+  const observed = await withMaster(session, (call) => observeNode(call, session, ssconf, node));
+  if (observed.kind === 'failed') return observed;
+  return predictEmptying({ ...observed.value, ...toWishes(session), settled: new Map() });
+}
+
+/** For a command that works only on the master. Returns Ganeti's name of the typed node. */
+export async function locateNode(
+  env: Env,
+  typed: string,
+): Promise<{ readonly kind: 'found'; readonly ssconf: Ssconf; readonly node: string } | Failure> {
+  const place = await locateMaster(env);
+  if (place.kind === 'unknown') return failure(`The master is not known: ${place.text}.`);
+  const { ssconf } = place;
+  if (place.kind === 'other') return failure(`Run this on the Ganeti master, ${ssconf.masterNode}.`);
+  const node = resolveName(typed, ssconf.nodeList);
+  return node === undefined
+    ? failure(`The node name "${typed}" is unknown or ambiguous. See: gnt-node list`)
+    : { kind: 'found', ssconf, node };
 }
 
 interface Order extends Pick<Task, 'wanted' | 'run' | 'settled'> {
@@ -140,7 +175,7 @@ interface Task {
   readonly wanted: 'on' | 'off';
   readonly run: string | undefined;
   readonly settled: Map<string, Attempt>;
-  readonly flags: Pick<MaintenanceFacts['node'], 'drained' | 'standby'>;
+  readonly flags: Pick<MaintenanceFacts['node'], 'drained' | 'standby' | 'tags'>;
 }
 
 const GO_ON = { wait: '' } as const;
@@ -173,11 +208,26 @@ async function takeStep(
     default: {
       io.print(`${node}: ${step.text}\n`);
       const changed = await changeNode(call, session, node, step, run);
-      if (changed.kind === 'done') return GO_ON;
-      io.warn(`${node}: ${changed.message}. To try again, run the same command.\n`);
-      return { end: 'failed' };
+      if (changed.kind === 'failed') {
+        io.warn(`${node}: ${changed.message}. To try again, run the same command.\n`);
+        return { end: 'failed' };
+      }
+      logRequest(session, task, step);
+      return GO_ON;
     }
   }
+}
+
+/** So `gnt-ha history` says who has begun a maintenance, and who has ended it. */
+function logRequest(
+  { env, operator, isRehearsal }: StepSession,
+  { node, wanted, flags }: Task,
+  { kind }: MaintenanceStep,
+): void {
+  const isFirst = kind === 'mark' && !isInMaintenance(flags.tags);
+  if (!isFirst && kind !== 'unmark') return;
+  const did = isFirst && isRehearsal === true ? 'rehearse' : `maintenance ${wanted}`;
+  logEvents(env, 'maintenance', [{ event: 'request', node, did, by: operator }]);
 }
 
 /** How long a mirror gets before its instance is tried again. */

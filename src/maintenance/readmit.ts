@@ -4,6 +4,7 @@ import { forgetUnchanged } from '../cluster/changes.ts';
 import { checkNode } from '../cluster/luxid.ts';
 import { askMasterOf } from '../cluster/peers.ts';
 import type { Snapshot } from '../cluster/rules/snapshot.ts';
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { MAINTENANCE_LOCK } from '../env/paths.ts';
 import { operatorName } from '../env/process.ts';
@@ -16,11 +17,13 @@ import type { GanetiNode } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { inspect } from '../health/inspect.ts';
 import { submitReadmit } from '../nodes/members.ts';
-import { findReadmitObjections } from '../nodes/rules/readmit.ts';
+import { findReadmitObjections, type ReadmitObjection } from '../nodes/rules/readmit.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { withLock, withPassLock } from '../state/lock.ts';
 import { awaitBoot, observeReadiness, type Readiness, toReadiness } from './booting.ts';
 import { bringBack } from './bring-back.ts';
+import { observeReturn } from './return.ts';
+import { attemptOnMaster, type MaintenanceCall } from './steps.ts';
 
 export interface ReadmitOptions {
   /** As typed by the user. */
@@ -46,8 +49,41 @@ const JOB_TIMEOUT_MS = 180_000;
  * the options ask for is done. After a dry run: whether it would be.
  */
 export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo): Promise<boolean> {
-  const first = await tryReadmit(env, { ...options, mayWait: !options.dryRun }, io);
-  return first === 'waited' ? (await tryReadmit(env, { ...options, mayWait: false }, io)) === true : first;
+  const work = async (): Promise<boolean> => {
+    const first = await tryReadmit(env, { ...options, mayWait: !options.dryRun }, io);
+    return first === 'waited' ? (await tryReadmit(env, { ...options, mayWait: false }, io)) === true : first;
+  };
+  if (!hasMoreToDo(options)) return await work();
+  const isDone = await withLock(env, MAINTENANCE_LOCK, 0, work, true);
+  if (isDone === undefined) io.warn('Nothing was done: another gnt-ha moves instances on this host.\n');
+  return isDone === true;
+}
+
+function hasMoreToDo({ bringBack, removeOldVolumes }: ReadmitOptions): boolean {
+  return bringBack === true || removeOldVolumes === true;
+}
+
+/**
+ * For a command whose last step sets the node online. Fails with the objections that this step would have.
+ * `change`: what the earlier steps will have done to the node.
+ */
+export async function checkReadmitAhead(
+  session: MaintenanceCall,
+  name: string,
+  change: Partial<Pick<GanetiNode, 'offline' | 'tags'>>,
+): Promise<Attempt> {
+  const inspected = await inspect(session.env);
+  if (inspected.kind === 'no-cluster') return failure(inspected.text);
+  const { snapshot } = inspected.inspection;
+  const { ssconf, ganeti } = snapshot;
+  if (ganeti === undefined) return failure('luxid does not answer. See: gnt-cluster master-ping');
+  const nodes = ganeti.nodes.map((node) => (node.name === name ? { ...node, ...change } : node));
+  return await attemptOnMaster(session, async (call) => {
+    const checks = [await checkNode(call, session.env, ssconf, name)];
+    const objections = findReadmitObjections(name, { ...snapshot, ganeti: { ...ganeti, nodes }, checks });
+    const texts = objections.map(({ text, remedy }) => `${text}. ${remedy}`);
+    return texts.length === 0 ? DONE : failure(`${name} could not be set online: ${texts.join('\n')}`);
+  });
 }
 
 interface Try extends ReadmitOptions {
@@ -57,15 +93,19 @@ interface Try extends ReadmitOptions {
 /** `waited`: the node was booting, so all that was observed is old. */
 type Result = boolean | 'waited';
 
-/** The checks would take a node that still boots for a broken one, and give wrong advice. */
-function awaitNode(
+/**
+ * The checks would take a node that still boots for a broken one, and give wrong advice. Returns whether it has waited.
+ * `seen`: what the caller has just observed.
+ */
+export async function awaitNode(
   env: Env,
   ssconf: Ssconf,
   node: string,
-  first: Readiness,
   io: CommandIo,
+  seen?: Readiness,
 ): Promise<boolean> {
-  return awaitBoot({ env, io }, { ssconf, node, first }, () => observeReadiness(env, ssconf, node));
+  const observe = (): Promise<Readiness> => observeReadiness(env, ssconf, node);
+  return await awaitBoot({ env, io }, { ssconf, node, first: seen ?? (await observe()) }, observe);
 }
 
 async function tryReadmit(env: Env, options: Try, io: CommandIo): Promise<Result> {
@@ -92,13 +132,11 @@ async function tryReadmit(env: Env, options: Try, io: CommandIo): Promise<Result
     return false;
   }
   const { bringBack: bringsBack = false, removeOldVolumes: removesVolumes = false } = options;
-  const hasMoreToDo = bringsBack || removesVolumes;
   // The master may have set it online by itself, or an earlier call was interrupted.
-  if (node.offline || !hasMoreToDo) {
+  if (node.offline || !hasMoreToDo(options)) {
     const online = await setOnline(env, snapshot, node, options, io);
-    if (online !== true || !hasMoreToDo) return online;
-  } else if (options.mayWait)
-    await awaitNode(env, ssconf, name, await observeReadiness(env, ssconf, name), io);
+    if (online !== true || !hasMoreToDo(options)) return online;
+  } else if (options.mayWait) await awaitNode(env, ssconf, name, io);
   const session = {
     ...options,
     env,
@@ -108,10 +146,7 @@ async function tryReadmit(env: Env, options: Try, io: CommandIo): Promise<Result
     bringsBack,
     removesVolumes,
   };
-  const isDone = await withLock(env, MAINTENANCE_LOCK, 0, () => bringBack(session), true);
-  if (isDone === undefined)
-    io.warn('No instance was changed: another gnt-ha moves instances on this host.\n');
-  return isDone === true;
+  return await bringBack(session);
 }
 
 async function setOnline(
@@ -133,15 +168,18 @@ async function checkAndSubmit(
   call: LuxiCall,
   snapshot: Snapshot,
   node: GanetiNode,
-  { dryRun, removeOldVolumes, mayWait }: Try,
+  options: Try,
   io: CommandIo,
 ): Promise<Result> {
   const { ssconf } = snapshot;
   const { name } = node;
+  const { dryRun, removeOldVolumes, mayWait } = options;
   const check = await checkNode(call, env, ssconf, name);
   const readiness = toReadiness(snapshot.cluster, name, check.daemons.kind === 'answered' && check.confd);
-  if (mayWait && node.offline && (await awaitNode(env, ssconf, name, readiness, io))) return 'waited';
-  const objections = findReadmitObjections(name, { ...snapshot, checks: [check] });
+  if (mayWait && node.offline && (await awaitNode(env, ssconf, name, io, readiness))) return 'waited';
+  const own = findReadmitObjections(name, { ...snapshot, checks: [check] });
+  const objections =
+    own.length === 0 && hasMoreToDo(options) ? await checkReturnAhead(env, call, ssconf, name) : own;
   for (const { text, remedy } of objections) io.warn(`${text}. ${remedy}\n`);
   if (objections.length > 0) {
     io.warn(`Not set online: ${name}.\n`);
@@ -160,6 +198,19 @@ async function checkAndSubmit(
     return true;
   }
   return await submitAndWait(env, call, ssconf, node, io);
+}
+
+/** Returns what would stop the steps for the instances, once the node is online. Throws LuxiError. */
+async function checkReturnAhead(
+  env: Env,
+  call: LuxiCall,
+  ssconf: Ssconf,
+  node: string,
+): Promise<readonly ReadmitObjection[]> {
+  const { refusal } = await observeReturn(call, { env, operator: operatorName(env) }, ssconf, node);
+  return refusal === undefined
+    ? []
+    : [{ text: refusal, remedy: `To only set it online: gnt-ha readmit ${node}` }];
 }
 
 /** Only reports old volumes, and the node is set online anyway. A person must decide whether to delete them. */
@@ -192,7 +243,7 @@ async function submitAndWait(
   const eventLog = openEventLog(env, 'readmit');
   const job = await withPassLock(env, LOCK_WAIT_MS, () => {
     const from = { source: 'gnt-ha', nowMs: env.clock.now() };
-    return submitReadmit(call, node, 'requested by an administrator', from, eventLog);
+    return submitReadmit(call, node, `requested by ${operatorName(env)}`, from, eventLog);
   });
   if (job === undefined) {
     io.warn(`Another pass of the agents still runs. Not set online: ${node.name}. Try again.\n`);

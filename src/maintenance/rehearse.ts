@@ -1,23 +1,24 @@
 // A rehearsal: empties a node, fences it, brings it back, and measures each step.
 
+import { observeForCheck } from '../check/observe.ts';
+import { predictFailure } from '../check/rules/prediction.ts';
 import { observeForCommand } from '../cluster/observe.ts';
 import { pauseReason } from '../cluster/rules/overrides.ts';
-import { locateMaster } from '../cluster/self.ts';
-import { type Attempt, type Failure, failure } from '../env/attempt.ts';
+import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import { formatTable, formatTime } from '../env/format.ts';
 import { MAINTENANCE_LOCK, REHEARSAL_LOG } from '../env/paths.ts';
 import { queryUnfinishedJobs } from '../ganeti/jobs.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
-import { pacemakerNameOf, resolveName } from '../ganeti/names.ts';
+import { pacemakerNameOf } from '../ganeti/names.ts';
 import { queryNodes } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import { viewCluster } from '../health/observe.ts';
+import { type ClusterView, viewCluster } from '../health/observe.ts';
 import { formatProblem } from '../health/texts.ts';
 import { switchPower } from '../pacemaker/fencing.ts';
 import { withLock } from '../state/lock.ts';
 import { isInMaintenance, wasDrainedTag } from '../state/maintenance-tags.ts';
-import { maintain, repeat, type Session } from './maintain.ts';
-import { readmit } from './readmit.ts';
+import { checkEmptyingAhead, locateNode, maintain, repeat, type Session } from './maintain.ts';
+import { checkReadmitAhead, readmit } from './readmit.ts';
 import { findFencingObstacle } from './rules/steps.ts';
 import { attemptOnMaster, findNodeProblem, markRehearsal, observeNode, withMaster } from './steps.ts';
 
@@ -60,13 +61,9 @@ async function prepare(
   session: Session,
 ): Promise<{ readonly kind: 'ready'; readonly rehearsal: Rehearsal } | Failure> {
   const [typed = ''] = session.words;
-  const place = await locateMaster(session.env);
-  if (place.kind === 'unknown') return failure(`The master is not known: ${place.text}.`);
-  const { ssconf } = place;
-  if (place.kind === 'other') return failure(`Run this on the Ganeti master, ${ssconf.masterNode}.`);
-  const node = resolveName(typed, ssconf.nodeList);
-  if (node === undefined)
-    return failure(`The node name "${typed}" is unknown or ambiguous. See: gnt-node list`);
+  const place = await locateNode(session.env, typed);
+  if (place.kind === 'failed') return place;
+  const { ssconf, node } = place;
   if (node === ssconf.masterNode)
     return failure(
       `This host cannot watch its own fencing. Run: gnt-ha maintenance ${node} on. Then rehearse on the new master.`,
@@ -85,7 +82,32 @@ async function prepare(
   const pacemakerName = pacemakerNameOf(names, node);
   if (answer.kind !== 'ok' || !answer.state.stonithEnabled || pacemakerName === undefined)
     return failure(`Pacemaker cannot fence ${node}. See: gnt-ha check`);
-  return { kind: 'ready', rehearsal: { ...session, ssconf, node, pacemakerName } };
+  const rehearsal = { ...session, ssconf, node, pacemakerName };
+  const checked = await checkStepsAhead(rehearsal, view);
+  return checked.kind === 'failed' ? checked : { kind: 'ready', rehearsal };
+}
+
+/**
+ * Asks the rule of each step before the first one. Otherwise the node may lose its power, and then stay out of service.
+ * Scenario: `a-rehearsal-does-not-begin-if-its-node-could-not-come-back`.
+ */
+async function checkStepsAhead(rehearsal: Rehearsal, view: ClusterView): Promise<Attempt> {
+  const { env, ssconf, node } = rehearsal;
+  const emptied = await checkEmptyingAhead(rehearsal, ssconf, node);
+  if (emptied.kind === 'failed') return emptied;
+  const obstacle = findFencingObstacle(emptied.facts);
+  if (obstacle !== undefined) return failure(obstacle);
+  const readmitted = await checkReadmitAhead(rehearsal, node, { offline: true });
+  if (readmitted.kind === 'failed') return readmitted;
+  const facts = await observeForCheck(env, view, { together: [node] });
+  const [simulated] = facts.schedules;
+  // What the check cannot know is what a rehearsal is there to find out.
+  if (facts.master === undefined || simulated === undefined) return DONE;
+  const { problem, nodes } = predictFailure(facts, facts.master, simulated);
+  const why = problem?.status === 'failed' ? problem.text : nodes[0]?.blocked;
+  return why === undefined
+    ? DONE
+    : failure(`The rehearsal would fail: ${why}. See: gnt-ha check --fail ${node}`);
 }
 
 /** A luxid that does not answer is an obstacle, too. */

@@ -3,11 +3,18 @@
 import { locateMaster } from '../cluster/self.ts';
 import { LUXI_SOCKET } from '../env/paths.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import { runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
+import { describeFailureOn, runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
 import { viewCluster } from '../health/observe.ts';
 import { formatProblem } from '../health/texts.ts';
-import { type Ending, MAX_COMMAND_MS, maintain, repeat, type Session } from './maintain.ts';
-import { chooseNext, isAbandoned, isReboot, type RollingNode } from './rules/rolling.ts';
+import {
+  checkEmptyingAhead,
+  type Ending,
+  MAX_COMMAND_MS,
+  maintain,
+  repeat,
+  type Session,
+} from './maintain.ts';
+import { chooseNext, findDoneTags, isAbandoned, isReboot, type RollingNode } from './rules/rolling.ts';
 import { rollingTag } from './rules/tags.ts';
 import {
   attemptOnMaster,
@@ -43,6 +50,7 @@ export async function maintainAll(session: Session): Promise<Ending> {
       if (!(await forget(session, nodes, run))) return 'failed';
       continue;
     }
+    const isFirst = order === undefined;
     order ??= await askHroller(session);
     const choice = chooseNext(nodes, run, order);
     if (choice.kind === 'refused') {
@@ -50,12 +58,43 @@ export async function maintainAll(session: Session): Promise<Ending> {
       return 'failed';
     }
     if (choice.kind === 'all-done') return await finish(session, nodes, run);
-    const next = choice.node;
-    const isBegun = next.tags.includes(rollingTag('rolling', run));
-    if (!isBegun && !(await isClusterHealthy(session))) return 'failed';
-    const ending = await maintainNext(session, ssconf, next, run);
+    const open = isFirst ? nodes.filter(({ tags }) => findDoneTags(tags, run).length === 0) : [];
+    const isBegun = choice.node.tags.includes(rollingTag('rolling', run));
+    if (!isBegun && !(await mayBegin(session, ssconf, open))) return 'failed';
+    const ending = await maintainNext(session, ssconf, choice.node, run);
     if (ending !== 'done') return ending;
   }
+}
+
+/**
+ * `open`: the nodes to check in advance, so that the last node does not stop a run that has rebooted all others.
+ * Prints why not. Scenario: `a-rolling-maintenance-checks-all-nodes-before-the-first`.
+ */
+async function mayBegin(session: Session, ssconf: Ssconf, open: readonly RollingNode[]): Promise<boolean> {
+  if (!(await isClusterHealthy(session))) return false;
+  const obstacles: string[] = [];
+  for (const { name } of open) {
+    const emptied = await checkEmptyingAhead(session, ssconf, name);
+    const obstacle =
+      emptied.kind === 'failed' ? emptied.message : await findCommandObstacle(session, ssconf, name);
+    if (obstacle !== undefined) obstacles.push(obstacle);
+  }
+  if (obstacles.length > 0) session.io.warn(`Nothing was done.\n${obstacles.join('\n')}\n`);
+  return obstacles.length === 0;
+}
+
+/** Returns why the command could not be started on the node. */
+async function findCommandObstacle(
+  { env, words }: Session,
+  ssconf: Ssconf,
+  node: string,
+): Promise<string | undefined> {
+  // The shell of the node reads the first words as variables, if they have this form.
+  const program = words.find((word) => !/^\w+=/.test(word)) ?? 'true';
+  const search = { node, words: ['command', '-v', program], timeoutMs: SSH_TIMEOUT_MS };
+  const outcome = await runOnNode(env, ssconf, search);
+  const isMissing = outcome.kind === 'exited' && outcome.code !== 0 && outcome.code !== SSH_FAILED;
+  return isMissing ? `${node} has no command "${program}".` : describeFailureOn(node, outcome);
 }
 
 function waitForMaster(session: Session) {

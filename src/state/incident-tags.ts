@@ -181,6 +181,16 @@ export function isEmptied(tags?: readonly string[]): boolean {
   );
 }
 
+/**
+ * The incidents that keep an offline node offline. A repair command that has succeeded does not, and neither does a fault
+ * that an administrator has chosen to ignore.
+ */
+export function findUnmendedFaults(tags?: readonly string[]): readonly IncidentTag[] {
+  return readIncidentTags(tags).filter(
+    ({ status, uuid }) => status !== 'canceled' && !(status === 'completed' && isLiveRepairId(uuid)),
+  );
+}
+
 /** The open incident for which the node has to be fenced before any instance leaves it. */
 export function findFencing(tags?: readonly string[]): OpenIncident | undefined {
   return openEvacuations(tags).find(({ action }) => action === 'fence');

@@ -158,7 +158,7 @@ function findWait(
 
 function describeTag(tag: IncidentTag, node: string, text: string): Omit<Incident, 'jobs' | 'original'> {
   const { uuid, status } = tag;
-  const remove = `gnt-node remove-tags ${node} ${tag.tag}`;
+  const end = `When ${node} is healthy, run: gnt-ha incidents done ${node}`;
   switch (status) {
     case 'pending':
       return { uuid, node, action: tag.action, status, tag: formatFinalTag('repairready', uuid), text };
@@ -169,14 +169,14 @@ function describeTag(tag: IncidentTag, node: string, text: string): Omit<Inciden
         action: undefined,
         status,
         tag: tag.tag,
-        text: `${describeReaction(tag)}. When ${node} is healthy, run: ${remove}`,
+        text: `${describeReaction(tag)}. ${end}`,
       };
     case 'failed': {
-      const reported = `${describeReaction(tag)}. To see why: gnt-ha history ${node}. When ${node} is healthy, run: ${remove}`;
+      const reported = `${describeReaction(tag)}. To see why: gnt-ha history ${node}. ${end}`;
       return { uuid, node, action: undefined, status, tag: tag.tag, text: reported };
     }
     case 'canceled': {
-      const reported = `the fault is ignored as long as ${node} reports it. To react to it again: ${remove}`;
+      const reported = `the fault is ignored as long as ${node} reports it. To react to it again: gnt-ha incidents retry ${node}`;
       return { uuid, node, action: undefined, status, tag: tag.tag, text: reported };
     }
     default:

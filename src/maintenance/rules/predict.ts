@@ -1,9 +1,10 @@
-// What a step of a maintenance will have changed. So a dry run can show all steps.
+// What a step of a maintenance will have changed. So all steps can be shown, and checked before the first.
 
-import { DONE, failure } from '../../env/attempt.ts';
+import { DONE, type Failure, failure } from '../../env/attempt.ts';
 import { placeAll } from '../../placement/rules/place.ts';
 import { maintenanceTag, rehearsalTag } from '../../state/maintenance-tags.ts';
 import {
+  decideOn,
   describeObstacle,
   listRequests,
   type MaintainedNode,
@@ -11,6 +12,45 @@ import {
   type MaintenanceStep,
   type Move,
 } from './steps.ts';
+
+/**
+ * Takes all steps of `decideOn` in thought. Returns the facts at their end, or why the node would not be empty then.
+ * Scenario: `a-maintenance-leaves-guests-that-do-not-run-and-fails-at-a-paused-one`.
+ */
+export function predictEmptying(
+  first: MaintenanceFacts,
+): { readonly kind: 'emptied'; readonly facts: MaintenanceFacts } | Failure {
+  let facts = predictWaits(first);
+  for (;;) {
+    const step = decideOn(facts);
+    if (step.kind === 'refuse') return failure(`${first.node.name} could not be emptied: ${step.text}`);
+    if (step.kind === 'done' && step.left.length > 0)
+      return failure(
+        `These instances cannot migrate from ${first.node.name}: ${step.left.join('; ')}. If they may stop for a while, add --failover.`,
+      );
+    if (step.kind === 'done' || step.kind === 'wait') return { kind: 'emptied', facts };
+    facts = predictStep(facts, step);
+  }
+}
+
+/** Jobs and resyncs end by themselves, and must not hide what comes after them. Nobody knows where a job leaves its instance. */
+function predictWaits(facts: MaintenanceFacts): MaintenanceFacts {
+  const { node, instances } = facts;
+  const open = new Set(
+    instances.flatMap(({ name, state: { kind } }) =>
+      kind === 'busy' || kind === 'interrupted' ? [name] : [],
+    ),
+  );
+  const inSync = { resyncPercent: undefined, badCopies: undefined };
+  return {
+    ...facts,
+    busy: undefined,
+    node: { ...node, guests: node.guests.filter((name) => !open.has(name)) },
+    instances: instances
+      .filter(({ name }) => !open.has(name))
+      .map((instance) => (instance.resyncPercent === undefined ? instance : { ...instance, ...inSync })),
+  };
+}
 
 /** The facts after a successful step. So all steps can be shown before the first one is done. */
 export function predictStep(facts: MaintenanceFacts, step: MaintenanceStep): MaintenanceFacts {

@@ -12,7 +12,7 @@ import { nameRemedy, pacemakerNameOf } from '../../ganeti/names.ts';
 import type { ReasonCode } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
 import { adviseFencingByHand } from '../../pacemaker/fencing.ts';
-import { readIncidentTags } from '../../state/incident-tags.ts';
+import { findUnmendedFaults } from '../../state/incident-tags.ts';
 import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
 import type { OfflineBlocker } from './offline.ts';
 import type { NodeDecision, Plan } from './plan.ts';
@@ -84,7 +84,7 @@ function tagsOf(node: string, { ganeti }: Snapshot): readonly string[] {
 
 /** A node that was emptied because of its fault has not failed, and must not be set online before it is mended. */
 function findReportedFault(node: string, snapshot: Snapshot): Problem | undefined {
-  if (readIncidentTags(tagsOf(node, snapshot)).length === 0) return undefined;
+  if (findUnmendedFaults(tagsOf(node, snapshot)).length === 0) return undefined;
   const text = `${node} has reported a fault, and is offline in Ganeti. See: gnt-ha incidents`;
   return { code: 'GNH420', node, text, isPublic: true };
 }

@@ -14,7 +14,7 @@ import { formatTime } from '../../env/format.ts';
 import { isSkewTooLargeForConfd } from '../../ganeti/confd.ts';
 import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
-import { readIncidentTags } from '../../state/incident-tags.ts';
+import { findUnmendedFaults } from '../../state/incident-tags.ts';
 import { hasUnfinishedJob, nodesBeingMarked } from './jobs.ts';
 
 /** The rule that decides whether a node that has rejoined stays offline in Ganeti. */
@@ -134,7 +134,7 @@ function hasFailedReadmit({ entries }: Snapshot, node: string): boolean {
 }
 
 /** Why the node cannot be set online now, and what to do about it. */
-interface ReadmitObjection {
+export interface ReadmitObjection {
   readonly text: string;
   readonly remedy: string;
 }
@@ -177,10 +177,11 @@ function ganetiObjections(node: string, { ganeti, overrides, nowMs }: Snapshot):
   const entry = ganeti?.nodes.find(({ name }) => name === node);
   if (entry?.offline !== true)
     found.push({ text: `${node} is not offline in Ganeti`, remedy: 'Nothing to do' });
-  for (const { tag } of readIncidentTags(entry?.tags)) {
-    const remedy = `When it is healthy: gnt-node remove-tags ${node} ${tag}`;
-    found.push({ text: `${node} reported a fault (${tag})`, remedy });
-  }
+  if (findUnmendedFaults(entry?.tags).length > 0)
+    found.push({
+      text: `${node} has reported a fault`,
+      remedy: `When it is repaired: gnt-ha incidents done ${node}`,
+    });
   if (nodesBeingMarked(ganeti).includes(node))
     found.push({ text: `a job is about to mark ${node} offline`, remedy: 'See: gnt-job list' });
   if (ganeti?.queueDrained === true)

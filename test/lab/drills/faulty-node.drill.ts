@@ -35,7 +35,7 @@ drill(
     const next = await waitForNextMaster(lab, master);
     const jobsBefore = (await lab.gntJobs(next)).length;
     await assertFilterHolds(lab, next, async () => {});
-    const tag = await waitForTag(lab, next, master, 'maintd:repairready:');
+    await waitForTag(lab, next, master, 'maintd:repairready:');
     await client.waitUntilHeard('shop');
     assertNeverRestarted(client, 'shop');
     await assertMarked(lab, next, jobsBefore);
@@ -48,8 +48,8 @@ drill(
     await assertPartIsNamed(lab, last, master);
 
     await lab.exec(master, 'ip link set guest0 up');
-    await lab.exec(last, ['gnt-node', 'remove-tags', master, tag]);
-    await readmit(lab, master);
+    await lab.exec(last, ['gnt-ha', 'incidents', 'done', master], { timeoutMs: 180_000 });
+    await readmit(lab);
     return { emptied: [master] };
   },
 );

@@ -1,4 +1,4 @@
-// Ganeti's hooks, and gnt-ha rehearse, whose jobs pass through them. The tests build on each other.
+// Ganeti's hooks, and planned work, whose jobs pass through them. The tests build on each other.
 
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { configurePcs } from '../configure.ts';
 import { addInstances, instances } from '../instances.ts';
-import { closeLab, type Lab, openLab } from '../lab.ts';
+import { closeLab, type Lab, NotYet, openLab } from '../lab.ts';
 import { runsOn } from '../running.ts';
 import { readTimeline } from '../timeline.ts';
 import { waitUntilHealthy } from './drill-lab.ts';
@@ -21,6 +21,12 @@ before(async () => {
   await run('gnt-cluster add-tags ganeti:watcher:autorepair:failover');
   await addInstances(lab, [{ name: 'web', template: 'drbd', host: 'h2', secondary: 'h1' }]);
   await waitUntilHealthy(lab);
+  // No rehearsal begins before the maintenance daemon has seen the new instance run.
+  const hasSeenIt = async (): Promise<true | NotYet> => {
+    const { stdout } = await lab.exec('h1', 'gnt-ha status', { check: false, timeoutMs: 60_000 });
+    return (/^instances +1 running/m.test(stdout) && !/^cluster +acting/m.test(stdout)) || new NotYet(stdout);
+  };
+  await lab.waitFor('a cluster at rest', hasSeenIt, 60_000, 1_000);
 });
 
 after(async () => {
@@ -40,6 +46,13 @@ async function assertCandidate(host: string, shouldBeCandidate: boolean): Promis
   assert.match(answer, new RegExp(`value="${shouldBeCandidate}"`));
 }
 
+test('a rolling maintenance with a command that no node has changes nothing', async () => {
+  const jobs = (await lab.gntJobs('h1')).length;
+  const refusal = await run('gnt-ha maintenance --rolling -- rebot', 1);
+  assert.equal(refusal.match(/has no command "rebot"/g)?.length, lab.hosts.length, refusal);
+  assert.equal((await lab.gntJobs('h1')).length, jobs);
+});
+
 test('a rehearsal does not fence a node on which an unknown instance runs', async () => {
   const leftover = '/run/ganeti/fake-hypervisor/leftover';
   await lab.exec('h3', `mkdir -p $(dirname ${leftover}); printf '0\\n128\\n1\\n' >${leftover}`);
@@ -47,14 +60,16 @@ test('a rehearsal does not fence a node on which an unknown instance runs', asyn
   assert.match(refusal, /leftover runs on h3\.lab\.test, but Ganeti does not know it/);
   assert.deepEqual(await lab.hostsOn(), lab.hosts);
   await lab.exec('h3', ['rm', leftover]);
-  await run('gnt-ha maintenance h3 off');
+  assert.doesNotMatch(await run('gnt-node list-tags h3'), /ocf:maintenance:/, 'nothing was begun');
   await waitUntilHealthy(lab);
 });
 
 test('a rehearsal fences a node and brings it back, and no hook starts the binary for it', async (t) => {
   await run("sed -i '/^timeout /i touch /root/hook-asked' /usr/share/ganeti-ha/ganeti-hook");
+  // What a repair command that has succeeded leaves behind.
+  await run('gnt-node add-tags h2 maintd:repairready:05435cb3-1111-8222-b333-444455556666');
   const sinceSeconds = Date.now() / 1000;
-  t.diagnostic(await run('timeout 200 gnt-ha rehearse --yes h2'));
+  t.diagnostic(await run('SUDO_USER=alice timeout 200 gnt-ha rehearse --yes h2'));
   const power = readTimeline(lab).filter(
     (entry) => entry.t > sinceSeconds && ['power-off', 'boot'].includes(entry.event),
   );
@@ -66,6 +81,8 @@ test('a rehearsal fences a node and brings it back, and no hook starts the binar
   assert.deepEqual([runsOn(lab, 'web'), web?.secondary, web?.tags], [['h2'], 'h1', []]);
   assert.match(await run('cat /var/lib/ganeti-ha/rehearsals.log'), /^mark offline +\d+\.\d s$/m);
   await run('test ! -e /root/hook-asked');
+  assert.match(await run('gnt-ha history h2'), /"rehearse" by alice@h1/);
+  await run('gnt-ha incidents done h2');
   await waitUntilHealthy(lab);
 });
 

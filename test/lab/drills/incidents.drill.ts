@@ -59,9 +59,9 @@ drill('the next master finishes the evacuation of a node', async ({ lab, mark, c
     lab,
     created.map(({ name }) => name),
   );
-  await forgetFault(lab, next, victim);
+  await endIncident(lab, next, victim);
   await bootAndWait(lab, master);
-  await readmit(lab, victim, master);
+  await readmit(lab, master);
   return { fenced: [master], offlined: [master], emptied: [victim] };
 });
 
@@ -82,7 +82,7 @@ drill('a node repairs itself once when it reports live-repair', async ({ lab }) 
     command: 'mend',
     details: { disk: 'sda "1"' },
   });
-  await forgetFault(lab, master, victim);
+  await endIncident(lab, master, victim);
   return undefined;
 });
 
@@ -119,8 +119,8 @@ async function evacuate(
     lab,
     created.map(({ name }) => name),
   );
-  await forgetFault(lab, master, victim);
-  await readmit(lab, victim);
+  await endIncident(lab, master, victim);
+  await readmit(lab);
   return { victim, opcodes };
 }
 
@@ -142,10 +142,23 @@ async function assertLeft(lab: Lab, victim: string, mark: Mark): Promise<void> {
   assert.deepEqual(ranTwice(lab, mark.since), [], 'instances that ran on two hosts at once');
 }
 
-/** The node is healthy again, and an administrator removes the tag. Then the incident must be forgotten. */
-async function forgetFault(lab: Lab, master: string, host: string): Promise<void> {
+/** One command ends the incident and uses the node again, but only when the node no longer reports its fault. */
+async function endIncident(lab: Lab, master: string, host: string): Promise<void> {
+  const done = ['gnt-ha', 'incidents', 'done', host];
+  const early = await lab.exec(master, done, { check: false, timeoutMs: 120_000 });
+  assert.match(early.stderr, /^Nothing was done\. \S+ still reports a fault/);
+  assert.equal((await tagsOf(lab, master, host)).length, 1);
   await lab.exec(host, ['rm', `${DIAGNOSE_DIR}/fault`]);
-  await lab.exec(master, ['gnt-node', 'remove-tags', fullName(host), ...(await tagsOf(lab, master, host))]);
+  await lab.exec(master, done, { timeoutMs: 120_000 });
+  const flags = await lab.exec(master, [
+    'gnt-node',
+    'list',
+    '--no-headers',
+    '-o',
+    'offline,drained',
+    fullName(host),
+  ]);
+  assert.match(flags.stdout, /^N +N/);
   await lab.waitFor(
     'the incident forgotten',
     async () => {

@@ -9,6 +9,7 @@ import { hail } from './hail.ts';
 import { answerLuxi } from './luxi.ts';
 import { removeAddress } from './network.ts';
 import { addJob, isUnfinished } from './queue.ts';
+import { rollingSsh } from './ssh.ts';
 import { createTask, type Ganeti, isWorking, type Task, TaskEndedError } from './state.ts';
 
 /** `gnt-*` commands are Python programs and start slowly. */
@@ -58,6 +59,7 @@ export function ganetiPrograms(ganeti: Ganeti): ReadonlyMap<string, Program> {
     ['ip', program(ip)],
     ['nft', program(nft)],
     ['ss', program(ss)],
+    ['ssh', rollingSsh(ganeti.world)],
     [
       'hostname',
       program(async (_, { ganetiHost }) => ({ code: 0, text: '', out: ganetiHost.host.ganetiName })),

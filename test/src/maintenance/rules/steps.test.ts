@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { DONE, failure } from '../../../../src/env/attempt.ts';
 import { checkMove } from '../../../../src/maintenance/moves.ts';
-import { predictStep } from '../../../../src/maintenance/rules/predict.ts';
+import { predictEmptying, predictStep } from '../../../../src/maintenance/rules/predict.ts';
 import {
   chooseNext,
   doneTag as formatDoneTag,
@@ -179,6 +179,15 @@ describe('the maintenance of a node', () => {
     it(title, () => {
       assert.deepEqual(stepsOf(decideOn, { ...FACTS, ...change }), expected);
     });
+});
+
+it('a job or a resync is no obstacle to a maintenance, and hides none', () => {
+  const mirror = { storage: 'mirrored', secondary: 'h2', resyncPercent: 50 } as const;
+  const instances = [instance(mirror), instance({ name: 'wiki', state: INTERRUPTED })];
+  const facts = { ...FACTS, busy: 'job 7', instances };
+  assert.equal(predictEmptying(facts).kind, 'emptied');
+  const local = instance({ name: 'db', storage: 'local' });
+  assert.equal(predictEmptying({ ...facts, instances: [...instances, local] }).kind, 'failed');
 });
 
 describe('the end of a maintenance', () => {

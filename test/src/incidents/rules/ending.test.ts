@@ -1,0 +1,71 @@
+// What `gnt-ha incidents done` changes, and when it refuses.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { type Failure, failure } from '../../../../src/env/attempt.ts';
+import type { ReportedFaults } from '../../../../src/incidents/rules/common.ts';
+import { planDone } from '../../../../src/incidents/rules/ending.ts';
+import {
+  findUnmendedFaults,
+  formatFinalTag,
+  formatIncidentId,
+  formatOpenTag,
+} from '../../../../src/state/incident-tags.ts';
+import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
+
+const DISK = formatIncidentId('1'.repeat(40), 'evacuate');
+const BRIDGE = formatIncidentId('2'.repeat(40), 'live-repair');
+const FAILED = formatFinalTag('repairfailed', DISK);
+const CANCELED = formatFinalTag('repaircanceled', DISK);
+const MENDED = formatFinalTag('repairready', BRIDGE);
+const RUNNING = formatOpenTag({ uuid: BRIDGE, action: 'live-repair', since: 1 });
+
+const WELL: ReportedFaults = { kind: 'answered', reports: [], problems: [], healthy: [] };
+const FAULTY: ReportedFaults = {
+  ...WELL,
+  reports: [{ uuid: DISK, script: 'disks', action: 'evacuate', command: undefined, original: {} }],
+};
+
+function decide(
+  tags: readonly string[],
+  flag: 'offline' | 'drained',
+  answer: ReportedFaults | Failure = WELL,
+) {
+  const ending = planDone(
+    { name: 'h3', tags, offline: flag === 'offline', drained: flag === 'drained' },
+    answer,
+  );
+  return ending.kind === 'failed' ? ending.message : [ending.next, ...ending.remove].join(' ');
+}
+
+describe('the end of the incidents of a node', () => {
+  it('ends no drain that has another cause', () => {
+    assert.equal(decide([MENDED], 'drained'), `nothing ${MENDED}`);
+    assert.equal(decide([FAILED, maintenanceTag], 'drained'), `nothing ${FAILED}`);
+  });
+
+  it('keeps a cancelled incident whose fault is still reported', () => {
+    assert.equal(decide([CANCELED, MENDED], 'drained', FAULTY), `undrain ${MENDED}`);
+  });
+
+  it('is refused while the node reports any other fault', () => {
+    assert.match(decide([MENDED], 'offline', FAULTY), /still reports a fault/);
+  });
+
+  it('is refused while the node or one of its scripts does not answer', () => {
+    for (const answer of [failure('timeout'), { ...WELL, problems: ['disks hangs'] }])
+      assert.match(decide([FAILED], 'offline', answer), /not known whether h3 is healthy/);
+  });
+
+  it('waits for a reaction that runs, unless the node has gone offline during it', () => {
+    assert.match(decide([RUNNING], 'drained'), /still runs/);
+    assert.equal(decide([RUNNING], 'offline'), `readmit ${RUNNING}`);
+  });
+});
+
+it('neither a repair command that has succeeded nor an ignored fault keeps a node offline', () => {
+  assert.deepEqual(
+    [MENDED, CANCELED, FAILED, RUNNING].map((tag) => findUnmendedFaults([tag]).length),
+    [0, 0, 1, 1],
+  );
+});
