@@ -270,7 +270,8 @@ export function deriveDevices(
     const [kept, wanted] = [deviceFor(ownDevices, hostname), described.find(({ node }) => node === hostname)];
     // A new machine under an old name may have another BMC. The old address could switch off the wrong machine.
     const isReplaced = ownDevices.some(({ node }) => node === hostname) && isNewMachine(facts, name);
-    const device = isReplaced ? (wanted ?? kept) : (kept ?? wanted);
+    const differs = wanted !== undefined && compareDevice(wanted, present, []).isChanged;
+    const device = isReplaced && differs ? wanted : (kept ?? wanted);
     if (device === undefined)
       return failure(`The fence device of ${name} is not known. Run: gnt-ha setup --bmc ${name}=ADDRESS`);
     const delay = headStart(facts, name, present);

@@ -24,7 +24,7 @@ it('a host whose name is not that of its Ganeti node gets the attribute, and no 
 });
 
 it('nothing is set if Pacemaker has the attribute, or knows the host by its name in Ganeti', async () => {
-  const pair = '<instance_attributes><nvpair name="ganeti-name" value="h2"/></instance_attributes>';
+  const pair = '<instance_attributes><nvpair name="ganeti-name" value="h2.lab.test"/></instance_attributes>';
   assert.deepEqual(await listCommands(`<node uname="blade7">${pair}</node>`), []);
   assert.deepEqual(await listCommands('<node uname="h2"/>'), []);
 });
