@@ -7,7 +7,7 @@ import { masterOf } from '../instances.ts';
 import { closeLab, type Lab, NotYet } from '../lab.ts';
 import { waitForOffline } from '../timeline.ts';
 import { readStatus } from './ready.ts';
-import { openLabWithoutPcs, run, stepsOn, waitForHealth } from './without-pcs.ts';
+import { changeNodes, openLabWithoutPcs, run, stepsOn, waitForHealth } from './without-pcs.ts';
 
 let lab: Lab;
 
@@ -84,4 +84,23 @@ step('gnt-ha fence cuts the power of one node, and keeps the one that the quorum
     /somebody used gnt-ha fence/.test(await run(lab, master, 'gnt-ha report; true'));
   await lab.waitFor('the report', hasReport, 30_000, 1_000);
   return { fenced: [first], offlined: [first] };
+});
+
+step('of two nodes that were both off, one goes on alone after gnt-ha fence', async () => {
+  const [master, on] = [await masterOf(lab), await lab.hostsOn()];
+  const survivor = on.find((host) => host !== master) ?? assert.fail('no second node');
+  await changeNodes(lab, master, `gnt-node remove ${lab.hosts.find((host) => !on.includes(host))}`);
+  await Promise.all(on.map((host) => lab.kill(host)));
+  await lab.boot(survivor);
+  const hasDc = () => run(lab, survivor, 'crm_mon -1 | grep "partition WITHOUT quorum"; true');
+  await lab.waitFor('Pacemaker without quorum', async () => (await hasDc()) !== '', 90_000, 1_000);
+  await run(lab, survivor, `gnt-ha fence --yes ${master}`);
+  await lab.waitFor('a master', async () => (await lab.ganetiMaster()) === survivor, 120_000, 2_000);
+  await lab.waitFor(
+    'the old master offline',
+    async () => (await lab.gntNodeFlags(survivor)).get(master)?.role === 'offline',
+    60_000,
+    1_000,
+  );
+  return { fenced: [master], offlined: [master] };
 });

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { SETUP_LOG } from '../../../src/env/paths.ts';
 import { forgetPacemaker } from '../configure.ts';
 import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
@@ -23,6 +24,16 @@ export async function run(lab: Lab, host: string, script: string, expected = 0):
   const { code, stdout, stderr } = await lab.exec(host, script, options);
   assert.equal(code, expected, `${host}: ${script}: ${stdout}${stderr}`);
   return stdout + stderr;
+}
+
+/** Runs a command of Ganeti, and waits for the setup that its hook starts. */
+export async function changeNodes(lab: Lab, master: string, command: string): Promise<void> {
+  assert.match(await run(lab, master, `rm -f ${SETUP_LOG}; ${command}`), /Pacemaker follows/);
+  const hasEnded = async (): Promise<string | NotYet> => {
+    const log = await run(lab, master, `cat ${SETUP_LOG}`);
+    return /^Done|Nothing was changed|same command again/m.test(log) ? log : new NotYet(log);
+  };
+  assert.match(await lab.waitFor('the setup of the hook', hasEnded, 150_000, 1_000), /^Done/m);
 }
 
 /** Waits until the cluster is healthy with exactly these hosts. */

@@ -5,16 +5,16 @@ import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before } from 'node:test';
-import { MAINTD_PID_FILE, SETUP_LOG } from '../../../src/env/paths.ts';
+import { MAINTD_PID_FILE } from '../../../src/env/paths.ts';
 import { setupCommand } from '../configure.ts';
 import { addInstances } from '../instances.ts';
-import { closeLab, type Lab, NotYet } from '../lab.ts';
+import { closeLab, type Lab } from '../lab.ts';
 import { bmcAddress, bmcLogin, bmcPort } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { waitForOffline } from '../timeline.ts';
 import { packNewer } from './newer-package.ts';
 import { waitUntilMoved } from './ready.ts';
-import { openLabWithoutPcs, run, stepsOn, waitForHealth } from './without-pcs.ts';
+import { changeNodes, openLabWithoutPcs, run, stepsOn, waitForHealth } from './without-pcs.ts';
 
 const THREE = ['h1', 'h2', 'h3'];
 
@@ -57,16 +57,6 @@ async function bootNew(host: string): Promise<void> {
   await run(lab, host, 'systemctl start ssh pacemaker');
 }
 
-/** Runs a command of Ganeti, and waits for the setup that its hook starts. */
-async function changeNodes(master: string, command: string): Promise<void> {
-  assert.match(await run(lab, master, `rm -f ${SETUP_LOG}; ${command}`), /Pacemaker follows/);
-  const hasEnded = async (): Promise<string | NotYet> => {
-    const log = await run(lab, master, `cat ${SETUP_LOG}`);
-    return /^Done|Nothing was changed|same command again/m.test(log) ? log : new NotYet(log);
-  };
-  assert.match(await lab.waitFor('the setup of the hook', hasEnded, 150_000, 1_000), /^Done/m);
-}
-
 before(async () => {
   lab = await openLabWithoutPcs(4);
   await run(lab, 'h1', 'gnt-node remove h4');
@@ -85,7 +75,7 @@ step('gnt-node add refuses a node without a fence device, and then adds it to Pa
   assert.match(await run(lab, 'h1', add, 1), /First give its fence device/);
   assert.doesNotMatch(await run(lab, 'h1', 'gnt-node list -o name'), /h4/);
   await run(lab, 'h1', `gnt-ha setup --yes --bmc h4=${bmcAddress}:${bmcPort('h4')}`);
-  await changeNodes('h1', add);
+  await changeNodes(lab, 'h1', add);
   await waitForHealth(lab, FOUR);
 });
 
@@ -97,7 +87,7 @@ step('gnt-node add --readd replaces a dead node by a new machine', async () => {
   const empty = runsOn(lab, 'shop').includes('h4') ? 'h2' : 'h4';
   assert.match(await run(lab, 'h1', `gnt-node remove ${empty}`, 1), /only while all nodes are up/);
   await bootNew('h3');
-  await changeNodes('h1', 'gnt-node add --readd --no-ssh-key-check h3.lab.test');
+  await changeNodes(lab, 'h1', 'gnt-node add --readd --no-ssh-key-check h3.lab.test');
   await waitForHealth(lab, FOUR);
   return { fenced: ['h3'], offlined: ['h3'] };
 });
@@ -131,7 +121,7 @@ step('gnt-ha switchover moves the master role to the new machine', async () => {
 
 step('gnt-node remove takes the first master out of Pacemaker, too', async () => {
   await run(lab, 'h3', 'gnt-ha maintenance h1 on');
-  await changeNodes('h3', 'gnt-node remove h1');
+  await changeNodes(lab, 'h3', 'gnt-node remove h1');
   await run(lab, 'h1', '! pidof corosync pacemakerd');
   await run(lab, 'h3', '! cibadmin --query --scope configuration | grep -w h1');
   await waitForHealth(lab, ['h2', 'h3', 'h4']);
