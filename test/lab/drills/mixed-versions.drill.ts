@@ -59,15 +59,17 @@ async function assertSetupRefuses(host: string, options: string, why: RegExp): P
   assert.deepEqual([code, await configuration()], [1, before]);
 }
 
-/** Returns what `gnt-ha check` on h2 does not call OK, once each question has an answer and nothing has FAILED. */
-function listWarnings(): Promise<string> {
+/** Returns one line for each answer of `gnt-ha check` on h2 that is not OK. */
+async function listFindings(): Promise<string> {
+  const { stdout } = await lab.exec('h2', 'gnt-ha check -o json', { check: false, timeoutMs: 90_000 });
+  const found = v.parse(CHECK_SHAPE, JSON.parse(stdout)).results.filter(({ status }) => status !== 'ok');
+  return found.map(({ id, status, text, remedy }) => `${id} ${status}: ${text}. ${remedy}\n`).join('');
+}
+
+function waitForOnlyWarnings(): Promise<string> {
   const ask = async (): Promise<string | NotYet> => {
-    const { stdout } = await lab.exec('h2', 'gnt-ha check -o json', { check: false, timeoutMs: 90_000 });
-    const found = v.parse(CHECK_SHAPE, JSON.parse(stdout)).results.filter(({ status }) => status !== 'ok');
-    const text = found
-      .map(({ id, status, text, remedy }) => `${id} ${status}: ${text}. ${remedy}\n`)
-      .join('');
-    return found.every(({ status }) => status === 'warning') ? text : new NotYet(text);
+    const text = await listFindings();
+    return /^\S+ (failed|unknown):/m.test(text) ? new NotYet(text) : text;
   };
   return lab.waitFor('a check with only warnings', ask, 60_000, 2_000);
 }
@@ -134,7 +136,10 @@ async function killOldMaster(client: GuestClient): Promise<Expected> {
 
 async function refuseWhileMixed(): Promise<undefined> {
   await waitForStatus(lab, /GNH381 .*h3\.lab\.test.*Install this version/, 60_000);
-  assert.match(await listWarnings(), /^versions warning: .*0\.1\.0 on h3\.lab\.test/m);
+  const findings = await listFindings();
+  assert.match(findings, /^versions warning: .*0\.1\.0 on h3\.lab\.test/m);
+  assert.match(findings, /^dns unknown: .*h3\.lab\.test\. Install this version/m);
+  assert.doesNotMatch(findings, /^fencing-(device|answer) /m, 'the old node has tried the fence devices');
   const replay = 'gnt-ha snapshot /root/all.json >/dev/null && gnt-ha repair status --from /root/all.json';
   assert.equal(await run('h2', replay), 'instances: 3 healthy\n');
   for (const options of ['', '--undo'])
@@ -147,11 +152,11 @@ async function finishUpgrade(): Promise<Expected> {
   await bootAndWait(lab, 'h1');
   await upgrade('h1');
   await setOnline(lab, 'h2', 'h1');
-  assert.match(await listWarnings(), /^fencing-wait warning: .*gnt-ha setup/m);
+  assert.match(await waitForOnlyWarnings(), /^fencing-wait warning: .*gnt-ha setup/m);
   const daemon = await run('h2', `cat ${MAINTD_PID_FILE}`);
   await run('h2', 'gnt-ha setup --yes');
   assert.match(await run('h2', 'cibadmin --query --scope fencing-topology'), /"ganeti-wait-1,fence-h1"/);
-  assert.doesNotMatch(await listWarnings(), /^(fencing-wait|timeouts|versions) /m);
+  assert.doesNotMatch(await waitForOnlyWarnings(), /^(fencing-wait|timeouts|versions) /m);
   assert.equal(await run('h2', `cat ${MAINTD_PID_FILE}`), daemon, 'setup has restarted the master role');
   await waitForStatus(lab, /^cluster +healthy/m);
   // The files of h1 say so until it is online again.
