@@ -105,7 +105,9 @@ export async function loadSettings(
   const secrets = readSecrets(env, { entries, given, nodes }, { ...stored, urls });
   if (secrets.kind === 'failed') return refuse(explain(secrets));
   const copies = new Map([[SETUP_FILE, toCopy(SETUP_FILE, edited)], ...secrets.copies]);
-  return { ...common, copies, ...compareCopies(env, stored, copies, [before.entries, entries]) };
+  const run = { nowMs: env.clock.now(), cluster: facts.clusterName };
+  const record = planRecord(stored.record, copies, listOptionNames(copies, [before.entries, entries]), run);
+  return { ...common, copies, record, changed: listChanged(stored, copies) };
 }
 
 function refuse(message: string): Failure & { readonly isMistake: true } {
@@ -243,23 +245,18 @@ function findContentMistake({ entry }: Place, text: string): string | undefined 
 }
 
 /** `versions`: the entries before and after this run. An option that leaves the file must leave the devices, too. */
-function compareCopies(
-  { clock }: Env,
-  { texts, record }: Stored,
-  copies: Copies,
-  versions: readonly Entries[],
-): Pick<Settings, 'record' | 'changed'> {
+function listOptionNames(copies: Copies, versions: readonly Entries[]): readonly string[] {
   const options = [
     ...versions.flatMap(({ fenceOption, secondOption }) => [fenceOption, secondOption]),
     ...[FENCE_OPTIONS_FILE, SECOND_OPTIONS_FILE].map((path) => readOptionsFile(copies.get(path)?.content)),
   ];
-  const names = options.flatMap((pairs) => Object.keys(pairs ?? {}));
-  const hashBefore = (path: string): string =>
-    record?.copies[path]?.hash ?? hashContent(texts.get(path) ?? '');
-  return {
-    record: planRecord(record, copies, names, clock.now()),
-    changed: [...new Set([...copies.keys(), ...Object.keys(record?.copies ?? {})])].filter(
-      (path) => copies.get(path)?.hash !== hashBefore(path),
-    ),
-  };
+  return options.flatMap((pairs) => Object.keys(pairs ?? {}));
+}
+
+/** Compares with the record, because a person may have written a new password right into its copy. */
+function listChanged({ texts, record }: Stored, copies: Copies): readonly string[] {
+  const paths = new Set([...copies.keys(), ...Object.keys(record?.copies ?? {})]);
+  return [...paths].filter(
+    (path) => copies.get(path)?.hash !== (record?.copies[path]?.hash ?? hashContent(texts.get(path) ?? '')),
+  );
 }

@@ -31,8 +31,11 @@ export function chooseNewest(
   const timeOf = ({ report }: SetupNode): number => report?.record?.timeMs ?? 0;
   const rank = ({ name, report }: SetupNode): number =>
     (report?.copies[SETUP_FILE] === undefined ? 0 : 2) + Number(name === facts.self);
-  const [node] = facts.nodes.toSorted((a, b) => timeOf(b) - timeOf(a) || rank(b) - rank(a));
   const master = reportOfMaster(facts);
+  const cluster = master?.record?.cluster ?? facts.clusterName;
+  const [node] = facts.nodes
+    .filter(({ report }) => (report?.record?.cluster ?? cluster) === cluster)
+    .toSorted((a, b) => timeOf(b) - timeOf(a) || rank(b) - rank(a));
   if (node === undefined || master === undefined) return failure(`${facts.self} did not answer`);
   return isEdited(master) && master.copies[SETUP_FILE] !== node.report?.copies[SETUP_FILE]
     ? failure(
@@ -52,10 +55,11 @@ export function planRecord(
   before: SetupRecord | undefined,
   copies: Copies,
   optionNames: readonly string[],
-  nowMs: number,
+  { nowMs, cluster }: { readonly nowMs: number; readonly cluster: string },
 ): SetupRecord {
   const described = [...copies].map(([path, { source, hash }]) => [path, { source, hash }] as const);
   const record = {
+    cluster: before?.cluster ?? cluster,
     timeMs: before?.timeMs ?? 0,
     copies: Object.fromEntries(described.toSorted(([a], [b]) => a.localeCompare(b))),
     optionNames: [...new Set([...(before?.optionNames ?? []), ...optionNames])].toSorted(),
@@ -100,7 +104,7 @@ export function planCopies(
       `rm -f ${unused.join(' ')}`,
     );
   });
-  const behind = online.filter(({ report }) => report?.record?.timeMs !== record?.timeMs);
+  const behind = online.filter(({ report }) => JSON.stringify(report?.record) !== JSON.stringify(record));
   const steps = [
     ...files,
     ...removals,

@@ -4,12 +4,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SETUP_FILE, SETUP_RECORD } from '../../../src/env/paths.ts';
 import { forgetPacemaker, startedOn } from '../configure.ts';
-import { addRedfish, REDFISH_PACKAGE, redfishAddress } from '../fencing/hardware.ts';
+import { addPowerStrips, addRedfish, REDFISH_PACKAGE, redfishAddress } from '../fencing/hardware.ts';
 import { closeLab, type Lab } from '../lab.ts';
 import { bmcAddress, bmcLogin, bmcPort, fullName } from '../network.ts';
 import { documentedSnippet, type SnippetName } from '../snippet.ts';
 import { readTimeline, waitForOffline } from '../timeline.ts';
 import { bringBack, openOwnLab } from './drill-lab.ts';
+import { MAY_FAIL_OVER } from './ready.ts';
 
 const ipmiAddress = (host: string): string => `${bmcAddress}:${bmcPort(host)}`;
 
@@ -91,6 +92,15 @@ async function giveOwnLogin(lab: Lab): Promise<void> {
   assert.match(await run(lab, `${example('own-login')} --yes`), /Trying 1 fence device /);
 }
 
+async function addAndEnd(lab: Lab): Promise<void> {
+  await run(lab, `gnt-ha setup --yes ${await addPowerStrips(lab)} --autorepair reinstall`);
+  assert.match(await run(lab, CONFIGURATION), /fence2-h3-2/);
+  await run(lab, 'gnt-ha setup --dry-run');
+  await run(lab, 'gnt-ha setup --yes --no-second-fence --autorepair failover');
+  assert.doesNotMatch(await run(lab, CONFIGURATION), /fence2-/);
+  assert.equal(await run(lab, 'gnt-cluster list-tags | grep autorepair'), `${MAY_FAIL_OVER}\n`);
+}
+
 async function loseFile(lab: Lab): Promise<void> {
   const before = await run(lab, CONFIGURATION);
   for (const host of lab.hosts) await run(lab, `rm ${SETUP_FILE} ${SETUP_RECORD}`, 0, host);
@@ -136,14 +146,22 @@ async function missSetup(lab: Lab): Promise<void> {
   );
 }
 
+async function undoAndRepeat(lab: Lab): Promise<void> {
+  await run(lab, 'gnt-ha setup --undo --yes', 0, 'h3');
+  await run(lab, 'gnt-ha setup --yes', 0, 'h3');
+  assert.equal((await run(lab, CONFIGURATION)).match(/type="fence_redfish"/g)?.length, 3);
+}
+
 const STEPS = [
   ['behind the firewall the play sets the cluster up, and its second run changes nothing', runPlay],
   ['a mistake in the file names its line, and changes nothing', makeMistakes],
   ['a new password alone is used, and the stopped device starts again', changePassword],
   ['one BMC gets a user and a password of its own', giveOwnLogin],
+  ['second devices come and go, and autorepair replaces its tag', addAndEnd],
   ['a cluster without the file gets one, and stays as it is', loseFile],
   ['fence_redfish takes over, and fences a node that is cut off', useRedfish],
   ['a master that has missed a setup does not undo it', missSetup],
+  ['after an undo the file alone makes the cluster again', undoAndRepeat],
 ] as const;
 
 test('the examples about the file of setup work as they are written', async (t) => {

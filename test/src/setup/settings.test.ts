@@ -206,6 +206,15 @@ it('a file that was deleted on the master comes back from another node', async (
   assert.deepEqual((await site.setUp()).entries, entries);
 });
 
+it('a node from another cluster gets our file, although its own is newer', async (t) => {
+  const site = new Site(t);
+  const { entries, record } = await site.setUp(FIRST_LINE);
+  site.write('h3', SETUP_FILE, BY_HAND);
+  site.write('h3', SETUP_RECORD, JSON.stringify({ ...record, cluster: 'other', timeMs: 9_000 }));
+  assert.deepEqual((await site.setUp()).entries, entries);
+  for (const path of [SETUP_FILE, SETUP_RECORD]) assert.equal(site.read('h3', path), site.read('h1', path));
+});
+
 it('the plan says that an edit on another node is replaced', async (t) => {
   const site = new Site(t);
   await site.setUp(FIRST_LINE);
