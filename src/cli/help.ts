@@ -27,6 +27,10 @@ export const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>>
     incidents: { summary: 'faults that nodes have reported', example: 'incidents' },
   },
   'After a failure:': {
+    recover: {
+      summary: 'bring back the instances of a node that you know to be off',
+      example: 'recover node3',
+    },
     readmit: { summary: 'set a repaired node online', example: 'readmit --bring-back node3' },
     repair: { summary: 'repair instances now, or show how their repairs stand', example: 'repair status' },
     release: { summary: 'go on although too many nodes have failed at once', example: 'release node3' },

@@ -80,6 +80,7 @@ export const REPORT_SHAPE = v.strictObject({
   nodes: v.array(v.string()),
   what: v.string(),
   notes: v.array(v.string()),
+  wouldFence: v.array(v.strictObject({ node: v.string(), atMs: TIMESTAMP })),
   isOver: v.boolean(),
   result: v.string(),
   steps: v.array(
@@ -109,6 +110,7 @@ export const REPORT_SHAPE = v.strictObject({
 export const STATUS_SHAPE = v.strictObject({
   health: v.picklist(['healthy', 'degraded', 'acting', 'unknown']),
   problems: v.array(v.string()),
+  mode: v.nullable(v.picklist(['armed', 'observe-only'])),
   quorum: v.nullable(v.boolean()),
   mayFail: v.nullable(v.number()),
   master: v.strictObject({

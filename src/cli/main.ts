@@ -13,6 +13,7 @@ import { metricsCommand } from './metrics.ts';
 import { notifyCommand } from './notify.ts';
 import { pauseCommand, resumeCommand } from './pause.ts';
 import { readmitCommand } from './readmit.ts';
+import { recoverCommand } from './recover.ts';
 import { rehearseCommand } from './rehearse.ts';
 import { releaseCommand } from './release.ts';
 import { repairCommand } from './repair.ts';
@@ -41,6 +42,7 @@ export const SUBCOMMANDS: readonly Subcommand[] = [
   explainCommand,
   historyCommand,
   incidentsCommand,
+  recoverCommand,
   readmitCommand,
   repairCommand,
   releaseCommand,

@@ -1,6 +1,7 @@
 // The text of `gnt-ha status`. A line that would say nothing is left out.
 
 import type { InferOutput } from 'valibot';
+import { MODE_TEXTS } from '../cluster/rules/observe-only.ts';
 import { type Pause, pauseText } from '../cluster/rules/overrides.ts';
 import { formatAge, formatCount, formatTable, listSome } from '../env/format.ts';
 import type { InstanceHealth } from '../health/rules/instances.ts';
@@ -46,6 +47,7 @@ function listClusterLines(status: Status, nowMs: number): readonly (readonly [st
   const failed = failure && `${failure.what} ${formatAge(nowMs - failure.atMs)} ago. ${failure.result}`;
   return [
     ['cluster', `${health}, quorum: ${quorumText(quorum, mayFail)}`],
+    ['mode', status.mode === null ? '' : MODE_TEXTS[status.mode]],
     ['master', masterText(status)],
     ['instances', summarizeInstances(instances)],
     ['repairs', counts.map(([name, count]) => `${count} ${name}`).join(', ')],

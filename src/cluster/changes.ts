@@ -2,9 +2,11 @@
 
 import type { Env } from '../env/env.ts';
 import { UNCHANGED_FILE } from '../env/paths.ts';
+import { readClusterTags } from '../ganeti/ssconf.ts';
 import type { Problem } from '../ocf/result.ts';
 import { cibIdentity, hasRingChangedWithin, ringIdentity } from '../pacemaker/membership.ts';
 import { isNumber, isText, readStateFile } from '../state/state-file.ts';
+import { isObserveOnly } from './rules/observe-only.ts';
 
 /**
  * How long the result of a full pass is valid if nothing changes. Not every event can be noticed: for example, an
@@ -40,9 +42,15 @@ export function unresolvedProblems(env: Env): readonly Problem[] | undefined {
     lastPass.until > env.clock.now() + UNCHANGED_MS
   )
     return undefined;
-  return lastPass.ring === ringIdentity(env) && lastPass.cib === cibIdentity(env)
+  return lastPass.ring === ringIdentity(env) && lastPass.cib === readConfigurationMark(env)
     ? lastPass.problems
     : undefined;
+}
+
+/** The mode decides which nodes Pacemaker may give the master role. */
+function readConfigurationMark(env: Env): string | undefined {
+  const cib = cibIdentity(env);
+  return cib !== undefined && isObserveOnly(readClusterTags(env.files)) ? `${cib} observe-only` : cib;
 }
 
 /** Pacemaker shows a new membership only after its DC has written it, perhaps after an election (run, 3.0.0). */
@@ -55,7 +63,7 @@ const CATCH_UP_MS = 10_000;
 export function readChangeMarks(env: Env, trigger?: string): ChangeMarks | undefined {
   if (trigger === 'monitor' && hasRingChangedWithin(env, CATCH_UP_MS)) return undefined;
   const ring = ringIdentity(env);
-  const cib = cibIdentity(env);
+  const cib = readConfigurationMark(env);
   return ring === undefined || cib === undefined ? undefined : { ring, cib };
 }
 

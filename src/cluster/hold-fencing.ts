@@ -76,7 +76,7 @@ async function lookAtFencing(env: Env, node: string): Promise<Look | undefined> 
   const waitedMs = findWaitedMs(stored, ring, nowMs);
   const before = waitedMs === undefined ? undefined : stored;
   const isAnswering =
-    ganeti.kind === 'ok' && (await askNode(env, findAddress(node, state, ganeti.ssconf), before));
+    ganeti.kind === 'ok' && (await askIfAnswering(env, findAddress(node, state, ganeti.ssconf), before));
   const decision = decideHold({
     node,
     state,
@@ -102,7 +102,8 @@ function findAddress(
   return [...primaryIps].find(([name]) => pacemakerNameOf(names, name) === node)?.[1];
 }
 
-async function askNode(env: Env, address: string | undefined, before: Hold | undefined): Promise<boolean> {
+/** Whether noded answers with the cluster's certificate. `before`: the record of an earlier attempt. */
+export async function askIfAnswering(env: Env, address: string | undefined, before?: Hold): Promise<boolean> {
   if (address === undefined) return false;
   const hasAnswered = before?.state === 'held' && before.reason === 'answers';
   if (!hasAnswered && (await env.net.probeTcp(address, NODED_PORT, ANSWER_MS.connect)).kind !== 'ok')

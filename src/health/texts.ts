@@ -16,6 +16,7 @@ export function outlineProblem({ code, node }: Problem): string {
 
 const OTHER_PROTECTIONS = {
   protected: 'protected',
+  'after-recover': 'comes back with: gnt-ha recover',
   'not-needed': '',
   accepted: 'not protected, as you have accepted',
   'not-checked': 'not checked yet; see: gnt-ha check',
@@ -38,6 +39,7 @@ export function summarizeInstances(instances: readonly Shown[] | null): string {
   const protections = [
     ['not protected', count(({ protection }) => isAtRisk(protection) || protection === 'accepted')],
     ['not checked', count(({ protection }) => protection === 'not-checked')],
+    ['ready for gnt-ha recover', count(({ protection }) => protection === 'after-recover')],
     ['protected', count(({ protection }) => protection === 'protected')],
   ] as const;
   return [states, protections]

@@ -2,16 +2,16 @@
 
 import { observeForCommand } from '../cluster/observe.ts';
 import { adviseProof } from '../cluster/rules/dead.ts';
-import { requiredEvidence } from '../cluster/rules/settings.ts';
+import { isObserveOnly } from '../cluster/rules/observe-only.ts';
 import type { Env } from '../env/env.ts';
 import { GATE_FILE } from '../env/paths.ts';
 import { ownerLine } from '../env/process.ts';
 import { FORCE_REASON, OLD_COPY_REASON } from '../ganeti/conditions.ts';
-import { findJobProcess, reasonTexts } from '../ganeti/jobs.ts';
+import { findJobProcess, opcodeSource, reasonTexts } from '../ganeti/jobs.ts';
 import { type LuxiCall, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import { pacemakerNameOf, resolveName } from '../ganeti/names.ts';
 import { queryOpenJobs } from '../ganeti/open-jobs.ts';
-import { readSsconf } from '../ganeti/ssconf.ts';
+import { readClusterTags, readSsconf } from '../ganeti/ssconf.ts';
 import { readParameters } from '../ocf/call.ts';
 import { roleConfiguration } from '../pacemaker/cib.ts';
 import { type Membership, type Observation, observeInstances, toMembership } from './observe.ts';
@@ -68,6 +68,8 @@ async function checkOpcode(env: Env, call: LuxiCall, name: string): Promise<Gate
   )?.running;
   const operation = op && readOperation(op);
   if (op === undefined || operation === undefined || reasonTexts(op).includes(FORCE_REASON)) return PASS;
+  // Scenario: `observe-only-refuses-no-job`.
+  if (isObserveOnly(readClusterTags(env.files)) && !opcodeSource(op)?.startsWith('gnt-ha')) return PASS;
   const membership = await observeMembership(env);
   if (membership?.view?.answer.kind !== 'ok') return PASS;
   const { cluster, instances, access } = await observeInstances(call, { env, membership });
@@ -102,5 +104,5 @@ async function observeMembership(env: Env): Promise<Membership | undefined> {
   const { nodeList, clusterTags } = read.ssconf;
   const [view, role] = await Promise.all([observeForCommand(env, nodeList), roleConfiguration(env)]);
   const { evidence } = readParameters(role?.nodeParameters ?? {}).parameters;
-  return toMembership(view, requiredEvidence(evidence, clusterTags));
+  return toMembership(view, evidence, clusterTags);
 }

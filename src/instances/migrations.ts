@@ -15,7 +15,7 @@ import type { Observation } from './observe.ts';
  */
 export async function endTransfersToDeadNodes(
   { instances, answers, access }: Observation,
-  mayAct: (instance: string) => boolean,
+  mayAct: (instance: string, dead: readonly string[]) => boolean,
 ): Promise<readonly InstanceEvent[]> {
   const dead = [...(access?.config.nodes.values() ?? [])].filter(
     ({ name }) => answers.get(name)?.kind === 'dead',
@@ -23,7 +23,12 @@ export async function endTransfersToDeadNodes(
   if (access === undefined || dead.length === 0) return [];
   const stuck = [...instances].flatMap(([instance, { guests }]) => {
     const [source, ...others] = guests;
-    return source?.activity === 'sending' && others.length === 0 && mayAct(instance)
+    return source?.activity === 'sending' &&
+      others.length === 0 &&
+      mayAct(
+        instance,
+        dead.map(({ name }) => name),
+      )
       ? [{ instance, source }]
       : [];
   });

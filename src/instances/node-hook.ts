@@ -4,6 +4,7 @@ import * as v from 'valibot';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env, Stream } from '../env/env.ts';
 import { parseJson } from '../ganeti/json.ts';
+import { readSsconf } from '../ganeti/ssconf.ts';
 import { closeConnections } from '../nodes/firewall.ts';
 
 /** The name of the hook, below `/etc/ganeti/hooks`. */
@@ -39,6 +40,8 @@ export const GUESTS_REPORT = v.object({
   twoPrimaries: v.optional(v.array(v.number())),
   /** Only after a call with `GANETI_MAINTD_COPIES`: the DRBD minors whose metadata call their copy unusable. */
   incomplete: v.optional(v.array(v.number())),
+  /** Only after a call with `GANETI_MAINTD_PROBE`: why that node seems to be on. Null if nothing answers. */
+  signOfLife: v.optional(v.nullable(v.string())),
   /** Only after a call with `GANETI_MAINTD_DEAD`: how many connections were closed, or why none could be. */
   closed: v.optional(v.union([v.number(), v.string()])),
 });
@@ -50,10 +53,12 @@ export type GuestsReport = v.InferOutput<typeof GUESTS_REPORT>;
  * first closes the connections of migrations to these dead nodes. With `GANETI_MAINTD_EXPORT` it first ends the
  * transfers that write a backup of that instance here. Ends within `QMP_TIMEOUT_MS` after that.
  * With `GANETI_MAINTD_COPIES` (words `MINOR:GROUP/VOLUME`) it only reads DRBD's metadata in these volumes.
+ * With `GANETI_MAINTD_PROBE` (the name of a node) it only tries to reach that node.
  * The script of the hook answers `GANETI_MAINTD_FINGERPRINT` by itself: see `askFingerprint`.
  */
 export async function reportGuests(env: Env): Promise<GuestsReport> {
-  const copies = env.vars.GANETI_MAINTD_COPIES;
+  const { GANETI_MAINTD_COPIES: copies, GANETI_MAINTD_PROBE: probed } = env.vars;
+  if (probed !== undefined) return { guests: [], userDown: [], signOfLife: await probeNode(env, probed) };
   if (copies !== undefined)
     return { guests: [], userDown: [], incomplete: await listIncomplete(env, copies) };
   const closed = await closeTransfers(env);
@@ -71,6 +76,16 @@ export async function reportGuests(env: Env): Promise<GuestsReport> {
     ...(twoPrimaries.length === 0 ? {} : { twoPrimaries }),
     ...(closed === undefined ? {} : { closed }),
   };
+}
+
+/** A host that is on answers a connection within this time, also if the first packet is lost. */
+export const PROBE_MS = 2_000;
+
+async function probeNode(env: Env, node: string): Promise<string | null> {
+  const read = readSsconf(env.files);
+  if (read.kind !== 'ok') return 'its addresses cannot be read';
+  const { findSignOfLife } = await import('../cluster/peers.ts');
+  return (await findSignOfLife(env, node, read.ssconf, PROBE_MS)) ?? null;
 }
 
 /**

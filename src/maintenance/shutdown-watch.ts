@@ -2,6 +2,7 @@
 
 import { observeForCommand } from '../cluster/observe.ts';
 import { isHealthy } from '../cluster/rules/members.ts';
+import { isObserveOnly } from '../cluster/rules/observe-only.ts';
 import { pauseReason } from '../cluster/rules/overrides.ts';
 import { shutdownMigrationMs } from '../cluster/rules/settings.ts';
 import { readOverrides } from '../cluster/stored-overrides.ts';
@@ -75,7 +76,9 @@ export class ShutdownWatch {
     const env = this.#env;
     const nodes = await this.#observe();
     if (nodes === undefined) return;
-    const isPaused = pauseReason(await readOverrides(env), env.clock.now()) !== undefined;
+    const isPaused =
+      isObserveOnly(readClusterTags(env.files)) ||
+      pauseReason(await readOverrides(env), env.clock.now()) !== undefined;
     const duties = listDuties(nodes, isPaused).filter(({ node, kind }) =>
       kind === 'off' ? env.clock.monotonic() >= (this.#retryMs.get(node) ?? 0) : isWanted,
     );

@@ -1,6 +1,7 @@
 // What a node does between `reboot` or `poweroff` and the stop of Ganeti and Pacemaker: `ganeti-shutdown.service`.
 
 import { observeForCommand } from '../cluster/observe.ts';
+import { isObserveOnly, ONLY_OBSERVES } from '../cluster/rules/observe-only.ts';
 import { shutdownMigrationMs } from '../cluster/rules/settings.ts';
 import { successorsOf } from '../cluster/rules/successors.ts';
 import { findOwnName } from '../cluster/self.ts';
@@ -47,6 +48,8 @@ export async function prepareShutdown(env: Env): Promise<void> {
   const read = readSsconf(env.files);
   if (read.kind !== 'ok') return;
   const { ssconf } = read;
+  if (isObserveOnly(ssconf.clusterTags))
+    return env.log('info', `this node goes down as it is: ${ONLY_OBSERVES}`);
   const me = await findOwnName(env, { onNode: undefined }, ssconf.nodeList);
   if (me.kind !== 'known') return env.log('warning', me.text);
   env.files.write(GOING_DOWN_FILE, `${me.name}\n`);

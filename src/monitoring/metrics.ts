@@ -1,5 +1,6 @@
 // The table of all metrics, and their text for Prometheus.
 
+import { isObserveOnly } from '../cluster/rules/observe-only.ts';
 import { activePauses, type Pause } from '../cluster/rules/overrides.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
@@ -95,6 +96,14 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
     labels: [],
     knownBy: 'node',
     samples: ({ successors }) => toSamples(successors?.able.length),
+  },
+  {
+    name: 'ganeti_ha_armed',
+    help: '1 if ganeti-ha handles a failure by itself, 0 if it only observes.',
+    type: 'gauge',
+    labels: [],
+    knownBy: 'node',
+    samples: ({ snapshot }) => toSamples(Number(!isObserveOnly(snapshot.ssconf.clusterTags))),
   },
   {
     name: 'ganeti_ha_pauses',

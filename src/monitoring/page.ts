@@ -1,5 +1,6 @@
 // The page `/ui`: the health, the last failure, and a card for each node.
 
+import { findMode, MODE_TEXTS } from '../cluster/rules/observe-only.ts';
 import { formatAge, formatCount, formatTime, listSome, timeOfDay } from '../env/format.ts';
 import { MAINTD_LOG } from '../env/paths.ts';
 import type { ClusterHealth, Health } from '../health/rules/health.ts';
@@ -39,6 +40,7 @@ export function statusPage(view: ShownCluster, nowMs: number): string {
 <header class="${tone}">
 <p>${cluster}, as its master ${shorten(masterNode)} saw it at ${formatTime(snapshot.nowMs)}</p>
 <h1>${headline}</h1>
+<p class="count">Mode: ${MODE_TEXTS[findMode(snapshot.ssconf.clusterTags)]}</p>
 <p class="count">Instances: ${summarizeInstances(health.instances)}</p>
 ${listRisks(health.instances ?? [], shorten)}
 ${problemList(health.problems)}

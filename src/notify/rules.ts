@@ -7,7 +7,7 @@ import { formatProblem, outlineProblem, summarizeInstances } from '../health/tex
 import { is, isReasonCode } from '../ocf/reasons.ts';
 import type { Problem } from '../ocf/result.ts';
 import type { FailureRecord, Logbook, Message } from '../report/records.ts';
-import { describeFailure, formatReport, makeReport } from '../report/rules/report.ts';
+import { describeFailure, formatReport, isUnhandled, makeReport } from '../report/rules/report.ts';
 import { keyOf } from '../state/problems.ts';
 
 /** Since when each key has been there, or has been gone. In milliseconds of the uptime. */
@@ -184,11 +184,14 @@ function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyF
   const { kind, instances, notes } = report;
   const what = kind === 'rehearsal' ? `rehearsal: ${report.what}` : report.what;
   const hit = instances?.length ? ` It ran ${listSome(instances.map(({ instance }) => instance))}.` : '';
-  const text = [`${describeFailure(report)}.${hit}`, ...notes, 'Another message follows.\n'].join('\n');
+  const undone = failure.nodes.some(isUnhandled) ? [report.result] : [];
+  const text = [`${describeFailure(report)}.${hit}`, ...undone, ...notes, 'Another message follows.\n'].join(
+    '\n',
+  );
   const first = {
     id: `${id}-failed`,
     event: 'failed',
-    subject: what,
+    subject: [what, ...undone].join('. ').replace(/\.$/, ''),
     text,
     failure: id,
   } as const;

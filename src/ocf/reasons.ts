@@ -86,6 +86,7 @@ const MEANINGS = {
   GNH206: { title: 'this node is offline in Ganeti', way: 'view' },
   GNH208: { title: 'noded or confd is busy', way: 'monitor' },
   GNH209: { title: "another machine has a node's address", way: 'monitor' },
+  GNH210: { title: 'fencing is on in spite of observe-only', way: 'view', is: ['fails-check'] },
 
   GNH301: { title: 'cluster state unknown', way: 'monitor', is: ['fails-check'] },
   GNH302: { title: 'luxid does not work', way: 'monitor', is: ['fails-check'] },

@@ -54,8 +54,8 @@ export async function listUsableDevices(
 /** Longer than the 120 s that stonith_admin gives a device. */
 const POWER_TIMEOUT_MS = 300_000;
 
-/** Why ganeti-ha asks for a fencing: a rehearsal, a node that stays away, or a fault that the node has reported. */
-const PURPOSES = ['rehearsal', 'missing', 'fault'] as const;
+/** Why ganeti-ha asks for a fencing: a rehearsal, a node that stays away, its own report of a fault, or `gnt-ha recover`. */
+const PURPOSES = ['rehearsal', 'missing', 'fault', 'recover'] as const;
 
 type Purpose = (typeof PURPOSES)[number];
 
@@ -77,7 +77,21 @@ export async function switchPower(
   purpose: Purpose,
   timeoutMs = POWER_TIMEOUT_MS,
 ): Promise<Attempt> {
-  const args = [power === 'on' ? '--unfence' : '--fence', node, '--tag', TAG_PREFIX + purpose];
+  return await askFencer(
+    env,
+    [power === 'on' ? '--unfence' : '--fence', node, '--tag', TAG_PREFIX + purpose],
+    timeoutMs,
+  );
+}
+
+const CONFIRM_TIMEOUT_MS = 30_000;
+
+/** Tells Pacemaker that a person has seen this node off. That counts as a fencing, also while fencing is off. */
+export async function confirmPowerOff(env: Env, node: string): Promise<Attempt> {
+  return await askFencer(env, ['--confirm', node, '--tag', `${TAG_PREFIX}recover`], CONFIRM_TIMEOUT_MS);
+}
+
+async function askFencer(env: Env, args: readonly string[], timeoutMs: number): Promise<Attempt> {
   const outcome = await env.run({ program: 'stonith_admin', args, timeoutMs });
   if (outcome.kind === 'exited' && outcome.code === 0) return DONE;
   return failure(`stonith_admin ${args.join(' ')}: ${describeOutcome(outcome)}`);

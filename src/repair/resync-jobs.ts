@@ -9,6 +9,7 @@ import { DISK_OPCODES, queryJobsAwaitingResync } from '../ganeti/resync-jobs.ts'
 import type { InstanceEvent } from '../state/event-log.ts';
 import { noteProblem } from '../state/problems.ts';
 import type { RepairSnapshot } from './load.ts';
+import { isAllStopped } from './rules/recovered.ts';
 import { findWhyInTheWay, listDoomedJobs, listRecoveryJobs } from './rules/resync.ts';
 import { listObstacles } from './rules/way.ts';
 
@@ -24,7 +25,7 @@ export async function endResyncJobs(
 ): Promise<readonly InstanceEvent[]> {
   const { facts, plan, observation } = snapshot;
   const { awaitingResync = [], answers, jobs } = observation;
-  if (facts.stopped !== undefined) return [];
+  if (isAllStopped(facts)) return [];
   const isDead = (node: string): boolean => answers.get(node)?.kind === 'dead';
   const doomed = listDoomedJobs(jobs, facts.instances, isDead);
   const waiting = [...awaitingResync, ...(await queryJobsAwaitingResync(call, doomed, DISK_OPCODES))];
@@ -34,7 +35,11 @@ export async function endResyncJobs(
   for (const { id, instances, opcodes } of jobs.filter((job) => waiting.includes(job.id))) {
     const instance = facts.instances.find(({ name }) => instances.includes(name));
     if (instance === undefined) continue;
-    const line = plan.instances.find((other) => other.instance === instance.name);
+    // The start of a crashed guest is no part of a recovery.
+    const line =
+      facts.stopped === undefined
+        ? plan.instances.find((other) => other.instance === instance.name)
+        : undefined;
     const why =
       findWhyInTheWay(instance, line, isDead) ??
       (obstacles.includes(id) ? 'a recovery needs its locks' : undefined);

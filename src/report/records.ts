@@ -20,6 +20,11 @@ const FENCING_REQUEST = v.object({
   reason: v.nullable(v.string()),
 });
 
+const HOLD_REASON = v.picklist(['pause', 'answers', 'restart']);
+
+/** The fencing that did not happen, because ganeti-ha only observed. */
+const WITHHELD = v.object({ atMs: TIME, heldFor: v.optional(HOLD_REASON), wasMaster: v.boolean() });
+
 const FAILED_NODE = v.object({
   node: v.string(),
   /** It was gone before anybody asked for its fencing. False: it may have run until its power was cut. */
@@ -33,7 +38,8 @@ const FAILED_NODE = v.object({
   /** Pacemaker's history had a failed attempt to fence it. */
   hasFailedFencing: v.optional(v.literal(true)),
   /** Why ganeti-ha has held its fencing back. */
-  heldFor: v.optional(v.picklist(['pause', 'answers', 'restart'])),
+  heldFor: v.optional(HOLD_REASON),
+  withheld: v.optional(WITHHELD),
   offlineMs: MAYBE_TIME,
   /** When it was a member again, or was removed from Ganeti. */
   returnedMs: MAYBE_TIME,
@@ -103,6 +109,7 @@ export const LOGBOOK = v.object({
 
 export type FailedNode = v.InferOutput<typeof FAILED_NODE>;
 
+export type Withheld = v.InferOutput<typeof WITHHELD>;
 export type HitInstance = v.InferOutput<typeof HIT_INSTANCE>;
 
 /** Nodes that fail before the recovery has ended belong to the same failure. */

@@ -1,5 +1,6 @@
 // All questions of `gnt-ha check` in one table, and the overall status of their answers.
 
+import { isObserveOnly } from '../../cluster/rules/observe-only.ts';
 import type { CheckVerdict } from '../../health/rules/instances.ts';
 import type { ReasonCode } from '../../ocf/reasons.ts';
 import { is } from '../../ocf/reasons.ts';
@@ -120,6 +121,7 @@ export function toVerdict(
   const failsAll = report.results.some(
     ({ id, status }) => status === 'failed' && !(isPredicted && PER_NODE.includes(id)),
   );
+  const good = isObserveOnly(facts.snapshot.ssconf.clusterTags) ? 'after-recover' : 'protected';
   return {
     problems: (isExplained ? own : failed.slice(0, 1)).map(({ id, text }) => ({
       code: 'GNH382',
@@ -129,7 +131,7 @@ export function toVerdict(
     isSettled: failed.length === 0 && recoveries.every(({ protection }) => protection !== 'unknown'),
     protections: recoveries.map(({ instance, protection }) => [
       instance,
-      failsAll && protection === 'protected' ? 'check-fails' : protection,
+      protection === 'protected' ? (failsAll ? 'check-fails' : good) : protection,
     ]),
   };
 }

@@ -54,7 +54,11 @@ function withPredictions(
 function assessFailover(predictions: readonly Prediction[]): Finding {
   return (
     findWorst(predictions.map(({ problem }) => problem)) ??
-    ok('Pacemaker would fence each failed node, and there would be a master')
+    ok(
+      predictions.every(({ nodes }) => nodes.every(({ fencedBy }) => fencedBy.length === 0))
+        ? 'there would be a master, although no node is fenced'
+        : 'Pacemaker would fence each failed node, and there would be a master',
+    )
   );
 }
 

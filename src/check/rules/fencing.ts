@@ -1,5 +1,6 @@
 // The questions of `gnt-ha check` about fencing.
 
+import { isObserveOnly, ONLY_OBSERVES } from '../../cluster/rules/observe-only.ts';
 import { formatMinute, listSome } from '../../env/format.ts';
 import { BMC_PASSWORD_FILE } from '../../env/paths.ts';
 import { type ConfiguredDevice, canHoldFencing } from '../../fencing/devices.ts';
@@ -22,12 +23,14 @@ import {
   type Finding,
   failed,
   findWorst,
+  hasCode,
   listPacemakerNodes,
   type MasterFacts,
   ok,
   onMaster,
   pacemakerUnavailable,
   type Question,
+  selectProblems,
   unknown,
   warning,
   warningUnlessAccepted,
@@ -38,11 +41,18 @@ const NO_STARTUP_FENCING = warning(
   'Run: pcs property set startup-fencing=true',
 );
 
+const NOT_ARMED = warning(
+  `${ONLY_OBSERVES}, so a failure is handled only after gnt-ha recover`,
+  'To arm it, run gnt-ha setup with --fence. See observe-only.md',
+);
+
 /** Can each node be fenced? Without fencing no dead node is marked offline. */
 export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
   'fencing-enabled': (facts) => {
     const { answer } = facts.snapshot.cluster;
     if (answer.kind === 'unavailable') return pacemakerUnavailable(facts);
+    if (isObserveOnly(facts.snapshot.ssconf.clusterTags))
+      return selectProblems(facts, hasCode('GNH210'), () => true) ?? NOT_ARMED;
     if (answer.state.stonithEnabled)
       return facts.setup?.hasStartupFencing === false ? NO_STARTUP_FENCING : ok('fencing is on');
     const remedy = 'When each node has a fence device, run: pcs property set stonith-enabled=true';

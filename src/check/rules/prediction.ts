@@ -1,6 +1,7 @@
 // The prediction for one failure: who fences, where the master role goes, what is marked offline, where instances start.
 
 import type { ObservedNodeState } from '../../cluster/rules/node-state.ts';
+import { isObserveOnly } from '../../cluster/rules/observe-only.ts';
 import { keepsQuorumWithout, listMayBeOff } from '../../cluster/rules/quorum.ts';
 import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, successorsOf } from '../../cluster/rules/successors.ts';
@@ -141,6 +142,8 @@ function predictFencing(
       ),
     );
   }
+  // The prediction then is that for `gnt-ha recover`.
+  if (isObserveOnly(snapshot.ssconf.clusterTags)) return unfenced(undefined);
   if (answer.kind === 'ok' && !answer.state.stonithEnabled && snapshot.settings.evidence === 'lost')
     return unfenced(undefined);
   if (!schedule.fenced.includes(target.name) || target.maintenance || setup === undefined)
@@ -182,7 +185,8 @@ function assumeFailed(snapshot: Snapshot, failed: readonly Fenced[]): Snapshot {
   const states = snapshot.cluster.states.map((state): ObservedNodeState => {
     const { node, fencedBy, problem } = failed.find((entry) => entry.node === state.node) ?? {};
     if (node === undefined) return state;
-    if (fencedBy?.length !== 0)
+    const isConfirmed = problem === undefined && isObserveOnly(snapshot.ssconf.clusterTags);
+    if (fencedBy?.length !== 0 || isConfirmed)
       return {
         node,
         state: 'fenced',
@@ -197,6 +201,18 @@ function assumeFailed(snapshot: Snapshot, failed: readonly Fenced[]): Snapshot {
   return { ...snapshot, cluster: { ...snapshot.cluster, states } };
 }
 
+/** Pacemaker's names. While ganeti-ha only observes, the scheduler learns of the successors only by `gnt-ha recover`. */
+function listNextMasters(
+  { placement }: CheckFacts,
+  { ssconf, cluster }: Snapshot,
+  { masters }: Schedule,
+  failed: readonly string[],
+): readonly string[] {
+  if (!isObserveOnly(ssconf.clusterTags) || !failed.includes(ssconf.masterNode)) return masters;
+  const next = successorsOf(ssconf, cluster, placement)?.able.find((node) => !failed.includes(node));
+  return [pacemakerNameOf(cluster.names, next ?? '') ?? []].flat();
+}
+
 function predictMaster(
   facts: CheckFacts,
   after: Snapshot,
@@ -204,7 +220,7 @@ function predictMaster(
   failed: readonly string[],
 ): Pick<Prediction, 'master' | 'problem'> {
   const { cluster, ssconf } = after;
-  const [name, ...more] = schedule.masters;
+  const [name, ...more] = listNextMasters(facts, after, schedule, failed);
   const next = toGanetiName(after, name);
   const none = (why: string, remedy: string) => ({
     master: null,

@@ -3,6 +3,7 @@
 import type { Problem } from '../../ocf/result.ts';
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
 import { isInMaintenance, rehearsalTag, shutdownTag } from '../../state/maintenance-tags.ts';
+import { isObserveOnly, OBSERVE_ONLY } from './observe-only.ts';
 import type { Snapshot } from './snapshot.ts';
 
 /** With this cluster tag, the maintenance daemon repairs nothing. `gnt-ha repair` still does. */
@@ -42,11 +43,19 @@ export function listLoweredProtection(
   return [...ofNodes, ...off];
 }
 
-/** Fencing may be off if the administrator asks for no proof of a death. */
+const FENCING_ON: Problem = {
+  code: 'GNH210',
+  text: `Pacemaker would fence a node, although the cluster has the tag ${OBSERVE_ONLY}. Run on the master: gnt-ha setup`,
+};
+
+/** Fencing must be off while ganeti-ha only observes. It may be off if the administrator asks for no proof of a death. */
 export function findFencingOff(
   answer: ClusterAnswer | undefined,
   evidence: Snapshot['settings']['evidence'],
+  clusterTags: readonly string[],
 ): readonly Problem[] {
+  if (isObserveOnly(clusterTags))
+    return answer?.kind === 'ok' && answer.state.stonithEnabled ? [FENCING_ON] : [];
   if (answer?.kind !== 'ok' || answer.state.stonithEnabled || evidence !== 'fenced') return [];
   const text =
     'Fencing is off; no failed node will be marked offline. Configure it, then: pcs property set stonith-enabled=true';

@@ -1,6 +1,7 @@
 // The settings of a pass, from resource parameters, cluster tags and defaults.
 
 import type { Parameters } from '../../ocf/call.ts';
+import { isObserveOnly } from './observe-only.ts';
 
 /** As long as the window of the offline limit, so that an administrator can look at the mass failure first. */
 const DEFAULT_COOLDOWN_MS = 600_000;
@@ -306,6 +307,7 @@ export function requiredEvidence(
   parameter: Settings['evidence'] | undefined,
   tags: readonly string[],
 ): Settings['evidence'] {
+  if (isObserveOnly(tags)) return 'fenced';
   return parameter ?? settingsFromTags(tags, 1).evidence ?? 'fenced';
 }
 
@@ -315,15 +317,17 @@ export function resolveSettings(
   nodeCount: number,
 ): Settings {
   const tagged = settingsFromTags(tags, nodeCount);
+  // With these defaults, a pass changes only nodes that are fenced.
+  const isArmed = !isObserveOnly(tags);
   const limit = parameters.maxOffline === undefined ? tagged.maxOffline : parseLimit(parameters.maxOffline);
   return {
     evidence: requiredEvidence(parameters.evidence, tags),
     limit,
     cooldownMs: tagged.cooldown === undefined ? DEFAULT_COOLDOWN_MS : 1000 * tagged.cooldown,
-    usePowercycle: tagged.usePowercycle,
-    usePoweroff: tagged.usePoweroff,
-    drainOnLeave: tagged.drainOnLeave,
-    onReturn: parameters.onReturn ?? tagged.onReturn ?? 'offline',
+    usePowercycle: isArmed && tagged.usePowercycle,
+    usePoweroff: isArmed && tagged.usePoweroff,
+    drainOnLeave: isArmed && tagged.drainOnLeave,
+    onReturn: isArmed ? (parameters.onReturn ?? tagged.onReturn ?? 'offline') : 'offline',
     readmitAfterMs: 1000 * (parameters.readmitAfter ?? tagged.readmitAfter ?? DEFAULT_READMIT_AFTER_SECONDS),
     warnings: tagged.warnings,
   };
@@ -332,8 +336,8 @@ export function resolveSettings(
 type Mode = 'partial' | 'full';
 
 /**
- * Returns full mode at level 10 of `OCF_CHECK_LEVEL`, otherwise the parameter, the tag, or `partial`. `readTags` is
- * called only if it is needed, because `monitor` must be quick.
+ * Returns full mode at level 10 of `OCF_CHECK_LEVEL`, otherwise the parameter, the tag, or `partial`. Full mode
+ * restarts Ganeti's daemons, so it is never used while ganeti-ha only observes.
  */
 export function resolveMode(
   role: 'masterMode' | 'nodeMode',
@@ -341,8 +345,10 @@ export function resolveMode(
   checkLevel: number,
   readTags: () => readonly string[],
 ): Mode {
+  const tags = readTags();
+  if (isObserveOnly(tags)) return 'partial';
   if (checkLevel >= 10) return 'full';
-  return parameters.mode ?? settingsFromTags(readTags(), 1)[role] ?? 'partial';
+  return parameters.mode ?? settingsFromTags(tags, 1)[role] ?? 'partial';
 }
 
 /**

@@ -2,8 +2,9 @@
 
 import { isSameNode, type NameMap, pacemakerNameOf } from '../../ganeti/names.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
-import type { AgentInstance, Placement } from '../../pacemaker/cib.ts';
+import type { AgentInstance, Ban, Placement } from '../../pacemaker/cib.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import { isObserveOnly } from './observe-only.ts';
 import { type ClusterSnapshot, isRemoteNode } from './snapshot.ts';
 
 /** The nodes to which Pacemaker could move the master role if the master failed. Names are Ganeti's. */
@@ -23,7 +24,8 @@ interface Obstacle {
   readonly why: string;
 }
 
-type SsconfFacts = Pick<Ssconf, 'nodeList' | 'masterNode' | 'masterCandidates' | 'offlineNodes'>;
+type SsconfFacts = Pick<Ssconf, 'nodeList' | 'masterNode' | 'masterCandidates' | 'offlineNodes'> &
+  Partial<Pick<Ssconf, 'clusterTags'>>;
 
 /** Returns undefined if Pacemaker did not answer, or has no resource for the master role. */
 export function successorsOf(
@@ -34,6 +36,10 @@ export function successorsOf(
   const role = placement?.instances.find(({ type }) => type.startsWith('ganeti-master'));
   if (answer.kind === 'unavailable' || placement === undefined || role === undefined) return undefined;
   const { maintenanceMode, nodes } = answer.state;
+  // While ganeti-ha only observes, it keeps the role from all other nodes by this rule. `gnt-ha recover` ends that.
+  const isOwnBan = ({ why }: Ban): boolean =>
+    isObserveOnly(ssconf.clusterTags ?? []) && why.endsWith(' location-ganeti-master');
+  const allowed = { ...placement, bans: placement.bans.filter((ban) => !isOwnBan(ban)) };
   // A remote node never takes the role, and no remedy changes that.
   const others = ssconf.nodeList.filter(
     (node) => node !== ssconf.masterNode && !isRemoteNode({ answer, names }, node),
@@ -41,7 +47,7 @@ export function successorsOf(
   const unable = others.flatMap((node): readonly Obstacle[] => {
     const name = pacemakerNameOf(names, node);
     const seen = nodes.find((pacemakerNode) => pacemakerNode.name === name);
-    const found = findNodeObstacle(seen, node, ssconf) ?? findPlacementObstacle(seen, role, placement);
+    const found = findNodeObstacle(seen, node, ssconf) ?? findPlacementObstacle(seen, role, allowed);
     return found === undefined ? [] : [{ node, ...found }];
   });
   const inMaintenance = maintenanceMode ? 'the cluster is in maintenance mode' : null;

@@ -263,17 +263,19 @@ function listBrokenDevices(
 
 /** The BMC of a node that is down may have no power either. That is no second problem. */
 function listFencingProblems(facts: HealthFacts): readonly Problem[] {
-  const { cluster, settings } = facts.snapshot;
+  const { cluster, settings, ssconf } = facts.snapshot;
   const nodes = [...nodesWithState(cluster, 'member')].filter(
     (node) => listBrokenDevices(facts, node).length > 0,
   );
   const devices = [...new Set(nodes.flatMap((node) => listBrokenDevices(facts, node)))];
   const text = `Pacemaker has stopped ${listSome(devices)}, so the fencing of ${listSome(nodes)} may fail. See: gnt-ha check`;
   const broken = nodes.length === 0 ? [] : [{ code: 'GNH379', text } as const];
-  return [...findFencingOff(cluster.answer, settings.evidence), ...broken].map((problem) => ({
-    ...problem,
-    isPublic: true,
-  }));
+  return [...findFencingOff(cluster.answer, settings.evidence, ssconf.clusterTags), ...broken].map(
+    (problem) => ({
+      ...problem,
+      isPublic: true,
+    }),
+  );
 }
 
 /** Without quorum that is the one cause of all these problems. */

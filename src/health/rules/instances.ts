@@ -18,8 +18,11 @@ export const ALL_RISKS = {
 
 export type AtRisk = keyof typeof ALL_RISKS;
 
-/** `not-needed`: it does not run. `accepted`: it would stay down, and its tag accepts that. */
-export type Protection = 'protected' | 'not-needed' | 'accepted' | 'not-checked' | AtRisk;
+/**
+ * `not-needed`: it does not run. `accepted`: it would stay down, and its tag accepts that.
+ * `after-recover`: it would come back, but ganeti-ha only observes.
+ */
+export type Protection = 'protected' | 'after-recover' | 'not-needed' | 'accepted' | 'not-checked' | AtRisk;
 
 export interface InstanceHealth {
   readonly instance: string;

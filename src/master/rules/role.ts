@@ -32,6 +32,8 @@ export interface LocalFacts {
     readonly [Name in 'votesUnreachable' | 'notCandidate' | 'fencingUnproven']?: string | undefined;
   };
   readonly runState: RunState;
+  /** By the cluster's tag. It is known even if the rest of ssconf is damaged. */
+  readonly isObserveOnly?: boolean;
   /** A start of the master role runs on this host. */
   readonly isStarting: boolean;
   /** This node stepped down with `stop_mode=release`: only the next master may stop the daemons. */

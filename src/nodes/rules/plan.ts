@@ -2,6 +2,7 @@
 
 import { isFullMember } from '../../cluster/rules/members.ts';
 import { applyNetworkAnswers, type ObservedNodeState } from '../../cluster/rules/node-state.ts';
+import { mayActFor } from '../../cluster/rules/observe-only.ts';
 import { pauseReason } from '../../cluster/rules/overrides.ts';
 import { type GanetiFacts, hasQuorum, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { candidatesOf, checkPeerAgreement, type PeerAgreement } from '../../cluster/rules/votes.ts';
@@ -85,7 +86,9 @@ export function decide(snapshot: Snapshot): Plan {
     snapshot.network.some((answer) => answer.node === node) ? [] : [node],
   );
   const { ssconf, peers = { peerAnswers: [], mySerial: undefined } } = snapshot;
-  const master = checkPeerAgreement({ me: ssconf.masterNode, ssconfMaster: ssconf.masterNode, ...peers });
+  const agreement = checkPeerAgreement({ me: ssconf.masterNode, ssconfMaster: ssconf.masterNode, ...peers });
+  const outdated = agreement.outdated.filter(({ master }) => mayActFor([master], ssconf, snapshot.cluster));
+  const master = { ...agreement, outdated };
   const decisions = {
     master,
     states,

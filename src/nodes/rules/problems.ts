@@ -1,5 +1,6 @@
 // The problems that follow from a snapshot. The monitor on the master and the health both get them from here.
 
+import { adviseRecovery, isObserveOnly, ONLY_OBSERVES } from '../../cluster/rules/observe-only.ts';
 import type { Overrides } from '../../cluster/rules/overrides.ts';
 import { activePauses, pauseText } from '../../cluster/rules/overrides.ts';
 import type { ClusterSnapshot, Snapshot } from '../../cluster/rules/snapshot.ts';
@@ -53,6 +54,7 @@ export function describeNoSuccessor(successors: Successors): Problem {
 
 /** One problem for each node that is not a member, or is offline in Ganeti. */
 export function listNodeProblems(snapshot: Snapshot, plan: Plan): readonly Problem[] {
+  const isObserving = isObserveOnly(snapshot.ssconf.clusterTags);
   return plan.states.flatMap(({ node, state, reasons }): Problem | [] => {
     const decision = plan.nodes.find((entry) => entry.node === node);
     const isOffline = plan.input.offlineInGaneti.includes(node);
@@ -65,9 +67,11 @@ export function listNodeProblems(snapshot: Snapshot, plan: Plan): readonly Probl
       return findReportedFault(node, snapshot) ?? { code: 'GNH376', node, text, isPublic: true };
     }
     if (state === 'left') {
-      const text = `${node} was shut down, or its Pacemaker was stopped. Start it again. See: gnt-ha why ${node}`;
+      const remedy = isObserving ? adviseRecovery(node) : `See: gnt-ha why ${node}`;
+      const text = `${node} was shut down, or its Pacemaker was stopped. Start it again. ${remedy}`;
       return isInMaintenance(tagsOf(node, snapshot)) ? [] : { code: 'GNH376', node, text, isPublic: true };
     }
+    if (isObserving && state === 'lost') return describeUnhandled(node);
     if (decision?.about === 'offline' && decision.kind === 'blocked')
       return describeBlocked(decision, snapshot.cluster);
     return {
@@ -76,6 +80,11 @@ export function listNodeProblems(snapshot: Snapshot, plan: Plan): readonly Probl
       text: `${node} is ${state}: ${reasons[0]?.text ?? ''}. See: gnt-ha why ${node}`,
     };
   });
+}
+
+function describeUnhandled(node: string): Problem {
+  const text = `${node} is gone, and nothing is done, because ${ONLY_OBSERVES}. ${adviseRecovery(node)}`;
+  return { code: 'GNH303', node, text, isPublic: true };
 }
 
 function tagsOf(node: string, { ganeti }: Snapshot): readonly string[] {

@@ -34,6 +34,7 @@ import {
   moreImportantFirst,
   tagWarnings,
 } from './policy.ts';
+import { findStop } from './recovered.ts';
 import { keepPlace, listOwnNodes, requestPlace, toPlacementFacts } from './requests.ts';
 import { countTrailing } from './retry.ts';
 
@@ -199,7 +200,8 @@ export function planPass(facts: RepairFacts, newId: () => string): RepairPlan {
   return {
     instances,
     healthy: facts.instances.length - instances.length,
-    expired: findExpiredSuspensions(facts),
+    // These tags are not ours.
+    expired: facts.recovered === undefined ? findExpiredSuspensions(facts) : [],
     warnings: tagWarnings(facts),
   };
 }
@@ -221,16 +223,17 @@ export function needsFreeResources({ instances }: RepairPlan): boolean {
 function buildCases(facts: RepairFacts, onlineNodes: OnlineNodes): readonly InstanceCase[] {
   const policyOf = createPolicyLookup(facts);
   const importanceOf = createImportanceLookup(facts);
-  const { nowMs, stopped, reinstallDelayMs, mirrorWaitMs, nodes } = facts;
-  const shared = { jobs: indexJobs(facts.jobs), nowMs, stopped, reinstallDelayMs, mirrorWaitMs, nodes };
+  const { nowMs, reinstallDelayMs, mirrorWaitMs, nodes } = facts;
+  const shared = { jobs: indexJobs(facts.jobs), nowMs, reinstallDelayMs, mirrorWaitMs, nodes };
   const cases: { readonly instanceCase: InstanceCase; readonly importance: Importance }[] = [];
   for (const instance of facts.instances) {
     const diagnosis = diagnoseInstance(instance, facts, onlineNodes);
     const records = readRepairTagState(instance.tags);
     if (diagnosis.kind === 'healthy' && !records.hasRepairTags) continue;
     const importance = importanceOf(instance, records.active?.since);
+    const stopped = findStop(instance, diagnosis, records.active, facts);
     cases.push({
-      instanceCase: { ...shared, instance, diagnosis, records, policy: policyOf(instance) },
+      instanceCase: { ...shared, instance, diagnosis, records, stopped, policy: policyOf(instance) },
       importance,
     });
   }

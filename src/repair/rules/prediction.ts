@@ -55,6 +55,7 @@ export function assumeFailure(facts: RepairFacts, failed: readonly string[]): Re
   return {
     ...facts,
     nodes: new Map([...facts.nodes].map(([name, node]) => [name, toOffline(node)])),
+    recovered: facts.recovered && [...facts.recovered, ...failed],
     // Stopped instances fail over, too, and take their places.
     instances: facts.instances
       .filter(({ primary }) => failed.includes(primary))

@@ -11,6 +11,7 @@ import type { RepairFacts, RepairPlan, Submitted } from '../facts.ts';
 import { KEEP_EXPORTS } from '../tags.ts';
 import { isUrgent, readRepairId } from './jobs.ts';
 import { mayStart } from './policy.ts';
+import { isAllStopped } from './recovered.ts';
 
 export const EXPORT = 'OP_BACKUP_EXPORT';
 
@@ -153,7 +154,7 @@ export function findRecovery(
   plan: RepairPlan,
   submitted: readonly Submitted[],
 ): Recovery {
-  if (facts.stopped !== undefined) return NO_RECOVERY;
+  if (isAllStopped(facts)) return NO_RECOVERY;
   const absent = facts.instances.filter(
     ({ adminState, observed }) => adminState === 'up' && isAbsent(observed.state),
   );
@@ -178,7 +179,7 @@ export function findRecovery(
   const crashed = new Set(
     plan.instances.flatMap(({ instance, diagnosis, policy }) => {
       const isDue = diagnosis.kind === 'broken' && isUrgent(diagnosis.step) && mayStart(policy, diagnosis);
-      return isDue && states.get(instance) === 'down' ? [instance] : [];
+      return isDue && states.get(instance) === 'down' && facts.stopped === undefined ? [instance] : [];
     }),
   );
   const stranded = facts.jobs.flatMap(({ id, status, repair, instances, isStandingBy }) =>

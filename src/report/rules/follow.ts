@@ -8,7 +8,7 @@ import { findLastFencing, findRequesterOf } from '../../pacemaker/fencing.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { isUnderWay } from '../../repair/summary.ts';
 import type { LogEntry } from '../../state/event-log.ts';
-import type { FailedNode, FailureRecord, HitInstance } from '../records.ts';
+import type { FailedNode, FailureRecord, HitInstance, Withheld } from '../records.ts';
 
 /** What the master knows after a pass. All times are in milliseconds since the epoch. */
 export interface FailureFacts {
@@ -25,6 +25,8 @@ export interface FailureFacts {
   readonly detectionMs: number | undefined;
   /** Why Pacemaker fences a node, in its own words. Key: Ganeti's name of the node. */
   readonly reasons: ReadonlyMap<string, string>;
+  /** For lost nodes, while ganeti-ha only observes. Key: Ganeti's name of the node. */
+  readonly withheld?: ReadonlyMap<string, Withheld>;
   /** When the jobs ended that marked nodes offline. Key: id of the job. */
   readonly jobEnds: ReadonlyMap<number, number>;
   /** `off`: repairs are switched off. Undefined: the pass has learned nothing. */
@@ -105,7 +107,9 @@ function findNewFailure(
     !isRemoteNode(cluster, node);
   const noticedMs = isNoticed ? ringMs : null;
   const diedMs = noticedMs === null || detectionMs === undefined ? null : noticedMs - detectionMs;
-  return { node, hasFailed, request, diedMs, noticedMs, fencedMs, offlineMs: null, returnedMs: null };
+  const withheld = facts.withheld?.get(node);
+  const times = { diedMs, noticedMs, fencedMs, offlineMs: null, returnedMs: null };
+  return { node, hasFailed, request, ...times, ...(withheld && { withheld }) };
 }
 
 /** What Pacemaker 2.1 and 3.0 say of a member, and of a remote node, that no longer answers (unpack.c). */

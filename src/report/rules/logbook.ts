@@ -2,7 +2,7 @@
 
 import type { CrashRecord, FailureRecord, Logbook, Message } from '../records.ts';
 
-const MAX = { failures: 20, crashes: 500, messages: 60, characters: 400_000 } as const;
+const MAX = { failures: 200, crashes: 500, messages: 60, characters: 400_000 } as const;
 
 /** An old and a new master that each saw a node fail within this time saw the same failure. */
 const SAME_FAILURE_MS = 300_000;

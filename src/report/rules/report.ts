@@ -1,5 +1,6 @@
 // Turns the record of a failure into its report. The command, the page and the notifications show the same one.
 
+import { adviseRecovery, ONLY_OBSERVES } from '../../cluster/rules/observe-only.ts';
 import { formatCount, formatTime, listSome } from '../../env/format.ts';
 import type { ClusterHealth } from '../../health/rules/health.ts';
 import { isUnwell } from '../../health/rules/instances.ts';
@@ -33,6 +34,8 @@ export interface Report {
   readonly what: string;
   /** One sentence for the cause of each fencing, and for each guest that had left its node in time. */
   readonly notes: readonly string[];
+  /** The nodes that would have been fenced if ganeti-ha had been armed, and when. */
+  readonly wouldFence: readonly { readonly node: string; readonly atMs: number }[];
   /** False while ganeti-ha still works on it. */
   readonly isOver: boolean;
   /** How the recovery stands, in one sentence. */
@@ -73,6 +76,7 @@ export function makeReport(record: FailureRecord, health: ClusterHealth | undefi
     nodes: record.nodes.map(({ node }) => node),
     what: describeNodes(record.nodes),
     notes: listNotes(record),
+    wouldFence: record.nodes.flatMap((failed) => findWouldFence(failed) ?? []),
     isOver: record.endedMs !== null,
     result: describeResult(record, sorted, times[0]?.step),
     steps: times.map(({ sinceMs, endMs, ...step }) => ({
@@ -106,6 +110,7 @@ function describeNodes(nodes: readonly FailedNode[]): string {
 function listNotes({ nodes, instances }: FailureRecord): readonly string[] {
   const kept = (instances ?? []).filter(({ hasKeptRunning }) => hasKeptRunning === true);
   return [
+    ...nodes.flatMap(describeWithheld),
     ...nodes.flatMap((failed) => describeCause(failed) ?? []),
     ...nodes.flatMap(({ node, heldFor }) =>
       heldFor === undefined ? [] : `The fencing of ${node} was held back ${HOLD_TEXTS[heldFor]}.`,
@@ -114,6 +119,41 @@ function listNotes({ nodes, instances }: FailureRecord): readonly string[] {
       .filter(({ hasFailedFencing }) => hasFailedFencing)
       .map(({ node }) => `Attempts to fence ${node} have failed. See: stonith_admin --history '*'`),
     ...kept.map(({ instance, to }) => `${instance} kept running: a migration had already taken it to ${to}.`),
+  ];
+}
+
+/** A node that has returned while its fencing would have been held back is no false alarm. */
+function findWouldFence({
+  node,
+  withheld,
+  returnedMs,
+}: FailedNode): Report['wouldFence'][number] | undefined {
+  if (withheld === undefined) return undefined;
+  const isInTime = withheld.heldFor !== undefined && returnedMs !== null && returnedMs < withheld.atMs;
+  return isInTime ? undefined : { node, atMs: withheld.atMs };
+}
+
+/** Whether the node is gone, and waits for the word of a person. */
+export function isUnhandled({ withheld, fencedMs, offlineMs, returnedMs }: FailedNode): boolean {
+  return withheld !== undefined && fencedMs === null && offlineMs === null && returnedMs === null;
+}
+
+function describeWithheld(failed: FailedNode): readonly string[] {
+  const { node, withheld } = failed;
+  if (withheld === undefined) return [];
+  const { atMs, heldFor, wasMaster } = withheld;
+  const wait =
+    heldFor === undefined
+      ? []
+      : [`Armed, ganeti-ha would have held the fencing of ${node} back ${HOLD_TEXTS[heldFor]}.`];
+  if (findWouldFence(failed) === undefined)
+    return [...wait, `${node} was back before ${formatTime(atMs)}, so it would have kept its power.`];
+  const role = wasMaster ? 'moved the master role, ' : '';
+  return [
+    ...wait,
+    `${heldFor === undefined ? 'Armed, ganeti-ha' : 'It'} would have fenced ${node} at ${formatTime(atMs)}.`,
+    `Then it would have ${role}marked the node offline, and started its instances on other nodes, as far as their tags allow.`,
+    ...(isUnhandled(failed) ? [adviseRecovery(node)] : []),
   ];
 }
 
@@ -133,6 +173,8 @@ function describeCause({ node, request, fencedMs }: FailedNode): string | undefi
       return `ganeti-ha asked for the fencing of ${node}, because the node stayed away from the cluster.`;
     case 'fault':
       return `ganeti-ha asked for the fencing of ${node}, because the node reported a fault. See: gnt-ha incidents`;
+    case 'recover':
+      return `A person confirmed with gnt-ha recover on ${origin} that ${node} is off.`;
     case 'other':
       return `The fencing of ${node} was not Pacemaker's decision: somebody used ${client.replace(/\.\d+$/, '')} on ${origin}.`;
     default:
@@ -176,6 +218,7 @@ function describeResult(
 ): string {
   const { endedMs, nodes } = record;
   if (findKind(nodes) === 'rehearsal') return 'This was a rehearsal.';
+  if (nodes.some(isUnhandled)) return `Nothing was done, because ${ONLY_OBSERVES}.`;
   if (endedMs === null && !instances?.length) return 'The recovery is not complete.';
   if (instances === null) return 'Nothing is known about its instances.';
   const seconds = instances.flatMap((instance) => instance.seconds ?? []);

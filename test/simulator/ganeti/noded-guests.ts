@@ -53,7 +53,12 @@ export function executeGuestCall(
 /** What src/instances/node-hook.ts prints on this host. */
 export function runGuestsHook(ganeti: Ganeti, ganetiHost: GanetiHost, vars: unknown): GuestsReport {
   const { GANETI_MAINTD_DEAD: dead, GANETI_MAINTD_PORT: port, GANETI_MAINTD_EXPORT: backup } = Object(vars);
-  const { GANETI_MAINTD_COPIES: copies } = Object(vars);
+  const { GANETI_MAINTD_COPIES: copies, GANETI_MAINTD_PROBE: probed } = Object(vars);
+  const target = ganeti.world.host(String(probed));
+  if (target !== undefined) {
+    const isUp = ganeti.world.connected(ganetiHost.host, target);
+    return { guests: [], userDown: [], signOfLife: isUp ? `it answers at ${target.address}` : null };
+  }
   if (typeof copies === 'string')
     return { guests: [], userDown: [], incomplete: listIncomplete(ganetiHost, copies) };
   ganetiHost.backups.delete(backup);

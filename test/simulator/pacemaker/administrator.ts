@@ -177,8 +177,11 @@ function nodeCommands(
         return cluster.world.log(origin.host, `fencing: ${action} ${node} not requested: no Pacemaker here`);
       void fence(cluster, { origin, target: findMember(cluster, node), action, client }, watcher);
     },
-    confirm: (node, requester, typed = node) =>
-      confirmFenced(cluster, findMember(cluster, requester), findMember(cluster, node), typed, watcher),
+    confirm: (node, requester, typed = node) => {
+      const origin = findMember(cluster, requester);
+      const client = `stonith_admin.${origin.host.nextPid()}`;
+      confirmFenced(cluster, { origin, target: findMember(cluster, node), client }, typed, watcher);
+    },
   };
 }
 

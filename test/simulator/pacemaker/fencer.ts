@@ -144,7 +144,7 @@ export function startWatchdog(cluster: Cluster, member: Member): void {
   });
 }
 
-/** Adds `stonith_admin --fence NODE`, `--unfence NODE` and `--list NODE` to the programs of the hosts. Also the fence agent. */
+/** Adds `stonith_admin --fence NODE`, `--unfence NODE`, `--confirm NODE` and `--list NODE`. Also the fence agent. */
 export function addStonithAdmin(cluster: Cluster, watcher: FencingWatcher): void {
   // It only answers `status`. A device that fails does not answer, and one that lies says "off".
   cluster.world.programs.set('fence_bmc', async (_host, { input = '' }) => {
@@ -168,11 +168,15 @@ export function addStonithAdmin(cluster: Cluster, watcher: FencingWatcher): void
       );
     const origin = cluster.members.find((member) => member.host === host);
     const target = cluster.members.find(({ name }) => name === node);
-    const action = { '--fence': 'off', '--unfence': 'on' }[option];
+    const action = { '--fence': 'off', '--unfence': 'on', '--confirm': 'off' }[option];
     if (origin === undefined || target === undefined || action === undefined)
       return exited(64, '', 'not simulated');
     // With a tag, Pacemaker 2.1.5 loses the name of the program.
     const client = `${tag === undefined ? 'stonith_admin' : `(null).${tag}`}.${host.nextPid()}`;
+    if (option === '--confirm') {
+      confirmFenced(cluster, { origin, target, client }, target.name, watcher);
+      return exited(0, '');
+    }
     return exited((await fence(cluster, { origin, target, action, client }, watcher)) ? 0 : 1, '');
   });
 }
@@ -180,15 +184,14 @@ export function addStonithAdmin(cluster: Cluster, watcher: FencingWatcher): void
 /** `stonith_admin --confirm TYPED`: an administrator confirms that the node is down. The history keeps TYPED. */
 export function confirmFenced(
   cluster: Cluster,
-  origin: Member,
-  target: Member,
+  { origin, target, client }: Omit<FencingOrder, 'action'>,
   typed: string,
   watcher: FencingWatcher,
 ): void {
   const event: FencingEvent = {
     target: typed,
     action: 'off',
-    client: `stonith_admin.${origin.host.nextPid()}`,
+    client,
     origin: origin.name,
     delegate: 'a human',
     status: 'success',

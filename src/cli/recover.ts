@@ -1,0 +1,146 @@
+// `gnt-ha recover`: takes the word of a person that a node is off, and follows the recovery to its end.
+
+import { Command } from 'commander';
+import type { CommandIo, Env } from '../env/env.ts';
+import { resolveName } from '../ganeti/names.ts';
+import { readSsconf } from '../ganeti/ssconf.ts';
+import { type ClusterView, viewCluster } from '../health/observe.ts';
+import { NOT_SET_UP } from '../health/rules/health.ts';
+import {
+  beginRecovery,
+  checkRecovery,
+  listUnconfirmed,
+  NOTHING_DONE,
+  type Recovery,
+} from '../maintenance/recover.ts';
+import { readLogbook } from '../report/logbook.ts';
+import type { FailureRecord } from '../report/records.ts';
+import { type Subcommand, USAGE_ERROR } from './shared.ts';
+
+interface Options {
+  readonly dryRun?: boolean;
+  readonly yes?: boolean;
+}
+
+/** The node is offline, but this host cannot see what becomes of its instances. */
+const NOT_KNOWN = 3;
+
+export const recoverCommand: Subcommand = {
+  describe: () =>
+    new Command('recover')
+      .description(
+        'bring back the master role and the instances of a node that is off, but not fenced. It takes your word for that, and refuses while the node answers. Run it on any node that is up. Exit code 0: the instances run again, 1: refused, or something is left, 3: not known here',
+      )
+      .argument('<node...>', "Ganeti's names of the nodes, or the short ones")
+      .option('-n, --dry-run', 'check, and change nothing')
+      .option('-y, --yes', 'do not ask: you have made sure that the node is off'),
+  run: (env, command, io) => recover(env, command.args, command.opts<Options>(), io),
+};
+
+async function recover(env: Env, typed: readonly string[], options: Options, io: CommandIo): Promise<number> {
+  const refuse = (text: string, code = 1): number => {
+    io.warn(`${text}${NOTHING_DONE}`);
+    return code;
+  };
+  if (env.host.uid !== 0) return refuse('Run this as root. ');
+  const view = await viewCluster(env);
+  if (view.kind !== 'seen' || !view.isSetUp)
+    return refuse(`${view.kind === 'seen' ? NOT_SET_UP.text : view.text}\n`);
+  const { nodeList } = view.snapshot.ssconf;
+  const wrong = typed.find((name) => resolveName(name, nodeList) === undefined);
+  if (wrong !== undefined) return refuse(`The node name "${wrong}" is unknown or ambiguous. `, USAGE_ERROR);
+  const nodes = [...new Set(typed.flatMap((name) => resolveName(name, nodeList) ?? []))];
+  const recovery = { env, io, nodes };
+  if (!(await checkRecovery(recovery, view))) return refuse('');
+  if (options.dryRun === true) {
+    io.print(`Nothing speaks against the recovery of ${nodes.join(', ')}. ${NOTHING_DONE}`);
+    return 0;
+  }
+  const unconfirmed = listUnconfirmed(nodes, view).join(', ');
+  if (unconfirmed === '' || options.yes === true) return await beginAndFollow(recovery, view);
+  io.print(`${WARNING}\n`);
+  if (!(await io.confirm(`Have you made sure that ${unconfirmed} is off, and stays off?`)))
+    return refuse('To do it without a question, add --yes. ');
+  // The answer may have taken minutes, so everything is checked again.
+  return await recover(env, typed, { yes: true }, io);
+}
+
+const WARNING = `Nothing answers. That is no proof: a node without a network still runs its guests.
+If it is on, they will run twice, and destroy their data. A mirror has the data from when its connection ended.`;
+
+async function beginAndFollow(recovery: Recovery, view: ClusterView): Promise<number> {
+  const { env, io, nodes } = recovery;
+  const begun = await beginRecovery(recovery, view);
+  if (begun.kind === 'failed') {
+    io.warn(`${begun.message}. To try again, run the same command.\n`);
+    return 1;
+  }
+  io.print('The recovery goes on even if you end this command.\n');
+  const told = new Set<string>();
+  let changedMs = env.clock.monotonic();
+  while (env.clock.monotonic() - changedMs < MAX_IDLE_MS) {
+    const { done, code } = observeProgress(env, nodes, view);
+    for (const line of done.filter((text) => !told.has(text))) {
+      io.print(`${line}\n`);
+      told.add(line);
+      changedMs = env.clock.monotonic();
+    }
+    if (code !== undefined) return code;
+    await env.clock.sleep(POLL_MS);
+  }
+  io.warn(`Nothing has happened for ${MAX_IDLE_MS / 60_000} minutes. For the reason, see: gnt-ha status\n`);
+  return 1;
+}
+
+const POLL_MS = 1_000;
+
+/** A start of the master role has five minutes. */
+const MAX_IDLE_MS = 360_000;
+
+interface Progress {
+  /** One sentence for each step so far. */
+  readonly done: readonly string[];
+  /** The exit code, once nothing more will follow. */
+  readonly code?: number;
+}
+
+/** Reads only files of this host: ssconf, and the record of the failure that the master sends to each candidate. */
+function observeProgress(env: Env, nodes: readonly string[], { snapshot, me }: ClusterView): Progress {
+  const read = readSsconf(env.files);
+  if (read.kind !== 'ok') return { done: [] };
+  const { masterNode, masterCandidates, offlineNodes } = read.ssconf;
+  const offline = nodes.filter((node) => offlineNodes.includes(node));
+  const done = [
+    ...(masterNode === snapshot.ssconf.masterNode ? [] : [`${masterNode} is the master now.`]),
+    ...offline.map((node) => `${node} is offline in Ganeti.`),
+  ];
+  if (offline.length < nodes.length) return { done };
+  const { failures } = readLogbook(env);
+  const records = nodes.flatMap((node) => failures.findLast((failure) => isOfRecovery(failure, node)) ?? []);
+  // No record is made of a node that a person has marked offline.
+  const isExpected =
+    masterCandidates.includes(me) && nodes.every((node) => !snapshot.ssconf.offlineNodes.includes(node));
+  if (records.length < nodes.length && isExpected) return { done };
+  const see = `run on ${masterNode}: gnt-ha status`;
+  if (records.length < nodes.length)
+    return { done: [...done, `To see the instances come back, ${see}`], code: NOT_KNOWN };
+  const hit = [...new Set(records)].flatMap(({ instances }) => instances ?? []);
+  const started = hit.flatMap(({ instance, to }) => (to === null ? [] : [`${instance} runs on ${to}.`]));
+  if (records.some(({ endedMs }) => endedMs === null)) return { done: [...done, ...started] };
+  const left = hit.flatMap(({ instance, to }) =>
+    to === null ? [`${instance} was NOT started. For the reason, ${see}`] : [],
+  );
+  const next = nodes.map(
+    (node) => `When ${node} works again, run on ${masterNode}: gnt-ha readmit --bring-back ${node}`,
+  );
+  return { done: [...done, ...started, ...left, ...next], code: left.length === 0 ? 0 : 1 };
+}
+
+/** A record that has ended before the confirmation does not follow the instances any more. */
+function isOfRecovery({ nodes, endedMs }: FailureRecord, node: string): boolean {
+  const failed = nodes.findLast((entry) => entry.node === node);
+  return (
+    failed?.returnedMs === null &&
+    (endedMs === null || (failed.fencedMs ?? Number.POSITIVE_INFINITY) <= endedMs)
+  );
+}

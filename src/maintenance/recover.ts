@@ -1,0 +1,123 @@
+// The first half of `gnt-ha recover`: checks the word of a person, and gives it to Pacemaker. The agents do the rest.
+
+import { findNodeState, nodesWithState } from '../cluster/rules/snapshot.ts';
+import { without } from '../cluster/rules/votes.ts';
+import { WRITE_TIMEOUT_MS } from '../cluster/stored-overrides.ts';
+import type { Attempt } from '../env/attempt.ts';
+import { DONE } from '../env/attempt.ts';
+import type { CommandIo, Env } from '../env/env.ts';
+import { pacemakerNameOf } from '../ganeti/names.ts';
+import { runOnNode } from '../ganeti/ssh.ts';
+import type { ClusterView } from '../health/observe.ts';
+import { DRAIN_FLAG } from '../master/queue-drain.ts';
+import { setProperty } from '../pacemaker/cib.ts';
+import { forgetFailedStarts } from '../pacemaker/cleanup.ts';
+import { confirmPowerOff } from '../pacemaker/fencing.ts';
+import { formatHold, holdProperty } from '../pacemaker/holds.ts';
+import { listRecoveryObstacles } from './rules/recover.ts';
+import { listSignsOfLife, type Sign } from './signs-of-life.ts';
+
+/** `nodes`: Ganeti's names. */
+export interface Recovery {
+  readonly env: Env;
+  readonly io: CommandIo;
+  readonly nodes: readonly string[];
+}
+
+/** The nodes for which the word of a person is still needed. After an interruption there may be none. */
+export function listUnconfirmed(nodes: readonly string[], { snapshot }: ClusterView): readonly string[] {
+  return nodes.filter((node) => findNodeState(snapshot.cluster, node) !== 'fenced');
+}
+
+/** Changes nothing. Prints each objection, and returns whether there is none. */
+export async function checkRecovery(recovery: Recovery, view: ClusterView): Promise<boolean> {
+  const { env, io, nodes } = recovery;
+  const isQueueDrained = env.files.stat(DRAIN_FLAG).kind === 'file';
+  const obstacles = listRecoveryObstacles(nodes, { ...view, isQueueDrained });
+  for (const text of obstacles) io.warn(`${text}\n`);
+  if (obstacles.length > 0) return false;
+  // After the confirmation this host may refuse its own connections to the node. The agents ask it again.
+  const unconfirmed = listUnconfirmed(nodes, view);
+  for (const node of unconfirmed) if (!(await isSilent(recovery, node, view))) return false;
+  return unconfirmed.length === 0 || (await askMaster(recovery, view));
+}
+
+/** DRBD needs up to 21 s to notice that its peer is dead. */
+const MIRROR_MS = 30_000;
+
+const POLL_MS = 2_000;
+
+async function isSilent(
+  { env, io }: Recovery,
+  node: string,
+  { snapshot, me }: ClusterView,
+): Promise<boolean> {
+  const others = without([...nodesWithState(snapshot.cluster, 'member')], me);
+  const endMs = env.clock.monotonic() + MIRROR_MS;
+  io.print(`Looking for signs of life of ${node}...\n`);
+  for (;;) {
+    const signs = await listSignsOfLife(env, node, { ssconf: snapshot.ssconf, me, others });
+    const found = signs.filter(({ kind }) => kind !== 'unasked');
+    if (found.length > 0 && found.every(({ kind }) => kind === 'mirror') && env.clock.monotonic() < endMs) {
+      await env.clock.sleep(POLL_MS);
+      continue;
+    }
+    if (found.length > 0) io.warn(describeSigns(node, pacemakerNameOf(snapshot.cluster.names, node), found));
+    else for (const { text } of signs) io.warn(`Not checked: ${text}\n`);
+    return found.length === 0;
+  }
+}
+
+function describeSigns(node: string, name: string | undefined, signs: readonly Sign[]): string {
+  const lines = signs.map(({ text }) => `  ${text}\n`).join('');
+  const stranger = `Only if it is off, and another machine gives these answers: stonith_admin --confirm ${name}`;
+  return `${node} seems to be on:\n${lines}Cut its power, and run this command again. ${stranger}\n`;
+}
+
+const MASTER_MS = 120_000;
+
+/** Only the master knows luxid, the offline limit and its own pause file. One that cannot be asked objects later. */
+async function askMaster({ env, io, nodes }: Recovery, { snapshot }: ClusterView): Promise<boolean> {
+  const { ssconf, cluster, onMaster } = snapshot;
+  if (onMaster || findNodeState(cluster, ssconf.masterNode) !== 'member') return true;
+  const words = ['gnt-ha', 'recover', '--dry-run', '--', ...nodes];
+  const outcome = await runOnNode(env, ssconf, { node: ssconf.masterNode, words, timeoutMs: MASTER_MS });
+  if (outcome.kind !== 'exited' || outcome.code !== 1) return true;
+  io.warn(`The master ${ssconf.masterNode} objects:\n${outcome.stderr.replace(NOTHING_DONE, '')}`);
+  return false;
+}
+
+export const NOTHING_DONE = 'Nothing was changed.\n';
+
+/** Each step may be repeated. From the first confirmation on, the recovery goes on without this command. */
+export async function beginRecovery({ env, io, nodes }: Recovery, view: ClusterView): Promise<Attempt> {
+  const { ssconf, cluster } = view.snapshot;
+  const failed = (view.placement?.bans ?? []).filter(
+    ({ kind, resource }) => kind === 'failed' && isMasterRole(resource, view),
+  );
+  if (nodes.includes(ssconf.masterNode))
+    for (const { resource, node } of failed) await forgetFailedStarts(env, resource, [node]);
+  for (const node of listUnconfirmed(nodes, view)) {
+    const name = pacemakerNameOf(cluster.names, node) ?? node;
+    const confirmed = await confirmPowerOff(env, name);
+    if (confirmed.kind === 'failed') return confirmed;
+    io.print(`${node} counts as fenced, by your word.\n`);
+    // Without fencing Pacemaker notifies no agent. With this record the master acts at once, not at its next monitor.
+    const over = {
+      state: 'over',
+      reason: 'answers',
+      writtenMs: env.clock.now(),
+      waitedMs: 0,
+      ring: 0,
+      failedMs: 0,
+    } as const;
+    await setProperty(env, holdProperty(name), formatHold(over), WRITE_TIMEOUT_MS);
+  }
+  return DONE;
+}
+
+function isMasterRole(resource: string, { placement }: ClusterView): boolean {
+  return (
+    placement?.instances.some(({ id, type }) => id === resource && type.startsWith('ganeti-master')) === true
+  );
+}

@@ -1,0 +1,112 @@
+// Decides whether `gnt-ha recover` may take the word of a person, before anything is changed.
+
+import type { ObservedNodeState } from '../../cluster/rules/node-state.ts';
+import { pauseReason } from '../../cluster/rules/overrides.ts';
+import { describeDrainedQueue, listLoweredProtection } from '../../cluster/rules/protection.ts';
+import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
+import { successorsOf } from '../../cluster/rules/successors.ts';
+import { pacemakerNameOf } from '../../ganeti/names.ts';
+import { decideNoVoting } from '../../master/rules/no-voting.ts';
+import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
+import { describeBlocked, describeNoSuccessor, describeSilentPacemaker } from '../../nodes/rules/problems.ts';
+import type { Placement } from '../../pacemaker/cib.ts';
+
+export interface RecoveryFacts {
+  readonly snapshot: Snapshot;
+  /** Undefined if Pacemaker did not answer. */
+  readonly placement: Placement | undefined;
+  /** Whether Pacemaker runs the master role on Ganeti's master. Null if that is not known. */
+  readonly mastersAgree: boolean | null;
+  readonly daemonSetting: 'on' | 'off';
+  /** Also known without a master: each candidate has that flag. */
+  readonly isQueueDrained: boolean;
+}
+
+/** Returns all that would stop the recovery of these nodes, each with its remedy. `nodes`: Ganeti's names. */
+export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryFacts): readonly string[] {
+  const { snapshot, daemonSetting, isQueueDrained } = facts;
+  const { answer } = snapshot.cluster;
+  if (answer.kind === 'unavailable') return [describeSilentPacemaker(answer.message).text];
+  if (!answer.state.quorum)
+    return [
+      'This node has no quorum, so it may be the one that is cut off. Run this on another node, or bring nodes back',
+    ];
+  const ofNodes = nodes.flatMap((node) => findNodeObstacle(node, snapshot) ?? []);
+  if (ofNodes.length > 0) return ofNodes;
+  const paused = pauseReason(snapshot.overrides, snapshot.nowMs);
+  const ofCluster = [
+    ...(paused === undefined ? [] : [`Nothing may start: ${paused}. To end a pause: gnt-ha resume --all`]),
+    ...(isQueueDrained ? [describeDrainedQueue().text] : []),
+    ...listLoweredProtection(snapshot, daemonSetting).flatMap(({ code, text }) =>
+      code === 'GNH415' ? [text] : [],
+    ),
+  ];
+  return ofCluster.length > 0 ? ofCluster : listLaterObstacles(nodes, facts);
+}
+
+function findNodeObstacle(node: string, { cluster }: Snapshot): string | undefined {
+  const { state, reasons = [] } = cluster.states.find((entry) => entry.node === node) ?? {};
+  const why = reasons.map(({ text }) => text).join('; ');
+  if (state === 'member') return `${node} is up: ${why}. If you have just switched it off, wait ten seconds`;
+  const isUnmanaged = reasons.some(({ rule }) => rule === 'maintenance');
+  return isUnmanaged || pacemakerNameOf(cluster.names, node) === undefined
+    ? `${why}. See: gnt-ha check`
+    : undefined;
+}
+
+/** Asks the rules of the master role and of the offline mark, as if the nodes were fenced. */
+function listLaterObstacles(nodes: readonly string[], facts: RecoveryFacts): readonly string[] {
+  const { snapshot } = facts;
+  const states = snapshot.cluster.states.map(
+    ({ node, ...seen }): ObservedNodeState =>
+      nodes.includes(node)
+        ? {
+            node,
+            state: 'fenced',
+            reasons: [{ rule: 'fencing-proven', text: `${node} would count as fenced` }],
+          }
+        : { node, ...seen },
+  );
+  const after = { ...snapshot, cluster: { ...snapshot.cluster, states } };
+  const next = findNextMaster(nodes, { ...facts, snapshot: after });
+  if (next.kind === 'none') return [next.text];
+  return decideOffline({ ...buildOfflineInput(after, states), master: next.master }).flatMap((decision) =>
+    decision.kind === 'blocked' && nodes.includes(decision.node)
+      ? [describeBlocked(decision, after.cluster).text]
+      : [],
+  );
+}
+
+type NextMaster =
+  | { readonly kind: 'found'; readonly master: string }
+  | { readonly kind: 'none'; readonly text: string };
+
+function findNextMaster(
+  nodes: readonly string[],
+  { snapshot, placement, mastersAgree }: RecoveryFacts,
+): NextMaster {
+  const { ssconf, cluster, onMaster, ganeti } = snapshot;
+  const { masterNode: master } = ssconf;
+  const none = (text: string): NextMaster => ({ kind: 'none', text });
+  const state = findNodeState(cluster, master);
+  if (state === 'member') {
+    if (onMaster && ganeti === undefined) return none('luxid does not answer. See: gnt-cluster master-ping');
+    // The role may be starting, after an earlier call has replaced the master.
+    const isStarting = placement?.instances.some(({ role }) => role === 'Starting') === true;
+    return mastersAgree === true || isStarting
+      ? { kind: 'found', master }
+      : none(`Pacemaker does not run the master role on ${master}. See: gnt-ha status`);
+  }
+  if (state !== 'fenced')
+    return none(
+      `The master ${master} is gone, too. If it is off as well, run: gnt-ha recover ${[master, ...nodes].join(' ')}`,
+    );
+  // The recovery makes Pacemaker forget failed starts.
+  const retried = placement && { ...placement, bans: placement.bans.filter(({ kind }) => kind !== 'failed') };
+  const successors = successorsOf(ssconf, cluster, retried);
+  if (successors === undefined) return none('Pacemaker reports no master role. See: gnt-ha check');
+  const [next] = successors.able;
+  if (next === undefined) return none(describeNoSuccessor(successors).text);
+  const vote = decideNoVoting(cluster, ssconf, next);
+  return vote.kind === 'refused' ? none(vote.reason.text) : { kind: 'found', master: next };
+}

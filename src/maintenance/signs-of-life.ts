@@ -1,0 +1,99 @@
+// Looks for signs of life of a node that a person calls dead: from each living node, in its mirrors, and in its guests.
+
+import * as v from 'valibot';
+import { findSignOfLife } from '../cluster/peers.ts';
+import { mapLimited } from '../env/concurrency.ts';
+import type { Env } from '../env/env.ts';
+import { type GuestConfig, readGuestConfig } from '../ganeti/guest-config.ts';
+import { SSH_PORT, type Ssconf } from '../ganeti/ssconf.ts';
+import { askNode, runGuestsHook } from '../instances/ask-nodes.ts';
+import { PROBE_MS } from '../instances/node-hook.ts';
+
+/** Each text is a clause. */
+export interface Sign {
+  /** `mirror`: DRBD needs up to 21 s to notice a death. `unasked`: somebody could not be asked, which proves nothing. */
+  readonly kind: 'host' | 'guest' | 'mirror' | 'unasked';
+  readonly text: string;
+}
+
+export interface Witnesses {
+  readonly ssconf: Ssconf;
+  /** Ganeti's names of this node, and of the other members. */
+  readonly me: string;
+  readonly others: readonly string[];
+}
+
+const AT_ONCE = 32;
+
+/** Changes nothing. No sign is no proof of a death: that is the word of the person. */
+export async function listSignsOfLife(
+  env: Env,
+  node: string,
+  witnesses: Witnesses,
+): Promise<readonly Sign[]> {
+  const { ssconf, me, others } = witnesses;
+  const config = readGuestConfig(env);
+  const [own, ofOthers, ofInstances] = await Promise.all([
+    findSignOfLife(env, node, ssconf, PROBE_MS),
+    mapLimited(others, AT_ONCE, (other) => askWitness(env, other, node, ssconf)),
+    config.kind === 'known'
+      ? askInstances(env, config, node, [me, ...others])
+      : [{ kind: 'unasked', text: `its mirrors and guests were not asked: ${config.message}` } as const],
+  ]);
+  const ownSigns = own === undefined ? [] : [{ kind: 'host', text: `seen from ${me}, ${own}` } as const];
+  return [...ownSigns, ...ofOthers.flat(), ...ofInstances];
+}
+
+/** Only one node may have lost its way to the other. noded answers only a master candidate. */
+async function askWitness(env: Env, witness: string, node: string, { primaryIps }: Ssconf): Promise<Sign[]> {
+  const noded = { env, address: primaryIps.get(witness) ?? '' };
+  const answer = await runGuestsHook(noded, { GANETI_MAINTD_PROBE: node });
+  const sign = answer.kind === 'ok' ? answer.report.signOfLife : undefined;
+  if (sign === null) return [];
+  if (sign !== undefined) return [{ kind: 'host', text: `seen from ${witness}, ${sign}` }];
+  const why = answer.kind === 'ok' ? 'it has an older ganeti-ha' : answer.message;
+  return [{ kind: 'unasked', text: `${witness} did not say whether it reaches ${node}: ${why}` }];
+}
+
+async function askInstances(
+  env: Env,
+  config: GuestConfig,
+  node: string,
+  living: readonly string[],
+): Promise<Sign[]> {
+  const peers = living
+    .flatMap((name) => config.nodes.get(name) ?? [])
+    .map((peer) => ({ ...peer, drbdDisks: peer.drbdDisks.filter((disk) => disk.peer === node) }))
+    .filter(({ drbdDisks }) => drbdDisks.length > 0);
+  const askMirrors = async (peer: (typeof peers)[number]): Promise<Sign[]> => {
+    const answer = await askNode({ env, config }, peer, 'list');
+    const ends = answer.kind === 'answered' ? [...answer.drbd] : [];
+    return ends
+      .filter(([, end]) => end === 'in-sync' || end === 'sending' || end === 'receiving')
+      .map(([instance]) => ({
+        kind: 'mirror',
+        text: `the mirror of ${instance} on ${peer.name} is connected to it`,
+      }));
+  };
+  const found = await Promise.all([
+    mapLimited(peers, AT_ONCE, askMirrors),
+    mapLimited(config.nodes.get(node)?.primaries ?? [], AT_ONCE, (name) => probeGuest(env, config, name)),
+  ]);
+  return found.flat(2);
+}
+
+const NICS = v.array(v.object({ ip: v.nullish(v.string()) }));
+
+/**
+ * The guests of a node may have a network of their own. As for `gnt-instance add`, the address of an instance is what
+ * its name resolves to, and a refused connection counts.
+ */
+async function probeGuest(env: Env, config: GuestConfig, name: string): Promise<Sign[]> {
+  const nics = v.safeParse(NICS, config.instance(name)?.object.nics);
+  const addresses = [name, ...(nics.success ? nics.output.flatMap(({ ip }) => ip ?? []) : [])];
+  const answers = await Promise.all(
+    addresses.map((address) => env.net.probeTcp(address, SSH_PORT, PROBE_MS)),
+  );
+  const isUp = answers.some((answer) => answer.kind === 'ok' || answer.code === 'ECONNREFUSED');
+  return isUp ? [{ kind: 'guest', text: `its instance ${name} answers on the network` }] : [];
+}
