@@ -1,6 +1,7 @@
 // The tags that an administrator sets.
 
 import { ACCEPT_PREFIX } from '../../src/check/rules/finding.ts';
+import { OBSERVE_ONLY } from '../../src/cluster/rules/observe-only.ts';
 import { REPAIR_OFF } from '../../src/cluster/rules/protection.ts';
 import { DEFAULT_PRIORITY } from '../../src/repair/rules/policy.ts';
 import {
@@ -102,6 +103,20 @@ const REPAIRS: TagGroup = {
       CLUSTER,
       'The [maintenance daemon](maintenance-daemon.md) does nothing: no repairs, no balancing, no reaction to faults. `gnt-ha repair` still works.',
     ),
+  ],
+};
+
+const MODE: TagGroup = {
+  title: 'The mode',
+  text: 'This tag is stronger than all other tags, and than all parameters.',
+  tags: [
+    {
+      name: OBSERVE_ONLY,
+      on: CLUSTER,
+      setBy: '`gnt-ha setup`',
+      meaning: 'ganeti-ha [only observes](observe-only.md). A failed node waits for `gnt-ha recover`.',
+      fallback: 'armed',
+    },
   ],
 };
 
@@ -282,4 +297,4 @@ const ACCEPTED: TagGroup = {
   ],
 };
 
-export const SETTINGS: readonly TagGroup[] = [REPAIRS, NODES, BALANCING, PLACEMENT, ACCEPTED];
+export const SETTINGS: readonly TagGroup[] = [MODE, REPAIRS, NODES, BALANCING, PLACEMENT, ACCEPTED];

@@ -26,7 +26,12 @@ import { countDevices } from './scheduler.ts';
 function crmMonResourcesXml({ nodes }: Partition, configuration: Configuration): string {
   const isPromotable = configuration.masterForm === 'promotable';
   const active = (resource: ResourceId): readonly NodeStatus[] =>
-    [...nodes.values()].filter(({ history }) => getRecord(history, resource).active);
+    // Without fencing, Pacemaker takes the resources of a lost node for stopped (unpack.c, unpack_node_history).
+    [...nodes.values()].filter(
+      (status) =>
+        getRecord(status.history, resource).active &&
+        (configuration.stonithEnabled || flagsOf(status, configuration).counts),
+    );
   const roleOf = ({ history }: NodeStatus): string => {
     if (!isPromotable) return 'Started';
     return getRecord(history, 'ganeti-master').promoted ? 'Promoted' : 'Unpromoted';

@@ -1,0 +1,145 @@
+// Tests `gnt-ha recover` where no scenario can: signs of life that only one node or a guest gives, and an interruption.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { runCommandLine } from '../../../src/cli/main.ts';
+import { OBSERVE_ONLY } from '../../../src/cluster/rules/observe-only.ts';
+import { hostOf, parseCluster, type SimCluster } from '../../simulator/scenario/cluster.ts';
+import { startCluster } from '../../simulator/scenario/scenario.ts';
+
+const CLUSTER = {
+  hosts: 3,
+  stonith_enabled: false,
+  tags: [OBSERVE_ONLY, 'ganeti:watcher:autorepair:failover'],
+  instances: [{ name: 'web', template: 'sharedfile', primary: 'h3' }],
+};
+
+/** h3 has left Corosync half a minute ago. `fail`: how. */
+async function afterLoss(fail: (cluster: SimCluster) => void, changes: object = {}): Promise<SimCluster> {
+  const cluster = await startCluster(
+    parseCluster(JSON.stringify({ ...CLUSTER, ...changes }), 'cluster.json'),
+  );
+  fail(cluster);
+  await cluster.world.runUntil(cluster.world.clock.now() + 30_000);
+  return cluster;
+}
+
+function powerOff({ world }: SimCluster): void {
+  world.powerOff(hostOf(world, 'h3'));
+}
+
+interface Call {
+  readonly words?: readonly string[];
+  readonly dieAtStep?: number;
+  /** Answers the question. Without it there is none. */
+  readonly confirm?: () => boolean;
+}
+
+/** Runs the command on h2. The code is undefined if it was killed. */
+async function recover({ world }: SimCluster, { words = ['--yes', 'h3'], confirm, ...limit }: Call = {}) {
+  const result: { code?: number; text: string } = { text: '' };
+  const person = {
+    version: '',
+    terminal: () => undefined,
+    confirm: async () => confirm?.() ?? assert.fail('it has asked'),
+    interrupted: () => new Promise<void>(() => {}),
+  };
+  const collect = (_: string, text: string): void => {
+    result.text += text;
+  };
+  const running = world.start(hostOf(world, 'h2'), {
+    vars: {},
+    timeoutMs: 600_000,
+    ...limit,
+    run: async (env) => {
+      result.code = (await runCommandLine(env, ['recover', ...words], collect, person)).code;
+    },
+  });
+  while (running.isRunning) await world.runUntil(world.clock.now() + 1_000);
+  return result;
+}
+
+function count({ world }: SimCluster, text: string): number {
+  return world.lines.filter((line) => line.text.includes(text)).length;
+}
+
+async function assertRefused(cluster: SimCluster, why: RegExp, call?: Call): Promise<void> {
+  const { code, text } = await recover(cluster, call);
+  assert.match(text, why);
+  assert.deepEqual([code, count(cluster, 'confirmed by an administrator')], [1, 0]);
+}
+
+describe('gnt-ha recover refuses', () => {
+  it('a node that only another node reaches', async () => {
+    const cluster = await afterLoss(({ pacemaker }) => pacemaker.killWithCorosync('h3'));
+    const { connected } = cluster.world;
+    const isCut = (...names: readonly string[]): boolean => names.toSorted().join() === 'h2,h3';
+    Object.assign(cluster.world, {
+      connected: ((from, to) => !isCut(from.name, to.name) && connected(from, to)) satisfies typeof connected,
+    });
+    await assertRefused(cluster, /seems to be on:\n {2}seen from h1.lab.test, it answers at [\d.]+\nCut/);
+  });
+
+  it('a node whose guest answers on a network of its own', async () => {
+    const cluster = await afterLoss(({ world }) => world.cut([hostOf(world, 'h3')]));
+    hostOf(cluster.world, 'h1').addresses.add('web.lab.test');
+    await assertRefused(cluster, /its instance web.lab.test answers on the network/);
+  });
+
+  it('a node that has booted while the person thought about the question', async () => {
+    const cluster = await afterLoss(powerOff);
+    const confirm = (): boolean => {
+      cluster.world.powerOn(hostOf(cluster.world, 'h3'));
+      return true;
+    };
+    await assertRefused(cluster, /seems to be on/, { words: ['h3'], confirm });
+  });
+
+  it('a node that the offline limit would keep online, and names the command that lifts it', async () => {
+    const cluster = await afterLoss(powerOff, { tags: [...CLUSTER.tags, 'ocf:node-offline:max:0'] });
+    await assertRefused(cluster, /gnt-ha release h3.lab.test/);
+  });
+
+  it('while repairs are switched off', async () => {
+    const cluster = await afterLoss(powerOff, { tags: [...CLUSTER.tags, 'ocf:repair:off'] });
+    await assertRefused(cluster, /gnt-cluster remove-tags ocf:repair:off/);
+  });
+
+  it('a master that no other node could replace', async () => {
+    const cluster = await afterLoss(powerOff, { master: 'h3', candidates: ['h3'], candidate_pool_size: 1 });
+    await assertRefused(cluster, /No other node can take the master role/);
+  });
+});
+
+describe('gnt-ha recover', () => {
+  it('changes nothing with --dry-run', async () => {
+    const cluster = await afterLoss(powerOff);
+    const { code, text } = await recover(cluster, { words: ['--dry-run', 'h3'] });
+    assert.match(text, /Nothing speaks against the recovery of h3.lab.test/);
+    assert.deepEqual([code, count(cluster, 'confirmed by an administrator')], [0, 0]);
+  });
+
+  it('does not call it a success on a node that cannot see the instances', async () => {
+    const cluster = await afterLoss(powerOff, { candidates: ['h1', 'h3'], not_master_capable: ['h2'] });
+    const { code, text } = await recover(cluster);
+    assert.match(
+      text,
+      /h3.lab.test is offline in Ganeti.\nTo see the instances come back, run on h1.lab.test/,
+    );
+    assert.equal(code, 3);
+  });
+
+  it('can be killed at any moment, and the same command then starts the guest once', async () => {
+    const confirmations = new Set<number>();
+    for (let dieAtStep = 5; ; dieAtStep += 12) {
+      const cluster = await afterLoss(powerOff, { master: 'h3' });
+      const first = await recover(cluster, { dieAtStep });
+      if (first.code !== undefined || first.text.includes('is the master now')) break;
+      confirmations.add(count(cluster, 'confirmed by an administrator'));
+      const { code, text } = await recover(cluster);
+      assert.deepEqual([code, count(cluster, 'submitted: INSTANCE_FAILOVER')], [0, 1], text);
+      if (confirmations.has(1)) break;
+    }
+    assert.deepEqual([...confirmations], [0, 1], 'it was killed before and after the confirmation');
+  });
+});
