@@ -144,6 +144,7 @@ const NODES_CHANGED =
 const WITHOUT_FENCING = `Pacemaker has no fence devices. Without them no dead node is marked offline, and no instance fails over.
 Give a fence agent: --fence ipmilan --bmc NODE=ADDRESS,... --user NAME --password-file FILE
 Or let each node reset itself: --watchdog
+Or let ganeti-ha only observe at first: --observe-only
 Or agree to work without: --no-fencing`;
 
 /** An answer that takes longer delays each failover. */

@@ -30,7 +30,9 @@ const RECORDS = [
 ];
 
 function isQuestion({ program, args }: Command): boolean {
-  return PROGRAMS.test(program) || args[0] === '--version' || (program === 'stonith_admin' && args[0] === '--list');
+  return (
+    PROGRAMS.test(program) || args[0] === '--version' || (program === 'stonith_admin' && args[0] === '--list')
+  );
 }
 
 function isNodedQuestion({ path, body }: HttpsPost): boolean {

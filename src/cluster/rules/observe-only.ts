@@ -1,6 +1,6 @@
 // Observe-only: ganeti-ha acts on nothing but the failure of a node that a person has confirmed to be off.
 
-import type { ClusterSnapshot } from './snapshot.ts';
+import type { ObservedNodeState } from './node-state.ts';
 
 /** A cluster tag, so that each node knows the mode: without a master, without quorum, and without Pacemaker. */
 export const OBSERVE_ONLY = 'ocf:observe-only';
@@ -35,7 +35,7 @@ interface Tagged {
 export function mayActFor(
   nodes: readonly (string | undefined)[],
   { clusterTags }: Tagged,
-  { states }: Pick<ClusterSnapshot, 'states'>,
+  { states }: { readonly states: readonly ObservedNodeState[] },
 ): boolean {
   return (
     !isObserveOnly(clusterTags) ||

@@ -42,6 +42,9 @@ const FIRST = { needs: 'fence' } as const;
 
 const SECOND = { needs: 'secondFence' } as const;
 
+/** The options that ask for a fencing. */
+const FENCES = ['fence', 'secondFence', 'watchdog'] as const;
+
 /** Fewer than three members have no quorum after a failure. Pacemaker supports up to 32. */
 const MEMBERS = { least: 3, most: 32 } as const;
 
@@ -50,6 +53,12 @@ const TOKEN_MS = { least: MIN_TOKEN_MS, most: 30_000 } as const;
 
 /** In the order of the help. `passwordFile` is the option `--password-file`, and the key `password-file`. */
 export const ENTRIES = {
+  observeOnly: {
+    kind: 'flag',
+    help: 'only watch and tell; a failed node waits for gnt-ha recover. Needs no fence device, and --fence ends it',
+    end: 'end that',
+    endedBy: FENCES,
+  },
   fence: {
     kind: 'text',
     value: 'agent',
@@ -134,7 +143,7 @@ export const ENTRIES = {
   fencing: {
     kind: 'flag',
     end: 'work without fencing. Then no dead node is marked offline',
-    endedBy: ['fence', 'secondFence', 'watchdog'],
+    endedBy: FENCES,
   },
   members: {
     kind: 'text',
@@ -290,7 +299,9 @@ export function findUnusedEntry(entries: Entries, nodes: readonly string[]): Mis
 
 /** Finds an option that contradicts another one, or that names a node which does not exist. */
 export function findOptionsMistake(given: Entries, nodes: readonly string[]): Mistake | undefined {
-  const both = ENTRY_NAMES.find((name) => given[name] !== undefined && findEnder(name, given) !== undefined);
+  // `--no-observe-only` agrees with the options that end its entry.
+  const isAsked = (name: EntryName): boolean => given[name] === 'help' in ENTRIES[name];
+  const both = ENTRY_NAMES.find((name) => isAsked(name) && findEnder(name, given) !== undefined);
   if (both !== undefined) return mistake(`It contradicts --${keyOf(findEnder(both, given) ?? '')}`, both);
   const unknown = listNodePlaces(given).find(
     ({ key, text }) => text !== '' && resolveName(key, nodes) === undefined,

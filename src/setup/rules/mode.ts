@@ -1,0 +1,85 @@
+// Plans how setup disarms a cluster, so that ganeti-ha only observes, and how it arms it.
+
+import { OBSERVE_ONLY } from '../../cluster/rules/observe-only.ts';
+import { listSome } from '../../env/format.ts';
+import { CANDIDATE_ATTRIBUTE } from '../../pacemaker/attributes.ts';
+import { configuredConnections, configuredResources } from '../../pacemaker/cib.ts';
+import type { XmlElement } from '../../pacemaker/tools.ts';
+import { findOtherAgents } from '../cib.ts';
+import type { Entries } from './entries.ts';
+import type { MembershipStep, SetupFacts } from './facts.ts';
+import { setProperty } from './services.ts';
+
+/** While ganeti-ha only observes, nothing may cut the power of a node. So the devices and the watchdog rest. */
+export function applyMode(entries: Entries, { nodes }: SetupFacts): Entries {
+  if (entries.observeOnly !== true) return entries;
+  const hasWatchdog = nodes.some(({ report }) => report?.sbd.isRunning || report?.watchdogSeconds);
+  return { ...entries, fencing: false, watchdog: hasWatchdog ? false : undefined };
+}
+
+/** Returns why ganeti-ha cannot only observe in this Pacemaker cluster. `entries`: as the file has them. */
+export function findModeObstacle(entries: Entries, present: XmlElement | undefined): string | undefined {
+  if (entries.observeOnly !== true || present === undefined) return undefined;
+  const agents = findOtherAgents(present);
+  if (agents.length > 0)
+    return `This needs the agents as setup configures them. First delete these resources: ${listSome(agents)}`;
+  const connections = configuredConnections(present).map(({ id }) => id);
+  const others = configuredResources(present)
+    .filter(
+      ({ settings: { attributes } }) => attributes.class !== 'stonith' && attributes.provider !== 'ganeti',
+    )
+    .flatMap(({ id }) => (connections.includes(id) ? [] : [id]));
+  return others.length > 0 && entries.fencing !== false
+    ? `This ends the fencing also for ${listSome(others)}. If you want that, add --no-fencing`
+    : undefined;
+}
+
+export const REMOVE_TAG: MembershipStep = {
+  text: `remove the tag ${OBSERVE_ONLY}`,
+  program: 'gnt-cluster',
+  args: ['remove-tags', OBSERVE_ONLY],
+};
+
+interface ModePlan {
+  readonly outline: readonly string[];
+  /** Before all other steps. */
+  readonly first: readonly MembershipStep[];
+  /** After all other steps. */
+  readonly last: readonly MembershipStep[];
+}
+
+export const SAME_MODE: ModePlan = { outline: [], first: [], last: [] };
+
+/**
+ * The tag comes before the fencing ends, and goes after the fencing has begun. Without both, the master role would move
+ * without a proof. So an interrupted setup is safe, too. `hasTag`: now. `wanted`: after `applyMode`.
+ */
+export function planMode(facts: SetupFacts, hasTag: boolean, wanted: Entries): ModePlan {
+  if ((wanted.observeOnly === true) === hasTag) return SAME_MODE;
+  if (!hasTag) {
+    const args = ['add-tags', OBSERVE_ONLY];
+    return {
+      outline: [
+        'let ganeti-ha only observe: it fences, moves and starts nothing until you run gnt-ha recover',
+      ],
+      first: [{ text: `add the tag ${OBSERVE_ONLY}`, program: 'gnt-cluster', args }],
+      last: [],
+    };
+  }
+  // Devices that an administrator has made are in no part of the plan.
+  const fencing = setProperty('switch fencing on', 'stonith-enabled', '--update', 'true');
+  return {
+    outline: ['ARM the cluster: from then on ganeti-ha handles a failure without asking'],
+    first: [],
+    last: [...(wanted.fencing === false ? [] : [fencing]), REMOVE_TAG, ...admitCandidates(facts)],
+  };
+}
+
+/** Their next monitor would do the same, but only after the check. */
+function admitCandidates({ nodes, self }: SetupFacts): readonly MembershipStep[] {
+  return nodes.flatMap(({ name, isCandidate, report }) => {
+    if (!isCandidate || name === self || report === undefined) return [];
+    const args = ['--name', CANDIDATE_ATTRIBUTE, '--update', 'true', '--node', report.hostname];
+    return [{ text: `let ${name} take the master role`, program: 'attrd_updater', args }];
+  });
+}

@@ -1,0 +1,86 @@
+// How setup disarms and arms a cluster: what rests, in which order the tag and the fencing change, and what it refuses.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { parseXml } from '../../../../src/pacemaker/tools.ts';
+import { fencingConfiguration, ROLE_CONFIGURATION, remoteConfiguration } from '../../../../src/setup/cib.ts';
+import { applyMode, findModeObstacle, planMode } from '../../../../src/setup/rules/mode.ts';
+import { describeStep } from '../../../../src/setup/rules/plan.ts';
+import { FIRST_LINE, Site } from '../sites.ts';
+import { facts, SBD } from './hosts.ts';
+
+const THREE = facts({ h1: {}, h2: {}, h3: {} });
+
+describe('observe-only in the file of setup', () => {
+  it('stays in later runs, and keeps the devices for the day on which --fence ends it', async (t) => {
+    const site = new Site(t);
+    const { entries } = await site.setUp(FIRST_LINE);
+    await site.setUp('--observe-only');
+    assert.deepEqual((await site.setUp('--user admin')).entries, { ...entries, observeOnly: true });
+    assert.deepEqual((await site.setUp('--fence ipmilan')).entries, entries);
+  });
+
+  it('contradicts a fence agent on the same line, but its end does not', async (t) => {
+    const site = new Site(t);
+    assert.match(
+      await site.refusal(`--observe-only ${FIRST_LINE}`),
+      /^--observe-only: It contradicts --fence/,
+    );
+    assert.equal((await site.setUp(`--no-observe-only ${FIRST_LINE}`)).entries.observeOnly, undefined);
+  });
+
+  it('switches off the fencing, and a watchdog that runs, whatever the other entries say', () => {
+    const entries = { observeOnly: true, fence: 'ipmilan', watchdog: true };
+    assert.deepEqual(applyMode(entries, THREE), { ...entries, fencing: false, watchdog: undefined });
+    assert.equal(applyMode(entries, facts({ h1: {}, h2: { sbd: SBD } })).watchdog, false);
+    assert.equal(applyMode({ observeOnly: true }, facts({ h1: { watchdogSeconds: 30 } })).watchdog, false);
+  });
+});
+
+describe('the change of the mode', () => {
+  it('sets the tag before anything else, and only once', () => {
+    const { first, last } = planMode(THREE, false, { observeOnly: true });
+    assert.deepEqual([first.map(describeStep), last], [['gnt-cluster add-tags ocf:observe-only'], []]);
+    assert.deepEqual(planMode(THREE, true, { observeOnly: true }), { outline: [], first: [], last: [] });
+  });
+
+  it('removes the tag only when the fencing is on, and then admits the other candidates', () => {
+    const { first, last } = planMode(THREE, true, {});
+    assert.deepEqual(first, []);
+    assert.deepEqual(last.map(describeStep), [
+      'crm_attribute --name stonith-enabled --update true',
+      'gnt-cluster remove-tags ocf:observe-only',
+      'attrd_updater --name ganeti-master-candidate --update true --node h2',
+    ]);
+  });
+
+  it('leaves the fencing off after --no-fencing', () => {
+    assert.doesNotMatch(planMode(THREE, true, { fencing: false }).last.map(describeStep).join(), /stonith/);
+  });
+});
+
+describe('observe-only in a Pacemaker cluster that exists', () => {
+  const find = async (xml: string, entries = {}): Promise<string> =>
+    findModeObstacle({ observeOnly: true, ...entries }, await parseXml(xml)) ?? '';
+  const beside = (primitive: string): string =>
+    ROLE_CONFIGURATION.replace('<resources>', `<resources><primitive class="ocf" ${primitive}/>`);
+
+  it('accepts all that setup has made', async () => {
+    const devices = fencingConfiguration([{ node: 'h1', agent: 'fence_ipmilan', options: {} }]);
+    const remote = remoteConfiguration([{ name: 'h4', address: 'h4' }]);
+    for (const xml of [ROLE_CONFIGURATION, devices, remote]) assert.equal(await find(xml), '');
+  });
+
+  it('takes the fencing from other resources only with --no-fencing', async () => {
+    const xml = beside('id="nfs" provider="heartbeat" type="nfsserver"');
+    assert.match(await find(xml), /also for nfs/);
+    assert.equal(await find(xml, { fencing: false }), '');
+  });
+
+  it('refuses the promotable form', async () => {
+    assert.match(
+      await find(beside('id="role" provider="ganeti" type="ganeti-master-promotable"')),
+      /: role$/,
+    );
+  });
+});
