@@ -18,7 +18,7 @@ const LABS = isVagrant ? 1 : 2;
 const LONG =
   `ok-is-proven incidents away maintenance resyncs broken-mirrors remote upgrades crashes reboots told migrations check
   faulty-node drbd keeps-power bring-back full-mode hooks layouts left-behind mirrors repair-interrupted shunning
-  side-by-side side-by-side-drbd guests strangers watchdog`.split(/\s+/);
+  observe-only side-by-side side-by-side-drbd guests strangers watchdog`.split(/\s+/);
 
 /** These hold a promise in seconds. The load of a second lab would count as the product's time. */
 const ALONE = ['good-words', 'killed-qemu'];

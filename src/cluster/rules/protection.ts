@@ -45,7 +45,7 @@ export function listLoweredProtection(
 
 const FENCING_ON: Problem = {
   code: 'GNH210',
-  text: `Pacemaker would fence a node, although the cluster has the tag ${OBSERVE_ONLY}. Run on the master: gnt-ha setup --observe-only`,
+  text: `Fencing is on, but the cluster has the tag ${OBSERVE_ONLY}. Run on the master: gnt-ha setup --observe-only`,
 };
 
 /** Fencing must be off while ganeti-ha only observes. It may be off if the administrator asks for no proof of a death. */
