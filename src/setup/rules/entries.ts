@@ -297,19 +297,16 @@ export function findUnusedEntry(entries: Entries, nodes: readonly string[]): Mis
   return undefined;
 }
 
-/** Finds an option that contradicts another one, or that names a node which does not exist. */
-export function findOptionsMistake(given: Entries, nodes: readonly string[]): Mistake | undefined {
+/** Finds an option that contradicts another one of the same command line. */
+export function findContradiction(given: Entries): Mistake | undefined {
   // `--no-observe-only` agrees with the options that end its entry.
-  const isAsked = (name: EntryName): boolean => given[name] === 'help' in ENTRIES[name];
-  const both = ENTRY_NAMES.find((name) => isAsked(name) && findEnder(name, given) !== undefined);
-  if (both !== undefined) return mistake(`It contradicts --${keyOf(findEnder(both, given) ?? '')}`, both);
-  const unknown = listNodePlaces(given).find(
-    ({ key, text }) => text !== '' && resolveName(key, nodes) === undefined,
-  );
-  return unknown && mistake(`"${unknown.key}" is not exactly one node. See: gnt-node list`, unknown.entry);
+  const isAsked = (entry: EntryName): boolean => given[entry] === 'help' in ENTRIES[entry];
+  const name = ENTRY_NAMES.find((entry) => isAsked(entry) && findEnder(entry, given));
+  return name && mistake(`It contradicts --${keyOf(findEnder(name, given) ?? '')}`, name);
 }
 
-function findEnder(name: EntryName, given: Entries): string | undefined {
+/** Returns the option of this command line that ends the entry. */
+export function findEnder(name: EntryName, given: Entries): string | undefined {
   const { endedBy = [] }: Entry = ENTRIES[name];
   return endedBy.find((other) => given[other as EntryName]);
 }

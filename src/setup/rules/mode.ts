@@ -6,20 +6,27 @@ import { CANDIDATE_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import { configuredConnections, configuredResources } from '../../pacemaker/cib.ts';
 import type { XmlElement } from '../../pacemaker/tools.ts';
 import { findOtherAgents } from '../cib.ts';
-import type { Entries } from './entries.ts';
+import { type Entries, findEnder } from './entries.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
 import { setProperty } from './services.ts';
 
-/** While ganeti-ha only observes, nothing may cut the power of a node. So the devices and the watchdog rest. */
-export function applyMode(entries: Entries, { nodes }: SetupFacts): Entries {
-  if (entries.observeOnly !== true) return entries;
+/** `isObserving`: before this run. */
+export type ModeFacts = SetupFacts & { readonly isObserving: boolean };
+
+/**
+ * While ganeti-ha only observes, the devices and the watchdog rest. A file without the entry leaves the mode as it is:
+ * a configuration tool must not arm a cluster that a person has disarmed. `given`: the options of this run.
+ */
+export function applyMode(entries: Entries, given: Entries, { nodes, isObserving }: ModeFacts): Entries {
+  const observeOnly = entries.observeOnly ?? (isObserving && findEnder('observeOnly', given) === undefined);
+  if (!observeOnly) return entries;
   const hasWatchdog = nodes.some(({ report }) => report?.sbd.isRunning || report?.watchdogSeconds);
-  return { ...entries, fencing: false, watchdog: hasWatchdog ? false : undefined };
+  return { ...entries, observeOnly, fencing: false, watchdog: hasWatchdog ? false : undefined };
 }
 
 /** Returns why ganeti-ha cannot only observe in this Pacemaker cluster. `entries`: as the file has them. */
 export function findModeObstacle(entries: Entries, present: XmlElement | undefined): string | undefined {
-  if (entries.observeOnly !== true || present === undefined) return undefined;
+  if (present === undefined) return undefined;
   const agents = findOtherAgents(present);
   if (agents.length > 0)
     return `This needs the agents as setup configures them. First delete these resources: ${listSome(agents)}`;
@@ -52,11 +59,11 @@ export const SAME_MODE: ModePlan = { outline: [], first: [], last: [] };
 
 /**
  * The tag comes before the fencing ends, and goes after the fencing has begun. Without both, the master role would move
- * without a proof. So an interrupted setup is safe, too. `hasTag`: now. `wanted`: after `applyMode`.
+ * without a proof. So an interrupted setup is safe, too.  `wanted`: after `applyMode`.
  */
-export function planMode(facts: SetupFacts, hasTag: boolean, wanted: Entries): ModePlan {
-  if ((wanted.observeOnly === true) === hasTag) return SAME_MODE;
-  if (!hasTag) {
+export function planMode(facts: ModeFacts, wanted: Entries): ModePlan {
+  if ((wanted.observeOnly === true) === facts.isObserving) return SAME_MODE;
+  if (!facts.isObserving) {
     const args = ['add-tags', OBSERVE_ONLY];
     return {
       outline: [

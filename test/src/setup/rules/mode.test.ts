@@ -9,7 +9,9 @@ import { describeStep } from '../../../../src/setup/rules/plan.ts';
 import { FIRST_LINE, Site } from '../sites.ts';
 import { facts, SBD } from './hosts.ts';
 
-const THREE = facts({ h1: {}, h2: {}, h3: {} });
+const ARMED = { ...facts({ h1: {}, h2: {}, h3: {} }), isObserving: false };
+
+const OBSERVING = { ...ARMED, isObserving: true };
 
 describe('observe-only in the file of setup', () => {
   it('stays in later runs, and keeps the devices for the day on which --fence ends it', async (t) => {
@@ -31,21 +33,35 @@ describe('observe-only in the file of setup', () => {
 
   it('switches off the fencing, and a watchdog that runs, whatever the other entries say', () => {
     const entries = { observeOnly: true, fence: 'ipmilan', watchdog: true };
-    assert.deepEqual(applyMode(entries, THREE), { ...entries, fencing: false, watchdog: undefined });
-    assert.equal(applyMode(entries, facts({ h1: {}, h2: { sbd: SBD } })).watchdog, false);
-    assert.equal(applyMode({ observeOnly: true }, facts({ h1: { watchdogSeconds: 30 } })).watchdog, false);
+    assert.deepEqual(applyMode(entries, {}, ARMED), { ...entries, fencing: false, watchdog: undefined });
+    assert.equal(
+      applyMode(entries, {}, { ...ARMED, ...facts({ h1: {}, h2: { sbd: SBD } }) }).watchdog,
+      false,
+    );
+    assert.equal(
+      applyMode({}, {}, { ...OBSERVING, ...facts({ h1: { watchdogSeconds: 30 } }) }).watchdog,
+      false,
+    );
+  });
+
+  it('ends only by false or by an option, and not by a file that lacks it', () => {
+    const devices = { fence: 'ipmilan' };
+    assert.equal(applyMode(devices, {}, OBSERVING).observeOnly, true);
+    assert.deepEqual(applyMode(devices, {}, ARMED), devices);
+    assert.deepEqual(applyMode(devices, devices, OBSERVING), devices);
+    assert.equal(applyMode({ ...devices, observeOnly: false }, {}, OBSERVING).fencing, undefined);
   });
 });
 
 describe('the change of the mode', () => {
   it('sets the tag before anything else, and only once', () => {
-    const { first, last } = planMode(THREE, false, { observeOnly: true });
+    const { first, last } = planMode(ARMED, { observeOnly: true });
     assert.deepEqual([first.map(describeStep), last], [['gnt-cluster add-tags ocf:observe-only'], []]);
-    assert.deepEqual(planMode(THREE, true, { observeOnly: true }), { outline: [], first: [], last: [] });
+    assert.deepEqual(planMode(OBSERVING, { observeOnly: true }), { outline: [], first: [], last: [] });
   });
 
   it('removes the tag only when the fencing is on, and then admits the other candidates', () => {
-    const { first, last } = planMode(THREE, true, {});
+    const { first, last } = planMode(OBSERVING, {});
     assert.deepEqual(first, []);
     assert.deepEqual(last.map(describeStep), [
       'crm_attribute --name stonith-enabled --update true',
@@ -55,13 +71,13 @@ describe('the change of the mode', () => {
   });
 
   it('leaves the fencing off after --no-fencing', () => {
-    assert.doesNotMatch(planMode(THREE, true, { fencing: false }).last.map(describeStep).join(), /stonith/);
+    assert.doesNotMatch(planMode(OBSERVING, { fencing: false }).last.map(describeStep).join(), /stonith/);
   });
 });
 
 describe('observe-only in a Pacemaker cluster that exists', () => {
   const find = async (xml: string, entries = {}): Promise<string> =>
-    findModeObstacle({ observeOnly: true, ...entries }, await parseXml(xml)) ?? '';
+    findModeObstacle(entries, await parseXml(xml)) ?? '';
   const beside = (primitive: string): string =>
     ROLE_CONFIGURATION.replace('<resources>', `<resources><primitive class="ocf" ${primitive}/>`);
 
