@@ -2,6 +2,7 @@
 
 import { Command } from 'commander';
 import type { CommandIo, Env } from '../env/env.ts';
+import { readGuestConfig } from '../ganeti/guest-config.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { type ClusterView, viewCluster } from '../health/observe.ts';
@@ -76,10 +77,13 @@ async function beginAndFollow(recovery: Recovery, view: ClusterView): Promise<nu
     return 1;
   }
   io.print('The recovery goes on even if you end this command.\n');
+  const config = readGuestConfig(env);
+  const primaries =
+    config.kind === 'known' ? nodes.flatMap((node) => config.nodes.get(node)?.primaries ?? []) : [];
   const told = new Set<string>();
   let changedMs = env.clock.monotonic();
   while (env.clock.monotonic() - changedMs < MAX_IDLE_MS) {
-    const { done, code } = observeProgress(env, nodes, view);
+    const { done, code } = observeProgress(env, { nodes, primaries }, view);
     for (const line of done.filter((text) => !told.has(text))) {
       io.print(`${line}\n`);
       told.add(line);
@@ -104,8 +108,14 @@ interface Progress {
   readonly code?: number;
 }
 
+/** `primaries`: the instances that were on these nodes when the command began. */
+interface Lost {
+  readonly nodes: readonly string[];
+  readonly primaries: readonly string[];
+}
+
 /** Reads only files of this host: ssconf, and the record of the failure that the master sends to each candidate. */
-function observeProgress(env: Env, nodes: readonly string[], { snapshot, me }: ClusterView): Progress {
+function observeProgress(env: Env, { nodes, primaries }: Lost, { snapshot, me }: ClusterView): Progress {
   const read = readSsconf(env.files);
   if (read.kind !== 'ok') return { done: [] };
   const { masterNode, masterCandidates, offlineNodes } = read.ssconf;
@@ -124,9 +134,13 @@ function observeProgress(env: Env, nodes: readonly string[], { snapshot, me }: C
   const see = `run on ${masterNode}: gnt-ha status`;
   if (records.length < nodes.length)
     return { done: [...done, `To see the instances come back, ${see}`], code: NOT_KNOWN };
-  const hit = [...new Set(records)].flatMap(({ instances }) => instances ?? []);
+  // A record may also follow the failure of another node. Scenario: `recover-does-not-wait-for-another-dead-node`.
+  const hit = [...new Set(records)]
+    .flatMap(({ instances }) => instances ?? [])
+    .filter(({ instance, from }) => nodes.includes(from) || primaries.includes(instance));
   const started = hit.flatMap(({ instance, to }) => (to === null ? [] : [`${instance} runs on ${to}.`]));
-  if (records.some(({ endedMs }) => endedMs === null)) return { done: [...done, ...started] };
+  const areAllBack = hit.length > 0 && started.length === hit.length;
+  if (!areAllBack && records.some(({ endedMs }) => endedMs === null)) return { done: [...done, ...started] };
   const left = hit.flatMap(({ instance, to }) =>
     to === null ? [`${instance} was NOT started. For the reason, ${see}`] : [],
   );

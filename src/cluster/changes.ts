@@ -5,6 +5,7 @@ import { UNCHANGED_FILE } from '../env/paths.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
 import type { Problem } from '../ocf/result.ts';
 import { cibIdentity, hasRingChangedWithin, ringIdentity } from '../pacemaker/membership.ts';
+import { areKnownProblems } from '../state/problems.ts';
 import { isNumber, isText, readStateFile } from '../state/state-file.ts';
 import { isObserveOnly } from './rules/observe-only.ts';
 
@@ -34,7 +35,7 @@ export function unresolvedProblems(env: Env): readonly Problem[] | undefined {
     ring: isText,
     cib: isText,
     until: isNumber,
-    problems: Array.isArray,
+    problems: areKnownProblems,
   });
   if (
     lastPass === undefined ||

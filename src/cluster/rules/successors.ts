@@ -27,6 +27,9 @@ interface Obstacle {
 type SsconfFacts = Pick<Ssconf, 'nodeList' | 'masterNode' | 'masterCandidates' | 'offlineNodes'> &
   Partial<Pick<Ssconf, 'clusterTags'>>;
 
+/** crm_mon names the ban by its rule. These are the ids that setup, pcs and crmsh give to the documented one. */
+const CANDIDATE_RULE = / (?:location-ganeti-master|master-on-candidates)-rule$/;
+
 /** Returns undefined if Pacemaker did not answer, or has no resource for the master role. */
 export function successorsOf(
   ssconf: SsconfFacts,
@@ -38,7 +41,7 @@ export function successorsOf(
   const { maintenanceMode, nodes } = answer.state;
   // While ganeti-ha only observes, it keeps the role from all other nodes by this rule. `gnt-ha recover` ends that.
   const isOwnBan = ({ why }: Ban): boolean =>
-    isObserveOnly(ssconf.clusterTags ?? []) && why.endsWith(' location-ganeti-master');
+    isObserveOnly(ssconf.clusterTags ?? []) && CANDIDATE_RULE.test(why);
   const allowed = { ...placement, bans: placement.bans.filter((ban) => !isOwnBan(ban)) };
   // A remote node never takes the role, and no remedy changes that.
   const others = ssconf.nodeList.filter(

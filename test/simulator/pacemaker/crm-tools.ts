@@ -51,20 +51,22 @@ function crmMonResourcesXml({ nodes }: Partition, configuration: Configuration):
 ${clone('ganeti-node-clone', false, clones)}
 ${isPromotable ? clone('ganeti-master-clone', true, masters) : masters.join('\n')}
   </resources>
-${failuresXml([...nodes.values()], configuration)}${bansXml(configuration)}  <status code="0" message="OK"/>
+${failuresXml([...nodes.values()], configuration)}${bansXml([...nodes.values()], configuration)}  <status code="0" message="OK"/>
 </pacemaker-result>
 `;
 }
 
-/** The location rule on `ganeti-master-candidate` is left out, because that attribute tells the same. */
-function bansXml({ rules }: Configuration): string {
-  const lines = rules
+/** The ban of the location rule on `ganeti-master-candidate` has the id of that rule (seen with 3.0.0). */
+function bansXml(nodes: readonly NodeStatus[], { rules }: Configuration): string {
+  const banXml = (id: string, resource: string, node: string): string =>
+    `    <ban id="${id}" resource="${resource}" node="${node}" weight="-1000000" promoted-only="false"/>\n`;
+  const byHand = rules
     .filter(({ score }) => score === 'ban')
-    .map(
-      ({ resource, node }) =>
-        `    <ban id="cli-ban-${resource}-on-${node}" resource="${resource}" node="${node}" weight="-1000000" promoted-only="false"/>\n`,
-    );
-  return `  <bans>\n${lines.join('')}  </bans>\n`;
+    .map(({ resource, node }) => banXml(`cli-ban-${resource}-on-${node}`, resource, node));
+  const byRule = nodes
+    .filter(({ member }) => member.attributes.get('ganeti-master-candidate') === 'false')
+    .map(({ member }) => banXml('location-ganeti-master-rule', 'ganeti-master', member.name));
+  return `  <bans>\n${[...byHand, ...byRule].join('')}  </bans>\n`;
 }
 
 function failuresXml(nodes: readonly NodeStatus[], { migrationThreshold }: Configuration): string {
