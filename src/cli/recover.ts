@@ -10,10 +10,12 @@ import { NOT_SET_UP } from '../health/rules/health.ts';
 import {
   beginRecovery,
   checkRecovery,
+  gainQuorum,
   listUnconfirmed,
   NOTHING_DONE,
   type Recovery,
 } from '../maintenance/recover.ts';
+import { confirmPowerOff } from '../pacemaker/fencing.ts';
 import { readLogbook } from '../report/logbook.ts';
 import type { FailureRecord } from '../report/records.ts';
 import { type Subcommand, USAGE_ERROR } from './shared.ts';
@@ -48,6 +50,8 @@ async function recover(env: Env, typed: readonly string[], options: Options, io:
   if (view.kind !== 'seen' || !view.isSetUp)
     return refuse(`${view.kind === 'seen' ? NOT_SET_UP.text : view.text}\n`);
   const { nodeList } = view.snapshot.ssconf;
+  const stranger = view.snapshot.cluster.names.notGanetis.find((name) => name === typed.join());
+  if (stranger !== undefined) return await confirmStranger(env, stranger, view, { ...options, ...io });
   const wrong = typed.find((name) => resolveName(name, nodeList) === undefined);
   if (wrong !== undefined) return refuse(`The node name "${wrong}" is unknown or ambiguous. `, USAGE_ERROR);
   const nodes = [...new Set(typed.flatMap((name) => resolveName(name, nodeList) ?? []))];
@@ -66,16 +70,45 @@ async function recover(env: Env, typed: readonly string[], options: Options, io:
   return await recover(env, typed, { yes: true }, io);
 }
 
+/** Pacemaker also waits for the fencing of a node that Ganeti has removed. It has nothing to recover. */
+async function confirmStranger(
+  env: Env,
+  name: string,
+  {
+    snapshot: {
+      cluster: { answer },
+    },
+  }: ClusterView,
+  { dryRun, yes, confirm, print, warn }: Options & CommandIo,
+): Promise<number> {
+  const isGone =
+    answer.kind === 'ok' &&
+    answer.state.quorum &&
+    answer.state.nodes.some((node) => node.name === name && !node.online && !node.pending);
+  const question = `${name} is no node of Ganeti, so it is not asked. Have you made sure that it is off?`;
+  if (!isGone || dryRun === true || (yes !== true && !(await confirm(question)))) {
+    warn(`${isGone ? '' : `${name} is up, or this node has no quorum. `}${NOTHING_DONE}`);
+    return isGone && dryRun === true ? 0 : 1;
+  }
+  const confirmed = await confirmPowerOff(env, name);
+  if (confirmed.kind === 'failed') warn(`${confirmed.message}\n`);
+  else print(`${name} counts as fenced, by your word.\n`);
+  return confirmed.kind === 'done' ? 0 : 1;
+}
+
 const WARNING = `Nothing answers. That is no proof: a node without a network still runs its guests.
 If it is on, they will run twice, and destroy their data. A mirror has the data from when its connection ended.`;
 
 async function beginAndFollow(recovery: Recovery, view: ClusterView): Promise<number> {
   const { env, io, nodes } = recovery;
-  const begun = await beginRecovery(recovery, view);
+  const { answer } = view.snapshot.cluster;
+  const hasQuorum = answer.kind === 'ok' && answer.state.quorum;
+  const begun = hasQuorum ? await beginRecovery(recovery, view) : await gainQuorum(recovery);
   if (begun.kind === 'failed') {
     io.warn(`${begun.message}. To try again, run the same command.\n`);
     return 1;
   }
+  if (!hasQuorum) return await recover(env, nodes, { yes: true }, io);
   io.print('The recovery goes on even if you end this command.\n');
   const config = readGuestConfig(env);
   const primaries =

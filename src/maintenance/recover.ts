@@ -3,17 +3,18 @@
 import { findNodeState, nodesWithState } from '../cluster/rules/snapshot.ts';
 import { without } from '../cluster/rules/votes.ts';
 import { WRITE_TIMEOUT_MS } from '../cluster/stored-overrides.ts';
-import type { Attempt } from '../env/attempt.ts';
-import { DONE } from '../env/attempt.ts';
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
 import type { ClusterView } from '../health/observe.ts';
 import { DRAIN_FLAG } from '../master/queue-drain.ts';
-import { setProperty } from '../pacemaker/cib.ts';
+import { queryPlacement, setProperty } from '../pacemaker/cib.ts';
 import { forgetFailedStarts } from '../pacemaker/cleanup.ts';
+import { readCorosyncConf } from '../pacemaker/corosync-conf.ts';
 import { confirmPowerOff } from '../pacemaker/fencing.ts';
 import { formatHold, holdProperty } from '../pacemaker/holds.ts';
+import { stopWaitingForSecondNode } from '../pacemaker/quorum.ts';
 import { listRecoveryObstacles } from './rules/recover.ts';
 import { listSignsOfLife, type Sign } from './signs-of-life.ts';
 
@@ -33,7 +34,9 @@ export function listUnconfirmed(nodes: readonly string[], { snapshot }: ClusterV
 export async function checkRecovery(recovery: Recovery, view: ClusterView): Promise<boolean> {
   const { env, io, nodes } = recovery;
   const isQueueDrained = env.files.stat(DRAIN_FLAG).kind === 'file';
-  const obstacles = listRecoveryObstacles(nodes, { ...view, isQueueDrained });
+  const corosync = readCorosyncConf(env);
+  const isTwoNode = corosync.kind === 'known' && corosync.conf.twoNode;
+  const obstacles = listRecoveryObstacles(nodes, { ...view, isQueueDrained, isTwoNode });
   for (const text of obstacles) io.warn(`${text}\n`);
   if (obstacles.length > 0) return false;
   // After the confirmation this host may refuse its own connections to the node. The agents ask it again.
@@ -62,15 +65,15 @@ async function isSilent(
       await env.clock.sleep(POLL_MS);
       continue;
     }
-    if (found.length > 0) io.warn(describeSigns(node, pacemakerNameOf(snapshot.cluster.names, node), found));
+    if (found.length > 0) io.warn(describeSigns(node, found));
     else for (const { text } of signs) io.warn(`Not checked: ${text}\n`);
     return found.length === 0;
   }
 }
 
-function describeSigns(node: string, name: string | undefined, signs: readonly Sign[]): string {
+function describeSigns(node: string, signs: readonly Sign[]): string {
   const lines = signs.map(({ text }) => `  ${text}\n`).join('');
-  const stranger = `Only if it is off, and another machine gives these answers: stonith_admin --confirm ${name}`;
+  const stranger = 'If it is off, and another machine gives these answers, see observe-only.md';
   return `${node} seems to be on:\n${lines}Cut its power, and run this command again. ${stranger}\n`;
 }
 
@@ -88,6 +91,25 @@ async function askMaster({ env, io, nodes }: Recovery, { snapshot }: ClusterView
 }
 
 export const NOTHING_DONE = 'Nothing was changed.\n';
+
+const AGENT_MS = 90_000;
+
+/**
+ * For one of two nodes that has booted alone. Waits for the agent, which trusts no confirmation from before its start.
+ * Scenario: `recover-lets-one-of-two-nodes-go-on-that-has-booted-alone`.
+ */
+export async function gainQuorum({ env, io }: Recovery): Promise<Attempt> {
+  const alone = await stopWaitingForSecondNode(env);
+  if (alone.kind === 'failed') return alone;
+  io.print('Corosync goes on with this node alone.\n');
+  const endMs = env.clock.monotonic() + AGENT_MS;
+  while (env.clock.monotonic() < endMs) {
+    await env.clock.sleep(POLL_MS);
+    const { instances = [] } = (await queryPlacement(env, WRITE_TIMEOUT_MS)) ?? {};
+    if (instances.some(({ type, role }) => type === 'ganeti-node' && role === 'Started')) return DONE;
+  }
+  return failure('Pacemaker has not started ganeti-node. See: gnt-ha status');
+}
 
 /** Each step may be repeated. From the first confirmation on, the recovery goes on without this command. */
 export async function beginRecovery({ env, io, nodes }: Recovery, view: ClusterView): Promise<Attempt> {

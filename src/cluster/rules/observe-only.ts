@@ -47,3 +47,6 @@ export function mayActFor(
 export function adviseRecovery(node: string): string {
   return `If ${node} is off and stays off, run on another node: gnt-ha recover ${node}`;
 }
+
+/** The refusal of a command that would have to move the master role. */
+export const ROLE_STAYS = `${ONLY_OBSERVES}, so it moves no master role. Run on the next master: gnt-cluster master-failover`;

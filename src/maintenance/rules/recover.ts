@@ -20,6 +20,8 @@ export interface RecoveryFacts {
   readonly daemonSetting: 'on' | 'off';
   /** Also known without a master: each candidate has that flag. */
   readonly isQueueDrained: boolean;
+  /** Corosync has `two_node`. Then a node lacks the quorum only while it waits for the other one after its start. */
+  readonly isTwoNode: boolean;
 }
 
 /** Returns all that would stop the recovery of these nodes, each with its remedy. `nodes`: Ganeti's names. */
@@ -27,7 +29,7 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
   const { snapshot, daemonSetting, isQueueDrained } = facts;
   const { answer } = snapshot.cluster;
   if (answer.kind === 'unavailable') return [describeSilentPacemaker(answer.message).text];
-  if (!answer.state.quorum)
+  if (!answer.state.quorum && !facts.isTwoNode)
     return [
       'This node has no quorum, so it may be the one that is cut off. Run this on another node, or bring nodes back',
     ];
@@ -41,7 +43,8 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
       code === 'GNH415' ? [text] : [],
     ),
   ];
-  return ofCluster.length > 0 ? ofCluster : listLaterObstacles(nodes, facts);
+  // Without quorum no agent runs, so their rules cannot be asked yet.
+  return ofCluster.length > 0 || !answer.state.quorum ? ofCluster : listLaterObstacles(nodes, facts);
 }
 
 function findNodeObstacle(node: string, { cluster }: Snapshot): string | undefined {

@@ -134,6 +134,7 @@ export function describeBlocked(
   cluster: Pick<ClusterSnapshot, 'names' | 'evidence' | 'answer'>,
 ): Problem {
   const byHand = rule === 'evidence' ? describeFencingByHand(node, cluster) : '';
+
   const isSimulated = cluster.evidence.get(node)?.some(({ source }) => source === 'simulation') === true;
   const remedy = rule === 'fencing' && isHeldByPause(node, cluster) ? 'pause' : rule;
   return {
@@ -160,7 +161,7 @@ function describeFencingByHand(
   const name = pacemakerNameOf(names, node);
   const events = answer.kind === 'ok' && answer.state.stonithEnabled ? answer.state.fenceEvents : [];
   return events.some(({ target, status }) => target === name && status === 'failed')
-    ? `${adviseFencingByHand(name ?? node)}. `
+    ? `${adviseFencingByHand(node)}. `
     : '';
 }
 
@@ -199,7 +200,7 @@ function remedyOf(rule: OfflineBlocker, node: string, names: NameMap): string {
   switch (rule) {
     case 'evidence':
     case 'fencing':
-      return `Check its fencing: pcs stonith history show ${pacemakerNameOf(names, node) ?? node}`;
+      return `Check its fencing: gnt-ha why ${node}`;
     case 'limit':
     case 'cooldown':
     case 'candidates':
@@ -209,7 +210,7 @@ function remedyOf(rule: OfflineBlocker, node: string, names: NameMap): string {
     case 'pause-unknown':
       return 'Check: gnt-ha status';
     case 'no-quorum':
-      return 'Bring nodes back; see: crm_mon -1';
+      return 'Bring nodes back; see: gnt-ha status';
     case 'name':
       return nameRemedy(names, node);
     case 'answers':

@@ -19,10 +19,10 @@ import {
 import type { XmlElement } from '../../pacemaker/tools.ts';
 import { deviceId, hasFenceDevices, readOwnDevices } from '../cib.ts';
 import type { Copies } from './copies.ts';
-import { planConf } from './corosync.ts';
+import { isOwnConf, planConf } from './corosync.ts';
 import { type Entries, findKey, type Mistake, mistake, type Pairs, type Place } from './entries.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
-import { isCalled } from './remote.ts';
+import { isCalled, isRemoteNow } from './remote.ts';
 import { hasQuorumDevice } from './watchdog.ts';
 
 export type DevicePlan = { readonly kind: 'planned'; readonly devices: readonly FenceDevice[] } | Mistake;
@@ -267,7 +267,11 @@ export function deriveDevices(
   const ownDevices = readOwnDevices(present);
   const devices: FenceDevice[] = [];
   for (const { name, hostname } of listOnline(facts)) {
-    const device = deviceFor(ownDevices, hostname) ?? described.find(({ node }) => node === hostname);
+    const [kept, wanted] = [deviceFor(ownDevices, hostname), described.find(({ node }) => node === hostname)];
+    // A new machine under an old name may have another BMC. The old address could switch off the wrong machine.
+    const isReplaced = ownDevices.some(({ node }) => node === hostname) && isNewMachine(facts, name);
+    const differs = wanted !== undefined && compareDevice(wanted, present, []).isChanged;
+    const device = isReplaced && differs ? wanted : (kept ?? wanted);
     if (device === undefined)
       return failure(`The fence device of ${name} is not known. Run: gnt-ha setup --bmc ${name}=ADDRESS`);
     const delay = headStart(facts, name, present);
@@ -275,6 +279,12 @@ export function deriveDevices(
       devices.push({ ...device, options: { ...delay, ...device.options } });
   }
   return { kind: 'planned', devices };
+}
+
+function isNewMachine(facts: SetupFacts, name: string): boolean {
+  return facts.nodes.some(
+    (node) => node.name === name && !isOwnConf(node.report?.corosyncConf) && !isRemoteNow(facts, node),
+  );
 }
 
 /**

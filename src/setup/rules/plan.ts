@@ -132,13 +132,13 @@ export function planMembership(facts: SetupFacts): Membership {
 /** Setup changes nothing below Pacemaker in a cluster that an administrator has made. */
 function planForeignCluster({ tokenMs, watchdog, qdevice, maxMembers }: SetupFacts): Membership {
   const options = [
-    [tokenMs, 'token', 'pcs cluster config update totem token=MS'],
-    [watchdog, 'watchdog', 'pcs stonith sbd'],
-    [qdevice, 'qdevice', 'pcs quorum device'],
-    [maxMembers === DEFAULT_MEMBERS ? undefined : maxMembers, 'members', 'pcs cluster node add-remote'],
+    [tokenMs, 'token'],
+    [watchdog, 'watchdog'],
+    [qdevice, 'qdevice'],
+    [maxMembers === DEFAULT_MEMBERS ? undefined : maxMembers, 'members'],
   ] as const;
-  const [, entry, command] = options.find(([value]) => value !== undefined) ?? [];
-  const text = `gnt-ha setup has not made this cluster, so --${entry} cannot be used. Run: ${command}`;
+  const [, entry] = options.find(([value]) => value !== undefined) ?? [];
+  const text = `gnt-ha setup has not made this cluster, so --${entry} cannot be used. Set that with the tool that made the cluster`;
   return entry === undefined ? { kind: 'planned', steps: [], remote: [] } : { kind: 'refused', text, entry };
 }
 
@@ -163,7 +163,7 @@ function findQuorumRisk(
   const isVoting = running.every(({ report }) => report?.qdevice.isConnected);
   if (2 * (running.length + Number(isVoting)) > count + Number(hasQuorumDevice(conf))) return undefined;
   return hasQuorumDevice(conf) && !isVoting
-    ? 'The quorum device does not vote, so the cluster would lose quorum. See: corosync-qdevice-tool -s'
+    ? 'The quorum device does not vote, so the cluster would lose quorum. See: systemctl status corosync-qdevice'
     : TOO_MANY_NEW;
 }
 
@@ -198,7 +198,7 @@ export function findObstacle(facts: SetupFacts): string | undefined {
   const names = missing.map(({ name }) => name).join(', ');
   return missing.length === 0
     ? undefined
-    : `${foreign.name} is in a Pacemaker cluster without ${names}. Add the missing nodes: pcs cluster node add NODE`;
+    : `${foreign.name} is in a Pacemaker cluster without ${names}. Add the missing nodes with the tool that made that cluster`;
 }
 
 /** Our own file may be changed. So may the cluster of one node that has no resources. */

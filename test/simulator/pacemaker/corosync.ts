@@ -135,6 +135,14 @@ export class SimCorosync implements Corosync {
     });
   }
 
+  /** `quorum.cancel_wait_for_all`. The real one keeps its ring, and only recounts the votes. */
+  cancelWaitForAll(host: SimHost): void {
+    const component = this.#components().find((daemons) => daemons.some((daemon) => daemon.host === host));
+    if (component === undefined || component.some(({ allSeen }) => allSeen)) return;
+    for (const daemon of component) daemon.allSeen = true;
+    this.#form(component);
+  }
+
   #runningOf(hosts: readonly SimHost[]): readonly Daemon[] {
     return hosts.flatMap((host) => this.#byHost.get(host) ?? []).filter(isUp);
   }

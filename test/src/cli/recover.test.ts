@@ -119,6 +119,17 @@ describe('gnt-ha recover', () => {
     assert.deepEqual([code, count(cluster, 'confirmed by an administrator')], [0, 0]);
   });
 
+  it('takes the word for a node that Ganeti has removed, but not while that node is a member', async () => {
+    const forget = ({ world }: SimCluster): void => {
+      hostOf(world, 'h2').disk.write('/var/lib/ganeti/ssconf_node_list', 'h1.lab.test\nh2.lab.test\n');
+    };
+    await assertRefused(await afterLoss(forget), /h3 is up/);
+    const cluster = await afterLoss(powerOff);
+    forget(cluster);
+    const { code, text } = await recover(cluster);
+    assert.deepEqual([code, text], [0, 'h3 counts as fenced, by your word.\n']);
+  });
+
   it('does not call it a success on a node that cannot see the instances', async () => {
     const cluster = await afterLoss(powerOff, { candidates: ['h1', 'h3'], not_master_capable: ['h2'] });
     const { code, text } = await recover(cluster);

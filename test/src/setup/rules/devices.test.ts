@@ -8,7 +8,7 @@ import { parseXml } from '../../../../src/pacemaker/tools.ts';
 import { fencingConfiguration } from '../../../../src/setup/cib.ts';
 import { compareDevice, deriveDevices, planDevices } from '../../../../src/setup/rules/devices.ts';
 import type { Entries, Pairs } from '../../../../src/setup/rules/entries.ts';
-import { facts } from './hosts.ts';
+import { facts, planned } from './hosts.ts';
 
 const TWO = facts({ h1: {}, h2: {} });
 
@@ -92,6 +92,18 @@ it('a hook takes the device of a new node from the file, and changes no other', 
   );
   assert.deepEqual(devicesOf(deriveDevices(three, present, described)), described.slice(2));
   assert.equal(deriveDevices(three, present).kind, 'failed');
+});
+
+it('a hook gives a new machine under an old name the address from the file, but no member', async () => {
+  const present = await parseXml(fencingConfiguration(devicesOf(planDevices(told(REDFISH), TWO, undefined))));
+  const replaced = facts({ h1: { corosyncConf: planned(TWO).conf }, h2: {} });
+  const described = devicesOf(
+    planDevices(told({ ...REDFISH, bmc: { h1: 'new1', h2: 'new2' } }), replaced, present),
+  );
+  assert.deepEqual(
+    devicesOf(deriveDevices(replaced, present, described)).map(({ options }) => options.ip),
+    ['new2'],
+  );
 });
 
 describe('a device that Pacemaker has', () => {
