@@ -141,7 +141,11 @@ function findPlacementObstacle(
 function remedyFor(unable: readonly Obstacle[], deadMaster: string | undefined): string {
   const findFirst = (wanted: Obstacle['kind']): Obstacle | undefined =>
     unable.find(({ kind }) => kind === wanted);
-  if ((findFirst('banned') ?? findFirst('failed')) !== undefined) return RUN_CLEANUP;
+  // A node that has banned itself ends that itself.
+  const isHeldBack = unable.some(
+    ({ kind, why }) => kind === 'failed' || (kind === 'banned' && !CANDIDATE_RULE.test(why)),
+  );
+  if (isHeldBack) return RUN_CLEANUP;
   const nonCandidate = findFirst('no-candidate');
   if (nonCandidate === undefined) return 'See: gnt-ha explain GNH347';
   // Only master candidates have Ganeti's configuration, and only a running master can add candidates.
