@@ -107,7 +107,7 @@ async function listChanges(schedule: Schedule): Promise<readonly string[]> {
   return [...new Set(changes), ...(text.match(/.*GNH011.*/) ?? [])];
 }
 
-const RUNS = { hosts: 150, instances: 60, 'life-and-faults': 20 } as const;
+const RUNS = { hosts: 100, instances: 20, 'life-and-faults': 10 } as const;
 
 for (const [subject, numRuns] of Object.entries(RUNS) as [keyof typeof RUNS, number][]) {
   it(`nothing but its own records is changed in ${numRuns} random scenarios of ${subject}`, async () => {

@@ -53,10 +53,10 @@ function show(t: TestContext, text: string): string {
   return text;
 }
 
-/** Returns all that the command prints, and its exit code as the last line. */
-async function run(t: TestContext, host: string, line: string): Promise<string> {
-  const { stdout } = await lab.exec(host, `${line} 2>&1; echo "exit $?"`, { timeoutMs: 300_000 });
-  return show(t, stdout);
+/** `wanted`: of all that the command prints, with its exit code as the last line. Another text ends no step. */
+async function run(t: TestContext, host: string, line: string, wanted: RegExp): Promise<void> {
+  const { stdout } = await lab.exec(host, `${line} 2>&1; echo "exit $?"`, { timeoutMs: 200_000 });
+  await t.test(`on ${host}: ${line}`, (t) => assert.match(show(t, stdout), wanted));
 }
 
 /** Waits for a message from one of these hosts. */
@@ -104,13 +104,12 @@ async function waitForMembers(host: string, members: string): Promise<void> {
 }
 
 step('setup needs no BMC to observe, and a second run changes nothing', async (t) => {
-  const [output] = await Promise.all([
-    run(t, 'h1', 'gnt-ha setup --observe-only --autorepair failover --yes'),
+  await Promise.all([
+    run(t, 'h1', 'gnt-ha setup --observe-only --autorepair failover --yes', /Done\. .*\nexit 0\n$/),
     placeGuests(lab, { db: ['third', 'second'], shop: 'master' }),
   ]);
   client = listenToGuests(lab);
-  assert.match(output, /Done\. .*\nexit 0\n$/);
-  assert.match(await run(t, 'h1', 'gnt-ha setup --dry-run'), /Everything is set up.*\nexit 0\n$/);
+  await run(t, 'h1', 'gnt-ha setup --dry-run', /Everything is set up.*\nexit 0\n$/);
   assert.match(await waitForStatus(lab, READY, 150_000), /^mode +observe-only/m);
 });
 
@@ -146,10 +145,10 @@ step(
 
 step('recover refuses a member, and a node that has only lost its Corosync', async (t) => {
   await assertNothingChanges(t, async () => {
-    assert.match(await run(t, 'h2', 'gnt-ha recover --yes h3'), /is up.*Nothing was changed\.\nexit 1\n$/s);
+    await run(t, 'h2', 'gnt-ha recover --yes h3', /is up.*Nothing was changed\.\nexit 1\n$/s);
     await lab.exec('h3', 'pkill -KILL "^(corosync|pacemaker)"; systemctl stop pacemaker corosync');
     await waitForMembers('h2', 'h1 h2');
-    assert.match(await run(t, 'h2', 'gnt-ha recover --yes h3'), /seems to be on.*mirror of db.*exit 1\n$/s);
+    await run(t, 'h2', 'gnt-ha recover --yes h3', /seems to be on.*mirror of db.*exit 1\n$/s);
     await lab.exec('h3', 'systemctl start corosync pacemaker');
     await waitUntilHealthy(lab);
     await waitForStatus(lab, READY, 150_000);
@@ -164,10 +163,12 @@ step('a dead node waits for recover, which brings its guest back', async (t) => 
     await waitForFailure(t, 'h3', killedMs);
     await waitForStatus(lab, /GNH303 h3\S* is gone, and nothing is done/);
   });
-  assert.match(await run(t, 'h2', 'gnt-ha recover --yes h3'), /db\S* runs on h2.*exit 0\n$/s);
+  await run(t, 'h2', 'gnt-ha recover --yes h3', /db\S* runs on h2.*exit 0\n$/s);
   await client.waitUntilHeard('db', { on: 'h2' });
   await bootAndWait(lab, 'h3');
   await setOnline(lab, 'h1', 'h3');
+  // The watcher would do this within five minutes.
+  await run(t, 'h1', 'gnt-instance activate-disks db', /exit 0\n$/);
 });
 
 step('a dead master waits for recover, too, and another node sends the message', async (t) => {
@@ -175,10 +176,7 @@ step('a dead master waits for recover, too, and another node sends the message',
   await lab.kill('h1');
   await waitForFailure(t, 'h1', killedMs);
   assert.deepEqual(await answeringMasters(lab), []);
-  assert.match(
-    await run(t, 'h3', 'gnt-ha recover --yes h1'),
-    /is the master now.*shop\S* runs on.*exit 0\n$/s,
-  );
+  await run(t, 'h3', 'gnt-ha recover --yes h1', /is the master now.*shop\S* runs on.*exit 0\n$/s);
   await client.waitUntilHeard('shop');
   await bootAndWait(lab, 'h1');
   await setOnline(lab, await masterOf(lab), 'h1');
@@ -187,7 +185,7 @@ step('a dead master waits for recover, too, and another node sends the message',
 
 step('armed by a second setup, the cluster needs no person for a failover', async (t) => {
   const master = await masterOf(lab);
-  assert.match(await run(t, master, `${setupCommand(lab.hosts)} --yes`), /ARM the cluster.*exit 0\n$/s);
+  await run(t, master, `${setupCommand(lab.hosts)} --yes`, /ARM the cluster.*exit 0\n$/s);
   assert.match(await waitForStatus(lab, /^instances +2 running; 2 protected$/m, 150_000), /^mode +armed/m);
   const victim = (await instances(lab, master)).get('shop')?.host ?? '';
   const mark = markNow(lab);
@@ -198,7 +196,7 @@ step('armed by a second setup, the cluster needs no person for a failover', asyn
 
 step('one more setup disarms it', async (t) => {
   const master = await masterOf(lab);
-  assert.match(await run(t, master, 'gnt-ha setup --observe-only --yes'), /Done/);
+  await run(t, master, 'gnt-ha setup --observe-only --yes', /Done/);
   assert.doesNotMatch(await waitForStatus(lab, /^mode +observe-only/m), /GNH210/);
-  assert.match(await run(t, master, 'crm_attribute --quiet --name stonith-enabled'), /^false/);
+  await run(t, master, 'crm_attribute --quiet --name stonith-enabled', /^false/);
 });
