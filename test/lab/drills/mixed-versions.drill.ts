@@ -142,7 +142,7 @@ async function refuseWhileMixed(): Promise<undefined> {
   assert.doesNotMatch(findings, /^fencing-(device|answer) /m, 'the old node has tried the fence devices');
   const replay = 'gnt-ha snapshot /root/all.json >/dev/null && gnt-ha repair status --from /root/all.json';
   assert.equal(await run('h2', replay), 'instances: 3 healthy\n');
-  for (const options of ['', '--undo'])
+  for (const options of ['', '--observe-only', '--undo'])
     await assertSetupRefuses('h2', options, /^h3\.lab\.test has ganeti-ha 0\.1\.0/m);
   await upgrade('h3');
   await assertSetupRefuses('h2', '', /offline node may still have ganeti-ha 0\.1\.0: h1\.lab\.test/);

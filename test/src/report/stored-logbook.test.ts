@@ -56,7 +56,7 @@ const FIRST_LOGBOOK = v.object({
 const LOGBOOK: Logbook = {
   failures: [
     failureOf({
-      nodes: [failedNodeOf({ heldFor: 'pause' })],
+      nodes: [failedNodeOf({ heldFor: 'pause', withheld: { atMs: 1, wasMaster: true } })],
       instances: [{ instance: 'web', from: 'b', to: 'a', runningMs: 1, hasKeptRunning: true }],
     }),
     { ...fencingBy('(null).ganeti-ha-rehearsal.606'), id: 'second', instances: null },
