@@ -8,6 +8,7 @@ import { ReportCopies } from '../../../src/incidents/kept-reports.ts';
 import { deleteDrainRecord, writeDrainRecord } from '../../../src/master/queue-drain.ts';
 import { OwnLogbook, removeLogbook } from '../../../src/report/logbook.ts';
 import { readRecord } from '../../../src/setup/observe.ts';
+import type { SetupRecord } from '../../../src/setup/rules/facts.ts';
 import { readEntriesSince } from '../../../src/state/event-log.ts';
 import { logEntryText } from '../../../src/state/event-texts.ts';
 import { readPublications } from '../../../src/state/problems.ts';
@@ -52,7 +53,8 @@ const WRITERS: Readonly<Record<string, Writer>> = {
     write: (env, timeMs) => {
       readRecord(env);
       const copies = { [paths.SETUP_FILE]: { source: paths.SETUP_FILE, hash: 'a' } };
-      env.files.write(paths.SETUP_RECORD, JSON.stringify({ timeMs, copies, optionNames: [] }));
+      const record: SetupRecord = { cluster: 'gnt', timeMs, copies, optionNames: [] };
+      env.files.write(paths.SETUP_RECORD, JSON.stringify(record));
     },
   },
   [paths.KNOWN_OFFLINE]: { write: rememberOffline, remove: forgetOffline },
