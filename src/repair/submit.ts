@@ -215,6 +215,13 @@ async function submitUnlessFailing(
   return [...refused, ...(await submitAll(call, due))];
 }
 
+/**
+ * luxid copies all jobs of a call to the candidates before it starts one of them (run: 8 s for 39 jobs). That would
+ * delay the first guests, so the next pass submits the others.
+ * Scenario: `the-first-failovers-do-not-wait-until-all-are-submitted`.
+ */
+const MAX_FIRST_FOLLOWERS = 8;
+
 /** Submits starts and failovers by their priority. Returns false if a later pass has to go on. */
 async function submitUrgent(
   { attempts, submit, requestFor }: Submission,
@@ -226,10 +233,13 @@ async function submitUrgent(
     const higher = [...earlier, ...listJobs(attempts)];
     const requests = plain.flatMap((step) => splitIfContended(requestFor(step, higher), facts));
     if (!(await submit(requests))) return false;
-    const followers = inSteps.map(({ step, leader }) =>
+    const hasLeader = inSteps.some(({ leader }) => leader !== undefined);
+    const now = isFollowed && hasLeader ? inSteps.slice(0, MAX_FIRST_FOLLOWERS) : inSteps;
+    const followers = now.map(({ step, leader }) =>
       requestFor({ ...step, isInSteps: true }, [...higher, ...(leader ? listJobs(attempts, leader) : [])]),
     );
-    if (!(await submit(followers)) || (isFollowed && held.length > 0)) return false;
+    if (!(await submit(followers)) || now.length < inSteps.length || (isFollowed && held.length > 0))
+      return false;
     if (!(await submit(held.map((step) => requestFor(step, higher))))) return false;
   }
   return true;

@@ -116,7 +116,8 @@ export async function recover(cluster: Cluster, way: keyof typeof WAYS): Promise
     const starts = await lab.waitFor('all instances', () => listStarts(lab, names, cut), 900_000, 3_000);
     const twice = ranTwice(lab, cut);
     if (twice.length > 0) throw new Error(`instances ran twice: ${twice.join(', ')}`);
-    const seconds = starts.map((at) => at - marked);
+    const seconds = starts.map((at) => at - marked).sort((left, right) => left - right);
+    console.log(`  instances ran after: ${seconds.map(Math.round).join(' ')}`);
     const copies = await countCopies(lab, cut, Math.max(...starts));
     const run = { first: Math.min(...seconds), median: median(seconds), last: Math.max(...seconds), copies };
     console.log(`  ${way}: ${COLUMNS.map((column) => `${column} ${run[column].toFixed(1)}`).join(', ')}`);
@@ -130,11 +131,18 @@ export async function recover(cluster: Cluster, way: keyof typeof WAYS): Promise
 /** After a setup the daemon checks the whole cluster once. */
 const SETTLE_MS = 15_000;
 
-async function failWithProduct(lab: Lab): Promise<Failure> {
-  await configureBySetup(lab);
-  await sleep(SETTLE_MS);
+/** Cuts the power of the victim. Returns when, in seconds since the epoch. */
+async function cutPower(lab: Lab, way: string, settleMs: number): Promise<number> {
+  console.log(`  ${way}: the cluster is ready`);
+  await sleep(settleMs);
   const cut = Date.now() / 1_000;
   await lab.kill(VICTIM);
+  return cut;
+}
+
+async function failWithProduct(lab: Lab): Promise<Failure> {
+  await configureBySetup(lab);
+  const cut = await cutPower(lab, 'ganeti-ha', SETTLE_MS);
   const findMark = (): number | undefined => failoverTimes(lab, VICTIM, cut).marked;
   const marked = await lab.waitFor('the offline mark', findMark, 120_000, 2_000);
   const { fenced = Number.NaN } = failoverTimes(lab, VICTIM, cut);
@@ -165,8 +173,7 @@ luxid.SubmitManyJobs(jobs)
 async function failByHand(lab: Lab, names: readonly string[]): Promise<Failure> {
   const offline = ['gnt-node', 'modify', '--force', '--auto-promote', '--offline=yes', VICTIM];
   await lab.exec(MASTER, offline, { timeoutMs: 120_000 });
-  const cut = Date.now() / 1_000;
-  await lab.kill(VICTIM);
+  const cut = await cutPower(lab, 'plain', 0);
   await sleep(CUT_TO_MARK_MS);
   const options = { input: SUBMIT_FAILOVERS, timeoutMs: 120_000 };
   return { cut, marked: Number((await lab.exec(MASTER, ['python3', '-', ...names], options)).stdout) };
