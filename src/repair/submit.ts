@@ -146,6 +146,9 @@ interface ExecuteOptions {
 /** More tag jobs at once would delay the repairs themselves. The next pass submits the rest. */
 const MAX_TAG_JOBS = 100;
 
+/** luxid copies all jobs of a call to the master candidates before it starts one of them (run: 8 s for 39 jobs). */
+const JOBS_PER_CALL = 8;
+
 /**
  * Submits the jobs of a plan and waits for none. Failovers come first, because their instances are down. All other
  * steps wait until the failovers have ended: for a later pass, or else in Ganeti's queue. Does not throw LuxiError.
@@ -160,9 +163,12 @@ export async function submitPlan(
   const submission: Submission = {
     attempts,
     submit: async (requests) => {
-      const made = await submitUnlessFailing(call, requests, failing);
-      attempts.push(...made);
-      return made.every((attempt) => 'job' in attempt || attempt.known);
+      for (let first = 0; first < requests.length; first += JOBS_PER_CALL) {
+        const made = await submitUnlessFailing(call, requests.slice(first, first + JOBS_PER_CALL), failing);
+        attempts.push(...made);
+        if (!made.every((attempt) => 'job' in attempt || attempt.known)) return false;
+      }
+      return true;
     },
     requestFor: (step, after) =>
       requestStepJob(
@@ -215,13 +221,6 @@ async function submitUnlessFailing(
   return [...refused, ...(await submitAll(call, due))];
 }
 
-/**
- * luxid copies all jobs of a call to the candidates before it starts one of them (run: 8 s for 39 jobs). That would
- * delay the first guests, so the next pass submits the others.
- * Scenario: `the-first-failovers-do-not-wait-until-all-are-submitted`.
- */
-const MAX_FIRST_FOLLOWERS = 8;
-
 /** Submits starts and failovers by their priority. Returns false if a later pass has to go on. */
 async function submitUrgent(
   { attempts, submit, requestFor }: Submission,
@@ -233,8 +232,9 @@ async function submitUrgent(
     const higher = [...earlier, ...listJobs(attempts)];
     const requests = plain.flatMap((step) => splitIfContended(requestFor(step, higher), facts));
     if (!(await submit(requests))) return false;
+    // Submitting all would delay the first guest. Scenario: `the-first-failovers-do-not-wait-until-all-are-submitted`.
     const hasLeader = inSteps.some(({ leader }) => leader !== undefined);
-    const now = isFollowed && hasLeader ? inSteps.slice(0, MAX_FIRST_FOLLOWERS) : inSteps;
+    const now = isFollowed && hasLeader ? inSteps.slice(0, JOBS_PER_CALL) : inSteps;
     const followers = now.map(({ step, leader }) =>
       requestFor({ ...step, isInSteps: true }, [...higher, ...(leader ? listJobs(attempts, leader) : [])]),
     );

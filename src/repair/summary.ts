@@ -237,6 +237,9 @@ const LONG_WAIT_CODES: Partial<Readonly<Record<WaitReason, ReasonCode>>> = {
 /** While repairs are open. A job that fails changes nothing that the daemon notices at once. */
 const OPEN_INTERVAL_MS = 5_000;
 
+/** A pass takes CPU time from the failovers, and a new job would wait behind them anyway. */
+const BUSY_INTERVAL_MS = 10_000;
+
 /** While repairs are paused or retried slowly, or a guest is not well. The end of a pause, or a QEMU that goes on, changes nothing either. */
 const PAUSED_INTERVAL_MS = 20_000;
 
@@ -248,12 +251,13 @@ const MAX_INTERVAL_MS = 300_000;
 /** When the next pass is due even if nothing changes, in milliseconds after this one. */
 export function nextPassIn(
   state: Pick<RepairState, 'open' | 'waits' | 'atMs'>,
-  plan: RepairPlan | undefined,
+  pass: RepairPassReport | undefined,
 ): number {
-  if (state.open) return OPEN_INTERVAL_MS;
+  if (state.open)
+    return pass !== undefined && hasWaitingFailovers(pass) ? BUSY_INTERVAL_MS : OPEN_INTERVAL_MS;
   // Only a pass turns a wait into a problem.
   const leftMs = state.waits.map((wait) => limitOf(wait) - state.atMs).filter((ms) => ms > 0);
-  return Math.min(findInterval(plan), ...leftMs);
+  return Math.min(findInterval(pass?.plan), ...leftMs);
 }
 
 function findInterval(plan: RepairPlan | undefined): number {
@@ -265,10 +269,16 @@ function findInterval(plan: RepairPlan | undefined): number {
     : MAX_INTERVAL_MS;
 }
 
-/** Whether Ganeti has more of our starts and failovers than it may run at a time. */
-export function hasWaitingFailovers({ facts, submitted }: RepairPassReport): boolean {
+/** Whether Ganeti has the jobs of all guests that can start, and they are more than it may run at a time. */
+export function hasWaitingFailovers({ facts, plan, submitted }: RepairPassReport): boolean {
   const open = facts.jobs.filter(({ status, repair }) => status === 'unfinished' && repair !== undefined);
-  return [...open, ...submitted].filter(({ step }) => isUrgent(step)).length > facts.limits.cluster;
+  const done = new Set(submitted.map(({ on }) => on.name));
+  const isLeft = plan.instances.some(
+    ({ instance, action }) =>
+      action.kind === 'repair' && isUrgent(action.step) && action.start && !done.has(instance),
+  );
+  const count = [...open, ...submitted].filter(({ step }) => isUrgent(step)).length;
+  return !isLeft && count > facts.limits.cluster;
 }
 
 /** What is known about the faults of the nodes after a pass. */

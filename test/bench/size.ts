@@ -62,7 +62,11 @@ const COLUMNS = ['first', 'median', 'last', 'copies'] as const;
 /** Times in seconds since the epoch. */
 interface Failure {
   readonly cut: number;
-  readonly marked: number;
+  /**
+   * The offline mark is the end of its job, as in `gnt-ha report`. Only then `gnt-node modify` returns, and a person can go
+   * on. Call this after the recovery, because it takes CPU time.
+   */
+  readMark(): Promise<number>;
 }
 
 const WAYS = { 'ganeti-ha': failWithProduct, plain: failByHand } as const;
@@ -112,10 +116,11 @@ export async function recover(cluster: Cluster, way: keyof typeof WAYS): Promise
     await cluster.fill(lab);
     const hit = [...(await instances(lab)).values()].filter(({ host }) => host === VICTIM);
     const names = hit.map(({ name }) => fullName(name));
-    const { cut, marked } = await WAYS[way](lab, names);
+    const { cut, readMark } = await WAYS[way](lab, names);
     const starts = await lab.waitFor('all instances', () => listStarts(lab, names, cut), 900_000, 3_000);
     const twice = ranTwice(lab, cut);
     if (twice.length > 0) throw new Error(`instances ran twice: ${twice.join(', ')}`);
+    const marked = await readMark();
     const seconds = starts.map((at) => at - marked).sort((left, right) => left - right);
     console.log(`  instances ran after: ${seconds.map(Math.round).join(' ')}`);
     const copies = await countCopies(lab, cut, Math.max(...starts));
@@ -143,17 +148,30 @@ async function cutPower(lab: Lab, way: string, settleMs: number): Promise<number
 async function failWithProduct(lab: Lab): Promise<Failure> {
   await configureBySetup(lab);
   const cut = await cutPower(lab, 'ganeti-ha', SETTLE_MS);
-  const findMark = (): number | undefined => failoverTimes(lab, VICTIM, cut).marked;
-  const marked = await lab.waitFor('the offline mark', findMark, 120_000, 2_000);
-  const { fenced = Number.NaN } = failoverTimes(lab, VICTIM, cut);
-  console.log(
-    `  from the power cut: fenced ${(fenced - cut).toFixed(1)}, offline ${(marked - cut).toFixed(1)}`,
-  );
-  return { cut, marked };
+  const isListed = (): boolean => failoverTimes(lab, VICTIM, cut).marked !== undefined;
+  await lab.waitFor('the offline mark', isListed, 120_000, 2_000);
+  const readMark = async (): Promise<number> => {
+    const marked = Number((await lab.exec(MASTER, ['python3', '-'], { input: PRINT_OFFLINE_END })).stdout);
+    const { fenced = Number.NaN, marked: listed = Number.NaN } = failoverTimes(lab, VICTIM, cut);
+    const times = Object.entries({ fenced, 'offline in ssconf': listed, 'offline job ended': marked });
+    console.log(
+      `  from the power cut: ${times.map(([what, at]) => `${what} ${(at - cut).toFixed(1)}`).join(', ')}`,
+    );
+    return marked;
+  };
+  return { cut, readMark };
 }
 
+const PRINT_OFFLINE_END = `
+import sys
+sys.path.insert(0, '/usr/share/ganeti/default')
+from ganeti import runtime
+jobs = runtime.GetClient().QueryJobs(None, ['ops', 'end_ts'])
+print(max(end[0] + end[1] / 1e6 for ops, end in jobs if ops[0].get('offline')))
+`;
+
 /** About as long as ganeti-ha needs from the power cut to the offline mark. DRBD notices the death only after that. */
-const CUT_TO_MARK_MS = 11_000;
+const CUT_TO_MARK_MS = 12_000;
 
 /** One job for each instance. Naming the targets is faster than Ganeti's allocator. */
 const SUBMIT_FAILOVERS = `
@@ -176,7 +194,8 @@ async function failByHand(lab: Lab, names: readonly string[]): Promise<Failure> 
   const cut = await cutPower(lab, 'plain', 0);
   await sleep(CUT_TO_MARK_MS);
   const options = { input: SUBMIT_FAILOVERS, timeoutMs: 120_000 };
-  return { cut, marked: Number((await lab.exec(MASTER, ['python3', '-', ...names], options)).stdout) };
+  const marked = Number((await lab.exec(MASTER, ['python3', '-', ...names], options)).stdout);
+  return { cut, readMark: async () => marked };
 }
 
 /** Returns when each instance first ran on another host, in seconds since the epoch. */

@@ -93,7 +93,7 @@ function createCleanupLookup({ instances }: RepairFacts): (nodes: readonly strin
 }
 
 /** This pass only announces the repair. */
-function isAnnounced({ state, action }: InstanceDecision): boolean {
+function isAnnounced({ state, action }: Pick<InstanceDecision, 'state' | 'action'>): boolean {
   return state === 'needs-repair-allowed' && action.kind === 'tag';
 }
 
@@ -209,11 +209,10 @@ export function planPass(facts: RepairFacts, newId: () => string): RepairPlan {
  */
 export function needsFreeResources({ instances }: RepairPlan): boolean {
   return instances.some(
-    ({ action, diagnosis, ended }) =>
+    ({ action, diagnosis, state }) =>
       action.kind === 'repair' ||
       (diagnosis.kind === 'broken' &&
-        ((action.kind === 'wait' && action.wait === 'no-resources') ||
-          (action.kind === 'tag' && ended === undefined))),
+        ((action.kind === 'wait' && action.wait === 'no-resources') || isAnnounced({ state, action }))),
   );
 }
 

@@ -165,6 +165,9 @@ it('a pass that finds another one running keeps the problems, and notes since wh
 
 describe('after a complete pass', () => {
   const submitted: readonly Submitted[] = [{ what: 'step', on: WEB, job: 7 }];
+  const DB = { ...WEB, name: 'db1' };
+  const nineFailovers = (on: Submitted['on']): readonly Submitted[] =>
+    Array.from({ length: 9 }, (_, id) => ({ what: 'step', on, step: 'failover', job: id }));
   const running = job(7, { status: 'unfinished', repair: 'once', endedMs: undefined });
   const cases: readonly (readonly [string, boolean, number, RepairPassReport])[] = [
     ['all instances are healthy', false, 300_000, passOver()],
@@ -173,6 +176,13 @@ describe('after a complete pass', () => {
     ['a job was submitted', true, 5_000, { ...passOver({}), submitted }],
     ['a job was not submitted', true, 5_000, { ...passOver({}), failures: [UNCONFIRMED] }],
     ['a job still runs', true, 5_000, passOver(PENDING, { jobs: [running] })],
+    [
+      'more failovers wait than may run',
+      true,
+      10_000,
+      { ...passOver(PENDING), submitted: nineFailovers(WEB) },
+    ],
+    ['beside them one has no job yet', true, 5_000, { ...passOver(PENDING), submitted: nineFailovers(DB) }],
     ['a node is gone but not yet offline', true, 5_000, passOver({}, POLICY, h1Is('unknown'))],
     ['repairs are paused', false, 20_000, passOver({}, PAUSED)],
     ['no node has free resources', false, 60_000, passOver(PENDING, { freeResources: FULL })],
@@ -180,7 +190,7 @@ describe('after a complete pass', () => {
   for (const [title, isOpen, waitMs, pass] of cases)
     it(`the next one is due after ${waitMs / 1_000} s if ${title}`, () => {
       const state = summarizePass(LAST, pass, NOW_MS);
-      assert.deepEqual([state.open, nextPassIn(state, pass.plan)], [isOpen, waitMs]);
+      assert.deepEqual([state.open, nextPassIn(state, pass)], [isOpen, waitMs]);
     });
 
   it('each instance is counted by its problem', () => {
