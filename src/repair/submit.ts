@@ -146,6 +146,9 @@ interface ExecuteOptions {
 /** More tag jobs at once would delay the repairs themselves. The next pass submits the rest. */
 const MAX_TAG_JOBS = 100;
 
+/** luxid copies all jobs of a call to the master candidates before it starts one of them (run: 8 s for 39 jobs). */
+const JOBS_PER_CALL = 8;
+
 /**
  * Submits the jobs of a plan and waits for none. Failovers come first, because their instances are down. All other
  * steps wait until the failovers have ended: for a later pass, or else in Ganeti's queue. Does not throw LuxiError.
@@ -160,9 +163,12 @@ export async function submitPlan(
   const submission: Submission = {
     attempts,
     submit: async (requests) => {
-      const made = await submitUnlessFailing(call, requests, failing);
-      attempts.push(...made);
-      return made.every((attempt) => 'job' in attempt || attempt.known);
+      for (let first = 0; first < requests.length; first += JOBS_PER_CALL) {
+        const made = await submitUnlessFailing(call, requests.slice(first, first + JOBS_PER_CALL), failing);
+        attempts.push(...made);
+        if (!made.every((attempt) => 'job' in attempt || attempt.known)) return false;
+      }
+      return true;
     },
     requestFor: (step, after) =>
       requestStepJob(
@@ -226,10 +232,14 @@ async function submitUrgent(
     const higher = [...earlier, ...listJobs(attempts)];
     const requests = plain.flatMap((step) => splitIfContended(requestFor(step, higher), facts));
     if (!(await submit(requests))) return false;
-    const followers = inSteps.map(({ step, leader }) =>
+    // Submitting all would delay the first guest. Scenario: `the-first-failovers-do-not-wait-until-all-are-submitted`.
+    const hasLeader = inSteps.some(({ leader }) => leader !== undefined);
+    const now = isFollowed && hasLeader ? inSteps.slice(0, JOBS_PER_CALL) : inSteps;
+    const followers = now.map(({ step, leader }) =>
       requestFor({ ...step, isInSteps: true }, [...higher, ...(leader ? listJobs(attempts, leader) : [])]),
     );
-    if (!(await submit(followers)) || (isFollowed && held.length > 0)) return false;
+    if (!(await submit(followers)) || now.length < inSteps.length || (isFollowed && held.length > 0))
+      return false;
     if (!(await submit(held.map((step) => requestFor(step, higher))))) return false;
   }
   return true;
