@@ -2,6 +2,7 @@
 
 import { readSetup } from '../check/read-cib.ts';
 import { pollPeers } from '../cluster/peers.ts';
+import { isObserveOnly, ROLE_STAYS } from '../cluster/rules/observe-only.ts';
 import { nodesWithState } from '../cluster/rules/snapshot.ts';
 import { otherOnlineCandidates } from '../cluster/rules/votes.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
@@ -30,6 +31,7 @@ async function tryMove(session: Session, wanted: string | undefined): Promise<Pr
   const view = await viewCluster(env);
   if (view.kind !== 'seen' || !view.snapshot.onMaster) return refuse('This node is no longer the master');
   const { ssconf } = view.snapshot;
+  if (isObserveOnly(ssconf.clusterTags)) return refuse(ROLE_STAYS);
   const switchover = await observeSwitchover(env, ssconf);
   const { successors } = view;
   if (switchover === undefined || successors === null)

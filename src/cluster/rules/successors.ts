@@ -2,8 +2,9 @@
 
 import { isSameNode, type NameMap, pacemakerNameOf } from '../../ganeti/names.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
-import type { AgentInstance, Placement } from '../../pacemaker/cib.ts';
+import type { AgentInstance, Ban, Placement } from '../../pacemaker/cib.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import { isObserveOnly } from './observe-only.ts';
 import { type ClusterSnapshot, isRemoteNode } from './snapshot.ts';
 
 /** The nodes to which Pacemaker could move the master role if the master failed. Names are Ganeti's. */
@@ -23,10 +24,14 @@ interface Obstacle {
   readonly why: string;
 }
 
+type SsconfFacts = Pick<Ssconf, 'nodeList' | 'masterNode' | 'masterCandidates' | 'offlineNodes'> &
+  Partial<Pick<Ssconf, 'clusterTags'>>;
+
+/** crm_mon names the ban by its rule. These are the ids that setup, pcs and crmsh give to the documented one. */
+const CANDIDATE_RULE = / (?:location-ganeti-master|master-on-candidates)-rule$/;
+
 /** The remedy for failures that Pacemaker remembers, and for all that a person has set to hold it back. */
 export const RUN_CLEANUP = 'Run: gnt-ha cleanup';
-
-type SsconfFacts = Pick<Ssconf, 'nodeList' | 'masterNode' | 'masterCandidates' | 'offlineNodes'>;
 
 /** Returns undefined if Pacemaker did not answer, or has no resource for the master role. */
 export function successorsOf(
@@ -37,6 +42,10 @@ export function successorsOf(
   const role = placement?.instances.find(({ type }) => type.startsWith('ganeti-master'));
   if (answer.kind === 'unavailable' || placement === undefined || role === undefined) return undefined;
   const { maintenanceMode, nodes } = answer.state;
+  // While ganeti-ha only observes, it keeps the role from all other nodes by this rule. `gnt-ha recover` ends that.
+  const isOwnBan = ({ why }: Ban): boolean =>
+    isObserveOnly(ssconf.clusterTags ?? []) && CANDIDATE_RULE.test(why);
+  const allowed = { ...placement, bans: placement.bans.filter((ban) => !isOwnBan(ban)) };
   // A remote node never takes the role, and no remedy changes that.
   const others = ssconf.nodeList.filter(
     (node) => node !== ssconf.masterNode && !isRemoteNode({ answer, names }, node),
@@ -44,7 +53,7 @@ export function successorsOf(
   const unable = others.flatMap((node): readonly Obstacle[] => {
     const name = pacemakerNameOf(names, node);
     const seen = nodes.find((pacemakerNode) => pacemakerNode.name === name);
-    const found = findNodeObstacle(seen, node, ssconf) ?? findPlacementObstacle(seen, role, placement);
+    const found = findNodeObstacle(seen, node, ssconf) ?? findPlacementObstacle(seen, role, allowed);
     return found === undefined ? [] : [{ node, ...found }];
   });
   const inMaintenance = maintenanceMode ? 'the cluster is in maintenance mode' : null;
@@ -132,7 +141,11 @@ function findPlacementObstacle(
 function remedyFor(unable: readonly Obstacle[], deadMaster: string | undefined): string {
   const findFirst = (wanted: Obstacle['kind']): Obstacle | undefined =>
     unable.find(({ kind }) => kind === wanted);
-  if ((findFirst('banned') ?? findFirst('failed')) !== undefined) return RUN_CLEANUP;
+  // A node that has banned itself ends that itself.
+  const isHeldBack = unable.some(
+    ({ kind, why }) => kind === 'failed' || (kind === 'banned' && !CANDIDATE_RULE.test(why)),
+  );
+  if (isHeldBack) return RUN_CLEANUP;
   const nonCandidate = findFirst('no-candidate');
   if (nonCandidate === undefined) return 'See: gnt-ha explain GNH347';
   // Only master candidates have Ganeti's configuration, and only a running master can add candidates.

@@ -1,5 +1,6 @@
 // Decides the steps that empty a node and bring it back.
 
+import { ROLE_STAYS } from '../../cluster/rules/observe-only.ts';
 import type { Attempt } from '../../env/attempt.ts';
 import { inBrackets } from '../../env/format.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
@@ -61,6 +62,7 @@ export interface MaintenanceFacts {
   readonly isNeeded: boolean;
   /** Another master candidate is a member, and not in standby. */
   readonly hasSuccessor: boolean;
+  readonly isObserveOnly?: boolean;
   /** Instances with which this call is finished, and the result of their jobs. */
   readonly settled: ReadonlyMap<string, Attempt>;
   /** `--failover`: an instance that cannot migrate may stop. */
@@ -127,7 +129,9 @@ export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
   const { name, isMaster, drained, standby, tags, problem } = node;
   if (node.offline) return { kind: 'refuse', text: `${name} is offline in Ganeti, so it has no maintenance` };
   if (problem !== undefined) return { kind: 'refuse', text: problem };
+  if (isMaster && facts.isObserveOnly === true) return { kind: 'refuse', text: ROLE_STAYS };
   if (isNeeded && !isShutdown) return { kind: 'refuse', text: `without ${name} the cluster has no quorum` };
+
   if (isMaster && !facts.hasSuccessor)
     return { kind: 'refuse', text: 'no other node could take the master role' };
   if (busy !== undefined) return { kind: 'wait', text: busy };

@@ -42,6 +42,9 @@ const FIRST = { needs: 'fence' } as const;
 
 const SECOND = { needs: 'secondFence' } as const;
 
+/** The options that ask for a fencing. */
+const FENCES = ['fence', 'secondFence', 'watchdog'] as const;
+
 /** Fewer than three members have no quorum after a failure. Pacemaker supports up to 32. */
 const MEMBERS = { least: 3, most: 32 } as const;
 
@@ -50,6 +53,12 @@ const TOKEN_MS = { least: MIN_TOKEN_MS, most: 30_000 } as const;
 
 /** In the order of the help. `passwordFile` is the option `--password-file`, and the key `password-file`. */
 export const ENTRIES = {
+  observeOnly: {
+    kind: 'flag',
+    help: 'only watch and tell; a failed node waits for gnt-ha recover. Needs no fence device, and --fence ends it',
+    end: 'end that',
+    endedBy: FENCES,
+  },
   fence: {
     kind: 'text',
     value: 'agent',
@@ -134,7 +143,7 @@ export const ENTRIES = {
   fencing: {
     kind: 'flag',
     end: 'work without fencing. Then no dead node is marked offline',
-    endedBy: ['fence', 'secondFence', 'watchdog'],
+    endedBy: FENCES,
   },
   members: {
     kind: 'text',
@@ -290,11 +299,14 @@ export function findUnusedEntry(entries: Entries, nodes: readonly string[]): Mis
 
 /** Finds an option that contradicts another one of the same command line. */
 export function findContradiction(given: Entries): Mistake | undefined {
-  const name = ENTRY_NAMES.find((entry) => given[entry] !== undefined && findEnder(entry, given));
+  // `--no-observe-only` agrees with the options that end its entry.
+  const isAsked = (entry: EntryName): boolean => given[entry] === 'help' in ENTRIES[entry];
+  const name = ENTRY_NAMES.find((entry) => isAsked(entry) && findEnder(entry, given));
   return name && mistake(`It contradicts --${keyOf(findEnder(name, given) ?? '')}`, name);
 }
 
-function findEnder(name: EntryName, given: Entries): string | undefined {
+/** Returns the option of this command line that ends the entry. */
+export function findEnder(name: EntryName, given: Entries): string | undefined {
   const { endedBy = [] }: Entry = ENTRIES[name];
   return endedBy.find((other) => given[other as EntryName]);
 }

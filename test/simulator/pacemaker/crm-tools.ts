@@ -27,7 +27,12 @@ import { countDevices } from './scheduler.ts';
 function crmMonResourcesXml({ nodes }: Partition, configuration: Configuration): string {
   const isPromotable = configuration.masterForm === 'promotable';
   const active = (resource: ResourceId): readonly NodeStatus[] =>
-    [...nodes.values()].filter(({ history }) => getRecord(history, resource).active);
+    // Without fencing, Pacemaker takes the resources of a lost node for stopped (unpack.c, unpack_node_history).
+    [...nodes.values()].filter(
+      (status) =>
+        getRecord(status.history, resource).active &&
+        (configuration.stonithEnabled || flagsOf(status, configuration).counts),
+    );
   const roleOf = ({ history }: NodeStatus): string => {
     if (!isPromotable) return 'Started';
     return getRecord(history, 'ganeti-master').promoted ? 'Promoted' : 'Unpromoted';
@@ -47,20 +52,22 @@ function crmMonResourcesXml({ nodes }: Partition, configuration: Configuration):
 ${clone('ganeti-node-clone', false, clones)}
 ${isPromotable ? clone('ganeti-master-clone', true, masters) : masters.join('\n')}
   </resources>
-${failuresXml([...nodes.values()], configuration)}${bansXml(configuration)}  <status code="0" message="OK"/>
+${failuresXml([...nodes.values()], configuration)}${bansXml([...nodes.values()], configuration)}  <status code="0" message="OK"/>
 </pacemaker-result>
 `;
 }
 
-/** The location rule on `ganeti-master-candidate` is left out, because that attribute tells the same. */
-function bansXml({ rules }: Configuration): string {
-  const lines = rules
+/** The ban of the location rule on `ganeti-master-candidate` has the id of that rule (seen with 3.0.0). */
+function bansXml(nodes: readonly NodeStatus[], { rules }: Configuration): string {
+  const banXml = (id: string, resource: string, node: string): string =>
+    `    <ban id="${id}" resource="${resource}" node="${node}" weight="-1000000" promoted-only="false"/>\n`;
+  const byHand = rules
     .filter(({ score }) => score === 'ban')
-    .map(
-      ({ resource, node }) =>
-        `    <ban id="cli-ban-${resource}-on-${node}" resource="${resource}" node="${node}" weight="-1000000" promoted-only="false"/>\n`,
-    );
-  return `  <bans>\n${lines.join('')}  </bans>\n`;
+    .map(({ resource, node }) => banXml(`cli-ban-${resource}-on-${node}`, resource, node));
+  const byRule = nodes
+    .filter(({ member }) => member.attributes.get('ganeti-master-candidate') === 'false')
+    .map(({ member }) => banXml('location-ganeti-master-rule', 'ganeti-master', member.name));
+  return `  <bans>\n${[...byHand, ...byRule].join('')}  </bans>\n`;
 }
 
 function failuresXml(nodes: readonly NodeStatus[], { migrationThreshold }: Configuration): string {
@@ -200,7 +207,10 @@ export function addCrmPrograms(
   cluster: Cluster,
   changed: (partition: Partition) => void,
   setPermanent: (node: string, name: string, value: string | undefined) => void,
-  cleanUp: (resource: ResourceId) => void,
+  {
+    cleanUp,
+    cancelWaitForAll,
+  }: { cleanUp(resource: ResourceId): void; cancelWaitForAll(host: SimHost): void },
 ): void {
   const { world, members, faults } = cluster;
   const memberOf = (host: SimHost): Member | undefined =>
@@ -229,7 +239,10 @@ export function addCrmPrograms(
   program('corosync-quorumtool', SMALL_PROGRAM_MS, ({ partition }) =>
     exited(0, formatQuorumStatus(cluster, partition)),
   );
-  program('corosync-cmapctl', SMALL_PROGRAM_MS, () => exited(0, formatTimeouts(cluster)));
+  program('corosync-cmapctl', SMALL_PROGRAM_MS, ({ member, args }) => {
+    if (args.includes('quorum.cancel_wait_for_all')) cancelWaitForAll(member.host);
+    return exited(0, formatTimeouts(cluster));
+  });
   program('attrd_updater', SMALL_PROGRAM_MS, runAttrdUpdater);
   program('crm_attribute', SMALL_PROGRAM_MS, runCrmAttribute);
   program('cibadmin', SMALL_PROGRAM_MS, runCibadmin);

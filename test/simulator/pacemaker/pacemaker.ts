@@ -41,7 +41,10 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
     },
   });
   const pacemaker = makeSimPacemaker(cluster, daemons, changed);
-  addCrmPrograms(cluster, changed, pacemaker.setPermanentAttribute, pacemaker.cleanup);
+  addCrmPrograms(cluster, changed, pacemaker.setPermanentAttribute, {
+    cleanUp: pacemaker.cleanup,
+    cancelWaitForAll: (host) => corosync.cancelWaitForAll(host),
+  });
   addStonithAdmin(cluster, { changed, fencedButRunning: (member: Member) => daemons.kill(member) });
   for (const member of members) writeCib(cluster, member);
   watchRemoteNodes(cluster, changed);

@@ -89,7 +89,10 @@ describe('the page shows', () => {
   it('a healthy cluster with the protection of each instance', () => {
     const instances = [lineOf('web'), lineOf('db', { protection: 'local-disks' })];
     const text = textOf(clusterView({}, { instances }));
-    assert.match(text, /\nThe cluster is healthy\.\nInstances: 2 running; 1 not protected, 1 protected\n/);
+    assert.match(
+      text,
+      /\nThe cluster is healthy\.\nMode: armed\nInstances: 2 running; 1 not protected, 1 protected\n/,
+    );
     assert.match(text, /\ndb: not protected: its disks are only on its node\n/);
     assert.match(text, /\na\nmaster\ndb\nrunning\nnot protected\nweb\nrunning\nprotected\n/);
   });
@@ -99,7 +102,10 @@ describe('the page shows', () => {
     const text = textOf(
       clusterView(changes, { mayFail: 0, instances: [lineOf('web', { protection: 'no-quorum' })] }),
     );
-    assert.match(text, /\nThe cluster is degraded: 2 problems\.\nInstances: 1 running; 1 not protected\n/);
+    assert.match(
+      text,
+      /\nThe cluster is degraded: 2 problems\.\nMode: armed\nInstances: 1 running; 1 not protected\n/,
+    );
     assert.match(
       text,
       /\nGNH376\nb is down, and offline in Ganeti\. Repair it, switch it on, and run on the master: gnt-ha readmit --bring-back b\n/,
@@ -128,7 +134,7 @@ describe('the page shows', () => {
     const text = textOf(clusterView({}, { found, instances }));
     assert.match(
       text,
-      /: 1 problem\.\n.*\ndb, web: not protected: no other node would become the master\nGNH202\nb, c: confd/,
+      /: 1 problem\.\nMode: armed\n.*\ndb, web: not protected: no other node would become the master\nGNH202\nb, c: confd/,
     );
     assert.equal(text.split('would become').length, 2);
   });

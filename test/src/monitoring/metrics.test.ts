@@ -176,6 +176,7 @@ describe('the metrics of the cluster', () => {
         'problem',
         'observed_timestamp_seconds',
         'master',
+        'armed',
         'unfinished_jobs',
         'node_offline',
         'node_drained',

@@ -156,7 +156,11 @@ test('the mode comes from the check level, then the parameter, then the tag, els
   assert.equal(modeOf(0, { mode: 'partial' }, tag('full')), 'partial');
   assert.equal(modeOf(0, {}, tag('full')), 'full');
   assert.equal(modeOf(5, {}, noTags), 'partial');
-  modeOf(0, { mode: 'full' }, () => assert.fail('the tag is read only where it decides'));
+  assert.equal(modeOf(0, { mode: 'full' }, tag('partial')), 'full');
+  assert.equal(
+    modeOf(10, { mode: 'full' }, () => ['ocf:observe-only']),
+    'partial',
+  );
 });
 
 const PREFIX = 'OCF_RESKEY_CRM_meta_notify_';
