@@ -73,7 +73,7 @@ drill(
         `gnt-instance ${command} shop`,
         new RegExp(`may still run on ${third}`),
       );
-    await waitForStatus(lab, new RegExp(`GNH402 shop.* stonith_admin --fence ${third}`));
+    await waitForStatus(lab, new RegExp(`GNH402 shop.* gnt-ha fence ${third}`));
     assert.deepEqual(await qemuStates(lab, 'shop'), { [third]: 'running' });
     assertNeverAway(client, 'shop');
     await lab.exec(master, ['stonith_admin', '--fence', third], { timeoutMs: 90_000 });
