@@ -88,6 +88,8 @@ inWorld(
     assert.equal(result, SUCCESS);
     assert.deepEqual(reads, [
       '/var/lib/ganeti/ssconf_master_node',
+      // While ganeti-ha only observes, the mode is partial whatever the parameter says.
+      '/var/lib/ganeti/ssconf_cluster_tags',
       MAINTD_PID_FILE,
       `/proc/${process.pid}/stat`,
       `/proc/${process.pid}/stat`,
