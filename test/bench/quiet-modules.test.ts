@@ -37,6 +37,7 @@ const NEEDED = filesOf(
   'src/agent/actions.ts',
   'src/agent/publish.ts',
   'src/cluster/changes.ts',
+  'src/cluster/rules/observe-only.ts',
   'src/cluster/rules/settings.ts',
   'src/cluster/self.ts',
   'src/ganeti/daemons.ts',
