@@ -69,11 +69,11 @@ describe('the README', () => {
     assert.ok(README.includes(`./build/ganeti-ha_${version}_amd64.deb`));
   });
 
-  it('shows the same table lines as the demo prints', () => {
+  it('shows the same table lines as the demo prints, and one for 40 instances', () => {
     const table = /^\| seconds.*\n.*\n([\s\S]*?)\n\n/m.exec(README)?.[1] ?? '';
     assert.deepEqual(
       table.split('\n').map((line) => line.split('|')[1]?.trim()),
-      INTERVALS.map(({ title }) => title),
+      [...INTERVALS.map(({ title }) => title), 'marked offline -> the last of 40 instances runs'],
     );
   });
 
