@@ -109,7 +109,7 @@ function decideFailed(instanceCase: InstanceCase): InstanceDecision | undefined 
   return changeTags(deriveHealthState(instanceCase), change, because, isMended ? 'success' : undefined);
 }
 
-/** Instances that are skipped completely. Even their tags are not changed. */
+/** Instances that are skipped completely. Even their repairs get no result. */
 function decideSkipped({ instance, policy, records }: InstanceCase): InstanceDecision | undefined {
   if (policy.kind === 'suspended') {
     const endText = policy.untilMs === undefined ? 'that tag is removed' : formatTime(policy.untilMs);
@@ -376,13 +376,23 @@ function saveAdminState({ id }: PendingRepair, isUp: boolean, because: string): 
  */
 export function decideInstance(instanceCase: InstanceCase, newId: () => string): InstanceDecision {
   const settled = decideFailed(instanceCase) ?? decideSkipped(instanceCase);
-  if (settled !== undefined) return settled;
+  if (settled !== undefined) return writeDeferred(settled, instanceCase);
   const decision = decideByRepairs(instanceCase, newId);
   const whySlow = decision.state === 'pending' ? findWhySlow(instanceCase) : undefined;
   // A pause is the better reason: no retry follows during it.
   const isStopped = decision.action.kind === 'wait' && decision.action.wait === 'stopped';
   if (whySlow === undefined || isStopped) return decision;
   return { ...decision, state: 'failed', because: `its repair has failed so far: ${whySlow}` };
+}
+
+/**
+ * A skipped instance still gets the tags that its job has deferred, because they say where it came from.
+ * Scenario: `an-instance-that-is-suspended-during-its-failover-can-be-brought-back`.
+ */
+function writeDeferred(settled: InstanceDecision, instanceCase: InstanceCase): InstanceDecision {
+  const isDue = instanceCase.instance.writtenTags !== undefined && settled.action.kind === 'none';
+  if (!isDue || findRunningWork(instanceCase) !== undefined) return settled;
+  return { ...settled, action: { kind: 'tag', set: [], remove: [] } };
 }
 
 function decideByRepairs(instanceCase: InstanceCase, newId: () => string): InstanceDecision {

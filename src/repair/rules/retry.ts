@@ -112,6 +112,7 @@ function retryAfter(last: RepairJob, delayMs: number, nowMs: number, wait: Wait[
 }
 
 interface AttemptFacts {
+  readonly instance: { readonly primary: string };
   readonly policy: Policy;
   readonly nowMs: number;
 }
@@ -146,11 +147,14 @@ function decideUsualAttempt(
   jobs: readonly RepairJob[],
   { type }: PendingRepair,
   { step, escape: way, because }: BrokenDiagnosis,
-  { policy, nowMs }: AttemptFacts,
+  { policy, nowMs, instance }: AttemptFacts,
 ): RetryDecision {
   // Starts and new mirrors may have failed because their node was dying. They must not delay or end the failover.
+  // So may a failover to that node. Scenario: `a-guest-whose-target-dies-before-its-start-moves-on-at-once`.
+  const hasMovedHere = (job: RepairJob): boolean =>
+    job.step === 'failover' && job.status !== 'success' && job.target === instance.primary;
   const isOver = (job: RepairJob): boolean =>
-    job.step === 'start' || (job.step === 'replace-secondary' && step === 'failover');
+    job.step === 'start' || (step === 'failover' && (job.step === 'replace-secondary' || hasMovedHere(job)));
   if (way === undefined) return decideRetry(jobs.slice(jobs.findLastIndex(isOver) + 1), type, step, nowMs);
   const last = jobs.at(-1);
   if (last === undefined) return { kind: 'go' };

@@ -250,7 +250,24 @@ function followInstances(
     if (primary === from && ends.length === 0 && !wasFenced) known.delete(name);
     else known.set(name, { instance: name, from, to: primary, runningMs });
   }
-  return [...known.values()];
+  const isComplete = pass.observation.cluster.unreadable.length === 0;
+  return isComplete ? dropUnwanted([...known.values()], pass.facts) : [...known.values()];
+}
+
+/**
+ * Nobody waits for an instance that a person has stopped or removed.
+ * Scenario: `an-instance-that-a-person-stops-during-a-recovery-is-not-missed`.
+ */
+function dropUnwanted(
+  hits: readonly HitInstance[],
+  { instances, jobs }: RepairSnapshot['facts'],
+): HitInstance[] {
+  const wanted = new Set([
+    ...instances.flatMap(({ name, adminState }) => (adminState === 'up' ? name : [])),
+    // A reinstallation stops its instance.
+    ...jobs.flatMap((job) => (job.step === 'reinstall' ? job.instances : [])),
+  ]);
+  return hits.filter(({ instance, runningMs }) => runningMs !== null || wanted.has(instance));
 }
 
 /**
