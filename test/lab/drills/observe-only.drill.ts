@@ -25,7 +25,7 @@ before(async () => {
   // Without the watcher each job is one of the drill, or of ganeti-ha.
   lab = await openOwnLab(3, { realGuests: true, blockStorage: true, watcher: false });
   await forgetPacemaker(lab);
-  const install = `install -D /dev/stdin ${NOTIFY_DIR}/file; touch ${MESSAGES}`;
+  const install = `touch ${MESSAGES}; mkdir -p ${NOTIFY_DIR}; cd ${NOTIFY_DIR}; cat >file && chmod 755 file`;
   for (const host of lab.hosts) await lab.exec(host, install, { input: RECEIVER });
 });
 
