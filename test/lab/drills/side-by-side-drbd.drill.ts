@@ -6,19 +6,21 @@ import { guestDrillsOn, waitUntilSettled } from './guest-drills.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
 
-const MIRRORED = ['data1', 'data2', 'data3', 'data4'];
+/** The first may be done before DRBD has noticed the death for the others. Fewer than four would then take the plain way. */
+const MIRRORED = ['data1', 'data2', 'data3', 'data4', 'data5', 'data6'];
 
 drill(
   'guests on DRBD fail over side by side, and no tag is written before the last one runs',
-  Object.fromEntries(MIRRORED.map((name, index) => [name, ['third', index < 2 ? 'master' : 'second']])),
+  Object.fromEntries(MIRRORED.map((name, index) => [name, ['third', index < 3 ? 'master' : 'second']])),
   async ({ lab, client, master, second, third }) => {
-    const before = (await lab.gntJobs(master)).length;
+    // The watcher archives its jobs, so their number says nothing.
+    const lastBefore = Math.max(...(await lab.gntJobs(master)).map(({ id }) => Number(id)));
     await lab.kill(third);
-    const moved = MIRRORED.map((name, index) => ({ name, on: index < 2 ? master : second }));
+    const moved = MIRRORED.map((name, index) => ({ name, on: index < 3 ? master : second }));
     await Promise.all(moved.map(({ name, on }) => client.waitUntilHeard(name, { on, timeoutMs: 180_000 })));
     await bringBack(lab, third);
     await waitUntilSettled(lab, client, MIRRORED, 300_000);
-    const jobs = (await lab.gntJobs(master)).slice(before);
+    const jobs = (await lab.gntJobs(master)).filter(({ id }) => Number(id) > lastBefore);
     const moves = jobs.filter(({ summary }) => /INSTANCE_(FAILOVER|SET_PARAMS)/.test(summary));
     assert.deepEqual(
       moves.map(({ status }) => status),
