@@ -51,7 +51,7 @@ export function facts(
     wasMasterCapable: false,
     report: report && {
       ...PACKAGES,
-      version: '1',
+      version: 'ganeti-ha 1',
       hostname,
       corosyncConf: '',
       resources: 0,

@@ -25,17 +25,17 @@ async function obstacle(
 
 describe('setup', () => {
   it('names each node with another version, also for an undo', async () => {
-    const mixed = facts({ h1: {}, h2: { version: '0' }, h3: { version: '2' } });
+    const mixed = facts({ h1: {}, h2: { version: 'ganeti-ha 0' }, h3: { version: 'ganeti-ha 2' } });
     for (const isUndo of [false, true])
       assert.match(
         await obstacle(mixed, ROLE_CONFIGURATION, isUndo),
-        /^h2\.lab\.test has ganeti-ha 0, h3\.lab\.test has ganeti-ha 2, and h1\.lab\.test has 1\./,
+        /^h2\.lab\.test has ganeti-ha 0, h3\.lab\.test has ganeti-ha 2, and h1\.lab\.test has ganeti-ha 1\./,
       );
   });
 
   it('names the version of a node whose report it cannot read', async () => {
     const given = facts({ h1: {}, h2: undefined });
-    const nodes = given.nodes.map((node) => (node.report ? node : { ...node, version: '0.1.0' }));
+    const nodes = given.nodes.map((node) => (node.report ? node : { ...node, version: 'ganeti-ha 0.1.0' }));
     assert.match(await obstacle({ ...given, nodes }), /^h2\.lab\.test has ganeti-ha 0\.1\.0/);
   });
 
