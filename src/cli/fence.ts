@@ -7,7 +7,7 @@ import type { CommandIo, Env } from '../env/env.ts';
 import { pacemakerNameOf, resolveName } from '../ganeti/names.ts';
 import { viewCluster } from '../health/observe.ts';
 import { findFenceRefusal } from '../maintenance/rules/fence.ts';
-import { readCorosyncConf } from '../pacemaker/corosync-conf.ts';
+import { hasTwoNode } from '../pacemaker/corosync-conf.ts';
 import { adviseFencingByHand, switchPower } from '../pacemaker/fencing.ts';
 import { stopWaitingForSecondNode } from '../pacemaker/quorum.ts';
 import type { Subcommand } from './shared.ts';
@@ -20,8 +20,7 @@ async function prepare(env: Env, typed: string) {
   const node = resolveName(typed, ssconf.nodeList);
   if (node === undefined)
     return failure(`The node name "${typed}" is unknown or ambiguous. See: gnt-node list`);
-  const corosync = readCorosyncConf(env);
-  const isTwoNode = corosync.kind === 'known' && corosync.conf.twoNode;
+  const isTwoNode = hasTwoNode(env);
   const refusal = findFenceRefusal(node, { cluster, ganeti, votes: view.votes, isTwoNode, me: view.me });
   if (refusal !== undefined) return failure(refusal);
   const isUp = findNodeState(cluster, node) === 'member';

@@ -11,7 +11,7 @@ import type { ClusterView } from '../health/observe.ts';
 import { DRAIN_FLAG } from '../master/queue-drain.ts';
 import { queryPlacement, setProperty } from '../pacemaker/cib.ts';
 import { forgetFailedStarts } from '../pacemaker/cleanup.ts';
-import { readCorosyncConf } from '../pacemaker/corosync-conf.ts';
+import { hasTwoNode } from '../pacemaker/corosync-conf.ts';
 import { confirmPowerOff } from '../pacemaker/fencing.ts';
 import { formatHold, holdProperty } from '../pacemaker/holds.ts';
 import { stopWaitingForSecondNode } from '../pacemaker/quorum.ts';
@@ -34,8 +34,7 @@ export function listUnconfirmed(nodes: readonly string[], { snapshot }: ClusterV
 export async function checkRecovery(recovery: Recovery, view: ClusterView): Promise<boolean> {
   const { env, io, nodes } = recovery;
   const isQueueDrained = env.files.stat(DRAIN_FLAG).kind === 'file';
-  const corosync = readCorosyncConf(env);
-  const isTwoNode = corosync.kind === 'known' && corosync.conf.twoNode;
+  const isTwoNode = hasTwoNode(env);
   const obstacles = listRecoveryObstacles(nodes, { ...view, isQueueDrained, isTwoNode });
   for (const text of obstacles) io.warn(`${text}\n`);
   if (obstacles.length > 0) return false;

@@ -27,6 +27,12 @@ const OTHER_SETTINGS = [
 
 const WAIT_FOR_ALL = 'quorum.wait_for_all';
 
+/** Whether the file on disk has `two_node`. False if it cannot be read. */
+export function hasTwoNode(env: Pick<Env, 'files'>): boolean {
+  const corosync = readCorosyncConf(env);
+  return corosync.kind === 'known' && corosync.conf.twoNode;
+}
+
 /** Reads the file on disk. The running Corosync may use older settings, if the file was changed without a reload. */
 export function readCorosyncConf({ files }: Pick<Env, 'files'>): CorosyncConfAnswer {
   const file = files.read(COROSYNC_CONF);

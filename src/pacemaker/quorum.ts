@@ -2,7 +2,7 @@
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { readCorosyncConf } from './corosync-conf.ts';
+import { hasTwoNode } from './corosync-conf.ts';
 import { describeOutcome } from './tools.ts';
 
 export interface Votes {
@@ -47,8 +47,7 @@ export async function queryVotes(env: Env): Promise<VotesAnswer> {
  * `wait_for_all`). Call this only when that node is proven off. Does nothing in other clusters.
  */
 export async function stopWaitingForSecondNode(env: Env): Promise<Attempt> {
-  const corosync = readCorosyncConf(env);
-  if (corosync.kind === 'unknown' || !corosync.conf.twoNode) return DONE;
+  if (!hasTwoNode(env)) return DONE;
   const args = ['-s', 'quorum.cancel_wait_for_all', 'u8', '1'];
   const outcome = await env.run({ program: 'corosync-cmapctl', args, timeoutMs: TIMEOUT_MS });
   return outcome.kind === 'exited' && outcome.code === 0
