@@ -1,7 +1,7 @@
 // A careful site's first weeks, with real guests: ganeti-ha only observes, a person recovers, and then it is armed.
 
 import assert from 'node:assert/strict';
-import { after, before, type TestContext, test } from 'node:test';
+import { after, before, type TestContext } from 'node:test';
 import { NOTIFY_DIR } from '../../../src/env/paths.ts';
 import { forgetPacemaker, setupCommand } from '../configure.ts';
 import { assertNothingLost, formatVerdict, type GuestClient, listenToGuests } from '../guests/guests.ts';
@@ -11,6 +11,7 @@ import { fullName } from '../network.ts';
 import { bootAndWait, openOwnLab, setOnline, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverRestarted, placeGuests, waitForStatus } from './guest-drills.ts';
 import { answeringMasters, checkHistory, checkInvariants, markNow } from './invariants.ts';
+import { createSteps } from './steps.ts';
 
 const MESSAGES = '/var/log/messages-of-ganeti-ha';
 
@@ -34,17 +35,14 @@ after(async () => {
   await closeLab(lab);
 });
 
-let failed: string | undefined;
+const nextStep = createSteps();
 
 /** Each step needs the cluster as the one before has left it. After each, no guest has lost anything. */
 function step(title: string, run: (t: TestContext) => Promise<void>): void {
-  test(title, async (t) => {
-    if (failed !== undefined) return t.skip(`"${failed}" has failed`);
-    failed = title;
+  nextStep(title, async (t) => {
     await run(t);
     show(t, formatVerdict(client.verdict()));
     assertNothingLost(client.verdict());
-    failed = undefined;
   });
 }
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, type TestContext, test } from 'node:test';
+import { after, before } from 'node:test';
 import type { Browser, Page } from 'playwright-core';
 import * as v from 'valibot';
 import { REPORT_SHAPE } from '../../../src/cli/json-shapes.ts';
@@ -21,6 +21,7 @@ import { RECEIVER_PACKAGES, type Received, receiversOn } from '../receivers.ts';
 import { bringBack, openOwnLab } from './drill-lab.ts';
 import { waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
 import { check } from './ready.ts';
+import { createSteps } from './steps.ts';
 
 /** It has the mailbox, the webhook and the browser. It never fails. */
 const OUTSIDE = 'h3';
@@ -42,17 +43,8 @@ after(async () => {
   await closeLab(lab);
 });
 
-let failed: string | undefined;
-
 /** Each step counts the messages of those before it. So after a failure the others are skipped. */
-function step(title: string, run: (t: TestContext) => Promise<void>): void {
-  test(title, async (t) => {
-    if (failed !== undefined) return t.skip(`"${failed}" has failed`);
-    failed = title;
-    await run(t);
-    failed = undefined;
-  });
-}
+const step = createSteps();
 
 async function gntHa(host: string, ...words: readonly string[]): Promise<string> {
   const { stdout, stderr } = await lab.exec(host, ['gnt-ha', ...words], { check: false, timeoutMs: 120_000 });
