@@ -3,9 +3,7 @@
 import { Command } from 'commander';
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
-import { noClusterText, readSsconf } from '../ganeti/ssconf.ts';
-import { endHindrances, forgetFailures, observeForCleanup } from '../maintenance/cleanup.ts';
-import { listHindrances } from '../maintenance/rules/cleanup.ts';
+import { endHindrances, findHindrances, forgetFailures } from '../maintenance/cleanup.ts';
 import { acceptOldConfiguration } from '../state/run-state.ts';
 import type { Subcommand } from './shared.ts';
 
@@ -21,20 +19,16 @@ async function cleanUp(env: Env, options: Options, io: CommandIo): Promise<numbe
     io.warn(`Nothing was changed. ${why}\n`);
     return 1;
   };
-  const read = readSsconf(env.files);
-  if (read.kind !== 'ok') return refuse(noClusterText(read));
-  const facts = await observeForCleanup(env, read.ssconf);
-  if (facts === undefined) return refuse('Pacemaker does not answer here. See: systemctl status pacemaker');
+  const search = await findHindrances(env);
+  if (search.kind === 'failed') return refuse(search.message);
   if (options.dryRun === true) {
-    const lines = listHindrances(facts).map(({ text, obstacle = '' }) =>
-      `Found: ${text}. ${obstacle}`.trim(),
-    );
+    const lines = search.found.map(({ text, obstacle = '' }) => `Found: ${text}. ${obstacle}`.trim());
     io.print(`${[...lines, 'Pacemaker would forget its failures. Nothing was changed.'].join('\n')}\n`);
     return 0;
   }
   const accepted = options.acceptOldConfig === true ? await acceptAfterQuestion(env, io) : undefined;
   if (accepted?.kind === 'failed') return refuse(accepted.message);
-  const areEnded = await endHindrances(env, facts, io);
+  const areEnded = await endHindrances(env, search.found, io);
   const forgotten = await forgetFailures(env, io);
   if (forgotten.kind === 'done')
     io.print('Pacemaker has forgotten its failures, and tries again. See: gnt-ha status\n');

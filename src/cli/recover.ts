@@ -79,17 +79,20 @@ async function confirmStranger(
       cluster: { answer },
     },
   }: ClusterView,
-  { dryRun, yes, confirm, print, warn }: Options & CommandIo,
+  { dryRun, yes, ...io }: Options & CommandIo,
 ): Promise<number> {
+  const { print, warn } = io;
   const isGone =
     answer.kind === 'ok' &&
     answer.state.quorum &&
     answer.state.nodes.some((node) => node.name === name && !node.online && !node.pending);
   const question = `${name} is no node of Ganeti, so it is not asked. Have you made sure that it is off?`;
-  if (!isGone || dryRun === true || (yes !== true && !(await confirm(question)))) {
+  if (!isGone || dryRun === true || (yes !== true && !(await io.confirm(question)))) {
     warn(`${isGone ? '' : `${name} is up, or this node has no quorum. `}${NOTHING_DONE}`);
     return isGone && dryRun === true ? 0 : 1;
   }
+  // The answer may have taken minutes.
+  if (yes !== true) return await recover(env, [name], { yes: true }, io);
   const confirmed = await confirmPowerOff(env, name);
   if (confirmed.kind === 'failed') warn(`${confirmed.message}\n`);
   else print(`${name} counts as fenced, by your word.\n`);

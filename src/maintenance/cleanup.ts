@@ -1,50 +1,72 @@
 // Lets Pacemaker work again: ends what a person has set there, and makes it forget failures.
 
 import { observeForCommand } from '../cluster/observe.ts';
-import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { readNodeUse } from '../ganeti/guest-config.ts';
-import type { Ssconf } from '../ganeti/ssconf.ts';
+import { noClusterText, readSsconf } from '../ganeti/ssconf.ts';
 import { type Placement, queryPlacement } from '../pacemaker/cib.ts';
-import { applyChange, cleanUpResources, forgetFailCounts, isPacemakerIdle } from '../pacemaker/cleanup.ts';
+import {
+  applyChange,
+  type Change,
+  cleanUpResources,
+  forgetFailCounts,
+  isPacemakerIdle,
+} from '../pacemaker/cleanup.ts';
 import { COROSYNC_CONF, listEntries } from '../pacemaker/corosync-conf.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
 import { queryConfiguration } from '../setup/observe.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
-import { type CleanupFacts, listHindrances } from './rules/cleanup.ts';
+import { type Hindrance, listHindrances } from './rules/cleanup.ts';
 
 const TIMEOUT_MS = 10_000;
 
-/** Needs no master. Undefined if Pacemaker does not answer. */
-export async function observeForCleanup(env: Env, ssconf: Ssconf): Promise<CleanupFacts | undefined> {
+type Search = { readonly kind: 'done'; readonly found: readonly Hindrance[] } | Failure;
+
+/** Needs no master. Fails if this host is in no cluster, or if Pacemaker does not answer. */
+export async function findHindrances(env: Env): Promise<Search> {
+  const read = readSsconf(env.files);
+  if (read.kind !== 'ok') return failure(noClusterText(read));
+  const { ssconf } = read;
   const cluster = await observeForCommand(env, ssconf.nodeList);
   const configuration = await queryConfiguration(env);
-  if (cluster.answer.kind !== 'ok' || configuration === undefined) return undefined;
+  if (cluster.answer.kind !== 'ok' || configuration === undefined)
+    return failure('Pacemaker does not answer here. See: systemctl status pacemaker');
   const conf = env.files.read(COROSYNC_CONF);
   const ids = listEntries(conf.kind === 'text' ? conf.text : '').map(({ id }) => id);
-  return {
+  const found = listHindrances({
     configuration,
     cluster,
     master: ssconf.masterNode,
     inService: [...readNodeUse(env)].flatMap(([node, { tags }]) => (isInMaintenance(tags) ? [] : node)),
     memberIds: ids.every((id) => id > 0) ? ids.map(String) : [],
-  };
+  });
+  return { kind: 'done', found };
 }
 
 /** Asks for each setting, because its author may still need it. Returns false if one could not be ended. */
-export async function endHindrances(env: Env, facts: CleanupFacts, io: CommandIo): Promise<boolean> {
+export async function endHindrances(env: Env, found: readonly Hindrance[], io: CommandIo): Promise<boolean> {
   let isDone = true;
-  for (const { text, change, obstacle } of listHindrances(facts)) {
+  for (const { text, change, obstacle } of found) {
     if (obstacle === undefined && !(await io.confirm(`Found: ${text}. End that?`))) {
       io.warn(`This stays: ${text}.\n`);
       continue;
     }
-    const ended = obstacle === undefined ? await applyChange(env, change) : failure(obstacle);
+    const ended = obstacle === undefined ? await endIfStillSafe(env, change) : failure(obstacle);
     if (ended.kind === 'done') io.print(`Ended: ${text}.\n`);
     else io.warn(`Not ended: ${text}. ${ended.message}\n`);
     isDone &&= ended.kind === 'done';
   }
   return isDone;
+}
+
+/** Looks again, because the answer of a person may have taken minutes. */
+async function endIfStillSafe(env: Env, change: Change): Promise<Attempt> {
+  const search = await findHindrances(env);
+  if (search.kind === 'failed') return search;
+  const now = search.found.find((hindrance) => hindrance.change.join() === change.join());
+  if (now === undefined) return failure('Somebody has changed that meanwhile. Run this command again.');
+  return now.obstacle === undefined ? await applyChange(env, change) : failure(now.obstacle);
 }
 
 /**

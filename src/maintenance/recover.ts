@@ -40,8 +40,10 @@ export async function checkRecovery(recovery: Recovery, view: ClusterView): Prom
   if (obstacles.length > 0) return false;
   // After the confirmation this host may refuse its own connections to the node. The agents ask it again.
   const unconfirmed = listUnconfirmed(nodes, view);
-  for (const node of unconfirmed) if (!(await isSilent(recovery, node, view))) return false;
-  return unconfirmed.length === 0 || (await askMaster(recovery, view));
+  if (unconfirmed.length === 0) return true;
+  io.print(`Looking for signs of life of ${unconfirmed.join(', ')}...\n`);
+  // The master may need minutes. So the last thing before the confirmation is the look at the nodes.
+  return (await askMaster(recovery, view)) && (await areSilent({ ...recovery, nodes: unconfirmed }, view));
 }
 
 /** DRBD needs up to 21 s to notice that its peer is dead. */
@@ -49,23 +51,22 @@ const MIRROR_MS = 30_000;
 
 const POLL_MS = 2_000;
 
-async function isSilent(
-  { env, io }: Recovery,
-  node: string,
-  { snapshot, me }: ClusterView,
-): Promise<boolean> {
+async function areSilent({ env, io, nodes }: Recovery, { snapshot, me }: ClusterView): Promise<boolean> {
   const others = without([...nodesWithState(snapshot.cluster, 'member')], me);
-  const endMs = env.clock.monotonic() + MIRROR_MS;
-  io.print(`Looking for signs of life of ${node}...\n`);
-  for (;;) {
+  const look = async (node: string) => {
     const signs = await listSignsOfLife(env, node, { ssconf: snapshot.ssconf, me, others });
+    return signs.map((sign) => ({ ...sign, node }));
+  };
+  const endMs = env.clock.monotonic() + MIRROR_MS;
+  for (;;) {
+    const signs = (await Promise.all(nodes.map(look))).flat();
     const found = signs.filter(({ kind }) => kind !== 'unasked');
     if (found.length > 0 && found.every(({ kind }) => kind === 'mirror') && env.clock.monotonic() < endMs) {
       await env.clock.sleep(POLL_MS);
       continue;
     }
-    if (found.length > 0) io.warn(describeSigns(node, found));
-    else for (const { text } of signs) io.warn(`Not checked: ${text}\n`);
+    for (const [node, own] of Map.groupBy(found, (sign) => sign.node)) io.warn(describeSigns(node, own));
+    if (found.length === 0) for (const { text } of signs) io.warn(`Not checked: ${text}\n`);
     return found.length === 0;
   }
 }

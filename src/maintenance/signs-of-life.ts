@@ -67,8 +67,11 @@ async function askInstances(
     .filter(({ drbdDisks }) => drbdDisks.length > 0);
   const askMirrors = async (peer: (typeof peers)[number]): Promise<Sign[]> => {
     const answer = await askNode({ env, config }, peer, 'list');
-    const ends = answer.kind === 'answered' ? [...answer.drbd] : [];
-    return ends
+    if (answer.kind !== 'answered' || answer.drbd.size === 0)
+      return [
+        { kind: 'unasked', text: `${peer.name} did not say whether its mirrors are connected to ${node}` },
+      ];
+    return [...answer.drbd]
       .filter(([, end]) => end === 'in-sync' || end === 'sending' || end === 'receiving')
       .map(([instance]) => ({
         kind: 'mirror',

@@ -1,12 +1,14 @@
 // Finds out when a lost node would have been fenced, if ganeti-ha did not only observe.
 
 import { askIfAnswering } from '../cluster/hold-fencing.ts';
+import { findHoldReason } from '../cluster/rules/hold.ts';
 import { isObserveOnly } from '../cluster/rules/observe-only.ts';
 import { activePauses } from '../cluster/rules/overrides.ts';
 import { returnWaitMs } from '../cluster/rules/settings.ts';
 import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
 import { readOverrides } from '../cluster/stored-overrides.ts';
 import type { Env } from '../env/env.ts';
+import { pacemakerNameOf } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { FailedNode, Withheld } from './records.ts';
 
@@ -22,13 +24,20 @@ export async function predictFencings(
   const [nowMs, overrides] = [env.clock.now(), await readOverrides(env)];
   const pauses = overrides.kind === 'known' ? activePauses(overrides.pauses, nowMs) : [];
   const pauseEndMs = Math.max(0, ...pauses.map(({ untilMs = 0 }) => untilMs));
+  const waitMs = returnWaitMs(clusterTags);
+  const members =
+    cluster.answer.kind === 'ok' ? cluster.answer.state.nodes.filter(({ type }) => type === 'member') : [];
   const predict = async ({ node, noticedMs }: FailedNode): Promise<Omit<Withheld, 'wasMaster'>> => {
-    if (pauseEndMs > 0) return { atMs: pauseEndMs, heldFor: 'pause' };
-    // Nobody has seen it leave, so it has been missing since the agents started.
-    if (noticedMs === null) return { atMs: nowMs + returnWaitMs(clusterTags), heldFor: 'restart' };
-    return (await askIfAnswering(env, primaryIps.get(node)))
-      ? { atMs: noticedMs + returnWaitMs(clusterTags), heldFor: 'answers' }
-      : { atMs: noticedMs };
+    const heldFor = findHoldReason({
+      isPaused: pauseEndMs > 0,
+      canWait: waitMs > 0 && members.some(({ name }) => name === pacemakerNameOf(cluster.names, node)),
+      // Nobody has seen it leave, so it has been missing since the agents started.
+      isAfterRestart: noticedMs === null,
+      isAnswering: await askIfAnswering(env, primaryIps.get(node)),
+    });
+    const sinceMs = noticedMs ?? nowMs;
+    if (heldFor === undefined) return { atMs: sinceMs };
+    return { atMs: heldFor === 'pause' ? pauseEndMs : sinceMs + waitMs, heldFor };
   };
   const predictions = lost.map(
     async (entry) =>

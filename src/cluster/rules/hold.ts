@@ -34,13 +34,21 @@ export function decideHold(facts: HoldFacts): HoldDecision {
   const isMinority = !state.quorum && state.dc !== undefined;
   const isCalledOff = (canReturn && !seen.unclean) || state.maintenanceMode || !state.stonithEnabled;
   if (facts.isHeld && (isMinority || isCalledOff)) return { kind: 'outdated' };
+  const reason = findHoldReason({ ...facts, canWait: canReturn && facts.hasTimeLeft });
+  return reason === undefined ? { kind: 'fence' } : { kind: 'hold', reason };
+}
+
+/** Why the fencing of a lost node waits. Undefined if it does not. `canWait`: the node could still return in time. */
+export function findHoldReason(
+  facts: Pick<HoldFacts, 'isPaused' | 'isAfterRestart' | 'isAnswering'> & { readonly canWait: boolean },
+): HoldReason | undefined {
   // Scenario: `a-pause-holds-back-the-fencing-until-it-ends`.
-  if (facts.isPaused) return { kind: 'hold', reason: 'pause' };
-  if (!canReturn || !facts.hasTimeLeft) return { kind: 'fence' };
+  if (facts.isPaused) return 'pause';
+  if (!facts.canWait) return undefined;
   // Scenario: `a-node-that-is-late-after-a-loss-of-quorum-keeps-its-power`.
-  if (facts.isAfterRestart) return { kind: 'hold', reason: 'restart' };
+  if (facts.isAfterRestart) return 'restart';
   // Scenario: `a-node-that-still-answers-gets-a-limited-time-to-return`.
-  return facts.isAnswering ? { kind: 'hold', reason: 'answers' } : { kind: 'fence' };
+  return facts.isAnswering ? 'answers' : undefined;
 }
 
 /** A person or ganeti-ha asks for a fencing on purpose. Pacemaker merges such a request with its own. */

@@ -68,7 +68,7 @@ function listProperties(facts: CleanupFacts): readonly Hindrance[] {
   return [...unsafe, ...modes.map((mode) => ({ ...mode, obstacle: findUnwatchedMaster(facts) }))];
 }
 
-/** In maintenance mode Pacemaker leaves the master's daemons running when it stops. Afterwards it would start a second master. */
+/** When Pacemaker stops, it leaves running what it does not manage. If it managed the role again, it would start a second master. */
 function findUnwatchedMaster({ cluster, master }: CleanupFacts): string | undefined {
   const nodes = cluster.answer.kind === 'ok' ? cluster.answer.state.nodes : [];
   const seen = nodes.find(({ name }) => name === pacemakerNameOf(cluster.names, master));
@@ -92,20 +92,23 @@ function listNodeSettings(facts: CleanupFacts): readonly Hindrance[] {
   });
 }
 
-function listResourceSettings({ configuration }: CleanupFacts): readonly Hindrance[] {
+function listResourceSettings(facts: CleanupFacts): readonly Hindrance[] {
+  const { configuration } = facts;
+  const obstacle = findUnwatchedMaster(facts);
   const resources = [...configuredAgents(configuration), ...listDevices(configuration)];
   const elements = new Set(resources.flatMap(({ settings, containers }) => [...containers, settings]));
   return [...elements].flatMap((element) => {
     const { id } = element.attributes;
-    const describeMeta: Describe = (name, value) => {
-      if (name === 'target-role') return /^(stopped|unpromoted|slave)$/i.test(value) && `${id} is disabled`;
-      const isUnmanaged = name === 'is-managed' ? !isTrue(value) : name === 'maintenance' && isTrue(value);
-      return isUnmanaged && `${id} is unmanaged`;
-    };
+    const describeDisabled: Describe = (name, value) =>
+      name === 'target-role' && /^(stopped|unpromoted|slave)$/i.test(value) && `${id} is disabled`;
+    const describeUnmanaged: Describe = (name, value) =>
+      (name === 'is-managed' ? !isTrue(value) : name === 'maintenance' && isTrue(value)) &&
+      `${id} is unmanaged`;
     const describeParameter: Describe = (name, value) =>
       name === 'maintenance_daemon' && value === 'off' && `${id} has maintenance_daemon=off`;
     return [
-      ...listPairs(element, 'meta_attributes', describeMeta),
+      ...listPairs(element, 'meta_attributes', describeDisabled),
+      ...listPairs(element, 'meta_attributes', describeUnmanaged).map((found) => ({ ...found, obstacle })),
       ...listPairs(element, 'instance_attributes', describeParameter),
     ];
   });

@@ -92,8 +92,8 @@ step('of two nodes that were both off, one goes on alone after gnt-ha fence', as
   await changeNodes(lab, master, `gnt-node remove ${lab.hosts.find((host) => !on.includes(host))}`);
   await Promise.all(on.map((host) => lab.kill(host)));
   await lab.boot(survivor);
-  const hasDc = () => run(lab, survivor, 'crm_mon -1 | grep "partition WITHOUT quorum"; true');
-  await lab.waitFor('Pacemaker without quorum', async () => (await hasDc()) !== '', 90_000, 1_000);
+  const hasDc = async () => /partition WITHOUT quorum/.test(await run(lab, survivor, 'crm_mon -1; true'));
+  await lab.waitFor('Pacemaker without quorum', hasDc, 90_000, 1_000);
   await run(lab, survivor, `gnt-ha fence --yes ${master}`);
   await lab.waitFor('a master', async () => (await lab.ganetiMaster()) === survivor, 120_000, 2_000);
   await lab.waitFor(

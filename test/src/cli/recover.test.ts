@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { runCommandLine } from '../../../src/cli/main.ts';
 import { OBSERVE_ONLY } from '../../../src/cluster/rules/observe-only.ts';
 import { hostOf, parseCluster, type SimCluster } from '../../simulator/scenario/cluster.ts';
 import { startCluster } from '../../simulator/scenario/scenario.ts';
+import { type Call, runOnH2 } from './person.ts';
 
 const CLUSTER = {
   hosts: 3,
@@ -28,42 +28,22 @@ function powerOff({ world }: SimCluster): void {
   world.powerOff(hostOf(world, 'h3'));
 }
 
-interface Call {
-  readonly words?: readonly string[];
-  readonly dieAtStep?: number;
-  /** Answers the question. Without it there is none. */
-  readonly confirm?: () => boolean;
+/** h2 no longer knows h3 as a node of Ganeti. */
+function forget({ world }: SimCluster): void {
+  hostOf(world, 'h2').disk.write('/var/lib/ganeti/ssconf_node_list', 'h1.lab.test\nh2.lab.test\n');
 }
 
-/** Runs the command on h2. The code is undefined if it was killed. */
-async function recover({ world }: SimCluster, { words = ['--yes', 'h3'], confirm, ...limit }: Call = {}) {
-  const result: { code?: number; text: string } = { text: '' };
-  const person = {
-    version: '',
-    terminal: () => undefined,
-    confirm: async () => confirm?.() ?? assert.fail('it has asked'),
-    interrupted: () => new Promise<void>(() => {}),
-  };
-  const collect = (_: string, text: string): void => {
-    result.text += text;
-  };
-  const running = world.start(hostOf(world, 'h2'), {
-    vars: {},
-    timeoutMs: 600_000,
-    ...limit,
-    run: async (env) => {
-      result.code = (await runCommandLine(env, ['recover', ...words], collect, person)).code;
-    },
-  });
-  while (running.isRunning) await world.runUntil(world.clock.now() + 1_000);
-  return result;
+type RecoverCall = Call & { readonly words?: readonly string[] };
+
+function recover(cluster: SimCluster, { words = ['--yes', 'h3'], ...call }: RecoverCall = {}) {
+  return runOnH2(cluster, ['recover', ...words], call);
 }
 
 function count({ world }: SimCluster, text: string): number {
   return world.lines.filter((line) => line.text.includes(text)).length;
 }
 
-async function assertRefused(cluster: SimCluster, why: RegExp, call?: Call): Promise<void> {
+async function assertRefused(cluster: SimCluster, why: RegExp, call?: RecoverCall): Promise<void> {
   const { code, text } = await recover(cluster, call);
   assert.match(text, why);
   assert.deepEqual([code, count(cluster, 'confirmed by an administrator')], [1, 0]);
@@ -71,7 +51,7 @@ async function assertRefused(cluster: SimCluster, why: RegExp, call?: Call): Pro
 
 describe('gnt-ha recover refuses', () => {
   it('a node that only another node reaches', async () => {
-    const cluster = await afterLoss(({ pacemaker }) => pacemaker.killWithCorosync('h3'));
+    const cluster = await afterLoss(({ pacemaker }) => pacemaker.killWithCorosync('h3'), { master: 'h2' });
     const { connected } = cluster.world;
     const isCut = (...names: readonly string[]): boolean => names.toSorted().join() === 'h2,h3';
     Object.assign(cluster.world, {
@@ -93,6 +73,16 @@ describe('gnt-ha recover refuses', () => {
       return true;
     };
     await assertRefused(cluster, /seems to be on/, { words: ['h3'], confirm });
+  });
+
+  it('a node that Ganeti has removed, and that has joined while the person thought', async () => {
+    const cluster = await afterLoss(powerOff);
+    forget(cluster);
+    const confirm = (): boolean => {
+      cluster.world.powerOn(hostOf(cluster.world, 'h3'));
+      return true;
+    };
+    await assertRefused(cluster, /h3 is up/, { words: ['h3'], confirm, answerMs: 60_000 });
   });
 
   it('a node that the offline limit would keep online, and names the command that lifts it', async () => {
@@ -120,9 +110,6 @@ describe('gnt-ha recover', () => {
   });
 
   it('takes the word for a node that Ganeti has removed, but not while that node is a member', async () => {
-    const forget = ({ world }: SimCluster): void => {
-      hostOf(world, 'h2').disk.write('/var/lib/ganeti/ssconf_node_list', 'h1.lab.test\nh2.lab.test\n');
-    };
     await assertRefused(await afterLoss(forget), /h3 is up/);
     const cluster = await afterLoss(powerOff);
     forget(cluster);

@@ -97,7 +97,11 @@ for (const [title, cluster, expected] of CASES)
       expected === undefined ? [] : [expected],
     ));
 
-for (const cluster of [{ property: 'maintenance-mode=true' }, { ofH1: 'maintenance=true' }])
+for (const cluster of [
+  { property: 'maintenance-mode=true' },
+  { ofH1: 'maintenance=true' },
+  { meta: 'is-managed=false' },
+])
   it(`${Object.values(cluster)} does not end while Pacemaker is stopped on the master, but if it has died`, async () => {
     assert.match(
       (await find({ ...cluster, master: 'left' }))[0]?.obstacle ?? '',
