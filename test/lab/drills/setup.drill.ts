@@ -15,7 +15,7 @@ test('gnt-ha setup makes a Ganeti cluster highly available, also over the boot o
   const dir = ownFolder();
   await closeLab(labAt(dir));
   const lab = await openLab({ hosts: 3, watcher: false, dir, tied: true });
-  const setup = (...extraArgs: readonly string[]) => runSetup(lab, ...extraArgs);
+  const setup = () => runSetup(lab);
   try {
     await forgetPacemaker(lab);
     await addInstances(lab, [{ name: 'web1', template: 'sharedfile', host: 'h3' }]);
@@ -40,7 +40,8 @@ test('gnt-ha setup makes a Ganeti cluster highly available, also over the boot o
     assert.equal(await filesOn('h3'), await filesOn('h1'), 'the node has booted with the files of setup');
     await waitUntilReady(lab);
 
-    assert.match(await setup('--undo'), /^Done/m);
+    const undone = await lab.exec('h1', 'gnt-ha setup --undo --yes', { timeoutMs: 400_000 });
+    assert.match(undone.stdout, /^Done/m);
     const { stdout } = await lab.exec('h1', 'pidof corosync pacemakerd; gnt-cluster getmaster');
     assert.equal(stdout, 'h1.lab.test\n', 'only Ganeti is left');
   } finally {
@@ -89,8 +90,8 @@ test('Pacemaker follows gnt-node remove and gnt-node add by itself, and fences n
       [],
     );
 
-    // `gnt-node add` starts no ConfD. The watcher does that within five minutes, but this lab has none.
-    await run('h3', '/usr/lib/ganeti/daemon-util start ganeti-confd');
+    // `gnt-node add` starts no ConfD, and this lab has no watcher. So setup has started it.
+    await run('h3', '/usr/lib/ganeti/daemon-util check ganeti-confd');
     await waitUntilReady(lab);
     const killed = Date.now() / 1000;
     await lab.kill('h3');
