@@ -113,9 +113,10 @@ async function beginAndFollow(recovery: Recovery, view: ClusterView): Promise<nu
   }
   if (!hasQuorum) return await recover(env, nodes, { yes: true }, io);
   io.print('The recovery goes on even if you end this command.\n');
+  if (view.snapshot.onMaster && view.snapshot.ganeti === undefined) io.print(NO_LUXID);
   const config = readGuestConfig(env);
   const primaries =
-    config.kind === 'known' ? nodes.flatMap((node) => config.nodes.get(node)?.primaries ?? []) : [];
+    config.kind === 'known' ? nodes.flatMap((node) => config.nodes.get(node)?.primaries ?? []) : undefined;
   const told = new Set<string>();
   let changedMs = env.clock.monotonic();
   while (env.clock.monotonic() - changedMs < MAX_IDLE_MS) {
@@ -132,6 +133,8 @@ async function beginAndFollow(recovery: Recovery, view: ClusterView): Promise<nu
   return 1;
 }
 
+const NO_LUXID = `luxid may start now. If Pacemaker does not start it, Ganeti's watcher does within five minutes.\n`;
+
 const POLL_MS = 1_000;
 
 /** A start of the master role has five minutes. */
@@ -144,10 +147,10 @@ interface Progress {
   readonly code?: number;
 }
 
-/** `primaries`: the instances that were on these nodes when the command began. */
+/** `primaries`: the instances that were on these nodes when the command began, if this host knows them. */
 interface Lost {
   readonly nodes: readonly string[];
-  readonly primaries: readonly string[];
+  readonly primaries: readonly string[] | undefined;
 }
 
 /** Reads only files of this host: ssconf, and the record of the failure that the master sends to each candidate. */
@@ -160,20 +163,25 @@ function observeProgress(env: Env, { nodes, primaries }: Lost, { snapshot, me }:
     ...(masterNode === snapshot.ssconf.masterNode ? [] : [`${masterNode} is the master now.`]),
     ...offline.map((node) => `${node} is offline in Ganeti.`),
   ];
-  if (offline.length < nodes.length) return { done };
   const { failures } = readLogbook(env);
+  const see = `run on ${masterNode}: gnt-ha status`;
+  const back = failures
+    .flatMap((failure) => failure.nodes)
+    .find(({ node, returnedMs }) => nodes.includes(node) && (returnedMs ?? 0) > snapshot.nowMs)?.node;
+  if (back !== undefined)
+    return { done: [...done, `${back} is up again, so your word ends. For its instances, ${see}`], code: 1 };
+  if (offline.length < nodes.length) return { done };
   const records = nodes.flatMap((node) => failures.findLast((failure) => isOfRecovery(failure, node)) ?? []);
   // No record is made of a node that a person has marked offline.
   const isExpected =
     masterCandidates.includes(me) && nodes.every((node) => !snapshot.ssconf.offlineNodes.includes(node));
   if (records.length < nodes.length && isExpected) return { done };
-  const see = `run on ${masterNode}: gnt-ha status`;
-  if (records.length < nodes.length)
+  if (records.length < nodes.length && primaries?.length !== 0)
     return { done: [...done, `To see the instances come back, ${see}`], code: NOT_KNOWN };
   // A record may also follow the failure of another node. Scenario: `recover-does-not-wait-for-another-dead-node`.
   const hit = [...new Set(records)]
     .flatMap(({ instances }) => instances ?? [])
-    .filter(({ instance, from }) => nodes.includes(from) || primaries.includes(instance));
+    .filter(({ instance, from }) => nodes.includes(from) || primaries?.includes(instance));
   const started = hit.flatMap(({ instance, to }) => (to === null ? [] : [`${instance} runs on ${to}.`]));
   const areAllBack = hit.length > 0 && started.length === hit.length;
   if (!areAllBack && records.some(({ endedMs }) => endedMs === null)) return { done: [...done, ...started] };

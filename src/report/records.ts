@@ -52,6 +52,8 @@ const HIT_INSTANCE = v.object({
   runningMs: MAYBE_TIME,
   /** A migration had taken the guest to `to` before its node failed. So it had no outage. */
   hasKeptRunning: v.optional(v.literal(true)),
+  /** Its node came back without it. So the failure was no false alarm, whoever starts the guest. */
+  wasDown: v.optional(v.literal(true)),
 });
 
 const FAILURE = v.object({

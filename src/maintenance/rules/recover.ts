@@ -93,7 +93,12 @@ function findNextMaster(
   const none = (text: string): NextMaster => ({ kind: 'none', text });
   const state = findNodeState(cluster, master);
   if (state === 'member') {
-    if (onMaster && ganeti === undefined) return none('luxid does not answer. See: gnt-cluster master-ping');
+    // One of two nodes cannot win Ganeti's vote, so its luxid starts only after the confirmation.
+    // Scenario: `recover-lets-the-master-of-two-nodes-go-on-that-has-booted-alone`.
+    if (onMaster && ganeti === undefined)
+      return decideNoVoting(cluster, ssconf, master).kind === 'needed'
+        ? { kind: 'found', master }
+        : none('luxid does not answer. See: gnt-cluster master-ping');
     // The role may be starting, after an earlier call has replaced the master.
     const isStarting = placement?.instances.some(({ role }) => role === 'Starting') === true;
     return mastersAgree === true || isStarting

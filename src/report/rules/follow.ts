@@ -238,6 +238,8 @@ function followInstances(
       known.set(name, { instance: name, from, to: host, runningMs: nowMs, hasKeptRunning: true });
     // It is hit a second time if its new node fails, too.
     else if (isHit) known.set(name, { instance: name, from, to: null, runningMs: null });
+    else if (hit?.runningMs === null && observed.state.kind === 'down')
+      known.set(name, { ...hit, wasDown: true });
     if (!isRunning || known.get(name)?.runningMs !== null) continue;
     const ends = jobs.flatMap(({ instances: names, status, step, endedMs = 0 }) =>
       names.includes(name) && status === 'success' && STARTS.includes(step) && endedMs > record.seenMs
@@ -247,7 +249,7 @@ function followInstances(
     const runningMs = ends.length === 0 ? nowMs : Math.max(...ends);
     const wasFenced = record.nodes.some(({ node, fencedMs }) => node === from && fencedMs !== null);
     // A node that was only cut off has run it all the time.
-    if (primary === from && ends.length === 0 && !wasFenced) known.delete(name);
+    if (primary === from && ends.length === 0 && !wasFenced && !hit?.wasDown) known.delete(name);
     else known.set(name, { instance: name, from, to: primary, runningMs });
   }
   const isComplete = pass.observation.cluster.unreadable.length === 0;
@@ -293,14 +295,22 @@ const BOOT_MS = 120_000;
 /** Each node is offline or back, and each instance runs or waits for a person. */
 function hasEnded({ nodes, instances, changedMs }: FailureRecord, { pass, nowMs }: FailureFacts): boolean {
   if (nodes.some(({ offlineMs, returnedMs }) => offlineMs === null && returnedMs === null)) return false;
-  if (pass === 'off' || nowMs - changedMs >= RECENT_MS) return true;
-  const waiting = new Set(
-    instances?.flatMap(({ instance, runningMs }) => (runningMs === null ? [instance] : [])),
-  );
-  // A node that has booted before it was marked offline starts its instances itself, when its daemons are up.
-  const isBooting = nodes.some(
-    ({ offlineMs, returnedMs }) => offlineMs === null && nowMs - (returnedMs ?? 0) < BOOT_MS,
-  );
-  if (isBooting && waiting.size > 0) return false;
-  return pass?.plan.instances.some((line) => waiting.has(line.instance) && isUnderWay(line)) === false;
+  if (pass === 'off') return true;
+  const waiting = instances?.filter(({ runningMs }) => runningMs === null) ?? [];
+  const homes = nodes.filter(({ node }) => waiting.some(({ from }) => from === node));
+  if (homes.some((failed) => isStartExpected(failed, nowMs))) return false;
+  if (nowMs - changedMs >= RECENT_MS) return true;
+  const names = new Set(waiting.map(({ instance }) => instance));
+  return pass?.plan.instances.some((line) => names.has(line.instance) && isUnderWay(line)) === false;
+}
+
+/**
+ * A node that has booted before it was marked offline starts its instances itself, when its daemons are up. While
+ * ganeti-ha only observes, that is left to Ganeti's watcher, which comes every five minutes. And the instances of a node
+ * that a person has marked offline wait for that person.
+ * Scenario: `observe-only-waits-for-the-watcher-and-for-a-person-before-it-reports`.
+ */
+function isStartExpected({ withheld, fencedMs, offlineMs, returnedMs }: FailedNode, nowMs: number): boolean {
+  if (returnedMs === null) return withheld !== undefined && fencedMs === null;
+  return offlineMs === null && nowMs - returnedMs < (withheld === undefined ? BOOT_MS : RECENT_MS);
 }
