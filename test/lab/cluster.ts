@@ -7,6 +7,7 @@ import { CommandFailed, type CommandResult, plainEnvironment, runCommand } from 
 import { askHolder, hostInit } from './holder/client.ts';
 import { sshCommand } from './holder/machines.ts';
 import type { BmcState, HolderStatus, LabConfig } from './holder/messages.ts';
+import { answeringMasters, queryLuxid } from './luxi.ts';
 import { shortName } from './network.ts';
 import type { LabPaths } from './paths.ts';
 import { type NotYet, WaitTimeout, waitFor } from './wait.ts';
@@ -223,14 +224,7 @@ export class Lab {
    * or more than one.
    */
   async ganetiMaster(): Promise<string | undefined> {
-    const hosts = await this.hostsOn();
-    // Without luxid, `gnt-cluster info` needs 15 s or more to fail.
-    const ask =
-      'test "$(cat /var/lib/ganeti/ssconf_master_node)" = "$(hostname --fqdn)" && pgrep -x ganeti-luxid >/dev/null && gnt-cluster info >/dev/null';
-    const answers = await Promise.all(
-      hosts.map((host) => this.exec(host, ask, { check: false, timeoutMs: 15_000 })),
-    );
-    const masters = hosts.filter((_, index) => answers[index]?.code === 0);
+    const masters = await answeringMasters(this);
     return masters.length === 1 ? masters[0] : undefined;
   }
 
@@ -238,43 +232,24 @@ export class Lab {
   async gntNodeFlags(host?: string): Promise<ReadonlyMap<string, GanetiNode>> {
     const askedHost = host ?? (await this.ganetiMaster());
     if (askedHost === undefined) throw new Error('no Ganeti master answers');
-    const list = ['gnt-node', 'list', '-o', 'name,role', '--no-headers', '--separator=|'];
-    const { stdout } = await this.exec(askedHost, list);
-    const nodes = new Map<string, GanetiNode>();
-    for (const line of stdout.trim().split('\n')) {
-      const [name = '', letter = ''] = line.split('|');
-      nodes.set(shortName(name), { name, role: roles[letter] ?? letter });
-    }
-    return nodes;
+    const rows = await queryLuxid<[string, string]>(this, askedHost, 'node', ['name', 'role']);
+    return new Map(rows.map(([name, letter]) => [shortName(name), { name, role: roles[letter] ?? letter }]));
   }
 
   /** Returns Ganeti's job queue as `host` sees it, oldest job first. Default: the current master. */
   async gntJobs(host?: string): Promise<readonly GanetiJob[]> {
     const askedHost = host ?? (await this.ganetiMaster());
     if (askedHost === undefined) throw new Error('no Ganeti master answers');
-    const fields = 'id,status,summary,received_ts,start_ts,end_ts';
-    const { stdout } = await this.exec(askedHost, [
-      'gnt-job',
-      'list',
-      '-o',
-      fields,
-      '--no-headers',
-      '--separator=|',
-    ]);
-    return stdout
-      .split('\n')
-      .filter((line) => line !== '')
-      .map((line) => {
-        const [id = '', status = '', summary = '', received, started, ended] = line.split('|');
-        return {
-          id,
-          status,
-          summary,
-          received: seconds(received),
-          started: seconds(started),
-          ended: seconds(ended),
-        };
-      });
+    const fields = ['id', 'status', 'summary', 'received_ts', 'start_ts', 'end_ts'];
+    const rows = await queryLuxid<JobRow>(this, askedHost, 'job', fields);
+    return rows.map(([id, status, summary, received, started, ended]) => ({
+      id: String(id),
+      status: status ?? '',
+      summary: summary?.join() ?? '',
+      received: seconds(received),
+      started: seconds(started),
+      ended: seconds(ended),
+    }));
   }
 
   /** Returns the first host that is on and connected. Questions about the cluster go to this host. */
@@ -295,10 +270,12 @@ const roles: Readonly<Record<string, string>> = {
   O: 'offline',
 };
 
-/**
- * Converts a time of gnt-job, such as "[1795228184, 248237]": seconds and microseconds. "-" and "None" mean no time.
- */
-function seconds(text: string | undefined): number | undefined {
-  const [, whole, micro] = /^\[(\d+), (\d+)\]$/.exec(text ?? '') ?? [];
-  return whole === undefined ? undefined : Number(whole) + Number(micro) / 1e6;
+/** Seconds since the epoch, and microseconds. Null if the job has not come so far. */
+type Time = readonly [number, number] | null;
+
+/** A job that is archived during the query has only its id. */
+type JobRow = readonly [id: number, status: string | null, summary: string[] | null, Time, Time, Time];
+
+function seconds(time: Time): number | undefined {
+  return time === null ? undefined : time[0] + time[1] / 1e6;
 }

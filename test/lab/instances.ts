@@ -4,6 +4,7 @@ import { isVagrant } from './backend.ts';
 import type { Lab } from './cluster.ts';
 import { diskMiB, hasKvm } from './form.ts';
 import { kernelArguments } from './guests/hypervisor.ts';
+import { queryLuxid } from './luxi.ts';
 import { fullName, guestAddresses, shortName } from './network.ts';
 
 /** plain and drbd need a lab with `blockStorage`. */
@@ -88,23 +89,13 @@ export async function removeInstances(lab: Lab, names: readonly string[]): Promi
 
 /** Returns all instances by name. Uses only static fields, because nodes may not answer. */
 export async function instances(lab: Lab, host?: string): Promise<ReadonlyMap<string, LabInstance>> {
-  const fields = ['-o', 'name,pnode,snodes,admin_state,tags', '--no-headers', '--separator=|'];
-  const { stdout } = await lab.exec(host ?? (await masterOf(lab)), ['gnt-instance', 'list', ...fields]);
-  const lines = stdout.split('\n').filter((line) => line !== '');
+  const fields = ['name', 'pnode', 'snodes', 'admin_state', 'tags'];
+  type Row = readonly [string, string, string[], string, string[]];
+  const rows = await queryLuxid<Row>(lab, host ?? (await masterOf(lab)), 'instance', fields);
   return new Map(
-    lines.map((line) => {
-      const [name = '', pnode = '', snode = '', admin = '', tags = ''] = line.split('|');
-      const short = shortName(name);
-      return [
-        short,
-        {
-          name: short,
-          host: shortName(pnode),
-          secondary: snode === '' ? undefined : shortName(snode),
-          admin,
-          tags: tags.split(',').filter(Boolean),
-        },
-      ];
+    rows.map(([long, primary, secondaries, admin, tags]) => {
+      const [name, secondary] = [shortName(long), secondaries.map(shortName)[0]];
+      return [name, { name, host: shortName(primary), secondary, admin, tags }];
     }),
   );
 }

@@ -7,10 +7,11 @@ import { forgetPacemaker, setupCommand } from '../configure.ts';
 import { assertNothingLost, formatVerdict, type GuestClient, listenToGuests } from '../guests/guests.ts';
 import { instances, masterOf } from '../instances.ts';
 import { closeLab, type Lab, NotYet } from '../lab.ts';
+import { answeringMasters } from '../luxi.ts';
 import { fullName } from '../network.ts';
 import { bootAndWait, openOwnLab, setOnline, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverRestarted, placeGuests, waitForStatus } from './guest-drills.ts';
-import { answeringMasters, checkHistory, checkInvariants, markNow } from './invariants.ts';
+import { checkHistory, checkInvariants, markNow } from './invariants.ts';
 import { createSteps } from './steps.ts';
 
 const MESSAGES = '/var/log/messages-of-ganeti-ha';
