@@ -17,11 +17,11 @@ const LABS = isVagrant ? 1 : 2;
 /** Each takes more than five minutes. They start first, in this order, so that none of them runs alone at the end. */
 const LONG =
   `ok-is-proven incidents away year maintenance resyncs broken-mirrors remote upgrades crashes reboots told migrations check
-  faulty-node drbd keeps-power bring-back full-mode hooks layouts left-behind mirrors repair-interrupted shunning
+  harmless good-words faulty-node drbd keeps-power bring-back full-mode hooks layouts left-behind mirrors repair-interrupted shunning
   observe-only side-by-side side-by-side-drbd guests strangers watchdog`.split(/\s+/);
 
 /** These hold a promise in seconds. The load of a second lab would count as the product's time. */
-const ALONE = ['good-words', 'killed-qemu'];
+const ALONE = ['killed-qemu', 'known-soon'];
 
 const LOG_FILE = 'build/drills.log';
 
