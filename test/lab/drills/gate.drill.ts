@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { qemuStates, waitForTransfer } from '../guests/guests.ts';
 import type { Lab } from '../lab.ts';
+import { fullName } from '../network.ts';
 import {
   assertNeverAway,
   guestDrillsOn,
@@ -21,6 +22,21 @@ async function assertRefused(lab: Lab, master: string, command: string, why: Reg
   assert.match(stdout + stderr, /--reason=ha-force/, command);
   assert.notEqual(code, 0, command);
 }
+
+const PID_FILE = `/run/ganeti/kvm-hypervisor/pid/${fullName('shop')}`;
+
+// Only QEMU's own socket shows this guest.
+drill(
+  'a guest without a pid file is not started a second time',
+  { shop: 'third' },
+  async ({ lab, client, third }) => {
+    await lab.exec(third, ['mv', PID_FILE, '/run/shop.pid']);
+    await waitForStatus(lab, /GNH432 .*Ganeti does not list it/);
+    await lab.exec(third, ['mv', '/run/shop.pid', PID_FILE]);
+    assertNeverAway(client, 'shop');
+    return {};
+  },
+);
 
 drill(
   'nobody starts a guest whose migration was interrupted',
