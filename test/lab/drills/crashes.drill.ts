@@ -5,7 +5,7 @@ import { MAINTD_PID_FILE, NOTIFY_DIR } from '../../../src/env/paths.ts';
 import { qemuStates, shutDownFromInside } from '../guests/guests.ts';
 import { instances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
-import { bootAndWait, bringBack, waitUntilHealthy } from './drill-lab.ts';
+import { bootAndWait, waitUntilHealthy } from './drill-lab.ts';
 import {
   allowStarts,
   assertNeverAway,
@@ -15,7 +15,6 @@ import {
   maintain,
   runWatcher,
   waitForStatus,
-  waitUntilSettled,
 } from './guest-drills.ts';
 import { holdJobs, releaseWithoutDaemon } from './held-jobs.ts';
 
@@ -141,9 +140,7 @@ drill(
     const host = (await instances(lab)).get('shop')?.host ?? second;
     await lab.kill(host);
     assert.notEqual(await client.waitUntilHeard('shop', { timeoutMs: 150_000 }), host);
-    await waitUntilSettled(lab, client, ['shop', 'wiki']);
-    await bringBack(lab, host);
-    return { fenced: [host], offlined: [host] };
+    return { fenced: [host], offlined: [host], offlineNow: [host] };
   },
 );
 

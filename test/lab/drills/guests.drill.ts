@@ -69,8 +69,6 @@ drill(
     for (const name of GUESTS) assert.deepEqual(await qemuStates(lab, name), { [third]: 'running' });
     await lab.bmc({ fail: false, delaySeconds: 0 });
     await waitUntilSettled(lab, client, GUESTS);
-    await lab.heal(third);
-    await bringBack(lab, third);
-    return { fenced: [third], offlined: [third] };
+    return { fenced: [third], offlined: [third], offlineNow: [third] };
   },
 );

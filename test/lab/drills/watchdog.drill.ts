@@ -57,8 +57,6 @@ drill(
     await lab.cut(master);
     await lab.waitFor(`the reset of ${master}`, async () => !(await lab.hostsOn()).includes(master), 60_000);
     await waitUntilSettled(lab, client, ['shop']);
-    await lab.bmc({ dead: [] });
-    await bringBack(lab, master);
-    return { fenced: [master], offlined: [master] };
+    return { fenced: [master], offlined: [master], offlineNow: [master] };
   },
 );
