@@ -67,6 +67,8 @@ drill(
   'after a cold start with one node missing, all guests come back',
   { shop: 'third', wiki: 'master' },
   async ({ lab, client, mark, master, second, third }) => {
+    // The first drill has waited for the default.
+    await lab.exec(master, ['gnt-cluster', 'add-tags', 'ocf:node-offline:return-wait:10']);
     await Promise.all(lab.hosts.map((host) => lab.kill(host)));
     await Promise.all([lab.boot(master), lab.boot(second)]);
     await waitUntilSettled(lab, client, GUESTS, COLD_START_MS);
