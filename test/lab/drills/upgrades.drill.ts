@@ -110,6 +110,8 @@ step('Ganeti, Corosync and Pacemaker are installed again on one node after the o
 
 step('the cluster is stopped on all nodes at once, as documented', async () => {
   const master = await masterOf(lab);
+  // The end of the last pause has made Pacemaker think, and the command refuses meanwhile.
+  await settle();
   await run(master, 'gnt-ha pause --maintenance-mode');
   await runOnAll('systemctl stop pacemaker');
   await runOnAll('systemctl stop corosync');
