@@ -68,7 +68,7 @@ describe('the rpm', { skip: needsRoot }, () => {
       test -x /usr/lib/ocf/resource.d/ganeti/ganeti-node`;
     assert.match(
       await run(['sh', '-exc', script]),
-      /was not removed.*gnt-ha setup --undo.*refused\n.*a fence device.*pcs stonith delete.*refused\n$/s,
+      /was not removed.*gnt-ha setup --undo.*refused\n.*a fence device.*Replace each device that names fence_ganeti.*refused\n$/s,
     );
   });
 });
