@@ -145,7 +145,7 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
 
 describe('a repair tag that cannot be written', () => {
   withRepairs(
-    'is tried twice, and again if an administrator names the instance',
+    'holds up no failover, is tried three times, and again if an administrator names the instance',
     {},
     async (world, luxid) => {
       luxid.queue.script = ({ OP_ID: id }) =>
@@ -156,16 +156,19 @@ describe('a repair tag that cannot be written', () => {
         'a problem',
       );
       for (let times = 0; times < 3; times += 1) await nextPass(world);
-      assert.equal(luxid.queue.jobs.length, 2);
+      const listJobs = () => luxid.queue.jobs.map(({ status, ops }) => `${ops[0]?.OP_ID} ${status}`);
+      const tried = [`${FAILOVER} success`, ...Array(3).fill('OP_TAGS_SET error')];
+      assert.deepEqual(listJobs(), tried);
+      assert.equal(luxid.cluster.instance('web').running, true);
       assert.match(
         repairState(world)?.reasons[0]?.text ?? '',
         /^web\.lab\.test: .*See: gnt-ha repair status$/,
       );
       assertExit(await world.gntHa('repair'), 1);
-      assert.equal(luxid.queue.jobs.length, 2);
+      assert.deepEqual(listJobs(), tried);
       luxid.queue.script = undefined;
       assert.equal((await world.gntHa('repair', 'web')).code, 0, 'a named instance is tried at once');
-      assert.equal(luxid.cluster.instance('web').running, true);
+      await until(() => isRepaired(luxid), 'the result in a tag');
     },
   );
 });
