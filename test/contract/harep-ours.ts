@@ -4,6 +4,7 @@ import { makePackage } from '../../packaging/deb/package.ts';
 import { CIB_FILE } from '../../src/pacemaker/cib.ts';
 import { LUXI_SOCKET } from '../luxi-cluster/on-world.ts';
 import type { AgentRun } from '../programs/agent-run.ts';
+import { rememberMembers } from '../programs/repair-world.ts';
 import { makeWorld, type World } from '../programs/world.ts';
 import { NODES } from './harep-cluster.ts';
 
@@ -21,9 +22,10 @@ export async function masterOf(nodes = NODES, alive: readonly string[] = []): Pr
   const offline = nodes.filter((node) => node.offline === true).map(({ name }) => name);
   const dead = offline.filter((name) => !alive.includes(name));
   const short = (name: string): string => name.split('.')[0] ?? name;
+  rememberMembers(world);
   world.pacemaker({
     nodes: dead.map((name) => ({ name: short(name), online: false })),
-    fencings: dead.map((name) => ({ target: short(name), completed: new Date(Date.now() - 60_000) })),
+    fencings: dead.map((name) => ({ target: short(name) })),
     masterOn: 'h1',
   });
   world.put('/var/lib/ganeti/ssconf_offline_nodes', offline.map((name) => `${name}\n`).join(''));

@@ -39,7 +39,7 @@ function describedCluster(change: Partial<ClusterDescription> = {}): ClusterDesc
 }
 
 /** A fencing is a proof only for a host whose agent has seen the node as a member before. */
-function rememberMembers(world: World): void {
+export function rememberMembers(world: World): void {
   const nodes = world.nodes.map((name) => ({ name: name.replace(/\..*/, ''), online: true, pending: false }));
   const ring = Number(readFileSync(`${world.root}/var/lib/corosync/ringid_1`).readBigUInt64LE());
   const seen = addObservation(
