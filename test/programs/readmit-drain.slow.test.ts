@@ -1,7 +1,7 @@
 // Jobs for living nodes: they are set online again, drained or undrained.
 
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { readFileSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe } from 'node:test';
 import { assertExit } from './agent-run.ts';
@@ -62,7 +62,10 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
     const { luxid } = await rejoined(world);
     const run = await monitor(world);
     assertExit(run, 190);
-    assert.match(run.reason, /^GNH330 h3\.lab\.test .* When it is healthy: gnt-ha readmit h3\.lab\.test$/);
+    assert.match(
+      run.reason,
+      /^GNH330 h3\.lab\.test .* When it is healthy, run on the master: gnt-ha readmit --bring-back h3\.lab\.test$/,
+    );
     const calls = luxid.methods.length;
     await monitor(world);
     assert.deepEqual([luxid.jobs, luxid.methods.length], [[], calls], 'luxid is not asked');
@@ -190,6 +193,9 @@ describe('a drained node that has rejoined', { concurrency: 3 }, () => {
 describe('the second monitor in an unchanged cluster', () => {
   onMaster('starts no process, also with the tag drain-on-leave', DRAIN, async (world) => {
     world.put('/var/lib/pacemaker/cib/cib.xml', '<cib><configuration><nodes/></configuration></cib>');
+    // Just after a change of the membership each monitor looks again.
+    const earlier = new Date(Date.now() - 60_000);
+    utimesSync(`${world.root}/var/lib/corosync/ringid_1`, earlier, earlier);
     await monitor(world);
     const callsBefore = world.calls().length;
     assertExit(await monitor(world), 0);
