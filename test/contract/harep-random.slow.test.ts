@@ -11,6 +11,7 @@ import { masterOf, useBinary } from './harep-ours.ts';
 import { randomCluster } from './harep-random.ts';
 import { realHarep } from './harep-real.ts';
 import { needsRoot } from './needs-root.ts';
+import { findPolicy } from './repair-rules.ts';
 
 const INSTANCES = 400;
 const SEEDS = [1, 2, 3, 4];
@@ -41,12 +42,25 @@ function harepIsRight(instance: ClusterInstance, cluster: Cluster): boolean {
   }
 }
 
+/** Returns the tag of a failure that no longer counts (docs/repairs.md). harep keeps each one. */
+function findEndedFailure(instance: ClusterInstance, cluster: Cluster): string | undefined {
+  const tag = instance.tags.find((text) => text.includes(':failure:'));
+  const [needed, policy] = [harepNeeds(instance, cluster), findPolicy(instance, cluster, Date.now())];
+  if (tag === undefined || tag.includes(':reinstall:') || policy === 'suspended') return undefined;
+  const mayFailOver = policy === 'failover' || policy === 'reinstall';
+  const isOver =
+    needed === undefined || (needed === 'failover' && mayFailOver && !tag.includes(':failover:'));
+  return isOver ? tag : undefined;
+}
+
 /**
  * Returns the decision that gnt-ha must make. harep writes a missing permission again at each run, gnt-ha only once.
  */
-function expected(harep: Decision, { tags }: ClusterInstance): Decision {
+function expected(harep: Decision, instance: ClusterInstance, cluster: Cluster): Decision {
+  const ended = findEndedFailure(instance, cluster);
+  if (ended !== undefined) return { set: undefined, removed: [ended] };
   const [kind, type, outcome] = harep.set?.split(' ') ?? [];
-  const hasResult = tags.some(
+  const hasResult = instance.tags.some(
     (tag) => tag.startsWith(`${PREFIX}result:${type}:`) && tag.includes(':enoperm:'),
   );
   return kind === 'result' && outcome === 'enoperm' && hasResult ? { set: undefined, removed: [] } : harep;
@@ -74,7 +88,7 @@ describe('gnt-ha repair --dry-run on random clusters', { skip: needsRoot }, () =
         const description = `${name}: ${template} ${adminState} on ${pnode} ${snode}, ${tags.join(' ')}`;
         assert.deepEqual(
           ours.get(name) ?? nothing,
-          expected(ofHarep.get(name) ?? nothing, instance),
+          expected(ofHarep.get(name) ?? nothing, instance, luxid.cluster),
           description,
         );
       }

@@ -75,9 +75,7 @@ function checkPermission(
 ): Attempt {
   if (instance.tags.some((tag) => new RegExp(`^${PREFIX}result:.*:failure:`).test(tag)))
     return failure('it has failed');
-  const { group } = cluster.node(instance.pnode);
-  const words = [instance.tags, group.tags, cluster.tags].map((tags) => opinion(tags, nowMs));
-  const nearest = words.find((word) => word !== undefined);
+  const nearest = findPolicy(instance, cluster, nowMs);
   if (nearest === 'suspended') return failure('it is suspended');
   // A started repair keeps the permission of its `pending` tag. The repair may move the instance to another node
   // group, where other policies apply.
@@ -86,6 +84,13 @@ function checkPermission(
   );
   const allowed = [nearest, ...begun].map((word) => RISK.indexOf(String(word)));
   return Math.max(...allowed) < RISK.indexOf(needed(op, instance)) ? failure('no policy allows it') : DONE;
+}
+
+/** What the tags of the instance say, or else those of its group, or else those of the cluster. */
+export function findPolicy(instance: ClusterInstance, cluster: Cluster, nowMs: number): string | undefined {
+  const { group } = cluster.node(instance.pnode);
+  const words = [instance.tags, group.tags, cluster.tags].map((tags) => opinion(tags, nowMs));
+  return words.find((word) => word !== undefined);
 }
 
 function opinion(tags: readonly string[], nowMs: number): 'suspended' | (typeof TYPES)[number] | undefined {
