@@ -33,6 +33,12 @@ async function rejoined(world: World): Promise<{ luxid: LuxidServer; noded: Node
   return { luxid, noded };
 }
 
+/** Just after a change of the membership each monitor looks again. */
+function ageMembership(world: World): void {
+  const earlier = new Date(Date.now() - 60_000);
+  utimesSync(`${world.root}/var/lib/corosync/ringid_1`, earlier, earlier);
+}
+
 /** Volumes of `db` were on h3 before. Ganeti does not update the nodes in the `children` of a DRBD disk. */
 const MOVED_AWAY = {
   serial_no: 8,
@@ -60,6 +66,7 @@ const CONDITIONS = '/run/ganeti-ha/conditions.json';
 describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => {
   inWorld('stays offline by default, and is reported without asking luxid', {}, async (world) => {
     const { luxid } = await rejoined(world);
+    ageMembership(world);
     const run = await monitor(world);
     assertExit(run, 190);
     assert.match(
@@ -193,9 +200,7 @@ describe('a drained node that has rejoined', { concurrency: 3 }, () => {
 describe('the second monitor in an unchanged cluster', () => {
   onMaster('starts no process, also with the tag drain-on-leave', DRAIN, async (world) => {
     world.put('/var/lib/pacemaker/cib/cib.xml', '<cib><configuration><nodes/></configuration></cib>');
-    // Just after a change of the membership each monitor looks again.
-    const earlier = new Date(Date.now() - 60_000);
-    utimesSync(`${world.root}/var/lib/corosync/ringid_1`, earlier, earlier);
+    ageMembership(world);
     await monitor(world);
     const callsBefore = world.calls().length;
     assertExit(await monitor(world), 0);
