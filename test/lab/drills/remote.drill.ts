@@ -137,7 +137,8 @@ async function cutWithoutFencing(lab: Lab): Promise<void> {
   assert.equal(await run(lab, 'h1', 'gnt-node list --no-headers -o offline h6'), 'N\n');
   const mended = Date.now() / 1000;
   await lab.bmc({ fail: false });
-  await run(lab, 'h1', 'stonith_admin --fence h6');
+  // Pacemaker may merge the request with an attempt of its own, which the BMC has refused already.
+  await lab.waitFor('a fencing of h6', () => run(lab, 'h1', 'gnt-ha fence --yes h6'), 60_000);
   await waitForOffline(lab, 'h6', mended, 90_000);
 }
 
