@@ -28,16 +28,14 @@ function terminal(): { readonly rows: number; readonly columns: number } | undef
   return isTTY ? { rows, columns } : undefined;
 }
 
-/** Asks the administrator on the terminal. Without a terminal the answer is no. */
-async function confirm(question: string): Promise<boolean> {
+/** Asks the administrator on the terminal. Without a terminal the answer is no, and so it is after Ctrl-C or Ctrl-D. */
+export async function confirm(question: string): Promise<boolean> {
   if (!process.stdin.isTTY) return false;
   const { createInterface } = await import('node:readline/promises');
   const terminal = createInterface({ input: process.stdin, output: process.stderr });
-  try {
-    return /^y(es)?$/i.test((await terminal.question(`${question} [y/N] `)).trim());
-  } finally {
-    terminal.close();
-  }
+  const answer = await terminal.question(`${question} [y/N] `).catch(() => void process.stderr.write('\n'));
+  terminal.close();
+  return /^y(es)?$/i.test(answer?.trim() ?? '');
 }
 
 /** Resolves at the first Ctrl-C. A second Ctrl-C ends the program as usual. */

@@ -66,7 +66,7 @@ async function recover(env: Env, typed: readonly string[], options: Options, io:
   io.print(`${WARNING}\n`);
   if (!(await io.confirm(`Have you made sure that ${unconfirmed} is off, and stays off?`)))
     return refuse('To do it without a question, add --yes. ');
-  // The answer may have taken minutes, so everything is checked again.
+  io.print('Your answer may have taken a while, so everything is checked again.\n');
   return await recover(env, typed, { yes: true }, io);
 }
 

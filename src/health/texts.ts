@@ -19,7 +19,7 @@ const OTHER_PROTECTIONS = {
   'after-recover': 'comes back with: gnt-ha recover',
   'not-needed': '',
   accepted: 'not protected, as you have accepted',
-  'not-checked': 'not checked yet; see: gnt-ha check',
+  'not-checked': 'not checked yet',
 } as const;
 
 export function describeProtection(protection: Protection): string {

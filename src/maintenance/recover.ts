@@ -5,6 +5,7 @@ import { without } from '../cluster/rules/votes.ts';
 import { WRITE_TIMEOUT_MS } from '../cluster/stored-overrides.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
+import { DOCS_DIR } from '../env/paths.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
 import type { ClusterView } from '../health/observe.ts';
@@ -73,7 +74,7 @@ async function areSilent({ env, io, nodes }: Recovery, { snapshot, me }: Cluster
 
 function describeSigns(node: string, signs: readonly Sign[]): string {
   const lines = signs.map(({ text }) => `  ${text}\n`).join('');
-  const stranger = 'If it is off, and another machine gives these answers, see observe-only.md';
+  const stranger = `If it is off, and another machine gives these answers, see ${DOCS_DIR}/observe-only.md`;
   return `${node} seems to be on:\n${lines}Cut its power, and run this command again. ${stranger}\n`;
 }
 

@@ -185,9 +185,8 @@ function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyF
   const what = kind === 'rehearsal' ? `rehearsal: ${report.what}` : report.what;
   const hit = instances?.length ? ` It ran ${listSome(instances.map(({ instance }) => instance))}.` : '';
   const undone = failure.nodes.some(isUnhandled) ? [report.result] : [];
-  const text = [`${describeFailure(report)}.${hit}`, ...undone, ...notes, 'Another message follows.\n'].join(
-    '\n',
-  );
+  const outlook = `Another message follows${undone.length === 0 ? '' : ' after that, or when the node is back'}.\n`;
+  const text = [`${describeFailure(report)}.${hit}`, ...undone, ...notes, outlook].join('\n');
   const first = {
     id: `${id}-failed`,
     event: 'failed',

@@ -3,7 +3,7 @@
 import { isObserveOnly, ONLY_OBSERVES } from '../../cluster/rules/observe-only.ts';
 import { RUN_CLEANUP } from '../../cluster/rules/successors.ts';
 import { formatMinute, listSome } from '../../env/format.ts';
-import { BMC_PASSWORD_FILE } from '../../env/paths.ts';
+import { BMC_PASSWORD_FILE, DOCS_DIR } from '../../env/paths.ts';
 import { type ConfiguredDevice, canHoldFencing } from '../../fencing/devices.ts';
 import {
   aimAt,
@@ -45,7 +45,7 @@ const NO_STARTUP_FENCING = warning(
 
 const NOT_ARMED = warning(
   `${ONLY_OBSERVES}, so a failure is handled only after gnt-ha recover`,
-  'To arm it, run gnt-ha setup with --fence. See observe-only.md',
+  `To arm it, run gnt-ha setup with --fence. See ${DOCS_DIR}/observe-only.md`,
 );
 
 /** Can each node be fenced? Without fencing no dead node is marked offline. */
@@ -180,7 +180,7 @@ function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup,
       facts,
       'no-fencing-wait',
       gaps.join('; '),
-      'Run gnt-ha setup, or see planned-work.md',
+      `Run gnt-ha setup, or see ${DOCS_DIR}/planned-work.md`,
     );
   return ok(
     fencing.hasWatchdog
@@ -209,7 +209,7 @@ function assessLoggedSecret(device: ConfiguredDevice): Finding | undefined {
     ? undefined
     : warning(
         `${option} of ${device.id} is in Pacemaker's configuration and log`,
-        'A password goes into a file on each node with: gnt-ha setup --password-file FILE. For other secrets see security.md',
+        `A password goes into a file on each node with: gnt-ha setup --password-file FILE. For other secrets see ${DOCS_DIR}/security.md`,
       );
 }
 

@@ -2,6 +2,7 @@
 
 import type { Snapshot } from '../../cluster/rules/snapshot.ts';
 import { listSome } from '../../env/format.ts';
+import { DOCS_DIR } from '../../env/paths.ts';
 import type { QueueProgress } from '../../ganeti/job-queue.ts';
 import type { JobOutcome } from '../../ganeti/jobs.ts';
 import type { Needs } from '../../ganeti/needs.ts';
@@ -212,7 +213,7 @@ export function unknown(text: string, remedy: string): Finding {
 
 /** The remedy for a setting in Pacemaker that differs from the documented one. `change`: what must be done. */
 export function adviseSetting(change: string): string {
-  return `${change}. If you configure Pacemaker by hand, see configure.md. Otherwise run: gnt-ha setup`;
+  return `${change}. If you configure Pacemaker by hand, see ${DOCS_DIR}/configure.md. Otherwise run: gnt-ha setup`;
 }
 
 export const NO_PACEMAKER = { key: 'no-pacemaker', subject: '' } as const;

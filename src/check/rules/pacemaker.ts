@@ -4,6 +4,7 @@ import { countTolerableFailures, listMayBeOff } from '../../cluster/rules/quorum
 import { isInMaintenanceMode } from '../../cluster/rules/snapshot.ts';
 import { areMastersSame, RUN_CLEANUP } from '../../cluster/rules/successors.ts';
 import { listSome } from '../../env/format.ts';
+import { DOCS_DIR } from '../../env/paths.ts';
 import { is } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
 import type { AgentSetup } from '../read-cib.ts';
@@ -78,7 +79,7 @@ function findWrongAgents(agents: readonly AgentSetup[]): Finding {
   if (!node.cloned)
     return failed(
       `${node.id} is no clone, so it runs on one node only`,
-      'Make it a clone, with the tool that made it: see configure.md',
+      `Make it a clone, with the tool that made it: see ${DOCS_DIR}/configure.md`,
     );
   return ok('ganeti-node and the master role are configured');
 }
@@ -199,7 +200,7 @@ function assessQuorum(facts: CheckFacts): Finding {
   const remedy =
     away.length > 0
       ? `Bring back ${away.join(', ')}`
-      : 'Add a node, set two_node, or start the quorum device: see two-nodes.md';
+      : `Add a node, set two_node, or start the quorum device: see ${DOCS_DIR}/two-nodes.md`;
   if (!answer.state.quorum) return failed('this partition has no quorum', remedy);
   const mayFail = countTolerableFailures(votes, snapshot.cluster, off);
   return mayFail === 0

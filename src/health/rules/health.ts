@@ -219,7 +219,7 @@ function findDoubt(facts: HealthFacts): Problem | undefined {
   return checked === null
     ? publicProblem(
         'GNH382',
-        'It is not checked yet whether the next failure would be handled. Run: gnt-ha check',
+        'It is not checked yet whether the next failure would be handled. If this lasts, run: gnt-ha check',
       )
     : undefined;
 }

@@ -28,7 +28,7 @@ export function findMirrorWait(
   const because =
     state === 'offline'
       ? `it has only one copy; a new mirror waits ${until}, because ${secondary} may come back. To make it now: gnt-ha repair ${name}`
-      : `it has only one copy; a new mirror waits ${until}. ${secondary} is up again. To keep its copy: gnt-ha readmit ${secondary}`;
+      : `it has only one copy; a new mirror waits ${until}. ${secondary} is up again. To keep its copy: gnt-ha readmit --bring-back ${secondary}`;
   return { wait: 'node-return', because };
 }
 

@@ -149,10 +149,11 @@ function describeWithheld(failed: FailedNode): readonly string[] {
   if (findWouldFence(failed) === undefined)
     return [...wait, `${node} was back before ${formatTime(atMs)}, so it would have kept its power.`];
   const role = wasMaster ? 'moved the master role, ' : '';
+  const rest = `Then it would have ${role}marked the node offline, and started its instances on other nodes, as far as their tags allow.`;
   return [
     ...wait,
     `${heldFor === undefined ? 'Armed, ganeti-ha' : 'It'} would have fenced ${node} at ${formatTime(atMs)}.`,
-    `Then it would have ${role}marked the node offline, and started its instances on other nodes, as far as their tags allow.`,
+    ...(failed.offlineMs === null ? [rest] : []),
     ...(isUnhandled(failed) ? [adviseRecovery(node)] : []),
   ];
 }

@@ -90,12 +90,13 @@ function planAgents(
   ].filter((part) => part !== false);
 }
 
-const AGENTS = 'start the agents that mark a dead node offline, and move the master role';
+const AGENTS = 'start the agents of ganeti-ha, which watch the nodes and the master role';
 const RETRY = 'let Pacemaker try a fence device again that has failed';
 const NO_NOTIFY = 'let no failover wait for a notification of a remote node';
 
 function describeFencing(devices: readonly FenceDevice[], hasWatchdog: boolean): string {
-  if (devices.length === 0) return hasWatchdog ? 'rely on the watchdog for fencing' : 'work WITHOUT fencing';
+  if (devices.length === 0)
+    return hasWatchdog ? 'rely on the watchdog for fencing' : 'keep fencing OFF: no node loses its power';
   const agents = [...new Set(devices.map(({ agent }) => agent))].join(' and ');
   return `let Pacemaker switch off a node that fails, with ${formatCount(devices.length, 'device')} of ${agents}`;
 }

@@ -87,6 +87,6 @@ function admitCandidates({ nodes, self }: SetupFacts): readonly MembershipStep[]
   return nodes.flatMap(({ name, isCandidate, report }) => {
     if (!isCandidate || name === self || report === undefined) return [];
     const args = ['--name', CANDIDATE_ATTRIBUTE, '--update', 'true', '--node', report.hostname];
-    return [{ text: `let ${name} take the master role`, program: 'attrd_updater', args }];
+    return [{ text: `let ${name} become the master if the master fails`, program: 'attrd_updater', args }];
   });
 }

@@ -7,7 +7,18 @@ import { describe, it } from 'node:test';
 import { runCommandLine } from '../../../src/cli/main.ts';
 import { DOCS_DIR } from '../../../src/env/paths.ts';
 import { REASONS } from '../../../src/ocf/reasons.ts';
+import { readText } from '../../docs/project.ts';
+import { filesOf } from '../../runner/files.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
+
+it('each page that a message names has its whole path, and exists', () => {
+  const lines = filesOf('src/**/*.ts').flatMap((file) => readText(file).split('\n'));
+  const advice = lines.filter((line) => !/^\s*(?:\/\/|\/?\*)/.test(line)).join('\n');
+  const pages = [...advice.matchAll(/\bsee:? (\S+\.md)/gi)].map(([, page = '']) => page);
+  assert.ok(pages.length > 0);
+  for (const page of pages)
+    assert.ok(readText(page.replace(/^\$\{DOCS_DIR\}/, 'docs')).startsWith('# '), page);
+});
 
 describe('gnt-ha explain', () => {
   const { env, root } = scopedMachine();
