@@ -5,6 +5,10 @@ import { type Item, listSettings, parseConf, readSetting, sectionsIn } from './c
 
 export const COROSYNC_CONF = '/etc/corosync/corosync.conf';
 
+/** The first line of a corosync.conf that `gnt-ha setup` wrote. Only such a file is changed later. */
+export const SETUP_HEADER =
+  '# Written by gnt-ha setup. Run it again when Ganeti nodes were added or removed.';
+
 /** The settings that decide which partition has quorum. */
 export interface CorosyncConf {
   readonly twoNode: boolean;

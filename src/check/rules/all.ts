@@ -93,6 +93,13 @@ const INDEPENDENT: Readonly<Record<string, readonly ReasonCode[]>> = {
   tags: [],
 };
 
+function toProblem({ id, text, remedy, isDue }: CheckResult): CheckVerdict['problems'][number] {
+  const told = isDue
+    ? `A step is missing: ${text}. ${remedy}`
+    : `The next failure would not be handled: ${text}. See: gnt-ha check`;
+  return { code: 'GNH382', topic: id, text: told };
+}
+
 /** What the health takes from a check of the failure of each node. */
 export function toVerdict(
   facts: CheckFacts,
@@ -122,13 +129,11 @@ export function toVerdict(
     ({ id, status }) => status === 'failed' && !(isPredicted && PER_NODE.includes(id)),
   );
   const good = isObserveOnly(facts.snapshot.ssconf.clusterTags) ? 'after-recover' : 'protected';
+  const due = report.results.filter(({ isDue }) => isDue);
   return {
-    problems: (isExplained ? own : failed.slice(0, 1)).map(({ id, text }) => ({
-      code: 'GNH382',
-      topic: id,
-      text: `The next failure would not be handled: ${text}. See: gnt-ha check`,
-    })),
-    isSettled: failed.length === 0 && recoveries.every(({ protection }) => protection !== 'unknown'),
+    problems: [...(isExplained ? own : failed.slice(0, 1)), ...due].map(toProblem),
+    isSettled:
+      failed.length + due.length === 0 && recoveries.every(({ protection }) => protection !== 'unknown'),
     protections: recoveries.map(({ instance, protection }) => [
       instance,
       protection === 'protected' ? (failsAll ? 'check-fails' : good) : protection,

@@ -130,6 +130,8 @@ export interface Finding {
   readonly cause?: { readonly key: string; readonly subject: string };
   /** It only follows from a line that has failed. */
   readonly isConsequence?: true;
+  /** A warning that the health tells, too: one command ends it, and somebody has forgotten that command. */
+  readonly isDue?: true;
 }
 
 /** Undefined: only the master can answer. */

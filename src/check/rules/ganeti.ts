@@ -219,11 +219,21 @@ function assessVersions({ nodes, programs, readiness }: MasterFacts, { fencing }
       `Pacemaker differs (feature set): ${describeGroups(features)}`,
       'Install the same version on all nodes',
     );
-  return (
-    unresponsive ??
-    sizes.unresponsive ??
-    ok(`Ganeti ${[...releases.keys()].join()} and the same programs on all nodes`)
-  );
+  const same = ok(`Ganeti ${[...releases.keys()].join()} and the same programs on all nodes`);
+  return findMissedSetup(readiness) ?? unresponsive ?? sizes.unresponsive ?? same;
+}
+
+/** An offline node gets no change from setup, and an upgrade of the package changes nothing in Pacemaker. */
+function findMissedSetup(readiness: MasterFacts['readiness']): Finding | undefined {
+  const { known } = splitAnswers(readiness);
+  const newestMs = Math.max(...known.map(([, { setupMs = 0 }]) => setupMs));
+  const behind = known.filter(([, { setupMs }]) => setupMs === 0 || (setupMs ?? newestMs) < newestMs);
+  if (behind.length === 0) return undefined;
+  const text =
+    newestMs === 0
+      ? 'ganeti-ha was upgraded, but Pacemaker still has the configuration of the old version'
+      : `a setup has not reached ${listSome(behind.map(([node]) => node))}, so fencing may use an old password there`;
+  return { ...warning(text, 'Run on the master: gnt-ha setup'), isDue: true };
 }
 
 /** Returns the nodes that have each value. */

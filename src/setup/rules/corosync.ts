@@ -1,6 +1,6 @@
 // Decides the text of corosync.conf. Setup owns the list of members. All else that a person has set there stays.
 
-import { type Entry, listEntries } from '../../pacemaker/corosync-conf.ts';
+import { type Entry, listEntries, SETUP_HEADER } from '../../pacemaker/corosync-conf.ts';
 import {
   changeSection,
   formatConf,
@@ -18,14 +18,11 @@ import { DEFAULT_TOKEN_MS } from '../../pacemaker/detection.ts';
 import type { SetupFacts, SetupNode } from './facts.ts';
 import { isCalled, reportOfMaster } from './remote.ts';
 
-/** The first line of a corosync.conf that `gnt-ha setup` wrote. Only such a file is changed later. */
-const HEADER = '# Written by gnt-ha setup. Run it again when Ganeti nodes were added or removed.';
-
 /** The token timeout grows by so many milliseconds with each member beyond two. Corosync's default is 650. */
 const TOKEN_COEFFICIENT_MS = 125;
 
 export function isOwnConf(conf: string | undefined): boolean {
-  return conf?.startsWith(HEADER) === true;
+  return conf?.startsWith(SETUP_HEADER) === true;
 }
 
 /** Reads the members from a file that `gnt-ha setup` wrote. Another file need not have names, so it gives none. */
@@ -62,7 +59,7 @@ export function planConf(facts: SetupFacts): string {
 
 function newConf(clusterName: string): readonly Item[] {
   return [
-    { kind: 'text', text: HEADER },
+    { kind: 'text', text: SETUP_HEADER },
     section('totem', [
       setting('version', 2),
       setting('cluster_name', clusterName),

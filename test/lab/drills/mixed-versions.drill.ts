@@ -152,7 +152,9 @@ async function finishUpgrade(): Promise<Expected> {
   await bootAndWait(lab, 'h1');
   await upgrade('h1');
   await setOnline(lab, 'h2', 'h1');
-  assert.match(await waitForOnlyWarnings(), /^fencing-wait warning: .*gnt-ha setup/m);
+  const warnings = await waitForOnlyWarnings();
+  assert.match(warnings, /^fencing-wait warning: .*gnt-ha setup/m);
+  assert.match(warnings, /^versions warning: ganeti-ha was upgraded.*gnt-ha setup/m);
   const daemon = await run('h2', `cat ${MAINTD_PID_FILE}`);
   await run('h2', 'gnt-ha setup --yes');
   assert.match(await run('h2', 'cibadmin --query --scope fencing-topology'), /"ganeti-wait-1,fence-h1"/);

@@ -670,6 +670,18 @@ describe('the check of a cluster', () => {
       if (!isOfMaster) assert.notEqual(protectionWith(changes), 'protected');
     });
 
+  it('tells the health that a setup is missing, after an upgrade and on a node that was offline', () => {
+    const textWith = (...times: readonly (number | undefined)[]): string => {
+      const readiness = answersOf((node) => ({ ...readinessOf(node), setupMs: times[NODES.indexOf(node)] }));
+      return verdictOf({ ...HEALTHY, ...master({ readiness }) })
+        .problems.map(({ text }) => text)
+        .join();
+    };
+    assert.match(textWith(0, 0, 0), /was upgraded.*: gnt-ha setup$/);
+    assert.match(textWith(1, 2, 2), /has not reached a, .*: gnt-ha setup$/);
+    assert.equal(textWith(2, 2, undefined), '');
+  });
+
   it('tells a failed line beside a problem that has another cause', () => {
     const filter = known({ uuid: 'u', action: 'REJECT', why: '', isCertain: true } as const);
     const facts = {
