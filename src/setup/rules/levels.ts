@@ -56,7 +56,8 @@ export interface LevelPlan {
 
 export function planLevels({ facts, devices, present, waitSeconds, dropsSecond }: LevelFacts): LevelPlan {
   const isNode = (name: string): boolean => facts.nodes.some((node) => isCalled(name, node));
-  const old = [...readOwnDevices(present), ...readOwnDevices(present, 'second')];
+  // Also while fencing is off. Otherwise the run that arms the cluster would take our devices for those of a person.
+  const old = [...readOwnDevices(present, 'first', true), ...readOwnDevices(present, 'second', true)];
   const kept = old.filter(({ node, cord }) => isNode(node) && !(dropsSecond && cord));
   const all = [...kept.filter((device) => !isReplaced(device, devices)), ...devices];
   const nodes = [...new Set(all.map(({ node }) => node))];

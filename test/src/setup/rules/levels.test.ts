@@ -57,6 +57,18 @@ describe('the fencing levels', () => {
     );
   });
 
+  it('stay when a cluster is armed again, and --no-second-fence works before that', async () => {
+    const off = (devices: readonly FenceDevice[]) =>
+      parseXml(fencingConfiguration(devices).replace('"true"', '"false"'));
+    const given = { facts: TWO, waitSeconds: undefined };
+    const { xml } = planLevels({ ...given, devices: BMCS, present: await off(BMCS) });
+    assert.deepEqual(levelsIn(xml), ['h1 1 ganeti-wait-1,fence-h1', 'h2 1 ganeti-wait-1,fence-h2']);
+    const present = await off([...BMCS, ...STRIPS]);
+    const plan = planLevels({ ...given, devices: [], present, dropsSecond: true });
+    assert.equal(plan.removals.length, STRIPS.length);
+    assert.doesNotMatch(plan.xml ?? '', /stonith-enabled/);
+  });
+
   it('are the BMC, then all cords together, then the watchdog', () => {
     const { xml } = planLevels({
       facts: TWO,
