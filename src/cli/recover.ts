@@ -32,7 +32,7 @@ export const recoverCommand: Subcommand = {
   describe: () =>
     new Command('recover')
       .description(
-        'bring back the master role and the instances of a node that is off, but not fenced. It takes your word for that, and refuses while the node answers. Run it on any node that is up. Exit code 0: the instances run again, 1: refused, or something is left, 3: not known here',
+        'bring back the master role and the instances of a node that is off, but not fenced. It takes your word for that, and refuses while the node answers. Run it on a master candidate that is up. Exit code 0: the instances run again, 1: refused, or something is left, 3: not known here',
       )
       .argument('<node...>', "Ganeti's names of the nodes, or the short ones")
       .option('-n, --dry-run', 'check, and change nothing')
