@@ -1,5 +1,6 @@
 // Where Ganeti's hooks for changes of nodes, of instances and of the cluster's name start.
 
+import project from '../package.json' with { type: 'json' };
 import { realEnv } from '../src/env/real.ts';
 import { runGate } from '../src/instances/gate.ts';
 import { runHook } from '../src/setup/hook.ts';
@@ -11,7 +12,7 @@ const EXIT_MESSAGE = 65;
 export async function main(): Promise<void> {
   const env = realEnv(process.env, () => {});
   const instance = env.vars.GANETI_INSTANCE_NAME;
-  const answer = await (instance === undefined ? runHook(env) : runGate(env, instance));
+  const answer = await (instance === undefined ? runHook(env, project.version) : runGate(env, instance));
   if (answer.kind === 'nothing') return;
   process.stdout.write(answer.text);
   process.exitCode = EXIT_MESSAGE;

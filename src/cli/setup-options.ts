@@ -36,9 +36,11 @@ function describeEntry(key: string, { kind, value, help, end, choices }: Entry):
   if (choices !== undefined) option.argChoices = [...choices];
   if (kind === 'list') option.argParser(addItem);
   if (kind === 'pairs' || kind === 'nodes')
-    option.argParser((text, before: Pairs | '' | undefined) =>
-      text === '' ? '' : { ...(before || {}), ...readPairs(kind === 'nodes' ? text.split(',') : [text]) },
-    );
+    option.argParser((text, before: Pairs | '' | undefined) => {
+      if (before !== undefined && (before === '') !== (text === ''))
+        throw new InvalidArgumentError('An empty value removes all pairs, so it must be the only one.');
+      return text && { ...(before || {}), ...readPairs(kind === 'nodes' ? text.split(',') : [text]) };
+    });
   return [option, ...negative];
 }
 

@@ -170,6 +170,12 @@ export function hasFenceDevices(configuration: XmlElement | undefined): boolean 
   return listFenceResources(configuration).length > 0;
 }
 
+/** False also while the devices rest, because fencing is off. */
+export function usesFenceDevices(configuration: XmlElement | undefined): boolean {
+  const properties = pairsOf(childOf(configuration, 'crm_config'), 'cluster_property_set');
+  return isTrue(properties['stonith-enabled'] ?? 'true') && hasFenceDevices(configuration);
+}
+
 /** Setup puts no device into a group or a clone. So those are not its own, and it copies none of them. */
 function listTopDevices(configuration: XmlElement | undefined): readonly XmlElement[] {
   return childrenOf(childOf(configuration, 'resources'), 'primitive').filter(
@@ -190,8 +196,7 @@ export function readOwnDevices(
   level: 'first' | 'second' = 'first',
   isOffIncluded = false,
 ): readonly FenceDevice[] {
-  const properties = pairsOf(childOf(configuration, 'crm_config'), 'cluster_property_set');
-  if (!isOffIncluded && !isTrue(properties['stonith-enabled'] ?? 'true')) return [];
+  if (!isOffIncluded && !usesFenceDevices(configuration)) return [];
   return listTopDevices(configuration).flatMap((element) => {
     const { id = '', type: agent = '' } = element.attributes;
     const { pcmk_host_list: node = '', ...options } = pairsOf(element, 'instance_attributes');

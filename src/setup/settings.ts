@@ -12,7 +12,7 @@ import {
 } from '../env/paths.ts';
 import { hashContent, hashText, readCopiesOf, readOwnClusterConfiguration } from './observe.ts';
 import { adoptDevices } from './rules/adoption.ts';
-import { COPY_PATH, type Copies, type Copy, chooseNewest, isEdited, planRecord } from './rules/copies.ts';
+import { type Copies, type Copy, chooseNewest, isEdited, planRecord } from './rules/copies.ts';
 import { listPasswordFiles, readOptionsFile } from './rules/devices.ts';
 import {
   ENTRIES,
@@ -29,8 +29,9 @@ import {
   type Place,
   planEdits,
 } from './rules/entries.ts';
-import type { SetupFacts, SetupRecord } from './rules/facts.ts';
+import { COPY_PATH, type SetupFacts, type SetupRecord } from './rules/facts.ts';
 import { isTarget } from './rules/receivers.ts';
+import { planForgetting } from './rules/wishes.ts';
 
 export interface Settings {
   readonly kind: 'settings';
@@ -62,7 +63,7 @@ const NEW_FILE = `# The settings of gnt-ha setup. Each key is one of its options
 
 /**
  * Returns what this run has to apply. A failure names the line or the option. `isForHook`: nobody reads the plan, so
- * the files stay as they are, and a file that was edited since the last setup counts as empty.
+ * it only takes a removed node out of the file, and a file that was edited since the last setup counts as empty.
  */
 export async function loadSettings(
   env: Env,
@@ -90,24 +91,28 @@ export async function loadSettings(
   if (inFile !== undefined) return refuse(explainLine(inFile));
   const wrong = inOptions ?? findContradiction(given);
   if (wrong !== undefined) return refuse(explain(wrong));
-  const edited = editFile(text, planEdits(before.entries, given, nodes));
+  const edits = isForHook ? planForgetting(before.entries, facts) : planEdits(before.entries, given, nodes);
+  const edited = editFile(text, edits);
   const after = parseFile(edited);
   if (after.kind === 'wrong') return refuse(after.message);
   const { entries } = after;
   const unused = findUnusedEntry(entries, nodes);
   if (unused !== undefined) return refuse(explain(unused));
-  const isCopied: Settings['isCopied'] = (source) =>
-    Object.entries(stored.record?.copies ?? {}).some(
-      ([path, copy]) => copy.source === source && path !== source,
-    );
+  const isCopied: Settings['isCopied'] = (source) => hasCopyOf(stored, source);
   const common = { kind: 'settings', entries, given, explain, isCopied } as const;
-  if (isForHook) return { ...common, copies: keepCopies(stored), record: stored.record, changed: [] };
+  const run = { nowMs: env.clock.now(), cluster: facts.clusterName };
+  if (isForHook) return { ...common, ...keepCopies(stored, edited === text ? undefined : edited, run) };
   const secrets = readSecrets(env, { entries, given, nodes }, { ...stored, urls });
   if (secrets.kind === 'failed') return refuse(explain(secrets));
   const copies = new Map([[SETUP_FILE, toCopy(SETUP_FILE, edited)], ...secrets.copies]);
-  const run = { nowMs: env.clock.now(), cluster: facts.clusterName };
   const record = planRecord(stored.record, copies, listOptionNames(copies, [before.entries, entries]), run);
   return { ...common, copies, record, changed: listChanged(stored, copies) };
+}
+
+function hasCopyOf({ record }: Stored, source: string | undefined): boolean {
+  return Object.entries(record?.copies ?? {}).some(
+    ([path, copy]) => copy.source === source && path !== source,
+  );
 }
 
 function refuse(message: string): Failure & { readonly isMistake: true } {
@@ -164,9 +169,22 @@ function toCopy(source: string, content: string): Copy {
   return { source, content, hash: hashContent(content) };
 }
 
-function keepCopies({ texts, record }: Stored): Copies {
+/** For a hook. `edited`: the new text of the file, if it changes. */
+function keepCopies(
+  { texts, record }: Stored,
+  edited: string | undefined,
+  run: Parameters<typeof planRecord>[3],
+): Pick<Settings, 'copies' | 'record' | 'changed'> {
   const kept = [...texts].filter(([path]) => record === undefined || path in record.copies);
-  return new Map(kept.map(([path, text]) => [path, toCopy(path, text)]));
+  const copies = new Map(kept.map(([path, text]) => [path, toCopy(path, text)]));
+  if (edited === undefined || record === undefined) return { copies, record, changed: [] };
+  const file = toCopy(SETUP_FILE, edited);
+  const described = Object.entries({ ...record.copies, [SETUP_FILE]: file });
+  return {
+    copies: copies.set(SETUP_FILE, file),
+    record: planRecord(record, described, [], run),
+    changed: [],
+  };
 }
 
 interface Told {

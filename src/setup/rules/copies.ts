@@ -6,11 +6,7 @@ import { BMC_PASSWORD_FILE, SETUP_FILE, SETUP_RECORD } from '../../env/paths.ts'
 import type { MembershipStep, SetupFacts, SetupNode, SetupRecord } from './facts.ts';
 import { copyTo, reportOfMaster, runOn } from './remote.ts';
 
-/** The files that setup keeps equal on all nodes. Their names become parts of commands. */
-export const COPY_PATH =
-  /^\/etc\/ganeti-ha\/(?:setup\.yaml|(?:bmc|second)-password|bmc-password\.[\w.:%[\]-]+|(?:fence|second)-options|webhook-[\w.-]*[0-9a-f]{8})$/;
-
-/** One of these files, as it shall be. */
+/** A file that setup keeps equal on all nodes, as it shall be. */
 export interface Copy {
   /** The file that an administrator has named. The path of the copy itself, if there is no other. */
   readonly source: string;
@@ -53,7 +49,7 @@ export function isEdited(report: SetupNode['report']): boolean {
 /** The record of this run. It is `before` itself if nothing changes. Its time grows also with a wrong clock. */
 export function planRecord(
   before: SetupRecord | undefined,
-  copies: Copies,
+  copies: Iterable<readonly [path: string, copy: Omit<Copy, 'content'>]>,
   optionNames: readonly string[],
   { nowMs, cluster }: { readonly nowMs: number; readonly cluster: string },
 ): SetupRecord {

@@ -17,7 +17,7 @@ import {
   needsPasswordFile,
 } from '../../fencing/rules.ts';
 import type { XmlElement } from '../../pacemaker/tools.ts';
-import { deviceId, hasFenceDevices, readOwnDevices } from '../cib.ts';
+import { deviceId, readOwnDevices, usesFenceDevices } from '../cib.ts';
 import type { Copies } from './copies.ts';
 import { isOwnConf, planConf } from './corosync.ts';
 import { type Entries, findKey, type Mistake, mistake, type Pairs, type Place } from './entries.ts';
@@ -138,11 +138,8 @@ export function planDevices(told: Told, facts: SetupFacts, present: XmlElement |
   if (agent === 'fence_ganeti' && login !== undefined)
     return mistake("Ganeti's out-of-band program needs no address and no login. Remove this entry", login);
   const without = listOnline(facts).filter(({ name }) => entries.bmc && !findValue(entries.bmc, name, facts));
-  if (without.length > 0)
-    return mistake(
-      `There is no address for ${without.map(({ name }) => name).join(', ')}. Add: --bmc NODE=ADDRESS`,
-      'bmc',
-    );
+  const missing = without.map(({ name }) => `${name}=ADDRESS`).join();
+  if (missing !== '') return mistake(`Each node needs an address. Add: --bmc ${missing}`, 'bmc');
   const devices = listOnline(facts).map(({ name, hostname }) => {
     const [address, username] = [entries.bmc, entries.bmcUser].map((pairs) => findValue(pairs, name, facts));
     const hasOwnPassword = listPasswordFiles(address).some((path) => copies.has(path));
@@ -263,7 +260,7 @@ export function deriveDevices(
   present: XmlElement | undefined,
   described: readonly FenceDevice[] = [],
 ): DevicePlan {
-  if (!hasFenceDevices(present)) return NO_DEVICES;
+  if (!usesFenceDevices(present)) return NO_DEVICES;
   const ownDevices = readOwnDevices(present);
   const devices: FenceDevice[] = [];
   for (const { name, hostname } of listOnline(facts)) {
@@ -279,6 +276,26 @@ export function deriveDevices(
       devices.push({ ...device, options: { ...delay, ...device.options } });
   }
   return { kind: 'planned', devices };
+}
+
+/**
+ * Returns the options of setup without which a hook could not give this node its fence devices. `entries`: those that
+ * setup has applied. `node`: Pacemaker's name, or Ganeti's for a new node.
+ */
+export function listMissingOptions(
+  { bmc, secondFence, secondPlugs }: Entries,
+  present: XmlElement | undefined,
+  node: string,
+): readonly string[] {
+  if (!usesFenceDevices(present)) return [];
+  const [first, second] = [readOwnDevices(present), readOwnDevices(present, 'second')];
+  const isIn = (pairs: Pairs | undefined): boolean => findKey(pairs, node, [node]) !== undefined;
+  const hasFirst = deviceFor(first, node) !== undefined || (first.length > 0 && isIn(bmc));
+  const hasSecond = !secondFence || second.length === 0 || isIn(secondPlugs);
+  return [
+    ...(hasFirst ? [] : [`--bmc ${node}=ADDRESS`]),
+    ...(hasSecond ? [] : [`--second-plugs ${node}=ADDRESS/PLUG`]),
+  ];
 }
 
 function isNewMachine(facts: SetupFacts, name: string): boolean {

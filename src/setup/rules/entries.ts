@@ -43,7 +43,7 @@ const FIRST = { needs: 'fence' } as const;
 const SECOND = { needs: 'secondFence' } as const;
 
 /** The options that ask for a fencing. */
-const FENCES = ['fence', 'secondFence', 'watchdog'] as const;
+export const FENCES = ['fence', 'secondFence', 'watchdog'] as const;
 
 /** Fewer than three members have no quorum after a failure. Pacemaker supports up to 32. */
 const MEMBERS = { least: 3, most: 32 } as const;
@@ -259,18 +259,17 @@ export function findValueMistake(entries: Entries): Mistake | undefined {
   return undefined;
 }
 
-/** Ganeti's name of the node that a key means. The key itself, if there is no such node now. `nodes`: Ganeti's names. */
-export function nodeOf(key: string, nodes: readonly string[]): string {
-  return resolveName(key, nodes) ?? key;
-}
-
-/** The key with which these pairs name a node. */
+/** The key with which these pairs name a node. A node that is not in Ganeti has a short and a full name, too. */
 export function findKey(
   pairs: Pairs | undefined,
   node: string,
   nodes: readonly string[],
 ): string | undefined {
-  return Object.keys(pairs ?? {}).find((key) => nodeOf(key, nodes) === nodeOf(node, nodes));
+  const keys = Object.keys(pairs ?? {});
+  const full = [...keys, node].filter((name) => name.includes('.') && resolveName(name, nodes) === undefined);
+  const toName = (key: string): string =>
+    resolveName(key, nodes) ?? resolveName(key, [...new Set(full)]) ?? key;
+  return keys.find((key) => toName(key) === toName(node));
 }
 
 /** The pairs whose key is a node. */
@@ -326,7 +325,7 @@ export function planEdits(before: Entries, given: Entries, nodes: readonly strin
     if (kind !== 'pairs' && kind !== 'nodes') return [{ entry, value: wanted }];
     const pairs = (old ?? {}) as Pairs;
     return listTexts(wanted).flatMap(([name = '', text]) => {
-      const key = findKey(pairs, name, kind === 'nodes' ? nodes : []) ?? name;
+      const key = (kind === 'nodes' && findKey(pairs, name, nodes)) || name;
       return (pairs[key] ?? '') === text ? [] : [{ entry, key, value: text === '' ? undefined : text }];
     });
   });

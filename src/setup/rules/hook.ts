@@ -1,7 +1,9 @@
 // Decides what Ganeti's hooks refuse before a node changes, and what they advise afterwards.
 
+import type { Outcome } from '../../env/env.ts';
 import { FORCE_REASON } from '../../ganeti/conditions.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
+import { COMMAND_NOT_FOUND } from '../../ganeti/ssh.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 
 /** What a job does to a node. `demote`: the node is no master candidate afterwards. */
@@ -64,20 +66,28 @@ export function findRemovalRefusal(node: string, facts: RemovalFacts): string | 
 
 /** What Pacemaker needs to follow an addition by itself. */
 interface AdditionFacts {
-  readonly hasDevice: boolean;
-  /** `unknown`: the node has not answered in time. */
-  readonly program: 'installed' | 'missing' | 'unknown';
+  /** See `listMissingOptions`. */
+  readonly missingOptions: readonly string[];
+  /** Of ganeti-ha on the master, such as `0.2.0`. */
+  readonly version: string;
+  /** Of `gnt-ha --version` on the node. A node that does not answer in time is added. */
+  readonly answer: Outcome;
 }
 
 /** For a cluster from `gnt-ha setup`. Ganeti would put instances on a node whose failure nobody handles. */
-export function findAdditionRefusal(node: string, { hasDevice, program }: AdditionFacts): string | undefined {
+export function findAdditionRefusal(node: string, facts: AdditionFacts): string | undefined {
+  const { missingOptions, version, answer } = facts;
+  const lacksVersion =
+    answer.kind === 'exited' &&
+    (answer.code === COMMAND_NOT_FOUND || (answer.code === 0 && !answer.stdout.endsWith(` ${version}\n`)));
+  const options = missingOptions.join(' ');
   const steps = [
-    ...(program === 'missing' ? ['install the package ganeti-ha there'] : []),
-    ...(hasDevice ? [] : [`give its fence device: gnt-ha setup --bmc ${node}=ADDRESS`]),
+    ...(lacksVersion ? [`install the package ganeti-ha ${version} there`] : []),
+    ...(options === '' ? [] : [`give its fence device: gnt-ha setup ${options}`]),
   ];
   return steps.length === 0
     ? undefined
-    : `Not done: Pacemaker could not watch ${node}. First ${steps.join(', and ')}. ${FORCE}`;
+    : `Not done: Pacemaker could not watch ${node}. First ${steps.join(', and ')}. Then add the node again. ${FORCE}`;
 }
 
 const FOLLOW = 'If another tool made the Pacemaker cluster, use that one. Otherwise run: gnt-ha setup';

@@ -63,8 +63,9 @@ export function planNodesOnly(facts: SetupFacts): Membership {
   if (!isOwnClusterRunning(facts)) return { kind: 'refused', text: 'No cluster from gnt-ha setup runs here' };
   const masterReport = reportOfMaster(facts);
   const before = memberNames(masterReport?.corosyncConf ?? '');
-  // A cluster with remote nodes has as many members as its administrator wants.
-  const maxMembers = masterReport?.connections.length === 0 ? facts.maxMembers : before.length;
+  // Unless the file names a number, a cluster with remote nodes has as many members as its administrator wants.
+  const isFull = masterReport?.connections.length !== 0 && facts.maxMembers === DEFAULT_MEMBERS;
+  const maxMembers = isFull ? before.length : facts.maxMembers;
   const plan = planMembership({ ...facts, maxMembers });
   if (plan.kind === 'refused') return plan;
   const members = facts.nodes.filter((node) => !plan.remote.includes(node));
@@ -175,14 +176,30 @@ function isRunningMember({ report }: SetupNode): boolean {
 const TOO_MANY_NEW =
   'With so many new members at once the cluster would lose quorum. Leave some for the next run: gnt-node modify --offline=yes NODE';
 
+function listFailures({ nodes, offline }: SetupFacts): readonly string[] {
+  return nodes.flatMap(({ name, report, failure }) =>
+    report === undefined && !offline.includes(name) ? [failure ?? `${name} did not answer`] : [],
+  );
+}
+
+export const NO_JOBS =
+  'This needs a job of Ganeti, but luxid does not answer, or its queue is drained. See: gnt-cluster queue info';
+
+/** Returns why `--undo` could not be finished. `isObserving`: it has to remove that tag. */
+export function findUndoObstacle(facts: SetupFacts, isObserving: boolean): string | undefined {
+  const [report, failures] = [reportOfMaster(facts), listFailures(facts)];
+  if (report === undefined) return failures.join('. ');
+  if (isOwnCluster(report) && failures.length > 0)
+    return `${failures.join('. ')}. For a node that is off: gnt-node modify --offline=yes NODE`;
+  return facts.refusesJobs === true && (isObserving || report.connections.length > 0) ? NO_JOBS : undefined;
+}
+
 /** Returns why no plan can be made, whatever the settings are. */
 export function findObstacle(facts: SetupFacts): string | undefined {
   const { self } = facts;
   const online = facts.nodes.filter(({ name }) => !facts.offline.includes(name));
   const masterReport = online.find(({ name }) => name === self)?.report;
-  const failures = online.flatMap(({ name, report, failure }) =>
-    report === undefined ? [failure ?? `${name} did not answer`] : [],
-  );
+  const failures = listFailures(facts);
   if (masterReport === undefined || failures.length > 0) return failures.join('. ');
   const member = online.find(({ report }) => isOwnCluster(report));
   if (member !== undefined && !isOwnCluster(masterReport))
@@ -215,14 +232,11 @@ export function isOwnClusterRunning(facts: SetupFacts): boolean {
   return isOwnCluster(masterReport) && masterReport?.isRunning === true;
 }
 
-/** Only then does `--undo` end the whole cluster. Offline nodes cannot be asked. */
+/** Only then does `--undo` end the whole cluster. A node may be offline, new, or done by an interrupted undo. */
 export function areAllNodesOwn(facts: SetupFacts): boolean {
-  return facts.nodes.every(
-    (node) =>
-      facts.offline.includes(node.name) ||
-      isOwnCluster(node.report) ||
-      isRemoteNow(facts, node) ||
-      node.wasMasterCapable,
+  return (
+    isOwnCluster(reportOfMaster(facts)) &&
+    facts.nodes.every(({ report }) => report === undefined || isReplaceable(report))
   );
 }
 

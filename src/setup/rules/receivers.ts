@@ -5,8 +5,6 @@ import { NOTIFY_DIR } from '../../env/paths.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
 import { copyTo, reportOfMaster, runOn } from './remote.ts';
 
-export const OWN_RECEIVER = /^setup-(?:mail|webhook)-[0-9a-f]{8}$/;
-
 const SHIPPED = '/usr/share/ganeti-ha/notify';
 
 const MAIL = /^mailto:(\w[\w.+-]*(?:@[\w.-]+)?)$/;

@@ -4,10 +4,19 @@ import { resolveName } from '../../ganeti/names.ts';
 import { parseConf, readSetting } from '../../pacemaker/corosync-syntax.ts';
 import { AUTOREPAIR_PREFIX } from '../../repair/tags.ts';
 import { readEntries } from './corosync.ts';
-import { type Entries, listNodePlaces, type Mistake, mistake } from './entries.ts';
+import {
+  type Edit,
+  type Entries,
+  FENCES,
+  findKey,
+  keyOf,
+  listNodePlaces,
+  type Mistake,
+  mistake,
+} from './entries.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
 import { isOwnClusterRunning } from './plan.ts';
-import { reportOfMaster } from './remote.ts';
+import { isRemoteNow, reportOfMaster } from './remote.ts';
 
 /**
  * Leaves out two entries where they hold already. A quorum device that is down, or that this master cannot reach by ssh,
@@ -28,22 +37,46 @@ export function dropFulfilled(entries: Entries, given: Entries, facts: SetupFact
   };
 }
 
+function listAbsent(entries: Entries, { nodes }: SetupFacts): ReturnType<typeof listNodePlaces> {
+  const names = nodes.map(({ name }) => name);
+  return listNodePlaces(entries).filter(({ key }) => resolveName(key, names) === undefined);
+}
+
+/**
+ * Removes the lines of each node that Ganeti has removed, and that Pacemaker still has. A new machine with its name
+ * would get the old address, and its failure would switch off the old machine.
+ */
+export function planForgetting(entries: Entries, facts: SetupFacts): readonly Edit[] {
+  const { members = [], connections = [] } = reportOfMaster(facts) ?? {};
+  const known = [...members, ...connections.map(({ name }) => name)];
+  const hasLeft = (key: string): boolean => known.some((name) => findKey({ [key]: '' }, name, []) === key);
+  return listAbsent(entries, facts).flatMap(({ entry, key }) =>
+    hasLeft(key) ? [{ entry, key, value: undefined }] : [],
+  );
+}
+
 /** Returns a note for each entry that is kept for later, and has no effect now. `isFencing`: the devices are used. */
 export function listResting(entries: Entries, facts: SetupFacts, isFencing: boolean): readonly Mistake[] {
-  const nodes = facts.nodes.map(({ name }) => name);
-  const absent = listNodePlaces(entries).filter(({ key }) => resolveName(key, nodes) === undefined);
-  const notes = absent.map(({ entry, key }) =>
-    mistake(`${key} is no node of this cluster now. The entry counts when you add that node`, entry, key),
-  );
-  if (!isFencing && entries.fence !== undefined)
-    notes.push(
-      mistake(`Fencing is off, so the devices rest. To use them: --fence ${entries.fence}`, 'fence'),
+  const notes = listAbsent(entries, facts).map(({ entry, key }) => {
+    const remedy = `If it has left for good: --${keyOf(entry)} ${key}=`;
+    return mistake(
+      `${key} is no node of this cluster now. The entry counts when you add it. ${remedy}`,
+      entry,
+      key,
     );
+  });
+  const way = FENCES.find((entry) => entries[entry]);
+  if (!isFencing && way !== undefined) {
+    const option = `--${keyOf(way)}${entries[way] === true ? '' : ` ${entries[way]}`}`;
+    notes.push(mistake(`Fencing is off, so the devices rest. To use them: ${option}`, way));
+  }
   if (entries.secondFence === false && entries.secondPlugs !== undefined)
     notes.push(mistake('The second devices rest. To use them: --second-fence AGENT', 'secondPlugs'));
   const members = readEntries(reportOfMaster(facts)?.corosyncConf ?? '').length;
   if (entries.members !== undefined && members > Number(entries.members))
     notes.push(mistake(`All ${members} members stay. Only further nodes become remote nodes`, 'members'));
+  if (members < Number(entries.members) && facts.nodes.some((node) => isRemoteNow(facts, node)))
+    notes.push(mistake('The remote nodes stay as they are. Only further nodes become members', 'members'));
   return notes;
 }
 

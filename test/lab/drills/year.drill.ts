@@ -5,7 +5,7 @@ import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before } from 'node:test';
-import { MAINTD_PID_FILE } from '../../../src/env/paths.ts';
+import { MAINTD_PID_FILE, SETUP_FILE, SETUP_RECORD } from '../../../src/env/paths.ts';
 import { setupCommand } from '../configure.ts';
 import { addInstances } from '../instances.ts';
 import { closeLab, type Lab } from '../lab.ts';
@@ -72,9 +72,9 @@ after(() => closeLab(lab));
 
 step('gnt-node add refuses a node without a fence device, and then adds it to Pacemaker, too', async () => {
   const add = 'gnt-node add --no-ssh-key-check h4.lab.test';
-  assert.match(await run(lab, 'h1', add, 1), /First give its fence device/);
+  const [remedy] = /gnt-ha setup --bmc \S+=(?=ADDRESS)/.exec(await run(lab, 'h1', add, 1)) ?? assert.fail();
   assert.doesNotMatch(await run(lab, 'h1', 'gnt-node list -o name'), /h4/);
-  await run(lab, 'h1', `gnt-ha setup --yes --bmc h4=${bmcAddress}:${bmcPort('h4')}`);
+  await run(lab, 'h1', `${remedy}${bmcAddress}:${bmcPort('h4')} --yes`);
   await changeNodes(lab, 'h1', add);
   await waitForHealth(lab, FOUR);
 });
@@ -92,7 +92,10 @@ step('gnt-node add --readd replaces a dead node by a new machine', async () => {
   return { fenced: ['h3'], offlined: ['h3'] };
 });
 
-step('gnt-ha setup gives all nodes the new password of the BMCs', async () => {
+step('status names a node that has missed a setup, and setup gives all nodes a new password', async () => {
+  await run(lab, 'h2', `sed -i 's/"timeMs":./"timeMs":/' ${SETUP_RECORD}`);
+  const status = await run(lab, 'h1', 'gnt-ha check >/dev/null; gnt-ha status; true');
+  assert.match(status, /GNH382 .*has not reached h2\.lab\.test.*gnt-ha setup/s);
   for (const host of FOUR) {
     const login = `-I lanplus -C 3 -H ${bmcAddress} -p ${bmcPort(host)} -U ${bmcLogin.user} -P ${bmcLogin.password}`;
     await run(lab, 'h1', `ipmitool ${login} user set password 2 newer`);
@@ -119,11 +122,12 @@ step('gnt-ha switchover moves the master role to the new machine', async () => {
   await waitForHealth(lab, FOUR);
 });
 
-step('gnt-node remove takes the first master out of Pacemaker, too', async () => {
+step('gnt-node remove takes the first master out of Pacemaker, and out of the file of setup', async () => {
   await run(lab, 'h3', 'gnt-ha maintenance h1 on');
   await changeNodes(lab, 'h3', 'gnt-node remove h1');
   await run(lab, 'h1', '! pidof corosync pacemakerd');
-  await run(lab, 'h3', '! cibadmin --query --scope configuration | grep -w h1');
+  await run(lab, 'h2', `! cibadmin --query --scope configuration | cat - ${SETUP_FILE} | grep -w h1`);
+  await run(lab, 'h3', 'gnt-ha setup --dry-run');
   await waitForHealth(lab, ['h2', 'h3', 'h4']);
 });
 

@@ -49,6 +49,14 @@ describe('the file of setup', () => {
     assert.match(site.read('h1', SETUP_FILE) ?? '', /^# Managed by the team\n/);
   });
 
+  it('has one line for a node that is not in Ganeti, under its short or its full name', async (t) => {
+    const site = new Site(t);
+    const { entries } = await site.setUp(FIRST_LINE);
+    await site.setUp('--bmc h4=b4');
+    assert.deepEqual((await site.setUp('--bmc h4.lab.test=c4')).entries.bmc, { ...entries.bmc, h4: 'c4' });
+    assert.deepEqual((await site.setUp('--bmc h4.lab.test=')).entries, entries);
+  });
+
   it('keeps each byte that a tool has written, and only goes to nodes that have another one', async (t) => {
     const site = new Site(t);
     const text = '---\nwatchdog:    False\nnotify: [ "mailto:root" ]';
@@ -116,11 +124,20 @@ describe('setup refuses an option that could have no effect:', () => {
   ] as const)
     it(line, async (t) => assert.match(await new Site(t).refusal(line), message));
 
-  it('beside --undo', () => {
-    const command = describeSetup()
+  const parse = (...words: readonly string[]) =>
+    describeSetup()
       .exitOverride()
-      .configureOutput({ writeErr: () => {} });
-    assert.throws(() => command.parse(['--undo', '--no-watchdog'], { from: 'user' }), /cannot be used with/);
+      .configureOutput({ writeErr: () => {} })
+      .parse(words, { from: 'user' });
+
+  it('beside --undo', () => {
+    for (const { long = '', required } of describeSetup().options.slice(2, -3))
+      assert.throws(() => parse('--undo', long, ...(required ? [''] : [])), /cannot be used with/, long);
+  });
+
+  it('an empty value beside a pair', () => {
+    assert.throws(() => parse('--bmc', '', '--bmc', 'h1=a'), /must be the only one/);
+    assert.throws(() => parse('--bmc', 'h1=a', '--bmc', ''), /must be the only one/);
   });
 });
 
@@ -232,6 +249,18 @@ describe('the setup of a hook', () => {
     await site.setUp('--nodes-only');
     for (const path of [SETUP_FILE, SETUP_RECORD]) assert.equal(site.read('h3', path), site.read('h1', path));
     assert.equal(site.read('h3', BMC_PASSWORD_FILE), 'first-secret\n');
+  });
+
+  it('takes a removed node out of the file, but not one that is still to come', async (t) => {
+    const site = new Site(t);
+    await site.setUp(`${FIRST_LINE} --bmc h4=b4 --bmc-user h3.lab.test=root`);
+    site.removed = ['h3'];
+    assert.deepEqual((await site.setUp()).steps, [], 'a run by hand keeps the file of a tool');
+    await site.setUp('--nodes-only');
+    assert.doesNotMatch(site.read('h2', SETUP_FILE) ?? 'h3', /h3/);
+    site.master = 'h2';
+    const { entries, steps } = await site.setUp();
+    assert.deepEqual([entries.bmc, steps], [{ h1: 'b1', h2: 'b2', h4: 'b4' }, []]);
   });
 
   it('applies no edit that nobody has confirmed', async (t) => {

@@ -21,6 +21,8 @@ export class Site {
   master = 'h1';
   /** Offline in Ganeti. */
   down: readonly string[] = [];
+  /** Pacemaker still has these nodes, and Ganeti has removed them. */
+  removed: readonly string[] = [];
   readonly #folder = mkdtempSync(join(tmpdir(), 'ganeti-ha-site-'));
 
   constructor(t: TestContext) {
@@ -69,10 +71,13 @@ export class Site {
   }
 
   async observe(): Promise<SetupFacts> {
-    const reports = ['h1', 'h2', 'h3'].map(async (host) => [
-      host,
-      this.down.includes(host) ? undefined : await reportHost(this.#envOf(host), '1'),
-    ]);
+    const members = ['h1', 'h2', 'h3'];
+    const reports = members
+      .filter((host) => !this.removed.includes(host))
+      .map(async (host) => [
+        host,
+        this.down.includes(host) ? undefined : { ...(await reportHost(this.#envOf(host), '1')), members },
+      ]);
     return { ...facts(Object.fromEntries(await Promise.all(reports))), self: `${this.master}.lab.test` };
   }
 

@@ -6,7 +6,12 @@ import { BMC_PASSWORD_FILE, BMC_PASSWORD_SCRIPT, FENCE_OPTIONS_FILE } from '../.
 import { type FenceDevice, findUnsafeDevice } from '../../../../src/fencing/rules.ts';
 import { parseXml } from '../../../../src/pacemaker/tools.ts';
 import { fencingConfiguration } from '../../../../src/setup/cib.ts';
-import { compareDevice, deriveDevices, planDevices } from '../../../../src/setup/rules/devices.ts';
+import {
+  compareDevice,
+  deriveDevices,
+  listMissingOptions,
+  planDevices,
+} from '../../../../src/setup/rules/devices.ts';
 import type { Entries, Pairs } from '../../../../src/setup/rules/entries.ts';
 import { facts, planned } from './hosts.ts';
 
@@ -104,6 +109,26 @@ it('a hook gives a new machine under an old name the address from the file, but 
     devicesOf(deriveDevices(replaced, present, described)).map(({ options }) => options.ip),
     ['new2'],
   );
+});
+
+describe('a new node', () => {
+  const first = devicesOf(planDevices(told(REDFISH), TWO, undefined));
+  const xml = fencingConfiguration([...first, { node: 'h1', agent: 'fence_apc', cord: 1, options: {} }]);
+  const entries = { ...REDFISH, secondFence: 'apc', secondPlugs: { h1: 'a/1' } };
+
+  it('is told each option that it lacks, for one command', async () => {
+    const present = await parseXml(xml);
+    const options = ['--bmc h3.test=ADDRESS', '--second-plugs h3.test=ADDRESS/PLUG'];
+    assert.deepEqual(listMissingOptions(entries, present, 'h3.test'), options);
+    const given = { ...entries, bmc: { h3: 'b3' }, secondPlugs: { 'h3.test': 'a/3' } };
+    assert.deepEqual(listMissingOptions(given, present, 'h3.test'), []);
+  });
+
+  it('needs no device while the devices rest', async () => {
+    const present = await parseXml(xml.replace('"true"', '"false"'));
+    assert.deepEqual(listMissingOptions(entries, present, 'h3.test'), []);
+    assert.deepEqual(devicesOf(deriveDevices(facts({ h1: {}, h2: {}, h3: {} }), present)), []);
+  });
 });
 
 describe('a device that Pacemaker has', () => {

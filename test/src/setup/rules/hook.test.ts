@@ -63,15 +63,26 @@ it('there is an advice only if Ganeti and Pacemaker have different nodes', () =>
 it('a new machine under an old name has to join, although Pacemaker knows the name', () =>
   assert.match(findAdvice('node-add', 'h4.test', { online: false }) ?? '', /does not watch it/));
 
-for (const [title, hasDevice, program, expected] of [
-  ['is added if it has the package and a fence device', true, 'installed', ALLOWED],
-  ['is added if it does not answer in time', true, 'unknown', ALLOWED],
-  ['is not added without the package', true, 'missing', /First install the package ganeti-ha there\. /],
-  ['is not added without a fence device', false, 'installed', /First give its fence device/],
-  ['is told all that it lacks at once', false, 'missing', /install the package.*, and give its fence device/],
+const exited = (code: number, stdout = '') =>
+  ({ kind: 'exited', code, stdout, stderr: '', durationMs: 1 }) as const;
+
+const SAME = exited(0, 'Welcome\nganeti-ha 1.2\n');
+
+const BMC = ['--bmc h4=ADDRESS'];
+
+for (const [title, missingOptions, answer, expected] of [
+  ['is added if it has the package and a fence device', [], SAME, ALLOWED],
+  ['is added if ssh fails', [], exited(255), ALLOWED],
+  ['is not added without the package', [], exited(127), /First install the package ganeti-ha 1.2 there\. /],
+  ['is not added with another version', [], exited(0, 'ganeti-ha 11.2\n'), /ganeti-ha 1.2 there/],
+  ['is not added without a fence device', BMC, SAME, /First give its fence device: gnt-ha setup --bmc h4=/],
+  ['is told all that it lacks at once', BMC, exited(127), /install the package.*, and give its fence device/],
 ] as const)
   it(`a new node ${title}`, () =>
-    assert.match(findAdditionRefusal('h4', { hasDevice, program }) ?? 'allowed', expected));
+    assert.match(
+      findAdditionRefusal('h4', { missingOptions, version: '1.2', answer }) ?? 'allowed',
+      expected,
+    ));
 
 for (const [title, isNeededForWatchdog, mayLeave, expected] of [
   ['is removed if it can stop its Pacemaker', false, true, ALLOWED],

@@ -16,7 +16,12 @@ import {
 import { planConfiguration } from '../../../../src/setup/rules/configuration.ts';
 import { deviceFor } from '../../../../src/setup/rules/devices.ts';
 import type { SetupFacts } from '../../../../src/setup/rules/facts.ts';
-import { planMembership, planNodesOnly } from '../../../../src/setup/rules/plan.ts';
+import {
+  areAllNodesOwn,
+  findUndoObstacle,
+  planMembership,
+  planNodesOnly,
+} from '../../../../src/setup/rules/plan.ts';
 import { planRemoteUndo } from '../../../../src/setup/rules/remote.ts';
 import { facts, planned, refusal } from './hosts.ts';
 
@@ -225,6 +230,15 @@ describe('a cluster with more nodes than members', () => {
     assert.deepEqual(planned(incapable(facts({ ...members, h4: REMOTE }))), COMPLETE);
   });
 
+  it('gets a further member from a hook only if --members has room', () => {
+    const given = incapable(facts({ ...members, h4: REMOTE, h5: { canBeRemote: true } }));
+    const countRemote = (maxMembers: number) => {
+      const plan = planNodesOnly({ ...given, maxMembers });
+      return plan.kind === 'planned' ? plan.remote.length : assert.fail(plan.text);
+    };
+    assert.deepEqual([given.maxMembers, 3, 4].map(countRemote), [2, 2, 1]);
+  });
+
   it('never restarts the daemon of a known remote node, and disconnects before it stops the daemon', () => {
     const given = incapable(facts({ ...members, h4: { ...REMOTE, isRunning: false } }));
     assert.match(planned(given).commands.join(), /^[^,]* systemctl start pacemaker_remote$/);
@@ -242,6 +256,24 @@ describe('a cluster with more nodes than members', () => {
     ]);
     const h1 = { ...member, connections: [{ name: 'h4', isOwn: false }] };
     assert.deepEqual(planned(facts({ ...members, h1 })), COMPLETE);
+  });
+});
+
+describe('an undo', () => {
+  const own = { corosyncConf: upOfThree.corosyncConf, resources: 2 };
+
+  it('ends the cluster also if a node has left it already, but not that of a person', () => {
+    assert.equal(areAllNodesOwn(facts({ h1: own, h2: {}, h3: undefined }, ['h3.lab.test'])), true);
+    assert.equal(areAllNodesOwn(facts({ h1: own, h2: { resources: 1 } })), false);
+    assert.equal(areAllNodesOwn(facts({ h1: {}, h2: {} })), false);
+  });
+
+  it('does not begin if it could not stop a node, or remove its tag', () => {
+    const silent = facts({ h1: own, h2: undefined });
+    assert.match(findUndoObstacle(silent, false) ?? '', /^h2.lab.test did not answer/);
+    const drained = { ...silent, offline: ['h2.lab.test'], refusesJobs: true };
+    assert.equal(findUndoObstacle(drained, false), undefined);
+    assert.match(findUndoObstacle(drained, true) ?? '', /needs a job/);
   });
 });
 

@@ -45,3 +45,10 @@ it('an entry that has no effect now gets a note', () => {
     ],
   );
 });
+
+it('a watchdog that rests gets a note, and so do remote nodes that --members cannot make members', () => {
+  assert.match(listResting({ watchdog: true }, FRESH, false)[0]?.message ?? '', /: --watchdog$/);
+  const master = { corosyncConf: planned(FRESH).conf, connections: [{ name: 'h3', isOwn: true }] };
+  const [note] = listResting({ members: '3' }, facts({ h1: master, h2: {}, h3: {} }), true);
+  assert.match(note?.message ?? '', /^The remote nodes stay/);
+});
