@@ -55,7 +55,7 @@ export function planForgetting(entries: Entries, facts: SetupFacts): readonly Ed
   );
 }
 
-/** Returns a note for each entry that is kept for later, and has no effect now. `isFencing`: the devices are used. */
+/** Returns a note for each entry that is kept for later, and has no effect now. `isFencing`: the devices need no note. */
 export function listResting(entries: Entries, facts: SetupFacts, isFencing: boolean): readonly Mistake[] {
   const notes = listAbsent(entries, facts).map(({ entry, key }) => {
     const remedy = `If it has left for good: --${keyOf(entry)} ${key}=`;

@@ -100,7 +100,7 @@ step('before setup each command says once what to do, and setup ends with the ch
   assert.deepEqual(sockets.match(/(?<=:)\d+(?= )/g), [port]);
   assert.match(
     (await lab.exec('h2', ['gnt-ha', 'notify', '--test'])).stdout,
-    /^the mail server for \S+ has taken the message/m,
+    /^The message was taken by the mail server for \S+/m,
   );
   assert.match((await waitForMessages(1)).text, /test from h2/);
 });
