@@ -195,7 +195,7 @@ step('armed by a second setup, the cluster needs no person for a failover', asyn
 
 step('one more setup disarms it', async (t) => {
   const master = await masterOf(lab);
-  await run(t, master, 'gnt-ha setup --observe-only --yes', /Done/);
+  await run(t, master, 'gnt-ha setup --observe-only --yes', /^(?!.*devices rest).*Done/s);
   assert.doesNotMatch(await waitForStatus(lab, /^mode +observe-only/m), /GNH210/);
   await run(t, master, 'crm_attribute --quiet --name stonith-enabled', /^false/);
 });
