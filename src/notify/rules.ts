@@ -6,7 +6,7 @@ import { isUnwell } from '../health/rules/instances.ts';
 import { formatProblem, outlineProblem, summarizeInstances } from '../health/texts.ts';
 import { is, isReasonCode } from '../ocf/reasons.ts';
 import type { Problem } from '../ocf/result.ts';
-import type { FailureRecord, Logbook, Message } from '../report/records.ts';
+import type { FailedNode, FailureRecord, Logbook, Message } from '../report/records.ts';
 import { describeFailure, formatReport, isUnhandled, makeReport } from '../report/rules/report.ts';
 import { keyOf } from '../state/problems.ts';
 
@@ -176,10 +176,19 @@ function shorten(texts: readonly string[]): string[] {
   return [...texts.slice(0, MAX.problems).map(cut), ...more];
 }
 
+/**
+ * Without a master nobody notes a `gnt-ha recover` in the record. So only the health shows whether the node still waits.
+ * Scenario: `no-message-says-that-nothing-was-done-after-the-master-was-recovered`.
+ */
+function isOutdated(failed: FailedNode, health: ClusterHealth | undefined): boolean {
+  const isWaiting = health?.problems.some(({ code, node }) => code === 'GNH303' && node === failed.node);
+  return isUnhandled(failed) && failed.withheld?.wasMaster === true && isWaiting !== true;
+}
+
 function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyFacts): Logbook {
   const { id, notified, endedMs } = failure;
   const { health, nowMs, receivers } = facts;
-  if (notified === 'recovered') return before;
+  if (notified === 'recovered' || failure.nodes.some((failed) => isOutdated(failed, health))) return before;
   const report = makeReport(failure, health);
   const { kind, instances, notes } = report;
   const what = kind === 'rehearsal' ? `rehearsal: ${report.what}` : report.what;

@@ -311,6 +311,8 @@ function hasEnded({ nodes, instances, changedMs }: FailureRecord, { pass, nowMs 
  * Scenario: `observe-only-waits-for-the-watcher-and-for-a-person-before-it-reports`.
  */
 function isStartExpected({ withheld, fencedMs, offlineMs, returnedMs }: FailedNode, nowMs: number): boolean {
-  if (returnedMs === null) return withheld !== undefined && fencedMs === null;
-  return offlineMs === null && nowMs - returnedMs < (withheld === undefined ? BOOT_MS : RECENT_MS);
+  const backMs = nowMs - (returnedMs ?? nowMs);
+  return withheld !== undefined && fencedMs === null
+    ? backMs < RECENT_MS
+    : offlineMs === null && backMs < BOOT_MS;
 }

@@ -1,7 +1,9 @@
 // Plans how setup disarms a cluster, so that ganeti-ha only observes, and how it arms it.
 
 import { OBSERVE_ONLY } from '../../cluster/rules/observe-only.ts';
+import { type ClusterSnapshot, nodesWithState } from '../../cluster/rules/snapshot.ts';
 import { listSome } from '../../env/format.ts';
+import { pacemakerNameOf } from '../../ganeti/names.ts';
 import { CANDIDATE_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import { configuredConnections, configuredResources } from '../../pacemaker/cib.ts';
 import type { XmlElement } from '../../pacemaker/tools.ts';
@@ -39,6 +41,23 @@ export function findModeObstacle(entries: Entries, present: XmlElement | undefin
   return others.length > 0 && entries.fencing !== false
     ? `This ends the fencing also for ${listSome(others)}. If you want that, add --no-fencing`
     : undefined;
+}
+
+/**
+ * Returns why the fencing must not be switched on now. Pacemaker would at once cut the power of a node that it has lost,
+ * although somebody may be repairing that node. Without a device for it, each later failover would wait for that fencing.
+ * `offline`: Ganeti's names. All other nodes are members before the fencing begins.
+ */
+export function findArmingObstacle(
+  offline: readonly string[],
+  cluster: Pick<ClusterSnapshot, 'answer' | 'names' | 'states'>,
+): string | undefined {
+  if (cluster.answer.kind !== 'ok' || cluster.answer.state.stonithEnabled) return undefined;
+  const settled = nodesWithState(cluster, 'member', 'fenced');
+  const away = offline.filter((node) => !settled.has(node) && pacemakerNameOf(cluster.names, node));
+  return away.length === 0
+    ? undefined
+    : `With fencing, Pacemaker may at once cut the power of ${listSome(away)}. First bring each node back, or make sure that it is off, and run: gnt-ha recover ${away.join(' ')}`;
 }
 
 export const REMOVE_TAG: MembershipStep = {

@@ -200,7 +200,8 @@ export function findObstacle(facts: SetupFacts): string | undefined {
   const online = facts.nodes.filter(({ name }) => !facts.offline.includes(name));
   const masterReport = online.find(({ name }) => name === self)?.report;
   const failures = listFailures(facts);
-  if (masterReport === undefined || failures.length > 0) return failures.join('. ');
+  if (masterReport === undefined || failures.length > 0)
+    return [...failures, 'Setup needs each node that is not offline in Ganeti'].join('. ');
   const member = online.find(({ report }) => isOwnCluster(report));
   if (member !== undefined && !isOwnCluster(masterReport))
     return `${member.name} is in a Pacemaker cluster without ${self}. First move the master role there. Run on ${member.name}: gnt-cluster master-failover`;

@@ -2,9 +2,17 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import type { NodeStateName } from '../../../../src/cluster/rules/node-state.ts';
+import { mapNames } from '../../../../src/ganeti/names.ts';
+import type { ClusterState } from '../../../../src/pacemaker/crm-mon.ts';
 import { parseXml } from '../../../../src/pacemaker/tools.ts';
 import { fencingConfiguration, ROLE_CONFIGURATION, remoteConfiguration } from '../../../../src/setup/cib.ts';
-import { applyMode, findModeObstacle, planMode } from '../../../../src/setup/rules/mode.ts';
+import {
+  applyMode,
+  findArmingObstacle,
+  findModeObstacle,
+  planMode,
+} from '../../../../src/setup/rules/mode.ts';
 import { describeStep } from '../../../../src/setup/rules/plan.ts';
 import { FIRST_LINE, Site } from '../sites.ts';
 import { facts, SBD } from './hosts.ts';
@@ -98,5 +106,26 @@ describe('observe-only in a Pacemaker cluster that exists', () => {
       await find(beside('id="role" provider="ganeti" type="ganeti-master-promotable"')),
       /: role$/,
     );
+  });
+});
+
+describe('a node that is offline when the fencing is switched on', () => {
+  function find(state: NodeStateName, { known = 'h3', stonithEnabled = false } = {}): string | undefined {
+    return findArmingObstacle(['h3'], {
+      answer: { kind: 'ok', state: { stonithEnabled } as ClusterState },
+      names: mapNames([{ name: known, attributes: {} }], ['h3']),
+      states: [{ node: 'h3', state, reasons: [] }],
+    });
+  }
+
+  it('must be back, or confirmed to be off', () => {
+    for (const state of ['lost', 'left', 'unknown'] as const)
+      assert.match(find(state) ?? '', /cut the power of h3\..*gnt-ha recover h3$/);
+    for (const state of ['member', 'fenced'] as const) assert.equal(find(state), undefined);
+  });
+
+  it('stops no setup if Pacemaker does not know it, or fences already', () => {
+    assert.equal(find('unknown', { known: 'h1' }), undefined);
+    assert.equal(find('lost', { stonithEnabled: true }), undefined);
   });
 });
