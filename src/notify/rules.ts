@@ -204,8 +204,9 @@ function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyF
     failure: id,
   } as const;
   let logbook = notified === 'nothing' ? addMessage(before, first, facts) : before;
-  const isCalm =
-    health !== undefined && (health.state !== 'acting' || Math.abs(nowMs - (endedMs ?? 0)) >= WAIT_MS.calm);
+  // The guests may run before the start of the master role has ended. That is nothing for a person to mend.
+  const isBusy = health?.state === 'acting' || health?.problems.some(({ code }) => code === 'GNH378');
+  const isCalm = health !== undefined && (!isBusy || Math.abs(nowMs - (endedMs ?? 0)) >= WAIT_MS.calm);
   const isOver = endedMs !== null && (isCalm || receivers.length === 0);
   if (isOver && health !== undefined) {
     const problems = shorten(report.left ?? []);
