@@ -17,7 +17,9 @@ export interface Observations {
   readonly version: 1;
   /** When this host last read the fencing history, in milliseconds, by its own clock. */
   readonly atMs: number;
-  /** Corosync's ring sequence number at that time. */
+  /** When this host first observed the cluster, by its own clock. */
+  readonly startedMs?: number;
+  /** Corosync's ring sequence number at `atMs`. */
   readonly ring?: number;
   /** By Pacemaker name. */
   readonly nodes: Readonly<Record<string, NodeObservations>>;
@@ -195,11 +197,19 @@ function findPossibleRejoin(
     : 'the node was seen in a membership formed after its fencing';
 }
 
-/** Returns why an event that is new to this host may still be old; undefined if nothing suggests that. */
-function findAgeDoubt(event: SeenEvent, nowMs: number): string | undefined {
+/**
+ * Returns why an event that is new to this host may still be old; undefined if nothing suggests that. A fencer that
+ * has just started gets the history up to 30 s later (controld_fencing.c, te_trigger_stonith_history_sync).
+ */
+function findAgeDoubt(
+  event: SeenEvent,
+  previous: Observations | undefined,
+  nowMs: number,
+): string | undefined {
   if (event.completedMs === undefined) return 'its time is not known';
   const ageMs = nowMs - event.completedMs;
-  return ageMs <= OLD_EVENT_MS
+  const observedMs = Math.abs(nowMs - (previous?.startedMs ?? 0));
+  return ageMs <= Math.min(OLD_EVENT_MS, observedMs)
     ? undefined
     : `by the fencer's clock it ended ${Math.round(ageMs / 1000)} s before this host noticed it`;
 }
@@ -236,7 +246,8 @@ export function addObservation(
   const nodes = Object.fromEntries(
     names.map((name) => [name, updateNode(name, previous, snapshot, nowMs)] as const),
   );
-  return { version: 1, atMs: nowMs, ...(snapshot.ring === undefined ? {} : { ring: snapshot.ring }), nodes };
+  const ring = snapshot.ring === undefined ? {} : { ring: snapshot.ring };
+  return { version: 1, atMs: nowMs, startedMs: previous?.startedMs ?? nowMs, ...ring, nodes };
 }
 
 /** `unclear` if Pacemaker does not list the node, or Corosync did not answer. */
@@ -259,7 +270,7 @@ function updateWithoutHistory(
   snapshot: FencingSnapshot,
   nowMs: number,
 ): Observations {
-  if (previous === undefined) return { version: 1, atMs: nowMs, nodes: {} };
+  if (previous === undefined) return { version: 1, atMs: nowMs, startedMs: nowMs, nodes: {} };
   const nodes = Object.entries(previous.nodes).map(([name, memory]) => {
     const presence = presenceOf(name, snapshot);
     return [name, { ...updateEvents(memory, presence, nowMs), member: memory.member }] as const;
@@ -291,7 +302,7 @@ function updateNode(
         event,
         findWatchdogDoubt(event, watched, snapshot.watchdogSeconds, nowMs) ??
           doubt ??
-          findAgeDoubt(event, nowMs),
+          findAgeDoubt(event, previous, nowMs),
         nowMs,
       ),
     );

@@ -21,6 +21,7 @@ function isObservations(value: unknown): value is Observations {
     isRecord(value) &&
     value.version === 1 &&
     isValidTime(value.atMs) &&
+    (value.startedMs === undefined || isValidTime(value.startedMs)) &&
     (value.ring === undefined || isCount(value.ring)) &&
     isRecord(value.nodes) &&
     Object.values(value.nodes).every(isNodeMemory)

@@ -130,6 +130,12 @@ table('it is unknown whether a fencing event proves anything', 'not-observed', [
   ['if unobserved membership changes follow a known proof', MEMBER, FENCED, [900, 22, 'offline', [18]]],
   ['after minutes without a ring number', [0, undefined, 'online'], [300, undefined, 'offline', [290]]],
   ['if the event is new to this host, but old by its own time', MEMBER, [20, 13, 'offline', [-400]]],
+  [
+    'if the fencer of this host, which has just booted, learns of it some seconds late',
+    MEMBER,
+    [5, 9, 'online', [-90]],
+    [20, 13, 'offline', [-90]],
+  ],
   // A node can rejoin Corosync's membership in the same second in which its fencing ended.
   ['if the node rebooted unobserved', [0, 18, 'online'], [5, 27, 'online', [5]], [30, 31, 'offline', [5]]],
 ]);
