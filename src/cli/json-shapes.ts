@@ -110,7 +110,7 @@ export const REPORT_SHAPE = v.strictObject({
 export const STATUS_SHAPE = v.strictObject({
   health: v.picklist(['healthy', 'degraded', 'acting', 'unknown']),
   problems: v.array(v.string()),
-  mode: v.nullable(v.picklist(['armed', 'observe-only'])),
+  mode: v.nullable(v.picklist(['armed', 'observe-only', 'no-fencing'])),
   quorum: v.nullable(v.boolean()),
   mayFail: v.nullable(v.number()),
   master: v.strictObject({

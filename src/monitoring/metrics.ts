@@ -1,6 +1,6 @@
 // The table of all metrics, and their text for Prometheus.
 
-import { isObserveOnly } from '../cluster/rules/observe-only.ts';
+import { findMode } from '../cluster/rules/observe-only.ts';
 import { activePauses, type Pause } from '../cluster/rules/overrides.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
@@ -99,11 +99,11 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
   },
   {
     name: 'ganeti_ha_armed',
-    help: '1 if ganeti-ha handles a failure by itself, 0 if it only observes.',
+    help: '1 if ganeti-ha handles a failure by itself, 0 if it only observes or fencing is off.',
     type: 'gauge',
     labels: [],
     knownBy: 'node',
-    samples: ({ snapshot }) => toSamples(Number(!isObserveOnly(snapshot.ssconf.clusterTags))),
+    samples: ({ snapshot }) => toSamples(Number(findMode(snapshot) === 'armed')),
   },
   {
     name: 'ganeti_ha_pauses',

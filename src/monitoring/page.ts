@@ -40,7 +40,7 @@ export function statusPage(view: ShownCluster, nowMs: number): string {
 <header class="${tone}">
 <p>${cluster}, as its master ${shorten(masterNode)} saw it at ${formatTime(snapshot.nowMs)}</p>
 <h1>${headline}</h1>
-<p class="count">Mode: ${MODE_TEXTS[findMode(snapshot.ssconf.clusterTags)]}</p>
+<p class="count">Mode: ${MODE_TEXTS[findMode(snapshot)]}</p>
 <p class="count">Instances: ${summarizeInstances(health.instances)}</p>
 ${listRisks(health.instances ?? [], shorten)}
 ${problemList(health.problems)}

@@ -1,6 +1,7 @@
 // Observe-only: ganeti-ha acts on nothing but the failure of a node that a person has confirmed to be off.
 
 import type { ObservedNodeState } from './node-state.ts';
+import type { Snapshot } from './snapshot.ts';
 
 /** A cluster tag, so that each node knows the mode: without a master, without quorum, and without Pacemaker. */
 export const OBSERVE_ONLY = 'ocf:observe-only';
@@ -12,13 +13,19 @@ export function isObserveOnly(clusterTags: readonly string[]): boolean {
   return clusterTags.includes(OBSERVE_ONLY);
 }
 
-export function findMode(clusterTags: readonly string[]): keyof typeof MODE_TEXTS {
-  return isObserveOnly(clusterTags) ? 'observe-only' : 'armed';
+/** Without an answer of Pacemaker the tag decides alone. */
+export function findMode({
+  ssconf,
+  cluster: { answer },
+}: Pick<Snapshot, 'ssconf' | 'cluster'>): keyof typeof MODE_TEXTS {
+  if (isObserveOnly(ssconf.clusterTags)) return 'observe-only';
+  return answer.kind === 'ok' && !answer.state.stonithEnabled ? 'no-fencing' : 'armed';
 }
 
 /** Status and the page show the mode with these words. */
 export const MODE_TEXTS = {
   armed: 'armed',
+  'no-fencing': 'not armed: fencing is off',
   'observe-only': 'observe-only: a failed node waits for gnt-ha recover',
 } as const;
 
