@@ -21,7 +21,7 @@ export async function addWatchdogs(lab: Lab): Promise<void> {
 export async function addPowerStrips(lab: Lab): Promise<string> {
   await runWithFile(lab, 'cd /usr/sbin && cat >fence_strip && chmod 755 fence_strip', 'fence_strip');
   await lab.exec('h1', 'echo strip-secret >/root/strip');
-  const plugs = lab.hosts.map((host) => `${host}=left/${host}.1+right/${host}.2`);
+  const plugs = lab.hosts.map((host) => `${host}=192.0.2.201/${host}.1+192.0.2.202/${host}.2`);
   return `--second-fence strip --second-plugs ${plugs.join()} --second-password-file /root/strip`;
 }
 
