@@ -108,13 +108,15 @@ function planClone(situation: SchedulerInput): {
 /**
  * Fence devices are resources too, and the master role prefers nodes with few of them. Each device goes to the node
  * with the fewest devices. On a tie it stays where it is, or else the first name wins. This is the default placement
- * of Pacemaker 2.1.5, compared with crm_simulate.
+ * of Pacemaker 2.1.5, compared with crm_simulate. As with the documented stickiness, a node that joins gets no device.
+ * That stickiness also keeps the other devices in place when a node fails, so a real cluster may choose another master.
  */
 export function placeDevices(
   devices: readonly string[],
   running: ReadonlyMap<string, string>,
   nodes: readonly string[],
 ): ReadonlyMap<string, string> {
+  if (devices.every((device) => nodes.includes(running.get(device) ?? ''))) return running;
   const counts = new Map(nodes.map((node) => [node, 0]));
   const placed = new Map<string, string>();
   for (const device of devices) {

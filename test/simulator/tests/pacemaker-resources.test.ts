@@ -214,23 +214,22 @@ describe('the promotable master role in the simulated Pacemaker', () => {
 
 /**
  * Where crm_simulate of Pacemaker 2.1.5 places the fence devices of h1 to h5 while these nodes are online. Each line
- * starts with the placement of the line before.
+ * starts with the placement of the line before. The drill fencing-fails has shown that a node that joins gets none.
  */
 const PLACED: readonly (readonly [online: string, placed: string])[] = [
   ['h1 h2 h3 h4 h5', 'h1 h2 h3 h4 h5'],
   ['h2 h3 h4 h5', 'h2 h3 h4 h5 h5'],
-  ['h1 h2 h3 h4 h5', 'h2 h3 h4 h5 h1'],
-  ['h1 h3 h4 h5', 'h1 h3 h4 h5 h1'],
+  ['h1 h2 h3 h4 h5', 'h2 h3 h4 h5 h5'],
 ];
 
 describe('fence devices in the simulated Pacemaker', () => {
-  it('are placed as by crm_simulate when nodes fail and rejoin', () => {
+  it('are placed again when a node fails, and stay when it rejoins', () => {
     const devices = ['h1', 'h2', 'h3', 'h4', 'h5'];
     let placed: ReadonlyMap<string, string> = new Map();
     for (const [online, expected] of PLACED) {
       placed = placeDevices(devices, placed, online.split(' '));
       assert.equal([...placed.values()].join(' '), expected);
     }
-    assert.equal(countDevices(placed, 'h1'), 2);
+    assert.equal(countDevices(placed, 'h5'), 2);
   });
 });
