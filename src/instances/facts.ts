@@ -105,6 +105,8 @@ export interface ObservedInstance {
   readonly mirror: MirrorState;
   /** Missing if there is none. */
   readonly badCopies?: readonly BadCopy[] | undefined;
+  /** The secondary end has given up, and has no connection. Ganeti does not tell whether its disk has failed, too. */
+  readonly refusal?: 'after-migration' | 'unexplained';
   /** Its primary node is dead, but DRBD on its secondary node has not noticed that yet. That takes up to 21 s. */
   readonly isSecondaryConnected?: true;
   /** How far its resync is, in whole percent. Missing without a resync. */

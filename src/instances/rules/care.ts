@@ -21,7 +21,8 @@ export function isCareSource(source: string | undefined): boolean {
   return source?.startsWith(SOURCE_PREFIX) === true;
 }
 
-export interface MirrorFacts extends Pick<ObservedInstance, 'state' | 'mirror' | 'guests' | 'badCopies'> {
+export interface MirrorFacts
+  extends Pick<ObservedInstance, 'state' | 'mirror' | 'guests' | 'badCopies' | 'refusal'> {
   readonly instance: Pick<ConfiguredInstance, 'template' | 'tags' | 'primary' | 'secondaries'>;
   /** Its unfinished jobs. */
   readonly jobs: readonly InstanceJob[];
@@ -49,10 +50,12 @@ export function decideMirrorJob(facts: MirrorFacts): CareKind | undefined {
   if (isMarked && (mirror === 'in-sync' || instance.template !== 'drbd' || isReplaced)) return 'unmark';
   // Somebody has started the guest on its old copy. DRBD might overwrite the newer one.
   if (primaryMs !== undefined) return undefined;
+  if (mirror !== 'behind' || state.kind !== 'running' || !facts.isReachable || !facts.mayAct)
+    return undefined;
+  // A failed migration may leave one end open for two primaries. DRBD refuses to connect it to an end that is not.
+  if (facts.refusal === 'after-migration') return 'cleanup';
   // Ganeti would attach the broken disk again. If that fails, it records the disks of a running guest as inactive.
-  if (facts.badCopies?.some(({ kind }) => kind === 'failed')) return undefined;
-  const isDue = mirror === 'behind' && state.kind === 'running' && facts.isReachable && facts.mayAct;
-  return isDue ? 'reconnect' : undefined;
+  return facts.badCopies?.some(({ kind }) => kind === 'failed') ? undefined : 'reconnect';
 }
 
 /**

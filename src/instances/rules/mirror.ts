@@ -56,7 +56,17 @@ export function decideMirrorState(sighting: Sighting): MirrorState {
   return peer === undefined ? 'unknown' : peer === 'lost' ? 'behind' : 'none';
 }
 
-function readEnd({ instance, answers }: Sighting, node: string): DrbdEnd | undefined {
+/**
+ * Ganeti also calls an end faulty that has stopped looking for its peer (`StandAlone`; drbd.py, GetSyncStatus). A guest
+ * can write without a disk only while its peer is connected. So otherwise it writes to its own copy alone.
+ */
+function readEnd(sighting: Sighting, node: string): DrbdEnd | undefined {
+  const end = readReportedEnd(sighting, node);
+  const found = end === 'failed' ? findWriter(sighting.instance, sighting.guests) : undefined;
+  return found?.writer === node && readReportedEnd(sighting, found.peer) !== 'in-sync' ? 'disconnected' : end;
+}
+
+function readReportedEnd({ instance, answers }: Sighting, node: string): DrbdEnd | undefined {
   const answer = answers.get(node);
   if (answer?.kind !== 'answered') return undefined;
   return answer.incomplete?.includes(instance.name) ? 'incomplete' : answer.drbd.get(instance.name);
@@ -75,16 +85,20 @@ function listBadCopies(sighting: Sighting): readonly BadCopy[] {
 /** All that the nodes say about the mirror of an instance. */
 export function observeMirror(
   sighting: Sighting,
-): Pick<ObservedInstance, 'mirror' | 'badCopies' | 'resyncPercent' | 'isSecondaryConnected'> {
+): Pick<ObservedInstance, 'mirror' | 'badCopies' | 'resyncPercent' | 'isSecondaryConnected' | 'refusal'> {
   const { instance, answers } = sighting;
   const badCopies = listBadCopies(sighting);
   const answer = answers.get(instance.primary);
   const percent = answer?.kind === 'answered' ? answer.resyncs?.get(instance.name) : undefined;
-  const isConnected = readEnd(sighting, instance.secondaries[0] ?? '') === 'in-sync';
+  const [own, peer] = [instance.primary, instance.secondaries[0] ?? ''].map((node) =>
+    readEnd(sighting, node),
+  );
+  const isRefused = own === 'disconnected' && peer === 'failed';
   return {
     mirror: decideMirrorState(sighting),
     ...(badCopies.length > 0 && { badCopies }),
-    ...(answer?.kind === 'dead' && isConnected && { isSecondaryConnected: true }),
+    ...(answer?.kind === 'dead' && peer === 'in-sync' && { isSecondaryConnected: true }),
+    ...(isRefused && { refusal: sighting.failedMigration === undefined ? 'unexplained' : 'after-migration' }),
     ...(percent !== undefined && { resyncPercent: Math.floor(percent) }),
   };
 }

@@ -216,6 +216,11 @@ function checkMirror(instance: RepairInstance): Diagnosis {
   const { name, template, primary, secondary, observed } = instance;
   const { state, mirror, badCopies = [] } = observed;
   const failed = badCopies.find(({ kind }) => kind === 'failed');
+  if (observed.refusal !== undefined)
+    return block(
+      'mirror-behind',
+      `its copy on ${secondary} is behind: DRBD there refuses the connection, or has lost its disk. For the reason, run there: dmesg | grep drbd`,
+    );
   if (failed !== undefined) {
     const remedy = `When that disk works again, run: gnt-instance replace-disks --auto ${name}`;
     return block('mirror-behind', `${describeBadCopy(failed)}, so it has only one copy. ${remedy}`);

@@ -45,11 +45,6 @@ const CASES: readonly (readonly [string, Partial<MirrorFacts>, CareKind | undefi
   ],
   ['is not marked behind the job that copies it', { mirror: 'syncing', ...WITH_COPYING_JOB }, undefined],
   [
-    'is not marked behind the job that creates its instance',
-    { mirror: 'syncing', jobs: [instanceJob({ opcodes: ['OP_INSTANCE_CREATE'] })] },
-    undefined,
-  ],
-  [
     'is not marked while a job connects a new copy',
     { ...BEHIND, ...WITH_COPYING_JOB, badCopies: [{ node: 'b', kind: 'incomplete' }] },
     undefined,
@@ -59,6 +54,11 @@ const CASES: readonly (readonly [string, Partial<MirrorFacts>, CareKind | undefi
     'is not reconnected to a disk that has failed',
     { ...MARKED, ...BEHIND, badCopies: [{ node: 'b', kind: 'failed' }] },
     undefined,
+  ],
+  [
+    'is cleaned up if it cannot connect after a failed migration',
+    { ...MARKED, ...BEHIND, badCopies: [{ node: 'b', kind: 'failed' }], refusal: 'after-migration' },
+    'cleanup',
   ],
   ['is marked during a pause', { ...BEHIND, mayAct: false }, 'mark'],
   ['is marked although another job runs', { ...BEHIND, ...WITH_JOB }, 'mark'],

@@ -75,6 +75,24 @@ describe('a mirror', () => {
     assert.deepEqual(observeMirror(sighting).badCopies, [{ node: 'b', kind: 'incomplete' }]);
   });
 
+  it('has no bad copy where the guest writes without a peer, although Ganeti calls that end faulty', () => {
+    const observe = (b: 'in-sync' | 'disconnected') =>
+      observeMirror(sightingOf({ instance: ON_DRBD, a: 'running', drbd: { a: 'failed', b } }));
+    assert.deepEqual(observe('disconnected'), { mirror: 'behind' });
+    assert.deepEqual(observe('in-sync').badCopies, [{ node: 'a', kind: 'failed' }]);
+  });
+
+  it('is refused by a secondary end that has given up, perhaps because of a failed migration', () => {
+    const sighting = sightingOf({
+      instance: ON_DRBD,
+      a: 'running',
+      drbd: { a: 'disconnected', b: 'failed' },
+    });
+    assert.equal(observeMirror(sighting).refusal, 'unexplained');
+    const failedMigration = { job: 7, target: 'b' };
+    assert.equal(observeMirror({ ...sighting, failedMigration }).refusal, 'after-migration');
+  });
+
   it('is not marked for a device that a job is just putting together', () => {
     assert.equal(decide({ job: 7, drbd: { a: 'failed' } }), 'none');
   });
