@@ -14,11 +14,13 @@ import { runFiles } from './run-files.ts';
 /** Labs that run at the same time. Drills mostly wait, but more labs would overload two CPU cores during fencing. */
 const LABS = isVagrant ? 1 : 2;
 
-/** Each takes more than five minutes. They start first, in this order, so that none of them runs alone at the end. */
+/** Each takes more than four minutes. They start first, in this order, so that none of them runs alone at the end. */
 const LONG =
-  `ok-is-proven incidents away year maintenance resyncs broken-mirrors remote upgrades crashes reboots told migrations check
-  harmless good-words faulty-node drbd keeps-power bring-back full-mode hooks layouts left-behind mirrors repair-interrupted shunning
-  observe-only side-by-side side-by-side-drbd guests strangers watchdog`.split(/\s+/);
+  `ok-is-proven incidents maintenance away remote check good-words told resyncs crashes reboots migrations harmless
+  faulty-node keeps-power observe-only drbd bring-back full-mode broken-mirrors layouts setup-file upgrades left-behind mirrors
+  repair-interrupted shunning side-by-side side-by-side-drbd guests strangers watchdog year remedies fencing-fails setup`.split(
+    /\s+/,
+  );
 
 /** These hold a promise in seconds. The load of a second lab would count as the product's time. */
 const ALONE = ['killed-qemu', 'known-soon'];
