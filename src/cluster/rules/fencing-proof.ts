@@ -208,7 +208,8 @@ function findAgeDoubt(
 ): string | undefined {
   if (event.completedMs === undefined) return 'its time is not known';
   const ageMs = nowMs - event.completedMs;
-  const observedMs = Math.abs(nowMs - (previous?.startedMs ?? 0));
+  // crm_mon may print the time in whole seconds.
+  const observedMs = Math.abs(nowMs - (previous?.startedMs ?? 0)) + 1_000;
   return ageMs <= Math.min(OLD_EVENT_MS, observedMs)
     ? undefined
     : `by the fencer's clock it ended ${Math.round(ageMs / 1000)} s before this host noticed it`;

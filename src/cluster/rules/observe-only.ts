@@ -1,7 +1,7 @@
 // Observe-only: ganeti-ha acts on nothing but the failure of a node that a person has confirmed to be off.
 
+import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
 import type { ObservedNodeState } from './node-state.ts';
-import type { Snapshot } from './snapshot.ts';
 
 /** A cluster tag, so that each node knows the mode: without a master, without quorum, and without Pacemaker. */
 export const OBSERVE_ONLY = 'ocf:observe-only';
@@ -13,11 +13,13 @@ export function isObserveOnly(clusterTags: readonly string[]): boolean {
   return clusterTags.includes(OBSERVE_ONLY);
 }
 
+interface ModeFacts {
+  readonly ssconf: Tagged;
+  readonly cluster: { readonly answer: ClusterAnswer };
+}
+
 /** Without an answer of Pacemaker the tag decides alone. */
-export function findMode({
-  ssconf,
-  cluster: { answer },
-}: Pick<Snapshot, 'ssconf' | 'cluster'>): keyof typeof MODE_TEXTS {
+export function findMode({ ssconf, cluster: { answer } }: ModeFacts): keyof typeof MODE_TEXTS {
   if (isObserveOnly(ssconf.clusterTags)) return 'observe-only';
   return answer.kind === 'ok' && !answer.state.stonithEnabled ? 'no-fencing' : 'armed';
 }
