@@ -4,9 +4,9 @@ import type { CommandIo, Env } from '../env/env.ts';
 import { formatCount } from '../env/format.ts';
 import { type FenceDevice, findForeignBmc, findUnsafeDevice, type ResolvedDevice } from '../fencing/rules.ts';
 import { resolveBmc, type Trial, tryConfiguredDevice } from '../fencing/trial.ts';
+import { isOwnConf } from '../pacemaker/corosync-conf.ts';
 import type { XmlElement } from '../pacemaker/tools.ts';
 import { deviceId, hasFenceDevices, readOwnDevices } from '../setup/cib.ts';
-import { isOwnConf } from '../setup/rules/corosync.ts';
 import {
   compareDevice,
   type DevicePlan,

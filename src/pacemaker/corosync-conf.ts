@@ -9,6 +9,10 @@ export const COROSYNC_CONF = '/etc/corosync/corosync.conf';
 export const SETUP_HEADER =
   '# Written by gnt-ha setup. Run it again when Ganeti nodes were added or removed.';
 
+export function isOwnConf(conf: string | undefined): boolean {
+  return conf?.startsWith(SETUP_HEADER) === true;
+}
+
 /** The settings that decide which partition has quorum. */
 export interface CorosyncConf {
   readonly twoNode: boolean;

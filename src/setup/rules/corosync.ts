@@ -1,6 +1,6 @@
 // Decides the text of corosync.conf. Setup owns the list of members. All else that a person has set there stays.
 
-import { type Entry, listEntries, SETUP_HEADER } from '../../pacemaker/corosync-conf.ts';
+import { type Entry, isOwnConf, listEntries, SETUP_HEADER } from '../../pacemaker/corosync-conf.ts';
 import {
   changeSection,
   formatConf,
@@ -20,10 +20,6 @@ import { isCalled, reportOfMaster } from './remote.ts';
 
 /** The token timeout grows by so many milliseconds with each member beyond two. Corosync's default is 650. */
 const TOKEN_COEFFICIENT_MS = 125;
-
-export function isOwnConf(conf: string | undefined): boolean {
-  return conf?.startsWith(SETUP_HEADER) === true;
-}
 
 /** Reads the members from a file that `gnt-ha setup` wrote. Another file need not have names, so it gives none. */
 export function readEntries(conf: string): readonly Entry[] {

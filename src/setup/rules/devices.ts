@@ -16,10 +16,11 @@ import {
   listPasswordOptions,
   needsPasswordFile,
 } from '../../fencing/rules.ts';
+import { isOwnConf } from '../../pacemaker/corosync-conf.ts';
 import type { XmlElement } from '../../pacemaker/tools.ts';
 import { deviceId, readOwnDevices, usesFenceDevices } from '../cib.ts';
 import type { Copies } from './copies.ts';
-import { isOwnConf, planConf } from './corosync.ts';
+import { planConf } from './corosync.ts';
 import { type Entries, findKey, type Mistake, mistake, type Pairs, type Place } from './entries.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
 import { isCalled, isRemoteNow } from './remote.ts';

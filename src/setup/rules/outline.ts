@@ -1,8 +1,8 @@
 // Says in a few lines what a plan of setup does.
 
 import { listSome } from '../../env/format.ts';
+import { isOwnConf } from '../../pacemaker/corosync-conf.ts';
 import type { Part } from './configuration.ts';
-import { isOwnConf } from './corosync.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
 import { reportOfMaster } from './remote.ts';
 

@@ -1,7 +1,8 @@
 // Plans the steps that make one Pacemaker cluster of Ganeti's nodes.
 
 import { isSameNode } from '../../ganeti/names.ts';
-import { findConfObstacle, haveOtherSettings, isOwnConf, planConf, readEntries } from './corosync.ts';
+import { isOwnConf } from '../../pacemaker/corosync-conf.ts';
+import { findConfObstacle, haveOtherSettings, planConf, readEntries } from './corosync.ts';
 import type { HostReport, Membership, MembershipStep, SetupFacts, SetupNode } from './facts.ts';
 import {
   findQdeviceObstacle,

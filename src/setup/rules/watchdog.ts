@@ -1,9 +1,10 @@
 // Decides whether sbd can be relied on, and how long Pacemaker waits. Plans the steps that switch it on or off.
 
 import { isSoftdog, SBD_SETTINGS } from '../../fencing/watchdog.ts';
+import { isOwnConf } from '../../pacemaker/corosync-conf.ts';
 import { parseConf, readSetting } from '../../pacemaker/corosync-syntax.ts';
 import { DEFAULT_TOKEN_MS } from '../../pacemaker/detection.ts';
-import { isOwnConf, readEntries } from './corosync.ts';
+import { readEntries } from './corosync.ts';
 import type { MembershipStep, ServicePlan, SetupFacts, SetupNode } from './facts.ts';
 import { reportOfMaster, runOn } from './remote.ts';
 import { setProperty } from './services.ts';
