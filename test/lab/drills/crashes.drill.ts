@@ -15,6 +15,7 @@ import {
   maintain,
   runWatcher,
   waitForStatus,
+  waitUntilSettled,
 } from './guest-drills.ts';
 import { holdJobs, releaseWithoutDaemon } from './held-jobs.ts';
 
@@ -140,6 +141,7 @@ drill(
     const host = (await instances(lab)).get('shop')?.host ?? second;
     await lab.kill(host);
     assert.notEqual(await client.waitUntilHeard('shop', { timeoutMs: 150_000 }), host);
+    await waitUntilSettled(lab, client, ['shop', 'wiki']);
     return { fenced: [host], offlined: [host], offlineNow: [host] };
   },
 );

@@ -90,7 +90,7 @@ test('Pacemaker follows gnt-node remove and gnt-node add by itself, and fences n
       [],
     );
 
-    // `gnt-node add` starts no ConfD, and this lab has no watcher. So setup has started it.
+    // `gnt-node add` starts no ConfD, and this lab has no watcher. So our hook has started it.
     await run('h3', '/usr/lib/ganeti/daemon-util check ganeti-confd');
     await waitUntilReady(lab);
     const killed = Date.now() / 1000;
