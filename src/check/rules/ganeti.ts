@@ -249,31 +249,26 @@ function describeGroups(groups: ReadonlyMap<string, readonly string[]>): string 
 }
 
 /**
- * Ganeti connects DRBD disks with `--after-sb-1pri consensus`. When an old primary comes back, this can throw away the
- * newer data (Ganeti issue 846).
+ * After a split brain, these policies overwrite no copy that has changed (Linux, drbd_receiver.c, drbd_asb_recover_1p).
+ * Ganeti's own are among them, and it needs them: it promotes a disk before DRBD has connected (Ganeti issue 846), so a
+ * plain failover can end in a split brain in which the old primary has written nothing.
  */
+const SAFE_POLICIES = ['discard-zero-changes', 'consensus', 'disconnect'];
+
 function assessDrbd({ drbdOptions }: MasterFacts): Finding {
   if (drbdOptions.kind === 'unknown') return unknown(drbdOptions.message, ASK_LUXID);
   const groups = [...drbdOptions.value];
   if (groups.length === 0) return ok('DRBD is not used');
-  const isSafe = (options: string): boolean =>
-    /--after-sb-1pri[ =](\S+)/.exec(options)?.[1]?.startsWith('consensus') === false;
-  const risky = groups.filter(([, options]) => !isSafe(options));
-  const [first] = risky;
-  if (first === undefined) return ok('the DRBD disk of a rejoined node cannot replace newer data');
-  const [, options] = first;
-  // What others have written must not become a part of a command.
-  const kept = /^[\w .=-]+$/.test(options) && !options.includes('after-sb-1pri') ? `${options} ` : '';
-  const value = `${kept}--after-sb-1pri disconnect`;
-  const finding = warning(
-    `the DRBD disk of a rejoined node can replace newer data (node group ${risky.map(([name]) => name).join(', ')})`,
-    `Run: gnt-cluster modify --disk-parameters drbd:net-custom='${value}'`,
+  const isRisky = (options: string): boolean =>
+    [...options.matchAll(/--after-sb-\dpri[ =]+(\S+)/g)].some(
+      ([, name = '']) => !SAFE_POLICIES.includes(name),
+    );
+  const risky = groups.filter(([, options]) => isRisky(options)).map(([name]) => name);
+  if (risky.length === 0) return ok('the DRBD disk of a rejoined node cannot replace newer data');
+  return warning(
+    `the DRBD disk of a rejoined node can replace newer data (node group ${risky.join(', ')})`,
+    'Remove the options --after-sb-* from the disk parameter drbd:net-custom. Then restart each DRBD instance: gnt-instance reboot --type=full INSTANCE',
   );
-  // Options of an administrator are changed only by an administrator.
-  const isUnset = groups.every(([, others]) => others === '');
-  return isUnset
-    ? { ...finding, fix: ['gnt-cluster', 'modify', '--disk-parameters', `drbd:net-custom=${value}`] }
-    : finding;
 }
 
 function assessTags(facts: CheckFacts): Finding {

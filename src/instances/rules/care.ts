@@ -53,7 +53,10 @@ export function decideMirrorJob(facts: MirrorFacts): CareKind | undefined {
   if (mirror !== 'behind' || state.kind !== 'running' || !facts.isReachable || !facts.mayAct)
     return undefined;
   // A failed migration may leave one end open for two primaries. DRBD refuses to connect it to an end that is not.
+  // No other migration can come first and leave two processes: Ganeti refuses to migrate with such a mirror.
   if (facts.refusal === 'after-migration') return 'cleanup';
+  // DRBD ends a split brain at the next connection, if only one copy has changed. Drill: `broken-mirrors`.
+  if (facts.refusal === 'unexplained') return 'reconnect';
   // Ganeti would attach the broken disk again. If that fails, it records the disks of a running guest as inactive.
   return facts.badCopies?.some(({ kind }) => kind === 'failed') ? undefined : 'reconnect';
 }

@@ -50,6 +50,24 @@ drill(
 );
 
 drill(
+  'a split brain in which only the guest has written needs no person',
+  { db: ['third', 'second'] },
+  async (scene) => {
+    const { lab, client, second } = scene;
+    await cutMirrors(lab, second);
+    await Promise.all([waitForTag(scene, second), waitForDrbd(lab, second, /cs:WFConnection/)]);
+    // Ganeti's failover can leave both ends like this: each has been primary without the other.
+    await lab.exec(second, 'drbdsetup primary 0 && drbdsetup secondary 0');
+    await healMirrors(lab, second);
+    await assertTwoCopies(scene, 'db');
+    const kernel = await lab.exec(second, ['lab-storage', 'dmesg']);
+    assert.match(kernel.stdout, /Split-Brain detected, 1 primaries, automatically solved/);
+    assertNeverRestarted(client, 'db');
+    return {};
+  },
+);
+
+drill(
   'a disk fails below the primary end, and then its node dies',
   { db: ['third', 'second'] },
   async (scene) => {

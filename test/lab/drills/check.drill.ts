@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { type Change, FAULTS, runOn, SAFE_SPLIT_BRAIN } from '../../src/check/lab-faults.ts';
+import { type Change, FAULTS, runOn } from '../../src/check/lab-faults.ts';
 import { configurePcs } from '../configure.ts';
 import { closeLab, openLab } from '../lab.ts';
 import { waitForLine, waitUntilReady } from './ready.ts';
@@ -16,7 +16,6 @@ test('gnt-ha check finds nothing wrong in the documented cluster, and then each 
     typeof change === 'string' ? runOn('h1', change)(lab) : change(lab);
   try {
     await configurePcs(lab);
-    await apply(SAFE_SPLIT_BRAIN);
     await waitUntilReady(lab);
     for (const { id, status, make, mend } of FAULTS)
       await t.test(`${id}: ${status}`, async () => {

@@ -29,10 +29,6 @@ const PROGRAM = '/usr/lib/ganeti-ha/ganeti-ha';
 export const runOn = (host: string, script: string) => (lab: Lab) =>
   lab.exec(host, script, { timeoutMs: 60_000 });
 
-/** What `gnt-ha setup` does. A cluster that was configured by hand needs it. */
-export const SAFE_SPLIT_BRAIN =
-  "gnt-cluster modify --disk-parameters drbd:net-custom='--after-sb-1pri disconnect'";
-
 const restartNoded = `${DAEMON_UTIL} stop ganeti-noded; ${DAEMON_UTIL} start ganeti-noded`;
 
 const certificate = (days: number): string =>
@@ -301,8 +297,8 @@ export const FAULTS: readonly Fault[] = [
   {
     id: 'drbd-split-brain',
     status: 'warning',
-    make: "gnt-cluster modify --disk-parameters drbd:net-custom=''",
-    mend: SAFE_SPLIT_BRAIN,
+    make: "gnt-cluster modify --disk-parameters drbd:net-custom='--after-sb-1pri discard-secondary'",
+    mend: "gnt-cluster modify --disk-parameters drbd:net-custom=''",
   },
   {
     id: 'tags',

@@ -140,7 +140,7 @@ const MASTER: MasterFacts = {
   trialJob: known({ kind: 'success', results: [] }),
   queue: known({ kind: 'flowing' }),
   filter: known(undefined),
-  drbdOptions: known(new Map([['default', '--after-sb-1pri disconnect']])),
+  drbdOptions: known(new Map([['default', '']])),
 };
 
 const PLACEMENT = {
@@ -593,7 +593,20 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ],
   ['a certificate for 29 days', certificate(29.5), 'warning', 'certificates'],
   ['a certificate for 6 days', certificate(6.5), 'failed', 'certificates'],
-  ["DRBD with Ganeti's own options", drbd('--max-buffers 8000'), 'warning', 'drbd-split-brain'],
+  ["DRBD with Ganeti's own policies", drbd('--max-buffers 8000'), 'ok'],
+  ['DRBD that never ends a split brain', drbd('--after-sb-1pri disconnect'), 'ok'],
+  [
+    'DRBD that gives up any secondary',
+    drbd('--after-sb-1pri discard-secondary'),
+    'warning',
+    'drbd-split-brain',
+  ],
+  [
+    'DRBD that gives up the copy with fewer changes',
+    drbd('--after-sb-1pri consensus --after-sb-0pri=discard-least-changes'),
+    'warning',
+    'drbd-split-brain',
+  ],
   ['no DRBD', master({ drbdOptions: known(new Map()) }), 'ok'],
   [
     'no answer of luxid',
@@ -783,14 +796,6 @@ describe('the check of a cluster', () => {
     const readiness = new Map(NODES.map((node) => [node, silence]));
     assert.equal(predictRecovery(HEALTHY, MASTER, ofMaster).isCertain, true);
     assert.equal(predictRecovery(HEALTHY, { ...MASTER, readiness }, ofMaster).isCertain, false);
-  });
-
-  it('keeps the DRBD options of the administrator, but nothing that a shell would run', () => {
-    const remedyFor = (options: string): string | undefined =>
-      answerQuestions({ ...HEALTHY, ...drbd(options) }).results.find(({ id }) => id === 'drbd-split-brain')
-        ?.remedy;
-    assert.match(remedyFor('--max-buffers 8000') ?? '', /'--max-buffers 8000 --after-sb-1pri disconnect'$/);
-    assert.match(remedyFor("x'; reboot '") ?? '', /net-custom='--after-sb-1pri disconnect'$/);
   });
 });
 

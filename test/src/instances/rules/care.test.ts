@@ -60,6 +60,11 @@ const CASES: readonly (readonly [string, Partial<MirrorFacts>, CareKind | undefi
     { ...MARKED, ...BEHIND, badCopies: [{ node: 'b', kind: 'failed' }], refusal: 'after-migration' },
     'cleanup',
   ],
+  [
+    'is reconnected if its secondary end has only given up its peer',
+    { ...MARKED, ...BEHIND, badCopies: [{ node: 'b', kind: 'failed' }], refusal: 'unexplained' },
+    'reconnect',
+  ],
   ['is marked during a pause', { ...BEHIND, mayAct: false }, 'mark'],
   ['is marked although another job runs', { ...BEHIND, ...WITH_JOB }, 'mark'],
   [
