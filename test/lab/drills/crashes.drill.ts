@@ -1,7 +1,7 @@
 // Real guests that stop on a node that runs: starts fail, the node reboots, a user shuts a guest down.
 
 import assert from 'node:assert/strict';
-import { MAINTD_PID_FILE, NOTIFY_DIR } from '../../../src/env/paths.ts';
+import { NOTIFY_DIR } from '../../../src/env/paths.ts';
 import { qemuStates, shutDownFromInside } from '../guests/guests.ts';
 import { instances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
@@ -17,13 +17,11 @@ import {
   waitForStatus,
   waitUntilSettled,
 } from './guest-drills.ts';
-import { holdJobs, releaseWithoutDaemon } from './held-jobs.ts';
+import { holdJobs, releaseWithoutDaemon, withoutDaemon } from './held-jobs.ts';
 
 const RECEIVER = `${NOTIFY_DIR}/drill`;
 
 const MESSAGES = '/run/messages';
-
-const DAEMON_PID = `$(cut -d' ' -f1 ${MAINTD_PID_FILE})`;
 
 // These drills count starts, and run the watcher themselves.
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, watcher: false });
@@ -44,10 +42,10 @@ drill(
     await killQemu(lab, third, 'shop');
     await lab.waitFor('the message', () => lab.exec(master, ['test', '-s', MESSAGES]), 120_000, 2_000);
     await waitForStatus(lab, /^cluster +healthy/m);
-    await lab.exec(master, `kill -STOP ${DAEMON_PID}`);
-    await killQemu(lab, third, 'shop');
-    await runWatcher(lab, master);
-    await lab.exec(master, `kill -CONT ${DAEMON_PID}`);
+    await withoutDaemon(lab, master, async () => {
+      await killQemu(lab, third, 'shop');
+      await runWatcher(lab, master);
+    });
     await passOnce(lab, master);
     await waitForStatus(lab, /1 protected.*GNH437 shop\S+ keeps crashing: 2 times/s);
     const history = await lab.exec(master, ['gnt-ha', 'history']);

@@ -30,11 +30,18 @@ export async function releaseWithoutDaemon(held: HeldJobs, command: readonly str
     return job?.id ?? new NotYet(`no job with ${opcode} is queued`);
   };
   const id = await lab.waitFor('a paused job', findJob, 120_000, 1_000);
-  const signal = (name: string) => lab.exec(master, `read -r pid _ <${MAINTD_PID_FILE}; kill -${name} $pid`);
-  await signal('STOP');
-  await lab.exec(master, command, { timeoutMs: 90_000 });
-  await lab.exec(master, ['gnt-filter', 'delete', FILTER]);
-  await lab.exec(master, ['gnt-job', 'watch', id], { check: false, timeoutMs: 60_000 });
-  await signal('CONT');
+  await withoutDaemon(lab, master, async () => {
+    await lab.exec(master, command, { timeoutMs: 90_000 });
+    await lab.exec(master, ['gnt-filter', 'delete', FILTER]);
+    await lab.exec(master, ['gnt-job', 'watch', id], { check: false, timeoutMs: 60_000 });
+  });
   return (await lab.exec(master, ['gnt-job', 'info', id])).stdout;
+}
+
+/** Stops the daemon with a signal meanwhile. The monitor is off, because it would start a new daemon. */
+export async function withoutDaemon(lab: Lab, master: string, act: () => Promise<void>): Promise<void> {
+  const pid = `$(cut -d' ' -f1 ${MAINTD_PID_FILE})`;
+  await lab.exec(master, `pcs resource unmanage ganeti-master --monitor && sleep 2 && kill -STOP ${pid}`);
+  await act();
+  await lab.exec(master, `kill -CONT ${pid} && pcs resource manage ganeti-master --monitor`);
 }
