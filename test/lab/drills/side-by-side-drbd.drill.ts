@@ -31,7 +31,8 @@ drill(
       'all took the plain way',
     );
     const lastEnd = Math.max(...moves.map(({ ended = Number.NaN }) => ended));
-    const tagging = jobs.filter(({ summary }) => summary.includes('TAGS_SET'));
+    // The records of the ended repairs may still wait in the queue.
+    const tagging = jobs.filter(({ summary, status }) => summary.includes('TAGS_SET') && status !== 'queued');
     assert.ok(tagging.length > 0, 'no tag was written');
     for (const { id, started = Number.NaN } of tagging)
       assert.ok(started >= lastEnd, `job ${id} wrote tags before the last guest ran`);
