@@ -69,7 +69,12 @@ step('a switchover that fails says so, and gnt-ha cleanup lets that node try aga
   assert.match(await onMaster('gnt-ha switchover h2', 1), /has not moved to h2\.lab\.test \(failed there/);
   await run(lab, 'h2', `rm ${simulation}`);
   t.diagnostic(await run(lab, 'h3', 'gnt-ha cleanup'));
-  assert.equal((await readStatus(lab, await masterOf(lab))).successors?.able.length, 2);
+  // Pacemaker deletes the failed start, and probes that node, after the command has ended.
+  const hasSuccessors = async (): Promise<true | NotYet> => {
+    const { successors } = await readStatus(lab, await masterOf(lab));
+    return successors?.able.length === 2 || new NotYet(JSON.stringify(successors));
+  };
+  await lab.waitFor('two nodes that can take the role', hasSuccessors, 30_000, 1_000);
   return { failures: [{ resource: 'ganeti-master', action: 'start', reason: 'GNH009' }] };
 });
 

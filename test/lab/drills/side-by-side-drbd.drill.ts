@@ -32,7 +32,9 @@ drill(
     );
     const lastEnd = Math.max(...moves.map(({ ended = Number.NaN }) => ended));
     // The records of the ended repairs may still wait in the queue.
-    const tagging = jobs.filter(({ summary, status }) => summary.includes('TAGS_SET') && status !== 'queued');
+    const tagging = jobs.filter(
+      ({ summary, started }) => summary.includes('TAGS_SET') && started !== undefined,
+    );
     assert.ok(tagging.length > 0, 'no tag was written');
     for (const { id, started = Number.NaN } of tagging)
       assert.ok(started >= lastEnd, `job ${id} wrote tags before the last guest ran`);
