@@ -128,7 +128,8 @@ async function killOldMaster(client: GuestClient): Promise<Expected> {
   assert.equal(await masterOf(lab), 'h2');
   const knowsFailure = async (): Promise<true | NotYet> => {
     const { text } = await attempt('h3', 'gnt-ha report --here');
-    return /^h1\.lab\.test failed.*shop\.lab\.test runs on/s.test(text) || new NotYet(text);
+    // If the old node has decided the fencing, it cannot say why. Then the report has no time of death.
+    return /^h1\.lab\.test (had )?failed.*shop\.lab\.test runs on/s.test(text) || new NotYet(text);
   };
   await lab.waitFor("the new master's logbook on the old node", knowsFailure, 60_000, 2_000);
   return { fenced: ['h1'], offlined: ['h1'], offlineNow: ['h1'] };
