@@ -10,6 +10,7 @@ const PROGRAMS: Readonly<Record<string, () => Promise<{ main(args: readonly stri
   'ganeti-maintd': () => import('./ganeti-maintd.ts'),
   'ganeti-ha-http': () => import('./ganeti-ha-http.ts'),
   fence_ganeti: () => import('./fence_ganeti.ts'),
+  'ganeti-drbd': () => import('./ganeti-drbd.ts'),
   'ganeti-fence-wait': () => import('./ganeti-fence-wait.ts'),
   'ganeti-hook': () => import('./ganeti-hook.ts'),
   'ganeti-node-hook': () => import('./ganeti-node-hook.ts'),

@@ -36,6 +36,8 @@ const DROP_INS = [
   ['ganeti-noded.service', 'shunning.conf'],
   ['pacemaker_remote.service', 'shunning.conf'],
   ['pacemaker.service', 'quorum.conf'],
+  ['pacemaker.service', 'drbd.conf'],
+  ['pacemaker_remote.service', 'drbd.conf'],
   ['session-.scope', 'session.conf'],
 ] as const;
 
@@ -87,6 +89,7 @@ export function stageContents(
   for (const [from, to] of FOLDERS)
     cpSync(join(import.meta.dirname, '..', from), join(stage, to), { recursive: true });
   cpSync(join(import.meta.dirname, '../fence_ganeti_wait'), join(stage, 'usr/sbin/fence_ganeti_wait'));
+  cpSync(join(import.meta.dirname, '../drbd-handler'), join(stage, 'usr/share/ganeti-ha/drbd-handler'));
   stageHooks(stage, 'ganeti-hook', NODE_HOOKS);
   stageHooks(stage, 'instance-hook', GATE_HOOKS);
   // No administrator must have to enable these: a node that lacks one gives no sign of that until it is too late.
@@ -107,7 +110,7 @@ export function stageContents(
     ['usr/lib/tmpfiles.d/ganeti-ha.conf', source('tmpfiles.conf')],
     ...[...ENABLED_UNITS, ...OTHER_UNITS].map((unit) => [`${UNITS}/${unit}`, source(unit)] as const),
     ...DROP_INS.map(
-      ([unit, file]) => [`${UNITS}/${unit}.d/ganeti-ha.conf`, source(`../drop-ins/${file}`)] as const,
+      ([unit, file]) => [`${UNITS}/${unit}.d/ganeti-ha-${file}`, source(`../drop-ins/${file}`)] as const,
     ),
     ['usr/share/lintian/overrides/ganeti-ha', source('lintian-overrides')],
     [`${DOC}/copyright`, source('copyright')],

@@ -1,6 +1,5 @@
 // The tags in which ganeti-ha keeps its own records.
 
-import { BEHIND_TAG } from '../../src/instances/rules/mirror.ts';
 import { movedTag, rollingTag, stoppedTag } from '../../src/maintenance/rules/tags.ts';
 import { AUTOREPAIR_PREFIX } from '../../src/repair/tags.ts';
 import { WAS_CAPABLE_TAG } from '../../src/setup/rules/remote.ts';
@@ -73,12 +72,6 @@ export const RECORDS: TagGroup = {
       INSTANCE,
       REPAIR,
       'Data of the instance was given up, and its old volumes may be all that is left. Remove the tag when you no longer need them.',
-    ),
-    ours(
-      `${BEHIND_TAG}TIME:NODE`,
-      INSTANCE,
-      DAEMON,
-      'The DRBD copy on this node [misses the writes](instances.md#old-copies) since this time.',
     ),
     ours(
       'ocf:node-offline:offlined:SERIAL',

@@ -3,7 +3,6 @@
 import { describeUnusedTag, type NumberSetting, readNumberTags } from '../cluster/rules/settings.ts';
 import { formatTime } from '../env/format.ts';
 import { isObservedHealthy } from '../instances/rules/health.ts';
-import { readBehindSince } from '../instances/rules/mirror.ts';
 import type { RepairFacts, RepairInstance, RepairPlan } from '../repair/facts.ts';
 import { groupOnlineNodes, STORAGE } from '../repair/rules/diagnose.ts';
 import { createPolicyLookup } from '../repair/rules/policy.ts';
@@ -193,8 +192,6 @@ function createMoveCheck({ facts, moved }: BalancingFacts): (instance: RepairIns
       STORAGE[template] !== 'local' &&
       [primary, secondary].every((node) => facts.nodes.get(node)?.state === 'online') &&
       !isMistaken &&
-      // Ganeti moves a stopped instance onto its old copy without a word.
-      readBehindSince(tags) === undefined &&
       !moved.has(name) &&
       policy !== 'suspended' &&
       policy !== 'unclear' &&

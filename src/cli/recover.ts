@@ -100,7 +100,7 @@ async function confirmStranger(
 }
 
 const WARNING = `Nothing answers. That is no proof: a node without a network still runs its guests.
-If it is on, they will run twice, and destroy their data. A mirror has the data from when its connection ended.`;
+If it is on, they will run twice, and destroy their data.`;
 
 async function beginAndFollow(recovery: Recovery, view: ClusterView): Promise<number> {
   const { env, io, nodes } = recovery;

@@ -30,15 +30,14 @@ export const GATE_HOOKS = ['export', 'failover', 'migrate', 'modify', 'move', 'r
 /** With this text as its `--reason`, a command of Ganeti is never refused. */
 export const FORCE_REASON = 'ha-force';
 
-/** In the reason of a repair: a person or a tag has given up the writes that a DRBD copy lacks. */
-export const OLD_COPY_REASON = 'accept-old-copy';
-
 /**
  * Starts an instance whose admin state is still `up`, and leaves that state alone. Ganeti's own start would undo a
  * shutdown that came while the job waited. Scenario: `a-start-that-waits-does-not-undo-a-shutdown`.
+ * `force` lets it start without its DRBD secondary, for which Ganeti after 3.1 would wait and then fail (Ganeti issue
+ * 1929). The caller knows that the primary copy is good. Scenario: `a-crashed-guest-starts-although-its-mirror-is-cut`.
  */
 export function startIfUp(instance: string, why: JobReason): Opcode {
-  return { ...startup(instance, { ...why, condition: CONDITIONS.isUp }), no_remember: true };
+  return { ...startup(instance, { ...why, condition: CONDITIONS.isUp }), no_remember: true, force: true };
 }
 
 /** The element of the reason trail that goes with `isUnmoved`. `node`: the full name. */

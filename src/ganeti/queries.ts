@@ -16,29 +16,6 @@ export async function queryJobSlots(call: LuxiCall): Promise<number> {
   return parseAnswer('QueryClusterInfo', JOB_SLOTS, await call('QueryClusterInfo', [])).max_running_jobs;
 }
 
-const TEMPLATES = v.object({ enabled_disk_templates: v.array(v.string()) });
-
-const GROUP_ROW = v.object({
-  name: v.string(),
-  diskparams: v.object({ drbd: v.optional(v.object({ 'net-custom': v.optional(v.string()) })) }),
-});
-
-/**
- * Returns the options that each node group adds to Ganeti's own for DRBD connections, by the group's name. Empty if the
- * cluster does not use DRBD. Throws LuxiError.
- */
-export async function queryDrbdOptions(call: LuxiCall): Promise<ReadonlyMap<string, string>> {
-  const info = parseAnswer('QueryClusterInfo', TEMPLATES, await call('QueryClusterInfo', []));
-  if (!info.enabled_disk_templates.includes('drbd')) return new Map();
-  const rows = await query(call, 'group', ['name', 'diskparams'], null);
-  return new Map(
-    rows.map((row) => {
-      const { name, diskparams } = rowValues(row, GROUP_ROW);
-      return [name, diskparams.drbd?.['net-custom'] ?? ''] as const;
-    }),
-  );
-}
-
 /** A job filter that an administrator created with `gnt-filter`. */
 export interface JobFilter {
   readonly uuid: string;

@@ -1,6 +1,7 @@
 // The types of this subject: what the nodes answer, and the state of an instance that follows from it.
 
-import type { DrbdEnd } from '../ganeti/noded-guests.ts';
+import type { Device } from '../drbd/rules/device.ts';
+import type { Witness } from '../drbd/rules/witness.ts';
 
 /** What the process of an instance does on one node. */
 export type Activity =
@@ -37,6 +38,15 @@ export interface Guest {
   readonly hasTwoPrimaries?: boolean | undefined;
 }
 
+/** One end of a DRBD disk. */
+export interface DrbdEnd {
+  /** Undefined if the node has no such device, as after a boot. */
+  readonly device: Device | undefined;
+  readonly witness: Witness | undefined;
+  /** Without a device: what its metadata say, if that forbids a promotion. See `inspectIdleCopies`. */
+  readonly storedDisk?: 'Inconsistent' | 'Outdated' | undefined;
+}
+
 export type NodeAnswer =
   | {
       readonly kind: 'answered';
@@ -46,12 +56,8 @@ export type NodeAnswer =
       readonly userDown: ReadonlySet<string> | undefined;
       /** Instances whose QEMU has ended in order, without a job of Ganeti. */
       readonly poweredOff?: readonly string[] | undefined;
-      /** The worst end among the DRBD disks of each instance. Empty if the node could not tell. */
+      /** Key: the data volume of each DRBD disk that the node should have. Empty if the node could not tell. */
       readonly drbd: ReadonlyMap<string, DrbdEnd>;
-      /** Instances without a DRBD device here, whose copy is incomplete by its metadata. See `inspectIdleCopies`. */
-      readonly incomplete?: readonly string[];
-      /** For each instance with a resync: the mean progress of its disks, in percent. */
-      readonly resyncs?: ReadonlyMap<string, number>;
     }
   /** The node is proven to be down, so nothing runs there. */
   | { readonly kind: 'dead' }
@@ -92,25 +98,33 @@ export type InstanceState =
 export type MirrorState = 'none' | 'in-sync' | 'syncing' | 'behind' | 'unknown';
 
 /**
- * A copy that DRBD itself calls unusable, so that no guest can run on it alone. An old copy is not one of these: it was
- * whole at some time. `incomplete`: a resync to it has not ended. `failed`: the disk below it has had an error.
+ * A copy on which the guest cannot run alone without a loss: see `judgeCopy`. `outdated`: its peer has written alone.
+ * `doubtful`: its peer may have. A person can accept these two. `incomplete`: a resync to it has not ended. `failed`: the
+ * disk below it has had an error.
  */
 export interface BadCopy {
   readonly node: string;
-  readonly kind: 'incomplete' | 'failed';
+  readonly kind: 'outdated' | 'doubtful' | 'incomplete' | 'failed';
+  /** Since when writes are missing, in milliseconds since the epoch. Missing if its node has booted since. */
+  readonly sinceMs?: number | undefined;
 }
 
-export interface ObservedInstance {
-  readonly state: InstanceState;
+export interface ObservedMirror {
   readonly mirror: MirrorState;
   /** Missing if there is none. */
   readonly badCopies?: readonly BadCopy[] | undefined;
-  /** The secondary end has given up, and has no connection. Ganeti does not tell whether its disk has failed, too. */
-  readonly refusal?: 'after-migration' | 'unexplained';
-  /** Its primary node is dead, but DRBD on its secondary node has not noticed that yet. That takes up to 21 s. */
+  /** The copy on this node has writes that a person or a tag has given up. */
+  readonly givenUp?: { readonly node: string; readonly sinceMs: number };
+  /** Both nodes answer, but DRBD will not connect them by itself: an end is missing, or has stopped trying. */
+  readonly apart?: 'no-device' | 'stand-alone';
+  /** Its primary node is dead, but DRBD on its secondary node has not been told that yet. */
   readonly isSecondaryConnected?: true;
   /** How far its resync is, in whole percent. Missing without a resync. */
-  readonly resyncPercent?: number | undefined;
+  readonly resyncPercent?: number;
+}
+
+export interface ObservedInstance extends ObservedMirror {
+  readonly state: InstanceState;
   /** Its processes, on all nodes that answered. */
   readonly guests: readonly Guest[];
   /** The nodes on which it may have a process, and that did not answer. */

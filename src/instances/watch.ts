@@ -125,7 +125,7 @@ export class InstanceWatch implements Reachability {
 }
 
 function summarize(answer: NodeAnswer): string {
-  return answer.kind === 'answered'
-    ? JSON.stringify([[...answer.guests.keys()].sort(), [...answer.drbd]])
-    : '';
+  if (answer.kind !== 'answered') return '';
+  const devices = [...answer.drbd.values()].map(({ device }) => device && { ...device, percent: undefined });
+  return JSON.stringify([[...answer.guests.keys()].sort(), devices]);
 }

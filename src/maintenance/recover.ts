@@ -3,12 +3,18 @@
 import { findNodeState, nodesWithState } from '../cluster/rules/snapshot.ts';
 import { without } from '../cluster/rules/votes.ts';
 import { WRITE_TIMEOUT_MS } from '../cluster/stored-overrides.ts';
+import { hasMajority } from '../drbd/rules/authority.ts';
+import { queryRecords } from '../drbd/store.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { DOCS_DIR } from '../env/paths.ts';
+import { readGuestConfig } from '../ganeti/guest-config.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
 import type { ClusterView } from '../health/observe.ts';
+import { askNode, inspectIdleCopies, listDisks } from '../instances/ask-nodes.ts';
+import { describeDisks } from '../instances/observe.ts';
+import { describeBadCopy, findBadCopy, isOnlyOld, observeMirror } from '../instances/rules/mirror.ts';
 import { DRAIN_FLAG } from '../master/queue-drain.ts';
 import { queryPlacement, setProperty } from '../pacemaker/cib.ts';
 import { forgetFailedStarts } from '../pacemaker/cleanup.ts';
@@ -17,7 +23,7 @@ import { confirmPowerOff } from '../pacemaker/fencing.ts';
 import { formatHold, holdProperty } from '../pacemaker/holds.ts';
 import { stopWaitingForSecondNode } from '../pacemaker/quorum.ts';
 import { listRecoveryObstacles } from './rules/recover.ts';
-import { listSignsOfLife, type Sign } from './signs-of-life.ts';
+import { listPeers, listSignsOfLife, type Sign } from './signs-of-life.ts';
 
 /** `nodes`: Ganeti's names. */
 export interface Recovery {
@@ -44,7 +50,43 @@ export async function checkRecovery(recovery: Recovery, view: ClusterView): Prom
   if (unconfirmed.length === 0) return true;
   io.print(`Looking for signs of life of ${unconfirmed.join(', ')}...\n`);
   // The master may need minutes. So the last thing before the confirmation is the look at the nodes.
-  return (await askMaster(recovery, view)) && (await areSilent({ ...recovery, nodes: unconfirmed }, view));
+  if (!(await askMaster(recovery, view)) || !(await areSilent({ ...recovery, nodes: unconfirmed }, view)))
+    return false;
+  for (const node of unconfirmed) io.print((await describeBadCopies(env, node, view)).join(''));
+  return true;
+}
+
+/** One line for each instance of the node that will wait for a person. The daemon decides by the same rule. */
+async function describeBadCopies(
+  env: Env,
+  node: string,
+  { snapshot: { cluster } }: ClusterView,
+): Promise<string[]> {
+  const config = readGuestConfig(env);
+  if (config.kind !== 'known' || cluster.answer.kind !== 'ok') return [];
+  const access = { env, config };
+  const peers = listPeers(config, node, [...nodesWithState(cluster, 'member')]);
+  const asked = await Promise.all(
+    peers.map(async (peer) => [peer.name, await askNode(access, peer, 'list')] as const),
+  );
+  const [answers, records] = await Promise.all([
+    inspectIdleCopies(access, new Map(asked)),
+    queryRecords(env),
+  ]);
+  const known = { answers, records, hasMajority: hasMajority(cluster.answer.state) };
+  return (config.nodes.get(node)?.primaries ?? []).flatMap((name) => {
+    const secondary = peers.find((peer) => listDisks(peer, name).length > 0)?.name;
+    if (secondary === undefined) return [];
+    const bad = findBadCopy(
+      observeMirror({ ...known, ...describeDisks(config, name, node), secondary }, false),
+      secondary,
+    );
+    if (bad === undefined) return [];
+    const consent = `If ${node} has been off since then, nothing is missing. To start it afterwards: gnt-ha repair --accept-old-copy ${name}`;
+    return [
+      `${name} needs your decision: ${describeBadCopy(bad)}. ${isOnlyOld(bad) ? consent : `It needs ${node}.`}\n`,
+    ];
+  });
 }
 
 /** DRBD needs up to 21 s to notice that its peer is dead. */

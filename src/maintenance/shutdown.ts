@@ -5,6 +5,7 @@ import { isObserveOnly, ONLY_OBSERVES } from '../cluster/rules/observe-only.ts';
 import { shutdownMigrationMs } from '../cluster/rules/settings.ts';
 import { successorsOf } from '../cluster/rules/successors.ts';
 import { findOwnName } from '../cluster/self.ts';
+import { readDevices } from '../drbd/devices.ts';
 import type { Attempt } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
@@ -72,8 +73,7 @@ async function handOver(env: Env, ssconf: Ssconf, me: string): Promise<void> {
  * DRBD's timeout. Ganeti names each resource after its minor (lib/storage/drbd_cmdgen.py).
  */
 async function leaveMirrors(env: Env): Promise<void> {
-  const read = env.files.read('/proc/drbd');
-  const minors = read.kind === 'text' ? listSpareMirrors(read.text) : [];
+  const minors = listSpareMirrors(readDevices(env) ?? []);
   const endMs = env.clock.monotonic() + MAX_MIRRORS_MS;
   await mapLimited(minors, MIRRORS_AT_ONCE, async (minor) => {
     const timeoutMs = Math.min(TIMEOUT_MS, endMs - env.clock.monotonic());

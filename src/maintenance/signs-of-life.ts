@@ -2,11 +2,12 @@
 
 import * as v from 'valibot';
 import { findSignOfLife } from '../cluster/peers.ts';
+import { isConnected } from '../drbd/rules/device.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
-import { type GuestConfig, readGuestConfig } from '../ganeti/guest-config.ts';
+import { type GuestConfig, type GuestNode, readGuestConfig } from '../ganeti/guest-config.ts';
 import { SSH_PORT, type Ssconf } from '../ganeti/ssconf.ts';
-import { askNode, runGuestsHook } from '../instances/ask-nodes.ts';
+import { askMirrors, nodedOf, runGuestsHook } from '../instances/ask-nodes.ts';
 import { PROBE_MS } from '../instances/node-hook.ts';
 
 /** Each text is a clause. */
@@ -61,28 +62,39 @@ async function askInstances(
   node: string,
   living: readonly string[],
 ): Promise<Sign[]> {
-  const peers = living
-    .flatMap((name) => config.nodes.get(name) ?? [])
-    .map((peer) => ({ ...peer, drbdDisks: peer.drbdDisks.filter((disk) => disk.peer === node) }))
-    .filter(({ drbdDisks }) => drbdDisks.length > 0);
-  const askMirrors = async (peer: (typeof peers)[number]): Promise<Sign[]> => {
-    const answer = await askNode({ env, config }, peer, 'list');
-    if (answer.kind !== 'answered' || answer.drbd.size === 0)
+  const peers = listPeers(config, node, living);
+  const askPeer = async (peer: GuestNode): Promise<Sign[]> => {
+    const ends = await askMirrors(nodedOf({ env, config }, peer), peer.drbdDisks);
+    if (ends.size === 0)
       return [
         { kind: 'unasked', text: `${peer.name} did not say whether its mirrors are connected to ${node}` },
       ];
-    return [...answer.drbd]
-      .filter(([, end]) => end === 'in-sync' || end === 'sending' || end === 'receiving')
-      .map(([instance]) => ({
-        kind: 'mirror',
-        text: `the mirror of ${instance} on ${peer.name} is connected to it`,
-      }));
+    const connected = peer.drbdDisks.filter(({ volume }) => {
+      const device = ends.get(volume)?.device;
+      return device !== undefined && isConnected(device);
+    });
+    return [...new Set(connected.map(({ instance }) => instance))].map((instance) => ({
+      kind: 'mirror',
+      text: `the mirror of ${instance} on ${peer.name} is connected to it`,
+    }));
   };
   const found = await Promise.all([
-    mapLimited(peers, AT_ONCE, askMirrors),
+    mapLimited(peers, AT_ONCE, askPeer),
     mapLimited(config.nodes.get(node)?.primaries ?? [], AT_ONCE, (name) => probeGuest(env, config, name)),
   ]);
   return found.flat(2);
+}
+
+/** The living nodes that share a mirror with `node`, each with only these disks. */
+export function listPeers(
+  config: GuestConfig,
+  node: string,
+  living: readonly string[],
+): readonly GuestNode[] {
+  return living
+    .flatMap((name) => config.nodes.get(name) ?? [])
+    .map((peer) => ({ ...peer, drbdDisks: peer.drbdDisks.filter((disk) => disk.peer === node) }))
+    .filter(({ drbdDisks }) => drbdDisks.length > 0);
 }
 
 const NICS = v.array(v.object({ ip: v.nullish(v.string()) }));

@@ -178,6 +178,7 @@ const MEANINGS = {
   GNH435: { title: 'a mirror is behind', way: 'daemon', is: ['of-guests', 'follows-plan'], afterMs: 60_000 },
   GNH436: { title: 'Ganeti has no runtime file of a guest', way: 'daemon', is: ['of-guests'], afterMs: 30_000 },
   GNH437: { title: 'a guest crashes again and again', way: 'daemon', is: ['harmless'] },
+  GNH438: { title: 'DRBD has suspended the I/O of a guest', way: 'monitor' },
   GNH450: { title: 'most nodes report the same fault', way: 'daemon' },
   GNH451: { title: 'the master reports a fault, and keeps its role', way: 'daemon' },
   GNH452: { title: 'a node has lost its storage, and is not fenced', way: 'daemon' },

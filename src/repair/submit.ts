@@ -1,6 +1,5 @@
 // Turns a repair plan into Ganeti jobs and submits them.
 
-import { OLD_COPY_REASON } from '../ganeti/conditions.ts';
 import { submitManyJobs } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import {
@@ -26,7 +25,7 @@ import type {
 } from './facts.ts';
 import type { RepairSnapshot } from './load.ts';
 import { canDefer, formatDeferred, includeDeferred } from './rules/deferred.ts';
-import { addRecords, findGivenUpTags } from './rules/departure.ts';
+import { addRecords } from './rules/departure.ts';
 import { formatJobSource, isUrgent } from './rules/jobs.ts';
 import { isRecovering, orderUrgentSteps } from './rules/order.ts';
 import { buildStepOpcodes, type RepairAction } from './step-opcodes.ts';
@@ -325,17 +324,8 @@ function requestStepJob(
       const ops = [
         ...buildTagOpcodes({ on, ...tags, repair: action.pending.id }, context.because, nowMs),
         ...buildStepOpcodes(action, instance, context),
-        ...buildTagOpcodes(
-          { on, set: [], remove: findGivenUpTags(action.step, instance) },
-          context.because,
-          nowMs,
-        ),
       ];
-      const texts = [
-        ...findIncidents(instance, nodes),
-        ...(instance.mayUseOldCopy ? [OLD_COPY_REASON] : []),
-        ...formatDeferred(deferred),
-      ];
+      const texts = [...findIncidents(instance, nodes), ...formatDeferred(deferred)];
       return withDependencies(texts.reduce(withReasonElement, ops), order);
     },
   };

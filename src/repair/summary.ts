@@ -2,7 +2,6 @@
 
 import { listSome, timeOfDay } from '../env/format.ts';
 import { INSTANCE_STATES, isAbsent, toShownState } from '../instances/rules/health.ts';
-import { readBehindSince } from '../instances/rules/mirror.ts';
 import type { ReasonCode } from '../ocf/reasons.ts';
 import { is } from '../ocf/reasons.ts';
 import type { Problem } from '../ocf/result.ts';
@@ -60,8 +59,8 @@ function summarizeObserved(facts: RepairFacts): ObservedSummary {
     (instance) => instance.adminState === 'up' && lacksTag(policyOf(instance)),
   );
   const byState = Map.groupBy(instances, ({ observed }) => toShownState(observed.state));
-  const behind = instances.flatMap(({ name, tags }) => {
-    const sinceMs = readBehindSince(tags);
+  const behind = instances.flatMap(({ name, observed }) => {
+    const sinceMs = observed.badCopies?.find((copy) => copy.sinceMs !== undefined)?.sinceMs;
     return sinceMs === undefined ? [] : [{ instance: name, sinceMs }];
   });
   return {

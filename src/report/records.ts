@@ -54,6 +54,8 @@ const HIT_INSTANCE = v.object({
   hasKeptRunning: v.optional(v.literal(true)),
   /** Its node came back without it. So the failure was no false alarm, whoever starts the guest. */
   wasDown: v.optional(v.literal(true)),
+  /** It was started on an old DRBD copy. The writes since this time are only on `from`. */
+  givenUpSinceMs: v.optional(TIME),
 });
 
 const FAILURE = v.object({

@@ -3,6 +3,7 @@
 import type { Snapshot } from '../../cluster/rules/snapshot.ts';
 import { listSome } from '../../env/format.ts';
 import { DOCS_DIR } from '../../env/paths.ts';
+import type { DrbdParameters } from '../../ganeti/guest-config.ts';
 import type { QueueProgress } from '../../ganeti/job-queue.ts';
 import type { JobOutcome } from '../../ganeti/jobs.ts';
 import type { Needs } from '../../ganeti/needs.ts';
@@ -87,8 +88,8 @@ export interface MasterFacts {
   readonly queue: Answer<QueueProgress>;
   /** A job filter that may hold back the jobs after a failure. */
   readonly filter: Answer<FoundFilter | undefined>;
-  /** See `queryDrbdOptions`. */
-  readonly drbdOptions: Answer<ReadonlyMap<string, string>>;
+  /** Undefined if Ganeti's configuration cannot be read. */
+  readonly drbd: DrbdParameters | undefined;
 }
 
 /** Pacemaker runs the agents of the master role through these links. */

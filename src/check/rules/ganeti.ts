@@ -9,6 +9,7 @@ import { is } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
 import type { Readiness } from '../node-hook.ts';
 import { assessLookups } from './dns.ts';
+import { assessDrbd } from './drbd.ts';
 import {
   type Answer,
   type CheckFacts,
@@ -35,7 +36,7 @@ export const GANETI_QUESTIONS: Readonly<Record<string, Question>> = {
   dns: onMaster(assessLookups),
   certificates: assessCertificates,
   versions: onMaster(assessVersions),
-  'drbd-split-brain': onMaster(assessDrbd),
+  drbd: onMaster(assessDrbd),
   tags: assessTags,
   notifications: onMaster(assessNotifications),
 };
@@ -246,29 +247,6 @@ function groupNodes(
 
 function describeGroups(groups: ReadonlyMap<string, readonly string[]>): string {
   return [...groups].map(([value, nodes]) => `${value} on ${nodes.join(', ')}`).join('; ');
-}
-
-/**
- * After a split brain, these policies overwrite no copy that has changed (Linux, drbd_receiver.c, drbd_asb_recover_1p).
- * Ganeti's own are among them, and it needs them: it promotes a disk before DRBD has connected (Ganeti issue 846), so a
- * plain failover can end in a split brain in which the old primary has written nothing.
- */
-const SAFE_POLICIES = ['discard-zero-changes', 'consensus', 'disconnect'];
-
-function assessDrbd({ drbdOptions }: MasterFacts): Finding {
-  if (drbdOptions.kind === 'unknown') return unknown(drbdOptions.message, ASK_LUXID);
-  const groups = [...drbdOptions.value];
-  if (groups.length === 0) return ok('DRBD is not used');
-  const isRisky = (options: string): boolean =>
-    [...options.matchAll(/--after-sb-\dpri[ =]+(\S+)/g)].some(
-      ([, name = '']) => !SAFE_POLICIES.includes(name),
-    );
-  const risky = groups.filter(([, options]) => isRisky(options)).map(([name]) => name);
-  if (risky.length === 0) return ok('the DRBD disk of a rejoined node cannot replace newer data');
-  return warning(
-    `the DRBD disk of a rejoined node can replace newer data (node group ${risky.join(', ')})`,
-    'Remove the options --after-sb-* from the disk parameter drbd:net-custom. Then restart each DRBD instance: gnt-instance reboot --type=full INSTANCE',
-  );
 }
 
 function assessTags(facts: CheckFacts): Finding {

@@ -1,10 +1,9 @@
 // Decides whether an opcode would run a guest twice, or wake old memory or an old DRBD copy.
 
-import { formatTime } from '../../env/format.ts';
 import type { ConfiguredInstance } from '../../ganeti/instances.ts';
 import type { Opcode } from '../../ganeti/opcodes.ts';
 import type { ObservedInstance } from '../facts.ts';
-import { describeBadCopy, findBadCopy, readOldCopies } from './mirror.ts';
+import { describeBadCopy, findBadCopy, isOnlyOld } from './mirror.ts';
 
 /** What an opcode does with the guest. `failover`: it gets another primary node, without its memory. */
 export type Operation = 'start' | 'failover' | 'migrate' | 'cleanup';
@@ -32,12 +31,9 @@ export function readOperation(op: Opcode): Operation | undefined {
 
 export interface GateFacts extends Omit<ObservedInstance, 'state'> {
   readonly operation: Operation;
-  readonly instance: Pick<ConfiguredInstance, 'template' | 'adminState' | 'primary' | 'secondaries' | 'tags'>;
+  readonly instance: Pick<ConfiguredInstance, 'name' | 'primary' | 'secondaries'>;
   /** Ganeti goes on without having stopped the guest on its primary node: that node is offline, or an option says so. */
   readonly skipsPrimary: boolean;
-  /** The opcode has `--ignore-consistency`. */
-  readonly ignoresMirror: boolean;
-  readonly mayUseOldCopy: boolean;
 }
 
 export interface Danger {
@@ -45,6 +41,8 @@ export interface Danger {
   readonly because: string;
   /** The fencing of this node would end the danger. */
   readonly unproven?: string;
+  /** What to do about a bad copy. Force does not help then: DRBD itself refuses that copy. */
+  readonly remedy?: string;
 }
 
 /**
@@ -64,9 +62,7 @@ export function findDanger(facts: GateFacts): Danger | undefined {
     return { because: `it may still run on ${unproven}, which does not answer and is not fenced`, unproven };
   if (operation === 'migrate' && guests.some(({ activity }) => activity === 'sent'))
     return { because: `its memory on ${instance.primary} is from before an earlier migration` };
-  // Ganeti changes the primary node first, and only then finds that DRBD refuses. No consent helps against that.
-  const bad = operation === 'failover' ? findBadCopy(facts, instance.secondaries[0]) : undefined;
-  return bad === undefined ? findOldCopy(facts) : { because: describeBadCopy(bad) };
+  return findCopyDanger(facts);
 }
 
 /** With two processes Ganeti kills the target, and wakes the source (instance_migration.py, _ExecCleanup). */
@@ -79,22 +75,24 @@ function findCleanupDanger({ guests, instance: { primary } }: GateFacts): Danger
     : undefined;
 }
 
-/** Ganeti looks at the mirror only while the guest runs on a node that it asks. */
-function findOldCopy(facts: GateFacts): Danger | undefined {
-  const { operation, instance, guests, mirror, mayUseOldCopy, ignoresMirror } = facts;
-  const isConnected = mirror === 'in-sync' || mirror === 'syncing';
-  if (instance.template !== 'drbd' || mayUseOldCopy || isConnected) return undefined;
-  if (guests.length > 0 && !ignoresMirror) return undefined;
-  if (operation !== 'start' && instance.adminState !== 'up') return undefined;
-  const { primaryMs, secondaryMs } = readOldCopies(instance, instance.secondaries[0]);
-  const [node, sinceMs] =
-    operation === 'start' ? [instance.primary, primaryMs] : [instance.secondaries[0], secondaryMs];
-  if (sinceMs === undefined && (operation === 'start' || mirror !== 'behind')) return undefined;
-  const lag = sinceMs === undefined ? 'may miss writes' : `has no write since ${formatTime(sinceMs)}`;
-  return { because: `it would start on its copy on ${node}, which ${lag}` };
+/**
+ * Ganeti checks the mirror only while it records the disks as active. Otherwise it changes the primary node first, and
+ * only then finds that DRBD refuses. Scenario: `the-gate-refuses-a-failover-to-an-outdated-copy`.
+ */
+function findCopyDanger(facts: GateFacts): Danger | undefined {
+  const { operation, instance, mirror } = facts;
+  const bad = findBadCopy(facts, operation === 'start' ? instance.primary : instance.secondaries[0]);
+  if (bad === undefined) return undefined;
+  // A guest can start on such a copy if DRBD reaches the other one. Otherwise DRBD refuses, and nothing has changed.
+  if (operation === 'start' && (!isOnlyOld(bad) || mirror === 'syncing')) return undefined;
+  const update = `To update that copy while both nodes are online: gnt-instance activate-disks ${instance.name}`;
+  const accept = isOnlyOld(bad)
+    ? `. To give up these writes: gnt-ha repair --accept-old-copy ${instance.name}`
+    : '';
+  return { because: describeBadCopy(bad), remedy: update + accept };
 }
 
-/** Whether `findDanger` could object to an opcode that heeds the primary node, apart from the tags. */
+/** Whether `findDanger` could object to an opcode that heeds the primary node. */
 export function isDoubtful({ guests, unseenOn, mirror }: ObservedInstance, primary: string): boolean {
   const isOdd = guests.some(
     ({ node, activity, isUnlisted }) =>

@@ -1,174 +1,160 @@
-// Whether the DRBD copy of an instance has all writes. A tag remembers since when it has not.
+// The one rule that says whether a DRBD copy is good. Its inputs are what DRBD reports now, and the cluster's records.
 
-import type { DrbdEnd } from '../../ganeti/noded-guests.ts';
-import type { BadCopy, Guest, MirrorState, ObservedInstance } from '../facts.ts';
-import { isLeftover, type Sighting } from './state.ts';
+import { hasFailed, isConnected, isInSync, isResyncing } from '../../drbd/rules/device.ts';
+import { type DrbdRecords, findRecord, isGuarded } from '../../drbd/rules/records.ts';
+import { formatTime } from '../../env/format.ts';
+import type { BadCopy, DrbdEnd, MirrorState, NodeAnswer, ObservedMirror } from '../facts.ts';
 
-/** From best to worst. An instance is only as well mirrored as its worst disk. */
-const ENDS: readonly DrbdEnd[] = [
-  'in-sync',
-  'sending',
-  'inactive',
-  'disconnected',
-  'lost',
-  'receiving',
+/** All that is known about the mirror of one instance. */
+export interface MirrorFacts {
+  readonly primary: string;
+  readonly secondary: string;
+  /** The data volume of each of its disks. */
+  readonly volumes: readonly string[];
+  /** Ganeti has activated its disks, and has not deactivated them since. */
+  readonly isActive: boolean;
+  /** Key: name of the node. */
+  readonly answers: ReadonlyMap<string, NodeAnswer>;
+  /** Undefined if they cannot be read. */
+  readonly records: DrbdRecords | undefined;
+  /** More than half of the members are here. Otherwise a record may have been stored while all of them were down. */
+  readonly hasMajority: boolean;
+}
+
+/** `unknown`: the node does not say, or the records cannot be read. */
+type CopyState = Omit<BadCopy, 'node'> | { readonly kind: 'good' | 'unknown' };
+
+/** From best to worst. A copy is only as good as its worst disk. */
+const RANKS: readonly CopyState['kind'][] = [
+  'good',
+  'unknown',
+  'doubtful',
+  'outdated',
   'incomplete',
   'failed',
 ];
 
-export function worseEnd(left: DrbdEnd, right: DrbdEnd): DrbdEnd {
-  return ENDS.indexOf(left) > ENDS.indexOf(right) ? left : right;
+/** Whether the guest could run on the copy on `node` alone, without the loss of an acknowledged write. */
+export function judgeCopy(facts: MirrorFacts, node: string): CopyState {
+  const states = facts.volumes.map((volume) => judgeDisk(facts, volume, node));
+  const [worst] = states.sort((left, right) => RANKS.indexOf(right.kind) - RANKS.indexOf(left.kind));
+  return worst ?? { kind: 'unknown' };
 }
 
-type Placement = Pick<Sighting['instance'], 'primary' | 'secondaries'>;
-
-/** Returns the node whose guest writes, and the other node. After a migration without its job, the secondary node writes. */
-export function findWriter(
-  { primary, secondaries: [secondary = ''] }: Placement,
-  guests: readonly Guest[],
-): { readonly writer: string; readonly peer: string } | undefined {
-  const writesOn = (node: string): boolean =>
-    guests.some((guest) => guest.node === node && !isLeftover(guest));
-  if (writesOn(primary)) return { writer: primary, peer: secondary };
-  return writesOn(secondary) ? { writer: secondary, peer: primary } : undefined;
+function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState {
+  const { primary, secondary, records } = facts;
+  const other = node === primary ? secondary : primary;
+  const [own, peer] = [findEnd(facts, volume, node), findEnd(facts, volume, other)];
+  const disk = own?.device?.disk ?? own?.storedDisk;
+  // Scenario: `no-consent-fails-over-to-an-incomplete-copy`.
+  if (disk === 'Inconsistent') return { kind: 'incomplete' };
+  if (disk !== undefined && hasFailed(disk)) return { kind: 'failed' };
+  // What both ends say outranks each record. One end alone may still believe in a connection that has ended.
+  if ([own, peer].every((end) => end?.device && isConnected(end.device)) && disk === 'UpToDate') return GOOD;
+  const record = records && findRecord(records, volume, other);
+  const isPeerAlone = peer?.device?.role === 'Primary' && !isConnected(peer.device);
+  // Scenarios: `an-instance-does-not-fail-over-to-an-old-copy`, `the-gate-refuses-a-failover-to-an-outdated-copy`.
+  if (disk === 'Outdated' || record?.isGivenUp === false || (isPeerAlone && own?.device?.role !== 'Primary'))
+    return { kind: 'outdated', sinceMs: record?.sinceMs ?? own?.witness?.connectedMs };
+  if (own === undefined || records === undefined) return { kind: 'unknown' };
+  // Only the primary node gets writes, and each move has passed this rule.
+  if (node === primary || record?.isGivenUp === true) return GOOD;
+  // Scenario: `one-of-two-nodes-that-boots-alone-does-not-trust-its-old-records`.
+  const hasAllRecords = facts.hasMajority || own.witness?.connectedMs !== undefined;
+  if (isGuarded(records, volume, other) && hasAllRecords) return GOOD;
+  return hasStayedConnected(own, facts.isActive)
+    ? GOOD
+    : { kind: 'doubtful', sinceMs: own.witness?.connectedMs };
 }
+
+const GOOD = { kind: 'good' } as const;
 
 /**
- * Only the node that writes knows that it does so alone. Its peer says "up to date, no peer" after a second and after a
- * month. It says the same if the writer has just died. But a peer that has booted meanwhile may have stopped first.
- * Scenario: `after-a-cold-start-an-instance-does-not-fail-over-to-a-copy-that-may-be-old`.
+ * Where the handler was not in force, the secondary is the witness: it must have kept its connection until its peer was
+ * fenced, or until the guest was stopped. Scenario: `a-node-that-wrote-alone-during-a-pause-is-not-failed-over`.
  */
-export function decideMirrorState(sighting: Sighting): MirrorState {
-  const { instance, guests, answers, job } = sighting;
-  const { template, primary, secondaries } = instance;
-  if (template !== 'drbd') return 'none';
-  const found = findWriter(instance, guests);
-  const peerNode = found?.peer ?? secondaries[0] ?? '';
-  const [own, peer] = [readEnd(sighting, found?.writer ?? primary), readEnd(sighting, peerNode)];
-  if (peer === 'in-sync' && own === 'in-sync') return 'in-sync';
-  if ([own, peer].some((end) => end === 'sending' || end === 'receiving')) return 'syncing';
-  const hasBadCopy = listBadCopies(sighting).length > 0;
-  if (found !== undefined) return own === 'disconnected' || hasBadCopy ? 'behind' : 'unknown';
-  // A job may have activated or deactivated the disks while the nodes were asked.
-  if (job !== undefined) return 'none';
-  if (hasBadCopy) return 'behind';
-  if (answers.get(primary)?.kind === 'answered' || answers.get(peerNode)?.kind === 'dead') return 'none';
-  return peer === undefined ? 'unknown' : peer === 'lost' ? 'behind' : 'none';
+function hasStayedConnected({ device, witness }: DrbdEnd, isActive: boolean): boolean {
+  if (device === undefined) return !isActive && witness?.end !== 'lost';
+  // Ganeti connects the device again before each start. So only this state proves that the peer has not run since.
+  return isConnected(device) || (witness?.end === 'fenced' && device.connection === 'StandAlone');
 }
 
-/**
- * Ganeti also calls an end faulty that has stopped looking for its peer (`StandAlone`; drbd.py, GetSyncStatus). A guest
- * can write without a disk only while its peer is connected. So otherwise it writes to its own copy alone.
- */
-function readEnd(sighting: Sighting, node: string): DrbdEnd | undefined {
-  const end = readReportedEnd(sighting, node);
-  const found = end === 'failed' ? findWriter(sighting.instance, sighting.guests) : undefined;
-  return found?.writer === node && readReportedEnd(sighting, found.peer) !== 'in-sync' ? 'disconnected' : end;
-}
-
-function readReportedEnd({ instance, answers }: Sighting, node: string): DrbdEnd | undefined {
+function findEnd({ answers }: MirrorFacts, volume: string, node: string): DrbdEnd | undefined {
   const answer = answers.get(node);
-  if (answer?.kind !== 'answered') return undefined;
-  return answer.incomplete?.includes(instance.name) ? 'incomplete' : answer.drbd.get(instance.name);
+  return answer?.kind === 'answered' ? answer.drbd.get(volume) : undefined;
 }
 
-/** Each end knows this of its own copy, also without its peer. So it needs no tag. */
-function listBadCopies(sighting: Sighting): readonly BadCopy[] {
-  const { primary, secondaries } = sighting.instance;
-  return [primary, ...secondaries].flatMap((node): readonly BadCopy[] => {
-    const end = readEnd(sighting, node);
-    if (end === 'failed') return [{ node, kind: 'failed' }];
-    return end === 'receiving' || end === 'incomplete' ? [{ node, kind: 'incomplete' }] : [];
-  });
-}
-
-/** All that the nodes say about the mirror of an instance. */
-export function observeMirror(
-  sighting: Sighting,
-): Pick<ObservedInstance, 'mirror' | 'badCopies' | 'resyncPercent' | 'isSecondaryConnected' | 'refusal'> {
-  const { instance, answers } = sighting;
-  const badCopies = listBadCopies(sighting);
-  const answer = answers.get(instance.primary);
-  const percent = answer?.kind === 'answered' ? answer.resyncs?.get(instance.name) : undefined;
-  const [own, peer] = [instance.primary, instance.secondaries[0] ?? ''].map((node) =>
-    readEnd(sighting, node),
+/** `isRunning`: a node runs the guest. */
+export function observeMirror(facts: MirrorFacts, isRunning: boolean): ObservedMirror {
+  const { primary, secondary, volumes, answers, records } = facts;
+  const nodes = [primary, secondary];
+  const copies = nodes.map((node) => ({ node, ...judgeCopy(facts, node) }));
+  const badCopies = copies.filter((copy): copy is BadCopy => copy.kind !== 'good' && copy.kind !== 'unknown');
+  const ends = nodes.flatMap((node) => volumes.map((volume) => findEnd(facts, volume, node)));
+  const devices = ends.map((end) => end?.device);
+  const ofPrimary = devices.slice(0, volumes.length);
+  const givenUp = records?.ahead.find(
+    ({ volume, node, isGivenUp }) => isGivenUp && volumes.includes(volume) && nodes.includes(node),
   );
-  const isRefused = own === 'disconnected' && peer === 'failed';
+  const decideState = (): MirrorState => {
+    if (devices.length > 0 && devices.every((device) => device && isInSync(device))) return 'in-sync';
+    if (devices.some((device) => device && isResyncing(device))) return 'syncing';
+    if (badCopies.length > 0 || givenUp !== undefined) return 'behind';
+    if (isRunning) return 'unknown';
+    const isAtHand = answers.get(primary)?.kind === 'answered' || answers.get(secondary)?.kind === 'dead';
+    return copies[1]?.kind === 'unknown' && !isAtHand ? 'unknown' : 'none';
+  };
+  const isDead = answers.get(primary)?.kind === 'dead';
   return {
-    mirror: decideMirrorState(sighting),
+    mirror: decideState(),
     ...(badCopies.length > 0 && { badCopies }),
-    ...(answer?.kind === 'dead' && peer === 'in-sync' && { isSecondaryConnected: true }),
-    ...(isRefused && { refusal: sighting.failedMigration === undefined ? 'unexplained' : 'after-migration' }),
-    ...(percent !== undefined && { resyncPercent: Math.floor(percent) }),
+    ...(givenUp && { givenUp: { node: givenUp.node, sinceMs: givenUp.sinceMs } }),
+    ...(ends.every((end) => end !== undefined) && ends.length > 0 && findBreak(ends)),
+    ...(isDead && devices.some((device) => device && isConnected(device)) && { isSecondaryConnected: true }),
+    ...(ofPrimary.some((device) => device?.percent !== undefined) && {
+      resyncPercent: Math.floor(
+        ofPrimary.reduce((sum, device) => sum + (device?.percent ?? 100), 0) / volumes.length,
+      ),
+    }),
   };
 }
 
+/** Two devices that wait for each other need no help: DRBD connects them as soon as the network allows it. */
+function findBreak(ends: readonly DrbdEnd[]): Pick<ObservedMirror, 'apart'> {
+  if (ends.some(({ device }) => device === undefined)) return { apart: 'no-device' };
+  return ends.some(({ device }) => device?.connection === 'StandAlone') ? { apart: 'stand-alone' } : {};
+}
+
 export function findBadCopy(
-  { badCopies }: Pick<ObservedInstance, 'badCopies'>,
+  { badCopies }: Pick<ObservedMirror, 'badCopies'>,
   node: string | undefined,
 ): BadCopy | undefined {
   return badCopies?.find((copy) => copy.node === node);
 }
 
+/** Whether a guest can run on this copy if a person gives up the writes that it lacks. */
+export function isOnlyOld({ kind }: BadCopy): boolean {
+  return kind === 'outdated' || kind === 'doubtful';
+}
+
 /** Returns a clause for the administrator, without the name of the instance. */
-export function describeBadCopy({ node, kind }: BadCopy): string {
-  return kind === 'failed'
-    ? `the disk below its copy on ${node} has failed`
-    : `its copy on ${node} is incomplete`;
+export function describeBadCopy({ node, kind, sinceMs }: BadCopy): string {
+  const since = sinceMs === undefined ? `before the last boot of ${node}` : formatTime(sinceMs);
+  switch (kind) {
+    case 'failed':
+      return `the disk below its copy on ${node} has failed`;
+    case 'incomplete':
+      return `its copy on ${node} is incomplete`;
+    case 'outdated':
+      return `its copy on ${node} lacks the writes since ${since}`;
+    case 'doubtful':
+      return `its copy on ${node} may lack the writes since ${since}`;
+    default:
+      return kind satisfies never;
+  }
 }
 
-/**
- * An instance tag, so that the next master finds it. Then come the seconds since the epoch, and the node with the old
- * copy. A failover by hand swaps the roles, but not the copies. A tag without a node means the secondary node.
- */
-export const BEHIND_TAG = 'ocf:repair:mirror-behind:';
-
-/** Ganeti's tags have at most 128 characters. */
-const MAX_NAME_LENGTH = 90;
-
-function formatNodePart(node: string): string {
-  return `:${node.slice(0, MAX_NAME_LENGTH)}`;
-}
-
-export function formatBehindTag(nowMs: number, node?: string): string {
-  return BEHIND_TAG + Math.floor(nowMs / 1_000) + (node === undefined ? '' : formatNodePart(node));
-}
-
-export function findBehindTags(tags: readonly string[]): readonly string[] {
-  return tags.filter((tag) => tag.startsWith(BEHIND_TAG));
-}
-
-export function findTagsNaming(tags: readonly string[], node: string): readonly string[] {
-  return findBehindTags(tags).filter((tag) => tag.endsWith(formatNodePart(node)));
-}
-
-/** Whether each tag names a node that the instance has left. */
-export function areTagsOfFormerNodes(tags: readonly string[], { primary, secondaries }: Placement): boolean {
-  const current = [primary, ...secondaries].flatMap((node) => findTagsNaming(tags, node));
-  return current.length === 0 && findBehindTags(tags).every((tag) => tag.includes(':', BEHIND_TAG.length));
-}
-
-/**
- * Since when a copy misses writes, in milliseconds since the epoch. Undefined without such a tag. A time that cannot be
- * read counts as the oldest possible.
- */
-export function readBehindSince(tags: readonly string[]): number | undefined {
-  const times = findBehindTags(tags).map((tag) => tag.slice(BEHIND_TAG.length).split(':')[0] ?? '');
-  if (times.length === 0) return undefined;
-  return Math.min(...times.map((text) => (/^\d{1,11}$/.test(text) ? Number(text) * 1_000 : 0)));
-}
-
-/**
- * `readBehindSince` for each of the two copies. The tag of a node that the instance has left says nothing about its new
- * mirror: DRBD tells whether that is complete, and it gets a tag of its own when it falls behind.
- */
-export function readOldCopies(
-  { tags, primary }: { readonly tags: readonly string[]; readonly primary: string },
-  secondary: string | undefined,
-): { readonly primaryMs: number | undefined; readonly secondaryMs: number | undefined } {
-  const withoutNode = findBehindTags(tags).filter((tag) => !tag.includes(':', BEHIND_TAG.length));
-  return {
-    primaryMs: readBehindSince(findTagsNaming(tags, primary)),
-    secondaryMs: readBehindSince([...withoutNode, ...findTagsNaming(tags, secondary ?? '')]),
-  };
+/** Returns a clause for the administrator. It precedes each advice that would overwrite that copy. */
+export function describeGivenUp({ node, sinceMs }: NonNullable<ObservedMirror['givenUp']>): string {
+  return `its writes since ${formatTime(sinceMs)} were given up, and only its old copy on ${node} has them`;
 }

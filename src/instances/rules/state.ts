@@ -1,8 +1,8 @@
 // The one function that turns the answers of the nodes into the state of an instance.
 
 import type { ConfiguredInstance } from '../../ganeti/instances.ts';
+import type { QemuState } from '../../ganeti/qmp.ts';
 import type { Activity, Guest, InstanceState, NodeAnswer } from '../facts.ts';
-import type { QemuState } from '../node-hook.ts';
 
 /** Everything that is known about one instance. */
 export interface Sighting {

@@ -1,7 +1,8 @@
 // Decides how instances return to a node that had failed, and which of its old volumes may be removed.
 
-import type { MirrorState } from '../../instances/facts.ts';
+import type { MirrorState, ObservedMirror } from '../../instances/facts.ts';
 import { describeState } from '../../instances/rules/health.ts';
+import { describeGivenUp } from '../../instances/rules/mirror.ts';
 import type { PlacementFacts } from '../../placement/facts.ts';
 import { findObjectionsToReturn } from '../../placement/rules/place.ts';
 import { findDeparturesSince, KEEP_VOLUMES, replacedTag } from '../../state/departure-tags.ts';
@@ -10,6 +11,7 @@ import type { MaintainedInstance } from './steps.ts';
 
 export interface ReturningInstance extends MaintainedInstance {
   readonly mirror: MirrorState;
+  readonly givenUp?: ObservedMirror['givenUp'];
   /** Its primary node is in the group of the node. */
   readonly isInGroup: boolean;
   /** Volumes on the node that have the names of its disks, although it has no disk there. Undefined if not known. */
@@ -130,6 +132,8 @@ function findObstacle(
   // Only a mirror that is in use shows whether it is in sync.
   if (state.kind !== 'running' && !(state.kind === 'stopped' && storage === 'shared'))
     return describeState(state);
+  if (instance.givenUp?.node === node)
+    return `${describeGivenUp(instance.givenUp)}. See: gnt-ha repair status`;
   if (storage === 'shared' || secondary === node) return undefined;
   if (mirror !== 'in-sync') return 'its mirror is not in sync';
   if (oldVolumes?.length === 0) return undefined;

@@ -1,5 +1,7 @@
 // Decides how long a node that goes down waits, and what the master does for it before and after.
 
+import type { Device } from '../../drbd/rules/device.ts';
+
 /** What the node that goes down sees. */
 export interface DepartureFacts {
   /** Why Pacemaker will move nothing. Undefined if it does. */
@@ -33,12 +35,13 @@ export function decideDeparture({ standstill, hasAgents, master, migration }: De
 }
 
 /**
- * Returns the minors in the text of /proc/drbd that only mirror a guest of another node. A guest whose own disk has
+ * Returns the minors that only mirror a guest of another node. A guest whose own disk has
  * failed, or is still being filled, lives on the copy here. That one serves to the last moment.
  */
-export function listSpareMirrors(procDrbd: string): readonly number[] {
-  const lines = procDrbd.matchAll(/^ *(\d+): cs:\S+ ro:Secondary\/Primary ds:\w+\/UpToDate /gm);
-  return [...lines].map(([, minor]) => Number(minor));
+export function listSpareMirrors(devices: readonly Device[]): readonly number[] {
+  return devices.flatMap(({ minor, role, peerRole, peerDisk }) =>
+    role === 'Secondary' && peerRole === 'Primary' && peerDisk === 'UpToDate' ? [minor] : [],
+  );
 }
 
 /** A node, as the master sees it. */

@@ -1,16 +1,18 @@
 // What a repair step leaves behind on a node. Tags record it, so that `gnt-ha readmit` can undo or remove it.
 
-import { findTagsNaming } from '../../instances/rules/mirror.ts';
+import type { BadCopy } from '../../instances/facts.ts';
+import { findBadCopy, isOnlyOld } from '../../instances/rules/mirror.ts';
 import { KEEP_VOLUMES, recordDeparture, replacedTag } from '../../state/departure-tags.ts';
 import { findEvacuation } from '../../state/incident-tags.ts';
 import type { RepairFacts, RepairInstance, StepKind, TagChange } from '../facts.ts';
 
-/** After a step, the copy on the primary node is the valid one. If it was old, an administrator has accepted that. */
-export function findGivenUpTags(
-  step: StepKind,
-  { tags, primary, secondary = primary }: RepairInstance,
-): readonly string[] {
-  return findTagsNaming(tags, step === 'failover' || step === 'migrate' ? secondary : primary);
+/** Returns the old copy that a step makes the valid one. Such a step is planned only with consent. */
+export function findAcceptedCopy(step: StepKind, instance: RepairInstance): BadCopy | undefined {
+  const { observed, primary, secondary } = instance;
+  const bad = findBadCopy(observed, step === 'failover' || step === 'migrate' ? secondary : primary);
+  return bad !== undefined && isOnlyOld(bad) && step !== 'reinstall' && observed.mirror !== 'syncing'
+    ? bad
+    : undefined;
 }
 
 /** Adds the records of a step to the tags that its job writes first. So they cost no opcode, and no step is without them. */
@@ -28,7 +30,8 @@ export function addRecords(
   const { set, remove } = isTaken ? recordDeparture(tags, primary) : { set: [], remove: [] };
   const isReplaced = step === 'replace-secondary' && nodes.get(secondary)?.state === 'offline';
   const hasOwnDisks = instance.template === 'drbd' || instance.template === 'plain';
-  const givesUp = hasOwnDisks && (step === 'reinstall' || findGivenUpTags(step, instance).length > 0);
+  const hasLostWrites = (findAcceptedCopy(step, instance) ?? instance.observed.givenUp) !== undefined;
+  const givesUp = hasOwnDisks && (step === 'reinstall' || hasLostWrites);
   const records = [
     ...set,
     ...(isReplaced ? [replacedTag(secondary)] : []),

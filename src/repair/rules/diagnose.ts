@@ -1,7 +1,6 @@
 // What is wrong with an instance, and which step repairs it.
 
 import { inBrackets } from '../../env/format.ts';
-import { readBehindSince } from '../../instances/rules/mirror.ts';
 import { findEvacuation, findFencing } from '../../state/incident-tags.ts';
 import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
 import type {
@@ -94,7 +93,7 @@ function giveUpRetiredSecondary(nodes: InstanceNodes): InstanceNodes {
 
 /** How an instance that is down can leave a primary node that runs. */
 function findEscape(
-  { template, tags, observed: { mirror } }: RepairInstance,
+  { template, observed: { mirror } }: RepairInstance,
   { secondary, hasOtherNode }: InstanceNodes,
 ): Escape {
   const impossible = (because: string): Escape => ({ kind: 'impossible', because });
@@ -107,7 +106,7 @@ function findEscape(
   if (secondary?.state !== 'online' || secondary.isOff === true || secondary.isGoingDown)
     return impossible('its secondary node is not online');
   // A failed start deactivates the disks. Then Ganeti fails over to an old copy without a word.
-  const isCurrent = readBehindSince(tags) === undefined && (mirror === 'none' || mirror === 'in-sync');
+  const isCurrent = mirror === 'none' || mirror === 'in-sync';
   return isCurrent ? { kind: 'possible', step: 'failover' } : impossible('its mirror may be behind');
 }
 

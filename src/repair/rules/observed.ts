@@ -1,9 +1,8 @@
 // Corrects the diagnosis by node states with what the nodes say about the instance itself.
 
-import { formatTime } from '../../env/format.ts';
 import type { BadCopy, InstanceState } from '../../instances/facts.ts';
 import { describeState, formatStopCopy, isObservedHealthy } from '../../instances/rules/health.ts';
-import { describeBadCopy, findBadCopy, readOldCopies } from '../../instances/rules/mirror.ts';
+import { describeBadCopy, describeGivenUp, findBadCopy, isOnlyOld } from '../../instances/rules/mirror.ts';
 import {
   type BlockReason,
   type Diagnosis,
@@ -87,18 +86,15 @@ function diagnoseByState(
  * Scenario: `an-old-copy-stays-old-after-a-failover-by-hand`.
  */
 function checkPrimaryCopy(diagnosis: Diagnosis, instance: RepairInstance): Diagnosis {
-  const { name, template, primary, secondary, observed, mayUseOldCopy } = instance;
-  const { primaryMs } = readOldCopies(instance, secondary);
-  // DRBD has connected both ends, and reads from the newer one.
-  const isConnected = observed.mirror === 'in-sync' || observed.mirror === 'syncing';
-  if (template !== 'drbd' || isToSecondary(diagnosis)) return diagnosis;
-  const bad = findBadCopy(observed, primary);
-  if (bad !== undefined) return checkBadPrimaryCopy(diagnosis, instance, bad);
-  if (primaryMs === undefined || isConnected) return diagnosis;
-  if (mayUseOldCopy === true && diagnosis.kind === 'broken') return diagnosis;
-  const found = `its copy on its primary node ${primary} has no write since ${formatTime(primaryMs)}`;
+  const { name, primary, secondary, observed, mayUseOldCopy } = instance;
+  const bad = isToSecondary(diagnosis) ? undefined : findBadCopy(observed, primary);
+  if (bad === undefined) return diagnosis;
+  // During a resync DRBD reads from the newer copy.
+  if (!isOnlyOld(bad) || observed.mirror === 'syncing') return checkBadPrimaryCopy(diagnosis, instance, bad);
+  // No writes are given up as long as the mirror may still be connected: see `decideMirrorJob`.
+  if (mayUseOldCopy === true && diagnosis.kind === 'broken' && observed.apart === undefined) return diagnosis;
   const remedy = `When ${secondary} is online, run: gnt-instance failover ${name}. Or give up these writes: gnt-ha repair --accept-old-copy ${name}`;
-  return block('old-copy', `${found}: it is not started, and gets no new mirror. ${remedy}`);
+  return block('old-copy', `${describeBadCopy(bad)}: it is not started, and gets no new mirror. ${remedy}`);
 }
 
 /** The guest can run as long as DRBD reaches the other copy. But Ganeti makes a new mirror only from the primary node. */
@@ -168,92 +164,68 @@ function diagnoseDown(
 function checkCopy(expected: Diagnosis, instance: RepairInstance, primary: RepairNode): Diagnosis {
   const { name, template, secondary, mayUseOldCopy, observed } = instance;
   if (template !== 'drbd' || !isToSecondary(expected)) return expected;
-  const unusable = checkUsable(instance, primary);
-  if (unusable !== undefined) return unusable;
-  const sinceMs = readOldCopies(instance, secondary).secondaryMs;
-  // The pass that sees the lag first has only submitted the job for the tag.
-  const isBehind = observed.mirror === 'behind' && findBadCopy(observed, primary.name) === undefined;
-  if (sinceMs === undefined && !isBehind) return expected;
-  const lag = sinceMs === undefined ? 'may miss writes' : `has no write since ${formatTime(sinceMs)}`;
-  const behind = `its copy on ${secondary} ${lag}`;
+  const bad = findBadCopy(observed, secondary);
   if (primary.state !== 'offline') {
-    // Ganeti checks the mirror only while the disks are active. The good copy is at hand, so nobody is asked.
+    // Ganeti would refuse three times, and that would end the repair. Scenario: `a-drained-node-waits-for-a-long-resync`.
+    if (observed.mirror === 'syncing') return WAITS_FOR_MIRROR;
+    if (bad === undefined) return expected;
+    if (!isOnlyOld(bad)) return block('mirror-behind', `${describeBadCopy(bad)}, so it is not moved`);
+    // The good copy is at hand, so nobody is asked.
     const remedy = `To update that copy, run: gnt-instance activate-disks ${name}`;
     return observed.state.kind === 'running'
       ? WAITS_FOR_MIRROR
-      : block('mirror-behind', `it does not run, and ${behind}: it is not moved. ${remedy}`);
+      : block('mirror-behind', `it does not run, and ${describeBadCopy(bad)}: it is not moved. ${remedy}`);
   }
-  const found = `its primary node ${primary.name} is offline, and ${behind}`;
+  const offline = `its primary node ${primary.name} is offline`;
+  if (bad === undefined)
+    return observed.mirror === 'unknown'
+      ? block('not-observed', `${offline}, and the state of its copy on ${secondary} is not known`)
+      : expected;
+  const found = `${offline}, and ${describeBadCopy(bad)}`;
+  // Ganeti would make that copy the primary one, and then fail to start the guest.
+  if (!isOnlyOld(bad))
+    return block(
+      'bad-copy',
+      `${found}: no guest can run on that copy. Bring ${primary.name} back, or restore a backup`,
+    );
   if (mayUseOldCopy === true)
     return { ...expected, because: `${found}; it fails over all the same, as allowed` };
   const remedy = `Bring ${primary.name} back, or give up these writes: gnt-ha repair --accept-old-copy ${name}`;
   return block('old-copy', `${found}: it does not fail over. ${remedy}`);
 }
 
-/**
- * What DRBD says of the copy itself counts before each tag and each consent. Ganeti would make that copy the primary one,
- * and then fail to start the guest. Scenario: `no-consent-fails-over-to-an-incomplete-copy`.
- */
-function checkUsable({ secondary, observed }: RepairInstance, primary: RepairNode): Diagnosis | undefined {
-  const bad = findBadCopy(observed, secondary);
-  if (primary.state !== 'offline') {
-    // Ganeti would refuse three times, and that would end the repair. Scenario: `a-drained-node-waits-for-a-long-resync`.
-    if (observed.mirror === 'syncing') return WAITS_FOR_MIRROR;
-    return bad && block('mirror-behind', `${describeBadCopy(bad)}, so it is not moved`);
-  }
-  const found = `its primary node ${primary.name} is offline`;
-  if (bad !== undefined)
-    return block(
-      'bad-copy',
-      `${found}, and ${describeBadCopy(bad)}: no guest can run on that copy. Bring ${primary.name} back, or restore a backup`,
-    );
-  return observed.mirror === 'unknown'
-    ? block('not-observed', `${found}, and ${secondary} does not report the state of its copy`)
-    : undefined;
-}
-
-function checkMirror(instance: RepairInstance): Diagnosis {
-  const { name, template, primary, secondary, observed } = instance;
-  const { state, mirror, badCopies = [] } = observed;
-  const failed = badCopies.find(({ kind }) => kind === 'failed');
-  if (observed.refusal !== undefined)
-    return block(
-      'mirror-behind',
-      `its copy on ${secondary} is behind: DRBD there refuses the connection, or has lost its disk. For the reason, run there: dmesg | grep drbd`,
-    );
-  if (failed !== undefined) {
-    const remedy = `When that disk works again, run: gnt-instance replace-disks --auto ${name}`;
-    return block('mirror-behind', `${describeBadCopy(failed)}, so it has only one copy. ${remedy}`);
-  }
-  const sinceMs = template === 'drbd' ? readOldCopies(instance, secondary).secondaryMs : undefined;
-  if (state.kind === 'stopped' && mirror === 'none' && sinceMs !== undefined) {
-    const found = `it is stopped, and its copy on ${secondary} has no write since ${formatTime(sinceMs)}`;
-    return block('mirror-behind', `${found}. To update that copy, run: gnt-instance activate-disks ${name}`);
-  }
-  // As long as the tag is there, it would not fail over.
-  if (mirror === 'in-sync' && sinceMs !== undefined)
-    return block(
-      'mirror-behind',
-      `its copy on ${secondary} has caught up, and its tag is about to be removed`,
-    );
+function checkMirror({ name, primary, secondary, observed }: RepairInstance): Diagnosis {
+  const { state, mirror, badCopies = [], givenUp, apart } = observed;
   if (isObservedHealthy(state.kind, mirror)) {
     const runs = `it runs on ${primary}${mirror === 'in-sync' ? ', and its mirror is in sync' : ''}`;
     return { kind: 'healthy', because: state.kind === 'stopped' ? 'it is stopped, as it should be' : runs };
   }
-  if (mirror === 'unknown')
-    return block(
-      'not-observed',
-      `it runs, but ${primary} and ${secondary} do not both report a working mirror`,
-    );
-  if (findBadCopy(observed, primary) !== undefined)
+  if (givenUp?.node === secondary && givenUp !== undefined && mirror !== 'syncing') {
+    const remedy = `Save what you need from that copy. This then overwrites it: gnt-instance replace-disks -s ${name}`;
+    return block('mirror-behind', `${describeGivenUp(givenUp)}. ${remedy}`);
+  }
+  const bad = badCopies.find(({ kind }) => kind === 'failed') ?? badCopies[0];
+  if (bad === undefined)
+    return mirror === 'syncing'
+      ? block('mirror-behind', 'its mirror is catching up')
+      : block('not-observed', `it runs, but ${primary} and ${secondary} do not both report a working mirror`);
+  const found = describeBadCopy(bad);
+  if (bad.kind === 'failed') {
+    const remedy = `When that disk works again, run: gnt-instance replace-disks --auto ${name}`;
+    return block('mirror-behind', `${found}, so it has only one copy. ${remedy}`);
+  }
+  if (bad.node === primary)
+    return block('mirror-behind', `${found}, so it depends on the copy on ${secondary}`);
+  if (mirror === 'syncing')
+    return block('mirror-behind', `its copy on ${secondary} is catching up; it could not fail over now`);
+  if (state.kind === 'stopped')
     return block(
       'mirror-behind',
-      `its copy on ${primary} is incomplete, so it depends on the copy on ${secondary}`,
+      `it is stopped, and ${found}. To update that copy, run: gnt-instance activate-disks ${name}`,
     );
-  const since = sinceMs === undefined ? '' : ` since ${formatTime(sinceMs)}`;
-  const progress = mirror === 'syncing' ? ', and is catching up' : '';
+  const refusal = `. DRBD has stopped connecting. For the reason, run on both nodes: dmesg | grep drbd`;
   return block(
     'mirror-behind',
-    `its copy on ${secondary} is behind${since}${progress}; it could not fail over now`,
+    `${found}; it could not fail over now${apart === 'stand-alone' ? refusal : ''}`,
   );
 }

@@ -1,6 +1,5 @@
 // In which order the failovers and starts of a pass run, and which failovers run side by side.
 
-import { findBehindTags } from '../../instances/rules/mirror.ts';
 import type { RepairFacts, RepairInstance, StepKind } from '../facts.ts';
 import { readRepairTagState } from '../tags.ts';
 import { STORAGE } from './diagnose.ts';
@@ -65,10 +64,7 @@ export function orderUrgentSteps<Step extends UrgentStep>(
     });
 }
 
-/**
- * DRBD needs about 21 s to notice that its peer has died (run, 8.4.11). Until then a failover waits with the lock of the
- * dead node. So the others of its priority go first.
- */
+/** The failover of a mirror takes longer, and keeps the lock of the dead node. So the others of its priority go first. */
 function waitsForDrbd({ instance, action }: UrgentStep): boolean {
   return action.step === 'failover' && STORAGE[instance.template] === 'mirrored';
 }
@@ -117,7 +113,6 @@ function findFollowers<Step extends UrgentStep>(
     ({ instance, action: { step, target = instance.secondary } }) =>
       step === 'failover' &&
       instance.adminState === 'up' &&
-      findBehindTags(instance.tags).length === 0 &&
       instance.observed.mirror === 'none' &&
       nodes.get(instance.primary)?.state === 'offline' &&
       nodes.get(target ?? '')?.hasBridges === true,

@@ -1,7 +1,6 @@
 // What the tags allow for an instance, how important it is, and which tags have no effect.
 
 import { REPAIR_OFF } from '../../cluster/rules/protection.ts';
-import { BEHIND_TAG } from '../../instances/rules/mirror.ts';
 import { isDepartureTag } from '../../state/departure-tags.ts';
 import { findEvacuation } from '../../state/incident-tags.ts';
 import {
@@ -141,11 +140,7 @@ function findOwnTagWarning(on: PolicySource, tag: string): string | undefined {
     tag === KEEP_EXPORTS ||
     [...Object.values(LIMIT_TAGS), MIRROR_WAIT].some((prefix) => tag.startsWith(prefix));
   const isKnown =
-    isClusterTag ||
-    tag === UNPROTECTED ||
-    isDepartureTag(tag) ||
-    tag.startsWith(BEHIND_TAG) ||
-    readStartTag(tag) !== undefined;
+    isClusterTag || tag === UNPROTECTED || isDepartureTag(tag) || readStartTag(tag) !== undefined;
   if (!isKnown) return formatWarning(on, tag, 'is not known and has no effect');
   return on.object === (isClusterTag ? 'cluster' : 'instance') ? undefined : formatMisplaced(on, tag);
 }

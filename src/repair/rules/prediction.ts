@@ -1,6 +1,8 @@
 // What the repair planner would do with the instances of nodes that fail now.
 
 import type { Needs } from '../../ganeti/needs.ts';
+import type { BadCopy } from '../../instances/facts.ts';
+import { isOnlyOld } from '../../instances/rules/mirror.ts';
 import { describeBroken } from '../../placement/rules/broken.ts';
 import type { InstancePlan, Policy, RepairFacts, RepairInstance, RepairNode } from '../facts.ts';
 import { UNPROTECTED } from '../tags.ts';
@@ -126,10 +128,9 @@ function findEvidentRisk(instance: RepairInstance, policy: Policy, facts: Repair
   if (policy.kind === 'suspended') return 'suspended';
   const ofSecondary = template === 'drbd' ? findSecondaryRisk(instance, facts) : undefined;
   if (ofSecondary !== undefined) return ofSecondary;
-  // The daemon has not tagged a mirror that has just fallen behind.
-  const isBehind = observed.mirror === 'behind' && mayUseOldCopy !== true;
-  const isUnusable = observed.mirror === 'syncing' || observed.badCopies !== undefined;
-  return isBehind || isUnusable ? 'mirror-behind' : undefined;
+  const isAccepted = (bad: BadCopy): boolean => mayUseOldCopy === true && isOnlyOld(bad);
+  const hasBadCopy = observed.givenUp !== undefined || observed.badCopies?.every(isAccepted) === false;
+  return hasBadCopy || observed.mirror === 'syncing' ? 'mirror-behind' : undefined;
 }
 
 /** Returns a function that says why an instance is not protected, whatever a check would find. Undefined: no such reason. */

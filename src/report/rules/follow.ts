@@ -181,7 +181,8 @@ function findHold(
 
 function followRecord(record: FailureRecord, facts: FailureFacts): FailureRecord {
   const nodes = record.nodes.map((failed) => followNode(failed, record, facts));
-  if (record.endedMs !== null) return { ...record, nodes };
+  if (record.endedMs !== null)
+    return { ...record, nodes, instances: addGivenUp(record.instances, nodes, facts) };
   const { taken } = facts;
   const old = nodes.find(({ node }) => node === taken?.from);
   const isNew =
@@ -190,7 +191,24 @@ function followRecord(record: FailureRecord, facts: FailureFacts): FailureRecord
     taken.atMs >= (old.noticedMs ?? old.fencedMs ?? 0) &&
     !record.masters.some(({ from }) => from === old.node);
   const masters = isNew ? [...record.masters, taken] : record.masters;
-  return { ...record, nodes, masters, instances: followInstances(record, facts) };
+  return { ...record, nodes, masters, instances: addGivenUp(followInstances(record, facts), nodes, facts) };
+}
+
+/** A person may give up writes long after the recovery has ended. Scenario: `a-person-gives-up-the-writes-of-a-dead-node`. */
+function addGivenUp(
+  hits: HitInstance[] | null,
+  nodes: readonly FailedNode[],
+  { pass }: FailureFacts,
+): HitInstance[] | null {
+  if (hits === null || pass === undefined || pass === 'off') return hits;
+  return hits.map((hit) => {
+    const givenUp = pass.observation.instances.get(hit.instance)?.givenUp;
+    const isOfFailure = nodes.some(
+      ({ node, returnedMs }) =>
+        node === givenUp?.node && (returnedMs ?? Number.POSITIVE_INFINITY) > givenUp.sinceMs,
+    );
+    return givenUp !== undefined && isOfFailure ? { ...hit, givenUpSinceMs: givenUp.sinceMs } : hit;
+  });
 }
 
 function followNode(failed: FailedNode, { seenMs }: FailureRecord, facts: FailureFacts): FailedNode {

@@ -5,6 +5,7 @@ import { formatCount, formatTime, listSome } from '../../env/format.ts';
 import type { ClusterHealth } from '../../health/rules/health.ts';
 import { isUnwell } from '../../health/rules/instances.ts';
 import { formatProblem } from '../../health/texts.ts';
+import { describeGivenUp } from '../../instances/rules/mirror.ts';
 import { findRequesterOf } from '../../pacemaker/fencing.ts';
 import { HOLD_TEXTS } from '../../pacemaker/holds.ts';
 import type { FailedNode, FailureRecord } from '../records.ts';
@@ -119,6 +120,9 @@ function listNotes({ nodes, instances }: FailureRecord): readonly string[] {
       .filter(({ hasFailedFencing }) => hasFailedFencing)
       .map(({ node }) => `Attempts to fence ${node} have failed. See: gnt-ha check`),
     ...kept.map(({ instance, to }) => `${instance} kept running: a migration had already taken it to ${to}.`),
+    ...(instances ?? []).flatMap(({ instance, from, givenUpSinceMs: sinceMs }) =>
+      sinceMs === undefined ? [] : `${instance}: ${describeGivenUp({ node: from, sinceMs })}.`,
+    ),
   ];
 }
 

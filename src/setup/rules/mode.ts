@@ -74,7 +74,7 @@ interface ModePlan {
   readonly last: readonly MembershipStep[];
 }
 
-export const SAME_MODE: ModePlan = { outline: [], first: [], last: [] };
+const SAME_MODE: ModePlan = { outline: [], first: [], last: [] };
 
 /**
  * The tag comes before the fencing ends, and goes after the fencing has begun. Without both, the master role would move

@@ -186,13 +186,13 @@ function listFailures({ nodes, offline }: SetupFacts): readonly string[] {
 export const NO_JOBS =
   'This needs a job of Ganeti, but luxid does not answer, or its queue is drained. See: gnt-cluster queue info';
 
-/** Returns why `--undo` could not be finished. `isObserving`: it has to remove that tag. */
-export function findUndoObstacle(facts: SetupFacts, isObserving: boolean): string | undefined {
+/** Returns why `--undo` could not be finished. `needsJob`: it has to change a tag or a parameter of Ganeti. */
+export function findUndoObstacle(facts: SetupFacts, needsJob: boolean): string | undefined {
   const [report, failures] = [reportOfMaster(facts), listFailures(facts)];
   if (report === undefined) return failures.join('. ');
   if (isOwnCluster(report) && failures.length > 0)
     return `${failures.join('. ')}. For a node that is off: gnt-node modify --offline=yes NODE`;
-  return facts.refusesJobs === true && (isObserving || report.connections.length > 0) ? NO_JOBS : undefined;
+  return facts.refusesJobs === true && (needsJob || report.connections.length > 0) ? NO_JOBS : undefined;
 }
 
 /** Returns why no plan can be made, whatever the settings are. */

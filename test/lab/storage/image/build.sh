@@ -3,13 +3,16 @@
 
 set -euo pipefail
 here=$(dirname "$0") mirror=$1 lib=/usr/lib/lab-storage
-"$here/../../layer/install.sh" lvm2 drbd-utils nbdkit kmod gcc libc6-dev
-install -D -m 755 -t $lib "$here"/{start,init}.sh
+"$here/../../layer/install.sh" lvm2 drbd-utils nbdkit socat kmod gcc libc6-dev
+install -D -m 755 -t $lib "$here"/{start,init,kernel-helper,host-helper}.sh
 install -m 644 -t $lib "$here"/{serve.py,lvm.conf}
 install -m 755 "$here/lab-storage" /usr/local/sbin/
 install -m 644 "$here/lab-storage.service" /etc/systemd/system/
 systemctl --quiet --root=/ enable lab-storage.service
 systemctl --quiet --root=/ mask {lvm2-monitor,blk-availability}.service {lvm2-lvmpolld,dm-event}.socket
+
+# As Ganeti's installation guide has it.
+echo 'options drbd minor_count=128 usermode_helper=/bin/true' >/etc/modprobe.d/drbd.conf
 
 # Debian 13's kernel serves the hosts of both releases. It is only unpacked.
 cd "$(mktemp -d)"

@@ -23,7 +23,7 @@ address add 169.254.0.2/30 dev vec1
 END
 modprobe dm_mod
 modprobe dm_snapshot
-modprobe drbd minor_count=128 usermode_helper=/bin/true
+modprobe drbd usermode_helper=/usr/lib/lab-storage/kernel-helper.sh
 vgchange -ay xenvg || vgcreate xenvg /dev/ubda
 # A device is open as long as QEMU is connected. So DRBD refuses what it would refuse below a local QEMU.
 nbdkit --ipaddr 169.254.0.2 --threads 1 file dir=/dev

@@ -40,6 +40,9 @@ static int fetch(const char *path) {
 
 int openat(int folder, const char *path, int flags, int mode) {
   int file = syscall(SYS_openat, folder, path, flags, mode);
+  // The host has its own value of this parameter, and may change it (host-helper.sh).
+  if (file < 0 && errno == ENOENT && strcmp(path, "/sys/module/drbd/parameters/usermode_helper") == 0)
+    return syscall(SYS_openat, folder, "/run/drbd-usermode-helper", flags, mode);
   return file < 0 && errno == ENOENT && (flags & O_ACCMODE) == O_RDONLY && is_remote(path) ? fetch(path) : file;
 }
 

@@ -15,6 +15,9 @@ tuntap add storage0 mode tap vnet_hdr
 address add 169.254.0.1/30 dev storage0
 link set storage0 up
 END
+# DRBD's usermode helper must run in the host. This file stands for the module's parameter there (kernel-files.c).
+modprobe --showconfig | sed -n 's/^options drbd .*usermode_helper=\([^ ]*\).*/\1/p' | tail -n 1 >/run/drbd-usermode-helper
+socat -t 86400 TCP-LISTEN:7100,bind=169.254.0.1,fork,reuseaddr,backlog=128 EXEC:$here/host-helper.sh &
 # Ganeti wants a volume group of 20 GiB. The file is sparse.
 truncate -s 32G $disk
 

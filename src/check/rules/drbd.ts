@@ -1,0 +1,103 @@
+// The question of `gnt-ha check` about DRBD: could a failover lose a write? It reads the running devices of each node.
+
+import { isObserveOnly } from '../../cluster/rules/observe-only.ts';
+import { NO_HELPER } from '../../drbd/helper.ts';
+import { listSome } from '../../env/format.ts';
+import { DRBD_HELPER } from '../../env/paths.ts';
+import type { Readiness } from '../node-hook.ts';
+import {
+  type CheckFacts,
+  type Finding,
+  failed,
+  findWorst,
+  type MasterFacts,
+  ok,
+  unknown,
+  warning,
+} from './finding.ts';
+
+/**
+ * After a split brain, these policies overwrite no copy that has changed (Linux, drbd_receiver.c, drbd_asb_recover_1p).
+ * Ganeti's own are among them, and it needs them: it promotes a disk before DRBD has connected (Ganeti issue 846), so a
+ * plain failover can end in a split brain in which the old primary has written nothing.
+ */
+const SAFE_POLICIES = ['discard-zero-changes', 'consensus', 'disconnect'];
+
+const RESTART = 'Then restart each DRBD instance: gnt-instance reboot --type=full INSTANCE';
+
+const SETUP = 'Run: gnt-ha setup';
+
+export function assessDrbd({ drbd, readiness }: MasterFacts, facts: CheckFacts): Finding {
+  if (drbd === undefined) return unknown("Ganeti's configuration cannot be read", 'Run gnt-ha check as root');
+  if (!drbd.isEnabled) return ok('DRBD is not used');
+  const isObserving = isObserveOnly(facts.snapshot.ssconf.clusterTags);
+  const ofNodes = [...readiness].flatMap(([node, answer]) =>
+    answer.kind === 'known' && answer.value.drbd !== undefined
+      ? assessNode(node, answer.value.drbd, isObserving)
+      : [unknown(`${node} has not reported its DRBD devices`, `Run there: drbdsetup show all`)],
+  );
+  const isLasting = drbd.diskOptions.every(({ options }) => options.includes('--fencing'));
+  const ofNewDevices =
+    isLasting || isObserving ? undefined : warning('Ganeti gives new DRBD devices no fencing policy', SETUP);
+  return (
+    findWorst([...ofNodes, ofNewDevices]) ??
+    ok(
+      isObserving
+        ? 'DRBD has no fence-peer handler while ganeti-ha only observes, so a person decides about each failover'
+        : 'no DRBD device writes alone before the cluster has recorded it',
+    )
+  );
+}
+
+type NodeReport = NonNullable<Readiness['drbd']>;
+
+function assessNode(
+  node: string,
+  report: NodeReport,
+  isObserving: boolean,
+): readonly (Finding | undefined)[] {
+  const risky = listDevices(report, ({ splitBrainPolicies }) =>
+    splitBrainPolicies.some((name) => !SAFE_POLICIES.includes(name)),
+  );
+  const early = listDevices(report, ({ protocol = 'C' }) => protocol !== 'C');
+  const removal = `Remove the options --after-sb-* from the disk parameter drbd:net-custom. ${RESTART}`;
+  const change = `Set the disk parameter drbd:protocol to C. ${RESTART}`;
+  const findings = [
+    assessHandler(node, report, isObserving),
+    risky === ''
+      ? undefined
+      : warning(`after a split brain, ${risky} on ${node} can replace newer data`, removal),
+    early === ''
+      ? undefined
+      : warning(`${early} on ${node} acknowledges writes before its peer has them`, change),
+  ];
+  return findings.map(
+    (finding, index) => finding && { ...finding, cause: { key: `drbd-${index}`, subject: node } },
+  );
+}
+
+function assessHandler(node: string, report: NodeReport, isObserving: boolean): Finding | undefined {
+  const { helper, isGuarded } = report;
+  const fencing = listDevices(report, ({ hasPolicy }) => hasPolicy);
+  const lacking = listDevices(report, ({ hasPolicy }) => !hasPolicy);
+  if (helper === NO_HELPER && fencing !== '')
+    return failed(
+      `${fencing} on ${node} would stay suspended after a broken mirror: DRBD calls ${helper}`,
+      SETUP,
+    );
+  if (isObserving || helper === undefined) return undefined;
+  const effect = 'so a failover after a broken mirror waits for a person';
+  if (helper !== DRBD_HELPER)
+    return warning(`DRBD on ${node} does not call the handler of ganeti-ha, ${effect}`, SETUP);
+  if (lacking !== '') return warning(`${lacking} on ${node} has no fencing policy, ${effect}`, SETUP);
+  const remedy =
+    'That is normal during a pause. Otherwise see on that node: journalctl --grep "DRBD devices"';
+  return isGuarded ? undefined : warning(`${node} may write alone without a record, ${effect}`, remedy);
+}
+
+function listDevices(
+  { devices }: NodeReport,
+  isListed: (device: NodeReport['devices'][number]) => boolean,
+): string {
+  return listSome(devices.filter(isListed).map(({ minor }) => `drbd${minor}`));
+}

@@ -1,0 +1,89 @@
+// Reads and changes the DRBD devices of this node, and keeps the witness of their connections.
+
+import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
+import { mapLimited } from '../env/concurrency.ts';
+import type { Env } from '../env/env.ts';
+import { DRBD_WITNESS } from '../env/paths.ts';
+import { describeOutcome } from '../pacemaker/tools.ts';
+import { isObject, readStateFile } from '../state/state-file.ts';
+import {
+  type Device,
+  type DeviceSettings,
+  hasPeer,
+  isConnected,
+  parseDevices,
+  parseSettings,
+} from './rules/device.ts';
+import { updateWitnesses, type Witnesses } from './rules/witness.ts';
+
+const TIMEOUT_MS = 5_000;
+
+export const DEVICES_AT_ONCE = 8;
+
+/** Undefined if the module is not loaded. Ganeti needs DRBD 8, which has this file (lib/storage/drbd_info.py). */
+export function readDevices({ files }: Pick<Env, 'files'>): readonly Device[] | undefined {
+  const read = files.read('/proc/drbd');
+  return read.kind === 'text' ? parseDevices(read.text) : undefined;
+}
+
+export type ConfiguredDevice = Device & DeviceSettings;
+
+/** Returns Ganeti's devices with their settings. The state is read last, so that it is as new as possible. */
+export async function queryDevices(
+  env: Env,
+): Promise<{ readonly kind: 'ok'; readonly devices: readonly ConfiguredDevice[] } | Failure> {
+  if (readDevices(env)?.[0] === undefined) return { kind: 'ok', devices: [] };
+  // The output has the secrets of the connections, so it is never logged.
+  const shown = await env.run({ program: 'drbdsetup', args: ['show', 'all'], timeoutMs: TIMEOUT_MS });
+  if (shown.kind !== 'exited' || shown.code !== 0)
+    return failure(`drbdsetup show: ${describeOutcome(shown)}`);
+  const settings = new Map(parseSettings(shown.stdout).map((entry) => [entry.minor, entry]));
+  const devices = (readDevices(env) ?? []).flatMap((device) => {
+    const own = settings.get(device.minor);
+    return own === undefined ? [] : [{ ...device, ...own }];
+  });
+  return { kind: 'ok', devices };
+}
+
+/** Runs `drbdsetup`, and logs a failure. */
+export async function runDrbdsetup(env: Env, ...args: readonly string[]): Promise<Attempt> {
+  const outcome = await env.run({ program: 'drbdsetup', args, timeoutMs: TIMEOUT_MS });
+  if (outcome.kind === 'exited' && outcome.code === 0) return DONE;
+  const message = `drbdsetup ${args.join(' ')}: ${describeOutcome(outcome)}`;
+  env.log('warning', message);
+  return failure(message);
+}
+
+/** `fenced`: see `updateWitnesses`. */
+export function noteConnections(env: Env, devices: readonly Device[], fenced: readonly number[] = []): void {
+  if (devices.length === 0) return;
+  const before = readStateFile<{ minors: Witnesses }>(env, DRBD_WITNESS, { minors: isObject })?.minors ?? {};
+  const minors = updateWitnesses(before, devices, fenced, env.clock.now());
+  // An old file could call a lost connection good.
+  if (env.files.write(DRBD_WITNESS, `${JSON.stringify({ minors })}\n`).kind === 'failed')
+    env.files.remove(DRBD_WITNESS);
+}
+
+/**
+ * Ends the connections to nodes that are fenced. DRBD would wait for its timeout of up to 21 s: a secondary could not be
+ * promoted, and the guest of a primary could not write. `addresses`: the secondary IP addresses of these nodes.
+ * Scenario: `a-fencing-ends-the-wait-of-drbd`.
+ */
+export async function disconnectFenced(env: Env, addresses: readonly string[]): Promise<void> {
+  if (addresses.length === 0 || readDevices(env)?.some(isConnected) !== true) return;
+  const queried = await queryDevices(env);
+  if (queried.kind === 'failed') return env.log('warning', queried.message);
+  const stale = queried.devices.filter(
+    (device) => isConnected(device) && addresses.some((address) => hasPeer(device, address)),
+  );
+  noteConnections(
+    env,
+    queried.devices,
+    stale.map(({ minor }) => minor),
+  );
+  await mapLimited(
+    stale.flatMap(({ link }) => link ?? []),
+    DEVICES_AT_ONCE,
+    ({ local, remote }) => runDrbdsetup(env, 'disconnect', local, remote, '--force'),
+  );
+}

@@ -1,0 +1,61 @@
+// Reads and changes the metadata of DRBD copies. After a boot there is no device, and only they know the state of a copy.
+
+import { mapLimited } from '../env/concurrency.ts';
+import type { Env, Outcome } from '../env/env.ts';
+import { DEVICES_AT_ONCE, readDevices, runDrbdsetup } from './devices.ts';
+import { isConnected } from './rules/device.ts';
+
+interface Copy {
+  readonly minor: number;
+  /** The volume with the metadata, as `GROUP/NAME`. */
+  readonly volume: string;
+}
+
+/** `words`: one `MINOR:GROUP/VOLUME` for each copy. */
+function parseCopies(words: string): readonly Copy[] {
+  return words.split(' ').flatMap((word) => {
+    const [, minor, volume] = /^(\d{1,7}):(\w[\w.+-]*\/\w[\w.+-]*)$/.exec(word) ?? [];
+    return volume === undefined ? [] : [{ minor: Number(minor), volume }];
+  });
+}
+
+const TIMEOUT_MS = 3_000;
+
+function runDrbdmeta(env: Env, { minor, volume }: Copy, ...command: readonly string[]): Promise<Outcome> {
+  const args = ['--force', String(minor), 'v08', `/dev/${volume}`, 'flex-external', ...command];
+  return env.run({ program: 'drbdmeta', args, timeoutMs: TIMEOUT_MS });
+}
+
+/** `dstate` changes nothing, and prints one word. Older versions of drbdmeta add a slash, and the state of the peer. */
+async function readDiskState(env: Env, copy: Copy): Promise<string | undefined> {
+  const device = readDevices(env)?.find(({ minor }) => minor === copy.minor);
+  if (device !== undefined) return device.disk;
+  const outcome = await runDrbdmeta(env, copy, 'dstate');
+  return outcome.kind === 'exited' ? /^(Inconsistent|Outdated)\b/m.exec(outcome.stdout)?.[1] : undefined;
+}
+
+/** Returns the minors of the copies that DRBD would not promote. */
+export async function inspectCopies(
+  env: Env,
+  words: string,
+): Promise<{ incomplete: number[]; outdated: number[] }> {
+  const copies = parseCopies(words);
+  const states = await mapLimited(copies, DEVICES_AT_ONCE, (copy) => readDiskState(env, copy));
+  const select = (state: string): number[] =>
+    copies.filter((_, index) => states[index] === state).map(({ minor }) => minor);
+  return { incomplete: select('Inconsistent'), outdated: select('Outdated') };
+}
+
+/**
+ * A secondary that leaves its primary in order marks itself as outdated, and Ganeti has no option to promote such a copy.
+ * This sets the flags "consistent" and "was up to date" (drbdmeta(8)). An incomplete copy is never touched.
+ */
+export async function acceptOutdated(env: Env, words: string): Promise<void> {
+  await mapLimited(parseCopies(words), DEVICES_AT_ONCE, async (copy) => {
+    const device = readDevices(env)?.find(({ minor }) => minor === copy.minor);
+    if ((await readDiskState(env, copy)) !== 'Outdated' || (device !== undefined && isConnected(device)))
+      return;
+    if (device !== undefined) await runDrbdsetup(env, 'down', `resource${copy.minor}`);
+    await runDrbdmeta(env, copy, 'set-gi', '::::1:1');
+  });
+}

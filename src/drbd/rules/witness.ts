@@ -1,0 +1,29 @@
+// What a node remembers about the connection of each DRBD device. It counts where the handler was not in force.
+
+import { type Device, isConnected } from './device.ts';
+
+export interface Witness {
+  /** When the device was last seen connected, in milliseconds since the epoch. Missing: not since the boot. */
+  readonly connectedMs?: number | undefined;
+  /** `fenced`: it was still connected when its peer was fenced. `lost`: it was seen without its peer. */
+  readonly end?: 'fenced' | 'lost' | undefined;
+}
+
+/** Key: the minor. */
+export type Witnesses = Readonly<Record<number, Witness>>;
+
+/** `fenced`: the minors whose peers have just been fenced. A device that is gone keeps its entry. */
+export function updateWitnesses(
+  before: Witnesses,
+  devices: readonly Device[],
+  fenced: readonly number[],
+  nowMs: number,
+): Witnesses {
+  const update = (device: Device): Witness => {
+    if (isConnected(device))
+      return { connectedMs: nowMs, end: fenced.includes(device.minor) ? 'fenced' : undefined };
+    const { connectedMs, end = 'lost' } = before[device.minor] ?? {};
+    return { connectedMs, end };
+  };
+  return { ...before, ...Object.fromEntries(devices.map((device) => [device.minor, update(device)])) };
+}

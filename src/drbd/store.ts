@@ -1,0 +1,85 @@
+// Reads and stores the records about DRBD in Pacemaker's CIB. Neither needs Ganeti's master or a job.
+
+import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { mapNames, pacemakerNameOf } from '../ganeti/names.ts';
+import { deleteProperties, raiseAdminEpoch, readProperties, setProperties } from '../pacemaker/cib.ts';
+import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
+import { corosyncMembers, queryQuorum, ringSequence } from '../pacemaker/membership.ts';
+import { findWhyNoAuthority } from './rules/authority.ts';
+import { type DrbdRecords, guardProperty, parseRecords } from './rules/records.ts';
+
+export const CIB_TIMEOUT_MS = 5_000;
+
+/** Reads this node's copy of the CIB, also without quorum. */
+export async function queryRecords(env: Env): Promise<DrbdRecords | undefined> {
+  const read = await readProperties(env, CIB_TIMEOUT_MS);
+  return read.kind === 'ok' ? parseRecords(read.properties) : undefined;
+}
+
+export type Authority = { readonly kind: 'ok'; readonly state: ClusterState } | Failure;
+
+/** Fails unless a record that is stored now counts. The message is a clause. */
+export async function checkAuthority(env: Env): Promise<Authority> {
+  const [quorum, members, answer] = await Promise.all([
+    queryQuorum(env, CIB_TIMEOUT_MS),
+    corosyncMembers(env, CIB_TIMEOUT_MS),
+    queryClusterState(env, CIB_TIMEOUT_MS),
+  ]);
+  if (quorum.kind !== 'ok' || members.kind !== 'ok' || answer.kind !== 'ok')
+    return failure('Pacemaker does not answer on this node');
+  const { state } = answer;
+  const why = findWhyNoAuthority({ state, hasQuorum: quorum.quorum, members: members.members });
+  return why === undefined ? { kind: 'ok', state } : failure(why);
+}
+
+/**
+ * Stores properties so that they survive each later split. Returns the records as they are after that. The caller has
+ * checked the authority, because a minority should not change its CIB at all.
+ *
+ * A write also succeeds in a minority. But Corosync delivers it only in a settled membership, so the authority that is
+ * checked next is that of the write. When partitions join, the CIB with the highest `admin_epoch` replaces the others.
+ * Only a confirmed write raises it, so a minority cannot win by having made more changes.
+ * Scenario: `a-record-survives-the-return-of-a-minority-with-more-changes`.
+ */
+export async function commit(
+  env: Env,
+  properties: readonly (readonly [name: string, value: string])[],
+): Promise<{ readonly kind: 'done'; readonly records: DrbdRecords } | Failure> {
+  const written = await setProperties(env, properties, CIB_TIMEOUT_MS);
+  if (written.kind === 'failed') return written;
+  const ring = ringSequence(env);
+  const [authority, read] = await Promise.all([checkAuthority(env), readProperties(env, CIB_TIMEOUT_MS)]);
+  if (authority.kind === 'failed') return authority;
+  if (read.kind !== 'ok') return failure(read.message);
+  if (properties.some(([name, value]) => read.properties[name] !== value))
+    return failure('the CIB of another node has replaced the record');
+  const raised = await raiseAdminEpoch(env, ring, CIB_TIMEOUT_MS);
+  return raised.kind === 'failed' ? raised : { kind: 'done', records: parseRecords(read.properties) };
+}
+
+/**
+ * Withdraws promises, so that these nodes write on even if they can store no record. A node is free only when its entry
+ * is gone, and the entry goes only after the other nodes have stopped relying on it. `only`: Ganeti's name of one node.
+ * Without it, all nodes that are online are released: the promise of a lost node is what allows its failovers.
+ * Scenario: `a-node-that-wrote-alone-during-a-pause-is-not-failed-over`.
+ */
+export async function releaseGuards(env: Env, only?: string): Promise<Attempt> {
+  const guarded = [...((await queryRecords(env))?.guards.keys() ?? [])];
+  if (guarded.length === 0) return DONE;
+  const authority = await checkAuthority(env);
+  if (authority.kind === 'failed') return authority;
+  const { nodes } = authority.state;
+  const mapped = mapNames(nodes, guarded);
+  const isOnline = (node: string): boolean =>
+    nodes.some(({ name, online, unclean }) => name === pacemakerNameOf(mapped, node) && online && !unclean);
+  const names = guarded
+    .filter((node) => (only === undefined ? isOnline(node) : node === only))
+    .map(guardProperty);
+  if (names.length === 0) return DONE;
+  const announced = await commit(
+    env,
+    names.map((name) => [name, 'releasing']),
+  );
+  return announced.kind === 'failed' ? announced : await deleteProperties(env, names, CIB_TIMEOUT_MS);
+}

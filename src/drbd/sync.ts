@@ -1,0 +1,246 @@
+// Brings the records in line with the DRBD devices of this node, and answers DRBD's calls. The handler and the agent share it.
+
+import { isObserveOnly } from '../cluster/rules/observe-only.ts';
+import { activePauses, parsePause } from '../cluster/rules/overrides.ts';
+import { findOwnName } from '../cluster/self.ts';
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { mapLimited } from '../env/concurrency.ts';
+import type { Env } from '../env/env.ts';
+import { DRBD_LOCK, DRBD_STATE, PACEMAKER_STOPPING } from '../env/paths.ts';
+import { readSsconf } from '../ganeti/ssconf.ts';
+import { deleteProperties, readProperties } from '../pacemaker/cib.ts';
+import { withLock } from '../state/lock.ts';
+import { hasFields, isObject, readStateFile, replaceLastingFile } from '../state/state-file.ts';
+import { answerCall, type Call, listCalls, mustYield, publishSuspended } from './calls.ts';
+import {
+  type ConfiguredDevice,
+  DEVICES_AT_ONCE,
+  noteConnections,
+  queryDevices,
+  runDrbdsetup,
+} from './devices.ts';
+import { disableHandler, enableHandler } from './helper.ts';
+import { hasMajority } from './rules/authority.ts';
+import {
+  type Duty,
+  decideVerdict,
+  isWaiting,
+  listDueRecords,
+  listObsoleteRecords,
+  listUnrecorded,
+  type NodeFacts,
+  type OwnDevice,
+  readDuty,
+  type Unrecorded,
+  type Verdict,
+} from './rules/node.ts';
+import {
+  aheadProperty,
+  findRecord,
+  findRival,
+  formatAhead,
+  guardProperty,
+  NO_RECORDS,
+  parseRecords,
+} from './rules/records.ts';
+import {
+  type Authority,
+  CIB_TIMEOUT_MS,
+  checkAuthority,
+  commit,
+  queryRecords,
+  releaseGuards,
+} from './store.ts';
+
+/** What this node must know while its Pacemaker does not answer, also after a boot. */
+interface Memory {
+  readonly duty: Duty;
+  readonly unrecorded: Unrecorded;
+}
+
+const MEMORY_FIELDS = { duty: isObject, unrecorded: isObject };
+
+const FULL_DUTY: Duty = { kind: 'all', except: [] };
+
+/** A node without the file has never promised anything. With a damaged one, it may have. */
+export function readMemory(env: Env): Memory {
+  const duty = env.files.stat(DRBD_STATE).kind === 'missing' ? ({ kind: 'none' } as const) : FULL_DUTY;
+  return readStateFile<Memory>(env, DRBD_STATE, MEMORY_FIELDS) ?? { duty, unrecorded: {} };
+}
+
+function remember(env: Env, change: Partial<Memory>): Attempt {
+  const before = readMemory(env);
+  const text = JSON.stringify({ ...before, ...change });
+  const rewrite = (content: unknown): unknown => (hasFields(content, MEMORY_FIELDS) ? content : undefined);
+  return text === JSON.stringify(before)
+    ? DONE
+    : replaceLastingFile(env, { path: DRBD_STATE, rewrite }, text);
+}
+
+interface Look extends NodeFacts {
+  readonly calls: readonly Call[];
+  /** Also those without a disk. */
+  readonly configured: readonly ConfiguredDevice[];
+  readonly authority: Authority;
+  readonly duty: Duty;
+  /** A person has chosen availability: by a pause, by observe-only, or by stopping Pacemaker. */
+  readonly isReleased: boolean;
+}
+
+async function look(env: Env): Promise<Look | string> {
+  const ganeti = readSsconf(env.files);
+  if (ganeti.kind !== 'ok') return `${ganeti.file} is ${ganeti.kind}`;
+  // The calls come first: the state that is read after them is at least as new as their cause.
+  const calls = listCalls(env);
+  const [own, queried, cib, authority] = await Promise.all([
+    findOwnName(env, { onNode: undefined }, ganeti.ssconf.nodeList),
+    queryDevices(env),
+    readProperties(env, CIB_TIMEOUT_MS),
+    checkAuthority(env),
+  ]);
+  if (own.kind !== 'known') return own.text;
+  if (queried.kind === 'failed') return queried.message;
+  const [me, nowMs, memory] = [own.name, env.clock.now(), readMemory(env)];
+  const devices = queried.devices.flatMap(({ volume, ...device }) =>
+    volume === undefined
+      ? []
+      : { ...device, volume, isAsking: calls.some(({ minor }) => minor === device.minor) },
+  );
+  const records = cib.kind === 'ok' ? parseRecords(cib.properties) : NO_RECORDS;
+  const properties = cib.kind === 'ok' ? Object.entries(cib.properties) : [];
+  const pauses = properties.flatMap((property) => parsePause(...property) ?? []);
+  const facts = { me, nowMs, devices, records };
+  return {
+    ...facts,
+    unrecorded: listUnrecorded({ ...facts, unrecorded: memory.unrecorded }),
+    calls,
+    configured: queried.devices,
+    authority: cib.kind === 'ok' ? authority : failure('Pacemaker does not answer on this node'),
+    duty: cib.kind === 'ok' ? readDuty(records, me) : memory.duty,
+    isReleased:
+      activePauses(pauses, nowMs).length > 0 ||
+      isObserveOnly(ganeti.ssconf.clusterTags) ||
+      env.files.stat(PACEMAKER_STOPPING).kind === 'file',
+  };
+}
+
+/** A second process waits for one round of the first, which may wait for the CIB twice. */
+const LOCK_WAIT_MS = 15_000;
+
+/**
+ * Does one round. `handler` only stores records and answers, because guests wait for it. `all` also installs or removes
+ * the handler, and renews or withdraws the promise of this node. Fails if anything is left for the next round.
+ */
+export async function syncDrbd(env: Env, scope: 'handler' | 'all'): Promise<Attempt> {
+  const attempt = await withLock(env, DRBD_LOCK, LOCK_WAIT_MS, async () => {
+    const seen = await look(env);
+    if (typeof seen === 'string') return failure(seen);
+    noteConnections(env, seen.configured);
+    remember(env, { duty: seen.duty, unrecorded: seen.unrecorded });
+    const answered = await answerDevices(env, seen);
+    if (seen.authority.kind === 'failed') return seen.authority;
+    const cleaned = await deleteProperties(env, listObsoleteRecords(seen).map(aheadProperty), CIB_TIMEOUT_MS);
+    const guarded = scope === 'all' ? await syncGuard(env, seen) : DONE;
+    return [answered, cleaned, guarded].find(({ kind }) => kind === 'failed') ?? DONE;
+  });
+  return attempt ?? failure('another process still works on the DRBD devices');
+}
+
+async function answerDevices(env: Env, seen: Look): Promise<Attempt> {
+  const { me, calls, duty } = seen;
+  const findCall = ({ minor }: OwnDevice): Call | undefined => calls.find((call) => call.minor === minor);
+  const waiting = seen.devices.filter(isWaiting);
+  const yielding = await Promise.all(waiting.map((device) => mustYield(env, device, findCall(device))));
+  const asking = waiting.filter((_, index) => yielding[index] !== true);
+  const candidates = asking.filter(({ volume }) => findRival(seen.records, volume, me) === undefined);
+  const { records, failure: notStored } = await storeRecords(env, seen, candidates);
+  const verdicts = new Map(
+    asking.map((device) => [device, decideVerdict(device, { me, records, duty, failure: notStored })]),
+  );
+  const allowed = candidates.filter((device) => verdicts.get(device)?.kind === 'allow');
+  // The record follows when this node has quorum again, even if the device is gone by then.
+  const open = notStored === undefined ? [] : listDueRecords(seen, allowed);
+  remember(env, { unrecorded: Object.fromEntries(open.map(({ volume, sinceMs }) => [volume, sinceMs])) });
+  // The other calls are for devices that have connected meanwhile, or are gone.
+  for (const call of calls.filter(({ minor }) => !waiting.some((device) => device.minor === minor)))
+    answerCall(env, call, 'refuse');
+  await mapLimited([...verdicts], DEVICES_AT_ONCE, ([device, verdict]) =>
+    applyVerdict(env, device, verdict, calls),
+  );
+  publishSuspended(env, verdicts);
+  // The CIB of a minority can win when partitions join, so it must not keep a record of writes that never happened.
+  const unused = candidates.filter(
+    (device) =>
+      !allowed.includes(device) &&
+      !(device.volume in seen.unrecorded) &&
+      !findRecord(seen.records, device.volume, me),
+  );
+  const names =
+    seen.authority.kind === 'ok' ? unused.map(({ volume }) => aheadProperty({ volume, node: me })) : [];
+  await deleteProperties(env, names, CIB_TIMEOUT_MS);
+  if (notStored !== undefined) return failure(notStored);
+  return allowed.length < waiting.length ? failure('a device still waits for its peer') : DONE;
+}
+
+/** `failure`: why the records that are due were not stored. */
+async function storeRecords(
+  env: Env,
+  seen: Look,
+  candidates: readonly OwnDevice[],
+): Promise<Pick<Look, 'records'> & { readonly failure?: string }> {
+  const due = listDueRecords(seen, candidates);
+  if (due.length === 0) return { records: seen.records };
+  const stored = seen.authority.kind === 'failed' ? seen.authority : await commit(env, due.map(formatAhead));
+  return stored.kind === 'failed' ? { records: seen.records, failure: stored.message } : stored;
+}
+
+async function applyVerdict(
+  env: Env,
+  device: OwnDevice,
+  verdict: Verdict,
+  calls: readonly Call[],
+): Promise<void> {
+  if (verdict.kind === 'wait') return;
+  const text = verdict.kind === 'allow' ? 'goes on without its peer' : `is not promoted: ${verdict.because}`;
+  env.log(verdict.kind === 'allow' ? 'info' : 'warning', `drbd${device.minor} (${device.volume}) ${text}`);
+  for (const call of calls.filter(({ minor }) => minor === device.minor)) answerCall(env, call, verdict.kind);
+  // No handler waits for it: that was killed, or the kernel has called another helper.
+  if (!device.isAsking) await runDrbdsetup(env, 'resume-io', String(device.minor));
+}
+
+/** A node promises only after each device has the policy, and all that it has written alone is recorded. */
+async function syncGuard(env: Env, seen: Look): Promise<Attempt> {
+  const { me, records, authority, configured } = seen;
+  if (authority.kind === 'failed') return authority;
+  const { siteHelper } = records;
+  const switched = await (siteHelper === undefined
+    ? disableHandler(env, configured)
+    : enableHandler(env, siteHelper, configured));
+  const isWanted = siteHelper !== undefined && !seen.isReleased && authority.state.stonithEnabled;
+  if (!isWanted || switched.kind === 'failed') {
+    const released = records.guards.has(me) ? await releaseGuards(env, me) : DONE;
+    const after = records.guards.has(me) ? await queryRecords(env) : undefined;
+    if (after !== undefined) remember(env, { duty: readDuty(after, me) });
+    return switched.kind === 'failed' ? switched : released;
+  }
+  // Without a majority, this node could not withdraw the promise when its own Pacemaker is stopped next.
+  if (records.guards.get(me) === 'guarded' || !hasMajority(authority.state, ({ shutdown }) => !shutdown))
+    return DONE;
+  // A device may have lost its peer just before it got the policy.
+  const again = await look(env);
+  if (typeof again === 'string' || Object.keys(again.unrecorded).length > 0)
+    return failure('the writes of this node are not all recorded yet');
+  const bound = remember(env, { duty: { kind: 'all', except: records.exempt } });
+  const promised = bound.kind === 'failed' ? bound : await commit(env, [[guardProperty(me), 'guarded']]);
+  return promised.kind === 'failed' ? promised : DONE;
+}
+
+/** For `gnt-ha setup`, also while Pacemaker is stopped: the other nodes no longer rely on any promise. */
+export async function switchHandlerOff(env: Env): Promise<Attempt> {
+  const attempt = await withLock(env, DRBD_LOCK, LOCK_WAIT_MS, async () => {
+    remember(env, { duty: { kind: 'none' } });
+    const queried = await queryDevices(env);
+    return queried.kind === 'failed' ? queried : await disableHandler(env, queried.devices);
+  });
+  return attempt ?? failure('another process still works on the DRBD devices');
+}

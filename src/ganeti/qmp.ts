@@ -1,0 +1,86 @@
+// Asks the QEMU of an instance on this node for its state, through its QMP socket.
+
+import * as v from 'valibot';
+import type { Env, Stream } from '../env/env.ts';
+import { parseJson } from './json.ts';
+
+/** The files of Ganeti's KVM hypervisor (lib/hypervisor/hv_kvm, _ROOT_DIR). */
+export const KVM_DIR = '/var/run/ganeti/kvm-hypervisor';
+
+export const QEMU_STATE = v.object({
+  name: v.string(),
+  /** `status` of QMP's `query-status`, such as `running`, `inmigrate` or `postmigrate`. */
+  status: v.string(),
+  /** `status` of `query-migrate`. Missing if this process never took part in a migration. */
+  migration: v.optional(v.string()),
+  /** How long it has been sending its memory. */
+  transferMs: v.optional(v.number()),
+  /** Whether Ganeti has its runtime file on this node. */
+  hasRuntime: v.boolean(),
+  /** From its pid file. Another number means that the guest was started again. */
+  pid: v.optional(v.number()),
+});
+
+export type QemuState = v.InferOutput<typeof QEMU_STATE>;
+
+/** QEMU serves one QMP client at a time. Ganeti's own calls take milliseconds. */
+const QMP_TIMEOUT_MS = 3_000;
+
+/** A guest that has broken into its QEMU can write anything to the socket. */
+const MAX_QMP_LENGTH = 100_000;
+
+const COMMANDS = ['qmp_capabilities', 'query-migrate', 'query-status'] as const;
+
+const WORD = v.pipe(v.string(), v.regex(/^[a-z-]{1,40}$/));
+
+const RETURNS = v.tuple([
+  v.unknown(),
+  v.object({ status: v.optional(WORD), 'total-time': v.optional(v.number()) }),
+  v.object({ status: WORD }),
+]);
+
+/** Undefined if there is no such process, or if it does not answer within three seconds. */
+export async function askQemu(env: Env, name: string): Promise<QemuState | undefined> {
+  const pidFile = env.files.read(`${KVM_DIR}/pid/${name}`);
+  const pid = pidFile.kind === 'text' ? Number(pidFile.text) : 0;
+  // A stopped process cannot answer. Each pass, and so each recovery on any node, would wait for its timeout.
+  const stat = env.files.read(`/proc/${pid}/stat`);
+  if (stat.kind === 'text' && /\) [Tt] [^)]*$/.test(stat.text)) return undefined;
+  const endMs = env.clock.monotonic() + QMP_TIMEOUT_MS;
+  const connected = await env.net.connectUnix(`${KVM_DIR}/ctrl/${name}.qmp`, QMP_TIMEOUT_MS);
+  if (connected.kind === 'failed') return undefined;
+  connected.value.write(COMMANDS.map((command) => `{"execute":"${command}"}\n`).join(''));
+  const parsed = v.safeParse(RETURNS, await readReturns(env, connected.value, endMs));
+  connected.value.close();
+  if (!parsed.success) return undefined;
+  const [, { status: migration, 'total-time': transferMs }, { status }] = parsed.output;
+  return {
+    name,
+    status,
+    ...(Number.isSafeInteger(pid) && pid > 0 && { pid }),
+    ...(migration === undefined ? {} : { migration }),
+    ...(transferMs === undefined ? {} : { transferMs }),
+    hasRuntime: env.files.stat(`${KVM_DIR}/conf/${name}.runtime`).kind === 'file',
+  };
+}
+
+const RETURN_LINE = v.object({ return: v.record(v.string(), v.unknown()) });
+
+/** Returns the results of the commands, without the greeting and events. Fewer if the time or the length is over. */
+async function readReturns({ clock }: Env, stream: Stream, endMs: number): Promise<readonly unknown[]> {
+  const returns: unknown[] = [];
+  let unfinished = '';
+  let length = 0;
+  while (returns.length < COMMANDS.length && length < MAX_QMP_LENGTH && clock.monotonic() < endMs) {
+    const chunk = await stream.read(endMs - clock.monotonic());
+    if (chunk.kind === 'failed') break;
+    length += chunk.value.length;
+    const lines = (unfinished + chunk.value).split('\n');
+    unfinished = lines.pop() ?? '';
+    for (const line of lines) {
+      const answer = v.safeParse(RETURN_LINE, parseJson(line));
+      if (answer.success) returns.push(answer.output.return);
+    }
+  }
+  return returns;
+}

@@ -1,0 +1,67 @@
+// What the master does with the records about DRBD: it gives up writes with consent, and removes what has no disk.
+
+import { aheadProperty, EXEMPT_PROPERTY, formatAhead } from '../drbd/rules/records.ts';
+import { CIB_TIMEOUT_MS, checkAuthority, commit } from '../drbd/store.ts';
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { readGuestConfig } from '../ganeti/guest-config.ts';
+import { deleteProperties, isInPacemaker, setProperties } from '../pacemaker/cib.ts';
+import { formatCopies, listDisks, nodedOf, runGuestsHook } from './ask-nodes.ts';
+import type { BadCopy } from './facts.ts';
+import type { Observation } from './observe.ts';
+
+/**
+ * Lets DRBD promote an old copy. The record stays, so that reports and advice know which copy has the lost writes.
+ * `other`: the node with these writes. The caller has the consent. Scenario: `a-person-gives-up-the-writes-of-a-dead-node`.
+ */
+export async function giveUpWrites(
+  { access, records }: Observation,
+  instance: string,
+  { node, sinceMs }: BadCopy,
+  other: string,
+): Promise<Attempt> {
+  const target = access?.config.nodes.get(node);
+  if (access === undefined || target === undefined) return failure(`config.data does not have ${node}`);
+  const { env } = access;
+  const disks = listDisks(target, instance);
+  if (records !== undefined && isInPacemaker(env)) {
+    const authority = await checkAuthority(env);
+    const givenUp = disks.map(({ volume }) =>
+      formatAhead({ volume, node: other, sinceMs: sinceMs ?? env.clock.now(), isGivenUp: true }),
+    );
+    const stored = authority.kind === 'failed' ? authority : await commit(env, givenUp);
+    if (stored.kind === 'failed') return stored;
+  }
+  const ran = await runGuestsHook(nodedOf(access, target), { GANETI_MAINTD_ACCEPT: formatCopies(disks) });
+  if (ran.kind === 'failed') return ran;
+  return ran.report.outdated?.[0] === undefined
+    ? DONE
+    : failure(`DRBD on ${node} still calls its copy outdated`);
+}
+
+/**
+ * Removes the records of disks that are gone, or that have left the node. It also tells the nodes which volumes prefer
+ * availability, because only the master knows the tags. `preferring`: the names of these instances.
+ * Scenario: `a-record-goes-away-with-its-disk`.
+ */
+export async function tendRecords(
+  env: Env,
+  observation: Observation,
+  preferring: ReadonlySet<string>,
+): Promise<void> {
+  const { access, records, instances } = observation;
+  const config = records === undefined ? undefined : (access?.config ?? readGuestConfig(env));
+  if (records === undefined || config?.kind !== 'known') return;
+  const gone = records.ahead.filter(
+    ({ volume, node }) => !config.mirroredVolumes.get(volume)?.includes(node),
+  );
+  await deleteProperties(env, gone.map(aheadProperty), CIB_TIMEOUT_MS);
+  const disks = [...config.nodes.values()].flatMap(({ drbdDisks }) => drbdDisks);
+  // A node that is cut off goes on using the old list. So a volume leaves it only while its mirror is in sync.
+  const isExempt = ({ instance, volume }: (typeof disks)[number]): boolean =>
+    preferring.has(instance) ||
+    (records.exempt.includes(volume) && instances.get(instance)?.mirror !== 'in-sync');
+  const exempt = [...new Set(disks.filter(isExempt).map(({ volume }) => volume))].sort();
+  if (records.siteHelper !== undefined && exempt.join() !== records.exempt.join())
+    await setProperties(env, [[EXEMPT_PROPERTY, exempt.join(' ')]], CIB_TIMEOUT_MS);
+}
