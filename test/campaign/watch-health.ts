@@ -1,7 +1,6 @@
 // Invariant 10: an instance counts as healthy or repaired only if its guest runs, and its mirror is in sync.
 
 import { MAINTD_PID_FILE, REPAIR_STATE } from '../../src/env/paths.ts';
-import { BEHIND_TAG } from '../../src/instances/rules/mirror.ts';
 import type { RepairState } from '../../src/state/repair-state.ts';
 import type { RealInstance } from '../simulator/ganeti/instances.ts';
 import { isUnfinished } from '../simulator/ganeti/queue.ts';

@@ -41,7 +41,7 @@ interface StoredDisk {
   readonly children: readonly { readonly dev_type: 'plain'; readonly logical_id: readonly string[] }[];
 }
 
-const FIRST_DRBD_PORT = 11_000;
+export const FIRST_DRBD_PORT = 11_000;
 
 function toFile(config: Configuration): ConfigFile {
   const uuids = new Map(Object.values(config.nodes).map(({ name, uuid }) => [name, uuid]));

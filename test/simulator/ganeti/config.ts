@@ -26,6 +26,9 @@ interface ClusterEntry {
   /** Empty if there is none. */
   readonly default_iallocator: string;
   readonly enabled_hypervisors: readonly string[];
+  /** These two exist only in a cluster with DRBD instances. */
+  readonly enabled_disk_templates?: readonly string[];
+  readonly diskparams?: { readonly drbd: { readonly 'disk-custom': string } };
   readonly hvparams: Readonly<Record<string, Readonly<Record<string, unknown>>>>;
   readonly nicparams: Readonly<Record<string, Readonly<Record<string, unknown>>>>;
   readonly tags: readonly string[];

@@ -7,12 +7,14 @@ import type { SimHost, World } from '../world/world.ts';
 import { administrator, type SimGaneti } from './administrator.ts';
 import type { Configuration } from './config.ts';
 import { startAtBoot } from './daemons.ts';
+import { installDrbd } from './drbd-tools.ts';
 import { endGuests, startInitialGuests } from './guests.ts';
 import { createInitialConfiguration, type GanetiOptions } from './initial.ts';
 import { createCopies } from './instances.ts';
 import { openSocket } from './luxi.ts';
 import { settleMirrors } from './mirrors.ts';
 import { writeConfigFiles } from './network.ts';
+import { openQmpSocket } from './noded-guests.ts';
 import { answerConfdPacket, answerTcp } from './ports.ts';
 import { addComputedProcFiles, endAllDaemons } from './processes.ts';
 import { ganetiPrograms } from './programs.ts';
@@ -57,14 +59,18 @@ export function addGaneti(world: World, options: GanetiOptions = {}): SimGaneti 
     faults,
     shared: new Map(),
     mirrors: new Map(),
-    twoPrimaries: new Set(),
-    unnoticed: new Map(),
+    drbd: {
+      minors: new Map(options.instances?.map(({ name }, minor) => [name, minor])),
+      hasPolicy: options.hasDrbdPolicy ?? false,
+      waitsForHandshake: options.waitsForHandshake ?? false,
+    },
     resyncs: new Map(),
     damages: new Map(),
     nodeMemory: options.nodeMemory ?? NODE_MEMORY,
     nodeDisk: options.nodeDisk ?? NODE_DISK,
     startAtBoot: options.startAtBoot ?? true,
     rebootMs: options.rebootMs ?? REBOOT_MS,
+    settleMirrors: () => settleMirrors(ganeti),
     hostState: (host) => mustExist(byHost.get(host), host.name),
     findHost: (name) => byName.get(name),
   };
@@ -74,10 +80,11 @@ export function addGaneti(world: World, options: GanetiOptions = {}): SimGaneti 
     ganetiHost.daemonEnded = (daemon) => handleDaemonEnd(ganeti, ganetiHost, daemon);
   }
   createCopies(ganeti, config);
+  if (options.instances?.some(({ template }) => template === 'drbd')) installDrbd(ganeti);
   for (const [name, program] of ganetiPrograms(ganeti)) world.programs.set(name, program);
   world.programs.set('ganeti-maintd', (host) => startMaintenanceDaemon(world, host));
   world.services.push({
-    unix: (host, path) => openSocket(ganeti, ganeti.hostState(host), path),
+    unix: (host, path) => openSocket(ganeti, ganeti.hostState(host), path) ?? openQmpSocket(ganeti.hostState(host), path),
     udp: (to, port, payload) => answerConfdPacket(ganeti, ganeti.hostState(to), port, payload),
     tcp: (to, port, from) => answerTcp(ganeti, ganeti.hostState(to), port, ganeti.hostState(from)),
   });
@@ -145,7 +152,10 @@ function makeHost(host: SimHost): GanetiHost {
     userDown: new Set(),
     poweredOff: new Set(),
     backups: new Set(),
-    drbd: new Set(),
+    drbd: new Map(),
+    drbdHelper: '/bin/true',
+    outdated: new Set(),
+    peerOutdated: new Set(),
     failedDisks: new Set(),
     copies: new Map(),
     calls: new Set(),

@@ -3,7 +3,6 @@
 import { GATE_FILE, MAINTD_PID_FILE, MASTER_STARTED, MASTER_STARTING } from '../../../src/env/paths.ts';
 import { uptimeMs } from '../../../src/env/process.ts';
 import { type GateAnswer, runGate } from '../../../src/instances/gate.ts';
-import { findBehindTags } from '../../../src/instances/rules/mirror.ts';
 import { findNode, type InstanceEntry } from './config.ts';
 import { OpcodeError, type Operation } from './state.ts';
 
@@ -40,7 +39,9 @@ function isBeyondDoubt({ task, op, config }: Operation, entry: InstanceEntry, no
   const [migrated = '-1'] = readLines(`${MIGRATIONS_DIR}/${entry.name}`);
   const isCurrent = Number(seen) > Math.max(nowSeconds - 360, Number(migrated));
   if (readLines(MAINTD_PID_FILE)[0] !== `${pid} ${start}` || !isCurrent) return false;
-  if (findBehindTags(entry.tags).length > 0 || lines.includes(`doubt ${entry.name}`)) return false;
-  const skipsPrimary = findNode(config(), entry.primary_node)?.offline || op.ignore_consistency || op.pnode;
-  return lines.includes(`dead ${entry.primary_node}`) || !skipsPrimary;
+  if (lines.includes(`doubt ${entry.name}`)) return false;
+  if (lines.includes(`dead ${entry.primary_node}`)) return true;
+  // A mirror may have broken since that pass.
+  if (op.OP_ID === 'OP_INSTANCE_FAILOVER' && entry.secondary_node !== undefined) return false;
+  return !(findNode(config(), entry.primary_node)?.offline || op.ignore_consistency || op.pnode);
 }

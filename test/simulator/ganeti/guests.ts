@@ -1,7 +1,8 @@
 // The QEMU processes of the instances: their starts and ends, live migrations, and the harm that they can do.
 
 import type { Configuration, InstanceEntry } from './config.ts';
-import { activateDrbd, adoptOldCopy, settleMirrors } from './mirrors.ts';
+import { activateDrbd } from './drbd-devices.ts';
+import { adoptOldCopy, settleMirrors } from './mirrors.ts';
 import type { Damage, Ganeti, GanetiHost, Qemu } from './state.ts';
 
 /** Starts the instances after the first boot of their host. Later, Ganeti or an administrator must start them. */
@@ -13,6 +14,9 @@ export function startInitialGuests(ganeti: Ganeti, ganetiHost: GanetiHost, confi
     if (entry.admin_state !== 'up' || primary !== ganetiHost.host.ganetiName || !isOnline(primary)) continue;
     const peer = secondary !== undefined && isOnline(secondary) ? ganeti.findHost(secondary) : undefined;
     for (const end of peer === undefined ? [ganetiHost] : [ganetiHost, peer]) activateDrbd(ganeti, end, name);
+    const device = ganetiHost.drbd.get(name);
+    if (device !== undefined) Object.assign(device, { role: 'Primary', isOnlyConsistent: false });
+    if (device !== undefined && peer === undefined) ganetiHost.peerOutdated.add(name);
     ganetiHost.guests.set(name, { status: 'running' });
     ganetiHost.runtimes.add(name);
   }
@@ -93,11 +97,7 @@ export function shutDownFromInside(ganeti: Ganeti, ganetiHost: GanetiHost, name:
 
 /** Ends all processes of a host that has lost its power. Their peers hear nothing. */
 export function endGuests(ganeti: Ganeti, ganetiHost: GanetiHost): void {
-  for (const name of [...ganetiHost.guests.keys()]) {
-    if (ganetiHost.drbd.has(name))
-      ganeti.unnoticed.set(name, ganeti.world.clock.now() + (ganeti.faults.drbdNoticeMs ?? 0));
-    killGuest(ganeti, ganetiHost, name, 'dies with its host');
-  }
+  for (const name of [...ganetiHost.guests.keys()]) killGuest(ganeti, ganetiHost, name, 'dies with its host');
   for (const inRun of [
     ganetiHost.runtimes,
     ganetiHost.userDown,

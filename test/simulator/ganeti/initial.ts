@@ -1,8 +1,9 @@
 // The Ganeti cluster with which a scenario begins.
 
+import { FENCING_POLICY } from '../../../src/drbd/rules/device.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
 import type { SimHost, World } from '../world/world.ts';
-import type { Configuration, InstanceEntry, NodeEntry } from './config.ts';
+import { type Configuration, DISK_TEMPLATES, type InstanceEntry, type NodeEntry } from './config.ts';
 import { MIGRATION_PORT } from './config-file.ts';
 import { uuidOf } from './network.ts';
 import { mustExist } from './state.ts';
@@ -24,6 +25,10 @@ export interface GanetiOptions {
   /** Default: 10. */
   readonly candidatePoolSize?: number;
   readonly instances?: readonly InitialInstance[];
+  /** Whether Ganeti gives DRBD devices the fencing policy, as after an armed `gnt-ha setup`. Default: false. */
+  readonly hasDrbdPolicy?: boolean;
+  /** Whether an activation waits for DRBD's handshake, as in Ganeti's master branch. Default: false. */
+  readonly waitsForHandshake?: boolean;
   readonly groupTags?: readonly string[];
   /** Key: name of the host. */
   readonly nodeTags?: Readonly<Record<string, readonly string[]>>;
@@ -83,6 +88,10 @@ export function createInitialConfiguration(world: World, options: GanetiOptions)
       candidate_pool_size: poolSize,
       default_iallocator: options.iallocator ?? 'hail',
       enabled_hypervisors: ['kvm'],
+      ...(instances.some(({ disk_template: template }) => template === 'drbd') && {
+        enabled_disk_templates: DISK_TEMPLATES,
+        diskparams: { drbd: { 'disk-custom': options.hasDrbdPolicy ? `--fencing=${FENCING_POLICY}` : '' } },
+      }),
       nicparams: { default: { mode: 'routed' } },
       hvparams: { kvm: { migration_port: MIGRATION_PORT } },
       tags: options.clusterTags ?? [],

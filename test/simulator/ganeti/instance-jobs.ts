@@ -28,7 +28,8 @@ import {
   stopInstance,
 } from './instances.ts';
 import { failover, migrate, withPrimary } from './migration-jobs.ts';
-import { activateDrbd, readDrbdStatus, removeCopy, setMirror } from './mirrors.ts';
+import { activateDrbd, forgetDrbd, takeDown } from './drbd-devices.ts';
+import { readDrbdStatus, removeCopy, setMirror, settleMirrors } from './mirrors.ts';
 import { type DiskCopy, OpcodeError, type Operation } from './state.ts';
 
 /** For a small disk and a fast network. */
@@ -128,10 +129,14 @@ async function replaceDisks(operation: Operation): Promise<null> {
     );
   }
   await callOrFail(operation, fresh, "Can't create block device", (ganetiHost) => {
+    forgetDrbd(ganetiHost, name);
     ganetiHost.copies.set(name, { ...primaryCopy, state: 'incomplete' });
     activateDrbd(ganeti, ganetiHost, name);
   });
-  await callInstanceNode(operation, old, ({ drbd }) => drbd.delete(name));
+  await callInstanceNode(operation, old, (ganetiHost) => {
+ takeDown(ganeti, ganetiHost, name);
+ settleMirrors(ganeti);
+});
   await operation.save(withInstance(config(), { ...entry, secondary_node: fresh }, now()));
   setMirror(ganeti, name, [primary, fresh]);
   await finishReplacement(operation, entry, { old, fresh, isEarlyRelease });
@@ -258,6 +263,7 @@ async function recreateDisks(operation: Operation): Promise<null> {
   for (const node of second === undefined ? [first] : [first, second]) {
     await callOrFail(operation, node, `Can't create block device on node ${node}`, (ganetiHost) => {
       const blank = { installation: 0, state: 'blank', disk: entry.disk } as const;
+      forgetDrbd(ganetiHost, name);
       if (hasLocalDisks(entry)) ganetiHost.copies.set(name, blank);
       else ganeti.shared.set(name, blank);
       ganeti.world.log(ganetiHost.host, `${name}: empty disks`);
@@ -270,7 +276,8 @@ async function recreateDisks(operation: Operation): Promise<null> {
 async function activateDisks(operation: Operation): Promise<null> {
   const entry = instanceOf(operation);
   checkOnline(operation, entry.primary_node);
-  await assembleDisks(operation, entry, { needsSecondary: true });
+  if (!(await assembleDisks(operation, entry, { needsSecondary: true })))
+    throw new OpcodeError('OpExecError', 'Cannot activate block devices');
   if (operation.op.wait_for_sync === true && !(await waitForSync(operation, entry)))
     throw new OpcodeError('OpExecError', 'Some disks of the instance are degraded!');
   return null;

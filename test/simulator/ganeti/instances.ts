@@ -11,7 +11,8 @@ import {
 } from './config.ts';
 import { passGate } from './gate.ts';
 import { startGuest, stopGuest } from './guests.ts';
-import { activateDrbd, findConnectedEnds, findUnnoticedMs, settleMirrors } from './mirrors.ts';
+import { activateDrbd, findEnd, promote, takeDown } from './drbd-devices.ts';
+import { findConnectedEnds, findUnnoticedMs, settleMirrors } from './mirrors.ts';
 import { callNode, LIMIT_MS, type NodedAnswer } from './network.ts';
 import {
   type Damage,
@@ -41,6 +42,8 @@ export interface RealInstance {
   readonly isUserDown: boolean;
   /** Both ends of its DRBD mirror are connected, and have all writes. */
   readonly isInSync: boolean;
+  /** Pacemaker names of the hosts on which DRBD has suspended its I/O. */
+  readonly suspendedOn: readonly string[];
   readonly damages: readonly Damage[];
   /** Pacemaker name, or `shared` for shared storage. */
   readonly copies: readonly { readonly on: string; readonly copy: DiskCopy }[];
@@ -65,6 +68,7 @@ export function listRealInstances(ganeti: Ganeti, config: Configuration): readon
       processes,
       isUserDown: hosts.some(({ userDown }) => userDown.has(entry.name)),
       isInSync: findConnectedEnds(ganeti, entry.name).length > 0 && !ganeti.resyncs.has(entry.name),
+      suspendedOn: hosts.flatMap(({ host, drbd }) => (drbd.get(entry.name)?.isSuspended ? [host.name] : [])),
       damages: [...(damages.get(entry.name) ?? [])],
       copies: common === undefined ? own : [{ on: 'shared', copy: common }, ...own],
     };
@@ -316,7 +320,7 @@ export async function startInstance(operation: Operation): Promise<null> {
   await passGate(operation, entry);
   if (entry.admin_state !== 'up' && op.no_remember !== true)
     await operation.save(withInstance(config(), started, now()));
-  if (!isPrimaryOffline) await startOnPrimary(operation, started, { needsSecondary: true });
+  if (!isPrimaryOffline) await startOnPrimary(operation, started, { needsSecondary: op.force !== true });
   return null;
 }
 
@@ -362,30 +366,69 @@ interface Assembly {
   readonly needsSecondary: boolean;
 }
 
-/** Ganeti's AssembleInstanceDisks. DRBD then connects the devices by itself. Throws OpcodeError. */
+const NOT_ACTIVATED = "Can't activate the instance's disks";
+
+/**
+ * Ganeti's AssembleInstanceDisks. Returns whether all went well. Otherwise it has marked the disks as inactive, even
+ * those of a running guest. Throws OpcodeError.
+ */
 export async function assembleDisks(
   operation: Operation,
   entry: InstanceEntry,
   { needsSecondary }: Assembly,
-): Promise<void> {
+): Promise<boolean> {
   const { ganeti } = operation;
   const { name, primary_node: primary, secondary_node: secondary } = entry;
-  const activate = (ganetiHost: GanetiHost): void => {
-    activateDrbd(ganeti, ganetiHost, name);
-    settleMirrors(ganeti);
-  };
-  const errorText = "Can't activate the instance's disks";
   await markDisks(operation, name, true);
-  if (secondary !== undefined && !nodeEntryOf(operation, secondary).offline) {
-    const activated = await callInstanceNode(operation, secondary, activate);
-    if (activated.kind === 'failed' && needsSecondary) throw new OpcodeError('OpExecError', errorText);
+  if (secondary === undefined)
+    return await callOrFail(operation, primary, NOT_ACTIVATED, ({ copies }) => copies.get(name)?.state !== 'incomplete');
+  const activate = async (node: string): Promise<boolean> => {
+    const answer = await callInstanceNode(operation, node, (ganetiHost) => {
+      activateDrbd(ganeti, ganetiHost, name);
+      settleMirrors(ganeti);
+    });
+    return answer.kind === 'ok';
+  };
+  const isOffline = nodeEntryOf(operation, secondary).offline;
+  const hasSecondary = isOffline || (await activate(secondary)) || !needsSecondary;
+  const hasPrimary = await activate(primary);
+  const mustWait = ganeti.drbd.waitsForHandshake && !isOffline;
+  if (mustWait && !(await waitForHandshake(operation, secondary, name)) && needsSecondary) {
+    await markDisks(operation, name, false);
+    throw new OpcodeError('OpExecError', 'DRBD handshake did not complete on 1 secondary node(s)');
   }
-  const hasData = await callOrFail(operation, primary, errorText, (ganetiHost) => {
-    activate(ganetiHost);
-    // An end that is being synchronised reads from its peer.
-    return ganetiHost.copies.get(name)?.state !== 'incomplete' || findConnectedEnds(ganeti, name).length > 0;
+  const isDone = hasPrimary && (await promoteOn(operation, primary, name)) && hasSecondary;
+  if (!isDone) await markDisks(operation, name, false);
+  return isDone;
+}
+
+/** Ganeti's master branch asks once a second, for 15 s (lib/backend.py, DrbdWaitSync). */
+const HANDSHAKE = { tries: 15, pauseMs: 1_000 };
+
+async function waitForHandshake(operation: Operation, node: string, name: string): Promise<boolean> {
+  for (let tries = 0; ; tries++) {
+    const answer = await callInstanceNode(operation, node, ({ drbd }) => drbd.get(name)?.link !== undefined);
+    if (answer.kind === 'failed' || answer.value || tries === HANDSHAKE.tries)
+      return answer.kind === 'ok' && answer.value;
+    await operation.task.sleep(HANDSHAKE.pauseMs);
+  }
+}
+
+const DRBD_POLL_MS = 50;
+
+/** Returns whether DRBD has made the copy on this node primary. That may wait for the handler. */
+async function promoteOn(operation: Operation, node: string, name: string): Promise<boolean> {
+  const results: boolean[] = [];
+  const asked = await callInstanceNode(operation, node, (ganetiHost) => {
+    const end = findEnd(ganetiHost, name);
+    if (end === undefined) results.push(false);
+    else promote(operation.ganeti, end, (isPromoted) => results.push(isPromoted));
+    return end;
   });
-  if (!hasData || findUnnoticedMs(ganeti, name) > 0) throw new OpcodeError('OpExecError', errorText);
+  if (asked.kind === 'failed') return false;
+  while (results.length === 0 && asked.value?.on.drbd.get(name) === asked.value?.device)
+    await operation.task.sleep(DRBD_POLL_MS);
+  return results[0] === true;
 }
 
 /** Ganeti records that before it calls the nodes (lib/cmdlib/instance_storage.py). */
@@ -404,13 +447,18 @@ export async function shutDownDisks(operation: Operation, entry: InstanceEntry):
   const { name, primary_node: primary, secondary_node: secondary } = entry;
   await markDisks(operation, name, false);
   if (secondary === undefined) return;
-  const unnoticedMs = findUnnoticedMs(operation.ganeti, name);
-  if (unnoticedMs > 0) await operation.task.sleep(unnoticedMs);
+  const { ganeti, task } = operation;
   for (const node of [primary, secondary]) {
-    await callInstanceNode(operation, node, ({ guests, drbd }) => {
-      if (!guests.has(name)) drbd.delete(name);
-      settleMirrors(operation.ganeti);
+    const answer = await callInstanceNode(operation, node, (ganetiHost) => {
+      const unnoticedMs = ganetiHost.guests.has(name) ? 0 : findUnnoticedMs(ganeti, ganetiHost, name);
+      if (unnoticedMs === 0) takeDown(ganeti, ganetiHost, name);
+      settleMirrors(ganeti);
+      return unnoticedMs > 0 ? ganetiHost : undefined;
     });
+    if (answer.kind === 'failed' || answer.value === undefined) continue;
+    while (findUnnoticedMs(ganeti, answer.value, name) > 0) await task.sleep(DRBD_POLL_MS);
+    takeDown(ganeti, answer.value, name);
+    settleMirrors(ganeti);
   }
 }
 
@@ -422,7 +470,10 @@ export async function startOnPrimary(
 ): Promise<void> {
   const { ganeti } = operation;
   const { name, primary_node: on } = entry;
-  await assembleDisks(operation, entry, assembly);
+  if (!(await assembleDisks(operation, entry, assembly))) {
+    await shutDownDisks(operation, entry);
+    throw new OpcodeError('OpExecError', NOT_ACTIVATED);
+  }
   const errorText = `Could not start instance ${name} on node ${on}`;
   const hasFailed = await callOrFail(operation, on, errorText, (ganetiHost) => {
     if (!ganetiHost.guests.has(name) && ganeti.faults.startFails?.(ganetiHost.host) === true) return true;

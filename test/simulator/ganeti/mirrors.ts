@@ -1,5 +1,7 @@
 // DRBD: which copies get the writes of an instance, when they catch up, and what each end reports.
 
+import { findEnd, findLivePeer, forgetDrbd, readDiskState, settleConnections } from './drbd-devices.ts';
+import { callUnfencePeer } from './drbd-handler.ts';
 import type { DiskCopy, Ganeti, GanetiHost } from './state.ts';
 
 /** For a small disk and a fast network. */
@@ -14,33 +16,21 @@ export function setMirror(ganeti: Ganeti, name: string, nodes: readonly string[]
   settleMirrors(ganeti);
 }
 
-/** Creates the DRBD device on a host. A boot does not do that. Call `settleMirrors` afterwards. */
-export function activateDrbd({ mirrors }: Ganeti, { copies, drbd }: GanetiHost, name: string): void {
-  if (copies.has(name) && mirrors.get(name)?.length === 2) drbd.add(name);
-}
-
-/**
- * Returns both ends, if they are connected. DRBD connects two devices by itself as soon as the network allows it. It
- * refuses if both have writes that the other lacks.
- */
+/** Returns both ends, if they are connected, and packets pass between them. */
 export function findConnectedEnds(ganeti: Ganeti, name: string): readonly GanetiHost[] {
-  const ends = (ganeti.mirrors.get(name) ?? []).flatMap((node) => ganeti.findHost(node) ?? []);
-  const [first, second] = ends;
-  if (first === undefined || second === undefined || !ganeti.world.connected(first.host, second.host))
-    return [];
-  if (ends.some(({ host }) => ganeti.faults.cutMirrors?.includes(host.name))) return [];
-  const isReady = ({ drbd, copies }: GanetiHost): boolean =>
-    drbd.has(name) && copies.has(name) && copies.get(name)?.state !== 'diverged';
-  return ends.every(isReady) ? ends : [];
+  const first = ganeti.findHost(ganeti.mirrors.get(name)?.[0] ?? '');
+  const end = first && findEnd(first, name);
+  const peer = end && findLivePeer(ganeti, end);
+  return end && peer ? [end.on, peer.on] : [];
 }
 
 /** Call this after each change of guests, devices or the network. Copies fall behind, or begin to catch up. */
 export function settleMirrors(ganeti: Ganeti): void {
   for (const name of ganeti.mirrors.keys()) {
     if (ganeti.shared.has(name)) continue;
-    const devices = ganeti.hosts.filter(({ drbd }) => drbd.has(name));
-    if (devices.length < 2) ganeti.twoPrimaries.delete(name);
+    settleConnections(ganeti, name);
     settleResync(ganeti, name);
+    exchangeStates(ganeti, name);
     for (const peer of findSkippedPeers(ganeti, name, () => true)) {
       if (peer.copies.get(name)?.state !== 'good') continue;
       changeCopy(peer, name, { state: 'behind' });
@@ -51,6 +41,25 @@ export function settleMirrors(ganeti: Ganeti): void {
       for (const peer of findPeersLosingWrites(ganeti, name)) changeCopy(peer, name, { lacksWrites: true });
     });
   }
+}
+
+/** Each connected end learns the state of the other. */
+function exchangeStates(ganeti: Ganeti, name: string): void {
+  const target = ganeti.resyncs.get(name)?.target;
+  for (const on of findConnectedEnds(ganeti, name)) {
+    const link = on.drbd.get(name)?.link;
+    if (link === undefined) continue;
+    link.connection = target === undefined ? 'Connected' : target === on ? 'SyncTarget' : 'SyncSource';
+    link.peerRole = link.peerDevice.role;
+    link.peerDisk = readDiskState(link.peer, name);
+  }
+}
+
+/** DRBD holds the writes back while it waits for a silent peer, and while it is suspended. */
+function isWriteBlocked(ganeti: Ganeti, on: GanetiHost, name: string): boolean {
+  const end = findEnd(on, name);
+  if (end === undefined) return false;
+  return end.device.isSuspended || (end.device.link !== undefined && !findLivePeer(ganeti, end));
 }
 
 /** Returns the hosts whose copies do not get the writes of a guest on one of the selected hosts. */
@@ -64,6 +73,7 @@ function findSkippedPeers(
     const own = writer.copies.get(name);
     if (writer.guests.get(name)?.status !== 'running' || own?.state !== 'good' || !isSelected(writer))
       return [];
+    if (isWriteBlocked(ganeti, writer, name)) return [];
     // A copy from before a reinstallation is no longer written, so it cannot fall behind.
     const peers = ganeti.hosts.filter(({ copies }) => copies.get(name)?.installation === own.installation);
     return peers.filter(
@@ -106,6 +116,8 @@ function settleResync(ganeti: Ganeti, name: string): void {
     if (copy === undefined || !target.copies.has(name)) return;
     target.copies.set(name, copy);
     world.log(target.host, `${name}: the copy here is in sync`);
+    settleMirrors(ganeti);
+    callUnfencePeer(ganeti, source);
   });
   resyncs.set(name, { target, timer, beganMs: world.clock.now(), endMs: world.clock.now() + resyncMs });
 }
@@ -132,14 +144,18 @@ export function adoptOldCopy({ world, hosts }: Ganeti, ganetiHost: GanetiHost, n
 }
 
 export function removeCopy(ganeti: Ganeti, ganetiHost: GanetiHost, name: string): void {
-  ganetiHost.drbd.delete(name);
-  ganetiHost.failedDisks.delete(name);
+  forgetDrbd(ganetiHost, name);
   if (ganetiHost.copies.delete(name)) ganeti.world.log(ganetiHost.host, `${name}: the copy here is removed`);
 }
 
-/** For so long the secondary end still looks connected. It cannot become primary, and its shutdown waits. */
-export function findUnnoticedMs({ unnoticed, world }: Ganeti, name: string): number {
-  return Math.max(0, (unnoticed.get(name) ?? 0) - world.clock.now());
+/** For so long this end still believes in its silent peer, and its shutdown waits. */
+export function findUnnoticedMs({ world }: Ganeti, { drbd }: GanetiHost, name: string): number {
+  return Math.max(0, (drbd.get(name)?.link?.timeout?.endMs ?? 0) - world.clock.now());
+}
+
+export function findResyncPercent({ resyncs, world }: Ganeti, name: string): number | undefined {
+  const resync = resyncs.get(name);
+  return resync && (100 * (world.clock.now() - resync.beganMs)) / (resync.endMs - resync.beganMs);
 }
 
 /** Ganeti's numbers for the state of the local disk (Constants.hs, ldsOkay and the following). */
@@ -156,18 +172,15 @@ export interface DrbdStatus {
  * a peer calls its copy up to date, however old it is. An end does not tell that the disk of its peer has failed.
  */
 export function readDrbdStatus(ganeti: Ganeti, ganetiHost: GanetiHost, name: string): DrbdStatus | undefined {
-  if (!ganetiHost.drbd.has(name)) return undefined;
-  const isConnected = findConnectedEnds(ganeti, name).includes(ganetiHost);
+  const device = ganetiHost.drbd.get(name);
+  if (device === undefined) return undefined;
   if (ganetiHost.failedDisks.has(name))
     return { is_degraded: true, ldisk_status: LOCAL_DISK.faulty, sync_percent: null };
-  const resync = isConnected ? ganeti.resyncs.get(name) : undefined;
-  const isSyncing = resync !== undefined;
-  const isUpToDate = ganetiHost.copies.get(name)?.state !== 'incomplete';
+  const isSyncing = device.link?.connection.startsWith('Sync') === true;
+  const isUpToDate = readDiskState(ganetiHost, name) === 'UpToDate';
   return {
-    is_degraded: (!isConnected && findUnnoticedMs(ganeti, name) === 0) || isSyncing || !isUpToDate,
+    is_degraded: device.link === undefined || isSyncing || !isUpToDate,
     ldisk_status: isUpToDate ? LOCAL_DISK.okay : isSyncing ? LOCAL_DISK.syncing : LOCAL_DISK.unknown,
-    sync_percent: isSyncing
-      ? (100 * (ganeti.world.clock.now() - resync.beganMs)) / (resync.endMs - resync.beganMs)
-      : null,
+    sync_percent: (isSyncing ? findResyncPercent(ganeti, name) : undefined) ?? null,
   };
 }

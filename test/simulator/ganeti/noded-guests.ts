@@ -1,10 +1,12 @@
 // What noded and our hook answer when ganeti-ha asks about guests and mirrors, or ends what a migration left.
 
+import type { NetResult, Stream } from '../../../src/env/env.ts';
+import { DRBD_WITNESS } from '../../../src/env/paths.ts';
 import type { GuestsReport } from '../../../src/instances/node-hook.ts';
 import { instanceOfDisk, MIGRATION_PORT, VOLUME_GROUP, volumeOf } from './config-file.ts';
 import { failTransfer, stopGuest } from './guests.ts';
-import { findConnectedEnds, readDrbdStatus } from './mirrors.ts';
-import { readConfig } from './network.ts';
+import { formatDevices } from './drbd-tools.ts';
+import { forgetDrbd } from './drbd-devices.ts';
 import type { Ganeti, GanetiHost, Qemu } from './state.ts';
 
 /** Returns the payload of the answer. Undefined if the call fails, or if it is none of these calls. */
@@ -18,11 +20,6 @@ export function executeGuestCall(
   switch (path) {
     case '/instance_list':
       return [...to.guests.keys()];
-    case '/blockdev_getmirrorstatus_multi':
-      return (Array.isArray(argument) ? argument : []).map(({ uuid }: { readonly uuid: string }) => {
-        const status = readDrbdStatus(ganeti, to, instanceOfDisk(uuid));
-        return status === undefined ? [false, `Can't find device ${uuid}`] : [true, status];
-      });
     case '/bridges_exist':
       return null;
     case '/lv_list':
@@ -33,6 +30,7 @@ export function executeGuestCall(
       const instance = instanceOfDisk(String(Object(argument).logical_id[1]));
       // LVM removes no volume that is in use.
       if (to.drbd.has(instance) || to.guests.has(instance)) return undefined;
+      forgetDrbd(to, instance);
       to.copies.delete(instance);
       return null;
     }
@@ -53,14 +51,12 @@ export function executeGuestCall(
 /** What src/instances/node-hook.ts prints on this host. */
 export function runGuestsHook(ganeti: Ganeti, ganetiHost: GanetiHost, vars: unknown): GuestsReport {
   const { GANETI_MAINTD_DEAD: dead, GANETI_MAINTD_PORT: port, GANETI_MAINTD_EXPORT: backup } = Object(vars);
-  const { GANETI_MAINTD_COPIES: copies, GANETI_MAINTD_PROBE: probed } = Object(vars);
+  const { GANETI_MAINTD_PROBE: probed } = Object(vars);
   const target = ganeti.world.host(String(probed));
   if (target !== undefined) {
     const isUp = ganeti.world.connected(ganetiHost.host, target);
     return { guests: [], userDown: [], signOfLife: isUp ? `it answers at ${target.address}` : null };
   }
-  if (typeof copies === 'string')
-    return { guests: [], userDown: [], incomplete: listIncomplete(ganetiHost, copies) };
   ganetiHost.backups.delete(backup);
   const addresses = typeof dead === 'string' && port === String(MIGRATION_PORT) ? dead.split(' ') : [];
   const closed = [...ganetiHost.guests].filter(([, { transfer }]) =>
@@ -80,7 +76,6 @@ export function runGuestsHook(ganeti: Ganeti, ganetiHost: GanetiHost, vars: unkn
     })),
     poweredOff: [...ganetiHost.poweredOff],
     userDown: [...ganetiHost.userDown],
-    twoPrimaries: listTwoPrimaries(ganeti, ganetiHost),
     ...(dead === undefined ? {} : { closed: closed.length }),
   };
 }
@@ -88,20 +83,25 @@ export function runGuestsHook(ganeti: Ganeti, ganetiHost: GanetiHost, vars: unkn
 /** What the script of the hook prints for a round. It has the state of each device, but not the progress of a resync. */
 export function takeFingerprint(ganeti: Ganeti, ganetiHost: GanetiHost): string {
   const guests = [...ganetiHost.guests].map(([name, qemu]) => `${name} ${pidOf(qemu)}`);
-  const devices = [...ganetiHost.drbd.keys()].map((name) => {
-    const status = readDrbdStatus(ganeti, ganetiHost, name);
-    return [name, status?.is_degraded, status?.ldisk_status, status?.sync_percent === null].join(' ');
-  });
+  const devices = formatDevices(ganeti, ganetiHost).flatMap((line) => /^.* ds:\S+/.exec(line)?.[0] ?? []);
   // noded escapes the end of each line.
   return [...guests, ...devices, 'complete'].join('\\n');
 }
 
-/** What `drbdmeta` reads, also without a device. `copies`: words such as `0:xenvg/VOLUME_meta`. */
-function listIncomplete(ganetiHost: GanetiHost, copies: string): number[] {
-  return copies.split(' ').flatMap((word) => {
-    const [, minor, volume = ''] = /^(\d+):.*\/(.*)_meta$/.exec(word) ?? [];
-    return ganetiHost.copies.get(instanceOfDisk(volume))?.state === 'incomplete' ? [Number(minor)] : [];
-  });
+/** What the script of the hook prints for `GANETI_MAINTD_DRBD`. */
+export function reportMirrors(ganeti: Ganeti, ganetiHost: GanetiHost): string {
+  const read = ganetiHost.host.disk.read(DRBD_WITNESS);
+  const witness = read.kind === 'text' ? [read.text.trim()] : [];
+  return [...formatDevices(ganeti, ganetiHost), ...witness, 'complete'].join('\\n');
+}
+
+/** The QMP socket of a guest. It answers the three commands of `askQemu`. Undefined for other paths. */
+export function openQmpSocket({ guests }: GanetiHost, path: string): NetResult<Stream> | undefined {
+  const qemu = guests.get(/\/ctrl\/(.+)\.qmp$/.exec(path)?.[1] ?? '');
+  if (qemu === undefined) return undefined;
+  const returns = [{}, { status: qemu.migration }, { status: qemu.status }];
+  const value = returns.map((result) => `${JSON.stringify({ return: result })}\n`).join('');
+  return { kind: 'ok', value: { write: () => {}, read: async () => ({ kind: 'ok', value }), close: () => {} } };
 }
 
 const pids = new WeakMap<Qemu, number>();
@@ -112,12 +112,4 @@ let lastPid = 0;
 function pidOf(qemu: Qemu): number {
   if (!pids.has(qemu)) pids.set(qemu, ++lastPid);
   return pids.get(qemu) ?? 0;
-}
-
-/** The minor of an instance is its place in the configuration: see config-file.ts. */
-function listTwoPrimaries(ganeti: Ganeti, ganetiHost: GanetiHost): number[] {
-  if (ganeti.twoPrimaries.size === 0) return [];
-  return Object.keys(readConfig(ganetiHost)?.instances ?? {}).flatMap((name, minor) =>
-    ganeti.twoPrimaries.has(name) && findConnectedEnds(ganeti, name).includes(ganetiHost) ? [minor] : [],
-  );
 }

@@ -7,7 +7,7 @@ import { CONFD_PORT, CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import { PROBLEMS_HOOK } from '../../../src/health/ask-nodes.ts';
 import { answerWithReports, REPORTS_HOOK } from '../../../src/incidents/kept-reports.ts';
-import { GUESTS_HOOK } from '../../../src/instances/node-hook.ts';
+import { GUESTS_HOOK, reportGuests } from '../../../src/instances/node-hook.ts';
 import { FENCED_HOOK } from '../../../src/report/fencing-reason.ts';
 import { answerWithLogbook, LOGBOOK_HOOK } from '../../../src/report/logbook.ts';
 import { readPublications } from '../../../src/state/problems.ts';
@@ -17,7 +17,7 @@ import type { HttpAnswer, TcpAnswer } from '../world/world.ts';
 import { type Configuration, masterOf } from './config.ts';
 import { stopMaster } from './daemons.ts';
 import { readConfig, readSsconfMaster, takeDownMasterIp } from './network.ts';
-import { executeGuestCall, runGuestsHook, takeFingerprint } from './noded-guests.ts';
+import { executeGuestCall, reportMirrors, runGuestsHook, takeFingerprint } from './noded-guests.ts';
 import { setLocalDrainFlag } from './queue.ts';
 import {
   createTask,
@@ -94,9 +94,12 @@ function answerNoded(
     status: 200,
     body: JSON.stringify(payload === undefined ? [false, `no ${path} here`] : [true, payload]),
   });
-  return path === '/hooks_runner' && args[0] === CHECK_HOOK
-    ? runCheckHook(ganeti, to, args[2]).then((output) => toAnswer(toHookResults(CHECK_HOOK, output)))
-    : toAnswer(executeNodedCall(ganeti, path, to, args));
+  const [hook, , vars] = path === '/hooks_runner' ? args : [];
+  const toHookAnswer = (output: unknown): HttpAnswer => toAnswer(toHookResults(String(hook), output));
+  if (hook === CHECK_HOOK) return runCheckHook(ganeti, to, vars).then(toHookAnswer);
+  if (hook === GUESTS_HOOK && ['GANETI_MAINTD_COPIES', 'GANETI_MAINTD_ACCEPT'].some((name) => name in Object(vars)))
+    return runMetadataHook(ganeti, to, vars).then(toHookAnswer);
+  return toAnswer(executeNodedCall(ganeti, path, to, args));
 }
 
 function toHookResults(name: string, output: unknown): unknown {
@@ -112,6 +115,17 @@ function runCheckHook({ world }: Ganeti, { host }: GanetiHost, vars: unknown): P
       timeoutMs: 60_000,
       pid: 1_000_000 + Math.floor(world.clock.now()),
       run: async (env) => resolve(await reportReadiness(env, 'simulated')),
+    }),
+  );
+}
+
+/** Runs the real hook, for the requests that read or change DRBD's metadata. */
+function runMetadataHook({ world }: Ganeti, { host }: GanetiHost, vars: unknown): Promise<unknown> {
+  return new Promise((resolve) =>
+    world.start(host, {
+      vars: Object(vars),
+      timeoutMs: 60_000,
+      run: async (env) => resolve(await reportGuests(env)),
     }),
   );
 }
@@ -150,6 +164,8 @@ function executeNodedCall(ganeti: Ganeti, path: string, to: GanetiHost, args: re
       }
       if (argument === GUESTS_HOOK && 'GANETI_MAINTD_FINGERPRINT' in Object(vars))
         return [[`${GUESTS_HOOK}-post.d/ganeti-ha`, 2, takeFingerprint(ganeti, to)]];
+      if (argument === GUESTS_HOOK && 'GANETI_MAINTD_DRBD' in Object(vars))
+        return [[`${GUESTS_HOOK}-post.d/ganeti-ha`, 2, reportMirrors(ganeti, to)]];
       const output =
         argument === GUESTS_HOOK
           ? runGuestsHook(ganeti, to, vars)

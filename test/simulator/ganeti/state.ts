@@ -72,6 +72,34 @@ export interface Qemu {
   hasOldMemory?: boolean;
 }
 
+/** A connection as one end sees it. The states are those that it has last heard, in DRBD's words. */
+export interface DrbdLink {
+  readonly peer: GanetiHost;
+  readonly peerDevice: DrbdDevice;
+  connection: string;
+  peerRole: string;
+  peerDisk: string;
+  /** Only while the peer is silent: when this end gives it up, in simulated ms. */
+  timeout?: { readonly timer: Timer; readonly endMs: number } | undefined;
+}
+
+/** One end of a mirror in the kernel. It ends with its host. */
+export interface DrbdDevice {
+  role: 'Primary' | 'Secondary';
+  link: DrbdLink | undefined;
+  /** Counts its connections. By it the answer of an old call of the handler is recognised. */
+  connections: number;
+  /** It has the fencing policy `resource-and-stonith`. */
+  hasPolicy: boolean;
+  /** It was attached with that policy, and does not know yet whether its peer is newer. */
+  isOnlyConsistent: boolean;
+  isStandAlone: boolean;
+  isSuspended: boolean;
+  /** A promotion waits for the handler. */
+  isPromoting: boolean;
+  allowsTwoPrimaries: boolean;
+}
+
 /** Harm to the data of an instance. It is never undone. */
 export type Damage = 'old-memory' | 'old-copy' | 'two-writers';
 
@@ -113,8 +141,13 @@ export interface GanetiHost {
   readonly poweredOff: Set<string>;
   /** The instances whose backup this host receives now. */
   readonly backups: Set<string>;
-  /** Instances that have a DRBD device here. */
-  readonly drbd: Set<string>;
+  /** The DRBD devices, by instance name. */
+  readonly drbd: Map<string, DrbdDevice>;
+  /** The usermode helper that the kernel calls. */
+  drbdHelper: string;
+  /** Two flags in DRBD's metadata, by instance name: this copy is outdated, or its peer is. They survive a boot. */
+  readonly outdated: Set<string>;
+  readonly peerOutdated: Set<string>;
   /** Instances whose volume here has had an error. DRBD has detached it. */
   readonly failedDisks: Set<string>;
   /** Instance data on the disks of this host, by instance name. It survives a power failure. */
@@ -159,8 +192,8 @@ export interface GanetiFaults {
   transferMs?: number;
   /** How long the resyncs take that begin from now on. */
   resyncMs?: number;
-  /** How long DRBD needs to notice that a primary node has died. The real one needs 11 to 21 s (run, 8.4.11). */
-  drbdNoticeMs?: number;
+  /** How long an end with this role needs to notice that its peer is silent. */
+  drbdNoticeMs?: Readonly<Record<DrbdDevice['role'], number>>;
   /** Pacemaker names of the hosts whose network for DRBD is cut. */
   cutMirrors?: readonly string[];
   /** How long the post hooks of a failover need on this node. */
@@ -185,10 +218,14 @@ export interface Ganeti {
   readonly shared: Map<string, DiskCopy>;
   /** The nodes between which DRBD replicates an instance, as last configured. Key: instance name. */
   readonly mirrors: Map<string, readonly string[]>;
-  /** Instances whose mirrors have two primary ends, for a migration. */
-  readonly twoPrimaries: Set<string>;
-  /** Until when DRBD still believes in the dead node on which the instance ran. Milliseconds of the world's clock. */
-  readonly unnoticed: Map<string, number>;
+  readonly drbd: {
+    /** Key: instance name. Both ends have the same minor. */
+    readonly minors: ReadonlyMap<string, number>;
+    /** Ganeti gives each new device the fencing policy. */
+    readonly hasPolicy: boolean;
+    /** As in Ganeti's master branch: an activation waits for the handshake of the secondary. */
+    readonly waitsForHandshake: boolean;
+  };
   /** The synchronisations that DRBD runs now. Key: instance name. */
   readonly resyncs: Map<string, Resync>;
   /** Key: instance name. */
@@ -199,6 +236,8 @@ export interface Ganeti {
   readonly startAtBoot: boolean;
   /** How long a host is off during a power cycle, in milliseconds. */
   readonly rebootMs: number;
+  /** See mirrors.ts. The devices call it when they change by themselves. */
+  settleMirrors(): void;
   hostState(host: SimHost): GanetiHost;
   /** Finds a host by its Ganeti name. */
   findHost(name: string): GanetiHost | undefined;

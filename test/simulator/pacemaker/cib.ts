@@ -11,7 +11,7 @@ export function writeCib({ configuration, members }: Cluster, member: Member): v
     const pairs = [...(configuration.permanent.get(name) ?? [])];
     return `<node id="${id}" uname="${name}"><instance_attributes id="nodes-${id}">${nvpairs(`nodes-${id}`, pairs)}</instance_attributes></node>`;
   });
-  const text = `<cib crm_feature_set="3.16.1" epoch="${configuration.epoch + member.properties.version}" num_updates="0" admin_epoch="0"><configuration>${crmConfigXml(configuration, member)}<nodes>${nodes.join('')}</nodes>${resourcesXml(configuration, members)}${configuration.fencingWaits ? levelsXml(members) : ''}${MOVED_RULE}</configuration></cib>\n`;
+  const text = `<cib crm_feature_set="3.16.1" epoch="${configuration.epoch + member.properties.version}" num_updates="0" admin_epoch="${member.properties.adminEpoch}"><configuration>${crmConfigXml(configuration, member)}<nodes>${nodes.join('')}</nodes>${resourcesXml(configuration, members)}${configuration.fencingWaits ? levelsXml(members) : ''}${MOVED_RULE}</configuration></cib>\n`;
   const before = member.host.disk.read(CIB_FILE);
   if (before.kind !== 'text' || before.text !== text) member.host.disk.put(CIB_FILE, text, { mode: 0o600 });
 }
@@ -73,23 +73,23 @@ export function setProperty(
   name: string,
   value: string | undefined,
 ): void {
-  const { version, sets } = newestProperties(members);
+  const { adminEpoch, version, sets } = newestProperties(members);
   const pairs = new Map(sets.get(set));
   if (value === undefined) pairs.delete(name);
   else pairs.set(name, value);
-  const properties = { version: version + 1, sets: new Map([...sets, [set, pairs]]) };
+  const properties = { adminEpoch, version: version + 1, sets: new Map([...sets, [set, pairs]]) };
   for (const member of members) member.properties = properties;
 }
 
-/** When members meet, all of them copy the newest configuration. */
+/** When members meet, all of them copy the configuration with the highest `admin_epoch`, and then the most changes. */
 export function shareProperties(members: readonly Member[]): void {
   const properties = newestProperties(members);
   for (const member of members) member.properties = properties;
 }
 
 function newestProperties(members: readonly Member[]): Member['properties'] {
-  const [newest] = members.map(({ properties }) => properties).toSorted((a, b) => b.version - a.version);
-  return newest ?? { version: 0, sets: new Map() };
+  const [newest] = members.map(({ properties }) => properties).toSorted((a, b) => b.adminEpoch - a.adminEpoch || b.version - a.version);
+  return newest ?? { adminEpoch: 0, version: 0, sets: new Map() };
 }
 
 function propertySet(id: string, pairs: readonly (readonly [string, string])[]): string {

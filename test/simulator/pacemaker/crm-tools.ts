@@ -5,6 +5,7 @@ import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
 import type { SimHost } from '../world/world.ts';
 import { crmConfigXml, escapeXml, setProperty, writeCib } from './cib.ts';
+import { changeCib } from './cib-changes.ts';
 import { simulateFailure } from './crm-simulate.ts';
 import {
   type Cluster,
@@ -219,10 +220,10 @@ export function addCrmPrograms(
   const program = (
     name: string,
     takesMs: number,
-    answer: (call: ProgramCall) => Outcome,
+    answer: (call: ProgramCall) => Outcome | Promise<Outcome>,
     disconnected = '',
   ): void => {
-    world.programs.set(name, async (host, { args }) => {
+    world.programs.set(name, async (host, { args, input }) => {
       const fault = faults.program?.(host, name);
       if (fault === 'hang') return await new Promise<never>(() => {});
       await world.clock.sleep(takesMs);
@@ -230,7 +231,7 @@ export function addCrmPrograms(
       const member = memberOf(host);
       if (member?.partition === undefined)
         return exited(EXIT_DISCONNECTED, disconnected, `error: ${name}: Not connected`);
-      return answer({ cluster, changed, setPermanent, member, partition: member.partition, args });
+      return await answer({ cluster, changed, setPermanent, member, partition: member.partition, args, input });
     });
   };
 
@@ -259,6 +260,7 @@ interface ProgramCall {
   readonly member: Member;
   readonly partition: Partition;
   readonly args: readonly string[];
+  readonly input: string | undefined;
   changed(partition: Partition): void;
   setPermanent(node: string, name: string, value: string | undefined): void;
 }
@@ -326,7 +328,12 @@ function runCrmadmin({ partition: { dc, planning }, args }: ProgramCall): Outcom
   return exited(0, args.includes('--dc_lookup') ? dc.name : planning ? 'S_TRANSITION_ENGINE' : 'S_IDLE');
 }
 
-function runCibadmin({ cluster, member, partition, args }: ProgramCall): Outcome {
+async function runCibadmin({ cluster, member, partition, args, input, changed }: ProgramCall): Promise<Outcome> {
+  if (args.includes('--modify') || args.includes('--delete-all'))
+    return (await changeCib(cluster, member, [...args, input].join(' '), changed))
+      ? exited(0, '')
+      : exited(EXIT_DISCONNECTED, '', 'error: cibadmin: Not connected');
+  if (args.includes('--no-children')) return exited(0, `<cib admin_epoch="${member.properties.adminEpoch}"/>`);
   const stored = args.join() === '--query' ? member.host.disk.read(CIB_FILE) : undefined;
   if (stored?.kind === 'text') return exited(0, stored.text);
   return args.includes('--query')

@@ -1,5 +1,7 @@
 // How hosts join and leave Pacemaker's partitions, and which of them is the DC.
 
+import { runDrbdTask } from '../../../src/drbd/program.ts';
+import { DRBD_HELPER, PACEMAKER_STOPPING } from '../../../src/env/paths.ts';
 import { update } from '../world/world.ts';
 import { shareProperties, writeCib } from './cib.ts';
 import type { Corosync, CorosyncMembership } from './corosync.ts';
@@ -290,6 +292,9 @@ const PACEMAKER_STARTS_MS = 1_500;
 /** Time from the last stopped resource to the end of Pacemaker. */
 const STOPPING_MS = 50;
 
+/** The time limit in packaging/drop-ins/drbd.conf. */
+const EXEC_STOP_MS = 30_000;
+
 /** Starts and ends corosync and Pacemaker on the hosts. */
 export class Daemons {
   readonly #cluster: Cluster;
@@ -323,6 +328,7 @@ export class Daemons {
     later(COROSYNC_STARTS_MS, () => this.#corosync.start(member.host));
     if (member.pacemaker !== 'stopped') return;
     member.pacemaker = 'starting';
+    member.host.disk.remove(PACEMAKER_STOPPING);
     later(COROSYNC_STARTS_MS + PACEMAKER_STARTS_MS, () => {
       if (member.pacemaker !== 'starting') return;
       update(member, { pacemaker: 'running', history: newHistory(), fencings: [] });
@@ -372,8 +378,21 @@ export class Daemons {
     this.#membership.pacemakerEnded(member, isClean);
   }
 
-  /** Clean shutdown: stops the resources, then Pacemaker, then calls `onStopped`. */
+  /** Clean shutdown: does what packaging/drop-ins/drbd.conf says, stops the resources and Pacemaker, and calls `onStopped`. */
   stop(member: Member, onStopped: () => void): void {
+    const { host } = member;
+    const { boot } = host;
+    if (member.pacemaker !== 'running' || host.disk.stat(DRBD_HELPER).kind !== 'file')
+      return this.#shutDown(member, onStopped);
+    const { ended } = this.#cluster.world.start(host, {
+      vars: {},
+      timeoutMs: EXEC_STOP_MS,
+      run: async (env) => void (await runDrbdTask(env, 'pacemaker-stops')),
+    });
+    void ended.then(() => host.on && host.boot === boot && this.#shutDown(member, onStopped));
+  }
+
+  #shutDown(member: Member, onStopped: () => void): void {
     if (member.pacemaker !== 'running') {
       this.#endPacemaker(member);
       onStopped();

@@ -74,6 +74,7 @@ export interface Member {
   fencings: FencingEvent[];
   /** Property sets of other programs, in this node's copy of the configuration. Only replaced as a whole. */
   properties: {
+    readonly adminEpoch: number;
     readonly version: number;
     readonly sets: ReadonlyMap<string, ReadonlyMap<string, string>>;
   };
@@ -299,6 +300,8 @@ export interface PacemakerOptions {
     readonly node?: Readonly<Record<string, string>>;
     readonly master?: Readonly<Record<string, string>>;
   };
+  /** The cluster properties of ganeti-ha that exist from the start. */
+  readonly properties?: Readonly<Record<string, string>>;
   readonly twoNode?: boolean;
   readonly waitForAll?: boolean;
   readonly lastManStanding?: boolean;

@@ -2,7 +2,8 @@
 
 import type { SimHost, World } from '../world/world.ts';
 import { makeSimPacemaker, type SimPacemaker } from './administrator.ts';
-import { writeCib } from './cib.ts';
+import { PROPERTY_SET_ID } from '../../../src/pacemaker/cib.ts';
+import { setProperty, writeCib } from './cib.ts';
 import { Controller } from './controller.ts';
 import { defaultTokenMs, SimCorosync } from './corosync.ts';
 import { addCrmPrograms } from './crm-tools.ts';
@@ -46,6 +47,7 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
     cancelWaitForAll: (host) => corosync.cancelWaitForAll(host),
   });
   addStonithAdmin(cluster, { changed, fencedButRunning: (member: Member) => daemons.kill(member) });
+  for (const [name, value] of Object.entries(options.properties ?? {})) setProperty(members, PROPERTY_SET_ID, name, value);
   for (const member of members) writeCib(cluster, member);
   watchRemoteNodes(cluster, changed);
 
@@ -99,6 +101,6 @@ function newMember(host: SimHost, index: number, isRemote: boolean): Member {
     calls: new Set(),
     attributes: new Map(),
     fencings: [],
-    properties: { version: 0, sets: new Map() },
+    properties: { adminEpoch: 0, version: 0, sets: new Map() },
   };
 }

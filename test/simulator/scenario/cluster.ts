@@ -134,6 +134,10 @@ export const CLUSTER_JSON = v.strictObject({
   /** How long Pacemaker waits for sbd when a fence device fails. 0: there is no sbd. */
   watchdog_seconds: v.optional(v.pipe(v.number(), v.minValue(0)), 0),
   fencing_waits: v.optional(v.boolean(), false),
+  /** Whether setup has enabled DRBD's fence-peer handler. Default: in an armed cluster with DRBD instances. */
+  drbd_handler: v.optional(v.boolean()),
+  /** Whether Ganeti waits for DRBD's handshake, as its master branch does. */
+  handshake_wait: v.optional(v.boolean(), false),
   node_parameters: parameters,
   master_parameters: parameters,
 });

@@ -86,10 +86,10 @@ export const instanceVerbs: Verbs = {
     },
   },
   'drbd-notices-after': {
-    usage: 'DURATION',
-    description: 'DRBD needs this time to notice that a primary node has died; at first none',
-    act: ({ ganeti }, [duration = '']) => {
-      ganeti.faults.drbdNoticeMs = durationOf(duration);
+    usage: 'DURATION [DURATION]',
+    description: 'a primary end of DRBD needs this time to notice a silent peer, and a secondary end the second time; at first 11s and 21s',
+    act: ({ ganeti }, [primary = '', secondary = primary]) => {
+      ganeti.faults.drbdNoticeMs = { Primary: durationOf(primary), Secondary: durationOf(secondary) };
     },
   },
   'replace-disks': {
@@ -223,7 +223,7 @@ function findInstance(ganeti: SimGaneti, name: string | undefined): string {
 
 /** Returns one line for each instance: its configuration, where it really runs, its data and its tags. */
 export function instanceLines(ganeti: SimGaneti): readonly string[] {
-  return ganeti.instances().map(({ entry, runsOn, processes, copies, damages }) => {
+  return ganeti.instances().map(({ entry, runsOn, processes, copies, damages, suspendedOn }) => {
     const nodes = [entry.primary_node, ...(entry.secondary_node === undefined ? [] : [entry.secondary_node])];
     const runs = runsOn.length === 0 ? 'runs nowhere' : `runs on ${runsOn.join(' and ')}`;
     const data = copies.map(({ on, copy: { state, installation } }) => {
@@ -235,6 +235,7 @@ export function instanceLines(ganeti: SimGaneti): readonly string[] {
       ...processes.flatMap(({ on, qemu: { status } }) =>
         status === 'running' ? [] : [`${status} on ${on}`],
       ),
+      ...suspendedOn.map((on) => `I/O suspended on ${on}`),
       `data: ${data.join('; ')}`,
       ...damages.map((damage) => `DAMAGE: ${DAMAGE_TEXTS[damage]}`),
       ...(entry.tags.length === 0 ? [] : [`tags: ${entry.tags.join(' ')}`]),

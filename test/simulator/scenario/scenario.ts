@@ -1,6 +1,9 @@
 // Reads a scenario folder, runs the scenario, and formats its log.
 
 import { runCommandLine } from '../../../src/cli/main.ts';
+import { isObserveOnly } from '../../../src/cluster/rules/observe-only.ts';
+import { NO_HELPER } from '../../../src/drbd/helper.ts';
+import { HANDLER_PROPERTY } from '../../../src/drbd/rules/records.ts';
 import type { Env, Files } from '../../../src/env/env.ts';
 import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';
 import { viewCluster } from '../../../src/health/observe.ts';
@@ -168,6 +171,11 @@ export async function startCluster(
   return simCluster;
 }
 
+/** An armed `gnt-ha setup` enables the handler. The monitors install it on the hosts while the cluster starts. */
+function hasDrbdHandler({ drbd_handler: given, stonith_enabled: hasFencing, tags, instances }: ScenarioCluster): boolean {
+  return given ?? (hasFencing && !isObserveOnly(tags) && instances.some(({ template }) => template === 'drbd'));
+}
+
 function pacemakerOptions(cluster: ScenarioCluster): PacemakerOptions {
   return {
     remote: cluster.remote,
@@ -182,6 +190,7 @@ function pacemakerOptions(cluster: ScenarioCluster): PacemakerOptions {
     fenceMs: cluster.fencing_seconds * 1_000,
     fencingWaits: cluster.fencing_waits,
     watchdogMs: cluster.watchdog_seconds * 1_000 || undefined,
+    properties: hasDrbdHandler(cluster) ? { [HANDLER_PROPERTY]: NO_HELPER } : {},
     parameters: { node: cluster.node_parameters, master: cluster.master_parameters },
   };
 }
@@ -202,6 +211,8 @@ function ganetiOptions(cluster: ScenarioCluster, ganetiName: (name: string) => s
     nodeDisk: cluster.node_disk,
     iallocator: cluster.iallocator,
     oob: cluster.oob,
+    hasDrbdPolicy: hasDrbdHandler(cluster),
+    waitsForHandshake: cluster.handshake_wait,
   };
 }
 

@@ -13,6 +13,8 @@ export interface Disk extends Files {
   readonly computed: Map<string, () => string>;
   /** Writes a file in spite of faults and permissions. For the simulated services. */
   put(path: string, text: string, options?: { readonly base64?: boolean; readonly mode?: number }): void;
+  /** Makes a symbolic link. Only `readLink` and `list` know it as that. */
+  link(path: string, target: string): void;
   clearRun(): void;
 }
 
@@ -24,6 +26,8 @@ interface DiskEntry {
 }
 
 const DONE: Attempt = { kind: 'done' };
+
+const LINK_MODE = 0o120777;
 
 const FAULTS = {
   full: { kind: 'failed', message: 'ENOSPC: no space left on device, write' },
@@ -51,6 +55,7 @@ export function makeDisk(wallClock: () => number): Disk {
     ...readAccess(tree, computed, wallClock),
     ...writeAccess(tree, faultOf, (path, text) => disk.appended?.(path, text)),
     put: (path, text, { base64, mode } = {}) => put(path, text, base64, mode),
+    link: (path, target) => put(path, target, false, LINK_MODE),
     clearRun: () => {
       for (const path of [...files.keys()]) if (path.startsWith('/run/')) unset(path);
     },
@@ -118,7 +123,10 @@ function readAccess(
     },
     stat,
     lstat: stat,
-    readLink: () => undefined,
+    readLink: (path) => {
+ const entry = files.get(realPath(path));
+ return entry?.mode === LINK_MODE ? entry.text : undefined;
+},
     list: (path) => [...(folders.get(realPath(path).replace(/\/+$/, ''))?.keys() ?? [])].sort(),
   };
 }

@@ -1,0 +1,217 @@
+// The DRBD devices: their connections, roles and disk states, as in Linux's drbd_state.c and drbd_nl.c.
+
+import { callFencePeer, callUnfencePeer } from './drbd-handler.ts';
+import type { DrbdDevice, DrbdLink, Ganeti, GanetiHost } from './state.ts';
+
+/** A real end needs 11 to 21 s to notice a silent peer (run, 8.4.11). An end with pending writes notices it first. */
+const NOTICE_MS = { Primary: 11_000, Secondary: 21_000 } as const;
+
+/** One end of a mirror. */
+export interface End {
+  readonly on: GanetiHost;
+  readonly name: string;
+  readonly device: DrbdDevice;
+}
+
+export function findEnd(on: GanetiHost, name: string): End | undefined {
+  const device = on.drbd.get(name);
+  return device && { on, name, device };
+}
+
+/** Returns the host to which this end is configured to connect. */
+export function findPeerHost({ mirrors, findHost }: Ganeti, { on, name }: End): GanetiHost | undefined {
+  const nodes = mirrors.get(name) ?? [];
+  const own = on.host.ganetiName;
+  return nodes.includes(own) ? findHost(nodes.find((node) => node !== own) ?? '') : undefined;
+}
+
+function canReach({ world, faults }: Ganeti, from: GanetiHost, to: GanetiHost): boolean {
+  const isCut = [from, to].some(({ host }) => faults.cutMirrors?.includes(host.name));
+  return !isCut && world.connected(from.host, to.host);
+}
+
+/** Returns the other end, if packets really pass between the two. An end believes in its connection for longer. */
+export function findLivePeer(ganeti: Ganeti, { on, name, device }: End): End | undefined {
+  const peer = device.link && findEnd(device.link.peer, name);
+  return peer?.device.link?.peerDevice === device && canReach(ganeti, on, peer.on) ? peer : undefined;
+}
+
+/** DRBD's word for the state of the local disk. Without a device, it is what the metadata say. */
+export function readDiskState(on: GanetiHost, name: string): string {
+  const device = on.drbd.get(name);
+  if (device !== undefined && on.failedDisks.has(name)) return 'Diskless';
+  if (on.copies.get(name)?.state === 'incomplete') return 'Inconsistent';
+  if (on.outdated.has(name)) return 'Outdated';
+  return device?.isOnlyConsistent === false ? 'UpToDate' : 'Consistent';
+}
+
+/** What noded's `blockdev_assemble` does for a secondary. A boot creates no device. Call `settleMirrors` afterwards. */
+export function activateDrbd(ganeti: Ganeti, on: GanetiHost, name: string): void {
+  if (!on.copies.has(name) || ganeti.mirrors.get(name)?.length !== 2) return;
+  const { hasPolicy, minors } = ganeti.drbd;
+  const found = on.drbd.get(name);
+  if (found?.isStandAlone === true) Object.assign(found, { isStandAlone: false, allowsTwoPrimaries: false });
+  if (found !== undefined) return;
+  on.drbd.set(name, {
+    role: 'Secondary',
+    hasPolicy,
+    isOnlyConsistent: hasPolicy && !on.peerOutdated.has(name),
+    isStandAlone: false,
+    isSuspended: false,
+    isPromoting: false,
+    allowsTwoPrimaries: false,
+    link: undefined,
+    connections: 0,
+  });
+  on.host.disk.link(`/run/ganeti/instance-disks/${name}:0`, `/dev/drbd${minors.get(name)}`);
+}
+
+/** Ends and makes the connections of one mirror, as the network and the devices now allow. */
+export function settleConnections(ganeti: Ganeti, name: string): void {
+  const ends = ganeti.hosts.flatMap((on) => findEnd(on, name) ?? []);
+  for (const end of ends) checkLink(ganeti, end);
+  for (const end of ends) {
+    const host = findPeerHost(ganeti, end);
+    const peer = host && findEnd(host, name);
+    if (peer && [end, peer].every(isConnecting) && canReach(ganeti, end.on, peer.on)) connect(ganeti, end, peer);
+  }
+}
+
+function checkLink(ganeti: Ganeti, end: End): void {
+  const { link, role } = end.device;
+  if (link === undefined) return;
+  const isWanted = link.peer === findPeerHost(ganeti, end);
+  if (isWanted && findLivePeer(ganeti, end) !== undefined) {
+    link.timeout?.timer.cancel();
+    link.timeout = undefined;
+  } else if (!isWanted || canReach(ganeti, end.on, link.peer)) loseConnection(ganeti, end);
+  else link.timeout ??= startTimeout(ganeti, end, (ganeti.faults.drbdNoticeMs ?? NOTICE_MS)[role]);
+}
+
+function startTimeout(ganeti: Ganeti, end: End, ms: number): DrbdLink['timeout'] {
+  const { clock } = ganeti.world;
+  const timer = clock.after(ms, () => {
+    if (!exists(end)) return;
+    loseConnection(ganeti, end);
+    ganeti.settleMirrors();
+  });
+  return { timer, endMs: clock.now() + ms };
+}
+
+function exists({ on, name, device }: End): boolean {
+  return on.drbd.get(name) === device;
+}
+
+/** A promotion holds the lock that the handshake needs. */
+function isConnecting({ on, name, device }: End): boolean {
+  return device.link === undefined && !device.isStandAlone && !device.isPromoting && on.copies.has(name);
+}
+
+/** Returns why the handshake fails (drbd_receiver.c, drbd_sync_handshake and receive_protocol). */
+function findRefusal(ends: readonly End[]): string | undefined {
+  const stateOf = ({ on, name }: End) => on.copies.get(name)?.state;
+  const primaries = ends.filter(({ device }) => device.role === 'Primary');
+  const open = ends.filter(({ device }) => device.allowsTwoPrimaries);
+  if (ends.some((end) => stateOf(end) === 'diverged')) return 'a split brain';
+  if (open.length === 1) return 'only one end allows two primaries';
+  if (primaries.length === 2 && open.length === 0) return 'both ends are primary';
+  const isPrimaryOld = primaries.some((end) => stateOf(end) === 'behind');
+  return isPrimaryOld && ends.some((end) => stateOf(end) === 'good') ? 'the primary copy is older' : undefined;
+}
+
+function connect(ganeti: Ganeti, first: End, second: End): void {
+  const ends = [first, second];
+  const refusal = findRefusal(ends);
+  if (refusal !== undefined) {
+    for (const { device } of ends) device.isStandAlone = true;
+    ganeti.world.log(first.on.host, `${first.name}: DRBD stops connecting: ${refusal}`);
+    return;
+  }
+  const needsResync = ends.some(({ on, name }) => on.copies.get(name)?.state !== 'good');
+  for (const end of ends) {
+    const { on, name, device } = end;
+    const peer = end === first ? second : first;
+    device.link = { peer: peer.on, peerDevice: peer.device, connection: '', peerRole: '', peerDisk: '' };
+    device.connections++;
+    device.isOnlyConsistent = false;
+    on.outdated.delete(name);
+    resumeIo(ganeti, end);
+    // A resync without any changed block ends at once.
+    if (on.peerOutdated.delete(name) && !needsResync) callUnfencePeer(ganeti, on);
+  }
+}
+
+/** With the fencing policy, a primary suspends its I/O, unless it knows that its peer cannot be promoted. */
+export function loseConnection(ganeti: Ganeti, end: End): void {
+  const { on, name, device } = end;
+  const { link } = device;
+  if (link === undefined) return;
+  link.timeout?.timer.cancel();
+  device.link = undefined;
+  if (link.peerDisk === 'Inconsistent') on.peerOutdated.add(name);
+  const isExposed = device.role === 'Primary' && device.hasPolicy && !on.peerOutdated.has(name);
+  if (!isExposed || readDiskState(on, name) !== 'UpToDate') return;
+  device.isSuspended = true;
+  ganeti.world.log(on.host, `${name}: DRBD suspends its I/O`);
+  const { connections } = device;
+  callFencePeer(ganeti, on, name, (isAllowed) => {
+    // The kernel ignores the answer if the device has connected meanwhile.
+    if (!isAllowed || !exists(end) || device.connections !== connections) return;
+    on.peerOutdated.add(name);
+    resumeIo(ganeti, end);
+    ganeti.settleMirrors();
+  });
+}
+
+export function resumeIo({ world }: Ganeti, { on, name, device }: End): void {
+  if (device.isSuspended) world.log(on.host, `${name}: DRBD resumes its I/O`);
+  device.isSuspended = false;
+}
+
+/** `drbdsetup primary`. `done` is called at once, unless DRBD has to ask its handler. It is not called if the host dies. */
+export function promote(ganeti: Ganeti, end: End, done: (isPromoted: boolean) => void): void {
+  const { on, name, device } = end;
+  const finish = (isPromoted: boolean): void => {
+    if (isPromoted) Object.assign(device, { role: 'Primary', isOnlyConsistent: false });
+    else ganeti.world.log(on.host, `${name}: DRBD refuses to promote the copy here`);
+    device.isPromoting = false;
+    ganeti.settleMirrors();
+    done(isPromoted);
+  };
+  if (device.role === 'Primary') return done(true);
+  if (device.link?.peerRole === 'Primary' && !device.allowsTwoPrimaries) return finish(false);
+  const disk = readDiskState(on, name);
+  // An end that is being synchronised reads from its peer.
+  if (findLivePeer(ganeti, end)) return finish([disk, device.link?.peerDisk].includes('UpToDate'));
+  // Before a promotion DRBD pings its peer, and so it notices a dead one.
+  loseConnection(ganeti, end);
+  if (disk !== 'UpToDate' && disk !== 'Consistent') return finish(false);
+  if (!device.hasPolicy || on.peerOutdated.has(name)) return finish(true);
+  device.isPromoting = true;
+  callFencePeer(ganeti, on, name, (isAllowed) => {
+    if (isAllowed) on.peerOutdated.add(name);
+    finish(isAllowed);
+  });
+}
+
+/**
+ * `drbdsetup down`. It fails if a process has the device open. A secondary that leaves a primary with the fencing policy
+ * marks its own copy as outdated (drbd_nl.c, conn_try_disconnect). Call `settleMirrors` afterwards.
+ */
+export function takeDown(ganeti: Ganeti, on: GanetiHost, name: string): boolean {
+  const end = findEnd(on, name);
+  if (end === undefined || on.guests.has(name)) return end === undefined;
+  const peer = findLivePeer(ganeti, end);
+  if (peer?.device.role === 'Primary' && peer.device.hasPolicy && readDiskState(on, name) === 'UpToDate') {
+    on.outdated.add(name);
+    peer.on.peerOutdated.add(name);
+    ganeti.world.log(on.host, `${name}: DRBD marks the copy here as outdated`);
+  }
+  on.drbd.delete(name);
+  return true;
+}
+
+/** New volumes have no device, and their metadata are empty. */
+export function forgetDrbd(on: GanetiHost, name: string): void {
+  for (const known of [on.drbd, on.failedDisks, on.outdated, on.peerOutdated]) known.delete(name);
+}

@@ -1,0 +1,124 @@
+// DRBD as programs see it: /proc/drbd, the parameter of its module, `drbdsetup` and `drbdmeta`.
+
+import { FENCING_POLICY } from '../../../src/drbd/rules/device.ts';
+import type { Outcome } from '../../../src/env/env.ts';
+import { exited } from '../pacemaker/crm-tools.ts';
+import { FIRST_DRBD_PORT, instanceOfDisk, VOLUME_GROUP, volumeOf } from './config-file.ts';
+import {
+  type End,
+  findEnd,
+  findPeerHost,
+  loseConnection,
+  readDiskState,
+  resumeIo,
+  takeDown,
+} from './drbd-devices.ts';
+import { findResyncPercent, findUnnoticedMs, settleMirrors } from './mirrors.ts';
+import type { Ganeti, GanetiHost } from './state.ts';
+
+const HELPER_PARAMETER = '/sys/module/drbd/parameters/usermode_helper';
+
+/** Installs the module and its programs on all hosts. A cluster without DRBD instances has neither. */
+export function installDrbd(ganeti: Ganeti): void {
+  const { world, hosts, hostState } = ganeti;
+  for (const on of hosts) {
+    on.host.disk.computed.set('/proc/drbd', () => `version: 8.4.11\n${formatDevices(ganeti, on).join('\n')}\n`);
+    on.host.disk.computed.set(HELPER_PARAMETER, () => `${on.drbdHelper}\n`);
+  }
+  world.hooks.push({
+    booted: (host) => {
+      const options = host.disk.read('/etc/modprobe.d/zz-ganeti-ha.conf');
+      const helper = options.kind === 'text' ? /usermode_helper=(\S+)/.exec(options.text)?.[1] : undefined;
+      hostState(host).drbdHelper = helper ?? '/bin/true';
+    },
+  });
+  world.programs.set('drbdsetup', (host, { args }) => runDrbdsetup(ganeti, hostState(host), args));
+  world.programs.set('drbdmeta', (host, { args }) => runDrbdmeta(hostState(host), args));
+  world.programs.set('sh', (host, { program, args: [, , file, value] }) => {
+    if (file !== HELPER_PARAMETER || value === undefined) return { kind: 'not-found', program };
+    hostState(host).drbdHelper = value;
+    return exited(0, '');
+  });
+}
+
+function listEnds(on: GanetiHost): readonly End[] {
+  return [...on.drbd].map(([name, device]) => ({ on, name, device }));
+}
+
+/** Returns the lines of /proc/drbd with the states, and with the progress of each resync (Linux, drbd_proc.c). */
+export function formatDevices(ganeti: Ganeti, on: GanetiHost): readonly string[] {
+  return listEnds(on).flatMap(({ name, device: { link, role, isStandAlone, isSuspended } }) => {
+    const { connection, peerRole, peerDisk } = link ?? {
+      connection: isStandAlone ? 'StandAlone' : 'WFConnection',
+      peerRole: 'Unknown',
+      peerDisk: on.peerOutdated.has(name) ? 'Outdated' : 'DUnknown',
+    };
+    const states = `cs:${connection} ro:${role}/${peerRole} ds:${readDiskState(on, name)}/${peerDisk}`;
+    const flags = `${isStandAlone ? ' ' : 'C'} ${isSuspended ? 's' : 'r'}-----`;
+    const percent = connection.startsWith('Sync') ? (findResyncPercent(ganeti, name) ?? 0) : undefined;
+    const progress = percent === undefined ? [] : [`\t[>....] sync'ed: ${percent.toFixed(1)}% (1/1)M`];
+    return [`${String(ganeti.drbd.minors.get(name)).padStart(2)}: ${states} ${flags}`, ...progress];
+  });
+}
+
+function findAddresses(ganeti: Ganeti, end: End): readonly string[] {
+  const peer = findPeerHost(ganeti, end);
+  const port = FIRST_DRBD_PORT + (ganeti.drbd.minors.get(end.name) ?? 0);
+  return peer === undefined || end.device.isStandAlone
+    ? []
+    : [end.on, peer].map(({ host }) => `${host.address}:${port}`);
+}
+
+function formatSettings(ganeti: Ganeti, end: End): string {
+  const { on, name, device } = end;
+  const [local, remote] = findAddresses(ganeti, end);
+  const net = [
+    `net {\n${device.allowsTwoPrimaries ? 'allow-two-primaries yes;\n' : ''}after-sb-0pri discard-zero-changes;`,
+    `after-sb-1pri consensus;\n}\n_remote_host {\naddress ipv4 ${remote};\n}`,
+  ];
+  const disk = [
+    `disk "/dev/${VOLUME_GROUP}/${volumeOf(name)}";`,
+    ...(device.hasPolicy ? [`disk {\nfencing ${FENCING_POLICY};\n}`] : []),
+  ];
+  return [
+    `resource resource${ganeti.drbd.minors.get(name)} {`,
+    ...(remote === undefined ? ['_this_host {'] : [...net, `_this_host {\naddress ipv4 ${local};`]),
+    'volume 0 {',
+    ...(on.failedDisks.has(name) ? [] : disk),
+    '}\n}\n}\n',
+  ].join('\n');
+}
+
+async function runDrbdsetup(ganeti: Ganeti, on: GanetiHost, args: readonly string[]): Promise<Outcome> {
+  const [command, object = '', option] = args;
+  const ends = listEnds(on);
+  if (command === 'show') return exited(0, ends.map((end) => formatSettings(ganeti, end)).join(''));
+  const end = ends.find(
+    (known) =>
+      object.replace(/^resource/, '') === String(ganeti.drbd.minors.get(known.name)) ||
+      object === `ipv4:${findAddresses(ganeti, known)[0]}`,
+  );
+  if (end === undefined) return exited(10, '', `${object}: Failure: (158) Unknown resource`);
+  const { name, device } = end;
+  if (command === 'disk-options') device.hasPolicy = option === `--fencing=${FENCING_POLICY}`;
+  else if (command === 'resume-io') resumeIo(ganeti, end);
+  else if (command === 'disconnect' && args.includes('--force')) {
+    ganeti.world.log(on.host, `${name}: DRBD is disconnected by force`);
+    device.isStandAlone = true;
+    loseConnection(ganeti, end);
+  } else if (command === 'down') {
+    await ganeti.world.clock.sleep(findUnnoticedMs(ganeti, on, name));
+    if (!takeDown(ganeti, on, name)) return exited(11, '', 'Device is held open by someone');
+  } else return exited(20, '', `drbdsetup: ${command} is not simulated`);
+  settleMirrors(ganeti);
+  return exited(0, '');
+}
+
+/** Supports `dstate`, and the `set-gi` that declares a copy up to date. */
+function runDrbdmeta(on: GanetiHost, [, , , path = '', , command]: readonly string[]): Outcome {
+  const name = instanceOfDisk(/([^/]*)_meta$/.exec(path)?.[1] ?? '');
+  if (!on.copies.has(name)) return exited(20, '', `open(${path}) failed: No such file or directory`);
+  if (findEnd(on, name) !== undefined) return exited(20, '', 'Device is configured!');
+  if (command === 'set-gi') on.outdated.delete(name);
+  return exited(0, command === 'dstate' ? `${readDiskState(on, name)}\n` : '');
+}

@@ -1,0 +1,43 @@
+// The changes that ganeti-ha makes with cibadmin: several properties at once, and `admin_epoch`.
+
+import { PROPERTY_SET_ID } from '../../../src/pacemaker/cib.ts';
+import { setProperty, writeCib } from './cib.ts';
+import { type Cluster, type Member, type Partition, runningMembers } from './model.ts';
+
+const POLL_MS = 50;
+
+/** Corosync delivers a message only while the token passes all hosts of the ring. */
+function isSettled({ world, members }: Cluster, { host, partition }: Member): boolean {
+  const ring = members.filter((peer) => partition?.hosts.includes(peer.host));
+  return ring.every((peer) => peer.partition === partition && world.connected(host, peer.host));
+}
+
+/**
+ * Applies a change to all members of the partition, also without quorum. `request`: the arguments and the input of
+ * cibadmin. Returns false if Pacemaker has ended before Corosync delivered the change.
+ */
+export async function changeCib(
+  cluster: Cluster,
+  member: Member,
+  request: string,
+  changed: (partition: Partition) => void,
+): Promise<boolean> {
+  const { run } = member;
+  while (member.run === run && !isSettled(cluster, member)) await cluster.world.clock.sleep(POLL_MS);
+  if (member.run !== run || member.partition === undefined) return false;
+  const sharing = runningMembers(member.partition, cluster.members);
+  const before = member.properties;
+  for (const [, name = '', value] of request.matchAll(/name=['"]([^'"]+)['"](?: value="([^"]*)")?/g)) {
+    if (before.sets.get(PROPERTY_SET_ID)?.get(name) === value) continue;
+    setProperty(sharing, PROPERTY_SET_ID, name, value);
+    const short = name.replace(/^ganeti-ha-/, '');
+    cluster.world.log(member.host, `cib: ${short}${value === undefined ? ' is deleted' : `: ${value.split(' ')[0]}`}`);
+  }
+  const adminEpoch = /admin_epoch="(\d+)"/.exec(request)?.[1];
+  if (adminEpoch !== undefined)
+    for (const peer of sharing) peer.properties = { ...peer.properties, adminEpoch: Number(adminEpoch) };
+  if (member.properties === before) return true;
+  for (const peer of sharing) writeCib(cluster, peer);
+  changed(member.partition);
+  return true;
+}
