@@ -11,6 +11,7 @@ import { measureIdleDaemon } from './daemon.ts';
 import { benchDemo } from './demo.ts';
 import { benchFailover } from './failover.ts';
 import { benchFlood } from './flood.ts';
+import { benchHandler } from './handler.ts';
 import { measure, prepare } from './measure.ts';
 import { benchNoded } from './noded.ts';
 import { benchRepair } from './repair.ts';
@@ -104,6 +105,9 @@ switch (process.argv[2]) {
     break;
   case 'repair':
     process.exitCode = await benchRepair();
+    break;
+  case 'handler':
+    process.exitCode = await benchHandler();
     break;
   case 'scenarios':
     process.exitCode = benchScenarios();

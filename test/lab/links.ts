@@ -16,3 +16,15 @@ export async function addSecondNetwork(lab: Lab): Promise<void> {
     await lab.exec('h1', [...modify, fullName(host)], { timeoutMs: 60_000 });
   }
 }
+
+/** Only Corosync loses its packets on this host, until `healCorosync` or a boot. noded still answers. */
+export async function cutCorosync(lab: Lab, host: string): Promise<void> {
+  const chain = (hook: string): string =>
+    `chain ${hook} { type filter hook ${hook} priority -5; udp dport 5405-5406 drop; }`;
+  const input = `table inet lab_corosync {\n${chain('input')}\n${chain('output')}\n}\n`;
+  await lab.exec(host, ['nft', '-f', '-'], { input });
+}
+
+export async function healCorosync(lab: Lab, host: string): Promise<void> {
+  await lab.exec(host, 'nft add table inet lab_corosync; nft delete table inet lab_corosync');
+}

@@ -16,7 +16,7 @@ const LABS = isVagrant ? 1 : 2;
 
 /** Each takes more than four minutes. They start first, in this order, so that none of them runs alone at the end. */
 const LONG =
-  `ok-is-proven incidents maintenance away remote check good-words told resyncs crashes reboots migrations harmless
+  `drbd-deaths drbd-fencing drbd-suspension drbd-setup ok-is-proven incidents maintenance away remote check good-words told resyncs crashes reboots migrations harmless
   faulty-node keeps-power observe-only drbd bring-back full-mode broken-mirrors layouts setup-file upgrades left-behind mirrors
   repair-interrupted shunning side-by-side side-by-side-drbd guests strangers watchdog year remedies fencing-fails setup`.split(
     /\s+/,

@@ -16,7 +16,9 @@ import { pullPlug } from '../fencing/hardware.ts';
 import { qemuStates } from '../guests/guests.ts';
 import { instances, masterOf } from '../instances.ts';
 import { type Lab, NotYet, waitFor } from '../lab.ts';
+import { cutCorosync, healCorosync } from '../links.ts';
 import { fullName } from '../network.ts';
+import { cutMirrors, healMirrors } from '../storage/storage.ts';
 import { readTimeline } from '../timeline.ts';
 import { Administrator } from './administrator.ts';
 import type { Chaos } from './chaos.ts';
@@ -145,6 +147,23 @@ async function causeFault(
       return (await pullPlug(lab, host)) ? host : undefined;
     case 'network cut':
       return (await lab.cut(host)) ? host : undefined;
+    case 'cut of Corosync and the mirrors':
+    case 'cut of both networks':
+    case 'cut of the mirrors':
+      return await cutPartly(lab, host, kind).catch(() => undefined);
+    case 'pause': {
+      const pause = ['gnt-ha', 'pause', '--for', '20m', '--reason', 'chaos'];
+      return await lab.exec(host, pause).then(
+        () => `from ${host}`,
+        () => undefined,
+      );
+    }
+    case 'slow BMC':
+      await lab.bmc({ fail: true, delaySeconds: 2 });
+      void sleep(SLOW_BMC_MS)
+        .then(() => lab.bmc({ fail: false, delaySeconds: 0 }))
+        .catch(() => undefined);
+      return `all BMCs, for ${SLOW_BMC_MS / 1_000} s`;
     case 'freeze':
       await lab.freeze(host);
       frozen.add(host);
@@ -191,6 +210,15 @@ async function causeFault(
   }
 }
 
+const SLOW_BMC_MS = 45_000;
+
+async function cutPartly(lab: Lab, host: string, kind: Fault['kind']): Promise<string> {
+  if (kind === 'cut of Corosync and the mirrors') await cutCorosync(lab, host);
+  if (kind === 'cut of both networks') await lab.cut(host);
+  if (lab.hasBlockStorage) await cutMirrors(lab, host);
+  return host;
+}
+
 /** The order fails if a noded is dead. It then holds on the master, which is a fault, too. */
 async function shunOne(lab: Lab, hosts: readonly string[], choice: number): Promise<string | undefined> {
   const master = await lab.ganetiMaster();
@@ -232,7 +260,8 @@ async function mendHosts({ lab, report }: Chaos, frozen: ReadonlySet<string>): P
     if (frozen.has(host)) await thawUnlessFenced(lab, host);
     await lab.heal(host);
   }
-  await Promise.allSettled((await lab.hostsOn()).map((host) => allowStarts(lab, host)));
+  const mends = [allowStarts, healCorosync, ...(lab.hasBlockStorage ? [healMirrors] : [])];
+  await Promise.allSettled((await lab.hostsOn()).flatMap((host) => mends.map((mend) => mend(lab, host))));
   await endShunning(lab);
   await endReportedFaults(lab);
   await restartDaemons(lab);
@@ -260,6 +289,8 @@ async function restartDaemons(lab: Lab): Promise<void> {
 /** Does the administrator's next step. A host may be fenced late, so each call looks at all hosts again. */
 async function bringNodesIntoService({ lab, report }: Chaos): Promise<true | NotYet> {
   const hostsOn = await lab.hostsOn();
+  // A pause holds back the fencing. It may have been stored by a minority, and come back with it.
+  await lab.exec(await lab.reachableHost(), ['gnt-ha', 'resume', '--all'], { check: false });
   // A lab host boots in seconds. If it then hears of its own fencing, Pacemaker there stops and stays down.
   if (hostsOn.length < lab.hosts.length && /<fence_event [^>]*status="pending"/.test(await lab.crmMon()))
     return new NotYet('a fencing is under way');

@@ -15,6 +15,8 @@ export const HOST_FAULTS = [
   'power cut',
   'pulled plug',
   'network cut',
+  'cut of Corosync and the mirrors',
+  'cut of both networks',
   'freeze',
   'shutdown',
   'blackout',
@@ -27,10 +29,17 @@ export const SMALL_FAULTS = [
   'guest that cannot start',
   'killed job',
   'killed daemon',
+  'cut of the mirrors',
+  'pause',
 ] as const;
 
-/** `failing BMC` comes only with a host fault. Alone nobody would notice it. */
-export type FaultKind = (typeof HOST_FAULTS)[number] | (typeof SMALL_FAULTS)[number] | 'failing BMC';
+/** These come only with a host fault. Alone nobody would notice them. A slow BMC answers after DRBD's timeout. */
+export const BMC_FAULTS = ['failing BMC', 'slow BMC'] as const;
+
+export type FaultKind =
+  | (typeof HOST_FAULTS)[number]
+  | (typeof SMALL_FAULTS)[number]
+  | (typeof BMC_FAULTS)[number];
 
 export interface Fault {
   readonly kind: FaultKind;
@@ -71,7 +80,7 @@ export function* listRounds(seed: number): Generator<Round, never> {
   for (;;) {
     const activity = choose([...ACTIVITIES, 'migration', 'migration'] as const, random());
     const hostFaults = random() < 0.7 ? [choose(HOST_FAULTS, random())] : [];
-    const bmc = hostFaults.length > 0 && random() < 0.25 ? (['failing BMC'] as const) : [];
+    const bmc = hostFaults.length > 0 && random() < 0.4 ? [choose(BMC_FAULTS, random())] : [];
     const small = (length: number): readonly FaultKind[] =>
       Array.from({ length }, () => choose(SMALL_FAULTS, random()));
     const before = small(hostFaults.length === 0 || random() < 0.4 ? 1 : 0);

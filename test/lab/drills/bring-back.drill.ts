@@ -1,12 +1,12 @@
 // `gnt-ha readmit --bring-back --remove-old-volumes`, with mirrors. The data on the disks is checked.
 
 import assert from 'node:assert/strict';
-import { BEHIND_TAG, findBehindTags } from '../../../src/instances/rules/mirror.ts';
 import { MIRROR_WAIT } from '../../../src/repair/tags.ts';
 import { readFromDisk, writeToDisk } from '../disks.ts';
 import { addInstances, instances, masterOf } from '../instances.ts';
 import { NotYet } from '../lab.ts';
 import { runsOn } from '../running.ts';
+import { waitForAhead } from '../storage/records.ts';
 import { bootAndWait, drillsOn } from './drill-lab.ts';
 
 const { drill } = drillsOn({ hosts: 3, blockStorage: true, snippet: 'setup', hasScenarios: false });
@@ -46,15 +46,10 @@ drill(
     const db = (await instances(lab, master)).get('db');
     assert.deepEqual([db?.host, db?.secondary, runsOn(lab, 'db')], [home, secondary, [home]]);
     assert.deepEqual(
-      db?.tags.filter((tag) => tag.startsWith('ocf:') && !tag.startsWith(BEHIND_TAG)),
+      db?.tags.filter((tag) => tag.startsWith('ocf:')),
       [],
     );
-    // A migration disconnects the mirror for a moment. If a pass sees that, its mark goes when no job is left.
-    const isUnmarked = async (): Promise<true | NotYet> => {
-      const marks = findBehindTags((await instances(lab, master)).get('db')?.tags ?? []);
-      return marks.length === 0 || new NotYet(marks.join(' '));
-    };
-    await lab.waitFor('db without the mark of an old copy', isUnmarked, 90_000, 2_000);
+    await waitForAhead(lab, []);
     for (const host of [home, secondary]) assert.equal(readFromDisk(lab, host, 'db'), 'later write');
     return { fenced: [home], offlined: [home] };
   },

@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { readBehindSince } from '../../../src/instances/rules/mirror.ts';
 import { configureBySetup } from '../configure.ts';
 import {
   addGuests,
@@ -16,7 +15,7 @@ import {
 } from '../guests/guests.ts';
 import { instances, masterOf } from '../instances.ts';
 import { closeLab, type Lab } from '../lab.ts';
-import { cutMirrors, healMirrors, waitForDrbd } from '../storage/storage.ts';
+import { waitForDrbd } from '../storage/storage.ts';
 import { bootAndWait, openOwnLab, setOnline } from './drill-lab.ts';
 import {
   assertNeverRestarted,
@@ -84,26 +83,6 @@ drill('an old primary node returns as the secondary node, and starts nothing', a
   await setOnline(lab, master, primary);
   assert.deepEqual(await qemuStates(lab, 'db'), { [secondary]: 'running' });
 });
-
-drill(
-  'a guest does not fail over to an old copy, and goes on when its primary node is back',
-  async (scene) => {
-    const { client, master, primary, secondary } = scene;
-    await cutMirrors(lab, secondary);
-    const isMarked = async () => readBehindSince((await instances(lab)).get('db')?.tags ?? []) !== undefined;
-    await lab.waitFor('the tag of a mirror that is behind', isMarked, 60_000, 1_000);
-    await client.waitUntilHeard('db', { on: primary });
-    await lab.kill(primary);
-    await healMirrors(lab, secondary);
-    await waitForStatus(lab, /GNH434 .*has no write since .*--accept-old-copy/);
-    assert.deepEqual(await qemuStates(lab, 'db'), {});
-    const { lost = 0 } = client.verdictOnCopy(secondary, 'db').guests.get('db') ?? {};
-    assert.ok(lost > 0, 'a failover would have lost records');
-    await bootAndWait(lab, primary);
-    await setOnline(lab, master, primary);
-    await client.waitUntilHeard('db', { on: primary });
-  },
-);
 
 drill('a mirror that a dead migration has left with two primary ends is cleaned up', async (scene) => {
   const { client, master, primary, secondary } = scene;

@@ -35,6 +35,8 @@ export interface GuestScene extends Hosts {
 
 interface GuestOptions {
   readonly hasSlowMigrations: boolean;
+  /** Default: 3. With two, `third` is empty. */
+  readonly hosts?: number;
   /** For guests on DRBD. */
   readonly blockStorage?: boolean;
   /** False: cron runs no ganeti-watcher. */
@@ -47,7 +49,7 @@ interface GuestDrills {
 
 /** Like `drillsOn`, in a cluster that the README's `gnt-ha setup` has made. The checker replaces the scenario. */
 export function guestDrillsOn({ hasSlowMigrations, ...options }: GuestOptions): GuestDrills {
-  const drills = drillsOn({ ...options, hosts: 3, realGuests: true, snippet: 'setup', hasScenarios: false });
+  const drills = drillsOn({ hosts: 3, ...options, realGuests: true, snippet: 'setup', hasScenarios: false });
   return {
     drill: (title, placement, steps) =>
       drills.drill(title, async (scene) => {

@@ -1,24 +1,24 @@
 // A DRBD mirror falls behind. It is reconnected as soon as possible, and no instance starts on the old copy.
 
 import assert from 'node:assert/strict';
-import { BEHIND_TAG } from '../../../src/instances/rules/mirror.ts';
 import { readFromDisk, writeToDisk } from '../disks.ts';
 import { addInstances, instances, masterOf } from '../instances.ts';
-import { type Lab, NotYet } from '../lab.ts';
+import type { Lab } from '../lab.ts';
 import { runsOn } from '../running.ts';
+import { waitForAhead } from '../storage/records.ts';
 import { bootAndWait, bringBack, drillsOn } from './drill-lab.ts';
 import { waitForStatus } from './guest-drills.ts';
 
 const { drill } = drillsOn({ hosts: 3, blockStorage: true, snippet: 'setup', hasScenarios: false });
 
 drill(
-  'a mirror is marked while its node is off, and is reconnected when the node is back',
+  'a mirror is recorded as outdated while its node is off, and is reconnected when the node is back',
   async ({ lab }) => {
     const { primary, secondary } = await hostsOf(lab);
     await addInstances(lab, [{ name: 'db', template: 'drbd', host: primary, secondary }]);
     await fallBehind(lab, 'first write');
     await bootAndWait(lab, secondary);
-    await waitForMark(lab, false);
+    await waitForAhead(lab, []);
     assert.equal(readFromDisk(lab, secondary, 'db'), 'first write');
     return undefined;
   },
@@ -28,7 +28,7 @@ drill('an instance waits for its primary node, and does not fail over to an old 
   const { primary, secondary } = await hostsOf(lab);
   await losePrimaryWithOldCopy(lab, 'second write');
   await bringBack(lab, primary);
-  await waitForMark(lab, false);
+  await waitForAhead(lab, []);
   assert.deepEqual(runsOn(lab, 'db'), [primary]);
   for (const host of [primary, secondary]) assert.equal(readFromDisk(lab, host, 'db'), 'second write');
   return { fenced: [primary], offlined: [primary] };
@@ -40,6 +40,9 @@ drill('an instance fails over to an old copy when an administrator accepts that'
   await lab.exec(master, ['gnt-ha', 'repair', '--accept-old-copy', 'db'], { timeoutMs: 90_000 });
   await lab.waitFor(`db on ${secondary}`, () => runsOn(lab, 'db').includes(secondary), 60_000);
   assert.equal(readFromDisk(lab, secondary, 'db'), 'second write');
+  const isTold = async () =>
+    /writes since .* were given up/.test((await lab.exec(master, ['gnt-ha', 'report'])).stdout);
+  await lab.waitFor('the loss in the report', isTold, 60_000, 2_000);
   return { fenced: [primary], offlined: [primary], offlineNow: [primary] };
 });
 
@@ -54,7 +57,7 @@ async function fallBehind(lab: Lab, data: string): Promise<void> {
   const { primary, secondary } = await hostsOf(lab);
   await lab.shutdown(secondary);
   await writeToDisk(lab, primary, 'db', data);
-  await waitForMark(lab, true);
+  await waitForAhead(lab, [primary]);
 }
 
 async function losePrimaryWithOldCopy(lab: Lab, data: string): Promise<void> {
@@ -65,21 +68,7 @@ async function losePrimaryWithOldCopy(lab: Lab, data: string): Promise<void> {
   await bootAndWait(lab, secondary);
   await lab.kill(primary);
   await lab.exec(master, ['gnt-ha', 'resume', '--all']);
-  await waitForStatus(lab, /GNH434 .*has no write since .*--accept-old-copy/);
+  await waitForStatus(lab, /GNH434 .*lacks the writes since .*--accept-old-copy/);
   assert.deepEqual(runsOn(lab, 'db'), []);
   assert.equal((await instances(lab)).get('db')?.host, primary);
-}
-
-async function waitForMark(lab: Lab, isWanted: boolean): Promise<void> {
-  const master = await masterOf(lab);
-  const ask = async (): Promise<true | NotYet> => {
-    const tags = (await instances(lab, master)).get('db')?.tags ?? [];
-    return tags.some((tag) => tag.startsWith(BEHIND_TAG)) === isWanted || new NotYet(tags.join(' '));
-  };
-  await lab.waitFor(
-    `db ${isWanted ? 'with' : 'without'} the tag of a mirror that is behind`,
-    ask,
-    90_000,
-    1_000,
-  );
 }

@@ -1,10 +1,10 @@
 // Nodes die while real DRBD copies a mirror, or come back before a new one is made. The guests write all the time.
 
 import assert from 'node:assert/strict';
-import { findBehindTags } from '../../../src/instances/rules/mirror.ts';
 import { instances } from '../instances.ts';
 import type { Lab } from '../lab.ts';
 import { fullName } from '../network.ts';
+import { waitForAhead } from '../storage/records.ts';
 import { changeResyncRate, setResyncRate, waitForDrbd } from '../storage/storage.ts';
 import { firstEvent, readTimeline } from '../timeline.ts';
 import { assertTwoCopies } from './copies.ts';
@@ -28,12 +28,6 @@ drill(
     await lab.exec(master, ['gnt-instance', 'add-tags', 'db', 'ocf:repair:prefer-availability']);
     await beginSlowMirror(scene, master);
     await waitForStatus(lab, /^db\S* .* not protected: its (new )?mirror/m);
-    const isMarkOfNewCopy = ({ text = '' }) => text.startsWith(`its copy on ${fullName(master)} is behind`);
-    assert.deepEqual(
-      loggedSince(lab, mark).filter(isMarkOfNewCopy),
-      [],
-      'no tag waits to call the new copy old',
-    );
     await lab.kill(third);
     await client.waitUntilHeard('web');
     const status = await waitForStatus(lab, /GNH434 .*its copy on \S+ is incomplete/);
@@ -91,7 +85,8 @@ drill(
     await lab.exec(master, ['gnt-ha', 'readmit', '--bring-back', third], { timeoutMs: 180_000 });
     await assertTwoCopies(scene, 'db');
     const db = (await instances(lab, master)).get('db');
-    assert.deepEqual([db?.host, db?.secondary, findBehindTags(db?.tags ?? [])], [third, second, []]);
+    assert.deepEqual([db?.host, db?.secondary], [third, second]);
+    await waitForAhead(lab, []);
     assert.deepEqual(listSteps(lab, mark), ['failover']);
     return { fenced: [third], offlined: [third] };
   },

@@ -1,0 +1,82 @@
+// The primary node of a mirror dies at different moments. A person is needed only if it has written alone.
+
+import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { instances } from '../instances.ts';
+import { readRecords, waitForAhead } from '../storage/records.ts';
+import { cutMirrors, waitForDrbd } from '../storage/storage.ts';
+import {
+  assertWaitsForPrimary,
+  drbdDrillsOn,
+  type MirrorScene,
+  runOnMaster,
+  waitUntilWritesAlone,
+} from './drbd-drills.ts';
+import { bringBack } from './drill-lab.ts';
+
+const drill = drbdDrillsOn();
+
+const PLACES = [
+  ['its primary node', ['third', 'second']],
+  ['the master, which is its primary node,', ['master', 'second']],
+] as const;
+
+for (const [victim, nodes] of PLACES) {
+  for (const seconds of [1, 10, 25]) {
+    const steps = async (scene: MirrorScene) => {
+      const { lab, client, primary, secondary } = scene;
+      await cutMirrors(lab, primary);
+      // DRBD gives up its peer after 11 to 21 s. So only the last case is sure to have written alone.
+      await Promise.all([sleep(seconds * 1_000), seconds > 21 && waitUntilWritesAlone(scene)]);
+      await lab.kill(primary);
+      await lab.waitFor('a master', () => lab.ganetiMaster(), 90_000);
+      const { ahead } = await readRecords(lab);
+      if (ahead.some(({ node }) => node.startsWith(`${primary}.`))) {
+        assert.ok(seconds > 1, 'DRBD has given up its peer within a second');
+        await assertWaitsForPrimary(scene, /lacks the writes since \d/);
+      } else {
+        await client.waitUntilHeard('db', { on: secondary });
+        await bringBack(lab, primary);
+      }
+      await waitForAhead(lab, []);
+      return { fenced: [primary], offlined: [primary] };
+    };
+    drill(`a mirror is cut, and ${victim} dies ${seconds} s later`, steps, nodes);
+  }
+}
+
+drill('after a cold start without its primary node, a guest fails over by itself', async (scene) => {
+  const { lab, client, primary, secondary } = scene;
+  await Promise.all(lab.hosts.map((host) => lab.kill(host)));
+  await Promise.all(lab.hosts.filter((host) => host !== primary).map((host) => lab.boot(host)));
+  await client.waitUntilHeard('db', { on: secondary, timeoutMs: 300_000 });
+  await bringBack(lab, primary);
+  return { fenced: [primary], offlined: [primary] };
+});
+
+drill('a guest with two disks fails over, unless one of them was written alone', async (scene) => {
+  const { lab, client, primary, secondary } = scene;
+  await runOnMaster(lab, 'gnt-instance', 'shutdown', '--timeout=0', 'db');
+  await runOnMaster(lab, 'gnt-instance', 'modify', '--disk', 'add:size=32M', 'db');
+  await runOnMaster(lab, 'gnt-instance', 'startup', 'db');
+  await Promise.all([client.waitUntilHeard('db'), waitForAhead(lab, [])]);
+  await lab.kill(primary);
+  await client.waitUntilHeard('db', { on: secondary });
+  await bringBack(lab, primary);
+  await waitForAhead(lab, []);
+  assert.equal((await instances(lab)).get('db')?.host, secondary);
+  // The pause keeps the first disk from being connected again. The second one stays in sync.
+  await runOnMaster(lab, 'gnt-ha', 'pause', '--for', '10m');
+  const { stdout } = await lab.exec(primary, ['drbdsetup', 'show', 'all']);
+  const first = stdout.split(/^(?=resource )/m).find((resource) => resource.includes('.disk0_data')) ?? '';
+  const [remote, local] = [...first.matchAll(/address\s+(\w+) (\S+);/g)].map(
+    ([, family, at]) => `${family}:${at}`,
+  );
+  await lab.exec(primary, ['drbdsetup', 'disconnect', local ?? '', remote ?? '', '--force']);
+  const swapped = { ...scene, primary: secondary, secondary: primary };
+  await Promise.all([waitUntilWritesAlone(swapped), waitForDrbd(lab, secondary, /cs:Connected/)]);
+  await lab.kill(secondary);
+  await runOnMaster(lab, 'gnt-ha', 'resume', '--all');
+  await assertWaitsForPrimary(swapped, /lacks the writes since \d/);
+  return { fenced: [primary, secondary], offlined: [primary, secondary] };
+});

@@ -1,0 +1,80 @@
+// What the drills of DRBD's fence-peer handler share. Each has the guest db, and ends with all records on both copies.
+
+import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { qemuStates } from '../guests/guests.ts';
+import { masterOf } from '../instances.ts';
+import { type Lab, NotYet } from '../lab.ts';
+import { waitForAhead, waitForGuards } from '../storage/records.ts';
+import { waitForDrbd } from '../storage/storage.ts';
+import { assertTwoCopies } from './copies.ts';
+import { bringBack, type Scene } from './drill-lab.ts';
+import { type GuestScene, guestDrillsOn, type Hosts, waitForStatus } from './guest-drills.ts';
+import type { Expected } from './invariants.ts';
+
+export type MirrorScene = Scene & GuestScene & { readonly primary: string; readonly secondary: string };
+
+type Steps = (scene: MirrorScene) => Promise<Expected>;
+
+/** Returns the function that defines a drill. `nodes`: where db is, by default on the two hosts that are not master. */
+export function drbdDrillsOn(
+  options: { readonly hosts?: number; readonly hasSlowMigrations?: boolean } = {},
+) {
+  const { drill } = guestDrillsOn({ hasSlowMigrations: false, ...options, blockStorage: true });
+  return (
+    title: string,
+    steps: Steps,
+    nodes: readonly [keyof Hosts, keyof Hosts] = ['third', 'second'],
+  ): void =>
+    drill(title, { db: nodes }, async (scene) => {
+      await Promise.all([waitForGuards(scene.lab), waitForAhead(scene.lab, [])]);
+      const expected = await steps({ ...scene, primary: scene[nodes[0]], secondary: scene[nodes[1]] });
+      await assertTwoCopies(scene, 'db');
+      return expected;
+    });
+}
+
+export const SUSPENDED = /cs:\w+ ro:Primary\/Unknown ds:\S+ . s/;
+
+const WRITES_ALONE = /cs:\w+ ro:Primary\/Unknown ds:\S+ . r/;
+
+/** Waits until DRBD has given up its peer, and the guest is heard after that. */
+export async function waitUntilWritesAlone({ lab, client, primary }: MirrorScene): Promise<void> {
+  await waitForDrbd(lab, primary, WRITES_ALONE, 120_000);
+  await client.waitUntilHeard('db', { on: primary });
+}
+
+/** Waits until the I/O of db is suspended, and checks that its client then hears nothing new. */
+export async function assertSuspended({ lab, client, primary }: MirrorScene): Promise<void> {
+  await waitForDrbd(lab, primary, SUSPENDED);
+  const count = (): number | undefined => client.verdict().guests.get('db')?.acknowledged;
+  const before = count();
+  await sleep(3_000);
+  assert.equal(count(), before, 'acknowledged records');
+  await waitForDrbd(lab, primary, SUSPENDED, 5_000);
+}
+
+/** The primary node is dead, and has written alone. Checks that db waits for a person, then brings that node back. */
+export async function assertWaitsForPrimary(scene: MirrorScene, reason: RegExp): Promise<void> {
+  const { lab, client, primary, secondary } = scene;
+  await lab.waitFor('a master', () => lab.ganetiMaster(), 90_000);
+  assert.match(await waitForStatus(lab, /GNH434 .*--accept-old-copy/, 180_000), reason);
+  assert.deepEqual(await qemuStates(lab, 'db'), {});
+  const { lost = 0 } = client.verdictOnCopy(secondary, 'db').guests.get('db') ?? {};
+  assert.ok(lost > 0, 'a failover would have lost records');
+  await bringBack(lab, primary);
+  await client.waitUntilHeard('db', { on: primary });
+}
+
+export async function runOnMaster(lab: Lab, ...words: readonly string[]): Promise<string> {
+  return (await lab.exec(await masterOf(lab), words, { timeoutMs: 180_000 })).stdout;
+}
+
+/** Waits until `gnt-ha status` on this host shows the pattern. It needs no master. */
+export async function waitForLocalStatus(lab: Lab, host: string, wanted: RegExp): Promise<void> {
+  const ask = async (): Promise<true | NotYet> => {
+    const { stdout } = await lab.exec(host, ['gnt-ha', 'status'], { check: false });
+    return wanted.test(stdout) || new NotYet(stdout);
+  };
+  await lab.waitFor(`${wanted} in gnt-ha status on ${host}`, ask, 90_000, 1_000);
+}

@@ -1,0 +1,120 @@
+// Each way in which DRBD's handler could keep a guest suspended although nobody needs that.
+
+import { DRBD_HELPER } from '../../../src/env/paths.ts';
+import { PREFER_AVAILABILITY } from '../../../src/repair/tags.ts';
+import { waitForTransfer } from '../guests/guests.ts';
+import type { Lab } from '../lab.ts';
+import { cutCorosync, healCorosync } from '../links.ts';
+import { readRecords, waitForAhead } from '../storage/records.ts';
+import { cutMirrors, healMirrors, waitForDrbd } from '../storage/storage.ts';
+import {
+  assertSuspended,
+  drbdDrillsOn,
+  type MirrorScene,
+  runOnMaster,
+  waitForLocalStatus,
+  waitUntilWritesAlone,
+} from './drbd-drills.ts';
+import { waitUntilHealthy } from './drill-lab.ts';
+import { assertNeverRestarted, migrateByHand } from './guest-drills.ts';
+
+const drill = drbdDrillsOn({ hasSlowMigrations: true });
+
+/** Cuts the mirror, checks that the guest writes on, and heals the mirror. */
+async function assertWritesOn(scene: MirrorScene): Promise<void> {
+  await cutMirrors(scene.lab, scene.primary);
+  await waitUntilWritesAlone(scene);
+  await healMirrors(scene.lab, scene.primary);
+  assertNeverRestarted(scene.client, 'db');
+}
+
+/** No host has quorum meanwhile, so none is fenced. */
+async function withoutQuorum(lab: Lab, steps: () => Promise<void>): Promise<void> {
+  await Promise.all(lab.hosts.map((host) => cutCorosync(lab, host)));
+  await steps();
+  await Promise.all(lab.hosts.map((host) => healCorosync(lab, host)));
+  await waitUntilHealthy(lab, 180_000);
+}
+
+drill('with quorum a guest writes on, and its record ends with the resync', async (scene) => {
+  const { lab, primary, secondary } = scene;
+  await cutMirrors(lab, primary);
+  await waitUntilWritesAlone(scene);
+  await waitForAhead(lab, [primary], secondary);
+  await healMirrors(lab, primary);
+  await waitForAhead(lab, []);
+  return {};
+});
+
+drill('without quorum a guest waits, says why, and goes on when the quorum is back', async (scene) => {
+  const { lab, client, primary } = scene;
+  await withoutQuorum(lab, async () => {
+    await cutMirrors(lab, primary);
+    await assertSuspended(scene);
+    await waitForLocalStatus(lab, primary, /GNH438 .*no quorum.* drbdsetup resume-io \d/);
+  });
+  await waitUntilWritesAlone(scene);
+  await waitForAhead(lab, [primary]);
+  await healMirrors(lab, primary);
+  assertNeverRestarted(client, 'db');
+  return {};
+});
+
+drill('a guest that prefers availability writes on without quorum', async (scene) => {
+  const { lab } = scene;
+  const countExempt = async () => (await readRecords(lab)).exempt.length;
+  await runOnMaster(lab, 'gnt-instance', 'add-tags', 'db', PREFER_AVAILABILITY);
+  await lab.waitFor('the exemption of db', async () => (await countExempt()) === 1, 60_000);
+  await withoutQuorum(lab, () => assertWritesOn(scene));
+  await runOnMaster(lab, 'gnt-instance', 'remove-tags', 'db', PREFER_AVAILABILITY);
+  await lab.waitFor('the end of that exemption', async () => (await countExempt()) === 0, 90_000);
+  return {};
+});
+
+drill('a guest writes on while Pacemaker is stopped on one node after the other', async (scene) => {
+  const { lab, master, primary, secondary } = scene;
+  for (const host of [secondary, master, primary])
+    await lab.exec(host, ['systemctl', 'stop', 'pacemaker', 'corosync'], { timeoutMs: 120_000 });
+  await assertWritesOn(scene);
+  await Promise.all(lab.hosts.map((host) => lab.exec(host, ['systemctl', 'start', 'pacemaker'])));
+  await waitUntilHealthy(lab, 180_000);
+  return {};
+});
+
+drill('the monitor resumes a device for which the kernel has called another helper', async (scene) => {
+  const { lab, primary } = scene;
+  const parameter = '/sys/module/drbd/parameters/usermode_helper';
+  await cutMirrors(lab, primary);
+  await lab.exec(
+    primary,
+    `until grep -q Unknown /proc/drbd; do printf /bin/true >${parameter}; sleep 0.2; done`,
+  );
+  await waitUntilWritesAlone(scene);
+  await waitForAhead(lab, [primary]);
+  const isRestored = async () => (await lab.exec(primary, ['cat', parameter])).stdout.trim() === DRBD_HELPER;
+  await lab.waitFor('our helper in the kernel', isRestored, 60_000);
+  await healMirrors(lab, primary);
+  return {};
+});
+
+drill('a mirror is cut during a live migration, and the guest writes on', async (scene) => {
+  const { lab, client, master, primary, secondary } = scene;
+  await migrateByHand(lab, master, 'db');
+  await waitForTransfer(lab, primary);
+  // A real network carries both. The migration has the port 8102.
+  const drop =
+    'table inet lab_migration { chain input { type filter hook input priority -5; tcp dport 8102 drop; }; }';
+  await lab.exec(secondary, ['nft', drop]);
+  await cutMirrors(lab, secondary);
+  await waitUntilWritesAlone(scene);
+  await waitForAhead(lab, [primary]);
+  await lab.exec(primary, ['ss', '--kill', 'dport', '=', '8102'], { check: false });
+  await lab.exec(
+    secondary,
+    'pkill -KILL -F /run/ganeti/kvm-hypervisor/pid/db.*; nft delete table inet lab_migration',
+  );
+  await healMirrors(lab, secondary);
+  await waitForDrbd(lab, primary, /cs:Connected ro:Primary\/Secondary ds:UpToDate\/UpToDate/, 300_000);
+  assertNeverRestarted(client, 'db');
+  return {};
+});

@@ -1,0 +1,35 @@
+// What the cluster has recorded about DRBD, as a drill sees it in Pacemaker's CIB.
+
+import { type DrbdRecords, parseRecords } from '../../../src/drbd/rules/records.ts';
+import type { Lab } from '../cluster.ts';
+import { shortName } from '../network.ts';
+import { NotYet } from '../wait.ts';
+
+/** `host`: whose copy of the CIB is read. Default: the first host that is on and connected. */
+export async function readRecords(lab: Lab, host?: string): Promise<DrbdRecords> {
+  const query = ['cibadmin', '--query', '--scope', 'crm_config'];
+  const { stdout } = await lab.exec(host ?? (await lab.reachableHost()), query);
+  const pairs = [...stdout.matchAll(/<nvpair [^>]*>/g)].map(([tag]) =>
+    [/ name="(.*?)"/, / value="(.*?)"/].map((pattern) => pattern.exec(tag)?.[1] ?? ''),
+  );
+  return parseRecords(Object.fromEntries(pairs));
+}
+
+/** Waits until exactly these hosts are recorded as having writes that their peers lack. */
+export async function waitForAhead(lab: Lab, hosts: readonly string[], askedHost?: string): Promise<void> {
+  const ask = async (): Promise<true | NotYet> => {
+    const { ahead } = await readRecords(lab, askedHost);
+    const found = [...new Set(ahead.map(({ node }) => shortName(node)))].sort().join(' ');
+    return found === hosts.toSorted().join(' ') || new NotYet(`records of [${found}]`);
+  };
+  await lab.waitFor(`the records of [${hosts.join(' ')}]`, ask, 90_000, 500);
+}
+
+/** Waits until each host has promised to write alone only after a record, as after a boot or a pause. */
+export async function waitForGuards(lab: Lab): Promise<void> {
+  const ask = async (): Promise<true | NotYet> => {
+    const guarded = [...(await readRecords(lab)).guards].filter(([, guard]) => guard === 'guarded');
+    return guarded.length === lab.hosts.length || new NotYet(guarded.map(([node]) => node).join(' '));
+  };
+  await lab.waitFor('the promises of all hosts', ask, 90_000, 500);
+}
