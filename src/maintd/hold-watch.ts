@@ -1,6 +1,7 @@
-// Marks a node offline as soon as a fencing has succeeded that was held back before.
+// Marks a node offline as soon as a fencing has succeeded whose notification one of our own records has cost.
 
 import { observeForAgent } from '../cluster/observe.ts';
+import { nodesWithState } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
 import { stackOf } from '../env/format.ts';
 import { resolveName } from '../ganeti/names.ts';
@@ -8,22 +9,30 @@ import { readSsconf } from '../ganeti/ssconf.ts';
 import { runMasterPass } from '../nodes/pass.ts';
 import type { Parameters } from '../ocf/call.ts';
 import { readSimulations } from '../ocf/simulation.ts';
+import { CIB_FILE } from '../pacemaker/cib.ts';
 import { DEVICE_MS, readStoredHolds } from '../pacemaker/holds.ts';
 import { cibIdentity } from '../pacemaker/membership.ts';
 import { isNodeStarted } from '../state/run-state.ts';
 
 const INTERVAL_MS = 1_000;
 
+const DRBD_RECORD = /<nvpair [^>]*"ganeti-ha-drbd-[^>]*>/g;
+
 /**
  * The record of a hold changes Pacemaker's configuration. Pacemaker then drops the rest of its plan, and with it the
  * notification of the agents. So the daemon runs their pass while the fence device works.
  * Scenario: `a-node-that-still-answers-gets-a-limited-time-to-return`.
+ *
+ * The record of a DRBD primary that has lost its peer does the same, and DRBD's timeout often ends during the fencing.
+ * Scenario: `a-record-during-a-fencing-delays-no-failover`.
  */
 export class HoldWatch {
   readonly #env: Env;
   #cib: string | undefined;
   #holds: ReturnType<typeof readStoredHolds> = new Map();
-  /** Monotonic clock. */
+  #drbdRecords: string | undefined;
+  /** Until then a fencing may end whose notification was lost to a record about DRBD. Monotonic clock, as the next one. */
+  #watchedUntilMs = 0;
   #dueMs = 0;
 
   constructor(env: Env) {
@@ -33,16 +42,17 @@ export class HoldWatch {
   /** Does not wait. `parameters`: those of `ganeti-node`. */
   passIfDue(parameters: Parameters): void {
     const env = this.#env;
-    const cib = cibIdentity(env);
-    if (cib !== this.#cib) [this.#cib, this.#holds] = [cib, readStoredHolds(env)];
+    this.#followCib();
+    const isWatched = env.clock.monotonic() < this.#watchedUntilMs;
     const released = [...this.#holds].flatMap(([node, hold]) =>
       hold?.state === 'over' && Math.abs(env.clock.now() - hold.writtenMs) <= DEVICE_MS ? [node] : [],
     );
-    if (released.length === 0 || env.clock.monotonic() < this.#dueMs || !isNodeStarted(env)) return;
+    if ((released.length === 0 && !isWatched) || env.clock.monotonic() < this.#dueMs || !isNodeStarted(env))
+      return;
     const read = readSsconf(env.files);
     if (read.kind !== 'ok') return;
     const { ssconf } = read;
-    if (released.every((node) => resolveName(node, ssconf.offlineNodes) !== undefined)) return;
+    if (!isWatched && released.every((node) => resolveName(node, ssconf.offlineNodes) !== undefined)) return;
     const context = { env, parameters, simulations: readSimulations(env, 'ganeti-node') };
     this.#dueMs = Number.POSITIVE_INFINITY;
     void runMasterPass(context, {
@@ -52,11 +62,25 @@ export class HoldWatch {
       lockWaitMs: 0,
       observe: () => observeForAgent(context, ssconf),
     })
+      .then(({ view }) => {
+        if (view !== undefined && nodesWithState(view, 'lost').size === 0) this.#watchedUntilMs = 0;
+      })
       .catch((error: unknown) =>
         env.log('error', `GNH011 the pass after a fencing failed: ${stackOf(error)}`),
       )
       .finally(() => {
         this.#dueMs = env.clock.monotonic() + INTERVAL_MS;
       });
+  }
+
+  #followCib(): void {
+    const env = this.#env;
+    const cib = cibIdentity(env);
+    if (cib === this.#cib) return;
+    [this.#cib, this.#holds] = [cib, readStoredHolds(env)];
+    const file = env.files.read(CIB_FILE);
+    const records = file.kind === 'text' ? (file.text.match(DRBD_RECORD) ?? []).join() : '';
+    if (records !== (this.#drbdRecords ?? records)) this.#watchedUntilMs = env.clock.monotonic() + DEVICE_MS;
+    this.#drbdRecords = records;
   }
 }
