@@ -80,7 +80,10 @@ function findCleanupDanger({ guests, instance: { primary } }: GateFacts): Danger
  * only then finds that DRBD refuses. Scenario: `the-gate-refuses-a-failover-to-an-outdated-copy`.
  */
 function findCopyDanger(facts: GateFacts): Danger | undefined {
-  const { operation, instance, mirror } = facts;
+  const { operation, instance, mirror, guests } = facts;
+  // Before a live migration Ganeti always checks the mirror, and `gnt-ha maintenance` tries again after that refusal.
+  // Scenario: `a-rehearsal-fences-a-node-and-repairs-nothing`.
+  if (operation === 'migrate' && guests.length > 0) return undefined;
   const bad = findBadCopy(facts, operation === 'start' ? instance.primary : instance.secondaries[0]);
   if (bad === undefined) return undefined;
   // A guest can start on such a copy if DRBD reaches the other one. Otherwise DRBD refuses, and nothing has changed.
