@@ -48,6 +48,21 @@ function shutdownOf([host = 'h1']: readonly string[], detail: number): string {
   return `${SECONDARY}\n+${5 + (detail % 60)}s power-on ${SECONDARY}\n+${detail % 30}s power-off ${PRIMARY}`;
 }
 
+/**
+ * A primary node loses its mirror, and mostly Corosync too, while its noded answers. A slow fence device or a pause may
+ * let it live for longer than DRBD's timeout.
+ */
+function mirrorFaultOf(_: readonly string[], detail: number): string {
+  const pick = (choices: readonly string[], digit: number): string =>
+    choices[Math.floor(detail / digit) % choices.length] ?? '';
+  const slow = `fencing-takes ${PRIMARY} ${20 + (detail % 60)}s`;
+  const before = pick([slow, slow, 'gnt-ha master pause --for 2m', 'instances'], 1);
+  const loss = pick(['kill-cluster', 'kill-cluster', 'power-off', 'cut', 'stop-cluster'], 4);
+  const gap = pick(['0', '0', '5', '12', '25'], 20);
+  const end = pick(['', `\n+${detail % 90}s cut-mirrors`], 100);
+  return `${PRIMARY}\n+0s ${before}\n+${gap}s ${loss} ${PRIMARY}${end}`;
+}
+
 /** Events for instances and their nodes, in addition to all events for hosts. */
 const OF_INSTANCES: readonly Kind[] = [
   { weight: 8, verb: 'drain', words: ([host = 'h1']) => host },
@@ -63,6 +78,7 @@ const OF_INSTANCES: readonly Kind[] = [
   { weight: 4, verb: 'migrate-instance', words: (_, detail) => instanceOf(detail) },
   { weight: 24, verb: 'when', words: faultInMigration },
   { weight: 8, verb: 'shutdown', words: shutdownOf },
+  { weight: 14, verb: 'cut-mirrors', words: mirrorFaultOf },
   { weight: 2, verb: 'transfers-take', words: (_, detail) => `${(detail % 90) + 1}s` },
   { weight: 5, verb: 'kill-guest', words: (_, detail) => instanceOf(detail) },
   { weight: 2, verb: 'user-shutdown', words: (_, detail) => instanceOf(detail) },

@@ -34,7 +34,8 @@ const CASES = FAILURES.flatMap((failure) =>
 );
 
 /** It runs on its primary node, has no other process, and has taken no damage. */
-const WELL = /^a1\S+ \w+ on (h\d)(?: h\d)?, up, runs on \1; data: (?!.*(?:DAMAGE|pending|mirror-behind))/m;
+const WELL =
+  /^a1\S+ \w+ on (h\d)(?: h\d)?, up, runs on \1; data: (?!.*(?:DAMAGE|pending|behind|incomplete))/m;
 
 for (const template of ['sharedfile', 'drbd']) {
   describe(`a guest with ${template} disks runs once, with all its writes, after`, () => {

@@ -5,7 +5,6 @@ import { it } from 'node:test';
 import fc from 'fast-check';
 import { OBSERVE_ONLY } from '../../src/cluster/rules/observe-only.ts';
 import type { Command, Env, HttpsPost } from '../../src/env/env.ts';
-import { BEHIND_TAG } from '../../src/instances/rules/mirror.ts';
 import { AUTOREPAIR_PREFIX } from '../../src/repair/tags.ts';
 import { runScenario } from '../simulator/scenario/scenario.ts';
 import { SUBJECTS } from './campaign.ts';
@@ -16,22 +15,20 @@ const PROGRAMS =
   /^(crm_(mon|node|simulate|attribute|resource)|crmadmin|cibadmin|attrd_updater|corosync-\w+|ganeti-maintd|hail|getent|pidof|hostname|fence_bmc)$/;
 
 const NODED_CALLS =
-  /^\/(version|master_node_name|node_verify|node_info|instance_list|blockdev_getmirrorstatus_multi|bridges_exist|get_file_info|hooks_runner)$/;
+  /^\/(version|master_node_name|node_verify|node_info|instance_list|bridges_exist|get_file_info|hooks_runner)$/;
 
 /** The hooks and variables that change something on a node. */
-const ACTING_HOOKS = /maintd-(repair|shun)|GANETI_MAINTD_(DEAD|EXPORT)/;
+const ACTING_HOOKS = /maintd-(repair|shun)|GANETI_MAINTD_(DEAD|EXPORT|ACCEPT)/;
 
-/** The old copies of mirrors, and the state of repairs in the tags that harep uses for it. */
-const RECORDS = [
-  BEHIND_TAG,
-  `${AUTOREPAIR_PREFIX}result:`,
-  `${AUTOREPAIR_PREFIX}pending:`,
-  'ocf:repair:start:',
-];
+/** The state of repairs in the tags that harep uses for it. */
+const RECORDS = [`${AUTOREPAIR_PREFIX}result:`, `${AUTOREPAIR_PREFIX}pending:`, 'ocf:repair:start:'];
 
 function isQuestion({ program, args }: Command): boolean {
   return (
-    PROGRAMS.test(program) || args[0] === '--version' || (program === 'stonith_admin' && args[0] === '--list')
+    PROGRAMS.test(program) ||
+    /^(drbdsetup show all|drbdmeta .* dstate)$/.test([program, ...args].join(' ')) ||
+    args[0] === '--version' ||
+    (program === 'stonith_admin' && args[0] === '--list')
   );
 }
 

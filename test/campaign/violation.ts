@@ -24,6 +24,7 @@ export interface Violation {
    * 14: no node is changed during a pause.
    * 15: each repair is done, and only once.
    * 16: without a fault no node loses its power, and each guest runs or stays stopped as people have asked.
+   *     DRBD's handler keeps no guest suspended whose node has quorum.
    */
   readonly invariant: number;
   readonly atMs: number;

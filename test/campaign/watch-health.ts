@@ -1,14 +1,17 @@
 // Invariant 10: an instance counts as healthy or repaired only if its guest runs, and its mirror is in sync.
 
 import { MAINTD_PID_FILE, REPAIR_STATE } from '../../src/env/paths.ts';
+import { CIB_FILE } from '../../src/pacemaker/cib.ts';
 import type { RepairState } from '../../src/state/repair-state.ts';
+import { volumeOf } from '../simulator/ganeti/config-file.ts';
 import type { RealInstance } from '../simulator/ganeti/instances.ts';
 import { isUnfinished } from '../simulator/ganeti/queue.ts';
+import { DATA_DIR } from '../simulator/ganeti/state.ts';
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
 import type { SimHost } from '../simulator/world/world.ts';
 import { watchEventLogs } from './event-lines.ts';
 import { isInMaintenance, isPaused } from './overrides-truth.ts';
-import { HEALTH, REPAIR, type Watched } from './violation.ts';
+import { HARM, HEALTH, REPAIR, type Watched } from './violation.ts';
 
 const SAMPLE_MS = 10_000;
 
@@ -94,8 +97,10 @@ function collectFindings(simCluster: SimCluster): readonly Finding[] {
     const findings: Finding[] = [];
     if (problem !== undefined && isAllWell)
       findings.push({ invariant: HEALTH, text: `${name} ${problem}, but the daemon reports no problem` });
-    if (isLagUnrecorded(simCluster, master, instance))
-      findings.push({ invariant: HEALTH, text: `the mirror of ${name} is behind, but has no tag` });
+    if (hasObsoleteRecord(simCluster, master, instance))
+      findings.push({ invariant: HEALTH, text: `the mirror of ${name} is in sync, but its record stays` });
+    if (isSuspendedWrongly(simCluster, instance))
+      findings.push({ invariant: HARM, text: `the I/O of ${name} stays suspended on a node with quorum` });
     if (isMigrationForgotten(simCluster, master, instance))
       findings.push({ invariant: REPAIR, text: `the interrupted migration of ${name} is not ended` });
     return findings;
@@ -134,13 +139,42 @@ function answers({ world, ganeti }: SimCluster, master: SimHost, node: string): 
   );
 }
 
-function isLagUnrecorded(simCluster: SimCluster, master: SimHost, instance: RealInstance): boolean {
-  const { entry } = instance;
-  return (
-    findProblem(simCluster, instance) === 'has no mirror in sync' &&
-    answers(simCluster, master, entry.primary_node) &&
-    !entry.tags.some((tag) => tag.startsWith(BEHIND_TAG))
+/** Whether our agent runs on this node, and can read and write what it needs. */
+function isAtWork({ world, pacemaker, faults }: SimCluster, node: string): boolean {
+  const { name = '', disk } = world.host(node) ?? {};
+  const hasSsconf = disk?.read(`${DATA_DIR}/ssconf_master_node`).kind === 'text';
+  const isDamaged = world.lines.some(({ text }) =>
+    new RegExp(`^> (corrupt|remove)-ssconf ${name} `).test(text),
   );
+  return (
+    hasSsconf &&
+    !isDamaged &&
+    pacemaker.cloneOn().includes(name) &&
+    pacemaker.hasQuorum(name) &&
+    !faults.hangingPacemaker.has(name) &&
+    !faults.hangingCibadmin.has(name)
+  );
+}
+
+function hasObsoleteRecord(
+  simCluster: SimCluster,
+  { disk }: SimHost,
+  { entry, isInSync }: RealInstance,
+): boolean {
+  const cib = disk.read(CIB_FILE);
+  return (
+    isInSync &&
+    [entry.primary_node, entry.secondary_node ?? ''].every((node) => isAtWork(simCluster, node)) &&
+    cib.kind === 'text' &&
+    cib.text.includes(`drbd-ahead-${volumeOf(entry.name)}-`)
+  );
+}
+
+/** The guest waits for its disk although no other copy has newer writes, and its node could store a record. */
+function isSuspendedWrongly(simCluster: SimCluster, { runsOn, suspendedOn, copies }: RealInstance): boolean {
+  const isNewest = (host: string): boolean =>
+    copies.some(({ on, copy }) => on === host && copy.state === 'good');
+  return suspendedOn.some((host) => runsOn.includes(host) && isNewest(host) && isAtWork(simCluster, host));
 }
 
 /** Whether a migration has left something that could be ended now. Every node answers, or is off and offline. */

@@ -1,10 +1,8 @@
 // Invariant 9: no acknowledged write is lost, and no guest runs twice. The simulated guests report such damage.
 
-import { BEHIND_TAG } from '../../src/instances/rules/mirror.ts';
 import { DAMAGE_TEXTS } from '../simulator/ganeti/guests.ts';
 import type { SimJob } from '../simulator/ganeti/state.ts';
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
-import { observeLuxid } from './observe-luxid.ts';
 import { type Watched, WRITES } from './violation.ts';
 
 const DAMAGE = /^(\S+): DAMAGE: (.*)$/;
@@ -13,27 +11,15 @@ const TRANSFER = /^(\S+): its transfer to \S+ begins$/;
 
 /** Returns the function that gets each log line. Damage that ganeti-ha could not prevent is no violation. */
 export function watchWrites({ simCluster, report }: Watched): (text: string) => void {
-  const { ganeti } = simCluster;
   /** By instance: the job that began its last transfer. */
   const senders = new Map<string, number | undefined>();
-  /** Instances whose mirror had its tag when their last move or start was submitted. */
-  const knownBehind = new Set<unknown>();
   /** After damage by somebody else, nothing can be said about an instance. */
   const spoiled = new Set<string>();
-  observeLuxid(simCluster, {
-    asked: (submitter, ops) => {
-      for (const { instance_name: name } of ops) {
-        const tags = ganeti.configOf(submitter.name)?.instances[String(name)]?.tags ?? [];
-        if (tags.some((tag) => tag.startsWith(BEHIND_TAG))) knownBehind.add(name);
-        else knownBehind.delete(name);
-      }
-    },
-  });
   const isExcused = (name: string, damage: string): boolean => {
     const job = findRunningJob(simCluster, name);
     if (isOfOthers(job) && !hasGate(simCluster)) return true;
-    // A lag that lasts and has no tag is a violation of invariant 10.
-    if (damage === DAMAGE_TEXTS['old-copy']) return !knownBehind.has(name);
+    if (damage === DAMAGE_TEXTS['old-copy'])
+      return hasConsent(simCluster, name) || isUnknowable(simCluster, name);
     // Ganeti's own abort, when it has lost contact at the very end of its transfer.
     return job !== undefined && job.id === senders.get(name);
   };
@@ -45,6 +31,37 @@ export function watchWrites({ simCluster, report }: Watched): (text: string) => 
     if (isExcused(name, damage)) spoiled.add(name);
     else report(WRITES, `${name}: ${damage}`);
   };
+}
+
+/** ganeti-ha itself does not decide whether there was a consent: the tag or the command must be there. */
+function hasConsent({ world, ganeti }: SimCluster, name: string): boolean {
+  const { instances, cluster } = ganeti.newestConfig();
+  const [short] = name.split('.');
+  return (
+    [...cluster.tags, ...(instances[name]?.tags ?? [])].includes('ocf:repair:prefer-availability') ||
+    world.lines.some(
+      ({ text }) => text.startsWith('> gnt-ha ') && text.includes(`--accept-old-copy ${short}`),
+    )
+  );
+}
+
+/** A secondary end believes in its connection for at most this long after its peer has begun to write alone. */
+const UNNOTICED_MS = 21_000;
+
+/**
+ * Where a node has promised nothing, its secondary is the only witness. It cannot know of writes that were made alone
+ * just before the death of that node.
+ */
+function isUnknowable({ world, ganeti }: SimCluster, name: string): boolean {
+  const { copies = [] } = ganeti.instances().find(({ entry }) => entry.name === name) ?? {};
+  const writer = world.host(copies.find(({ copy }) => copy.state === 'good')?.on ?? '');
+  const alone = world.lines.findLast(({ text }) => text === `${name}: the copy here falls behind`);
+  const death = world.lines.findLast(({ text }) => text === `${name} dies with its host`);
+  if (writer === undefined || alone === undefined || death === undefined) return false;
+  const promise = world.lines.findLast(
+    ({ ms, text }) => ms <= alone.ms && text.startsWith(`cib: drbd-guard-${writer.ganetiName}`),
+  );
+  return promise?.text.endsWith(': guarded') !== true && death.ms - alone.ms <= UNNOTICED_MS;
 }
 
 /** Whether it is the command of an administrator, or of ganeti-watcher. */

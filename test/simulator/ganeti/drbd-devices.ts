@@ -73,7 +73,8 @@ export function settleConnections(ganeti: Ganeti, name: string): void {
   for (const end of ends) {
     const host = findPeerHost(ganeti, end);
     const peer = host && findEnd(host, name);
-    if (peer && [end, peer].every(isConnecting) && canReach(ganeti, end.on, peer.on)) connect(ganeti, end, peer);
+    if (peer && [end, peer].every(isConnecting) && canReach(ganeti, end.on, peer.on))
+      connect(ganeti, end, peer);
   }
 }
 
@@ -116,7 +117,9 @@ function findRefusal(ends: readonly End[]): string | undefined {
   if (open.length === 1) return 'only one end allows two primaries';
   if (primaries.length === 2 && open.length === 0) return 'both ends are primary';
   const isPrimaryOld = primaries.some((end) => stateOf(end) === 'behind');
-  return isPrimaryOld && ends.some((end) => stateOf(end) === 'good') ? 'the primary copy is older' : undefined;
+  return isPrimaryOld && ends.some((end) => stateOf(end) === 'good')
+    ? 'the primary copy is older'
+    : undefined;
 }
 
 function connect(ganeti: Ganeti, first: End, second: End): void {
@@ -168,6 +171,20 @@ export function resumeIo({ world }: Ganeti, { on, name, device }: End): void {
   device.isSuspended = false;
 }
 
+/** Returns whether DRBD promotes this end, or that it has to ask its handler (drbd_nl.c, drbd_set_role). */
+function checkPromotion(ganeti: Ganeti, end: End): boolean | 'ask' {
+  const { on, name, device } = end;
+  if (device.role === 'Primary') return true;
+  if (device.link?.peerRole === 'Primary' && !device.allowsTwoPrimaries) return false;
+  const disk = readDiskState(on, name);
+  // An end that is being synchronised reads from its peer.
+  if (findLivePeer(ganeti, end)) return [disk, device.link?.peerDisk].includes('UpToDate');
+  // Before a promotion DRBD pings its peer, and so it notices a dead one.
+  loseConnection(ganeti, end);
+  if (disk !== 'UpToDate' && disk !== 'Consistent') return false;
+  return !device.hasPolicy || on.peerOutdated.has(name) || 'ask';
+}
+
 /** `drbdsetup primary`. `done` is called at once, unless DRBD has to ask its handler. It is not called if the host dies. */
 export function promote(ganeti: Ganeti, end: End, done: (isPromoted: boolean) => void): void {
   const { on, name, device } = end;
@@ -178,20 +195,14 @@ export function promote(ganeti: Ganeti, end: End, done: (isPromoted: boolean) =>
     ganeti.settleMirrors();
     done(isPromoted);
   };
-  if (device.role === 'Primary') return done(true);
-  if (device.link?.peerRole === 'Primary' && !device.allowsTwoPrimaries) return finish(false);
-  const disk = readDiskState(on, name);
-  // An end that is being synchronised reads from its peer.
-  if (findLivePeer(ganeti, end)) return finish([disk, device.link?.peerDisk].includes('UpToDate'));
-  // Before a promotion DRBD pings its peer, and so it notices a dead one.
-  loseConnection(ganeti, end);
-  if (disk !== 'UpToDate' && disk !== 'Consistent') return finish(false);
-  if (!device.hasPolicy || on.peerOutdated.has(name)) return finish(true);
-  device.isPromoting = true;
-  callFencePeer(ganeti, on, name, (isAllowed) => {
-    if (isAllowed) on.peerOutdated.add(name);
-    finish(isAllowed);
-  });
+  const answer = checkPromotion(ganeti, end);
+  device.isPromoting = answer === 'ask';
+  if (answer !== 'ask') finish(answer);
+  else
+    callFencePeer(ganeti, on, name, (isAllowed) => {
+      if (isAllowed) on.peerOutdated.add(name);
+      finish(isAllowed);
+    });
 }
 
 /**

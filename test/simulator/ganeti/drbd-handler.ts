@@ -31,7 +31,10 @@ export function callFencePeer(
   name: string,
   done: (isAllowed: boolean) => void,
 ): void {
-  if (!hasHandler(on)) return done(false);
+  if (!hasHandler(on)) {
+    done(false);
+    return;
+  }
   const { disk } = on.host;
   const run = async (env: Env): Promise<void> => {
     const call = `${DRBD_CALLS_DIR}/${drbd.minors.get(name)}.${env.host.pid}`;

@@ -22,7 +22,10 @@ const HELPER_PARAMETER = '/sys/module/drbd/parameters/usermode_helper';
 export function installDrbd(ganeti: Ganeti): void {
   const { world, hosts, hostState } = ganeti;
   for (const on of hosts) {
-    on.host.disk.computed.set('/proc/drbd', () => `version: 8.4.11\n${formatDevices(ganeti, on).join('\n')}\n`);
+    on.host.disk.computed.set(
+      '/proc/drbd',
+      () => `version: 8.4.11\n${formatDevices(ganeti, on).join('\n')}\n`,
+    );
     on.host.disk.computed.set(HELPER_PARAMETER, () => `${on.drbdHelper}\n`);
   }
   world.hooks.push({

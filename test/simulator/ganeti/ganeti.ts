@@ -84,7 +84,8 @@ export function addGaneti(world: World, options: GanetiOptions = {}): SimGaneti 
   for (const [name, program] of ganetiPrograms(ganeti)) world.programs.set(name, program);
   world.programs.set('ganeti-maintd', (host) => startMaintenanceDaemon(world, host));
   world.services.push({
-    unix: (host, path) => openSocket(ganeti, ganeti.hostState(host), path) ?? openQmpSocket(ganeti.hostState(host), path),
+    unix: (host, path) =>
+      openSocket(ganeti, ganeti.hostState(host), path) ?? openQmpSocket(ganeti.hostState(host), path),
     udp: (to, port, payload) => answerConfdPacket(ganeti, ganeti.hostState(to), port, payload),
     tcp: (to, port, from) => answerTcp(ganeti, ganeti.hostState(to), port, ganeti.hostState(from)),
   });

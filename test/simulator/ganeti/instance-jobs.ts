@@ -3,6 +3,7 @@
 import { CONDITIONS } from '../../../src/ganeti/conditions.ts';
 import { exportInstance } from './backup.ts';
 import { type InstanceEntry, withInstance } from './config.ts';
+import { activateDrbd, forgetDrbd, takeDown } from './drbd-devices.ts';
 import { passGate } from './gate.ts';
 import { stopGuest } from './guests.ts';
 import {
@@ -28,7 +29,6 @@ import {
   stopInstance,
 } from './instances.ts';
 import { failover, migrate, withPrimary } from './migration-jobs.ts';
-import { activateDrbd, forgetDrbd, takeDown } from './drbd-devices.ts';
 import { readDrbdStatus, removeCopy, setMirror, settleMirrors } from './mirrors.ts';
 import { type DiskCopy, OpcodeError, type Operation } from './state.ts';
 
@@ -134,9 +134,9 @@ async function replaceDisks(operation: Operation): Promise<null> {
     activateDrbd(ganeti, ganetiHost, name);
   });
   await callInstanceNode(operation, old, (ganetiHost) => {
- takeDown(ganeti, ganetiHost, name);
- settleMirrors(ganeti);
-});
+    takeDown(ganeti, ganetiHost, name);
+    settleMirrors(ganeti);
+  });
   await operation.save(withInstance(config(), { ...entry, secondary_node: fresh }, now()));
   setMirror(ganeti, name, [primary, fresh]);
   await finishReplacement(operation, entry, { old, fresh, isEarlyRelease });

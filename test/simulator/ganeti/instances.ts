@@ -9,9 +9,9 @@ import {
   type NodeEntry,
   withInstance,
 } from './config.ts';
+import { activateDrbd, findEnd, promote, takeDown } from './drbd-devices.ts';
 import { passGate } from './gate.ts';
 import { startGuest, stopGuest } from './guests.ts';
-import { activateDrbd, findEnd, promote, takeDown } from './drbd-devices.ts';
 import { findConnectedEnds, findUnnoticedMs, settleMirrors } from './mirrors.ts';
 import { callNode, LIMIT_MS, type NodedAnswer } from './network.ts';
 import {
@@ -67,7 +67,7 @@ export function listRealInstances(ganeti: Ganeti, config: Configuration): readon
       runsOn: processes.filter(({ qemu }) => qemu.status === 'running').map(({ on }) => on),
       processes,
       isUserDown: hosts.some(({ userDown }) => userDown.has(entry.name)),
-      isInSync: findConnectedEnds(ganeti, entry.name).length > 0 && !ganeti.resyncs.has(entry.name),
+      isInSync: findConnectedEnds(ganeti, entry.name).filter(({ failedDisks }) => !failedDisks.has(entry.name)).length === 2 && !ganeti.resyncs.has(entry.name),
       suspendedOn: hosts.flatMap(({ host, drbd }) => (drbd.get(entry.name)?.isSuspended ? [host.name] : [])),
       damages: [...(damages.get(entry.name) ?? [])],
       copies: common === undefined ? own : [{ on: 'shared', copy: common }, ...own],
@@ -381,7 +381,12 @@ export async function assembleDisks(
   const { name, primary_node: primary, secondary_node: secondary } = entry;
   await markDisks(operation, name, true);
   if (secondary === undefined)
-    return await callOrFail(operation, primary, NOT_ACTIVATED, ({ copies }) => copies.get(name)?.state !== 'incomplete');
+    return await callOrFail(
+      operation,
+      primary,
+      NOT_ACTIVATED,
+      ({ copies }) => copies.get(name)?.state !== 'incomplete',
+    );
   const activate = async (node: string): Promise<boolean> => {
     const answer = await callInstanceNode(operation, node, (ganetiHost) => {
       activateDrbd(ganeti, ganetiHost, name);

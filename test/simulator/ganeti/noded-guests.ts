@@ -4,9 +4,9 @@ import type { NetResult, Stream } from '../../../src/env/env.ts';
 import { DRBD_WITNESS } from '../../../src/env/paths.ts';
 import type { GuestsReport } from '../../../src/instances/node-hook.ts';
 import { instanceOfDisk, MIGRATION_PORT, VOLUME_GROUP, volumeOf } from './config-file.ts';
-import { failTransfer, stopGuest } from './guests.ts';
-import { formatDevices } from './drbd-tools.ts';
 import { forgetDrbd } from './drbd-devices.ts';
+import { formatDevices } from './drbd-tools.ts';
+import { failTransfer, stopGuest } from './guests.ts';
 import type { Ganeti, GanetiHost, Qemu } from './state.ts';
 
 /** Returns the payload of the answer. Undefined if the call fails, or if it is none of these calls. */
@@ -101,7 +101,10 @@ export function openQmpSocket({ guests }: GanetiHost, path: string): NetResult<S
   if (qemu === undefined) return undefined;
   const returns = [{}, { status: qemu.migration }, { status: qemu.status }];
   const value = returns.map((result) => `${JSON.stringify({ return: result })}\n`).join('');
-  return { kind: 'ok', value: { write: () => {}, read: async () => ({ kind: 'ok', value }), close: () => {} } };
+  return {
+    kind: 'ok',
+    value: { write: () => {}, read: async () => ({ kind: 'ok', value }), close: () => {} },
+  };
 }
 
 const pids = new WeakMap<Qemu, number>();

@@ -97,7 +97,10 @@ function answerNoded(
   const [hook, , vars] = path === '/hooks_runner' ? args : [];
   const toHookAnswer = (output: unknown): HttpAnswer => toAnswer(toHookResults(String(hook), output));
   if (hook === CHECK_HOOK) return runCheckHook(ganeti, to, vars).then(toHookAnswer);
-  if (hook === GUESTS_HOOK && ['GANETI_MAINTD_COPIES', 'GANETI_MAINTD_ACCEPT'].some((name) => name in Object(vars)))
+  if (
+    hook === GUESTS_HOOK &&
+    ['GANETI_MAINTD_COPIES', 'GANETI_MAINTD_ACCEPT'].some((name) => name in Object(vars))
+  )
     return runMetadataHook(ganeti, to, vars).then(toHookAnswer);
   return toAnswer(executeNodedCall(ganeti, path, to, args));
 }

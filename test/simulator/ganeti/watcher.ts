@@ -68,7 +68,8 @@ function planInstanceJobs(ganeti: Ganeti, ganetiHost: GanetiHost): readonly Opco
     // luxid does not list a process without a runtime file (run, 3.0.2).
     const isListed = primary.guests.has(name) && primary.runtimes.has(name);
     if (!isListed) return [{ OP_ID: 'OP_INSTANCE_STARTUP', instance_name: name }];
-    const isSeparated = answers(secondary) && [primary, secondary].some(({ drbd }) => drbd.get(name)?.isStandAlone !== false);
+    const isSeparated =
+      answers(secondary) && [primary, secondary].some(({ drbd }) => drbd.get(name)?.isStandAlone !== false);
     return isSeparated ? [{ OP_ID: 'OP_INSTANCE_ACTIVATE_DISKS', instance_name: name }] : [];
   });
 }

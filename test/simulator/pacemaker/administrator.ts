@@ -1,6 +1,6 @@
 // The commands and views with which scenarios and tests act as Pacemaker's administrator.
 
-import { writeCib } from './cib.ts';
+import { setProperty, writeCib } from './cib.ts';
 import { resetFailures } from './controller.ts';
 import { crmMonText } from './crm-tools.ts';
 import { updateMonitors } from './executor.ts';
@@ -36,6 +36,8 @@ interface ConfigurationCommands {
   ban(resource: ResourceId, node: string): void;
   /** Removes the constraints that `move` and `ban` have added. */
   clear(resource: ResourceId): void;
+  /** Makes so many changes in the copy of the CIB that this node shares with its partition. */
+  editCib(node: string, count: number): void;
   setPermanentAttribute(node: string, name: string, value: string | undefined): void;
 }
 
@@ -121,6 +123,11 @@ function configurationCommands(
     setStandby: (node, isOn) => setPermanent(node, 'standby', isOn ? 'on' : undefined),
     setNodeMaintenance: (node, isOn) => setPermanent(node, 'maintenance', isOn ? 'on' : undefined),
     setPermanentAttribute: setPermanent,
+    editCib: (node, count) => {
+      const { partition } = findMember(cluster, node);
+      const sharing = partition === undefined ? [] : runningMembers(partition, cluster.members);
+      for (let change = 1; change <= count; change++) setProperty(sharing, 'site', 'changes', String(change));
+    },
     setMaintenanceMode: (maintenanceMode) => set({ maintenanceMode }),
     setStonithEnabled: (stonithEnabled) => set({ stonithEnabled }),
     configure: () => set({ configured: true }),

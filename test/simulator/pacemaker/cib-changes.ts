@@ -31,7 +31,10 @@ export async function changeCib(
     if (before.sets.get(PROPERTY_SET_ID)?.get(name) === value) continue;
     setProperty(sharing, PROPERTY_SET_ID, name, value);
     const short = name.replace(/^ganeti-ha-/, '');
-    cluster.world.log(member.host, `cib: ${short}${value === undefined ? ' is deleted' : `: ${value.split(' ')[0]}`}`);
+    cluster.world.log(
+      member.host,
+      `cib: ${short}${value === undefined ? ' is deleted' : `: ${value.split(' ')[0]}`}`,
+    );
   }
   const adminEpoch = /admin_epoch="(\d+)"/.exec(request)?.[1];
   if (adminEpoch !== undefined)

@@ -88,7 +88,9 @@ export function shareProperties(members: readonly Member[]): void {
 }
 
 function newestProperties(members: readonly Member[]): Member['properties'] {
-  const [newest] = members.map(({ properties }) => properties).toSorted((a, b) => b.adminEpoch - a.adminEpoch || b.version - a.version);
+  const [newest] = members
+    .map(({ properties }) => properties)
+    .toSorted((a, b) => b.adminEpoch - a.adminEpoch || b.version - a.version);
   return newest ?? { adminEpoch: 0, version: 0, sets: new Map() };
 }
 

@@ -231,7 +231,8 @@ export function addCrmPrograms(
       const member = memberOf(host);
       if (member?.partition === undefined)
         return exited(EXIT_DISCONNECTED, disconnected, `error: ${name}: Not connected`);
-      return await answer({ cluster, changed, setPermanent, member, partition: member.partition, args, input });
+      const { partition } = member;
+      return answer({ cluster, changed, setPermanent, member, partition, args, input });
     });
   };
 
@@ -328,12 +329,17 @@ function runCrmadmin({ partition: { dc, planning }, args }: ProgramCall): Outcom
   return exited(0, args.includes('--dc_lookup') ? dc.name : planning ? 'S_TRANSITION_ENGINE' : 'S_IDLE');
 }
 
-async function runCibadmin({ cluster, member, partition, args, input, changed }: ProgramCall): Promise<Outcome> {
-  if (args.includes('--modify') || args.includes('--delete-all'))
-    return (await changeCib(cluster, member, [...args, input].join(' '), changed))
-      ? exited(0, '')
-      : exited(EXIT_DISCONNECTED, '', 'error: cibadmin: Not connected');
-  if (args.includes('--no-children')) return exited(0, `<cib admin_epoch="${member.properties.adminEpoch}"/>`);
+async function runChange({ cluster, member, args, input, changed }: ProgramCall): Promise<Outcome> {
+  return (await changeCib(cluster, member, [...args, input].join(' '), changed))
+    ? exited(0, '')
+    : exited(EXIT_DISCONNECTED, '', 'error: cibadmin: Not connected');
+}
+
+function runCibadmin(call: ProgramCall): Outcome | Promise<Outcome> {
+  const { cluster, member, partition, args } = call;
+  if (args.includes('--modify') || args.includes('--delete-all')) return runChange(call);
+  if (args.join() === '--query,--no-children')
+    return exited(0, `<cib admin_epoch="${member.properties.adminEpoch}"/>`);
   const stored = args.join() === '--query' ? member.host.disk.read(CIB_FILE) : undefined;
   if (stored?.kind === 'text') return exited(0, stored.text);
   return args.includes('--query')

@@ -382,8 +382,10 @@ export class Daemons {
   stop(member: Member, onStopped: () => void): void {
     const { host } = member;
     const { boot } = host;
-    if (member.pacemaker !== 'running' || host.disk.stat(DRBD_HELPER).kind !== 'file')
-      return this.#shutDown(member, onStopped);
+    if (member.pacemaker !== 'running' || host.disk.stat(DRBD_HELPER).kind !== 'file') {
+      this.#shutDown(member, onStopped);
+      return;
+    }
     const { ended } = this.#cluster.world.start(host, {
       vars: {},
       timeoutMs: EXEC_STOP_MS,

@@ -1,8 +1,8 @@
 // Puts the simulated corosync and Pacemaker together.
 
+import { PROPERTY_SET_ID } from '../../../src/pacemaker/cib.ts';
 import type { SimHost, World } from '../world/world.ts';
 import { makeSimPacemaker, type SimPacemaker } from './administrator.ts';
-import { PROPERTY_SET_ID } from '../../../src/pacemaker/cib.ts';
 import { setProperty, writeCib } from './cib.ts';
 import { Controller } from './controller.ts';
 import { defaultTokenMs, SimCorosync } from './corosync.ts';
@@ -47,7 +47,8 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
     cancelWaitForAll: (host) => corosync.cancelWaitForAll(host),
   });
   addStonithAdmin(cluster, { changed, fencedButRunning: (member: Member) => daemons.kill(member) });
-  for (const [name, value] of Object.entries(options.properties ?? {})) setProperty(members, PROPERTY_SET_ID, name, value);
+  for (const [name, value] of Object.entries(options.properties ?? {}))
+    setProperty(members, PROPERTY_SET_ID, name, value);
   for (const member of members) writeCib(cluster, member);
   watchRemoteNodes(cluster, changed);
 

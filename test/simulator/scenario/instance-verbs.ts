@@ -87,7 +87,8 @@ export const instanceVerbs: Verbs = {
   },
   'drbd-notices-after': {
     usage: 'DURATION [DURATION]',
-    description: 'a primary end of DRBD needs this time to notice a silent peer, and a secondary end the second time; at first 11s and 21s',
+    description:
+      'a primary end of DRBD needs this time to notice a silent peer, and a secondary end the second time; at first 11s and 21s',
     act: ({ ganeti }, [primary = '', secondary = primary]) => {
       ganeti.faults.drbdNoticeMs = { Primary: durationOf(primary), Secondary: durationOf(secondary) };
     },

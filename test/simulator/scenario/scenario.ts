@@ -172,8 +172,15 @@ export async function startCluster(
 }
 
 /** An armed `gnt-ha setup` enables the handler. The monitors install it on the hosts while the cluster starts. */
-function hasDrbdHandler({ drbd_handler: given, stonith_enabled: hasFencing, tags, instances }: ScenarioCluster): boolean {
-  return given ?? (hasFencing && !isObserveOnly(tags) && instances.some(({ template }) => template === 'drbd'));
+function hasDrbdHandler({
+  drbd_handler: given,
+  stonith_enabled: hasFencing,
+  tags,
+  instances,
+}: ScenarioCluster): boolean {
+  return (
+    given ?? (hasFencing && !isObserveOnly(tags) && instances.some(({ template }) => template === 'drbd'))
+  );
 }
 
 function pacemakerOptions(cluster: ScenarioCluster): PacemakerOptions {

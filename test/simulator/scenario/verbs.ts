@@ -105,6 +105,11 @@ const pacemakerVerbs: Verbs = {
       });
     },
   ),
+  'edit-cib': {
+    usage: 'HOST COUNT',
+    description: 'a script there changes a property of the site so many times, also without quorum',
+    act: ({ world, pacemaker }, [host, count]) => pacemaker.editCib(hostOf(world, host).name, Number(count)),
+  },
   'stop-cluster': forEachHost(
     'HOST…',
     'Pacemaker and corosync are stopped cleanly',

@@ -124,9 +124,9 @@ function readAccess(
     stat,
     lstat: stat,
     readLink: (path) => {
- const entry = files.get(realPath(path));
- return entry?.mode === LINK_MODE ? entry.text : undefined;
-},
+      const entry = files.get(realPath(path));
+      return entry?.mode === LINK_MODE ? entry.text : undefined;
+    },
     list: (path) => [...(folders.get(realPath(path).replace(/\/+$/, ''))?.keys() ?? [])].sort(),
   };
 }
