@@ -28,6 +28,16 @@ const VALID_MS = 90_000;
 
 const AT_ONCE = 32;
 
+/** A failure or a boot makes one or two rings. A link that works in one direction only made 31 in this time on the lab. */
+const UNSTABLE = { rings: 12, withinMs: 120_000 } as const;
+
+const UNSTABLE_RING: Problem = {
+  code: 'GNH382',
+  topic: 'ring',
+  isPublic: true,
+  text: 'Corosync forms a new membership every few seconds, so a failure may not be handled. A link may work in one direction only. See: gnt-ha explain GNH382',
+};
+
 const MAX = { problems: 20, characters: 600 } as const;
 
 const TEXT = v.pipe(
@@ -59,6 +69,9 @@ export class ProblemWatch {
   readonly #silentMs = new Map<string, number>();
   #isAsking = false;
   #marks = '';
+  #ring: string | undefined;
+  /** When the recent rings were noticed. Monotonic clock. */
+  #ringsMs: readonly number[] = [];
 
   constructor(env: Env) {
     this.#env = env;
@@ -67,9 +80,10 @@ export class ProblemWatch {
   /** Does not wait for the answers. */
   askIfDue(): void {
     const { clock, files, log } = this.#env;
+    const isUnstable = this.#watchRing();
     if (this.#isAsking || clock.monotonic() < this.#lookMs) return;
     this.#lookMs = clock.monotonic() + ASK_MS.silent;
-    const marks = JSON.stringify([readSsconfLines(files, 'online_nodes'), ringIdentity(this.#env)]);
+    const marks = JSON.stringify([readSsconfLines(files, 'online_nodes'), isUnstable || this.#ring]);
     if (marks !== this.#marks) this.#startAgain();
     this.#marks = marks;
     if (clock.monotonic() < this.#dueMs) return;
@@ -80,6 +94,24 @@ export class ProblemWatch {
       .finally(() => {
         this.#isAsking = false;
       });
+  }
+
+  /**
+   * Reports a ring that keeps changing, and returns whether it does. Pacemaker may show all nodes as online meanwhile.
+   * Scenario: `a-ring-that-keeps-changing-is-reported-and-is-no-recovery`.
+   */
+  #watchRing(): boolean {
+    const env = this.#env;
+    const [nowMs, ring] = [env.clock.monotonic(), ringIdentity(env)];
+    const isNew = ring !== this.#ring;
+    this.#ring = ring;
+    this.#ringsMs = [
+      ...this.#ringsMs.filter((ms) => nowMs - ms < UNSTABLE.withinMs),
+      ...(isNew ? [nowMs] : []),
+    ];
+    const isUnstable = this.#ringsMs.length >= UNSTABLE.rings;
+    if (isNew && isUnstable) publishProblems(env, 'own-ring', [UNSTABLE_RING], SILENCE_MS);
+    return isUnstable;
   }
 
   /** A node has come or gone. Its silence while it was away says nothing about it now. */
@@ -123,7 +155,10 @@ async function askNode(
 ): Promise<{ readonly found: readonly Problem[]; readonly silence?: Problem }> {
   const ran = await runHookOn(env, address, PROBLEMS_HOOK, {}, TIMEOUT_MS);
   if (ran.kind === 'failed') {
-    const text = `ganeti-noded on ${node} does not answer the master ${inBrackets(ran.message)}, so that node cannot take instances. Run there: /usr/lib/ganeti/daemon-util start ganeti-noded`;
+    const remedy = ran.isBlockedHere
+      ? 'See: gnt-ha explain GNH201'
+      : 'Run there: /usr/lib/ganeti/daemon-util start ganeti-noded';
+    const text = `ganeti-noded on ${node} does not answer the master ${inBrackets(ran.message)}, so that node cannot take instances. ${remedy}`;
     return { found: [], silence: { code: 'GNH201', node, text } };
   }
   const read = v.safeParse(ANSWER, parseJson(ran.output ?? ''));

@@ -2,16 +2,13 @@
 
 import type { Env } from '../env/env.ts';
 import { stackOf } from '../env/format.ts';
-import { callNoded, isFromNoded } from '../ganeti/noded.ts';
+import { callNoded, isFromNoded, noteRefusedCalls } from '../ganeti/noded.ts';
 import { HUNG_SECONDS, refuseNodedCalls } from '../nodes/firewall.ts';
 import { hasRingChangedWithin } from '../pacemaker/membership.ts';
 import type { RepairSnapshot } from './load.ts';
 
 /** Ganeti gives a call up if TLS is not set up within this time (Constants.hs, rpcConnectTimeout). */
 const CONNECT_MS = 5_000;
-
-/** After a shorter silence, a change of the membership may be the loss of that very node. */
-const SILENT_MS = 20_000;
 
 /** The time of a refusal counts from when nft has loaded it. */
 const LOAD_MS = 1_000;
@@ -25,7 +22,6 @@ export class HungNodes {
   readonly #env: Env;
   /** Monotonic clock. */
   #probeMs = 0;
-  #silentMs = Number.POSITIVE_INFINITY;
   #refusedUntilMs = 0;
   /** The addresses that hung at the last probe. It is made before anything fails, so that a recovery need not wait for it. */
   #hung: readonly string[] = [];
@@ -35,7 +31,10 @@ export class HungNodes {
   }
 
   /** Does not wait. `hasJobs`: jobs of a recovery are in the queue. */
-  skipIfDue({ living, facts, observation: { answers, access } }: RepairSnapshot, hasJobs: boolean): void {
+  skipIfDue(
+    { living, facts, membership, observation: { answers, access } }: RepairSnapshot,
+    hasJobs: boolean,
+  ): void {
     const env = this.#env;
     const nowMs = env.clock.monotonic();
     if (nowMs < this.#refusedUntilMs || facts.stopped !== undefined) return;
@@ -44,17 +43,18 @@ export class HungNodes {
       .flatMap((node) => access?.config.nodes.get(node)?.primaryIp ?? [])
       .filter((address) => !env.host.addresses().includes(address));
     this.#hung = this.#hung.filter((address) => silent.includes(address));
-    if (silent.length === 0) {
-      this.#silentMs = Number.POSITIVE_INFINITY;
-      return;
-    }
-    this.#silentMs = Math.min(this.#silentMs, nowMs);
+    if (silent.length === 0) return;
     const fail = (error: unknown): void =>
       env.log('error', `GNH011 a hung noded was not skipped: ${stackOf(error)}`);
-    // The change of the membership comes first, some seconds before the job that marks the node offline.
+    // A node is lost some seconds before the job that marks it offline. A new ring alone is no recovery.
+    // Scenario: `a-ring-that-keeps-changing-is-reported-and-is-no-recovery`.
+    const hasFailedNode = [...facts.nodes.values()].some(
+      ({ name, state }) =>
+        state === 'unknown' && ['lost', 'fenced'].includes(membership.states.get(name)?.state ?? ''),
+    );
     if (
       this.#hung.length > 0 &&
-      (hasJobs || (hasRingChangedWithin(env, CONNECT_MS) && nowMs - this.#silentMs > SILENT_MS))
+      (hasJobs || (hasFailedNode && hasRingChangedWithin(env, HUNG_SECONDS * 1_000)))
     ) {
       this.#refusedUntilMs = nowMs + HUNG_SECONDS * 1_000 + LOAD_MS;
       void refuse(env, this.#hung).catch(fail);
@@ -78,6 +78,7 @@ async function findHung(env: Env, addresses: readonly string[]): Promise<readonl
 
 async function refuse(env: Env, addresses: readonly string[]): Promise<void> {
   const refused = await refuseNodedCalls(env, addresses);
+  if (refused.kind === 'blocked') noteRefusedCalls(env, addresses, HUNG_SECONDS * 1_000);
   const result =
     refused.kind === 'blocked' ? `calls to it are refused for ${HUNG_SECONDS} s` : refused.reason;
   env.log('warning', `noded at ${addresses.join(', ')} hangs during a recovery: ${result}`);

@@ -59,6 +59,8 @@ export function answerTcp(
   if (daemon === undefined) return { kind: 'accepts', tls: false };
   // On Debian, rapi listens only on the loopback address.
   if (daemon === 'ganeti-rapi' && from !== to) return { kind: 'refuses' };
+  if (daemon === 'ganeti-noded' && ganeti.world.clock.now() < (from.skipped.get(to.host.address) ?? 0))
+    return { kind: 'refuses' };
   const process = to.daemons.get(daemon);
   if (process === undefined) return { kind: 'refuses' };
   if (!isResponding(process)) return { kind: 'hangs' };

@@ -21,6 +21,8 @@ import {
 /** Controls the simulated Pacemaker and shows its state. Node names are Pacemaker's. */
 export interface SimPacemaker extends ConfigurationCommands, NodeCommands, StatusCommands, PacemakerViews {
   readonly faults: Faults;
+  /** Corosync forms a new ring with the same members. */
+  formRingAgain(): void;
 }
 
 interface ConfigurationCommands {
@@ -81,7 +83,7 @@ export function makeSimPacemaker(
   cluster: Cluster,
   daemons: Daemons,
   changed: (partition: Partition) => void,
-): SimPacemaker {
+): Omit<SimPacemaker, 'formRingAgain'> {
   return {
     faults: cluster.faults,
     ...configurationCommands(cluster, changed),

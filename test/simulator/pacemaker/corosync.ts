@@ -143,6 +143,11 @@ export class SimCorosync implements Corosync {
     this.#form(component);
   }
 
+  /** Forms each membership again with the same hosts, as corosync does while a link works in one direction only. */
+  formAgain(): void {
+    for (const component of this.#components().filter(isSettled)) this.#form(component);
+  }
+
   #runningOf(hosts: readonly SimHost[]): readonly Daemon[] {
     return hosts.flatMap((host) => this.#byHost.get(host) ?? []).filter(isUp);
   }

@@ -40,7 +40,10 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
       if (options.startAtBoot !== false) daemons.start(memberOf(cluster, host));
     },
   });
-  const pacemaker = makeSimPacemaker(cluster, daemons, changed);
+  const pacemaker = {
+    ...makeSimPacemaker(cluster, daemons, changed),
+    formRingAgain: () => corosync.formAgain(),
+  };
   addCrmPrograms(cluster, changed, pacemaker.setPermanentAttribute, {
     cleanUp: pacemaker.cleanup,
     cancelWaitForAll: (host) => corosync.cancelWaitForAll(host),

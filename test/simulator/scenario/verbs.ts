@@ -118,6 +118,13 @@ const pacemakerVerbs: Verbs = {
     'Pacemaker and corosync are killed, and all other programs run on',
     ({ pacemaker }, { name }) => pacemaker.killWithCorosync(name),
   ),
+  'rings-change': {
+    usage: 'DURATION',
+    description: 'for this time corosync forms a new ring with the same members every 4 s',
+    act: ({ world, pacemaker }, [duration = '']) => {
+      for (let ms = 0; ms < durationOf(duration); ms += 4_000) world.clock.after(ms, pacemaker.formRingAgain);
+    },
+  },
   'start-cluster': forEachHost('HOST…', 'Pacemaker and corosync are started', ({ pacemaker }, { name }) =>
     pacemaker.start(name),
   ),
