@@ -3,6 +3,7 @@
 import type { Env } from '../env/env.ts';
 import { stackOf } from '../env/format.ts';
 import type { GuestNode } from '../ganeti/guest-config.ts';
+import { listRunningOpcodes } from '../ganeti/jobs.ts';
 import { ringIdentity } from '../pacemaker/membership.ts';
 import { askFingerprint, askNode, isFingerprintCheaper, type NodeAccess } from './ask-nodes.ts';
 import type { NodeAnswer } from './facts.ts';
@@ -40,6 +41,9 @@ export class InstanceWatch implements Reachability {
   #access: NodeAccess | undefined;
   #dueMs = 0;
   #hasNews = false;
+  #wasMigrating = false;
+  /** By the last pass. A node that is proven dead raises no doubt. */
+  #hasSilentNode = false;
   #ring: ReturnType<typeof ringIdentity> | undefined;
 
   constructor(env: Env) {
@@ -55,6 +59,7 @@ export class InstanceWatch implements Reachability {
     readonly answers: ReadonlyMap<string, NodeAnswer>;
   }): void {
     this.#access = access;
+    this.#hasSilentNode = [...answers.values()].some(({ kind }) => kind === 'no-reply');
     for (const [node, answer] of answers) this.#remember(node, answer);
   }
 
@@ -62,6 +67,7 @@ export class InstanceWatch implements Reachability {
   askIfDue(): void {
     const access = this.#access;
     if (access === undefined) return;
+    this.#watchMigrations();
     const nowMs = this.#env.clock.monotonic();
     const ring = ringIdentity(this.#env);
     const isNewRing = ring !== this.#ring;
@@ -75,6 +81,19 @@ export class InstanceWatch implements Reachability {
         .catch((error: unknown) => this.#env.log('error', `GNH011 a round failed: ${stackOf(error)}`))
         .finally(() => this.#endQuestion(node.name));
     }
+  }
+
+  /**
+   * A migration that fails while a node is silent may change no answer. But it leaves a doubt that only a pass can end,
+   * and that pass must come before the guest crashes.
+   * Scenario: `a-failed-migration-is-forgotten-once-the-guest-was-seen-at-home`.
+   */
+  #watchMigrations(): void {
+    const isMigrating =
+      this.#hasSilentNode &&
+      listRunningOpcodes(this.#env.files).some(({ OP_ID: id }) => id === 'OP_INSTANCE_MIGRATE');
+    if (this.#wasMigrating && !isMigrating) this.changes += 1;
+    this.#wasMigrating = isMigrating;
   }
 
   /** Each question is a TLS connection. So a node whose fingerprint has not changed is asked nothing else. */

@@ -21,6 +21,8 @@ export interface RepairState {
   readonly counts: RepairCounts;
   /** Missing until a pass has asked the nodes. */
   readonly observed?: ObservedSummary | undefined;
+  /** The nodes that are proven to be down, and that do not answer the daemon's rounds. */
+  readonly dead?: readonly string[];
   /** Unresolved problems, most urgent first. */
   readonly reasons: readonly Problem[];
   /** The oldest first. A large cluster may have more. */
@@ -102,6 +104,7 @@ export function readRepairState(
     open: isFlag,
     counts: isObject,
     observed: isOptional(isObject),
+    dead: isOptional(Array.isArray),
     reasons: areKnownProblems,
     waits: Array.isArray,
     incidents: Array.isArray,

@@ -419,8 +419,8 @@ export function applyNetworkAnswers(
   });
 }
 
-function answersReason({ node, reasons }: ObservedNodeState, isShunned: boolean): StateReason {
-  const before = reasons[0]?.text ?? 'it is gone';
+function answersReason({ node, state, reasons }: ObservedNodeState, isShunned: boolean): StateReason {
+  const before = state === 'fenced' ? 'it was fenced' : (reasons[0]?.text ?? 'it is gone');
   const sign = isShunned ? 'was up when it was shunned' : 'answers over the network';
   return { rule: 'gone-but-answers', text: `${node} ${sign}, although ${before}` };
 }

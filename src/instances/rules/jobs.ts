@@ -2,7 +2,55 @@
 
 import type { InstanceJob } from '../../ganeti/instances.ts';
 import { RESYNC_OPCODES } from '../../ganeti/resync-jobs.ts';
+import type { Guest } from '../facts.ts';
 import type { Sighting } from './state.ts';
+
+/** A guest was seen running at home after this job was submitted, and after this time of the wall clock. */
+export interface LastSeen {
+  readonly job: number;
+  readonly atMs: number;
+}
+
+/**
+ * Whether the guest runs on its primary node, has no other process, and is not being transferred. A hypervisor that only
+ * lists its guests does not show a transfer, so then each possible target must have answered.
+ */
+export function isRunningAtHome(
+  guests: readonly Guest[],
+  primary: string,
+  haveAllAnswered: boolean,
+): boolean {
+  const [only] = guests;
+  if (guests.length !== 1 || only?.node !== primary) return false;
+  return only.activity === 'running' || (only.activity === 'listed' && haveAllAnswered);
+}
+
+/** noded goes on with a shutdown whose job has died. By default it gives the guest two minutes. */
+const SHUTDOWN_MS = 180_000;
+
+/**
+ * Leaves out the jobs that had ended when the guest was last seen running at home, because they have neither moved nor
+ * stopped it. Both the id and the time must say so: a clock may be set back, and a new master may reuse the last ids.
+ * Scenario: `a-failed-migration-is-forgotten-once-the-guest-was-seen-at-home`.
+ */
+export function listJobsSince(
+  seen: LastSeen | undefined,
+  jobs: readonly InstanceJob[],
+): readonly InstanceJob[] {
+  if (seen === undefined) return jobs;
+  return jobs.filter(({ id, status, isForgottenStop, endedMs = Number.POSITIVE_INFINITY }) => {
+    const lingerMs = isForgottenStop === true && status === 'failed' ? SHUTDOWN_MS : 0;
+    return !(id <= seen.job && endedMs + lingerMs <= seen.atMs);
+  });
+}
+
+/**
+ * Ganeti gives these errors only before an opcode begins, so the job has not touched the guest.
+ * Scenario: `a-migration-that-ganeti-refused-keeps-no-crashed-guest-down`.
+ */
+function wasRefused({ error = '' }: InstanceJob): boolean {
+  return /^(OpPrereqError|HooksAbort)/.test(error);
+}
 
 const MOVE_OPCODES = ['OP_INSTANCE_MIGRATE', 'OP_INSTANCE_FAILOVER', 'OP_INSTANCE_MOVE'];
 
@@ -22,17 +70,15 @@ export function findFailedMigration(oldestFirst: readonly InstanceJob[]): Sighti
   };
 }
 
-function isFailedMigration({ status, opcodes, untouched }: InstanceJob): boolean {
-  return status === 'failed' && !untouched && opcodes.includes('OP_INSTANCE_MIGRATE');
+function isFailedMigration(job: InstanceJob): boolean {
+  const { status, opcodes, untouched } = job;
+  return status === 'failed' && !untouched && !wasRefused(job) && opcodes.includes('OP_INSTANCE_MIGRATE');
 }
 
+const START_OPCODES = ['OP_INSTANCE_STARTUP', 'OP_INSTANCE_REBOOT'];
+
 /** With these a person decides whether the guest runs. */
-const POWER_OPCODES = [
-  'OP_INSTANCE_STARTUP',
-  'OP_INSTANCE_REBOOT',
-  'OP_INSTANCE_SHUTDOWN',
-  'OP_INSTANCE_REMOVE',
-];
+const POWER_OPCODES = [...START_OPCODES, 'OP_INSTANCE_SHUTDOWN', 'OP_INSTANCE_REMOVE'];
 
 /**
  * Whether somebody else's job has not begun, and will neither start nor stop the guest for good. Such a job does not
@@ -51,15 +97,8 @@ export function isStandingBy({ isWaiting, source = '', opcodes, tagsOnly }: Inst
 export function findForgottenStop(oldestFirst: readonly InstanceJob[]): number | undefined {
   const last = oldestFirst.findLast(mayHaveSwitched);
   if (last?.isForgottenStop !== true) return undefined;
-  return last.status === 'success' || wasInterrupted(last) ? last.id : undefined;
-}
-
-/**
- * Such a job may have done its work. Only with one of these errors it has not begun.
- * Scenario: `a-shutdown-whose-job-is-interrupted-is-kept`.
- */
-function wasInterrupted({ status, error = '' }: InstanceJob): boolean {
-  return status === 'failed' && !/^(OpPrereqError|HooksAbort)/.test(error);
+  // A job that has failed may have done its work. Scenario: `a-shutdown-whose-job-is-interrupted-is-kept`.
+  return last.status === 'unfinished' ? undefined : last.id;
 }
 
 /**
@@ -67,8 +106,11 @@ function wasInterrupted({ status, error = '' }: InstanceJob): boolean {
  * an export that shuts it down, and after a migration that became a failover.
  * Scenario: `a-stopped-guest-that-a-backup-has-started-is-started-after-a-crash`.
  */
-function mayHaveSwitched({ opcodes, status, isWaiting, restartsForExport }: InstanceJob): boolean {
-  if (status === 'canceled') return false;
+function mayHaveSwitched(job: InstanceJob): boolean {
+  const { opcodes, status, isWaiting, restartsForExport } = job;
+  // A start that was refused still says that the guest is wanted again.
+  if (status === 'canceled' || (wasRefused(job) && !opcodes.some((id) => START_OPCODES.includes(id))))
+    return false;
   if (opcodes.some((id) => POWER_OPCODES.includes(id) || id === 'OP_INSTANCE_FAILOVER')) return true;
   // An export that has failed may never have begun. Then the earlier stop still counts.
   if (restartsForExport === true) return isWaiting !== true && status !== 'failed';

@@ -63,7 +63,10 @@ export function listNodeProblems(snapshot: Snapshot, plan: Plan): readonly Probl
     if (state === 'member') return isOffline ? describeRejoined(node, decision, snapshot) : [];
     if (isOffline) {
       const found = state === 'fenced' ? 'is down' : 'is not in the cluster';
-      const text = `${node} ${found}, and offline in Ganeti. Repair it, switch it on, and run on the master: gnt-ha readmit --bring-back ${node}`;
+      const problem = reasons.some(({ rule }) => rule === 'gone-but-answers')
+        ? `${node} has answered over the network, but is not in the cluster, and is offline in Ganeti. Let it join`
+        : `${node} ${found}, and offline in Ganeti. Repair it, switch it on`;
+      const text = `${problem}, and run on the master: gnt-ha readmit --bring-back ${node}`;
       return findReportedFault(node, snapshot) ?? { code: 'GNH376', node, text, isPublic: true };
     }
     if (state === 'left') {

@@ -16,6 +16,7 @@ export interface GanetiOptions {
   readonly offline?: readonly string[];
   readonly drained?: readonly string[];
   readonly notMasterCapable?: readonly string[];
+  readonly notVmCapable?: readonly string[];
   readonly clusterTags?: readonly string[];
   /** Whether the nodes have an out-of-band program. Default: false. */
   readonly oob?: boolean;
@@ -124,7 +125,7 @@ function createNodeEntries(
       mtime: INITIAL_MTIME_SECONDS,
       master_candidate: host === master || (isListed(candidates, host) && !isUnavailable(host)),
       master_capable: !isListed(options.notMasterCapable, host),
-      vm_capable: true,
+      vm_capable: !isListed(options.notVmCapable, host),
       offline: isListed(options.offline, host),
       drained: isListed(options.drained, host),
       powered: true,

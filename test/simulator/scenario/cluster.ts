@@ -103,6 +103,8 @@ export const CLUSTER_JSON = v.strictObject({
   offline: v.optional(v.array(hostName), []),
   /** These nodes cannot be master candidates. */
   not_master_capable: v.optional(v.array(hostName), []),
+  /** These nodes cannot have instances. */
+  not_vm_capable: v.optional(v.array(hostName), []),
   /** How many master candidates Ganeti wants. */
   candidate_pool_size: v.optional(v.pipe(v.number(), v.integer(), v.minValue(1)), 10),
   /** Tags of the Ganeti cluster. */
@@ -193,6 +195,7 @@ function* contradictionsIn(cluster: ScenarioCluster): Generator<string> {
     drained: cluster.drained,
     offline: cluster.offline,
     not_master_capable: cluster.not_master_capable,
+    not_vm_capable: cluster.not_vm_capable,
   };
   for (const [field, names] of Object.entries(named)) {
     const unknownHost = names.find((name) => !hosts.includes(name));

@@ -192,6 +192,7 @@ function ganetiOptions(cluster: ScenarioCluster, ganetiName: (name: string) => s
     candidates: cluster.candidates.map(ganetiName),
     drained: cluster.drained.map(ganetiName),
     offline: cluster.offline.map(ganetiName),
+    notVmCapable: cluster.not_vm_capable.map(ganetiName),
     notMasterCapable: cluster.not_master_capable.map(ganetiName),
     candidatePoolSize: cluster.candidate_pool_size,
     clusterTags: cluster.tags,

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { checkArming } from '../../../src/cli/setup.ts';
 import { OBSERVE_ONLY } from '../../../src/cluster/rules/observe-only.ts';
 import { hostOf, parseCluster, type SimCluster } from '../../simulator/scenario/cluster.ts';
 import { startCluster } from '../../simulator/scenario/scenario.ts';
@@ -140,4 +141,27 @@ describe('gnt-ha recover', () => {
     }
     assert.deepEqual([...confirmations], [0, 1], 'it was killed before and after the confirmation');
   });
+});
+
+it('setup does not arm the cluster while a node answers that a person has confirmed as off', async () => {
+  const cluster = await afterLoss(({ world }) => world.cut([hostOf(world, 'h3')]), { instances: [] });
+  const { world, pacemaker } = cluster;
+  const findObstacle = async (): Promise<string | undefined> => {
+    let found: string | undefined = 'no result';
+    const nodes = ['h1.lab.test', 'h2.lab.test', 'h3.lab.test'];
+    world.start(hostOf(world, 'h1'), {
+      vars: {},
+      timeoutMs: 10_000,
+      run: async (env) => {
+        found = await checkArming(env, nodes, ['h3.lab.test']);
+      },
+    });
+    await world.runUntil(world.clock.now() + 10_000);
+    return found;
+  };
+  await recover(cluster);
+  assert.equal(await findObstacle(), undefined);
+  pacemaker.killWithCorosync('h3');
+  world.heal([hostOf(world, 'h3')]);
+  assert.match((await findObstacle()) ?? '', /may at once cut the power of h3/);
 });

@@ -1,0 +1,42 @@
+// Finds the nodes for which Ganeti's cleanup of a migration would fail.
+
+import type { ConfiguredCluster } from '../ganeti/instances.ts';
+import { listGuestsOn } from '../ganeti/noded-guests.ts';
+import { readSsconf } from '../ganeti/ssconf.ts';
+import type { NodeAccess } from './ask-nodes.ts';
+import type { Guest, NodeAnswer } from './facts.ts';
+
+interface Answers {
+  readonly cluster: ConfiguredCluster;
+  readonly answers: ReadonlyMap<string, NodeAnswer>;
+  readonly access: NodeAccess | undefined;
+}
+
+/**
+ * Returns the online nodes that do not answer. Ganeti's cleanup asks all of them, also those that are not vm_capable.
+ * ganeti-ha asks those only if a cleanup may be due, because a node that is off would delay each pass.
+ * `busy`: has the instances with a job. Scenario: `a-cleanup-waits-for-a-node-that-is-not-vm-capable`.
+ */
+export async function listMissingNodes(
+  { cluster, answers, access }: Answers,
+  guestsOf: ReadonlyMap<string, readonly Guest[]>,
+  busy: Pick<ReadonlySet<string>, 'has'>,
+): Promise<readonly string[]> {
+  const online = cluster.nodes.flatMap(({ name, offline }) => (offline ? [] : [name]));
+  const needsCleanup = cluster.instances.some(
+    ({ name, primary }) =>
+      !busy.has(name) && guestsOf.get(name)?.some(({ node }) => node !== primary && online.includes(node)),
+  );
+  const isMissing = async (node: string): Promise<boolean> =>
+    answers.has(node)
+      ? answers.get(node)?.kind !== 'answered'
+      : needsCleanup && access !== undefined && !(await canListGuests(access, node));
+  const found = await Promise.all(online.map(isMissing));
+  return online.filter((_, index) => found[index]);
+}
+
+async function canListGuests({ env, config }: NodeAccess, node: string): Promise<boolean> {
+  const read = readSsconf(env.files);
+  const address = read.kind === 'ok' ? read.ssconf.primaryIps.get(node) : undefined;
+  return address !== undefined && (await listGuestsOn({ env, address }, config.hypervisors)).kind === 'ok';
+}
