@@ -67,7 +67,9 @@ export function listRealInstances(ganeti: Ganeti, config: Configuration): readon
       runsOn: processes.filter(({ qemu }) => qemu.status === 'running').map(({ on }) => on),
       processes,
       isUserDown: hosts.some(({ userDown }) => userDown.has(entry.name)),
-      isInSync: findConnectedEnds(ganeti, entry.name).filter(({ failedDisks }) => !failedDisks.has(entry.name)).length === 2 && !ganeti.resyncs.has(entry.name),
+      isInSync:
+        findConnectedEnds(ganeti, entry.name).filter(({ failedDisks }) => !failedDisks.has(entry.name))
+          .length === 2 && !ganeti.resyncs.has(entry.name),
       suspendedOn: hosts.flatMap(({ host, drbd }) => (drbd.get(entry.name)?.isSuspended ? [host.name] : [])),
       damages: [...(damages.get(entry.name) ?? [])],
       copies: common === undefined ? own : [{ on: 'shared', copy: common }, ...own],

@@ -1,0 +1,42 @@
+// Collects the facts about the mirror of an instance from an observation.
+
+import { hasMajority } from '../drbd/rules/authority.ts';
+import type { GuestConfig } from '../ganeti/guest-config.ts';
+import type { ConfiguredInstance } from '../ganeti/instances.ts';
+import { listDisks } from './ask-nodes.ts';
+import type { Guest, ObservedMirror } from './facts.ts';
+import type { Membership, Observation } from './observe.ts';
+import { type MirrorFacts, observeMirror } from './rules/mirror.ts';
+import { isLeftover } from './rules/state.ts';
+
+export function concludeMirror(
+  { name, template, primary, secondaries: [secondary = ''] }: ConfiguredInstance,
+  guests: readonly Guest[],
+  { access, answers, records }: Omit<Observation, 'instances'>,
+  { view }: Membership,
+): ObservedMirror {
+  if (template !== 'drbd') return { mirror: 'none' };
+  const isMajority = view?.answer.kind === 'ok' && hasMajority(view.answer.state);
+  const facts = {
+    ...describeDisks(access?.config, name, primary),
+    secondary,
+    answers,
+    records,
+    hasMajority: isMajority,
+  };
+  return observeMirror(
+    facts,
+    guests.some((guest) => !isLeftover(guest)),
+  );
+}
+
+/** What Ganeti's configuration says about the DRBD disks of an instance. */
+export function describeDisks(
+  config: GuestConfig | undefined,
+  name: string,
+  primary: string,
+): Pick<MirrorFacts, 'primary' | 'volumes' | 'isActive'> {
+  const node = config?.nodes.get(primary);
+  const volumes = node === undefined ? [] : listDisks(node, name).map(({ volume }) => volume);
+  return { primary, volumes, isActive: config?.instance(name)?.object.disks_active !== false };
+}
