@@ -34,8 +34,7 @@ const CASES = FAILURES.flatMap((failure) =>
 );
 
 /** It runs on its primary node, has no other process, and has taken no damage. */
-const WELL =
-  /^a1\S+ \w+ on (h\d)(?: h\d)?, up, runs on \1; data: (?!.*(?:DAMAGE|pending|behind|incomplete))/m;
+const WELL = /^a1\S+ \w+ on (h\d)(?: h\d)?, up, runs on \1; data: (?!.*(?:DAMAGE|pending|incomplete))/m;
 
 for (const template of ['sharedfile', 'drbd']) {
   describe(`a guest with ${template} disks runs once, with all its writes, after`, () => {
@@ -60,6 +59,7 @@ for (const template of ['sharedfile', 'drbd']) {
         assert.deepEqual(checked.violations, [], scenario);
         assert.match(checked.text, /> (?:power-off|cut) /, scenario);
         assert.match(checked.text, WELL, scenario);
+        if (template === 'drbd') assert.match(checked.text, /^a1.*data: .*good.*good/m, scenario);
       });
     }
   });

@@ -244,6 +244,15 @@ describe('a mirror of the simulated DRBD', () => {
     assert.match(line(ganeti), /data: h2 good; h3 good$/);
   });
 
+  it('blocks the writes until its timeout, so a short network failure leaves no copy behind', async () => {
+    const { world, ganeti, host, pass } = await withInstance(MIRRORED);
+    world.cut([host('h2')]);
+    await pass(10);
+    assert.match(line(ganeti), /data: h2 good; h3 good$/);
+    await pass(2);
+    assert.match(line(ganeti), /data: h2 behind; h3 good$/);
+  });
+
   it('stays behind after a reboot, until its disks are activated', async () => {
     const world = await withInstance(MIRRORED);
     await killed(world, 'h2', false);
@@ -257,6 +266,7 @@ describe('a mirror of the simulated DRBD', () => {
   it('that is behind does not stop a failover from an offline node, and writes are lost', async () => {
     const world = await withInstance(MIRRORED);
     await killed(world, 'h2', false);
+    await world.pass(30);
     world.world.powerOn(world.host('h2'));
     await killed(world, 'h3');
     await world.pass(60);
