@@ -51,7 +51,7 @@ drill(
 drill('a primary that has written alone during a pause is not failed over', async (scene) => {
   const { lab, primary } = scene;
   await runOnMaster(lab, 'gnt-ha', 'pause', '--for', '2h', '--reason', 'a new switch');
-  await lab.cut(primary);
+  await cutCorosync(lab, primary);
   await cutMirrors(lab, primary);
   await waitUntilWritesAlone(scene);
   await runOnMaster(lab, 'gnt-ha', 'resume', '--all');
