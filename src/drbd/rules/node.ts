@@ -56,20 +56,22 @@ export function listDueRecords(facts: NodeFacts, waiting: readonly OwnDevice[]):
   }));
 }
 
+/** Longer than a device believes in a connection that has ended. */
+const STALE_BELIEF_MS = 60_000;
+
 /**
  * The records that a resync has made obsolete. A node removes its own record under the lock that its handler takes, so
- * the next loss of the peer stores a new one. A secondary never removes the record of its peer: it may still believe in
- * a connection that the primary has given up. Scenario: `a-record-ends-with-the-resync`.
+ * the next loss of the peer stores a new one. The record of the peer may be newer than what this end knows of their
+ * connection. Only a primary removes it, and only an old one, which would otherwise suspend its guest at the next loss.
+ * Scenario: `a-record-ends-with-the-resync`.
  */
-export function listObsoleteRecords({ me, devices, records }: NodeFacts): readonly AheadRecord[] {
-  return records.ahead.filter(({ volume, node }) =>
-    devices.some(
-      (device) =>
-        device.volume === volume &&
-        isInSync(device) &&
-        (node === me || (device.role === 'Primary' && device.peerRole === 'Secondary')),
-    ),
-  );
+export function listObsoleteRecords({ me, nowMs, devices, records }: NodeFacts): readonly AheadRecord[] {
+  return records.ahead.filter(({ volume, node, sinceMs }) => {
+    const device = devices.find((candidate) => candidate.volume === volume);
+    if (device === undefined || !isInSync(device)) return false;
+    const isOnlyPrimary = device.role === 'Primary' && device.peerRole === 'Secondary';
+    return node === me || (isOnlyPrimary && nowMs - sinceMs > STALE_BELIEF_MS);
+  });
 }
 
 /** The volumes on which this node must not write alone without a record. */

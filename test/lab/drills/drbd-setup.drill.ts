@@ -62,15 +62,11 @@ async function assertHandler(isOn: boolean): Promise<void> {
   }
 }
 
-/** A record of the secondary node keeps the primary suspended although the cluster has quorum. */
+/** Somebody promotes the secondary before the primary has noticed the cut. That record keeps the primary suspended. */
 async function suspend(): Promise<void> {
-  const volume = /\/([^/]+_data)"/.exec(await run('h3', 'drbdsetup show all | grep _data'))?.[1];
-  const record = `--name ganeti-ha-drbd-ahead-${volume}-h2.lab.test --update 'ahead 2030-01-01T00:00:00Z ${volume} h2.lab.test'`;
-  await waitForGuards(lab);
+  await Promise.all([waitForGuards(lab), waitForAhead(lab, [])]);
   await cutMirrors(lab, 'h3');
-  const store = `crm_attribute --type crm_config --set-name ganeti-ha-orders ${record}`;
-  // The monitor of a node that still believes in its mirror removes that record.
-  await run('h3', `until grep -q Unknown /proc/drbd; do ${store}; sleep 0.2; done`);
+  await run('h2', 'until drbdsetup primary 0; do sleep 0.2; done; drbdsetup secondary 0');
   await waitForDrbd(lab, 'h3', SUSPENDED);
   await waitForStatus(lab, /GNH438 .*the copy on h2\S* has newer writes.* drbdsetup resume-io/);
 }
