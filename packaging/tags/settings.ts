@@ -83,7 +83,7 @@ const REPAIRS: TagGroup = {
     yours(
       PREFER_AVAILABILITY,
       NEAREST,
-      'The instance also fails over to an [old DRBD copy](instances.md#old-copies). **Its newer writes are lost.**',
+      'The instance also fails over to an [old DRBD copy](drbd.md#old-copies). **Its newer writes are lost.**',
       'it stays down',
     ),
     yours(
