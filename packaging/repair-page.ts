@@ -69,7 +69,7 @@ const END = `## Exceptions
 - An instance whose admin state is \`offline\` is never repaired.
 - An instance that you have stopped stays stopped.
 - An instance that should run, and runs on no node, is started. Any repair tag allows that.
-- [What the nodes say](instances.md) about an instance can block each step, and so can an [old DRBD copy](instances.md#old-copies).
+- [What the nodes say](instances.md) about an instance can block each step, and so can an [old DRBD copy](drbd.md#old-copies).
 - To copy an instance to another node, Ganeti stops it.
 - "It may run" means that the instance may still run on the offline node. Fence that node, or set it online with \`gnt-ha readmit NODE\`.
 - "Undrain the secondary" means that only the secondary node has a good copy, and Ganeti starts nothing on a drained node.

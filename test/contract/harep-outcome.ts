@@ -1,9 +1,7 @@
 // Describes what harep or gnt-ha has done to a cluster, so that both can be compared.
 
-import { BEHIND_TAG } from '../../src/instances/rules/mirror.ts';
 import { isDepartureTag } from '../../src/state/departure-tags.ts';
 import type { ClusterInstance } from '../luxi-cluster/cluster.ts';
-import type { ClusterOpcode } from '../luxi-cluster/opcode.ts';
 import type { LuxiCluster } from '../luxi-cluster/server.ts';
 import { PREFIX } from './harep-cluster.ts';
 
@@ -20,7 +18,7 @@ export interface Outcome {
 }
 
 export function outcomeOf(luxid: LuxiCluster, exits: readonly (number | undefined)[]): Outcome {
-  const opcodes = luxid.queue.jobs.flatMap(({ ops }) => ops).filter((op) => !isAboutMirrorTag(op));
+  const opcodes = luxid.queue.jobs.flatMap(({ ops }) => ops);
   return {
     instances: luxid.cluster.instances.map((instance) => lineOf(luxid, instance)),
     exits,
@@ -29,15 +27,6 @@ export function outcomeOf(luxid: LuxiCluster, exits: readonly (number | undefine
       .length,
     clusterTags: luxid.cluster.tags.map(withoutPrefix),
   };
-}
-
-/** harep knows nothing about mirrors, so their tags are not compared. See test/src/instances/care.test.ts. */
-function isMirrorTag(tag: unknown): boolean {
-  return String(tag).startsWith(BEHIND_TAG);
-}
-
-function isAboutMirrorTag({ tags }: ClusterOpcode): boolean {
-  return Array.isArray(tags) && tags.every(isMirrorTag);
 }
 
 function lineOf(luxid: LuxiCluster, instance: ClusterInstance): string {
@@ -54,7 +43,7 @@ function lineOf(luxid: LuxiCluster, instance: ClusterInstance): string {
   );
   const done = opcodesOn(luxid, name).join(', ');
   const tagText = tags
-    .filter((tag) => !isMirrorTag(tag) && !isDepartureTag(tag))
+    .filter((tag) => !isDepartureTag(tag))
     .map(tagWords)
     .sort()
     .join(', ');

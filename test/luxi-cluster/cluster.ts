@@ -1,6 +1,6 @@
 // The groups, nodes and instances of the cluster behind this luxid, and the resources that they use.
 
-import type { QemuState } from '../../src/instances/node-hook.ts';
+import type { QemuState } from '../../src/ganeti/qmp.ts';
 import type {
   ClusterDescription,
   DiskTemplate,

@@ -1,9 +1,9 @@
 // What the nodes of the cluster behind this luxid answer about their guests and mirrors.
 
 import * as v from 'valibot';
+import type { Witness } from '../../src/drbd/rules/witness.ts';
 import type { NodedAnswer } from '../programs/noded-server.ts';
 import { type Cluster, type ClusterInstance, type ClusterNode, isAnswering, type Qemu } from './cluster.ts';
-import { formatDiskUuid } from './config-data.ts';
 
 const RUNNING: Qemu = { status: 'running', hasRuntime: true };
 
@@ -12,8 +12,6 @@ function findProcess({ pnode, running, processes }: ClusterInstance, node: Clust
 }
 
 const INSTANCE_FIRST = v.looseTuple([v.object({ name: v.string() })]);
-
-const DISKS = v.tuple([v.array(v.object({ uuid: v.string() }))]);
 
 /** Answers one call of noded. Undefined for a function that has nothing to do with guests. */
 export function answerOnNode(
@@ -26,8 +24,6 @@ export function answerOnNode(
   switch (name) {
     case 'instance_list':
       return [true, listGuests(cluster, node).map((guest) => guest.name)];
-    case 'blockdev_getmirrorstatus_multi':
-      return [true, describeMirrors(cluster, node, v.parse(DISKS, args)[0])];
     case 'hooks_runner':
       return [
         true,
@@ -56,21 +52,21 @@ function listGuests({ instances }: Cluster, node: ClusterNode) {
 const HOOK_SUCCEEDED = 2;
 
 function runGuestsHook(cluster: Cluster, node: ClusterNode, vars: unknown): readonly unknown[] {
-  const output =
-    'GANETI_MAINTD_FINGERPRINT' in Object(vars)
-      ? takeFingerprint(cluster, node)
-      : JSON.stringify({ guests: listGuests(cluster, node), userDown: [] });
-  return ['maintd-guests-post.d/ganeti-ha', HOOK_SUCCEEDED, output];
+  return ['maintd-guests-post.d/ganeti-ha', HOOK_SUCCEEDED, formatHookOutput(cluster, node, Object(vars))];
 }
 
-function takeFingerprint(cluster: Cluster, node: ClusterNode): string {
-  const mirrored = cluster.instances.filter(
-    ({ pnode, snode }) => snode !== undefined && [pnode, snode].includes(node.name),
+function formatHookOutput(cluster: Cluster, node: ClusterNode, vars: object): string {
+  const [guests, ends] = [listGuests(cluster, node), listEnds(cluster, node)];
+  const devices = ends.map(
+    ({ minor, state }) =>
+      ` ${minor}: ${state} ds:UpToDate/${state.includes('Unknown') ? 'DUnknown' : 'UpToDate'} C r-----`,
   );
-  const disks = mirrored.map((instance) => ({ uuid: formatDiskUuid(instance) }));
-  const devices = describeMirrors(cluster, node, disks).map((device) => JSON.stringify(device));
   // noded escapes the end of each line.
-  return [...listGuests(cluster, node).map(({ name }) => name), ...devices, 'complete'].join('\\n');
+  const complete = (...lines: readonly string[]): string => [...lines, 'complete'].join('\\n');
+  if ('GANETI_MAINTD_FINGERPRINT' in vars) return complete(...guests.map(({ name }) => name), ...devices);
+  if (!('GANETI_MAINTD_DRBD' in vars)) return JSON.stringify({ guests, userDown: [] });
+  const minors = Object.fromEntries(ends.map(({ minor, witness }) => [minor, witness]));
+  return complete(...devices, JSON.stringify({ minors }));
 }
 
 function killProcess(instance: ClusterInstance, node: ClusterNode): void {
@@ -83,21 +79,30 @@ function writeRuntime({ processes }: ClusterInstance, node: ClusterNode): void {
   if (qemu !== undefined) processes.set(node.name, { ...qemu, hasRuntime: true });
 }
 
-/** The disks of an instance are active while it runs. A disk without its peer is degraded, but up to date. */
-function describeMirrors(
-  cluster: Cluster,
-  node: ClusterNode,
-  disks: readonly { readonly uuid: string }[],
-): readonly unknown[] {
-  const here = cluster.instances.filter(({ pnode, snode }) => pnode === node.name || snode === node.name);
-  const byDisk = new Map(here.map((instance) => [formatDiskUuid(instance), instance]));
-  return disks.map(({ uuid }) => {
-    const instance = byDisk.get(uuid);
-    if (instance?.snode === undefined || !(instance.running || instance.processes.size > 0))
-      return [false, `Can't find device ${uuid}`];
-    const peer = cluster.node(instance.pnode === node.name ? instance.snode : instance.pnode);
-    const isDegraded = instance.isMirrorCut || !isAnswering(peer);
-    const device = { dev_path: '/dev/drbd0', major: 147, minor: 0 };
-    return [true, { ...device, is_degraded: isDegraded, ldisk_status: 1 }];
+interface End {
+  readonly minor: number;
+  /** The connection and the roles, as in /proc/drbd. */
+  readonly state: string;
+  readonly witness: Witness;
+}
+
+/**
+ * The disks of an instance are active while it runs. A node that does not answer counts as fenced, so its peers have kept
+ * their connections to the end. A test that wants a doubtful copy cuts the mirror.
+ */
+function listEnds(cluster: Cluster, node: ClusterNode): readonly End[] {
+  return cluster.instances.flatMap(({ pnode, snode, running, processes, isMirrorCut }, minor): End[] => {
+    if (snode === undefined || ![pnode, snode].includes(node.name) || !(running || processes.size > 0))
+      return [];
+    const [role, peerRole, peer] =
+      pnode === node.name ? ['Primary', 'Secondary', snode] : ['Secondary', 'Primary', pnode];
+    if (!isMirrorCut && isAnswering(cluster.node(peer)))
+      return [
+        { minor, state: `cs:Connected ro:${role}/${peerRole}`, witness: { connectedMs: CONNECTED_MS } },
+      ];
+    const witness = { connectedMs: CONNECTED_MS, end: isMirrorCut ? 'lost' : 'fenced' } as const;
+    return [{ minor, state: `cs:StandAlone ro:${role}/Unknown`, witness }];
   });
 }
+
+const CONNECTED_MS = 1_700_000_000_000;

@@ -2,11 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
-import { existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { uptime } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, test } from 'node:test';
 import {
+  DRBD_WITNESS,
   GATE_FILE,
   GOING_DOWN_FILE,
   MAINTD_PID_FILE,
@@ -15,7 +16,6 @@ import {
 } from '../../src/env/paths.ts';
 import { failOverIfUnmoved, failOverInSteps } from '../../src/ganeti/conditions.ts';
 import { offlineNode } from '../../src/ganeti/opcodes.ts';
-import { formatBehindTag } from '../../src/instances/rules/mirror.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 
 const { root, script } = scriptRoot();
@@ -115,7 +115,6 @@ describe('the gate for starts', () => {
 
   test('starts the binary only for an instance that is in doubt', () => {
     assert.equal(gate('STARTUP'), 0);
-    assert.equal(gate('STARTUP', { GANETI_INSTANCE_TAGS: `a ${formatBehindTag(0)}` }), 1);
     assert.equal(gate('FAILOVER', { GANETI_IGNORE_CONSISTENCY: 'True' }), 1);
     publish('doubt web');
     assert.equal(gate('STARTUP'), 1);
@@ -126,6 +125,19 @@ describe('the gate for starts', () => {
     assert.equal(gate('FAILOVER'), 1);
     publish('dead h3');
     assert.equal(gate('FAILOVER'), 0);
+  });
+
+  test('doubts each failover of a mirror whose primary node lives, because it may have broken since the pass', () => {
+    assert.equal(gate('FAILOVER'), 0);
+    assert.equal(gate('FAILOVER', { GANETI_INSTANCE_SECONDARIES: 'h2' }), 1);
+    assert.equal(gate('STARTUP', { GANETI_INSTANCE_SECONDARIES: 'h2' }), 0);
+  });
+
+  test('doubts the failover of a mirror from a dead node only if the pass has doubted it', () => {
+    publish('dead h3');
+    assert.equal(gate('FAILOVER', { GANETI_INSTANCE_SECONDARIES: 'h2' }), 0);
+    publish('dead h3\ndoubt web');
+    assert.equal(gate('FAILOVER', { GANETI_INSTANCE_SECONDARIES: 'h2' }), 1);
   });
 
   test('refuses our own failover if the instance has got another primary node meanwhile', (t) => {
@@ -219,6 +231,17 @@ describe('the hooks for diagnoses and repairs', () => {
   });
 });
 
+/** Returns what the hook prints if this variable is set. Throws if it fails. */
+function runGuestsHook(variable: string): string {
+  const file = join(import.meta.dirname, '../../packaging/hooks/maintd-guests-post.d/ganeti-ha');
+  const text = readFileSync(file, 'utf8').replaceAll(/ \/(?=var\/|usr\/|run\/|proc\/drbd)/g, ` ${root}/`);
+  return execFileSync('/bin/sh', ['-c', text], {
+    env: { [variable]: 'yes' },
+    encoding: 'utf8',
+    stdio: 'pipe',
+  });
+}
+
 describe('the fingerprint of guests and mirrors', () => {
   const PID_FILE = '/var/run/ganeti/kvm-hypervisor/pid/web';
   const CONNECTED = 'cs:Connected ro:Primary/Secondary ds:UpToDate/UpToDate';
@@ -228,12 +251,7 @@ describe('the fingerprint of guests and mirrors', () => {
     script('/proc/drbd', ` 0: ${state} C r-----\n    ns:${written} nr:0 dw:${written} dr:0 al:8 bm:0 oos:0`);
   }
 
-  function takeFingerprint(): string {
-    const file = join(import.meta.dirname, '../../packaging/hooks/maintd-guests-post.d/ganeti-ha');
-    const text = readFileSync(file, 'utf8').replaceAll(/ \/(?=var\/|usr\/|proc\/drbd)/g, ` ${root}/`);
-    const env = { GANETI_MAINTD_FINGERPRINT: 'yes' };
-    return execFileSync('/bin/sh', ['-c', text], { env, encoding: 'utf8', stdio: 'pipe' });
-  }
+  const takeFingerprint = (): string => runGuestsHook('GANETI_MAINTD_FINGERPRINT');
 
   beforeEach(() => {
     script(BINARY, 'exit 65');
@@ -276,5 +294,35 @@ describe('the fingerprint of guests and mirrors', () => {
   test('is not complete if the mirrors cannot be read', () => {
     rmSync(`${root}/proc/drbd`);
     assert.doesNotMatch(takeFingerprint(), /complete/);
+  });
+});
+
+describe('the report of the DRBD devices', () => {
+  const STATE = ' 0: cs:SyncSource ro:Primary/Secondary ds:UpToDate/Inconsistent C r-----';
+  const PROGRESS = "\t[=>..................] sync'ed: 12.5% (896/1024)M";
+  const WITNESS = '{"minors":{"0":{"connectedMs":5}}}';
+  const report = (): string => runGuestsHook('GANETI_MAINTD_DRBD');
+
+  beforeEach(() => {
+    script(BINARY, 'exit 65');
+    for (const path of ['/proc/drbd', DRBD_WITNESS]) rmSync(root + path, { recursive: true, force: true });
+  });
+
+  test('has the states, the progress and the witness, and needs no start of the binary', () => {
+    script('/proc/drbd', `version: 8.4.11\n${STATE}\n    ns:4 nr:0 dw:4 dr:0\n${PROGRESS}`);
+    script(DRBD_WITNESS, '');
+    writeFileSync(root + DRBD_WITNESS, `${WITNESS}\n`);
+    assert.equal(report(), `${STATE}\n${PROGRESS}\n${WITNESS}\ncomplete\n`);
+  });
+
+  test('is complete and empty without the module, and without a device', () => {
+    assert.equal(report(), 'complete\n');
+    script('/proc/drbd', 'version: 8.4.11');
+    assert.equal(report(), 'complete\n');
+  });
+
+  test('fails if /proc/drbd cannot be read, because no device would mean that the node has booted', () => {
+    mkdirSync(`${root}/proc/drbd`, { recursive: true });
+    assert.throws(report, { status: 1, stdout: '' });
   });
 });

@@ -15,6 +15,7 @@ const SRC_FOLDERS = [
   'fencing',
   'state',
   'cluster',
+  'drbd',
   'nodes',
   'shunning',
   'master',

@@ -170,7 +170,14 @@ describe('hbal', () => {
     ['whose secondary is offline', { template: 'drbd', secondary: 'h1.lab.test' }],
     ['with its disks on one node', { template: 'plain' }],
     ['with an unknown disk template', { template: 'unknown' }],
-    ['with an old copy', { tags: ['ocf:repair:mirror-behind:1700000000:h4.lab.test'] }],
+    [
+      'with an old copy',
+      {
+        template: 'drbd',
+        secondary: 'h4.lab.test',
+        observed: { state: { kind: 'stopped' }, mirror: 'behind' },
+      },
+    ],
     ['with suspended repairs', { tags: [`${P}suspend`] }],
     ['with a failed repair', { tags: [`${P}result:reinstall:id:1700000000:failure:7`] }],
     ['with an unclear permission', { tags: [`${P}no-failover`] }],

@@ -295,10 +295,10 @@ export const FAULTS: readonly Fault[] = [
     mend: runOn('h3', `mv ${BACKEND}.good ${BACKEND}; ${restartNoded}`),
   },
   {
-    id: 'drbd-split-brain',
+    id: 'drbd',
     status: 'warning',
-    make: "gnt-cluster modify --disk-parameters drbd:net-custom='--after-sb-1pri discard-secondary'",
-    mend: "gnt-cluster modify --disk-parameters drbd:net-custom=''",
+    make: "gnt-cluster modify --disk-parameters drbd:disk-custom=''",
+    mend: "gnt-cluster modify --disk-parameters drbd:disk-custom='--fencing=resource-and-stonith'",
   },
   {
     id: 'tags',

@@ -112,12 +112,11 @@ withInstance('a failed cleanup is not repeated at once', async (luxid, world) =>
 });
 
 withInstance(
-  'a mirror that has lost its connection is marked, reconnected, and unmarked',
+  'a mirror that has lost its connection is reconnected, and its instance gets no tag',
   async (luxid, world) => {
     const web = Object.assign(luxid.cluster.instance('web'), { isMirrorCut: true });
-    assert.deepEqual(await pass(world), ['mark']);
-    assert.match(web.tags.join(), /^ocf:repair:mirror-behind:\d{10}:h\d\.lab\.test$/);
-    assert.deepEqual([await pass(world), await pass(world), web.tags], [['reconnect'], ['unmark'], []]);
+    assert.deepEqual([await pass(world), await pass(world)], [['reconnect'], []]);
+    assert.deepEqual([web.isMirrorCut, web.tags], [false, []]);
   },
   { ...WEB, template: 'drbd', snode: H2 },
 );

@@ -63,37 +63,58 @@ describe('the report of the guests of a node', () => {
     assert.deepEqual(await reportGuests(machine.env), { guests: [], userDown: ['web.lab.test'] });
   });
 
-  it('names the DRBD minors with two primary ends', async () => {
-    const { env } = scopedMachine();
-    const lines = [
-      'version: 8.4.11 (api:1/proto:86-101)',
-      ' 0: cs:Connected ro:Primary/Secondary ds:UpToDate/UpToDate C r-----',
-      ' 1: cs:Connected ro:Primary/Primary ds:UpToDate/UpToDate C r-----',
-      ' 2: cs:WFConnection ro:Primary/Unknown ds:UpToDate/DUnknown C r-----',
-      '12: cs:Connected ro:Primary/Primary ds:UpToDate/UpToDate C r-----',
-    ];
-    const read: Env['files']['read'] = (path) =>
-      path === '/proc/drbd' ? { kind: 'text', text: lines.join('\n'), mtimeMs: 0 } : { kind: 'missing' };
-    const { twoPrimaries } = await reportGuests({ ...env, files: { ...env.files, read } });
-    assert.deepEqual(twoPrimaries, [1, 12]);
-  });
+  /** Returns the report, and the commands that were run. `stored`: what the metadata of minor 3 say. */
+  async function reportCopies(variable: string, stored: string, procDrbd = '') {
+    const machine = scopedMachine();
+    machine.put('/proc/drbd', procDrbd);
+    const commands: string[] = [];
+    const run: Env['run'] = async ({ program, args }) => {
+      commands.push([program, ...args].join(' '));
+      return { kind: 'exited', code: 0, stdout: `${stored}\n`, stderr: '', durationMs: 1 };
+    };
+    const vars = { [variable]: '3:xenvg/a.disk0_meta 4:../etc/passwd' };
+    return { ...(await reportGuests({ ...machine.env, run, vars })), commands };
+  }
 
-  for (const [state, incomplete] of [
-    ['Inconsistent', [3]],
-    ['Inconsistent/DUnknown', [3]],
-    ['Consistent', []],
-    ['UpToDate/Outdated', []],
+  const DRBDMETA = 'drbdmeta --force 3 v08 /dev/xenvg/a.disk0_meta flex-external';
+
+  for (const [stored, word, incomplete, outdated] of [
+    ['Inconsistent', 'incomplete', [3], []],
+    ['Inconsistent/DUnknown', 'incomplete', [3], []],
+    ['Outdated', 'outdated', [], [3]],
+    ['Consistent', 'whole', [], []],
+    ['UpToDate/Outdated', 'whole', [], []],
   ] as const)
-    it(`calls a copy ${incomplete.length > 0 ? 'incomplete' : 'whole'} whose metadata say ${state}`, async () => {
-      const { env } = scopedMachine();
-      const commands: string[] = [];
-      const run: Env['run'] = async ({ program, args }) => {
-        commands.push([program, ...args].join(' '));
-        return { kind: 'exited', code: 0, stdout: `${state}\n`, stderr: '', durationMs: 1 };
-      };
-      const vars = { GANETI_MAINTD_COPIES: '3:xenvg/a.disk0_meta 4:../etc/passwd' };
-      assert.deepEqual((await reportGuests({ ...env, run, vars })).incomplete, incomplete);
-      assert.deepEqual(commands, ['drbdmeta 3 v08 /dev/xenvg/a.disk0_meta 0 dstate']);
+    it(`calls a copy ${word} whose metadata say ${stored}`, async () => {
+      const commands = [`${DRBDMETA} dstate`];
+      const expected = { guests: [], userDown: [], incomplete, outdated, commands };
+      assert.deepEqual(await reportCopies('GANETI_MAINTD_COPIES', stored), expected);
+    });
+
+  const ACCEPT = `${DRBDMETA} set-gi ::::1:1`;
+
+  for (const [title, stored, procDrbd, changes] of [
+    ['accepts an outdated copy without a device', 'Outdated', '', [ACCEPT]],
+    [
+      'takes the device of an outdated copy down before it accepts it',
+      '',
+      ' 3: cs:WFConnection ro:Secondary/Unknown ds:Outdated/DUnknown C r-----',
+      ['drbdsetup down resource3', ACCEPT],
+    ],
+    ['never accepts an incomplete copy', 'Inconsistent', '', []],
+    [
+      'never accepts a copy that has reached its peer',
+      '',
+      ' 3: cs:WFBitMapT ro:Secondary/Primary ds:Outdated/UpToDate C r-----',
+      [],
+    ],
+  ] as const)
+    it(title, async () => {
+      const { commands } = await reportCopies('GANETI_MAINTD_ACCEPT', stored, procDrbd);
+      assert.deepEqual(
+        commands.filter((command) => !command.endsWith(' dstate')),
+        changes,
+      );
     });
 
   it('ignores events and other lines between the answers', async () => {

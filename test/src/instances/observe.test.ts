@@ -89,7 +89,7 @@ withInstance(
   'a mirror is in sync only if both nodes report it',
   async (luxid, world) => {
     assert.equal((await observe(world)).mirror, 'in-sync');
-    refuse(luxid, H2, 'blockdev_getmirrorstatus_multi');
+    refuse(luxid, H2, 'hooks_runner');
     assert.equal((await observe(world)).mirror, 'unknown');
     luxid.cluster.instance('web').isMirrorCut = true;
     assert.equal((await observe(world)).mirror, 'behind');

@@ -1,7 +1,6 @@
 // Builds what is known about one instance, for the tests of the rules.
 
 import type { InstanceJob } from '../../../src/ganeti/instances.ts';
-import type { DrbdEnd } from '../../../src/ganeti/noded-guests.ts';
 import type { Activity, Guest, NodeAnswer } from '../../../src/instances/facts.ts';
 import type { Sighting } from '../../../src/instances/rules/state.ts';
 
@@ -34,7 +33,6 @@ export interface Described extends Partial<Record<NodeName, Said>> {
   readonly hasTwoPrimaries?: boolean;
   /** What the primary node knows about a shutdown by the user. */
   readonly userDown?: 'yes' | 'cannot-tell';
-  readonly drbd?: Partial<Record<NodeName, DrbdEnd | undefined>>;
 }
 
 export const ON_DRBD = { template: 'drbd', secondaries: ['b'] } as const;
@@ -59,17 +57,16 @@ export function sightingOf(described: Described): Sighting {
 }
 
 function answerOf(node: NodeName, described: Described): NodeAnswer {
-  const { [node]: said = 'nothing', transferMs, hasTwoPrimaries, userDown, drbd } = described;
+  const { [node]: said = 'nothing', transferMs, hasTwoPrimaries, userDown } = described;
   if (said === 'dead') return { kind: 'dead' };
   if (said === 'no-reply') return { kind: 'no-reply', message: 'timed out' };
   const guests: readonly Guest[] =
     said === 'nothing' ? [] : [{ node, activity: said, detail: said, transferMs, hasTwoPrimaries }];
-  const end = drbd?.[node];
   return {
     kind: 'answered',
     guests: new Map(guests.map((guest) => ['web', guest])),
     userDown: userDown === 'cannot-tell' ? undefined : new Set(userDown === 'yes' ? ['web'] : []),
-    drbd: new Map(end === undefined ? [] : [['web', end]]),
+    drbd: new Map(),
   };
 }
 

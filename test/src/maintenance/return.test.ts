@@ -50,13 +50,13 @@ describe('a mirrored instance that a failure took away', () => {
     'its mirror is not known': { mirror: 'unknown' },
     'its mirror catches up': { mirror: 'syncing' },
     'its mirror is behind': { mirror: 'behind' },
+    'only the node has the writes that were given up': {
+      secondary: 'h3',
+      givenUp: { node: 'h3', sinceMs: 1 },
+    },
   };
   for (const [doubt, change] of Object.entries(doubts))
     it(`is not touched if ${doubt}`, () => assert.deepEqual(stepsOf(change), []));
-
-  it('does not wait for the removal of a tag, if DRBD says that its mirror is in sync', () => {
-    assert.deepEqual(stepsOf({ tags: [...DB.tags, 'ocf:repair:mirror-behind:1:h2'] }), stepsOf({}));
-  });
 
   it('does not migrate first if its copy on the node may be old', () => {
     assert.equal(stepsOf({ secondary: 'h3', oldVolumes: [], mirror: 'unknown' })[0], 'connect');

@@ -245,10 +245,14 @@ describe('each metric follows the rules of promtool:', () => {
 
 it('the metrics say what the nodes report about instances', () => {
   const twice = { kind: 'twice', nodes: ['h1.lab.test', 'h3.lab.test'], because: '' } as const;
+  const badCopies = [{ node: 'h4.lab.test', kind: 'outdated', sinceMs: 1_699_999_000_000 }] as const;
   const instances = [
     instance('down'),
     instance('double', { observed: { state: twice, mirror: 'none' } }),
-    instance('db', { primary: 'h3.lab.test', tags: ['ocf:repair:mirror-behind:1699999000'] }),
+    instance('db', {
+      primary: 'h3.lab.test',
+      observed: { state: { kind: 'running', hasRuntime: true }, mirror: 'behind', badCopies },
+    }),
   ];
   const view = viewOf(afterPass(clusterOf([], { instances })));
   assertHas(read(view), {

@@ -138,7 +138,6 @@ const AS_EXPECTED = 'as expected';
 
 interface Sighting {
   readonly observed: RepairInstance['observed'];
-  readonly isMarked?: true;
   readonly mayUseOldCopy?: true;
 }
 
@@ -148,16 +147,17 @@ const GUEST_SIGHTINGS: Readonly<Record<string, Sighting>> = Object.fromEntries(
   Object.values(INSTANCE_STATES).map((state) => [state.kind, { observed: { state, mirror: 'none' } }]),
 );
 
+const OLD_COPY = {
+  mirror: 'behind',
+  badCopies: [{ node: nodeName('secondary', 'online'), kind: 'outdated', sinceMs: BEGAN_S * 1_000 }],
+} as const;
+
 const MIRROR_SIGHTINGS: Readonly<Record<string, Sighting>> = {
   'running (mirror unknown)': { observed: { state: running, mirror: 'unknown' } },
-  'running (mirror behind)': { observed: { state: running, mirror: 'behind' }, isMarked: true },
-  'stopped (old copy)': { observed: { state: stopped, mirror: 'none' }, isMarked: true },
-  'down (old copy)': { observed: { state: down, mirror: 'none' }, isMarked: true },
-  'down (old copy accepted)': {
-    observed: { state: down, mirror: 'none' },
-    isMarked: true,
-    mayUseOldCopy: true,
-  },
+  'running (mirror behind)': { observed: { state: running, ...OLD_COPY } },
+  'stopped (old copy)': { observed: { state: stopped, ...OLD_COPY } },
+  'down (old copy)': { observed: { state: down, ...OLD_COPY } },
+  'down (old copy accepted)': { observed: { state: down, ...OLD_COPY }, mayUseOldCopy: true },
 };
 
 const SIGHTINGS = { ...GUEST_SIGHTINGS, ...MIRROR_SIGHTINGS };
@@ -221,7 +221,7 @@ function planOf(
 function instanceOf(name: string, placed: Placed, { suspend, tags, policy }: Tagged): RepairInstance {
   const { template, primary, secondary, admin } = placed;
   const suspension = SUSPENSIONS[suspend];
-  const { isMarked = false, mayUseOldCopy = false } = SIGHTINGS[placed.nodesSay] ?? {};
+  const { mayUseOldCopy = false } = SIGHTINGS[placed.nodesSay] ?? {};
   return instance(name, {
     template,
     adminState: admin,
@@ -231,7 +231,6 @@ function instanceOf(name: string, placed: Placed, { suspend, tags, policy }: Tag
       ...(policy === 'none' ? [] : [`ganeti:watcher:autorepair:${policy}`]),
       ...(suspension === undefined ? [] : [suspension]),
       ...tags.tags,
-      ...(isMarked ? [`ocf:repair:mirror-behind:${BEGAN_S}`] : []),
     ],
     mayUseOldCopy,
   });

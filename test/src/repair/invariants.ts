@@ -104,8 +104,8 @@ function checkObserved({ step, instance, state }: Begun, { nodes }: RepairFacts)
 
 /** Ganeti itself refuses a mirror that is behind only if the instance has a process. */
 function checkOldCopy({ step, instance, state }: Begun): readonly string[] {
-  const { template, tags, observed, mayUseOldCopy, primary } = instance;
-  const isBehind = template === 'drbd' && tags.some((tag) => tag.startsWith('ocf:repair:mirror-behind:'));
+  const { observed, mayUseOldCopy, primary, secondary } = instance;
+  const isBehind = observed.badCopies?.some(({ node }) => node === secondary) === true;
   if (!isBehind || (step !== 'failover' && step !== 'migrate')) return [];
   if (state(primary) === 'offline') return mayUseOldCopy ? [] : [`${step} to an old copy without consent`];
   const hasProcess = observed.state.kind === 'running' || observed.state.kind === 'paused';

@@ -144,7 +144,18 @@ const anyObserved: fc.Arbitrary<RepairInstance['observed']> = fc.record({
 });
 
 /** Without `observed`, the nodes say what the state of its primary node suggests. */
-type DrawnInstance = Omit<RepairInstance, 'observed'> & { observed: RepairInstance['observed'] | undefined };
+type DrawnInstance = Omit<RepairInstance, 'observed'> & {
+  readonly observed: RepairInstance['observed'] | undefined;
+  /** What is wrong with the copy on its secondary node, if it has one. */
+  readonly oldCopy: 'outdated' | 'doubtful' | undefined;
+};
+
+function withOldCopy(given: RepairInstance, kind: DrawnInstance['oldCopy']): RepairInstance {
+  const { secondary: node, observed } = given;
+  if (kind === undefined || node === undefined) return given;
+  const badCopies = [{ node, kind, sinceMs: (NOW - 1_200) * 1_000 }];
+  return { ...given, observed: { ...observed, mirror: 'behind', badCopies } };
+}
 
 const instance = (name: string): fc.Arbitrary<DrawnInstance> =>
   fc
@@ -162,15 +173,23 @@ const instance = (name: string): fc.Arbitrary<DrawnInstance> =>
         },
       ),
       tags,
-      mirrorTags: fc.constantFrom([], [], [], [`ocf:repair:mirror-behind:${NOW - 1_200}`]),
+      oldCopy: fc.constantFrom(
+        undefined,
+        undefined,
+        undefined,
+        undefined,
+        undefined,
+        undefined,
+        'outdated',
+        'doubtful',
+      ),
       mayUseOldCopy: fc.constantFrom(false, false, true),
       observed: fc.oneof(fc.constant(undefined), anyObserved),
       memory: fc.constantFrom(128, 512, 4_096),
       disk: fc.constantFrom(0, 1_024, 20_480),
     })
-    .map(({ both, mirrorTags, ...rest }) => ({
+    .map(({ both, ...rest }) => ({
       ...rest,
-      tags: [...rest.tags, ...mirrorTags],
       name,
       primary: both[0] ?? '',
       secondary: rest.template === 'drbd' ? both[1] : undefined,
@@ -234,10 +253,13 @@ export const randomCluster: fc.Arbitrary<RepairFacts> = fc
   })
   .map(({ groups, nodes, instances, freeResources, ...rest }) => ({
     ...rest,
-    instances: instances.map(({ observed, ...configured }) =>
-      observed === undefined || !isPossible(observed.state, configured, rest.jobs)
-        ? observeAsExpected(configured, nodes.find(({ name }) => name === configured.primary)?.state)
-        : { ...configured, observed },
+    instances: instances.map(({ observed, oldCopy, ...configured }) =>
+      withOldCopy(
+        observed === undefined || !isPossible(observed.state, configured, rest.jobs)
+          ? observeAsExpected(configured, nodes.find(({ name }) => name === configured.primary)?.state)
+          : { ...configured, observed },
+        oldCopy,
+      ),
     ),
     nowMs: NOW * 1_000,
     iallocator: 'hail',

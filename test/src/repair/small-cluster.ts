@@ -159,7 +159,7 @@ export function plans(facts: RepairFacts, plan = planPass): Readonly<Record<stri
   return Object.fromEntries(planned(facts, plan).instances.map((line) => [line.instance, line]));
 }
 
-const NO_OBSERVATION: RepairPassReport['observation'] = {
+export const NO_OBSERVATION: RepairPassReport['observation'] = {
   cluster: {
     tags: [],
     groups: [],
@@ -173,6 +173,7 @@ const NO_OBSERVATION: RepairPassReport['observation'] = {
   jobs: [],
   instances: new Map(),
   answers: new Map(),
+  records: undefined,
   access: undefined,
   waitedMs: 0,
 };

@@ -89,7 +89,13 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
     file: 'rules/observed.ts',
     replace: {
       applyObservation: (real) => (expected, instance, primary) =>
-        real(expected, primary.state === 'offline' ? instance : { ...instance, tags: [] }, primary),
+        real(
+          expected,
+          primary.state === 'offline'
+            ? instance
+            : { ...instance, observed: { ...instance.observed, badCopies: [] } },
+          primary,
+        ),
     },
     caughtBy: [SAFE, /to an old copy beside a good one/],
   },

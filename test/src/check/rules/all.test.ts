@@ -5,8 +5,10 @@ import { describe, it } from 'node:test';
 import type { Readiness } from '../../../../src/check/node-hook.ts';
 import type { AgentSetup } from '../../../../src/check/read-cib.ts';
 import { answerQuestions, CHECK_QUESTIONS, listCauses, toVerdict } from '../../../../src/check/rules/all.ts';
+import { assessDrbd } from '../../../../src/check/rules/drbd.ts';
 import type { Answer, CheckFacts, CheckStatus, MasterFacts } from '../../../../src/check/rules/finding.ts';
 import { predictFailure, predictRecovery } from '../../../../src/check/rules/prediction.ts';
+import { DRBD_HELPER } from '../../../../src/env/paths.ts';
 import type { ConfiguredDevice } from '../../../../src/fencing/devices.ts';
 import type { SbdReport } from '../../../../src/fencing/watchdog.ts';
 import { mapNames } from '../../../../src/ganeti/names.ts';
@@ -140,7 +142,7 @@ const MASTER: MasterFacts = {
   trialJob: known({ kind: 'success', results: [] }),
   queue: known({ kind: 'flowing' }),
   filter: known(undefined),
-  drbdOptions: known(new Map([['default', '']])),
+  drbd: { isEnabled: false, helper: undefined, diskOptions: [] },
 };
 
 const PLACEMENT = {
@@ -237,7 +239,6 @@ const onB = (report: Partial<NodeReport>) => master({ nodes: reports(report) });
 const certificate = (days: number) => ({
   certificates: [{ file: 'server.pem', endsMs: NOW + days * DAY_MS }],
 });
-const drbd = (options: string) => master({ drbdOptions: known(new Map([['default', options]])) });
 
 function fencings(...results: readonly ('success' | 'failed')[]): Changes {
   return pacemaker({ fenceEvents: results.map((status, index) => fenced(status, NOW - 2 + index)) });
@@ -593,27 +594,8 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ],
   ['a certificate for 29 days', certificate(29.5), 'warning', 'certificates'],
   ['a certificate for 6 days', certificate(6.5), 'failed', 'certificates'],
-  ["DRBD with Ganeti's own policies", drbd('--max-buffers 8000'), 'ok'],
-  ['DRBD that never ends a split brain', drbd('--after-sb-1pri disconnect'), 'ok'],
-  [
-    'DRBD that gives up any secondary',
-    drbd('--after-sb-1pri discard-secondary'),
-    'warning',
-    'drbd-split-brain',
-  ],
-  [
-    'DRBD that gives up the copy with fewer changes',
-    drbd('--after-sb-1pri consensus --after-sb-0pri=discard-least-changes'),
-    'warning',
-    'drbd-split-brain',
-  ],
-  ['no DRBD', master({ drbdOptions: known(new Map()) }), 'ok'],
-  [
-    'no answer of luxid',
-    master({ maxRunningJobs: NO_REPLY, drbdOptions: NO_REPLY }),
-    'unknown',
-    'job-queue drbd-split-brain',
-  ],
+  ['no answer of luxid', master({ maxRunningJobs: NO_REPLY }), 'unknown', 'job-queue'],
+  ['a configuration of Ganeti that cannot be read', master({ drbd: undefined }), 'unknown', 'drbd'],
 ];
 
 function verdictOf(facts: CheckFacts): ReturnType<typeof toVerdict> {
@@ -652,6 +634,101 @@ describe('an instance that the planner would fail over', () => {
   ];
   for (const [title, changes, protection] of cases)
     it(`is ${protection} ${title}`, () => assert.equal(protectionWith(changes), protection));
+});
+
+describe('the line drbd', () => {
+  type Report = NonNullable<Readiness['drbd']>;
+
+  interface Given extends Partial<Report> {
+    /** Of the one device of `b`. */
+    readonly device?: Partial<Report['devices'][number]>;
+    readonly options?: string;
+    readonly isObserving?: true;
+    readonly isSilent?: true;
+  }
+
+  function assess({
+    device,
+    options = '--fencing=resource-and-stonith',
+    isObserving,
+    isSilent,
+    ...ofB
+  }: Given): string {
+    const good = {
+      minor: 4,
+      hasPolicy: true,
+      protocol: 'C',
+      splitBrainPolicies: ['discard-zero-changes', 'consensus'],
+    };
+    const report: Report = { helper: DRBD_HELPER, isGuarded: true, devices: [good] };
+    const changed = isSilent ? undefined : { ...report, devices: [{ ...good, ...device }], ...ofB };
+    const readiness = answersOf((node) => ({ ...readinessOf(node), drbd: node === 'b' ? changed : report }));
+    const drbd = { isEnabled: true, helper: DRBD_HELPER, diskOptions: [{ group: undefined, options }] };
+    const ssconf = { ...HEALTHY.snapshot.ssconf, clusterTags: isObserving ? ['ocf:observe-only'] : [] };
+    const facts = { ...HEALTHY, snapshot: { ...HEALTHY.snapshot, ssconf } };
+    const { status, text } = assessDrbd({ ...MASTER, readiness, drbd }, facts);
+    return `${status}: ${text}`;
+  }
+
+  const UNARMED = { helper: '/bin/true', isGuarded: false, device: { hasPolicy: false }, options: '' };
+
+  const cases: readonly (readonly [string, Given, RegExp])[] = [
+    ['is content with the handler on all nodes', {}, /^ok: no DRBD device writes alone/],
+    [
+      'is content with a node without the module',
+      { helper: undefined, isGuarded: false, devices: [] },
+      /^ok/,
+    ],
+    [
+      'is content with DRBD that never ends a split brain',
+      { device: { splitBrainPolicies: ['disconnect'] } },
+      /^ok/,
+    ],
+    [
+      'wants no handler while ganeti-ha only observes',
+      { ...UNARMED, isObserving: true },
+      /^ok: .*a person decides/,
+    ],
+    [
+      'fails for the policy with a helper that never answers',
+      { helper: '/bin/true' },
+      /^failed: drbd4 on b would stay suspended/,
+    ],
+    ['fails for that in observe-only, too', { helper: '/bin/true', isObserving: true }, /^failed/],
+    [
+      'warns of another helper',
+      { helper: '/usr/local/bin/own' },
+      /^warning: DRBD on b does not call the handler/,
+    ],
+    [
+      'warns of a running device without the policy',
+      { device: { hasPolicy: false } },
+      /^warning: drbd4 on b has no fencing policy/,
+    ],
+    ['warns of a node that promises nothing', { isGuarded: false }, /^warning: b may write alone/],
+    ['warns if new devices get no policy', { options: '' }, /^warning: Ganeti gives new DRBD devices/],
+    [
+      'warns of a device that gives up any secondary',
+      { device: { splitBrainPolicies: ['discard-secondary'] } },
+      /^warning: after a split brain, drbd4 on b/,
+    ],
+    [
+      'warns of a device that gives up the copy with fewer changes',
+      { device: { splitBrainPolicies: ['discard-least-changes', 'consensus'] } },
+      /^warning: after a split brain/,
+    ],
+    [
+      'warns of a protocol that acknowledges early',
+      { device: { protocol: 'A' } },
+      /^warning: drbd4 on b acknowledges/,
+    ],
+    [
+      'has no good word if a node does not report its devices',
+      { isSilent: true },
+      /^unknown: b has not reported/,
+    ],
+  ];
+  for (const [title, given, expected] of cases) it(title, () => assert.match(assess(given), expected));
 });
 
 describe('the check of a cluster', () => {

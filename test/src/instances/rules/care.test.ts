@@ -2,121 +2,88 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import type { BadCopy } from '../../../../src/instances/facts.ts';
 import {
   type CareKind,
   decideMirrorJob,
   findRetryDelayMs,
-  formatCareSource,
-  type MirrorFacts,
+  type MirrorCareFacts,
 } from '../../../../src/instances/rules/care.ts';
 import { instanceJob } from '../sightings.ts';
 
-const TAGS = ['ocf:repair:mirror-behind:1700000000'];
-
-const INSTANCE = { template: 'drbd', tags: [], primary: 'a', secondaries: ['b'] } as const;
-
-const WELL: MirrorFacts = {
-  instance: INSTANCE,
-  guests: [{ node: 'a', activity: 'running', detail: 'running' }],
+const WELL: MirrorCareFacts = {
+  primary: 'a',
   state: { kind: 'running', hasRuntime: true },
   mirror: 'in-sync',
-  jobs: [],
-  isReachable: true,
-  mayAct: true,
+  isActive: true,
+  hasHandler: true,
+  hasFailedMigration: false,
 };
-const MARKED = { instance: { ...INSTANCE, tags: TAGS } } as const;
-const BEHIND = { mirror: 'behind' } as const;
-const WITH_JOB = { jobs: [instanceJob()] };
-const WITH_COPYING_JOB = { jobs: [instanceJob({ opcodes: ['OP_INSTANCE_REPLACE_DISKS'] })] };
 
-const CASES: readonly (readonly [string, Partial<MirrorFacts>, CareKind | undefined])[] = [
+const bad = (node: string, kind: BadCopy['kind']) =>
+  ({ mirror: 'behind', badCopies: [{ node, kind }] }) as const;
+
+const WAITING = bad('b', 'outdated');
+const APART = { ...WAITING, apart: 'no-device' } as const;
+const REFUSING = { ...WAITING, apart: 'stand-alone' } as const;
+const DOWN = { state: { kind: 'down' }, apart: 'no-device' } as const;
+
+const CASES: readonly (readonly [string, Partial<MirrorCareFacts>, CareKind | undefined])[] = [
   ['needs nothing while it is in sync', {}, undefined],
-  ['is marked first when it is behind', BEHIND, 'mark'],
-  ['is marked while it catches up', { mirror: 'syncing' }, 'mark'],
+  ['needs nothing while both ends wait for each other', WAITING, undefined],
+  ['is reconnected if a node has no device', APART, 'reconnect'],
+  ['is reconnected if an end has stopped trying', REFUSING, 'reconnect'],
   [
-    'is not marked behind the job that creates its instance',
-    { mirror: 'syncing', jobs: [instanceJob({ opcodes: ['OP_INSTANCE_CREATE'] })] },
-    undefined,
+    'is activated again if Ganeti calls the disks of a running guest inactive',
+    { isActive: false },
+    'reconnect',
   ],
-  [
-    'is not marked behind the job that adds a disk, or converts it to DRBD',
-    { mirror: 'syncing', jobs: [instanceJob({ opcodes: ['OP_INSTANCE_SET_PARAMS'] })] },
-    undefined,
-  ],
-  ['is not marked behind the job that copies it', { mirror: 'syncing', ...WITH_COPYING_JOB }, undefined],
-  [
-    'is not marked while a job connects a new copy',
-    { ...BEHIND, ...WITH_COPYING_JOB, badCopies: [{ node: 'b', kind: 'incomplete' }] },
-    undefined,
-  ],
-  ['is marked behind that job if its copy looks whole', { ...BEHIND, ...WITH_COPYING_JOB }, 'mark'],
-  [
-    'is not reconnected to a disk that has failed',
-    { ...MARKED, ...BEHIND, badCopies: [{ node: 'b', kind: 'failed' }] },
-    undefined,
-  ],
+  ['stays inactive if its guest is stopped', { isActive: false, state: { kind: 'stopped' } }, undefined],
   [
     'is cleaned up if it cannot connect after a failed migration',
-    { ...MARKED, ...BEHIND, badCopies: [{ node: 'b', kind: 'failed' }], refusal: 'after-migration' },
+    { ...REFUSING, hasFailedMigration: true },
     'cleanup',
   ],
   [
-    'is reconnected if its secondary end has only given up its peer',
-    { ...MARKED, ...BEHIND, badCopies: [{ node: 'b', kind: 'failed' }], refusal: 'unexplained' },
+    'is only reconnected after a failed migration if a device is missing',
+    { ...APART, hasFailedMigration: true },
     'reconnect',
   ],
-  ['is marked during a pause', { ...BEHIND, mayAct: false }, 'mark'],
-  ['is marked although another job runs', { ...BEHIND, ...WITH_JOB }, 'mark'],
+  ['is not reconnected to a disk that has failed', { ...APART, ...bad('b', 'failed') }, undefined],
   [
-    'is not marked by two jobs',
-    { ...BEHIND, jobs: [instanceJob({ source: formatCareSource('mark') })] },
+    'is not reconnected to a copy whose writes were given up',
+    { ...APART, givenUp: { node: 'b', sinceMs: 1 } },
     undefined,
   ],
-  ['is not marked if its state is unknown', { mirror: 'unknown' }, undefined],
-
-  ['loses its mark when it is in sync', MARKED, 'unmark'],
-  ['loses its mark during a pause', { ...MARKED, mayAct: false }, 'unmark'],
-  [
-    'loses its mark when it is no longer DRBD',
-    { instance: { ...INSTANCE, template: 'plain', tags: TAGS }, mirror: 'none' },
-    'unmark',
-  ],
-  [
-    'loses the mark of a former node while it is stopped',
-    { instance: { ...INSTANCE, tags: [`${TAGS[0]}:c`] }, mirror: 'none', state: { kind: 'stopped' } },
-    'unmark',
-  ],
-  [
-    'keeps the mark of its secondary node while it is stopped',
-    { instance: { ...INSTANCE, tags: [`${TAGS[0]}:b`] }, mirror: 'none', state: { kind: 'stopped' } },
-    undefined,
-  ],
-  ['keeps its mark while a job runs', { ...MARKED, ...WITH_JOB }, undefined],
-  ['keeps its mark while it catches up', { ...MARKED, mirror: 'syncing' }, undefined],
-  ['keeps its mark if its state is unknown', { ...MARKED, mirror: 'unknown' }, undefined],
-  [
-    'keeps its mark when its guest is down',
-    { ...MARKED, mirror: 'none', state: { kind: 'down' } },
-    undefined,
-  ],
-
-  ['is reconnected when it is marked', { ...MARKED, ...BEHIND }, 'reconnect'],
-  [
-    'is not reconnected if its guest runs on the old copy',
-    { ...BEHIND, instance: { ...INSTANCE, tags: [...TAGS, `${TAGS[0]}:a`] } },
-    undefined,
-  ],
-  ['is not reconnected during a pause', { ...MARKED, ...BEHIND, mayAct: false }, undefined],
-  ['is not reconnected while a job runs', { ...MARKED, ...BEHIND, ...WITH_JOB }, undefined],
-  ['is not reconnected while a node is away', { ...MARKED, ...BEHIND, isReachable: false }, undefined],
   [
     'is not reconnected if its guest runs twice',
-    { ...MARKED, ...BEHIND, state: { kind: 'twice', because: '', nodes: [] } },
+    { ...APART, state: { kind: 'twice', because: '', nodes: [] } },
     undefined,
   ],
   [
     'is not reconnected during a migration',
-    { ...MARKED, ...BEHIND, state: { kind: 'interrupted', because: '', remedy: undefined } },
+    { ...APART, state: { kind: 'interrupted', because: '', remedy: undefined } },
+    undefined,
+  ],
+  [
+    'is connected before a guest starts on an outdated copy',
+    { ...DOWN, ...bad('a', 'outdated') },
+    'reconnect',
+  ],
+  [
+    'is connected before a guest starts on an incomplete copy, also without the handler',
+    { ...DOWN, ...bad('a', 'incomplete'), hasHandler: false },
+    'reconnect',
+  ],
+  [
+    'is not connected without the handler, because Ganeti would promote the outdated copy',
+    { ...DOWN, ...bad('a', 'outdated'), hasHandler: false },
+    undefined,
+  ],
+  ['is left to the start of a guest whose own copy is good', { ...DOWN, ...WAITING }, undefined],
+  [
+    'is not connected for a stopped instance',
+    { ...APART, ...bad('a', 'outdated'), state: { kind: 'stopped' } },
     undefined,
   ],
 ];

@@ -2,24 +2,22 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Activity, Guest } from '../../../../src/instances/facts.ts';
+import type { Activity, BadCopy, Guest } from '../../../../src/instances/facts.ts';
 import { findDanger, type GateFacts } from '../../../../src/instances/rules/gate.ts';
-import { formatBehindTag } from '../../../../src/instances/rules/mirror.ts';
 
 const START: GateFacts = {
   operation: 'start',
-  instance: { template: 'drbd', adminState: 'up', primary: 'h1', secondaries: ['h2'], tags: [] },
+  instance: { name: 'web', primary: 'h1', secondaries: ['h2'] },
   guests: [],
   unseenOn: [],
   mirror: 'none',
   skipsPrimary: false,
-  ignoresMirror: false,
-  mayUseOldCopy: false,
 };
 
 const on = (node: string, activity: Activity): Guest => ({ node, activity, detail: activity });
 
-const oldOn = (node: string) => ({ ...START.instance, tags: [formatBehindTag(0, node)] });
+const badOn = (node: string, kind: BadCopy['kind'] = 'outdated') =>
+  ({ mirror: 'behind', badCopies: [{ node, kind, sinceMs: 0 }] }) as const;
 
 const REFUSED: Readonly<Record<string, Partial<GateFacts>>> = {
   'a start while the guest runs on another node': { guests: [on('h2', 'running')] },
@@ -27,14 +25,21 @@ const REFUSED: Readonly<Record<string, Partial<GateFacts>>> = {
   'a start beside a QEMU that Ganeti does not list': {
     guests: [{ ...on('h1', 'unknown'), isUnlisted: true }],
   },
-  'a start on an old copy': { instance: oldOn('h1') },
-  'a failover to an old copy': { operation: 'failover', instance: oldOn('h2') },
-  'a failover of a running guest that ignores its broken mirror': {
+  'a start on an outdated copy': badOn('h1'),
+  'a failover to an outdated copy': { operation: 'failover', ...badOn('h2') },
+  'a failover to a doubtful copy': { operation: 'failover', ...badOn('h2', 'doubtful') },
+  'a failover to an incomplete copy': {
+    operation: 'failover',
+    ...badOn('h2', 'incomplete'),
+    mirror: 'syncing',
+  },
+  'a failover to a failed disk': { operation: 'failover', ...badOn('h2', 'failed') },
+  'a failover of a running guest to an outdated copy, which Ganeti does not always check': {
     operation: 'failover',
     guests: [on('h1', 'running')],
-    mirror: 'behind',
-    ignoresMirror: true,
+    ...badOn('h2'),
   },
+  'a migration to an outdated copy': { operation: 'migrate', guests: [on('h1', 'running')], ...badOn('h2') },
   'a failover from an offline node that runs the guest': {
     operation: 'failover',
     skipsPrimary: true,
@@ -53,14 +58,16 @@ const REFUSED: Readonly<Record<string, Partial<GateFacts>>> = {
 };
 
 const PASSED: Readonly<Record<string, Partial<GateFacts>>> = {
-  'a start on the newer copy': { instance: oldOn('h2') },
+  'a start on the newer copy': badOn('h2'),
+  'a start on a copy that DRBD is updating': { ...badOn('h1'), mirror: 'syncing' },
+  'a start on an incomplete copy, which DRBD refuses by itself': badOn('h1', 'incomplete'),
   'a reboot of a guest whose QEMU hangs': { guests: [on('h1', 'unknown')] },
   'a start on a node that answered too late': { unseenOn: ['h1'] },
-  'a failover to the newer copy': { operation: 'failover', instance: oldOn('h1') },
-  'a failover to an old copy that was accepted': {
-    operation: 'failover',
-    instance: oldOn('h2'),
-    mayUseOldCopy: true,
+  'a failover to the newer copy': { operation: 'failover', ...badOn('h1') },
+  'a cleanup of a mirror that is apart': {
+    operation: 'cleanup',
+    guests: [on('h1', 'running')],
+    ...badOn('h2'),
   },
   'a cleanup that adopts the only process': { operation: 'cleanup', guests: [on('h2', 'running')] },
   'a cleanup of a target that has never run': {
@@ -74,3 +81,10 @@ for (const [what, facts] of Object.entries(REFUSED))
 
 for (const [what, facts] of Object.entries(PASSED))
   test(`the gate allows ${what}`, () => assert.equal(findDanger({ ...START, ...facts }), undefined));
+
+test('the gate offers to give up writes only for a copy that is whole', () => {
+  const remedyFor = (kind: BadCopy['kind']): string =>
+    findDanger({ ...START, operation: 'failover', ...badOn('h2', kind) })?.remedy ?? '';
+  assert.match(remedyFor('outdated'), /activate-disks web\. .*gnt-ha repair --accept-old-copy web$/);
+  assert.match(remedyFor('incomplete'), /activate-disks web$/);
+});

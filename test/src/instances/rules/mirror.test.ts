@@ -1,158 +1,230 @@
-// The state of a mirror by the answers of its two nodes, and the tag that remembers since when it is behind.
+// Whether a DRBD copy is good, and the state of its mirror. The primary node is `a`, and the secondary node is `b`.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { NO_RECORDS } from '../../../../src/drbd/rules/records.ts';
+import type { DrbdEnd, NodeAnswer, ObservedMirror } from '../../../../src/instances/facts.ts';
 import {
-  decideMirrorState,
-  formatBehindTag,
+  describeBadCopy,
+  judgeCopy,
+  type MirrorFacts,
   observeMirror,
-  readBehindSince,
-  readOldCopies,
-  worseEnd,
 } from '../../../../src/instances/rules/mirror.ts';
-import { type Described, ON_DRBD, sightingOf } from '../sightings.ts';
+import { aheadOn, armedWith, type DeviceState, deviceOf, SINCE_MS, VOLUME } from '../../drbd/devices.ts';
 
-const ENDS = [
-  'in-sync',
-  'sending',
-  'receiving',
-  'disconnected',
-  'incomplete',
-  'failed',
-  'inactive',
-  undefined,
-] as const;
+/** `silent`: its noded answers, but not about DRBD. */
+type Said = DeviceState | 'no device' | 'silent' | 'dead' | 'no-reply';
 
-/** Rows: what the primary node says, on which the guest runs. Columns: what the secondary node says. */
-const PAIRS = `
-                in-sync  sending  receiving  disconnected  incomplete  failed   inactive  silent
-  in-sync       in-sync  syncing  syncing    unknown       behind      behind   unknown   unknown
-  sending       syncing  syncing  syncing    syncing       syncing     syncing  syncing   syncing
-  receiving     syncing  syncing  syncing    syncing       syncing     syncing  syncing   syncing
-  disconnected  behind   syncing  syncing    behind        behind      behind   behind    behind
-  incomplete    behind   syncing  syncing    behind        behind      behind   behind    behind
-  failed        behind   syncing  syncing    behind        behind      behind   behind    behind
-  inactive      unknown  syncing  syncing    unknown       behind      behind   unknown   unknown
-  silent        unknown  syncing  syncing    unknown       behind      behind   unknown   unknown
-`;
+/** `witness` and `storedDisk` are those of `b`. */
+interface Given extends Partial<MirrorFacts>, Partial<Omit<DrbdEnd, 'device'>> {
+  readonly a: Said;
+  readonly b: Said;
+}
 
-const decide = (described: Described) => decideMirrorState(sightingOf({ instance: ON_DRBD, ...described }));
+const CONNECTED_MS = SINCE_MS - 5_000;
 
-describe('a mirror', () => {
-  it('has the state of the table for each pair of answers', () => {
-    const decided = ENDS.map((a) => [a, ...ENDS.map((b) => decide({ a: 'running', drbd: { a, b } }))]);
-    const rows = PAIRS.trim().split('\n');
-    assert.deepEqual(
-      [ENDS, ...decided].map((row) => row.map((cell) => cell ?? 'silent').join(' ')),
-      rows.map((row) => row.trim().replaceAll(/ +/g, ' ')),
-    );
-  });
+function answerOf(said: Said, rest: Omit<DrbdEnd, 'device'>): NodeAnswer {
+  if (said === 'dead') return { kind: 'dead' };
+  if (said === 'no-reply') return { kind: 'no-reply', message: 'timed out' };
+  const drbd = new Map<string, DrbdEnd>();
+  if (said !== 'silent')
+    drbd.set(VOLUME, { device: said === 'no device' ? undefined : deviceOf(said), ...rest });
+  return { kind: 'answered', guests: new Map(), userDown: undefined, drbd };
+}
 
-  it('is behind if its guest writes on while the secondary node is dead', () => {
-    assert.equal(decide({ a: 'running', b: 'dead', drbd: { a: 'disconnected' } }), 'behind');
-  });
+/** By default both nodes have promised, and nothing is recorded. */
+function factsOf({ a, b, witness, storedDisk, ...rest }: Given): MirrorFacts {
+  const answers = new Map([
+    ['a', answerOf(a, { witness: undefined })],
+    ['b', answerOf(b, { witness, storedDisk })],
+  ]);
+  const defaults = { primary: 'a', secondary: 'b', volumes: [VOLUME], isActive: true, hasMajority: true };
+  return { ...defaults, answers, records: armedWith(), ...rest };
+}
 
-  it('is not behind because its primary node has died, or no failover could ever start', () => {
-    assert.equal(decide({ a: 'dead', drbd: { b: 'disconnected' } }), 'none');
-  });
+const AHEAD = { records: armedWith(aheadOn('a')) };
+const GIVEN_UP = { records: armedWith(aheadOn('a', true)) };
+const FENCED = { witness: { connectedMs: CONNECTED_MS, end: 'fenced' } } as const;
+const LOST = { witness: { connectedMs: CONNECTED_MS, end: 'lost' } } as const;
+const DEAD = { a: 'dead', b: 'waiting', ...LOST } as const;
 
-  it('counts as behind if only its secondary node has come back from a power cut', () => {
-    for (const a of ['dead', 'no-reply'] as const) assert.equal(decide({ a, drbd: { b: 'lost' } }), 'behind');
-    assert.equal(decide({ drbd: { a: 'lost', b: 'lost' } }), 'none');
-  });
+type Case = readonly [title: string, given: Given, kind: ReturnType<typeof judgeCopy>['kind']];
 
-  it('is not behind because a failover has deactivated its disks', () => {
-    assert.equal(decide({ a: 'dead', drbd: { b: 'inactive' } }), 'none');
-    assert.equal(decide({ a: 'dead', job: 7, drbd: { b: 'lost' } }), 'none');
-  });
+function judgeAll(node: string, cases: readonly Case[], common: Partial<Given> = {}): void {
+  for (const [title, given, kind] of cases)
+    it(`is ${kind} ${title}`, () =>
+      assert.equal(judgeCopy(factsOf({ ...common, ...given }), node).kind, kind));
+}
 
-  it('is behind if its guest has arrived on the secondary node, and writes alone there', () => {
-    assert.equal(decide({ a: 'dead', b: 'running', drbd: { b: 'disconnected' } }), 'behind');
-  });
-
-  it('has a bad copy by the word of that node alone, also while a job works on the instance', () => {
-    const sighting = sightingOf({ instance: ON_DRBD, a: 'dead', job: 7, drbd: { b: 'incomplete' } });
-    assert.deepEqual(observeMirror(sighting).badCopies, [{ node: 'b', kind: 'incomplete' }]);
-  });
-
-  it('has no bad copy where the guest writes without a peer, although Ganeti calls that end faulty', () => {
-    const observe = (b: 'in-sync' | 'disconnected') =>
-      observeMirror(sightingOf({ instance: ON_DRBD, a: 'running', drbd: { a: 'failed', b } }));
-    assert.deepEqual(observe('disconnected'), { mirror: 'behind' });
-    assert.deepEqual(observe('in-sync').badCopies, [{ node: 'a', kind: 'failed' }]);
-  });
-
-  it('is refused by a secondary end that has given up, perhaps because of a failed migration', () => {
-    const sighting = sightingOf({
-      instance: ON_DRBD,
-      a: 'running',
-      drbd: { a: 'disconnected', b: 'failed' },
-    });
-    assert.equal(observeMirror(sighting).refusal, 'unexplained');
-    const failedMigration = { job: 7, target: 'b' };
-    assert.equal(observeMirror({ ...sighting, failedMigration }).refusal, 'after-migration');
-  });
-
-  it('is not marked for a device that a job is just putting together', () => {
-    assert.equal(decide({ job: 7, drbd: { a: 'failed' } }), 'none');
-  });
-
-  it('is unknown if its primary node is dead, and the other node does not report its copy', () => {
-    assert.equal(decide({ a: 'dead', drbd: {} }), 'unknown');
-  });
-
-  it('is not behind while no guest writes to it', () => {
-    assert.equal(decide({ drbd: { a: 'disconnected' } }), 'none');
-  });
-
-  it('is in sync without a guest if both nodes say so', () => {
-    assert.equal(decide({ drbd: { a: 'in-sync', b: 'in-sync' } }), 'in-sync');
-  });
-
-  it('does not exist on shared storage', () => {
-    assert.equal(decide({ a: 'running', instance: { template: 'sharedfile' } }), 'none');
-  });
-
-  it('is only as good as its worst disk', () => {
-    for (const end of ['sending', 'receiving', 'disconnected', 'incomplete', 'failed', 'inactive'] as const)
-      assert.deepEqual([worseEnd('in-sync', end), worseEnd(end, 'in-sync')], [end, end]);
-  });
+describe('the copy on the secondary node', () => {
+  judgeAll('b', [
+    ['if both ends are in sync, whatever is recorded', { a: 'primary', b: 'secondary', ...AHEAD }, 'good'],
+    ['if the dead node had promised, and has stored no record', DEAD, 'good'],
+    ['after a power cut of all nodes, if a majority has no record', { a: 'dead', b: 'no device' }, 'good'],
+    [
+      'if its node has booted alone, and may lack a record',
+      { a: 'dead', b: 'no device', hasMajority: false },
+      'doubtful',
+    ],
+    ['on one of two nodes that was connected since its boot', { ...DEAD, hasMajority: false }, 'good'],
+    ['if the dead node has stored a record', { ...DEAD, ...AHEAD }, 'outdated'],
+    [
+      'by a record, although it still believes in its connection',
+      { a: 'dead', b: 'secondary', ...AHEAD },
+      'outdated',
+    ],
+    ['by a record, although its node is silent', { a: 'dead', b: 'no-reply', ...AHEAD }, 'outdated'],
+    ['if its peer writes alone, also without a record', { a: 'alone', b: 'secondary' }, 'outdated'],
+    ['if DRBD says so', { a: 'dead', b: 'outdated' }, 'outdated'],
+    ['if its metadata say so', { a: 'dead', b: 'no device', storedDisk: 'Outdated' }, 'outdated'],
+    [
+      'if the record is for another disk',
+      { ...DEAD, records: armedWith(aheadOn('a', false, 'other')) },
+      'good',
+    ],
+    [
+      'after the writes of its peer were given up',
+      { ...DEAD, records: { ...NO_RECORDS, ahead: [aheadOn('a', true)] } },
+      'good',
+    ],
+    ['during its resync', { a: 'source', b: 'target' }, 'incomplete'],
+    [
+      'after an interrupted resync, although writes were given up',
+      { a: 'dead', b: 'incomplete', ...GIVEN_UP },
+      'incomplete',
+    ],
+    ['if its metadata say so', { a: 'dead', b: 'no device', storedDisk: 'Inconsistent' }, 'incomplete'],
+    ['if DRBD has given up its disk', { a: 'peer diskless', b: 'diskless' }, 'failed'],
+    ['if its node does not report it', { a: 'dead', b: 'silent' }, 'unknown'],
+    ['if the records cannot be read', { ...DEAD, records: undefined }, 'unknown'],
+    ['if one of two disks is not reported', { ...DEAD, volumes: [VOLUME, 'other'] }, 'unknown'],
+    [
+      'if one of two disks is',
+      { ...DEAD, volumes: [VOLUME, 'other'], records: armedWith(aheadOn('a', false, 'other')) },
+      'outdated',
+    ],
+    ['if no disk is known', { ...DEAD, volumes: [] }, 'unknown'],
+    [
+      'if the dead node had withdrawn its promise',
+      { ...DEAD, records: { ...armedWith(), guards: new Map([['b', 'guarded']]) } },
+      'doubtful',
+    ],
+    [
+      'if the instance prefers availability',
+      { ...DEAD, records: { ...armedWith(), exempt: [VOLUME] } },
+      'doubtful',
+    ],
+  ]);
 });
 
-describe('the time since when a copy is behind', () => {
-  it('is read from the tag that was written, in whole seconds', () => {
-    assert.equal(formatBehindTag(1_700_000_000_999), 'ocf:repair:mirror-behind:1700000000');
-    assert.equal(readBehindSince(['production', formatBehindTag(1_700_000_000_999)]), 1_700_000_000_000);
+describe('without the handler, the copy on the secondary node', () => {
+  judgeAll(
+    'b',
+    [
+      ['while it is still connected to the dead node', { a: 'dead', b: 'secondary' }, 'good'],
+      ['if it stayed connected until the fencing', { a: 'dead', b: 'stand-alone', ...FENCED }, 'good'],
+      [
+        'if Ganeti has configured it again since that fencing',
+        { a: 'dead', b: 'waiting', ...FENCED },
+        'doubtful',
+      ],
+      ['if it lost its peer before the fencing', { a: 'dead', b: 'stand-alone', ...LOST }, 'doubtful'],
+      ['if its node has booted while the guest ran', { a: 'dead', b: 'no device' }, 'doubtful'],
+      [
+        'if the guest was stopped while it was connected',
+        { a: 'dead', b: 'no device', isActive: false },
+        'good',
+      ],
+      [
+        'if it lost its peer before the guest was stopped',
+        { a: 'dead', b: 'no device', isActive: false, ...LOST },
+        'doubtful',
+      ],
+    ],
+    { records: NO_RECORDS },
+  );
+});
+
+describe('the copy on the primary node', () => {
+  judgeAll('a', [
+    [
+      'after a boot of both nodes, also without the handler',
+      { a: 'no device', b: 'no device', records: NO_RECORDS },
+      'good',
+    ],
+    ['if it is ahead itself', { a: 'alone', b: 'dead', ...AHEAD }, 'good'],
+    [
+      'after a failover by hand to the old copy',
+      { a: 'no device', b: 'dead', records: armedWith(aheadOn('b')) },
+      'outdated',
+    ],
+    ['if the other node writes alone', { a: 'waiting', b: 'alone' }, 'outdated'],
+  ]);
+});
+
+describe('a mirror', () => {
+  const OUTDATED = { node: 'b', kind: 'outdated', sinceMs: SINCE_MS } as const;
+  const cases: readonly (readonly [title: string, given: Given, isRunning: boolean, ObservedMirror])[] = [
+    ['is in sync if both nodes say so', { a: 'primary', b: 'secondary' }, true, { mirror: 'in-sync' }],
+    ['is unknown if only one node says so', { a: 'primary', b: 'silent' }, true, { mirror: 'unknown' }],
+    [
+      'has the progress of its resync',
+      { a: 'source', b: 'target' },
+      true,
+      { mirror: 'syncing', badCopies: [{ node: 'b', kind: 'incomplete' }], resyncPercent: 12 },
+    ],
+    [
+      'is behind since the time of the record, and needs no help while both ends wait',
+      { a: 'alone', b: 'waiting', ...LOST, ...AHEAD },
+      true,
+      { mirror: 'behind', badCopies: [OUTDATED] },
+    ],
+    [
+      'is apart if an end has stopped trying',
+      { a: 'alone', b: 'stand-alone', ...AHEAD },
+      true,
+      { mirror: 'behind', badCopies: [OUTDATED], apart: 'stand-alone' },
+    ],
+    [
+      'is apart if a node has booted',
+      { a: 'alone', b: 'no device', ...AHEAD },
+      true,
+      { mirror: 'behind', badCopies: [OUTDATED], apart: 'no-device' },
+    ],
+    ['is not behind because its primary node has died', DEAD, false, { mirror: 'none' }],
+    [
+      'tells that DRBD has not noticed that death yet',
+      { a: 'dead', b: 'secondary' },
+      false,
+      { mirror: 'none', isSecondaryConnected: true },
+    ],
+    [
+      'is unknown if its primary node is dead, and the other node does not report',
+      { a: 'dead', b: 'silent' },
+      false,
+      { mirror: 'unknown' },
+    ],
+    [
+      'is behind since the last connection if nobody knows more',
+      { ...DEAD, records: NO_RECORDS },
+      false,
+      { mirror: 'behind', badCopies: [{ node: 'b', kind: 'doubtful', sinceMs: CONNECTED_MS }] },
+    ],
+    [
+      'names the copy that has the writes which were given up',
+      { ...DEAD, ...GIVEN_UP },
+      false,
+      { mirror: 'behind', givenUp: { node: 'a', sinceMs: SINCE_MS } },
+    ],
+  ];
+  for (const [title, given, isRunning, expected] of cases)
+    it(title, () => assert.deepEqual(observeMirror(factsOf(given), isRunning), expected));
+
+  it('tells a person since when writes may be missing', () => {
+    assert.match(
+      describeBadCopy({ ...OUTDATED, kind: 'doubtful' }),
+      /^its copy on b may lack the writes since 2023-11-1/,
+    );
+    assert.match(describeBadCopy({ node: 'b', kind: 'doubtful' }), /since before the last boot of b$/);
   });
-
-  it('belongs to the node in the tag, also after the roles have changed', () => {
-    const tags = [formatBehindTag(9_000, 'b')];
-    assert.deepEqual(readOldCopies({ tags, primary: 'a' }, 'b'), {
-      primaryMs: undefined,
-      secondaryMs: 9_000,
-    });
-    assert.deepEqual(readOldCopies({ tags, primary: 'b' }, 'a'), {
-      primaryMs: 9_000,
-      secondaryMs: undefined,
-    });
-  });
-
-  it('says nothing about a new mirror if the tag names the node that it has replaced', () => {
-    const tags = [formatBehindTag(9_000, 'c')];
-    assert.deepEqual(readOldCopies({ tags, primary: 'a' }, 'b'), {
-      primaryMs: undefined,
-      secondaryMs: undefined,
-    });
-  });
-
-  it('is missing without such a tag', () => assert.equal(readBehindSince(['production']), undefined));
-
-  it('is the oldest of several tags', () => {
-    assert.equal(readBehindSince([formatBehindTag(9_000), formatBehindTag(4_000)]), 4_000);
-  });
-
-  for (const text of ['', 'soon', '-5', '1e3', '9'.repeat(20)])
-    it(`is the oldest possible if the tag says "${text}"`, () => {
-      assert.equal(readBehindSince([`ocf:repair:mirror-behind:${text}`]), 0);
-    });
 });

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { parseDevices } from '../../../../src/drbd/rules/device.ts';
 import { listSpareMirrors } from '../../../../src/maintenance/rules/shutdown.ts';
 
 test('a node that goes down leaves a mirror only if the guest runs elsewhere, on a good disk', () => {
@@ -16,5 +17,5 @@ test('a node that goes down leaves a mirror only if the guest runs elsewhere, on
  6: cs:Unconfigured
 12: cs:SyncTarget ro:Secondary/Primary ds:Inconsistent/UpToDate C r-----
 `;
-  assert.deepEqual(listSpareMirrors(procDrbd), [0, 12]);
+  assert.deepEqual(listSpareMirrors(parseDevices(procDrbd)), [0, 12]);
 });

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { BadCopy, MirrorState } from '../../../../src/instances/facts.ts';
+import type { BadCopy, ObservedMirror } from '../../../../src/instances/facts.ts';
 import type { Diagnosis, RepairInstance, RepairNode } from '../../../../src/repair/facts.ts';
 import { applyObservation } from '../../../../src/repair/rules/observed.ts';
 import { INSTANCE_STATES, instance } from '../small-cluster.ts';
@@ -21,15 +21,21 @@ const EXPECTED = {
 
 type Kind = keyof typeof INSTANCE_STATES;
 
-interface Given extends Partial<RepairInstance>, Pick<RepairNode, 'noStart'> {
-  readonly badCopies?: readonly BadCopy[];
-  readonly mirror?: MirrorState;
-}
+type Given = Partial<RepairInstance> & Partial<ObservedMirror> & Pick<RepairNode, 'noStart'>;
+
+const badOn = (node: string, kind: BadCopy['kind'] = 'outdated') =>
+  ({ mirror: 'behind', badCopies: [{ node, kind, sinceMs: 1_700_000_000_000 }] }) as const;
 
 function apply(expected: keyof typeof EXPECTED, kind: Kind, given: Given = {}): Diagnosis {
   const [state, diagnosis] = EXPECTED[expected];
-  const { mirror = 'none', noStart, badCopies, ...rest } = given;
-  const observed = { state: INSTANCE_STATES[kind], mirror, badCopies };
+  const { mirror = 'none', noStart, badCopies, givenUp, apart, ...rest } = given;
+  const observed = {
+    state: INSTANCE_STATES[kind],
+    mirror,
+    badCopies,
+    ...(givenUp && { givenUp }),
+    ...(apart && { apart }),
+  };
   const web1 = instance('web1', { template: 'drbd', secondary: 'h3.lab.test', observed, ...rest });
   return applyObservation(diagnosis, web1, { name: web1.primary, group: 'uuid', state, because, noStart });
 }
@@ -66,9 +72,14 @@ describe('the diagnosis of an observed instance', () => {
   });
 
   it('is healthy only with a mirror that was seen in sync', () => {
-    const mirrors = ['in-sync', 'syncing', 'behind', 'unknown'] as const;
+    const mirrors = [
+      { mirror: 'in-sync' },
+      { mirror: 'syncing' },
+      badOn('h3.lab.test'),
+      { mirror: 'unknown' },
+    ] as const;
     assert.deepEqual(
-      mirrors.map((mirror) => nameOf(apply('healthy', 'running', { mirror }))),
+      mirrors.map((mirror) => nameOf(apply('healthy', 'running', mirror))),
       ['healthy', 'mirror-behind', 'mirror-behind', 'not-observed'],
     );
   });
@@ -100,15 +111,37 @@ describe('an instance that is down during its resync', () => {
 });
 
 describe('an instance whose other copy is old', () => {
-  const OLD = { tags: ['ocf:repair:mirror-behind:1700000000'] };
-  const SWAPPED = { primary: 'h2.lab.test', tags: ['ocf:repair:mirror-behind:1700000000:h2.lab.test'] };
+  const OLD = badOn('h3.lab.test');
+  const DOUBTFUL = badOn('h3.lab.test', 'doubtful');
+  const SWAPPED = { primary: 'h2.lab.test', ...badOn('h2.lab.test') };
   const ACCEPTED = { ...OLD, mayUseOldCopy: true };
 
   for (const [title, expected, kind, given, name] of [
     ['does not fail over', 'failover', 'down', OLD, 'old-copy'],
     ['does not fail over while it is stopped', 'failover', 'stopped', OLD, 'old-copy'],
     ['fails over with consent', 'failover', 'down', ACCEPTED, 'failover'],
-    ['fails over if it no longer uses DRBD', 'failover', 'down', { ...OLD, template: 'rbd' }, 'failover'],
+    ['does not fail over if writes only may be missing', 'failover', 'down', DOUBTFUL, 'old-copy'],
+    [
+      'fails over to a doubtful copy with consent',
+      'failover',
+      'down',
+      { ...DOUBTFUL, mayUseOldCopy: true },
+      'failover',
+    ],
+    [
+      'does not fail over while nothing is known about that copy',
+      'failover',
+      'down',
+      { mirror: 'unknown' },
+      'not-observed',
+    ],
+    [
+      'gives up no writes while its mirror can still be connected',
+      'healthy',
+      'down',
+      { ...SWAPPED, mayUseOldCopy: true, apart: 'no-device' },
+      'old-copy',
+    ],
     ['is not healthy while it is stopped', 'healthy', 'stopped', OLD, 'mirror-behind'],
     ['is not started after a failover by hand', 'healthy', 'down', SWAPPED, 'old-copy'],
     ['gets no mirror of its old copy', 'secondary', 'running', SWAPPED, 'old-copy'],
@@ -128,10 +161,18 @@ describe('an instance whose other copy is old', () => {
   ] as const)
     it(title, () => assert.equal(nameOf(apply(expected, kind, given)), name));
 
+  it('says that only this copy has the writes that were given up, before it says how to overwrite it', () => {
+    const givenUp = { node: 'h3.lab.test', sinceMs: 1_700_000_000_000 };
+    assert.match(
+      apply('healthy', 'running', { ...OLD, givenUp }).because,
+      /only its old copy on h3\.lab\.test has them\. Save what you need.*replace-disks -s web1$/,
+    );
+  });
+
   it('says how old the copy is, and how to accept that', () => {
     assert.match(
       apply('failover', 'down', OLD).because,
-      /h3\.lab\.test has no write since 2023-11-1\d.*gnt-ha repair --accept-old-copy web1$/,
+      /h3\.lab\.test lacks the writes since 2023-11-1\d.*gnt-ha repair --accept-old-copy web1$/,
     );
   });
 });

@@ -38,7 +38,6 @@ it('instances on DRBD fail over side by side, unless their mirror is in doubt or
   assert.equal(sideBySide(4, { ...drbd, observed }).length, 3);
   assert.deepEqual(sideBySide(4, { ...drbd, observed: { ...observed, isSecondaryConnected: true } }), []);
   assert.deepEqual(sideBySide(4, { ...drbd, observed: { ...observed, mirror: 'behind' } }), []);
-  assert.deepEqual(sideBySide(4, { ...drbd, observed, tags: ['ocf:repair:mirror-behind:1'] }), []);
 });
 
 it('stopped instances, and those of a node that runs, take the plain way', () => {

@@ -57,9 +57,8 @@ describe('an instance that does not start', () => {
 
   it('does not move to a copy that may be old', () => {
     const drbd = { template: 'drbd', secondary: 'h4.lab.test' } as const;
-    const behind = [`ocf:repair:mirror-behind:${NOW - 60}:h4.lab.test`];
     assert.equal(next(crashed(THREE, drbd)), 'failover');
-    assert.equal(next(crashed(THREE, { ...drbd, tags: behind })), 'failure');
+    assert.equal(next(crashed(THREE, { ...drbd, observed: { ...DOWN, mirror: 'behind' } })), 'failure');
     assert.equal(next(crashed(THREE, { ...drbd, observed: { ...DOWN, mirror: 'syncing' } })), 'failure');
   });
 

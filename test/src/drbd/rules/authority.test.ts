@@ -1,0 +1,64 @@
+// Which partition may store a record about DRBD.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { findWhyNoAuthority } from '../../../../src/drbd/rules/authority.ts';
+import { goneNode, HEALTHY_CLUSTER } from '../../cluster/rules/gone.ts';
+
+/** How Pacemaker shows a node, and whether Corosync still has it. */
+const NODES = {
+  here: { online: true, isMember: true },
+  'just lost': { online: true, isMember: false },
+  unclean: { unclean: true, isMember: false },
+  fenced: { isMember: false },
+  joining: { online: true, pending: true, isMember: true },
+  remote: { online: true, type: 'remote', isMember: false },
+} as const;
+
+type Case = readonly [
+  title: string,
+  nodes: readonly (keyof typeof NODES)[],
+  why: RegExp | undefined,
+  lacksQuorum?: 'corosync' | 'pacemaker',
+];
+
+const CASES: readonly Case[] = [
+  ['two of three nodes need not wait for the fencing', ['here', 'here', 'unclean'], undefined],
+  ['two of three nodes need not wait for a new DC', ['here', 'here', 'just lost'], undefined, 'pacemaker'],
+  [
+    'a node without quorum has none, although its CIB still shows all nodes',
+    ['here', 'just lost', 'just lost'],
+    /no quorum/,
+    'corosync',
+  ],
+  ['one of two nodes has none while its CIB still shows the other one', ['here', 'just lost'], /n1 has left/],
+  ['one of two nodes has none before the fencing', ['here', 'unclean'], /n1 has left/],
+  ['one of two nodes has it after the fencing', ['here', 'fenced'], undefined],
+  ['one of two nodes has none before Pacemaker has a DC', ['here', 'fenced'], /not confirmed/, 'pacemaker'],
+  [
+    'half of four nodes have none while one other is not fenced',
+    ['here', 'here', 'fenced', 'unclean'],
+    /n3 has left/,
+  ],
+  ['a node whose Pacemaker does not run makes no majority', ['here', 'joining', 'unclean'], /n2 has left/],
+  ['remote nodes do not count', ['here', 'here', 'unclean', 'remote', 'remote'], undefined],
+];
+
+describe('the authority to store a record', () => {
+  for (const [title, kinds, why, lacksQuorum] of CASES)
+    it(title, () => {
+      const nodes = kinds.map((kind, index) => ({
+        ...goneNode(`n${index}`),
+        id: '',
+        attributes: {},
+        ...NODES[kind],
+      }));
+      const found = findWhyNoAuthority({
+        state: { ...HEALTHY_CLUSTER, dc: 'n0', fenceEvents: [], nodes, quorum: lacksQuorum !== 'pacemaker' },
+        hasQuorum: lacksQuorum !== 'corosync',
+        members: nodes.filter(({ isMember }) => isMember).map(({ name }) => name),
+      });
+      if (why === undefined) assert.equal(found, undefined);
+      else assert.match(found ?? '', why);
+    });
+});

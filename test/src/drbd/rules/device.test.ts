@@ -1,0 +1,107 @@
+// How the output of /proc/drbd and `drbdsetup show` is read, and what a node remembers of its connections.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { hasPeer, isAhead, parseDevices, parseSettings } from '../../../../src/drbd/rules/device.ts';
+import { updateWitnesses } from '../../../../src/drbd/rules/witness.ts';
+import { deviceOf, formatDevice, formatSettings, VOLUME } from '../devices.ts';
+
+describe('/proc/drbd', () => {
+  it('gives each device its own progress, and leaves out a minor without a configuration', () => {
+    const text = `version: 8.4.11 (api:1/proto:86-101)\n${formatDevice('suspended')} 1: cs:Unconfigured\n${formatDevice('stand-alone', 2)}${formatDevice('source', 12)}`;
+    assert.deepEqual(
+      parseDevices(text).map(({ minor, protocol, isSuspended, percent }) => [
+        minor,
+        protocol,
+        isSuspended,
+        percent,
+      ]),
+      [
+        [0, 'C', true, undefined],
+        [2, undefined, false, undefined],
+        [12, 'C', false, 12.5],
+      ],
+    );
+  });
+
+  for (const [title, state, expected] of [
+    ['a primary that writes without its peer', 'alone', true],
+    ['a primary whose peer has lost its disk', 'peer diskless', true],
+    ['a secondary that gets the writes of a primary without a disk', 'serves a diskless primary', true],
+    ['a suspended primary', 'suspended', false],
+    ['a secondary without its peer', 'waiting', false],
+    ['a primary in sync', 'primary', false],
+  ] as const)
+    it(`shows that ${title} is ${expected ? '' : 'not '}ahead`, () =>
+      assert.equal(isAhead(deviceOf(state)), expected));
+});
+
+describe('the settings of a device', () => {
+  const SHOWN = formatSettings(1, VOLUME);
+  const parse = (text: string) => parseSettings(text)[0] ?? assert.fail('no device');
+
+  it('name its data volume, its policies and both addresses', () => {
+    assert.deepEqual(parse(SHOWN), {
+      minor: 1,
+      volume: VOLUME,
+      hasPolicy: true,
+      allowsTwoPrimaries: false,
+      splitBrainPolicies: ['discard-zero-changes', 'consensus'],
+      link: { local: 'ipv4:192.0.2.12:11001', remote: 'ipv4:192.0.2.13:11001' },
+    });
+  });
+
+  it('do not take the policy of the next device, or a weaker one', () => {
+    const weaker = SHOWN.replace('resource-and-stonith', 'resource-only');
+    const all = parseSettings(formatSettings(0, VOLUME, false) + SHOWN + weaker);
+    assert.deepEqual(
+      all.map(({ hasPolicy }) => hasPolicy),
+      [false, true, false],
+    );
+  });
+
+  it('have no volume without a disk', () =>
+    assert.equal(parse(SHOWN.replace(/^ *disk\t.*\n/m, '')).volume, undefined));
+
+  it('are left out for a resource that Ganeti has not made', () =>
+    assert.deepEqual(parseSettings(SHOWN.replace('resource1', 'nfs')), []));
+
+  for (const [title, shown, address, expected] of [
+    ['name the peer by its whole address', SHOWN, '192.0.2.13', true],
+    ['do not name a node whose address only begins the same', SHOWN, '192.0.2.1', false],
+    ['name a peer with IPv6', SHOWN.replace('ipv4 192.0.2.13', 'ipv6 [2001:db8::3]'), '2001:db8::3', true],
+  ] as const)
+    it(title, () => assert.equal(hasPeer(parse(shown), address), expected));
+});
+
+describe('the witness of a device', () => {
+  const [CONNECTED, FENCED] = [{ connectedMs: 1 }, { connectedMs: 1, end: 'fenced' }] as const;
+  const LOST = { connectedMs: 1, end: 'lost' } as const;
+
+  for (const [title, before, state, fenced, expected] of [
+    ['notes the time of a connection', CONNECTED, 'secondary', [], { connectedMs: 9, end: undefined }],
+    [
+      'notes that it was still connected at the fencing',
+      CONNECTED,
+      'secondary',
+      [0],
+      { connectedMs: 9, end: 'fenced' },
+    ],
+    ['keeps that after the connection has ended', FENCED, 'stand-alone', [], FENCED],
+    ['notes a loss, and keeps the time of the last connection', CONNECTED, 'waiting', [], LOST],
+    ['is not changed by a fencing that comes after the loss', LOST, 'waiting', [0], LOST],
+    [
+      'forgets an earlier fencing with the next connection',
+      FENCED,
+      'secondary',
+      [],
+      { connectedMs: 9, end: undefined },
+    ],
+  ] as const)
+    it(title, () =>
+      assert.deepEqual(updateWitnesses({ 0: before }, [deviceOf(state)], fenced, 9), { 0: expected }),
+    );
+
+  it('stays when the device is gone', () =>
+    assert.deepEqual(updateWitnesses({ 0: LOST }, [], [], 9), { 0: LOST }));
+});

@@ -1,0 +1,204 @@
+// What the node `a` records about its own devices, and when one of them may go on without its peer `b`.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import {
+  type Duty,
+  decideVerdict,
+  isWaiting,
+  listDueRecords,
+  listObsoleteRecords,
+  listUnrecorded,
+  type NodeFacts,
+  type OwnDevice,
+  readDuty,
+} from '../../../../src/drbd/rules/node.ts';
+import type { AheadRecord } from '../../../../src/drbd/rules/records.ts';
+import { aheadOn, armedWith, type DeviceState, deviceOf, SINCE_MS, VOLUME } from '../devices.ts';
+
+const [EARLIER_MS, NOW_MS] = [SINCE_MS + 1_000, SINCE_MS + 9_000];
+
+function ownDevice(state: DeviceState, given: Partial<OwnDevice> = {}): OwnDevice {
+  const settings = { hasPolicy: true, allowsTwoPrimaries: false, splitBrainPolicies: [], link: undefined };
+  return { ...deviceOf(state), ...settings, volume: VOLUME, isAsking: false, ...given };
+}
+
+/** `unrecordedMs`: since when the node remembers writes without a record. */
+function factsOf(
+  state: DeviceState | 'gone',
+  ahead: readonly AheadRecord[],
+  unrecordedMs?: number,
+): NodeFacts {
+  return {
+    me: 'a',
+    nowMs: NOW_MS,
+    devices: state === 'gone' ? [] : [ownDevice(state)],
+    records: armedWith(...ahead),
+    unrecorded: unrecordedMs === undefined ? {} : { [VOLUME]: unrecordedMs },
+  };
+}
+
+describe('a device', () => {
+  for (const [title, state, given, expected] of [
+    ['waits while it is suspended, also if its call was lost', 'suspended', {}, true],
+    ['waits if it asks for its promotion', 'waiting', { isAsking: true }, true],
+    ['does not wait as a secondary that has not asked', 'waiting', {}, false],
+    ['does not wait if it has connected since its call', 'primary', { isAsking: true }, false],
+    ['does not wait for us if it is suspended without the policy', 'suspended', { hasPolicy: false }, false],
+  ] as const)
+    it(title, () => assert.equal(isWaiting(ownDevice(state, given)), expected));
+});
+
+describe('a device without its peer', () => {
+  const ALL: Duty = { kind: 'all', except: [] };
+  const NONE: Duty = { kind: 'none' };
+  const FAILURE = 'this node has no quorum';
+
+  for (const [title, state, ahead, duty, failure, expected] of [
+    ['writes after its record is stored', 'suspended', [aheadOn('a')], ALL, undefined, 'allow'],
+    ['stays suspended while its record cannot be stored', 'suspended', [], ALL, FAILURE, 'wait'],
+    [
+      'stays suspended if its record is only in a minority',
+      'suspended',
+      [aheadOn('a')],
+      ALL,
+      FAILURE,
+      'wait',
+    ],
+    ['is not promoted while its record cannot be stored', 'waiting', [], ALL, FAILURE, 'refuse'],
+    ['writes without a record on a node that has promised nothing', 'suspended', [], NONE, FAILURE, 'allow'],
+    [
+      'writes without a record if it prefers availability',
+      'suspended',
+      [],
+      { kind: 'all', except: [VOLUME] },
+      FAILURE,
+      'allow',
+    ],
+    [
+      'stays suspended if only another volume prefers availability',
+      'suspended',
+      [],
+      { kind: 'all', except: ['other'] },
+      FAILURE,
+      'wait',
+    ],
+    ['is not promoted if its peer is ahead', 'waiting', [aheadOn('b')], ALL, undefined, 'refuse'],
+    [
+      'is not promoted if its peer is ahead, also during a pause',
+      'waiting',
+      [aheadOn('b')],
+      NONE,
+      undefined,
+      'refuse',
+    ],
+    [
+      'stays suspended if both nodes have stored a record',
+      'suspended',
+      [aheadOn('a'), aheadOn('b')],
+      ALL,
+      undefined,
+      'wait',
+    ],
+    [
+      'is promoted after the writes of its peer were given up',
+      'waiting',
+      [aheadOn('b', true)],
+      ALL,
+      undefined,
+      'allow',
+    ],
+    [
+      'is promoted if its peer is ahead only on another volume',
+      'waiting',
+      [aheadOn('b', false, 'other')],
+      ALL,
+      undefined,
+      'allow',
+    ],
+  ] as const)
+    it(title, () => {
+      const facts = { me: 'a', records: armedWith(...ahead), duty, failure };
+      assert.equal(decideVerdict(ownDevice(state), facts).kind, expected);
+    });
+});
+
+describe('the duty of a node', () => {
+  for (const [title, given, expected] of [
+    [
+      'follows from its promise, except for the volumes that prefer availability',
+      { exempt: ['x'] },
+      { kind: 'all', except: ['x'] },
+    ],
+    [
+      'lasts while the promise is being withdrawn',
+      { guards: new Map([['a', 'releasing'] as const]) },
+      { kind: 'all', except: [] },
+    ],
+    ['ends when the promise is gone', { guards: new Map() }, { kind: 'none' }],
+    ['ends when setup has removed the handler', { siteHelper: undefined }, { kind: 'none' }],
+  ] as const)
+    it(title, () => assert.deepEqual(readDuty({ ...armedWith(), ...given }, 'a'), expected));
+});
+
+describe('writes without a record', () => {
+  for (const [title, state, ahead, beforeMs, expectedMs] of [
+    ['are noted when a primary is found alone', 'alone', [], undefined, NOW_MS],
+    ['are noted when the peer has lost its disk', 'peer diskless', [], undefined, NOW_MS],
+    ['are not noted for a suspended primary', 'suspended', [], undefined, undefined],
+    ['keep their first time', 'alone', [], EARLIER_MS, EARLIER_MS],
+    ['are remembered after the guest has stopped', 'gone', [], EARLIER_MS, EARLIER_MS],
+    ['are remembered during the resync', 'source', [], EARLIER_MS, EARLIER_MS],
+    ['are forgotten after the resync', 'primary', [], EARLIER_MS, undefined],
+    ['are not noted again if the record exists', 'alone', [aheadOn('a')], undefined, undefined],
+    [
+      'count again if they were given up, but the guest goes on here',
+      'alone',
+      [aheadOn('a', true)],
+      undefined,
+      SINCE_MS,
+    ],
+    [
+      'stay given up if the other copy has been used',
+      'alone',
+      [aheadOn('a', true), aheadOn('b')],
+      undefined,
+      undefined,
+    ],
+    ['stay given up after a boot', 'gone', [aheadOn('a', true)], EARLIER_MS, undefined],
+  ] as const)
+    it(title, () => assert.equal(listUnrecorded(factsOf(state, ahead, beforeMs))[VOLUME], expectedMs));
+});
+
+describe('the record that is due', () => {
+  for (const [title, ahead, unrecordedMs, sinceMs] of [
+    ['begins now for a device that waits', [], undefined, NOW_MS],
+    ['begins with the first write that had no record', [], EARLIER_MS, EARLIER_MS],
+    ['keeps the time of an earlier record', [aheadOn('a')], EARLIER_MS, SINCE_MS],
+  ] as const)
+    it(title, () => {
+      const facts = factsOf('suspended', ahead, unrecordedMs);
+      assert.deepEqual(listDueRecords(facts, facts.devices), [{ ...aheadOn('a'), sinceMs }]);
+    });
+});
+
+describe('a record', () => {
+  for (const [title, state, record, isObsolete] of [
+    ['is removed by its own node after the resync', 'primary', aheadOn('a'), true],
+    ['is removed by its own node, also as a secondary', 'secondary', aheadOn('a'), true],
+    ['of the secondary is removed by the primary', 'primary', aheadOn('b', true), true],
+    [
+      'of the primary is not removed by the secondary, which may not know of a new loss',
+      'secondary',
+      aheadOn('b'),
+      false,
+    ],
+    ['of the peer is not removed during a migration', 'two primaries', aheadOn('b'), false],
+    ['stays during the resync', 'source', aheadOn('a'), false],
+    ['stays without a device', 'gone', aheadOn('a'), false],
+    ['stays if only another volume is in sync', 'primary', aheadOn('a', false, 'other'), false],
+  ] as const)
+    it(title, () =>
+      assert.deepEqual(listObsoleteRecords(factsOf(state, [record])), isObsolete ? [record] : []),
+    );
+});

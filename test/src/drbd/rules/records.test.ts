@@ -1,0 +1,59 @@
+// The form of the records about DRBD in the CIB, and what the other nodes may conclude from them.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import {
+  EXEMPT_PROPERTY,
+  formatAhead,
+  guardProperty,
+  HANDLER_PROPERTY,
+  isGuarded,
+  NO_RECORDS,
+  parseRecords,
+} from '../../../../src/drbd/rules/records.ts';
+import { aheadOn, VOLUME } from '../devices.ts';
+
+describe('the records in the CIB', () => {
+  it('are read as they were written, and two nodes do not overwrite each other', () => {
+    const ahead = [aheadOn('a'), aheadOn('b', true), aheadOn('a', false, 'odd+name')];
+    assert.deepEqual(parseRecords(Object.fromEntries(ahead.map(formatAhead))).ahead, ahead);
+  });
+
+  it('have the same form in all versions', () => {
+    assert.deepEqual(formatAhead(aheadOn('a')), [
+      'ganeti-ha-drbd-ahead-web.disk0_data-a',
+      'ahead 2023-11-14T22:13:20Z web.disk0_data a',
+    ]);
+  });
+
+  it('still make the other copy outdated if their state and time cannot be read', () => {
+    const { ahead } = parseRecords({ 'ganeti-ha-drbd-ahead-x': `later soon ${VOLUME} a` });
+    assert.deepEqual(ahead, [{ ...aheadOn('a'), sinceMs: 0 }]);
+  });
+
+  it('are not confused with a pause', () =>
+    assert.deepEqual(parseRecords({ 'ganeti-ha-pause-1': 'x' }), NO_RECORDS));
+});
+
+describe('the other nodes', () => {
+  const HANDLER = { [HANDLER_PROPERTY]: '/bin/true' };
+  const GUARDED = { [guardProperty('a')]: 'guarded' };
+
+  for (const [title, properties, expected] of [
+    ['rely on a node that has promised', { ...HANDLER, ...GUARDED }, true],
+    ['do not rely on a node without a promise', { ...HANDLER, [guardProperty('b')]: 'guarded' }, false],
+    [
+      'do not rely on a promise that is being withdrawn',
+      { ...HANDLER, [guardProperty('a')]: 'releasing' },
+      false,
+    ],
+    ['do not rely on a promise of an unknown kind', { ...HANDLER, [guardProperty('a')]: 'later' }, false],
+    ['do not rely on a promise after setup has removed the handler', GUARDED, false],
+    [
+      'do not rely on a promise for a volume that prefers availability',
+      { ...HANDLER, ...GUARDED, [EXEMPT_PROPERTY]: `other ${VOLUME}` },
+      false,
+    ],
+  ] as const)
+    it(title, () => assert.equal(isGuarded(parseRecords(properties), VOLUME, 'a'), expected));
+});

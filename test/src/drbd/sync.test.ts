@@ -1,0 +1,176 @@
+// The order in which a node stores records, answers DRBD, and gives or withdraws its promise.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { disconnectFenced } from '../../../src/drbd/devices.ts';
+import { runDrbdTask } from '../../../src/drbd/program.ts';
+import { syncDrbd } from '../../../src/drbd/sync.ts';
+import { DRBD_HELPER, DRBD_STATE, DRBD_WITNESS, PACEMAKER_STOPPING } from '../../../src/env/paths.ts';
+import { readPublications } from '../../../src/state/problems.ts';
+import { DATA } from '../ganeti/machine.ts';
+import { VOLUME } from './devices.ts';
+import { DrbdHost, KERNEL_HELPER } from './host.ts';
+
+const HANDLER = { 'drbd-handler': '/bin/true' };
+const GUARDED = { ...HANDLER, 'drbd-guard-a': 'guarded' };
+const [OWN, RIVAL] = [`drbd-ahead-${VOLUME}-a`, `drbd-ahead-${VOLUME}-b`];
+const recordOf = (node: string): string => `ahead 2023-11-14T22:13:20Z ${VOLUME} ${node}`;
+
+const [SET_OWN, RAISE] = [`set ${OWN} ahead`, 'raise admin_epoch'];
+
+/** Returns a node that has done one round with a mirror in sync. */
+async function settled(properties: Readonly<Record<string, string>> = HANDLER): Promise<DrbdHost> {
+  const host = new DrbdHost('primary', properties);
+  assert.deepEqual(await syncDrbd(host.env, 'all'), { kind: 'done' });
+  host.changes.length = 0;
+  return host;
+}
+
+/** The primary loses its peer. Returns the answer to its call after one round. */
+async function losePeer(host: DrbdHost): Promise<string> {
+  host.setState('suspended');
+  host.call();
+  await syncDrbd(host.env, 'handler');
+  return host.verdict;
+}
+
+const listProblems = ({ env }: DrbdHost): readonly string[] =>
+  readPublications(env).flatMap(({ problems }) => problems.map(({ code, text }) => `${code} ${text}`));
+
+describe('a primary that has lost its peer', () => {
+  it('goes on only after its record is stored so that it wins over each minority', async () => {
+    const host = await settled();
+    host.afterWrite = () => assert.equal(host.verdict, 'call');
+    assert.deepEqual([await losePeer(host), host.changes], ['allow', [SET_OWN, RAISE]]);
+  });
+
+  it('waits without quorum, says so, and goes on when the quorum is back', async () => {
+    const host = Object.assign(await settled(), { pacemaker: 'no quorum' });
+    assert.deepEqual([await losePeer(host), host.changes], ['call', []]);
+    assert.match(listProblems(host).join(), /^GNH438 .*has no quorum.*drbdsetup resume-io 0$/);
+    await syncDrbd(Object.assign(host, { pacemaker: 'quorum' }).env, 'handler');
+    assert.deepEqual([host.verdict, listProblems(host)], ['allow', []]);
+  });
+
+  it('waits if the quorum is lost during the write, and takes its record back', async () => {
+    const host = await settled();
+    host.afterWrite = () => Object.assign(host, { pacemaker: 'no quorum' });
+    assert.deepEqual([await losePeer(host), host.changes], ['call', [SET_OWN, `delete ${OWN}`]]);
+  });
+
+  it('waits if the CIB of another node has replaced its record', async () => {
+    const host = await settled();
+    host.afterWrite = () => host.properties.delete(OWN);
+    assert.equal(await losePeer(host), 'call');
+  });
+
+  it('waits if its peer has stored a record at the same time', async () => {
+    const host = await settled();
+    host.afterWrite = () => host.properties.set(RIVAL, recordOf('b'));
+    assert.deepEqual([await losePeer(host), host.properties.has(OWN)], ['call', false]);
+  });
+
+  it('waits if its Pacemaker has crashed, also if the file with its promise is damaged', async () => {
+    const host = Object.assign(await settled(), { pacemaker: 'stopped' });
+    assert.equal(await losePeer(host), 'call');
+    host.machine.put(DRBD_STATE, '{');
+    assert.equal(await losePeer(host), 'call');
+  });
+
+  it('goes on if Pacemaker was stopped on purpose, and stores the record before its next promise', async () => {
+    const host = await settled();
+    await runDrbdTask(host.env, 'pacemaker-stops');
+    host.pacemaker = 'stopped';
+    assert.equal(await losePeer(host), 'allow');
+    // The guest is stopped before Pacemaker is back, so only the node's memory knows of its writes.
+    host.machine.put('/proc/drbd', '');
+    host.env.files.remove(PACEMAKER_STOPPING);
+    host.changes.length = 0;
+    await syncDrbd(Object.assign(host, { pacemaker: 'quorum' }).env, 'all');
+    assert.deepEqual(host.changes, [SET_OWN, RAISE, 'set drbd-guard-a guarded', RAISE]);
+  });
+
+  it('is resumed if its handler was killed', async () => {
+    const host = await settled();
+    host.setState('suspended');
+    await syncDrbd(host.env, 'all');
+    assert.deepEqual(host.changes, [SET_OWN, RAISE, 'resume-io 0']);
+  });
+
+  it('removes its record after the resync', async () => {
+    const host = await settled();
+    await losePeer(host);
+    host.setState('primary');
+    await syncDrbd(host.env, 'handler');
+    assert.equal(host.properties.has(OWN), false);
+  });
+});
+
+it('an outdated copy is not promoted, and stores no record', async () => {
+  const host = new DrbdHost('waiting', { ...GUARDED, [RIVAL]: recordOf('b') });
+  host.call();
+  await syncDrbd(host.env, 'handler');
+  assert.deepEqual([host.verdict, host.changes], ['refuse', []]);
+});
+
+describe('the promise of a node', () => {
+  it('comes after the helper, and after the policy of each device', async () => {
+    const host = Object.assign(new DrbdHost('primary', HANDLER), { hasPolicy: false });
+    await syncDrbd(host.env, 'all');
+    const policy = 'disk-options 0 --fencing=resource-and-stonith';
+    assert.deepEqual(host.changes, [`helper ${DRBD_HELPER}`, policy, 'set drbd-guard-a guarded', RAISE]);
+  });
+
+  for (const [why, release] of [
+    ['during a pause', (host: DrbdHost) => host.properties.set('pause-1', 'unreadable')],
+    [
+      'in observe-only',
+      (host: DrbdHost) => host.machine.put(`${DATA}/ssconf_cluster_tags`, 'ocf:observe-only\n'),
+    ],
+    ['before Pacemaker stops', (host: DrbdHost) => host.machine.put(PACEMAKER_STOPPING, '')],
+  ] as const)
+    it(`is withdrawn ${why}: first the others stop relying on it, and then the node is free`, async () => {
+      const host = await settled();
+      release(host);
+      await syncDrbd(host.env, 'all');
+      assert.deepEqual(host.changes, ['set drbd-guard-a releasing', RAISE, 'delete drbd-guard-a']);
+      host.pacemaker = 'no quorum';
+      assert.equal(await losePeer(host), 'allow');
+    });
+
+  it('cannot be withdrawn without quorum', async () => {
+    const host = Object.assign(await settled(), { pacemaker: 'no quorum' });
+    await runDrbdTask(host.env, 'pacemaker-stops');
+    assert.deepEqual([await losePeer(host), host.changes], ['call', []]);
+  });
+});
+
+describe('the removal of the handler', () => {
+  it("resumes each device before it restores the site's helper, also without Pacemaker", async () => {
+    const host = Object.assign(await settled({ 'drbd-handler': '/sbin/own' }), { pacemaker: 'stopped' });
+    await runDrbdTask(host.env, 'off');
+    assert.deepEqual(host.changes, ['disk-options 0 --fencing=dont-care', 'resume-io 0', 'helper /sbin/own']);
+    assert.equal(host.machine.read(DRBD_HELPER), undefined);
+  });
+
+  it("leaves the site's own policy alone", async () => {
+    const host = new DrbdHost('primary', {});
+    await syncDrbd(host.env, 'all');
+    assert.deepEqual([host.changes, host.machine.read(KERNEL_HELPER)], [[], '/bin/true\n']);
+  });
+});
+
+describe('after a fencing', () => {
+  it('the connection to that node is ended, and the witness says so', async () => {
+    const host = new DrbdHost('secondary', {});
+    await disconnectFenced(host.env, ['192.0.2.13']);
+    assert.deepEqual(host.changes, ['disconnect ipv4:192.0.2.12:11000 ipv4:192.0.2.13:11000 --force']);
+    assert.match(host.machine.read(DRBD_WITNESS) ?? '', /"end":"fenced"/);
+  });
+
+  it('the connection to another node stays', async () => {
+    const host = new DrbdHost('secondary', {});
+    await disconnectFenced(host.env, ['192.0.2.14']);
+    assert.deepEqual(host.changes, []);
+  });
+});
