@@ -13,7 +13,7 @@ import { pacemakerNameOf } from '../ganeti/names.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
 import type { ClusterView } from '../health/observe.ts';
 import { askNode, inspectIdleCopies, listDisks } from '../instances/ask-nodes.ts';
-import { describeDisks } from '../instances/observe.ts';
+import { describeDisks } from '../instances/mirrors.ts';
 import { describeBadCopy, findBadCopy, isOnlyOld, observeMirror } from '../instances/rules/mirror.ts';
 import { DRAIN_FLAG } from '../master/queue-drain.ts';
 import { queryPlacement, setProperty } from '../pacemaker/cib.ts';

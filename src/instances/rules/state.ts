@@ -2,7 +2,7 @@
 
 import type { ConfiguredInstance } from '../../ganeti/instances.ts';
 import type { QemuState } from '../../ganeti/qmp.ts';
-import type { Activity, Guest, InstanceState, NodeAnswer } from '../facts.ts';
+import type { Activity, Guest, InstanceState, NodeAnswer, Remedy } from '../facts.ts';
 
 /** Everything that is known about one instance. */
 export interface Sighting {
@@ -81,13 +81,24 @@ function isMissed({ instance: { name, adminState, primary }, guests, answers }: 
  */
 function findOpenMirror(
   { hasTwoPrimaries }: Guest,
-  { instance, job, offline }: Sighting,
+  { instance, job, offline, missing }: Sighting,
 ): InstanceState | undefined {
   // Ganeti's cleanup needs both nodes. The repair of an offline node must not wait for it.
   const isOffline = [instance.primary, ...instance.secondaries].some((node) => offline.has(node));
   if (hasTwoPrimaries !== true || job !== undefined || isOffline) return undefined;
   const because = 'a migration has lost its job: both ends of its mirror are primary';
-  return { kind: 'interrupted', because, remedy: { adopt: undefined, kill: [] } };
+  return planCleanup(because, { adopt: undefined, kill: [] }, missing);
+}
+
+/** Ganeti's cleanup asks all online nodes, and fails if one does not answer. */
+function planCleanup(because: string, remedy: Remedy, [node]: Sighting['missing']): InstanceState {
+  return node === undefined
+    ? { kind: 'interrupted', because, remedy }
+    : {
+        kind: 'interrupted',
+        because: `${because}; first ${node} must answer, or be offline`,
+        remedy: undefined,
+      };
 }
 
 /**
@@ -176,10 +187,7 @@ function decideByAnswers(sighting: Sighting, owners: readonly Guest[]): Instance
     return { kind: 'unknown', because: `the nodes report what no safe step can end: ${found}` };
   if (isAtHome) return { ...interrupted, remedy: { adopt: undefined, kill } };
   // Until Ganeti knows the new primary node, only the process on the source keeps ganeti-watcher from a second start.
-  const [missing] = sighting.missing;
-  if (missing === undefined) return { ...interrupted, remedy: { adopt: owner.node, kill } };
-  const because = `${interrupted.because}; first ${missing} must answer, or be offline`;
-  return { ...interrupted, because, remedy: undefined };
+  return planCleanup(interrupted.because, { adopt: owner.node, kill }, sighting.missing);
 }
 
 /** The guest runs during a transfer, so waiting costs nothing. But a guest that writes fast may never arrive. */
