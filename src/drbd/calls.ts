@@ -61,7 +61,7 @@ export async function mustYield(env: Env, device: OwnDevice, call: Call | undefi
 const VALID_MS = 90_000;
 
 /** Publishes the devices whose I/O stays suspended. `gnt-ha status` on this node shows them, also without quorum. */
-export function publishSuspended(env: Env, verdicts: ReadonlyMap<OwnDevice, Verdict>): void {
+export function publishSuspended(env: Env, verdicts: ReadonlyMap<Pick<OwnDevice, 'minor'>, Verdict>): void {
   const waits = [...verdicts].flatMap(([{ minor }, verdict]) =>
     verdict.kind === 'wait' ? [{ minor, because: verdict.because }] : [],
   );

@@ -17,6 +17,7 @@ import {
   DEVICES_AT_ONCE,
   noteConnections,
   queryDevices,
+  readDevices,
   runDrbdsetup,
 } from './devices.ts';
 import { disableHandler, enableHandler } from './helper.ts';
@@ -134,7 +135,7 @@ const LOCK_WAIT_MS = 15_000;
 export async function syncDrbd(env: Env, scope: 'handler' | 'all'): Promise<Attempt> {
   const attempt = await withLock(env, DRBD_LOCK, LOCK_WAIT_MS, async () => {
     const seen = await look(env);
-    if (typeof seen === 'string') return failure(seen);
+    if (typeof seen === 'string') return holdDevices(env, seen);
     noteConnections(env, seen.configured);
     remember(env, { duty: seen.duty, unrecorded: seen.unrecorded });
     const answered = await answerDevices(env, seen);
@@ -144,6 +145,16 @@ export async function syncDrbd(env: Env, scope: 'handler' | 'all'): Promise<Atte
     return [answered, cleaned, guarded].find(({ kind }) => kind === 'failed') ?? DONE;
   });
   return attempt ?? failure('another process still works on the DRBD devices');
+}
+
+/** Without a look at this node no device may go on. A promotion cannot wait, and suspended I/O must not go unreported. */
+function holdDevices(env: Env, because: string): Attempt {
+  const calls = listCalls(env);
+  const suspended = readDevices(env)?.filter(({ isSuspended }) => isSuspended) ?? [];
+  for (const call of calls)
+    if (!suspended.some(({ minor }) => minor === call.minor)) answerCall(env, call, 'refuse');
+  publishSuspended(env, new Map(suspended.map((device) => [device, { kind: 'wait', because }])));
+  return failure(because);
 }
 
 async function answerDevices(env: Env, seen: Look): Promise<Attempt> {

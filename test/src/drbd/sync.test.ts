@@ -113,6 +113,21 @@ it('an outdated copy is not promoted, and stores no record', async () => {
   assert.deepEqual([host.verdict, host.changes], ['refuse', []]);
 });
 
+describe('a node that cannot read its own state', () => {
+  for (const [title, state, verdict, problems] of [
+    ['reports the I/O that stays suspended', 'suspended', 'call', /^GNH438 .*ssconf_node_list is missing/],
+    ['refuses a promotion, which would otherwise hang', 'waiting', 'refuse', /^$/],
+  ] as const)
+    it(title, async () => {
+      const host = new DrbdHost(state, GUARDED);
+      host.env.files.remove(`${DATA}/ssconf_node_list`);
+      host.call();
+      await syncDrbd(host.env, 'handler');
+      assert.equal(host.verdict, verdict);
+      assert.match(listProblems(host).join(), problems);
+    });
+});
+
 describe('the promise of a node', () => {
   it('comes after the helper, and after the policy of each device', async () => {
     const host = Object.assign(new DrbdHost('primary', HANDLER), { hasPolicy: false });
