@@ -34,8 +34,9 @@ export function listUnrecorded({ me, nowMs, devices, records, unrecorded }: Node
     const { volume } = device;
     const own = findRecord(records, volume, me);
     // Writes that were given up count again if the guest goes on here, and nobody has used the other copy.
-    const isRecorded = own !== undefined && (!own.isGivenUp || findRival(records, volume, me) !== undefined);
-    if (isInSync(device) || (isRecorded && isAhead(device))) entries.delete(volume);
+    const isReplaced = own?.isGivenUp === true && findRival(records, volume, me) !== undefined;
+    const isRecorded = own?.isGivenUp === false && isAhead(device);
+    if (isInSync(device) || isReplaced || isRecorded) entries.delete(volume);
     else if (isAhead(device)) entries.set(volume, entries.get(volume) ?? own?.sinceMs ?? nowMs);
   }
   // Without a device nothing is written any more, so a record that exists stays as it is.

@@ -165,6 +165,13 @@ describe('writes without a record', () => {
       undefined,
       undefined,
     ],
+    [
+      'stay given up if the old device is a secondary again',
+      'waiting',
+      [aheadOn('a', true), aheadOn('b')],
+      EARLIER_MS,
+      undefined,
+    ],
     ['stay given up after a boot', 'gone', [aheadOn('a', true)], EARLIER_MS, undefined],
   ] as const)
     it(title, () => assert.equal(listUnrecorded(factsOf(state, ahead, beforeMs))[VOLUME], expectedMs));
