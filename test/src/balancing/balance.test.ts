@@ -170,14 +170,6 @@ describe('hbal', () => {
     ['whose secondary is offline', { template: 'drbd', secondary: 'h1.lab.test' }],
     ['with its disks on one node', { template: 'plain' }],
     ['with an unknown disk template', { template: 'unknown' }],
-    [
-      'with an old copy',
-      {
-        template: 'drbd',
-        secondary: 'h4.lab.test',
-        observed: { state: { kind: 'stopped' }, mirror: 'behind' },
-      },
-    ],
     ['with suspended repairs', { tags: [`${P}suspend`] }],
     ['with a failed repair', { tags: [`${P}result:reinstall:id:1700000000:failure:7`] }],
     ['with an unclear permission', { tags: [`${P}no-failover`] }],
@@ -186,6 +178,12 @@ describe('hbal', () => {
     it(`does not move an instance ${why}`, () => {
       assert.equal(excluded(decide(clusterOf([], { instances: [web, movable('fixed', given)] }))), 'fixed');
     });
+
+  it('does not run while a stopped instance has an old copy, to which Ganeti would move it', () => {
+    const observed = { state: { kind: 'stopped' }, mirror: 'behind' } as const;
+    const instances = [web, movable('old', { template: 'drbd', secondary: 'h4.lab.test', observed })];
+    assert.match(JSON.stringify(decide(clusterOf([], { instances }))), /do not report old as healthy/);
+  });
 
   it('does not move instances that were moved a short time ago', () => {
     const facts = clusterOf(['a', 'b', 'c'].map((name) => movable(name)));

@@ -39,7 +39,10 @@ const REFUSED: Readonly<Record<string, Partial<GateFacts>>> = {
     guests: [on('h1', 'running')],
     ...badOn('h2'),
   },
-  'a migration to an outdated copy': { operation: 'migrate', guests: [on('h1', 'running')], ...badOn('h2') },
+  'a migration without a guest, which may become a failover, to an outdated copy': {
+    operation: 'migrate',
+    ...badOn('h2'),
+  },
   'a failover from an offline node that runs the guest': {
     operation: 'failover',
     skipsPrimary: true,
