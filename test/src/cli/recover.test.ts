@@ -130,7 +130,7 @@ describe('gnt-ha recover', () => {
 
   it('can be killed at any moment, and the same command then starts the guest once', async () => {
     const confirmations = new Set<number>();
-    for (let dieAtStep = 5; ; dieAtStep += 12) {
+    for (let dieAtStep = 5; ; dieAtStep += 6) {
       const cluster = await afterLoss(powerOff, { master: 'h3' });
       const first = await recover(cluster, { dieAtStep });
       if (first.code !== undefined || first.text.includes('is the master now')) break;
