@@ -3,7 +3,8 @@
 import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { mapNames, pacemakerNameOf } from '../ganeti/names.ts';
-import { deleteProperties, raiseAdminEpoch, readProperties, setProperties } from '../pacemaker/cib.ts';
+import { readProperties } from '../pacemaker/cib.ts';
+import { deleteProperties, raiseAdminEpoch, setProperties } from '../pacemaker/cib-changes.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { corosyncMembers, queryQuorum, ringSequence } from '../pacemaker/membership.ts';
 import { findWhyNoAuthority } from './rules/authority.ts';

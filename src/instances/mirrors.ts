@@ -1,19 +1,23 @@
 // Collects the facts about the mirror of an instance from an observation.
 
+import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import { hasMajority } from '../drbd/rules/authority.ts';
 import type { GuestConfig } from '../ganeti/guest-config.ts';
 import type { ConfiguredInstance } from '../ganeti/instances.ts';
-import { listDisks } from './ask-nodes.ts';
+import { listDisks, type NodeAccess } from './ask-nodes.ts';
 import type { Guest, ObservedMirror } from './facts.ts';
-import type { Membership, Observation } from './observe.ts';
 import { type MirrorFacts, observeMirror } from './rules/mirror.ts';
 import { isLeftover } from './rules/state.ts';
 
 export function concludeMirror(
   { name, template, primary, secondaries: [secondary = ''] }: ConfiguredInstance,
   guests: readonly Guest[],
-  { access, answers, records }: Omit<Observation, 'instances'>,
-  { view }: Membership,
+  {
+    access,
+    answers,
+    records,
+  }: Pick<MirrorFacts, 'answers' | 'records'> & { readonly access: NodeAccess | undefined },
+  { view }: { readonly view?: Pick<ClusterSnapshot, 'answer'> | undefined },
 ): ObservedMirror {
   if (template !== 'drbd') return { mirror: 'none' };
   const isMajority = view?.answer.kind === 'ok' && hasMajority(view.answer.state);

@@ -6,13 +6,8 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import type { Env } from '../../src/env/env.ts';
 import { realEnv } from '../../src/env/real.ts';
-import {
-  deleteProperties,
-  raiseAdminEpoch,
-  readProperties,
-  setProperties,
-  setProperty,
-} from '../../src/pacemaker/cib.ts';
+import { readProperties, setProperty } from '../../src/pacemaker/cib.ts';
+import { deleteProperties, raiseAdminEpoch, setProperties } from '../../src/pacemaker/cib-changes.ts';
 import { inLayer } from '../lab/layer/in-layer.ts';
 import { needsRoot } from './needs-root.ts';
 
