@@ -52,6 +52,8 @@ describe('a mirrored instance that a failure took away', () => {
     'its mirror is behind': { mirror: 'behind' },
     'only the node has the writes that were given up': {
       secondary: 'h3',
+      mirror: 'behind',
+      oldVolumes: [],
       givenUp: { node: 'h3', sinceMs: 1 },
     },
   };
