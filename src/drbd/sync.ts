@@ -1,5 +1,6 @@
 // Brings the records in line with the DRBD devices of this node, and answers DRBD's calls. The handler and the agent share it.
 
+import * as v from 'valibot';
 import { isObserveOnly } from '../cluster/rules/observe-only.ts';
 import { activePauses, parsePause } from '../cluster/rules/overrides.ts';
 import { findOwnName } from '../cluster/self.ts';
@@ -7,11 +8,12 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { DRBD_LOCK, DRBD_STATE, PACEMAKER_STOPPING } from '../env/paths.ts';
+import { parseJson } from '../ganeti/json.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { readProperties } from '../pacemaker/cib.ts';
 import { deleteProperties } from '../pacemaker/cib-changes.ts';
 import { withLock } from '../state/lock.ts';
-import { hasFields, isObject, readStateFile, replaceLastingFile } from '../state/state-file.ts';
+import { replaceLastingFile } from '../state/state-file.ts';
 import { answerCall, type Call, listCalls, mustYield, publishSuspended } from './calls.ts';
 import {
   type ConfiguredDevice,
@@ -60,23 +62,35 @@ interface Memory {
   readonly unrecorded: Unrecorded;
 }
 
-const MEMORY_FIELDS = { duty: isObject, unrecorded: isObject };
+/** With a duty that this version cannot read, the node may have promised everything. */
+const MEMORY = v.object({
+  duty: v.fallback(
+    v.variant('kind', [
+      v.object({ kind: v.literal('none') }),
+      v.object({ kind: v.literal('all'), except: v.array(v.string()) }),
+    ]),
+    { kind: 'all', except: [] },
+  ),
+  unrecorded: v.fallback(v.record(v.string(), v.number()), {}),
+});
 
-const FULL_DUTY: Duty = { kind: 'all', except: [] };
-
-/** A node without the file has never promised anything. With a damaged one, it may have. */
-export function readMemory(env: Env): Memory {
-  const duty = env.files.stat(DRBD_STATE).kind === 'missing' ? ({ kind: 'none' } as const) : FULL_DUTY;
-  return readStateFile<Memory>(env, DRBD_STATE, MEMORY_FIELDS) ?? { duty, unrecorded: {} };
+function parseMemory(content: unknown): Memory {
+  return v.parse(MEMORY, Object(content));
 }
 
-function remember(env: Env, change: Partial<Memory>): Attempt {
+/** A node without the file has never promised anything. With a damaged one, it may have. */
+export function readMemory({ files }: Env): Memory {
+  const read = files.read(DRBD_STATE);
+  if (read.kind === 'missing') return { duty: { kind: 'none' }, unrecorded: {} };
+  return parseMemory(read.kind === 'text' ? parseJson(read.text) : undefined);
+}
+
+export function remember(env: Env, change: Partial<Memory>): Attempt {
   const before = readMemory(env);
   const text = JSON.stringify({ ...before, ...change });
-  const rewrite = (content: unknown): unknown => (hasFields(content, MEMORY_FIELDS) ? content : undefined);
   return text === JSON.stringify(before)
     ? DONE
-    : replaceLastingFile(env, { path: DRBD_STATE, rewrite }, text);
+    : replaceLastingFile(env, { path: DRBD_STATE, rewrite: parseMemory }, text);
 }
 
 interface Look extends NodeFacts {

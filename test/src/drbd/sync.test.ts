@@ -73,8 +73,10 @@ describe('a primary that has lost its peer', () => {
   it('waits if its Pacemaker has crashed, also if the file with its promise is damaged', async () => {
     const host = Object.assign(await settled(), { pacemaker: 'stopped' });
     assert.equal(await losePeer(host), 'call');
-    host.machine.put(DRBD_STATE, '{');
-    assert.equal(await losePeer(host), 'call');
+    for (const text of ['{', '{"duty":{"kind":"later"},"unrecorded":{}}']) {
+      host.machine.put(DRBD_STATE, text);
+      assert.equal(await losePeer(host), 'call', text);
+    }
   });
 
   it('goes on if Pacemaker was stopped on purpose, and stores the record before its next promise', async () => {

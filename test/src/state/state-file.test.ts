@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { remember } from '../../../src/drbd/sync.ts';
 import type { Env } from '../../../src/env/env.ts';
 import * as paths from '../../../src/env/paths.ts';
 import { ReportCopies } from '../../../src/incidents/kept-reports.ts';
@@ -57,6 +58,9 @@ const WRITERS: Readonly<Record<string, Writer>> = {
       env.files.write(paths.SETUP_RECORD, JSON.stringify(record));
     },
   },
+  [paths.DRBD_STATE]: {
+    write: (env, number) => remember(env, { duty: { kind: 'all', except: [`${number}`] } }),
+  },
   [paths.KNOWN_OFFLINE]: { write: rememberOffline, remove: forgetOffline },
 };
 
@@ -75,7 +79,7 @@ const CHANGES: Readonly<Record<string, (text: string) => string>> = {
   'a new field in its last entry': (text) =>
     text.includes('{') ? text.replace(/\{(?=")(?!.*\{")/, '{"moon":1,') : '[1]',
   'a new kind of entry': (text) =>
-    text.replace(/"(?:restarted|evacuate|free|switchover)"|^\d+|(?<="timeMs":)\d+/, '"moonrise"'),
+    text.replace(/"(?:restarted|evacuate|free|switchover|all)"|^\d+|(?<="timeMs":)\d+/, '"moonrise"'),
   'another format': () => 'moon: full\n',
 };
 
