@@ -60,7 +60,17 @@ function luxid(...jobs: readonly { readonly id: number; readonly receivedMs: num
     reason: [['ocf:ganeti:ganeti-node', '', 1]],
   };
   const data = jobs.map(({ id, receivedMs }) =>
-    [id, [op], [Math.floor(receivedMs / 1_000), (receivedMs % 1_000) * 1_000]].map((value) => [0, value]),
+    [
+      id,
+      'queued',
+      [op],
+      ['queued'],
+      [null],
+      [null],
+      null,
+      ['NODE_SET_PARAMS(h3)'],
+      [Math.floor(receivedMs / 1_000), (receivedMs % 1_000) * 1_000],
+    ].map((value) => [0, value]),
   );
   return async () => ({ data });
 }
