@@ -16,7 +16,7 @@ import {
 import type { AheadRecord } from '../../../../src/drbd/rules/records.ts';
 import { aheadOn, armedWith, type DeviceState, deviceOf, SINCE_MS, VOLUME } from '../devices.ts';
 
-const [EARLIER_MS, NOW_MS] = [SINCE_MS + 1_000, SINCE_MS + 9_000];
+const [EARLIER_MS, NOW_MS] = [SINCE_MS + 1_000, SINCE_MS + 90_000];
 
 function ownDevice(state: DeviceState, given: Partial<OwnDevice> = {}): OwnDevice {
   const settings = { hasPolicy: true, allowsTwoPrimaries: false, splitBrainPolicies: [], link: undefined };
@@ -198,6 +198,12 @@ describe('a record', () => {
       'of the primary is not removed by the secondary, which may not know of a new loss',
       'secondary',
       aheadOn('b'),
+      false,
+    ],
+    [
+      'of the secondary stays while it may be newer than what the primary knows',
+      'primary',
+      { ...aheadOn('b'), sinceMs: NOW_MS - 25_000 },
       false,
     ],
     ['of the peer is not removed during a migration', 'two primaries', aheadOn('b'), false],
