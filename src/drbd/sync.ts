@@ -1,5 +1,6 @@
 // Brings the records in line with the DRBD devices of this node, and answers DRBD's calls. The handler and the agent share it.
 
+import * as v from 'valibot';
 import { isObserveOnly } from '../cluster/rules/observe-only.ts';
 import { activePauses, parsePause } from '../cluster/rules/overrides.ts';
 import { findOwnName } from '../cluster/self.ts';
@@ -7,16 +8,19 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { DRBD_LOCK, DRBD_STATE, PACEMAKER_STOPPING } from '../env/paths.ts';
+import { parseJson } from '../ganeti/json.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import { deleteProperties, readProperties } from '../pacemaker/cib.ts';
+import { readProperties } from '../pacemaker/cib.ts';
+import { deleteProperties } from '../pacemaker/cib-changes.ts';
 import { withLock } from '../state/lock.ts';
-import { hasFields, isObject, readStateFile, replaceLastingFile } from '../state/state-file.ts';
+import { replaceLastingFile } from '../state/state-file.ts';
 import { answerCall, type Call, listCalls, mustYield, publishSuspended } from './calls.ts';
 import {
   type ConfiguredDevice,
   DEVICES_AT_ONCE,
   noteConnections,
   queryDevices,
+  readDevices,
   runDrbdsetup,
 } from './devices.ts';
 import { disableHandler, enableHandler } from './helper.ts';
@@ -58,23 +62,35 @@ interface Memory {
   readonly unrecorded: Unrecorded;
 }
 
-const MEMORY_FIELDS = { duty: isObject, unrecorded: isObject };
+/** With a duty that this version cannot read, the node may have promised everything. */
+const MEMORY = v.object({
+  duty: v.fallback(
+    v.variant('kind', [
+      v.object({ kind: v.literal('none') }),
+      v.object({ kind: v.literal('all'), except: v.array(v.string()) }),
+    ]),
+    { kind: 'all', except: [] },
+  ),
+  unrecorded: v.fallback(v.record(v.string(), v.number()), {}),
+});
 
-const FULL_DUTY: Duty = { kind: 'all', except: [] };
-
-/** A node without the file has never promised anything. With a damaged one, it may have. */
-export function readMemory(env: Env): Memory {
-  const duty = env.files.stat(DRBD_STATE).kind === 'missing' ? ({ kind: 'none' } as const) : FULL_DUTY;
-  return readStateFile<Memory>(env, DRBD_STATE, MEMORY_FIELDS) ?? { duty, unrecorded: {} };
+function parseMemory(content: unknown): Memory {
+  return v.parse(MEMORY, Object(content));
 }
 
-function remember(env: Env, change: Partial<Memory>): Attempt {
+/** A node without the file has never promised anything. With a damaged one, it may have. */
+export function readMemory({ files }: Env): Memory {
+  const read = files.read(DRBD_STATE);
+  if (read.kind === 'missing') return { duty: { kind: 'none' }, unrecorded: {} };
+  return parseMemory(read.kind === 'text' ? parseJson(read.text) : undefined);
+}
+
+export function remember(env: Env, change: Partial<Memory>): Attempt {
   const before = readMemory(env);
   const text = JSON.stringify({ ...before, ...change });
-  const rewrite = (content: unknown): unknown => (hasFields(content, MEMORY_FIELDS) ? content : undefined);
   return text === JSON.stringify(before)
     ? DONE
-    : replaceLastingFile(env, { path: DRBD_STATE, rewrite }, text);
+    : replaceLastingFile(env, { path: DRBD_STATE, rewrite: parseMemory }, text);
 }
 
 interface Look extends NodeFacts {
@@ -134,7 +150,7 @@ const LOCK_WAIT_MS = 15_000;
 export async function syncDrbd(env: Env, scope: 'handler' | 'all'): Promise<Attempt> {
   const attempt = await withLock(env, DRBD_LOCK, LOCK_WAIT_MS, async () => {
     const seen = await look(env);
-    if (typeof seen === 'string') return failure(seen);
+    if (typeof seen === 'string') return holdDevices(env, seen);
     noteConnections(env, seen.configured);
     remember(env, { duty: seen.duty, unrecorded: seen.unrecorded });
     const answered = await answerDevices(env, seen);
@@ -144,6 +160,16 @@ export async function syncDrbd(env: Env, scope: 'handler' | 'all'): Promise<Atte
     return [answered, cleaned, guarded].find(({ kind }) => kind === 'failed') ?? DONE;
   });
   return attempt ?? failure('another process still works on the DRBD devices');
+}
+
+/** Without a look at this node no device may go on. A promotion cannot wait, and suspended I/O must not go unreported. */
+function holdDevices(env: Env, because: string): Attempt {
+  const calls = listCalls(env);
+  const suspended = readDevices(env)?.filter(({ isSuspended }) => isSuspended) ?? [];
+  for (const call of calls)
+    if (!suspended.some(({ minor }) => minor === call.minor)) answerCall(env, call, 'refuse');
+  publishSuspended(env, new Map(suspended.map((device) => [device, { kind: 'wait', because }])));
+  return failure(because);
 }
 
 async function answerDevices(env: Env, seen: Look): Promise<Attempt> {
