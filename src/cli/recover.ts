@@ -10,6 +10,7 @@ import { NOT_SET_UP } from '../health/rules/health.ts';
 import {
   beginRecovery,
   checkRecovery,
+  describeBadCopies,
   gainQuorum,
   listUnconfirmed,
   NOTHING_DONE,
@@ -57,17 +58,24 @@ async function recover(env: Env, typed: readonly string[], options: Options, io:
   const nodes = [...new Set(typed.flatMap((name) => resolveName(name, nodeList) ?? []))];
   const recovery = { env, io, nodes };
   if (!(await checkRecovery(recovery, view))) return refuse('');
+  const unconfirmed = listUnconfirmed(nodes, view).join(', ');
+  const isConfirmed = options.dryRun !== true && (unconfirmed === '' || options.yes === true);
+  if (isConfirmed) return await beginAndFollow(recovery, view);
+  await printBadCopies(recovery, view);
   if (options.dryRun === true) {
     io.print(`Nothing speaks against the recovery of ${nodes.join(', ')}. ${NOTHING_DONE}`);
     return 0;
   }
-  const unconfirmed = listUnconfirmed(nodes, view).join(', ');
-  if (unconfirmed === '' || options.yes === true) return await beginAndFollow(recovery, view);
   io.print(`${WARNING}\n`);
   if (!(await io.confirm(`Have you made sure that ${unconfirmed} is off, and stays off?`)))
     return refuse('To do it without a question, add --yes. ');
   io.print('Your answer may have taken a while, so everything is checked again.\n');
   return await recover(env, typed, { yes: true }, io);
+}
+
+async function printBadCopies({ env, io, nodes }: Recovery, view: ClusterView): Promise<void> {
+  for (const node of listUnconfirmed(nodes, view))
+    for (const line of await describeBadCopies(env, node, view)) io.print(line);
 }
 
 /** Pacemaker also waits for the fencing of a node that Ganeti has removed. It has nothing to recover. */
@@ -112,6 +120,7 @@ async function beginAndFollow(recovery: Recovery, view: ClusterView): Promise<nu
     return 1;
   }
   if (!hasQuorum) return await recover(env, nodes, { yes: true }, io);
+  await printBadCopies(recovery, view);
   io.print('The recovery goes on even if you end this command.\n');
   if (view.snapshot.onMaster && view.snapshot.ganeti === undefined) io.print(NO_LUXID);
   const config = readGuestConfig(env);
@@ -185,8 +194,11 @@ function observeProgress(env: Env, { nodes, primaries }: Lost, { snapshot, me }:
   const started = hit.flatMap(({ instance, to }) => (to === null ? [] : [`${instance} runs on ${to}.`]));
   const areAllBack = hit.length > 0 && started.length === hit.length;
   if (!areAllBack && records.some(({ endedMs }) => endedMs === null)) return { done: [...done, ...started] };
+  // A record that has ended does not know of an instance that a person has failed over since.
   const left = hit.flatMap(({ instance, to }) =>
-    to === null ? [`${instance} was NOT started. For the reason, ${see}`] : [],
+    to === null && primaries?.includes(instance) !== false
+      ? [`${instance} was NOT started. For the reason, ${see}`]
+      : [],
   );
   const next = nodes.map(
     (node) => `When ${node} works again, run on ${masterNode}: gnt-ha readmit --bring-back ${node}`,

@@ -50,14 +50,11 @@ export async function checkRecovery(recovery: Recovery, view: ClusterView): Prom
   if (unconfirmed.length === 0) return true;
   io.print(`Looking for signs of life of ${unconfirmed.join(', ')}...\n`);
   // The master may need minutes. So the last thing before the confirmation is the look at the nodes.
-  if (!(await askMaster(recovery, view)) || !(await areSilent({ ...recovery, nodes: unconfirmed }, view)))
-    return false;
-  for (const node of unconfirmed) io.print((await describeBadCopies(env, node, view)).join(''));
-  return true;
+  return (await askMaster(recovery, view)) && (await areSilent({ ...recovery, nodes: unconfirmed }, view));
 }
 
 /** One line for each instance of the node that will wait for a person. The daemon decides by the same rule. */
-async function describeBadCopies(
+export async function describeBadCopies(
   env: Env,
   node: string,
   { snapshot: { cluster } }: ClusterView,

@@ -12,6 +12,9 @@ export interface Witness {
 /** Key: the minor. */
 export type Witnesses = Readonly<Record<number, Witness>>;
 
+/** No fenced node is back and connected within this time. */
+const DISCONNECT_MS = 5_000;
+
 /** `fenced`: the minors whose peers have just been fenced. A device that is gone keeps its entry. */
 export function updateWitnesses(
   before: Witnesses,
@@ -20,9 +23,11 @@ export function updateWitnesses(
   nowMs: number,
 ): Witnesses {
   const update = (device: Device): Witness => {
-    if (isConnected(device))
-      return { connectedMs: nowMs, end: fenced.includes(device.minor) ? 'fenced' : undefined };
     const { connectedMs, end = 'lost' } = before[device.minor] ?? {};
+    // Another process may look between the note of a fencing and the end of that connection.
+    const isEnding = end === 'fenced' && Math.abs(nowMs - (connectedMs ?? 0)) < DISCONNECT_MS;
+    if (fenced.includes(device.minor) && isConnected(device)) return { connectedMs: nowMs, end: 'fenced' };
+    if (isConnected(device) && !isEnding) return { connectedMs: nowMs, end: undefined };
     return { connectedMs, end };
   };
   return { ...before, ...Object.fromEntries(devices.map((device) => [device.minor, update(device)])) };
