@@ -17,11 +17,11 @@ import { bringBack } from './drill-lab.ts';
 const drill = drbdDrillsOn();
 
 const PLACES = [
-  ['its primary node', ['third', 'second']],
-  ['the master, which is its primary node,', ['master', 'second']],
+  ['its primary node', 'other'],
+  ['the master, which is its primary node,', 'master'],
 ] as const;
 
-for (const [victim, nodes] of PLACES) {
+for (const [victim, place] of PLACES) {
   for (const seconds of [1, 10, 25]) {
     const steps = async (scene: MirrorScene) => {
       const { lab, client, primary, secondary } = scene;
@@ -41,7 +41,7 @@ for (const [victim, nodes] of PLACES) {
       await waitForAhead(lab, []);
       return { fenced: [primary], offlined: [primary] };
     };
-    drill(`a mirror is cut, and ${victim} dies ${seconds} s later`, steps, nodes);
+    drill(`a mirror is cut, and ${victim} dies ${seconds} s later`, steps, place);
   }
 }
 

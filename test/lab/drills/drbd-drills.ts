@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { qemuStates } from '../guests/guests.ts';
-import { masterOf } from '../instances.ts';
+import { instances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { waitForAhead, waitForGuards } from '../storage/records.ts';
 import { waitForDrbd } from '../storage/storage.ts';
@@ -16,22 +16,38 @@ export type MirrorScene = Scene & GuestScene & { readonly primary: string; reado
 
 type Steps = (scene: MirrorScene) => Promise<Expected>;
 
-/** Returns the function that defines a drill. `nodes`: where db is, by default on the two hosts that are not master. */
+/** Whether the primary node of db is the master. */
+type Place = 'master' | 'other';
+
+/** Returns the function that defines a drill. */
 export function drbdDrillsOn(
   options: { readonly hosts?: number; readonly hasSlowMigrations?: boolean } = {},
 ) {
   const { drill } = guestDrillsOn({ hasSlowMigrations: false, ...options, blockStorage: true });
-  return (
-    title: string,
-    steps: Steps,
-    nodes: readonly [keyof Hosts, keyof Hosts] = ['third', 'second'],
-  ): void =>
-    drill(title, { db: nodes }, async (scene) => {
-      await Promise.all([waitForGuards(scene.lab), waitForAhead(scene.lab, [])]);
-      const expected = await steps({ ...scene, primary: scene[nodes[0]], secondary: scene[nodes[1]] });
-      await assertTwoCopies(scene, 'db');
-      return expected;
-    });
+  return (title: string, steps: Steps, place: Place = 'other'): void =>
+    drill(
+      title,
+      async (lab) => ({ db: await chooseNodes(lab, place) }),
+      async (scene) => {
+        await Promise.all([waitForGuards(scene.lab), waitForAhead(scene.lab, [])]);
+        const { host: primary = '', secondary = '' } = (await instances(scene.lab)).get('db') ?? {};
+        const expected = await steps({ ...scene, primary, secondary });
+        await assertTwoCopies(scene, 'db');
+        return expected;
+      },
+    );
+}
+
+/** Keeps db on its nodes as far as possible, because each move takes half a minute. */
+async function chooseNodes(lab: Lab, place: Place): Promise<readonly [keyof Hosts, keyof Hosts]> {
+  const master = await masterOf(lab);
+  const [second, third] = lab.hosts.filter((host) => host !== master);
+  const { host = third ?? second, secondary = third === undefined ? master : second } =
+    (await instances(lab, master)).get('db') ?? {};
+  const toRole = (name: string | undefined): keyof Hosts =>
+    name === master ? 'master' : name === second ? 'second' : 'third';
+  if ((host === master) === (place === 'master')) return [toRole(host), toRole(secondary)];
+  return [place === 'master' ? 'master' : toRole(secondary), toRole(host)];
 }
 
 export const SUSPENDED = /cs:\w+ ro:Primary\/Unknown ds:\S+ . s/;

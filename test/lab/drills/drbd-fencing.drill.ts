@@ -32,21 +32,17 @@ drill(
   },
 );
 
-drill(
-  'a primary without both networks acknowledges nothing while its BMC takes a minute',
-  async (scene) => {
-    const { lab, client, primary, secondary } = scene;
-    // A delay of the lab's BMC would apply to each of Pacemaker's attempts, and switch the node off again after its boot.
-    await lab.bmc({ fail: true });
-    await Promise.all([lab.cut(primary), cutMirrors(lab, primary)]);
-    await Promise.all([assertSuspended(scene), sleep(60_000)]);
-    await lab.bmc({ fail: false });
-    await client.waitUntilHeard('db', { on: secondary, timeoutMs: 180_000 });
-    await bringBack(lab, primary);
-    return { fenced: [primary], offlined: [primary] };
-  },
-  ['second', 'third'],
-);
+drill('a primary without both networks acknowledges nothing while its BMC takes a minute', async (scene) => {
+  const { lab, client, primary, secondary } = scene;
+  // A delay of the lab's BMC would apply to each of Pacemaker's attempts, and switch the node off again after its boot.
+  await lab.bmc({ fail: true });
+  await Promise.all([lab.cut(primary), cutMirrors(lab, primary)]);
+  await Promise.all([assertSuspended(scene), sleep(60_000)]);
+  await lab.bmc({ fail: false });
+  await client.waitUntilHeard('db', { on: secondary, timeoutMs: 180_000 });
+  await bringBack(lab, primary);
+  return { fenced: [primary], offlined: [primary] };
+});
 
 drill('a primary that has written alone during a pause is not failed over', async (scene) => {
   const { lab, primary } = scene;

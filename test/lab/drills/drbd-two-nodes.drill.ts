@@ -8,26 +8,19 @@ import { bringBack } from './drill-lab.ts';
 
 const drill = drbdDrillsOn({ hosts: 2 });
 
-drill(
-  'a guest writes on when only its mirror is cut',
-  async (scene) => {
-    const { lab, primary, secondary } = scene;
-    await cutMirrors(lab, secondary);
-    await waitUntilWritesAlone(scene);
-    await waitForAhead(lab, [primary], secondary);
-    await healMirrors(lab, secondary);
-    await waitForAhead(lab, []);
-    return {};
-  },
-  ['second', 'master'],
-);
+drill('a guest writes on when only its mirror is cut', async (scene) => {
+  const { lab, primary, secondary } = scene;
+  await cutMirrors(lab, secondary);
+  await waitUntilWritesAlone(scene);
+  await waitForAhead(lab, [primary], secondary);
+  await healMirrors(lab, secondary);
+  await waitForAhead(lab, []);
+  return {};
+});
 
-for (const nodes of [
-  ['second', 'master'],
-  ['master', 'second'],
-] as const)
+for (const place of ['other', 'master'] as const)
   drill(
-    `two nodes lose each other, and the fencing decides, with the guest on the ${nodes[0]} host`,
+    `two nodes lose each other, and the fencing decides, with the guest on the ${place} host`,
     async (scene) => {
       const { lab, client, primary, secondary } = scene;
       // noded still answers, so the fencing waits for longer than DRBD's timeout.
@@ -46,5 +39,5 @@ for (const nodes of [
       await waitForAhead(lab, []);
       return { fenced: [loser], offlined: [loser] };
     },
-    nodes,
+    place,
   );

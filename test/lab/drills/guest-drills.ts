@@ -44,7 +44,11 @@ interface GuestOptions {
 }
 
 interface GuestDrills {
-  drill(title: string, placement: Placement, steps: (scene: Scene & GuestScene) => Promise<Expected>): void;
+  drill(
+    title: string,
+    placement: Placement | ((lab: Lab) => Promise<Placement>),
+    steps: (scene: Scene & GuestScene) => Promise<Expected>,
+  ): void;
 }
 
 /** Like `drillsOn`, in a cluster that the README's `gnt-ha setup` has made. The checker replaces the scenario. */
@@ -54,7 +58,8 @@ export function guestDrillsOn({ hasSlowMigrations, ...options }: GuestOptions): 
     drill: (title, placement, steps) =>
       drills.drill(title, async (scene) => {
         if (hasSlowMigrations) await slowMigrations(scene.lab);
-        return await withGuests(scene.lab, scene.t, placement, (guests) => steps({ ...scene, ...guests }));
+        const chosen = typeof placement === 'function' ? await placement(scene.lab) : placement;
+        return await withGuests(scene.lab, scene.t, chosen, (guests) => steps({ ...scene, ...guests }));
       }),
   };
 }
