@@ -153,7 +153,11 @@ export async function syncDrbd(env: Env, scope: 'handler' | 'all'): Promise<Atte
     if (typeof seen === 'string') return holdDevices(env, seen);
     noteConnections(env, seen.configured);
     remember(env, { duty: seen.duty, unrecorded: seen.unrecorded });
-    const answered = await answerDevices(env, seen);
+    // A device whose call was just answered may still be suspended. Only the agent looks after devices without a call.
+    const waiting = seen.devices.filter(
+      (device) => isWaiting(device) && (device.isAsking || scope === 'all'),
+    );
+    const answered = await answerDevices(env, seen, waiting);
     if (seen.authority.kind === 'failed') return seen.authority;
     const cleaned = await deleteProperties(env, listObsoleteRecords(seen).map(aheadProperty), CIB_TIMEOUT_MS);
     const guarded = scope === 'all' ? await syncGuard(env, seen) : DONE;
@@ -172,10 +176,9 @@ function holdDevices(env: Env, because: string): Attempt {
   return failure(because);
 }
 
-async function answerDevices(env: Env, seen: Look): Promise<Attempt> {
+async function answerDevices(env: Env, seen: Look, waiting: readonly OwnDevice[]): Promise<Attempt> {
   const { me, calls, duty } = seen;
   const findCall = ({ minor }: OwnDevice): Call | undefined => calls.find((call) => call.minor === minor);
-  const waiting = seen.devices.filter(isWaiting);
   const yielding = await Promise.all(waiting.map((device) => mustYield(env, device, findCall(device))));
   const asking = waiting.filter((_, index) => yielding[index] !== true);
   const candidates = asking.filter(({ volume }) => findRival(seen.records, volume, me) === undefined);

@@ -98,13 +98,19 @@ interface Run {
 /** The times are those of the kernel's log, so they include the way from the lab's storage kernel to its host. */
 async function measure(lab: Lab, disks: number): Promise<Run> {
   await waitForAhead(lab, []);
-  await lab.exec(PRIMARY, ['lab-storage', 'dmesg', '--clear']);
   const since = `--since=@${(Date.now() / 1000).toFixed(3)}`;
   const cut = `for n in $(seq 0 ${disks - 1}); do drbdsetup disconnect ${formatLink(SECONDARY)} --force & done; wait`;
   await lab.exec(SECONDARY, ['lab-storage', 'sh', '-c', cut]);
   const readTimes = async (): Promise<readonly number[] | undefined> => {
-    const { stdout } = await lab.exec(PRIMARY, ['lab-storage', 'dmesg']);
-    const lines = [...stdout.matchAll(/^\[ *([\d.]+)\].* fence-peer resource\d+( exit code 4 .*)?$/gm)];
+    const { stdout } = await lab.exec(PRIMARY, [
+      'journalctl',
+      since,
+      '-u',
+      'lab-storage',
+      '-o',
+      'short-unix',
+    ]);
+    const lines = [...stdout.matchAll(/^([\d.]+) .* fence-peer resource\d+( exit code 4 .*)?$/gm)];
     return lines.filter(([, , end]) => end).length === disks
       ? lines.map(([, time]) => Number(time))
       : undefined;
