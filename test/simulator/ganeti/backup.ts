@@ -2,14 +2,8 @@
 
 import { passGate } from './gate.ts';
 import { stopGuest } from './guests.ts';
-import {
-  callOrFail,
-  checkNotDrained,
-  checkOnline,
-  instanceOf,
-  nodeEntryOf,
-  startOnPrimary,
-} from './instances.ts';
+import { callOrFail, checkNotDrained, checkOnline, instanceOf, nodeEntryOf } from './instances.ts';
+import { startOnPrimary } from './start-stop.ts';
 import { OpcodeError, type Operation } from './state.ts';
 
 /** How often the job asks both nodes, and how long it bears their silence (lib/masterd/instance.py). */

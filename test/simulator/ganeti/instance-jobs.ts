@@ -9,10 +9,8 @@ import { stopGuest } from './guests.ts';
 import {
   allocate,
   allocatorOf,
-  assembleDisks,
   callInstanceNode,
   callOrFail,
-  checkCondition,
   checkDown,
   checkMemory,
   checkNotDrained,
@@ -23,13 +21,17 @@ import {
   instanceOf,
   nodeEntryOf,
   prerequisiteError,
+} from './instances.ts';
+import { failover, migrate, withPrimary } from './migration-jobs.ts';
+import { readDrbdStatus, removeCopy, setMirror, settleMirrors } from './mirrors.ts';
+import {
+  assembleDisks,
+  checkCondition,
   shutDownDisks,
   startInstance,
   startOnPrimary,
   stopInstance,
-} from './instances.ts';
-import { failover, migrate, withPrimary } from './migration-jobs.ts';
-import { readDrbdStatus, removeCopy, setMirror, settleMirrors } from './mirrors.ts';
+} from './start-stop.ts';
 import { type DiskCopy, OpcodeError, type Operation } from './state.ts';
 
 /** For a small disk and a fast network. */

@@ -90,17 +90,16 @@ describe('the witness of a device', () => {
     ['keeps that after the connection has ended', FENCED, 'stand-alone', [], FENCED],
     ['notes a loss, and keeps the time of the last connection', CONNECTED, 'waiting', [], LOST],
     ['is not changed by a fencing that comes after the loss', LOST, 'waiting', [0], LOST],
-    [
-      'forgets an earlier fencing with the next connection',
-      FENCED,
-      'secondary',
-      [],
-      { connectedMs: 9, end: undefined },
-    ],
+    ['keeps the fencing while that connection is being ended', FENCED, 'secondary', [], FENCED],
   ] as const)
     it(title, () =>
       assert.deepEqual(updateWitnesses({ 0: before }, [deviceOf(state)], fenced, 9), { 0: expected }),
     );
+
+  it('forgets an earlier fencing with the next connection', () => {
+    const later = updateWitnesses({ 0: FENCED }, [deviceOf('secondary')], [], 60_000);
+    assert.deepEqual(later, { 0: { connectedMs: 60_000, end: undefined } });
+  });
 
   it('stays when the device is gone', () =>
     assert.deepEqual(updateWitnesses({ 0: LOST }, [], [], 9), { 0: LOST }));
