@@ -1,19 +1,16 @@
 // Brings the records in line with the DRBD devices of this node, and answers DRBD's calls. The handler and the agent share it.
 
-import * as v from 'valibot';
 import { isObserveOnly } from '../cluster/rules/observe-only.ts';
 import { activePauses, parsePause } from '../cluster/rules/overrides.ts';
 import { findOwnName } from '../cluster/self.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
-import { DRBD_LOCK, DRBD_STATE, PACEMAKER_STOPPING } from '../env/paths.ts';
-import { parseJson } from '../ganeti/json.ts';
+import { DRBD_LOCK, PACEMAKER_STOPPING } from '../env/paths.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { readProperties } from '../pacemaker/cib.ts';
 import { deleteProperties } from '../pacemaker/cib-changes.ts';
 import { withLock } from '../state/lock.ts';
-import { replaceLastingFile } from '../state/state-file.ts';
 import { answerCall, type Call, listCalls, mustYield, publishSuspended } from './calls.ts';
 import {
   type ConfiguredDevice,
@@ -24,18 +21,19 @@ import {
   runDrbdsetup,
 } from './devices.ts';
 import { disableHandler, enableHandler } from './helper.ts';
+import { readMemory, remember } from './memory.ts';
 import { hasMajority } from './rules/authority.ts';
 import {
   type Duty,
   decideVerdict,
   isWaiting,
   listDueRecords,
+  listLastingRivals,
   listObsoleteRecords,
   listUnrecorded,
   type NodeFacts,
   type OwnDevice,
   readDuty,
-  type Unrecorded,
   type Verdict,
 } from './rules/node.ts';
 import {
@@ -55,43 +53,6 @@ import {
   queryRecords,
   releaseGuards,
 } from './store.ts';
-
-/** What this node must know while its Pacemaker does not answer, also after a boot. */
-interface Memory {
-  readonly duty: Duty;
-  readonly unrecorded: Unrecorded;
-}
-
-/** With a duty that this version cannot read, the node may have promised everything. */
-const MEMORY = v.object({
-  duty: v.fallback(
-    v.variant('kind', [
-      v.object({ kind: v.literal('none') }),
-      v.object({ kind: v.literal('all'), except: v.array(v.string()) }),
-    ]),
-    { kind: 'all', except: [] },
-  ),
-  unrecorded: v.fallback(v.record(v.string(), v.number()), {}),
-});
-
-function parseMemory(content: unknown): Memory {
-  return v.parse(MEMORY, Object(content));
-}
-
-/** A node without the file has never promised anything. With a damaged one, it may have. */
-export function readMemory({ files }: Env): Memory {
-  const read = files.read(DRBD_STATE);
-  if (read.kind === 'missing') return { duty: { kind: 'none' }, unrecorded: {} };
-  return parseMemory(read.kind === 'text' ? parseJson(read.text) : undefined);
-}
-
-export function remember(env: Env, change: Partial<Memory>): Attempt {
-  const before = readMemory(env);
-  const text = JSON.stringify({ ...before, ...change });
-  return text === JSON.stringify(before)
-    ? DONE
-    : replaceLastingFile(env, { path: DRBD_STATE, rewrite: parseMemory }, text);
-}
 
 interface Look extends NodeFacts {
   readonly calls: readonly Call[];
@@ -122,7 +83,10 @@ async function look(env: Env): Promise<Look | string> {
       ? []
       : { ...device, volume, isAsking: calls.some(({ minor }) => minor === device.minor) },
   );
-  const records = cib.kind === 'ok' ? parseRecords(cib.properties) : NO_RECORDS;
+  const records =
+    cib.kind === 'ok'
+      ? parseRecords(cib.properties)
+      : { ...NO_RECORDS, ahead: listLastingRivals(me, devices, memory.rivals) };
   const properties = cib.kind === 'ok' ? Object.entries(cib.properties) : [];
   const pauses = properties.flatMap((property) => parsePause(...property) ?? []);
   const facts = { me, nowMs, devices, records };
@@ -152,7 +116,8 @@ export async function syncDrbd(env: Env, scope: 'handler' | 'all'): Promise<Atte
     const seen = await look(env);
     if (typeof seen === 'string') return holdDevices(env, seen);
     noteConnections(env, seen.configured);
-    remember(env, { duty: seen.duty, unrecorded: seen.unrecorded });
+    const rivals = listLastingRivals(seen.me, seen.devices, seen.records.ahead);
+    remember(env, { duty: seen.duty, unrecorded: seen.unrecorded, rivals });
     // A device whose call was just answered may still be suspended. Only the agent looks after devices without a call.
     const waiting = seen.devices.filter(
       (device) => isWaiting(device) && (device.isAsking || scope === 'all'),

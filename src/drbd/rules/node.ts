@@ -75,6 +75,20 @@ export function listObsoleteRecords({ me, nowMs, devices, records }: NodeFacts):
   });
 }
 
+/**
+ * The records that must still prevent a promotion here while Pacemaker is stopped. Their removal would not be seen then,
+ * so a copy that has caught up, or on which the guest runs, ends them.
+ */
+export function listLastingRivals(
+  me: string,
+  devices: readonly OwnDevice[],
+  ahead: readonly AheadRecord[],
+): readonly AheadRecord[] {
+  const isCurrent = (volume: string): boolean =>
+    devices.some((device) => device.volume === volume && (isInSync(device) || device.role === 'Primary'));
+  return ahead.filter(({ volume, node, isGivenUp }) => node !== me && !isGivenUp && !isCurrent(volume));
+}
+
 /** The volumes on which this node must not write alone without a record. */
 export type Duty = { readonly kind: 'none' } | { readonly kind: 'all'; readonly except: readonly string[] };
 

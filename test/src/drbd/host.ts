@@ -63,6 +63,7 @@ export class DrbdHost {
 
   /** Files a call as the handler does. */
   call(): void {
+    for (const answer of ['allow', 'refuse']) this.env.files.remove(`${DRBD_CALLS_DIR}/0.77.${answer}`);
     this.machine.put(`${DRBD_CALLS_DIR}/0.77.call`, '');
   }
 

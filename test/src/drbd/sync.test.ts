@@ -115,6 +115,22 @@ it('an outdated copy is not promoted, and stores no record', async () => {
   assert.deepEqual([host.verdict, host.changes], ['refuse', []]);
 });
 
+it('an outdated copy is not promoted while Pacemaker is stopped, until it has caught up', async () => {
+  const host = new DrbdHost('waiting', { ...GUARDED, [RIVAL]: recordOf('b') });
+  const promote = async (): Promise<string> => {
+    host.setState('waiting');
+    host.call();
+    await syncDrbd(host.env, 'handler');
+    return host.verdict;
+  };
+  await runDrbdTask(host.env, 'pacemaker-stops');
+  host.pacemaker = 'stopped';
+  assert.equal(await promote(), 'refuse');
+  host.setState('secondary');
+  await syncDrbd(host.env, 'handler');
+  assert.equal(await promote(), 'allow');
+});
+
 describe('a node that cannot read its own state', () => {
   for (const [title, state, verdict, problems] of [
     ['reports the I/O that stays suspended', 'suspended', 'call', /^GNH438 .*ssconf_node_list is missing/],

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { remember } from '../../../src/drbd/sync.ts';
+import { remember } from '../../../src/drbd/memory.ts';
 import type { Env } from '../../../src/env/env.ts';
 import * as paths from '../../../src/env/paths.ts';
 import { ReportCopies } from '../../../src/incidents/kept-reports.ts';

@@ -1,0 +1,52 @@
+// What this node must know about DRBD while its Pacemaker does not answer, also after a boot.
+
+import * as v from 'valibot';
+import { type Attempt, DONE } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { DRBD_STATE } from '../env/paths.ts';
+import { parseJson } from '../ganeti/json.ts';
+import { replaceLastingFile } from '../state/state-file.ts';
+import type { Duty, Unrecorded } from './rules/node.ts';
+import type { AheadRecord } from './rules/records.ts';
+
+interface Memory {
+  readonly duty: Duty;
+  readonly unrecorded: Unrecorded;
+  /** See `listLastingRivals`. */
+  readonly rivals: readonly AheadRecord[];
+}
+
+/** With a duty that this version cannot read, the node may have promised everything. */
+const MEMORY = v.object({
+  duty: v.fallback(
+    v.variant('kind', [
+      v.object({ kind: v.literal('none') }),
+      v.object({ kind: v.literal('all'), except: v.array(v.string()) }),
+    ]),
+    { kind: 'all', except: [] },
+  ),
+  unrecorded: v.fallback(v.record(v.string(), v.number()), {}),
+  rivals: v.fallback(
+    v.array(v.object({ volume: v.string(), node: v.string(), sinceMs: v.number(), isGivenUp: v.boolean() })),
+    [],
+  ),
+});
+
+function parseMemory(content: unknown): Memory {
+  return v.parse(MEMORY, Object(content));
+}
+
+/** A node without the file has never promised anything. With a damaged one, it may have. */
+export function readMemory({ files }: Env): Memory {
+  const read = files.read(DRBD_STATE);
+  if (read.kind === 'missing') return { duty: { kind: 'none' }, unrecorded: {}, rivals: [] };
+  return parseMemory(read.kind === 'text' ? parseJson(read.text) : undefined);
+}
+
+export function remember(env: Env, change: Partial<Memory>): Attempt {
+  const before = readMemory(env);
+  const text = JSON.stringify({ ...before, ...change });
+  return text === JSON.stringify(before)
+    ? DONE
+    : replaceLastingFile(env, { path: DRBD_STATE, rewrite: parseMemory }, text);
+}
