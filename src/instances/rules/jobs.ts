@@ -111,7 +111,9 @@ function mayHaveSwitched(job: InstanceJob): boolean {
   // A start that was refused still says that the guest is wanted again.
   if (status === 'canceled' || (wasRefused(job) && !opcodes.some((id) => START_OPCODES.includes(id))))
     return false;
-  if (opcodes.some((id) => POWER_OPCODES.includes(id) || id === 'OP_INSTANCE_FAILOVER')) return true;
+  if (opcodes.some((id) => POWER_OPCODES.includes(id))) return true;
+  // Scenario: `a-failover-that-waits-does-not-undo-a-shutdown`.
+  if (opcodes.includes('OP_INSTANCE_FAILOVER')) return isWaiting !== true;
   // An export that has failed may never have begun. Then the earlier stop still counts.
   if (restartsForExport === true) return isWaiting !== true && status !== 'failed';
   return status === 'success' && opcodes.some((id) => MOVE_OPCODES.includes(id));
