@@ -162,7 +162,9 @@ step('a dead node waits for recover, which brings its guest back', async (t) => 
     await waitForFailure(t, 'h3', killedMs);
     await waitForStatus(lab, /GNH303 h3\S* is gone, and nothing is done/);
   });
-  await run(t, 'h2', 'gnt-ha recover --yes h3', /db\S* runs on h2.*exit 0\n$/s);
+  // DRBD has no handler here, and the mirror broke before the fencing. Only a person knows that h3 was off by then.
+  await run(t, 'h2', 'gnt-ha recover --yes h3', /db\S* needs your decision.*--accept-old-copy.*exit 1\n$/s);
+  await run(t, 'h1', 'gnt-ha repair --accept-old-copy db', /exit 0\n$/);
   await client.waitUntilHeard('db', { on: 'h2' });
   await bootAndWait(lab, 'h3');
   await setOnline(lab, 'h1', 'h3');
