@@ -63,15 +63,18 @@ const VALID_MS = 90_000;
 /** Publishes the devices whose I/O stays suspended. `gnt-ha status` on this node shows them, also without quorum. */
 export function publishSuspended(env: Env, verdicts: ReadonlyMap<Pick<OwnDevice, 'minor'>, Verdict>): void {
   const waits = [...verdicts].flatMap(([{ minor }, verdict]) =>
-    verdict.kind === 'wait' ? [{ minor, because: verdict.because }] : [],
+    verdict.kind === 'wait' ? [{ minor, ...verdict }] : [],
   );
   const problems = [...Map.groupBy(waits, ({ because }) => because)].map(([because, group]): Problem => {
     const instances = new Set(group.map(({ minor }) => findInstance(env, minor) ?? `drbd${minor}`));
     const commands = group.map(({ minor }) => `drbdsetup resume-io ${minor}`).join('; ');
+    const remedy = group.some(({ isOutdated }) => isOutdated)
+      ? `Do not resume it on this old copy. To fail it over, move the other guests away, and run: gnt-ha fence ${env.host.nodename}`
+      : `It goes on when the mirror or the cluster is back. To go on now, with writes that a failover may lose: ${commands}`;
     return {
       code: 'GNH438',
       topic: because,
-      text: `DRBD has suspended the I/O of ${listSome([...instances])}: the mirror is broken, and ${because}. It goes on when the mirror or the cluster is back. To go on now, with writes that a failover may lose: ${commands}`,
+      text: `DRBD has suspended the I/O of ${listSome([...instances])}: the mirror is broken, and ${because}. ${remedy}`,
     };
   });
   if (problems.length === 0) withdrawProblems(env, 'own-drbd');

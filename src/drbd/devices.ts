@@ -54,11 +54,19 @@ export async function runDrbdsetup(env: Env, ...args: readonly string[]): Promis
   return failure(message);
 }
 
+function readWitnesses(env: Env): Witnesses {
+  return readStateFile<{ minors: Witnesses }>(env, DRBD_WITNESS, { minors: isObject })?.minors ?? {};
+}
+
+/** Whether any device of this node was seen with its peer since the boot. */
+export function hasBeenConnected(env: Env): boolean {
+  return Object.values(readWitnesses(env)).some(({ connectedMs }) => connectedMs !== undefined);
+}
+
 /** `fenced`: see `updateWitnesses`. */
 export function noteConnections(env: Env, devices: readonly Device[], fenced: readonly number[] = []): void {
   if (devices.length === 0) return;
-  const before = readStateFile<{ minors: Witnesses }>(env, DRBD_WITNESS, { minors: isObject })?.minors ?? {};
-  const minors = updateWitnesses(before, devices, fenced, env.clock.now());
+  const minors = updateWitnesses(readWitnesses(env), devices, fenced, env.clock.now());
   // An old file could call a lost connection good.
   if (env.files.write(DRBD_WITNESS, `${JSON.stringify({ minors })}\n`).kind === 'failed')
     env.files.remove(DRBD_WITNESS);

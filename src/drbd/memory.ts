@@ -7,11 +7,13 @@ import { DRBD_STATE } from '../env/paths.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { replaceLastingFile } from '../state/state-file.ts';
 import type { Duty, Unrecorded } from './rules/node.ts';
-import type { AheadRecord } from './rules/records.ts';
+import { type AheadRecord, type DrbdRecords, findRecord } from './rules/records.ts';
 
 interface Memory {
   readonly duty: Duty;
   readonly unrecorded: Unrecorded;
+  /** The records of this node, as the CIB last had them. */
+  readonly recorded: Unrecorded;
   /** See `listLastingRivals`. */
   readonly rivals: readonly AheadRecord[];
 }
@@ -26,6 +28,7 @@ const MEMORY = v.object({
     { kind: 'all', except: [] },
   ),
   unrecorded: v.fallback(v.record(v.string(), v.number()), {}),
+  recorded: v.fallback(v.record(v.string(), v.number()), {}),
   rivals: v.fallback(
     v.array(v.object({ volume: v.string(), node: v.string(), sinceMs: v.number(), isGivenUp: v.boolean() })),
     [],
@@ -39,8 +42,15 @@ function parseMemory(content: unknown): Memory {
 /** A node without the file has never promised anything. With a damaged one, it may have. */
 export function readMemory({ files }: Env): Memory {
   const read = files.read(DRBD_STATE);
-  if (read.kind === 'missing') return { duty: { kind: 'none' }, unrecorded: {}, rivals: [] };
+  if (read.kind === 'missing') return { duty: { kind: 'none' }, unrecorded: {}, recorded: {}, rivals: [] };
   return parseMemory(read.kind === 'text' ? parseJson(read.text) : undefined);
+}
+
+/** A CIB without the promise of this node may also lack its records: see `distrustAbsentNodes`. `duty`: as it is now. */
+export function recallUnrecorded(memory: Memory, records: DrbdRecords, duty: Duty, me: string): Unrecorded {
+  const former = memory.duty.kind === 'all' && duty.kind === 'none' ? Object.entries(memory.recorded) : [];
+  const lost = former.filter(([volume]) => findRecord(records, volume, me) === undefined);
+  return { ...Object.fromEntries(lost), ...memory.unrecorded };
 }
 
 export function remember(env: Env, change: Partial<Memory>): Attempt {

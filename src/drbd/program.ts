@@ -47,11 +47,12 @@ async function answerCalls(env: Env): Promise<Attempt> {
  */
 async function prepareStop(env: Env): Promise<Attempt> {
   env.files.write(PACEMAKER_STOPPING, '');
+  // The other nodes come last: until Pacemaker has announced this stop, their monitors would promise again.
+  const synced = await syncDrbd(env, 'all');
   const authority = await checkAuthority(env);
   const isLast =
     authority.kind === 'ok' &&
     !hasMajority(authority.state, ({ name, shutdown }) => !shutdown && !isSameNode(name, env.host.nodename));
   const released = isLast ? await releaseGuards(env) : DONE;
-  const synced = await syncDrbd(env, 'all');
   return released.kind === 'failed' ? released : synced;
 }

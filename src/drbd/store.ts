@@ -7,7 +7,8 @@ import { readProperties } from '../pacemaker/cib.ts';
 import { deleteProperties, raiseAdminEpoch, setProperties } from '../pacemaker/cib-changes.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { corosyncMembers, queryQuorum, ringSequence } from '../pacemaker/membership.ts';
-import { findWhyNoAuthority } from './rules/authority.ts';
+import { hasBeenConnected } from './devices.ts';
+import { findWhyNoAuthority, hasMajority } from './rules/authority.ts';
 import { type DrbdRecords, guardProperty, parseRecords } from './rules/records.ts';
 
 export const CIB_TIMEOUT_MS = 5_000;
@@ -55,8 +56,27 @@ export async function commit(
   if (read.kind !== 'ok') return failure(read.message);
   if (properties.some(([name, value]) => read.properties[name] !== value))
     return failure('the CIB of another node has replaced the record');
-  const raised = await raiseAdminEpoch(env, ring, CIB_TIMEOUT_MS);
-  return raised.kind === 'failed' ? raised : { kind: 'done', records: parseRecords(read.properties) };
+  const records = parseRecords(read.properties);
+  const distrusted = await distrustAbsentNodes(env, authority.state, records);
+  const raised = distrusted.kind === 'failed' ? distrusted : await raiseAdminEpoch(env, ring, CIB_TIMEOUT_MS);
+  return raised.kind === 'failed' ? raised : { kind: 'done', records };
+}
+
+/**
+ * A node that has booted without a majority may have missed records, and its CIB is about to replace the one that has
+ * them. It therefore removes the promises of the absent nodes. Each of these stores its records again before it renews
+ * its promise. Scenario: `a-record-survives-the-lone-boot-of-the-other-node`.
+ */
+async function distrustAbsentNodes(env: Env, state: ClusterState, { guards }: DrbdRecords): Promise<Attempt> {
+  if (hasMajority(state) || hasBeenConnected(env)) return DONE;
+  const absent = [...guards.keys()].filter((node) => !isOnline(state, node, [...guards.keys()]));
+  return await deleteProperties(env, absent.map(guardProperty), CIB_TIMEOUT_MS);
+}
+
+/** `node` is one of `all`, which are Ganeti's names. */
+function isOnline({ nodes }: ClusterState, node: string, all: readonly string[]): boolean {
+  const wanted = pacemakerNameOf(mapNames(nodes, all), node);
+  return nodes.some(({ name, online, unclean }) => name === wanted && online && !unclean);
 }
 
 /**
@@ -70,12 +90,8 @@ export async function releaseGuards(env: Env, only?: string): Promise<Attempt> {
   if (guarded.length === 0) return DONE;
   const authority = await checkAuthority(env);
   if (authority.kind === 'failed') return authority;
-  const { nodes } = authority.state;
-  const mapped = mapNames(nodes, guarded);
-  const isOnline = (node: string): boolean =>
-    nodes.some(({ name, online, unclean }) => name === pacemakerNameOf(mapped, node) && online && !unclean);
   const names = guarded
-    .filter((node) => (only === undefined ? isOnline(node) : node === only))
+    .filter((node) => (only === undefined ? isOnline(authority.state, node, guarded) : node === only))
     .map(guardProperty);
   if (names.length === 0) return DONE;
   const announced = await commit(

@@ -20,8 +20,8 @@ import {
   readDevices,
   runDrbdsetup,
 } from './devices.ts';
-import { disableHandler, enableHandler } from './helper.ts';
-import { readMemory, remember } from './memory.ts';
+import { disableHandler, enableHandler, readSiteHelper } from './helper.ts';
+import { readMemory, recallUnrecorded, remember } from './memory.ts';
 import { hasMajority } from './rules/authority.ts';
 import {
   type Duty,
@@ -30,10 +30,12 @@ import {
   listDueRecords,
   listLastingRivals,
   listObsoleteRecords,
+  listOwnRecords,
   listUnrecorded,
   type NodeFacts,
   type OwnDevice,
   readDuty,
+  type Unrecorded,
   type Verdict,
 } from './rules/node.ts';
 import {
@@ -60,6 +62,7 @@ interface Look extends NodeFacts {
   readonly configured: readonly ConfiguredDevice[];
   readonly authority: Authority;
   readonly duty: Duty;
+  readonly recorded: Unrecorded;
   /** A person has chosen availability: by a pause, by observe-only, or by stopping Pacemaker. */
   readonly isReleased: boolean;
 }
@@ -89,14 +92,16 @@ async function look(env: Env): Promise<Look | string> {
       : { ...NO_RECORDS, ahead: listLastingRivals(me, devices, memory.rivals) };
   const properties = cib.kind === 'ok' ? Object.entries(cib.properties) : [];
   const pauses = properties.flatMap((property) => parsePause(...property) ?? []);
-  const facts = { me, nowMs, devices, records };
+  const duty = cib.kind === 'ok' ? readDuty(records, me) : memory.duty;
+  const facts = { me, nowMs, devices, records, unrecorded: recallUnrecorded(memory, records, duty, me) };
   return {
     ...facts,
-    unrecorded: listUnrecorded({ ...facts, unrecorded: memory.unrecorded }),
+    unrecorded: listUnrecorded(facts),
+    recorded: cib.kind === 'ok' ? listOwnRecords(facts) : memory.recorded,
     calls,
     configured: queried.devices,
     authority: cib.kind === 'ok' ? authority : failure('Pacemaker does not answer on this node'),
-    duty: cib.kind === 'ok' ? readDuty(records, me) : memory.duty,
+    duty,
     isReleased:
       activePauses(pauses, nowMs).length > 0 ||
       isObserveOnly(ganeti.ssconf.clusterTags) ||
@@ -117,11 +122,11 @@ export async function syncDrbd(env: Env, scope: 'handler' | 'all'): Promise<Atte
     if (typeof seen === 'string') return holdDevices(env, seen);
     noteConnections(env, seen.configured);
     const rivals = listLastingRivals(seen.me, seen.devices, seen.records.ahead);
-    remember(env, { duty: seen.duty, unrecorded: seen.unrecorded, rivals });
+    remember(env, { duty: seen.duty, unrecorded: seen.unrecorded, recorded: seen.recorded, rivals });
     // A device whose call was just answered may still be suspended. Only the agent looks after devices without a call.
-    const waiting = seen.devices.filter(
-      (device) => isWaiting(device) && (device.isAsking || scope === 'all'),
-    );
+    // Without our handler the policy is the site's own, and its handler may hold the I/O on purpose.
+    const mayResume = scope === 'all' && (seen.records.siteHelper ?? readSiteHelper(env)) !== undefined;
+    const waiting = seen.devices.filter((device) => isWaiting(device) && (device.isAsking || mayResume));
     const answered = await answerDevices(env, seen, waiting);
     if (seen.authority.kind === 'failed') return seen.authority;
     const cleaned = await deleteProperties(env, listObsoleteRecords(seen).map(aheadProperty), CIB_TIMEOUT_MS);
@@ -154,7 +159,11 @@ async function answerDevices(env: Env, seen: Look, waiting: readonly OwnDevice[]
   const allowed = candidates.filter((device) => verdicts.get(device)?.kind === 'allow');
   // The record follows when this node has quorum again, even if the device is gone by then.
   const open = notStored === undefined ? [] : listDueRecords(seen, allowed);
-  remember(env, { unrecorded: Object.fromEntries(open.map(({ volume, sinceMs }) => [volume, sinceMs])) });
+  remember(env, {
+    unrecorded: Object.fromEntries(open.map(({ volume, sinceMs }) => [volume, sinceMs])),
+    ...(notStored === undefined &&
+      seen.authority.kind === 'ok' && { recorded: listOwnRecords({ ...seen, records }) }),
+  });
   // The other calls are for devices that have connected meanwhile, or are gone.
   for (const call of calls.filter(({ minor }) => !waiting.some((device) => device.minor === minor)))
     answerCall(env, call, 'refuse');
@@ -217,16 +226,20 @@ async function syncGuard(env: Env, seen: Look): Promise<Attempt> {
     if (after !== undefined) remember(env, { duty: readDuty(after, me) });
     return switched.kind === 'failed' ? switched : released;
   }
-  // Without a majority, this node could not withdraw the promise when its own Pacemaker is stopped next.
-  if (records.guards.get(me) === 'guarded' || !hasMajority(authority.state, ({ shutdown }) => !shutdown))
-    return DONE;
+  if (records.guards.get(me) === 'guarded' || !canWithdrawLater(authority)) return DONE;
   // A device may have lost its peer just before it got the policy.
   const again = await look(env);
   if (typeof again === 'string' || Object.keys(again.unrecorded).length > 0)
     return failure('the writes of this node are not all recorded yet');
+  if (!canWithdrawLater(again.authority)) return failure('the majority has just ended');
   const bound = remember(env, { duty: { kind: 'all', except: records.exempt } });
   const promised = bound.kind === 'failed' ? bound : await commit(env, [[guardProperty(me), 'guarded']]);
   return promised.kind === 'failed' ? promised : DONE;
+}
+
+/** Without a majority, this node could not withdraw a promise when its own Pacemaker is stopped next. */
+function canWithdrawLater(authority: Authority): boolean {
+  return authority.kind === 'ok' && hasMajority(authority.state, ({ shutdown }) => !shutdown);
 }
 
 /** For `gnt-ha setup`, also while Pacemaker is stopped: the other nodes no longer rely on any promise. */

@@ -9,7 +9,7 @@ import type { InstancePlan } from './facts.ts';
 import type { RepairSnapshot } from './load.ts';
 import { findAcceptedCopy } from './rules/departure.ts';
 
-/** Gives up the writes that planned steps would lose. A step for which that fails is left out: DRBD would refuse it. */
+/** Gives up the writes that planned steps would lose. A step is left out if that fails, or has no consent. */
 export async function acceptOldCopies(
   env: Env,
   snapshot: RepairSnapshot,
@@ -23,7 +23,8 @@ export async function acceptOldCopies(
     const old =
       instance && line.action.kind === 'repair' ? findAcceptedCopy(line.action.step, instance) : undefined;
     if (instance !== undefined && old !== undefined) {
-      const { name, primary, secondary = '' } = instance;
+      const { name, primary, secondary = '', mayUseOldCopy } = instance;
+      if (mayUseOldCopy !== true) continue;
       const attempt = await giveUpWrites(observation, name, old, old.node === primary ? secondary : primary);
       if (attempt.kind === 'failed') {
         noteProblem(env, {

@@ -125,6 +125,16 @@ describe("DRBD's handler", { timeout: 240_000 }, () => {
     await until(() => lines('/events').join() === 'fence-peer resource0', signal);
   });
 
+  test('has the record of a promotion removed as soon as the device has connected', async ({ signal }) => {
+    const { root, run, script, lines, answerWith } = await makeNode();
+    answerWith('allow');
+    script('/proc/drbd', ' 0: cs:WFConnection ro:Secondary/Unknown ds:UpToDate/DUnknown C r-----');
+    assert.equal(await run('fence-peer'), PEER_IS_OUTDATED);
+    script(BINARY, `echo cleaned >>${root}/starts`);
+    script('/proc/drbd', ' 0: cs:Connected ro:Primary/Secondary ds:UpToDate/UpToDate C r-----');
+    await until(() => lines('/starts').at(-1) === 'cleaned', signal);
+  });
+
   test('has the records removed after a resync, but does not let DRBD wait for that', async ({ signal }) => {
     const { root, run, script, lines, recordEvents } = await makeNode();
     recordEvents();

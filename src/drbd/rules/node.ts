@@ -45,6 +45,16 @@ export function listUnrecorded({ me, nowMs, devices, records, unrecorded }: Node
   return Object.fromEntries([...entries].filter(([volume]) => !isKnown(volume)));
 }
 
+/** The records of this node that still count, so that it can store them again if another CIB replaces its own. */
+export function listOwnRecords({ me, devices, records }: NodeFacts): Unrecorded {
+  const isObsolete = (volume: string): boolean =>
+    devices.some((device) => device.volume === volume && isInSync(device));
+  const own = records.ahead.filter(
+    ({ volume, node, isGivenUp }) => node === me && !isGivenUp && !isObsolete(volume),
+  );
+  return Object.fromEntries(own.map(({ volume, sinceMs }) => [volume, sinceMs]));
+}
+
 /** The records that this node has to store: for writes that it has made, and for those that `waiting` want to make. */
 export function listDueRecords(facts: NodeFacts, waiting: readonly OwnDevice[]): readonly AheadRecord[] {
   const { me, nowMs, records, unrecorded } = facts;
@@ -99,7 +109,7 @@ export function readDuty({ siteHelper, guards, exempt }: DrbdRecords, me: string
 
 export type Verdict =
   | { readonly kind: 'allow' }
-  | { readonly kind: 'refuse' | 'wait'; readonly because: string };
+  | { readonly kind: 'refuse' | 'wait'; readonly because: string; readonly isOutdated?: true };
 
 export interface VerdictFacts extends Pick<NodeFacts, 'me' | 'records'> {
   readonly duty: Duty;
@@ -118,5 +128,5 @@ export function decideVerdict({ volume, role }: OwnDevice, facts: VerdictFacts):
   const isBound = duty.kind === 'all' && !duty.except.includes(volume);
   const because = rival ? `the copy on ${rival.node} has newer writes` : isBound ? failure : undefined;
   if (because === undefined) return { kind: 'allow' };
-  return { kind: role === 'Primary' ? 'wait' : 'refuse', because };
+  return { kind: role === 'Primary' ? 'wait' : 'refuse', because, ...(rival && { isOutdated: true }) };
 }

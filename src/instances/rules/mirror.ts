@@ -57,12 +57,16 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
   if (disk === 'Outdated' || record?.isGivenUp === false || (isPeerAlone && own?.device?.role !== 'Primary'))
     return { kind: 'outdated', sinceMs: record?.sinceMs ?? own?.witness?.connectedMs };
   if (own === undefined || records === undefined) return { kind: 'unknown' };
-  // Only the primary node gets writes, and each move has passed this rule.
-  if (node === primary || record?.isGivenUp === true) return GOOD;
-  // Scenario: `one-of-two-nodes-that-boots-alone-does-not-trust-its-old-records`.
-  const hasAllRecords = facts.hasMajority || own.witness?.connectedMs !== undefined;
-  if (isGuarded(records, volume, other) && hasAllRecords) return GOOD;
-  return hasStayedConnected(own, facts.isActive)
+  if (record?.isGivenUp === true) return GOOD;
+  if (node === primary) {
+    // Only the primary node gets writes, and each move has passed this rule. But a node that was down may have missed one.
+    const isInUse = own.device?.role === 'Primary' || findRecord(records, volume, node)?.isGivenUp === false;
+    const mayHaveMissed =
+      records.siteHelper !== undefined && peer === undefined && !hasAllRecords(facts, node);
+    return mayHaveMissed && !isInUse ? { kind: 'doubtful', sinceMs: undefined } : GOOD;
+  }
+  if (isGuarded(records, volume, other) && hasAllRecords(facts, node)) return GOOD;
+  return hasStayedConnected(own, facts.isActive, peer !== undefined)
     ? GOOD
     : { kind: 'doubtful', sinceMs: own.witness?.connectedMs };
 }
@@ -70,11 +74,23 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
 const GOOD = { kind: 'good' } as const;
 
 /**
+ * Without a majority, a node must have met a peer since its boot. Otherwise the absent nodes may have run without it.
+ * Scenario: `one-of-two-nodes-that-boots-alone-does-not-trust-its-old-records`.
+ */
+function hasAllRecords({ hasMajority, answers }: MirrorFacts, node: string): boolean {
+  const answer = answers.get(node);
+  const ends = answer?.kind === 'answered' ? [...answer.drbd.values()] : [];
+  return hasMajority || ends.some(({ witness }) => witness?.connectedMs !== undefined);
+}
+
+/**
  * Where the handler was not in force, the secondary is the witness: it must have kept its connection until its peer was
  * fenced, or until the guest was stopped. Scenario: `a-node-that-wrote-alone-during-a-pause-is-not-failed-over`.
  */
-function hasStayedConnected({ device, witness }: DrbdEnd, isActive: boolean): boolean {
-  if (device === undefined) return !isActive && witness?.end !== 'lost';
+function hasStayedConnected({ device, witness }: DrbdEnd, isActive: boolean, hasPeer: boolean): boolean {
+  // A node that has booted since has seen nothing. That is enough only while DRBD can still compare the two copies.
+  if (device === undefined)
+    return !isActive && witness?.end !== 'lost' && (hasPeer || witness?.connectedMs !== undefined);
   // Ganeti connects the device again before each start. So only this state proves that the peer has not run since.
   return isConnected(device) || (witness?.end === 'fenced' && device.connection === 'StandAlone');
 }

@@ -60,7 +60,9 @@ function diagnoseByState(
       // A broken instance waits for the job anyway, and keeps its free resources meanwhile.
       return expected.kind === 'broken' ? expected : block('busy', state.because);
     case 'paused':
-      return expected.kind === 'broken' ? expected : block('not-running', state.because);
+      return expected.kind === 'broken'
+        ? checkCopy(expected, instance, primary)
+        : block('not-running', state.because);
     case 'user-down':
       return diagnoseUserDown(expected, instance, state);
     case 'down': {

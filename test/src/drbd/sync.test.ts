@@ -99,6 +99,30 @@ describe('a primary that has lost its peer', () => {
     assert.deepEqual(host.changes, [SET_OWN, RAISE, 'resume-io 0']);
   });
 
+  it('is not resumed if the policy and the handler belong to the site', async () => {
+    const host = await settled({});
+    host.setState('suspended');
+    await syncDrbd(host.env, 'all');
+    assert.deepEqual(host.changes, []);
+  });
+
+  it('is not advised to resume if the other copy is newer', async () => {
+    const host = await settled();
+    host.properties.set(RIVAL, recordOf('b'));
+    assert.equal(await losePeer(host), 'call');
+    assert.match(listProblems(host).join(), /^GNH438 (?!.*resume-io).*newer writes.*gnt-ha fence a$/);
+  });
+
+  it('stores its record again, before its promise, if a CIB without both has replaced its own', async () => {
+    const host = await settled();
+    await losePeer(host);
+    host.machine.put('/proc/drbd', '');
+    for (const name of [OWN, 'drbd-guard-a']) host.properties.delete(name);
+    host.changes.length = 0;
+    await syncDrbd(host.env, 'all');
+    assert.deepEqual(host.changes, [SET_OWN, RAISE, 'set drbd-guard-a guarded', RAISE]);
+  });
+
   it('removes its record after the resync', async () => {
     const host = await settled();
     await losePeer(host);

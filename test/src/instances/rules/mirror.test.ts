@@ -132,8 +132,13 @@ describe('without the handler, the copy on the secondary node', () => {
       ['if its node has booted while the guest ran', { a: 'dead', b: 'no device' }, 'doubtful'],
       [
         'if the guest was stopped while it was connected',
-        { a: 'dead', b: 'no device', isActive: false },
+        { a: 'dead', b: 'no device', isActive: false, witness: { connectedMs: CONNECTED_MS } },
         'good',
+      ],
+      [
+        'if its node has booted since the guest was stopped',
+        { a: 'dead', b: 'no device', isActive: false },
+        'doubtful',
       ],
       [
         'if it lost its peer before the guest was stopped',
@@ -147,6 +152,12 @@ describe('without the handler, the copy on the secondary node', () => {
 
 describe('the copy on the primary node', () => {
   judgeAll('a', [
+    ['if its node has booted alone', { a: 'no device', b: 'dead', hasMajority: false }, 'doubtful'],
+    [
+      'if its node has booted alone, and is ahead',
+      { a: 'no device', b: 'dead', hasMajority: false, ...AHEAD },
+      'good',
+    ],
     [
       'after a boot of both nodes, also without the handler',
       { a: 'no device', b: 'no device', records: NO_RECORDS },

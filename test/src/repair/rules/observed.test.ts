@@ -119,6 +119,7 @@ describe('an instance whose other copy is old', () => {
   for (const [title, expected, kind, given, name] of [
     ['does not fail over', 'failover', 'down', OLD, 'old-copy'],
     ['does not fail over while it is stopped', 'failover', 'stopped', OLD, 'old-copy'],
+    ['is not moved while it is paused', 'migrate', 'paused', OLD, 'mirror-behind'],
     ['fails over with consent', 'failover', 'down', ACCEPTED, 'failover'],
     ['does not fail over if writes only may be missing', 'failover', 'down', DOUBTFUL, 'old-copy'],
     [
