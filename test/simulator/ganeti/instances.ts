@@ -1,3 +1,5 @@
+// Where instances really run and have their data, and the checks and the allocator that their opcodes use.
+
 import {
   type Configuration,
   findNode,
