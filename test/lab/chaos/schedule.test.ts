@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import {
   ACTIVITIES,
+  BMC_FAULTS,
   CHORE_DECK,
   CHORES,
   HOST_FAULTS,
@@ -27,7 +28,7 @@ it('each kind of fault comes during each activity', () => {
   const seen = new Set(
     firstRounds(1).flatMap(({ activity, faults }) => faults.map(({ kind }) => `${kind} during ${activity}`)),
   );
-  assert.equal(seen.size, (HOST_FAULTS.length + SMALL_FAULTS.length + 1) * ACTIVITIES.length);
+  assert.equal(seen.size, (HOST_FAULTS.length + SMALL_FAULTS.length + BMC_FAULTS.length) * ACTIVITIES.length);
 });
 
 it('the first chores have each kind, in an order that the seed decides', () => {
