@@ -68,7 +68,7 @@ async function suspend(): Promise<void> {
   await cutMirrors(lab, 'h3');
   await run('h2', 'until drbdsetup primary 0; do sleep 0.2; done; drbdsetup secondary 0');
   await waitForDrbd(lab, 'h3', SUSPENDED);
-  await waitForStatus(lab, /GNH438 .*the copy on h2\S* has newer writes.* drbdsetup resume-io/);
+  await waitForStatus(lab, /GNH438 .*the copy on h2\S* has newer writes\. Do not resume it/);
 }
 
 async function assertWritesOn(): Promise<void> {
