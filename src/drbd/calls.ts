@@ -3,7 +3,6 @@
 import type { Env } from '../env/env.ts';
 import { listSome } from '../env/format.ts';
 import { DRBD_CALLS_DIR } from '../env/paths.ts';
-import { askQemu } from '../ganeti/qmp.ts';
 import type { Problem } from '../ocf/result.ts';
 import { publishProblems, withdrawProblems } from '../state/problems.ts';
 import type { OwnDevice, Verdict } from './rules/node.ts';
@@ -36,25 +35,11 @@ export function answerCall({ files }: Env, { path }: Call, answer: 'allow' | 're
 const LINKS_DIR = '/var/run/ganeti/instance-disks';
 
 /** Ganeti links `INSTANCE:INDEX` to each device of a guest (lib/backend.py, _SymlinkBlockDev). */
-function findInstance({ files }: Env, minor: number): string | undefined {
+export function findInstance({ files }: Env, minor: number): string | undefined {
   const link = files
     .list(LINKS_DIR)
     .find((name) => files.readLink(`${LINKS_DIR}/${name}`) === `/dev/drbd${minor}`);
   return link?.replace(/:\d+$/, '');
-}
-
-/** Longer than the two ends of a mirror differ in noticing that their connection is lost. */
-const YIELD_MS = 30_000;
-
-/**
- * During a live migration both ends are primary, and both call their handlers. The end without the running guest lets
- * the other one go first, or its record would keep that guest suspended. Drill: `drbd-suspension`.
- */
-export async function mustYield(env: Env, device: OwnDevice, call: Call | undefined): Promise<boolean> {
-  if (!device.allowsTwoPrimaries || device.role !== 'Primary' || (call?.ageMs ?? YIELD_MS) >= YIELD_MS)
-    return false;
-  const instance = findInstance(env, device.minor);
-  return instance === undefined || (await askQemu(env, instance))?.status !== 'running';
 }
 
 /** The handler and the monitor repeat a problem long before this time is over. */

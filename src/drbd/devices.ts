@@ -54,13 +54,8 @@ export async function runDrbdsetup(env: Env, ...args: readonly string[]): Promis
   return failure(message);
 }
 
-function readWitnesses(env: Env): Witnesses {
+export function readWitnesses(env: Env): Witnesses {
   return readStateFile<{ minors: Witnesses }>(env, DRBD_WITNESS, { minors: isObject })?.minors ?? {};
-}
-
-/** Whether any device of this node was seen with its peer since the boot. */
-export function hasBeenConnected(env: Env): boolean {
-  return Object.values(readWitnesses(env)).some(({ connectedMs }) => connectedMs !== undefined);
 }
 
 /** `fenced`: see `updateWitnesses`. */

@@ -3,7 +3,7 @@
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env, Outcome } from '../env/env.ts';
 import { DEVICES_AT_ONCE, readDevices, runDrbdsetup } from './devices.ts';
-import { isConnected } from './rules/device.ts';
+import { type Device, isConnected } from './rules/device.ts';
 
 interface Copy {
   readonly minor: number;
@@ -27,11 +27,11 @@ function runDrbdmeta(env: Env, { minor, volume }: Copy, ...command: readonly str
 }
 
 /** `dstate` changes nothing, and prints one word. Older versions of drbdmeta add a slash, and the state of the peer. */
-async function readDiskState(env: Env, copy: Copy): Promise<string | undefined> {
+async function readDiskState(env: Env, copy: Copy): Promise<{ disk: string | undefined; device?: Device }> {
   const device = readDevices(env)?.find(({ minor }) => minor === copy.minor);
-  if (device !== undefined) return device.disk;
+  if (device !== undefined) return { disk: device.disk, device };
   const outcome = await runDrbdmeta(env, copy, 'dstate');
-  return outcome.kind === 'exited' ? /^(Inconsistent|Outdated)\b/m.exec(outcome.stdout)?.[1] : undefined;
+  return { disk: /^(Inconsistent|Outdated)\b/m.exec(outcome.kind === 'exited' ? outcome.stdout : '')?.[1] };
 }
 
 /** Returns the minors of the copies that DRBD would not promote. */
@@ -42,7 +42,7 @@ export async function inspectCopies(
   const copies = parseCopies(words);
   const states = await mapLimited(copies, DEVICES_AT_ONCE, (copy) => readDiskState(env, copy));
   const select = (state: string): number[] =>
-    copies.filter((_, index) => states[index] === state).map(({ minor }) => minor);
+    copies.filter((_, index) => states[index]?.disk === state).map(({ minor }) => minor);
   return { incomplete: select('Inconsistent'), outdated: select('Outdated') };
 }
 
@@ -52,9 +52,8 @@ export async function inspectCopies(
  */
 export async function acceptOutdated(env: Env, words: string): Promise<void> {
   await mapLimited(parseCopies(words), DEVICES_AT_ONCE, async (copy) => {
-    const device = readDevices(env)?.find(({ minor }) => minor === copy.minor);
-    if ((await readDiskState(env, copy)) !== 'Outdated' || (device !== undefined && isConnected(device)))
-      return;
+    const { disk, device } = await readDiskState(env, copy);
+    if (disk !== 'Outdated' || (device !== undefined && isConnected(device))) return;
     if (device !== undefined) await runDrbdsetup(env, 'down', `resource${copy.minor}`);
     await runDrbdmeta(env, copy, 'set-gi', '::::1:1');
   });

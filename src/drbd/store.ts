@@ -7,9 +7,10 @@ import { readProperties } from '../pacemaker/cib.ts';
 import { deleteProperties, raiseAdminEpoch, setProperties } from '../pacemaker/cib-changes.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { corosyncMembers, queryQuorum, ringSequence } from '../pacemaker/membership.ts';
-import { hasBeenConnected } from './devices.ts';
+import { readWitnesses } from './devices.ts';
 import { findWhyNoAuthority, hasMajority } from './rules/authority.ts';
 import { type DrbdRecords, guardProperty, parseRecords } from './rules/records.ts';
+import { hasMetPeer } from './rules/witness.ts';
 
 export const CIB_TIMEOUT_MS = 5_000;
 
@@ -68,7 +69,7 @@ export async function commit(
  * its promise. Scenario: `a-record-survives-the-lone-boot-of-the-other-node`.
  */
 async function distrustAbsentNodes(env: Env, state: ClusterState, { guards }: DrbdRecords): Promise<Attempt> {
-  if (hasMajority(state) || hasBeenConnected(env)) return DONE;
+  if (hasMajority(state) || hasMetPeer(Object.values(readWitnesses(env)))) return DONE;
   const absent = [...guards.keys()].filter((node) => !isOnline(state, node, [...guards.keys()]));
   return await deleteProperties(env, absent.map(guardProperty), CIB_TIMEOUT_MS);
 }

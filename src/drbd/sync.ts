@@ -11,7 +11,7 @@ import { readSsconf } from '../ganeti/ssconf.ts';
 import { readProperties } from '../pacemaker/cib.ts';
 import { deleteProperties } from '../pacemaker/cib-changes.ts';
 import { withLock } from '../state/lock.ts';
-import { answerCall, type Call, listCalls, mustYield, publishSuspended } from './calls.ts';
+import { answerCall, type Call, listCalls, publishSuspended } from './calls.ts';
 import {
   type ConfiguredDevice,
   DEVICES_AT_ONCE,
@@ -22,6 +22,7 @@ import {
 } from './devices.ts';
 import { disableHandler, enableHandler, readSiteHelper } from './helper.ts';
 import { readMemory, recallUnrecorded, remember } from './memory.ts';
+import { endTransfer, mustYield } from './migration.ts';
 import { hasMajority } from './rules/authority.ts';
 import {
   type Duty,
@@ -149,9 +150,10 @@ function holdDevices(env: Env, because: string): Attempt {
 async function answerDevices(env: Env, seen: Look, waiting: readonly OwnDevice[]): Promise<Attempt> {
   const { me, calls, duty } = seen;
   const findCall = ({ minor }: OwnDevice): Call | undefined => calls.find((call) => call.minor === minor);
-  const yielding = await Promise.all(waiting.map((device) => mustYield(env, device, findCall(device))));
-  const asking = waiting.filter((_, index) => yielding[index] !== true);
-  const candidates = asking.filter(({ volume }) => findRival(seen.records, volume, me) === undefined);
+  const current = waiting.filter(({ volume }) => findRival(seen.records, volume, me) === undefined);
+  const yields = await Promise.all(current.map((device) => mustYield(env, device, findCall(device))));
+  const candidates = current.filter((_, index) => yields[index] !== true);
+  const asking = waiting.filter((device) => candidates.includes(device) || !current.includes(device));
   const { records, failure: notStored } = await storeRecords(env, seen, candidates);
   const verdicts = new Map(
     asking.map((device) => [device, decideVerdict(device, { me, records, duty, failure: notStored })]),
@@ -203,6 +205,8 @@ async function applyVerdict(
   verdict: Verdict,
   calls: readonly Call[],
 ): Promise<void> {
+  // The source does it before its first write. The target repeats it, in case the transfer had not begun then.
+  if (verdict.kind === 'allow' || verdict.isOutdated) await endTransfer(env, device);
   if (verdict.kind === 'wait') return;
   const text = verdict.kind === 'allow' ? 'goes on without its peer' : `is not promoted: ${verdict.because}`;
   env.log(verdict.kind === 'allow' ? 'info' : 'warning', `drbd${device.minor} (${device.volume}) ${text}`);

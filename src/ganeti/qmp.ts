@@ -39,12 +39,18 @@ const RETURNS = v.tuple([
   v.object({ status: WORD }),
 ]);
 
+/** Undefined without a valid pid file. The process may have ended. */
+export function readQemuPid({ files }: Env, name: string): number | undefined {
+  const read = files.read(`${KVM_DIR}/pid/${name}`);
+  const pid = read.kind === 'text' ? Number(read.text) : 0;
+  return Number.isSafeInteger(pid) && pid > 0 ? pid : undefined;
+}
+
 /** Undefined if there is no such process, or if it does not answer within three seconds. */
 export async function askQemu(env: Env, name: string): Promise<QemuState | undefined> {
-  const pidFile = env.files.read(`${KVM_DIR}/pid/${name}`);
-  const pid = pidFile.kind === 'text' ? Number(pidFile.text) : 0;
+  const pid = readQemuPid(env, name);
   // A stopped process cannot answer. Each pass, and so each recovery on any node, would wait for its timeout.
-  const stat = env.files.read(`/proc/${pid}/stat`);
+  const stat = env.files.read(`/proc/${pid ?? 0}/stat`);
   if (stat.kind === 'text' && /\) [Tt] [^)]*$/.test(stat.text)) return undefined;
   const endMs = env.clock.monotonic() + QMP_TIMEOUT_MS;
   const connected = await env.net.connectUnix(`${KVM_DIR}/ctrl/${name}.qmp`, QMP_TIMEOUT_MS);
@@ -57,7 +63,7 @@ export async function askQemu(env: Env, name: string): Promise<QemuState | undef
   return {
     name,
     status,
-    ...(Number.isSafeInteger(pid) && pid > 0 && { pid }),
+    ...(pid !== undefined && { pid }),
     ...(migration === undefined ? {} : { migration }),
     ...(transferMs === undefined ? {} : { transferMs }),
     hasRuntime: env.files.stat(`${KVM_DIR}/conf/${name}.runtime`).kind === 'file',

@@ -12,7 +12,7 @@ import { readGuestConfig } from '../ganeti/guest-config.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
 import type { ClusterView } from '../health/observe.ts';
-import { askNode, inspectIdleCopies, listDisks } from '../instances/ask-nodes.ts';
+import { askNode, inspectIdleCopies } from '../instances/ask-nodes.ts';
 import { describeDisks } from '../instances/mirrors.ts';
 import { describeBadCopy, findBadCopy, isOnlyOld, observeMirror } from '../instances/rules/mirror.ts';
 import { DRAIN_FLAG } from '../master/queue-drain.ts';
@@ -53,7 +53,7 @@ export async function checkRecovery(recovery: Recovery, view: ClusterView): Prom
   return (await askMaster(recovery, view)) && (await areSilent({ ...recovery, nodes: unconfirmed }, view));
 }
 
-/** One line for each instance of the node that will wait for a person. The daemon decides by the same rule. */
+/** One line for each instance that has a copy on the node, and will wait for a person. The daemon decides by the same rule. */
 export async function describeBadCopies(
   env: Env,
   node: string,
@@ -71,13 +71,14 @@ export async function describeBadCopies(
     queryRecords(env),
   ]);
   const known = { answers, records, hasMajority: hasMajority(cluster.answer.state) };
-  return (config.nodes.get(node)?.primaries ?? []).flatMap((name) => {
-    const secondary = peers.find((peer) => listDisks(peer, name).length > 0)?.name;
-    if (secondary === undefined) return [];
-    const bad = findBadCopy(
-      observeMirror({ ...known, ...describeDisks(config, name, node), secondary }, false),
-      secondary,
-    );
+  const survivors = new Map(
+    peers.flatMap((peer) => peer.drbdDisks.map(({ instance }) => [instance, peer.name] as const)),
+  );
+  return [...survivors].flatMap(([name, survivor]) => {
+    const isMoved = config.nodes.get(node)?.primaries?.includes(name) === true;
+    const [primary, secondary] = isMoved ? [node, survivor] : [survivor, node];
+    const facts = { ...known, ...describeDisks(config, name, primary), secondary };
+    const bad = findBadCopy(observeMirror(facts, false), survivor);
     if (bad === undefined) return [];
     const consent = `If ${node} has been off since then, nothing is missing. To start it afterwards: gnt-ha repair --accept-old-copy ${name}`;
     return [

@@ -27,29 +27,34 @@ const RESTART = 'Then restart each DRBD instance: gnt-instance reboot --type=ful
 
 const SETUP = 'Run: gnt-ha setup';
 
-export function assessDrbd({ drbd, readiness }: MasterFacts, facts: CheckFacts): Finding {
+export function assessDrbd({ drbd, drbdRecords, readiness }: MasterFacts, facts: CheckFacts): Finding {
   if (drbd === undefined) return unknown("Ganeti's configuration cannot be read", 'Run gnt-ha check as root');
   if (!drbd.isEnabled) return ok('DRBD is not used');
+  if (drbdRecords === undefined)
+    return unknown('the records about DRBD cannot be read', 'Start Pacemaker on this node');
+  const { guards, exempt } = drbdRecords;
   const isObserving = isObserveOnly(facts.snapshot.ssconf.clusterTags);
   const ofNodes = [...readiness].flatMap(([node, answer]) =>
     answer.kind === 'known' && answer.value.drbd !== undefined
-      ? assessNode(node, answer.value.drbd, isObserving)
+      ? assessNode(node, { ...answer.value.drbd, isGuarded: guards.get(node) === 'guarded' }, isObserving)
       : [unknown(`${node} has not reported its DRBD devices`, `Run there: drbdsetup show all`)],
   );
   const isLasting = drbd.diskOptions.every(({ options }) => options.includes('--fencing'));
   const ofNewDevices =
     isLasting || isObserving ? undefined : warning('Ganeti gives new DRBD devices no fencing policy', SETUP);
+  const exception = exempt.length === 0 ? '' : ', except for instances that prefer availability';
   return (
     findWorst([...ofNodes, ofNewDevices]) ??
     ok(
       isObserving
         ? 'DRBD has no fence-peer handler while ganeti-ha only observes, so a person decides about each failover'
-        : 'no DRBD device writes alone before the cluster has recorded it',
+        : `no DRBD device writes alone before the cluster has recorded it${exception}`,
     )
   );
 }
 
-type NodeReport = NonNullable<Readiness['drbd']>;
+/** `isGuarded`: the CIB has the promise of the node. */
+type NodeReport = NonNullable<Readiness['drbd']> & { readonly isGuarded: boolean };
 
 function assessNode(
   node: string,

@@ -1,6 +1,7 @@
 // The facts that the questions of `gnt-ha check` get, and the findings that they return.
 
 import type { Snapshot } from '../../cluster/rules/snapshot.ts';
+import type { DrbdRecords } from '../../drbd/rules/records.ts';
 import { listSome } from '../../env/format.ts';
 import { DOCS_DIR } from '../../env/paths.ts';
 import type { DrbdParameters } from '../../ganeti/guest-config.ts';
@@ -90,6 +91,8 @@ export interface MasterFacts {
   readonly filter: Answer<FoundFilter | undefined>;
   /** Undefined if Ganeti's configuration cannot be read. */
   readonly drbd: DrbdParameters | undefined;
+  /** Undefined if Pacemaker does not answer. */
+  readonly drbdRecords: DrbdRecords | undefined;
 }
 
 /** Pacemaker runs the agents of the master role through these links. */

@@ -32,3 +32,8 @@ export function updateWitnesses(
   };
   return { ...before, ...Object.fromEntries(devices.map((device) => [device.minor, update(device)])) };
 }
+
+/** Whether a node has met any peer since its boot. Otherwise the other nodes may have run without it. */
+export function hasMetPeer(witnesses: readonly (Witness | undefined)[]): boolean {
+  return witnesses.some((witness) => witness?.connectedMs !== undefined);
+}

@@ -2,6 +2,7 @@
 
 import { hasFailed, isConnected, isInSync, isResyncing } from '../../drbd/rules/device.ts';
 import { type DrbdRecords, findRecord, isGuarded } from '../../drbd/rules/records.ts';
+import { hasMetPeer } from '../../drbd/rules/witness.ts';
 import { formatTime } from '../../env/format.ts';
 import type { BadCopy, DrbdEnd, MirrorState, NodeAnswer, ObservedMirror } from '../facts.ts';
 
@@ -80,7 +81,7 @@ const GOOD = { kind: 'good' } as const;
 function hasAllRecords({ hasMajority, answers }: MirrorFacts, node: string): boolean {
   const answer = answers.get(node);
   const ends = answer?.kind === 'answered' ? [...answer.drbd.values()] : [];
-  return hasMajority || ends.some(({ witness }) => witness?.connectedMs !== undefined);
+  return hasMajority || hasMetPeer(ends.map(({ witness }) => witness));
 }
 
 /**

@@ -1,8 +1,9 @@
 // Each way in which DRBD's handler could keep a guest suspended although nobody needs that.
 
+import { isDeepStrictEqual } from 'node:util';
 import { DRBD_HELPER } from '../../../src/env/paths.ts';
 import { PREFER_AVAILABILITY } from '../../../src/repair/tags.ts';
-import { waitForTransfer } from '../guests/guests.ts';
+import { qemuStates, waitForTransfer } from '../guests/guests.ts';
 import type { Lab } from '../lab.ts';
 import { cutCorosync, healCorosync } from '../links.ts';
 import { readRecords, waitForAhead } from '../storage/records.ts';
@@ -19,6 +20,8 @@ import { waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverRestarted, migrateByHand } from './guest-drills.ts';
 
 const drill = drbdDrillsOn({ hasSlowMigrations: true });
+
+const IN_SYNC = /cs:Connected ro:Primary\/Secondary ds:UpToDate\/UpToDate/;
 
 /** Cuts the mirror, checks that the guest writes on, and heals the mirror. */
 async function assertWritesOn(scene: MirrorScene): Promise<void> {
@@ -97,7 +100,25 @@ drill('the monitor resumes a device for which the kernel has called another help
   return {};
 });
 
-drill('a mirror is cut during a live migration, and the guest writes on', async (scene) => {
+drill(
+  'only the mirror is cut during a live migration, and the guest stays with the newer copy',
+  async (scene) => {
+    const { lab, client, master, primary, secondary } = scene;
+    await migrateByHand(lab, master, 'db');
+    await waitForTransfer(lab, primary);
+    await cutMirrors(lab, secondary);
+    await waitUntilWritesAlone(scene);
+    const hasEnded = async () => isDeepStrictEqual(await qemuStates(lab, 'db'), { [primary]: 'running' });
+    await lab.waitFor('the end of the migration', hasEnded, 120_000);
+    await waitForAhead(lab, [primary]);
+    await healMirrors(lab, secondary);
+    await waitForDrbd(lab, primary, IN_SYNC, 300_000);
+    assertNeverRestarted(client, 'db');
+    return {};
+  },
+);
+
+drill('both networks of a live migration are cut, and the guest writes on', async (scene) => {
   const { lab, client, master, primary, secondary } = scene;
   await migrateByHand(lab, master, 'db');
   await waitForTransfer(lab, primary);
@@ -108,13 +129,9 @@ drill('a mirror is cut during a live migration, and the guest writes on', async 
   await cutMirrors(lab, secondary);
   await waitUntilWritesAlone(scene);
   await waitForAhead(lab, [primary]);
-  await lab.exec(primary, ['ss', '--kill', 'dport', '=', '8102'], { check: false });
-  await lab.exec(
-    secondary,
-    'pkill -KILL -F /run/ganeti/kvm-hypervisor/pid/db.*; nft delete table inet lab_migration',
-  );
+  await lab.exec(secondary, 'nft delete table inet lab_migration');
   await healMirrors(lab, secondary);
-  await waitForDrbd(lab, primary, /cs:Connected ro:Primary\/Secondary ds:UpToDate\/UpToDate/, 300_000);
+  await waitForDrbd(lab, primary, IN_SYNC, 300_000);
   assertNeverRestarted(client, 'db');
   return {};
 });

@@ -46,6 +46,9 @@ export class DrbdHost {
   readonly changes: string[] = [];
   pacemaker: 'quorum' | 'no quorum' | 'stopped' = 'quorum';
   hasPolicy = true;
+  allowsTwoPrimaries = false;
+  /** What `ss` prints. */
+  sockets = '';
   /** Runs after each write to the CIB. */
   afterWrite = (): void => {};
 
@@ -75,7 +78,14 @@ export class DrbdHost {
   /** Returns undefined for a failure. */
   private answer(command: Command): string | undefined {
     const { program, args } = command;
-    if (program === 'drbdsetup' && args[0] === 'show') return formatSettings(0, VOLUME, this.hasPolicy);
+    if (program === 'drbdsetup' && args[0] === 'show') {
+      const net = this.allowsTwoPrimaries ? 'net {\nallow-two-primaries yes;' : 'net {';
+      return formatSettings(0, VOLUME, this.hasPolicy).replace('net {', net);
+    }
+    if (program === 'ss')
+      return args.includes('--kill')
+        ? this.note(`${args.slice(-5).join(' ')} at ${this.verdict}`)
+        : this.sockets;
     if (program === 'drbdsetup') return this.note(args.join(' '));
     if (program === 'sh') {
       this.machine.put(KERNEL_HELPER, args.at(-1) ?? '');

@@ -1,13 +1,21 @@
 // The order in which a node stores records, answers DRBD, and gives or withdraws its promise.
 
 import assert from 'node:assert/strict';
+import { mkdirSync, statSync, symlinkSync } from 'node:fs';
 import { describe, it } from 'node:test';
 import { disconnectFenced } from '../../../src/drbd/devices.ts';
 import { runDrbdTask } from '../../../src/drbd/program.ts';
 import { syncDrbd } from '../../../src/drbd/sync.ts';
-import { DRBD_HELPER, DRBD_STATE, DRBD_WITNESS, PACEMAKER_STOPPING } from '../../../src/env/paths.ts';
+import {
+  DRBD_CALLS_DIR,
+  DRBD_HELPER,
+  DRBD_STATE,
+  DRBD_WITNESS,
+  PACEMAKER_STOPPING,
+} from '../../../src/env/paths.ts';
 import { readPublications } from '../../../src/state/problems.ts';
 import { DATA } from '../ganeti/machine.ts';
+import { answerQmp, KVM_DIR, startQmp } from '../instances/qmp-server.ts';
 import { VOLUME } from './devices.ts';
 import { DrbdHost, KERNEL_HELPER } from './host.ts';
 
@@ -129,6 +137,61 @@ describe('a primary that has lost its peer', () => {
     host.setState('primary');
     await syncDrbd(host.env, 'handler');
     assert.equal(host.properties.has(OWN), false);
+  });
+});
+
+describe('a mirror that breaks during a live migration', () => {
+  const KILL = '--kill src 192.0.2.12:40000 dst 192.0.2.13:8102 at call';
+
+  /** `status`: of its QEMU, which does not answer without it. Returns the answer to a call of that age. */
+  async function migrate(host: DrbdHost, status: string | undefined, ageSeconds: number): Promise<string> {
+    const { machine } = host;
+    host.allowsTwoPrimaries = true;
+    host.sockets = [
+      'ESTAB 0 0 192.0.2.12:40000 192.0.2.13:8102 users:(("qemu-system-x86",pid=500,fd=30))',
+      'ESTAB 0 0 192.0.2.12:40002 192.0.2.14:8102 users:(("qemu-system-x86",pid=5001,fd=30))',
+    ].join('\n');
+    machine.put(`${KVM_DIR}/pid/web`, '500\n');
+    mkdirSync(`${machine.root}/var/run/ganeti/instance-disks`);
+    symlinkSync('/dev/drbd0', `${machine.root}/var/run/ganeti/instance-disks/web:0`);
+    if (status !== undefined)
+      await startQmp(machine, 'web', (command, socket) => socket.write(answerQmp(command, status)));
+    host.setState('suspended');
+    host.call();
+    const called = statSync(`${machine.root}${DRBD_CALLS_DIR}/0.77.call`).mtimeMs;
+    const clock = { ...host.env.clock, now: () => called + ageSeconds * 1_000 };
+    await syncDrbd({ ...host.env, clock }, 'handler');
+    return host.verdict;
+  }
+
+  for (const [title, status, ageSeconds] of [
+    ['the end with the running guest', 'running', 0],
+    ['the end with the paused guest', 'paused', 0],
+    ['after 15 s an end whose QEMU does not answer', undefined, 16],
+    ['after 30 s the end without the guest', 'inmigrate', 31],
+  ] as const)
+    it(`${title} ends its own transfer, and only then writes alone`, async () => {
+      const host = await settled();
+      assert.deepEqual(
+        [await migrate(host, status, ageSeconds), host.changes],
+        ['allow', [SET_OWN, RAISE, KILL]],
+      );
+    });
+
+  for (const [status, ageSeconds] of [
+    ['inmigrate', 29],
+    ['postmigrate', 29],
+    [undefined, 14],
+  ] as const)
+    it(`an end whose QEMU is ${status ?? 'silent'} lets the other one go first for ${ageSeconds} s`, async () => {
+      const host = await settled();
+      assert.deepEqual([await migrate(host, status, ageSeconds), host.changes], ['call', []]);
+    });
+
+  it('an outdated end stops receiving the guest', async () => {
+    const host = await settled();
+    host.properties.set(RIVAL, recordOf('b'));
+    assert.deepEqual([await migrate(host, 'inmigrate', 0), host.changes], ['call', [KILL]]);
   });
 });
 

@@ -8,6 +8,7 @@ import { answerQuestions, CHECK_QUESTIONS, listCauses, toVerdict } from '../../.
 import { assessDrbd } from '../../../../src/check/rules/drbd.ts';
 import type { Answer, CheckFacts, CheckStatus, MasterFacts } from '../../../../src/check/rules/finding.ts';
 import { predictFailure, predictRecovery } from '../../../../src/check/rules/prediction.ts';
+import { NO_RECORDS } from '../../../../src/drbd/rules/records.ts';
 import { DRBD_HELPER } from '../../../../src/env/paths.ts';
 import type { ConfiguredDevice } from '../../../../src/fencing/devices.ts';
 import type { SbdReport } from '../../../../src/fencing/watchdog.ts';
@@ -143,6 +144,7 @@ const MASTER: MasterFacts = {
   queue: known({ kind: 'flowing' }),
   filter: known(undefined),
   drbd: { isEnabled: false, helper: undefined, diskOptions: [] },
+  drbdRecords: NO_RECORDS,
 };
 
 const PLACEMENT = {
@@ -645,6 +647,8 @@ describe('the line drbd', () => {
     readonly options?: string;
     readonly isObserving?: true;
     readonly isSilent?: true;
+    readonly isGuarded?: boolean;
+    readonly exempt?: readonly string[];
   }
 
   function assess({
@@ -652,6 +656,8 @@ describe('the line drbd', () => {
     options = '--fencing=resource-and-stonith',
     isObserving,
     isSilent,
+    isGuarded = true,
+    exempt = [],
     ...ofB
   }: Given): string {
     const good = {
@@ -660,13 +666,16 @@ describe('the line drbd', () => {
       protocol: 'C',
       splitBrainPolicies: ['discard-zero-changes', 'consensus'],
     };
-    const report: Report = { helper: DRBD_HELPER, isGuarded: true, devices: [good] };
+    const report: Report = { helper: DRBD_HELPER, devices: [good] };
     const changed = isSilent ? undefined : { ...report, devices: [{ ...good, ...device }], ...ofB };
     const readiness = answersOf((node) => ({ ...readinessOf(node), drbd: node === 'b' ? changed : report }));
     const drbd = { isEnabled: true, helper: DRBD_HELPER, diskOptions: [{ group: undefined, options }] };
     const ssconf = { ...HEALTHY.snapshot.ssconf, clusterTags: isObserving ? ['ocf:observe-only'] : [] };
     const facts = { ...HEALTHY, snapshot: { ...HEALTHY.snapshot, ssconf } };
-    const { status, text } = assessDrbd({ ...MASTER, readiness, drbd }, facts);
+    const guarded = [...readiness.keys()].filter((node) => isGuarded || node !== 'b');
+    const guards = new Map(guarded.map((node) => [node, 'guarded'] as const));
+    const drbdRecords = { ...NO_RECORDS, guards, exempt };
+    const { status, text } = assessDrbd({ ...MASTER, readiness, drbd, drbdRecords }, facts);
     return `${status}: ${text}`;
   }
 
@@ -674,6 +683,7 @@ describe('the line drbd', () => {
 
   const cases: readonly (readonly [string, Given, RegExp])[] = [
     ['is content with the handler on all nodes', {}, /^ok: no DRBD device writes alone/],
+    ['names the exception for availability', { exempt: ['disk'] }, /^ok: .*except for instances/],
     [
       'is content with a node without the module',
       { helper: undefined, isGuarded: false, devices: [] },
