@@ -58,3 +58,13 @@ export async function acceptOutdated(env: Env, words: string): Promise<void> {
     await runDrbdmeta(env, copy, 'set-gi', '::::1:1');
   });
 }
+
+/** Marks copies as outdated, so that DRBD itself refuses to promote them. A copy that is in use or connected stays as it is. */
+export async function markOutdated(env: Env, words: string): Promise<void> {
+  await mapLimited(parseCopies(words), DEVICES_AT_ONCE, async (copy) => {
+    const { disk, device } = await readDiskState(env, copy);
+    if (disk === undefined) await runDrbdmeta(env, copy, 'outdate');
+    else if (disk === 'UpToDate' && device?.role === 'Secondary' && !isConnected(device))
+      await runDrbdsetup(env, 'outdate', String(copy.minor));
+  });
+}

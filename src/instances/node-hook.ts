@@ -1,7 +1,7 @@
 // The hook on a node that asks each QEMU for its state. noded only knows that a process exists.
 
 import * as v from 'valibot';
-import { acceptOutdated, inspectCopies } from '../drbd/metadata.ts';
+import { acceptOutdated, inspectCopies, markOutdated } from '../drbd/metadata.ts';
 import type { Env } from '../env/env.ts';
 import { askQemu, KVM_DIR, QEMU_STATE } from '../ganeti/qmp.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
@@ -17,7 +17,7 @@ export const GUESTS_REPORT = v.object({
   userDown: v.array(v.string()),
   /** Instances that have switched themselves off, for whatever reason. Missing if there is none. */
   poweredOff: v.optional(v.array(v.string())),
-  /** Only after a call with `GANETI_MAINTD_COPIES` or `GANETI_MAINTD_ACCEPT`: DRBD minors, by their metadata. */
+  /** Only after a call that names copies: DRBD minors, by their metadata. */
   incomplete: v.optional(v.array(v.number())),
   outdated: v.optional(v.array(v.number())),
   /** Only after a call with `GANETI_MAINTD_PROBE`: why that node seems to be on. Null if nothing answers. */
@@ -34,6 +34,7 @@ export type GuestsReport = v.InferOutput<typeof GUESTS_REPORT>;
  * transfers that write a backup of that instance here. Ends within `QMP_TIMEOUT_MS` after that.
  * With `GANETI_MAINTD_COPIES` (words `MINOR:GROUP/VOLUME`) it only reads DRBD's metadata in these volumes.
  * With `GANETI_MAINTD_ACCEPT` (the same words) it first declares outdated copies up to date.
+ * With `GANETI_MAINTD_OUTDATE` (the same words) it first marks these copies as outdated.
  * With `GANETI_MAINTD_PROBE` (the name of a node) it only tries to reach that node.
  * The script of the hook answers `GANETI_MAINTD_FINGERPRINT` and `GANETI_MAINTD_DRBD` by itself.
  */
@@ -41,11 +42,13 @@ export async function reportGuests(env: Env): Promise<GuestsReport> {
   const {
     GANETI_MAINTD_COPIES: copies,
     GANETI_MAINTD_ACCEPT: accepted,
+    GANETI_MAINTD_OUTDATE: replaced,
     GANETI_MAINTD_PROBE: probed,
   } = env.vars;
   if (probed !== undefined) return { guests: [], userDown: [], signOfLife: await probeNode(env, probed) };
   if (accepted !== undefined) await acceptOutdated(env, accepted);
-  const inspected = accepted ?? copies;
+  if (replaced !== undefined) await markOutdated(env, replaced);
+  const inspected = accepted ?? replaced ?? copies;
   if (inspected !== undefined) return { guests: [], userDown: [], ...(await inspectCopies(env, inspected)) };
   const closed = await closeTransfers(env);
   endBackup(env);

@@ -1,6 +1,13 @@
 // What the master does with the records about DRBD: it gives up writes with consent, and removes what has no disk.
 
-import { aheadProperty, EXEMPT_PROPERTY, formatAhead } from '../drbd/rules/records.ts';
+import {
+  aheadProperty,
+  type DrbdRecords,
+  EXEMPT_PROPERTY,
+  findRecord,
+  findRival,
+  formatAhead,
+} from '../drbd/rules/records.ts';
 import { CIB_TIMEOUT_MS, checkAuthority, commit } from '../drbd/store.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
@@ -57,6 +64,7 @@ export async function tendRecords(
     ({ volume, node }) => !config.mirroredVolumes.get(volume)?.includes(node),
   );
   await deleteProperties(env, gone.map(aheadProperty), CIB_TIMEOUT_MS);
+  await outdateReplacedCopies(observation, records);
   const disks = [...config.nodes.values()].flatMap(({ drbdDisks }) => drbdDisks);
   // A node that is cut off goes on using the old list. So a volume leaves it only while its mirror is in sync.
   const isExempt = ({ instance, volume }: (typeof disks)[number]): boolean =>
@@ -65,4 +73,24 @@ export async function tendRecords(
   const exempt = [...new Set(disks.filter(isExempt).map(({ volume }) => volume))].sort();
   if (records.siteHelper !== undefined && exempt.join() !== records.exempt.join())
     await setProperties(env, [[EXEMPT_PROPERTY, exempt.join(' ')]], CIB_TIMEOUT_MS);
+}
+
+/**
+ * A copy whose writes were given up remembers that its peer was outdated, so DRBD would promote it without asking the
+ * handler. It is marked as soon as its node answers, which is before Ganeti can use that node again. Drill: `mirrors`.
+ */
+async function outdateReplacedCopies({ access, answers }: Observation, records: DrbdRecords): Promise<void> {
+  if (access === undefined) return;
+  for (const node of access.config.nodes.values()) {
+    const answer = answers.get(node.name);
+    const replaced = node.drbdDisks.filter(
+      ({ volume }) =>
+        findRecord(records, volume, node.name)?.isGivenUp === true &&
+        findRival(records, volume, node.name) !== undefined &&
+        answer?.kind === 'answered' &&
+        answer.drbd.get(volume)?.device?.disk !== 'Outdated',
+    );
+    if (replaced.length > 0)
+      await runGuestsHook(nodedOf(access, node), { GANETI_MAINTD_OUTDATE: formatCopies(replaced) });
+  }
 }

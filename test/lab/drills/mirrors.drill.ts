@@ -6,6 +6,7 @@ import { addInstances, instances, masterOf } from '../instances.ts';
 import type { Lab } from '../lab.ts';
 import { runsOn } from '../running.ts';
 import { waitForAhead } from '../storage/records.ts';
+import { waitForDrbd } from '../storage/storage.ts';
 import { bootAndWait, bringBack, drillsOn } from './drill-lab.ts';
 import { waitForStatus } from './guest-drills.ts';
 
@@ -43,7 +44,15 @@ drill('an instance fails over to an old copy when an administrator accepts that'
   const isTold = async () =>
     /writes since .* were given up/.test((await lab.exec(master, ['gnt-ha', 'report'])).stdout);
   await lab.waitFor('the loss in the report', isTold, 60_000, 2_000);
-  return { fenced: [primary], offlined: [primary], offlineNow: [primary] };
+  // The copy with these writes remembers that its peer was outdated. It must not be promoted all the same.
+  await bootAndWait(lab, primary);
+  await lab.exec(master, ['gnt-ha', 'readmit', primary], { timeoutMs: 180_000 });
+  await lab.exec(master, ['gnt-instance', 'activate-disks', 'db'], { timeoutMs: 90_000 });
+  await waitForDrbd(lab, primary, /ro:Secondary\/Unknown ds:Outdated/);
+  const promotion = await lab.exec(primary, ['drbdsetup', 'primary', '0'], { check: false });
+  assert.match(promotion.stderr, /Need access to UpToDate data/);
+  assert.equal(readFromDisk(lab, primary, 'db'), 'third write');
+  return { fenced: [primary], offlined: [primary] };
 });
 
 async function hostsOf(lab: Lab): Promise<Readonly<Record<'master' | 'primary' | 'secondary', string>>> {

@@ -36,7 +36,7 @@ export function installDrbd(ganeti: Ganeti): void {
     },
   });
   world.programs.set('drbdsetup', (host, { args }) => runDrbdsetup(ganeti, hostState(host), args));
-  world.programs.set('drbdmeta', (host, { args }) => runDrbdmeta(hostState(host), args));
+  world.programs.set('drbdmeta', (host, { args }) => runDrbdmeta(ganeti, hostState(host), args));
   world.programs.set('sh', (host, { program, args: [, , file, value] }) => {
     if (file !== HELPER_PARAMETER || value === undefined) return { kind: 'not-found', program };
     hostState(host).drbdHelper = value;
@@ -104,6 +104,7 @@ async function runDrbdsetup(ganeti: Ganeti, on: GanetiHost, args: readonly strin
   if (end === undefined) return exited(10, '', `${object}: Failure: (158) Unknown resource`);
   const { name, device } = end;
   if (command === 'disk-options') device.hasPolicy = option === `--fencing=${FENCING_POLICY}`;
+  else if (command === 'outdate') outdate(ganeti, on, name);
   else if (command === 'resume-io') resumeIo(ganeti, end);
   else if (command === 'disconnect' && args.includes('--force')) {
     ganeti.world.log(on.host, `${name}: DRBD is disconnected by force`);
@@ -117,11 +118,21 @@ async function runDrbdsetup(ganeti: Ganeti, on: GanetiHost, args: readonly strin
   return exited(0, '');
 }
 
-/** Supports `dstate`, and the `set-gi` that declares a copy up to date. */
-function runDrbdmeta(on: GanetiHost, [, , , path = '', , command]: readonly string[]): Outcome {
+function outdate({ world }: Ganeti, on: GanetiHost, name: string): void {
+  world.log(on.host, `${name}: the copy here is marked as outdated`);
+  on.outdated.add(name);
+}
+
+/** Supports `dstate`, `outdate`, and the `set-gi` that declares a copy up to date. */
+function runDrbdmeta(
+  ganeti: Ganeti,
+  on: GanetiHost,
+  [, , , path = '', , command]: readonly string[],
+): Outcome {
   const name = instanceOfDisk(/([^/]*)_meta$/.exec(path)?.[1] ?? '');
   if (!on.copies.has(name)) return exited(20, '', `open(${path}) failed: No such file or directory`);
   if (findEnd(on, name) !== undefined) return exited(20, '', 'Device is configured!');
+  if (command === 'outdate') outdate(ganeti, on, name);
   if (command === 'set-gi') on.outdated.delete(name);
   return exited(0, command === 'dstate' ? `${readDiskState(on, name)}\n` : '');
 }

@@ -101,7 +101,9 @@ function answerNoded(
   if (hook === CHECK_HOOK) return runCheckHook(ganeti, to, vars).then(toHookAnswer);
   if (
     hook === GUESTS_HOOK &&
-    ['GANETI_MAINTD_COPIES', 'GANETI_MAINTD_ACCEPT'].some((name) => name in Object(vars))
+    ['GANETI_MAINTD_COPIES', 'GANETI_MAINTD_ACCEPT', 'GANETI_MAINTD_OUTDATE'].some(
+      (name) => name in Object(vars),
+    )
   )
     return runMetadataHook(ganeti, to, vars).then(toHookAnswer);
   return toAnswer(executeNodedCall(ganeti, path, to, args));

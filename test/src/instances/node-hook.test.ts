@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Env, Outcome } from '../../../src/env/env.ts';
 import { reportGuests } from '../../../src/instances/node-hook.ts';
+import { formatDevice } from '../drbd/devices.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { answerQmp, formatQmp, KVM_DIR, type QmpScript, startQmp } from './qmp-server.ts';
 
@@ -111,6 +112,25 @@ describe('the report of the guests of a node', () => {
   ] as const)
     it(title, async () => {
       const { commands } = await reportCopies('GANETI_MAINTD_ACCEPT', stored, procDrbd);
+      assert.deepEqual(
+        commands.filter((command) => !command.endsWith(' dstate')),
+        changes,
+      );
+    });
+
+  for (const [title, stored, state, changes] of [
+    ['marks a replaced copy without a device', 'UpToDate', undefined, [`${DRBDMETA} outdate`]],
+    ['marks the device of a replaced copy', '', 'waiting', ['drbdsetup outdate 3']],
+    ['does not mark a copy twice', 'Outdated', undefined, []],
+    ['does not mark a copy that is in use', '', 'alone', []],
+    ['does not mark a copy that has reached its peer', '', 'secondary', []],
+  ] as const)
+    it(title, async () => {
+      const { commands } = await reportCopies(
+        'GANETI_MAINTD_OUTDATE',
+        stored,
+        state && formatDevice(state, 3),
+      );
       assert.deepEqual(
         commands.filter((command) => !command.endsWith(' dstate')),
         changes,
