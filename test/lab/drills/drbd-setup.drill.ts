@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before } from 'node:test';
-import { DRBD_HELPER } from '../../../src/env/paths.ts';
+import { DRBD_CALLS_DIR, DRBD_HELPER } from '../../../src/env/paths.ts';
 import { configureBySetup, runSetup } from '../configure.ts';
 import { addGuests, assertNothingLost, type GuestClient, listenToGuests } from '../guests/guests.ts';
 import { closeLab, type Lab } from '../lab.ts';
@@ -62,11 +62,16 @@ async function assertHandler(isOn: boolean): Promise<void> {
   }
 }
 
-/** Somebody promotes the secondary before the primary has noticed the cut. That record keeps the primary suspended. */
+/** Somebody promotes the secondary before the handler of the primary has begun. That record keeps the primary suspended. */
 async function suspend(): Promise<void> {
   await Promise.all([waitForGuards(lab), waitForAhead(lab, [])]);
+  await run(
+    'h3',
+    `mkdir -p ${DRBD_CALLS_DIR}; systemd-run --unit=hold flock ${DRBD_CALLS_DIR}/lock sleep 400`,
+  );
   await cutMirrors(lab, 'h3');
   await run('h2', 'until drbdsetup primary 0; do sleep 0.2; done; drbdsetup secondary 0');
+  await run('h3', 'systemctl stop hold; systemctl reset-failed hold || true');
   await waitForDrbd(lab, 'h3', SUSPENDED);
   await waitForStatus(lab, /GNH438 .*the copy on h2\S* has newer writes\. Do not resume it/);
 }
