@@ -45,6 +45,8 @@ export class DrbdHost {
   readonly properties: Map<string, string>;
   readonly changes: string[] = [];
   pacemaker: 'quorum' | 'no quorum' | 'stopped' = 'quorum';
+  /** Nodes that were stopped on purpose. */
+  stopped: readonly string[] = [];
   hasPolicy = true;
   allowsTwoPrimaries = false;
   /** What `ss` prints. */
@@ -93,7 +95,10 @@ export class DrbdHost {
     }
     if (this.pacemaker === 'stopped') return undefined;
     const quorum = this.pacemaker === 'quorum';
-    const nodes = NODES.map((name) => ({ name, online: quorum || name === 'a' }));
+    const nodes = NODES.map((name) => ({
+      name,
+      online: (quorum || name === 'a') && !this.stopped.includes(name),
+    }));
     if (program === 'crm_mon') return crmMonXml({ nodes, quorum });
     if (program !== 'crm_node') return this.answerCibadmin(command);
     if (args[0] === '-q') return quorum ? '1' : '0';

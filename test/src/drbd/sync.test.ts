@@ -258,6 +258,17 @@ describe('the promise of a node', () => {
       assert.equal(await losePeer(host), 'allow');
     });
 
+  it('is withdrawn for the remaining nodes, after its own, when its stop ends the majority', async () => {
+    const host = Object.assign(await settled({ ...HANDLER, 'drbd-guard-b': 'guarded' }), { stopped: ['c'] });
+    await runDrbdTask(host.env, 'pacemaker-stops');
+    const withdrawal = (node: string) => [
+      `set drbd-guard-${node} releasing`,
+      RAISE,
+      `delete drbd-guard-${node}`,
+    ];
+    assert.deepEqual(host.changes, [...withdrawal('a'), ...withdrawal('b')]);
+  });
+
   it('cannot be withdrawn without quorum', async () => {
     const host = Object.assign(await settled(), { pacemaker: 'no quorum' });
     await runDrbdTask(host.env, 'pacemaker-stops');
