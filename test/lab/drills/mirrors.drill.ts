@@ -37,6 +37,8 @@ drill('an instance waits for its primary node, and does not fail over to an old 
 
 drill('an instance fails over to an old copy when an administrator accepts that', async ({ lab }) => {
   const { master, primary, secondary } = await hostsOf(lab);
+  // Without room for a new mirror, the copy with the lost writes stays a part of db.
+  await lab.exec(master, 'lvcreate --yes --extents 100%FREE --name filler xenvg');
   await losePrimaryWithOldCopy(lab, 'third write');
   await lab.exec(master, ['gnt-ha', 'repair', '--accept-old-copy', 'db'], { timeoutMs: 90_000 });
   await lab.waitFor(`db on ${secondary}`, () => runsOn(lab, 'db').includes(secondary), 60_000);
