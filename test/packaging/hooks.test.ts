@@ -3,18 +3,9 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { uptime } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, test } from 'node:test';
-import {
-  DRBD_WITNESS,
-  GATE_FILE,
-  GOING_DOWN_FILE,
-  MAINTD_PID_FILE,
-  MASTER_STARTED,
-  UNCHANGED_FILE,
-} from '../../src/env/paths.ts';
-import { failOverIfUnmoved, failOverInSteps } from '../../src/ganeti/conditions.ts';
+import { DRBD_WITNESS, MASTER_STARTED, UNCHANGED_FILE } from '../../src/env/paths.ts';
 import { offlineNode } from '../../src/ganeti/opcodes.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 
@@ -81,124 +72,6 @@ describe('the hook for changes of nodes', () => {
     script(UNCHANGED_FILE, '');
     hook('post');
     assert.equal(existsSync(root + UNCHANGED_FILE), false);
-  });
-});
-
-/** Returns the exit code of the gate for web on h3. The binary refuses all, so 0 means that it was not asked. */
-function gate(opcode: string, more: Readonly<Record<string, string>> = {}): number | null {
-  const text = readFileSync(join(import.meta.dirname, '../../packaging/instance-hook'), 'utf8');
-  const env = {
-    GANETI_OP_CODE: `OP_INSTANCE_${opcode}`,
-    GANETI_INSTANCE_NAME: 'web',
-    GANETI_INSTANCE_PRIMARY: 'h3',
-    GANETI_INSTANCE_STATUS: 'up',
-    GANETI_DATA_DIR: root,
-    ...more,
-  };
-  return spawnSync('/bin/sh', ['-c', text.replaceAll(/([ =])\/(run|usr|var)\//g, `$1${root}/$2/`)], { env })
-    .status;
-}
-
-function publish(lines: string, ageSeconds = 1): void {
-  writeFileSync(root + GATE_FILE, `7 70 ${Math.floor(uptime()) - ageSeconds}\n${lines}\n`);
-}
-
-describe('the gate for starts', () => {
-  beforeEach(() => {
-    rmSync(`${root}/run`, { recursive: true, force: true });
-    script(BINARY, 'exit 65');
-    script(MASTER_STARTED, '');
-    writeFileSync(root + MAINTD_PID_FILE, '7 70\n');
-    writeFileSync(`${root}/ssconf_offline_nodes`, '');
-    publish('doubt web2');
-  });
-
-  test('starts the binary only for an instance that is in doubt', () => {
-    assert.equal(gate('STARTUP'), 0);
-    assert.equal(gate('FAILOVER', { GANETI_IGNORE_CONSISTENCY: 'True' }), 1);
-    publish('doubt web');
-    assert.equal(gate('STARTUP'), 1);
-  });
-
-  test('doubts a failover from an offline node, unless that node is dead', () => {
-    writeFileSync(`${root}/ssconf_offline_nodes`, 'h3\n');
-    assert.equal(gate('FAILOVER'), 1);
-    publish('dead h3');
-    assert.equal(gate('FAILOVER'), 0);
-  });
-
-  test('doubts each failover of a mirror whose primary node lives, because it may have broken since the pass', () => {
-    assert.equal(gate('FAILOVER'), 0);
-    assert.equal(gate('FAILOVER', { GANETI_INSTANCE_SECONDARIES: 'h2' }), 1);
-    assert.equal(gate('STARTUP', { GANETI_INSTANCE_SECONDARIES: 'h2' }), 0);
-  });
-
-  test('doubts the failover of a mirror from a dead node only if the pass has doubted it', () => {
-    publish('dead h3');
-    assert.equal(gate('FAILOVER', { GANETI_INSTANCE_SECONDARIES: 'h2' }), 0);
-    publish('dead h3\ndoubt web');
-    assert.equal(gate('FAILOVER', { GANETI_INSTANCE_SECONDARIES: 'h2' }), 1);
-  });
-
-  test('refuses our own failover if the instance has got another primary node meanwhile', (t) => {
-    const why = { source: 'gnt-ha', text: '', nowMs: 0 };
-    const [input] = failOverIfUnmoved('web', 'h3', { kind: 'secondary' }, why);
-    script('/queue/job-110', JSON.stringify({ ops: [{ input, status: 'running' }] }));
-    script('/var/run/ganeti/livelocks/job_000110_1798158000', '');
-    t.after(() => rmSync(`${root}/queue/job-110`));
-    assert.equal(gate('FAILOVER'), 0);
-    assert.equal(gate('FAILOVER', { GANETI_INSTANCE_PRIMARY: 'h2' }), 1);
-  });
-
-  test('gives an instance on DRBD no new primary node that has no copy of it', (t) => {
-    const [input] = failOverInSteps('web', 'h2', { source: 'gnt-ha', text: '', nowMs: 0 });
-    script('/queue/job-110', JSON.stringify({ ops: [{ input, status: 'running' }] }));
-    script('/var/run/ganeti/livelocks/job_000110_1798158000', '');
-    writeFileSync(`${root}/ssconf_offline_nodes`, 'h3\n');
-    t.after(() => {
-      for (const file of ['queue/job-110', 'ssconf_offline_nodes']) rmSync(`${root}/${file}`);
-    });
-    publish('dead h3');
-    assert.equal(gate('SET_PARAMS', { GANETI_INSTANCE_SECONDARIES: 'h2' }), 0);
-    assert.equal(gate('SET_PARAMS', { GANETI_INSTANCE_SECONDARIES: 'h4' }), 1);
-  });
-
-  test('doubts an instance from its migration until a later pass', () => {
-    assert.equal(gate('MIGRATE'), 0);
-    assert.equal(gate('STARTUP'), 1);
-    publish('', -2);
-    assert.equal(gate('STARTUP'), 0);
-  });
-
-  test('does not believe an old pass, or that of an earlier daemon', () => {
-    publish('', 400);
-    assert.equal(gate('STARTUP'), 1);
-    publish('');
-    writeFileSync(root + MAINTD_PID_FILE, '8 80\n');
-    assert.equal(gate('STARTUP'), 1);
-  });
-
-  test('on a node that goes down refuses the guests that come, but not those that leave', () => {
-    rmSync(root + MASTER_STARTED);
-    writeFileSync(root + GOING_DOWN_FILE, 'h3\n');
-    assert.equal(gate('STARTUP'), 1);
-    assert.equal(gate('MIGRATE', { GANETI_NEW_PRIMARY: 'h2' }), 0);
-    const coming = { GANETI_INSTANCE_PRIMARY: 'h2', GANETI_NEW_PRIMARY: 'h3' };
-    assert.equal(gate('FAILOVER', { ...coming, GANETI_FAILOVER_CLEANUP: 'False' }), 1);
-    assert.equal(gate('MIGRATE', coming), 1);
-    assert.equal(gate('MIGRATE', { ...coming, GANETI_MIGRATE_CLEANUP: 'True' }), 0);
-    assert.equal(gate('STARTUP', { GANETI_INSTANCE_PRIMARY: 'h2' }), 0);
-  });
-
-  test('lets a start pass if ganeti-ha is broken, half removed or stopped', () => {
-    publish('doubt web');
-    script(BINARY, 'exit 1');
-    assert.equal(gate('STARTUP'), 0);
-    rmSync(root + BINARY);
-    assert.equal(gate('STARTUP'), 0);
-    script(BINARY, 'exit 65');
-    rmSync(root + MASTER_STARTED);
-    assert.equal(gate('STARTUP'), 0);
   });
 });
 

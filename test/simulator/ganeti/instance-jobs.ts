@@ -1,6 +1,5 @@
 // The opcodes that change instances, such as the replacement of disks. Migrations are in migration-jobs.ts.
 
-import { CONDITIONS } from '../../../src/ganeti/conditions.ts';
 import { exportInstance } from './backup.ts';
 import { type InstanceEntry, withInstance } from './config.ts';
 import { activateDrbd, forgetDrbd, takeDown } from './drbd-devices.ts';
@@ -24,14 +23,7 @@ import {
 } from './instances.ts';
 import { failover, migrate, withPrimary } from './migration-jobs.ts';
 import { readDrbdStatus, removeCopy, setMirror, settleMirrors } from './mirrors.ts';
-import {
-  assembleDisks,
-  checkCondition,
-  shutDownDisks,
-  startInstance,
-  startOnPrimary,
-  stopInstance,
-} from './start-stop.ts';
+import { assembleDisks, shutDownDisks, startInstance, startOnPrimary, stopInstance } from './start-stop.ts';
 import { type DiskCopy, OpcodeError, type Operation } from './state.ts';
 
 /** For a small disk and a fast network. */
@@ -59,7 +51,7 @@ async function moveInstance(operation: Operation): Promise<null> {
   checkVmCapable(operation, target);
   const isUp = entry.admin_state === 'up';
   if (isUp) await checkMemory(operation, target, entry, 'failing over instance');
-  await passGate(operation, entry);
+  await passGate(operation, entry, target);
   await callOrFail(operation, source, `Could not shutdown instance ${name} on node ${source}`, (ganetiHost) =>
     stopGuest(ganeti, ganetiHost, name),
   );
@@ -91,7 +83,6 @@ async function setPrimaryNode(operation: Operation): Promise<null> {
   const found = await callInstanceNode(operation, source, ({ guests }) => guests.has(name));
   if (target !== source && found.kind === 'ok' && found.value)
     throw prerequisiteError(`Instance is still running on ${source}`, 'wrong_state');
-  checkCondition(operation, CONDITIONS.isPrimaryOffline, nodeEntryOf(operation, source).offline);
   await passGate(operation, entry);
   await operation.save(withInstance(config(), withPrimary(entry, target), now()));
   return null;

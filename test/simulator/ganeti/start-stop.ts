@@ -1,6 +1,5 @@
 // The opcodes that start and stop an instance, and how they activate and deactivate its disks.
 
-import { CONDITIONS } from '../../../src/ganeti/conditions.ts';
 import { type InstanceEntry, withInstance } from './config.ts';
 import { activateDrbd, findEnd, promote, takeDown } from './drbd-devices.ts';
 import { passGate } from './gate.ts';
@@ -33,18 +32,11 @@ export async function startInstance(operation: Operation): Promise<null> {
     );
     if (!isRunning) await checkMemory(operation, entry.primary_node, entry, 'starting instance');
   }
-  checkCondition(operation, CONDITIONS.isUp, entry.admin_state === 'up');
   await passGate(operation, entry);
   if (entry.admin_state !== 'up' && op.no_remember !== true)
     await operation.save(withInstance(config(), started, now()));
   if (!isPrimaryOffline) await startOnPrimary(operation, started, { needsSecondary: op.force !== true });
   return null;
-}
-
-/** What the hook packaging/instance-hook does. Throws OpcodeError. */
-export function checkCondition({ op }: Operation, condition: string, holds: boolean): void {
-  if (!holds && JSON.stringify(op.reason ?? []).includes(`"${condition}"`))
-    throw new OpcodeError('HooksAbort', `ganeti-ha: ${condition} does not hold`);
 }
 
 function markedOfflineError(name: string): OpcodeError {
