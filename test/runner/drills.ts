@@ -1,14 +1,15 @@
 // npm run drills [-- [--debian 12|13] [--only PATTERN] [NAME...]]: runs all drills, or only the named ones, on real clusters.
 
-import { basename } from 'node:path';
+import { writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { isVagrant } from '../lab/backend.ts';
 import { ownRoot, RELEASES } from '../lab/layer/own-root.ts';
 import { findLackForLab } from '../lab/needs.ts';
-import { filesOf } from './files.ts';
+import { filesOf, PROJECT } from './files.ts';
 import { openLog, redirectConsole } from './log.ts';
-import { afterRepeat, conclude, failedFiles } from './results.ts';
+import { afterRepeat, conclude, failedFiles, type Result, repeatableFiles } from './results.ts';
 import { runFiles } from './run-files.ts';
 
 /** Labs that run at the same time. Drills mostly wait, but more labs would overload two CPU cores during fencing. */
@@ -25,13 +26,14 @@ const LONG =
 /** These hold a promise in seconds. The load of a second lab would count as the product's time. */
 const ALONE = ['killed-qemu', 'known-soon'];
 
-const LOG_FILE = 'build/drills.log';
+const [LOG_FILE, TIMES_FILE] = ['build/drills.log', 'build/drill-times.tsv'];
 
 const USAGE = `usage: npm run drills -- [--debian 12|13] [--only PATTERN] [NAME...]
 
 Without a name all drills run: ${drillFiles([]).map(nameOf).join(' ')}.
-Without --debian the hosts have this machine's own Debian. A file of drills that fails is repeated once,
-unless DRILL_ONCE=1 is set. With --only, just the drills run whose sentence matches the pattern.`;
+Without --debian the hosts have this machine's own Debian. A file of drills is repeated once if a lab
+without real guests only ran out of time, unless DRILL_ONCE=1 is set. Each other failure is final.
+With --only, just the drills run whose sentence matches the pattern.`;
 
 async function main(argv: readonly string[]): Promise<number> {
   const { values, positionals } = parseArgs({
@@ -67,15 +69,27 @@ async function main(argv: readonly string[]): Promise<number> {
   const alone = files.filter((file) => ALONE.includes(nameOf(file)));
   const paired = files.filter((file) => !alone.includes(file));
   const first = [...(await run('alone', 1, alone)), ...(await run('drills', LABS, paired))];
-  const repeated = process.env.DRILL_ONCE === '1' ? [] : failedFiles(first);
+  const repeated = process.env.DRILL_ONCE === '1' ? [] : repeatableFiles(first);
   if (repeated.length > 0) log.print(`\nrepeating: ${repeated.map(nameOf).join(' ')}`);
-  const results = afterRepeat(first, await run('again', 1, repeated));
+  const again = await run('again', 1, repeated);
+  const results = afterRepeat(first, again);
   log.print(
-    `\ndrills ${((performance.now() - startedMs) / 1000).toFixed(0)} s; the whole output is in ${LOG_FILE}`,
+    `\ndrills ${((performance.now() - startedMs) / 1000).toFixed(0)} s; the whole output is in ${LOG_FILE}, the times in ${TIMES_FILE}`,
   );
   for (const file of repeated.filter((file) => !failedFiles(results).includes(file)))
     log.print(`UNSTABLE: ${nameOf(file)} failed once and passed when repeated`);
+  writeTimes([...first, ...again]);
   return conclude(results, log);
+}
+
+/** Writes the seconds of each drill, the longest first. The first drill of a file includes the opening of its lab. */
+function writeTimes(results: readonly Result[]): void {
+  const lines = results
+    .toSorted((left, right) => (right.seconds ?? 0) - (left.seconds ?? 0))
+    .map(({ seconds = 0, outcome, file, text }) =>
+      [seconds.toFixed(0), outcome, nameOf(file), text].join('\t'),
+    );
+  writeFileSync(join(PROJECT, TIMES_FILE), `${lines.join('\n')}\n`);
 }
 
 /** Takes names without the file ending. Returns all drills if no name is given. */

@@ -8,10 +8,24 @@ export interface Result {
   readonly text: string;
   /** The file that was run, relative to the project. Empty for a whole stage. */
   readonly file: string;
+  readonly seconds?: number;
+  /** It failed with a `SlowLab`. */
+  readonly isSlowLab?: boolean;
+}
+
+/** The lab ran out of time, and its history shows no damage. Only this failure is ever repeated. */
+export class SlowLab extends Error {
+  override readonly name = 'SlowLab';
 }
 
 export function failedFiles(results: readonly Result[]): readonly string[] {
   return [...new Set(results.filter(({ outcome }) => outcome === 'failed').map(({ file }) => file))];
+}
+
+/** A broken invariant is final, because a race that loses a write once may pass the next time. */
+export function repeatableFiles(results: readonly Result[]): readonly string[] {
+  const final = failedFiles(results.filter(({ isSlowLab }) => isSlowLab !== true));
+  return failedFiles(results).filter((file) => !final.includes(file));
 }
 
 /** For a file that has run again, only the second try counts: also for tests that the first passed or skipped. */

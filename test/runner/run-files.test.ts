@@ -25,6 +25,13 @@ write(
 );
 const FAILS = write('fails.ts', `import { fails } from './helper.ts';\nfails();\n`);
 const ENDS = write('ends.ts', `throw new Error('before its tests');\n`);
+const IS_SLOW = write(
+  'is-slow.ts',
+  `import { test } from 'node:test';
+  import { SlowLab } from '${join(import.meta.dirname, 'results.ts')}';
+  test('is slow', () => { throw new SlowLab('waited in vain'); });`,
+);
+const ALSO_FAILS = write('also-fails.ts', `import './is-slow.ts';\nimport './fails.ts';\n`);
 const PASSES = write(
   'passes.ts',
   `import { test } from 'node:test';
@@ -33,12 +40,13 @@ const PASSES = write(
 const RUNNER = write(
   'runner.ts',
   `import { openLog } from '${join(import.meta.dirname, 'log.ts')}';
-  import { conclude, failedFiles } from '${join(import.meta.dirname, 'results.ts')}';
+  import { conclude, failedFiles, repeatableFiles } from '${join(import.meta.dirname, 'results.ts')}';
   import { runFiles } from '${join(import.meta.dirname, 'run-files.ts')}';
   const [options, ...files] = process.argv.slice(2);
   const log = openLog('${LOG}');
   const results = await runFiles(files, { name: 'drills', concurrency: 1, ...JSON.parse(options) }, log);
   conclude(results, log);
+  console.log('repeatable:', repeatableFiles(results).join());
   console.log(JSON.stringify(failedFiles(results)));`,
 );
 
@@ -51,6 +59,11 @@ async function runInChild(files: readonly string[], options: object = {}): Promi
 
 describe('the runner', () => {
   after(() => rmSync(FOLDER, { recursive: true }));
+
+  it('lets a file be repeated only if a slow lab was its only failure', async () => {
+    const lines = (await runInChild([FAILS, IS_SLOW, ALSO_FAILS, ENDS, PASSES])).split('\n');
+    assert.ok(lines.includes(`repeatable: ${IS_SLOW}`), lines.join('\n'));
+  });
 
   it('prints failures in full, and names the files that were run, not the helper that called test()', async () => {
     const printed = await runInChild([FAILS, ENDS, PASSES]);

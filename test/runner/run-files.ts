@@ -56,6 +56,10 @@ function entryOf(event: { readonly entryFile?: string; readonly file?: string | 
   return relative(PROJECT, resolve(PROJECT, event.entryFile ?? event.file ?? ''));
 }
 
+function describeRun(event: EventData.TestPass | EventData.TestFail): Pick<Result, 'file' | 'seconds'> {
+  return { file: entryOf(event), seconds: event.details.duration_ms / 1000 };
+}
+
 /** A failed test also makes its suite fail. But if a hook has failed, only the suite shows it. */
 function isOwnFailure({ details: { type, error } }: EventData.TestFail): boolean {
   return type !== 'suite' || !('failureType' in error) || error.failureType !== 'subtestsFailed';
@@ -68,15 +72,17 @@ function collectResults(stream: TestsStream, entries: readonly string[], stage: 
     const { name, skip, details } = event;
     if (details.type === 'suite') return;
     const add = (outcome: Result['outcome'], text: string): unknown =>
-      results.push({ outcome, text: `${stage}: ${text}`, file: entryOf(event) });
+      results.push({ outcome, text: `${stage}: ${text}`, ...describeRun(event) });
     // If no test of a file has run, Node reports the file itself as passed.
     if (entries.includes(name)) add('failed', `no test has run in ${name}`);
     else if (skip === undefined) add('passed', name);
     else add('skipped', typeof skip === 'string' ? `${name} (${skip})` : name);
   });
   stream.on('test:fail', (event) => {
-    if (isOwnFailure(event))
-      results.push({ outcome: 'failed', text: `${stage}: ${event.name}`, file: entryOf(event) });
+    if (!isOwnFailure(event)) return;
+    // The error comes from another process, so it has lost its class.
+    const isSlowLab = Object(event.details.error.cause).name === 'SlowLab';
+    results.push({ outcome: 'failed', text: `${stage}: ${event.name}`, ...describeRun(event), isSlowLab });
   });
   return results;
 }

@@ -3,6 +3,8 @@
 import { basename, join } from 'node:path';
 import { after, before, type TestContext, test } from 'node:test';
 import { type Attempt, DONE, failure } from '../../../src/env/attempt.ts';
+import { SlowLab } from '../../runner/results.ts';
+import { CommandFailed } from '../command.ts';
 import type { ConfigureOptions } from '../configure.ts';
 import { configureBySetup, configureCrmsh, configurePcs, startedOn } from '../configure.ts';
 import { findHolder } from '../holder/client.ts';
@@ -10,8 +12,9 @@ import { closeLab, type Lab, labAt, NotYet, openLab, type UpOptions } from '../l
 import { fullName } from '../network.ts';
 import { labPaths } from '../paths.ts';
 import { readTimeline } from '../timeline.ts';
+import { WaitTimeout } from '../wait.ts';
 import { agreesWithScenario } from './agreement.ts';
-import { checkInvariants, type Expected, type Mark, markNow } from './invariants.ts';
+import { checkInvariants, type Expected, hasDamage, type Mark, markNow } from './invariants.ts';
 import { outcomeSince } from './outcome.ts';
 
 export interface DrillOptions {
@@ -81,9 +84,10 @@ async function runDrill(
   { hasScenarios }: DrillOptions,
 ): Promise<void> {
   const beganSeconds = Date.now() / 1000;
+  let mark = markNow(lab);
   try {
     await waitUntilHealthy(lab);
-    const mark = markNow(lab);
+    mark = markNow(lab);
     const master = await lab.ganetiMaster();
     const check = (expected: Expected = {}) => checkInvariants(lab, mark, expected);
     const expected = await steps({ lab, t, mark, check });
@@ -93,10 +97,16 @@ async function runDrill(
   } catch (error) {
     const isSaved = error instanceof Error && error.message.includes('; evidence in ');
     if (!isSaved) t.diagnostic(`evidence in ${await lab.collect(title)}`);
-    throw error;
+    throw isOnlySlow(lab, mark, error) ? new SlowLab(String(error), { cause: error }) : error;
   } finally {
     printTimeline(lab, t, beganSeconds);
   }
+}
+
+/** Only the end of a drill would show whether a real guest has lost a write, so with those each failure is final. */
+function isOnlySlow(lab: Lab, mark: Mark, error: unknown): boolean {
+  const isTimeout = error instanceof WaitTimeout || (error instanceof CommandFailed && error.result.timedOut);
+  return isTimeout && !lab.hasRealGuests && !hasDamage(lab, mark);
 }
 
 /** Each drill file has its own lab folder, so that two files can run at the same time. */
