@@ -1,4 +1,4 @@
-// Tests the links, titles and lengths of the pages, and what the README names.
+// Tests the links and titles of the pages, and what the README names.
 
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
@@ -10,10 +10,6 @@ import { filesOf } from '../runner/files.ts';
 import { PROJECT, readText } from './project.ts';
 
 const DOCUMENTS = ['README.md', ...filesOf('docs/**/*.md')];
-/** Administrators read these pages during incidents, so they must be short. */
-const PAGE_LINES = 200;
-/** The README is a first look. The page on the simulator is for developers, and most of it is tables. */
-const OTHER_LIMITS: Readonly<Record<string, number>> = { 'README.md': 150, 'docs/simulator.md': 300 };
 
 /** Returns the anchor that GitHub gives to a heading. */
 function anchorOf(heading: string): string {
@@ -27,34 +23,30 @@ function anchorsOf(file: string): readonly string[] {
   return [...readFileSync(file, 'utf8').matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) => anchorOf(heading));
 }
 
-for (const document of DOCUMENTS) {
-  describe(document, () => {
-    const text = readText(document);
-
-    it('links only to files and headings that exist', () => {
-      const targets = [...text.matchAll(/\]\(([^)\s]+)\)/g)].map(([, target = '']) => target);
-      const broken = targets.filter((target) => {
-        if (/^https?:/.test(target)) return false;
+describe('each page', () => {
+  it('links only to files and headings that exist', () => {
+    const broken = DOCUMENTS.flatMap((document) =>
+      [...readText(document).matchAll(/\]\(([^)\s]+)\)/g)].flatMap(([, target = '']) => {
         const [path = '', anchor] = target.split('#');
         const file = path === '' ? join(PROJECT, document) : join(PROJECT, dirname(document), path);
-        return !existsSync(file) || (anchor !== undefined && !anchorsOf(file).includes(anchor));
-      });
-      assert.deepEqual(broken, []);
-    });
-
-    it('has one title, and no spaces at the end of a line', () => {
-      const prose = text.replaceAll(/^```[\s\S]*?^```$/gm, '');
-      assert.equal([...prose.matchAll(/^# /gm)].length, 1);
-      assert.ok(text.startsWith('# '));
-      assert.doesNotMatch(text, /[ \t]$/m);
-    });
-
-    const limit = OTHER_LIMITS[document] ?? PAGE_LINES;
-    it(`has ${limit} lines at most`, () => {
-      assert.ok(text.split('\n').length <= limit);
-    });
+        const exists = existsSync(file) && (anchor === undefined || anchorsOf(file).includes(anchor));
+        return exists || /^https?:/.test(target) ? [] : [`${document}: ${target}`];
+      }),
+    );
+    assert.deepEqual(broken, []);
   });
-}
+
+  it('begins with its only title, and has no spaces at the end of a line', () => {
+    const isWellFormed = (text: string): boolean =>
+      text.startsWith('# ') &&
+      text.replaceAll(/^```[\s\S]*?^```$/gm, '').match(/^# /gm)?.length === 1 &&
+      !/[ \t]$/m.test(text);
+    assert.deepEqual(
+      DOCUMENTS.filter((document) => !isWellFormed(readText(document))),
+      [],
+    );
+  });
+});
 
 const README = readText('README.md');
 

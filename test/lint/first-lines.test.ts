@@ -9,12 +9,11 @@ import { filesOf, PROJECT } from '../runner/files.ts';
 /** A shebang may come first. A directive for a tool says nothing about the file. */
 const FIRST_LINE = /^(?:#!.*\n)?\/\/ (?!biome-ignore|@ts-)\S/;
 
-for (const folder of ['src', 'agents', 'ocf-metadata', 'packaging', 'test']) {
-  it(`each file in ${folder} begins with a comment line on what it holds`, () => {
-    const files = filesOf(`${folder}/**/*.ts`);
-    assert.deepEqual(
-      files.filter((file) => !FIRST_LINE.test(readFileSync(join(PROJECT, file), 'utf8'))),
-      [],
-    );
-  });
-}
+it('each TypeScript file begins with a comment line on what it holds', () => {
+  const folders = ['src', 'agents', 'ocf-metadata', 'packaging', 'test'];
+  const files = filesOf(...folders.map((folder) => `${folder}/**/*.ts`));
+  assert.deepEqual(
+    files.filter((file) => !FIRST_LINE.test(readFileSync(join(PROJECT, file), 'utf8'))),
+    [],
+  );
+});

@@ -140,10 +140,10 @@ describe("the agents' examples together", () => {
   }
 });
 
-describe('a checked-in generated file', () => {
-  for (const { path, text } of generatedFiles()) {
-    it(`${path} is as \`npm run generate\` writes it`, () => {
-      assert.equal(current(path), text);
-    });
-  }
+it('each generated file is as `npm run generate` writes it', () => {
+  const outdated = generatedFiles().filter(({ path, text }) => current(path) !== text);
+  assert.deepEqual(
+    outdated.map(({ path }) => path),
+    [],
+  );
 });

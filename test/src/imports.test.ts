@@ -125,15 +125,14 @@ describe('decisions', () => {
     });
 });
 
-describe('the world outside', () => {
-  for (const file of [...SRC_FILES, ...SIMULATOR_FILES]) {
-    // The script in the frame of the page runs in a browser.
-    if (file.startsWith('src/env/') || file === 'src/monitoring/page-frame.ts') continue;
-    it(`is reached by ${file} through Env only`, () => {
-      assert.doesNotMatch(
-        codeOf(file),
-        /\bDate\.now\(|new Date\(\)|\bprocess\.(env|pid|ppid|argv|kill|std|exit|get)|(from |import\()'node:(fs|net|child_process|dgram|os|tls|http)/,
-      );
-    });
-  }
+it('each file reaches the world outside through Env only', () => {
+  const outside =
+    /\bDate\.now\(|new Date\(\)|\bprocess\.(env|pid|ppid|argv|kill|std|exit|get)|(from |import\()'node:(fs|net|child_process|dgram|os|tls|http)/;
+  // The script in the frame of the page runs in a browser.
+  const isExempt = (file: string): boolean =>
+    file.startsWith('src/env/') || file === 'src/monitoring/page-frame.ts';
+  assert.deepEqual(
+    [...SRC_FILES, ...SIMULATOR_FILES].filter((file) => !isExempt(file) && outside.test(codeOf(file))),
+    [],
+  );
 });

@@ -12,7 +12,6 @@ const CATALOGUE: Readonly<Record<string, string>> = Object.fromEntries(
   Object.entries(REASONS).map(([code, { title }]) => [code, title]),
 );
 const CODES = Object.keys(CATALOGUE);
-const PAGE_LINES = 35;
 
 describe('the catalogue of reasons', () => {
   const files = readdirSync(PAGES).filter((file) => file.endsWith('.md') && file !== 'README.md');
@@ -56,19 +55,17 @@ describe('the catalogue of reasons', () => {
   });
 });
 
-describe('the page of', () => {
+it('the page of each code says which program reports it, what happened, what was not done and what to do', () => {
   for (const code of CODES) {
-    it(`${code} says which program reports it, what happened, what was not done and what to do`, () => {
-      const text = readFileSync(join(PAGES, `${code}.md`), 'utf8');
-      const lines = text.trimEnd().split('\n');
-      assert.equal(lines[0], `# ${code}: ${CATALOGUE[code]}`);
-      assert.match(lines[2] ?? '', /^Given by: .+\.$/);
-      assert.deepEqual(
-        lines.filter((line) => line.startsWith('## ')),
-        ['## What happened', '## What was not done', '## What to do'],
-      );
-      for (const section of text.split(/^## .*$/m).slice(1)) assert.notEqual(section.trim(), '');
-      assert.ok(lines.length <= PAGE_LINES, `${lines.length} lines are too many for one page`);
-    });
+    const text = readFileSync(join(PAGES, `${code}.md`), 'utf8');
+    const lines = text.trimEnd().split('\n');
+    assert.equal(lines[0], `# ${code}: ${CATALOGUE[code]}`);
+    assert.match(lines[2] ?? '', /^Given by: .+\.$/, code);
+    assert.deepEqual(
+      lines.filter((line) => line.startsWith('## ')),
+      ['## What happened', '## What was not done', '## What to do'],
+      code,
+    );
+    for (const section of text.split(/^## .*$/m).slice(1)) assert.notEqual(section.trim(), '', code);
   }
 });

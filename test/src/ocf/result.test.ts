@@ -169,15 +169,15 @@ describe('with node names of 20 characters the exit reason keeps the complete re
     assert.ok(new Set(all.map(({ code }) => code)).size > Object.keys(REASONS).length / 2);
   });
 
-  for (const { code, text, file } of all) {
-    const remedy = remedyOf(text);
-    if (Buffer.byteLength(remedy) > REMEDY_BYTES) continue;
-    for (const also of [[], ['GNH204'], ['GNH204', 'GNH205', 'GNH311']]) {
-      test(`${code} of ${file}: ${remedy}${also.length === 0 ? '' : `, with ${also.length} more`}`, () => {
+  test('for each text, alone and with further codes', () => {
+    for (const { code, text, file } of all) {
+      const remedy = remedyOf(text);
+      if (Buffer.byteLength(remedy) > REMEDY_BYTES) continue;
+      for (const also of [[], ['GNH204'], ['GNH204', 'GNH205', 'GNH311']]) {
         const reason = exitReasonLine({ code, text: addFurtherCodes(text, also) }).slice(PREFIX.length);
-        assert.ok(reason.endsWith(remedy), reason);
-        assert.ok(Buffer.byteLength(reason) <= MAX_EXIT_REASON_BYTES, reason);
-      });
+        assert.ok(reason.endsWith(remedy), `${file}: ${reason}`);
+        assert.ok(Buffer.byteLength(reason) <= MAX_EXIT_REASON_BYTES, `${file}: ${reason}`);
+      }
     }
-  }
+  });
 });
