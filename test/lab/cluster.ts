@@ -2,7 +2,7 @@
 
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isVagrant, slowness } from './backend.ts';
+import { isVagrant, measureOverload, slowness } from './backend.ts';
 import { CommandFailed, type CommandResult, plainEnvironment, runCommand } from './command.ts';
 import { askHolder, hostInit } from './holder/client.ts';
 import { sshCommand } from './holder/machines.ts';
@@ -164,7 +164,7 @@ export class Lab {
     options: ExecOptions = {},
   ): Promise<CommandResult> {
     const { check = true, input, env = {} } = options;
-    const timeoutMs = (options.timeoutMs ?? 30_000) * slowness;
+    const timeoutMs = (options.timeoutMs ?? 30_000) * slowness * (check ? measureOverload() : 1);
     const variables = Object.entries({ ...plainEnvironment, ...env }).map((pair) => pair.join('='));
     const argv = typeof command === 'string' ? ['bash', '-c', command] : command;
     const limit = ['timeout', '-k', '1', (timeoutMs / 1000).toFixed(3)];

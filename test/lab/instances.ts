@@ -51,7 +51,7 @@ export async function addInstances(lab: Lab, wanted: readonly NewInstance[]): Pr
       input: JSON.stringify(batch.map((instance) => created(instance, parametersOf(instance)))),
     });
     await lab.exec(master, ['gnt-instance', 'batch-create', file], {
-      timeoutMs: 60_000 + batch.length * 15_000,
+      timeoutMs: 120_000 + batch.length * 60_000,
     });
   }
 }

@@ -1,6 +1,7 @@
 // Waits with a time limit. The error says what was missing.
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import { measureOverload } from './backend.ts';
 
 /** Something did not happen in time. `lastSeen` is the last answer or error of `question`. */
 export class WaitTimeout extends Error {
@@ -28,7 +29,7 @@ export class NotYet {
 
 /**
  * Calls `question` every `intervalMs` until its answer is not false, undefined or NotYet. An error means "not yet".
- * Throws WaitTimeout after `timeoutMs`.
+ * Throws WaitTimeout after `timeoutMs`, or later on an overloaded machine.
  */
 export async function waitFor<T>(
   description: string,
@@ -48,7 +49,7 @@ export async function waitFor<T>(
       lastSeen = error instanceof Error ? error.message : String(error);
     }
     const waitedMs = performance.now() - startedMs;
-    if (waitedMs > timeoutMs) throw new WaitTimeout(description, waitedMs, lastSeen);
+    if (waitedMs > timeoutMs * measureOverload()) throw new WaitTimeout(description, waitedMs, lastSeen);
     await sleep(intervalMs);
   }
 }

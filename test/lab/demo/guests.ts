@@ -19,21 +19,20 @@ import { findLackForBlockStorage } from '../needs.ts';
 import { hostNames } from '../network.ts';
 import { projectDir } from '../paths.ts';
 import { snapshotLayers } from '../snapshot.ts';
+import { waitForAhead, waitForGuards } from '../storage/records.ts';
+import { waitForDrbd } from '../storage/storage.ts';
 import { waitForOffline } from '../timeline.ts';
 import type { Failures, FailureTimes, Output } from './figures.ts';
 import { showCluster, waitForSameConfiguration, waitForStart } from './steps.ts';
 
-/** h2 never fails. Its guest shows that the others' failures do not disturb it. */
+/** shop fails over to the empty h2, where it shows that the second failure does not disturb it. */
 const GUESTS: readonly NewGuest[] = [
   { name: 'mail', host: 'h1' },
-  { name: 'wiki', host: 'h2' },
   { name: 'shop', host: 'h3' },
 ];
 
-const GUESTS_ON_DRBD: readonly NewGuest[] = [
-  { name: 'blog', host: 'h1', secondary: 'h2' },
-  { name: 'db', host: 'h3', secondary: 'h2' },
-];
+/** It fails over twice. So each failure hits one guest on shared storage and one on DRBD. */
+const GUESTS_ON_DRBD: readonly NewGuest[] = [{ name: 'db', host: 'h3', secondary: 'h1' }];
 
 export interface GuestDemoResult extends Failures {
   readonly verdict: Verdict;
@@ -69,7 +68,7 @@ export async function runGuestDemo(output: Output): Promise<GuestDemoResult> {
   await removeOldDisks(labAt(dir));
   output.step('h1, h2 and h3 boot. h1 is the Ganeti master');
   const lack = findLackForBlockStorage();
-  if (lack !== undefined) output.step(`the guests on DRBD are skipped: ${lack}`);
+  if (lack !== undefined) output.step(`the guest on DRBD is skipped: ${lack}`);
   const lab = await openLab({
     hosts: 3,
     realGuests: true,
@@ -82,7 +81,7 @@ export async function runGuestDemo(output: Output): Promise<GuestDemoResult> {
     return await cutPowerTwice(lab, output);
   } finally {
     await closeLab(lab);
-    output.step('the cluster is removed');
+    output.quote('The cluster is removed.');
   }
 }
 
@@ -174,4 +173,7 @@ async function bootAndReadmit(lab: Lab, host: string): Promise<void> {
   };
   await lab.waitFor(`${host} set online`, readmit, 120_000, 1_000);
   await waitForSameConfiguration(lab);
+  if (!lab.hasBlockStorage) return;
+  await waitForDrbd(lab, host, /ds:UpToDate\/UpToDate/, 120_000);
+  await Promise.all([waitForAhead(lab, []), waitForGuards(lab)]);
 }

@@ -1,38 +1,63 @@
 // npm run demo: a node loses its power, then the master. With root this happens on real hosts, otherwise with stubs.
 
+import { inspect } from 'node:util';
 import { makePackage } from '../../../packaging/deb/package.ts';
 import { openLog, redirectConsole } from '../../runner/log.ts';
 import { isVagrant } from '../backend.ts';
 import { formatVerdict, isNothingLost } from '../guests/guests.ts';
 import { findLackForLab } from '../needs.ts';
+import { describeFailure } from './failure.ts';
 import { formatTimes, type Output } from './figures.ts';
 import { prepareGuestDemo, runGuestDemo } from './guests.ts';
 import { runMachineDemo } from './machines.ts';
 
-const log = openLog('build/demo.log');
+const LOG_FILE = 'build/demo.log';
+
+const log = openLog(LOG_FILE);
 // The build tools and the lab report their steps on the console.
 redirectConsole(log);
 
+const MAX_SILENCE_MS = 20_000;
+
+let lastStep = 'the start';
+const heartbeat = setInterval(() => printWithTime('still working'), MAX_SILENCE_MS).unref();
+
+function printWithTime(line: string): void {
+  heartbeat.refresh();
+  log.print(`${(performance.now() / 1000).toFixed(1).padStart(7)} s  ${line}`);
+}
+
 const output: Output = {
-  step: (line) => log.print(`${(performance.now() / 1000).toFixed(1).padStart(7)} s  ${line}`),
+  step: (line) => {
+    lastStep = line;
+    printWithTime(line);
+  },
   quote: (text) => log.print(text.trimEnd().replaceAll(/^/gm, ' '.repeat(13))),
 };
 
-const lack = findLackForLab();
-
-if (isVagrant) {
+/** Returns the exit code. */
+async function runDemo(): Promise<number> {
+  const lack = findLackForLab();
+  if (!isVagrant && lack === undefined) {
+    await prepareGuestDemo(output);
+    const { verdict, ...failures } = await runGuestDemo(output);
+    log.print(`\n${formatTimes(failures)}\n\n${formatVerdict(verdict)}`);
+    return isNothingLost(verdict) ? 0 : 1;
+  }
   output.step('building the package');
   await makePackage();
-  log.print(`\n${formatTimes(await runMachineDemo(output))}`);
-} else if (lack === undefined) {
-  await prepareGuestDemo(output);
-  const { verdict, ...failures } = await runGuestDemo(output);
-  log.print(`\n${formatTimes(failures)}\n\n${formatVerdict(verdict)}`);
-  if (!isNothingLost(verdict)) process.exitCode = 1;
-} else {
-  output.step('building the package');
-  await makePackage();
+  if (isVagrant) {
+    log.print(`\n${formatTimes(await runMachineDemo(output))}`);
+    return 0;
+  }
   output.step(`the real cluster is skipped: ${lack}. The compiled agents run against recorded stubs.`);
   const { runStubDemo } = await import('./stubs.ts');
   await runStubDemo(output.step);
+  return 0;
 }
+
+process.exitCode = await runDemo().catch((error: unknown) => {
+  log.write(`${inspect(error)}\n`);
+  log.print(`\n${describeFailure(error, lastStep, LOG_FILE)}`);
+  return 1;
+});
