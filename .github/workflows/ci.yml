@@ -1,4 +1,4 @@
-# Runs .ci/run on a fresh Debian, and keeps the package.
+# For each push: a quick job without a lab, and all of .ci/run on a fresh Debian, which also keeps the package.
 name: CI
 
 on:
@@ -15,40 +15,23 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  actionlint:
+  quick:
     runs-on: ubuntu-24.04
+    timeout-minutes: 20
     steps:
       - uses: actions/checkout@v4.2.2
         with:
           persist-credentials: false
       - uses: docker://rhysd/actionlint:1.7.12
-
-  ci:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    container:
-      image: debian:12
-      # The hosts of the lab are namespaces with mounts of their own.
-      options: --privileged --init
-    steps:
-      - name: Install git and npm
-        run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git npm
-      - uses: actions/checkout@v4.2.2
-        with:
-          persist-credentials: false
-      - name: Lint, types, tests, demo and drills
+      - name: Lint, types and unit tests
         run: |
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          .ci/run
-      - name: Keep the package
-        uses: actions/upload-artifact@v4.6.2
-        with:
-          name: ganeti-ha-deb
-          path: build/*.deb
-          if-no-files-found: error
-      - name: Keep the logs of a failure
-        if: failure()
-        uses: actions/upload-artifact@v4.6.2
-        with:
-          name: logs
-          path: build/**/*.log
+          sh packaging/with-setup.sh biome ci --error-on-warnings .
+          sh packaging/with-setup.sh tsc --noEmit
+          npm test -- unit
+
+  lab:
+    needs: quick
+    uses: ./.github/workflows/lab.yml
+    with:
+      name: ci
+      command: .ci/run

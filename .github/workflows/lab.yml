@@ -1,0 +1,68 @@
+# Runs one command on a fresh Debian that can hold a lab. It keeps the package, and the evidence of a failure.
+name: Lab
+
+on:
+  workflow_call:
+    inputs:
+      name:
+        description: A name for the artifacts, unique within a run
+        type: string
+        required: true
+      command:
+        type: string
+        required: true
+
+permissions:
+  contents: read
+
+jobs:
+  run:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    container:
+      image: debian:12
+      # The hosts of the lab are namespaces with mounts of their own.
+      options: --privileged --init
+    steps:
+      - name: Install git and npm
+        run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git npm zstd
+      - uses: actions/checkout@v4.2.2
+        with:
+          persist-credentials: false
+          # The tests of upgrades build an older commit.
+          fetch-depth: 0
+      # The cache action drops the extended attributes in which overlays mark their directories, so it gets an archive.
+      - id: cache
+        uses: actions/cache@v4.2.3
+        with:
+          path: lab-cache.tar
+          key: lab-${{ inputs.name }}-${{ hashFiles('test/lab/layer/**', 'test/lab/**/image/**') }}
+      - name: Unpack the layers of the lab
+        if: steps.cache.outputs.cache-hit == 'true'
+        run: tar --extract --xattrs --xattrs-include='*' --numeric-owner --file lab-cache.tar && rm lab-cache.tar
+      - name: Run
+        run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          bash -c "$COMMAND"
+        env:
+          COMMAND: ${{ inputs.command }}
+      - name: Pack the layers of the lab
+        if: steps.cache.outputs.cache-hit != 'true'
+        run: mkdir -p .cache/lab && tar --create --xattrs --xattrs-include='*' --numeric-owner --file lab-cache.tar .cache/lab
+      - name: Keep the package
+        if: inputs.name == 'ci'
+        uses: actions/upload-artifact@v4.6.2
+        with:
+          name: ganeti-ha-deb
+          path: build/*.deb
+          if-no-files-found: error
+      - name: Keep the logs and the evidence of a failure
+        if: failure()
+        uses: actions/upload-artifact@v4.6.2
+        with:
+          name: evidence-${{ inputs.name }}
+          include-hidden-files: true
+          path: |
+            build/*.log
+            build/*.tsv
+            .lab/*/evidence

@@ -1,0 +1,40 @@
+# Each night: all drills on both Debian releases, the slow tests, and the campaign and chaos with new seeds.
+name: Nightly
+
+on:
+  schedule:
+    - cron: '17 1 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  drills:
+    strategy:
+      fail-fast: false
+      matrix:
+        debian: [12, 13]
+        part: [1, 2, 3, 4]
+    uses: ./.github/workflows/lab.yml
+    with:
+      name: drills-${{ matrix.debian }}-${{ matrix.part }}
+      command: >-
+        npm run drills -- --debian ${{ matrix.debian }}
+        $(basename --suffix=.drill.ts test/lab/drills/*.drill.ts | sed -n '${{ matrix.part }}~4p')
+
+  others:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - name: slow
+            command: npm test -- slow
+          - name: campaign
+            command: npm run campaign -- 20000 "$GITHUB_RUN_NUMBER"
+          - name: chaos
+            command: npm run chaos -- 30 "$GITHUB_RUN_NUMBER" --debian 13
+    uses: ./.github/workflows/lab.yml
+    with:
+      name: ${{ matrix.name }}
+      command: ${{ matrix.command }}
