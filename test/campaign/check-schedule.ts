@@ -1,11 +1,10 @@
 // Runs one random schedule and checks the invariants.
 
-import { settingsFromTags } from '../../src/cluster/rules/settings.ts';
 import { formatLog, runScenario } from '../simulator/scenario/scenario.ts';
 import { internalErrorIn } from '../simulator/world/world.ts';
 import { parseSchedule, type Schedule } from './schedule.ts';
 import type { Violation } from './violation.ts';
-import { type Watch, watch } from './watch.ts';
+import { rulesOf, type Watch, watch } from './watch.ts';
 import { tryProtection } from './watch-told.ts';
 
 /** Continues after the last event, for longer than the agents may take to react (`BOUND_MS`). */
@@ -21,20 +20,9 @@ export async function checkSchedule({ cluster, commands, isFaultless = false }: 
   const scenario = {
     ...parseSchedule({ cluster, commands: commands + QUIET_END }),
   };
-  const { maxOffline, evidence } = settingsFromTags(scenario.cluster.tags, scenario.cluster.hosts.length);
   let watching: Watch | undefined;
   const { text, simCluster: ended } = await runScenario(scenario, (simCluster) => {
-    watching = watch(
-      simCluster,
-      {
-        limit: maxOffline,
-        evidence: evidence ?? 'fenced',
-        masterForm: scenario.cluster.master_form,
-        monitorMs: scenario.cluster.monitor_seconds * 1_000,
-        isFaultless,
-      },
-      scenario.commands.at(-1)?.atMs,
-    );
+    watching = watch(simCluster, rulesOf(scenario.cluster, isFaultless), scenario.commands.at(-1)?.atMs);
   });
   const crash = internalErrorIn(text);
   const crashed = crash === undefined ? [] : [{ invariant: 0, atMs: 0, text: crash }];
@@ -53,13 +41,13 @@ export function asScenario({ cluster, commands }: Schedule, { violations, text }
   const broken = violations.map(
     ({ invariant, atMs, text: what }) => `invariant ${invariant} at ${atMs} ms: ${what}`,
   );
-  return [
-    ...broken,
-    '--- cluster.json',
+  const sections = [
+    '--- cluster',
     cluster.trim(),
     '--- commands',
     commands.trim(),
+    '--- expected',
     '--- log',
-    text,
-  ].join('\n');
+  ];
+  return ['Given a random schedule that breaks an invariant.', ...broken, ...sections, text].join('\n');
 }

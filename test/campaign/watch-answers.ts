@@ -97,7 +97,7 @@ function compareWithMessages({ failure, nodes }: Status, { world }: SimCluster):
   const untold = nodes.filter(
     ({ node, ganeti }) =>
       ganeti === 'offline' &&
-      lines.some((text) => text.includes('offline-submitted') && text.includes(`node=${node}`)) &&
+      lines.some((text) => text.includes(`offline-submitted ${node} `)) &&
       !subjects.some((subject) => subject.includes(node)),
   );
   const result = failure?.result.replace(/\.$/, '');

@@ -1,6 +1,7 @@
 // Checks the invariants while a scenario runs, by the state of the simulated world and not by what the agents report.
 
-import type { SimCluster } from '../simulator/scenario/cluster.ts';
+import { settingsFromTags } from '../../src/cluster/rules/settings.ts';
+import type { ScenarioCluster, SimCluster } from '../simulator/scenario/cluster.ts';
 import { type EventLine, watchEventLogs } from './event-lines.ts';
 import { fencingTruth } from './fencing-truth.ts';
 import { observeLuxid } from './observe-luxid.ts';
@@ -22,6 +23,20 @@ export interface Watch {
   readonly violations: readonly Violation[];
   /** Returns all violations, including those that are known only at the end of the scenario. */
   conclude(): readonly Violation[];
+}
+
+/** `isFaultless`: nothing fails in the scenario, so ganeti-ha must not disturb anything. */
+export function rulesOf(cluster: ScenarioCluster, isFaultless = false): Rules {
+  const { max_offline: maxOffline, evidence } = cluster.node_parameters;
+  // A parameter outranks its tag.
+  const tags = maxOffline === undefined ? cluster.tags : [`ocf:node-offline:max:${maxOffline}`];
+  return {
+    limit: settingsFromTags(tags, cluster.hosts.length).maxOffline,
+    evidence: (evidence ?? settingsFromTags(cluster.tags, 1).evidence) === 'lost' ? 'lost' : 'fenced',
+    masterForm: cluster.master_form,
+    monitorMs: cluster.monitor_seconds * 1_000,
+    isFaultless,
+  };
 }
 
 /** How long before the end of a scenario its answers are compared. */

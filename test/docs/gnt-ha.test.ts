@@ -1,9 +1,7 @@
 // The pages about gnt-ha must agree with its code. Each example of output must be in the log of a scenario.
 
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { describe, it } from 'node:test';
+import { before, describe, it } from 'node:test';
 import { CHECK_QUESTIONS } from '../../src/check/rules/all.ts';
 import { CHECK_EXIT_CODES } from '../../src/cli/check.ts';
 import {
@@ -22,7 +20,9 @@ import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import { EXIT_CODES } from '../../src/cli/status.ts';
 import { HEALTH_STATES } from '../../src/repair/texts.ts';
 import { filesOf } from '../runner/files.ts';
-import { findScenario } from '../scenarios/folders.ts';
+import { findScenario } from '../scenarios/files.ts';
+import { runScenario } from '../simulator/scenario/scenario.ts';
+import { readScenarioFile } from '../simulator/scenario/scenario-file.ts';
 import { membersOf } from '../src/union.ts';
 import { readText } from './project.ts';
 
@@ -170,8 +170,8 @@ function withoutTimes(text: string): string {
 }
 
 /** Returns what each `gnt-ha` command of the scenario printed. */
-function runs(): readonly Run[] {
-  const log = readFileSync(join(SCENARIO, 'log'), 'utf8');
+async function runs(): Promise<readonly Run[]> {
+  const { text: log } = await runScenario(readScenarioFile(SCENARIO).scenario);
   return log.split(/^ +[\d.]+ {2}- +> /m).flatMap((part) => {
     const [command = '', ...lines] = part.split('\n');
     const printed = lines.flatMap((line) => / gnt-ha: (.*)$/.exec(line)?.[1] ?? []);
@@ -194,7 +194,10 @@ function shown(text: string): readonly Run[] {
 }
 
 describe('the documentation shows real output of gnt-ha', () => {
-  const printed = runs();
+  let printed: readonly Run[] = [];
+  before(async () => {
+    printed = await runs();
+  });
   for (const file of ['README.md', ...filesOf('docs/*.md')]) {
     for (const { command, output } of shown(readText(file))) {
       it(`for ${command} in ${file}`, () => {
@@ -212,12 +215,4 @@ describe('the documentation shows real output of gnt-ha', () => {
   it('in at least one example in README.md and in docs/gnt-ha.md', () => {
     for (const file of ['README.md', 'docs/gnt-ha.md']) assert.ok(shown(readText(file)).length > 0, file);
   });
-});
-
-it('no command prints brackets inside brackets in any scenario', () => {
-  const lines = filesOf('test/scenarios/*/*/log').flatMap((file) => readText(file).split('\n'));
-  assert.deepEqual(
-    lines.filter((line) => / gnt-ha: .*\([^()]*\(/.test(line)),
-    [],
-  );
 });

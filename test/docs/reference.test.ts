@@ -1,8 +1,6 @@
 // Tests that the reference, and the pages on operation and on the simulator, agree with the code.
 
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
 import { determineNodeState, type NodeFacts } from '../../src/cluster/rules/node-state.ts';
@@ -12,8 +10,10 @@ import { BLOCK_TABLE } from '../../src/nodes/firewall.ts';
 import { offlineSlots } from '../../src/nodes/rules/limits.ts';
 import { ExitCode } from '../../src/ocf/result.ts';
 import { CONDITIONS } from '../../src/ocf/simulation.ts';
-import { findScenario } from '../scenarios/folders.ts';
+import { findScenario } from '../scenarios/files.ts';
 import { CLUSTER_JSON, parseCluster } from '../simulator/scenario/cluster.ts';
+import { runScenario } from '../simulator/scenario/scenario.ts';
+import { readScenarioFile } from '../simulator/scenario/scenario-file.ts';
 import { VERBS } from '../simulator/scenario/verbs.ts';
 import { goneNode, HEALTHY_CLUSTER } from '../src/cluster/rules/gone.ts';
 import { readText } from './project.ts';
@@ -165,7 +165,7 @@ describe('the cluster in docs/simulator.md', () => {
     fallback,
   }));
 
-  it('has every field of cluster.json', () => {
+  it('has every field of the section cluster', () => {
     assert.deepEqual(
       rows.map(({ field }) => field),
       Object.keys(CLUSTER_JSON.entries),
@@ -186,10 +186,8 @@ describe('the cluster in docs/simulator.md', () => {
   });
 });
 
-describe('docs/simulator.md', () => {
-  for (const file of ['cluster.json', 'commands', 'story.md', 'log']) {
-    it(`shows the file ${file} of a real scenario`, () => {
-      assert.ok(PAGE.includes(indented(readFileSync(join(SHOWN, file), 'utf8'))));
-    });
-  }
+it('docs/simulator.md shows a real scenario, and what the simulator prints for it', async () => {
+  const { source, scenario } = readScenarioFile(SHOWN);
+  assert.ok(PAGE.includes(indented(source)));
+  assert.ok(PAGE.includes(indented((await runScenario(scenario)).text)));
 });

@@ -127,9 +127,7 @@ describe('the table of all tags', () => {
 });
 
 it('no output and no page asks for the removal of a tag with the ID of an incident or a repair', () => {
-  const files = ['test/scenarios/*/*/log', 'test/src/**/*.golden', 'docs/**/*.md'].flatMap((files) =>
-    filesOf(files),
-  );
+  const files = ['test/src/**/*.golden', 'docs/**/*.md'].flatMap((files) => filesOf(files));
   const needsId = /remove-tags .*(maintd:|\b(result|pending):|ocf:repair:start:|[0-9a-f]{8}-[0-9a-f]{4}-)/;
   assert.deepEqual(
     files.filter((file) => needsId.test(readText(file))),

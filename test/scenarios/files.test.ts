@@ -6,7 +6,7 @@ import { basename, join } from 'node:path';
 import { describe, it } from 'node:test';
 import { SUITE_BUDGET } from '../bench/scenarios.ts';
 import { filesOf, PROJECT } from '../runner/files.ts';
-import { findScenario, listScenarios } from './folders.ts';
+import { findScenario, listScenarios } from './files.ts';
 
 /** So many comments name a scenario. Lower it only if a safety mechanism is removed on purpose. */
 const SAFETY_MECHANISMS = 39;
@@ -38,8 +38,8 @@ describe('the scenarios', () => {
   });
 
   it(`are at least ${SUITE_BUDGET.scenarios}, not counting twice what runs the same`, () => {
-    const runs = scenarios.map(({ path }) =>
-      ['cluster.json', 'commands'].map((file) => readFileSync(join(path, file), 'utf8')).join(''),
+    const runs = scenarios.map(
+      ({ path }) => /^--- cluster$.*^--- expected$/ms.exec(readFileSync(path, 'utf8'))?.[0],
     );
     const distinct = new Set(runs).size;
     assert.ok(distinct >= SUITE_BUDGET.scenarios, `${distinct} of ${scenarios.length} are distinct`);

@@ -1,80 +1,75 @@
-// Tests that a log with an internal error is never accepted, and never written.
+// Tests what fails a scenario, and what its reviewed log keeps.
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
-import { parseCluster, parseCommands } from '../simulator/scenario/cluster.ts';
-import { runScenario, type Scenario } from '../simulator/scenario/scenario.ts';
-import { type ScenarioRun, settleLog } from './golden-log.ts';
+import { describe, it } from 'node:test';
+import type { Scenario } from '../simulator/scenario/scenario.ts';
+import { readScenarioFile } from '../simulator/scenario/scenario-file.ts';
+import { findScenario } from './files.ts';
+import { listHeldWordings, reduceLog } from './golden-log.ts';
+import { assertOutcome, runWatched } from './run.ts';
 
-const FOLDER = mkdtempSync(join(tmpdir(), 'gha-log-'));
-const LOG = join(FOLDER, 'log');
-after(() => rmSync(FOLDER, { recursive: true }));
+const read = (name: string) => readScenarioFile(findScenario(name));
 
-const QUIET: ScenarioRun = { text: '    1.0  h1    info: all is well\n', lines: [] };
+const TWO_WRITERS = read('a-second-copy-on-a-node-that-returns-is-the-first-problem');
 
-async function runWith(gntHa: NonNullable<Scenario['gntHa']>): Promise<ScenarioRun> {
-  const cluster = parseCluster('{"hosts":2}', 'cluster.json');
-  const commands = parseCommands('1s gnt-ha h1 status\n5s end\n', 'commands');
-  const { text, simCluster } = await runScenario({ cluster, commands, gntHa });
-  return { text, lines: simCluster.world.lines };
-}
-
-/** Runs a scenario in which `gnt-ha` fails and prints this line. */
-function runPrinting(line: string): Promise<ScenarioRun> {
-  return runWith(async () => ({ code: 1, output: `${line}\n` }));
-}
-
-const SCENARIOS: Readonly<Record<string, () => Promise<ScenarioRun>>> = {
-  'a process that ended by an error nobody caught': () =>
-    runWith(async () => {
-      throw new RangeError('nobody caught it');
-    }),
-  GNH011: () => runPrinting('ocf-exit-reason:GNH011 internal error in monitor: RangeError'),
-  'a simulated GNH011': () => runPrinting('SIMULATED GNH011 internal error in monitor'),
-  'GNH011 before the scenario began': async () => ({
-    ...QUIET,
-    lines: [{ ms: 1_000, host: 'h1', text: 'error: GNH011 internal error in start: TypeError' }],
-  }),
-};
-
-describe('the log of a scenario', () => {
-  for (const [title, scenario] of Object.entries(SCENARIOS)) {
-    it(`is not written anew with ${title}: the old one stays`, async () => {
-      writeFileSync(LOG, 'as it was reviewed\n');
-      const run = await scenario();
-      assert.throws(() => settleLog(FOLDER, 'as it was reviewed\n', run, 'write'), /an internal error/);
-      assert.equal(readFileSync(LOG, 'utf8'), 'as it was reviewed\n');
-    });
-
-    it(`with ${title} fails although the kept one is the same`, async () => {
-      const run = await scenario();
-      assert.throws(() => settleLog(FOLDER, run.text, run, 'compare'), /an internal error/);
-    });
-  }
-
-  for (const line of ['error: GNH011 internal error in stop: TypeError', 'CRASH TypeError: of null']) {
-    it(`that is kept fails where it holds ${line.split(' ').find((word) => /[A-Z]{5}|\d/.test(word))}, and says so`, () => {
-      const kept = `    1.0  h1    ${line}\n`;
-      assert.throws(
-        () => settleLog(FOLDER, kept, QUIET, 'compare'),
-        /the log that is kept holds an internal error:\n1\.0 {2}h1/,
-      );
-    });
-  }
-
-  it('is written anew where all went well, and the same passes', () => {
-    settleLog(FOLDER, 'an older one\n', QUIET, 'write');
-    assert.equal(readFileSync(LOG, 'utf8'), QUIET.text);
-    settleLog(FOLDER, readFileSync(LOG, 'utf8'), QUIET, 'compare');
+describe('a scenario fails', () => {
+  it('for damage and for a broken invariant, unless it declares both', async () => {
+    const { scenario, expected } = TWO_WRITERS;
+    const run = await runWatched(scenario);
+    assertOutcome(run, expected);
+    for (const fact of ['two writers', 'broken invariants']) {
+      const undeclared = expected.filter((line) => !line.startsWith(fact));
+      assert.throws(() => assertOutcome(run, undeclared), new RegExp(`found: +${fact}: `));
+    }
+    assert.throws(() => assertOutcome(run, [...expected, 'fenced: h2']), /expected: fenced: h2/);
   });
 
-  it('that differs fails', () => {
-    assert.throws(
-      () => settleLog(FOLDER, 'another\n', QUIET, 'compare'),
-      /differs from the one that was reviewed/,
+  const crashes: Readonly<Record<string, NonNullable<Scenario['gntHa']>>> = {
+    'an error that nobody has caught': () => Promise.reject(new RangeError('nobody caught it')),
+    GNH011: async () => ({ code: 1, output: 'GNH011 internal error in monitor: RangeError\n' }),
+  };
+  for (const [title, gntHa] of Object.entries(crashes))
+    it(`for ${title}, whatever it declares`, async () => {
+      const run = await runWatched({ ...TWO_WRITERS.scenario, gntHa });
+      assert.throws(() => assertOutcome(run, run.outcome), /an internal error/);
+    });
+});
+
+describe('the reviewed log', () => {
+  const FILE = { ...TWO_WRITERS, log: '', hasTimes: false };
+  const formatRun = (second: number, job: number, remedy: string): string =>
+    `  ${second}.5  h1    job ${job} submitted: INSTANCE_STARTUP(shop.lab.test)
+  ${second}.7  h1    warning: GNH433 shop.lab.test is down since 00:01:${second} UTC. ${remedy}
+  ${second}.9  h1    job ${job} success\n`;
+  const RUN = formatRun(12, 3, 'Start h3.lab.test');
+  const EVENTS = 'h1 job N submitted: INSTANCE_STARTUP(shop)\nh1 warning: GNH433';
+
+  it('has no times, job numbers or sentences that another log holds', () => {
+    for (const text of [RUN, formatRun(40, 17, 'Boot h3.lab.test')])
+      assert.equal(
+        reduceLog(FILE, text, () => true),
+        `${EVENTS}\n`,
+      );
+  });
+
+  it('has the seconds if they are the point', () => {
+    assert.match(
+      reduceLog({ ...FILE, hasTimes: true }, RUN, () => true),
+      /^ +12 h1 job N/,
+    );
+  });
+
+  it('holds each wording that no other log has, for whatever node', () => {
+    const others = listHeldWordings({ ...FILE, log: 'h2 warning: | Start h2\n' });
+    const log = reduceLog(FILE, RUN, (wording) => others.has(wording));
+    assert.equal(log, `${EVENTS} | GNH433 shop is down since TIME\n`);
+  });
+
+  it('keeps a wording that its author has put there', () => {
+    const log = `${EVENTS} | Start h3\n`;
+    assert.equal(
+      reduceLog({ ...FILE, log }, RUN, () => true),
+      log,
     );
   });
 });

@@ -1,38 +1,121 @@
-// Compares the log of a scenario with the reviewed log, or replaces the reviewed log.
+// Reduces the log of a scenario to what a reviewer should compare: events, reason codes and the end state.
 
-import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { formatLog } from '../simulator/scenario/scenario.ts';
-import type { LogLine } from '../simulator/world/world.ts';
-import { internalErrorIn } from '../simulator/world/world.ts';
+import type { ScenarioFile } from '../simulator/scenario/scenario-file.ts';
 
-/** The result of one run of a scenario. */
-export interface ScenarioRun {
-  /** The text that is stored as the log of the scenario. */
-  readonly text: string;
-  /** All log lines, including those from before the scenario begins. */
-  readonly lines: readonly LogLine[];
+/** Lines that follow from others, or from the section `expected`. */
+const NOISE = /^(?:job \d+ success|event: \S+ job-ended .*outcome=success|offline: .*; drained: |$)/;
+
+/** Each has the part of a line that stays, and then the sentence that ganeti-ha has written for people. */
+const SENTENCES = [
+  /^(event: .*?)(?: -- (.*))?$/,
+  /^(gnt-ha: exit \d+)$/,
+  /^(message \w+|ganeti-shutdown|job N (?:error|canceled)): (.*)$/,
+  /^(gnt-ha:|info:|warning:|error:|\|) ?(.*)$/,
+];
+
+/** A line that begins with one of these says nothing without a sentence or a code. */
+const PREFIX_ONLY = /^(?:gnt-ha:|info:|warning:|error:|\|)$/;
+
+/** The messages of ganeti-ha are put together from clauses, and these stand between them. */
+const BETWEEN_CLAUSES = /[.;:,](?: +|$)|[()|]| {2,}| -- /;
+
+const CODES = /GNH\d{3}/g;
+
+interface Line {
+  /** The host, and in a log with times the second. */
+  readonly place: string;
+  readonly head: string;
+  readonly sentence: string;
+}
+
+function parseLine(line: string, hasTimes: boolean): Line | undefined {
+  const [, seconds, host, rest = line] = /^ *([\d.]+) {2}(\S+) +(.*)$/.exec(line) ?? [];
+  if (NOISE.test(rest)) return undefined;
+  const second = hasTimes ? `${String(Math.floor(Number(seconds))).padStart(4)} ` : '';
+  const place = host === undefined ? '' : `${second}${host.padEnd(2)} `;
+  if (rest.startsWith('> ')) return { place, head: rest, sentence: '' };
+  const text = withoutNumbers(rest);
+  const [, head = text, sentence = ''] = SENTENCES.map((form) => form.exec(text)).find(Boolean) ?? [];
+  // Pacemaker gets a shortened copy of a sentence that the agent has logged in full.
+  const [, result, reason = ''] = /^(pacemaker: .* (?:degraded|failed: \d+)):? (.*)$/.exec(head) ?? [];
+  if (result !== undefined) return { place, head: [result, ...listCodes(reason)].join(' '), sentence: '' };
+  return { place, head, sentence };
+}
+
+function withoutNumbers(text: string): string {
+  return text
+    .replaceAll('.lab.test', '')
+    .replaceAll(/(?:\d{4}-\d\d-\d\d[ T])?\d\d:\d\d(?::\d\d)?(?: UTC|Z)?/g, 'TIME')
+    .replaceAll(/:\d{10}(:[a-z]+)?:[\d+]*/g, '$1')
+    .replaceAll(/:\d{10}\b/g, '')
+    .replaceAll(/ (?:job|blockingJob)=\d+/g, '')
+    .replaceAll(/\b([Jj]obs?|ring) \d+(?:, \d+)*/g, '$1 N')
+    .replaceAll(/\d+\.\d s\b/g, 'N s')
+    .replace(/^(master-failover: exit \d+).*/, '$1');
+}
+
+function listCodes(text: string): readonly string[] {
+  return [...new Set(text.match(CODES))];
+}
+
+function matchNames({ scenario: { cluster } }: ScenarioFile): RegExp {
+  const names = [...cluster.hosts, ...cluster.instances.map(({ name }) => name)];
+  return new RegExp(`\\b(?:${names.join('|')})\\b`, 'gi');
+}
+
+/** The wording of a clause is the same for all nodes, instances and numbers. */
+function toWording(clause: string, names: RegExp): string {
+  return clause
+    .replaceAll(names, '#')
+    .replaceAll(/\w*\d\w*/g, '#')
+    .replaceAll(/#(?:(?: and)? #)+/g, '#');
+}
+
+/** The wordings that the reviewed log of a scenario holds. In a log each clause follows a bar. */
+export function listHeldWordings(file: ScenarioFile): ReadonlySet<string> {
+  const names = matchNames(file);
+  const clauses = file.log.split('\n').flatMap((line) => line.split(' | ').slice(1));
+  return new Set(clauses.map((clause) => toWording(clause, names)));
 }
 
 /**
- * Compares the log of a scenario with the reviewed log. With `write`, replaces the reviewed log instead. Throws if
- * the logs differ, or if one contains an internal error of the program. Such an error is never correct, even in a
- * reviewed log.
+ * What a sentence says apart from its wording. Of a row in a table that is each short cell, such as a state. Of another
+ * line of a command it is the reason codes, and the names if there are several.
  */
-export function settleLog(
-  folder: string,
-  golden: string | undefined,
-  run: ScenarioRun,
-  mode: 'compare' | 'write',
-): void {
-  const newError = internalErrorIn(formatLog(run.lines, 0)) ?? internalErrorIn(run.text);
-  if (newError !== undefined) assert.fail(`an internal error; the log was not written:\n${newError}`);
-  if (mode === 'write') {
-    writeFileSync(join(folder, 'log'), run.text);
-    return;
-  }
-  const keptError = internalErrorIn(golden ?? '');
-  if (keptError !== undefined) assert.fail(`the log that is kept holds an internal error:\n${keptError}`);
-  assert.equal(run.text, golden, 'the log differs from the one that was reviewed');
+function listFacts({ head, sentence }: Line, names: RegExp): readonly string[] {
+  const codes = listCodes(sentence).filter((code) => !head.includes(code));
+  if (head !== 'gnt-ha:') return codes;
+  const cells = sentence.trim().split(/ {2,}/);
+  // A row begins with a name, or with a result of `gnt-ha check` other than OK.
+  const isRow = cells.length > 1 && /^(?:#|[A-Z]{3,})$/.test(toWording(cells[0] ?? '', names));
+  const named = [...new Set(sentence.match(names))];
+  const short = cells.filter((cell) => /^[\w-]+(?: [\w-]+)?$/.test(cell));
+  return [...(isRow ? [short.join(', ')] : codes.length + named.length > 1 ? named : []), ...codes];
+}
+
+/**
+ * `text`: the complete log of a run. One log is enough to hold a wording, so a clause is left out if `isHeldElsewhere`,
+ * unless the reviewed log of this scenario has it too. It stands only at its first place.
+ */
+export function reduceLog(
+  file: ScenarioFile,
+  text: string,
+  isHeldElsewhere: (wording: string) => boolean,
+): string {
+  const [names, own, shown] = [matchNames(file), listHeldWordings(file), new Set(['', '#'])];
+  const isKept = (clause: string): boolean => {
+    const wording = toWording(clause, names);
+    const isFirst = !shown.has(wording);
+    shown.add(wording);
+    return isFirst && (own.has(wording) || !isHeldElsewhere(wording));
+  };
+  const format = (line: Line): readonly string[] => {
+    const { place, head, sentence } = line;
+    const clauses = sentence.split(BETWEEN_CLAUSES).map((clause) => clause.trim());
+    const words = [...listFacts(line, names), ...clauses.filter(isKept).map((clause) => `| ${clause}`)];
+    if (PREFIX_ONLY.test(head) && words.length === 0) return [];
+    return [`${place}${[head === '|' ? 'message:' : head, ...words].join(' ')}\n`];
+  };
+  const lines = text.split('\n').flatMap((line) => parseLine(line, file.hasTimes) ?? []);
+  return lines.flatMap(format).join('');
 }

@@ -1,27 +1,52 @@
-// Runs every scenario on virtual time. Its log must be equal to the reviewed log.
-// `UPDATE_GOLDEN=1` replaces the reviewed logs. Read the differences before you commit them.
+// Runs every scenario on virtual time. It must end as its author expects, and its log must be the reviewed one.
+// `UPDATE_GOLDEN=1` replaces the reviewed logs, but never what is expected. Read the differences before you commit them.
 
-import { describe, it } from 'node:test';
-import { realFiles } from '../../src/env/real.ts';
-import { readScenarioFolder, runScenario } from '../simulator/scenario/scenario.ts';
-import { listScenarios } from './folders.ts';
-import { settleLog } from './golden-log.ts';
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { after, describe, it } from 'node:test';
+import { readScenarioFile, type ScenarioFile } from '../simulator/scenario/scenario-file.ts';
+import { listScenarios } from './files.ts';
+import { listHeldWordings, reduceLog } from './golden-log.ts';
+import { assertOutcome, runWatched } from './run.ts';
 
-const MODE = process.env.UPDATE_GOLDEN === '1' ? 'write' : 'compare';
+const IS_UPDATE = process.env.UPDATE_GOLDEN === '1';
 
-// `npm test` spreads the scenarios over its processes: see `writeBundles`.
+// `npm test` spreads the scenarios over its processes: see `writeBundles`. Only one of them may write logs.
 const query = new URL(import.meta.url).searchParams;
-const [part, parts] = [Number(query.get('part') ?? 0), Number(query.get('parts') ?? 1)];
-const scenarios = listScenarios().filter((_, position) => position % parts === part);
+const [part, parts] = [Number(query.get('part') ?? 0), IS_UPDATE ? 1 : Number(query.get('parts') ?? 1)];
 
-for (const [subject, folders] of Map.groupBy(scenarios, ({ subject }) => subject)) {
-  describe(`scenarios of ${subject}`, () => {
-    for (const { name, path } of folders) {
-      it(name.replaceAll('-', ' '), async () => {
-        const { scenario, golden } = readScenarioFolder(realFiles(''), path);
-        const { text, simCluster } = await runScenario(scenario);
-        settleLog(path, golden, { text, lines: simCluster.world.lines }, MODE);
-      });
-    }
-  });
+const scenarios = listScenarios().map((listed) => ({ ...listed, file: readScenarioFile(listed.path) }));
+const held = new Map(scenarios.map(({ path, file }) => [path, listHeldWordings(file)]));
+const runs: { readonly path: string; readonly file: ScenarioFile; readonly text: string }[] = [];
+
+function reduce(path: string, file: ScenarioFile, text: string): string {
+  const others = [...held].filter(([other]) => other !== path);
+  return reduceLog(file, text, (wording) => others.some(([, wordings]) => wordings.has(wording)));
 }
+
+/** In the second round, a wording that its log has lost in the first one goes to another log. */
+function writeLogs(): void {
+  for (const { path, file, text } of [...runs, ...runs]) {
+    const log = reduce(path, file, text);
+    held.set(path, listHeldWordings({ ...file, log }));
+    writeFileSync(path, `${file.source}--- log${file.hasTimes ? ' with times' : ''}\n${log}`);
+  }
+}
+
+/** Advice that nobody can type, and brackets that nobody can read. */
+const BAD_OUTPUT =
+  /remove-tags .*(?:maintd:|\b(?:result|pending):|ocf:repair:start:|\bid-\d)| gnt-ha: .*\([^()\n]*\(/;
+
+const own = scenarios.filter((_, position) => position % parts === part);
+
+describe('the scenarios', () => {
+  after(writeLogs);
+  for (const { subject, name, path, file } of own)
+    it(`${subject}: ${name.replaceAll('-', ' ')}`, async () => {
+      const run = await runWatched(file.scenario);
+      assertOutcome(run, file.expected);
+      assert.equal(BAD_OUTPUT.exec(run.text)?.[0], undefined);
+      if (IS_UPDATE) runs.push({ path, file, text: run.text });
+      else assert.equal(reduce(path, file, run.text), file.log, 'the log differs from the reviewed one');
+    });
+});

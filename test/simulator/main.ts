@@ -1,30 +1,29 @@
-// `npm run simulate -- FOLDER`: runs one scenario, and prints its `story.md` and its log.
+// `npm run simulate -- FILE`: runs one scenario, and prints its text and its complete log.
 
+import { AssertionError } from 'node:assert';
 import { resolve } from 'node:path';
 import { USAGE_ERROR } from '../../src/cli/shared.ts';
-import { realFiles } from '../../src/env/real.ts';
+import { assertOutcome, runWatched } from '../scenarios/run.ts';
 import { ScenarioError } from './scenario/cluster.ts';
-import { readScenarioFolder, runScenario } from './scenario/scenario.ts';
+import { readScenarioFile } from './scenario/scenario-file.ts';
 
-/** Returns the exit code: 1 if the log differs from the stored log, 64 for a wrong scenario, otherwise 0. */
+/** Returns the exit code: 1 if the outcome is not the expected one, 64 for a wrong scenario, otherwise 0. */
 async function main([argument, ...others]: readonly string[]): Promise<number> {
   if (argument === undefined || others.length > 0) {
-    console.error('Nothing was simulated. Give one scenario folder: npm run simulate -- FOLDER');
+    console.error('Nothing was simulated. Give one scenario file: npm run simulate -- FILE');
     return USAGE_ERROR;
   }
-  // npm runs scripts in the folder of the project. INIT_CWD is the folder in which the command was typed.
-  const folder = resolve(process.env.INIT_CWD ?? '.', argument);
   try {
-    const { scenario, prose, golden } = readScenarioFolder(realFiles(''), folder);
-    const { text } = await runScenario(scenario);
-    process.stdout.write(`${prose.trim()}\n\n${text}`);
-    if (golden === undefined || golden === text) return 0;
-    console.error(`The log differs from ${folder}/log.`);
-    return 1;
+    // npm runs scripts in the folder of the project. INIT_CWD is the folder in which the command was typed.
+    const { scenario, prose, expected } = readScenarioFile(resolve(process.env.INIT_CWD ?? '.', argument));
+    const run = await runWatched(scenario);
+    process.stdout.write(`${prose.trim()}\n\n${run.text}`);
+    assertOutcome(run, expected);
+    return 0;
   } catch (error) {
-    if (!(error instanceof ScenarioError)) throw error;
+    if (!(error instanceof ScenarioError || error instanceof AssertionError)) throw error;
     console.error(error.message);
-    return USAGE_ERROR;
+    return error instanceof ScenarioError ? USAGE_ERROR : 1;
   }
 }
 

@@ -1,13 +1,13 @@
 // Compares each drill with the scenario of the same title. Real and simulated hosts must decide and do the same.
 
 import assert from 'node:assert/strict';
-import { findScenario } from '../../scenarios/folders.ts';
+import { findScenario } from '../../scenarios/files.ts';
 import type { Scenario } from '../../simulator/scenario/scenario.ts';
 import { actedOn } from './acted.ts';
 import { actionsInScenario, powerCutsInScenario } from './actions.ts';
 import { agree, type Decision, decisionLines, decisionsOf, type EventLine } from './decisions.ts';
 
-/** Returns the scenario's folder. Its name is the title in lower case, with dashes for all other characters. */
+/** Returns the scenario's file. Its name is the title in lower case, with dashes for all other characters. */
 export function scenarioOf(title: string): string {
   const slug = title.toLowerCase().replace(/[^a-z0-9]+/g, '-');
   return findScenario(slug.replace(/^-|-$/g, ''));
@@ -64,12 +64,11 @@ function all({ decided, acted }: Outcome): readonly Decision[] {
 
 export async function outcomeInScenario(title: string, master?: string): Promise<Outcome> {
   // Imported here, because only a finished drill needs the simulator.
-  const { realFiles } = await import('../../../src/env/real.ts');
   const { EVENT_LOG_FILE } = await import('../../../src/env/paths.ts');
   const { SCENARIO_START_MS } = await import('../../simulator/world/process.ts');
   const { runScenario } = await import('../../simulator/scenario/scenario.ts');
-  const { readScenarioFolder } = await import('../../simulator/scenario/scenario.ts');
-  const { scenario } = readScenarioFolder(realFiles(''), scenarioOf(title));
+  const { readScenarioFile } = await import('../../simulator/scenario/scenario-file.ts');
+  const { scenario } = readScenarioFile(scenarioOf(title));
   const { simCluster, beganMs } = await runScenario(withMaster(scenario, master));
   const entries = simCluster.world.hosts.flatMap(({ disk }) => {
     const read = disk.read(EVENT_LOG_FILE);

@@ -4,9 +4,8 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { describe, it } from 'node:test';
-import { realFiles } from '../../../src/env/real.ts';
 import { filesOf } from '../../runner/files.ts';
-import { readScenarioFolder } from '../../simulator/scenario/scenario.ts';
+import { readScenarioFile } from '../../simulator/scenario/scenario-file.ts';
 import { outcomeInScenario, scenarioOf } from './agreement.ts';
 import { agree, decisionLines } from './decisions.ts';
 
@@ -21,8 +20,8 @@ describe('a scenario of its name', () => {
     it(`is there for each drill of ${file}`, () => {
       assert.notEqual(titles.length, 0, 'no drill found');
       for (const title of titles) {
-        const { golden } = readScenarioFolder(realFiles(''), scenarioOf(title));
-        assert.notEqual(golden, undefined, `${basename(scenarioOf(title))} has no log`);
+        const { log } = readScenarioFile(scenarioOf(title));
+        assert.notEqual(log, '', `${basename(scenarioOf(title))} has no log`);
       }
     });
 

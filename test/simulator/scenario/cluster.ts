@@ -1,4 +1,4 @@
-// Parses `cluster.json` and `commands` of a scenario, and has the parts of which its commands are made.
+// Parses the sections `cluster` and `commands` of a scenario, and has the parts of which its commands are made.
 
 import * as v from 'valibot';
 import type { SimGaneti } from '../ganeti/administrator.ts';
@@ -6,7 +6,7 @@ import { ADMIN_STATES, DISK_TEMPLATES } from '../ganeti/config.ts';
 import type { SimPacemaker } from '../pacemaker/administrator.ts';
 import type { SimHost, World } from '../world/world.ts';
 
-/** One line of the file `commands`: what happens, and when. */
+/** One line of the section `commands`: what happens, and when. */
 export interface ScenarioCommand {
   readonly atMs: number;
   readonly verb: string;
@@ -87,7 +87,7 @@ const INSTANCE = v.strictObject({
   tags: v.optional(v.array(v.string()), []),
 });
 
-/** The fields of `cluster.json`. Only `hosts` is required, so a file shows only what matters for its scenario. */
+/** The fields of the section `cluster`. Only `hosts` is required, so a file shows only what matters for its scenario. */
 export const CLUSTER_JSON = v.strictObject({
   /** Names, or a number: 3 means h1, h2 and h3. */
   hosts: v.union([v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(180)), v.array(hostName)]),
@@ -150,7 +150,7 @@ export type ScenarioCluster = Omit<v.InferOutput<typeof CLUSTER_JSON>, 'hosts' |
   readonly candidates: readonly string[];
 };
 
-/** Parses `cluster.json`. Throws ScenarioError with the name of the wrong field. */
+/** Parses the section `cluster`. Throws ScenarioError with the name of the wrong field. */
 export function parseCluster(text: string, file: string): ScenarioCluster {
   let json: unknown;
   try {

@@ -1,10 +1,10 @@
-// Reads a scenario folder, runs the scenario, and formats its log.
+// Runs a scenario, and formats its log.
 
 import { runCommandLine } from '../../../src/cli/main.ts';
 import { isObserveOnly } from '../../../src/cluster/rules/observe-only.ts';
 import { NO_HELPER } from '../../../src/drbd/helper.ts';
 import { HANDLER_PROPERTY } from '../../../src/drbd/rules/records.ts';
-import type { Env, Files } from '../../../src/env/env.ts';
+import type { Env } from '../../../src/env/env.ts';
 import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';
 import { viewCluster } from '../../../src/health/observe.ts';
 import { summarizeInstances } from '../../../src/health/texts.ts';
@@ -15,8 +15,6 @@ import { addPacemaker } from '../pacemaker/pacemaker.ts';
 import { makeWorld } from '../world/make-world.ts';
 import type { LogLine, World } from '../world/world.ts';
 import {
-  parseCluster,
-  parseCommands,
   type ScenarioCluster,
   type ScenarioCommand,
   ScenarioError,
@@ -37,7 +35,7 @@ function logEventLogs(world: World): void {
   }
 }
 
-/** Formats an entry as `trigger event node: other facts`. A line that is not an entry stays as it is. */
+/** Formats an entry as `trigger event node other facts -- sentence`. A line that is not an entry stays as it is. */
 function formatEntry(line: string): string {
   let entry: unknown;
   try {
@@ -52,15 +50,13 @@ function formatEntry(line: string): string {
     event,
     node,
     evidence: _evidence,
+    because,
+    text,
     ...facts
   } = entry as Readonly<Record<string, unknown>>;
-  const details = Object.entries(facts).map(([key, value]) =>
-    key === 'text' || key === 'because'
-      ? String(value)
-      : `${key}=${Array.isArray(value) ? value.join(',') : String(value)}`,
-  );
-  const head = [trigger, event, node].filter((word) => word !== undefined).join(' ');
-  return details.length === 0 ? head : `${head}: ${details.join(' ')}`;
+  const details = Object.entries(facts).map(([key, value]) => `${key}=${String(value)}`);
+  const head = [trigger, event, node, ...details].filter((word) => word !== undefined).join(' ');
+  return [head, because, text].filter((part) => part !== undefined).join(' -- ');
 }
 
 /** Returns the log as text, with seconds since the scenario began. Tests compare it with the golden log. */
@@ -96,8 +92,8 @@ function withShortIds(text: string): string {
 }
 
 export interface Scenario {
-  /** The scenario folder, for messages. Undefined if the scenario does not come from files. */
-  readonly folder?: string;
+  /** For messages. Undefined if the scenario does not come from a file. */
+  readonly file?: string;
   readonly cluster: ScenarioCluster;
   readonly commands: readonly ScenarioCommand[];
   /** Runs in place of the real `gnt-ha`, in tests of the simulator itself. */
@@ -138,7 +134,7 @@ const AFTER_LAST_COMMAND_MS = 300_000;
 export async function startCluster(
   cluster: ScenarioCluster,
   gntHa: GntHa = realGntHa,
-  folder?: string,
+  file = 'cluster',
 ): Promise<SimCluster> {
   // Ganeti writes all names in lower case (netutils.Hostname).
   const ganetiName = (name: string): string =>
@@ -163,7 +159,7 @@ export async function startCluster(
   await waitForStart(simCluster, cluster);
   if (pacemaker.masterOn().join() !== cluster.master) {
     throw new ScenarioError(
-      pathIn(folder, 'cluster.json'),
+      file,
       undefined,
       `the cluster does not come up: the master role runs on [${pacemaker.masterOn().join(' ')}]\n${formatLog(world.lines, 0)}`,
     );
@@ -252,7 +248,7 @@ export async function runScenario(
   scenario: Scenario,
   onStarted: (simCluster: SimCluster) => void = () => {},
 ): Promise<ScenarioResult> {
-  const simCluster = await startCluster(scenario.cluster, scenario.gntHa, scenario.folder);
+  const simCluster = await startCluster(scenario.cluster, scenario.gntHa, scenario.file);
   const { world } = simCluster;
   const beganMs = world.clock.now();
   logEventLogs(world);
@@ -265,13 +261,13 @@ export async function runScenario(
       break;
     }
     world.log(undefined, `> ${command.text}`);
-    runCommand(simCluster, command, pathIn(scenario.folder, 'commands'));
+    runCommand(simCluster, command, scenario.file ?? 'commands');
   }
   const last = scenario.commands.at(-1)?.atMs ?? 0;
   await world.runUntil(beganMs + (endMs ?? last + AFTER_LAST_COMMAND_MS));
   const text = formatLog(world.lines, beganMs) + describeEnd(simCluster);
   // To ask takes simulated time. The checks of a random scenario ask by themselves.
-  const health = scenario.folder === undefined ? '' : await describeHealth(simCluster);
+  const health = scenario.file === undefined ? '' : await describeHealth(simCluster);
   return { simCluster, beganMs, text: withShortIds(text + health) };
 }
 
@@ -310,10 +306,6 @@ function runCommand(simCluster: SimCluster, { verb, words, line }: ScenarioComma
   }
 }
 
-function pathIn(folder: string | undefined, name: string): string {
-  return folder === undefined ? name : `${folder}/${name}`;
-}
-
 /** Returns the final state. So the golden log shows it even if nothing happened. */
 function describeEnd({ world, pacemaker, ganeti }: SimCluster): string {
   const names = (hosts: readonly string[]): string => (hosts.length === 0 ? 'none' : hosts.join(' '));
@@ -343,42 +335,4 @@ function runGntHa(world: World, name: string, args: readonly string[], gntHa: Gn
       world.log(host, `gnt-ha: exit ${code}`);
     },
   });
-}
-
-/**
- * A scenario folder: `story.md` for people, `cluster.json` and `commands` for the simulator, and the accepted `log`.
- */
-interface ScenarioFolder {
-  readonly scenario: Scenario;
-  /** The text of `story.md`. It begins with "Given". */
-  readonly prose: string;
-  /** The golden log. Undefined if there is none yet. */
-  readonly golden: string | undefined;
-}
-
-/** Reads a scenario folder. Throws ScenarioError if a file is missing or wrong. */
-export function readScenarioFolder(files: Files, folder: string): ScenarioFolder {
-  const prose = readRequired(files, `${folder}/story.md`);
-  if (!prose.startsWith('Given ')) {
-    throw new ScenarioError(
-      `${folder}/story.md`,
-      1,
-      'the text must start with "Given" and say what is expected',
-    );
-  }
-  const cluster = parseCluster(readRequired(files, `${folder}/cluster.json`), `${folder}/cluster.json`);
-  const commands = parseCommands(readRequired(files, `${folder}/commands`), `${folder}/commands`);
-  const golden = files.read(`${folder}/log`);
-  return {
-    scenario: { folder, cluster, commands },
-    prose,
-    golden: golden.kind === 'text' ? golden.text : undefined,
-  };
-}
-
-function readRequired(files: Files, path: string): string {
-  const read = files.read(path);
-  if (read.kind === 'text') return read.text;
-  const reason = read.kind === 'missing' ? 'this file does not exist' : `it cannot be read (${read.message})`;
-  throw new ScenarioError(path, undefined, reason);
 }

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { execa } from 'execa';
-import { findScenario } from '../../scenarios/folders.ts';
+import { findScenario } from '../../scenarios/files.ts';
 
 const SCENARIO = findScenario('a-fenced-node-is-marked-offline-and-stays-offline-when-it-rejoins');
 
@@ -17,17 +17,17 @@ async function simulate(args: readonly string[]) {
 }
 
 describe('npm run simulate', { concurrency: 2 }, () => {
-  it('runs the scenario in a folder and prints its story and log', async () => {
+  it('runs the scenario in a file and prints its story and log', async () => {
     const run = await simulate([SCENARIO]);
     assert.equal(run.code, 0, run.stderr);
     assert.match(run.stdout, /^Given three nodes/);
     assert.match(run.stdout, /offline-submitted h3\.lab\.test/);
   });
 
-  it('rejects a folder without a scenario, and names the missing file', async () => {
-    const run = await simulate([import.meta.dirname]);
+  it('rejects a file without a scenario, and names its sections', async () => {
+    const run = await simulate([import.meta.filename]);
     assert.equal(run.code, 64);
-    assert.match(run.stderr, /story\.md: this file does not exist; nothing was simulated/);
+    assert.match(run.stderr, /it must have .*"--- expected"; nothing was simulated/);
   });
 
   for (const [line, message] of [
@@ -38,22 +38,21 @@ describe('npm run simulate', { concurrency: 2 }, () => {
     it(`names the file and the line of the invalid command "${line}"`, async () => {
       const folder = mkdtempSync(join(tmpdir(), 'gha-scenario-'));
       try {
-        writeFileSync(join(folder, 'story.md'), 'Given one host.\n');
-        writeFileSync(join(folder, 'cluster.json'), '{"hosts": 1}');
-        writeFileSync(join(folder, 'commands'), `${line}\n`);
-        const run = await simulate([folder]);
-        assert.equal(run.code, 64);
-        assert.match(
-          run.stderr,
-          new RegExp(`^${folder}/commands, line 1: ${message}; nothing was simulated\n$`),
+        const file = join(folder, 'one.txt');
+        writeFileSync(
+          file,
+          `Given one host.\n--- cluster\n{"hosts": 1}\n--- commands\n${line}\n--- expected\n`,
         );
+        const run = await simulate([file]);
+        assert.equal(run.code, 64);
+        assert.match(run.stderr, new RegExp(`^${file}, line 5: ${message}; nothing was simulated\n$`));
       } finally {
         rmSync(folder, { recursive: true });
       }
     });
   }
 
-  it('needs exactly one folder', async () => {
+  it('needs exactly one file', async () => {
     assert.equal((await simulate([])).code, 64);
     assert.equal((await simulate([SCENARIO, SCENARIO])).code, 64);
   });

@@ -1,4 +1,4 @@
-// Tests how `cluster.json` and `commands` of a scenario are parsed.
+// Tests how the sections `cluster` and `commands` of a scenario are parsed.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
