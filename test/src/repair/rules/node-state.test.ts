@@ -26,7 +26,7 @@ function observed(state: NodeStateName, rule: StateRule): ObservedNodeState {
   return { node: 'h2.lab.test', state, reasons: [{ rule, text: `Pacemaker reports: ${rule}` }] };
 }
 
-function answer(answers: boolean | undefined): NetworkAnswer {
+function answer(answers: NetworkAnswer['answers']): NetworkAnswer {
   return { node: 'h2.lab.test', answers, what: 'the network said something', atMs: 0 };
 }
 
@@ -139,4 +139,8 @@ describe('a node with the offline flag', () => {
       assert.equal(stateOf(OFFLINE, lost, answer(true), true), 'offline-running');
     }
   });
+});
+
+it('without fencing, an offline node whose address answers without its certificate may be a node that hangs', () => {
+  assert.equal(stateOf(OFFLINE, observed('lost', 'gone-unfenced'), answer('stranger')), 'offline-running');
 });
