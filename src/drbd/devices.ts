@@ -3,7 +3,7 @@
 import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
-import { DRBD_WITNESS } from '../env/paths.ts';
+import { DRBD_WITNESS, PACEMAKER_STOPPING } from '../env/paths.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
 import { isObject, readStateFile } from '../state/state-file.ts';
 import {
@@ -14,7 +14,7 @@ import {
   parseDevices,
   parseSettings,
 } from './rules/device.ts';
-import { updateWitnesses, type Witnesses } from './rules/witness.ts';
+import { endWitnesses, updateWitnesses, type Witnesses } from './rules/witness.ts';
 
 const TIMEOUT_MS = 5_000;
 
@@ -60,8 +60,10 @@ export function readWitnesses(env: Env): Witnesses {
 
 /** `fenced`: see `updateWitnesses`. */
 export function noteConnections(env: Env, devices: readonly Device[], fenced: readonly number[] = []): void {
-  if (devices.length === 0) return;
-  const minors = updateWitnesses(readWitnesses(env), devices, fenced, env.clock.now());
+  const isWatching = env.files.stat(PACEMAKER_STOPPING).kind !== 'file';
+  if (devices.length === 0 && isWatching) return;
+  const seen = updateWitnesses(readWitnesses(env), devices, fenced, env.clock.now());
+  const minors = isWatching ? seen : endWitnesses(seen);
   // An old file could call a lost connection good.
   if (env.files.write(DRBD_WITNESS, `${JSON.stringify({ minors })}\n`).kind === 'failed')
     env.files.remove(DRBD_WITNESS);

@@ -43,6 +43,8 @@ export interface DrbdEnd {
   /** Undefined if the node has no such device, as after a boot. */
   readonly device: Device | undefined;
   readonly witness: Witness | undefined;
+  /** Since when this node has written alone, as long as it could store no record. */
+  readonly unrecordedSinceMs?: number | undefined;
   /** Without a device: what its metadata say, if that forbids a promotion. See `inspectIdleCopies`. */
   readonly storedDisk?: 'Inconsistent' | 'Outdated' | undefined;
 }

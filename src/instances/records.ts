@@ -76,20 +76,19 @@ export async function tendRecords(
 }
 
 /**
- * A copy whose writes were given up remembers that its peer was outdated, so DRBD would promote it without asking the
- * handler. It is marked as soon as its node answers, which is before Ganeti can use that node again. Drill: `mirrors`.
+ * A copy that has written alone remembers that its peer was outdated, so DRBD would promote it without asking the
+ * handler. Once the other copy has replaced it, it is marked as soon as its node answers. Drill: `mirrors`.
  */
 async function outdateReplacedCopies({ access, answers }: Observation, records: DrbdRecords): Promise<void> {
   if (access === undefined) return;
   for (const node of access.config.nodes.values()) {
     const answer = answers.get(node.name);
-    const replaced = node.drbdDisks.filter(
-      ({ volume }) =>
-        findRecord(records, volume, node.name)?.isGivenUp === true &&
-        findRival(records, volume, node.name) !== undefined &&
-        answer?.kind === 'answered' &&
-        answer.drbd.get(volume)?.device?.disk !== 'Outdated',
-    );
+    const replaced = node.drbdDisks.filter(({ volume, instance }) => {
+      const own = findRecord(records, volume, node.name);
+      const isReplaced = own !== undefined && (own.isGivenUp || node.primaries?.includes(instance) === false);
+      const isUnmarked = answer?.kind === 'answered' && answer.drbd.get(volume)?.device?.disk !== 'Outdated';
+      return isReplaced && isUnmarked && findRival(records, volume, node.name) !== undefined;
+    });
     if (replaced.length > 0)
       await runGuestsHook(nodedOf(access, node), { GANETI_MAINTD_OUTDATE: formatCopies(replaced) });
   }

@@ -151,6 +151,8 @@ function isAtWork({ world, pacemaker, faults }: SimCluster, node: string): boole
     !isDamaged &&
     pacemaker.cloneOn().includes(name) &&
     pacemaker.hasQuorum(name) &&
+    // Fewer than half of the nodes may store no record, even with the votes of others.
+    world.hosts.filter((host) => pacemaker.cloneOn().includes(host.name)).length * 2 >= world.hosts.length &&
     !faults.hangingPacemaker.has(name) &&
     !faults.hangingCibadmin.has(name)
   );

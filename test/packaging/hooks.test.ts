@@ -5,7 +5,7 @@ import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, test } from 'node:test';
-import { DRBD_WITNESS, MASTER_STARTED, UNCHANGED_FILE } from '../../src/env/paths.ts';
+import { DRBD_STATE, DRBD_WITNESS, MASTER_STARTED, UNCHANGED_FILE } from '../../src/env/paths.ts';
 import { offlineNode } from '../../src/ganeti/opcodes.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 
@@ -174,18 +174,22 @@ describe('the report of the DRBD devices', () => {
   const STATE = ' 0: cs:SyncSource ro:Primary/Secondary ds:UpToDate/Inconsistent C r-----';
   const PROGRESS = "\t[=>..................] sync'ed: 12.5% (896/1024)M";
   const WITNESS = '{"minors":{"0":{"connectedMs":5}}}';
+  const MEMORY = '{"unrecorded":{"web.disk0_data":5}}';
   const report = (): string => runGuestsHook('GANETI_MAINTD_DRBD');
 
   beforeEach(() => {
     script(BINARY, 'exit 65');
-    for (const path of ['/proc/drbd', DRBD_WITNESS]) rmSync(root + path, { recursive: true, force: true });
+    for (const path of ['/proc/drbd', DRBD_WITNESS, DRBD_STATE])
+      rmSync(root + path, { recursive: true, force: true });
   });
 
-  test('has the states, the progress and the witness, and needs no start of the binary', () => {
+  test('has the states, the progress and what the node remembers, and needs no start of the binary', () => {
     script('/proc/drbd', `version: 8.4.11\n${STATE}\n    ns:4 nr:0 dw:4 dr:0\n${PROGRESS}`);
     script(DRBD_WITNESS, '');
     writeFileSync(root + DRBD_WITNESS, `${WITNESS}\n`);
-    assert.equal(report(), `${STATE}\n${PROGRESS}\n${WITNESS}\ncomplete\n`);
+    script(DRBD_STATE, '');
+    writeFileSync(root + DRBD_STATE, MEMORY);
+    assert.equal(report(), `${STATE}\n${PROGRESS}\n${WITNESS}\n${MEMORY}\ncomplete\n`);
   });
 
   test('is complete and empty without the module, and without a device', () => {

@@ -5,7 +5,7 @@ import { type Device, isConnected } from './device.ts';
 export interface Witness {
   /** When the device was last seen connected, in milliseconds since the epoch. Missing: not since the boot. */
   readonly connectedMs?: number | undefined;
-  /** `fenced`: it was still connected when its peer was fenced. `lost`: it was seen without its peer. */
+  /** `fenced`: it was still connected when its peer was fenced. `lost`: it was seen without its peer, or not watched. */
   readonly end?: 'fenced' | 'lost' | undefined;
 }
 
@@ -31,6 +31,14 @@ export function updateWitnesses(
     return { connectedMs, end };
   };
   return { ...before, ...Object.fromEntries(devices.map((device) => [device.minor, update(device)])) };
+}
+
+/** While Pacemaker is stopped no monitor looks at the devices, so each of them may lose its peer unseen. */
+export function endWitnesses(witnesses: Witnesses): Witnesses {
+  const entries = Object.entries(witnesses);
+  return Object.fromEntries(
+    entries.map(([minor, { connectedMs, end = 'lost' }]) => [minor, { connectedMs, end }]),
+  );
 }
 
 /** Whether a node has met any peer since its boot. Otherwise the other nodes may have run without it. */

@@ -53,6 +53,9 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
   // What both ends say outranks each record. One end alone may still believe in a connection that has ended.
   if ([own, peer].every((end) => end?.device && isConnected(end.device)) && disk === 'UpToDate') return GOOD;
   const record = records && findRecord(records, volume, other);
+  // Scenario: `a-stopped-guest-does-not-fail-over-to-a-copy-that-lacks-unrecorded-writes`.
+  if (record === undefined && peer?.unrecordedSinceMs !== undefined)
+    return { kind: 'outdated', sinceMs: peer.unrecordedSinceMs };
   const isPeerAlone = peer?.device?.role === 'Primary' && !isConnected(peer.device);
   // Scenarios: `an-instance-does-not-fail-over-to-an-old-copy`, `the-gate-refuses-a-failover-to-an-outdated-copy`.
   if (disk === 'Outdated' || record?.isGivenUp === false || (isPeerAlone && own?.device?.role !== 'Primary'))

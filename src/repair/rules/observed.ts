@@ -1,5 +1,6 @@
 // Corrects the diagnosis by node states with what the nodes say about the instance itself.
 
+import { DOCS_DIR } from '../../env/paths.ts';
 import type { BadCopy, InstanceState } from '../../instances/facts.ts';
 import { describeState, formatStopCopy, isObservedHealthy } from '../../instances/rules/health.ts';
 import { describeBadCopy, describeGivenUp, findBadCopy, isOnlyOld } from '../../instances/rules/mirror.ts';
@@ -93,8 +94,16 @@ function checkPrimaryCopy(diagnosis: Diagnosis, instance: RepairInstance): Diagn
   if (bad === undefined) return diagnosis;
   // During a resync DRBD reads from the newer copy.
   if (!isOnlyOld(bad) || observed.mirror === 'syncing') return checkBadPrimaryCopy(diagnosis, instance, bad);
+  const isSplit = bad.kind === 'outdated' && findBadCopy(observed, secondary)?.kind === 'outdated';
   // No writes are given up as long as the mirror may still be connected: see `decideMirrorJob`.
-  if (mayUseOldCopy === true && diagnosis.kind === 'broken' && observed.apart === undefined) return diagnosis;
+  if (mayUseOldCopy === true && diagnosis.kind === 'broken' && (isSplit || observed.apart === undefined))
+    return diagnosis;
+  // Scenario: `a-person-chooses-between-two-copies-with-writes-of-their-own`.
+  if (isSplit)
+    return block(
+      'old-copy',
+      `each of its copies has writes that the other lacks, so it is not started or moved. Save both, and then choose one: see "A split brain" in ${DOCS_DIR}/resyncs.md`,
+    );
   const remedy = `When ${secondary} is online, run: gnt-instance failover ${name}. Or give up these writes: gnt-ha repair --accept-old-copy ${name}`;
   return block('old-copy', `${describeBadCopy(bad)}: it is not started, and gets no new mirror. ${remedy}`);
 }

@@ -3,7 +3,6 @@
 import { timeOfDay } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
 import { DISK_OPCODES } from '../../ganeti/resync-jobs.ts';
-import { KEEP_VOLUMES } from '../../state/departure-tags.ts';
 import { findEvacuation } from '../../state/incident-tags.ts';
 import type { InstancePlan, RepairFacts, RepairInstance, RepairJob, Wait } from '../facts.ts';
 import { isUrgent, readRepairId } from './jobs.ts';
@@ -14,13 +13,13 @@ import { mayStart } from './policy.ts';
  * Scenarios: `a-node-that-only-reboots-keeps-its-mirrors`, `a-new-mirror-is-made-when-its-node-stays-away`.
  */
 export function findMirrorWait(
-  { name, primary, secondary = '', tags }: RepairInstance,
+  { name, primary, secondary = '', observed }: RepairInstance,
   { nodes, nowMs, mirrorWaitMs = 0 }: Pick<RepairFacts, 'nodes' | 'nowMs' | 'mirrorWaitMs'>,
 ): Wait | undefined {
   const { state, changedMs, tags: nodeTags } = nodes.get(secondary) ?? {};
   if ((state !== 'offline' && state !== 'offline-running') || changedMs === undefined) return undefined;
   // A drained primary node may be about to fail. A node with a fault, or a copy whose writes were given up, is of no use.
-  const isUseless = findEvacuation(nodeTags) !== undefined || tags.includes(KEEP_VOLUMES);
+  const isUseless = findEvacuation(nodeTags) !== undefined || observed.givenUp !== undefined;
   if (nodes.get(primary)?.state !== 'online' || isUseless) return undefined;
   // The distance is used: a clock that was set back must not make the wait longer.
   if (Math.abs(nowMs - changedMs) >= mirrorWaitMs) return undefined;

@@ -1,5 +1,6 @@
 // Each way in which DRBD's handler could keep a guest suspended although nobody needs that.
 
+import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
 import { DRBD_HELPER } from '../../../src/env/paths.ts';
 import { PREFER_AVAILABILITY } from '../../../src/repair/tags.ts';
@@ -16,7 +17,7 @@ import {
   waitForLocalStatus,
   waitUntilWritesAlone,
 } from './drbd-drills.ts';
-import { waitUntilHealthy } from './drill-lab.ts';
+import { bringBack, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverRestarted, migrateByHand } from './guest-drills.ts';
 
 const drill = drbdDrillsOn({ hasSlowMigrations: true });
@@ -83,6 +84,53 @@ drill('a guest writes on while Pacemaker is stopped on one node after the other'
   await waitUntilHealthy(lab, 180_000);
   return {};
 });
+
+drill(
+  'a guest that wrote alone without Pacemaker is stopped, and does not fail over to its old copy',
+  async (scene) => {
+    const { lab, client, master, primary, secondary } = scene;
+    for (const host of [secondary, primary])
+      await lab.exec(host, ['systemctl', 'stop', 'pacemaker'], { timeoutMs: 120_000 });
+    await cutMirrors(lab, primary);
+    await waitUntilWritesAlone(scene);
+    await runOnMaster(lab, 'gnt-instance', 'shutdown', '--timeout=0', 'db');
+    const failover = await lab.exec(master, 'gnt-instance failover --force db', {
+      check: false,
+      timeoutMs: 90_000,
+    });
+    assert.match(failover.stdout + failover.stderr, /its copy on \S+ lacks the writes since/);
+    await healMirrors(lab, primary);
+    await runOnMaster(lab, 'gnt-instance', 'startup', 'db');
+    await client.waitUntilHeard('db', { on: primary });
+    await Promise.all(
+      [primary, secondary].map((host) => lab.exec(host, ['systemctl', 'start', 'pacemaker'])),
+    );
+    await waitUntilHealthy(lab, 180_000);
+    return {};
+  },
+);
+
+drill(
+  'a guest waits while only its own node runs Pacemaker, and goes on with a second one',
+  async (scene) => {
+    const { lab, client, master, primary, secondary } = scene;
+    await lab.exec(master, ['systemctl', 'stop', 'pacemaker'], { timeoutMs: 120_000 });
+    await lab.waitFor(
+      'a new master',
+      async () => ![undefined, master].includes(await lab.ganetiMaster()),
+      90_000,
+    );
+    await lab.kill(secondary);
+    await assertSuspended(scene);
+    await waitForLocalStatus(lab, primary, new RegExp(`GNH438 .*Pacemaker does not run on ${master}`));
+    await lab.exec(master, ['systemctl', 'start', 'pacemaker']);
+    await waitUntilWritesAlone(scene);
+    await waitForAhead(lab, [primary], master);
+    await bringBack(lab, secondary);
+    assertNeverRestarted(client, 'db');
+    return { fenced: [secondary], offlined: [secondary] };
+  },
+);
 
 drill('the monitor resumes a device for which the kernel has called another helper', async (scene) => {
   const { lab, primary } = scene;

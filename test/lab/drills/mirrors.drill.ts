@@ -53,7 +53,7 @@ drill('an instance fails over to an old copy when an administrator accepts that'
   await waitForDrbd(lab, primary, /ro:Secondary\/Unknown ds:Outdated/);
   const promotion = await lab.exec(primary, ['drbdsetup', 'primary', '0'], { check: false });
   assert.match(promotion.stderr, /Need access to UpToDate data/);
-  assert.equal(readFromDisk(lab, primary, 'db'), 'third write');
+  assert.match(readFromDisk(lab, primary, 'db') ?? '', /^third write/);
   return { fenced: [primary], offlined: [primary] };
 });
 

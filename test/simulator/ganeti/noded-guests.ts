@@ -1,7 +1,7 @@
 // What noded and our hook answer when ganeti-ha asks about guests and mirrors, or ends what a migration left.
 
 import type { NetResult, Stream } from '../../../src/env/env.ts';
-import { DRBD_WITNESS } from '../../../src/env/paths.ts';
+import { DRBD_STATE, DRBD_WITNESS } from '../../../src/env/paths.ts';
 import type { GuestsReport } from '../../../src/instances/node-hook.ts';
 import { instanceOfDisk, MIGRATION_PORT, VOLUME_GROUP, volumeOf } from './config-file.ts';
 import { forgetDrbd } from './drbd-devices.ts';
@@ -90,9 +90,9 @@ export function takeFingerprint(ganeti: Ganeti, ganetiHost: GanetiHost): string 
 
 /** What the script of the hook prints for `GANETI_MAINTD_DRBD`. */
 export function reportMirrors(ganeti: Ganeti, ganetiHost: GanetiHost): string {
-  const read = ganetiHost.host.disk.read(DRBD_WITNESS);
-  const witness = read.kind === 'text' ? [read.text.trim()] : [];
-  return [...formatDevices(ganeti, ganetiHost), ...witness, 'complete'].join('\\n');
+  const files = [DRBD_WITNESS, DRBD_STATE].map((path) => ganetiHost.host.disk.read(path));
+  const remembered = files.flatMap((read) => (read.kind === 'text' ? read.text.trim() : []));
+  return [...formatDevices(ganeti, ganetiHost), ...remembered, 'complete'].join('\\n');
 }
 
 /** The QMP socket of a guest. It answers the three commands of `askQemu`. Undefined for other paths. */

@@ -1,7 +1,7 @@
 // The order in which a node stores records, answers DRBD, and gives or withdraws its promise.
 
 import assert from 'node:assert/strict';
-import { mkdirSync, statSync, symlinkSync } from 'node:fs';
+import { mkdirSync, readFileSync, statSync, symlinkSync } from 'node:fs';
 import { describe, it } from 'node:test';
 import { disconnectFenced } from '../../../src/drbd/devices.ts';
 import { runDrbdTask } from '../../../src/drbd/program.ts';
@@ -289,6 +289,15 @@ describe('the removal of the handler', () => {
     await syncDrbd(host.env, 'all');
     assert.deepEqual([host.changes, host.machine.read(KERNEL_HELPER)], [[], '/bin/true\n']);
   });
+});
+
+it('a node whose Pacemaker stops is no longer a witness of its connections', async () => {
+  const host = await settled();
+  const readEnd = (): unknown =>
+    JSON.parse(readFileSync(host.machine.root + DRBD_WITNESS, 'utf8')).minors[0].end;
+  assert.equal(readEnd(), undefined);
+  await runDrbdTask(host.env, 'pacemaker-stops');
+  assert.equal(readEnd(), 'lost');
 });
 
 describe('after a fencing', () => {

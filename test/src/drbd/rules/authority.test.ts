@@ -11,6 +11,7 @@ const NODES = {
   'just lost': { online: true, isMember: false },
   unclean: { unclean: true, isMember: false },
   fenced: { isMember: false },
+  'only Corosync': { isMember: true },
   joining: { online: true, pending: true, isMember: true },
   remote: { online: true, type: 'remote', isMember: false },
 } as const;
@@ -40,7 +41,13 @@ const CASES: readonly Case[] = [
     ['here', 'here', 'fenced', 'unclean'],
     /n3 has left/,
   ],
-  ['a node whose Pacemaker does not run makes no majority', ['here', 'joining', 'unclean'], /n2 has left/],
+  ['a node whose Pacemaker does not run makes no majority', ['here', 'joining', 'unclean'], /not run on n1/],
+  [
+    'one of three nodes has none by the vote of a node without Pacemaker',
+    ['here', 'only Corosync', 'fenced'],
+    /not run on n1/,
+  ],
+  ['one of two nodes has it while the other runs only Corosync', ['here', 'only Corosync'], undefined],
   ['remote nodes do not count', ['here', 'here', 'unclean', 'remote', 'remote'], undefined],
 ];
 
