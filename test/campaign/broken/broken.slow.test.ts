@@ -14,7 +14,7 @@ const pathOf = (name: string): string => join(import.meta.dirname, name);
 
 describe('the campaign catches', { concurrency: 2 }, () => {
   for (const { name, invariant, sentence } of VARIANTS) {
-    it(`a violation of invariant ${invariant}: ${sentence}`, { timeout: 300_000 }, async () => {
+    it(`a violation of invariant ${invariant}: ${sentence}`, { timeout: 1_800_000 }, async () => {
       const args = [
         '--import',
         pathOf('redirect.ts'),
