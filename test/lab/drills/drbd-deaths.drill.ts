@@ -76,7 +76,8 @@ drill('a guest with two disks fails over, unless one of them was written alone',
   const swapped = { ...scene, primary: secondary, secondary: primary };
   await Promise.all([waitUntilWritesAlone(swapped), waitForDrbd(lab, secondary, /cs:Connected/)]);
   await lab.kill(secondary);
-  await runOnMaster(lab, 'gnt-ha', 'resume', '--all');
+  // The dead node may have been the master.
+  await lab.exec(primary, ['gnt-ha', 'resume', '--all']);
   await assertWaitsForPrimary(swapped, /lacks the writes since \d/);
   return { fenced: [primary, secondary], offlined: [primary, secondary] };
 });
