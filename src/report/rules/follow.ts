@@ -207,7 +207,11 @@ function addGivenUp(
       ({ node, returnedMs }) =>
         node === givenUp?.node && (returnedMs ?? Number.POSITIVE_INFINITY) > givenUp.sinceMs,
     );
-    return givenUp !== undefined && isOfFailure ? { ...hit, givenUpSinceMs: givenUp.sinceMs } : hit;
+    // A consent loses nothing as long as the instance has not left the node with these writes.
+    const primary = pass.observation.cluster.instances.find(({ name }) => name === hit.instance)?.primary;
+    return givenUp !== undefined && isOfFailure && primary !== givenUp.node
+      ? { ...hit, givenUpSinceMs: givenUp.sinceMs }
+      : hit;
   });
 }
 

@@ -120,9 +120,8 @@ function listNotes({ nodes, instances }: FailureRecord): readonly string[] {
       .filter(({ hasFailedFencing }) => hasFailedFencing)
       .map(({ node }) => `Attempts to fence ${node} have failed. See: gnt-ha check`),
     ...kept.map(({ instance, to }) => `${instance} kept running: a migration had already taken it to ${to}.`),
-    // An instance that came back on its own node has its writes, whatever a person had allowed.
-    ...(instances ?? []).flatMap(({ instance, from, to, givenUpSinceMs: sinceMs }) =>
-      sinceMs === undefined || to === from ? [] : `${instance}: ${describeGivenUp({ node: from, sinceMs })}.`,
+    ...(instances ?? []).flatMap(({ instance, from, givenUpSinceMs: sinceMs }) =>
+      sinceMs === undefined ? [] : `${instance}: ${describeGivenUp({ node: from, sinceMs })}.`,
     ),
   ];
 }
