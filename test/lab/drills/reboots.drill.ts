@@ -27,7 +27,7 @@ async function takeDown(lab: Lab, host: string, command: 'reboot' | 'poweroff'):
 /** Not with `-b -1`: until journald has started again, that names the boot before the last one. */
 async function readLastWords(lab: Lab, host: string): Promise<string> {
   const read = async () => (await lab.exec(host, 'journalctl -n 1 -o cat -t ganeti-shutdown')).stdout;
-  return await lab.waitFor(`the journal of ${host}`, read, 60_000, 1_000);
+  return await lab.waitFor(`the journal of ${host}`, async () => (await read()) || undefined, 60_000, 1_000);
 }
 
 async function waitForEndOfMaintenance(lab: Lab): Promise<void> {
