@@ -1,13 +1,6 @@
 // What the master does with the records about DRBD: it gives up writes with consent, and removes what has no disk.
 
-import {
-  aheadProperty,
-  type DrbdRecords,
-  EXEMPT_PROPERTY,
-  findRecord,
-  findRival,
-  formatAhead,
-} from '../drbd/rules/records.ts';
+import { aheadProperty, EXEMPT_PROPERTY, findRecord, findRival, formatAhead } from '../drbd/rules/records.ts';
 import { CIB_TIMEOUT_MS, checkAuthority, commit } from '../drbd/store.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
@@ -64,7 +57,6 @@ export async function tendRecords(
     ({ volume, node }) => !config.mirroredVolumes.get(volume)?.includes(node),
   );
   await deleteProperties(env, gone.map(aheadProperty), CIB_TIMEOUT_MS);
-  await outdateReplacedCopies(observation, records);
   const disks = [...config.nodes.values()].flatMap(({ drbdDisks }) => drbdDisks);
   // A node that is cut off goes on using the old list. So a volume leaves it only while its mirror is in sync.
   const isExempt = ({ instance, volume }: (typeof disks)[number]): boolean =>
@@ -79,8 +71,8 @@ export async function tendRecords(
  * A copy that has written alone remembers that its peer was outdated, so DRBD would promote it without asking the
  * handler. Once the other copy has replaced it, it is marked as soon as its node answers. Drill: `mirrors`.
  */
-async function outdateReplacedCopies({ access, answers }: Observation, records: DrbdRecords): Promise<void> {
-  if (access === undefined) return;
+export async function outdateReplacedCopies({ access, answers, records }: Observation): Promise<void> {
+  if (access === undefined || records?.siteHelper === undefined) return;
   for (const node of access.config.nodes.values()) {
     const answer = answers.get(node.name);
     const replaced = node.drbdDisks.filter(({ volume, instance }) => {
