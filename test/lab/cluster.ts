@@ -43,10 +43,14 @@ export interface GanetiJob {
  * A command joins the host's cgroups, so that what it leaves behind hangs with the host. In a host that hangs already
  * it stays outside, and can look around. nsenter cannot do this alone: a process inside the host's cgroup namespace may
  * not move one that is outside.
+ *
+ * The shell forks into the host's pid namespace in place of nsenter, which stops itself when its child is stopped.
+ * systemd stops all processes for a moment during a shutdown, and the host would then wait for nsenter for ever.
  */
-const JOIN_CGROUP = `read frozen </sys/fs/cgroup/cgroup.freeze
+const JOIN_HOST = `(read frozen </sys/fs/cgroup/cgroup.freeze
 [ "$frozen" = 1 ] || echo 0 >/sys/fs/cgroup/init.scope/cgroup.procs
-exec nsenter -t 1 -C -- "$@"`;
+exec nsenter -t 1 -C -- "$@")
+exit`;
 
 export class Lab {
   readonly paths: LabPaths;
@@ -136,19 +140,17 @@ export class Lab {
       return sshCommand(this.paths, host, argv, hasTerminal ? '-t' : '-T');
     const init = await hostInit(this.paths, host);
     if (init === undefined) throw new Error(`${host} is off: nothing was run there`);
+    const namespaces = ['--mount', '--uts', '--ipc', '--net', '--pid'];
     return [
       'nsenter',
       '-t',
       String(init),
-      '-m',
-      '-u',
-      '-i',
-      '-n',
-      '-p',
+      ...namespaces,
+      '--no-fork',
       '--',
       'sh',
       '-c',
-      JOIN_CGROUP,
+      JOIN_HOST,
       'sh',
       ...argv,
     ];

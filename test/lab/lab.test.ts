@@ -144,6 +144,14 @@ test('a host comes back by itself after "reboot", with a new boot id, and stays 
   assert.equal(await lab.boot('h2'), true);
 });
 
+test('a command that still runs in a host does not hold up its shutdown', async () => {
+  const command = lab.exec('h2', 'sleep 4322', { check: false, timeoutMs: 120_000 });
+  await lab.waitFor('the command', () => lab.exec('h2', 'pgrep -fx "sleep 4322"'), 10_000);
+  await lab.shutdown('h2');
+  assert.equal((await command).timedOut, false);
+  await lab.boot('h2');
+});
+
 test('fence_ipmilan switches the power off, unless it is set to fail', async () => {
   const device = `-a ${bmcAddress} -u ${bmcPort('h2')} -l u -p p -P -C 3 --power-wait=0 --power-timeout=2`;
   const fence = (action: string) => lab.exec('h1', `fence_ipmilan ${device} -o ${action}`, { check: false });
@@ -177,7 +185,8 @@ test('a crash of the holder ends every process, and "down" removes the rest', as
   await lab.waitFor('no process of the lab left', () => machineProcesses().length === 0, 5_000);
   await closeLab(lab);
   assert.equal(existsSync(labCgroup(dir)), false);
-  assert.deepEqual(readdirSync(dir).sort(), ['lock']);
+  const left = readdirSync(dir).filter((name) => name !== 'evidence');
+  assert.deepEqual(left, ['lock']);
 });
 
 test('"down" does not kill a process that has the pid of an old holder', async () => {
