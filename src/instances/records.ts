@@ -69,7 +69,7 @@ export async function tendRecords(
 
 /**
  * A copy that has written alone remembers that its peer was outdated, so DRBD would promote it without asking the
- * handler. Once the other copy has replaced it, it is marked as soon as its node answers. Drill: `mirrors`.
+ * handler. Once the other copy has replaced it, it is marked as soon as its node answers. Drill: `drbd-fencing`.
  */
 export async function outdateReplacedCopies({ access, answers, records }: Observation): Promise<void> {
   if (access === undefined || records?.siteHelper === undefined) return;

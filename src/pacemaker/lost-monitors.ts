@@ -10,6 +10,12 @@ const HISTORY_ARGS = ['--query', '--xpath', '/cib/status//lrm_resource[@provider
 const NO_SUCH_OBJECT = 105;
 
 /**
+ * When a node joins, Pacemaker writes the records of the DC again. It then leaves out the record of a degraded monitor,
+ * although that monitor still runs (run, 3.0.0). If it does not, the master learns that from its node's silence.
+ */
+const REBUILT = 'build_active_RAs';
+
+/**
  * Returns monitors that may no longer run, as "RESOURCE on NODE". Undefined if Pacemaker does not answer. Maintenance
  * mode cancels a monitor and deletes its record, but keeps the record of a degraded result. The scheduler takes that
  * for a running monitor, and never starts a new one.
@@ -26,7 +32,7 @@ function findLostMonitor(resource: XmlElement): readonly string[] {
   const degraded = records.find(
     (record) => record.interval !== '0' && /^19[01]$/.test(record['rc-code'] ?? ''),
   );
-  if (degraded === undefined) return [];
+  if (degraded === undefined || degraded['crm-debug-origin'] === REBUILT) return [];
   const isReplaced = records.some(
     (record) =>
       record.id === degraded.operation_key || Number(record['call-id']) > Number(degraded['call-id']),

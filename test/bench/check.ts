@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { CHECK_RESULT } from '../../src/env/paths.ts';
 import { configureBySetup } from '../lab/configure.ts';
-import { openOwnLab } from '../lab/drills/drill-lab.ts';
+import { openOwnLab } from '../lab/drills/open.ts';
 import { check } from '../lab/drills/ready.ts';
 import { closeLab, type Lab } from '../lab/lab.ts';
 import { formatMedian, median } from './measure.ts';

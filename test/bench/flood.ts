@@ -2,7 +2,7 @@
 
 import { makePackage } from '../../packaging/deb/package.ts';
 import { configurePcs } from '../lab/configure.ts';
-import { openOwnLab } from '../lab/drills/drill-lab.ts';
+import { openOwnLab } from '../lab/drills/open.ts';
 import { MAY_FAIL_OVER } from '../lab/drills/ready.ts';
 import { flood, readDaemonMemory } from '../lab/flood.ts';
 import { addInstances } from '../lab/instances.ts';

@@ -15,16 +15,10 @@ import { runFiles } from './run-files.ts';
 /** Labs that run at the same time. Drills mostly wait, but more labs would overload two CPU cores during fencing. */
 const LABS = isVagrant ? 1 : 2;
 
-/** Each takes more than four minutes. They start first, in this order, so that none of them runs alone at the end. */
+/** The longest files start first, in this order, so that none of them runs alone at the end. */
 const LONG =
-  `drbd-deaths drbd-fencing drbd-suspension drbd-setup ok-is-proven incidents maintenance away remote check good-words told resyncs crashes reboots migrations harmless
-  faulty-node keeps-power observe-only drbd bring-back full-mode broken-mirrors layouts setup-file upgrades left-behind mirrors
-  repair-interrupted shunning side-by-side side-by-side-drbd guests strangers watchdog year remedies fencing-fails setup`.split(
-    /\s+/,
-  );
-
-/** These hold a promise in seconds. The load of a second lab would count as the product's time. */
-const ALONE = ['killed-qemu', 'known-soon'];
+  `failovers drbd-deaths drbd-suspension backups check watchdog keeps-power repair gate migrations drbd-fencing
+  broken-mirrors observe-only remote reboots troubles drbd-setup`.split(/\s+/);
 
 const [LOG_FILE, TIMES_FILE] = ['build/drills.log', 'build/drill-times.tsv'];
 
@@ -57,6 +51,7 @@ async function main(argv: readonly string[]): Promise<number> {
   log.print(`the whole output goes to ${LOG_FILE}`);
   redirectConsole(log);
   await makePackage();
+  process.env.DRILL_SNAPSHOTS = '1';
   if (values.debian !== undefined) {
     if (isVagrant) process.env.LAB_DEBIAN = values.debian;
     else process.env.LAB_BASE = await ownRoot(release);
@@ -66,9 +61,7 @@ async function main(argv: readonly string[]): Promise<number> {
   const run = async (name: string, concurrency: number, files: readonly string[]) =>
     files.length === 0 ? [] : await runFiles(files, { name, concurrency, listsTests: true, ...only }, log);
   const files = drillFiles(positionals).toSorted((left, right) => rankOf(left) - rankOf(right));
-  const alone = files.filter((file) => ALONE.includes(nameOf(file)));
-  const paired = files.filter((file) => !alone.includes(file));
-  const first = [...(await run('alone', 1, alone)), ...(await run('drills', LABS, paired))];
+  const first = await run('drills', LABS, files);
   const repeated = process.env.DRILL_ONCE === '1' ? [] : repeatableFiles(first);
   if (repeated.length > 0) log.print(`\nrepeating: ${repeated.map(nameOf).join(' ')}`);
   const again = await run('again', 1, repeated);
@@ -82,12 +75,12 @@ async function main(argv: readonly string[]): Promise<number> {
   return conclude(results, log);
 }
 
-/** Writes the seconds of each drill, the longest first. The first drill of a file includes the opening of its lab. */
+/** Writes a line for each drill, the longest first: its seconds, and how many of them the opening of its lab took. */
 function writeTimes(results: readonly Result[]): void {
   const lines = results
     .toSorted((left, right) => (right.seconds ?? 0) - (left.seconds ?? 0))
-    .map(({ seconds = 0, outcome, file, text }) =>
-      [seconds.toFixed(0), outcome, nameOf(file), text].join('\t'),
+    .map(({ seconds = 0, openingSeconds = 0, outcome, file, text }) =>
+      [seconds.toFixed(0), openingSeconds, outcome, nameOf(file), text].join('\t'),
     );
   writeFileSync(join(PROJECT, TIMES_FILE), `${lines.join('\n')}\n`);
 }

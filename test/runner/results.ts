@@ -9,9 +9,14 @@ export interface Result {
   /** The file that was run, relative to the project. Empty for a whole stage. */
   readonly file: string;
   readonly seconds?: number;
+  /** The part of `seconds` in which a drill has opened its lab. */
+  readonly openingSeconds?: number;
   /** It failed with a `SlowLab`. */
   readonly isSlowLab?: boolean;
 }
+
+/** A drill's note begins so if it has opened a lab. The seconds follow. */
+export const OPENED = 'its lab was opened in';
 
 /** The lab ran out of time, and its history shows no damage. Only this failure is ever repeated. */
 export class SlowLab extends Error {

@@ -8,7 +8,7 @@ import { inspect } from 'node:util';
 import { COVERED, reportCoverage } from './coverage.ts';
 import { PROJECT } from './files.ts';
 import type { Log } from './log.ts';
-import type { Result } from './results.ts';
+import { OPENED, type Result } from './results.ts';
 
 export interface RunOptions {
   /** Printed before the name of each failed or skipped test. */
@@ -83,6 +83,11 @@ function collectResults(stream: TestsStream, entries: readonly string[], stage: 
     // The error comes from another process, so it has lost its class.
     const isSlowLab = Object(event.details.error.cause).name === 'SlowLab';
     results.push({ outcome: 'failed', text: `${stage}: ${event.name}`, ...describeRun(event), isSlowLab });
+  });
+  // The notes of a test follow its result.
+  stream.on('test:diagnostic', ({ message }) => {
+    const last = message.startsWith(OPENED) ? results.pop() : undefined;
+    if (last) results.push({ ...last, openingSeconds: Number.parseInt(message.slice(OPENED.length), 10) });
   });
   return results;
 }

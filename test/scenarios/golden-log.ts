@@ -5,6 +5,13 @@ import type { ScenarioFile } from '../simulator/scenario/scenario-file.ts';
 /** Lines that follow from others, or from the section `expected`. */
 const NOISE = /^(?:job \d+ success|event: \S+ job-ended .*outcome=success|offline: .*; drained: |$)/;
 
+/** Steps of the simulated programs that matter only for their time. A log with times has them. */
+const STEPS =
+  /^(?:corosync: ring |pacemaker: DC$|fencing: \w+ \S+ requested$|master-failover started$|(?:no longer )?candidate: )/;
+
+/** The end state of the master role, if all agree with the section `expected`. */
+const ONE_MASTER = /^master role: (\S+); luxid: \1; by configuration: \1(?:\.lab\.test)?$/;
+
 /** Each has the part of a line that stays, and then the sentence that ganeti-ha has written for people. */
 const SENTENCES = [
   /^(event: .*?)(?: -- (.*))?$/,
@@ -30,7 +37,7 @@ interface Line {
 
 function parseLine(line: string, hasTimes: boolean): Line | undefined {
   const [, seconds, host, rest = line] = /^ *([\d.]+) {2}(\S+) +(.*)$/.exec(line) ?? [];
-  if (NOISE.test(rest)) return undefined;
+  if (NOISE.test(rest) || ONE_MASTER.test(rest) || (!hasTimes && STEPS.test(rest))) return undefined;
   const second = hasTimes ? `${String(Math.floor(Number(seconds))).padStart(4)} ` : '';
   const place = host === undefined ? '' : `${second}${host.padEnd(2)} `;
   if (rest.startsWith('> ')) return { place, head: rest, sentence: '' };

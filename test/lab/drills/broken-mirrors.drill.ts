@@ -1,11 +1,20 @@
-// Real DRBD loses its network, its agreement or a disk, while a guest writes. The remedies are those of GNH435.
+// Real DRBD loses its agreement, a disk or a node in a resync, while a guest writes. The remedies are those of GNH435.
 
 import assert from 'node:assert/strict';
+import { instances } from '../instances.ts';
 import { waitForAhead } from '../storage/records.ts';
-import { cutMirrors, failDisk, healMirrors, waitForDrbd } from '../storage/storage.ts';
+import {
+  changeResyncRate,
+  cutMirrors,
+  failDisk,
+  healMirrors,
+  setResyncRate,
+  waitForDrbd,
+} from '../storage/storage.ts';
+import { firstEvent, readTimeline } from '../timeline.ts';
 import { assertTwoCopies } from './copies.ts';
 import { bootAndWait, setOnline } from './drill-lab.ts';
-import { assertNeverRestarted, guestDrillsOn, waitForStatus } from './guest-drills.ts';
+import { assertNeverRestarted, type GuestScene, guestDrillsOn, waitForStatus } from './guest-drills.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
 
@@ -83,19 +92,60 @@ drill(
   },
 );
 
+const KIB_PER_SECOND = { slow: 250, fast: 61_440 } as const;
+
+/** Ganeti's job asks a dead node for 54 s at least. */
+const MAX_OFFLINE_SECONDS = 25;
+
 drill(
-  'the network of a mirror is cut, and then its secondary node dies',
-  { db: ['third', 'second'] },
+  'a resync whose primary node dies delays no failover, and no consent uses its incomplete copy',
+  { db: ['third', 'second'], web: 'third' },
   async (scene) => {
-    const { lab, client, master, second } = scene;
-    await cutMirrors(lab, second);
-    await waitForAhead(lab, [scene.third]);
-    await lab.kill(second);
-    await waitForStatus(lab, /GNH435 .*a new mirror waits until/);
-    await bootAndWait(lab, second);
-    await setOnline(lab, master, second);
+    const { lab, t, mark, client, master, third } = scene;
+    const run = (...words: readonly string[]) => lab.exec(master, words, { check: false, timeoutMs: 90_000 });
+    await lab.exec(master, ['gnt-instance', 'add-tags', 'db', 'ocf:repair:prefer-availability']);
+    await beginSlowMirror(scene, master);
+    await waitForStatus(lab, /^db\S* .* not protected: its (new )?mirror/m);
+    await lab.kill(third);
+    await client.waitUntilHeard('web');
+    const status = await waitForStatus(lab, /GNH434 .*its copy on \S+ is incomplete/);
+    assert.doesNotMatch(status, /accept-old-copy/);
+    const fenced = firstEvent(readTimeline(lab), mark.since, ({ event }) => event === 'fenced')?.t ?? 0;
+    const isMarked = ({ event, value }: { event: string; value: string | null }) =>
+      event === 'offline_nodes' && value?.includes(third) === true;
+    const seconds =
+      (firstEvent(readTimeline(lab), mark.since, isMarked)?.t ?? Number.POSITIVE_INFINITY) - fenced;
+    t.diagnostic(`offline ${seconds.toFixed(1)} s after the fencing`);
+    assert.ok(seconds < MAX_OFFLINE_SECONDS, `offline ${seconds} s after the fencing`);
+    // As after a boot of that node, only DRBD's metadata know the state of the copy now.
+    await lab.exec(master, ['drbdsetup', 'down', 'resource0']);
+    assert.match((await run('gnt-ha', 'repair', '--accept-old-copy', 'db')).stdout, /is incomplete/);
+    assert.match((await run('gnt-instance', 'failover', '-f', 'db')).stderr, /ganeti-ha: .* is incomplete/);
+    assert.equal((await instances(lab, master)).get('db')?.host, third);
+    await Promise.all([bootAndWait(lab, third), setResyncRate(lab, master, KIB_PER_SECOND.fast)]);
+    await setOnline(lab, master, third);
     await assertTwoCopies(scene, 'db');
-    assertNeverRestarted(client, 'db');
-    return { fenced: [second], offlined: [second] };
+    return { fenced: [third], offlined: [third], isLabSpent: true };
   },
 );
+
+drill(
+  'after a cold start a guest with both copies comes back by itself',
+  { db: ['third', 'second'] },
+  async (scene) => {
+    const { lab, client, third } = scene;
+    await Promise.all(lab.hosts.map((host) => lab.kill(host)));
+    await Promise.all(lab.hosts.map((host) => lab.boot(host)));
+    await client.waitUntilHeard('db', { on: third, timeoutMs: 180_000 });
+    await assertTwoCopies(scene, 'db');
+    return {};
+  },
+);
+
+/** Returns while this host receives a new mirror of db, which needs two minutes. */
+async function beginSlowMirror({ lab, master }: GuestScene, target: string): Promise<void> {
+  await setResyncRate(lab, master, KIB_PER_SECOND.slow);
+  await lab.exec(master, ['gnt-instance', 'replace-disks', '--submit', '-n', target, 'db']);
+  await waitForDrbd(lab, target, /cs:SyncTarget/);
+  await changeResyncRate(lab, target, KIB_PER_SECOND.slow);
+}

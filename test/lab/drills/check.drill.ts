@@ -1,32 +1,48 @@
-// `gnt-ha check` in a real cluster: all is well as documented, and each fault is found, with a status of its own.
+// `gnt-ha check` in a real cluster: it finds each fault, and when it says OK a failure is handled as it has predicted.
 
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { test } from 'node:test';
-import { type Change, FAULTS, runOn } from '../../src/check/lab-faults.ts';
-import { configurePcs } from '../configure.ts';
-import { closeLab, openLab } from '../lab.ts';
-import { waitForLine, waitUntilReady } from './ready.ts';
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { addInstances } from '../instances.ts';
+import { closeLab, type Lab } from '../lab.ts';
+import { type Change, FAULTS, runOn } from './check-faults.ts';
+import { openCluster } from './open.ts';
+import { killAsPredicted, MAY_FAIL_OVER, readStatus, waitForLine, waitUntilReady } from './ready.ts';
 
-test('gnt-ha check finds nothing wrong in the documented cluster, and then each fault', async (t) => {
-  const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-check-'));
-  const lab = await openLab({ hosts: 3, blockStorage: true, watcher: false, dir, tied: true });
-  const apply = (change: Change): Promise<unknown> =>
-    typeof change === 'string' ? runOn('h1', change)(lab) : change(lab);
-  try {
-    await configurePcs(lab);
-    await waitUntilReady(lab);
-    for (const { id, status, make, mend } of FAULTS)
-      await t.test(`${id}: ${status}`, async () => {
-        await apply(make);
-        await waitForLine(lab, id, status);
-        await apply(mend);
-        await waitForLine(lab, id, 'ok');
-      });
-    await waitUntilReady(lab);
-  } finally {
-    await closeLab(lab);
-    rmSync(dir, { recursive: true, force: true });
-  }
+let lab: Lab;
+/** The lines that were OK in the last check. Only for these is a finding certain to come from the next fault. */
+let fine: readonly string[] = [];
+
+before(async () => {
+  lab = await openCluster({ hosts: 3, blockStorage: true });
+  await lab.exec('h1', ['gnt-cluster', 'add-tags', MAY_FAIL_OVER]);
+  await addInstances(lab, [{ name: 'web', template: 'sharedfile', host: 'h3' }]);
+  await waitUntilReady(lab);
+});
+after(() => closeLab(lab));
+
+function apply(change: Change): Promise<unknown> {
+  return typeof change === 'string' ? runOn('h1', change)(lab) : change(lab);
+}
+
+for (const { id, status, title = 'its fault', make, mend } of FAULTS)
+  test(`the line ${id} says ${status} for ${title}`, async () => {
+    if (!fine.includes(id)) await waitForLine(lab, id, 'ok');
+    fine = [];
+    await apply(make);
+    try {
+      const { results } = await waitForLine(lab, id, status);
+      fine = results.flatMap((result) => (result.status === 'ok' ? [result.id] : []));
+      if (status === 'failed') assert.notEqual((await readStatus(lab)).health, 'healthy');
+    } finally {
+      await apply(mend);
+    }
+  });
+
+test('changes that only look alarming are OK, and the master dies as predicted', async () => {
+  const filter = '["opcode", ["=", "OP_ID", "OP_INSTANCE_REMOVE"]]';
+  await apply(`pcs stonith level add 1 h1 fence-h1; pcs constraint location fence-h1 avoids h1 h3
+    pcs resource ban ganeti-master h2; gnt-filter add --action=REJECT '--predicates=[${filter}]'
+    gnt-instance failover -f -n h1 web`);
+  await waitUntilReady(lab);
+  await killAsPredicted(lab, ['h1']);
 });

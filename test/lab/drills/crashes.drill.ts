@@ -1,22 +1,14 @@
-// Real guests that stop on a node that runs: starts fail, the node reboots, a user shuts a guest down.
+// Real guests that stop on a node that runs. What has crashed is started again, and what a person has stopped is not.
 
 import assert from 'node:assert/strict';
 import { NOTIFY_DIR } from '../../../src/env/paths.ts';
 import { qemuStates, shutDownFromInside } from '../guests/guests.ts';
-import { instances } from '../instances.ts';
+import { instances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
+import { fullName } from '../network.ts';
+import { waitForOffline } from '../timeline.ts';
 import { bootAndWait, waitUntilHealthy } from './drill-lab.ts';
-import {
-  allowStarts,
-  assertNeverAway,
-  breakStarts,
-  guestDrillsOn,
-  killQemu,
-  maintain,
-  runWatcher,
-  waitForStatus,
-  waitUntilSettled,
-} from './guest-drills.ts';
+import { guestDrillsOn, killQemu, runWatcher, waitForStatus } from './guest-drills.ts';
 import { holdJobs, releaseWithoutDaemon, withoutDaemon } from './held-jobs.ts';
 
 const RECEIVER = `${NOTIFY_DIR}/drill`;
@@ -26,7 +18,7 @@ const MESSAGES = '/run/messages';
 // These drills count starts, and run the watcher themselves.
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, watcher: false });
 
-// This comes first: a crash of an earlier drill would count, too.
+// This comes first, because a crash of an earlier drill would count, too.
 drill(
   'the first restart of a guest is told, and its second crash is a problem, although the watcher has started it',
   { shop: 'third' },
@@ -52,23 +44,6 @@ drill(
     assert.match(history.stdout, /has crashed on \S+; ganeti-watcher/);
     const messages = await lab.exec(master, `cat ${MESSAGES}; rm ${RECEIVER}`);
     assert.equal(messages.stdout.match(/^restarted .*after a crash: shop/gm)?.length, 1);
-    return {};
-  },
-);
-
-drill(
-  'a guest that does not start on its node moves after three starts',
-  { shop: 'third', wiki: 'second' },
-  async ({ lab, client, second }) => {
-    await breakStarts(lab, second);
-    await killQemu(lab, second, 'wiki');
-    assert.notEqual(await client.waitUntilHeard('wiki', { timeoutMs: 180_000 }), second);
-    const steps = (await lab.gntJobs()).flatMap(
-      ({ summary }) => /INSTANCE_(STARTUP|FAILOVER)\(wiki/.exec(summary)?.[1] ?? [],
-    );
-    assert.deepEqual(steps, ['STARTUP', 'STARTUP', 'STARTUP', 'FAILOVER']);
-    await allowStarts(lab, second);
-    assertNeverAway(client, 'shop');
     return {};
   },
 );
@@ -105,42 +80,7 @@ drill(
     assert.deepEqual(await qemuStates(lab, 'shop'), {});
     await runWatcher(lab, third);
     await lab.exec(master, ['gnt-instance', 'startup', 'shop'], { timeoutMs: 90_000 });
-    return {};
-  },
-);
-
-drill(
-  'a guest that its user has shut down is not started, and does not hold up a maintenance',
-  { shop: 'third', wiki: 'third' },
-  async ({ lab, client, master, third }) => {
-    await shutDownFromInside(lab, 'shop');
-    await maintain(lab, master, third, 'on');
-    await maintain(lab, master, third, 'off');
-    assert.deepEqual(await qemuStates(lab, 'shop'), {});
-    assert.equal((await instances(lab)).get('shop')?.host, third);
-    await lab.exec(master, ['gnt-instance', 'startup', 'shop'], { timeoutMs: 90_000 });
-    assertNeverAway(client, 'wiki');
-    return {};
-  },
-);
-
-drill(
-  'a guest that starts nowhere for a while is started afterwards, and still fails over',
-  { shop: 'third', wiki: 'master' },
-  async ({ lab, client, master, second, third }) => {
-    for (const host of lab.hosts) await breakStarts(lab, host);
-    await killQemu(lab, third, 'shop');
-    await waitForStatus(lab, /GNH401 shop/, 180_000);
-    for (const host of lab.hosts) await allowStarts(lab, host);
-    await client.waitUntilHeard('shop', { timeoutMs: 150_000 });
-    // The daemon would ask the nodes for the kernel again only after up to four minutes.
-    await lab.exec(master, ['gnt-ha', 'check'], { check: false, timeoutMs: 90_000 });
-    assert.doesNotMatch(await waitForStatus(lab, /^shop\S+ +\S+ +running +protected/m), /GNH401/);
-    const host = (await instances(lab)).get('shop')?.host ?? second;
-    await lab.kill(host);
-    assert.notEqual(await client.waitUntilHeard('shop', { timeoutMs: 150_000 }), host);
-    await waitUntilSettled(lab, client, ['shop', 'wiki']);
-    return { fenced: [host], offlined: [host], offlineNow: [host] };
+    return { isLabSpent: true };
   },
 );
 
@@ -158,3 +98,57 @@ async function detectShutdownsOfShop(lab: Lab, master: string, host: string): Pr
   await runWatcher(lab, host);
   await lab.exec(master, ['gnt-instance', 'reboot', '--shutdown-timeout=0', 'shop'], { timeoutMs: 90_000 });
 }
+
+const KVM = '/run/ganeti/kvm-hypervisor';
+
+drill(
+  'a guest that got the power button waits for the reboot of its node, unlike one that a signal has ended',
+  { shop: 'third', wiki: 'second' },
+  async ({ lab, client, second, third }) => {
+    await lab.exec(
+      third,
+      `echo system_powerdown | socat - UNIX-CONNECT:${KVM}/ctrl/${fullName('shop')}.monitor`,
+    );
+    await lab.exec(second, ['pkill', '-TERM', '-F', `${KVM}/pid/${fullName('wiki')}`]);
+    await waitForStatus(lab, /GNH433 shop.*it was powered off/);
+    await client.waitUntilHeard('wiki', { on: second });
+    assert.deepEqual(await qemuStates(lab, 'shop'), {});
+    await lab.shutdown(third);
+    await bootAndWait(lab, third);
+    return {};
+  },
+);
+
+drill(
+  'the next master keeps an emergency power-off, and a shutdown from inside while the watcher was paused',
+  { shop: 'third', wiki: 'master' },
+  async ({ lab, client, master, third }) => {
+    const run = async (command: string) => lab.exec(await masterOf(lab), command, { timeoutMs: 120_000 });
+    await run('gnt-cluster modify --user-shutdown=true -H kvm:user_shutdown=true');
+    for (const host of [master, third]) await runWatcher(lab, host);
+    await run('gnt-instance reboot --shutdown-timeout=0 wiki');
+    await client.waitUntilHeard('wiki');
+    // ganeti-kvmd misses the socket, as it does when it comes before QEMU listens.
+    const socket = `${KVM}/ctrl/${fullName('wiki')}.kvmd`;
+    const restart = ['stop', 'start'].map((action) => `/usr/lib/ganeti/daemon-util ${action} ganeti-kvmd`);
+    await run(`mv ${socket} ${KVM}/away; ${restart.join('; ')}; sleep 2; mv ${KVM}/away ${socket}`);
+    await run('gnt-cluster watcher pause 1h');
+    await run(`gnt-cluster epo -f --shutdown-timeout=20 ${fullName(third)}`);
+    await shutDownFromInside(lab, 'wiki');
+    await waitForStatus(lab, /^wiki\S+ +\S+ +stopped/m);
+    await run('gnt-cluster watcher continue');
+
+    await lab.kill(master);
+    await waitForOffline(lab, master, Date.now() / 1_000, 150_000);
+    await waitForStatus(lab, /^shop\S+ +\S+ +user-down/m);
+    await lab.waitFor(
+      'wiki moved',
+      async () => (await instances(lab)).get('wiki')?.host !== master,
+      90_000,
+      2_000,
+    );
+    for (const name of ['shop', 'wiki']) assert.deepEqual(await qemuStates(lab, name), {}, name);
+    await run('gnt-instance startup --force-multiple shop wiki');
+    return { fenced: [master], offlined: [master], offlineNow: [master] };
+  },
+);

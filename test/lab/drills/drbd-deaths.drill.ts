@@ -1,48 +1,50 @@
-// The primary node of a mirror dies at different moments. A person is needed only if it has written alone.
+// The primary node of a mirror dies at different moments, in clusters of three and of two nodes. A person is needed
+// only if that node has written alone.
 
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { instances } from '../instances.ts';
+import { cutCorosync, healCorosync } from '../links.ts';
 import { readRecords, waitForAhead } from '../storage/records.ts';
-import { cutMirrors, waitForDrbd } from '../storage/storage.ts';
+import { cutMirrors, healMirrors, waitForDrbd } from '../storage/storage.ts';
 import {
+  assertSuspended,
   assertWaitsForPrimary,
   drbdDrillsOn,
   type MirrorScene,
   runOnMaster,
+  waitForLocalStatus,
   waitUntilWritesAlone,
 } from './drbd-drills.ts';
 import { bringBack } from './drill-lab.ts';
 
 const drill = drbdDrillsOn();
 
-const PLACES = [
-  ['its primary node', 'other'],
-  ['the master, which is its primary node,', 'master'],
+const DEATHS = [
+  ['its primary node', 'other', 1],
+  ['the master, which is its primary node,', 'master', 25],
 ] as const;
 
-for (const [victim, place] of PLACES) {
-  for (const seconds of [1, 10, 25]) {
-    const steps = async (scene: MirrorScene) => {
-      const { lab, client, primary, secondary } = scene;
-      await cutMirrors(lab, primary);
-      // DRBD gives up its peer after 11 to 21 s. So only the last case is sure to have written alone.
-      await Promise.all([sleep(seconds * 1_000), seconds > 21 && waitUntilWritesAlone(scene)]);
-      await lab.kill(primary);
-      await lab.waitFor('a master', () => lab.ganetiMaster(), 90_000);
-      const { ahead } = await readRecords(lab);
-      if (ahead.some(({ node }) => node.startsWith(`${primary}.`))) {
-        assert.ok(seconds > 1, 'DRBD has given up its peer within a second');
-        await assertWaitsForPrimary(scene, /lacks the writes since \d/);
-      } else {
-        await client.waitUntilHeard('db', { on: secondary });
-        await bringBack(lab, primary);
-      }
-      await waitForAhead(lab, []);
-      return { fenced: [primary], offlined: [primary] };
-    };
-    drill(`a mirror is cut, and ${victim} dies ${seconds} s later`, steps, place);
-  }
+for (const [victim, place, seconds] of DEATHS) {
+  const steps = async (scene: MirrorScene) => {
+    const { lab, client, primary, secondary } = scene;
+    await cutMirrors(lab, primary);
+    // DRBD gives up its peer after 11 to 21 s. So only the last case is sure to have written alone.
+    await Promise.all([sleep(seconds * 1_000), seconds > 21 && waitUntilWritesAlone(scene)]);
+    await lab.kill(primary);
+    await lab.waitFor('a master', () => lab.ganetiMaster(), 90_000);
+    const { ahead } = await readRecords(lab);
+    if (ahead.some(({ node }) => node.startsWith(`${primary}.`))) {
+      assert.ok(seconds > 1, 'DRBD has given up its peer within a second');
+      await assertWaitsForPrimary(scene, /lacks the writes since \d/);
+    } else {
+      await client.waitUntilHeard('db', { on: secondary });
+      await bringBack(lab, primary);
+    }
+    await waitForAhead(lab, []);
+    return { fenced: [primary], offlined: [primary] };
+  };
+  drill(`a mirror is cut, and ${victim} dies ${seconds} s later`, steps, place);
 }
 
 drill('after a cold start without its primary node, a guest fails over by itself', async (scene) => {
@@ -79,5 +81,37 @@ drill('a guest with two disks fails over, unless one of them was written alone',
   // The dead node may have been the master.
   await lab.exec(primary, ['gnt-ha', 'resume', '--all']);
   await assertWaitsForPrimary(swapped, /lacks the writes since \d/);
-  return { fenced: [primary, secondary], offlined: [primary, secondary] };
+  return { fenced: [primary, secondary], offlined: [primary, secondary], isLabSpent: true };
+});
+
+// Both halves of a split have quorum, so only the one that has fenced the other may write alone.
+const twoNodeDrill = drbdDrillsOn({ hosts: 2 });
+
+twoNodeDrill('with two nodes a guest writes on when only its mirror is cut', async (scene) => {
+  const { lab, primary, secondary } = scene;
+  await cutMirrors(lab, secondary);
+  await waitUntilWritesAlone(scene);
+  await waitForAhead(lab, [primary], secondary);
+  await healMirrors(lab, secondary);
+  await waitForAhead(lab, []);
+  return {};
+});
+
+twoNodeDrill('two nodes lose each other, and the fencing decides which one writes', async (scene) => {
+  const { lab, client, primary, secondary } = scene;
+  // noded still answers, so the fencing waits for longer than DRBD's timeout.
+  await Promise.all([cutCorosync(lab, primary), cutMirrors(lab, primary)]);
+  await assertSuspended(scene);
+  await waitForLocalStatus(lab, primary, /GNH438 .*is not fenced yet/);
+  const findLoser = async () => {
+    const on = await lab.hostsOn();
+    return on.length === 1 && lab.hosts.find((host) => !on.includes(host));
+  };
+  const loser = await lab.waitFor('one host off', findLoser, 180_000);
+  const winner = loser === primary ? secondary : primary;
+  await client.waitUntilHeard('db', { on: winner, timeoutMs: 180_000 });
+  await Promise.all([healCorosync(lab, winner), healMirrors(lab, winner)]);
+  await bringBack(lab, loser);
+  await waitForAhead(lab, []);
+  return { fenced: [loser], offlined: [loser] };
 });

@@ -1,9 +1,11 @@
-// A mirror breaks while the fencing is held back, or a person fails over. No acknowledged write is lost.
+// A mirror breaks while the fencing is held back, or a person fails over. No acknowledged write is lost without consent.
 
 import assert from 'node:assert/strict';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { instances } from '../instances.ts';
+import { readFromDisk, writeToDisk } from '../disks.ts';
+import { addInstances, instances, masterOf } from '../instances.ts';
+import type { Lab } from '../lab.ts';
 import { cutCorosync } from '../links.ts';
+import { runsOn } from '../running.ts';
 import { waitForAhead } from '../storage/records.ts';
 import { changeResyncRate, cutMirrors, healMirrors, setResyncRate, waitForDrbd } from '../storage/storage.ts';
 import {
@@ -14,7 +16,8 @@ import {
   waitForLocalStatus,
   waitUntilWritesAlone,
 } from './drbd-drills.ts';
-import { bootAndWait, bringBack } from './drill-lab.ts';
+import { bootAndWait, bringBack, drillsOn } from './drill-lab.ts';
+import { waitForStatus } from './guest-drills.ts';
 
 const drill = drbdDrillsOn();
 
@@ -31,18 +34,6 @@ drill(
     return { fenced: [primary], offlined: [primary] };
   },
 );
-
-drill('a primary without both networks acknowledges nothing while its BMC takes a minute', async (scene) => {
-  const { lab, client, primary, secondary } = scene;
-  // A delay of the lab's BMC would apply to each of Pacemaker's attempts, and switch the node off again after its boot.
-  await lab.bmc({ fail: true });
-  await Promise.all([lab.cut(primary), cutMirrors(lab, primary)]);
-  await Promise.all([assertSuspended(scene), sleep(60_000)]);
-  await lab.bmc({ fail: false });
-  await client.waitUntilHeard('db', { on: secondary, timeoutMs: 180_000 });
-  await bringBack(lab, primary);
-  return { fenced: [primary], offlined: [primary] };
-});
 
 drill('a primary that has written alone during a pause is not failed over', async (scene) => {
   const { lab, primary } = scene;
@@ -94,3 +85,61 @@ drill('a guest starts by itself after its node has rebooted during a resync to t
   assert.ok(!tags.includes('ocf:repair:keep-volumes'), 'nobody has given up a write');
   return {};
 });
+
+const { drill: diskDrill } = drillsOn({
+  hosts: 3,
+  blockStorage: true,
+  snippet: 'setup',
+  hasScenarios: false,
+});
+
+diskDrill('an instance fails over to an old copy when an administrator accepts that', async ({ lab }) => {
+  const { master, primary, secondary } = await hostsOf(lab);
+  await addInstances(lab, [{ name: 'db', template: 'drbd', host: primary, secondary }]);
+  await writeToDisk(lab, primary, 'db', 'old write');
+  // Without room for a new mirror, the copy with the lost writes stays a part of db.
+  await lab.exec(master, 'lvcreate --yes --extents 100%FREE --name filler xenvg');
+  await losePrimaryWithOldCopy(lab, 'new write');
+  await lab.exec(master, ['gnt-ha', 'repair', '--accept-old-copy', 'db'], { timeoutMs: 90_000 });
+  await lab.waitFor(`db on ${secondary}`, () => runsOn(lab, 'db').includes(secondary), 60_000);
+  assert.equal(readFromDisk(lab, secondary, 'db'), 'old write');
+  const isTold = async () =>
+    /writes since .* were given up/.test((await lab.exec(master, ['gnt-ha', 'report'])).stdout);
+  await lab.waitFor('the loss in the report', isTold, 60_000, 2_000);
+  // The copy with these writes remembers that its peer was outdated. It must not be promoted all the same.
+  await bootAndWait(lab, primary);
+  await lab.exec(master, ['gnt-ha', 'readmit', primary], { timeoutMs: 180_000 });
+  await lab.exec(master, ['gnt-instance', 'activate-disks', 'db'], { timeoutMs: 90_000 });
+  await waitForDrbd(lab, primary, /ro:Secondary\/Unknown ds:Outdated/);
+  const promotion = await lab.exec(primary, ['drbdsetup', 'primary', '0'], { check: false });
+  assert.match(promotion.stderr, /Need access to UpToDate data/);
+  assert.match(readFromDisk(lab, primary, 'db') ?? '', /^new write/);
+  return { fenced: [primary], offlined: [primary], isLabSpent: true };
+});
+
+async function hostsOf(lab: Lab): Promise<Readonly<Record<'master' | 'primary' | 'secondary', string>>> {
+  const master = await masterOf(lab);
+  const [primary = '', secondary = ''] = lab.hosts.filter((host) => host !== master);
+  return { master, primary, secondary };
+}
+
+/** The secondary node is shut down cleanly, and the instance writes without it. */
+async function fallBehind(lab: Lab, data: string): Promise<void> {
+  const { primary, secondary } = await hostsOf(lab);
+  await lab.shutdown(secondary);
+  await writeToDisk(lab, primary, 'db', data);
+  await waitForAhead(lab, [primary]);
+}
+
+async function losePrimaryWithOldCopy(lab: Lab, data: string): Promise<void> {
+  const { master, primary, secondary } = await hostsOf(lab);
+  await fallBehind(lab, data);
+  // The pause keeps the mirror from being reconnected before the primary node dies.
+  await lab.exec(master, ['gnt-ha', 'pause', '--for', '10m', '--reason', 'a drill']);
+  await bootAndWait(lab, secondary);
+  await lab.kill(primary);
+  await lab.exec(master, ['gnt-ha', 'resume', '--all']);
+  await waitForStatus(lab, /GNH434 .*lacks the writes since .*--accept-old-copy/);
+  assert.deepEqual(runsOn(lab, 'db'), []);
+  assert.equal((await instances(lab)).get('db')?.host, primary);
+}

@@ -10,10 +10,11 @@ import { closeLab, type Lab } from '../lab.ts';
 import { waitForAhead, waitForGuards } from '../storage/records.ts';
 import { cutMirrors, healMirrors, waitForDrbd } from '../storage/storage.ts';
 import { SUSPENDED } from './drbd-drills.ts';
-import { bootAndWait, openOwnLab } from './drill-lab.ts';
+import { bootAndWait } from './drill-lab.ts';
 import { putScript } from './faults.ts';
 import { assertNeverRestarted, waitForStatus } from './guest-drills.ts';
 import { packNewer } from './newer-package.ts';
+import { openOwnLab } from './open.ts';
 import { createSteps } from './steps.ts';
 
 const PARAMETER = '/sys/module/drbd/parameters/usermode_helper';

@@ -3,34 +3,24 @@
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
 import { DRBD_HELPER } from '../../../src/env/paths.ts';
-import { PREFER_AVAILABILITY } from '../../../src/repair/tags.ts';
 import { qemuStates, waitForTransfer } from '../guests/guests.ts';
 import type { Lab } from '../lab.ts';
 import { cutCorosync, healCorosync } from '../links.ts';
-import { readRecords, waitForAhead } from '../storage/records.ts';
+import { waitForAhead } from '../storage/records.ts';
 import { cutMirrors, healMirrors, waitForDrbd } from '../storage/storage.ts';
 import {
   assertSuspended,
   drbdDrillsOn,
-  type MirrorScene,
   runOnMaster,
   waitForLocalStatus,
   waitUntilWritesAlone,
 } from './drbd-drills.ts';
 import { bringBack, waitUntilHealthy } from './drill-lab.ts';
-import { assertNeverRestarted, migrateByHand } from './guest-drills.ts';
+import { assertNeverRestarted, killJobs, killQemu, migrateByHand, waitForStatus } from './guest-drills.ts';
 
 const drill = drbdDrillsOn({ hasSlowMigrations: true });
 
 const IN_SYNC = /cs:Connected ro:Primary\/Secondary ds:UpToDate\/UpToDate/;
-
-/** Cuts the mirror, checks that the guest writes on, and heals the mirror. */
-async function assertWritesOn(scene: MirrorScene): Promise<void> {
-  await cutMirrors(scene.lab, scene.primary);
-  await waitUntilWritesAlone(scene);
-  await healMirrors(scene.lab, scene.primary);
-  assertNeverRestarted(scene.client, 'db');
-}
 
 /** No host has quorum meanwhile, so none is fenced. */
 async function withoutQuorum(lab: Lab, steps: () => Promise<void>): Promise<void> {
@@ -39,16 +29,6 @@ async function withoutQuorum(lab: Lab, steps: () => Promise<void>): Promise<void
   await Promise.all(lab.hosts.map((host) => healCorosync(lab, host)));
   await waitUntilHealthy(lab, 180_000);
 }
-
-drill('with quorum a guest writes on, and its record ends with the resync', async (scene) => {
-  const { lab, primary, secondary } = scene;
-  await cutMirrors(lab, primary);
-  await waitUntilWritesAlone(scene);
-  await waitForAhead(lab, [primary], secondary);
-  await healMirrors(lab, primary);
-  await waitForAhead(lab, []);
-  return {};
-});
 
 drill('without quorum a guest waits, says why, and goes on when the quorum is back', async (scene) => {
   const { lab, client, primary } = scene;
@@ -61,27 +41,6 @@ drill('without quorum a guest waits, says why, and goes on when the quorum is ba
   await waitForAhead(lab, [primary]);
   await healMirrors(lab, primary);
   assertNeverRestarted(client, 'db');
-  return {};
-});
-
-drill('a guest that prefers availability writes on without quorum', async (scene) => {
-  const { lab } = scene;
-  const countExempt = async () => (await readRecords(lab)).exempt.length;
-  await runOnMaster(lab, 'gnt-instance', 'add-tags', 'db', PREFER_AVAILABILITY);
-  await lab.waitFor('the exemption of db', async () => (await countExempt()) === 1, 60_000);
-  await withoutQuorum(lab, () => assertWritesOn(scene));
-  await runOnMaster(lab, 'gnt-instance', 'remove-tags', 'db', PREFER_AVAILABILITY);
-  await lab.waitFor('the end of that exemption', async () => (await countExempt()) === 0, 90_000);
-  return {};
-});
-
-drill('a guest writes on while Pacemaker is stopped on one node after the other', async (scene) => {
-  const { lab, master, primary, secondary } = scene;
-  for (const host of [secondary, master, primary])
-    await lab.exec(host, ['systemctl', 'stop', 'pacemaker', 'corosync'], { timeoutMs: 120_000 });
-  await assertWritesOn(scene);
-  await Promise.all(lab.hosts.map((host) => lab.exec(host, ['systemctl', 'start', 'pacemaker'])));
-  await waitUntilHealthy(lab, 180_000);
   return {};
 });
 
@@ -180,6 +139,20 @@ drill('both networks of a live migration are cut, and the guest writes on', asyn
   await lab.exec(secondary, 'nft delete table inet lab_migration');
   await healMirrors(lab, secondary);
   await waitForDrbd(lab, primary, IN_SYNC, 300_000);
+  assertNeverRestarted(client, 'db');
+  return {};
+});
+
+drill('a mirror that a dead migration has left with two primary ends is cleaned up', async (scene) => {
+  const { lab, client, master, primary, secondary } = scene;
+  await runOnMaster(lab, 'gnt-ha', 'pause', '--for', '1h', '--reason', 'a drill');
+  await migrateByHand(lab, master, 'db');
+  await waitForTransfer(lab, primary);
+  await killJobs(lab, master);
+  await killQemu(lab, secondary, 'db');
+  await waitForStatus(lab, /both ends of its mirror are primary/);
+  await runOnMaster(lab, 'gnt-ha', 'resume', '--all');
+  await waitForDrbd(lab, primary, IN_SYNC, 120_000);
   assertNeverRestarted(client, 'db');
   return {};
 });

@@ -1,37 +1,31 @@
-// Runs drills in a real lab. Each begins with healthy hosts and resources. After a failure the evidence is saved.
-
-import { basename, join } from 'node:path';
-import { after, before, type TestContext, test } from 'node:test';
+import { after, type TestContext, test } from 'node:test';
 import { type Attempt, DONE, failure } from '../../../src/env/attempt.ts';
-import { SlowLab } from '../../runner/results.ts';
+import { OPENED, SlowLab } from '../../runner/results.ts';
 import { CommandFailed } from '../command.ts';
-import type { ConfigureOptions } from '../configure.ts';
-import { configureBySetup, configureCrmsh, configurePcs, startedOn } from '../configure.ts';
-import { findHolder } from '../holder/client.ts';
-import { closeLab, type Lab, labAt, NotYet, openLab, type UpOptions } from '../lab.ts';
+import { startedOn } from '../configure.ts';
+import { closeLab, type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
-import { labPaths } from '../paths.ts';
 import { readTimeline } from '../timeline.ts';
 import { WaitTimeout } from '../wait.ts';
 import { agreesWithScenario } from './agreement.ts';
-import { checkInvariants, type Expected, hasDamage, type Mark, markNow } from './invariants.ts';
+import { checkHistory, checkInvariants, type Expected, hasDamage, type Mark, markNow } from './invariants.ts';
+import { type ClusterKind, openCluster, prepare } from './open.ts';
 import { outcomeSince } from './outcome.ts';
 
-export interface DrillOptions {
-  readonly hosts: number;
-  /** Instances are Linux guests under QEMU: see guests/guests.ts. */
-  readonly realGuests?: boolean;
-  /** Real LVM and DRBD: see storage/storage.ts. */
-  readonly blockStorage?: boolean;
-  /** False: cron runs no ganeti-watcher, not even beside real guests. */
-  readonly watcher?: false;
-  /** The documented snippet that configures the resources. `setup` is the README's `gnt-ha setup`. Default: pcs. */
-  readonly snippet?: 'pcs' | 'crmsh' | 'pcs-promotable' | 'setup';
-  /** Not for `setup`. */
-  readonly configure?: ConfigureOptions;
+export interface DrillOptions extends ClusterKind {
+  /** Arguments of `pcs resource update NAME`, for example `{ 'ganeti-node': ['mode=full'] }`. */
+  readonly update?: Readonly<Record<string, readonly string[]>>;
   /** False: the drills are not compared with scenarios, because they check the data of their instances. */
   readonly hasScenarios?: false;
 }
+
+const MONITOR = ['op', 'monitor', 'interval=5s', 'timeout=30s', 'meta', 'migration-threshold=20'];
+
+/** For drills that wait for several monitors, or let several of them fail. The snippet has 20 s and three failures. */
+export const QUICK_MONITORS = { 'ganeti-node': MONITOR, 'ganeti-master': MONITOR };
+
+/** Longer than the interval of `QUICK_MONITORS`, so that every agent has run. */
+export const QUICK_ROUND_MS = 8_000;
 
 /** What a drill can use. */
 export interface Scene {
@@ -51,26 +45,43 @@ export interface Drills {
   drill(title: string, steps: (scene: Scene) => Promise<Expected | undefined>): void;
 }
 
+/** The lab of this file, as long as the next drill can use it. `kind` identifies its options. */
+let kept: { readonly lab: Lab; readonly kind: string } | undefined;
+
+async function closeKept(): Promise<void> {
+  const lab = kept?.lab;
+  kept = undefined;
+  if (lab !== undefined) await closeLab(lab);
+}
+
 /**
- * Opens one lab for all drills of this file, and closes it at the end, also after a failure. Drills run in order.
- * After a failed drill the others are skipped, because the state of the lab is unknown.
+ * Each drill stands alone. It takes over the lab of the drill before it if that one has the same options, has passed,
+ * and has left a healthy cluster. Otherwise it gets a new lab.
  */
 export function drillsOn(options: DrillOptions): Drills {
-  let opened: Lab | undefined;
-  let failed: string | undefined;
-  before(async () => {
-    opened = await openDrillLab(options);
-  });
-  after(async () => {
-    if (opened !== undefined) await closeLab(opened);
-  });
+  const { update = {}, hasScenarios: _, ...cluster } = options;
+  const kind = JSON.stringify([cluster, update]);
+  after(closeKept);
+  const open = async (t: TestContext): Promise<Lab> => {
+    const beganMs = performance.now();
+    await closeKept();
+    const lab = await prepare(await openCluster(cluster), async (opened) => {
+      for (const [name, settings] of Object.entries(update))
+        await opened.exec('h1', ['pcs', 'resource', 'update', name, ...settings]);
+    });
+    t.diagnostic(`${OPENED} ${((performance.now() - beganMs) / 1000).toFixed(0)} s`);
+    return lab;
+  };
   const drill: Drills['drill'] = (title, steps) => {
     test(title, async (t) => {
-      if (opened === undefined || failed !== undefined)
-        return t.skip(`"${failed}" left the lab in no known state`);
-      failed = title;
-      await runDrill(opened, t, title, steps, options);
-      failed = undefined;
+      if (kept?.kind !== kind) kept = { lab: await open(t), kind };
+      let isReusable = false;
+      try {
+        const { offlineNow = [], isUndone, isLabSpent } = await runDrill(kept.lab, t, title, steps, options);
+        isReusable = offlineNow.length === 0 && !isUndone && !isLabSpent;
+      } finally {
+        if (!isReusable) await closeKept();
+      }
     });
   };
   return { drill };
@@ -82,7 +93,7 @@ async function runDrill(
   title: string,
   steps: (scene: Scene) => Promise<Expected | undefined>,
   { hasScenarios }: DrillOptions,
-): Promise<void> {
+): Promise<Expected> {
   const beganSeconds = Date.now() / 1000;
   let mark = markNow(lab);
   try {
@@ -90,10 +101,12 @@ async function runDrill(
     mark = markNow(lab);
     const master = await lab.ganetiMaster();
     const check = (expected: Expected = {}) => checkInvariants(lab, mark, expected);
-    const expected = await steps({ lab, t, mark, check });
-    await check(expected);
-    if (hasScenarios === false) return;
-    await agreesWithScenario(expected?.scenario ?? title, master, outcomeSince(lab, mark), expected?.decided);
+    const expected = (await steps({ lab, t, mark, check })) ?? {};
+    if (expected.isUndone) checkHistory(lab, mark, expected);
+    else await check(expected);
+    if (hasScenarios !== false)
+      await agreesWithScenario(expected.scenario ?? title, master, outcomeSince(lab, mark), expected.decided);
+    return expected;
   } catch (error) {
     const isSaved = error instanceof Error && error.message.includes('; evidence in ');
     if (!isSaved) t.diagnostic(`evidence in ${await lab.collect(title)}`);
@@ -107,46 +120,6 @@ async function runDrill(
 function isOnlySlow(lab: Lab, mark: Mark, error: unknown): boolean {
   const isTimeout = error instanceof WaitTimeout || (error instanceof CommandFailed && error.result.timedOut);
   return isTimeout && !lab.hasRealGuests && !hasDamage(lab, mark);
-}
-
-/** Each drill file has its own lab folder, so that two files can run at the same time. */
-export function ownFolder(): string {
-  const [, file = 'drill'] = process.argv;
-  return join(labPaths().dir, basename(file).replace(/\..*$/, ''));
-}
-
-/**
- * Opens a lab with new disks in the folder of this drill file. By default cron runs ganeti-watcher only beside real
- * guests. The other drills count jobs, or keep a daemon stopped, and the watcher would come at a random moment.
- */
-export async function openOwnLab(
-  hosts: number,
-  options: Pick<UpOptions, 'realGuests' | 'blockStorage' | 'packages' | 'watcher' | 'deb'> = {},
-): Promise<Lab> {
-  const dir = ownFolder();
-  const old = labAt(dir);
-  if (findHolder(old.paths) !== undefined)
-    throw new Error(
-      `a lab is up in ${dir}: \`LAB_DIR=${dir} npm run lab -- down\` first, or set another LAB_DIR`,
-    );
-  // A killed run may have left disks, and the new lab would use them.
-  await closeLab(old);
-  return await openLab({ watcher: options.realGuests ?? false, ...options, hosts, dir, tied: true });
-}
-
-async function openDrillLab({ hosts, snippet = 'pcs', configure, ...options }: DrillOptions): Promise<Lab> {
-  const lab = await openOwnLab(hosts, options);
-  try {
-    if (snippet === 'setup') await configureBySetup(lab);
-    else if (snippet === 'crmsh') await configureCrmsh(lab, configure);
-    else await configurePcs(lab, configure, snippet);
-    await waitUntilHealthy(lab);
-  } catch (error) {
-    console.error(`evidence in ${await lab.collect('opening')}`);
-    await closeLab(lab);
-    throw error;
-  }
-  return lab;
 }
 
 /**

@@ -1,17 +1,16 @@
 // Fencing with fence_ganeti alone: it uses the out-of-band program of `gnt-node power`, here for the lab's BMC.
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { configurePcs } from '../configure.ts';
-import { closeLab, type Lab, NotYet, openLab } from '../lab.ts';
+import { closeLab, type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { projectDir } from '../paths.ts';
 import { bringBack, waitUntilHealthy } from './drill-lab.ts';
+import { openOwnLab } from './open.ts';
 
-const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-fence-ganeti-'));
 let lab: Lab;
 
 /** The documented command. */
@@ -19,7 +18,7 @@ const [CREATE = ''] =
   /pcs stonith create .*/.exec(readFileSync(join(projectDir, 'docs/fencing.md'), 'utf8')) ?? [];
 
 before(async () => {
-  lab = await openLab({ hosts: 3, watcher: false, dir, tied: true });
+  lab = await openOwnLab(3);
   await useProgram('/etc/ganeti/oob-lab');
   await configurePcs(lab, { fencing: false });
   await lab.exec('h1', CREATE, { timeoutMs: 60_000 });
@@ -27,10 +26,7 @@ before(async () => {
   await waitUntilHealthy(lab);
 });
 
-after(async () => {
-  await closeLab(lab);
-  rmSync(dir, { recursive: true, force: true });
-});
+after(() => closeLab(lab));
 
 async function useProgram(path: string): Promise<void> {
   const master = await lab.ganetiMaster();

@@ -7,9 +7,9 @@ import { forgetPacemaker, setupCommand } from '../configure.ts';
 import { closeLab, type Lab } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { readTimeline } from '../timeline.ts';
-import { openOwnLab } from './drill-lab.ts';
 import { DIAGNOSE_DIR } from './faults.ts';
 import { assertNeverRestarted, killQemu, waitForStatus, withGuests } from './guest-drills.ts';
+import { openOwnLab } from './open.ts';
 
 const NODES = ['h1', 'h2', 'h3'];
 const SERVER = 'h4';

@@ -12,7 +12,7 @@ import {
   qemuStates,
   slowMigrations,
 } from '../guests/guests.ts';
-import { instances, masterOf } from '../instances.ts';
+import { instances, masterOf, removeInstances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { drillsOn, type Scene } from './drill-lab.ts';
@@ -104,7 +104,7 @@ async function placeMirror(
   await mirrorTo(wanted.secondary);
 }
 
-/** Creates the guests that do not exist yet, and restarts the others on their hosts. Returns when all write. */
+/** Creates the missing guests, moves the existing ones to their hosts, and removes all others. Returns when all write. */
 export async function placeGuests(lab: Lab, placement: Placement): Promise<Hosts> {
   const master = await masterOf(lab);
   const [second = '', third = ''] = lab.hosts.filter((host) => host !== master);
@@ -115,6 +115,10 @@ export async function placeGuests(lab: Lab, placement: Placement): Promise<Hosts
       typeof role === 'string'
         ? { name, host: hosts[role] }
         : { name, host: hosts[role[0]], secondary: hosts[role[1]] },
+  );
+  await removeInstances(
+    lab,
+    [...existing.keys()].filter((name) => !(name in placement)),
   );
   const created = wanted.filter(({ name }) => !existing.has(name));
   if (created.length > 0) await addGuests(lab, created);

@@ -1,23 +1,18 @@
 // Ganeti's hooks, and planned work, whose jobs pass through them. The tests build on each other.
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { configurePcs } from '../configure.ts';
 import { addInstances, instances } from '../instances.ts';
-import { closeLab, type Lab, NotYet, openLab } from '../lab.ts';
+import { closeLab, type Lab, NotYet } from '../lab.ts';
 import { runsOn } from '../running.ts';
 import { readTimeline } from '../timeline.ts';
 import { waitUntilHealthy } from './drill-lab.ts';
+import { openCluster } from './open.ts';
 
-const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-hooks-'));
 let lab: Lab;
 
 before(async () => {
-  lab = await openLab({ hosts: 3, blockStorage: true, watcher: false, dir, tied: true });
-  await configurePcs(lab);
+  lab = await openCluster({ hosts: 3, blockStorage: true });
   await run('gnt-cluster add-tags ganeti:watcher:autorepair:failover');
   await addInstances(lab, [{ name: 'web', template: 'drbd', host: 'h2', secondary: 'h1' }]);
   await waitUntilHealthy(lab);
@@ -29,10 +24,7 @@ before(async () => {
   await lab.waitFor('a cluster at rest', hasSeenIt, 60_000, 1_000);
 });
 
-after(async () => {
-  await closeLab(lab);
-  rmSync(dir, { recursive: true, force: true });
-});
+after(() => closeLab(lab));
 
 /** Runs a command on the master, and returns all its output. */
 async function run(command: string, expected = 0): Promise<string> {

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { NotYet } from '../lab.ts';
+import { masterOf } from '../instances.ts';
 import { fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
 import { blocksTraffic } from './blocked.ts';
@@ -68,34 +68,6 @@ drill('a fenced master is replaced and marked offline', async (scene) => {
   return { fenced: [victim], offlined: [victim] };
 });
 
-drill('a fenced node is marked offline only after the pause has ended', async (scene) => {
-  const { lab, mark, check } = scene;
-  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
-  const [otherHost = '', victim = ''] = lab.hosts.filter((host) => host !== master);
-  await lab.exec(otherHost, ['gnt-ha', 'pause', '--for', '1h', '--reason', 'a drill, naïvely']);
-  await lab.kill(victim);
-  await lab.waitFor(
-    `${victim} fenced and blocked`,
-    async () =>
-      loggedSince(lab, mark).some(({ event, rule }) => event === 'blocked' && rule === 'pause') ||
-      new NotYet(JSON.stringify(loggedSince(lab, mark))),
-    60_000,
-  );
-  await lab.waitFor(
-    'the reason in the state of the cluster',
-    async () => /exitreason="GNH320 /.test(await lab.crmMon(master)) || new NotYet('no GNH320'),
-    60_000,
-  );
-  await sleep(OBSERVE_MS);
-  await check({ fenced: [victim] });
-
-  await lab.exec(otherHost, ['gnt-ha', 'resume', '--all']);
-  await waitForOffline(lab, victim, mark.since, 60_000);
-  assert.equal(await lab.ganetiMaster(), master, 'the master role did not move');
-  await bringBack(lab, victim);
-  return { fenced: [victim], offlined: [victim] };
-});
-
 /** No other check fails if traffic is never blocked. */
 function assertWasBlocked({ lab, mark }: Scene, victim: string): void {
   const blocks = loggedSince(lab, mark).filter(({ event }) => event === 'traffic-blocked');
@@ -104,3 +76,31 @@ function assertWasBlocked({ lab, mark }: Scene, victim: string): void {
     `TCP to ${victim} was refused until it was offline in Ganeti`,
   );
 }
+
+// Pacemaker notifies no agent about a node in its maintenance mode.
+drill('a fenced node in maintenance is marked offline by the next monitor', async ({ lab, mark }) => {
+  const master = await masterOf(lab);
+  const victim = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
+  await lab.exec(master, ['pcs', 'node', 'maintenance', victim]);
+  await lab.kill(victim);
+  await waitForOffline(lab, victim, mark.since, 90_000);
+  const submitted = loggedSince(lab, mark).find(({ event }) => event === 'offline-submitted');
+  assert.equal(submitted?.trigger, 'monitor');
+  await lab.exec(master, ['pcs', 'node', 'unmaintenance', victim]);
+  await bringBack(lab, victim);
+  return { fenced: [victim], offlined: [victim] };
+});
+
+const { drill: crmshDrill } = drillsOn({ hosts: 3, snippet: 'crmsh' });
+
+crmshDrill('configured with crmsh, a failed node is fenced and marked offline', async (scene) => {
+  const { lab, mark, check } = scene;
+  const master = await lab.ganetiMaster();
+  const victim = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
+  await lab.kill(victim);
+  await waitForOffline(lab, victim, mark.since, 90_000);
+  await check({ fenced: [victim], offlined: [victim], offlineNow: [victim] });
+
+  await bringBack(lab, victim);
+  return { fenced: [victim], offlined: [victim] };
+});

@@ -1,68 +1,35 @@
-// gnt-ha maintenance: nodes are emptied, switched off and used again. No instance stops.
+// gnt-ha maintenance: all nodes are emptied, rebooted and used again. No instance stops.
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { configurePcs } from '../configure.ts';
 import { addInstances, instances, masterOf, type NewInstance } from '../instances.ts';
-import { closeLab, type Lab, NotYet, openLab } from '../lab.ts';
+import { closeLab, type Lab, NotYet } from '../lab.ts';
 import { domain } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { readTimeline } from '../timeline.ts';
 import { waitUntilHealthy } from './drill-lab.ts';
+import { openCluster } from './open.ts';
 
 const CAST: readonly NewInstance[] = [
   { name: 'web1', template: 'drbd', host: 'h1', secondary: 'h2' },
-  { name: 'web2', template: 'drbd', host: 'h2', secondary: 'h3' },
-  { name: 'web3', template: 'drbd', host: 'h3', secondary: 'h1' },
-  { name: 'web4', template: 'drbd', host: 'h3', secondary: 'h2' },
-  { name: 'web5', template: 'drbd', host: 'h1', secondary: 'h3' },
-  { name: 'cache1', template: 'sharedfile', host: 'h1' },
-  { name: 'cache2', template: 'sharedfile', host: 'h2' },
-  { name: 'cache3', template: 'sharedfile', host: 'h3' },
+  { name: 'web2', template: 'drbd', host: 'h3', secondary: 'h1' },
+  { name: 'cache', template: 'sharedfile', host: 'h2' },
 ];
 
 /** A watcher of the lab sees a live migration as a gap, of 1.3 s on a busy machine. */
 const MAX_GAP_SECONDS = 3;
 
-const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-maintenance-'));
 let lab: Lab;
 
 before(async () => {
-  lab = await openLab({ hosts: 3, blockStorage: true, watcher: false, dir, tied: true });
-  await configurePcs(lab);
+  lab = await openCluster({ hosts: 3, blockStorage: true });
   // With repairs on, a drained node would get new mirrors elsewhere.
   await lab.exec('h1', ['gnt-cluster', 'add-tags', 'ganeti:watcher:autorepair:failover']);
   await addInstances(lab, CAST);
   await waitUntilHealthy(lab);
 });
 
-after(async () => {
-  await closeLab(lab);
-  rmSync(dir, { recursive: true, force: true });
-});
-
-test('a node is emptied, switched off, and gets its instances back', async () => {
-  const master = await masterOf(lab);
-  await keepRunning(async () => {
-    await maintain(master, 'h3', 'on');
-    await restart('h3');
-    await maintain(master, 'h3', 'off');
-  });
-});
-
-test('the master is emptied, too: the command goes on on the next master', async () => {
-  const master = await masterOf(lab);
-  await keepRunning(async () => {
-    await maintain(master, master, 'on');
-    const next = await masterOf(lab);
-    assert.notEqual(next, master);
-    await restart(master);
-    await maintain(next, master, 'off');
-  });
-});
+after(() => closeLab(lab));
 
 test('all nodes are rebooted, one after the other', async () => {
   const master = await masterOf(lab);
@@ -90,18 +57,6 @@ test('all nodes are rebooted, one after the other', async () => {
   const boots = readTimeline(lab).filter(({ t, event }) => t > sinceSeconds && event === 'boot');
   assert.deepEqual(boots.map(({ host }) => host).toSorted(), lab.hosts, 'each host booted once');
 });
-
-async function maintain(from: string, node: string, wanted: 'on' | 'off'): Promise<void> {
-  await lab.exec(from, ['gnt-ha', 'maintenance', node, wanted], { timeoutMs: 600_000 });
-  const hosted = [...(await instances(lab)).values()].filter(({ host }) => host === node);
-  const home = CAST.filter(({ host }) => host === node);
-  assert.equal(hosted.length, wanted === 'on' ? 0 : home.length, `instances on ${node} after ${wanted}`);
-}
-
-async function restart(host: string): Promise<void> {
-  await lab.shutdown(host);
-  await lab.boot(host);
-}
 
 /** Runs the steps. At the end all is as before, no host was fenced, and no instance has stopped meanwhile. */
 async function keepRunning(steps: () => Promise<void>): Promise<void> {

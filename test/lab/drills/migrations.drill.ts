@@ -2,7 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { qemuStates, waitForTransfer } from '../guests/guests.ts';
+import { masterOf } from '../instances.ts';
 import { NotYet } from '../lab.ts';
+import { fullName } from '../network.ts';
 import { bringBack } from './drill-lab.ts';
 import {
   assertNeverAway,
@@ -87,23 +89,6 @@ drill(
   },
 );
 
-drill(
-  'the guests of a node that dies during its maintenance fail over',
-  { shop: 'third', wiki: 'third' },
-  async (scene) => {
-    const { lab, master, third } = scene;
-    const maintenance = lab.exec(master, ['gnt-ha', 'maintenance', third, 'on'], {
-      check: false,
-      timeoutMs: 240_000,
-    });
-    await waitForTransfer(lab, third);
-    await lab.kill(third);
-    assert.notEqual((await maintenance).code, 0, 'the maintenance says that it has failed');
-    await waitUntilSettled(lab, scene.client, GUESTS);
-    return { fenced: [third], offlined: [third], offlineNow: [third] };
-  },
-);
-
 /** Waits until shop has written on the target, while the source still has its old memory. */
 async function waitForArrival({ lab, client }: GuestScene, source: string, target: string): Promise<void> {
   await client.waitUntilHeard('shop', { on: target });
@@ -129,3 +114,24 @@ async function recover({ lab, client }: GuestScene, victim: string): Promise<Exp
   await bringBack(lab, victim);
   return { fenced: [victim], offlined: [victim] };
 }
+
+// QEMU finishes alone. A second migration would make Ganeti kill the running guest, and wake the old copy.
+drill(
+  'a migration that loses its master is adopted on its target',
+  { shop: 'third' },
+  async ({ lab, client, master, second, third }) => {
+    // So the maintenance daemon can only choose the second host.
+    await lab.exec(master, ['gnt-node', 'modify', '--vm-capable=no', master]);
+    await lab.exec(master, ['gnt-node', 'modify', '-f', '--drained=yes', third]);
+    await waitForTransfer(lab, third);
+    await lab.kill(master);
+
+    await client.waitUntilHeard('shop', { on: second });
+    await waitUntilSettled(lab, client, ['shop']);
+    assertNeverAway(client, 'shop');
+    const list = ['gnt-instance', 'list', '--no-headers', '--separator= ', '-o', 'pnode,status'];
+    const { stdout } = await lab.exec(await masterOf(lab), list);
+    assert.equal(stdout.trim(), `${fullName(second)} running`, 'Ganeti knows the guest on its target');
+    return { fenced: [master], offlined: [master], offlineNow: [master] };
+  },
+);

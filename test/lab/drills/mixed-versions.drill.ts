@@ -21,9 +21,10 @@ import { closeLab, type Lab, NotYet } from '../lab.ts';
 import { builtPackage } from '../layer/build.ts';
 import { findLackOfFirstVersion, firstVersionPackage } from '../layer/first-version.ts';
 import { waitForOffline } from '../timeline.ts';
-import { bootAndWait, openOwnLab, setOnline } from './drill-lab.ts';
+import { bootAndWait, setOnline } from './drill-lab.ts';
 import { assertNeverRestarted, killQemu, waitForStatus, waitUntilSettled } from './guest-drills.ts';
 import { checkHistory, type Expected, markNow } from './invariants.ts';
+import { openOwnLab } from './open.ts';
 
 const GUESTS = [
   { name: 'shop', host: 'h1' },

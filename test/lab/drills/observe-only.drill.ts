@@ -9,9 +9,10 @@ import { instances, masterOf } from '../instances.ts';
 import { closeLab, type Lab, NotYet } from '../lab.ts';
 import { answeringMasters } from '../luxi.ts';
 import { fullName } from '../network.ts';
-import { bootAndWait, openOwnLab, setOnline, waitUntilHealthy } from './drill-lab.ts';
+import { bootAndWait, setOnline, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverRestarted, placeGuests, waitForStatus } from './guest-drills.ts';
 import { checkHistory, checkInvariants, markNow } from './invariants.ts';
+import { openOwnLab } from './open.ts';
 import { createSteps } from './steps.ts';
 
 const MESSAGES = '/var/log/messages-of-ganeti-ha';

@@ -1,18 +1,24 @@
-// The promotable form of the master role: switchovers while a job runs, and a master that dies.
+// The promotable form of the master role: switchovers while a job runs, a master that dies, and one that reports a fault.
 
 import assert from 'node:assert/strict';
+import { JOB_MARK } from '../../../src/balancing/rules.ts';
 import { startedOn } from '../configure.ts';
+import { addInstances, instances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { waitForOffline } from '../timeline.ts';
 import { bringBack, drillsOn, waitUntilHealthy } from './drill-lab.ts';
+import { assertFilterHolds, readConfiguration, report, waitForNextMaster, waitForTag } from './faults.ts';
 import { loggedSince } from './invariants.ts';
+import { killAsPredicted, MAY_FAIL_OVER, waitUntilReady } from './ready.ts';
 
-const { drill } = drillsOn({ hosts: 3, snippet: 'pcs-promotable' });
+const PROMOTABLE = { hosts: 3, snippet: 'pcs-promotable' } as const;
+const { drill } = drillsOn(PROMOTABLE);
+const { drill: drillWithoutScenario } = drillsOn({ ...PROMOTABLE, hasScenarios: false });
 
 const SIMULATED = { resource: 'ganeti-master', reason: 'GNH009' };
 
 drill('a switchover waits for the running job and refuses new jobs', async ({ lab, mark, check }) => {
-  const old = await master(lab);
+  const old = await masterOf(lab);
   const target = await notMaster(lab);
   const job = await submitDelay(lab, old, 20);
   await lab.exec(old, `pcs resource move ganeti-master-clone ${target} --promoted >/root/moved 2>&1 &`);
@@ -39,7 +45,7 @@ drill('a switchover waits for the running job and refuses new jobs', async ({ la
 
 drill('when the promoted node goes to standby, its running job ends first', async (scene) => {
   const { lab, check } = scene;
-  const old = await master(lab);
+  const old = await masterOf(lab);
   const job = await submitDelay(lab, old, 6);
   await lab.exec(old, ['pcs', 'node', 'standby', old]);
   const now = await waitForMaster(lab, (host) => host !== old);
@@ -53,7 +59,7 @@ drill('when the promoted node goes to standby, its running job ends first', asyn
 });
 
 drill('if every promotion fails, the old master gets the role back', async ({ lab, mark, check }) => {
-  const old = await master(lab);
+  const old = await masterOf(lab);
   const others = lab.hosts.filter((host) => host !== old);
   const file = '/etc/ganeti-ha/simulate.d/ganeti-master-promotable.start-fails';
   for (const host of others) await lab.exec(host, `mkdir -p /etc/ganeti-ha/simulate.d; touch ${file}`);
@@ -81,7 +87,7 @@ drill('if every promotion fails, the old master gets the role back', async ({ la
 
 drill('a fenced promoted node is replaced and marked offline', async (scene) => {
   const { lab, mark, check } = scene;
-  const victim = await master(lab);
+  const victim = await masterOf(lab);
   await lab.kill(victim);
   const { masterHost } = await waitForOffline(lab, victim, mark.since, 120_000);
   assert.ok(masterHost !== undefined && masterHost !== victim);
@@ -92,12 +98,8 @@ drill('a fenced promoted node is replaced and marked offline', async (scene) => 
   return { fenced: [victim], offlined: [victim] };
 });
 
-async function master(lab: Lab): Promise<string> {
-  return (await lab.ganetiMaster()) ?? assert.fail('no master');
-}
-
 async function notMaster(lab: Lab): Promise<string> {
-  const now = await master(lab);
+  const now = await masterOf(lab);
   return lab.hosts.findLast((host) => host !== now) ?? assert.fail('no other host');
 }
 
@@ -142,3 +144,37 @@ async function isDrained(lab: Lab, host: string): Promise<boolean> {
   assert.match(stdout, /The drain flag is (un)?set/);
   return !stdout.includes('unset');
 }
+
+// Pacemaker's scheduler answers in other words for a promotable role.
+
+drillWithoutScenario('the prediction names the node that is promoted next', async ({ lab }) => {
+  const victim = await masterOf(lab);
+  await addInstances(lab, [{ name: 'web', template: 'sharedfile', host: victim, tags: [MAY_FAIL_OVER] }]);
+  await waitUntilReady(lab);
+  await killAsPredicted(lab, [victim]);
+  return { fenced: [victim], offlined: [victim], offlineNow: [victim] };
+});
+
+drillWithoutScenario(
+  'a promoted master that reports a fault hands its role over, and is emptied',
+  async ({ lab }) => {
+    const master = await masterOf(lab);
+    const configuration = await readConfiguration(lab, master);
+    await report(lab, master, { status: 'evacuate', details: 'sdb' });
+    await addInstances(
+      lab,
+      ['web1', 'web2', 'web3'].map((name) => ({ name, template: 'sharedfile', host: master })),
+    );
+    // The daemon balances only after ten minutes, so this gives hbal the same reason by hand.
+    const hbal = `timeout -s KILL 8 hbal -L -X -l 1 --reason ${JOB_MARK}`;
+    await assertFilterHolds(lab, master, () => lab.exec(master, hbal, { check: false }));
+
+    const next = await waitForNextMaster(lab, master);
+    await waitForTag(lab, next, master, 'maintd:repairready:');
+    for (const { name, host } of (await instances(lab, next)).values()) assert.notEqual(host, master, name);
+    assert.equal(await readConfiguration(lab, next), configuration);
+    const score = ['crm_attribute', '--promotion=ganeti-master', `--node=${next}`, '--query', '--quiet'];
+    assert.equal((await lab.exec(next, score)).stdout.trim(), '1000');
+    return { emptied: [master], offlineNow: [master] };
+  },
+);

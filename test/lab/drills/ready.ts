@@ -46,13 +46,14 @@ export async function waitUntilReady(lab: Lab): Promise<void> {
   );
 }
 
-/** Waits until the question has this answer. Pacemaker and Ganeti need a moment for each change. */
-export async function waitForLine(lab: Lab, id: string, wanted: CheckStatus): Promise<void> {
-  const ask = async (): Promise<true | NotYet> => {
-    const found = (await check(lab)).results.find((result) => result.id === id);
-    return found?.status === wanted || new NotYet(JSON.stringify(found));
+/** Waits until the question has this answer, because Pacemaker and Ganeti need a moment. Returns the whole check. */
+export async function waitForLine(lab: Lab, id: string, wanted: CheckStatus): ReturnType<typeof check> {
+  const ask = async () => {
+    const report = await check(lab);
+    const found = report.results.find((result) => result.id === id);
+    return found?.status === wanted ? report : new NotYet(JSON.stringify(found));
   };
-  await lab.waitFor(`${id}: ${wanted}`, ask, 90_000, 500);
+  return await lab.waitFor(`${id}: ${wanted}`, ask, 90_000, 500);
 }
 
 /** Ganeti's own tag. Without it no instance is moved. */

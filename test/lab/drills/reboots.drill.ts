@@ -1,11 +1,13 @@
-// An administrator types `reboot` or `poweroff` on nodes with real guests, and `gnt-ha readmit` for one that boots.
+// Nodes with real guests are rebooted or switched off, one by one or all at once.
 
 import assert from 'node:assert/strict';
 import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
+import { fullName } from '../network.ts';
 import { firstEvent, readTimeline } from '../timeline.ts';
-import { forgetFailures, waitUntilHealthy } from './drill-lab.ts';
-import { assertNeverAway, guestDrillsOn, waitForStatus } from './guest-drills.ts';
+import { waitUntilHealthy } from './drill-lab.ts';
+import { assertNeverAway, guestDrillsOn, waitForStatus, waitUntilSettled } from './guest-drills.ts';
+import { loggedSince, type Mark } from './invariants.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
 
@@ -74,35 +76,43 @@ drill(
       await client.waitUntilHeard(name, { on: master });
       assertNeverAway(client, name);
     }
+    await lab.exec(await masterOf(lab), ['gnt-cluster', 'remove-tags', TAG]);
     return {};
   },
 );
 
-drill('the whole site is shut down and started as documented', {}, async ({ lab, client, master }) => {
-  const run = (host: string, script: string) => lab.exec(host, script, { timeoutMs: 180_000 });
-  await run(master, `gnt-cluster remove-tags ${TAG}`);
-  await run(master, 'gnt-ha pause --for 1d && gnt-instance shutdown --all --force-multiple --timeout=0');
-  await Promise.all(lab.hosts.map((host) => lab.shutdown(host)));
-  await Promise.all(lab.hosts.map((host) => lab.boot(host)));
-  await waitUntilHealthy(lab, 180_000);
-  await run(await masterOf(lab), 'gnt-ha resume && gnt-instance startup --all --force-multiple');
-  for (const name of ['shop', 'db']) await client.waitUntilHeard(name);
-  return {};
-});
+drill(
+  'the whole site is shut down and started as documented',
+  { shop: 'master' },
+  async ({ lab, client, master }) => {
+    const run = (host: string, script: string) => lab.exec(host, script, { timeoutMs: 180_000 });
+    await run(master, 'gnt-ha pause --for 1d && gnt-instance shutdown --all --force-multiple --timeout=0');
+    await Promise.all(lab.hosts.map((host) => lab.shutdown(host)));
+    await Promise.all(lab.hosts.map((host) => lab.boot(host)));
+    await waitUntilHealthy(lab, 180_000);
+    await run(await masterOf(lab), 'gnt-ha resume && gnt-instance startup --all --force-multiple');
+    await client.waitUntilHeard('shop');
+    return {};
+  },
+);
 
-const SLOW_START = `cd /etc/systemd/system && mkdir ganeti.service.d &&
-printf '[Service]\\nExecStartPre=sleep 20\\n' >ganeti.service.d/slow.conf && sync`;
+const GUESTS = ['shop', 'wiki'];
 
-drill('readmit waits for a node that still boots', {}, async ({ lab, master, second, third }) => {
-  const { stdout: used } = await lab.exec(master, 'gnt-instance list -o pnode,snodes');
-  const host = used.includes(third) ? second : third;
-  await lab.exec(host, SLOW_START);
-  await lab.kill(host);
-  const isOffline = async () => (await lab.gntNodeFlags(master)).get(host)?.role === 'offline';
-  await lab.waitFor(`${host} offline`, isOffline, 90_000, 1_000);
-  await lab.boot(host);
-  const { stdout } = await lab.exec(master, ['gnt-ha', 'readmit', host], { timeoutMs: 180_000 });
-  assert.match(stdout, /^waiting: .* still boots$[\s\S]* is online again/m);
-  await forgetFailures(lab, master);
-  return { fenced: [host], offlined: [host] };
-});
+/** After a start of the cluster, the first fencing of a missing node waits for a minute. */
+const COLD_START_MS = 240_000 + 60_000;
+
+function listRequests(lab: Lab, mark: Mark): readonly (string | undefined)[] {
+  return loggedSince(lab, mark).flatMap(({ event, node }) => (event === 'fencing-requested' ? [node] : []));
+}
+
+drill(
+  'after a cold start without the old master, all guests come back',
+  { shop: 'master', wiki: 'third' },
+  async ({ lab, client, mark, master, second, third }) => {
+    await Promise.all(lab.hosts.map((host) => lab.kill(host)));
+    await Promise.all([lab.boot(second), lab.boot(third)]);
+    await waitUntilSettled(lab, client, GUESTS, COLD_START_MS);
+    assert.deepEqual([...new Set(listRequests(lab, mark))], [fullName(master)]);
+    return { fenced: [master], offlined: [master], offlineNow: [master] };
+  },
+);

@@ -12,8 +12,9 @@ import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
 import { downloadedPackage } from '../layer/build.ts';
 import { fullName, hostNames } from '../network.ts';
 import { failoverTimes } from '../timeline.ts';
-import { ownFolder, SETTLE } from './drill-lab.ts';
+import { SETTLE } from './drill-lab.ts';
 import { fencingsSince, markNow } from './invariants.ts';
+import { ownFolder } from './open.ts';
 import { check, waitUntilMoved, waitUntilReady } from './ready.ts';
 
 const REMOTE = ['h4', 'h5', 'h6'];

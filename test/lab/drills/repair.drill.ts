@@ -1,23 +1,24 @@
-// A host dies with its instances. Instances that may be repaired must run on other hosts, without an administrator.
-// No data may be lost, unless a tag allows it.
+// A host dies with instances of each kind. They are repaired as their tags allow and as `gnt-ha check` has predicted,
+// and they return with their node. No data may be lost, unless a tag allows it.
 
 import assert from 'node:assert/strict';
+import { MIRROR_WAIT } from '../../../src/repair/tags.ts';
 import { marksOn, readFromDisk, writeToDisk } from '../disks.ts';
 import { addInstances, instances, type LabInstance, masterOf, type NewInstance } from '../instances.ts';
-import { NotYet } from '../lab.ts';
+import { type Lab, NotYet } from '../lab.ts';
+import { clusterAddress, shortName } from '../network.ts';
 import { movedAt, ranTwice, runsOn } from '../running.ts';
+import { waitForAhead } from '../storage/records.ts';
 import { failoverTimes, waitForOffline } from '../timeline.ts';
-import { bringBack, drillsOn, type Scene } from './drill-lab.ts';
+import { bootAndWait, bringBack, drillsOn, type Scene } from './drill-lab.ts';
+import { check, killAsPredicted, MAY_FAIL_OVER } from './ready.ts';
 
 const { drill } = drillsOn({ hosts: 4, blockStorage: true });
 
 const PREFIX = 'ganeti:watcher:autorepair:';
 
-/**
- * Longer than all repairs take. Ganeti's allocator refuses a reinstallation while a mirror has no secondary. The
- * repair is tried again after five minutes, or in the next pass after that.
- */
-const TIMEOUT_MS = 700_000;
+/** Longer than all repairs take. */
+const TIMEOUT_MS = 300_000;
 
 drill('instances of a fenced node are repaired only as their tags allow', async (scene) => {
   const { lab, mark, check, t } = scene;
@@ -33,18 +34,13 @@ drill('instances of a fenced node are repaired only as their tags allow', async 
   const killed = Date.now() / 1000;
   await lab.kill(victim);
   await waitForOffline(lab, victim, mark.since, 90_000);
-  const now = await lab.waitFor(
-    'every repair to have its result',
-    async () => {
-      const all = await instances(lab, master);
-      const open = REPAIRED.filter((name) => resultsOf(all.get(name)).length === 0);
-      return open.length === 0
-        ? all
-        : new NotYet(open.map((name) => formatInstance(all.get(name))).join('; '));
-    },
-    TIMEOUT_MS,
-    1_000,
+  // Ganeti's allocator refuses a reinstallation while a mirror has no secondary, and the next try is minutes later.
+  await waitForResults(
+    lab,
+    REPAIRED.filter((name) => name !== 'scratch'),
   );
+  await lab.exec(master, ['gnt-instance', 'remove-tags', 'scratch', `${PREFIX}suspend`]);
+  const now = await waitForResults(lab, REPAIRED);
   printRepairs(scene, victim, killed);
   await check({ fenced: [victim], offlined: [victim], offlineNow: [victim] });
 
@@ -101,6 +97,15 @@ drill('instances of a fenced node are repaired only as their tags allow', async 
   return { fenced: [victim], offlined: [victim] };
 });
 
+function waitForResults(lab: Lab, names: readonly string[]): Promise<ReadonlyMap<string, LabInstance>> {
+  const ask = async () => {
+    const all = await instances(lab);
+    const open = names.filter((name) => resultsOf(all.get(name)).length === 0);
+    return open.length === 0 ? all : new NotYet(open.map((name) => formatInstance(all.get(name))).join('; '));
+  };
+  return lab.waitFor('every repair to have its result', ask, TIMEOUT_MS, 1_000);
+}
+
 /** The repair that each instance needed. */
 const DONE = {
   shared: 'failover',
@@ -123,7 +128,7 @@ function instancesOn(victim: string, otherHost: string, third: string): readonly
     { name: 'bare', template: 'diskless', host: victim },
     { name: 'mirror', template: 'drbd', host: victim, secondary: otherHost },
     { name: 'second', template: 'drbd', host: otherHost, secondary: victim },
-    { name: 'scratch', template: 'file', host: victim, tags: [`${PREFIX}reinstall`] },
+    { name: 'scratch', template: 'file', host: victim, tags: [`${PREFIX}reinstall`, `${PREFIX}suspend`] },
     { name: 'local', template: 'plain', host: victim },
     { name: 'timid', template: 'sharedfile', host: victim, tags: [`${PREFIX}fix-storage`] },
     { name: 'suspended', template: 'diskless', host: victim, tags: [`${PREFIX}suspend`] },
@@ -169,3 +174,106 @@ function printRepairs({ lab, t }: Scene, victim: string, killed: number): void {
     t.diagnostic(`${name} runs on ${moved?.host ?? 'no other host'} after ${after(moved?.at)}`);
   }
 }
+
+const { drill: setupDrill } = drillsOn({
+  hosts: 3,
+  blockStorage: true,
+  snippet: 'setup',
+  hasScenarios: false,
+});
+
+setupDrill(
+  'a mirrored instance returns to its node with its newest data, and its old volumes are removed',
+  async ({ lab }) => {
+    const master = await masterOf(lab);
+    const [secondary = '', home = ''] = lab.hosts.filter((host) => host !== master);
+    await lab.exec(master, ['gnt-cluster', 'add-tags', `${MIRROR_WAIT}0`]);
+    await addInstances(lab, [{ name: 'db', template: 'drbd', host: home, secondary }]);
+    await writeToDisk(lab, home, 'db', 'first write');
+    await lab.kill(home);
+    const isRepaired = async (): Promise<true | NotYet> => {
+      const { tags = [] } = (await instances(lab, master)).get('db') ?? {};
+      return tags.some((tag) => /:result:.*:success:/.test(tag)) || new NotYet(tags.join(' '));
+    };
+    await lab.waitFor('db with a new mirror', isRepaired, 240_000, 2_000);
+    await writeToDisk(lab, secondary, 'db', 'later write');
+    await bootAndWait(lab, home);
+    const readmit = (...flags: readonly string[]) =>
+      lab.exec(master, ['gnt-ha', 'readmit', '--bring-back', ...flags, home], {
+        check: false,
+        timeoutMs: 300_000,
+      });
+    const listVolumes = async (): Promise<string> => (await lab.exec(home, 'lvs -o lv_name')).stdout;
+    const old = await listVolumes();
+    assert.match(
+      (await readmit('--dry-run', '--remove-old-volumes')).stdout,
+      /^db\S* loses its old volumes on /m,
+    );
+    const refused = await readmit();
+    assert.match(refused.stderr, /^db\S* stays on .* Add: --remove-old-volumes$/m);
+    assert.deepEqual([refused.code, await listVolumes()], [1, old]);
+    const done = await readmit('--remove-old-volumes');
+    assert.equal(done.code, 0, done.stdout + done.stderr);
+    const db = (await instances(lab, master)).get('db');
+    assert.deepEqual([db?.host, db?.secondary, runsOn(lab, 'db')], [home, secondary, [home]]);
+    assert.deepEqual(
+      db?.tags.filter((tag) => tag.startsWith('ocf:')),
+      [],
+    );
+    await waitForAhead(lab, []);
+    for (const host of [home, secondary]) assert.equal(readFromDisk(lab, host, 'db'), 'later write');
+    return { fenced: [home], offlined: [home], isLabSpent: true };
+  },
+);
+
+const { drill: pcsDrill } = drillsOn({ hosts: 3, blockStorage: true, hasScenarios: false });
+
+const tags = [MAY_FAIL_OVER];
+
+pcsDrill('the prediction for the master names each instance, and comes true', async ({ lab }) => {
+  const free = await lab.exec('h1', 'gnt-node list --no-headers --units=m -o mfree h1.lab.test');
+  const memory = Math.floor(Number(free.stdout) * 0.6);
+  const big = lab.hosts.map(
+    (host): NewInstance => ({ name: `big-${host}`, template: 'diskless', host, memory, tags }),
+  );
+  await addInstances(lab, [
+    ...big,
+    { name: 'shared', template: 'sharedfile', host: 'h1', tags },
+    { name: 'mirrored', template: 'drbd', host: 'h1', secondary: 'h3', tags },
+    { name: 'local', template: 'file', host: 'h1', tags },
+    { name: 'untagged', template: 'sharedfile', host: 'h1' },
+  ]);
+  const { prediction, results } = await check(lab, '--fail', 'h1');
+  const reasons = prediction?.instances?.map(({ instance, because }) => [shortName(instance), because]);
+  assert.deepEqual(Object.fromEntries(reasons ?? []), {
+    'big-h1': 'no other node has room for it',
+    local: 'its disks are only on its node',
+    mirrored: '',
+    shared: '',
+    untagged: 'no tag allows its failover',
+  });
+  assert.equal(results.find(({ id }) => id === 'instances')?.status, 'warning');
+  const ofTwo = await check(lab, '--fail', 'h2', 'h3');
+  assert.deepEqual(
+    [ofTwo.status, ofTwo.prediction?.master],
+    ['failed', null],
+    'two of three nodes are no quorum',
+  );
+  const forwarded = await lab.exec('h2', 'gnt-ha check --fail h1', { check: false, timeoutMs: 90_000 });
+  assert.match(forwarded.stdout, /^instance +mirrored\.lab\.test +starts on h3\.lab\.test$/m);
+  await lab.waitFor(
+    'the metric of the daemon',
+    async () => {
+      const { stdout } = await lab.exec('h2', ['curl', '-s', `http://${clusterAddress}:1816/metrics`]);
+      return (
+        /^ganeti_ha_instance_unprotected\{.*name="local\.lab\.test",reason="local-disks"\} 1$/m.test(
+          stdout,
+        ) || new NotYet(stdout)
+      );
+    },
+    30_000,
+    2_000,
+  );
+  await killAsPredicted(lab, ['h1']);
+  return { fenced: ['h1'], offlined: ['h1'], offlineNow: ['h1'] };
+});

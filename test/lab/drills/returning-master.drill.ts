@@ -1,17 +1,35 @@
-// The old master boots, and its stale files still name itself as master. With Ganeti's example agents this took the
-// whole cluster down.
+// An old master boots, and its stale files still name itself as master. With Ganeti's example agents this took the
+// whole cluster down, and a fencing that only reboots led to several fenced hosts.
 
 import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { startedOn } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
-import { fullName } from '../network.ts';
-import { waitForOffline } from '../timeline.ts';
-import { bootAndWait, drillsOn, waitForCandidacy, waitUntilHealthy } from './drill-lab.ts';
-import { checkInvariants, hasResults, loggedSince, type Mark, markNow } from './invariants.ts';
+import { clusterAddress, fullName } from '../network.ts';
+import { firstEvent, type LabEvent, readTimeline, waitForOffline } from '../timeline.ts';
+import { MASTER_MOVES } from './decisions.ts';
+import {
+  bootAndWait,
+  drillsOn,
+  QUICK_MONITORS,
+  QUICK_ROUND_MS,
+  readmit,
+  type Scene,
+  waitForCandidacy,
+  waitUntilHealthy,
+} from './drill-lab.ts';
+import {
+  checkInvariants,
+  type Expected,
+  fencingsSince,
+  hasResults,
+  loggedSince,
+  type Mark,
+  markNow,
+} from './invariants.ts';
 import { assertNotified } from './notified.ts';
 
-const update = { 'ganeti-node': ['op', 'monitor', 'interval=10s', 'timeout=30s'] };
-const { drill } = drillsOn({ hosts: 3, configure: { update } });
+const { drill } = drillsOn({ hosts: 3, update: QUICK_MONITORS });
 
 drill('an old master with stale files is updated and can take the role again', async (scene) => {
   const { lab, mark, check } = scene;
@@ -123,4 +141,122 @@ async function plantRapi(lab: Lab, host: string): Promise<void> {
      unshare --mount sh -c 'mount --bind /tmp/names-itself ${file} && /usr/lib/ganeti/daemon-util start ganeti-rapi'`,
   );
   await lab.waitFor('a leftover rapi on the old master', () => hasRapi(lab, host), 10_000);
+}
+
+drill('with stonith-action=reboot a failed master is fenced once and rejoins', async (scene) => {
+  const { lab } = scene;
+  const victim = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  await lab.exec(victim, ['pcs', 'property', 'set', 'stonith-action=reboot']);
+  const expected = await rebootedByFencing(scene, victim, () => delayBootUntilFailover(scene, victim));
+  assert.notEqual(await lab.ganetiMaster(), victim, 'the master role moved');
+  return { ...expected, isLabSpent: true };
+});
+
+/** A host of the lab boots in 3 s. On a busy machine it would rejoin first and keep the role. */
+async function delayBootUntilFailover({ lab, mark }: Scene, victim: string): Promise<void> {
+  const otherHost = lab.hosts.find((host) => host !== victim);
+  const isBoot = ({ host, event }: LabEvent) => host === victim && event === 'boot';
+  await lab.waitFor(`the boot of ${victim}`, () => firstEvent(readTimeline(lab), mark.since, isBoot), 60_000);
+  await lab.freeze(victim);
+  const starting = /<resource id="ganeti-master" [^>]*"Starting"/;
+  await lab.waitFor(
+    'the start of a new master',
+    async () => starting.test(await lab.crmMon(otherHost)),
+    60_000,
+  );
+  await lab.thaw(victim);
+}
+
+/**
+ * The result depends on timing, and three results are allowed. The host was not marked offline, or the job was
+ * cancelled in time. Or it was marked offline with evidence while it was away. Then it stays offline, the agent
+ * reports it, and an administrator sets it online.
+ */
+async function rebootedByFencing(
+  { lab, t, mark, check }: Scene,
+  victim: string,
+  duringBoot?: () => Promise<void>,
+): Promise<Expected> {
+  const old = await lab.ganetiMaster();
+  await lab.kill(victim);
+  await lab.waitFor('the reboot by fencing', () => fencings(lab, mark).length > 0, 60_000);
+  await duringBoot?.();
+  // Until Pacemaker learns of the fencing, crm_mon still shows the victim's resources as started.
+  const started = ['test', '-e', '/run/ganeti-ha/node.started'];
+  await lab.waitFor(`ganeti-node on ${victim} after its boot`, () => lab.exec(victim, started), 180_000);
+  const master = await waitUntilSettled(lab);
+  const isOffline = (await lab.gntNodeFlags(master)).get(victim)?.role === 'offline';
+  t.diagnostic(`${victim} is ${isOffline ? 'offline' : 'online'} in Ganeti, ${master} is master`);
+  if (isOffline) await waitUntilReported(lab, victim);
+  await sleep(QUICK_ROUND_MS);
+  const victims = isOffline ? [victim] : [];
+  const offlined = loggedSince(lab, mark).some(({ event }) => event === 'offline-submitted') ? [victim] : [];
+  await onlyTheMasterHasTheIp(lab, master);
+  // For a reboot, fence_ipmilan switches the power off and then on.
+  assert.deepEqual(fencings(lab, mark), [`off ${victim}`], 'fenced once, and nobody else');
+  await check({ fenced: [victim], offlined, offlineNow: victims });
+  if (isOffline) await readmit(lab, victim);
+  // Pacemaker cancels the start on another host if the old master rejoins first.
+  if (master === victim)
+    return { fenced: [victim], scenario: 'a master that is back before its failover begins keeps the role' };
+  return { fenced: [victim], offlined, decided: waysOf(victim, old === victim ? master : undefined) };
+}
+
+function waysOf(victim: string, successor: string | undefined): NonNullable<Expected['decided']> {
+  const moves = successor === undefined ? [] : [{ what: MASTER_MOVES, hosts: [victim, successor] }];
+  const off = { what: 'offline', hosts: [victim] };
+  const ways = [moves, [off, ...moves], [off, ...moves, { what: 'readmit', hosts: [victim] }]];
+  // A pass may run between the loss of the host and its fencing, and log that evidence is missing. If the host is not
+  // marked offline, no later decision cancels that line.
+  return ways.flatMap((way) => [way, [{ what: 'blocked (evidence)', hosts: [victim] }, ...way]]);
+}
+
+/** Waits until all hosts run ganeti-node, one host is master, and all Ganeti jobs have ended. Returns the master. */
+async function waitUntilSettled(lab: Lab): Promise<string> {
+  return await lab.waitFor(
+    'all hosts back, one master, no unfinished job',
+    async () => {
+      const xml = await lab.crmMon();
+      const nodes = startedOn(xml, 'ganeti-node');
+      const [started, ...otherHosts] = startedOn(xml, 'ganeti-master');
+      if (nodes.length < lab.hosts.length || started === undefined || otherHosts.length > 0)
+        return new NotYet(`ganeti-node on ${nodes.join(' ')}, ganeti-master on ${started}`);
+      if ((await lab.ganetiMaster()) !== started) return new NotYet(`luxid does not answer on ${started}`);
+      const open = (await lab.gntJobs(started)).filter(({ ended }) => ended === undefined);
+      return open.length === 0 ? started : new NotYet(JSON.stringify(open));
+    },
+    180_000,
+  );
+}
+
+/**
+ * A rebooted old master may still win Ganeti's vote. It then sets up the master IP, even if the new master has just
+ * stopped it there.
+ */
+async function onlyTheMasterHasTheIp(lab: Lab, master: string): Promise<void> {
+  await lab.waitFor(
+    `the master IP on ${master} and nowhere else`,
+    async () => {
+      const shown = await Promise.all(
+        lab.hosts.map((host) => lab.exec(host, ['ip', '-brief', 'address', 'show', 'to', clusterAddress])),
+      );
+      const holders = lab.hosts.filter((_, index) => shown[index]?.stdout.trim() !== '');
+      return (holders.length === 1 && holders[0] === master) || new NotYet(`it is on [${holders.join(' ')}]`);
+    },
+    60_000,
+  );
+}
+
+/** Waits until crm_mon shows that the node is offline in Ganeti. The node's own monitor reports it. */
+async function waitUntilReported(lab: Lab, victim: string): Promise<void> {
+  const pattern = new RegExp(`node="${victim}"[^>]*exitreason="GNH206 `);
+  await lab.waitFor(
+    `${victim} says in crm_mon that it is offline`,
+    async () => pattern.test(await lab.crmMon()),
+    60_000,
+  );
+}
+
+function fencings(lab: Lab, mark: Mark): readonly string[] {
+  return fencingsSince(lab, mark).map(({ host, value }) => `${value} ${host}`);
 }

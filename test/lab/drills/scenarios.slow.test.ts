@@ -2,57 +2,40 @@
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { basename, join } from 'node:path';
-import { describe, it } from 'node:test';
-import { filesOf } from '../../runner/files.ts';
-import { readScenarioFile } from '../../simulator/scenario/scenario-file.ts';
-import { outcomeInScenario, scenarioOf } from './agreement.ts';
+import { join } from 'node:path';
+import { it } from 'node:test';
+import { filesOf, PROJECT } from '../../runner/files.ts';
+import { outcomeInScenario } from './agreement.ts';
 import { agree, decisionLines } from './decisions.ts';
 
-const FOLDER = import.meta.dirname;
+/** Only these drills are compared with a scenario. */
+const titles = filesOf('test/lab/drills/*.drill.ts').flatMap((path) => {
+  const source = readFileSync(join(PROJECT, path), 'utf8');
+  const definitions = source.matchAll(/^const \{ (?:drill: )?(\w+) \} = drillsOn\((.*?)\);/gms);
+  return [...definitions].flatMap(([, name = '', options = '']) =>
+    options.includes('hasScenarios: false') ? [] : titlesIn(source, name),
+  );
+});
 
-describe('a scenario of its name', () => {
-  for (const file of filesOf('test/lab/drills/*.drill.ts').map((path) => basename(path))) {
-    const source = readFileSync(join(FOLDER, file), 'utf8');
-    // Only these drills are compared with a scenario.
-    if (!source.includes('drillsOn(') || source.includes('hasScenarios: false')) continue;
-    const titles = titlesIn(source);
-    it(`is there for each drill of ${file}`, () => {
-      assert.notEqual(titles.length, 0, 'no drill found');
-      for (const title of titles) {
-        const { log } = readScenarioFile(scenarioOf(title));
-        assert.notEqual(log, '', `${basename(scenarioOf(title))} has no log`);
-      }
-    });
-
-    it(`tells something that a drill of ${file} can be compared with`, async () => {
-      for (const title of titles) {
-        const { decided, acted } = await outcomeInScenario(title);
-        assert.notDeepEqual([...decided, ...acted], [], title);
-      }
-    });
+it('each drill that is compared has a scenario in which something is decided or done', async () => {
+  assert.notEqual(titles.length, 0, 'no drill found');
+  for (const title of titles) {
+    const { decided, acted } = await outcomeInScenario(title);
+    assert.notDeepEqual([...decided, ...acted], [], title);
   }
 });
 
-describe('whoever is master in the lab, instances are on the hosts that mean the same', () => {
-  for (const file of ['repair.drill.ts', 'repair-interrupted.drill.ts']) {
-    for (const title of titlesIn(readFileSync(join(FOLDER, file), 'utf8'))) {
-      it(`in: ${title}`, async () => {
-        const { decided } = await outcomeInScenario(title);
-        assert.notDeepEqual(
-          decisionLines(decided).filter((line) => line.startsWith('repair: ')),
-          [],
-        );
-        for (const master of ['h2', 'h3', 'h4']) {
-          const other = (await outcomeInScenario(title, master)).decided;
-          assert.ok(agree(other, decided), `master ${master}: ${decisionLines(other).join('; ')}`);
-        }
-      });
-    }
+it('whoever is master in the lab, instances are on the hosts that mean the same', async () => {
+  const title = 'instances of a fenced node are repaired only as their tags allow';
+  const { decided } = await outcomeInScenario(title);
+  assert.ok(decisionLines(decided).some((line) => line.startsWith('repair: ')));
+  for (const master of ['h2', 'h3', 'h4']) {
+    const other = (await outcomeInScenario(title, master)).decided;
+    assert.ok(agree(other, decided), `master ${master}: ${decisionLines(other).join('; ')}`);
   }
 });
 
-function titlesIn(source: string): readonly string[] {
-  const calls = source.matchAll(/\bdrill\(\s*(['"`])(.*?)\1,/g);
+function titlesIn(source: string, name: string): readonly string[] {
+  const calls = source.matchAll(new RegExp(`^${name}\\(\\s*(['"\`])(.*?)\\1,`, 'gm'));
   return [...calls].map(([, , title = '']) => title);
 }

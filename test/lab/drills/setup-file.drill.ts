@@ -9,7 +9,8 @@ import { closeLab, type Lab } from '../lab.ts';
 import { bmcAddress, bmcLogin, bmcPort, fullName } from '../network.ts';
 import { documentedSnippet, type SnippetName } from '../snippet.ts';
 import { readTimeline, waitForOffline } from '../timeline.ts';
-import { bringBack, openOwnLab } from './drill-lab.ts';
+import { bringBack } from './drill-lab.ts';
+import { openOwnLab } from './open.ts';
 import { MAY_FAIL_OVER } from './ready.ts';
 
 const ipmiAddress = (host: string): string => `${bmcAddress}:${bmcPort(host)}`;

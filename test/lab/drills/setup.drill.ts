@@ -1,49 +1,55 @@
-// A cluster of Ganeti alone becomes highly available with one command.
+// `gnt-ha setup` refuses fence devices that would harm a node. With fence_ganeti, which uses the out-of-band program of
+// `gnt-node power`, it needs no options for a node that is added.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { forgetPacemaker, runSetup, setupCommand, waitForResources } from '../configure.ts';
-import { addInstances } from '../instances.ts';
-import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
+import { forgetPacemaker, setupCommand } from '../configure.ts';
+import { closeLab, type Lab, NotYet } from '../lab.ts';
 import { readTimeline, waitForOffline } from '../timeline.ts';
-import { bringBack, ownFolder } from './drill-lab.ts';
-import { waitUntilMoved, waitUntilReady } from './ready.ts';
+import { openOwnLab } from './open.ts';
+import { waitUntilReady } from './ready.ts';
 
-const COROSYNC_FILES = 'cat /etc/corosync/corosync.conf; md5sum /etc/corosync/authkey';
+/** The agent of a machine that is off. */
+const SPARE_AGENT = "printf '#!/bin/sh\\nexit 2\\n' >/usr/sbin/fence_spare; chmod +x /usr/sbin/fence_spare";
 
-test('gnt-ha setup makes a Ganeti cluster highly available, also over the boot of a node, and undoes it', async () => {
-  const dir = ownFolder();
-  await closeLab(labAt(dir));
-  const lab = await openLab({ hosts: 3, watcher: false, dir, tied: true });
-  const setup = () => runSetup(lab);
+const REFUSED = [
+  ['--fence-option action=off', /action could switch a healthy node off/],
+  ["--fence-option 'cipher=3 chassis power off'", /cipher has a blank/],
+  ['--bmc h2=192.0.2.1:9621', /h1 and h2 have the same fence device/],
+  ['--fence-option community=Secret1', /community may be a secret/],
+  ['--fence-option ssl_insecure=1', /fence_ipmilan does not know the option ssl_insecure/],
+  ['--fence-option ipaddr=192.0.2.11', /ip and ipaddr differ/],
+  ["--fence-option 'pcmk_host_list=h1 h2 h3'", /would be used for another/],
+  ['--fence scsi', /does not cut the power/],
+  ['--fence spare', /of h3 says "off", but that node runs/],
+] as const;
+
+test('a dry run refuses unsafe fence devices, shows no secret, and switches no node off', async () => {
+  const lab = await openOwnLab(3);
+  const dryRun = (options: string) =>
+    lab.exec('h1', `${setupCommand(lab.hosts)} --dry-run ${options} 2>&1`, {
+      check: false,
+      timeoutMs: 120_000,
+    });
   try {
     await forgetPacemaker(lab);
-    await addInstances(lab, [{ name: 'web1', template: 'sharedfile', host: 'h3' }]);
-    assert.match(await setup(), /^Done/m);
-    assert.match(await setup(), /Nothing was changed/, 'the second call finds nothing to do');
-    await waitForResources(lab);
-    await waitUntilReady(lab);
-
-    const killed = Date.now() / 1000;
-    await lab.kill('h3');
-    await waitForOffline(lab, 'h3', killed, 90_000);
-    await waitUntilMoved(lab, 'web1', 'h3', killed);
-    const again = await lab.exec('h1', `${setupCommand(lab.hosts)} --yes`, {
-      check: false,
-      timeoutMs: 400_000,
-    });
-    assert.match(again.stdout, /Nothing was changed/, 'an offline node stays in the cluster');
-    assert.equal(again.code, 2, 'the check has FAILED, because no further node may fail');
-
-    await bringBack(lab, 'h3');
-    const filesOn = async (host: string) => (await lab.exec(host, COROSYNC_FILES)).stdout;
-    assert.equal(await filesOn('h3'), await filesOn('h1'), 'the node has booted with the files of setup');
-    await waitUntilReady(lab);
-
-    const undone = await lab.exec('h1', 'gnt-ha setup --undo --yes', { timeoutMs: 400_000 });
-    assert.match(undone.stdout, /^Done/m);
-    const { stdout } = await lab.exec('h1', 'pidof corosync pacemakerd; gnt-cluster getmaster');
-    assert.equal(stdout, 'h1.lab.test\n', 'only Ganeti is left');
+    await lab.exec('h1', SPARE_AGENT);
+    for (const [options, reason] of REFUSED) {
+      const { code, stdout } = await dryRun(options);
+      assert.match(stdout, reason);
+      assert.notEqual(code, 0, options);
+    }
+    await lab.exec('h1', 'echo verbose_level=0 >/root/options');
+    const { code, stdout } = await dryRun('--fence-options-file /root/options --notify https://h2/Secret1');
+    assert.equal(code, 4, stdout);
+    assert.match(stdout, /name="verbose_level" value="\*\*\*"/);
+    assert.doesNotMatch(stdout, /Secret1|verbose_level=0/);
+    await lab.exec('h3', 'rm /etc/ssh/ssh_host_*; ssh-keygen -A; pkill -HUP -o sshd; sleep 1');
+    assert.match((await dryRun('')).stdout, /ssh to h3.lab.test failed: Host key verification failed/);
+    assert.deepEqual(
+      readTimeline(lab).filter(({ event }) => /^(power-off|fenc)/.test(event)),
+      [],
+    );
   } finally {
     await closeLab(lab);
   }
@@ -65,7 +71,7 @@ async function changeNodes(lab: Lab, command: string): Promise<string> {
 }
 
 test('Pacemaker follows gnt-node remove and gnt-node add by itself, and fences no healthy node', async (t) => {
-  const lab = await openLab({ hosts: 3, watcher: false, dir: ownFolder(), tied: true });
+  const lab = await openOwnLab(3);
   const run = async (host: string, line: string) =>
     (await lab.exec(host, line, { timeoutMs: 400_000 })).stdout;
   try {

@@ -10,8 +10,9 @@ import { masterOf } from '../instances.ts';
 import { closeLab, type Lab } from '../lab.ts';
 import { addSecondNetwork } from '../links.ts';
 import { fullName, hostAddress, replicationAddress } from '../network.ts';
-import { openOwnLab, readmit, SETTLE, waitUntilHealthy } from './drill-lab.ts';
+import { readmit, SETTLE, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway, runWatcher, waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
+import { openOwnLab } from './open.ts';
 
 let lab: Lab;
 

@@ -7,7 +7,7 @@ import { addInstances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { bringBack, drillsOn } from './drill-lab.ts';
 import { waitForStatus } from './guest-drills.ts';
-import { waitUntilMoved, waitUntilReady } from './ready.ts';
+import { check, MAY_FAIL_OVER, waitUntilMoved, waitUntilReady } from './ready.ts';
 
 const { drill } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
 
@@ -40,14 +40,6 @@ drill('the password of the BMC is in no argument list, and not in the configurat
     check: false,
   });
   assert.deepEqual([read.code === 0, read.stdout], [false, '']);
-  return undefined;
-});
-
-drill('the package is not removed from a node that Pacemaker uses', async ({ lab }) => {
-  const { code, stderr } = await lab.exec('h3', 'dpkg -r ganeti-ha', { check: false, timeoutMs: 60_000 });
-  assert.notEqual(code, 0);
-  assert.match(stderr, /gnt-ha setup --undo/);
-  await waitUntilReady(lab);
   return undefined;
 });
 
@@ -135,5 +127,25 @@ drill('a daemon that dies again and again is a problem', async ({ lab }) => {
   };
   await lab.waitFor('GNH413 from the monitor', killAndAsk, 180_000, 5_000);
   await waitForStatus(lab, /GNH413/);
-  return undefined;
+  return { isLabSpent: true };
+});
+
+const LONG = { timeoutMs: 120_000 };
+const CORRECT = `LC_ALL=C sed -i 's/"caf[^"]*"/"cafe"/' /var/lib/ganeti/config.data`;
+
+drill('a tag that is not ASCII is named, and the documented steps remove it', async ({ lab }) => {
+  await addInstances(lab, [{ name: 'web', template: 'sharedfile', host: 'h3', tags: [MAY_FAIL_OVER] }]);
+  await waitUntilReady(lab);
+  await lab.exec('h1', 'gnt-instance add-tags web café', { check: false });
+  const { status, results } = await check(lab);
+  assert.equal(status, 'failed');
+  assert.match(results.find(({ id }) => id === 'tags')?.text ?? '', /not ASCII.*caf/);
+  await lab.exec('h1', 'pcs resource disable ganeti-master --wait', LONG);
+  await lab.exec('h1', '/usr/lib/ganeti/daemon-util stop-master', LONG);
+  await Promise.all(lab.hosts.map((host) => lab.exec(host, CORRECT)));
+  await lab.exec('h1', 'pcs resource enable ganeti-master --wait', LONG);
+  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  await lab.exec(master, 'gnt-cluster redist-conf && gnt-instance remove-tags web cafe', LONG);
+  await waitUntilReady(lab);
+  return { isLabSpent: true };
 });

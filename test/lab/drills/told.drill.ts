@@ -18,8 +18,9 @@ import { closeLab, type Lab, NotYet } from '../lab.ts';
 import { clusterName } from '../network.ts';
 import { projectDir } from '../paths.ts';
 import { RECEIVER_PACKAGES, type Received, receiversOn } from '../receivers.ts';
-import { bringBack, openOwnLab } from './drill-lab.ts';
+import { bringBack } from './drill-lab.ts';
 import { waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
+import { openOwnLab } from './open.ts';
 import { check } from './ready.ts';
 import { createSteps } from './steps.ts';
 

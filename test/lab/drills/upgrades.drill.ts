@@ -6,15 +6,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { MAINTD_PID_FILE } from '../../../src/env/paths.ts';
-import { configureBySetup } from '../configure.ts';
 import { addGuests, assertNothingLost, listenToGuests } from '../guests/guests.ts';
 import { masterOf } from '../instances.ts';
 import { closeLab, type Lab } from '../lab.ts';
 import { downloadedPackage } from '../layer/build.ts';
-import { openOwnLab, SETTLE, waitUntilHealthy } from './drill-lab.ts';
+import { SETTLE, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway } from './guest-drills.ts';
 import { checkHistory, type Expected, markNow } from './invariants.ts';
 import { packNewer } from './newer-package.ts';
+import { openCluster } from './open.ts';
 
 const GUESTS = [
   { name: 'shop', host: 'h1' },
@@ -30,13 +30,12 @@ before(async () => {
   try {
     const debs = new Map([['ganeti-ha', packNewer(folder)]]);
     for (const name of DEBIANS) debs.set(name, await downloadedPackage(name));
-    lab = await openOwnLab(3, { realGuests: true });
+    lab = await openCluster({ hosts: 3, snippet: 'setup', realGuests: true });
     for (const host of lab.hosts)
       for (const [name, deb] of debs) copyFileSync(deb, join(lab.paths.shared, host, `${name}.deb`));
   } finally {
     rmSync(folder, { recursive: true });
   }
-  await configureBySetup(lab);
   await addGuests(lab, GUESTS);
 });
 

@@ -1,58 +1,33 @@
-// Hosts lose their BMC together with their power or their network. A watchdog stands behind the BMC. Guests are real.
+// Hosts lose their BMC together with their power or their network. A watchdog, a power strip or a quorum device decides.
 
 import assert from 'node:assert/strict';
-import { waitForResources } from '../configure.ts';
-import { addWatchdogs, pullPlug, setUp } from '../fencing/hardware.ts';
-import { bringBack } from './drill-lab.ts';
-import { assertNeverAway, guestDrillsOn, waitUntilSettled } from './guest-drills.ts';
-import { check, waitUntilReady } from './ready.ts';
+import { test } from 'node:test';
+import { forgetPacemaker, runSetup, setupCommand, startedOn, waitForResources } from '../configure.ts';
+import { addPowerStrips, addWatchdogs, makeQuorumHost, pullPlug, setUp } from '../fencing/hardware.ts';
+import { addInstances } from '../instances.ts';
+import { closeLab, type Lab } from '../lab.ts';
+import { readTimeline } from '../timeline.ts';
+import { bringBack, drillsOn } from './drill-lab.ts';
+import {
+  assertNeverAway,
+  guestDrillsOn,
+  waitForStatus,
+  waitUntilSettled,
+  withGuests,
+} from './guest-drills.ts';
+import { openOwnLab } from './open.ts';
+import { check, waitForLine, waitUntilMoved, waitUntilReady } from './ready.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false });
 
 const SETTINGS = 'cibadmin --query --scope configuration; cat /etc/default/sbd; pidof corosync';
 
 drill(
-  'check warns of a BMC alone, and setup adds the watchdog while the guests go on',
-  { shop: 'third' },
-  async ({ lab, client, master }) => {
-    const powerLine = async () => (await check(lab)).results.find(({ id }) => id === 'fencing-power');
-    assert.equal((await powerLine())?.status, 'warning');
-    assert.match(await setUp(lab, '--watchdog'), /has no watchdog device .*Nothing was changed/);
-    await addWatchdogs(lab);
-    const before = await lab.exec(master, SETTINGS);
-    assert.match(
-      await setUp(lab, '--watchdog --dry-run'),
-      /without quorum resets itself, with all its guests/,
-    );
-    assert.equal((await lab.exec(master, SETTINGS)).stdout, before.stdout);
-    assert.match(await setUp(lab, '--watchdog'), /^Done/m);
-    await waitForResources(lab);
-    assert.match(await setUp(lab, ''), /Everything is set up/);
-    await waitUntilReady(lab);
-    assert.equal((await powerLine())?.text, 'no node depends on its own BMC alone');
-    assert.equal(await lab.ganetiMaster(), master);
-    assertNeverAway(client, 'shop');
-    return {};
-  },
-);
-
-drill(
-  'the guest of a node comes back when its BMC has died with it',
-  { shop: 'third' },
-  async ({ lab, client, third }) => {
-    await pullPlug(lab, third);
-    await waitUntilSettled(lab, client, ['shop']);
-    await lab.bmc({ dead: [] });
-    await bringBack(lab, third);
-    await lab.exec(third, 'systemctl is-active sbd');
-    return { fenced: [third], offlined: [third] };
-  },
-);
-
-drill(
   'a master that is cut off with its BMC resets itself before its guest starts elsewhere',
   { shop: 'master' },
   async ({ lab, client, master }) => {
+    await addWatchdog(lab, master);
+    assertNeverAway(client, 'shop');
     await lab.bmc({ dead: [master] });
     await lab.cut(master);
     await lab.waitFor(`the reset of ${master}`, async () => !(await lab.hostsOn()).includes(master), 60_000);
@@ -60,3 +35,140 @@ drill(
     return { fenced: [master], offlined: [master], offlineNow: [master] };
   },
 );
+
+/** `gnt-ha check` warns of a BMC alone, and setup adds the watchdog while the guests go on. */
+async function addWatchdog(lab: Lab, master: string): Promise<void> {
+  const powerLine = async () => (await check(lab)).results.find(({ id }) => id === 'fencing-power');
+  assert.equal((await powerLine())?.status, 'warning');
+  assert.match(await setUp(lab, '--watchdog'), /has no watchdog device .*Nothing was changed/);
+  await addWatchdogs(lab);
+  const before = await lab.exec(master, SETTINGS);
+  assert.match(await setUp(lab, '--watchdog --dry-run'), /without quorum resets itself, with all its guests/);
+  assert.equal((await lab.exec(master, SETTINGS)).stdout, before.stdout);
+  assert.match(await setUp(lab, '--watchdog'), /^Done/m);
+  await waitForResources(lab);
+  assert.match(await setUp(lab, ''), /Everything is set up/);
+  await waitUntilReady(lab);
+  assert.equal((await powerLine())?.text, 'no node depends on its own BMC alone');
+  assert.equal(await lab.ganetiMaster(), master);
+}
+
+const { drill: layoutDrill } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
+
+layoutDrill(
+  'two power strips fence a node whose BMC is dead, and the watchdog is the third level',
+  async ({ lab }) => {
+    const ask = async (script: string): Promise<string> => (await lab.exec('h1', script)).stdout;
+    await Promise.all([
+      addWatchdogs(lab),
+      addInstances(lab, [{ name: 'web', template: 'sharedfile', host: 'h2' }]),
+    ]);
+    assert.match(await runSetup(lab, '--watchdog', await addPowerStrips(lab)), /^Done/m);
+    assert.match(await runSetup(lab), /Everything is set up/);
+    assert.doesNotMatch(await ask('cibadmin --query'), /strip-secret/);
+    await waitUntilReady(lab);
+    await lab.bmc({ dead: ['h2'] });
+    await failWithWeb(lab, () => lab.cut('h2'));
+    const wasSwitched = readTimeline(lab).some(({ host, event }) => host === 'h2' && event === 'bmc-done');
+    assert.ok(wasSwitched, 'the strips must have cut the power, and not the watchdog');
+    await ask('rm /lab-pool/plug-h2.1 /lab-pool/plug-h2.2');
+    await bringBack(lab, 'h2');
+    await lab.exec('h2', 'systemctl is-active sbd');
+    await ask(': >/lab-pool/strips-dead');
+    await lab.exec('h1', 'gnt-instance failover -f -n h2 web', { timeoutMs: 90_000 });
+    await failWithWeb(lab, () => pullPlug(lab, 'h2'));
+    await ask('rm /lab-pool/strips-dead; crm_resource --cleanup');
+    await removeThirdNode(lab);
+    return { fenced: ['h2'], offlined: ['h2'], isLabSpent: true };
+  },
+);
+
+/** Lets h2 fail, and waits until web runs on another host. */
+async function failWithWeb(lab: Lab, fail: () => Promise<unknown>): Promise<void> {
+  const sinceSeconds = Date.now() / 1_000;
+  await fail();
+  await waitUntilMoved(lab, 'web', 'h2', sinceSeconds);
+  assert.deepEqual(await lab.hostsOn(), ['h1', 'h3']);
+  await lab.bmc({ dead: [] });
+}
+
+/** Of three nodes with a watchdog none leaves by a hook, but `setup --no-watchdog` removes its levels. */
+async function removeThirdNode(lab: Lab): Promise<void> {
+  const { stdout, stderr } = await lab.exec('h1', 'gnt-node remove h2', { timeoutMs: 120_000 });
+  assert.match(stdout + stderr, /Pacemaker still has it/);
+  assert.match(await setUp(lab, ''), /two nodes need a quorum device/);
+  assert.match(await setUp(lab, '--no-watchdog'), /^Done/m);
+  const { stdout: configuration } = await lab.exec('h1', 'cibadmin --query --scope configuration');
+  assert.doesNotMatch(configuration, /h2|watchdog-timeout|devices="watchdog"/);
+  assert.match(configuration, /devices="ganeti-wait-2,fence2-h3-1,fence2-h3-2"/);
+  await lab.exec('h1', '! pidof sbd');
+}
+
+layoutDrill('the wait for the watchdog of a node that was stopped marks nothing offline', async ({ lab }) => {
+  await addWatchdogs(lab);
+  assert.match(await setUp(lab, '--watchdog'), /^Done/m);
+  await lab.exec('h2', 'systemctl stop pacemaker corosync', { timeoutMs: 90_000 });
+  await lab.bmc({ dead: ['h2'] });
+  await lab.cut('h2');
+  await lab.exec('h1', 'stonith_admin --fence h2', { timeoutMs: 180_000 });
+  await waitForStatus(lab, /GNH309/);
+  assert.match((await lab.exec('h1', 'gnt-ha why h2 || true')).stdout, /waited for a watchdog/);
+  return { isLabSpent: true };
+});
+
+async function addQuorumDevice(lab: Lab): Promise<void> {
+  assert.match(await setUp(lab, '--watchdog'), /two nodes need a quorum device/);
+  assert.match(await setUp(lab, '--qdevice h2'), /is a part of this cluster/);
+  assert.match(await setUp(lab, '--qdevice h3.lab.test --dry-run'), /tls: required/);
+  await lab.exec('h1', 'test ! -e /etc/corosync/qdevice/net/nssdb');
+  assert.match(await setUp(lab, '--qdevice h3.lab.test --watchdog'), /^Done/m);
+  for (const options of ['--qdevice h3.lab.test', ''])
+    assert.match(await setUp(lab, options), /Everything is set up/);
+  const { stdout } = await lab.exec('h3', 'corosync-qnetd-tool -l -v');
+  assert.equal(stdout.match(/TLS active:\s+Yes \(client certificate verified\)/g)?.length, 2, stdout);
+}
+
+/** systemd alone must bring both back: after a stop of Corosync, and at a boot. */
+async function restartSecondNode(lab: Lab): Promise<void> {
+  const ask =
+    'systemctl is-active sbd && corosync-qdevice-tool -s | grep "^State:.*Connected" && crm_node -q';
+  const waitUntilBack = async () => {
+    await lab.waitFor('sbd and the quorum device on h2', () => lab.exec('h2', ask), 60_000, 1_000);
+    const hasAgent = async () => startedOn(await lab.crmMon('h1'), 'ganeti-node').includes('h2');
+    await lab.waitFor('ganeti-node on h2', hasAgent, 90_000, 1_000);
+  };
+  await lab.exec('h2', 'systemctl stop corosync && systemctl start corosync pacemaker', {
+    timeoutMs: 90_000,
+  });
+  await waitUntilBack();
+  await lab.shutdown('h2');
+  await lab.boot('h2');
+  await waitUntilBack();
+}
+
+test('of two nodes with a quorum device one survives a cut, and has the guest', async (t) => {
+  const lab = await openOwnLab(3, { realGuests: true });
+  try {
+    await forgetPacemaker(lab);
+    await makeQuorumHost(lab, 'h3');
+    await addWatchdogs(lab);
+    await lab.exec('h1', `${setupCommand(['h1', 'h2'])} --yes`, { timeoutMs: 400_000 });
+    await withGuests(lab, t, { shop: 'master' }, async ({ client }) => {
+      await addQuorumDevice(lab);
+      await restartSecondNode(lab);
+      await lab.exec('h3', 'systemctl stop corosync-qnetd');
+      await waitForLine(lab, 'quorum', 'failed');
+      await lab.exec('h3', 'systemctl start corosync-qnetd');
+      await waitUntilReady(lab);
+      assertNeverAway(client, 'shop');
+      await lab.cut('h1');
+      await client.waitUntilHeard('shop', { on: 'h2', timeoutMs: 180_000 });
+      assert.deepEqual(await lab.hostsOn(), ['h2', 'h3']);
+    });
+  } catch (error) {
+    t.diagnostic(`evidence in ${await lab.collect('qdevice')}`);
+    throw error;
+  } finally {
+    await closeLab(lab);
+  }
+});

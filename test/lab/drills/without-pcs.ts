@@ -6,8 +6,8 @@ import { SETUP_LOG } from '../../../src/env/paths.ts';
 import { forgetPacemaker } from '../configure.ts';
 import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
-import { openOwnLab } from './drill-lab.ts';
 import { checkHistory, type Expected, markNow } from './invariants.ts';
+import { openOwnLab } from './open.ts';
 import { readStatus } from './ready.ts';
 
 /** Ganeti runs, and Pacemaker does not. No watcher starts a daemon that the product has forgotten. */

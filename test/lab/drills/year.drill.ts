@@ -1,18 +1,14 @@
 // A year of changes on hosts without pcs. Each change is one command, and the cluster is healthy after each.
 
 import assert from 'node:assert/strict';
-import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { after, before } from 'node:test';
-import { MAINTD_PID_FILE, SETUP_FILE, SETUP_RECORD } from '../../../src/env/paths.ts';
+import { SETUP_FILE } from '../../../src/env/paths.ts';
 import { setupCommand } from '../configure.ts';
 import { addInstances } from '../instances.ts';
 import { closeLab, type Lab } from '../lab.ts';
-import { bmcAddress, bmcLogin, bmcPort } from '../network.ts';
+import { bmcAddress, bmcPort } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { waitForOffline } from '../timeline.ts';
-import { packNewer } from './newer-package.ts';
 import { waitUntilMoved } from './ready.ts';
 import { changeNodes, openLabWithoutPcs, run, stepsOn, waitForHealth } from './without-pcs.ts';
 
@@ -92,30 +88,6 @@ step('gnt-node add --readd replaces a dead node by a new machine', async () => {
   return { fenced: ['h3'], offlined: ['h3'] };
 });
 
-step('status names a node that has missed a setup, and setup gives all nodes a new password', async () => {
-  await run(lab, 'h2', `sed -i 's/"timeMs":./"timeMs":/' ${SETUP_RECORD}`);
-  const status = await run(lab, 'h1', 'gnt-ha check >/dev/null; gnt-ha status; true');
-  assert.match(status, /GNH382 .*has not reached h2\.lab\.test.*gnt-ha setup/s);
-  for (const host of FOUR) {
-    const login = `-I lanplus -C 3 -H ${bmcAddress} -p ${bmcPort(host)} -U ${bmcLogin.user} -P ${bmcLogin.password}`;
-    await run(lab, 'h1', `ipmitool ${login} user set password 2 newer`);
-  }
-  await run(lab, 'h1', 'echo newer >/root/bmc && gnt-ha setup --yes --password-file /root/bmc');
-  await waitForHealth(lab, FOUR);
-});
-
-step('a newer package is installed on one node after the other, and its daemon takes over', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'year-'));
-  const deb = packNewer(folder);
-  for (const host of FOUR) copyFileSync(deb, join(lab.paths.shared, host, 'ganeti-ha.deb'));
-  rmSync(folder, { recursive: true });
-  const old = await run(lab, 'h1', `cat ${MAINTD_PID_FILE}`);
-  for (const host of FOUR.toReversed()) await run(lab, host, 'dpkg -i /lab/ganeti-ha.deb');
-  const isReplaced = async () => (await run(lab, 'h1', `cat ${MAINTD_PID_FILE}`)) !== old;
-  await lab.waitFor('a new maintenance daemon', isReplaced, 60_000, 1_000);
-  await waitForHealth(lab, FOUR);
-});
-
 step('gnt-ha switchover moves the master role to the new machine', async () => {
   assert.match(await run(lab, 'h1', 'gnt-ha switchover h3'), /^h3\.lab\.test is the master now/m);
   assert.equal(await lab.ganetiMaster(), 'h3');
@@ -129,14 +101,4 @@ step('gnt-node remove takes the first master out of Pacemaker, and out of the fi
   await run(lab, 'h2', `! cibadmin --query --scope configuration | cat - ${SETUP_FILE} | grep -w h1`);
   await run(lab, 'h3', 'gnt-ha setup --dry-run');
   await waitForHealth(lab, ['h2', 'h3', 'h4']);
-});
-
-step('after an undo and a purge only Ganeti is left, and its instances run', async () => {
-  await run(lab, 'h3', 'gnt-ha setup --undo --yes');
-  await Promise.all(FOUR.map((host) => run(lab, host, 'dpkg --purge ganeti-ha')));
-  const left = 'pidof corosync pacemakerd; ls -d /etc/ganeti-h? /{run,var/lib}/ganeti-h? 2>/dev/null; true';
-  for (const host of FOUR) assert.equal(await run(lab, host, left), '', host);
-  await run(lab, 'h3', 'gnt-cluster redist-conf');
-  for (const name of ['web', 'shop']) assert.match(runsOn(lab, name).join(), /^h[234]$/, name);
-  return { isUndone: true };
 });

@@ -6,7 +6,7 @@ set -euo pipefail
 here=$(dirname "$0") root=$1 files=$2
 
 install -D -m 755 -t "$root/etc/lab" "$here"/{network.sh,first-boot.sh,watch.py}
-install -D -m 755 -t "$root/usr/local/sbin" "$here"/{lab-bmc,luxi-cutter}
+install -D -m 755 -t "$root/usr/local/sbin" "$here/lab-bmc"
 install -D -m 755 "$here/oob-lab" "$root/etc/ganeti/oob-lab"
 noop=$root/usr/share/ganeti/os/noop
 install -D -m 644 -t "$noop" "$here"/os-noop/{ganeti_api_version,variants.list,parameters.list}

@@ -6,6 +6,8 @@ import { NotYet } from '../wait.ts';
 
 /** Allows the disk templates plain and drbd. `openLab` does this. Ganeti refuses it on hosts without a volume group. */
 export async function enableBlockStorage(lab: Lab): Promise<void> {
+  const { stdout } = await lab.exec('h1', ['cat', '/var/lib/ganeti/config.data']);
+  if (JSON.parse(stdout).cluster.enabled_disk_templates.includes('drbd')) return;
   const templates = 'file,sharedfile,diskless,plain,drbd';
   const enable = [`--enabled-disk-templates=${templates}`, `--ipolicy-disk-templates=${templates}`];
   enable.push('--vg-name=xenvg', '--drbd-usermode-helper=/bin/true');

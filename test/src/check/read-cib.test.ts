@@ -66,9 +66,16 @@ describe("Pacemaker's configuration", () => {
     assert.equal((await readSetup(env, 1_000))?.hasStartupFencing, false);
   });
 
+  const CANCELLED = capture('cib/lost-monitors.xml').replaceAll('build_active_RAs', 'do_update_resource');
+
+  it('has not lost a degraded monitor whose records were written again when a node joined', async () => {
+    const run = async () => printed(capture('cib/lost-monitors.xml'));
+    assert.deepEqual(await queryLostMonitors({ ...env, run }, 1_000), ['ganeti-node on h3']);
+  });
+
   it('has lost a degraded monitor after maintenance mode, until the resource starts again', async () => {
     const lostIn = (xml: string) => queryLostMonitors({ ...env, run: async () => printed(xml) }, 1_000);
-    const history = capture('cib/lost-monitors.xml');
+    const history = CANCELLED;
     assert.deepEqual(await lostIn(history), ['ganeti-node on h1', 'ganeti-node on h3']);
     assert.deepEqual(await lostIn(history.replace('call-id="25"', 'call-id="30"')), ['ganeti-node on h3']);
     assert.deepEqual(await lostIn(history.replaceAll('node_last_0', 'node_monitor_20000')), []);
@@ -76,7 +83,7 @@ describe("Pacemaker's configuration", () => {
   });
 
   it('lists lost monitors by name, whatever their order in the CIB', async () => {
-    const history = capture('cib/lost-monitors.xml').replaceAll('on_node="h1"', 'on_node="h4"');
+    const history = CANCELLED.replaceAll('on_node="h1"', 'on_node="h4"');
     const lost = await queryLostMonitors({ ...env, run: async () => printed(history) }, 1_000);
     assert.deepEqual(lost, ['ganeti-node on h3', 'ganeti-node on h4']);
   });

@@ -22,12 +22,11 @@ import type { Votes } from '../../../../src/pacemaker/quorum.ts';
 import type { Schedule } from '../../../../src/pacemaker/scheduler.ts';
 import type { RepairInstance } from '../../../../src/repair/facts.ts';
 import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
-import { BREAKS } from '../../../lab/drills/breaks.ts';
+import { FAULTS } from '../../../lab/drills/check-faults.ts';
 import { goneNode } from '../../cluster/rules/gone.ts';
 import { NOW, type SnapshotChanges, snapshotOf } from '../../cluster/rules/small-snapshot.ts';
 import { clusterOf, P, instance as repairInstance } from '../../repair/small-cluster.ts';
 import { SBD } from '../../setup/rules/hosts.ts';
-import { FAULTS } from '../lab-faults.ts';
 
 type Changes = Partial<CheckFacts>;
 
@@ -887,10 +886,7 @@ describe('the check of a cluster', () => {
 });
 
 it('each line has a fault that the drill causes in a real cluster', () => {
-  assert.deepEqual(
-    new Set([...FAULTS.map(({ id }) => id), ...BREAKS.flatMap(({ line }) => line ?? [])]),
-    new Set(Object.keys(CHECK_QUESTIONS)),
-  );
+  assert.deepEqual(new Set(FAULTS.map(({ id }) => id)), new Set(Object.keys(CHECK_QUESTIONS)));
 });
 
 it('the predicted node stays the same while free memory changes a little', () => {

@@ -1,12 +1,14 @@
-// A cluster whose names are only in DNS: `gnt-ha check` warns, setup mends it, and then a failure needs no name server.
+// The network of a cluster that `gnt-ha setup` has made: names that are only in DNS, and Corosync's timeouts and links.
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { runSetup, setupCommand } from '../configure.ts';
 import { addInstances, masterOf } from '../instances.ts';
-import { type Lab, labAt, NotYet } from '../lab.ts';
+import { type Lab, NotYet } from '../lab.ts';
+import { addSecondNetwork } from '../links.ts';
 import { BARE_HOSTS, listUnanswered, moveNamesToDns, setNameServer } from '../name-server.ts';
+import { replicationAddress } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
-import { drillsOn, ownFolder } from './drill-lab.ts';
+import { drillsOn } from './drill-lab.ts';
 import { check, waitUntilMoved } from './ready.ts';
 
 const { drill } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
@@ -57,13 +59,13 @@ drill(
     // A limit in seconds would depend on the load. Who asks no question waits for no answer.
     const others = (await listUnanswered(lab)).filter((name) => !name.startsWith(WEBHOOK_HOST));
     assert.deepEqual(others, []);
-    return { fenced: ['h1'], offlined: ['h1'], offlineNow: ['h1'] };
+    await removeAndUndo(lab);
+    return { fenced: ['h1'], offlined: ['h1'], isUndone: true };
   },
 );
 
-test('the lines follow gnt-node remove, and setup --undo leaves /etc/hosts as it was', async () => {
-  const lab = labAt(ownFolder());
-  assert.ok(!(await readHostsFiles(lab)).includes(BARE_HOSTS), 'the drill before has added lines');
+/** The lines follow `gnt-node remove`, and `setup --undo` leaves /etc/hosts as it was. */
+async function removeAndUndo(lab: Lab): Promise<void> {
   await setNameServer(lab, 'answers');
   await lab.exec(await masterOf(lab), 'gnt-node remove h1', { timeoutMs: 120_000 });
   const hasFollowed = async (): Promise<true | NotYet> => {
@@ -73,4 +75,53 @@ test('the lines follow gnt-node remove, and setup --undo leaves /etc/hosts as it
   await lab.waitFor('no line for h1', hasFollowed, 60_000);
   assert.match(await setUpAgain(lab, '--undo', '--yes'), /added to \/etc\/hosts are removed/);
   assert.deepEqual(await readHostsFiles(lab), [BARE_HOSTS, BARE_HOSTS]);
-});
+}
+
+const CONF = '/etc/corosync/corosync.conf';
+
+/** `wanted`: a pattern for the lines `detection` and `links`, each with its status. */
+async function waitForLines(lab: Lab, wanted: RegExp): Promise<void> {
+  const compare = async (): Promise<true | NotYet> => {
+    const lines = (await check(lab)).results.filter(({ id }) => id === 'detection' || id === 'links');
+    const found = lines.map(({ status, text }) => `${status}: ${text}`).join('. ');
+    return wanted.test(found) || new NotYet(found);
+  };
+  await lab.waitFor(String(wanted), compare, 60_000, 500);
+}
+
+drill(
+  'setup shortens the time until a dead node is noticed, and keeps what a person has set',
+  async ({ lab, t }) => {
+    await t.test('with one link check warns, and a short token timeout is refused', async () => {
+      await waitForLines(lab, /^ok: .* after 6\.9 s\. warning: Corosync has a single link/);
+      const refused = await lab.exec('h1', `${setupCommand(lab.hosts)} --yes --token 1000`, {
+        check: false,
+        timeoutMs: 120_000,
+      });
+      assert.match(refused.stderr, /needs two links.*Nothing was changed/);
+    });
+    await t.test('a running cluster gets a second link and a short token timeout', async () => {
+      await addSecondNetwork(lab);
+      await runSetup(lab, '--token', '1000');
+      await waitForLines(lab, /^ok: .* after 2\.5 s\. ok: .* over 2 links$/);
+    });
+    await t.test('a value that a person has set reaches all nodes, and stays', async () => {
+      await lab.exec('h1', `sed -i 's/token_coefficient: .*/token_coefficient: 2000/' ${CONF}`);
+      await runSetup(lab);
+      await waitForLines(lab, /after 6\.6 s/);
+      assert.match(await runSetup(lab), /Everything is set up/);
+      assert.match((await lab.exec('h3', `cat ${CONF}`)).stdout, /token_coefficient: 2000\n.*token: 1000\n/);
+    });
+    await t.test('check warns of a link that is down, and nobody is fenced for it', async () => {
+      await lab.exec('h2', `ip route add blackhole ${replicationAddress('h1')}/32`);
+      await waitForLines(lab, /warning: a link of Corosync to h2 is down/);
+      assert.deepEqual(await lab.hostsOn(), lab.hosts);
+    });
+    await t.test('a dead node is still marked offline', async () => {
+      const killed = Date.now() / 1000;
+      await lab.kill('h3');
+      await waitForOffline(lab, 'h3', killed, 120_000);
+    });
+    return { fenced: ['h3'], offlined: ['h3'], offlineNow: ['h3'] };
+  },
+);

@@ -1,19 +1,22 @@
-// Two hosts. If one is dead, Ganeti's vote cannot be won: one of two is no majority, and an offline node still
-// counts. The master role then needs only Pacemaker's quorum and confirmed fencing, also when its daemons die later.
+// Clusters of two and of nine hosts.
 
 import assert from 'node:assert/strict';
 import { startedOn } from '../configure.ts';
+import { addInstances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress, clusterDevice } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
-import { bootAndWait, drillsOn, readmit, type Scene } from './drill-lab.ts';
+import { bootAndWait, drillsOn, QUICK_MONITORS, readmit, type Scene } from './drill-lab.ts';
 import { hasResults, loggedSince, markNow } from './invariants.ts';
 import { inMaintenance, restartLuxid, restartLuxidBy } from './luxid.ts';
+import { waitUntilMoved } from './ready.ts';
 
-// The snippet allows three failures in ten minutes. The third failure would ban the role from the only host that is
-// left.
-const full = ['mode=full', 'op', 'monitor', 'interval=5s', 'timeout=30s', 'meta', 'migration-threshold=20'];
-const { drill } = drillsOn({ hosts: 2, configure: { update: { 'ganeti-master': full } } });
+// Of two hosts, the survivor cannot win Ganeti's vote: one of two is no majority, and an offline node still counts.
+// The master role then needs only Pacemaker's quorum and confirmed fencing, also when its daemons die later.
+const { drill } = drillsOn({
+  hosts: 2,
+  update: { 'ganeti-master': ['mode=full', ...QUICK_MONITORS['ganeti-master']] },
+});
 
 drill('the survivor of two nodes takes the master role and keeps it', async (scene) => {
   const { lab, t, mark, check } = scene;
@@ -149,3 +152,23 @@ async function assertVotesAreSkipped(lab: Lab, host: string): Promise<void> {
     assert.match(stdout, new RegExp(`^/usr/sbin/ganeti-${daemon} --no-voting --yes-do-it `));
   }
 }
+
+const { drill: largeDrill } = drillsOn({ hosts: 9, snippet: 'setup', hasScenarios: false });
+
+// Pacemaker's notification names only one of two fenced nodes (run, 2.1.5). The agents must check all nodes.
+largeDrill(
+  'the master and another of nine nodes die, and their instances fail over',
+  async ({ lab, mark }) => {
+    const victims = ['h1', 'h9'];
+    await addInstances(
+      lab,
+      victims.map((host) => ({ name: `web-${host}`, template: 'sharedfile', host })),
+    );
+    await Promise.all(victims.map((host) => lab.kill(host)));
+    for (const host of victims) {
+      await waitForOffline(lab, host, mark.since, 180_000);
+      await waitUntilMoved(lab, `web-${host}`, host, mark.since);
+    }
+    return { fenced: victims, offlined: victims, offlineNow: victims };
+  },
+);

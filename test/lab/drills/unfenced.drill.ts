@@ -2,20 +2,18 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { configureBySetup } from '../configure.ts';
 import { listenToGuests, qemuStates } from '../guests/guests.ts';
 import { masterOf } from '../instances.ts';
-import { closeLab, type Lab, NotYet, openLab } from '../lab.ts';
+import { closeLab, type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
-import { bootAndWait, ownFolder, readmit, waitUntilHealthy } from './drill-lab.ts';
+import { bootAndWait, readmit, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway, placeGuests, waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
+import { openCluster } from './open.ts';
 
 let lab: Lab;
 
 before(async () => {
-  lab = await openLab({ hosts: 3, realGuests: true, dir: ownFolder(), tied: true });
-  await configureBySetup(lab);
-  await waitUntilHealthy(lab);
+  lab = await openCluster({ hosts: 3, snippet: 'setup', realGuests: true });
 });
 
 after(() => closeLab(lab));

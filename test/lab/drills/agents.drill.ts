@@ -1,17 +1,114 @@
-// Full mode of ganeti-node: Pacemaker restarts a dead or hung daemon, and no node is marked offline.
-// Also full and read-only disks, and the tags that cut the power of a node after it was marked offline.
+// Daily work of administrators, and agents, daemons and disks that fail. No living node is fenced or marked offline.
 
 import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { startedOn } from '../configure.ts';
+import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
-import { fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
-import { agentLogged, bringBack, drillsOn } from './drill-lab.ts';
-import { hasResults, loggedSince, logLinesSince, type Mark, markNow, resultsSince } from './invariants.ts';
+import {
+  agentLogged,
+  bringBack,
+  drillsOn,
+  QUICK_MONITORS,
+  QUICK_ROUND_MS,
+  type Scene,
+  waitUntilHealthy,
+} from './drill-lab.ts';
+import {
+  type Expected,
+  hasResults,
+  loggedSince,
+  logLinesSince,
+  type Mark,
+  markNow,
+  resultsSince,
+} from './invariants.ts';
 
-const monitor = ['op', 'monitor', 'interval=5s', 'timeout=30s'];
-const update = { 'ganeti-node': [...monitor, 'meta', 'migration-threshold=20'], 'ganeti-master': monitor };
-const { drill } = drillsOn({ hosts: 3, configure: { update } });
+const { drill } = drillsOn({ hosts: 3, update: QUICK_MONITORS });
+
+/** Also checks that no event log reports a problem with a node. Administrators must not see false alarms. */
+function quietDrill(title: string, steps: (scene: Scene) => Promise<Expected | undefined>): void {
+  drill(title, async (scene) => {
+    const expected = await steps(scene);
+    const alarms = loggedSince(scene.lab, scene.mark).filter(
+      ({ event }) => event === 'decided' || event === 'blocked' || event === 'problem',
+    );
+    assert.deepEqual(alarms, [], 'entries in the event logs about a node');
+    return expected;
+  });
+}
+
+quietDrill('stopping Pacemaker and corosync on the master moves the role', async ({ lab, check }) => {
+  const old = await masterOf(lab);
+  await lab.exec(old, ['systemctl', 'stop', 'pacemaker', 'corosync'], { timeoutMs: 120_000 });
+  const observer = lab.hosts.find((host) => host !== old) ?? assert.fail('no other host');
+  await lab.waitFor(
+    'the role on another host',
+    async () => startedOn(await lab.crmMon(observer), 'ganeti-master').some((host) => host !== old),
+    120_000,
+  );
+  await sleep(QUICK_ROUND_MS);
+  await lab.exec(old, ['systemctl', 'start', 'corosync', 'pacemaker'], { timeoutMs: 60_000 });
+  await waitUntilHealthy(lab);
+  await check();
+  assert.notEqual(await lab.ganetiMaster(), old);
+  return undefined;
+});
+
+quietDrill('a failed monitor of the master agent restarts only that resource', async ({ lab, mark }) => {
+  const host = await masterOf(lab);
+  await simulateUntilNoticed(lab, mark, host, 'ganeti-master.monitor-fails');
+  await waitUntilHealthy(lab);
+  await sleep(QUICK_ROUND_MS);
+  return { failures: [{ resource: 'ganeti-master', action: 'monitor', reason: 'GNH009' }] };
+});
+
+quietDrill('Pacemaker follows a manual `gnt-cluster master-failover`', async ({ lab, mark }) => {
+  const old = await masterOf(lab);
+  const target = await notMaster(lab);
+  await lab.exec(target, ['gnt-cluster', 'master-failover'], { timeoutMs: 180_000, check: false });
+  await lab.waitFor(`GNH108 in the log of ${old}`, () => agentLogged(lab, mark, old, 'GNH108'), 60_000);
+  await waitForResource(lab, 'ganeti-master', ([host]) => host === target);
+  await waitUntilHealthy(lab);
+  await sleep(QUICK_ROUND_MS);
+  assert.equal(await lab.ganetiMaster(), target, 'the role stays where the administrator moved it');
+  // Pacemaker reacts quickly and usually cancels this monitor before its result arrives.
+  return { failures: [{ resource: 'ganeti-master', action: 'monitor', reason: 'GNH108' }] };
+});
+
+async function notMaster(lab: Lab): Promise<string> {
+  const now = await masterOf(lab);
+  return lab.hosts.findLast((host) => host !== now) ?? assert.fail('no other host');
+}
+
+async function waitForResource(
+  lab: Lab,
+  resource: string,
+  wanted: (hosts: readonly string[]) => boolean,
+): Promise<void> {
+  await lab.waitFor(
+    `${resource} where it shall run`,
+    async () => {
+      const hosts = startedOn(await lab.crmMon(), resource);
+      return wanted(hosts) || new NotYet(`it runs on [${hosts.join(' ')}]`);
+    },
+    120_000,
+  );
+}
+
+/** Makes a monitor fail until Pacemaker has noticed it. */
+async function simulateUntilNoticed(lab: Lab, mark: Mark, host: string, condition: string): Promise<void> {
+  const file = `/etc/ganeti-ha/simulate.d/${condition}`;
+  const [resource = ''] = condition.split('.');
+  await lab.exec(host, `mkdir -p /etc/ganeti-ha/simulate.d; touch ${file}`);
+  await lab.waitFor(
+    `the simulated failure of ${resource} in Pacemaker's log on ${host}`,
+    () => hasResults(lab, mark, host, [{ resource, action: 'monitor', code: 1, reason: 'GNH009' }]),
+    60_000,
+  );
+  await lab.exec(host, ['rm', file]);
+}
 
 const pidOf = (daemon: string) => `"$(cat /var/run/ganeti/ganeti-${daemon}.pid)"`;
 
@@ -51,7 +148,8 @@ drill('in full mode, a failed or hung noded or confd is restarted', async (scene
 drill('a hung luxid or noded of the master is restarted in place', async (scene) => {
   const { lab, t, mark } = scene;
   const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
-  await lab.exec(master, ['gnt-cluster', 'add-tags', 'ocf:ganeti-master:mode:full']);
+  const tags = ['ocf:ganeti-master:mode:full', 'ocf:ganeti-node:mode:full'];
+  await lab.exec(master, ['gnt-cluster', 'add-tags', ...tags]);
   const before = (await lab.exec(master, `echo ${pidOf('luxid')}`)).stdout;
   const beganMs = Date.now();
   await lab.exec(master, `kill -STOP ${pidOf('luxid')}`);
@@ -74,7 +172,7 @@ drill('a hung luxid or noded of the master is restarted in place', async (scene)
     code: 'GNH201',
   });
   assert.equal(await lab.ganetiMaster(), master, 'the role stayed where it was');
-  await lab.exec(master, ['gnt-cluster', 'remove-tags', 'ocf:ganeti-master:mode:full']);
+  await lab.exec(master, ['gnt-cluster', 'remove-tags', ...tags]);
   return { failures: [SICK_LUXID, SICK_NODED] };
 });
 
@@ -132,34 +230,6 @@ drill('a read-only disk is reported and causes no failover', async (scene) => {
     );
   }
   return {};
-});
-
-drill('with use-poweroff a node is marked offline and then powered off', async (scene) => {
-  const { lab, mark } = scene;
-  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
-  const victim = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
-  const program = ['--node-parameters', 'oob_program=/etc/ganeti/oob-lab'];
-  await lab.exec(master, ['gnt-cluster', 'modify', ...program], { timeoutMs: 60_000 });
-  await lab.exec(master, ['gnt-cluster', 'add-tags', 'ocf:node-offline:use-poweroff']);
-  await lab.kill(victim);
-  await waitForOffline(lab, victim, mark.since, 90_000);
-  const ended = await powerJobEnd(lab, mark, victim, 'poweroff');
-  assert.equal(ended.outcome, 'success', ended.text);
-  await lab.exec(master, ['gnt-cluster', 'remove-tags', 'ocf:node-offline:use-poweroff']);
-  await bringBack(lab, victim);
-  return { fenced: [victim], offlined: [victim] };
-});
-
-drill('with use-powercycle a node is marked offline even if that job fails', async (scene) => {
-  const { lab, mark } = scene;
-  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
-  const victim = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
-  await lab.exec(master, ['gnt-cluster', 'add-tags', 'ocf:node-offline:use-powercycle']);
-  await lab.kill(victim);
-  await waitForOffline(lab, victim, mark.since, 90_000);
-  const ended = await powerJobEnd(lab, mark, victim, 'powercycle');
-  assert.equal(ended.outcome, 'failed');
-  return { fenced: [victim], offlined: [victim], offlineNow: [victim] };
 });
 
 /**
@@ -246,24 +316,5 @@ async function harm(lab: Lab, host: string, { daemons, command, code }: Damage):
       );
     },
     60_000,
-  );
-}
-
-/** Waits for the end of a node's power job in the event log, and returns its result. */
-async function powerJobEnd(
-  lab: Lab,
-  mark: Mark,
-  host: string,
-  power: string,
-): Promise<{ readonly outcome: string; readonly text: string }> {
-  return await lab.waitFor(
-    `the end of the ${power} job in the event log`,
-    () => {
-      const entries = loggedSince(lab, mark).filter(({ node }) => node === fullName(host));
-      const { outcome, text = '' } =
-        entries.find(({ event, what }) => event === 'job-ended' && what === power) ?? {};
-      return outcome === undefined ? new NotYet(JSON.stringify(entries)) : { outcome, text };
-    },
-    90_000,
   );
 }

@@ -1,20 +1,26 @@
-// The BMCs refuse, so the agents cannot know whether a lost host is dead. They must do nothing about it and report
-// the reason. As soon as fencing works, they continue.
+// Hosts lose their network or their quorum, and BMCs refuse. No agent acts on a host that is not proven dead, and
+// each continues as soon as the fencing works.
 
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { startedOn } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
-import { fullName } from '../network.ts';
+import { clusterAddress, fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
-import { bringBack, drillsOn, waitForNodeRoleStopped, waitUntilHealthy } from './drill-lab.ts';
+import { blocksTraffic } from './blocked.ts';
+import {
+  bootAndWait,
+  bringBack,
+  drillsOn,
+  QUICK_MONITORS,
+  QUICK_ROUND_MS,
+  waitForNodeRoleStopped,
+  waitUntilHealthy,
+} from './drill-lab.ts';
 import { loggedSince, type Mark } from './invariants.ts';
 
-const monitor = ['op', 'monitor', 'interval=5s', 'timeout=30s'];
-const update = { 'ganeti-node': monitor, 'ganeti-master': monitor };
-const { drill } = drillsOn({ hosts: 3, configure: { update } });
+const { drill } = drillsOn({ hosts: 3, update: QUICK_MONITORS });
 
-/** Longer than a monitor interval. */
-const OBSERVE_MS = 8_000;
 /**
  * Pacemaker gives up after ten failures (stonith-max-attempts), and tries each fencing twice. The delay keeps the
  * drill below that limit.
@@ -31,7 +37,7 @@ drill('a failed node is not marked offline until its fencing works', async (scen
   await lab.bmc(REFUSING);
   await lab.kill(victim);
   await waitForReason(lab, master, victim);
-  await sleep(OBSERVE_MS);
+  await sleep(QUICK_ROUND_MS);
   await assertStatusSaysWhy(lab, master, victim, 'candidate');
   await waitForMetric(lab, master, { name: 'node_fencing_failed', victim });
   nothingWasDone(lab, mark);
@@ -42,25 +48,6 @@ drill('a failed node is not marked offline until its fencing works', async (scen
   await waitForOffline(lab, victim, mark.since, 60_000);
   await assertOfflineIsReported(lab, master, victim);
   await waitForMetric(lab, master, { name: 'node_offline', victim });
-  await check({ fenced: [victim], offlined: [victim], offlineNow: [victim] });
-  await bringBack(lab, victim);
-  return { fenced: [victim], offlined: [victim] };
-});
-
-drill('the role of a failed master does not move until its fencing works', async (scene) => {
-  const { lab, mark, check } = scene;
-  const victim = (await lab.ganetiMaster()) ?? assert.fail('no master');
-  const survivors = lab.hosts.filter((host) => host !== victim);
-  await lab.bmc(REFUSING);
-  await lab.kill(victim);
-  await Promise.all(survivors.map((host) => waitForReason(lab, host, victim)));
-  await sleep(OBSERVE_MS);
-  for (const host of survivors) await assertStatusSaysWhy(lab, host, victim, 'master');
-  nothingWasDone(lab, mark);
-  await check({ noMaster: true });
-
-  await lab.bmc(WORKING);
-  await waitForOffline(lab, victim, mark.since, 90_000);
   await check({ fenced: [victim], offlined: [victim], offlineNow: [victim] });
   await bringBack(lab, victim);
   return { fenced: [victim], offlined: [victim] };
@@ -179,3 +166,117 @@ function nothingWasDone(lab: Lab, mark: Mark): void {
   const done = loggedSince(lab, mark).filter(({ event }) => !harmless.includes(event));
   assert.deepEqual(done, [], 'nothing was done');
 }
+
+drill('a master without quorum stops its daemons and marks no node offline', async (scene) => {
+  const { lab, mark, check } = scene;
+  const { master, others } = await roles(lab);
+  const before = await lab.gntJobs(master);
+  await Promise.all(others.map((host) => lab.kill(host)));
+  await waitForSurrender(lab, master);
+  await waitForNodeRoleStopped(lab, master);
+  await sleep(QUICK_ROUND_MS);
+  assert.deepEqual(await leftOfTheRole(lab, master), []);
+  assert.deepEqual(offliningsOf(loggedSince(lab, mark)), []);
+  await check({ noMaster: true });
+
+  await Promise.all(others.map((host) => bootAndWait(lab, host, 120_000)));
+  await waitUntilHealthy(lab, 120_000);
+  assert.equal(await lab.ganetiMaster(), master, 'the role is where it was');
+  const jobs = (await lab.gntJobs()).slice(before.length);
+  assert.deepEqual(
+    jobs.filter(({ summary }) => /NODE_SET_PARAMS/.test(summary)),
+    [],
+  );
+  return undefined;
+});
+
+async function roles(lab: Lab): Promise<{ readonly master: string; readonly others: readonly string[] }> {
+  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  return { master, others: lab.hosts.filter((host) => host !== master) };
+}
+
+/** Waits until all parts of the master role have stopped on a host. */
+async function waitForSurrender(lab: Lab, host: string): Promise<void> {
+  await lab.waitFor(
+    `${host} has no quorum and gave the master role up`,
+    async () => {
+      const xml = await lab.crmMon(host);
+      if (!xml.includes('with_quorum="false"')) return new NotYet('it has quorum');
+      const started = startedOn(xml, 'ganeti-master');
+      if (started.length > 0) return new NotYet(`ganeti-master on [${started.join(' ')}]`);
+      const left = await leftOfTheRole(lab, host);
+      return left.length === 0 || new NotYet(left.join(' '));
+    },
+    60_000,
+  );
+}
+
+/** Returns the master daemons that still run on a host, and the master IP if the host has it. */
+async function leftOfTheRole(lab: Lab, host: string): Promise<readonly string[]> {
+  const script = `pgrep -l -x 'ganeti-(luxid|wconfd|rapi)'; ip -o addr show to ${clusterAddress}/32`;
+  const { stdout } = await lab.exec(host, script, { check: false });
+  return stdout.split('\n').filter((line) => line !== '');
+}
+
+function offliningsOf(entries: ReturnType<typeof loggedSince>): readonly unknown[] {
+  return entries.filter(({ event }) => event === 'offline-submitted' || event === 'traffic-blocked');
+}
+
+/**
+ * A job that waits for an answer of an isolated node keeps the node's lock, up to an hour. The node cannot be marked
+ * offline before that job ends.
+ */
+drill('an isolated node is marked offline at once despite a hanging job', async ({ lab, mark, check }) => {
+  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const victim = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
+  const delay = ['gnt-debug', 'delay', '--submit', '--no-master', '-n', fullName(victim), '900'];
+  await lab.exec(master, delay);
+  const hanging = async (): Promise<boolean> =>
+    (await lab.gntJobs(master)).some(
+      ({ status, summary }) => status === 'running' && summary.startsWith('TEST_DELAY'),
+    );
+  await lab.waitFor('the job runs', async () => (await hanging()) || new NotYet('no job runs'), 20_000);
+  await sleep(1_000);
+
+  await lab.cut(victim);
+  await waitForOffline(lab, victim, mark.since, 60_000);
+  const expected = { fenced: [victim], offlined: [victim] };
+  await check({ ...expected, offlineNow: [victim] });
+  assert.ok(
+    loggedSince(lab, mark).some(({ event }) => event === 'connections-closed'),
+    'the job had hung, and its connection was ended',
+  );
+  assert.equal(await hanging(), false);
+  await bringBack(lab, victim);
+  return expected;
+});
+
+drill('an isolated master is fenced and stays offline when it rejoins', async (scene) => {
+  const { lab, mark, check } = scene;
+  const victim = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  await lab.cut(victim);
+  const { masterHost = assert.fail('no new master') } = await waitForOffline(
+    lab,
+    victim,
+    mark.since,
+    120_000,
+  );
+  const expected = { fenced: [victim], offlined: [victim], offlineNow: [victim] };
+  await check(expected);
+  assert.notEqual(masterHost, victim);
+  assert.equal(await lab.isOn(victim), false);
+
+  // A boot also connects the host to the network again.
+  await bootAndWait(lab, victim);
+  await lab.waitFor(
+    `${masterHost} no longer refuses TCP to ${victim}`,
+    async () => !(await blocksTraffic(lab, masterHost)),
+    60_000,
+  );
+  const jobs = (await lab.gntJobs(masterHost)).length;
+  await sleep(QUICK_ROUND_MS);
+  await check(expected);
+  assert.equal(await lab.ganetiMaster(), masterHost, 'the role stayed where it went');
+  assert.equal((await lab.gntJobs(masterHost)).length, jobs, 'no job was submitted for a node that is back');
+  return expected;
+});

@@ -1,12 +1,13 @@
 // For each line of `gnt-ha check`: how to cause its fault in a real cluster, and how to mend it.
-// The drill test/lab/drills/check.drill.ts does this.
+// The rules have unit tests for their other cases. A line has more faults here only where a real program answers.
 
 import assert from 'node:assert/strict';
 import type { CheckStatus } from '../../../src/check/rules/finding.ts';
-import { SETTLE } from '../../lab/drills/drill-lab.ts';
-import { check } from '../../lab/drills/ready.ts';
-import { addInstances } from '../../lab/instances.ts';
-import { type Lab, NotYet } from '../../lab/lab.ts';
+import { BMC_PASSWORD_FILE, SIMULATE_DIR } from '../../../src/env/paths.ts';
+import { addInstances } from '../instances.ts';
+import type { Lab } from '../lab.ts';
+import { SETTLE } from './drill-lab.ts';
+import { check } from './ready.ts';
 
 const MAINTD_PID = `$(cut -d' ' -f1 /run/ganeti-ha/maintd.pid)`;
 
@@ -15,6 +16,8 @@ export type Change = string | ((lab: Lab) => Promise<unknown>);
 interface Fault {
   readonly id: string;
   readonly status: Exclude<CheckStatus, 'ok'>;
+  /** It tells the faults of one line apart. */
+  readonly title?: string;
   /** Shell lines for the master h1, or a function. */
   readonly make: Change;
   readonly mend: Change;
@@ -22,12 +25,13 @@ interface Fault {
 
 const DAEMON_UTIL = '/usr/lib/ganeti/daemon-util';
 const BACKEND = '/usr/share/ganeti/default/ganeti/backend.py';
+const JOB_PROGRAM = '/usr/share/ganeti/default/ganeti/jqueue/exec.py';
 const RAPI = '/var/lib/ganeti/rapi.pem';
 const MAIL_RECEIVER = '/etc/ganeti-ha/notify.d/setup-mail-00000000';
 const PROGRAM = '/usr/lib/ganeti-ha/ganeti-ha';
 
-export const runOn = (host: string, script: string) => (lab: Lab) =>
-  lab.exec(host, script, { timeoutMs: 60_000 });
+export const runOn = (hosts: string, script: string) => (lab: Lab) =>
+  Promise.all(hosts.split(' ').map((host) => lab.exec(host, script, { timeoutMs: 60_000 })));
 
 const restartNoded = `${DAEMON_UTIL} stop ganeti-noded; ${DAEMON_UTIL} start ganeti-noded`;
 
@@ -36,18 +40,29 @@ const certificate = (days: number): string =>
   openssl req -x509 -newkey rsa:2048 -nodes -days ${days} -subj /CN=lab -keyout /root/key -out /root/cert
   cat /root/key /root/cert > ${RAPI}`;
 
+function setOption(device: string, name: string, value?: string): string {
+  return `crm_resource -r ${device} ${value === undefined ? `-d ${name}` : `-p ${name} -v ${value}`}`;
+}
+
+function addDevice(id: string, agent: string): string {
+  const hosts = `<instance_attributes id="${id}-a"><nvpair id="${id}-h" name="pcmk_host_list" value="h3"/></instance_attributes>`;
+  return `cibadmin -C -o resources -X '<primitive id="${id}" class="stonith" type="${agent}">${hosts}</primitive>'`;
+}
+
+const SPARE_AGENT = `cat >/usr/sbin/fence_spare <<'END'
+#!/bin/sh
+case "$(cat)" in *action=status*) exit 2 ;; *action=metadata*) fence_dummy -o metadata ;; esac
+END
+chmod +x /usr/sbin/fence_spare`;
+
+const CLEANUP = 'crm_resource --cleanup';
+
 export const FAULTS: readonly Fault[] = [
   {
     id: 'dns',
     status: 'warning',
     make: runOn('h2', 'cp /etc/hosts /root/hosts; grep -v gcluster /root/hosts >/etc/hosts'),
     mend: runOn('h2', 'cat /root/hosts >/etc/hosts'),
-  },
-  {
-    id: 'notifications',
-    status: 'warning',
-    make: 'install -m 755 /bin/true /etc/ganeti-ha/notify.d/only-here',
-    mend: 'rm /etc/ganeti-ha/notify.d/only-here',
   },
   {
     id: 'notifications',
@@ -65,28 +80,10 @@ export const FAULTS: readonly Fault[] = [
     mend: 'pcs property set stonith-enabled=true',
   },
   {
-    id: 'fencing-enabled',
-    status: 'warning',
-    make: 'gnt-cluster add-tags ocf:node-offline:evidence:lost; pcs property set stonith-enabled=false',
-    mend: 'pcs property set stonith-enabled=true; gnt-cluster remove-tags ocf:node-offline:evidence:lost',
-  },
-  {
-    id: 'fencing-device',
-    status: 'failed',
-    make: 'pcs stonith disable fence-h3',
-    mend: 'pcs stonith enable fence-h3',
-  },
-  {
     id: 'fencing-device',
     status: 'failed',
     make: 'pcs constraint location fence-h3 avoids h1 h2',
     mend: 'pcs constraint remove location-fence-h3-h1--INFINITY location-fence-h3-h2--INFINITY',
-  },
-  {
-    id: 'fencing-answer',
-    status: 'warning',
-    make: 'pcs resource op remove fence-h3 monitor || pcs stonith op remove fence-h3 monitor',
-    mend: 'pcs stonith update fence-h3 op monitor interval=60s',
   },
   {
     id: 'fencing-answer',
@@ -153,12 +150,6 @@ export const FAULTS: readonly Fault[] = [
     mend: 'pcs resource update ganeti-master op start timeout=300s',
   },
   {
-    id: 'timeouts',
-    status: 'failed',
-    make: 'pcs resource op remove ganeti-master monitor',
-    mend: 'pcs resource update ganeti-master op monitor interval=20s timeout=30s',
-  },
-  {
     id: 'monitors',
     status: 'warning',
     make: async (lab) => {
@@ -176,7 +167,7 @@ export const FAULTS: readonly Fault[] = [
       await runOn('h1', `kill -STOP ${MAINTD_PID}`)(lab);
       await runOn('h1', `pcs property set maintenance-mode=true; while ${record}; do sleep 1; done`)(lab);
       await runOn('h1', `pcs property set maintenance-mode=false; ${SETTLE}`)(lab);
-      const { stdout } = await runOn('h2', 'gnt-ha status || true')(lab);
+      const { stdout } = await lab.exec('h2', 'gnt-ha status', { check: false });
       assert.match(stdout, /GNH381 Pacemaker no longer monitors ganeti-node on h1/);
     },
     mend: `kill -CONT ${MAINTD_PID}; gnt-ha resume --all; pcs resource cleanup; ${SETTLE}`,
@@ -191,12 +182,6 @@ export const FAULTS: readonly Fault[] = [
     id: 'two-nodes',
     status: 'failed',
     make: "sed -i.good 's/^quorum {/&\\n  two_node: 1/' /etc/corosync/corosync.conf",
-    mend: 'mv /etc/corosync/corosync.conf.good /etc/corosync/corosync.conf',
-  },
-  {
-    id: 'two-nodes',
-    status: 'warning',
-    make: `sed -i.good -z 's/node {[^}]*}//3; s/quorum {/&\\n  two_node: 1\\n  wait_for_all: 0/' /etc/corosync/corosync.conf`,
     mend: 'mv /etc/corosync/corosync.conf.good /etc/corosync/corosync.conf',
   },
   {
@@ -231,12 +216,6 @@ export const FAULTS: readonly Fault[] = [
     mend: 'gnt-cluster queue undrain',
   },
   {
-    id: 'job-queue',
-    status: 'warning',
-    make: 'gnt-cluster modify --max-running-jobs=1',
-    mend: 'gnt-cluster modify --max-running-jobs=20',
-  },
-  {
     id: 'maintenance-daemon',
     status: 'failed',
     make: 'pcs resource unmanage ganeti-master --monitor; kill "$(cut -d" " -f1 /run/ganeti-ha/maintd.pid)"',
@@ -262,22 +241,6 @@ export const FAULTS: readonly Fault[] = [
     ),
     mend: runOn('h3', `mv ${BACKEND}.good ${BACKEND}; ${restartNoded}`),
   },
-  {
-    id: 'clocks',
-    status: 'warning',
-    make: runOn(
-      'h3',
-      `sed -i.good 's/SplitTime(time.time())/SplitTime(time.time() + 30)/' ${BACKEND}; ${restartNoded}`,
-    ),
-    mend: runOn('h3', `mv ${BACKEND}.good ${BACKEND}; ${restartNoded}`),
-  },
-  {
-    id: 'clocks',
-    status: 'unknown',
-    make: runOn('h3', `${DAEMON_UTIL} stop ganeti-noded`),
-    mend: runOn('h3', `${DAEMON_UTIL} start ganeti-noded`),
-  },
-  { id: 'certificates', status: 'warning', make: certificate(20), mend: `cp -p /root/rapi.pem ${RAPI}` },
   { id: 'certificates', status: 'failed', make: certificate(5), mend: `cp -p /root/rapi.pem ${RAPI}` },
   {
     id: 'versions',
@@ -287,12 +250,6 @@ export const FAULTS: readonly Fault[] = [
       `cp -p ${PROGRAM} /root/new; echo >> /root/new; mv ${PROGRAM} /root/old; mv /root/new ${PROGRAM}`,
     ),
     mend: runOn('h3', `mv /root/old ${PROGRAM}`),
-  },
-  {
-    id: 'versions',
-    status: 'failed',
-    make: runOn('h3', `sed -i.good 's/constants.RELEASE_VERSION/"2.16.2"/' ${BACKEND}; ${restartNoded}`),
-    mend: runOn('h3', `mv ${BACKEND}.good ${BACKEND}; ${restartNoded}`),
   },
   {
     id: 'drbd',
@@ -306,25 +263,118 @@ export const FAULTS: readonly Fault[] = [
     make: 'gnt-cluster add-tags ocf:node-offline:evidnce:lost',
     mend: 'gnt-cluster remove-tags ocf:node-offline:evidnce:lost',
   },
-  // The last one: the node comes back only after a while.
+  {
+    id: 'failover',
+    status: 'failed',
+    title: 'a rule that keeps the role on its node',
+    make: `cibadmin -C -o constraints -X '<rsc_location id="stay" rsc="ganeti-master"><rule id="stay-r" score="-INFINITY"><expression id="stay-e" attribute="#uname" operation="ne" value="h1"/></rule></rsc_location>'`,
+    mend: `cibadmin -D -X '<rsc_location id="stay"/>'`,
+  },
+  {
+    id: 'fencing-device',
+    status: 'failed',
+    title: "a device with another node's BMC",
+    make: setOption('fence-h3', 'ipport', '9622'),
+    mend: setOption('fence-h3', 'ipport', '9623'),
+  },
+  {
+    id: 'failover',
+    status: 'failed',
+    title: 'nodes that are too small for the role',
+    make: 'crm_attribute -z -N h1 -n cpu -v 2; crm_resource -z -r ganeti-master -p cpu -v 1; crm_attribute -n placement-strategy -v utilization',
+    mend: 'crm_attribute -n placement-strategy -D',
+  },
+  {
+    id: 'isolation',
+    status: 'failed',
+    title: 'no-quorum-policy=ignore',
+    make: 'crm_attribute -n no-quorum-policy -v ignore',
+    mend: 'crm_attribute -n no-quorum-policy -v stop',
+  },
+  {
+    id: 'fencing-device',
+    status: 'failed',
+    title: 'a device of a machine that is off',
+    make: async (lab) => {
+      await runOn('h1 h2 h3', SPARE_AGENT)(lab);
+      await runOn('h1', addDevice('spare', 'fence_spare'))(lab);
+    },
+    mend: 'pcs stonith delete spare',
+  },
+  {
+    id: 'failover',
+    status: 'failed',
+    title: 'candidates with a short host name',
+    make: runOn(
+      'h2 h3',
+      'cp /etc/hosts /root/hosts; { echo "127.0.1.1 $(hostname)"; cat /root/hosts; } >/etc/hosts',
+    ),
+    mend: runOn('h2 h3', 'cat /root/hosts >/etc/hosts'),
+  },
+  {
+    id: 'job-queue',
+    status: 'failed',
+    title: 'a job filter for failovers',
+    make: `gnt-filter add --action=PAUSE '--predicates=[["opcode", ["=~", "OP_ID", "FAILOVER"]]]'`,
+    mend: 'gnt-filter delete $(gnt-filter list --no-headers -o uuid)',
+  },
+  {
+    id: 'failover',
+    status: 'failed',
+    title: 'candidates that cannot reach each other',
+    make: runOn(
+      'h2 h3',
+      `nft 'add table ip cut; add chain ip cut out { type filter hook output priority 0; }; add rule ip cut out oif != lo tcp dport 1811 reject'`,
+    ),
+    mend: runOn('h2 h3', 'nft delete table ip cut'),
+  },
+  {
+    id: 'fencing-answer',
+    status: 'failed',
+    title: 'a password that only the node itself has',
+    make: runOn('h1 h2', `mv ${BMC_PASSWORD_FILE} /root/moved`),
+    mend: async (lab) => {
+      await runOn('h1 h2', `mv /root/moved ${BMC_PASSWORD_FILE}`)(lab);
+      await runOn('h1', CLEANUP)(lab);
+    },
+  },
+  {
+    id: 'job-queue',
+    status: 'failed',
+    title: 'a queue in which no job starts',
+    make: `mv ${JOB_PROGRAM} /root/moved`,
+    mend: `mv /root/moved ${JOB_PROGRAM}`,
+  },
+  {
+    id: 'instances',
+    status: 'warning',
+    title: 'nodes without the bridge of the instance',
+    make: runOn('h1 h2', 'ip link set gnt-br0 down; ip link set gnt-br0 name gone'),
+    mend: runOn('h1 h2', 'ip link set gone name gnt-br0; ip link set gnt-br0 up'),
+  },
+  {
+    id: 'offline',
+    status: 'failed',
+    make: 'gnt-cluster add-tags ocf:node-offline:max:0',
+    mend: 'gnt-cluster remove-tags ocf:node-offline:max:0',
+  },
+  {
+    id: 'simulations',
+    status: 'failed',
+    make: runOn('h2 h3', `touch ${SIMULATE_DIR}/ganeti-master.start-fails`),
+    mend: runOn('h2 h3', `rm ${SIMULATE_DIR}/*`),
+  },
+  {
+    id: 'maintenance',
+    status: 'warning',
+    make: 'gnt-ha maintenance h2 on',
+    mend: 'gnt-ha maintenance h2 off',
+  },
   {
     id: 'quorum',
     status: 'failed',
-    make: (lab) => lab.kill('h3'),
-    mend: async (lab) => {
-      await lab.boot('h3');
-      await lab.waitFor(
-        'h3 online again',
-        async () => {
-          const { code, stderr } = await lab.exec('h1', 'gnt-ha readmit h3', {
-            check: false,
-            timeoutMs: 60_000,
-          });
-          return code === 0 || new NotYet(stderr);
-        },
-        120_000,
-        3_000,
-      );
-    },
+    title: 'more expected votes than there are nodes',
+    make: 'corosync-quorumtool -e 5',
+    mend: 'corosync-quorumtool -e 3',
   },
 ];

@@ -1,0 +1,199 @@
+// Real guests of hosts that die or are cut off: their order, their places, and what must not delay them.
+
+import assert from 'node:assert/strict';
+import { MAINTD_LOG } from '../../../src/env/paths.ts';
+import { CONDITIONS } from '../../../src/ganeti/conditions.ts';
+import { qemuStates } from '../guests/guests.ts';
+import { instances } from '../instances.ts';
+import { type Lab, NotYet } from '../lab.ts';
+import { fullName } from '../network.ts';
+import { bootAndWait, bringBack } from './drill-lab.ts';
+import {
+  assertNeverAway,
+  guestDrillsOn,
+  killJobs,
+  killQemu,
+  runWatcher,
+  waitForStatus,
+  waitUntilSettled,
+} from './guest-drills.ts';
+import { check } from './ready.ts';
+
+const { drill } = guestDrillsOn({ hasSlowMigrations: false });
+
+const GUESTS = ['shop', 'wiki'];
+
+drill(
+  'the guest of a dead master comes back, and the watcher of the old master starts no second copy',
+  { shop: 'master', wiki: 'third' },
+  async ({ lab, client, master }) => {
+    await lab.kill(master);
+    await waitUntilSettled(lab, client, GUESTS);
+    await lab.boot(master);
+    await runWatcher(lab, master);
+    await bringBack(lab, master);
+    assertNeverAway(client, 'wiki');
+    return { fenced: [master], offlined: [master] };
+  },
+);
+
+drill(
+  'the guests of an isolated node start on other nodes only after its fencing works',
+  { shop: 'third', wiki: 'third' },
+  async ({ lab, client, third }) => {
+    // The delay keeps Pacemaker below its limit of attempts.
+    await lab.bmc({ fail: true, delaySeconds: 2 });
+    await lab.cut(third);
+    await waitForStatus(lab, /repairs +2 blocked.*GNH303 .*its fencing has failed/s);
+    for (const name of GUESTS) assert.deepEqual(await qemuStates(lab, name), { [third]: 'running' });
+    await lab.bmc({ fail: false, delaySeconds: 0 });
+    await waitUntilSettled(lab, client, GUESTS);
+    return { fenced: [third], offlined: [third], offlineNow: [third] };
+  },
+);
+
+const WEBS = ['web1', 'web2', 'web3', 'web4'];
+
+drill(
+  'guests fail over side by side after the most important one, and killed jobs leave none stopped',
+  { db: 'third', web1: 'third', web2: 'third', web3: 'third', web4: 'third' },
+  async ({ lab, client, master, third }) => {
+    await lab.exec(master, ['gnt-instance', 'add-tags', 'db', 'ocf:repair:priority:80']);
+    await lab.kill(third);
+    await waitForNewPrimary(lab, master, third);
+    await killJobs(lab, master);
+    await waitUntilSettled(lab, client, ['db', ...WEBS], 300_000);
+    const jobs = await lab.gntJobs(master);
+    const [first, ...later] = jobs.filter(({ summary }) => /INSTANCE_(FAILOVER|SET_PARAMS)/.test(summary));
+    assert.match(first?.summary ?? '', /FAILOVER\(db/);
+    for (const { id, started = Number.POSITIVE_INFINITY } of later)
+      assert.ok(started >= (first?.ended ?? Number.NaN), `job ${id} began before db ran`);
+    const isKilled = jobs.some(
+      ({ status, summary }) => status === 'error' && /SET_PARAMS\(web/.test(summary),
+    );
+    assert.ok(isKilled, 'no failover side by side was interrupted');
+    await assertHookGuards(lab, master);
+    return { fenced: [third], offlined: [third], offlineNow: [third] };
+  },
+);
+
+/** Waits until the second of the web servers has left. The first one takes the plain way. */
+async function waitForNewPrimary(lab: Lab, master: string, dead: string): Promise<void> {
+  const hasLeft = async (): Promise<true | NotYet> => {
+    const configured = await instances(lab, master);
+    const moved = WEBS.filter((name) => configured.get(name)?.host !== dead);
+    return moved.length > 1 || new NotYet(`moved: ${moved.join(' ')}`);
+  };
+  await lab.waitFor('a new primary node for a second web server', hasLeft, 240_000);
+}
+
+/** A job of ganeti-ha gives no instance of an online node a new primary node. */
+async function assertHookGuards(lab: Lab, master: string): Promise<void> {
+  const run = (...words: readonly string[]) =>
+    lab.exec(master, ['gnt-instance', ...words, 'db'], { check: false, timeoutMs: 90_000 });
+  const { host } = (await instances(lab, master)).get('db') ?? {};
+  const other = (await lab.hostsOn()).find((name) => name !== host);
+  await run('shutdown', '--timeout=0');
+  const { stderr } = await run('modify', `--new-primary=${other}`, `--reason=${CONDITIONS.isPrimaryOffline}`);
+  assert.match(stderr, /is not offline, so it stays there/);
+  await run('startup');
+}
+
+drill(
+  'a noded that hangs and a stopped QEMU hold up no failover of another guest',
+  { shop: 'third', wiki: 'master' },
+  async ({ lab, client, master, second, third }) => {
+    const signal = async (name: string): Promise<void> => {
+      await lab.exec(second, ['pkill', `-${name}`, '-F', '/run/ganeti/ganeti-noded.pid']);
+      await lab.exec(master, [
+        'pkill',
+        `-${name}`,
+        '-F',
+        `/run/ganeti/kvm-hypervisor/pid/${fullName('wiki')}`,
+      ]);
+    };
+    await signal('STOP');
+    await waitForStatus(lab, new RegExp(`GNH201 ganeti-noded on ${second}`));
+    await lab.kill(third);
+    await client.waitUntilHeard('shop', { on: master, timeoutMs: 150_000 });
+    assert.match(
+      (await lab.exec(master, ['cat', MAINTD_LOG])).stdout,
+      /hangs during a recovery: calls to it are refused/,
+    );
+    await signal('CONT');
+    await bringBack(lab, third);
+    return { fenced: [third], offlined: [third] };
+  },
+);
+
+const POST_HOOKS = '/etc/ganeti/hooks/instance-failover-post.d';
+
+drill(
+  'neither a job that waits nor a slow post hook keeps a guest down',
+  { shop: 'third', wiki: 'third' },
+  async ({ lab, client, master, second, third }) => {
+    const run = async (command: string): Promise<string> => (await lab.exec(master, command)).stdout.trim();
+    const submit = async (command: string): Promise<string> =>
+      /JobID: (\d+)/.exec(await run(`${command} 2>&1`))?.[1] ?? assert.fail(`no job: ${command}`);
+    const statusOf = (job: string): Promise<string> => run(`gnt-job list --no-headers -o status ${job}`);
+    const delay = await submit(`gnt-debug delay --submit --no-master -n ${second} 600`);
+    await lab.waitFor('the lock', async () => (await statusOf(delay)) === 'running', 30_000, 500);
+    const migration = await submit(`gnt-instance migrate -f --submit -n ${second} shop`);
+    const change = await submit(`gnt-instance failover -f --submit -n ${second} wiki`);
+    for (const name of ['shop', 'wiki']) await killQemu(lab, third, name);
+    for (const name of ['shop', 'wiki']) await client.waitUntilHeard(name, { on: third, timeoutMs: 120_000 });
+    assert.deepEqual([await statusOf(migration), await statusOf(change)], ['error', 'waiting']);
+    for (const job of [change, delay]) await run(`gnt-job cancel --kill --yes-do-it ${job}`);
+
+    await run(
+      `mkdir -p ${POST_HOOKS}; printf '#!/bin/sh\\nsleep 600\\n' >${POST_HOOKS}/slow; chmod +x ${POST_HOOKS}/slow`,
+    );
+    await lab.kill(third);
+    for (const name of ['shop', 'wiki'])
+      assert.notEqual(await client.waitUntilHeard(name, { timeoutMs: 120_000 }), third);
+    assert.match(await run('gnt-ha history'), /Its hooks go on/);
+    await run(`rm ${POST_HOOKS}/slow; pkill -xf 'sleep 600'`);
+    return { fenced: [third], offlined: [third], offlineNow: [third] };
+  },
+);
+
+drill(
+  'guests with one exclusion tag stay apart after a failover, and come back with their node',
+  { dns1: 'third', dns2: 'second', shop: 'master', wiki: 'master' },
+  async ({ lab, client, master, second, third }) => {
+    const predict = async () =>
+      (await check(lab, '--fail', third)).prediction?.instances?.map(({ to }) => to);
+    assert.deepEqual(await predict(), [fullName(second)], 'without the rule the balance decides');
+    await lab.exec(master, ['gnt-cluster', 'add-tags', 'htools:iextags:svc']);
+    for (const name of ['dns1', 'dns2'])
+      await lab.exec(master, ['gnt-instance', 'add-tags', name, 'svc:dns']);
+    // Ganeti refuses to move an instance that does not fit the instance policy, unless it is told otherwise.
+    await lab.exec(master, ['gnt-cluster', 'modify', '--ipolicy-disk-templates=file'], { timeoutMs: 60_000 });
+    assert.deepEqual(await predict(), [fullName(master)]);
+    await lab.kill(third);
+    await client.waitUntilHeard('dns1', { on: master, timeoutMs: 120_000 });
+    await waitUntilSettled(lab, client, ['dns1']);
+    const history = await lab.exec(master, ['gnt-ha', 'history']);
+    assert.match(
+      history.stdout,
+      /dns1\S*: .*GNH460 .*the instance policy of its group does not allow its disk template/,
+    );
+    const log = await lab.exec(master, ['cat', MAINTD_LOG]);
+    assert.match(log.stdout, /GNH460/);
+    assert.doesNotMatch(log.stdout, /GNH461/, 'hail has answered');
+    await bootAndWait(lab, third);
+    const { stdout } = await lab.exec(master, ['gnt-ha', 'readmit', '--bring-back', third], {
+      timeoutMs: 240_000,
+    });
+    assert.match(stdout, /^dns1\S* migrates back to /m);
+    await client.waitUntilHeard('dns1', { on: third });
+    const { runs = [] } = client.verdict().guests.get('dns1') ?? {};
+    assert.equal(new Set(runs.map(({ boot }) => boot)).size, 2, 'only the failure has restarted it');
+    assert.deepEqual(
+      (await instances(lab)).get('dns1')?.tags.filter((tag) => tag.startsWith('ocf:')),
+      [],
+    );
+    assertNeverAway(client, 'dns2');
+    return { fenced: [third], offlined: [third], isLabSpent: true };
+  },
+);

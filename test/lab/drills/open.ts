@@ -1,0 +1,136 @@
+// Opens the lab of a drill. A configured cluster of three hosts is made once for each build, and then copied.
+
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { isVagrant } from '../backend.ts';
+import { markUsed, removeStale, UNFINISHED_PREFIX } from '../cache.ts';
+import { runCommand } from '../command.ts';
+import { configureBySetup, configureCrmsh, configurePcs, waitForResources } from '../configure.ts';
+import { findHolder } from '../holder/client.ts';
+import { closeLab, type Lab, labAt, openLab, type UpOptions } from '../lab.ts';
+import { builtPackage, packageLayer } from '../layer/build.ts';
+import { withLock } from '../lock.ts';
+import { cacheDir, hashFiles, labPaths, newHash, projectDir } from '../paths.ts';
+
+export interface ClusterKind extends Pick<UpOptions, 'realGuests' | 'blockStorage'> {
+  readonly hosts: number;
+  /** The documented snippet that configures the resources. `setup` is the README's `gnt-ha setup`. Default: pcs. */
+  readonly snippet?: 'pcs' | 'crmsh' | 'pcs-promotable' | 'setup';
+  /** False: cron runs no ganeti-watcher, not even beside real guests. */
+  readonly watcher?: false;
+}
+
+/** Each drill file has its own lab folder, so that two files can run at the same time. */
+export function ownFolder(): string {
+  const [, file = 'drill'] = process.argv;
+  return join(labPaths().dir, basename(file).replace(/\..*$/, ''));
+}
+
+/**
+ * Opens a lab without resources in the folder of this drill file. By default cron runs ganeti-watcher only beside real
+ * guests. The other drills count jobs, or keep a daemon stopped, and the watcher would come at a random moment.
+ */
+export async function openOwnLab(
+  hosts: number,
+  options: Pick<UpOptions, 'realGuests' | 'blockStorage' | 'packages' | 'watcher' | 'deb'> = {},
+  snapshot?: string,
+): Promise<Lab> {
+  const dir = ownFolder();
+  const old = labAt(dir);
+  if (findHolder(old.paths) !== undefined)
+    throw new Error(
+      `a lab is up in ${dir}: \`LAB_DIR=${dir} npm run lab -- down\` first, or set another LAB_DIR`,
+    );
+  // A killed run may have left disks, and the new lab would use them.
+  await closeLab(old);
+  if (snapshot !== undefined) await runCommand(['cp', '--archive', `${snapshot}/.`, dir]);
+  try {
+    return await openLab({ watcher: options.realGuests ?? false, ...options, hosts, dir, tied: true });
+  } catch (error) {
+    await closeLab(old);
+    throw error;
+  }
+}
+
+/**
+ * Opens a lab whose resources run, with h1 as the master. Only `npm run drills` uses snapshots, because making one
+ * takes longer than a single lab gains.
+ */
+export async function openCluster(kind: ClusterKind): Promise<Lab> {
+  const { hosts, snippet = 'pcs', ...options } = kind;
+  const isCommon = hosts === 3 && snippet !== 'crmsh' && !isVagrant;
+  if (!isCommon || process.env.DRILL_SNAPSHOTS !== '1')
+    return await prepare(await openOwnLab(hosts, options), (lab) => configure(lab, snippet));
+  return await prepare(await openOwnLab(hosts, options, await findSnapshot(kind)), async (lab) => {
+    await lab.exec('h1', [...DEADTIME, '--delete']);
+    await waitForResources(lab);
+  });
+}
+
+/** Returns the lab. If `work` fails, the evidence is saved and the lab is closed. */
+export async function prepare(lab: Lab, work: (lab: Lab) => Promise<void>): Promise<Lab> {
+  try {
+    await work(lab);
+    return lab;
+  } catch (error) {
+    console.error(`evidence in ${await lab.collect('opening')}`);
+    await closeLab(lab);
+    throw error;
+  }
+}
+
+async function configure(lab: Lab, snippet: NonNullable<ClusterKind['snippet']>): Promise<void> {
+  if (snippet === 'setup') await configureBySetup(lab);
+  else if (snippet === 'crmsh') await configureCrmsh(lab);
+  else await configurePcs(lab, {}, snippet);
+}
+
+/** By default a cluster idles for 20 s after its start. */
+const DEADTIME = ['crm_attribute', '--name', 'dc-deadtime'];
+
+/** What shapes the disks, beside the packages. */
+const SOURCES = ['host', 'guests/image', 'storage/image', 'snippets', 'configure.ts', 'form.ts'];
+
+/** Returns a folder with the disks of this kind of cluster, and makes it if necessary. */
+async function findSnapshot(kind: ClusterKind): Promise<string> {
+  const { hosts, snippet = 'pcs', realGuests = false, blockStorage = false } = kind;
+  const name = `${snippet}${realGuests ? '-guests' : ''}${blockStorage ? '-drbd' : ''}`;
+  const key = hashFiles(newHash(), SOURCES)
+    .update((await packageLayer()).key)
+    .update(readFileSync(builtPackage() ?? ''))
+    .update(readFileSync(join(projectDir, 'docs/drbd.md')));
+  const parent = join(cacheDir, 'clusters', name);
+  const dir = join(parent, key.digest('hex').slice(0, 16));
+  await withLock(`${parent}.lock`, async () => {
+    if (existsSync(dir)) return;
+    mkdirSync(parent, { recursive: true });
+    removeStale(parent, 1);
+    const lab = await openOwnLab(hosts, { realGuests, blockStorage, watcher: true });
+    await prepare(lab, async () => {
+      await configure(lab, snippet);
+      await shutDown(lab);
+    });
+    await closeLab(lab, { keep: true });
+    const unfinished = join(parent, `${UNFINISHED_PREFIX}disks`);
+    mkdirSync(unfinished);
+    await runCommand(['cp', '--archive', '--parents', 'disks', 'run/config.json', unfinished], {
+      cwd: lab.paths.dir,
+    });
+    renameSync(unfinished, dir);
+  });
+  return markUsed(dir);
+}
+
+/** The master stops last, so that it keeps its role. */
+async function shutDown(lab: Lab): Promise<void> {
+  await lab.exec('h1', [...DEADTIME, '--update', '4s']);
+  const stop = (host: string) => lab.exec(host, 'systemctl stop pacemaker', { timeoutMs: 90_000 });
+  await Promise.all(lab.hosts.slice(1).map(stop));
+  await stop('h1');
+  await Promise.all(lab.hosts.map((host) => lab.shutdown(host)));
+  for (const host of lab.hosts) {
+    const logs = join(lab.paths.disks, host, 'upper/var/log');
+    for (const log of ['journal', 'pacemaker/pacemaker.log']) rmSync(join(logs, log), { recursive: true });
+    mkdirSync(join(logs, 'journal'));
+  }
+}

@@ -1,0 +1,162 @@
+// Troubles that pass: "healthy" and "protected" end with them and return by themselves, and nothing stays behind in
+// Pacemaker. Nobody runs `gnt-ha check` or `pcs resource cleanup`.
+
+import assert from 'node:assert/strict';
+import { NOTIFY_DIR } from '../../../src/env/paths.ts';
+import { startedOn } from '../configure.ts';
+import { addInstances, instances } from '../instances.ts';
+import { type Lab, NotYet } from '../lab.ts';
+import { drillsOn, SETTLE } from './drill-lab.ts';
+import { check, readStatus, waitUntilReady } from './ready.ts';
+
+const { drill } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
+
+/** `wanted` is compared with one line: the health, each instance with its protection, and the problems. */
+async function waitForWords(lab: Lab, wanted: RegExp, timeoutMs: number): Promise<void> {
+  const ask = async (): Promise<true | NotYet> => {
+    const { health, instances, problems } = await readStatus(lab);
+    const protections = instances?.map(
+      ({ instance, protection }) => `${instance.split('.')[0]}=${protection}`,
+    );
+    const line = [health, ...(protections ?? []), ...problems].join(' ');
+    return wanted.test(line) || new NotYet(line);
+  };
+  await lab.waitFor(String(wanted), ask, timeoutMs, 1_000);
+}
+
+const ALL_WELL = /^healthy db=protected web=protected$/;
+
+/** The promise of the page on `gnt-ha status`. */
+const KNOWN_MS = 30_000;
+
+const DAEMON_UTIL = '/usr/lib/ganeti/daemon-util';
+
+const MESSAGES = '/var/log/messages-of-the-drill';
+
+async function waitForMessage(lab: Lab, wanted: RegExp): Promise<void> {
+  const ask = async (): Promise<true | NotYet> => {
+    const { stdout } = await lab.exec('h1', ['cat', MESSAGES], { check: false });
+    return wanted.test(stdout) || new NotYet(stdout);
+  };
+  await lab.waitFor(String(wanted), ask, 120_000, 2_000);
+}
+
+/** `db` runs on the master h1, and `web` on h3. */
+function statusDrill(title: string, trouble: (lab: Lab) => Promise<void>): void {
+  drill(title, async ({ lab }) => {
+    const receiver = `${NOTIFY_DIR}/drill`;
+    await lab.exec('h1', `printf '#!/bin/sh\\ncat >>${MESSAGES}\\n' >${receiver}; chmod 755 ${receiver}`);
+    if ((await instances(lab)).size === 0)
+      await addInstances(lab, [
+        { name: 'db', template: 'sharedfile', host: 'h1' },
+        { name: 'web', template: 'sharedfile', host: 'h3' },
+      ]);
+    await waitForWords(lab, ALL_WELL, 120_000);
+    await trouble(lab);
+    await lab.exec('h1', ['rm', receiver]);
+    return undefined;
+  });
+}
+
+statusDrill('the protection is known within 30 s of each change', async (lab) => {
+  await lab.exec('h1', 'gnt-instance add-tags web ganeti:watcher:autorepair:suspend');
+  await waitForWords(lab, /^healthy db=protected web=suspended$/, KNOWN_MS);
+  await lab.exec(
+    'h1',
+    'gnt-instance remove-tags web ganeti:watcher:autorepair:suspend; gnt-cluster queue drain',
+  );
+  await waitForWords(lab, /^degraded db=repairs-stopped web=repairs-stopped GNH115 /, KNOWN_MS);
+  await lab.exec('h1', 'gnt-cluster queue undrain');
+  await waitForWords(lab, ALL_WELL, KNOWN_MS);
+});
+
+statusDrill('a dead confd on both other candidates is reported', async (lab) => {
+  for (const host of ['h2', 'h3']) await lab.exec(host, [DAEMON_UTIL, 'stop', 'ganeti-confd']);
+  await waitForWords(lab, /^degraded db=no-master web=protected GNH202 h2.* GNH202 h3/, 150_000);
+  await waitForMessage(lab, /GNH202 h[23]|ConfD on h[23]/);
+  for (const host of ['h2', 'h3']) await lab.exec(host, [DAEMON_UTIL, 'start', 'ganeti-confd']);
+  await waitForWords(lab, ALL_WELL, 120_000);
+});
+
+function run(lab: Lab, script: string) {
+  return lab.exec('h1', script, { check: false, timeoutMs: 200_000 });
+}
+
+async function waitForOutput(lab: Lab, script: string, wanted: RegExp): Promise<void> {
+  const isThere = async () => {
+    const { stdout } = await run(lab, script);
+    return wanted.test(stdout) || new NotYet(stdout);
+  };
+  await lab.waitFor(`${wanted} from ${script}`, isThere, 150_000, 2_000);
+}
+
+async function mendEarlierSetup(lab: Lab): Promise<void> {
+  const timeouts = async () => (await check(lab)).results.find(({ id }) => id === 'timeouts')?.text ?? '';
+  for (const id of ['fence-h2', 'ganeti-node']) await run(lab, `crm_resource -r ${id} -m -d failure-timeout`);
+  await run(lab, SETTLE);
+  assert.match(await timeouts(), /never tries ganeti-node, fence-h2 again/);
+  assert.equal((await run(lab, 'gnt-ha setup --yes')).code, 0);
+  assert.match(await timeouts(), /enough time/);
+}
+
+async function loseBmc(lab: Lab): Promise<void> {
+  await lab.bmc({ dead: ['h2'] });
+  // The restart only saves the wait for the next monitor.
+  await run(lab, 'pcs stonith disable fence-h2 --wait; pcs stonith enable fence-h2');
+  await waitForOutput(lab, 'crm_mon -1 -f', /(fence-h2: migration-threshold.*){3}/s);
+  const { code, stdout } = await run(lab, 'gnt-ha setup --yes');
+  assert.match(stdout, /Nothing was changed.*FAILED/s);
+  assert.equal(code, 2, 'setup does not end with 0 after a check that FAILED');
+  // The daemon has looked at least once by now. It must leave the device alone while the BMC is dead.
+  await waitForOutput(lab, 'sleep 65; crm_mon -1 -f', /(fence-h2: migration-threshold.*){3}/s);
+  const starts = await run(
+    lab,
+    "grep -c 'Result of start operation for fence-h2' /var/log/pacemaker/pacemaker.log",
+  );
+  assert.ok(Number(starts.stdout) <= 2, `h1 has started fence-h2 ${starts.stdout} times`);
+  await lab.bmc({ dead: [] });
+  const isStarted = async () => startedOn(await lab.crmMon(), 'fence-h2').length === 1;
+  await lab.waitFor('the start of fence-h2', isStarted, 120_000, 2_000);
+  assert.doesNotMatch(
+    (await run(lab, 'crm_mon -1 -f')).stdout,
+    /fence-h2: migration-threshold=\d+ fail-count/,
+  );
+}
+
+const MONITOR = `cibadmin --query --xpath '//node_state[@uname="h1"]//lrm_rsc_op[@id="ganeti-node_monitor_20000"]'`;
+
+async function loseMonitor(lab: Lab): Promise<void> {
+  const luxid = (await run(lab, 'pidof ganeti-luxid')).stdout;
+  await run(lab, 'gnt-ha pause --reason drill');
+  await waitForOutput(lab, 'crm_mon -1', /GNH320/);
+  await run(lab, `pcs property set maintenance-mode=true; while ${MONITOR}; do sleep 1; done`);
+  await run(lab, 'gnt-ha resume --all; pcs property set maintenance-mode=false');
+  await waitForOutput(lab, MONITOR, /rc-code="0"/);
+  assert.equal((await run(lab, 'pidof ganeti-luxid')).stdout, luxid, 'the master role was not restarted');
+}
+
+/** h1 is the DC, or one of the restarts ends with an election. Either way its records are written again. */
+async function joinBesideDegradedMonitor(lab: Lab): Promise<void> {
+  await run(lab, 'gnt-ha pause --reason drill');
+  await waitForOutput(lab, 'crm_mon -1', /GNH320/);
+  for (const host of ['h2', 'h3']) {
+    await lab.exec(host, 'systemctl restart pacemaker', { timeoutMs: 90_000 });
+    await waitForOutput(lab, `${SETTLE}; crm_mon -1`, /Started: \[ h1 h2 h3 \]/);
+  }
+  assert.equal((await run(lab, MONITOR)).stdout, '', 'the record of the running monitor');
+  assert.doesNotMatch((await run(lab, 'gnt-ha status')).stdout, /no longer monitors/);
+  await run(lab, 'gnt-ha resume --all');
+  await waitForOutput(lab, MONITOR, /rc-code="0"/);
+}
+
+for (const [title, trouble] of [
+  ['a node that joins makes no degraded monitor look lost', joinBesideDegradedMonitor],
+  ['setup adds the failure timeouts that an earlier setup has left out', mendEarlierSetup],
+  ['a monitor starts again after the maintenance mode', loseMonitor],
+  ['a fence device starts again when its BMC is back', loseBmc],
+] as const)
+  drill(title, async ({ lab }) => {
+    await trouble(lab);
+    await waitUntilReady(lab);
+    return undefined;
+  });

@@ -1,0 +1,92 @@
+// A test runner for Stryker (its plugin API, `TestRunner`). The rules are pure, so all their tests run in one process.
+
+import { globSync } from 'node:fs';
+import { registerHooks } from 'node:module';
+import { resolve } from 'node:path';
+import { collected } from './collect.ts';
+import { LEFT_OUT, TESTS } from './rules.ts';
+
+/** What the instrumented code reads and writes. */
+interface Probe {
+  activeMutant?: string | undefined;
+  currentTestId?: string | undefined;
+  mutantCoverage?: unknown;
+  hitCount?: number | undefined;
+  hitLimit?: number | undefined;
+}
+
+interface MutantRun {
+  readonly activeMutant: { readonly id: string };
+  readonly mutantActivation: 'runtime' | 'static';
+  /** The tests that reach the mutant. Undefined: all. */
+  readonly testFilter?: readonly string[];
+  /** A mutant that is reached more often has made an endless loop. */
+  readonly hitLimit?: number;
+}
+
+const probe: Probe = {};
+Object.assign(globalThis, { __stryker__: probe });
+
+let isLoaded = false;
+
+async function loadTests(): Promise<void> {
+  if (isLoaded) return;
+  isLoaded = true;
+  const url = new URL('collect.ts', import.meta.url).href;
+  registerHooks({
+    resolve: (name, context, next) => (name === 'node:test' ? { url, shortCircuit: true } : next(name, context)),
+  });
+  for (const file of globSync(TESTS, { exclude: LEFT_OUT }).sort()) await import(resolve(file));
+}
+
+/** Returns the error, if there is one. */
+async function attempt(run: () => unknown): Promise<string | undefined> {
+  try {
+    await run();
+    return undefined;
+  } catch (error) {
+    return String(error);
+  }
+}
+
+/** By the index of each test. The quick ones run first. */
+const durationsMs = new Map<number, number>();
+
+/** Stryker's `TestStatus`. */
+const [SUCCESS, FAILED] = [0, 1];
+
+async function dryRun(): Promise<object> {
+  await loadTests();
+  const tests = [];
+  for (const [index, { name, run }] of collected.entries()) {
+    probe.currentTestId = String(index);
+    const beganMs = performance.now();
+    const failureMessage = await attempt(run);
+    const status = failureMessage === undefined ? SUCCESS : FAILED;
+    const timeSpentMs = performance.now() - beganMs;
+    durationsMs.set(index, timeSpentMs);
+    tests.push({ id: String(index), name, status, failureMessage, timeSpentMs });
+  }
+  return { status: 'complete', tests, mutantCoverage: probe.mutantCoverage };
+}
+
+async function mutantRun({ activeMutant, mutantActivation, testFilter, hitLimit }: MutantRun): Promise<object> {
+  probe.activeMutant = mutantActivation === 'static' ? activeMutant.id : undefined;
+  const loadError = await attempt(loadTests);
+  if (loadError !== undefined) return { status: 'killed', killedBy: [], failureMessage: loadError, nrOfTests: 0 };
+  Object.assign(probe, { activeMutant: activeMutant.id, hitCount: 0, hitLimit });
+  const tests = [...collected.entries()].filter(([index]) => testFilter?.includes(String(index)) ?? true);
+  tests.sort(([left], [right]) => (durationsMs.get(left) ?? 0) - (durationsMs.get(right) ?? 0));
+  for (const [position, [index, { run }]] of tests.entries()) {
+    const beganMs = performance.now();
+    const failureMessage = await attempt(run);
+    if (failureMessage === undefined) durationsMs.set(index, performance.now() - beganMs);
+    if (failureMessage !== undefined)
+      return { status: 'killed', killedBy: [String(index)], failureMessage, nrOfTests: position + 1 };
+  }
+  return { status: 'survived', nrOfTests: tests.length };
+}
+
+const factory = () => ({ capabilities: () => ({ reloadEnvironment: false }), dryRun, mutantRun });
+
+export const strykerPlugins = [{ kind: 'TestRunner', name: 'rules', factory }];
