@@ -17,7 +17,6 @@ interface Probe {
 
 interface MutantRun {
   readonly activeMutant: { readonly id: string };
-  readonly mutantActivation: 'runtime' | 'static';
   /** The tests that reach the mutant. Undefined: all. */
   readonly testFilter?: readonly string[];
   /** A mutant that is reached more often has made an endless loop. */
@@ -34,7 +33,8 @@ async function loadTests(): Promise<void> {
   isLoaded = true;
   const url = new URL('collect.ts', import.meta.url).href;
   registerHooks({
-    resolve: (name, context, next) => (name === 'node:test' ? { url, shortCircuit: true } : next(name, context)),
+    resolve: (name, context, next) =>
+      name === 'node:test' ? { url, shortCircuit: true } : next(name, context),
   });
   for (const file of globSync(TESTS, { exclude: LEFT_OUT }).sort()) await import(resolve(file));
 }
@@ -70,10 +70,8 @@ async function dryRun(): Promise<object> {
   return { status: 'complete', tests, mutantCoverage: probe.mutantCoverage };
 }
 
-async function mutantRun({ activeMutant, mutantActivation, testFilter, hitLimit }: MutantRun): Promise<object> {
-  probe.activeMutant = mutantActivation === 'static' ? activeMutant.id : undefined;
-  const loadError = await attempt(loadTests);
-  if (loadError !== undefined) return { status: 'killed', killedBy: [], failureMessage: loadError, nrOfTests: 0 };
+async function mutantRun({ activeMutant, testFilter, hitLimit }: MutantRun): Promise<object> {
+  await loadTests();
   Object.assign(probe, { activeMutant: activeMutant.id, hitCount: 0, hitLimit });
   const tests = [...collected.entries()].filter(([index]) => testFilter?.includes(String(index)) ?? true);
   tests.sort(([left], [right]) => (durationsMs.get(left) ?? 0) - (durationsMs.get(right) ?? 0));
@@ -87,6 +85,7 @@ async function mutantRun({ activeMutant, mutantActivation, testFilter, hitLimit 
   return { status: 'survived', nrOfTests: tests.length };
 }
 
-const factory = () => ({ capabilities: () => ({ reloadEnvironment: false }), dryRun, mutantRun });
+/** No constant is changed, so a mutant never needs a new process. */
+const factory = () => ({ capabilities: () => ({ reloadEnvironment: true }), dryRun, mutantRun });
 
 export const strykerPlugins = [{ kind: 'TestRunner', name: 'rules', factory }];

@@ -13,7 +13,16 @@ export default {
   ignoreStatic: true,
   // Stryker would rewrite this file with an API that TypeScript 7 no longer has.
   tsconfigFile: 'none',
-  ignorePatterns: ['/*', '!/src', '!/test', '!/agents', '!/packaging', '!/ocf-metadata', '!/package.json', '/test/scenarios/*/'],
+  ignorePatterns: [
+    '/*',
+    '!/src',
+    '!/test',
+    '!/agents',
+    '!/packaging',
+    '!/ocf-metadata',
+    '!/package.json',
+    '/test/scenarios/*/',
+  ],
   disableTypeChecks: false,
   tempDirName: 'build/stryker',
   reporters: ['json', 'progress-append-only'],

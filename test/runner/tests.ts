@@ -1,11 +1,12 @@
 // `npm test [-- STAGE...]`: builds and packages the program, then runs the quick stages, or the named ones.
 
+import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { packageLayer } from '../lab/layer/build.ts';
 import { findLackForLab } from '../lab/needs.ts';
 import { hostNames } from '../lab/network.ts';
 import { snapshotLayers } from '../lab/snapshot.ts';
-import { filesOf } from './files.ts';
+import { filesOf, PROJECT } from './files.ts';
 import { holdBack, type Log, openLog, redirectConsole } from './log.ts';
 import { conclude, type Result } from './results.ts';
 import { type RunOptions, runFiles } from './run-files.ts';
@@ -63,6 +64,8 @@ async function main(wanted: readonly string[]): Promise<number> {
     );
     return 2;
   }
+  // Each test process would strip the types of the same modules again.
+  process.env.NODE_COMPILE_CACHE ??= join(PROJECT, '.cache', 'node');
   const logFile = `build/${['test', ...wanted].join('-')}.log`;
   const log = openLog(logFile);
   log.print(`the whole output goes to ${logFile}`);

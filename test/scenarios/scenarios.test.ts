@@ -2,12 +2,14 @@
 // `UPDATE_GOLDEN=1` replaces the reviewed logs, but never what is expected. Read the differences before you commit them.
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { after, describe, it } from 'node:test';
+import { Worker } from 'node:worker_threads';
 import { readScenarioFile, type ScenarioFile } from '../simulator/scenario/scenario-file.ts';
 import { listScenarios } from './files.ts';
 import { listHeldWordings, reduceLog } from './golden-log.ts';
-import { assertOutcome, runWatched } from './run.ts';
+import { assertOutcome, type ScenarioRun } from './run.ts';
 
 const IS_UPDATE = process.env.UPDATE_GOLDEN === '1';
 
@@ -39,11 +41,24 @@ const BAD_OUTPUT =
 
 const own = scenarios.filter((_, position) => position % parts === part);
 
+let worker: Worker | undefined;
+
+/** An error ends the worker, so the next scenario gets a new one. */
+async function runInWorker(path: string): Promise<ScenarioRun> {
+  const current = worker ?? new Worker(new URL('worker.ts', import.meta.url));
+  worker = undefined;
+  current.postMessage(path);
+  const [run] = await once(current, 'message');
+  worker = current;
+  return run;
+}
+
 describe('the scenarios', () => {
   after(writeLogs);
+  after(() => worker?.terminate());
   for (const { subject, name, path, file } of own)
     it(`${subject}: ${name.replaceAll('-', ' ')}`, async () => {
-      const run = await runWatched(file.scenario);
+      const run = await runInWorker(path);
       assertOutcome(run, file.expected);
       assert.equal(BAD_OUTPUT.exec(run.text)?.[0], undefined);
       if (IS_UPDATE) runs.push({ path, file, text: run.text });

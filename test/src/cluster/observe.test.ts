@@ -15,6 +15,7 @@ import { CLOCK_FILE, OBSERVATIONS_FILE, OBSERVATIONS_LOCK, UNCHANGED_FILE } from
 import { ownerLine } from '../../../src/env/process.ts';
 import type { Problem } from '../../../src/ocf/result.ts';
 import { crmMonXml } from '../../programs/pacemaker-xml.ts';
+import { promptly } from '../env/results.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
 import { printed } from '../pacemaker/fixtures.ts';
@@ -72,13 +73,11 @@ onMachine('the saved observations are read only after the lock is free', async (
 onMachine(
   'the saved observations are updated without the lock if it does not become free',
   async (machine) => {
-    const before = Date.now();
-    const seen = await observeWhileLocked(machine, () => {});
+    const seen = await promptly(observeWhileLocked(machine, () => {}));
     assert.deepEqual(
       seen.filter((step) => step !== 'busy'),
       ['read', 'write'],
     );
-    assert.ok(Date.now() - before < 5_000);
   },
 );
 

@@ -8,6 +8,7 @@ import type { AheadRecord, DrbdRecords } from '../../../src/drbd/rules/records.t
 const LINES = {
   primary: 'cs:Connected ro:Primary/Secondary ds:UpToDate/UpToDate C r-----',
   secondary: 'cs:Connected ro:Secondary/Primary ds:UpToDate/UpToDate C r-----',
+  idle: 'cs:Connected ro:Secondary/Secondary ds:UpToDate/UpToDate C r-----',
   'two primaries': 'cs:Connected ro:Primary/Primary ds:UpToDate/UpToDate C r-----',
   suspended: 'cs:WFConnection ro:Primary/Unknown ds:UpToDate/DUnknown C s---d-',
   alone: 'cs:WFConnection ro:Primary/Unknown ds:UpToDate/Outdated C r-----',

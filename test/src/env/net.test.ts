@@ -13,7 +13,7 @@ import { limitWaitFor } from '../../../src/env/process.ts';
 import { loopback } from '../ganeti/machine.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { capture } from '../pacemaker/fixtures.ts';
-import { fasterThan } from './results.ts';
+import { NEVER_MS, promptly } from './results.ts';
 
 const machine = scopedMachine();
 const { net } = machine.env;
@@ -133,7 +133,7 @@ it('UDP answers are collected until there are enough, or until the timeout', asy
   ];
   const heard: string[] = [];
   const onDatagram = (enough: number) => (payload: string) => heard.push(payload) === enough;
-  await fasterThan(5000, () => net.askUdp({ to, timeoutMs: 10_000, onDatagram: onDatagram(2) }));
+  await promptly(net.askUdp({ to, timeoutMs: NEVER_MS, onDatagram: onDatagram(2) }));
   assert.deepEqual(heard.sort(), ['and more', 'one!']);
   await net.askUdp({ to, timeoutMs: 200, onDatagram: onDatagram(0) });
   assert.equal(heard.length, 4);

@@ -1,14 +1,15 @@
 // Helpers that check how long a call took, and what it returned.
 
 import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
 
-/** Returns the result of the work. Fails if the work took this long or longer. */
-export async function fasterThan<T>(limitMs: number, work: () => Promise<T>): Promise<T> {
-  const started = performance.now();
-  const result = await work();
-  const ms = performance.now() - started;
-  assert.ok(ms < limitMs, `it took ${ms} ms`);
-  return result;
+/** The timeout of a step that must not wait for it. No machine is so slow that it needs half of this. */
+export const NEVER_MS = 120_000;
+
+/** Returns the result of the work. Fails if the work has waited for `NEVER_MS`, or does not end. */
+export async function promptly<T>(work: Promise<T>): Promise<T> {
+  const late = sleep(NEVER_MS / 2, undefined, { ref: false });
+  return await Promise.race([work, late.then(() => assert.fail('it still waits'))]);
 }
 
 /** Returns a result as `KIND: TEXT`, or as `KIND` without a text. So a failed assertion shows both. */

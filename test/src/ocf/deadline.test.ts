@@ -5,7 +5,7 @@ import { createServer } from 'node:net';
 import { describe, it } from 'node:test';
 import type { Clock, Env } from '../../../src/env/env.ts';
 import { boundedEnv, deadlineIn, NOT_BEGUN } from '../../../src/ocf/deadline.ts';
-import { fasterThan } from '../env/results.ts';
+import { NEVER_MS, promptly } from '../env/results.ts';
 import { loopback } from '../ganeti/machine.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 
@@ -29,9 +29,6 @@ it('the remaining time shrinks, is never negative and limits each step', () => {
   assert.deepEqual([deadline.left(), deadline.cap(5_000)], [0, 0]);
 });
 
-/** The timeout of each step. If the deadline does not shorten it, the step takes too long and the test fails. */
-const LONG_MS = 20_000;
-
 describe('within a deadline', () => {
   const address = loopback();
   const machine = scopedMachine();
@@ -44,37 +41,43 @@ describe('within a deadline', () => {
 
   it('a command is killed at the deadline, not at its own longer timeout', async () => {
     const started = performance.now();
-    const outcome = await envEndingIn(500).run({ program: 'crm_mon', args: [], timeoutMs: LONG_MS });
+    const outcome = await promptly(
+      envEndingIn(500).run({ program: 'crm_mon', args: [], timeoutMs: NEVER_MS }),
+    );
     const ms = performance.now() - started;
     assert.equal(outcome.kind, 'timed-out');
-    assert.ok(ms > 400 && ms < 3000, String(ms));
+    assert.ok(ms > 400, String(ms));
   });
 
   it('several slow steps end at the deadline, and the last ones are not started', async () => {
     // Accepts connections but never answers, like a stopped process.
     await machine.listen(createServer(), address(1), 1811);
     const env = envEndingIn(600);
-    await fasterThan(3000, async () => {
+    const runSteps = async () => {
       for (let step = 0; step < 4; step += 1) {
-        const answer = await env.net.httpGet(`http://${address(1)}:1811/`, LONG_MS);
+        const answer = await env.net.httpGet(`http://${address(1)}:1811/`, NEVER_MS);
         // The first request ends at the deadline. The others never start, which must not look like an unresponsive server.
         assert.equal(answer.kind === 'failed' && answer.code, step === 0 ? 'ETIMEDOUT' : NOT_BEGUN);
-        assert.equal((await env.run({ program: 'crm_mon', args: [], timeoutMs: LONG_MS })).kind, 'timed-out');
+        assert.equal(
+          (await env.run({ program: 'crm_mon', args: [], timeoutMs: NEVER_MS })).kind,
+          'timed-out',
+        );
         await env.net.askUdp({
           to: [{ address: address(2), port: 1814, payload: 'x' }],
-          timeoutMs: LONG_MS,
+          timeoutMs: NEVER_MS,
           onDatagram: () => false,
         });
       }
-    });
+    };
+    await promptly(runSteps());
   });
 
   it('reading from a socket ends at the deadline', async () => {
     const path = '/run/slow';
     await machine.socket(path);
-    const connected = await envEndingIn(400).net.connectUnix(path, LONG_MS);
+    const connected = await envEndingIn(400).net.connectUnix(path, NEVER_MS);
     assert.ok(connected.kind === 'ok');
-    const answer = await fasterThan(2000, () => connected.value.read(LONG_MS));
+    const answer = await promptly(connected.value.read(NEVER_MS));
     assert.ok(answer.kind === 'failed' && answer.code === 'ETIMEDOUT');
     connected.value.close();
   });

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Command, Env, Log } from '../../../src/env/env.ts';
 import { bufferedLog } from '../../../src/ocf/log.ts';
-import { fasterThan } from '../env/results.ts';
+import { promptly } from '../env/results.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { printed } from '../pacemaker/fixtures.ts';
 
@@ -89,9 +89,8 @@ for (const logger of ['exits-1', 'no-such-stub']) {
   });
 }
 
-test('a logger that hangs delays an action by less than one second', async () => {
-  const sending = () => send({ HA_LOGFACILITY: 'daemon' }, speak, { logger: 'hangs' });
-  const { stderr } = await fasterThan(1000, sending);
+test('a logger that hangs does not hold up an action', async () => {
+  const { stderr } = await promptly(send({ HA_LOGFACILITY: 'daemon' }, speak, { logger: 'hangs' }));
   assert.match(stderr, /^ERROR: third$/m);
 });
 

@@ -55,6 +55,12 @@ export function clusterOf(
   };
 }
 
+/** A cluster with only the instance web1. Unlike `clusterOf`, it keeps what `given` has observed. */
+export function clusterWith(given: Partial<RepairInstance>, rest: Partial<RepairFacts> = {}): RepairFacts {
+  const facts = clusterOf([instance('web1', given)], rest);
+  return given.observed === undefined ? facts : withObserved(facts, given.observed);
+}
+
 /** By default the instance uses shared storage, and its node is dead. */
 export function instance(name: string, given: Partial<RepairInstance> = {}): RepairInstance {
   const configured: Omit<RepairInstance, 'observed'> = {

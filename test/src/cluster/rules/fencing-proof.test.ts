@@ -70,6 +70,8 @@ const MEMBER: Seen = [0, 9, 'online'];
 const FENCED: Seen = [20, 13, 'offline', [18]];
 const NOTIFIED = { notifiedFenced: ['x'] };
 const NO_HISTORY = { fenceHistoryKnown: false };
+const NO_COROSYNC = { corosyncMembers: undefined };
+const EVENT = { id: 'e', target: 'x', action: 'off', status: 'success' };
 
 table('a fencing event proves that the node is fenced', 'proof', [
   ['if it appears after the node was seen as a member', MEMBER, FENCED],
@@ -91,6 +93,27 @@ table('a fencing event proves that the node is fenced', 'proof', [
   ['even after the history was cleared', MEMBER, FENCED, [40, 13, 'offline'], [4_000, 17, 'offline']],
   ['if the node had already left cleanly', MEMBER, [10, 13, 'offline'], [900, 13, 'offline', [890]]],
   ['if a notification names the node at the first observation', [0, 9, 'offline', [-5], NOTIFIED]],
+  ['if five unobserved seconds have passed', MEMBER, [5, 29, 'offline', [3]]],
+  ['if it ended five minutes ago, while this host observed', MEMBER, [400, 13, 'offline', [100]]],
+  ['if its time is rounded to the second before the first observation', MEMBER, [4, 13, 'offline', [-1]]],
+  [
+    'if it was a reboot',
+    MEMBER,
+    [20, 13, 'offline', [], { fenceEvents: [{ ...EVENT, action: 'reboot', completedMs: T0 }] }],
+  ],
+  ['if the fencer did not answer in between', MEMBER, [10, 9, 'online', [], NO_HISTORY], FENCED],
+  [
+    'if Corosync did not answer while the node looked offline',
+    MEMBER,
+    [10, 9, 'offline', [9], NO_COROSYNC],
+    [15, 9, 'online', [9]],
+  ],
+  [
+    'if Pacemaker did not list the node for a moment',
+    MEMBER,
+    [10, 9, 'offline', [9], { nodes: [] }],
+    [15, 9, 'online', [9]],
+  ],
 ]);
 
 table('a fencing event proves nothing any more', 'none', [
@@ -118,6 +141,8 @@ table('a fencing event proves nothing any more', 'none', [
     [60, 18, 'online', [], NO_HISTORY],
     [70, 22, 'offline', [18]],
   ],
+  ['if it joins, and Corosync does not answer', MEMBER, FENCED, [60, 18, 'pending', [18], NO_COROSYNC]],
+  ['if it is a member for exactly a minute', MEMBER, [10, 9, 'online', [9]], [70, 9, 'online', [9]]],
 ]);
 
 const AT_START: Seen = [0, 9, 'offline', [-5]];
@@ -138,12 +163,49 @@ table('it is unknown whether a fencing event proves anything', 'not-observed', [
   ],
   // A node can rejoin Corosync's membership in the same second in which its fencing ended.
   ['if the node rebooted unobserved', [0, 18, 'online'], [5, 27, 'online', [5]], [30, 31, 'offline', [5]]],
+  ['if its time is not known', MEMBER, [20, 13, 'offline', [], { fenceEvents: [EVENT] }]],
+  ['if Corosync has lost its ring number', MEMBER, [300, 5, 'offline', [290]]],
+  [
+    'if the fencer did not answer while the membership changed',
+    MEMBER,
+    [198, 22, 'offline', [], NO_HISTORY],
+    AFTER_INTERVAL,
+  ],
+  ['if this host has not seen the node before', [0, 9, 'online', [], { nodes: [] }], FENCED],
+  ['if a notification names a node that is a member', [0, 9, 'online', [-5], NOTIFIED]],
+  [
+    'if only another node is a remote one',
+    MEMBER,
+    [200, 22, 'offline', [30], { nodes: [{ name: 'me', type: 'remote', online: true, pending: false }] }],
+  ],
+  [
+    'if a remote node is seen for the first time',
+    [0, 9, 'offline', [0], { nodes: [{ name: 'x', type: 'remote', online: false, pending: false }] }],
+  ],
 ]);
 
 it('the text says why a fencing was not observed', () => {
   assert.match(JSON.stringify(evidenceAfter(AT_START)), /when this host started to observe/);
   const afterInterval = JSON.stringify(evidenceAfter(MEMBER, AFTER_INTERVAL));
   assert.match(afterInterval, /did not observe the cluster for 200 s.*up to 3 times/);
+});
+
+it('the text has the action, and the time of the fencer only if it is earlier', () => {
+  const textAfter = (action: string, completedMs: number): string => {
+    const fenceEvents = [{ ...EVENT, action, completedMs }];
+    return JSON.stringify(evidenceAfter(MEMBER, [90, 13, 'offline', [], { fenceEvents, ...NOTIFIED }]));
+  };
+  assert.match(textAfter('off', T0 + 10_000), /x was fenced at \S+ 10:00/);
+  assert.match(textAfter('reboot', T0 + 300_000), /x was fenced by a reboot at \S+ 10:01/);
+  assert.match(textAfter('off', -1), /x was fenced at \S+ 10:01/);
+  assert.match(
+    JSON.stringify(evidenceAfter(MEMBER, [20, 13, 'offline', [-400]])),
+    /rejoined since: .* ended 420 s before/,
+  );
+  assert.match(
+    JSON.stringify(evidenceAfter(MEMBER, [300, undefined, 'offline', [290]])),
+    /an unknown number of times/,
+  );
 });
 
 describe('these events do not prove a fencing', () => {
@@ -167,6 +229,35 @@ describe('the saved observations', () => {
     assert.deepEqual(gone.nodes.x?.events, memory.nodes.x?.events);
   });
 
+  it('can be read after a first observation without the fencing history', () =>
+    assert.ok(parseObservations(JSON.stringify(observe(undefined, [0, 9, 'online', [], NO_HISTORY])))));
+
+  it('keep the time of a fencing after which the node has rejoined', () => {
+    const history: Seen[] = [MEMBER, FENCED, [90, 18, 'online', [18]], [99, 18, 'online', [18]]];
+    assert.equal(
+      history.reduce(observe, undefined as Observations | undefined)?.nodes.x?.rejoinedAfterFencingMs,
+      T0 + 20_000,
+    );
+  });
+
+  it('count the fencing of a node that sbd watches and that is still a member', () => {
+    const watched = {
+      watchdogSeconds: 30,
+      nodes: [{ name: 'x', online: true, pending: false, expectedUp: true }],
+    };
+    assert.equal(
+      evidenceAfter([0, 9, 'online', [], watched], [60, 9, 'online', [59], watched]).kind,
+      'proof',
+    );
+  });
+
+  it('keep the last 600 events before a rejoin, and no newer one among them', () => {
+    const seconds = Array.from({ length: 601 }, (_, index) => index - 700);
+    const { olderEvents = [] } =
+      observe(observe(undefined, [0, 9, 'offline', seconds]), [9, 13, 'online', [8]]).nodes.x ?? {};
+    assert.deepEqual([olderEvents.length, olderEvents.at(-1)], [600, 'x|off|-100']);
+  });
+
   for (const text of [
     '',
     'null',
@@ -186,7 +277,10 @@ describe('the saved observations', () => {
 
 it('unobserved changes of the ring do not matter for a remote node, which is not in the ring', () => {
   const remote = (isOnline: boolean) => ({
-    nodes: [{ name: 'x', type: 'remote', online: isOnline, pending: false }],
+    nodes: [
+      { name: 'me', online: true, pending: false },
+      { name: 'x', type: 'remote', online: isOnline, pending: false },
+    ],
     corosyncMembers: [],
   });
   const member: Seen = [0, 9, 'online', [], remote(true)];
@@ -207,6 +301,11 @@ const memory = (...events: readonly KnownEvent[]): Observations => ({
 });
 
 describe('a fenced node that answers over the network', () => {
+  it('contradicts the fencings that were known by then', () => {
+    const marked = markAnswered(memory(off('a', 80), { ...off('b', 85), wasObserved: false }), ['h3'], 80);
+    assert.equal(findFencingEvidence(marked, 'h3').kind, 'contradicted');
+  });
+
   it('does not change the fencing proof of another node', () => {
     assert.equal(findFencingEvidence(markAnswered(memory(off('a', 10)), ['h3'], 80), 'h2').kind, 'proof');
   });

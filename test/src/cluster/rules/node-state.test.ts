@@ -7,17 +7,21 @@ import { addObservation } from '../../../../src/cluster/rules/fencing-proof.ts';
 import {
   applyNetworkAnswers,
   type ClusterFacts,
+  collectNodeFacts,
   determineNodeState,
   determineNodeStates,
+  type HistoryEvent,
+  isUnproven,
   type NodeFacts,
   type NodeStateInput,
   type ObservedNodeState,
 } from '../../../../src/cluster/rules/node-state.ts';
 import { mapNames } from '../../../../src/ganeti/names.ts';
+import { GOING_DOWN_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
 import { parseNodeList } from '../../../../src/pacemaker/membership.ts';
 import { capture, recordedState } from '../../pacemaker/fixtures.ts';
 import { goneNode, HEALTHY_CLUSTER } from './gone.ts';
-import { stateOf } from './small-snapshot.ts';
+import { clusterOf, stateOf } from './small-snapshot.ts';
 
 const GANETI = ['h1.lab.test', 'h2.lab.test', 'h3.lab.test'];
 const RING_BEFORE = 9;
@@ -176,6 +180,95 @@ table('a node that is gone without a confirmed fencing', {}, [
   ],
 ]);
 
+table(
+  'a node that has answered since its fencing',
+  { fencing: { kind: 'contradicted', events: [], text: 'x is up' } },
+  [['and is silent again', {}, 'unknown gone-but-answers']],
+);
+
+table('a member that is offline', {}, [
+  ['without fencing', {}, 'left clean-stop', { stonithEnabled: false }],
+]);
+
+table('a remote node without a connection', shown({ type: 'remote' }), [
+  ['that Pacemaker would have fenced', {}, 'left clean-stop'],
+  ['without fencing', {}, 'unknown remote-disconnected', { stonithEnabled: false }],
+  ['without quorum', {}, 'unknown remote-disconnected', { quorum: false }],
+  ['in maintenance mode', {}, 'unknown remote-disconnected', { maintenanceMode: true }],
+  ['in its own maintenance', shown({ type: 'remote', maintenance: true }), 'unknown remote-disconnected'],
+]);
+
+it('a node has a further reason for each of its flags, and for no other', () => {
+  const rulesOf = (flags: Partial<typeof SEEN>): string =>
+    determineNodeState({ ...FACTS, ...shown(flags) }, HEALTHY_CLUSTER)
+      .reasons.map(({ rule }) => String(rule))
+      .join(' ');
+  assert.equal(rulesOf({ online: true }), 'online');
+  assert.equal(rulesOf({ pending: true, standby: true }), 'pending');
+  assert.equal(
+    rulesOf({ online: true, shutdown: true, attributes: { [GOING_DOWN_ATTRIBUTE]: '' } }),
+    'online shutting-down going-down',
+  );
+});
+
+it('a node in maintenance mode is unproven only if it is gone', () =>
+  assert.deepEqual(
+    [stateOf('x', 'member maintenance'), stateOf('x', 'unknown maintenance')].map(isUnproven),
+    [false, true],
+  ));
+
+describe('the facts about a node', () => {
+  const event = { id: '', action: 'off', firstSeenMs: 0, wasObserved: true, goneSince: true };
+  const factsOf = (
+    flags: Partial<typeof SEEN>,
+    fenceEvents: readonly HistoryEvent[],
+    events = [event],
+  ): NodeFacts =>
+    collectNodeFacts('x', {
+      ganetiNodes: ['x'],
+      names: clusterOf([stateOf('x', 'lost online')]).names.byGaneti,
+      cluster: { kind: 'ok', state: { ...HEALTHY_CLUSTER, nodes: [{ ...SEEN, ...flags }], fenceEvents } },
+      corosyncMembers: [],
+      observations: { version: 1, atMs: 0, nodes: { x: { member: false, olderEvents: [], events } } },
+      notifiedFenced: [],
+      simulatedUnproven: false,
+    });
+
+  it('prove the fencing of a remote node only if no member has connected to it since', () => {
+    const kinds = [
+      factsOf({ type: 'remote', fencedSinceConnected: true }, []),
+      factsOf({ type: 'remote' }, []),
+      factsOf({ type: 'remote' }, [], []),
+      factsOf({ name: 'other' }, []),
+    ].map(({ fencing }) => fencing.kind);
+    assert.deepEqual(kinds, ['proof', 'not-observed', 'none', 'proof']);
+  });
+
+  const [FAILED, PENDING, SUCCESS] = [{ status: 'failed' }, { status: 'pending' }, { status: 'success' }];
+  for (const [title, events, expected] of [
+    ['have no fencing of another node', [{ ...PENDING, target: 'y' }], undefined],
+    ['have no failure from before the last success', [SUCCESS, FAILED], undefined],
+    [
+      'have a failure since then',
+      [{ ...FAILED, exitReason: 'no BMC' }, SUCCESS],
+      'failing: its fencing failed: no BMC',
+    ],
+    ['have the only failure', [FAILED], 'failing: its fencing failed'],
+    [
+      'count a fencing that is held back as the first try',
+      [FAILED, { ...PENDING, heldFor: 'pause' }],
+      'first-try: its fencing is held back by a pause',
+    ],
+  ] as const)
+    it(title, () => {
+      const { openFencing } = factsOf(
+        {},
+        events.map((own) => ({ id: '', target: 'x', action: 'off', ...own })),
+      );
+      assert.equal(openFencing && `${openFencing.kind}: ${openFencing.text}`, expected);
+    });
+});
+
 // The scenarios gnt-ha-why-* have the texts and times for a member and for a fenced node.
 describe('the evidence for a node', () => {
   /** Returns the evidence for h3, as lines of `SOURCE: TEXT`. */
@@ -226,6 +319,22 @@ describe('an answer over the network', () => {
       assert.deepEqual([after(true), after('stranger')], [expected, besideStranger]);
     });
   }
+
+  it('replaces the first reason, and says what it contradicts', () => {
+    const textsAfter = (kind: ObservedNodeState['state'], answers: true | 'shunned') =>
+      applyNetworkAnswers(
+        [stateOf('h3', `${kind} gone-unfenced standby`)],
+        [{ node: 'h3', answers }],
+      )[0]?.reasons.map(({ text }) => text);
+    assert.deepEqual(textsAfter('fenced', true), [
+      'h3 answers over the network, although it was fenced',
+      'h3: standby',
+    ]);
+    assert.match(
+      String(textsAfter('lost', 'shunned')),
+      /^h3 was up when it was shunned, although h3: gone-unfenced/,
+    );
+  });
 
   it('does not change other nodes', () => {
     const states = applyNetworkAnswers([state('fenced')], [{ node: 'h2', answers: true }]);

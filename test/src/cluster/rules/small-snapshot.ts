@@ -8,10 +8,13 @@ import type {
 } from '../../../../src/cluster/rules/node-state.ts';
 import { NO_OVERRIDES } from '../../../../src/cluster/rules/overrides.ts';
 import { resolveSettings, type Settings } from '../../../../src/cluster/rules/settings.ts';
-import type { Snapshot } from '../../../../src/cluster/rules/snapshot.ts';
+import type { ClusterSnapshot, Snapshot } from '../../../../src/cluster/rules/snapshot.ts';
+import { mapNames } from '../../../../src/ganeti/names.ts';
 import type { GanetiNode } from '../../../../src/ganeti/queries.ts';
 import { readParameters } from '../../../../src/ocf/call.ts';
+import type { ClusterState, PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import type { Evidence } from '../../../../src/state/event-log.ts';
+import { goneNode, HEALTHY_CLUSTER } from './gone.ts';
 
 export const NOW = 1_800_000_000_000;
 
@@ -141,4 +144,31 @@ function ownFields(changes: SnapshotChanges): Partial<Snapshot> {
   return Object.fromEntries(
     Object.entries({ ...given, peers, isMasterIpMissing }).filter(([, value]) => value !== undefined),
   );
+}
+
+/** A member that is online. Its id is its name. */
+export function pacemakerNode(name: string, flags: Partial<PacemakerNode> = {}): PacemakerNode {
+  return { ...goneNode(name), id: name, attributes: {}, online: true, expectedUp: true, ...flags };
+}
+
+export function clusterStateOf(given: Partial<ClusterState> = {}): ClusterState {
+  const nodes = ['a', 'b', 'c'].map((name) => pacemakerNode(name));
+  return { ...HEALTHY_CLUSTER, dc: 'a', fenceEvents: [], nodes, ...given };
+}
+
+/** A cluster in which Pacemaker shows exactly the members as online. `silent`: Pacemaker does not answer. */
+export function clusterOf(
+  states: readonly ObservedNodeState[],
+  given: Partial<ClusterState> | 'silent' = {},
+): ClusterSnapshot {
+  const nodes = states.map(({ node, state }) => pacemakerNode(node, { online: state === 'member' }));
+  const answer: ClusterSnapshot['answer'] =
+    given === 'silent'
+      ? { kind: 'unavailable', message: 'exit 102' }
+      : { kind: 'ok', state: clusterStateOf({ nodes, ...given }) };
+  const names = mapNames(
+    nodes,
+    states.map(({ node }) => node),
+  );
+  return { ...snapshotOf().cluster, answer, names, states };
 }

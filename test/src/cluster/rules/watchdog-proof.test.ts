@@ -8,6 +8,13 @@ import {
   type Observations,
 } from '../../../../src/cluster/rules/fencing-proof.ts';
 import { parseObservations } from '../../../../src/cluster/rules/parse-observations.ts';
+import {
+  afterUnseenLeave,
+  findWatchdogDoubt,
+  isWatchdogMemory,
+  rememberWatchdog,
+  WATCHDOG_DOUBT,
+} from '../../../../src/cluster/rules/watchdog-proof.ts';
 
 /** The node is gone. Its fencing is asked for after 1 s, and succeeds at `endMs`. */
 function evidenceAfter(
@@ -65,4 +72,47 @@ describe('with a watchdog, a fencing', () => {
     assert.equal(evidenceAfter({ expectedUp: false }, 5_000), 'proof');
     assert.equal(evidenceAfter({ expectedUp: false }, 31_000, 'a human'), 'proof');
   });
+});
+
+describe('what is remembered about the watchdog of a node', () => {
+  const nodes = [{ name: 'a', expectedUp: true }, { name: 'b' }];
+  const BEFORE = { isArmed: true, idleMs: 1 };
+  const remember = (before: typeof BEFORE | undefined, ...events: readonly (readonly [string, string])[]) => {
+    const fenceEvents = events.map(([target, status]) => ({ target, status }));
+    return rememberWatchdog('b', before, { nodes, fenceEvents, watchdogSeconds: 30 }, 9);
+  };
+
+  it('has the last time without a pending fencing of that node', () => {
+    assert.deepEqual(remember(BEFORE, ['a', 'pending'], ['b', 'failed']), { isArmed: false, idleMs: 9 });
+    assert.deepEqual(remember(BEFORE, ['b', 'pending']), { isArmed: false, idleMs: 1 });
+    assert.deepEqual(remember(undefined, ['b', 'pending']), { isArmed: false });
+  });
+
+  it('begins with a watchdog, and is kept up to date after its removal', () => {
+    const without = { nodes: [], fenceEvents: [] };
+    assert.equal(rememberWatchdog('b', undefined, without, 9), undefined);
+    assert.deepEqual(rememberWatchdog('b', BEFORE, without, 9), { isArmed: false, idleMs: 9 });
+  });
+
+  it('holds after an unseen leave only for as long as the wait, or a monitor, takes', () => {
+    const after = (watchdogSeconds: number, ringAgeMs: number) =>
+      afterUnseenLeave(BEFORE, { nodes, fenceEvents: [], watchdogSeconds, ringAgeMs });
+    assert.deepEqual(
+      [after(30, 29_999), after(10, 24_999), after(30, 30_000)],
+      [BEFORE, BEFORE, { ...BEFORE, isArmed: false }],
+    );
+  });
+
+  it('proves a device only if the fencing was ten seconds quicker than the wait', () => {
+    const doubtAt = (nowMs: number) => findWatchdogDoubt({}, { isArmed: false, idleMs: 50_000 }, 30, nowMs);
+    assert.deepEqual([doubtAt(69_999), doubtAt(70_000)], [undefined, WATCHDOG_DOUBT]);
+    assert.match(findWatchdogDoubt({}, undefined, 30, 0) ?? '', /has not observed it/);
+  });
+
+  it('is not read from a damaged file', () =>
+    assert.deepEqual([BEFORE, { isArmed: 1 }, { ...BEFORE, idleMs: 'now' }].map(isWatchdogMemory), [
+      true,
+      false,
+      false,
+    ]));
 });

@@ -2,8 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { findWhyNoAuthority } from '../../../../src/drbd/rules/authority.ts';
+import { findWhyNoAuthority, hasMajority } from '../../../../src/drbd/rules/authority.ts';
 import { goneNode, HEALTHY_CLUSTER } from '../../cluster/rules/gone.ts';
+import { clusterStateOf } from '../../cluster/rules/small-snapshot.ts';
 
 /** How Pacemaker shows a node, and whether Corosync still has it. */
 const NODES = {
@@ -49,6 +50,16 @@ const CASES: readonly Case[] = [
   ],
   ['one of two nodes has it while the other runs only Corosync', ['here', 'only Corosync'], undefined],
   ['remote nodes do not count', ['here', 'here', 'unclean', 'remote', 'remote'], undefined],
+  [
+    'a remote node needs no fencing, and adds nothing to the total',
+    ['here', 'only Corosync', 'remote'],
+    undefined,
+  ],
+  [
+    'one of three nodes has it by a quorum device after both fencings',
+    ['here', 'fenced', 'fenced'],
+    undefined,
+  ],
 ];
 
 describe('the authority to store a record', () => {
@@ -69,3 +80,5 @@ describe('the authority to store a record', () => {
       else assert.match(found ?? '', why);
     });
 });
+
+it('all members that are online count for the majority', () => assert.ok(hasMajority(clusterStateOf())));

@@ -2,8 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { hasPeer, isAhead, parseDevices, parseSettings } from '../../../../src/drbd/rules/device.ts';
-import { updateWitnesses } from '../../../../src/drbd/rules/witness.ts';
+import {
+  hasPeer,
+  isAhead,
+  isInSync,
+  parseDevices,
+  parseSettings,
+} from '../../../../src/drbd/rules/device.ts';
+import { endWitnesses, hasMetPeer, updateWitnesses } from '../../../../src/drbd/rules/witness.ts';
 import { deviceOf, formatDevice, formatSettings, VOLUME } from '../devices.ts';
 
 describe('/proc/drbd', () => {
@@ -34,6 +40,17 @@ describe('/proc/drbd', () => {
   ] as const)
     it(`shows that ${title} is ${expected ? '' : 'not '}ahead`, () =>
       assert.equal(isAhead(deviceOf(state)), expected));
+
+  it('shows that a copy which is not up to date is neither ahead nor in sync', () => {
+    assert.equal(isAhead({ ...deviceOf('alone'), disk: 'Inconsistent' }), false);
+    assert.equal(isInSync(deviceOf('target')), false);
+  });
+
+  it('shows that a primary is ahead as soon as the disk of its peer fails', () =>
+    assert.ok(isAhead({ ...deviceOf('primary'), peerDisk: 'Failed' })));
+
+  it('has the progress of a resync that has just begun', () =>
+    assert.equal(parseDevices(formatDevice('source').replace('12.5', ' 2.5'))[0]?.percent, 2.5));
 });
 
 describe('the settings of a device', () => {
@@ -59,6 +76,20 @@ describe('the settings of a device', () => {
       [false, true, false],
     );
   });
+
+  it('allow two primaries during a migration', () => {
+    for (const line of ['allow-two-primaries;', 'allow-two-primaries \tyes;'])
+      assert.ok(parse(SHOWN.replace('net {', `net {\n        ${line}`)).allowsTwoPrimaries, line);
+  });
+
+  it('have no link and no peer without both addresses', () => {
+    for (const end of ['_this_host', '_remote_host']) {
+      const settings = parse(SHOWN.replace(end, 'none'));
+      assert.deepEqual([settings.link, hasPeer(settings, '192.0.2.13')], [undefined, false]);
+    }
+  });
+
+  it('belong to a minor of any length', () => assert.equal(parse(formatSettings(12, VOLUME)).minor, 12));
 
   it('have no volume without a disk', () =>
     assert.equal(parse(SHOWN.replace(/^ *disk\t.*\n/m, '')).volume, undefined));
@@ -100,6 +131,17 @@ describe('the witness of a device', () => {
     const later = updateWitnesses({ 0: FENCED }, [deviceOf('secondary')], [], 60_000);
     assert.deepEqual(later, { 0: { connectedMs: 60_000, end: undefined } });
   });
+
+  it('keeps a fencing for five seconds after it was noted', () => {
+    const endAt = (nowMs: number) =>
+      updateWitnesses({ 0: { ...FENCED, connectedMs: 60_000 } }, [deviceOf('secondary')], [], nowMs)[0]?.end;
+    assert.deepEqual([endAt(64_999), endAt(65_000)], ['fenced', undefined]);
+  });
+
+  it('counts as lost when no monitor watches any more, unless it has seen the fencing', () =>
+    assert.deepEqual(endWitnesses({ 0: CONNECTED, 1: FENCED }), { 0: LOST, 1: FENCED }));
+
+  it('is enough to show that its node has met a peer', () => assert.ok(hasMetPeer([undefined, LOST])));
 
   it('stays when the device is gone', () =>
     assert.deepEqual(updateWitnesses({ 0: LOST }, [], [], 9), { 0: LOST }));

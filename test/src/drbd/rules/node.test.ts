@@ -7,7 +7,9 @@ import {
   decideVerdict,
   isWaiting,
   listDueRecords,
+  listLastingRivals,
   listObsoleteRecords,
+  listOwnRecords,
   listUnrecorded,
   type NodeFacts,
   type OwnDevice,
@@ -45,6 +47,7 @@ describe('a device', () => {
     ['does not wait as a secondary that has not asked', 'waiting', {}, false],
     ['does not wait if it has connected since its call', 'primary', { isAsking: true }, false],
     ['does not wait for us if it is suspended without the policy', 'suspended', { hasPolicy: false }, false],
+    ['does not wait as a suspended secondary', 'waiting', { isSuspended: true }, false],
   ] as const)
     it(title, () => assert.equal(isWaiting(ownDevice(state, given)), expected));
 });
@@ -119,7 +122,9 @@ describe('a device without its peer', () => {
   ] as const)
     it(title, () => {
       const facts = { me: 'a', records: armedWith(...ahead), duty, failure };
-      assert.equal(decideVerdict(ownDevice(state), facts).kind, expected);
+      const verdict = decideVerdict(ownDevice(state), facts);
+      const isOutdated = expected !== 'allow' && failure === undefined;
+      assert.deepEqual([verdict.kind, 'isOutdated' in verdict && verdict.isOutdated], [expected, isOutdated]);
     });
 });
 
@@ -172,6 +177,7 @@ describe('writes without a record', () => {
       EARLIER_MS,
       undefined,
     ],
+    ['are noted although the other copy is ahead, too', 'alone', [aheadOn('b')], undefined, NOW_MS],
     ['stay given up after a boot', 'gone', [aheadOn('a', true)], EARLIER_MS, undefined],
   ] as const)
     it(title, () => assert.equal(listUnrecorded(factsOf(state, ahead, beforeMs))[VOLUME], expectedMs));
@@ -206,6 +212,7 @@ describe('a record', () => {
       { ...aheadOn('b'), sinceMs: NOW_MS - 25_000 },
       false,
     ],
+    ['of the peer is not removed while neither end is primary', 'idle', aheadOn('b'), false],
     ['of the peer is not removed during a migration', 'two primaries', aheadOn('b'), false],
     ['stays during the resync', 'source', aheadOn('a'), false],
     ['stays without a device', 'gone', aheadOn('a'), false],
@@ -214,4 +221,33 @@ describe('a record', () => {
     it(title, () =>
       assert.deepEqual(listObsoleteRecords(factsOf(state, [record])), isObsolete ? [record] : []),
     );
+});
+
+describe('while Pacemaker is stopped, a node', () => {
+  const [OWN, RIVAL] = [aheadOn('a'), { ...aheadOn('b'), sinceMs: EARLIER_MS }];
+  const RECORDS = [OWN, RIVAL, aheadOn('a', true, 'old'), aheadOn('b', true, 'old')];
+  for (const [title, devices, hasOwn, hasRival] of [
+    ['keeps the records that were not given up', [ownDevice('waiting')], true, true],
+    ['keeps them without a device', [], true, true],
+    ['keeps them if only another volume is in sync', [ownDevice('primary', { volume: 'other' })], true, true],
+    [
+      'drops them after a resync',
+      [ownDevice('waiting', { volume: 'other' }), ownDevice('secondary')],
+      false,
+      false,
+    ],
+    ['drops that of its peer if the guest runs here', [ownDevice('alone')], true, false],
+  ] as const)
+    it(title, () => {
+      assert.deepEqual(
+        listOwnRecords({ ...factsOf('gone', RECORDS), devices }),
+        hasOwn ? { [VOLUME]: SINCE_MS } : {},
+      );
+      assert.deepEqual(listLastingRivals('a', devices, RECORDS), hasRival ? [RIVAL] : []);
+    });
+});
+
+it('writes that were given up stay so after a boot, also beside the device of another volume', () => {
+  const devices = [ownDevice('primary', { volume: 'other' })];
+  assert.deepEqual(listUnrecorded({ ...factsOf('gone', [aheadOn('a', true)], EARLIER_MS), devices }), {});
 });

@@ -3,7 +3,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Activity, BadCopy, Guest } from '../../../../src/instances/facts.ts';
-import { findDanger, type GateFacts } from '../../../../src/instances/rules/gate.ts';
+import {
+  findDanger,
+  type GateFacts,
+  isDoubtful,
+  readOperation,
+} from '../../../../src/instances/rules/gate.ts';
 
 const START: GateFacts = {
   operation: 'start',
@@ -54,6 +59,14 @@ const REFUSED: Readonly<Record<string, Partial<GateFacts>>> = {
     unseenOn: ['h1'],
   },
   'a migration of old memory': { operation: 'migrate', guests: [on('h1', 'sent')] },
+  'a cleanup whose target runs beside a silent source': {
+    operation: 'cleanup',
+    guests: [on('h1', 'unknown'), on('h2', 'running')],
+  },
+  'a cleanup whose source has sent its memory': {
+    operation: 'cleanup',
+    guests: [on('h1', 'sent'), on('h2', 'receiving')],
+  },
   'a cleanup that would wake the source': {
     operation: 'cleanup',
     guests: [on('h1', 'sent'), on('h2', 'running')],
@@ -66,6 +79,14 @@ const PASSED: Readonly<Record<string, Partial<GateFacts>>> = {
   'a start on an incomplete copy, which DRBD refuses by itself': badOn('h1', 'incomplete'),
   'a reboot of a guest whose QEMU hangs': { guests: [on('h1', 'unknown')] },
   'a start on a node that answered too late': { unseenOn: ['h1'] },
+  'a start of a guest that runs on its offline node': { skipsPrimary: true, guests: [on('h1', 'running')] },
+  'a failover that stops old memory': { operation: 'failover', guests: [on('h1', 'sent')] },
+  'a live migration, for which Ganeti checks the mirror': {
+    operation: 'migrate',
+    guests: [on('h1', 'running')],
+    ...badOn('h2'),
+  },
+  'a migration of a stopped instance': { operation: 'migrate' },
   'a failover to the newer copy': { operation: 'failover', ...badOn('h1') },
   'a cleanup of a mirror that is apart': {
     operation: 'cleanup',
@@ -80,7 +101,7 @@ const PASSED: Readonly<Record<string, Partial<GateFacts>>> = {
 };
 
 for (const [what, facts] of Object.entries(REFUSED))
-  test(`the gate refuses ${what}`, () => assert.ok(findDanger({ ...START, ...facts })));
+  test(`the gate refuses ${what}`, () => assert.ok(findDanger({ ...START, ...facts })?.because));
 
 for (const [what, facts] of Object.entries(PASSED))
   test(`the gate allows ${what}`, () => assert.equal(findDanger({ ...START, ...facts }), undefined));
@@ -91,3 +112,37 @@ test('the gate offers to give up writes only for a copy that is whole', () => {
   assert.match(remedyFor('outdated'), /activate-disks web\. .*gnt-ha repair --accept-old-copy web$/);
   assert.match(remedyFor('incomplete'), /activate-disks web$/);
 });
+
+test('the gate looks at each opcode that starts or moves a guest', () => {
+  for (const [name, rest, expected] of [
+    ['INSTANCE_STARTUP', {}, 'start'],
+    ['INSTANCE_REBOOT', {}, 'start'],
+    ['BACKUP_EXPORT', {}, 'start'],
+    ['BACKUP_EXPORT', { shutdown: false }, undefined],
+    ['INSTANCE_FAILOVER', {}, 'failover'],
+    ['INSTANCE_MOVE', {}, 'failover'],
+    ['INSTANCE_SET_PARAMS', { pnode: 'h2' }, 'failover'],
+    ['INSTANCE_SET_PARAMS', {}, undefined],
+    ['INSTANCE_MIGRATE', {}, 'migrate'],
+    ['INSTANCE_MIGRATE', { cleanup: true }, 'cleanup'],
+    ['INSTANCE_SHUTDOWN', {}, undefined],
+  ] as const)
+    assert.equal(readOperation({ OP_ID: `OP_${name}`, ...rest }), expected, name);
+});
+
+const DOUBTS: readonly (readonly [string, Partial<GateFacts>, boolean])[] = [
+  ['is stopped', {}, false],
+  ['runs on its node', { guests: [on('h1', 'running')], mirror: 'unknown' }, false],
+  ['is paused there', { guests: [on('h1', 'paused')] }, false],
+  ['has a second process', { guests: [on('h1', 'running'), on('h2', 'running')] }, true],
+  ['has sent its memory', { guests: [on('h1', 'sent')] }, true],
+  ['is not listed by Ganeti', { guests: [{ ...on('h1', 'running'), isUnlisted: true }] }, true],
+  ['may run on a silent node', { unseenOn: ['h2'] }, true],
+  ['has an old copy', { mirror: 'behind' }, true],
+  ['has a resync', { mirror: 'syncing' }, true],
+  ['is down, with an unknown mirror', { mirror: 'unknown' }, true],
+];
+
+for (const [what, facts, expected] of DOUBTS)
+  test(`the hook ${expected ? 'asks' : 'need not ask'} the gate about a guest that ${what}`, () =>
+    assert.equal(isDoubtful({ ...START, state: { kind: 'down' }, ...facts }, 'h1'), expected));

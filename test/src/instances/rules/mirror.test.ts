@@ -18,12 +18,14 @@ type Said = DeviceState | 'no device' | 'silent' | 'dead' | 'no-reply';
 /** `witness` and `storedDisk` are those of `b`. */
 interface Given extends Partial<MirrorFacts>, Partial<Omit<DrbdEnd, 'device'>> {
   readonly a: Said;
+  /** Since when `a` has writes without a record. */
+  readonly unrecordedMs?: number;
   readonly b: Said;
 }
 
 const CONNECTED_MS = SINCE_MS - 5_000;
 
-function answerOf(said: Said, rest: Omit<DrbdEnd, 'device'>): NodeAnswer {
+function answerOf(said: Said, rest: Omit<DrbdEnd, 'device'> & Partial<DrbdEnd>): NodeAnswer {
   if (said === 'dead') return { kind: 'dead' };
   if (said === 'no-reply') return { kind: 'no-reply', message: 'timed out' };
   const drbd = new Map<string, DrbdEnd>();
@@ -33,9 +35,9 @@ function answerOf(said: Said, rest: Omit<DrbdEnd, 'device'>): NodeAnswer {
 }
 
 /** By default both nodes have promised, and nothing is recorded. */
-function factsOf({ a, b, witness, storedDisk, ...rest }: Given): MirrorFacts {
+function factsOf({ a, b, witness, storedDisk, unrecordedMs, ...rest }: Given): MirrorFacts {
   const answers = new Map([
-    ['a', answerOf(a, { witness: undefined })],
+    ['a', answerOf(a, { witness: undefined, unrecordedSinceMs: unrecordedMs })],
     ['b', answerOf(b, { witness, storedDisk })],
   ]);
   const defaults = { primary: 'a', secondary: 'b', volumes: [VOLUME], isActive: true, hasMajority: true };
@@ -75,6 +77,18 @@ describe('the copy on the secondary node', () => {
     ],
     ['by a record, although its node is silent', { a: 'dead', b: 'no-reply', ...AHEAD }, 'outdated'],
     ['if its peer writes alone, also without a record', { a: 'alone', b: 'secondary' }, 'outdated'],
+    [
+      'if its stopped peer has writes without a record',
+      { a: 'no device', b: 'no device', unrecordedMs: 1 },
+      'outdated',
+    ],
+    [
+      'if these writes were given up',
+      { a: 'no device', b: 'no device', unrecordedMs: 1, ...GIVEN_UP },
+      'good',
+    ],
+    ['if its peer writes alone, and its own node is silent', { a: 'alone', b: 'no-reply' }, 'outdated'],
+    ['if its peer writes alone, and it has no device', { a: 'alone', b: 'no device' }, 'outdated'],
     ['if DRBD says so', { a: 'dead', b: 'outdated' }, 'outdated'],
     ['if its metadata say so', { a: 'dead', b: 'no device', storedDisk: 'Outdated' }, 'outdated'],
     [
@@ -129,6 +143,12 @@ describe('without the handler, the copy on the secondary node', () => {
         'doubtful',
       ],
       ['if it lost its peer before the fencing', { a: 'dead', b: 'stand-alone', ...LOST }, 'doubtful'],
+      [
+        'if the guest is stopped, and DRBD can compare both copies',
+        { a: 'no device', b: 'no device', isActive: false },
+        'good',
+      ],
+      ['if it has stopped connecting unseen', { a: 'dead', b: 'stand-alone' }, 'doubtful'],
       ['if its node has booted while the guest ran', { a: 'dead', b: 'no device' }, 'doubtful'],
       [
         'if the guest was stopped while it was connected',
@@ -163,6 +183,19 @@ describe('the copy on the primary node', () => {
       { a: 'no device', b: 'no device', records: NO_RECORDS },
       'good',
     ],
+    ['if the guest runs on it without a majority', { a: 'suspended', b: 'dead', hasMajority: false }, 'good'],
+    [
+      'if both nodes have booted without a majority',
+      { a: 'no device', b: 'no device', hasMajority: false },
+      'good',
+    ],
+    ['if its node has booted with a majority', { a: 'no device', b: 'dead' }, 'good'],
+    [
+      'if its node has booted alone without the handler',
+      { a: 'no device', b: 'dead', hasMajority: false, records: NO_RECORDS },
+      'good',
+    ],
+    ['if both ends of a migration have lost each other', { a: 'alone', b: 'alone' }, 'good'],
     ['if it is ahead itself', { a: 'alone', b: 'dead', ...AHEAD }, 'good'],
     [
       'after a failover by hand to the old copy',
@@ -202,6 +235,31 @@ describe('a mirror', () => {
       true,
       { mirror: 'behind', badCopies: [OUTDATED], apart: 'no-device' },
     ],
+    [
+      'is not known without any answer',
+      { a: 'dead', b: 'dead', answers: new Map(), records: undefined },
+      false,
+      { mirror: 'unknown' },
+    ],
+    [
+      'has no state without disks',
+      { a: 'no device', b: 'no device', volumes: [] },
+      false,
+      { mirror: 'none' },
+    ],
+    [
+      'has no state while the guest is stopped on a node that answers',
+      { a: 'no device', b: 'no-reply' },
+      false,
+      { mirror: 'none' },
+    ],
+    ['has no state if its secondary node is dead', { a: 'no-reply', b: 'dead' }, false, { mirror: 'none' }],
+    [
+      'has the average progress of its disks',
+      { a: 'source', b: 'target', volumes: [VOLUME, 'other'] },
+      true,
+      { mirror: 'syncing', badCopies: [{ node: 'b', kind: 'incomplete' }], resyncPercent: 56 },
+    ],
     ['is not behind because its primary node has died', DEAD, false, { mirror: 'none' }],
     [
       'tells that DRBD has not noticed that death yet',
@@ -230,6 +288,23 @@ describe('a mirror', () => {
   ];
   for (const [title, given, isRunning, expected] of cases)
     it(title, () => assert.deepEqual(observeMirror(factsOf(given), isRunning), expected));
+
+  it('has an outdated copy until its resync begins, although both ends are connected', () => {
+    const facts = factsOf({ a: 'source', b: 'no device' });
+    const answer = answerOf('target', {
+      witness: undefined,
+      device: { ...deviceOf('target'), disk: 'Outdated' },
+    });
+    assert.equal(
+      judgeCopy({ ...facts, answers: new Map(facts.answers).set('b', answer) }, 'b').kind,
+      'outdated',
+    );
+  });
+
+  it('tells a person whether a copy has failed or is incomplete', () => {
+    assert.match(describeBadCopy({ node: 'b', kind: 'failed' }), /has failed$/);
+    assert.match(describeBadCopy({ node: 'b', kind: 'incomplete' }), /is incomplete$/);
+  });
 
   it('tells a person since when writes may be missing', () => {
     assert.match(

@@ -4,8 +4,10 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { NodeStateName } from '../../../../src/cluster/rules/node-state.ts';
+import { OBSERVE_ONLY } from '../../../../src/cluster/rules/observe-only.ts';
 import type { PeerAnswer, PeerQuestion, Poll } from '../../../../src/cluster/rules/votes.ts';
 import type { Ssconf } from '../../../../src/ganeti/ssconf.ts';
+import { countReachableVoters } from '../../../../src/master/rules/no-voting.ts';
 import {
   type AskedFacts,
   isMissing,
@@ -15,12 +17,19 @@ import {
   type Self,
 } from '../../../../src/master/rules/role.ts';
 import { type Candidacy, promotionScore } from '../../../../src/master/rules/score.ts';
-import { decideStart, type WaitLimits } from '../../../../src/master/rules/start.ts';
+import {
+  decideRestart,
+  decideStart,
+  describeUnidentified,
+  type WaitLimits,
+} from '../../../../src/master/rules/start.ts';
 import { decideRole } from '../../../../src/master/rules/status.ts';
 import { decidePassRole, decideStop, decideWithoutQuorum } from '../../../../src/master/rules/stop.ts';
 import { PROMOTED_SCORE } from '../../../../src/master/score.ts';
 import { readParameters } from '../../../../src/ocf/call.ts';
-import { type StateText, snapshotOf, stateOf } from '../../cluster/rules/small-snapshot.ts';
+import { describeBadSsconf, describeNoCluster } from '../../../../src/ocf/own-node.ts';
+import type { ClusterState } from '../../../../src/pacemaker/crm-mon.ts';
+import { clusterOf, type StateText, snapshotOf, stateOf } from '../../cluster/rules/small-snapshot.ts';
 
 interface Case extends Partial<AskedFacts> {
   readonly local?: Partial<LocalFacts>;
@@ -29,6 +38,9 @@ interface Case extends Partial<AskedFacts> {
   /** The other nodes. Default: `b` and `c` are members. */
   readonly nodes?: Record<string, NodeStateName | StateText>;
   readonly hasQuorum?: boolean;
+  readonly pacemaker?: Partial<ClusterState> | 'silent';
+  /** False: the configuration on `a` cannot be read. */
+  readonly hasSerial?: false;
   /** Master and serial from each ConfD that answers. The serial on `a` is 10. */
   readonly confd?: Record<string, readonly [string, number]>;
   /** The master from each noded that answers. */
@@ -36,7 +48,7 @@ interface Case extends Partial<AskedFacts> {
   readonly limits?: Partial<WaitLimits>;
 }
 
-function answer(questions: readonly PeerQuestion[], { confd = {}, noded = {} }: Case): Poll {
+function answer(questions: readonly PeerQuestion[], { confd = {}, noded = {}, hasSerial }: Case): Poll {
   const asked = (daemon: string): readonly string[] => {
     const nodes = questions.flatMap((question) => (question.ask === daemon ? question.nodes : []));
     assert.equal(new Set(nodes).size, nodes.length, 'each daemon is asked once a round');
@@ -48,7 +60,7 @@ function answer(questions: readonly PeerQuestion[], { confd = {}, noded = {} }: 
   });
   const named = Object.entries(noded).filter(([node]) => asked('noded').includes(node));
   return {
-    mySerial: 10,
+    mySerial: hasSerial === false ? undefined : 10,
     peerAnswers,
     noded: new Map(named.map(([node, master]) => [node, { kind: 'names', master }])),
   };
@@ -75,7 +87,7 @@ function decided<T>(given: Case, decide: (snapshot: RoleSnapshot, self: Self) =>
     addresses: [],
     parts: { essentialParts: [], optional: [] },
     quorum: { kind: 'ok', quorum },
-    cluster: { ...small.cluster, states },
+    cluster: clusterOf(states, given.pacemaker === 'silent' ? 'silent' : { quorum, ...given.pacemaker }),
     ...given,
   };
   let snapshot: RoleSnapshot = {
@@ -118,6 +130,12 @@ const NO_LUXID: Case = { luxid: { masterNode: undefined }, luxidAgeMs: 0, local:
 const REPLACED: Case = { confd: { b: ['b', 11], c: ['b', 11] } };
 const UNKNOWN_QUORUM: Case = { quorum: { kind: 'unavailable', message: 'timeout' } };
 const ELSEWHERE: Case = { ssconf: { masterNode: 'b' } };
+const SILENT: Case = { pacemaker: 'silent' };
+const CONFIRMED: Case = { confd: { b: ['a', 10], c: ['a', 10] } };
+
+function observing(local: Partial<LocalFacts> = {}, masterNode = 'a'): Case {
+  return { local: { ...local, isObserveOnly: true }, ssconf: { masterNode, clusterTags: [OBSERVE_ONLY] } };
+}
 
 function role(given: Case): string {
   const found = decided(given, (snapshot) => decideRole(snapshot, true));
@@ -146,7 +164,7 @@ function start(given: Case): string {
   const limits = { confirmation: 0, manualFailover: 0, preconditions: 0, ...given.limits };
   const { actions, refusal, wait } = decided(given, (snapshot) => decideStart(snapshot, limits));
   const steps = actions.map((action) =>
-    'noVoting' in action && action.noVoting ? `${action.do} --no-voting` : action.do,
+    'noVoting' in action && action.noVoting ? `${action.do} --no-voting` : String(action.do),
   );
   if (refusal !== undefined) steps.push(refusal.code, refusal.text);
   if (wait !== undefined) steps.push('wait', wait.for);
@@ -180,6 +198,74 @@ table('a start on another node than the master', start, DEAD_MASTER, [
   ['does not skip it after a clean shutdown', { nodes: { b: 'left' } }, /^GNH105 b \(left\)/],
   ['waits for a manual failover', { ...MANUAL, nodes: { b: 'member' } }, 'wait manualFailover'],
   ['does not wait for it if the new master is fenced', MANUAL, FAILOVER],
+  ['waits for it if Pacemaker does not answer', { ...MANUAL, ...SILENT }, 'wait manualFailover'],
+  [
+    'waits for it only until its limit',
+    {
+      limits: { manualFailover: 1 },
+      nodes: { b: 'member', c: 'member' },
+      confd: { b: ['b', 10], c: ['b', 10] },
+    },
+    FAILOVER,
+  ],
+  ['does not wait if nothing is in its way', { limits: { preconditions: 2 } }, FAILOVER],
+  ['names the missing quorum', { hasQuorum: false }, /^GNH102 this partition has no quorum/],
+  ['needs an answer of Pacemaker', SILENT, /^GNH102 Pacemaker did not answer: exit 102/],
+  ['names the state of a lost master', { nodes: { b: 'lost', c: 'member' } }, /^GNH105 b: online;/],
+  [
+    'needs only the vote without fencing',
+    { nodes: { b: 'lost', c: 'member' }, pacemaker: { stonithEnabled: false } },
+    FAILOVER,
+  ],
+  ['obeys the simulation of no candidate', { local: { simulated: { notCandidate: 'no' } } }, 'GNH101 no'],
+  [
+    'does not wait for a fencing that a simulation hides',
+    {
+      nodes: { b: 'lost', c: 'member' },
+      limits: { preconditions: 2 },
+      local: { simulated: { fencingUnproven: '' } },
+    },
+    /^GNH105 /,
+  ],
+  ['needs its own serial', { hasSerial: false, confd: {} }, /^GNH104 the serial of the configuration here/],
+  ['names the members without a serial', { confd: {} }, /^GNH104 no configuration serial from c,/],
+  ['names both serials on an offline node', { knownOffline: { serial: 11 } }, /serial 11, here 10/],
+  [
+    'is allowed on an offline node with stale_config=allow',
+    { knownOffline: { serial: 11 }, ...ALLOW },
+    FAILOVER,
+  ],
+  [
+    'finds a newer configuration on a member that has just become a candidate',
+    { ...NEWER, ssconf: { masterNode: 'b', masterCandidates: ['a', 'b'] } },
+    /^GNH103 c /,
+  ],
+  [
+    'finds a newer one on a candidate that has left a large cluster',
+    {
+      nodes: { b: 'fenced', c: 'left', d: 'member', e: 'member' },
+      confd: { c: ['b', 11], d: ['b', 10], e: ['b', 10] },
+    },
+    /^GNH103 c /,
+  ],
+  [
+    'does not skip the vote beside a node that names itself',
+    { ...LEFT, confd: {}, noded: { c: 'c' } },
+    /^GNH105 c is not a member, and names itself/,
+  ],
+  ['does not skip it beside a lost node', { nodes: { b: 'fenced', c: 'lost' } }, /^GNH105 c \(lost\)/],
+  ['takes the role in observe-only after a recovery of the master', observing({}, 'b'), FAILOVER],
+  [
+    'does not take it in observe-only from a living master',
+    { ...observing({}, 'b'), nodes: { b: 'member', c: 'fenced' }, confd: { b: ['b', 10] } },
+    /^GNH105 .*only observes\. If b is off/,
+  ],
+  [
+    'still waits in observe-only',
+    { ...observing({}, 'b'), ...MANUAL, nodes: { b: 'member' } },
+    'wait manualFailover',
+  ],
+  ['does nothing on a node without a cluster', { identity: { kind: 'no-cluster' } }, ''],
 ]);
 
 const TWO_OFFLINE: Case = { ssconf: { masterNode: 'b', offlineNodes: ['c', 'd'] } };
@@ -187,6 +273,86 @@ table('a start with two of four nodes offline', start, TWO_OFFLINE, [
   ['needs the fencing of the master', { nodes: { b: 'member', c: 'lost', d: 'lost' } }, /^GNH105 b \(member/],
   ['skips the vote after it', { nodes: { b: 'fenced', c: 'lost', d: 'lost' } }, NO_VOTING],
 ]);
+
+const OFFLINE_MEMBER: Case = {
+  nodes: { b: 'fenced', c: 'member' },
+  ssconf: { masterNode: 'b', offlineNodes: ['c'], masterCandidates: ['a', 'b'] },
+};
+table('a start beside a member that is offline in Ganeti', start, OFFLINE_MEMBER, [
+  ['skips the vote if that member has an older configuration', { confd: { c: ['c', 9] } }, NO_VOTING],
+  [
+    'is refused if it has a newer one',
+    NEWER,
+    /^GNH103 c .*1 of 3 nodes are up \(c offline in Ganeti\), too few/,
+  ],
+  ['is refused if it does not answer', {}, /^GNH105 c does not report which node is master/],
+  ['is refused if its noded names itself', { noded: { c: 'c' } }, /^GNH105 c names c as master/],
+  ['skips the vote if its noded names this node', { noded: { c: 'a' } }, NO_VOTING],
+  [
+    'is refused if its noded names another member',
+    { nodes: { b: 'fenced', c: 'member', d: 'member' }, noded: { c: 'd' } },
+    /^GNH105 c names d as master/,
+  ],
+  [
+    'is refused if the dead master would win its vote',
+    { noded: { c: 'b' } },
+    /^GNH105 b would win Ganeti's vote when it boots: c names b/,
+  ],
+]);
+
+const OLD_VOTES: Case = {
+  nodes: { b: 'fenced', c: 'member', d: 'member', e: 'left' },
+  ssconf: { masterNode: 'b', offlineNodes: ['c', 'd', 'e'] },
+};
+table('a start beside three offline nodes', start, OLD_VOTES, [
+  ['counts only the votes for one rival', { confd: { c: ['b', 9], d: ['a', 9] } }, NO_VOTING],
+  ['counts the vote of a rival once', { confd: { c: ['c', 9], d: ['c', 9] } }, NO_VOTING],
+  ['is no rival of itself', { confd: { c: ['a', 9], d: ['a', 9], e: ['a', 9] } }, NO_VOTING],
+  [
+    'counts the vote of a node without Pacemaker',
+    { confd: { c: ['b', 9], d: ['a', 9], e: ['b', 9] } },
+    /^GNH105 b would win/,
+  ],
+]);
+
+it('the reachable voters are this node, and the members that are online in Ganeti', () => {
+  const states = [stateOf('a', 'lost online'), stateOf('b', 'member standby'), stateOf('c', 'lost online')];
+  const count = (offlineNodes: string[], pacemaker?: 'silent') =>
+    countReachableVoters(clusterOf(states, pacemaker), { ...snapshotOf().ssconf, offlineNodes }, 'a');
+  assert.deepEqual([count([]), count(['a']), count(['b']), count([], 'silent')], [2, 2, 1, 1]);
+});
+
+it('a node that does not know its cluster says why', () => {
+  const roles = [
+    { kind: 'name-unknown', message: '' },
+    { kind: 'unreadable', message: '' },
+    { kind: 'no-cluster' },
+  ] as const;
+  const codes = roles.map((unidentified) => describeUnidentified(unidentified, '').code);
+  assert.deepEqual(codes, ['GNH007', describeBadSsconf('', '').code, describeNoCluster('').code]);
+});
+
+const NO_RAPI: Case = { parts: { essentialParts: [], optional: ['rapi is dead'] } };
+table('a start on the master with luxid', start, CONFIRMED, [
+  ['does nothing', {}, ''],
+  [
+    'starts a missing rapi, and needs no vote for that',
+    { ...NO_RAPI, nodes: { b: 'lost', c: 'lost' } },
+    'start-master-daemons',
+  ],
+  ['is refused if most nodes name another master', { confd: {}, noded: { b: 'b', c: 'b' } }, /^GNH109 /],
+  ['starts nothing in observe-only', { ...NO_RAPI, ...observing() }, ''],
+  [
+    'starts it in observe-only after the recovery of a node',
+    { ...NO_RAPI, ...observing(), nodes: { b: 'member', c: 'fenced' } },
+    'start-master-daemons',
+  ],
+]);
+
+it('a restart of missing parts obeys observe-only, too', () => {
+  const count = (given: Case) => decided({ ...NO_RAPI, ...given }, decideRestart).actions.length;
+  assert.deepEqual([count({}), count(observing())], [1, 0]);
+});
 
 const DEAD_LUXID: Case = { ...NO_LUXID, parts: { essentialParts: ['luxid is dead'], optional: [] } };
 table('a start on the master without luxid', start, DEAD_LUXID, [
@@ -201,10 +367,46 @@ table('a start on the master without luxid', start, DEAD_LUXID, [
   ],
   ['is refused beside a lost node', { nodes: { b: 'lost' } }, /^GNH105 /],
   ['is refused on an offline node', { nodes: { b: 'fenced' }, knownOffline: { serial: 11 } }, /^GNH103 /],
+  [
+    'is allowed there with stale_config=allow',
+    { nodes: { b: 'fenced' }, knownOffline: { serial: 11 }, ...ALLOW },
+    'skip-vote start-master-daemons --no-voting',
+  ],
+  ['waits only until its limit', { limits: { confirmation: 1 } }, /^GNH110 /],
+  [
+    'does not wait for votes that a simulation hides',
+    { limits: { confirmation: 2 }, local: { simulated: { votesUnreachable: '' } } },
+    /^GNH110 /,
+  ],
+  [
+    'does not skip the vote without quorum',
+    { nodes: { b: 'fenced' }, hasQuorum: false },
+    /^GNH105 1 of 2 nodes are up, too few .* no quorum/,
+  ],
+  [
+    'does not restart it beside lost nodes, although one has confirmed it',
+    { ...CONFIRMED, nodes: { b: 'lost', c: 'lost' } },
+    /^GNH105 b \(lost\), c \(lost\)/,
+  ],
+  [
+    'asks a node that has left before it skips the vote',
+    { nodes: { b: 'left' }, noded: { b: 'b' } },
+    /^GNH105 b is not a member/,
+  ],
+  [
+    'only records the skipped vote if nothing is missing',
+    { nodes: { b: 'fenced' }, parts: { essentialParts: [], optional: [] } },
+    'skip-vote',
+  ],
+  [
+    'needs no skipped vote to start rapi',
+    { nodes: { b: 'fenced' }, ...NO_RAPI },
+    'skip-vote start-master-daemons',
+  ],
 ]);
 
 const partsOf = (actions: readonly { parts: string }[]): string =>
-  actions.map(({ parts }) => parts).join(' ');
+  actions.map(({ parts }) => String(parts)).join(' ');
 
 const stop = (given: Case): string => partsOf(decided(given, (known) => decideStop(known, known.runState)));
 table('a stop of the master role', stop, {}, [
@@ -218,7 +420,30 @@ table('a stop of the master role', stop, {}, [
   ['stops nothing with stop_mode=release', { set: { stop_mode: 'release' }, hasQuorum: false }, ''],
   ['stops daemons that are still voting', NO_LUXID, 'starting'],
   ['stops leftovers', { local: { runState: 'none' }, owner: { kind: 'another', master: 'b' } }, 'daemons'],
+  ['stops nothing in observe-only', { ...observing(), hasQuorum: false }, ''],
+  ['ignores another owner in ssconf if it was started', { owner: { kind: 'another', master: 'b' } }, ''],
+  [
+    'stops nothing on another node without daemons',
+    { local: { runState: 'none', daemons: [] }, owner: { kind: 'another', master: 'b' } },
+    '',
+  ],
+  [
+    'stops starting daemons if it was not started, but may be the master',
+    { local: { runState: 'none', daemons: [] } },
+    'starting',
+  ],
+  ['leaves running ones then to the next master', { local: { runState: 'none' } }, ''],
+  ['needs no noded without daemons', { local: { daemons: [], ownNoded: 'down' } }, 'starting'],
+  ['does not take the time to ask noded of all nodes', { noded: { b: 'b', c: 'b' } }, ''],
 ]);
+
+it('a stop goes on if the daemons end while it asks other nodes', () => {
+  const given = { ...REPLACED, local: { daemons: [] } };
+  const actions = decided(given, (known, self) =>
+    decideStop({ identity: { kind: 'known', ...self }, ...known }, 'started'),
+  );
+  assert.equal(partsOf(actions), 'starting all');
+});
 
 const STEPPED_DOWN: Case = { local: { runState: 'stepped-down' } };
 const isolated = (given: Case): string => partsOf(decided(given, decideWithoutQuorum));
@@ -229,11 +454,18 @@ table('the node role', isolated, { hasQuorum: false }, [
   ['leaves them after stop_mode=release', { local: { keepsDaemons: true } }, ''],
   ['leaves them to a started role if quorum is unknown', UNKNOWN_QUORUM, ''],
   ['stops them then after it stepped down', { ...UNKNOWN_QUORUM, ...STEPPED_DOWN }, 'all'],
+  ['leaves them in observe-only', observing(), ''],
+  ['has nothing to stop without daemons', NO_LUXID, ''],
 ]);
 
 function pass(given: Case): string {
   const { master, actions } = decided(given, decidePassRole);
   return `${master.kind} ${partsOf(actions)}`.trim();
+}
+
+function fencings(...events: readonly (readonly [string, 'success' | 'failed'])[]): Partial<ClusterState> {
+  const common = { id: '', action: 'off', client: '', origin: '' };
+  return { fenceEvents: events.map(([target, status]) => ({ ...common, target, status })) };
 }
 
 const MAJORITY: Case = { noded: { b: 'b', c: 'b' } };
@@ -248,10 +480,83 @@ table('a pass on a node that other nodes no longer name as master', pass, REPLAC
   ['stops luxid if ssconf and all candidates agree', ELSEWHERE, 'other all'],
   ['leaves it if the master does not answer', { ...ELSEWHERE, confd: { c: ['b', 11] } }, 'other'],
   ['removes the master IP', { ...ELSEWHERE, ...NO_LUXID, addresses: ['192.0.2.200'] }, 'other ip'],
+  [
+    'believes a single other master if the role was not started here',
+    { confd: { b: ['b', 11] }, local: { runState: 'none' } },
+    'stale',
+  ],
+  [
+    'stops nothing after it stepped down if most nodes name it',
+    { ...STEPPED_DOWN, noded: { b: 'a', c: 'a' } },
+    'switchover',
+  ],
+  ['stops a lone rapi', { ...ELSEWHERE, ...NO_LUXID, local: { daemons: ['ganeti-rapi'] } }, 'other rapi'],
+  [
+    'leaves rapi beside a young luxid',
+    { ...ELSEWHERE, luxidAgeMs: 1, local: { daemons: ['ganeti-rapi', 'ganeti-luxid'] } },
+    'other',
+  ],
+  [
+    'stops nothing in observe-only',
+    { ...MAJORITY, ...observing(), pacemaker: fencings(['b', 'success'], ['a', 'failed']) },
+    'stale',
+  ],
+  ['stops nothing then if Pacemaker does not answer', { ...MAJORITY, ...observing(), ...SILENT }, 'stale'],
+  [
+    'stops luxid in observe-only after the recovery of this node',
+    { ...MAJORITY, ...observing(), pacemaker: fencings(['b', 'failed'], ['a', 'success']) },
+    'stale all',
+  ],
+  [
+    'stops nothing then once ssconf names the other master',
+    { ...observing({}, 'b'), pacemaker: fencings(['a', 'success']) },
+    'other',
+  ],
 ]);
 
-table('a pass on the master', pass, { confd: { b: ['a', 10], c: ['a', 10] } }, [
-  ['keeps the master IP', { addresses: ['192.0.2.200'] }, 'master'],
+table('a pass on the master', pass, {}, [
+  ['keeps the master IP', { ...CONFIRMED, addresses: ['192.0.2.200'] }, 'master'],
+  ['trusts a working luxid while its noded gets updates', MAJORITY, 'master'],
+  ['asks all nodes without noded', { ...MAJORITY, local: { ownNoded: 'down' } }, 'stale all'],
+  ['goes on without any answer', NO_LUXID, 'master'],
+  ['does not act if it knows that it is offline', { ...NO_LUXID, knownOffline: { serial: 11 } }, 'stale'],
+  ['acts if the others confirm it since', { ...CONFIRMED, knownOffline: { serial: 11 } }, 'master'],
+]);
+
+it('a pass goes on with the answers that it has, although a start has begun or noded is back', () => {
+  const everybody = (['confd', 'noded'] as const).map((ask) => ({ ask, nodes: ['b', 'c'] }));
+  const roleWith = (given: Case, known: Partial<AskedFacts>) =>
+    decided(given, (snapshot, self) => decidePassRole({ ...snapshot, ...known }, self)).master.kind;
+  assert.equal(
+    roleWith({ local: { isStarting: true } }, { candidates: answer(everybody, REPLACED) }),
+    'stale',
+  );
+  assert.equal(roleWith({}, { allNodes: answer(everybody, MAJORITY) }), 'stale');
+});
+
+const nextPass = (given: Case): string => {
+  const { master, needsRecheck } = decided(given, decidePassRole);
+  return `${needsRecheck}${master.kind === 'stale' ? ` ${master.reason.code} ${master.reason.text}` : ''}`;
+};
+table('the next monitor', nextPass, {}, [
+  ['need not check the master again', CONFIRMED, 'false'],
+  [
+    'need not check another node again',
+    { ...ELSEWHERE, ...NO_LUXID, local: { daemons: ['ganeti-rapi'] } },
+    'false',
+  ],
+  ['checks it while luxid runs there', ELSEWHERE, 'true'],
+  [
+    'checks it after a master IP',
+    { ...ELSEWHERE, ...NO_LUXID, local: { daemons: ['ganeti-rapi'] }, addresses: ['192.0.2.200'] },
+    'true',
+  ],
+  ['checks a stale master', { ...REPLACED, ...NO_LUXID }, /^true GNH109 ssconf here names this node/],
+  [
+    'checks a master that is offline',
+    { ...NO_LUXID, knownOffline: { serial: 11 } },
+    /^true GNH109 .* offline/,
+  ],
 ]);
 
 const HEALTHY: Candidacy = {

@@ -11,12 +11,28 @@ import { NO_OVERRIDES } from '../../../../src/cluster/rules/overrides.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/settings.ts';
 import {
   cooldownEnd,
+  findMassFailureEvent,
   NO_MASS_FAILURE,
   nextMassFailure,
   offlineSlots,
   usedSlots,
 } from '../../../../src/nodes/rules/limits.ts';
-import { decideOffline, isLimitReached, type OfflineInput } from '../../../../src/nodes/rules/offline.ts';
+import {
+  buildOfflineInput,
+  decideOffline,
+  isLimitReached,
+  isTemporaryBlock,
+  type OfflineInput,
+  takenSlots,
+  waitsForSlot,
+} from '../../../../src/nodes/rules/offline.ts';
+import type { LogEntry, LogEvent } from '../../../../src/state/event-log.ts';
+import {
+  NOW as SNAPSHOT_MS,
+  type SnapshotChanges,
+  snapshotOf,
+  stateOf as withRules,
+} from '../../cluster/rules/small-snapshot.ts';
 
 type Changes = Partial<OfflineInput>;
 
@@ -89,6 +105,22 @@ table('without a confirmed fencing', {}, [
   ['an unknown node is blocked', cIs('unknown'), 'c blocked unknown'],
   ['a lost node is blocked', cIs('lost'), 'c blocked evidence'],
   ['a node waits for its running fencing', cIs('lost', 'fencing-under-way'), 'c blocked fencing'],
+  [
+    'also if it has further reasons',
+    { states: [withRules('c', 'lost standby fencing-under-way')] },
+    'c blocked fencing',
+  ],
+  [
+    'a node that answers is blocked',
+    { states: [withRules('c', 'unknown gone-but-answers standby')] },
+    'c blocked answers',
+  ],
+  [
+    'a node without a Pacemaker name is blocked',
+    { states: [withRules('c', 'unknown not-mapped standby')] },
+    'c blocked name',
+  ],
+  ['a node with two names is blocked', cIs('unknown', 'ambiguous-name'), 'c blocked name'],
 ]);
 
 table('with evidence=lost', { evidenceWanted: 'lost' }, [
@@ -280,4 +312,111 @@ describe('an offline slot', () => {
       const events = agesMs.map((ageMs) => ({ node, atMs: NOW - ageMs }));
       assert.deepEqual(usedSlots(events, new Set(['a', 'b']), NOW), used);
     });
+});
+
+it('only the limits are lifted by a release, and only a wrong name stays without a person', () => {
+  assert.deepEqual(['limit', 'cooldown', 'candidates', 'pause'].map(waitsForSlot), [true, true, true, false]);
+  const states = [...fenced('c'), stateOf('d', 'lost'), stateOf('z', 'lost')];
+  assert.deepEqual(decideOffline({ ...BASE, states }).map(isTemporaryBlock), [false, true, false]);
+});
+
+it('a fraction of the nodes may be more than one of them', () =>
+  assert.equal(offlineSlots({ kind: 'fraction', numerator: 2, denominator: 5 }, 10), 4));
+
+const logged = (at: number, event: LogEvent): LogEntry => ({ ...event, at, trigger: 'monitor' });
+const TAKEN = { event: 'master-taken', from: 'b', to: 'a', text: '' } as const;
+
+describe('the event log gets a mass failure', () => {
+  const since = (state: 'on' | 'over', ageMs: number) => [
+    logged(NOW - ageMs, { event: 'mass-failure', state, blocked: [] }),
+    logged(NOW, TAKEN),
+  ];
+  const decisions = decideOffline({ ...BASE, ...ONE, states: [...fenced('c', 'd'), stateOf('e', 'lost')] });
+  for (const [title, entries, isBlocked, expected] of [
+    ['when it begins', [], true, 'on'],
+    ['when it begins again', since('over', 1), true, 'on'],
+    ['not in each pass', since('on', 3_599_999), true, undefined],
+    ['again after an hour', since('on', 3_600_000), true, 'on'],
+    ['when it is over', since('on', 1), false, 'over'],
+    ['never again after that', since('over', 3_600_000), false, undefined],
+    ['only if there is one', [], false, undefined],
+  ] as const)
+    it(title, () => {
+      const event = expected && { event: 'mass-failure', state: expected, blocked: isBlocked ? ['d'] : [] };
+      assert.deepEqual(findMassFailureEvent(isBlocked ? decisions : [], true, NOW, entries), event);
+    });
+});
+
+describe('what is known about the node b', () => {
+  const inputOf = (changes: SnapshotChanges, setForwardMs = 0) =>
+    buildOfflineInput({ ...snapshotOf(changes), setForwardMs }, []);
+  const SUBMITTED = logged(SNAPSHOT_MS, {
+    event: 'offline-submitted',
+    node: 'b',
+    job: 1,
+    because: '',
+    autoPromote: false,
+  });
+  const LONG_AGO = { node: { offline: true, changedMs: SNAPSHOT_MS - OFFLINE_LIMIT_WINDOW_MS } };
+  const seen = (source: 'own-memory' | 'pacemaker') => ({
+    ...LONG_AGO,
+    evidence: [{ source, what: '', atMs: SNAPSHOT_MS }],
+  });
+  const takenAgo = (ms: number) => ({
+    entries: [
+      logged(SNAPSHOT_MS - ms, TAKEN),
+      logged(SNAPSHOT_MS, { event: 'mass-failure', state: 'on', blocked: [] }),
+    ],
+  });
+
+  it('has only its jobs that mark it offline, and their failures', () => {
+    const drain = logged(SNAPSHOT_MS, { event: 'drain-submitted', node: 'c', job: 2, because: '' });
+    const ended = logged(0, {
+      event: 'job-ended',
+      node: 'b',
+      job: 1,
+      what: 'offline',
+      outcome: 'failed',
+      text: '',
+    });
+    const [running, failed] = [
+      inputOf({ entries: [SUBMITTED, drain] }),
+      inputOf({ entries: [SUBMITTED, ended] }),
+    ];
+    assert.deepEqual(
+      [running.beingMarked, running.retries, failed.beingMarked, failed.retries],
+      [['b'], [], [], ['b']],
+    );
+  });
+
+  it('comes from luxid, and otherwise from ssconf', () => {
+    assert.deepEqual(inputOf({ node: { masterCandidate: false } }).candidates, ['a', 'c']);
+    const { candidates, offlineInGaneti, recentOfflinings } = inputOf({ node: undefined });
+    assert.deepEqual([candidates, offlineInGaneti, recentOfflinings], [['a', 'b', 'c'], [], []]);
+  });
+
+  const cases: readonly (readonly [string, SnapshotChanges, boolean, number?])[] = [
+    ['takes no slot ten minutes after it was marked', LONG_AGO, false],
+    ['takes one if the clock was only set forward', LONG_AGO, true, 1],
+    ['takes one while any job marks it', { jobs: [''], areOfflineJobs: true }, true],
+    [
+      'takes none if it was emptied for a fault',
+      { node: { offline: true, tags: ['maintd:repairready:05435cb3-1111-4222-9333-444455556666'] } },
+      false,
+    ],
+    [
+      'takes one on a starting master that has just seen its fencing',
+      { ...seen('own-memory'), trigger: 'master-start' },
+      true,
+    ],
+    ['takes one for ten minutes after that start', { ...seen('own-memory'), ...takenAgo(1) }, true],
+    [
+      'takes none for a later fencing',
+      { ...seen('own-memory'), ...takenAgo(OFFLINE_LIMIT_WINDOW_MS) },
+      false,
+    ],
+    ['takes none for other evidence', { ...seen('pacemaker'), ...takenAgo(1) }, false],
+  ];
+  for (const [title, changes, isTaken, setForwardMs] of cases)
+    it(title, () => assert.deepEqual(takenSlots(inputOf(changes, setForwardMs)), isTaken ? ['b'] : []));
 });

@@ -9,7 +9,14 @@ import type {
 } from '../../../../src/cluster/rules/node-state.ts';
 import type { NetworkAnswer } from '../../../../src/cluster/rules/snapshot.ts';
 import type { RepairNodeState } from '../../../../src/repair/facts.ts';
-import { isNodeQueryNeeded, toRepairNode } from '../../../../src/repair/rules/node-state.ts';
+import {
+  findStartObstacle,
+  isNodeQueryNeeded,
+  isStaying,
+  toRepairNode,
+} from '../../../../src/repair/rules/node-state.ts';
+import { maintenanceTag, shutdownTag } from '../../../../src/state/maintenance-tags.ts';
+import { stateOf as withRules } from '../../cluster/rules/small-snapshot.ts';
 
 const ONLINE = {
   name: 'h2.lab.test',
@@ -144,3 +151,66 @@ describe('a node with the offline flag', () => {
 it('without fencing, an offline node whose address answers without its certificate may be a node that hangs', () => {
   assert.equal(stateOf(OFFLINE, observed('lost', 'gone-unfenced'), answer('stranger')), 'offline-running');
 });
+
+describe('a silent node', () => {
+  for (const [title, node, state, expected] of [
+    ['is noted as fenced before it is offline', ONLINE, 'fenced fencing-proven', 'isFenced'],
+    ['is no longer noted as fenced when it is offline', OFFLINE, 'fenced fencing-proven', ''],
+    ['is retired if it is offline and has left cleanly', OFFLINE, 'left clean-stop', 'isRetired'],
+    ['is not retired while it is online', ONLINE, 'left clean-stop', ''],
+    ['is not retired if it was lost', OFFLINE, 'lost gone-unfenced', ''],
+    ['is not retired if Pacemaker says nothing', OFFLINE, undefined, ''],
+    ['is noted while it reboots', ONLINE, 'member online going-down', 'isGoingDown'],
+  ] as const)
+    it(title, () => {
+      const found = toRepairNode(node, {
+        state: state && withRules('h2', state),
+        needsFencingProof: true,
+        answer: answer(false),
+      });
+      assert.equal(
+        Object.entries(found)
+          .flatMap(([name, value]) => (value === true ? [name] : []))
+          .join(),
+        expected,
+      );
+    });
+});
+
+it('only a member that does not shut down stays', () => {
+  const states = [
+    'member online',
+    'member online going-down',
+    'member online shutting-down',
+    'left clean-stop',
+  ] as const;
+  assert.deepEqual([...states.map((state) => withRules('h2', state)), undefined].map(isStaying), [
+    true,
+    false,
+    false,
+    false,
+    false,
+  ]);
+});
+
+describe('an instance that is down', () => {
+  const REBOOTED = { ...ONLINE, tags: [maintenanceTag, shutdownTag] };
+  for (const [title, node, isMember, isWatcherPaused, expected] of [
+    ['may start on a member', ONLINE, true, false, undefined],
+    ['waits while the watcher is paused', ONLINE, true, true, 'watcher-paused'],
+    ['waits for a node that has left', ONLINE, false, false, 'not-member'],
+    ['waits for the end of a maintenance', { ...ONLINE, tags: [maintenanceTag] }, true, false, 'maintenance'],
+    [
+      'waits while its node is drained for a reboot',
+      { ...REBOOTED, drained: true },
+      true,
+      false,
+      'maintenance',
+    ],
+    ['may start as soon as that node is back', REBOOTED, true, false, undefined],
+  ] as const)
+    it(title, () => assert.equal(findStartObstacle(node, isMember, isWatcherPaused)?.kind, expected));
+});
+
+it('a node without a Pacemaker name has the state of its flags, whatever else is known', () =>
+  assert.equal(stateOf(ONLINE, withRules('h2', 'unknown not-mapped standby')), 'online'));

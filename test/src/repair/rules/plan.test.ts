@@ -4,11 +4,27 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { InstancePlan, RepairFacts, RepairInstance } from '../../../../src/repair/facts.ts';
 import { needsFreeResources, planAhead, planPass } from '../../../../src/repair/rules/plan.ts';
-import { clusterOf, instance, job, NOW, offliningBy, P, plans, taggedCluster } from '../small-cluster.ts';
+import {
+  clusterOf,
+  clusterWith,
+  instance,
+  job,
+  NOW,
+  offliningBy,
+  P,
+  plans,
+  taggedCluster,
+  withNode,
+} from '../small-cluster.ts';
 
 /** web1 and its cluster. By default web1 needs a failover, because its node is dead. */
 type Given = Partial<RepairInstance> &
-  Partial<Pick<RepairFacts, 'jobs' | 'clusterTags' | 'groups' | 'nodes' | 'stopped' | 'reinstallDelayMs'>>;
+  Partial<
+    Pick<
+      RepairFacts,
+      'jobs' | 'clusterTags' | 'groups' | 'nodes' | 'stopped' | 'reinstallDelayMs' | 'mirrorWaitMs'
+    >
+  >;
 
 /** Only the given fields are compared. `step`, `start` and `repairId` belong to an action that repairs. */
 interface Expected extends Partial<Pick<InstancePlan, 'state' | 'action' | 'ended'>> {
@@ -19,7 +35,7 @@ interface Expected extends Partial<Pick<InstancePlan, 'state' | 'action' | 'ende
 }
 
 function assertPlan(given: Given, { because, ...expected }: Expected, planner = planPass): void {
-  const plan = plans(clusterOf([instance('web1', given)], given), planner).web1 ?? assert.fail('no plan');
+  const plan = plans(clusterWith(given, given), planner).web1 ?? assert.fail('no plan');
   const repair = plan.action.kind === 'repair' ? plan.action : undefined;
   const found = { ...plan, step: repair?.step, start: repair?.start, repairId: repair?.pending.id };
   assert.deepEqual(found, { ...found, ...expected });
@@ -241,4 +257,235 @@ describe('the free resources of the nodes', () => {
     assert.equal(wants({ tags: [pending('a')] }), true);
     assert.equal(wants({ template: 'plain', primary: 'h2.lab.test', tags: [pending('a')] }), true);
   });
+});
+
+const MAY = `${P}failover`;
+const CRASHED = { ...HEALTHY, observed: { state: { kind: 'down' }, mirror: 'none' } } as const;
+const UNKNOWN = {
+  ...HEALTHY,
+  observed: { state: { kind: 'unknown', because: 'no answer' }, mirror: 'none' },
+} as const;
+const LOCAL = { template: 'plain' } as const;
+const NOTHING = { kind: 'none' } as const;
+const failed = (id: string, type = 'failover') => result(id, 'failure', '', type);
+const standingBy = (step?: 'failover') => [job(7, { ...RUNNING, isStandingBy: true, step })];
+
+table('a failed repair', {
+  'is forgotten when the instance is healthy, and no job works on it': [
+    [
+      { ...HEALTHY, tags: [failed('a')] },
+      { state: 'healthy', ended: 'success', action: retag([], [failed('a')]) },
+    ],
+    [
+      { ...HEALTHY, tags: [failed('a')], jobs: [job(7, RUNNING)] },
+      { state: 'failed', action: wait('other-job') },
+    ],
+    [
+      { ...HEALTHY, tags: [failed('a'), pending('a')] },
+      { ended: undefined, action: retag([], [pending('a')]) },
+    ],
+  ],
+  'stays while the state is not known, or repairs are suspended': [
+    [
+      { ...UNKNOWN, tags: [failed('a')] },
+      { state: 'failed', action: NOTHING, because: /starts\. To allow/ },
+    ],
+    [
+      { ...HEALTHY, tags: [failed('a'), `${P}suspend`] },
+      { state: 'failed', action: NOTHING },
+    ],
+  ],
+  'stays if one of them was a reinstallation': [
+    [
+      { ...HEALTHY, tags: [failed('a'), failed('b', 'reinstall')] },
+      { action: NOTHING, because: /disks may be empty/ },
+    ],
+  ],
+});
+
+table('an instance', {
+  'is not healthy while its nodes do not report it, and is not repaired then': [
+    [
+      { ...UNKNOWN, tags: [MAY] },
+      { state: 'not-healthy', action: NOTHING, because: /no answer/ },
+    ],
+    [
+      { ...UNKNOWN, tags: [pending('a')] },
+      { state: 'pending', action: NOTHING },
+    ],
+  ],
+  'gets only one result that says that its policy is too weak': [
+    [
+      { tags: [`${P}migrate`, result('a', 'enoperm', '', 'reinstall'), result('b', 'enoperm')] },
+      { action: NOTHING },
+    ],
+  ],
+  'waits for each job that works on it, and says whose it is': [
+    [
+      { tags: [MAY], jobs: [job(7, { ...RUNNING, tagsOnly: true, repair: 'a' })] },
+      { because: /has to write its tags/ },
+    ],
+    [{ tags: [MAY], jobs: [job(7, { ...RUNNING, tagsOnly: true })] }, { action: wait('other-job') }],
+    [{ tags: [MAY], jobs: [job(7, { ...RUNNING, isCare: true })] }, { because: /job 7 of ganeti-ha/ }],
+    [{ tags: [MAY], jobs: [job(7, { ...RUNNING, repair: 'b' })] }, { because: /job 7 of its repair runs/ }],
+    [{ ...AFTER_JOB_7, jobs: [job(7, RUNNING)] }, { because: /job 7 of its repair runs/ }],
+  ],
+  'that is down goes before a job that only stands by, unless both are failovers': [
+    [{ tags: [pending('a')], jobs: standingBy() }, { step: 'failover' }],
+    [{ ...CRASHED, tags: [pending('a')], jobs: standingBy('failover') }, { step: 'start' }],
+    [{ tags: [pending('a')], jobs: standingBy('failover') }, { action: wait('other-job') }],
+  ],
+  'that is not waiting for a start lets that job go first': [
+    [{ adminState: 'down', tags: [pending('a')], jobs: standingBy() }, { action: wait('other-job') }],
+    [{ ...LOCAL, tags: [pending('a', '', 'reinstall')], jobs: standingBy() }, { action: wait('other-job') }],
+  ],
+  'that is skipped still gets the tags that its job has deferred, when that job has ended': [
+    [{ tags: [`${P}suspend`], writtenTags: [] }, { action: retag([]) }],
+    [{ tags: [`${P}suspend`], writtenTags: [], jobs: [job(7, RUNNING)] }, { action: NOTHING }],
+  ],
+});
+
+const REINSTALLING = pending('a', '', 'reinstall');
+const WITHOUT_MIRROR = {
+  ...HEALTHY,
+  template: 'drbd',
+  secondary: 'h1.lab.test',
+  tags: [pending('a')],
+} as const;
+const JUST_OFFLINE = {
+  mirrorWaitMs: 1,
+  nodes: withNode(clusterOf([]), 'h1.lab.test', { changedMs: NOW * 1_000 }).nodes,
+};
+
+table('a pending repair', {
+  'waits for the return of a node only before a new mirror or a first reinstallation': [
+    [{ ...WITHOUT_MIRROR, ...JUST_OFFLINE }, { action: wait('node-return') }],
+    [
+      { ...LOCAL, tags: [REINSTALLING], reinstallDelayMs: 600_000 },
+      { action: wait('retry-later'), because: / 600 s after/ },
+    ],
+    [{ tags: [pending('a')], reinstallDelayMs: 600_000 }, { step: 'failover' }],
+  ],
+  'records whether the instance is up before it is reinstalled': [
+    [{ ...LOCAL, tags: [REINSTALLING] }, { action: retag(['ocf:repair:start:a']) }],
+    [
+      { ...LOCAL, adminState: 'down', tags: [REINSTALLING, 'ocf:repair:start:a'] },
+      { action: retag([], ['ocf:repair:start:a']) },
+    ],
+  ],
+  'fails with the type of its step after three failed jobs': [
+    [
+      { primary: 'h2.lab.test', tags: [pending('a', '7+8+9')], jobs: [7, 8, 9].map((id) => job(id)) },
+      {
+        ended: 'failure',
+        action: retag([result('a', 'failure', '7+8+9', 'migrate')], [pending('a', '7+8+9')]),
+      },
+    ],
+  ],
+  'of a healthy instance ends at once, with its jobs in their order': [
+    [
+      { ...HEALTHY, tags: [pending('a', '7')], jobs: [job(7), job(8, { repair: 'a' })] },
+      { because: /its repair is done$/, action: retag([result('a', 'success', '7+8')], [pending('a', '7')]) },
+    ],
+  ],
+});
+
+const STARTED = result('a', 'success', '', 'fix-storage');
+const begun = (id: string, type: string) => pending(id, '', type, NOW);
+const REINSTALL = `${P}reinstall`;
+
+table('a new repair', {
+  'goes on with a start that has just succeeded only if the guest has crashed again': [
+    [{ ...CRASHED, tags: [MAY, STARTED] }, { action: retag([begun('a', 'fix-storage')], [STARTED]) }],
+    [
+      { tags: [MAY, STARTED] },
+      { action: retag([begun('id-1', 'failover')], [STARTED]), because: /to another node$/ },
+    ],
+  ],
+  'notes that the instance is up only before a reinstallation': [
+    [
+      { ...LOCAL, tags: [REINSTALL] },
+      { action: retag([begun('id-1', 'reinstall'), 'ocf:repair:start:id-1']) },
+    ],
+    [{ ...LOCAL, adminState: 'down', tags: [REINSTALL] }, { action: retag([begun('id-1', 'reinstall')]) }],
+  ],
+  'begins even if the policy does not allow its second step': [
+    [
+      { ...WITHOUT_MIRROR, primary: 'h2.lab.test', tags: [`${P}fix-storage`] },
+      { action: retag([begun('id-1', 'fix-storage')]), because: /the step after that/ },
+    ],
+  ],
+  'is not needed for a healthy instance, and waits for no job if it is not allowed': [
+    [
+      { ...HEALTHY, tags: [STARTED] },
+      { action: NOTHING, ended: undefined },
+    ],
+    [{ jobs: [job(7, RUNNING)] }, { action: NOTHING }],
+    [
+      { tags: [MAY], jobs: [job(7, RUNNING)] },
+      { state: 'needs-repair-allowed', action: wait('other-job') },
+    ],
+  ],
+  'cleans up outdated tags when no job works on the instance': [
+    [
+      { tags: [MAY, pending('a'), result('a', 'success')] },
+      { state: 'needs-repair-allowed', action: retag([], [pending('a')]) },
+    ],
+    [
+      { tags: [MAY, pending('a'), result('a', 'success')], jobs: [job(7, RUNNING)] },
+      { action: wait('other-job') },
+    ],
+  ],
+});
+
+const JUST_FAILED = { endedMs: NOW * 1_000 };
+const THREE_FAILURES = {
+  tags: [pending('a', '7+8+9')],
+  jobs: [7, 8, 9].map((id) => job(id, { step: 'failover', ...JUST_FAILED })),
+};
+
+table('a failover that has failed three times', {
+  'counts as failed, and is tried again later': [
+    [THREE_FAILURES, { state: 'failed', action: wait('retry-later') }],
+  ],
+  'still counts as failed while that attempt runs': [
+    [
+      { ...THREE_FAILURES, jobs: [...THREE_FAILURES.jobs, job(10, { ...RUNNING, repair: 'a' })] },
+      { state: 'failed' },
+    ],
+  ],
+  'names a pause instead, because no attempt follows during it': [
+    [
+      { ...THREE_FAILURES, ...PAUSED, jobs: [7, 8, 9].map((id) => job(id, { endedMs: 0 })) },
+      { state: 'pending', action: wait('stopped') },
+    ],
+  ],
+  'is not counted so before the third job has ended, or once the instance is healthy': [
+    [{ ...THREE_FAILURES, jobs: [job(7), job(8), job(9, RUNNING)] }, { state: 'pending' }],
+    [
+      { ...THREE_FAILURES, ...HEALTHY, jobs: [job(7), job(8), job(9), job(10, RUNNING)] },
+      { state: 'pending' },
+    ],
+  ],
+});
+
+table('the next step of a repair', {
+  'depends on its newest job, in whatever order its tag names them': [
+    [
+      { tags: [pending('a', '7+8')], jobs: [job(7, SUCCESS), job(8, { repair: 'a', ...JUST_FAILED })] },
+      { action: wait('retry-later') },
+    ],
+  ],
+  'waits for no node if it is a start, or the second attempt to reinstall': [
+    [{ ...WITHOUT_MIRROR, ...JUST_OFFLINE, ...CRASHED, tags: [pending('a')] }, { step: 'start' }],
+    [
+      {
+        ...LOCAL,
+        tags: [pending('a', '7', 'reinstall'), 'ocf:repair:start:a'],
+        jobs: [job(7, { untouched: true })],
+        reinstallDelayMs: 600_000,
+      },
+      { step: 'reinstall' },
+    ],
+  ],
 });

@@ -1,0 +1,108 @@
+// When a node counts as dead, what observe-only then allows, and how many more nodes the quorum can lose.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { isDead } from '../../../../src/cluster/rules/dead.ts';
+import { findMode, mayActFor, OBSERVE_ONLY } from '../../../../src/cluster/rules/observe-only.ts';
+import {
+  countTolerableFailures,
+  keepsQuorumWithout,
+  listMayBeOff,
+} from '../../../../src/cluster/rules/quorum.ts';
+import type { Votes } from '../../../../src/pacemaker/quorum.ts';
+import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
+import { clusterOf, pacemakerNode, snapshotOf, stateOf } from './small-snapshot.ts';
+
+describe('a silent node', () => {
+  const [OFFLINE, NO_FENCING] = [{ isOffline: true }, { isOffline: true, needsFencingProof: false }];
+  const PROVEN = { ...OFFLINE, isOfflineSinceProof: true };
+  for (const [title, state, given, expected] of [
+    ['is dead after its fencing', 'fenced fencing-proven', {}, true],
+    ['is not dead because it is offline', 'lost gone-unfenced', OFFLINE, false],
+    [
+      'is dead if it has been offline since an old fencing',
+      'unknown standby fencing-not-observed',
+      PROVEN,
+      true,
+    ],
+    ['is not dead if somebody has changed it since', 'unknown fencing-not-observed', OFFLINE, false],
+    [
+      'is not dead if it is online again',
+      'unknown fencing-not-observed',
+      { isOfflineSinceProof: true },
+      false,
+    ],
+    ['is not dead if it has rejoined and left since', 'left clean-stop', PROVEN, false],
+    ['is not dead if Pacemaker says nothing', undefined, PROVEN, false],
+    ['is dead without fencing if it is offline', undefined, NO_FENCING, true],
+    ['is not dead without fencing while it is a member', 'member online', NO_FENCING, false],
+  ] as const)
+    it(title, () => {
+      const node = {
+        state: state && stateOf('b', state),
+        isOffline: false,
+        needsFencingProof: true,
+        ...given,
+      };
+      assert.equal(isDead(node), expected);
+    });
+});
+
+const STATES = [
+  stateOf('a', 'member online'),
+  stateOf('b', 'fenced fencing-proven'),
+  stateOf('c', 'lost online'),
+];
+const [ARMED, OBSERVING] = [{ clusterTags: [] }, { clusterTags: [OBSERVE_ONLY] }];
+
+it('in observe-only, ganeti-ha acts only for a node that counts as fenced', () => {
+  const mayAct = (node: string, ssconf = OBSERVING) => mayActFor([node], ssconf, { states: STATES });
+  assert.deepEqual([mayAct('b'), mayAct('c'), mayAct('c', ARMED)], [true, false, true]);
+});
+
+it('the mode follows from the tag, and otherwise from what Pacemaker says about fencing', () => {
+  const modes = [{}, { stonithEnabled: false }, 'silent' as const].map((given) =>
+    findMode({ ssconf: ARMED, cluster: clusterOf(STATES, given) }),
+  );
+  assert.deepEqual(modes, ['armed', 'no-fencing', 'armed']);
+  assert.equal(findMode({ ssconf: OBSERVING, cluster: clusterOf(STATES) }), 'observe-only');
+});
+
+describe('the quorum', () => {
+  const cluster = clusterOf(STATES);
+  const votesOf = (total: number, needed: number, ...votes: readonly number[]): Votes => {
+    return {
+      kind: 'known',
+      total,
+      needed,
+      byNode: new Map(votes.map((own, index) => ['abc'.charAt(index), own])),
+    };
+  };
+
+  it('of three nodes survives the loss of one, but not of two', () => {
+    const keeps = (...off: string[]) => keepsQuorumWithout(votesOf(3, 2, 1, 1, 1), cluster, off);
+    assert.deepEqual([keeps('b'), keeps('b', 'c')], [true, false]);
+  });
+
+  for (const [title, votes, off, expected] of [
+    ['tolerates one failure among three nodes', votesOf(3, 2, 1, 1, 1), [], 1],
+    ['tolerates none if one of them may be off', votesOf(3, 2, 1, 1, 1), ['b'], 0],
+    ['does not count a node twice that is off already', votesOf(3, 2, 1, 1), ['c'], 1],
+    ['expects the node with the most votes to fail first', votesOf(5, 3, 1, 3, 1), [], 0],
+    ['needs one node beside a quorum device', votesOf(6, 3, 1, 1, 1), [], 2],
+    ['needs one node that is not switched off', votesOf(6, 3, 1, 1, 1), ['b'], 1],
+    ['is not known without the votes', { kind: 'unknown', message: '' }, [], null],
+  ] as const)
+    it(title, () => assert.equal(countTolerableFailures(votes, cluster, off), expected));
+
+  it('is not known without Pacemaker', () =>
+    assert.equal(countTolerableFailures(votesOf(3, 2, 1, 1, 1), clusterOf(STATES, 'silent'), []), null));
+
+  it('counts a node in maintenance as off, and without the tags a node in standby', () => {
+    const nodes = [pacemakerNode('a'), pacemakerNode('c', { standby: true })];
+    const { ganeti } = snapshotOf({ node: { tags: [maintenanceTag] } });
+    assert.deepEqual(listMayBeOff({ ganeti, cluster: clusterOf(STATES, { nodes }) }), ['b']);
+    assert.deepEqual(listMayBeOff({ ganeti: undefined, cluster: clusterOf(STATES, { nodes }) }), ['c']);
+    assert.deepEqual(listMayBeOff({ ganeti: undefined, cluster: clusterOf(STATES, 'silent') }), []);
+  });
+});
