@@ -124,5 +124,21 @@ export function reduceLog(
     return [`${place}${[head === '|' ? 'message:' : head, ...words].join(' ')}\n`];
   };
   const lines = text.split('\n').flatMap((line) => parseLine(line, file.hasTimes) ?? []);
-  return lines.flatMap(format).join('');
+  return dropRepetitions(lines.flatMap(format), file).join('');
+}
+
+/** A success goes without saying, unless its time matters. */
+const USUAL =
+  /^\S+ +(?:(?:gnt-ha|master-failover): exit 0|pacemaker: \S+ member|master by configuration: \S+)\n/;
+
+/** Leaves out the lines without a wording whose facts stand in another line, and the list of hosts if all are on. */
+function dropRepetitions(lines: readonly string[], { scenario }: ScenarioFile): readonly string[] {
+  const isBareWarning = (line: string) => / warning:(?: GNH\d+)+\n/.test(line);
+  const others = lines.filter((line) => !isBareWarning(line)).join('');
+  return lines.filter((line) => {
+    if (isBareWarning(line)) return !listCodes(line).every((code) => others.includes(code));
+    const [, node] = / decided (\S+) decision=offline\n/.exec(line) ?? [];
+    if (node !== undefined) return !others.includes(` offline-submitted ${node} `);
+    return !USUAL.test(line) && line !== `on: ${scenario.cluster.hosts.join(' ')}\n`;
+  });
 }

@@ -1,7 +1,5 @@
 // Real Linux guests in a lab that was opened with `realGuests`. Drills need only this file.
 
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import type { Lab } from '../cluster.ts';
 import { askHolder } from '../holder/client.ts';
 import { addInstances, masterOf, type NewInstance } from '../instances.ts';
@@ -42,11 +40,6 @@ export async function addGuests(lab: Lab, guests: readonly NewGuest[]): Promise<
 export async function slowMigrations(lab: Lab): Promise<void> {
   const parameters = '--hypervisor-parameters=kvm:migration_bandwidth=5,migration_downtime=500';
   await lab.exec(await masterOf(lab), ['gnt-cluster', 'modify', parameters], { timeoutMs: 60_000 });
-}
-
-/** Each QEMU that starts from now on locks its disk, as on NFS with locking. That hides a second writer. */
-export function lockImages(lab: Lab): void {
-  writeFileSync(join(lab.paths.shared, 'pool', 'image-locks'), '');
 }
 
 /** The guest switches itself off, as if its user had typed `poweroff`. Returns when it runs nowhere. */

@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { promisify } from 'node:util';
 import type { Command, Outcome } from '../../../src/env/env.ts';
 import { runCommand } from '../../../src/env/process.ts';
-import { fasterThan } from './results.ts';
+import { NEVER_MS, promptly } from './results.ts';
 import { livesIn, scriptRoot } from './scripts.ts';
 
 const { root, script, lines } = scriptRoot();
@@ -88,7 +88,7 @@ test('after its timeout, a program and its descendants are killed, even if they 
   script('/usr/sbin/grandchild', `${stubborn}; sleep 1000; sleep 1000`);
   script('/usr/sbin/child', `${stubborn}; grandchild & grandchild & wait; sleep 1000`);
   script('/usr/sbin/stubborn', `${stubborn}; echo begun; child & child & wait; sleep 1000`);
-  const outcome = await fasterThan(10_000, () => run('stubborn', { timeoutMs: 1500 }));
+  const outcome = await promptly(run('stubborn', { timeoutMs: 1500 }));
   assert.equal(outcome.kind, 'timed-out');
   assert.equal(outcome.kind === 'timed-out' && outcome.stdout, 'begun\n');
   assert.equal(lines('/pids').length, 7);
@@ -148,7 +148,7 @@ time.sleep(1000)
 test('a started daemon that keeps the output open does not delay the result of its program', async () => {
   script('/usr/sbin/daemon', 'echo $$ >>$GANETI_HA_ROOT/pids; exec sleep 1000');
   script('/usr/sbin/starts-daemon', 'echo starting; setsid daemon & exit 4');
-  const outcome = await fasterThan(10_000, () => run('starts-daemon', { timeoutMs: 15_000 }));
+  const outcome = await promptly(run('starts-daemon', { timeoutMs: NEVER_MS }));
   assert.ok(outcome.kind === 'exited', outcome.kind);
   assert.deepEqual([outcome.code, outcome.stdout], [4, 'starting\n']);
   assert.equal(survivors().length, 1, 'a daemon lives on');
