@@ -27,9 +27,12 @@ export class NotYet {
   }
 }
 
+const MAX_PAUSE_MS = 3_000;
+
 /**
  * Calls `question` every `intervalMs` until its answer is not false, undefined or NotYet. An error means "not yet".
- * Throws WaitTimeout after `timeoutMs`, or later on an overloaded machine.
+ * Throws WaitTimeout after `timeoutMs`, or later on an overloaded machine. A slow question is asked less often, because
+ * it takes its CPU time from the cluster that it watches.
  */
 export async function waitFor<T>(
   description: string,
@@ -39,6 +42,7 @@ export async function waitFor<T>(
 ): Promise<T> {
   const startedMs = performance.now();
   for (;;) {
+    const askedMs = performance.now();
     let lastSeen: string;
     try {
       const answer = await question();
@@ -50,6 +54,6 @@ export async function waitFor<T>(
     }
     const waitedMs = performance.now() - startedMs;
     if (waitedMs > timeoutMs * measureOverload()) throw new WaitTimeout(description, waitedMs, lastSeen);
-    await sleep(intervalMs);
+    await sleep(Math.max(intervalMs, Math.min(MAX_PAUSE_MS, 2 * (performance.now() - askedMs))));
   }
 }

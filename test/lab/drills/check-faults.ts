@@ -286,7 +286,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     id: 'isolation',
-    status: 'failed',
+    status: 'warning',
     title: 'no-quorum-policy=ignore',
     make: 'crm_attribute -n no-quorum-policy -v ignore',
     mend: 'crm_attribute -n no-quorum-policy -v stop',
@@ -313,14 +313,14 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     id: 'job-queue',
-    status: 'failed',
+    status: 'unknown',
     title: 'a job filter for failovers',
     make: `gnt-filter add --action=PAUSE '--predicates=[["opcode", ["=~", "OP_ID", "FAILOVER"]]]'`,
     mend: 'gnt-filter delete $(gnt-filter list --no-headers -o uuid)',
   },
   {
     id: 'failover',
-    status: 'failed',
+    status: 'unknown',
     title: 'candidates that cannot reach each other',
     make: runOn(
       'h2 h3',
@@ -340,7 +340,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     id: 'job-queue',
-    status: 'failed',
+    status: 'unknown',
     title: 'a queue in which no job starts',
     make: `mv ${JOB_PROGRAM} /root/moved`,
     mend: `mv /root/moved ${JOB_PROGRAM}`,

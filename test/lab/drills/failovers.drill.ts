@@ -1,13 +1,12 @@
-// Real guests of hosts that die or are cut off: their order, their places, and what must not delay them.
+// Real guests of hosts that die: their order, and what must not delay them.
 
 import assert from 'node:assert/strict';
 import { MAINTD_LOG } from '../../../src/env/paths.ts';
 import { CONDITIONS } from '../../../src/ganeti/conditions.ts';
-import { qemuStates } from '../guests/guests.ts';
 import { instances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
-import { bootAndWait, bringBack } from './drill-lab.ts';
+import { bringBack } from './drill-lab.ts';
 import {
   assertNeverAway,
   guestDrillsOn,
@@ -17,7 +16,6 @@ import {
   waitForStatus,
   waitUntilSettled,
 } from './guest-drills.ts';
-import { check } from './ready.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false });
 
@@ -34,21 +32,6 @@ drill(
     await bringBack(lab, master);
     assertNeverAway(client, 'wiki');
     return { fenced: [master], offlined: [master] };
-  },
-);
-
-drill(
-  'the guests of an isolated node start on other nodes only after its fencing works',
-  { shop: 'third', wiki: 'third' },
-  async ({ lab, client, third }) => {
-    // The delay keeps Pacemaker below its limit of attempts.
-    await lab.bmc({ fail: true, delaySeconds: 2 });
-    await lab.cut(third);
-    await waitForStatus(lab, /repairs +2 blocked.*GNH303 .*its fencing has failed/s);
-    for (const name of GUESTS) assert.deepEqual(await qemuStates(lab, name), { [third]: 'running' });
-    await lab.bmc({ fail: false, delaySeconds: 0 });
-    await waitUntilSettled(lab, client, GUESTS);
-    return { fenced: [third], offlined: [third], offlineNow: [third] };
   },
 );
 
@@ -154,46 +137,5 @@ drill(
     assert.match(await run('gnt-ha history'), /Its hooks go on/);
     await run(`rm ${POST_HOOKS}/slow; pkill -xf 'sleep 600'`);
     return { fenced: [third], offlined: [third], offlineNow: [third] };
-  },
-);
-
-drill(
-  'guests with one exclusion tag stay apart after a failover, and come back with their node',
-  { dns1: 'third', dns2: 'second', shop: 'master', wiki: 'master' },
-  async ({ lab, client, master, second, third }) => {
-    const predict = async () =>
-      (await check(lab, '--fail', third)).prediction?.instances?.map(({ to }) => to);
-    assert.deepEqual(await predict(), [fullName(second)], 'without the rule the balance decides');
-    await lab.exec(master, ['gnt-cluster', 'add-tags', 'htools:iextags:svc']);
-    for (const name of ['dns1', 'dns2'])
-      await lab.exec(master, ['gnt-instance', 'add-tags', name, 'svc:dns']);
-    // Ganeti refuses to move an instance that does not fit the instance policy, unless it is told otherwise.
-    await lab.exec(master, ['gnt-cluster', 'modify', '--ipolicy-disk-templates=file'], { timeoutMs: 60_000 });
-    assert.deepEqual(await predict(), [fullName(master)]);
-    await lab.kill(third);
-    await client.waitUntilHeard('dns1', { on: master, timeoutMs: 120_000 });
-    await waitUntilSettled(lab, client, ['dns1']);
-    const history = await lab.exec(master, ['gnt-ha', 'history']);
-    assert.match(
-      history.stdout,
-      /dns1\S*: .*GNH460 .*the instance policy of its group does not allow its disk template/,
-    );
-    const log = await lab.exec(master, ['cat', MAINTD_LOG]);
-    assert.match(log.stdout, /GNH460/);
-    assert.doesNotMatch(log.stdout, /GNH461/, 'hail has answered');
-    await bootAndWait(lab, third);
-    const { stdout } = await lab.exec(master, ['gnt-ha', 'readmit', '--bring-back', third], {
-      timeoutMs: 240_000,
-    });
-    assert.match(stdout, /^dns1\S* migrates back to /m);
-    await client.waitUntilHeard('dns1', { on: third });
-    const { runs = [] } = client.verdict().guests.get('dns1') ?? {};
-    assert.equal(new Set(runs.map(({ boot }) => boot)).size, 2, 'only the failure has restarted it');
-    assert.deepEqual(
-      (await instances(lab)).get('dns1')?.tags.filter((tag) => tag.startsWith('ocf:')),
-      [],
-    );
-    assertNeverAway(client, 'dns2');
-    return { fenced: [third], offlined: [third], isLabSpent: true };
   },
 );

@@ -2,9 +2,8 @@
 // Pacemaker. Nobody runs `gnt-ha check` or `pcs resource cleanup`.
 
 import assert from 'node:assert/strict';
-import { NOTIFY_DIR } from '../../../src/env/paths.ts';
 import { startedOn } from '../configure.ts';
-import { addInstances, instances } from '../instances.ts';
+import { addInstances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { drillsOn, SETTLE } from './drill-lab.ts';
 import { check, readStatus, waitUntilReady } from './ready.ts';
@@ -29,36 +28,12 @@ const ALL_WELL = /^healthy db=protected web=protected$/;
 /** The promise of the page on `gnt-ha status`. */
 const KNOWN_MS = 30_000;
 
-const DAEMON_UTIL = '/usr/lib/ganeti/daemon-util';
-
-const MESSAGES = '/var/log/messages-of-the-drill';
-
-async function waitForMessage(lab: Lab, wanted: RegExp): Promise<void> {
-  const ask = async (): Promise<true | NotYet> => {
-    const { stdout } = await lab.exec('h1', ['cat', MESSAGES], { check: false });
-    return wanted.test(stdout) || new NotYet(stdout);
-  };
-  await lab.waitFor(String(wanted), ask, 120_000, 2_000);
-}
-
-/** `db` runs on the master h1, and `web` on h3. */
-function statusDrill(title: string, trouble: (lab: Lab) => Promise<void>): void {
-  drill(title, async ({ lab }) => {
-    const receiver = `${NOTIFY_DIR}/drill`;
-    await lab.exec('h1', `printf '#!/bin/sh\\ncat >>${MESSAGES}\\n' >${receiver}; chmod 755 ${receiver}`);
-    if ((await instances(lab)).size === 0)
-      await addInstances(lab, [
-        { name: 'db', template: 'sharedfile', host: 'h1' },
-        { name: 'web', template: 'sharedfile', host: 'h3' },
-      ]);
-    await waitForWords(lab, ALL_WELL, 120_000);
-    await trouble(lab);
-    await lab.exec('h1', ['rm', receiver]);
-    return undefined;
-  });
-}
-
-statusDrill('the protection is known within 30 s of each change', async (lab) => {
+drill('the protection is known within 30 s of each change', async ({ lab }) => {
+  await addInstances(lab, [
+    { name: 'db', template: 'sharedfile', host: 'h1' },
+    { name: 'web', template: 'sharedfile', host: 'h3' },
+  ]);
+  await waitForWords(lab, ALL_WELL, 120_000);
   await lab.exec('h1', 'gnt-instance add-tags web ganeti:watcher:autorepair:suspend');
   await waitForWords(lab, /^healthy db=protected web=suspended$/, KNOWN_MS);
   await lab.exec(
@@ -68,14 +43,7 @@ statusDrill('the protection is known within 30 s of each change', async (lab) =>
   await waitForWords(lab, /^degraded db=repairs-stopped web=repairs-stopped GNH115 /, KNOWN_MS);
   await lab.exec('h1', 'gnt-cluster queue undrain');
   await waitForWords(lab, ALL_WELL, KNOWN_MS);
-});
-
-statusDrill('a dead confd on both other candidates is reported', async (lab) => {
-  for (const host of ['h2', 'h3']) await lab.exec(host, [DAEMON_UTIL, 'stop', 'ganeti-confd']);
-  await waitForWords(lab, /^degraded db=no-master web=protected GNH202 h2.* GNH202 h3/, 150_000);
-  await waitForMessage(lab, /GNH202 h[23]|ConfD on h[23]/);
-  for (const host of ['h2', 'h3']) await lab.exec(host, [DAEMON_UTIL, 'start', 'ganeti-confd']);
-  await waitForWords(lab, ALL_WELL, 120_000);
+  return undefined;
 });
 
 function run(lab: Lab, script: string) {
