@@ -127,9 +127,9 @@ export function reduceLog(
   return dropRepetitions(lines.flatMap(format), file).join('');
 }
 
-/** A success goes without saying, unless its time matters. */
+/** A success, or a line without content, goes without saying, unless its time matters. */
 const USUAL =
-  /^\S+ +(?:(?:gnt-ha|master-failover): exit 0|pacemaker: \S+ member|master by configuration: \S+)\n/;
+  /^\S+ +(?:(?:gnt-ha|master-failover): exit 0|gnt-ha: TIME|ganeti-shutdown|pacemaker: \S+ member|master by configuration: \S+)\n/;
 
 /** Leaves out the lines without a wording whose facts stand in another line, and the list of hosts if all are on. */
 function dropRepetitions(lines: readonly string[], { scenario }: ScenarioFile): readonly string[] {

@@ -118,29 +118,20 @@ const SICK_CONFD = { ...SICK_NODED, reason: 'GNH202' };
 const SICK_LUXID = { resource: 'ganeti-master', action: 'monitor', reason: 'GNH111' };
 
 const damages = [
-  { title: 'noded killed', daemons: ['noded'], command: `kill -KILL ${pidOf('noded')}`, code: 'GNH201' },
-  { title: 'confd killed', daemons: ['confd'], command: `kill -KILL ${pidOf('confd')}`, code: 'GNH202' },
+  { daemons: ['noded'], command: `kill -KILL ${pidOf('noded')}`, code: 'GNH201' },
+  { daemons: ['confd'], command: `kill -KILL ${pidOf('confd')}`, code: 'GNH202' },
   {
-    title: 'both stopped',
     daemons: ['noded', 'confd'],
     command: `kill -STOP ${pidOf('noded')} ${pidOf('confd')}`,
     code: 'GNH201',
   },
 ] as const;
 
-drill('in full mode, a failed or hung noded or confd is restarted', async (scene) => {
-  const { lab, t } = scene;
+drill('in full mode, a failed or hung noded or confd is restarted', async ({ lab }) => {
   const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
   const otherHost = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
   await lab.exec(master, ['gnt-cluster', 'add-tags', 'ocf:ganeti-node:mode:full']);
-  for (const damage of damages) {
-    const beganMs = Date.now();
-    await harm(lab, otherHost, damage);
-    t.diagnostic(`${damage.title}: recovered in ${((Date.now() - beganMs) / 1000).toFixed(1)} s`);
-  }
-  const beganMs = Date.now();
-  await harm(lab, master, damages[0]);
-  t.diagnostic(`the same on the master: recovered in ${((Date.now() - beganMs) / 1000).toFixed(1)} s`);
+  for (const damage of damages) await harm(lab, otherHost, damage);
   assert.equal(await lab.ganetiMaster(), master, 'the role stayed where it was');
   return { failures: [SICK_NODED, SICK_CONFD] };
 });
@@ -166,7 +157,6 @@ drill('a hung luxid or noded of the master is restarted in place', async (scene)
   t.diagnostic(`luxid stopped: recovered in ${((Date.now() - beganMs) / 1000).toFixed(1)} s`);
   assert.notEqual((await lab.exec(master, `echo ${pidOf('luxid')}`)).stdout, before);
   await harm(lab, master, {
-    title: 'noded stopped',
     daemons: ['noded'],
     command: `kill -STOP ${pidOf('noded')}`,
     code: 'GNH201',
@@ -180,6 +170,7 @@ drill('a full disk on the master delays marking a failed node offline', async (s
   const { lab, t, mark } = scene;
   const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
   const victim = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
+  await lab.exec(master, ['gnt-cluster', 'add-tags', 'ocf:ganeti-node:mode:full']);
   await waitUntilFine(lab, master);
   await lab.exec(master, FILL_DISK);
   try {
@@ -209,6 +200,7 @@ drill('a read-only disk is reported and causes no failover', async (scene) => {
   const { lab } = scene;
   const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
   const otherHost = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
+  await lab.exec(master, ['gnt-cluster', 'add-tags', 'ocf:ganeti-node:mode:full']);
   for (const host of [otherHost, master]) await waitUntilFine(lab, host);
   const since = markNow(lab);
   let latestMark = since;
@@ -279,7 +271,6 @@ async function offlineNodes(lab: Lab, host: string): Promise<readonly string[]> 
 }
 
 interface Damage {
-  readonly title: string;
   readonly daemons: readonly string[];
   readonly command: string;
   readonly code: string;

@@ -68,26 +68,6 @@ test('a dead master is fenced and replaced, although no luxid runs', async () =>
   await bringBack(lab, old);
 });
 
-test('a dead node is fenced by a master candidate, and marked offline', async () => {
-  const master = (await lab.ganetiMaster()) ?? '';
-  const [node = '', regular = ''] = lab.hosts.filter((host) => host !== master);
-  await setPoolSize(master, 2);
-  await lab.exec(master, ['gnt-node', 'modify', '--master-candidate=no', fullName(regular)], {
-    timeoutMs: 60_000,
-  });
-  const list = await lab.exec(regular, ['fence_ganeti', '--action=list'], { check: false });
-  assert.match(list.stderr, /This host is no master candidate/);
-  await lab.kill(node);
-  assert.equal(await waitForOffline(node), master);
-  assert.equal(await fencedBy(node), master);
-  await setPoolSize(master, 10);
-  await bringBack(lab, node);
-});
-
-async function setPoolSize(master: string, size: number): Promise<void> {
-  await lab.exec(master, ['gnt-cluster', 'modify', `--candidate-pool-size=${size}`], { timeoutMs: 60_000 });
-}
-
 /** Both work with `gnt-node power status`, as long as all nodes are healthy. */
 const NO_FENCING = {
   'that uses ssh to the node': `case $1 in

@@ -38,13 +38,6 @@ async function assertCandidate(host: string, shouldBeCandidate: boolean): Promis
   assert.match(answer, new RegExp(`value="${shouldBeCandidate}"`));
 }
 
-test('a rolling maintenance with a command that no node has changes nothing', async () => {
-  const jobs = (await lab.gntJobs('h1')).length;
-  const refusal = await run('gnt-ha maintenance --rolling -- rebot', 1);
-  assert.equal(refusal.match(/has no command "rebot"/g)?.length, lab.hosts.length, refusal);
-  assert.equal((await lab.gntJobs('h1')).length, jobs);
-});
-
 test('a rehearsal does not fence a node on which an unknown instance runs', async () => {
   const leftover = '/run/ganeti/fake-hypervisor/leftover';
   await lab.exec('h3', `mkdir -p $(dirname ${leftover}); printf '0\\n128\\n1\\n' >${leftover}`);

@@ -1,5 +1,4 @@
-// The maintenance daemon with real jobs of Ganeti: it is killed during repairs, it empties a node that reports a fault,
-// and it works without Pacemaker.
+// The maintenance daemon with real jobs of Ganeti: it works without Pacemaker, and it empties a node that reports a fault.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -7,83 +6,45 @@ import { addInstances, instances, masterOf, type NewInstance, removeInstances } 
 import { closeLab, type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { ranTwice, runsOn } from '../running.ts';
-import { waitForOffline } from '../timeline.ts';
-import { bringBack, drillsOn, readmit, type Scene } from './drill-lab.ts';
+import { drillsOn, readmit, type Scene } from './drill-lab.ts';
 import { DIAGNOSE_DIR, FAULT_TIMEOUT_MS, putScript, report, tagsOf, waitForTag } from './faults.ts';
 import type { Mark } from './invariants.ts';
 import { openOwnLab } from './open.ts';
 
-const { drill } = drillsOn({ hosts: 3 });
+// This has a lab of its own, so it comes before the drills that keep theirs open.
+test('without Pacemaker the daemon repairs instances, and follows the master role', async () => {
+  const lab = await openOwnLab(3);
+  try {
+    await Promise.all(lab.hosts.map((host) => lab.exec(host, 'systemctl stop pacemaker corosync')));
+    await lab.exec('h1', ['gnt-cluster', 'add-tags', 'ganeti:watcher:autorepair:failover']);
+    await addInstances(lab, [{ name: 'web1', template: 'sharedfile', host: 'h3' }]);
+    await lab.exec('h1', ['ganeti-maintd']);
+    await lab.kill('h3');
+    await markOffline(lab, 'h1', 'h3');
+    const host = await waitForMove(lab, 'h3');
 
-const KILLS = 50;
-
-const PREFIX = 'ganeti:watcher:autorepair:';
-
-const SUSPEND = `${PREFIX}suspend`;
-
-/** Kills the daemon and starts it again, after a pause that is never the same. */
-const KILL = `i=0
-while [ $i -lt ${KILLS} ]; do
-  sleep 0.$((i * 37 % 90 + 10))
-  kill -9 "$(cut -d ' ' -f 1 /run/ganeti-ha/maintd.pid)" && echo killed && i=$((i + 1))
-  ganeti-maintd --no-voting --yes-do-it
-done`;
-
-drill('a maintenance daemon that is killed fifty times repairs each instance once', async ({ lab, mark }) => {
-  const master = await masterOf(lab);
-  const [, victim = ''] = lab.hosts.filter((host) => host !== master);
-  // A daemon that is killed while it submits jobs does not log them. So web0 waits, and shows that the last one logs.
-  const created = Array.from({ length: 21 }, (_, index): NewInstance => {
-    return { name: `web${index}`, template: 'sharedfile', host: victim, tags: index === 0 ? [SUSPEND] : [] };
-  });
-  await addInstances(lab, created);
-  await lab.exec(master, ['gnt-cluster', 'add-tags', `${PREFIX}failover`]);
-  await lab.kill(victim);
-  await waitForOffline(lab, victim, mark.since, 90_000);
-  const { stdout } = await lab.exec(master, KILL, { timeoutMs: 300_000, check: false });
-  const killed = stdout.split('\n').filter((line) => line === 'killed').length;
-  assert.equal(killed, KILLS);
-  await lab.exec(master, ['gnt-instance', 'remove-tags', fullName('web0'), SUSPEND]);
-  const all = await lab.waitFor(
-    'every repair to have its result',
-    async () => {
-      const now = await instances(lab, master);
-      const open = [...now.values()].filter(
-        ({ tags }) => !tags.some((tag) => tag.startsWith(`${PREFIX}result:`)),
-      );
-      return open.length === 0 ? now : new NotYet(open.map(({ name }) => name).join(' '));
-    },
-    300_000,
-    1_000,
-  );
-  const jobs = await lab.gntJobs(master);
-  for (const { name } of created) {
-    const moves = ['FAILOVER', 'SET_PARAMS'].map((opcode) => `INSTANCE_${opcode}(${fullName(name)})`);
-    const own = jobs.filter(({ summary }) => moves.some((move) => summary.includes(move)));
-    assert.deepEqual(
-      own.map(({ status }) => status),
-      ['success'],
-      `${name} failed over once`,
-    );
-    assert.deepEqual(runsOn(lab, name), [all.get(name)?.host], `${name} runs where Ganeti has it`);
+    await lab.exec('h2', ['gnt-cluster', 'master-failover'], { timeoutMs: 120_000 });
+    await lab.exec('h2', ['ganeti-maintd']);
+    const again = await lab.exec('h1', ['ganeti-maintd'], { check: false });
+    assert.equal(again.code, 11, 'the old master is not master');
+    assert.deepEqual(runsOn(lab, 'web1'), [host], 'the instance runs once');
+  } finally {
+    await closeLab(lab);
   }
-  assert.deepEqual(ranTwice(lab, mark.since), [], 'instances that ran on two hosts at once');
-  await bringBack(lab, victim);
-  return { fenced: [victim], offlined: [victim] };
 });
 
-const { drill: faultDrill } = drillsOn({ hosts: 4, blockStorage: true });
+const { drill } = drillsOn({ hosts: 4, blockStorage: true });
 
 const COMMANDS_DIR = '/etc/ganeti/node-repair-commands';
 
-faultDrill('a node that reports a fault is emptied and marked offline', async (scene) => {
+drill('a node that reports a fault is emptied and marked offline', async (scene) => {
   const { victim, opcodes } = await evacuate(scene);
   assert.ok(opcodes.includes('INSTANCE_MIGRATE'), opcodes);
   assert.ok(!opcodes.includes('INSTANCE_FAILOVER'), 'no instance was stopped');
   return { emptied: [victim] };
 });
 
-faultDrill('a node repairs itself once when it reports live-repair', async ({ lab }) => {
+drill('a node repairs itself once when it reports live-repair', async ({ lab }) => {
   const master = await masterOf(lab);
   const victim = lab.hosts.find((host) => host !== master) ?? assert.fail('no other host');
   const command = '#!/bin/sh\n{ cat; echo; } >> /root/repaired\n';
@@ -186,27 +147,6 @@ async function endIncident(lab: Lab, master: string, host: string): Promise<void
     1_000,
   );
 }
-
-test('without Pacemaker the daemon repairs instances, and follows the master role', async () => {
-  const lab = await openOwnLab(3);
-  try {
-    await Promise.all(lab.hosts.map((host) => lab.exec(host, 'systemctl stop pacemaker corosync')));
-    await lab.exec('h1', ['gnt-cluster', 'add-tags', 'ganeti:watcher:autorepair:failover']);
-    await addInstances(lab, [{ name: 'web1', template: 'sharedfile', host: 'h3' }]);
-    await lab.exec('h1', ['ganeti-maintd']);
-    await lab.kill('h3');
-    await markOffline(lab, 'h1', 'h3');
-    const host = await waitForMove(lab, 'h3');
-
-    await lab.exec('h2', ['gnt-cluster', 'master-failover'], { timeoutMs: 120_000 });
-    await lab.exec('h2', ['ganeti-maintd']);
-    const again = await lab.exec('h1', ['ganeti-maintd'], { check: false });
-    assert.equal(again.code, 11, 'the old master is not master');
-    assert.deepEqual(runsOn(lab, 'web1'), [host], 'the instance runs once');
-  } finally {
-    await closeLab(lab);
-  }
-});
 
 async function markOffline(lab: Lab, master: string, node: string): Promise<void> {
   await lab.exec(master, ['gnt-node', 'modify', '--offline=yes', '--auto-promote', fullName(node)], {

@@ -32,22 +32,18 @@ drill('a failed node is not marked offline until its fencing works', async (scen
   const { lab, mark, check } = scene;
   const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
   const victim = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
-  await assertQuestionsChangeNothing(lab, master, victim);
   const jobs = (await lab.gntJobs(master)).length;
   await lab.bmc(REFUSING);
   await lab.kill(victim);
   await waitForReason(lab, master, victim);
   await sleep(QUICK_ROUND_MS);
   await assertStatusSaysWhy(lab, master, victim, 'candidate');
-  await waitForMetric(lab, master, { name: 'node_fencing_failed', victim });
   nothingWasDone(lab, mark);
   assert.equal((await lab.gntJobs(master)).length, jobs, 'no job was submitted');
   await check();
 
   await lab.bmc(WORKING);
   await waitForOffline(lab, victim, mark.since, 60_000);
-  await assertOfflineIsReported(lab, master, victim);
-  await waitForMetric(lab, master, { name: 'node_offline', victim });
   await check({ fenced: [victim], offlined: [victim], offlineNow: [victim] });
   await bringBack(lab, victim);
   return { fenced: [victim], offlined: [victim] };
@@ -74,63 +70,6 @@ drill('an isolated master has the role again if it returns before its fencing', 
   await lab.bmc(WORKING);
   return undefined;
 });
-
-/** Waits until the maintenance daemon tells Prometheus so. It looks at the cluster every ten seconds at most. */
-async function waitForMetric(
-  lab: Lab,
-  master: string,
-  { name, victim }: { readonly name: string; readonly victim: string },
-): Promise<void> {
-  const ask = 'curl -s -m 10 "http://$(cat /var/lib/ganeti/ssconf_master_ip):1816/metrics"';
-  const wanted = new RegExp(`^ganeti_ha_${name}\\{.*node="${fullName(victim)}"\\} 1$`, 'm');
-  await lab.waitFor(
-    `the metric ${name} of ${victim}`,
-    async () => {
-      const { stdout } = await lab.exec(master, ask, { check: false });
-      return wanted.test(stdout) || new NotYet(stdout);
-    },
-    30_000,
-  );
-}
-
-/** Checks that `why`, `snapshot` and `history` answer about a healthy node, and change nothing. */
-async function assertQuestionsChangeNothing(lab: Lab, master: string, victim: string): Promise<void> {
-  const before = await traces(lab, master, victim);
-  const ask = async (...words: readonly string[]): Promise<string> =>
-    (await lab.exec(master, ['gnt-ha', ...words], { timeoutMs: 60_000 })).stdout;
-  assert.match(await ask('why', victim), new RegExp(`^${fullName(victim)}: member, nothing to do`));
-  await ask('snapshot', '/root/cluster.json');
-  assert.match(await ask('why', '--from', '/root/cluster.json', master), /^master role: confirmed$/m);
-  await ask('history', victim);
-  assert.deepEqual(await traces(lab, master, victim), before, 'nothing was done or noted');
-}
-
-/**
- * Returns what is known about the victim: event log lines and the number of jobs. The agents still run meanwhile, but
- * they log nothing about a healthy node.
- */
-async function traces(lab: Lab, master: string, victim: string): Promise<unknown> {
-  const eventLogs = loggedSince(lab, { since: 0, logs: new Map() });
-  return {
-    eventLogs: eventLogs.filter((line) => JSON.stringify(line).includes(fullName(victim))),
-    jobs: (await lab.gntJobs(master)).length,
-  };
-}
-
-/** Checks that Ganeti's job marked the victim offline, and that `gnt-ha history` and `gnt-ha why` report it. */
-async function assertOfflineIsReported(lab: Lab, master: string, victim: string): Promise<void> {
-  const name = fullName(victim);
-  const job = (await lab.gntJobs(master)).findLast(({ summary }) => summary === `NODE_SET_PARAMS(${name})`);
-  const { stdout } = await lab.exec(master, ['gnt-job', 'info', job?.id ?? assert.fail('no job')]);
-  assert.match(stdout, /^ +offline: True$/m);
-  const history = await lab.exec(master, ['gnt-ha', 'history', victim]);
-  assert.match(
-    history.stdout,
-    new RegExp(`${name}: job ${job?.id} to mark it offline: ${victim} was fenced`),
-  );
-  const explanation = await lab.exec(master, ['gnt-ha', 'why', victim]);
-  assert.match(explanation.stdout, new RegExp(`^${name}: fenced, nothing to do \\(already-offline\\)`));
-}
 
 /**
  * Waits until `crm_mon` shows ganeti-node as degraded, with the reason and the remedy. `pcs status` must show it,

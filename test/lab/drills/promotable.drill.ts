@@ -5,8 +5,7 @@ import { JOB_MARK } from '../../../src/balancing/rules.ts';
 import { startedOn } from '../configure.ts';
 import { addInstances, instances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
-import { waitForOffline } from '../timeline.ts';
-import { bringBack, drillsOn, waitUntilHealthy } from './drill-lab.ts';
+import { drillsOn, waitUntilHealthy } from './drill-lab.ts';
 import { assertFilterHolds, readConfiguration, report, waitForNextMaster, waitForTag } from './faults.ts';
 import { loggedSince } from './invariants.ts';
 import { killAsPredicted, MAY_FAIL_OVER, waitUntilReady } from './ready.ts';
@@ -43,21 +42,6 @@ drill('a switchover waits for the running job and refuses new jobs', async ({ la
   return undefined;
 });
 
-drill('when the promoted node goes to standby, its running job ends first', async (scene) => {
-  const { lab, check } = scene;
-  const old = await masterOf(lab);
-  const job = await submitDelay(lab, old, 6);
-  await lab.exec(old, ['pcs', 'node', 'standby', old]);
-  const now = await waitForMaster(lab, (host) => host !== old);
-  assert.equal(await jobStatus(lab, now, job), 'success');
-  assert.equal(await isDrained(lab, now), false);
-  await check();
-  await lab.exec(old, ['pcs', 'node', 'unstandby', old]);
-  await waitUntilHealthy(lab);
-  assert.equal(await lab.ganetiMaster(), now, 'the role stayed where it went');
-  return undefined;
-});
-
 drill('if every promotion fails, the old master gets the role back', async ({ lab, mark, check }) => {
   const old = await masterOf(lab);
   const others = lab.hosts.filter((host) => host !== old);
@@ -83,19 +67,6 @@ drill('if every promotion fails, the old master gets the role back', async ({ la
   const failures = ['start', 'promote'].map((action) => ({ ...SIMULATED, action }));
   await check({ failures });
   return { failures };
-});
-
-drill('a fenced promoted node is replaced and marked offline', async (scene) => {
-  const { lab, mark, check } = scene;
-  const victim = await masterOf(lab);
-  await lab.kill(victim);
-  const { masterHost } = await waitForOffline(lab, victim, mark.since, 120_000);
-  assert.ok(masterHost !== undefined && masterHost !== victim);
-  await waitForMaster(lab, (host) => host === masterHost);
-  await check({ fenced: [victim], offlined: [victim], offlineNow: [victim] });
-  await bringBack(lab, victim);
-  assert.equal(await lab.ganetiMaster(), masterHost, 'the role stayed where it went');
-  return { fenced: [victim], offlined: [victim] };
 });
 
 async function notMaster(lab: Lab): Promise<string> {

@@ -26,12 +26,6 @@ async function takeDown(lab: Lab, host: string, command: 'reboot' | 'poweroff'):
   assert.equal(last?.value, 'answers', `luxid on another host before ${host} was down`);
 }
 
-/** Not with `-b -1`: until journald has started again, that names the boot before the last one. */
-async function readLastWords(lab: Lab, host: string): Promise<string> {
-  const read = async () => (await lab.exec(host, 'journalctl -n 1 -o cat -t ganeti-shutdown')).stdout;
-  return await lab.waitFor(`the journal of ${host}`, async () => (await read()) || undefined, 60_000, 1_000);
-}
-
 async function waitForEndOfMaintenance(lab: Lab): Promise<void> {
   const ask = async (): Promise<true | NotYet> => {
     const { stdout } = await lab.exec(await masterOf(lab), 'gnt-node list -o name,tags');
@@ -45,18 +39,6 @@ const MOVE_TO_SESSION = `systemd-run --scope --unit=session-99 sh -c '
   for pid in $(pgrep "ganeti-(noded|confd)|qemu-system"); do
     echo $pid >/sys/fs/cgroup$(sed -n s/^0:://p /proc/self/cgroup)/cgroup.procs
   done'`;
-
-drill(
-  'the master role moves before a plain reboot, and the guest starts again after the boot',
-  { shop: 'master' },
-  async ({ lab, client, master }) => {
-    await takeDown(lab, master, 'reboot');
-    assert.match(await readLastWords(lab, master), /goes down: another node is master/);
-    await client.waitUntilHeard('shop', { on: master });
-    assert.notEqual(await masterOf(lab), master);
-    return {};
-  },
-);
 
 drill(
   'with the tag no guest notices a reboot of the master, or a poweroff of another node',

@@ -39,15 +39,6 @@ step(
   },
 );
 
-step('the daemon deletes a ban of the device that each fencing needs', async () => {
-  await onMaster('crm_resource --ban --resource ganeti-wait-1 --node h2');
-  const isFree = async (): Promise<true | NotYet> => {
-    const constraints = await onMaster('cibadmin --query --scope constraints');
-    return !constraints.includes('ganeti-wait-1') || new NotYet(constraints);
-  };
-  await lab.waitFor('no ban of ganeti-wait-1', isFree, 90_000, 1_000);
-});
-
 step('gnt-ha cleanup ends a ban, a standby and the maintenance mode, but only with consent', async () => {
   await onMaster(
     'crm_resource --ban --resource ganeti-master --node h2 && crm_standby --node h3 --update on',

@@ -7,10 +7,10 @@ import { marksOn, readFromDisk, writeToDisk } from '../disks.ts';
 import { addInstances, instances, type LabInstance, masterOf, type NewInstance } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress, shortName } from '../network.ts';
-import { movedAt, ranTwice, runsOn } from '../running.ts';
+import { ranTwice, runsOn } from '../running.ts';
 import { waitForAhead } from '../storage/records.ts';
-import { failoverTimes, waitForOffline } from '../timeline.ts';
-import { bootAndWait, bringBack, drillsOn, type Scene } from './drill-lab.ts';
+import { waitForOffline } from '../timeline.ts';
+import { bootAndWait, bringBack, drillsOn } from './drill-lab.ts';
 import { check, killAsPredicted, MAY_FAIL_OVER } from './ready.ts';
 
 const { drill } = drillsOn({ hosts: 4, blockStorage: true });
@@ -41,7 +41,6 @@ drill('instances of a fenced node are repaired only as their tags allow', async 
   );
   await lab.exec(master, ['gnt-instance', 'remove-tags', 'scratch', `${PREFIX}suspend`]);
   const now = await waitForResults(lab, REPAIRED);
-  printRepairs(scene, victim, killed);
   await check({ fenced: [victim], offlined: [victim], offlineNow: [victim] });
 
   for (const name of ['shared', 'bare', 'mirror', 'scratch']) {
@@ -161,18 +160,6 @@ function resultsOf(instance: LabInstance | undefined): readonly string[] {
 
 function formatInstance(instance: LabInstance | undefined): string {
   return `${instance?.name} on ${instance?.host}: ${instance?.tags.join(' ')}`;
-}
-
-/** Prints the seconds from the kill to the start of each instance. */
-function printRepairs({ lab, t }: Scene, victim: string, killed: number): void {
-  const { detected, fenced, marked } = failoverTimes(lab, victim, killed);
-  const after = (timestamp: number | undefined) =>
-    timestamp === undefined ? '-' : `${(timestamp - killed).toFixed(1)} s`;
-  t.diagnostic(`killed; lost ${after(detected)}, fenced ${after(fenced)}, offline ${after(marked)}`);
-  for (const name of ['shared', 'bare', 'mirror', 'scratch']) {
-    const moved = movedAt(lab, name, victim, killed);
-    t.diagnostic(`${name} runs on ${moved?.host ?? 'no other host'} after ${after(moved?.at)}`);
-  }
 }
 
 const { drill: setupDrill } = drillsOn({

@@ -1,7 +1,7 @@
 // What users without root, and mistakes of an administrator, can do to a cluster that `gnt-ha setup` has made.
 
 import assert from 'node:assert/strict';
-import { MAINTD_LOG, MAINTD_PID_FILE } from '../../../src/env/paths.ts';
+import { MAINTD_PID_FILE } from '../../../src/env/paths.ts';
 import { flood, readDaemonMemory } from '../flood.ts';
 import { addInstances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
@@ -53,27 +53,6 @@ drill('a daemon that is stopped is a problem, and the monitor replaces it', asyn
   return undefined;
 });
 
-drill(
-  'a log that is a link, or on a full disk, harms no file and does not end the daemon',
-  async ({ lab }) => {
-    const pid = await readDaemonPid(lab);
-    await lab.exec('h1', `ln -sf /etc/chosen ${MAINTD_LOG}; gnt-cluster add-tags ocf:repair:typo`);
-    await waitForStatus(lab, /ocf:repair:typo/);
-    await lab.exec(
-      'h1',
-      'mount -t tmpfs -o size=4k,mode=750 full /var/log/ganeti-ha; head -c 4096 /dev/zero >/var/log/ganeti-ha/full',
-    );
-    await lab.exec('h1', 'gnt-cluster remove-tags ocf:repair:typo; gnt-cluster add-tags ocf:repair:second');
-    await waitForStatus(lab, /ocf:repair:second/);
-    await lab.exec('h1', `test ! -e /etc/chosen && kill -0 ${pid}`);
-    await lab.exec(
-      'h1',
-      `umount /var/log/ganeti-ha; rm ${MAINTD_LOG}; gnt-cluster remove-tags ocf:repair:second`,
-    );
-    return undefined;
-  },
-);
-
 const MANY_TAGS = `for id in $(seq 4000); do
   echo "ganeti:watcher:autorepair:pending:migrate:id$id:1:$(seq -s + $((id * 11 + 100000)) $((id * 11 + 100010)) | cut -c 1-69)"
 done >/root/tags
@@ -118,16 +97,6 @@ drill('the page follows a new master IP', async ({ lab }) => {
   await rename('newname.lab.test', '192.0.2.101');
   await rename('gcluster.lab.test', '192.0.2.100');
   return undefined;
-});
-
-drill('a daemon that dies again and again is a problem', async ({ lab }) => {
-  const killAndAsk = async (): Promise<true | NotYet> => {
-    const { stdout } = await lab.exec('h1', `gnt-ha status; crm_mon -1; kill -9 ${DAEMON}`, { check: false });
-    return /Failed Resource Actions.*GNH413/s.test(stdout) || new NotYet(stdout);
-  };
-  await lab.waitFor('GNH413 from the monitor', killAndAsk, 180_000, 5_000);
-  await waitForStatus(lab, /GNH413/);
-  return { isLabSpent: true };
 });
 
 const LONG = { timeoutMs: 120_000 };

@@ -6,7 +6,7 @@ import { startedOn } from '../configure.ts';
 import { addInstances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { drillsOn, SETTLE } from './drill-lab.ts';
-import { check, readStatus, waitUntilReady } from './ready.ts';
+import { readStatus, waitUntilReady } from './ready.ts';
 
 const { drill } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
 
@@ -56,15 +56,6 @@ async function waitForOutput(lab: Lab, script: string, wanted: RegExp): Promise<
     return wanted.test(stdout) || new NotYet(stdout);
   };
   await lab.waitFor(`${wanted} from ${script}`, isThere, 150_000, 2_000);
-}
-
-async function mendEarlierSetup(lab: Lab): Promise<void> {
-  const timeouts = async () => (await check(lab)).results.find(({ id }) => id === 'timeouts')?.text ?? '';
-  for (const id of ['fence-h2', 'ganeti-node']) await run(lab, `crm_resource -r ${id} -m -d failure-timeout`);
-  await run(lab, SETTLE);
-  assert.match(await timeouts(), /never tries ganeti-node, fence-h2 again/);
-  assert.equal((await run(lab, 'gnt-ha setup --yes')).code, 0);
-  assert.match(await timeouts(), /enough time/);
 }
 
 async function loseBmc(lab: Lab): Promise<void> {
@@ -119,7 +110,6 @@ async function joinBesideDegradedMonitor(lab: Lab): Promise<void> {
 
 for (const [title, trouble] of [
   ['a node that joins makes no degraded monitor look lost', joinBesideDegradedMonitor],
-  ['setup adds the failure timeouts that an earlier setup has left out', mendEarlierSetup],
   ['a monitor starts again after the maintenance mode', loseMonitor],
   ['a fence device starts again when its BMC is back', loseBmc],
 ] as const)

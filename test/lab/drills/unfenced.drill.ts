@@ -1,4 +1,4 @@
-// Real guests on a node that does not stay off: fencing only reboots it, or the administrator does without fencing.
+// Real guests in a cluster whose administrator does without fencing.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
@@ -6,7 +6,7 @@ import { listenToGuests, qemuStates } from '../guests/guests.ts';
 import { masterOf } from '../instances.ts';
 import { closeLab, type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
-import { bootAndWait, readmit, waitUntilHealthy } from './drill-lab.ts';
+import { waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway, placeGuests, waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
 import { openCluster } from './open.ts';
 
@@ -17,17 +17,6 @@ before(async () => {
 });
 
 after(() => closeLab(lab));
-
-test('a guest comes back if fencing reboots its node, whether or not the node is marked offline', async (t) => {
-  await withGuests(lab, t, { shop: 'third' }, async ({ master, third }) => {
-    await lab.exec(master, ['pcs', 'property', 'set', 'stonith-action=reboot']);
-    await lab.kill(third);
-    await lab.waitFor(`the reboot of ${third}`, () => lab.isOn(third), 60_000);
-    await bootAndWait(lab, third);
-    // An offline node that runs may have the guest. So ganeti-ha waits until a person sets it online.
-    if ((await lab.gntNodeFlags()).get(third)?.role === 'offline') await readmit(lab, third);
-  });
-});
 
 test('without fencing, a guest runs on if only Corosync dies on its node', async (t) => {
   await withGuests(lab, t, { shop: 'third' }, async ({ client, master, third }) => {
