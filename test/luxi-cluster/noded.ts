@@ -57,9 +57,8 @@ function runGuestsHook(cluster: Cluster, node: ClusterNode, vars: unknown): read
 
 function formatHookOutput(cluster: Cluster, node: ClusterNode, vars: object): string {
   const [guests, ends] = [listGuests(cluster, node), listEnds(cluster, node)];
-  const devices = ends.map(
-    ({ minor, state }) =>
-      ` ${minor}: ${state} ds:UpToDate/${state.includes('Unknown') ? 'DUnknown' : 'UpToDate'} C r-----`,
+  const devices = ends.flatMap(({ minor, state }) =>
+    state ? ` ${minor}: ${state} ds:UpToDate/${state.includes('Unknown') ? 'DUnknown' : 'UpToDate'} C r-----` : [],
   );
   // noded escapes the end of each line.
   const complete = (...lines: readonly string[]): string => [...lines, 'complete'].join('\\n');
@@ -81,8 +80,8 @@ function writeRuntime({ processes }: ClusterInstance, node: ClusterNode): void {
 
 interface End {
   readonly minor: number;
-  /** The connection and the roles, as in /proc/drbd. */
-  readonly state: string;
+  /** The connection and the roles, as in /proc/drbd. A stopped instance has no device. */
+  readonly state?: string;
   readonly witness: Witness;
 }
 
@@ -92,8 +91,8 @@ interface End {
  */
 function listEnds(cluster: Cluster, node: ClusterNode): readonly End[] {
   return cluster.instances.flatMap(({ pnode, snode, running, processes, isMirrorCut }, minor): End[] => {
-    if (snode === undefined || ![pnode, snode].includes(node.name) || !(running || processes.size > 0))
-      return [];
+    if (snode === undefined || ![pnode, snode].includes(node.name)) return [];
+    if (!running && processes.size === 0) return [{ minor, witness: { connectedMs: CONNECTED_MS } }];
     const [role, peerRole, peer] =
       pnode === node.name ? ['Primary', 'Secondary', snode] : ['Secondary', 'Primary', pnode];
     if (!isMirrorCut && isAnswering(cluster.node(peer)))

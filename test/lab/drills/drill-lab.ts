@@ -1,3 +1,5 @@
+// Runs drills in a real lab. Each begins with healthy hosts and resources. After a failure the evidence is saved.
+
 import { after, type TestContext, test } from 'node:test';
 import { type Attempt, DONE, failure } from '../../../src/env/attempt.ts';
 import { OPENED, SlowLab } from '../../runner/results.ts';
