@@ -58,7 +58,9 @@ function runGuestsHook(cluster: Cluster, node: ClusterNode, vars: unknown): read
 function formatHookOutput(cluster: Cluster, node: ClusterNode, vars: object): string {
   const [guests, ends] = [listGuests(cluster, node), listEnds(cluster, node)];
   const devices = ends.flatMap(({ minor, state }) =>
-    state ? ` ${minor}: ${state} ds:UpToDate/${state.includes('Unknown') ? 'DUnknown' : 'UpToDate'} C r-----` : [],
+    state
+      ? ` ${minor}: ${state} ds:UpToDate/${state.includes('Unknown') ? 'DUnknown' : 'UpToDate'} C r-----`
+      : [],
   );
   // noded escapes the end of each line.
   const complete = (...lines: readonly string[]): string => [...lines, 'complete'].join('\\n');
