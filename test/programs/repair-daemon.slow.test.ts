@@ -145,7 +145,7 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
 
 describe('a repair tag that cannot be written', () => {
   withRepairs(
-    'holds up no failover, is tried three times, and again if an administrator names the instance',
+    'holds up no failover, is reported after two tries, and tried again if an administrator names the instance',
     {},
     async (world, luxid) => {
       luxid.queue.script = ({ OP_ID: id }) =>
@@ -157,7 +157,7 @@ describe('a repair tag that cannot be written', () => {
       );
       for (let times = 0; times < 3; times += 1) await nextPass(world);
       const listJobs = () => luxid.queue.jobs.map(({ status, ops }) => `${ops[0]?.OP_ID} ${status}`);
-      const tried = [`${FAILOVER} success`, ...Array(3).fill('OP_TAGS_SET error')];
+      const tried = [`${FAILOVER} success`, ...Array(2).fill('OP_TAGS_SET error')];
       assert.deepEqual(listJobs(), tried);
       assert.equal(luxid.cluster.instance('web').running, true);
       assert.match(
