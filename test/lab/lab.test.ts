@@ -185,8 +185,7 @@ test('a crash of the holder ends every process, and "down" removes the rest', as
   await lab.waitFor('no process of the lab left', () => machineProcesses().length === 0, 5_000);
   await closeLab(lab);
   assert.equal(existsSync(labCgroup(dir)), false);
-  const left = readdirSync(dir).filter((name) => name !== 'evidence');
-  assert.deepEqual(left, ['lock']);
+  assert.deepEqual(readdirSync(dir).sort(), ['lock']);
 });
 
 test('"down" does not kill a process that has the pid of an old holder', async () => {
