@@ -89,7 +89,17 @@ async function configure(lab: Lab, snippet: NonNullable<ClusterKind['snippet']>)
 const DEADTIME = ['crm_attribute', '--name', 'dc-deadtime'];
 
 /** What shapes the disks, beside the packages. */
-const SOURCES = ['host', 'guests/image', 'storage/image', 'snippets', 'configure.ts', 'form.ts'];
+const SOURCES = [
+  'host',
+  'guests',
+  'storage',
+  'snippets',
+  'configure.ts',
+  'form.ts',
+  'provision.ts',
+  'network.ts',
+  'snapshot.ts',
+];
 
 /** Returns a folder with the disks of this kind of cluster, and makes it if necessary. */
 async function findSnapshot(kind: ClusterKind): Promise<string> {
