@@ -128,7 +128,7 @@ const damages = [
 ] as const;
 
 drill('in full mode, a failed or hung noded or confd is restarted', async ({ lab }) => {
-  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const master = await masterOf(lab);
   const otherHost = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
   await lab.exec(master, ['gnt-cluster', 'add-tags', 'ocf:ganeti-node:mode:full']);
   for (const damage of damages) await harm(lab, otherHost, damage);
@@ -138,7 +138,7 @@ drill('in full mode, a failed or hung noded or confd is restarted', async ({ lab
 
 drill('a hung luxid or noded of the master is restarted in place', async (scene) => {
   const { lab, t, mark } = scene;
-  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const master = await masterOf(lab);
   const tags = ['ocf:ganeti-master:mode:full', 'ocf:ganeti-node:mode:full'];
   await lab.exec(master, ['gnt-cluster', 'add-tags', ...tags]);
   const before = (await lab.exec(master, `echo ${pidOf('luxid')}`)).stdout;
@@ -168,7 +168,7 @@ drill('a hung luxid or noded of the master is restarted in place', async (scene)
 
 drill('a full disk on the master delays marking a failed node offline', async (scene) => {
   const { lab, t, mark } = scene;
-  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const master = await masterOf(lab);
   const victim = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
   await lab.exec(master, ['gnt-cluster', 'add-tags', 'ocf:ganeti-node:mode:full']);
   await waitUntilFine(lab, master);
@@ -198,7 +198,7 @@ drill('a full disk on the master delays marking a failed node offline', async (s
 
 drill('a read-only disk is reported and causes no failover', async (scene) => {
   const { lab } = scene;
-  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const master = await masterOf(lab);
   const otherHost = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
   await lab.exec(master, ['gnt-cluster', 'add-tags', 'ocf:ganeti-node:mode:full']);
   for (const host of [otherHost, master]) await waitUntilFine(lab, host);

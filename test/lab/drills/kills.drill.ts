@@ -17,7 +17,7 @@ const OBSERVE_MS = 22_000;
 
 drill('a fenced node is marked offline and stays offline when it rejoins', async (scene) => {
   const { lab, mark, check } = scene;
-  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const master = await masterOf(lab);
   const victim = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
   await lab.kill(victim);
   await waitForOffline(lab, victim, mark.since, 90_000);
@@ -50,7 +50,7 @@ drill('a fenced node is marked offline and stays offline when it rejoins', async
 
 drill('a fenced master is replaced and marked offline', async (scene) => {
   const { lab, mark, check } = scene;
-  const victim = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const victim = await masterOf(lab);
   await lab.kill(victim);
   const { masterHost } = await waitForOffline(lab, victim, mark.since, 120_000);
   assert.ok(masterHost !== undefined && masterHost !== victim);

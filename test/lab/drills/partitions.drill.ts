@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startedOn } from '../configure.ts';
+import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress, fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
@@ -30,7 +31,7 @@ const WORKING = { fail: false, delaySeconds: 0 };
 
 drill('a failed node is not marked offline until its fencing works', async (scene) => {
   const { lab, mark, check } = scene;
-  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const master = await masterOf(lab);
   const victim = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
   const jobs = (await lab.gntJobs(master)).length;
   await lab.bmc(REFUSING);
@@ -51,7 +52,7 @@ drill('a failed node is not marked offline until its fencing works', async (scen
 
 drill('an isolated master has the role again if it returns before its fencing', async (scene) => {
   const { lab, mark, check } = scene;
-  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const master = await masterOf(lab);
   const survivors = lab.hosts.filter((host) => host !== master);
   await lab.bmc(REFUSING);
   await lab.cut(master);
@@ -130,7 +131,7 @@ drill('a master without quorum stops its daemons and marks no node offline', asy
 });
 
 async function roles(lab: Lab): Promise<{ readonly master: string; readonly others: readonly string[] }> {
-  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const master = await masterOf(lab);
   return { master, others: lab.hosts.filter((host) => host !== master) };
 }
 
@@ -166,7 +167,7 @@ function offliningsOf(entries: ReturnType<typeof loggedSince>): readonly unknown
  * offline before that job ends.
  */
 drill('an isolated node is marked offline at once despite a hanging job', async ({ lab, mark, check }) => {
-  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const master = await masterOf(lab);
   const victim = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
   const delay = ['gnt-debug', 'delay', '--submit', '--no-master', '-n', fullName(victim), '900'];
   await lab.exec(master, delay);
@@ -192,7 +193,7 @@ drill('an isolated node is marked offline at once despite a hanging job', async 
 
 drill('an isolated master is fenced and stays offline when it rejoins', async (scene) => {
   const { lab, mark, check } = scene;
-  const victim = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const victim = await masterOf(lab);
   await lab.cut(victim);
   const { masterHost = assert.fail('no new master') } = await waitForOffline(
     lab,

@@ -83,7 +83,7 @@ export async function killAsPredicted(lab: Lab, victims: readonly string[]): Pro
   const sinceSeconds = Date.now() / 1_000;
   await Promise.all(victims.map((host) => lab.kill(host)));
   for (const host of victims) await waitForOffline(lab, host, sinceSeconds, 150_000);
-  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const master = await masterOf(lab);
   assert.equal(fullName(master), prediction.master);
   for (const { node, fencedBy, isMarkedOffline } of prediction.nodes) {
     const { stdout } = await lab.exec(

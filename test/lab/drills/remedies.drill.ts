@@ -70,7 +70,7 @@ step('a switchover that fails says so, and gnt-ha cleanup lets that node try aga
 });
 
 step('gnt-ha fence cuts the power of one node, and keeps the one that the quorum needs', async () => {
-  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const master = await masterOf(lab);
   const [first = '', second = ''] = lab.hosts.filter((host) => host !== master);
   const sinceSeconds = Date.now() / 1000;
   await run(lab, master, `gnt-ha fence --yes ${first}`);

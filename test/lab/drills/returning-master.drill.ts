@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startedOn } from '../configure.ts';
+import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress, fullName } from '../network.ts';
 import { firstEvent, type LabEvent, readTimeline, waitForOffline } from '../timeline.ts';
@@ -33,7 +34,7 @@ const { drill } = drillsOn({ hosts: 3, update: QUICK_MONITORS });
 
 drill('an old master with stale files is updated and can take the role again', async (scene) => {
   const { lab, mark, check } = scene;
-  const old = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const old = await masterOf(lab);
   // Ganeti sends no new files to an offline node. With a pause the old master is not marked offline, so its files
   // can be updated.
   const otherHost = lab.hosts.find((host) => host !== old) ?? assert.fail('no other host');
@@ -71,7 +72,7 @@ drill('an old master with stale files is updated and can take the role again', a
 // A luxid started by a failover has another environment than a luxid started at boot, for example the C locale.
 drill('after a switchover the new master marks a fenced node offline', async (scene) => {
   const { lab, mark } = scene;
-  const old = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const old = await masterOf(lab);
   const [master = '', victim = ''] = lab.hosts.filter((host) => host !== old);
   await lab.exec(old, ['pcs', 'resource', 'move', 'ganeti-master', master], { timeoutMs: 180_000 });
   assert.equal(await lab.ganetiMaster(), master);
@@ -145,7 +146,7 @@ async function plantRapi(lab: Lab, host: string): Promise<void> {
 
 drill('with stonith-action=reboot a failed master is fenced once and rejoins', async (scene) => {
   const { lab } = scene;
-  const victim = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const victim = await masterOf(lab);
   await lab.exec(victim, ['pcs', 'property', 'set', 'stonith-action=reboot']);
   const expected = await rebootedByFencing(scene, victim, () => delayBootUntilFailover(scene, victim));
   assert.notEqual(await lab.ganetiMaster(), victim, 'the master role moved');

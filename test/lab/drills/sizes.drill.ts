@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { startedOn } from '../configure.ts';
-import { addInstances } from '../instances.ts';
+import { addInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress, clusterDevice } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
@@ -20,7 +20,7 @@ const { drill } = drillsOn({
 
 drill('the survivor of two nodes takes the master role and keeps it', async (scene) => {
   const { lab, t, mark, check } = scene;
-  const victim = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const victim = await masterOf(lab);
   const survivor = lab.hosts.find((host) => host !== victim) ?? assert.fail('no other host');
   await lab.kill(victim);
   await waitForOffline(lab, victim, mark.since, 90_000);

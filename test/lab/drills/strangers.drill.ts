@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { MAINTD_PID_FILE } from '../../../src/env/paths.ts';
 import { flood, readDaemonMemory } from '../flood.ts';
-import { addInstances } from '../instances.ts';
+import { addInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { bringBack, drillsOn } from './drill-lab.ts';
 import { waitForStatus } from './guest-drills.ts';
@@ -113,7 +113,7 @@ drill('a tag that is not ASCII is named, and the documented steps remove it', as
   await lab.exec('h1', '/usr/lib/ganeti/daemon-util stop-master', LONG);
   await Promise.all(lab.hosts.map((host) => lab.exec(host, CORRECT)));
   await lab.exec('h1', 'pcs resource enable ganeti-master --wait', LONG);
-  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const master = await masterOf(lab);
   await lab.exec(master, 'gnt-cluster redist-conf && gnt-instance remove-tags web cafe', LONG);
   await waitUntilReady(lab);
   return { isLabSpent: true };
