@@ -11,7 +11,8 @@ const NO_SUCH_OBJECT = 105;
 
 /**
  * When a node joins, Pacemaker writes the records of the DC again. It then leaves out the record of a degraded monitor,
- * although that monitor still runs (run, 3.0.0). If it does not, the master learns that from its node's silence.
+ * although that monitor still runs (run, 3.0.0). Such a record says nothing about a lost monitor, so ganeti-maintd
+ * also restarts all monitors after each maintenance mode (maintd/cleanup-watch.ts).
  */
 const REBUILT = 'build_active_RAs';
 

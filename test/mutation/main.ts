@@ -54,10 +54,12 @@ const survivors = mutants.filter(({ status }) => status !== 'Killed' && status !
 const listed = readFileSync(join(import.meta.dirname, 'survivors.txt'), 'utf8').match(/^[^#\n].*/gm) ?? [];
 const unused = [...listed];
 // Each line excuses one mutant.
-const unlisted = survivors.filter(
-  ({ name }) => !unused.includes(name) || !unused.splice(unused.indexOf(name), 1),
-);
-for (const { name } of unlisted) console.log(`survives, and is not listed: ${name}`);
+const unlisted: string[] = [];
+for (const { name } of survivors) {
+  if (unused.includes(name)) unused.splice(unused.indexOf(name), 1);
+  else unlisted.push(name);
+}
+for (const name of unlisted) console.log(`survives, and is not listed: ${name}`);
 for (const name of unused) console.log(`is listed, but does not survive: ${name}`);
 const percent = 100 - (100 * survivors.length) / mutants.length;
 console.log(
