@@ -92,6 +92,13 @@ export const FAULTS: readonly Fault[] = [
     mend: 'pcs stonith update fence-h3 username=u; crm_resource --cleanup',
   },
   {
+    id: 'fencing-answer',
+    status: 'warning',
+    title: 'a device without a monitor',
+    make: `cibadmin --delete --xpath '//primitive[@id="fence-h3"]/operations'`,
+    mend: 'pcs stonith update fence-h3 op monitor interval=60s',
+  },
+  {
     id: 'fencing-power',
     status: 'warning',
     make: 'gnt-cluster remove-tags ocf:check:accept:bmc-only',
@@ -340,7 +347,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     id: 'job-queue',
-    status: 'unknown',
+    status: 'failed',
     title: 'a queue in which no job starts',
     make: `mv ${JOB_PROGRAM} /root/moved`,
     mend: `mv /root/moved ${JOB_PROGRAM}`,

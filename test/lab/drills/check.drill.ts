@@ -1,11 +1,12 @@
 // `gnt-ha check` in a real cluster: it finds each fault, and when it says OK a failure is handled as it has predicted.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { addInstances } from '../instances.ts';
-import { closeLab, type Lab } from '../lab.ts';
+import type { Lab } from '../lab.ts';
 import { type Change, FAULTS, runOn } from './check-faults.ts';
 import { openCluster } from './open.ts';
+import { closeAfterTests } from './own-lab.ts';
 import { killAsPredicted, MAY_FAIL_OVER, readStatus, waitForLine, waitUntilReady } from './ready.ts';
 
 let lab: Lab;
@@ -18,7 +19,7 @@ before(async () => {
   await addInstances(lab, [{ name: 'web', template: 'sharedfile', host: 'h3' }]);
   await waitUntilReady(lab);
 });
-after(() => closeLab(lab));
+closeAfterTests(() => lab);
 
 function apply(change: Change): Promise<unknown> {
   return typeof change === 'string' ? runOn('h1', change)(lab) : change(lab);

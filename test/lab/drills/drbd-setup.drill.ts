@@ -6,7 +6,7 @@ import { after, before } from 'node:test';
 import { DRBD_CALLS_DIR, DRBD_HELPER } from '../../../src/env/paths.ts';
 import { configureBySetup, runSetup } from '../configure.ts';
 import { addGuests, assertNothingLost, type GuestClient, listenToGuests } from '../guests/guests.ts';
-import { closeLab, type Lab } from '../lab.ts';
+import type { Lab } from '../lab.ts';
 import { waitForAhead, waitForGuards } from '../storage/records.ts';
 import { cutMirrors, healMirrors, waitForDrbd } from '../storage/storage.ts';
 import { SUSPENDED } from './drbd-drills.ts';
@@ -15,6 +15,7 @@ import { putScript } from './faults.ts';
 import { assertNeverRestarted, waitForStatus } from './guest-drills.ts';
 import { packNewer } from './newer-package.ts';
 import { openOwnLab } from './open.ts';
+import { closeAfterTests } from './own-lab.ts';
 import { createSteps } from './steps.ts';
 
 const PARAMETER = '/sys/module/drbd/parameters/usermode_helper';
@@ -38,10 +39,8 @@ before(async () => {
   client = listenToGuests(lab);
 });
 
-after(async () => {
-  client.close();
-  await closeLab(lab);
-});
+after(() => client.close());
+closeAfterTests(() => lab);
 
 const step = createSteps();
 

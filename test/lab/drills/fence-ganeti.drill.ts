@@ -3,13 +3,14 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { configurePcs } from '../configure.ts';
-import { closeLab, type Lab, NotYet } from '../lab.ts';
+import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { projectDir } from '../paths.ts';
 import { bringBack, waitUntilHealthy } from './drill-lab.ts';
 import { openOwnLab } from './open.ts';
+import { closeAfterTests } from './own-lab.ts';
 
 let lab: Lab;
 
@@ -26,7 +27,7 @@ before(async () => {
   await waitUntilHealthy(lab);
 });
 
-after(() => closeLab(lab));
+closeAfterTests(() => lab);
 
 async function useProgram(path: string): Promise<void> {
   const master = await lab.ganetiMaster();

@@ -1,15 +1,15 @@
 // Real shared storage: Gluster by FUSE, from a fourth host. The machine's kernel need not have a client for NFS.
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { forgetPacemaker, setupCommand } from '../configure.ts';
-import { closeLab, type Lab } from '../lab.ts';
+import type { Lab } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { readTimeline } from '../timeline.ts';
 import { DIAGNOSE_DIR } from './faults.ts';
 import { assertNeverRestarted, killQemu, waitForStatus, withGuests } from './guest-drills.ts';
 import { openOwnLab } from './open.ts';
+import { testInLab } from './own-lab.ts';
 
 const NODES = ['h1', 'h2', 'h3'];
 const SERVER = 'h4';
@@ -29,9 +29,10 @@ async function shareStorage(lab: Lab): Promise<void> {
   await Promise.all(NODES.map((host) => lab.exec(host, mount, { timeoutMs: 60_000 })));
 }
 
-test('a file server that is away for two minutes costs no node its power, and no guest its data', async (t) => {
-  const lab = await openOwnLab(4, { realGuests: true, packages: ['glusterfs-server', 'glusterfs-client'] });
-  try {
+testInLab(
+  'a file server that is away for two minutes costs no node its power, and no guest its data',
+  () => openOwnLab(4, { realGuests: true, packages: ['glusterfs-server', 'glusterfs-client'] }),
+  async (lab, t) => {
     await forgetPacemaker(lab);
     await shareStorage(lab);
     await lab.exec('h1', `${setupCommand(NODES)} --yes`, { timeoutMs: 400_000 });
@@ -51,10 +52,5 @@ test('a file server that is away for two minutes costs no node its power, and no
       readTimeline(lab).filter(({ event }) => event === 'power-off'),
       [],
     );
-  } catch (error) {
-    t.diagnostic(`evidence in ${await lab.collect('file-server')}`);
-    throw error;
-  } finally {
-    await closeLab(lab);
-  }
-});
+  },
+);

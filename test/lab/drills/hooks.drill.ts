@@ -1,13 +1,14 @@
 // Ganeti's hooks, and planned work, whose jobs pass through them. The tests build on each other.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { addInstances, instances } from '../instances.ts';
-import { closeLab, type Lab, NotYet } from '../lab.ts';
+import { type Lab, NotYet } from '../lab.ts';
 import { runsOn } from '../running.ts';
 import { readTimeline } from '../timeline.ts';
 import { waitUntilHealthy } from './drill-lab.ts';
 import { openCluster } from './open.ts';
+import { closeAfterTests } from './own-lab.ts';
 
 let lab: Lab;
 
@@ -24,7 +25,7 @@ before(async () => {
   await lab.waitFor('a cluster at rest', hasSeenIt, 60_000, 1_000);
 });
 
-after(() => closeLab(lab));
+closeAfterTests(() => lab);
 
 /** Runs a command on the master, and returns all its output. */
 async function run(command: string, expected = 0): Promise<string> {

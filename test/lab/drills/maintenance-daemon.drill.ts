@@ -1,20 +1,21 @@
 // The maintenance daemon with real jobs of Ganeti: it works without Pacemaker, and it empties a node that reports a fault.
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { addInstances, instances, masterOf, type NewInstance, removeInstances } from '../instances.ts';
-import { closeLab, type Lab, NotYet } from '../lab.ts';
+import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { ranTwice, runsOn } from '../running.ts';
 import { drillsOn, readmit, type Scene } from './drill-lab.ts';
 import { DIAGNOSE_DIR, FAULT_TIMEOUT_MS, putScript, report, tagsOf, waitForTag } from './faults.ts';
 import type { Mark } from './invariants.ts';
 import { openOwnLab } from './open.ts';
+import { testInLab } from './own-lab.ts';
 
 // This has a lab of its own, so it comes before the drills that keep theirs open.
-test('without Pacemaker the daemon repairs instances, and follows the master role', async () => {
-  const lab = await openOwnLab(3);
-  try {
+testInLab(
+  'without Pacemaker the daemon repairs instances, and follows the master role',
+  () => openOwnLab(3),
+  async (lab) => {
     await Promise.all(lab.hosts.map((host) => lab.exec(host, 'systemctl stop pacemaker corosync')));
     await lab.exec('h1', ['gnt-cluster', 'add-tags', 'ganeti:watcher:autorepair:failover']);
     await addInstances(lab, [{ name: 'web1', template: 'sharedfile', host: 'h3' }]);
@@ -28,10 +29,8 @@ test('without Pacemaker the daemon repairs instances, and follows the master rol
     const again = await lab.exec('h1', ['ganeti-maintd'], { check: false });
     assert.equal(again.code, 11, 'the old master is not master');
     assert.deepEqual(runsOn(lab, 'web1'), [host], 'the instance runs once');
-  } finally {
-    await closeLab(lab);
-  }
-});
+  },
+);
 
 const { drill } = drillsOn({ hosts: 4, blockStorage: true });
 

@@ -1,14 +1,15 @@
 // gnt-ha maintenance: all nodes are emptied, rebooted and used again. No instance stops.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { addInstances, instances, masterOf, type NewInstance } from '../instances.ts';
-import { closeLab, type Lab, NotYet } from '../lab.ts';
+import { type Lab, NotYet } from '../lab.ts';
 import { domain } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { readTimeline } from '../timeline.ts';
 import { waitUntilHealthy } from './drill-lab.ts';
 import { openCluster } from './open.ts';
+import { closeAfterTests } from './own-lab.ts';
 
 const CAST: readonly NewInstance[] = [
   { name: 'web1', template: 'drbd', host: 'h1', secondary: 'h2' },
@@ -29,7 +30,7 @@ before(async () => {
   await waitUntilHealthy(lab);
 });
 
-after(() => closeLab(lab));
+closeAfterTests(() => lab);
 
 test('all nodes are rebooted, one after the other', async () => {
   const master = await masterOf(lab);
@@ -61,22 +62,17 @@ test('all nodes are rebooted, one after the other', async () => {
 /** Runs the steps. At the end all is as before, no host was fenced, and no instance has stopped meanwhile. */
 async function keepRunning(steps: () => Promise<void>): Promise<void> {
   const sinceSeconds = Date.now() / 1000;
-  try {
-    await steps();
-    await waitUntilHealthy(lab);
-    for (const { name, host, secondary } of CAST) {
-      const now = (await instances(lab)).get(name);
-      assert.deepEqual([now?.host, now?.secondary, now?.tags], [host, secondary, []], name);
-      assert.deepEqual(runsOn(lab, name), [host], `${name} runs there and nowhere else`);
-      const gap = longestGap(`${name}.${domain}`, sinceSeconds);
-      assert.ok(gap <= MAX_GAP_SECONDS, `${name} did not run for ${gap.toFixed(1)} s`);
-    }
-    const fenced = readTimeline(lab).filter(({ t, event }) => t > sinceSeconds && event === 'fenced');
-    assert.deepEqual(fenced, [], 'fenced hosts');
-  } catch (error) {
-    console.error(`evidence in ${await lab.collect('maintenance')}`);
-    throw error;
+  await steps();
+  await waitUntilHealthy(lab);
+  for (const { name, host, secondary } of CAST) {
+    const now = (await instances(lab)).get(name);
+    assert.deepEqual([now?.host, now?.secondary, now?.tags], [host, secondary, []], name);
+    assert.deepEqual(runsOn(lab, name), [host], `${name} runs there and nowhere else`);
+    const gap = longestGap(`${name}.${domain}`, sinceSeconds);
+    assert.ok(gap <= MAX_GAP_SECONDS, `${name} did not run for ${gap.toFixed(1)} s`);
   }
+  const fenced = readTimeline(lab).filter(({ t, event }) => t > sinceSeconds && event === 'fenced');
+  assert.deepEqual(fenced, [], 'fenced hosts');
 }
 
 /** Returns for how many seconds at most no host ran the instance. */

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { before, describe, test } from 'node:test';
 import * as v from 'valibot';
 import project from '../../../package.json' with { type: 'json' };
 import { CHECK_SHAPE } from '../../../src/cli/json-shapes.ts';
@@ -17,7 +17,7 @@ import {
   qemuStates,
 } from '../guests/guests.ts';
 import { masterOf } from '../instances.ts';
-import { closeLab, type Lab, NotYet } from '../lab.ts';
+import { type Lab, NotYet } from '../lab.ts';
 import { builtPackage } from '../layer/build.ts';
 import { findLackOfFirstVersion, firstVersionPackage } from '../layer/first-version.ts';
 import { waitForOffline } from '../timeline.ts';
@@ -25,6 +25,7 @@ import { bootAndWait, setOnline } from './drill-lab.ts';
 import { assertNeverRestarted, killQemu, waitForStatus, waitUntilSettled } from './guest-drills.ts';
 import { checkHistory, type Expected, markNow } from './invariants.ts';
 import { openOwnLab } from './open.ts';
+import { closeAfterTests } from './own-lab.ts';
 
 const GUESTS = [
   { name: 'shop', host: 'h1' },
@@ -77,7 +78,7 @@ function waitForOnlyWarnings(): Promise<string> {
 
 /** Nothing else may be fenced or marked offline, no action may fail, and no guest may lose a write. */
 function step(title: string, act: (client: GuestClient) => Promise<Expected | undefined>): void {
-  test(title, async (t) => {
+  test(title, async (_t) => {
     const [client, mark] = [listenToGuests(lab), markNow(lab)];
     try {
       await client.waitUntilHeard('db', { on: 'h3' });
@@ -85,9 +86,6 @@ function step(title: string, act: (client: GuestClient) => Promise<Expected | un
       await Promise.all(GUESTS.map(({ name }) => client.waitUntilHeard(name)));
       assertNothingLost(client.verdict());
       assertNeverRestarted(client, 'db');
-    } catch (error) {
-      t.diagnostic(`evidence in ${await lab.collect(title)}`);
-      throw error;
     } finally {
       client.close();
     }
@@ -169,7 +167,7 @@ async function finishUpgrade(): Promise<Expected> {
 
 describe('an upgrade from version 0.1.0', { skip: findLackOfFirstVersion() }, () => {
   before(open);
-  after(() => closeLab(lab));
+  closeAfterTests(() => lab);
   step('an old master starts a crashed guest on an upgraded node', crashUnderOldMaster);
   step('the old master dies, and an upgraded node recovers its guest beside an old node', killOldMaster);
   step(

@@ -6,13 +6,14 @@ import { NOTIFY_DIR } from '../../../src/env/paths.ts';
 import { forgetPacemaker, setupCommand } from '../configure.ts';
 import { assertNothingLost, formatVerdict, type GuestClient, listenToGuests } from '../guests/guests.ts';
 import { instances, masterOf } from '../instances.ts';
-import { closeLab, type Lab, NotYet } from '../lab.ts';
+import { type Lab, NotYet } from '../lab.ts';
 import { answeringMasters } from '../luxi.ts';
 import { fullName } from '../network.ts';
 import { bootAndWait, setOnline, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverRestarted, placeGuests, waitForStatus } from './guest-drills.ts';
 import { checkHistory, checkInvariants, markNow } from './invariants.ts';
 import { openOwnLab } from './open.ts';
+import { closeAfterTests } from './own-lab.ts';
 import { createSteps } from './steps.ts';
 
 const MESSAGES = '/var/log/messages-of-ganeti-ha';
@@ -32,10 +33,8 @@ before(async () => {
   for (const host of lab.hosts) await lab.exec(host, install, { input: RECEIVER });
 });
 
-after(async () => {
-  client?.close();
-  await closeLab(lab);
-});
+after(() => client?.close());
+closeAfterTests(() => lab);
 
 const nextStep = createSteps();
 

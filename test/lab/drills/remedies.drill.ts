@@ -1,11 +1,12 @@
 // The commands that our messages name work on hosts without pcs, and an upgrade of Ganeti needs none of them.
 
 import assert from 'node:assert/strict';
-import { after, before } from 'node:test';
+import { before } from 'node:test';
 import { runSetup } from '../configure.ts';
 import { masterOf } from '../instances.ts';
-import { closeLab, type Lab, NotYet } from '../lab.ts';
+import { type Lab, NotYet } from '../lab.ts';
 import { waitForOffline } from '../timeline.ts';
+import { closeAfterTests } from './own-lab.ts';
 import { readStatus } from './ready.ts';
 import { changeNodes, openLabWithoutPcs, run, stepsOn, waitForHealth } from './without-pcs.ts';
 
@@ -18,7 +19,7 @@ before(async () => {
   await runSetup(lab);
 });
 
-after(() => closeLab(lab));
+closeAfterTests(() => lab);
 
 const onMaster = (script: string, expected = 0) => run(lab, 'h1', script, expected);
 

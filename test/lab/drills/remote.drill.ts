@@ -3,18 +3,18 @@
 import assert from 'node:assert/strict';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test } from 'node:test';
 import * as v from 'valibot';
 import { STATUS_SHAPE } from '../../../src/cli/json-shapes.ts';
 import { forgetPacemaker, setupCommand, startedOn } from '../configure.ts';
 import { addInstances, masterOf } from '../instances.ts';
-import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
+import { type Lab, NotYet } from '../lab.ts';
 import { downloadedPackage } from '../layer/build.ts';
 import { fullName, hostNames } from '../network.ts';
 import { failoverTimes } from '../timeline.ts';
 import { SETTLE } from './drill-lab.ts';
 import { fencingsSince, markNow } from './invariants.ts';
-import { ownFolder } from './open.ts';
+import { openOwnLab } from './open.ts';
+import { testInLab } from './own-lab.ts';
 import { check, waitUntilMoved, waitUntilReady } from './ready.ts';
 
 const REMOTE = ['h4', 'h5', 'h6'];
@@ -195,11 +195,10 @@ async function removeAndUndo(lab: Lab): Promise<void> {
   );
 }
 
-test('remote nodes are set up, fenced and treated like members, and never become master', async (t) => {
-  const dir = ownFolder();
-  await closeLab(labAt(dir));
-  const lab = await openLab({ hosts: 6, dir, tied: true });
-  try {
+testInLab(
+  'remote nodes are set up, fenced and treated like members, and never become master',
+  () => openOwnLab(6, { watcher: true }),
+  async (lab, t) => {
     for (const step of [
       prepare,
       setUp,
@@ -216,10 +215,5 @@ test('remote nodes are set up, fenced and treated like members, and never become
       await step(lab);
       t.diagnostic(`${step.name}: ${Math.round((Date.now() - beganMs) / 1000)} s`);
     }
-  } catch (error) {
-    t.diagnostic(`logs: ${await lab.collect('remote')}`);
-    throw error;
-  } finally {
-    await closeLab(lab);
-  }
-});
+  },
+);

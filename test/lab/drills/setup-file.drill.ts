@@ -1,16 +1,16 @@
 // The examples about setup's file, as the pages have them: the firewall, Ansible, passwords and Redfish.
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { SETUP_FILE, SETUP_RECORD } from '../../../src/env/paths.ts';
 import { forgetPacemaker, startedOn } from '../configure.ts';
 import { addPowerStrips, addRedfish, REDFISH_PACKAGE, redfishAddress } from '../fencing/hardware.ts';
-import { closeLab, type Lab } from '../lab.ts';
+import type { Lab } from '../lab.ts';
 import { bmcAddress, bmcLogin, bmcPort, fullName } from '../network.ts';
 import { documentedSnippet, type SnippetName } from '../snippet.ts';
 import { readTimeline, waitForOffline } from '../timeline.ts';
 import { bringBack } from './drill-lab.ts';
 import { openOwnLab } from './open.ts';
+import { testInLab } from './own-lab.ts';
 import { MAY_FAIL_OVER } from './ready.ts';
 
 const ipmiAddress = (host: string): string => `${bmcAddress}:${bmcPort(host)}`;
@@ -165,14 +165,13 @@ const STEPS = [
   ['after an undo the file alone makes the cluster again', undoAndRepeat],
 ] as const;
 
-test('the examples about the file of setup work as they are written', async (t) => {
-  const lab = await openOwnLab(3, { packages: ['ansible-core', REDFISH_PACKAGE] });
-  try {
+testInLab(
+  'the examples about the file of setup work as they are written',
+  () => openOwnLab(3, { packages: ['ansible-core', REDFISH_PACKAGE] }),
+  async (lab, t) => {
     await forgetPacemaker(lab);
     for (const [title, step] of STEPS) await t.test(title, () => step(lab));
     const switched = readTimeline(lab).filter(({ event }) => event === 'bmc-done');
     assert.deepEqual([...new Set(switched.map(({ host }) => host))], ['h3']);
-  } finally {
-    await closeLab(lab);
-  }
-});
+  },
+);

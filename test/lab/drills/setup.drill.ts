@@ -2,11 +2,11 @@
 // `gnt-node power`, it needs no options for a node that is added.
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { forgetPacemaker, setupCommand } from '../configure.ts';
-import { closeLab, type Lab, NotYet } from '../lab.ts';
+import { type Lab, NotYet } from '../lab.ts';
 import { readTimeline, waitForOffline } from '../timeline.ts';
 import { openOwnLab } from './open.ts';
+import { testInLab } from './own-lab.ts';
 import { waitUntilReady } from './ready.ts';
 
 /** The agent of a machine that is off. */
@@ -24,14 +24,15 @@ const REFUSED = [
   ['--fence spare', /of h3 says "off", but that node runs/],
 ] as const;
 
-test('a dry run refuses unsafe fence devices, shows no secret, and switches no node off', async () => {
-  const lab = await openOwnLab(3);
-  const dryRun = (options: string) =>
-    lab.exec('h1', `${setupCommand(lab.hosts)} --dry-run ${options} 2>&1`, {
-      check: false,
-      timeoutMs: 120_000,
-    });
-  try {
+testInLab(
+  'a dry run refuses unsafe fence devices, shows no secret, and switches no node off',
+  () => openOwnLab(3),
+  async (lab) => {
+    const dryRun = (options: string) =>
+      lab.exec('h1', `${setupCommand(lab.hosts)} --dry-run ${options} 2>&1`, {
+        check: false,
+        timeoutMs: 120_000,
+      });
     await forgetPacemaker(lab);
     await lab.exec('h1', SPARE_AGENT);
     for (const [options, reason] of REFUSED) {
@@ -50,10 +51,8 @@ test('a dry run refuses unsafe fence devices, shows no secret, and switches no n
       readTimeline(lab).filter(({ event }) => /^(power-off|fenc)/.test(event)),
       [],
     );
-  } finally {
-    await closeLab(lab);
-  }
-});
+  },
+);
 
 const LOG = '/var/log/ganeti-ha/setup.log';
 
@@ -70,11 +69,12 @@ async function changeNodes(lab: Lab, command: string): Promise<string> {
   return (configuration.match(/(?<=uname=")h\d|(?<=id=")fence-h\d(?=")/g) ?? []).toSorted().join(' ');
 }
 
-test('Pacemaker follows gnt-node remove and gnt-node add by itself, and fences no healthy node', async (t) => {
-  const lab = await openOwnLab(3);
-  const run = async (host: string, line: string) =>
-    (await lab.exec(host, line, { timeoutMs: 400_000 })).stdout;
-  try {
+testInLab(
+  'Pacemaker follows gnt-node remove and gnt-node add by itself, and fences no healthy node',
+  () => openOwnLab(3),
+  async (lab) => {
+    const run = async (host: string, line: string) =>
+      (await lab.exec(host, line, { timeoutMs: 400_000 })).stdout;
     await forgetPacemaker(lab);
     await run('h1', 'gnt-cluster modify --node-parameters oob_program=/etc/ganeti/oob-lab');
     await run('h1', 'gnt-ha setup --yes --fence ganeti-oob');
@@ -103,10 +103,5 @@ test('Pacemaker follows gnt-node remove and gnt-node add by itself, and fences n
     await lab.kill('h3');
     await waitForOffline(lab, 'h3', killed, 90_000);
     assert.equal(await changeNodes(lab, 'gnt-node remove h3'), 'fence-h1 fence-h2 h1 h2');
-  } catch (error) {
-    t.diagnostic(`logs: ${await lab.collect('nodes')}`);
-    throw error;
-  } finally {
-    await closeLab(lab);
-  }
-});
+  },
+);

@@ -1,18 +1,19 @@
 // Shunning in a cluster without fence devices, with real guests and both networks of Ganeti.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SHUN_PROGRAM, SHUNNED_FILE } from '../../../src/env/paths.ts';
 import { configurePcs } from '../configure.ts';
 import { qemuStates } from '../guests/guests.ts';
 import { masterOf } from '../instances.ts';
-import { closeLab, type Lab } from '../lab.ts';
+import type { Lab } from '../lab.ts';
 import { addSecondNetwork } from '../links.ts';
 import { fullName, hostAddress, replicationAddress } from '../network.ts';
 import { readmit, SETTLE, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway, runWatcher, waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
 import { openOwnLab } from './open.ts';
+import { closeAfterTests } from './own-lab.ts';
 
 let lab: Lab;
 
@@ -26,7 +27,7 @@ before(async () => {
   await waitUntilHealthy(lab);
 });
 
-after(() => closeLab(lab));
+closeAfterTests(() => lab);
 
 async function onMaster(...command: readonly string[]): Promise<string> {
   return (await lab.exec(await masterOf(lab), command, { timeoutMs: 120_000 })).stdout;

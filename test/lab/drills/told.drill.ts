@@ -14,13 +14,14 @@ import { largeView } from '../../src/monitoring/views.ts';
 import { BROWSER_PACKAGES, openBrowser } from '../browser.ts';
 import { forgetPacemaker, runSetup } from '../configure.ts';
 import { masterOf } from '../instances.ts';
-import { closeLab, type Lab, NotYet } from '../lab.ts';
+import { type Lab, NotYet } from '../lab.ts';
 import { clusterName } from '../network.ts';
 import { projectDir } from '../paths.ts';
 import { RECEIVER_PACKAGES, type Received, receiversOn } from '../receivers.ts';
 import { bringBack } from './drill-lab.ts';
 import { waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
 import { openOwnLab } from './open.ts';
+import { closeAfterTests } from './own-lab.ts';
 import { check } from './ready.ts';
 import { createSteps } from './steps.ts';
 
@@ -39,10 +40,8 @@ before(async () => {
   await receivers.startWebhook();
 });
 
-after(async () => {
-  await browser?.close();
-  await closeLab(lab);
-});
+after(() => browser?.close());
+closeAfterTests(() => lab);
 
 /** Each step counts the messages of those before it. So after a failure the others are skipped. */
 const step = createSteps();

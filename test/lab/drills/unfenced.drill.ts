@@ -1,14 +1,15 @@
 // Real guests in a cluster whose administrator does without fencing.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { listenToGuests, qemuStates } from '../guests/guests.ts';
 import { masterOf } from '../instances.ts';
-import { closeLab, type Lab, NotYet } from '../lab.ts';
+import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway, placeGuests, waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
 import { openCluster } from './open.ts';
+import { closeAfterTests } from './own-lab.ts';
 
 let lab: Lab;
 
@@ -16,7 +17,7 @@ before(async () => {
   lab = await openCluster({ hosts: 3, snippet: 'setup', realGuests: true });
 });
 
-after(() => closeLab(lab));
+closeAfterTests(() => lab);
 
 test('without fencing, a guest runs on if only Corosync dies on its node', async (t) => {
   await withGuests(lab, t, { shop: 'third' }, async ({ client, master, third }) => {

@@ -4,17 +4,18 @@ import assert from 'node:assert/strict';
 import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { MAINTD_PID_FILE } from '../../../src/env/paths.ts';
 import { addGuests, assertNothingLost, listenToGuests } from '../guests/guests.ts';
 import { masterOf } from '../instances.ts';
-import { closeLab, type Lab } from '../lab.ts';
+import type { Lab } from '../lab.ts';
 import { downloadedPackage } from '../layer/build.ts';
 import { SETTLE, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway } from './guest-drills.ts';
 import { checkHistory, type Expected, markNow } from './invariants.ts';
 import { packNewer } from './newer-package.ts';
 import { openCluster } from './open.ts';
+import { closeAfterTests } from './own-lab.ts';
 
 const GUESTS = [
   { name: 'shop', host: 'h1' },
@@ -39,7 +40,7 @@ before(async () => {
   await addGuests(lab, GUESTS);
 });
 
-after(() => closeLab(lab));
+closeAfterTests(() => lab);
 
 async function run(host: string, script: string): Promise<string> {
   const env = { DEBIAN_FRONTEND: 'noninteractive' };
@@ -52,7 +53,7 @@ const onMaster = async (script: string) => await run(await masterOf(lab), script
 
 /** Nothing may be fenced or marked offline, no action may fail, and each guest must go on writing. */
 function step(title: string, act: () => Promise<Expected | undefined>): void {
-  test(title, async (t) => {
+  test(title, async (_t) => {
     const [client, mark] = [listenToGuests(lab), markNow(lab)];
     try {
       const expected = await act();
@@ -62,9 +63,6 @@ function step(title: string, act: () => Promise<Expected | undefined>): void {
       }
       assertNothingLost(client.verdict());
       checkHistory(lab, mark, expected);
-    } catch (error) {
-      t.diagnostic(`evidence in ${await lab.collect(title)}`);
-      throw error;
     } finally {
       client.close();
     }

@@ -1,11 +1,10 @@
 // Hosts lose their BMC together with their power or their network. A watchdog, a power strip or a quorum device decides.
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { forgetPacemaker, runSetup, setupCommand, startedOn, waitForResources } from '../configure.ts';
 import { addPowerStrips, addWatchdogs, makeQuorumHost, pullPlug, setUp } from '../fencing/hardware.ts';
 import { addInstances } from '../instances.ts';
-import { closeLab, type Lab } from '../lab.ts';
+import type { Lab } from '../lab.ts';
 import { readTimeline } from '../timeline.ts';
 import { bringBack, drillsOn } from './drill-lab.ts';
 import {
@@ -15,8 +14,10 @@ import {
   waitUntilSettled,
   withGuests,
 } from './guest-drills.ts';
+import { checkHistory, markNow } from './invariants.ts';
 import { openOwnLab } from './open.ts';
-import { check, waitForLine, waitUntilMoved, waitUntilReady } from './ready.ts';
+import { testInLab } from './own-lab.ts';
+import { check, killAsPredicted, waitForLine, waitUntilMoved, waitUntilReady } from './ready.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false });
 
@@ -104,17 +105,25 @@ async function removeThirdNode(lab: Lab): Promise<void> {
   await lab.exec('h1', '! pidof sbd');
 }
 
-layoutDrill('the wait for the watchdog of a node that was stopped marks nothing offline', async ({ lab }) => {
-  await addWatchdogs(lab);
-  assert.match(await setUp(lab, '--watchdog'), /^Done/m);
-  await lab.exec('h2', 'systemctl stop pacemaker corosync', { timeoutMs: 90_000 });
-  await lab.bmc({ dead: ['h2'] });
-  await lab.cut('h2');
-  await lab.exec('h1', 'stonith_admin --fence h2', { timeoutMs: 180_000 });
-  await waitForStatus(lab, /GNH309/);
-  assert.match((await lab.exec('h1', 'gnt-ha why h2 || true')).stdout, /waited for a watchdog/);
-  return { isLabSpent: true };
-});
+testInLab(
+  'a watchdog alone fences a dead node, but marks no node offline that was stopped',
+  () => openOwnLab(3),
+  async (lab) => {
+    await Promise.all([forgetPacemaker(lab), addWatchdogs(lab)]);
+    await addInstances(lab, [{ name: 'web', template: 'sharedfile', host: 'h2' }]);
+    assert.match(await setUp(lab, '--watchdog --autorepair failover'), /^Done/m);
+    await waitUntilReady(lab);
+    await killAsPredicted(lab, ['h2']);
+    await bringBack(lab, 'h2');
+    const mark = markNow(lab);
+    await lab.exec('h2', 'systemctl stop pacemaker corosync', { timeoutMs: 90_000 });
+    await lab.cut('h2');
+    await lab.exec('h1', 'stonith_admin --fence h2', { timeoutMs: 180_000 });
+    await waitForStatus(lab, /GNH309/);
+    assert.match((await lab.exec('h1', 'gnt-ha why h2 || true')).stdout, /waited for a watchdog/);
+    checkHistory(lab, mark);
+  },
+);
 
 async function addQuorumDevice(lab: Lab): Promise<void> {
   assert.match(await setUp(lab, '--watchdog'), /two nodes need a quorum device/);
@@ -146,9 +155,10 @@ async function restartSecondNode(lab: Lab): Promise<void> {
   await waitUntilBack();
 }
 
-test('of two nodes with a quorum device one survives a cut, and has the guest', async (t) => {
-  const lab = await openOwnLab(3, { realGuests: true });
-  try {
+testInLab(
+  'of two nodes with a quorum device one survives a cut, and has the guest',
+  () => openOwnLab(3, { realGuests: true }),
+  async (lab, t) => {
     await forgetPacemaker(lab);
     await makeQuorumHost(lab, 'h3');
     await addWatchdogs(lab);
@@ -165,10 +175,5 @@ test('of two nodes with a quorum device one survives a cut, and has the guest', 
       await client.waitUntilHeard('shop', { on: 'h2', timeoutMs: 180_000 });
       assert.deepEqual(await lab.hostsOn(), ['h2', 'h3']);
     });
-  } catch (error) {
-    t.diagnostic(`evidence in ${await lab.collect('qdevice')}`);
-    throw error;
-  } finally {
-    await closeLab(lab);
-  }
-});
+  },
+);

@@ -53,12 +53,7 @@ export function stepsOn(getLab: () => Lab) {
     test(title, async (t) => {
       const lab = getLab();
       const mark = markNow(lab);
-      try {
-        checkHistory(lab, mark, await act(t));
-      } catch (error) {
-        t.diagnostic(`evidence in ${await lab.collect(title)}`);
-        throw error;
-      }
+      checkHistory(lab, mark, await act(t));
     });
   };
 }

@@ -1,14 +1,15 @@
 // A year of changes on hosts without pcs. Each change is one command, and the cluster is healthy after each.
 
 import assert from 'node:assert/strict';
-import { after, before } from 'node:test';
+import { before } from 'node:test';
 import { SETUP_FILE } from '../../../src/env/paths.ts';
 import { setupCommand } from '../configure.ts';
 import { addInstances } from '../instances.ts';
-import { closeLab, type Lab } from '../lab.ts';
+import type { Lab } from '../lab.ts';
 import { bmcAddress, bmcPort } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { waitForOffline } from '../timeline.ts';
+import { closeAfterTests } from './own-lab.ts';
 import { waitUntilMoved } from './ready.ts';
 import { changeNodes, openLabWithoutPcs, run, stepsOn, waitForHealth } from './without-pcs.ts';
 
@@ -64,7 +65,7 @@ before(async () => {
   await Promise.all([bootNew('h4'), run(lab, 'h1', `${setupCommand(THREE)} --yes`)]);
 });
 
-after(() => closeLab(lab));
+closeAfterTests(() => lab);
 
 step('gnt-node add refuses a node without a fence device, and then adds it to Pacemaker, too', async () => {
   const add = 'gnt-node add --no-ssh-key-check h4.lab.test';
