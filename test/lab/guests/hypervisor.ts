@@ -20,7 +20,12 @@ export async function switchToKvm(lab: Lab): Promise<void> {
   await lab.exec('h1', ['gnt-cluster', 'modify', ...settings], { timeoutMs: 60_000 });
 }
 
-/** The words after `quiet` save seconds of an emulated boot, or keep it from failing on a busy machine. */
+/** These save seconds of an emulated boot, or keep it from failing on a busy machine. */
+const QUICK_BOOT = [
+  'quiet mitigations=off no_timer_check cryptomgr.notests ipv6.disable=1',
+  'initcall_blacklist=jent_mod_init,load_system_certificate_list,trace_eval_init,tracer_init_tracefs',
+];
+
 export function kernelArguments(name: string): string {
-  return `name=${name} console=ttyS0 quiet mitigations=off no_timer_check cryptomgr.notests`;
+  return `name=${name} console=ttyS0 ${QUICK_BOOT.join(' ')}`;
 }

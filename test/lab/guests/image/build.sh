@@ -3,7 +3,7 @@
 
 set -euo pipefail
 here=$(dirname "$0")
-"$here/../../layer/install.sh" qemu-system-x86 socat gcc libc6-dev kmod cpio xz-utils
+"$here/../../layer/install.sh" qemu-system-x86 socat gcc libc6-dev kmod cpio xz-utils lz4 zstd
 install -m 755 "$here/lab-qemu" /usr/local/sbin/
 cd "$(mktemp -d)"
 # The kernel is only unpacked. An installation would build an initramfs, which nobody needs.
@@ -20,4 +20,10 @@ modprobe -d "$PWD/kernel" -S "$version" --all --show-depends virtio_pci virtio_b
   while read -r number file; do xz -dcf "$file" >"root/modules/$number"; done
 gcc -static -Os -s -o root/init "$here/init.c"
 (cd root && find . | cpio --quiet -o -H newc) >/boot/guest-initrd
-cp "kernel/boot/vmlinuz-$version" /boot/guest-kernel
+# An emulated guest would spend a third of its boot on unpacking the kernel. QEMU also starts the unpacked one (PVH).
+# The offsets are in Documentation/arch/x86/boot.rst. The last four bytes of the payload are its unpacked size.
+image=kernel/boot/vmlinuz-$version
+field() { od -An -j "$1" -N "$2" -t "u$2" "$image"; }
+start=$((($(field 497 1) + 1) * 512 + $(field 584 4)))
+dd if="$image" of=payload iflag=skip_bytes,count_bytes skip=$start count=$(($(field 588 4) - 4)) bs=1M status=none
+zstd -qdc payload >/boot/guest-kernel || lz4 -qdc payload >/boot/guest-kernel
