@@ -13,6 +13,7 @@ import {
 } from '../storage/storage.ts';
 import { firstEvent, readTimeline } from '../timeline.ts';
 import { assertTwoCopies } from './copies.ts';
+import { OLD_COPY } from './drbd-drills.ts';
 import { bootAndWait, setOnline } from './drill-lab.ts';
 import { assertNeverRestarted, type GuestScene, guestDrillsOn, waitForStatus } from './guest-drills.ts';
 
@@ -45,7 +46,7 @@ drill(
     ]);
     await healMirrors(lab, second);
     await waitForDrbd(lab, third, /cs:StandAlone/);
-    await waitForStatus(lab, /GNH435 .*lacks the writes since .*DRBD has stopped connecting/);
+    await waitForStatus(lab, RegExp(`GNH435 .*${OLD_COPY}.*DRBD has stopped connecting`));
     await client.waitUntilHeard('db', { on: third });
     await lab.exec(second, ['drbdsetup', 'invalidate', '0']);
     await lab.exec(master, ['gnt-instance', 'activate-disks', 'db']);

@@ -12,6 +12,7 @@ import {
   assertWaitsForPrimary,
   drbdDrillsOn,
   type MirrorScene,
+  OLD_COPY,
   runOnMaster,
   waitForLocalStatus,
   waitUntilWritesAlone,
@@ -36,7 +37,7 @@ for (const [victim, place, seconds] of DEATHS) {
     const { ahead } = await readRecords(lab);
     if (ahead.some(({ node }) => node.startsWith(`${primary}.`))) {
       assert.ok(seconds > 1, 'DRBD has given up its peer within a second');
-      await assertWaitsForPrimary(scene, /lacks the writes since \d/);
+      await assertWaitsForPrimary(scene, RegExp(OLD_COPY));
     } else {
       await client.waitUntilHeard('db', { on: secondary });
       await bringBack(lab, primary);
@@ -80,7 +81,7 @@ drill('a guest with two disks fails over, unless one of them was written alone',
   await lab.kill(secondary);
   // The dead node may have been the master.
   await lab.exec(primary, ['gnt-ha', 'resume', '--all']);
-  await assertWaitsForPrimary(swapped, /lacks the writes since \d/);
+  await assertWaitsForPrimary(swapped, RegExp(OLD_COPY));
   return { fenced: [primary, secondary], offlined: [primary, secondary], isLabSpent: true };
 });
 

@@ -52,6 +52,9 @@ async function chooseNodes(lab: Lab, place: Place): Promise<readonly [keyof Host
 
 export const SUSPENDED = /cs:\w+ ro:Primary\/Unknown ds:\S+ . s/;
 
+/** What ganeti-ha says of a copy that the other node has left behind. */
+export const OLD_COPY = 'its copy on \\S+ lacks the writes since \\d';
+
 const WRITES_ALONE = /cs:\w+ ro:Primary\/Unknown ds:\S+ . r/;
 
 /** Waits until DRBD has given up its peer, and the guest is heard after that. */

@@ -12,6 +12,7 @@ import {
   assertSuspended,
   assertWaitsForPrimary,
   drbdDrillsOn,
+  OLD_COPY,
   runOnMaster,
   waitForLocalStatus,
   waitUntilWritesAlone,
@@ -60,7 +61,7 @@ drill('neither the gate nor DRBD lets a failover by hand use an outdated copy', 
     'N',
   );
   const { stderr } = await attempt(master, 'gnt-instance failover -f --shutdown-timeout=0 db');
-  assert.match(stderr, /ganeti-ha: nothing was done with db\S*: its copy on \S+ lacks the writes since/);
+  assert.match(stderr, RegExp(`ganeti-ha: nothing was done with db\\S*: ${OLD_COPY}`));
   assert.equal((await instances(lab, master)).get('db')?.host, primary);
   await waitForDrbd(lab, secondary, /cs:WFConnection/);
   assert.notEqual((await attempt(secondary, 'drbdsetup primary 0')).code, 0);
@@ -139,7 +140,7 @@ async function losePrimaryWithOldCopy(lab: Lab, data: string): Promise<void> {
   await bootAndWait(lab, secondary);
   await lab.kill(primary);
   await lab.exec(master, ['gnt-ha', 'resume', '--all']);
-  await waitForStatus(lab, /GNH434 .*lacks the writes since .*--accept-old-copy/);
+  await waitForStatus(lab, RegExp(`GNH434 .*${OLD_COPY}.*--accept-old-copy`));
   assert.deepEqual(runsOn(lab, 'db'), []);
   assert.equal((await instances(lab)).get('db')?.host, primary);
 }

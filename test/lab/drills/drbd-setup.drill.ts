@@ -16,6 +16,7 @@ import { assertNeverRestarted, waitForStatus } from './guest-drills.ts';
 import { packNewer } from './newer-package.ts';
 import { openOwnLab } from './open.ts';
 import { closeAfterTests } from './own-lab.ts';
+import { IS_SET_UP } from './ready.ts';
 import { createSteps } from './steps.ts';
 
 const PARAMETER = '/sys/module/drbd/parameters/usermode_helper';
@@ -89,7 +90,7 @@ step('an armed setup gives running devices the handler, and keeps the settings o
   await configureBySetup(lab);
   await assertHandler(true);
   assert.match(await run('h1', 'gnt-ha check || true'), /^ok +drbd +no DRBD device writes alone/im);
-  assert.match(await runSetup(lab), /Everything is set up/);
+  assert.match(await runSetup(lab), IS_SET_UP);
   await cutMirrors(lab, 'h3');
   await assertWritesOn();
   await waitForAhead(lab, []);

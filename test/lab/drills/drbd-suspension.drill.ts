@@ -11,6 +11,7 @@ import { cutMirrors, healMirrors, waitForDrbd } from '../storage/storage.ts';
 import {
   assertSuspended,
   drbdDrillsOn,
+  OLD_COPY,
   runOnMaster,
   waitForLocalStatus,
   waitUntilWritesAlone,
@@ -57,7 +58,7 @@ drill(
       check: false,
       timeoutMs: 90_000,
     });
-    assert.match(failover.stdout + failover.stderr, /its copy on \S+ lacks the writes since/);
+    assert.match(failover.stdout + failover.stderr, RegExp(OLD_COPY));
     await healMirrors(lab, primary);
     await runOnMaster(lab, 'gnt-instance', 'startup', 'db');
     await client.waitUntilHeard('db', { on: primary });

@@ -9,7 +9,7 @@ import { BARE_HOSTS, listUnanswered, moveNamesToDns, setNameServer } from '../na
 import { replicationAddress } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
 import { drillsOn } from './drill-lab.ts';
-import { check, waitUntilMoved } from './ready.ts';
+import { check, IS_SET_UP, waitUntilMoved } from './ready.ts';
 
 const { drill } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
 
@@ -38,7 +38,7 @@ async function warnAndMend(lab: Lab): Promise<void> {
   await setUpAgain(lab, '--yes', '--notify', `https://${WEBHOOK_HOST}/hook`);
   assert.equal((await askAboutDns(lab)).status, 'ok');
   assert.equal(new Set(await readHostsFiles(lab)).size, 1, 'gnt-cluster verify may compare the files');
-  assert.match(await setUpAgain(lab, '--dry-run'), /Everything is set up/);
+  assert.match(await setUpAgain(lab, '--dry-run'), IS_SET_UP);
 }
 
 drill(
@@ -109,7 +109,7 @@ drill(
       await lab.exec('h1', `sed -i 's/token_coefficient: .*/token_coefficient: 2000/' ${CONF}`);
       await runSetup(lab);
       await waitForLines(lab, /after 6\.6 s/);
-      assert.match(await runSetup(lab), /Everything is set up/);
+      assert.match(await runSetup(lab), IS_SET_UP);
       assert.match((await lab.exec('h3', `cat ${CONF}`)).stdout, /token_coefficient: 2000\n.*token: 1000\n/);
     });
     await t.test('check warns of a link that is down, and nobody is fenced for it', async () => {

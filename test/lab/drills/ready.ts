@@ -56,6 +56,9 @@ export async function waitForLine(lab: Lab, id: string, wanted: CheckStatus): Re
   return await lab.waitFor(`${id}: ${wanted}`, ask, 90_000, 500);
 }
 
+/** What `gnt-ha setup` says if it has nothing to do. */
+export const IS_SET_UP = /Everything is set up/;
+
 /** Ganeti's own tag. Without it no instance is moved. */
 export const MAY_FAIL_OVER = 'ganeti:watcher:autorepair:failover';
 

@@ -17,7 +17,7 @@ import {
 import { checkHistory, markNow } from './invariants.ts';
 import { openOwnLab } from './open.ts';
 import { testInLab } from './own-lab.ts';
-import { check, killAsPredicted, waitForLine, waitUntilMoved, waitUntilReady } from './ready.ts';
+import { check, IS_SET_UP, killAsPredicted, waitForLine, waitUntilMoved, waitUntilReady } from './ready.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false });
 
@@ -48,7 +48,7 @@ async function addWatchdog(lab: Lab, master: string): Promise<void> {
   assert.equal((await lab.exec(master, SETTINGS)).stdout, before.stdout);
   assert.match(await setUp(lab, '--watchdog'), /^Done/m);
   await waitForResources(lab);
-  assert.match(await setUp(lab, ''), /Everything is set up/);
+  assert.match(await setUp(lab, ''), IS_SET_UP);
   await waitUntilReady(lab);
   assert.equal((await powerLine())?.text, 'no node depends on its own BMC alone');
   assert.equal(await lab.ganetiMaster(), master);
@@ -65,7 +65,7 @@ layoutDrill(
       addInstances(lab, [{ name: 'web', template: 'sharedfile', host: 'h2' }]),
     ]);
     assert.match(await runSetup(lab, '--watchdog', await addPowerStrips(lab)), /^Done/m);
-    assert.match(await runSetup(lab), /Everything is set up/);
+    assert.match(await runSetup(lab), IS_SET_UP);
     assert.doesNotMatch(await ask('cibadmin --query'), /strip-secret/);
     await waitUntilReady(lab);
     await lab.bmc({ dead: ['h2'] });
@@ -131,8 +131,7 @@ async function addQuorumDevice(lab: Lab): Promise<void> {
   assert.match(await setUp(lab, '--qdevice h3.lab.test --dry-run'), /tls: required/);
   await lab.exec('h1', 'test ! -e /etc/corosync/qdevice/net/nssdb');
   assert.match(await setUp(lab, '--qdevice h3.lab.test --watchdog'), /^Done/m);
-  for (const options of ['--qdevice h3.lab.test', ''])
-    assert.match(await setUp(lab, options), /Everything is set up/);
+  for (const options of ['--qdevice h3.lab.test', '']) assert.match(await setUp(lab, options), IS_SET_UP);
   const { stdout } = await lab.exec('h3', 'corosync-qnetd-tool -l -v');
   assert.equal(stdout.match(/TLS active:\s+Yes \(client certificate verified\)/g)?.length, 2, stdout);
 }
