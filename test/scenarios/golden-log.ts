@@ -24,7 +24,8 @@ const SENTENCES = [
 const PREFIX_ONLY = /^(?:gnt-ha:|info:|warning:|error:|\|)$/;
 
 /** The messages of ganeti-ha are put together from clauses, and these stand between them. */
-const BETWEEN_CLAUSES = /[.;:,](?: +|$)|[()|]| {2,}| -- /;
+const BETWEEN_CLAUSES =
+  /(?:[.;:,](?: +|$)|^)(?:and |but |GNH\d+ )?|[()|]| {2,}| -- |(?<= (?:until|since|by)) /;
 
 const CODES = /GNH\d{3}/g;
 
@@ -70,11 +71,11 @@ function matchNames({ scenario: { cluster } }: ScenarioFile): RegExp {
   return new RegExp(`\\b(?:${names.join('|')})\\b`, 'gi');
 }
 
-/** The wording of a clause is the same for all nodes, instances and numbers. */
+/** The wording of a clause is the same for all nodes, instances, numbers, tags and paths. */
 function toWording(clause: string, names: RegExp): string {
   return clause
     .replaceAll(names, '#')
-    .replaceAll(/\w*\d\w*/g, '#')
+    .replaceAll(/\S*[\d:/]\S*/g, '#')
     .replaceAll(/#(?:(?: and)? #)+/g, '#');
 }
 
