@@ -12,13 +12,11 @@ import { openLog, redirectConsole } from './log.ts';
 import { afterRepeat, conclude, failedFiles, type Result, repeatableFiles } from './results.ts';
 import { runFiles } from './run-files.ts';
 
-/** Labs that run at the same time. Drills mostly wait, but more labs would overload two CPU cores during fencing. */
-const LABS = isVagrant ? 1 : 2;
-
-/** The longest files start first, in this order, so that none of them runs alone at the end. */
-const LONG =
-  `failovers drbd-deaths drbd-suspension backups check watchdog keeps-power repair gate migrations drbd-fencing
-  broken-mirrors observe-only remote reboots troubles drbd-setup`.split(/\s+/);
+/** Files with real guests or DRBD, the longest first. Two of their labs need more than two CPU cores. */
+const HEAVY =
+  `drbd-deaths failovers backups keeps-power broken-mirrors watchdog repair drbd-fencing reboots gate crashes
+  drbd-suspension migrations observe-only drbd-setup mixed-versions upgrades maintenance file-server shunning told
+  unfenced`.split(/\s+/);
 
 const [LOG_FILE, TIMES_FILE] = ['build/drills.log', 'build/drill-times.tsv'];
 
@@ -58,13 +56,13 @@ async function main(argv: readonly string[]): Promise<number> {
   }
   const startedMs = performance.now();
   const only = values.only === undefined ? {} : { only: values.only };
-  const run = async (name: string, concurrency: number, files: readonly string[]) =>
-    files.length === 0 ? [] : await runFiles(files, { name, concurrency, listsTests: true, ...only }, log);
-  const files = drillFiles(positionals).toSorted((left, right) => rankOf(left) - rankOf(right));
-  const first = await run('drills', LABS, files);
+  const run = (name: string, file: string) =>
+    runFiles([file], { name, concurrency: 1, listsTests: true, ...only }, log);
+  const first = await runInLabs(drillFiles(positionals), (file) => run('drills', file));
   const repeated = process.env.DRILL_ONCE === '1' ? [] : repeatableFiles(first);
   if (repeated.length > 0) log.print(`\nrepeating: ${repeated.map(nameOf).join(' ')}`);
-  const again = await run('again', 1, repeated);
+  const again: Result[] = [];
+  for (const file of repeated) again.push(...(await run('again', file)));
   const results = afterRepeat(first, again);
   log.print(
     `\ndrills ${((performance.now() - startedMs) / 1000).toFixed(0)} s; the whole output is in ${LOG_FILE}, the times in ${TIMES_FILE}`,
@@ -73,6 +71,22 @@ async function main(argv: readonly string[]): Promise<number> {
     log.print(`UNSTABLE: ${nameOf(file)} failed once and passed when repeated`);
   writeTimes([...first, ...again]);
   return conclude(results, log);
+}
+
+/** Runs two labs, or one with Vagrant. The second one takes the light files first, which leave CPU time to the heavy ones. */
+async function runInLabs(
+  files: readonly string[],
+  run: (file: string) => Promise<Result[]>,
+): Promise<Result[]> {
+  const heavy = HEAVY.flatMap((name) => files.filter((file) => nameOf(file) === name));
+  const light = files.filter((file) => !heavy.includes(file));
+  const results: Result[] = [];
+  const work = async (preferred: string[], others: string[]): Promise<void> => {
+    const take = () => preferred.shift() ?? others.shift();
+    for (let file = take(); file !== undefined; file = take()) results.push(...(await run(file)));
+  };
+  await Promise.all([work(heavy, light), isVagrant || work(light, heavy)]);
+  return results;
 }
 
 /** Writes a line for each drill, the longest first: its seconds, and how many of them the opening of its lab took. */
@@ -89,10 +103,6 @@ function writeTimes(results: readonly Result[]): void {
 function drillFiles(names: readonly string[]): readonly string[] {
   const files = filesOf('test/lab/drills/*.drill.ts');
   return names.length === 0 ? files : files.filter((file) => names.includes(nameOf(file)));
-}
-
-function rankOf(file: string): number {
-  return LONG.includes(nameOf(file)) ? LONG.indexOf(nameOf(file)) : LONG.length;
 }
 
 function nameOf(file: string): string {
