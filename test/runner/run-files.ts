@@ -22,6 +22,8 @@ export interface RunOptions {
   /** Prints a line for each test, not only dots. */
   readonly listsTests?: boolean;
   readonly measuresCoverage?: boolean;
+  /** Added to the environment of the test processes. */
+  readonly variables?: Readonly<Record<string, string>>;
 }
 
 /** At most one dot is printed in this time, so that thousands of tests fit on a line. */
@@ -29,12 +31,13 @@ const DOT_MS = 3_000;
 
 /** Runs these files. Paths are relative to the project. The log gets the whole report. */
 export async function runFiles(files: readonly string[], options: RunOptions, log: Log): Promise<Result[]> {
-  const { name, concurrency, only, isBundled, listsTests, measuresCoverage } = options;
+  const { name, concurrency, only, isBundled, listsTests, measuresCoverage, variables } = options;
   const entries = isBundled ? writeBundles(files, name, concurrency) : [...files];
   const stream = run({
     files: entries,
     cwd: PROJECT,
     concurrency,
+    env: { ...process.env, ...variables },
     ...(only === undefined ? {} : { testNamePatterns: only }),
     ...(measuresCoverage ? { coverage: true, coverageIncludeGlobs: COVERED } : {}),
   });

@@ -19,9 +19,12 @@ interface Stage extends RunOptions {
   readonly needs?: 'root' | 'lab';
   /** Takes minutes, so it runs only if it is named. */
   readonly isLong?: true;
-  /** It mostly waits, so it begins together with this earlier stage. */
-  readonly beginsWith?: string;
+  /** Stages of one lane run in their order. Most lanes wait much, so all run at the same time. */
+  readonly lane?: 'programs' | 'lab';
 }
+
+/** Tests the compiled binary that is shipped. Without this variable the agents run from source. */
+const WITH_BINARY = { GANETI_HA_TEST_BINARY: '1' };
 
 const STAGES: readonly Stage[] = [
   { name: 'unit', patterns: [], concurrency: 2, isBundled: true },
@@ -29,20 +32,34 @@ const STAGES: readonly Stage[] = [
   {
     name: 'programs',
     patterns: ['test/packaging/**/*.test.ts', 'test/programs/**/*.test.ts'],
-    concurrency: 4,
+    concurrency: 3,
+    lane: 'programs',
+    variables: WITH_BINARY,
   },
-  { name: 'contract', patterns: ['test/contract/**/*.test.ts'], concurrency: 3, needs: 'root' },
-  { name: 'lab', patterns: ['test/lab/**/*.test.ts'], concurrency: 1, needs: 'lab' },
+  {
+    name: 'contract',
+    patterns: ['test/contract/**/*.test.ts'],
+    concurrency: 3,
+    needs: 'root',
+    lane: 'programs',
+  },
+  { name: 'lab', patterns: ['test/lab/**/*.test.ts'], concurrency: 1, needs: 'lab', lane: 'lab' },
   {
     name: 'kill',
     patterns: ['test/lab/drills/kills.drill.ts'],
     only: 'a fenced master is replaced',
-    beginsWith: 'contract',
+    lane: 'lab',
     concurrency: 1,
     needs: 'lab',
   },
   // Tests that wait for timeouts, check thousands of random cases, or prove that other tests can fail.
-  { name: 'slow', patterns: ['test/**/*.slow.test.ts'], concurrency: 4, isLong: true },
+  {
+    name: 'slow',
+    patterns: ['test/**/*.slow.test.ts'],
+    concurrency: 4,
+    isLong: true,
+    variables: WITH_BINARY,
+  },
   // One of these files already uses both CPU cores.
   { name: 'campaign', patterns: ['test/campaign/*.test.ts'], concurrency: 1, isLong: true },
   // The files of `unit` again, which include the scenarios. Measuring makes them much slower.
@@ -96,19 +113,19 @@ function findLack({ needs }: Stage): string | undefined {
 /** The output of the stages comes in their order, also where two run at the same time. */
 async function runStages(stages: readonly Stage[], log: Log): Promise<Result[]> {
   const results: Result[] = [];
-  const begin = (stage: Stage) => {
+  const lanes = new Map<Stage['lane'], Promise<void>>();
+  const begun = stages.map((stage) => {
     const { held, release } = holdBack(log);
-    const ended = runStep(stage.name, held, async () => {
+    const run = async (): Promise<string> => {
       const own = await runStage(stage, held);
       results.push(...own);
       return `${own.filter(({ outcome }) => outcome === 'passed').length} of ${own.length} passed`;
-    });
+    };
+    const ended = Promise.resolve(lanes.get(stage.lane)).then(() => runStep(stage.name, held, run));
+    lanes.set(stage.lane, ended);
     return { ended, release };
-  };
-  const early = new Map<Stage, ReturnType<typeof begin>>();
-  for (const stage of stages) {
-    for (const later of stages) if (later.beginsWith === stage.name) early.set(later, begin(later));
-    const { ended, release } = early.get(stage) ?? begin(stage);
+  });
+  for (const { ended, release } of begun) {
     release();
     await ended;
   }
@@ -136,8 +153,6 @@ async function prepareLab(): Promise<void> {
 
 async function runStage(stage: Stage, log: Log): Promise<Result[]> {
   const { name, patterns } = stage;
-  // These stages test the compiled binary that is shipped. Without this variable the agents run from source.
-  if (name === 'programs' || name === 'slow') process.env.GANETI_HA_TEST_BINARY = '1';
   const files = patterns.length === 0 ? filesOfNoStage() : filesOf(...patterns).filter(isOf(name));
   return await runFiles(files, stage, log);
 }
