@@ -103,9 +103,9 @@ const LONG = { timeoutMs: 120_000 };
 const CORRECT = `LC_ALL=C sed -i 's/"caf[^"]*"/"cafe"/' /var/lib/ganeti/config.data`;
 
 drill('a tag that is not ASCII is named, and the documented steps remove it', async ({ lab }) => {
-  await addInstances(lab, [{ name: 'web', template: 'sharedfile', host: 'h3', tags: [MAY_FAIL_OVER] }]);
+  await addInstances(lab, [{ name: 'menu', template: 'sharedfile', host: 'h3', tags: [MAY_FAIL_OVER] }]);
   await waitUntilReady(lab);
-  await lab.exec('h1', 'gnt-instance add-tags web café', { check: false });
+  await lab.exec('h1', 'gnt-instance add-tags menu café', { check: false });
   const { status, results } = await check(lab);
   assert.equal(status, 'failed');
   assert.match(results.find(({ id }) => id === 'tags')?.text ?? '', /not ASCII.*caf/);
@@ -114,7 +114,7 @@ drill('a tag that is not ASCII is named, and the documented steps remove it', as
   await Promise.all(lab.hosts.map((host) => lab.exec(host, CORRECT)));
   await lab.exec('h1', 'pcs resource enable ganeti-master --wait', LONG);
   const master = await masterOf(lab);
-  await lab.exec(master, 'gnt-cluster redist-conf && gnt-instance remove-tags web cafe', LONG);
+  await lab.exec(master, 'gnt-cluster redist-conf && gnt-instance remove-tags menu cafe', LONG);
   await waitUntilReady(lab);
   return { isLabSpent: true };
 });
