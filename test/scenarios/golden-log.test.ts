@@ -62,7 +62,7 @@ describe('the reviewed log', () => {
   it('holds each wording that no other log has, for whatever node', () => {
     const others = listHeldWordings({ ...FILE, log: 'h2 warning: | Start h2\n' });
     const log = reduceLog(FILE, RUN, (wording) => others.has(wording));
-    assert.equal(log, `${EVENTS} | shop is down since\n`);
+    assert.equal(log, `${EVENTS} | shop is down since | TIME\n`);
   });
 
   it('keeps a wording that its author has put there', () => {
