@@ -95,6 +95,14 @@ export const FAULTS: readonly Fault[] = [
     id: 'fencing-answer',
     status: 'warning',
     title: 'a device without a monitor',
+    make: `cibadmin --modify --xml-text '<op id="fence-h3-monitor-interval-60s" enabled="false"/>'`,
+    mend: `cibadmin --modify --xml-text '<op id="fence-h3-monitor-interval-60s" enabled="true"/>'`,
+  },
+  {
+    id: 'fencing-device',
+    status: 'failed',
+    // The fencers take the deletion of an operation for that of its device, which crm_mon still shows as started.
+    title: 'a device that the fencers have forgotten',
     make: `cibadmin --delete --xpath '//primitive[@id="fence-h3"]/operations'`,
     mend: 'pcs stonith update fence-h3 op monitor interval=60s',
   },
