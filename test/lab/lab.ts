@@ -37,8 +37,6 @@ export interface UpOptions {
   readonly dir?: string;
   /** True (default): install our package. It must have been built. */
   readonly agents?: boolean;
-  /** The file of another version of our package. */
-  readonly deb?: string;
   /** Instances are Linux guests under QEMU: see guests/guests.ts. Default: Ganeti's hypervisor `fake`. */
   readonly realGuests?: boolean;
   /** Real LVM and DRBD, and the disk templates plain and drbd: see storage/storage.ts. */
@@ -147,7 +145,7 @@ async function prepare(
 ): Promise<void> {
   const base = await packageLayer();
   report('package layer ready');
-  const top = options.agents === false ? undefined : await agents(base, options.deb);
+  const top = options.agents === false ? undefined : await agents(base);
   if (top !== undefined) report('agents layer ready');
   mkdirSync(paths.run, { recursive: true });
   const file = join(paths.run, 'config.json');
@@ -200,7 +198,8 @@ async function layersBelow(
   return Object.fromEntries(hosts.map((host) => [host, [...upper, ...(snapshot?.[host] ?? base.lower)]]));
 }
 
-async function agents(base: Layer, deb = builtPackage()): Promise<Layer> {
+async function agents(base: Layer): Promise<Layer> {
+  const deb = builtPackage();
   if (deb === undefined)
     throw new Error('no build/ganeti-ha_*_amd64.deb: `npm run package` first, or up with --no-agents');
   return await agentsLayer(base, deb);

@@ -15,7 +15,7 @@ import { runFiles } from './run-files.ts';
 /** Files with real guests or DRBD, the longest first. Two of their labs need more than two CPU cores. */
 const HEAVY =
   `drbd-deaths failovers backups keeps-power broken-mirrors watchdog repair drbd-fencing reboots gate crashes
-  drbd-suspension migrations observe-only drbd-setup mixed-versions upgrades maintenance file-server shunning told
+  drbd-suspension migrations observe-only drbd-setup upgrades maintenance file-server shunning told
   unfenced`.split(/\s+/);
 
 const [LOG_FILE, TIMES_FILE] = ['build/drills.log', 'build/drill-times.tsv'];

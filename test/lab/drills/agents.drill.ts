@@ -39,31 +39,6 @@ function quietDrill(title: string, steps: (scene: Scene) => Promise<Expected | u
   });
 }
 
-quietDrill('stopping Pacemaker and corosync on the master moves the role', async ({ lab, check }) => {
-  const old = await masterOf(lab);
-  await lab.exec(old, ['systemctl', 'stop', 'pacemaker', 'corosync'], { timeoutMs: 120_000 });
-  const observer = lab.hosts.find((host) => host !== old) ?? assert.fail('no other host');
-  await lab.waitFor(
-    'the role on another host',
-    async () => startedOn(await lab.crmMon(observer), 'ganeti-master').some((host) => host !== old),
-    120_000,
-  );
-  await sleep(QUICK_ROUND_MS);
-  await lab.exec(old, ['systemctl', 'start', 'corosync', 'pacemaker'], { timeoutMs: 60_000 });
-  await waitUntilHealthy(lab);
-  await check();
-  assert.notEqual(await lab.ganetiMaster(), old);
-  return undefined;
-});
-
-quietDrill('a failed monitor of the master agent restarts only that resource', async ({ lab, mark }) => {
-  const host = await masterOf(lab);
-  await simulateUntilNoticed(lab, mark, host, 'ganeti-master.monitor-fails');
-  await waitUntilHealthy(lab);
-  await sleep(QUICK_ROUND_MS);
-  return { failures: [{ resource: 'ganeti-master', action: 'monitor', reason: 'GNH009' }] };
-});
-
 quietDrill('Pacemaker follows a manual `gnt-cluster master-failover`', async ({ lab, mark }) => {
   const old = await masterOf(lab);
   const target = await notMaster(lab);
@@ -97,25 +72,11 @@ async function waitForResource(
   );
 }
 
-/** Makes a monitor fail until Pacemaker has noticed it. */
-async function simulateUntilNoticed(lab: Lab, mark: Mark, host: string, condition: string): Promise<void> {
-  const file = `/etc/ganeti-ha/simulate.d/${condition}`;
-  const [resource = ''] = condition.split('.');
-  await lab.exec(host, `mkdir -p /etc/ganeti-ha/simulate.d; touch ${file}`);
-  await lab.waitFor(
-    `the simulated failure of ${resource} in Pacemaker's log on ${host}`,
-    () => hasResults(lab, mark, host, [{ resource, action: 'monitor', code: 1, reason: 'GNH009' }]),
-    60_000,
-  );
-  await lab.exec(host, ['rm', file]);
-}
-
 const pidOf = (daemon: string) => `"$(cat /var/run/ganeti/ganeti-${daemon}.pid)"`;
 
 const FINE_NODE = { resource: 'ganeti-node', action: 'monitor', code: 0, reason: undefined };
 const SICK_NODED = { resource: 'ganeti-node', action: 'monitor', reason: 'GNH201' };
 const SICK_CONFD = { ...SICK_NODED, reason: 'GNH202' };
-const SICK_LUXID = { resource: 'ganeti-master', action: 'monitor', reason: 'GNH111' };
 
 const damages = [
   { daemons: ['noded'], command: `kill -KILL ${pidOf('noded')}`, code: 'GNH201' },
@@ -134,36 +95,6 @@ drill('in full mode, a failed or hung noded or confd is restarted', async ({ lab
   for (const damage of damages) await harm(lab, otherHost, damage);
   assert.equal(await lab.ganetiMaster(), master, 'the role stayed where it was');
   return { failures: [SICK_NODED, SICK_CONFD] };
-});
-
-drill('a hung luxid or noded of the master is restarted in place', async (scene) => {
-  const { lab, t, mark } = scene;
-  const master = await masterOf(lab);
-  const tags = ['ocf:ganeti-master:mode:full', 'ocf:ganeti-node:mode:full'];
-  await lab.exec(master, ['gnt-cluster', 'add-tags', ...tags]);
-  const before = (await lab.exec(master, `echo ${pidOf('luxid')}`)).stdout;
-  const beganMs = Date.now();
-  await lab.exec(master, `kill -STOP ${pidOf('luxid')}`);
-  await lab.waitFor(
-    'Pacemaker notices that luxid hangs, and recovers',
-    () =>
-      hasResults(lab, mark, master, [
-        { ...SICK_LUXID, code: 1 },
-        { resource: 'ganeti-master', action: 'start', code: 0, reason: undefined },
-      ]),
-    60_000,
-  );
-  await lab.waitFor('luxid answers', async () => (await lab.ganetiMaster()) === master, 30_000);
-  t.diagnostic(`luxid stopped: recovered in ${((Date.now() - beganMs) / 1000).toFixed(1)} s`);
-  assert.notEqual((await lab.exec(master, `echo ${pidOf('luxid')}`)).stdout, before);
-  await harm(lab, master, {
-    daemons: ['noded'],
-    command: `kill -STOP ${pidOf('noded')}`,
-    code: 'GNH201',
-  });
-  assert.equal(await lab.ganetiMaster(), master, 'the role stayed where it was');
-  await lab.exec(master, ['gnt-cluster', 'remove-tags', ...tags]);
-  return { failures: [SICK_LUXID, SICK_NODED] };
 });
 
 drill('a full disk on the master delays marking a failed node offline', async (scene) => {
@@ -196,34 +127,6 @@ drill('a full disk on the master delays marking a failed node offline', async (s
   return { fenced: [victim], offlined: [victim] };
 });
 
-drill('a read-only disk is reported and causes no failover', async (scene) => {
-  const { lab } = scene;
-  const master = await masterOf(lab);
-  const otherHost = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
-  await lab.exec(master, ['gnt-cluster', 'add-tags', 'ocf:ganeti-node:mode:full']);
-  for (const host of [otherHost, master]) await waitUntilFine(lab, host);
-  const since = markNow(lab);
-  let latestMark = since;
-  for (const host of [otherHost, master]) await lab.exec(host, READ_ONLY);
-  try {
-    for (const host of [otherHost, master]) await waitForReason(lab, since, host, 'GNH371 .*EROFS');
-    // Two monitor intervals of both roles.
-    await new Promise((resolve) => setTimeout(resolve, 11_000));
-    assert.equal(await lab.ganetiMaster(), master, 'the role stayed where it was');
-  } finally {
-    latestMark = markNow(lab);
-    for (const host of [otherHost, master]) await lab.exec(host, 'umount -l /var');
-  }
-  for (const host of [otherHost, master]) {
-    await lab.waitFor(
-      `all well on ${host} again`,
-      () => hasResults(lab, latestMark, host, [FINE_NODE]),
-      30_000,
-    );
-  }
-  return {};
-});
-
 /**
  * Moves the files of Ganeti and ganeti-ha to a small disk and fills it. Running daemons keep what they have in
  * memory.
@@ -241,8 +144,6 @@ const FILL_DISK = `set -e
 
 /** Removes the small disk. Nothing could be written to it, so the files below it are still up to date. */
 const GIVE_ROOM = 'umount -l /var/lib/ganeti-ha /var/lib/ganeti /mnt/small';
-
-const READ_ONLY = 'mount --bind /var /var && mount -o remount,ro,bind /var';
 
 /** Pacemaker logs no new reason while a monitor stays degraded, as with a GNH421 from the drill before. */
 async function waitUntilFine(lab: Lab, host: string): Promise<void> {

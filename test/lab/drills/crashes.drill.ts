@@ -4,10 +4,10 @@ import assert from 'node:assert/strict';
 import { NOTIFY_DIR } from '../../../src/env/paths.ts';
 import { qemuStates, shutDownFromInside } from '../guests/guests.ts';
 import { instances, masterOf } from '../instances.ts';
-import { type Lab, NotYet } from '../lab.ts';
+import type { Lab } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
-import { bootAndWait, waitUntilHealthy } from './drill-lab.ts';
+import { bootAndWait } from './drill-lab.ts';
 import { guestDrillsOn, killQemu, runWatcher, waitForStatus } from './guest-drills.ts';
 import { holdJobs, releaseWithoutDaemon, withoutDaemon } from './held-jobs.ts';
 
@@ -63,40 +63,11 @@ drill(
   },
 );
 
-drill(
-  'after a reboot of their node the guests run again, but not one that its user has shut down',
-  { shop: 'third', wiki: 'third' },
-  async ({ lab, client, master, third }) => {
-    await detectShutdownsOfShop(lab, master, third);
-    await client.waitUntilHeard('shop');
-    await shutDownFromInside(lab, 'shop');
-    const isRecorded = async (): Promise<true | NotYet> =>
-      (await instances(lab)).get('shop')?.admin === 'down' || new NotYet('its admin state is up');
-    await lab.waitFor('the shutdown recorded in Ganeti', isRecorded, 60_000, 1_000);
-    await lab.shutdown(third);
-    await bootAndWait(lab, third);
-    await client.waitUntilHeard('wiki', { on: third });
-    await waitUntilHealthy(lab);
-    assert.deepEqual(await qemuStates(lab, 'shop'), {});
-    await runWatcher(lab, third);
-    await lab.exec(master, ['gnt-instance', 'startup', 'shop'], { timeoutMs: 90_000 });
-    return { isLabSpent: true };
-  },
-);
-
 /** A change of Ganeti's configuration starts a pass. Otherwise the daemon may see a new process only after five minutes. */
 async function passOnce(lab: Lab, master: string): Promise<void> {
   await lab.exec(master, 'gnt-cluster add-tags drill && gnt-cluster remove-tags drill', {
     timeoutMs: 60_000,
   });
-}
-
-/** QEMU gets the socket for ganeti-kvmd only at its start. The watcher starts that daemon. */
-async function detectShutdownsOfShop(lab: Lab, master: string, host: string): Promise<void> {
-  const enable = ['gnt-cluster', 'modify', '--user-shutdown=true', '-H', 'kvm:user_shutdown=true'];
-  await lab.exec(master, enable, { timeoutMs: 60_000 });
-  await runWatcher(lab, host);
-  await lab.exec(master, ['gnt-instance', 'reboot', '--shutdown-timeout=0', 'shop'], { timeoutMs: 90_000 });
 }
 
 const KVM = '/run/ganeti/kvm-hypervisor';

@@ -3,7 +3,6 @@
 
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { instances } from '../instances.ts';
 import { cutCorosync, healCorosync } from '../links.ts';
 import { readRecords, waitForAhead } from '../storage/records.ts';
 import { cutMirrors, healMirrors, waitForDrbd } from '../storage/storage.ts';
@@ -48,8 +47,19 @@ for (const [victim, place, seconds] of DEATHS) {
   drill(`a mirror is cut, and ${victim} dies ${seconds} s later`, steps, place);
 }
 
-drill('after a cold start without its primary node, a guest fails over by itself', async (scene) => {
+/** Does nothing if an earlier drill in this lab has added it. */
+async function addSecondDisk({ lab, client }: MirrorScene): Promise<void> {
+  const count = await runOnMaster(lab, 'gnt-instance', 'list', '--no-headers', '-o', 'disk.count');
+  if (count.trim() === '2') return;
+  await runOnMaster(lab, 'gnt-instance', 'shutdown', '--timeout=0', 'db');
+  await runOnMaster(lab, 'gnt-instance', 'modify', '--disk', 'add:size=32M', 'db');
+  await runOnMaster(lab, 'gnt-instance', 'startup', 'db');
+  await Promise.all([client.waitUntilHeard('db'), waitForAhead(lab, [])]);
+}
+
+drill('after a cold start without its primary node, a guest with two disks fails over', async (scene) => {
   const { lab, client, primary, secondary } = scene;
+  await addSecondDisk(scene);
   await Promise.all(lab.hosts.map((host) => lab.kill(host)));
   await Promise.all(lab.hosts.filter((host) => host !== primary).map((host) => lab.boot(host)));
   await client.waitUntilHeard('db', { on: secondary, timeoutMs: 300_000 });
@@ -57,32 +67,22 @@ drill('after a cold start without its primary node, a guest fails over by itself
   return { fenced: [primary], offlined: [primary] };
 });
 
-drill('a guest with two disks fails over, unless one of them was written alone', async (scene) => {
-  const { lab, client, primary, secondary } = scene;
-  await runOnMaster(lab, 'gnt-instance', 'shutdown', '--timeout=0', 'db');
-  await runOnMaster(lab, 'gnt-instance', 'modify', '--disk', 'add:size=32M', 'db');
-  await runOnMaster(lab, 'gnt-instance', 'startup', 'db');
-  await Promise.all([client.waitUntilHeard('db'), waitForAhead(lab, [])]);
-  await lab.kill(primary);
-  await client.waitUntilHeard('db', { on: secondary });
-  await bringBack(lab, primary);
-  await waitForAhead(lab, []);
-  assert.equal((await instances(lab)).get('db')?.host, secondary);
+drill('a guest does not fail over if one of its two disks was written alone', async (scene) => {
+  const { lab, primary, secondary } = scene;
+  await addSecondDisk(scene);
   // The pause keeps the first disk from being connected again. The second one stays in sync.
   await runOnMaster(lab, 'gnt-ha', 'pause', '--for', '10m');
-  const { stdout } = await lab.exec(primary, ['drbdsetup', 'show', 'all']);
+  const { stdout } = await lab.exec(secondary, ['drbdsetup', 'show', 'all']);
   const first = stdout.split(/^(?=resource )/m).find((resource) => resource.includes('.disk0_data')) ?? '';
   const [remote, local] = [...first.matchAll(/address\s+(\w+) (\S+);/g)].map(
     ([, family, at]) => `${family}:${at}`,
   );
-  await lab.exec(primary, ['drbdsetup', 'disconnect', local ?? '', remote ?? '', '--force']);
-  const swapped = { ...scene, primary: secondary, secondary: primary };
-  await Promise.all([waitUntilWritesAlone(swapped), waitForDrbd(lab, secondary, /cs:Connected/)]);
-  await lab.kill(secondary);
-  // The dead node may have been the master.
-  await lab.exec(primary, ['gnt-ha', 'resume', '--all']);
-  await assertWaitsForPrimary(swapped, RegExp(OLD_COPY));
-  return { fenced: [primary, secondary], offlined: [primary, secondary], isLabSpent: true };
+  await lab.exec(secondary, ['drbdsetup', 'disconnect', local ?? '', remote ?? '', '--force']);
+  await Promise.all([waitUntilWritesAlone(scene), waitForDrbd(lab, primary, /cs:Connected/)]);
+  await lab.kill(primary);
+  await runOnMaster(lab, 'gnt-ha', 'resume', '--all');
+  await assertWaitsForPrimary(scene, RegExp(OLD_COPY));
+  return { fenced: [primary], offlined: [primary], isLabSpent: true };
 });
 
 // Both halves of a split have quorum, so only the one that has fenced the other may write alone.

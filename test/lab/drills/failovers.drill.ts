@@ -7,33 +7,9 @@ import { instances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { bringBack } from './drill-lab.ts';
-import {
-  assertNeverAway,
-  guestDrillsOn,
-  killJobs,
-  killQemu,
-  runWatcher,
-  waitForStatus,
-  waitUntilSettled,
-} from './guest-drills.ts';
+import { guestDrillsOn, killJobs, killQemu, waitForStatus, waitUntilSettled } from './guest-drills.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false });
-
-const GUESTS = ['shop', 'wiki'];
-
-drill(
-  'the guest of a dead master comes back, and the watcher of the old master starts no second copy',
-  { shop: 'master', wiki: 'third' },
-  async ({ lab, client, master }) => {
-    await lab.kill(master);
-    await waitUntilSettled(lab, client, GUESTS);
-    await lab.boot(master);
-    await runWatcher(lab, master);
-    await bringBack(lab, master);
-    assertNeverAway(client, 'wiki');
-    return { fenced: [master], offlined: [master] };
-  },
-);
 
 const WEBS = ['web1', 'web2', 'web3', 'web4'];
 

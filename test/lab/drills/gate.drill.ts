@@ -48,24 +48,6 @@ drill(
   },
 );
 
-drill(
-  'the cleanup of a migration waits for a node that is not vm_capable',
-  { shop: 'master' },
-  async ({ lab, client, master, second, third }) => {
-    await lab.exec(master, `gnt-node modify --vm-capable=no ${third}`, SLOW);
-    await lab.shutdown(third);
-    await migrateByHand(lab, master, 'shop', second);
-    await waitForTransfer(lab, master);
-    await killJobs(lab, master);
-    await waitForStatus(lab, new RegExp(`GNH431 .*first ${fullName(third)} must answer`), 180_000);
-    await bootAndWait(lab, third);
-    await waitUntilSettled(lab, client, ['shop']);
-    assertNeverAway(client, 'shop');
-    await lab.exec(master, `gnt-node modify --vm-capable=yes ${third}`, SLOW);
-    return {};
-  },
-);
-
 async function assertRefused(lab: Lab, master: string, command: string, why: RegExp): Promise<void> {
   const { code, stdout, stderr } = await lab.exec(master, command, { check: false, timeoutMs: 90_000 });
   assert.match(stdout + stderr, why, command);

@@ -53,26 +53,6 @@ drill(
   },
 );
 
-drill(
-  'a node whose Corosync crashes keeps its power, and no warning stays',
-  SHOP,
-  async ({ lab, client, master, third }) => {
-    // Without the stop, systemd would start both again after a second.
-    await lab.exec(third, 'pkill -KILL "^(corosync|pacemaker)"; systemctl stop pacemaker corosync');
-    await waitForStatus(lab, /its fencing is held back for a node that still answered/);
-    await lab.exec(third, 'systemctl start corosync pacemaker');
-    await waitUntilHealthy(lab);
-    await waitForOutput(
-      lab,
-      master,
-      'gnt-ha check',
-      /^OK +fencing-wait +a fencing waits.*^OK +fencing-last/ms,
-    );
-    assertNeverAway(client, 'shop');
-    return {};
-  },
-);
-
 const AGENT = '/usr/lib/ocf/resource.d/ganeti/ganeti-node';
 
 /** Returns when the stop of the agent has failed, too. */

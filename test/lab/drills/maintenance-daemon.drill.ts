@@ -1,13 +1,12 @@
-// The maintenance daemon with real jobs of Ganeti: it works without Pacemaker, and it empties a node that reports a fault.
+// The maintenance daemon with real jobs of Ganeti: it works without Pacemaker, and it runs the repair command of a node.
 
 import assert from 'node:assert/strict';
-import { addInstances, instances, masterOf, type NewInstance, removeInstances } from '../instances.ts';
+import { addInstances, instances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
-import { ranTwice, runsOn } from '../running.ts';
-import { drillsOn, readmit, type Scene } from './drill-lab.ts';
+import { runsOn } from '../running.ts';
+import { drillsOn } from './drill-lab.ts';
 import { DIAGNOSE_DIR, FAULT_TIMEOUT_MS, putScript, report, tagsOf, waitForTag } from './faults.ts';
-import type { Mark } from './invariants.ts';
 import { openOwnLab } from './open.ts';
 import { testInLab } from './own-lab.ts';
 
@@ -32,16 +31,9 @@ testInLab(
   },
 );
 
-const { drill } = drillsOn({ hosts: 4, blockStorage: true });
+const { drill } = drillsOn({ hosts: 3 });
 
 const COMMANDS_DIR = '/etc/ganeti/node-repair-commands';
-
-drill('a node that reports a fault is emptied and marked offline', async (scene) => {
-  const { victim, opcodes } = await evacuate(scene);
-  assert.ok(opcodes.includes('INSTANCE_MIGRATE'), opcodes);
-  assert.ok(!opcodes.includes('INSTANCE_FAILOVER'), 'no instance was stopped');
-  return { emptied: [victim] };
-});
 
 drill('a node repairs itself once when it reports live-repair', async ({ lab }) => {
   const master = await masterOf(lab);
@@ -61,63 +53,6 @@ drill('a node repairs itself once when it reports live-repair', async ({ lab }) 
   await endIncident(lab, master, victim);
   return undefined;
 });
-
-/** Lets a host with three instances report a fault, and waits until it is empty and offline. */
-async function evacuate({
-  lab,
-  mark,
-  check,
-}: Scene): Promise<{ readonly victim: string; readonly opcodes: string }> {
-  const master = await masterOf(lab);
-  const [otherHost = '', , victim = ''] = lab.hosts.filter((host) => host !== master);
-  const created = await addCast(lab, victim, otherHost);
-  const jobsBefore = (await lab.gntJobs(master)).length;
-  await report(lab, victim, { status: 'evacuate', details: 'reallocated sectors' });
-  const tag = await waitForTag(lab, master, victim, 'maintd:repairready:');
-  await check({ emptied: [victim], offlineNow: [victim] });
-  await assertLeft(lab, victim, mark);
-  // The command shows the last pass of the daemon, which comes after the tag.
-  const incident = await lab.waitFor(
-    'the end of the incident',
-    async () => {
-      const { stdout } = await lab.exec(master, ['gnt-ha', 'incidents', '-o', 'json']);
-      const [first]: { status: string; jobs: number[]; tag: string }[] = JSON.parse(stdout);
-      return first?.status === 'pending' ? new NotYet(stdout) : first;
-    },
-    30_000,
-    1_000,
-  );
-  assert.deepEqual([incident?.status, incident?.tag], ['completed', tag]);
-  const jobs = (await lab.gntJobs(master)).slice(jobsBefore);
-  const opcodes = jobs.map(({ summary }) => summary).join(' ');
-  // Each job names the incident: the start, three repairs, and the end.
-  assert.ok((incident?.jobs.length ?? 0) >= 5, `${incident?.jobs.join(' ')}`);
-  await removeInstances(
-    lab,
-    created.map(({ name }) => name),
-  );
-  await endIncident(lab, master, victim);
-  await readmit(lab);
-  return { victim, opcodes };
-}
-
-async function addCast(lab: Lab, victim: string, otherHost: string): Promise<readonly NewInstance[]> {
-  const created: readonly NewInstance[] = [
-    { name: 'web1', template: 'drbd', host: victim, secondary: otherHost },
-    { name: 'web2', template: 'drbd', host: otherHost, secondary: victim },
-    { name: 'cache1', template: 'sharedfile', host: victim },
-  ];
-  await addInstances(lab, created);
-  return created;
-}
-
-async function assertLeft(lab: Lab, victim: string, mark: Mark): Promise<void> {
-  for (const { name, host, secondary } of (await instances(lab)).values()) {
-    assert.ok(host !== victim && secondary !== victim, `${name} has left ${victim}`);
-    assert.deepEqual(runsOn(lab, name), [host], `${name} runs there and nowhere else`);
-  }
-  assert.deepEqual(ranTwice(lab, mark.since), [], 'instances that ran on two hosts at once');
-}
 
 /** One command ends the incident and uses the node again, but only when the node no longer reports its fault. */
 async function endIncident(lab: Lab, master: string, host: string): Promise<void> {

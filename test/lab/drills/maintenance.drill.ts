@@ -13,8 +13,7 @@ import { closeAfterTests } from './own-lab.ts';
 
 const CAST: readonly NewInstance[] = [
   { name: 'web1', template: 'drbd', host: 'h1', secondary: 'h2' },
-  { name: 'web2', template: 'drbd', host: 'h3', secondary: 'h1' },
-  { name: 'cache', template: 'sharedfile', host: 'h2' },
+  { name: 'cache', template: 'sharedfile', host: 'h3' },
 ];
 
 /** A watcher of the lab sees a live migration as a gap, of 1.3 s on a busy machine. */

@@ -12,6 +12,7 @@ import {
   guestDrillsOn,
   killJobs,
   migrateByHand,
+  runWatcher,
   waitForStatus,
   waitUntilSettled,
 } from './guest-drills.ts';
@@ -102,7 +103,7 @@ async function waitForArrival({ lab, client }: GuestScene, source: string, targe
   );
 }
 
-/** The guests must be back before anybody helps. Then the dead host is set online again. */
+/** The guests must be back before anybody helps. The watcher of the dead host, with its old files, must start no second copy. */
 async function recover({ lab, client }: GuestScene, victim: string): Promise<Expected> {
   await lab.waitFor(
     `${victim} offline in Ganeti`,
@@ -111,6 +112,8 @@ async function recover({ lab, client }: GuestScene, victim: string): Promise<Exp
     2_000,
   );
   await waitUntilSettled(lab, client, GUESTS);
+  await lab.boot(victim);
+  await runWatcher(lab, victim);
   await bringBack(lab, victim);
   return { fenced: [victim], offlined: [victim] };
 }

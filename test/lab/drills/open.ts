@@ -32,7 +32,7 @@ export function ownFolder(): string {
  */
 export async function openOwnLab(
   hosts: number,
-  options: Pick<UpOptions, 'realGuests' | 'blockStorage' | 'packages' | 'watcher' | 'deb'> = {},
+  options: Pick<UpOptions, 'realGuests' | 'blockStorage' | 'packages' | 'watcher'> = {},
   snapshot?: string,
 ): Promise<Lab> {
   const dir = ownFolder();

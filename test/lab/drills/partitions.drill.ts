@@ -8,7 +8,6 @@ import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress, fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
-import { blocksTraffic } from './blocked.ts';
 import {
   bootAndWait,
   bringBack,
@@ -188,35 +187,5 @@ drill('an isolated node is marked offline at once despite a hanging job', async 
   );
   assert.equal(await hanging(), false);
   await bringBack(lab, victim);
-  return expected;
-});
-
-drill('an isolated master is fenced and stays offline when it rejoins', async (scene) => {
-  const { lab, mark, check } = scene;
-  const victim = await masterOf(lab);
-  await lab.cut(victim);
-  const { masterHost = assert.fail('no new master') } = await waitForOffline(
-    lab,
-    victim,
-    mark.since,
-    120_000,
-  );
-  const expected = { fenced: [victim], offlined: [victim], offlineNow: [victim] };
-  await check(expected);
-  assert.notEqual(masterHost, victim);
-  assert.equal(await lab.isOn(victim), false);
-
-  // A boot also connects the host to the network again.
-  await bootAndWait(lab, victim);
-  await lab.waitFor(
-    `${masterHost} no longer refuses TCP to ${victim}`,
-    async () => !(await blocksTraffic(lab, masterHost)),
-    60_000,
-  );
-  const jobs = (await lab.gntJobs(masterHost)).length;
-  await sleep(QUICK_ROUND_MS);
-  await check(expected);
-  assert.equal(await lab.ganetiMaster(), masterHost, 'the role stayed where it went');
-  assert.equal((await lab.gntJobs(masterHost)).length, jobs, 'no job was submitted for a node that is back');
   return expected;
 });

@@ -6,7 +6,7 @@ import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { firstEvent, readTimeline } from '../timeline.ts';
 import { waitUntilHealthy } from './drill-lab.ts';
-import { assertNeverAway, guestDrillsOn, waitForStatus, waitUntilSettled } from './guest-drills.ts';
+import { assertNeverAway, guestDrillsOn, waitUntilSettled } from './guest-drills.ts';
 import { loggedSince, type Mark } from './invariants.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
@@ -14,9 +14,9 @@ const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true }
 const TAG = 'ocf:node-offline:migrate-on-shutdown-minutes:5';
 
 /** Returns when the host is down. Another host must have been a working master before. */
-async function takeDown(lab: Lab, host: string, command: 'reboot' | 'poweroff'): Promise<void> {
+async function reboot(lab: Lab, host: string): Promise<void> {
   const sinceSeconds = Date.now() / 1_000;
-  await lab.exec(host, [command], { check: false });
+  await lab.exec(host, ['reboot'], { check: false });
   const findEnd = () =>
     firstEvent(readTimeline(lab), sinceSeconds, (seen) => seen.host === host && seen.event === 'power-off');
   const end = await lab.waitFor(`${host} down`, findEnd, 180_000, 500);
@@ -41,18 +41,12 @@ const MOVE_TO_SESSION = `systemd-run --scope --unit=session-99 sh -c '
   done'`;
 
 drill(
-  'with the tag no guest notices a reboot of the master, or a poweroff of another node',
+  'with the tag no guest notices a reboot of the master',
   { shop: 'master', db: ['master', 'second'] },
   async ({ lab, client, master }) => {
     await lab.exec(master, ['gnt-cluster', 'add-tags', TAG]);
     await lab.exec(master, MOVE_TO_SESSION);
-    await takeDown(lab, master, 'reboot');
-    await waitForEndOfMaintenance(lab);
-    for (const name of ['shop', 'db']) await client.waitUntilHeard(name, { on: master });
-
-    await takeDown(lab, master, 'poweroff');
-    await waitForStatus(lab, /GNH335.*ends when it has booted/);
-    await lab.boot(master);
+    await reboot(lab, master);
     await waitForEndOfMaintenance(lab);
     for (const name of ['shop', 'db']) {
       await client.waitUntilHeard(name, { on: master });

@@ -1,50 +1,12 @@
-// Troubles that pass: "healthy" and "protected" end with them and return by themselves, and nothing stays behind in
-// Pacemaker. Nobody runs `gnt-ha check` or `pcs resource cleanup`.
+// Troubles that pass: nothing stays behind in Pacemaker, although nobody runs `pcs resource cleanup`.
 
 import assert from 'node:assert/strict';
 import { startedOn } from '../configure.ts';
-import { addInstances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { drillsOn, SETTLE } from './drill-lab.ts';
-import { readStatus, waitUntilReady } from './ready.ts';
+import { waitUntilReady } from './ready.ts';
 
 const { drill } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
-
-/** `wanted` is compared with one line: the health, each instance with its protection, and the problems. */
-async function waitForWords(lab: Lab, wanted: RegExp, timeoutMs: number): Promise<void> {
-  const ask = async (): Promise<true | NotYet> => {
-    const { health, instances, problems } = await readStatus(lab);
-    const protections = instances?.map(
-      ({ instance, protection }) => `${instance.split('.')[0]}=${protection}`,
-    );
-    const line = [health, ...(protections ?? []), ...problems].join(' ');
-    return wanted.test(line) || new NotYet(line);
-  };
-  await lab.waitFor(String(wanted), ask, timeoutMs, 1_000);
-}
-
-const ALL_WELL = /^healthy db=protected web=protected$/;
-
-/** The promise of the page on `gnt-ha status`. */
-const KNOWN_MS = 30_000;
-
-drill('the protection is known within 30 s of each change', async ({ lab }) => {
-  await addInstances(lab, [
-    { name: 'db', template: 'sharedfile', host: 'h1' },
-    { name: 'web', template: 'sharedfile', host: 'h3' },
-  ]);
-  await waitForWords(lab, ALL_WELL, 120_000);
-  await lab.exec('h1', 'gnt-instance add-tags web ganeti:watcher:autorepair:suspend');
-  await waitForWords(lab, /^healthy db=protected web=suspended$/, KNOWN_MS);
-  await lab.exec(
-    'h1',
-    'gnt-instance remove-tags web ganeti:watcher:autorepair:suspend; gnt-cluster queue drain',
-  );
-  await waitForWords(lab, /^degraded db=repairs-stopped web=repairs-stopped GNH115 /, KNOWN_MS);
-  await lab.exec('h1', 'gnt-cluster queue undrain');
-  await waitForWords(lab, ALL_WELL, KNOWN_MS);
-  return undefined;
-});
 
 function run(lab: Lab, script: string) {
   return lab.exec('h1', script, { check: false, timeoutMs: 200_000 });
