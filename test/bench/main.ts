@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { configurePcs } from '../lab/configure.ts';
 import { closeLab, type Lab, openLab } from '../lab/lab.ts';
+import { findLackForLab } from '../lab/needs.ts';
 import { BUDGET, missed, type Row } from './budget.ts';
 import { type Case, casesOf } from './cases.ts';
 import { benchCheck } from './check.ts';
@@ -28,10 +29,9 @@ const PROJECT = join(import.meta.dirname, '../..');
  * example agents and ocf:pacemaker:Dummy in the same run. Exit code 1 if a budget is missed twice in a row.
  */
 async function bench(): Promise<number> {
-  if (process.getuid?.() !== 0) {
-    console.error(
-      'bench: it measures in a real Ganeti and Pacemaker cluster made of namespaces, which needs root; nothing was measured. Run it as root.',
-    );
+  const lack = findLackForLab();
+  if (lack !== undefined) {
+    console.error(`bench: nothing was measured, because no lab can start: ${lack}`);
     return 1;
   }
   await makePackage();

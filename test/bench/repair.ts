@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { plainEnvironment } from '../lab/command.ts';
 import { inLayer } from '../lab/layer/in-layer.ts';
+import { findLackForNamespaces } from '../lab/needs.ts';
 import { median } from './measure.ts';
 import { type RepairWorld, worldThatLost } from './repair-world.ts';
 
@@ -36,10 +37,9 @@ interface Run extends Figures {
 }
 
 export async function benchRepair(): Promise<number> {
-  if (process.getuid?.() !== 0) {
-    console.error(
-      "bench: harep runs in an overlay with Debian's packages, which needs root; nothing was measured. Run it as root.",
-    );
+  const lack = findLackForNamespaces();
+  if (lack !== undefined) {
+    console.error(`bench: nothing was measured, because harep cannot run in its overlay: ${lack}`);
     return 1;
   }
   await makePackage();

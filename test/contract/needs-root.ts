@@ -1,5 +1,6 @@
-// Skips a contract test without root.
+// Skips a contract test where it cannot mount an overlay.
 
-/** For the `skip` option of a test. The tools run in an overlay, and only root may mount one. */
-export const needsRoot: string | false =
-  process.getuid?.() === 0 ? false : "needs root: the tools run in the lab's overlay";
+import { findLackForNamespaces } from '../lab/needs.ts';
+
+/** For the `skip` option of a test whose tools run in the lab's overlay. */
+export const needsRoot: string | false = findLackForNamespaces() ?? false;

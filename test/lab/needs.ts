@@ -3,9 +3,19 @@
 import { spawnSync } from 'node:child_process';
 import { findOwnCgroup } from './holder/cgroups.ts';
 
-/** Returns why no lab can run here, such as "it needs root". Undefined if one can. */
-export function findLackForLab(): string | undefined {
+/** Returns why no overlay or namespace can be made here, such as "it needs root". Undefined if they can. */
+export function findLackForNamespaces(): string | undefined {
   if (process.getuid?.() !== 0) return 'it needs root';
+  const trial = ['--mount', '--net', '--pid', '--fork', 'mount', '-t', 'tmpfs', 'trial', '/tmp'];
+  return spawnSync('unshare', trial).status === 0
+    ? undefined
+    : 'it needs namespaces and mounts, which root may not make here, as in a container without privileges';
+}
+
+/** Like `findLackForNamespaces`, for a lab with hosts. */
+export function findLackForLab(): string | undefined {
+  const lack = findLackForNamespaces();
+  if (lack !== undefined) return lack;
   if (findOwnCgroup() === undefined) return 'it needs a writable cgroup v2 for systemd in its hosts';
   return undefined;
 }

@@ -1,15 +1,14 @@
 // The action meta-data of each agent as a real process, and the refusal of an unsafe test root.
 
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { findLackForNamespaces } from '../lab/needs.ts';
 import { assertExit, runAgent } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 
 const METADATA = join(import.meta.dirname, '..', '..', 'ocf-metadata');
-const hasNetworkNamespace = spawnSync('unshare', ['--net', 'true']).status === 0;
 
 for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable'] as const) {
   const xml = readFileSync(join(METADATA, `${agent}.xml`), 'utf8');
@@ -20,7 +19,7 @@ for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable']
   });
 
   test(`${agent} meta-data works without network and DNS`, {
-    skip: hasNetworkNamespace ? false : 'unshare --net needs root',
+    skip: findLackForNamespaces() ?? false,
   }, async () => {
     const run = await runAgent(agent, ['meta-data'], { PATH: '/usr/bin:/bin' }, ['unshare', '--net']);
     assert.deepEqual([run.code, run.stdout], [0, xml]);

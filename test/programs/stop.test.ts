@@ -1,8 +1,9 @@
 // The stop of each agent must succeed, also on a full or read-only disk.
 
 import assert from 'node:assert/strict';
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
+import { findLackForNamespaces } from '../lab/needs.ts';
 import { type AgentRun, assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import { hungLuxid } from './monitor-states.ts';
@@ -17,12 +18,7 @@ const STARTED = {
 };
 
 /** Skips tests that mount file systems in their own namespace, if this is not possible here. */
-const needsMounts = {
-  skip:
-    spawnSync('unshare', ['--mount', 'true']).status === 0
-      ? false
-      : 'unshare --mount does not work here: it needs root',
-};
+const needsMounts = { skip: findLackForNamespaces() ?? false };
 
 interface State {
   readonly name: string;

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { packageLayer } from '../lab/layer/build.ts';
-import { findLackForLab } from '../lab/needs.ts';
+import { findLackForLab, findLackForNamespaces } from '../lab/needs.ts';
 import { hostNames } from '../lab/network.ts';
 import { snapshotLayers } from '../lab/snapshot.ts';
 import { filesOf, PROJECT } from './files.ts';
@@ -107,7 +107,7 @@ async function main(wanted: readonly string[]): Promise<number> {
 /** Returns why this machine cannot run the stage. */
 function findLack({ needs }: Stage): string | undefined {
   if (needs === 'lab') return findLackForLab();
-  return needs === 'root' && process.getuid?.() !== 0 ? 'it needs root' : undefined;
+  return needs === 'root' ? findLackForNamespaces() : undefined;
 }
 
 /** The output of the stages comes in their order, also where two run at the same time. */
