@@ -2,6 +2,7 @@
 // fenced, and so must one whose storage hangs.
 
 import assert from 'node:assert/strict';
+import { HOLD_TEXTS } from '../../../src/pacemaker/holds.ts';
 import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress, fullName } from '../network.ts';
@@ -81,8 +82,8 @@ drill(
     assertNeverAway(client, 'shop');
     await lab.exec(master, 'gnt-ha pause --for 1m');
     await lab.kill(third);
-    await waitForStatus(lab, /its fencing is held back by a pause/);
-    await waitForOutput(lab, await masterOf(lab), 'gnt-ha report', /was held back by a pause/);
+    await waitForStatus(lab, RegExp(`fencing .*${HOLD_TEXTS.pause}`));
+    await waitForOutput(lab, await masterOf(lab), 'gnt-ha report', RegExp(`fencing .*${HOLD_TEXTS.pause}`));
     const failures = ['monitor', 'notify', 'stop'].map((action) => ({
       resource: 'ganeti-node',
       action,
