@@ -2,12 +2,11 @@
 
 import type * as node from '../../../src/drbd/rules/node.ts';
 import type * as gate from '../../../src/instances/rules/gate.ts';
-import type * as real from '../../../src/repair/rules/observed.ts';
+import type * as real from '../../../src/instances/rules/mirror.ts';
 import type { Broken } from './replace.ts';
 
-export const applyObservation: Broken<typeof real.applyObservation> =
-  (applyObservation) => (expected, instance, primary) =>
-    applyObservation(expected, { ...instance, observed: { ...instance.observed, badCopies: [] } }, primary);
+/** The planner asks this, and so does the last check before a job is submitted. */
+export const findBadCopy: Broken<typeof real.findBadCopy> = () => () => undefined;
 
 /** The gate would prevent the fault, too. */
 export const findDanger: Broken<typeof gate.findDanger> = () => () => undefined;

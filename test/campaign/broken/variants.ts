@@ -331,7 +331,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'ignores-old-copies',
-    replaces: ['src/repair/rules/observed.ts', GATE, 'src/drbd/rules/node.ts'],
+    replaces: ['src/instances/rules/mirror.ts', GATE, 'src/drbd/rules/node.ts'],
     invariant: 9,
     message: 'an old copy was used',
     sentence: 'an instance fails over to a copy that is known to be old',
