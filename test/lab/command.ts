@@ -1,6 +1,7 @@
 // Runs one program on this machine, with a time limit, and returns its output.
 
 import { type StdioOptions, spawn } from 'node:child_process';
+import { measureOverload } from './backend.ts';
 
 /** `code` is 128 + n if signal n ended the program. */
 export interface CommandResult {
@@ -55,7 +56,10 @@ export function userEnvironment(): Record<string, string> {
 // A daemon started by the command may keep its pipes open. We stop reading this long after the command has ended.
 const lingerMs = 300;
 
-/** Runs `argv` without a shell. The default time limit is 60 s. Throws CommandFailed unless `check` is false. */
+/**
+ * Runs `argv` without a shell. Throws CommandFailed unless `check` is false. The default time limit is 60 s. A limit
+ * whose end would be a failure is longer on an overloaded machine.
+ */
 export function runCommand(argv: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
   const [program, ...args] = argv;
   if (program === undefined) throw new Error('runCommand: empty argv');
@@ -76,10 +80,15 @@ export function runCommand(argv: readonly string[], options: CommandOptions = {}
     });
     child.stdin?.on('error', () => undefined).end(options.input);
     let hasTimedOut = false;
-    const limit = setTimeout(() => {
-      hasTimedOut = true;
-      child.kill('SIGKILL');
-    }, options.timeoutMs ?? 60_000);
+    const { timeoutMs = 60_000 } = options;
+    const enforceLimit = (): void => {
+      const allowedMs = timeoutMs * (options.check === false ? 1 : measureOverload());
+      const leftMs = allowedMs - (performance.now() - startedMs);
+      hasTimedOut = leftMs <= 0;
+      if (hasTimedOut) child.kill('SIGKILL');
+      else limit = setTimeout(enforceLimit, leftMs);
+    };
+    let limit = setTimeout(enforceLimit, timeoutMs);
     let code = 1;
     child.once('error', reject);
     child.once('exit', (exitCode, signal) => {

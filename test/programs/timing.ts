@@ -4,10 +4,13 @@ import assert from 'node:assert/strict';
 import type { AgentRun } from './agent-run.ts';
 import type { AgentName, World } from './world.ts';
 
+/** A machine that needs longer to start the program is slow or busy. */
+const USUAL_START_MS = 100;
+
 /**
  * Runs an action that must end within `limitMs`, not counting the time to start the program. That time is measured
- * before each attempt. A hang exceeds the limit every time, a busy host does not. So there are three attempts, each
- * from the same state.
+ * before each attempt, and a slow start extends the limit in proportion. A hang exceeds the limit every time, a short
+ * stall does not, so there are three attempts, each from the same state. The campaign checks the exact limit.
  */
 export async function withinLimit(
   world: World,
@@ -19,7 +22,7 @@ export async function withinLimit(
   for (let tries = 0; tries < 3; tries++) {
     const bare = await world.run(agent, 'usage');
     const run = await attempt();
-    if (run.ms - bare.ms < limitMs) return run;
+    if (run.ms - bare.ms < limitMs * Math.max(1, bare.ms / USUAL_START_MS)) return run;
     durations.push(`${Math.round(run.ms)} ms (bare start ${Math.round(bare.ms)} ms)`);
   }
   return assert.fail(`over the limit of ${limitMs} ms each time: ${durations.join(', ')}`);

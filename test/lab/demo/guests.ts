@@ -1,7 +1,6 @@
 // The demo in namespaces: the README's `gnt-ha setup`, real guests that write, and two power cuts.
 
 import { join } from 'node:path';
-import { makePackage } from '../../../packaging/deb/package.ts';
 import { configureBySetup } from '../configure.ts';
 import {
   addGuests,
@@ -23,7 +22,7 @@ import { waitForAhead, waitForGuards } from '../storage/records.ts';
 import { waitForDrbd } from '../storage/storage.ts';
 import { waitForOffline } from '../timeline.ts';
 import type { Failures, FailureTimes, Output } from './figures.ts';
-import { showCluster, waitForSameConfiguration, waitForStart } from './steps.ts';
+import { buildPackage, showCluster, waitForSameConfiguration, waitForStart } from './steps.ts';
 
 /** shop fails over to the empty h2, where it shows that the second failure does not disturb it. */
 const GUESTS: readonly NewGuest[] = [
@@ -48,7 +47,7 @@ export async function prepareGuestDemo(output: Output): Promise<void> {
   output.step('preparing the hosts. The first time this takes some minutes');
   const debian = report(packageLayer(), "ready: Debian's Ganeti, Pacemaker and corosync");
   const installPackage = async () => {
-    const deb = await makePackage();
+    const deb = await buildPackage();
     await agentsLayer(await debian, deb);
   };
   await Promise.all([

@@ -1,7 +1,6 @@
 // npm run demo: a node loses its power, then the master. With root this happens on real hosts, otherwise with stubs.
 
 import { inspect } from 'node:util';
-import { makePackage } from '../../../packaging/deb/package.ts';
 import { openLog, redirectConsole } from '../../runner/log.ts';
 import { isVagrant } from '../backend.ts';
 import { formatVerdict, isNothingLost } from '../guests/guests.ts';
@@ -10,6 +9,7 @@ import { describeFailure } from './failure.ts';
 import { formatTimes, type Output } from './figures.ts';
 import { prepareGuestDemo, runGuestDemo } from './guests.ts';
 import { runMachineDemo } from './machines.ts';
+import { buildPackage } from './steps.ts';
 
 const LOG_FILE = 'build/demo.log';
 
@@ -45,7 +45,7 @@ async function runDemo(): Promise<number> {
     return isNothingLost(verdict) ? 0 : 1;
   }
   output.step('building the package');
-  await makePackage();
+  await buildPackage();
   if (isVagrant) {
     log.print(`\n${formatTimes(await runMachineDemo(output))}`);
     return 0;

@@ -1,8 +1,18 @@
 // Steps that the demo has both in namespaces and on virtual machines.
 
+import { makePackage } from '../../../packaging/deb/package.ts';
+import { runCommand, userEnvironment } from '../command.ts';
 import type { Lab } from '../lab.ts';
+import { projectDir } from '../paths.ts';
 import { movedAt } from '../running.ts';
 import type { Output } from './figures.ts';
+
+/** Returns the path of the package. The build blocks its process for long, so a child does it and the demo can show progress. */
+export async function buildPackage(): Promise<string> {
+  const options = { cwd: projectDir, env: userEnvironment(), timeoutMs: 600_000 };
+  await runCommand([process.execPath, 'packaging/deb/package.ts'], options);
+  return await makePackage();
+}
 
 export async function showCluster(lab: Lab, master: string, output: Output): Promise<void> {
   const nodes = 'gnt-node list -o name,role';
