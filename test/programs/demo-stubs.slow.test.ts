@@ -10,6 +10,6 @@ describe('the demo without root', () => {
     await runStubDemo((line) => reported.push(line));
     assert.ok(reported.includes('luxid got OP_NODE_SET_PARAMS offline=true for h3.lab.test'));
     assert.ok(reported.includes('luxid got OP_NODE_SET_PARAMS offline=true for h1.lab.test'));
-    assert.match(reported.at(-1) ?? '', /^skipped without root/);
+    assert.match(reported.at(-1) ?? '', /^skipped: real Pacemaker/);
   });
 });

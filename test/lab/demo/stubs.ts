@@ -19,7 +19,7 @@ export async function runStubDemo(print: Print): Promise<void> {
   process.env.GANETI_HA_TEST_BINARY = '1';
   await inWorld({ me: 1, master: 1 }, (world) => plainNodeDies(world, print));
   await inWorld({ me: 2, master: 1 }, (world) => masterDies(world, print));
-  print('skipped without root: real Pacemaker, corosync and Ganeti, and with them every time');
+  print('skipped: real Pacemaker, Corosync and Ganeti, and so the times of a failover');
 }
 
 async function inWorld(
