@@ -16,6 +16,9 @@ onMaster('a running monitor succeeds although an upgrade replaces its binary', {
   world.behave('crm_mon', 'prints-answer-late');
   const agent = join(world.root, 'ganeti-node');
   copyFileSync(join(ROOT, BINARY), agent);
+  // If the running monitor read from the new file, it would get only garbage. The file is written first, because
+  // on a busy machine that takes longer than the monitor waits for crm_mon.
+  writeFileSync(`${agent}.dpkg-new`, Buffer.alloc(readFileSync(agent).length, 'x'));
   const asked = world.calls('crm_mon').length;
   const { output, ended } = startProgram([agent, 'monitor'], {
     GANETI_HA_ROOT: world.root,
@@ -26,8 +29,6 @@ onMaster('a running monitor succeeds although an upgrade replaces its binary', {
     OCF_RESKEY_CRM_meta_timeout: '60000',
   });
   await until(() => world.calls('crm_mon').length > asked, 'the monitor waits for crm_mon', 20_000);
-  // If the running monitor read from the new file, it would get only garbage.
-  writeFileSync(`${agent}.dpkg-new`, Buffer.alloc(readFileSync(agent).length, 'x'));
   renameSync(`${agent}.dpkg-new`, agent);
   world.put('/answers/go-on', '');
   assert.equal(await ended, 0, output.stderr);
