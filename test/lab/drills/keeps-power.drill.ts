@@ -2,7 +2,6 @@
 // fenced, and so must one whose storage hangs.
 
 import assert from 'node:assert/strict';
-import { HOLD_TEXTS } from '../../../src/pacemaker/holds.ts';
 import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress, fullName } from '../network.ts';
@@ -54,6 +53,26 @@ drill(
   },
 );
 
+drill(
+  'a node whose Corosync crashes keeps its power, and no warning stays',
+  SHOP,
+  async ({ lab, client, master, third }) => {
+    // Without the stop, systemd would start both again after a second.
+    await lab.exec(third, 'pkill -KILL "^(corosync|pacemaker)"; systemctl stop pacemaker corosync');
+    await waitForStatus(lab, /its fencing is held back for a node that still answered/);
+    await lab.exec(third, 'systemctl start corosync pacemaker');
+    await waitUntilHealthy(lab);
+    await waitForOutput(
+      lab,
+      master,
+      'gnt-ha check',
+      /^OK +fencing-wait +a fencing waits.*^OK +fencing-last/ms,
+    );
+    assertNeverAway(client, 'shop');
+    return {};
+  },
+);
+
 const AGENT = '/usr/lib/ocf/resource.d/ganeti/ganeti-node';
 
 /** Returns when the stop of the agent has failed, too. */
@@ -82,8 +101,8 @@ drill(
     assertNeverAway(client, 'shop');
     await lab.exec(master, 'gnt-ha pause --for 1m');
     await lab.kill(third);
-    await waitForStatus(lab, RegExp(`fencing .*${HOLD_TEXTS.pause}`));
-    await waitForOutput(lab, await masterOf(lab), 'gnt-ha report', RegExp(`fencing .*${HOLD_TEXTS.pause}`));
+    await waitForStatus(lab, /its fencing is held back by a pause/);
+    await waitForOutput(lab, await masterOf(lab), 'gnt-ha report', /was held back by a pause/);
     const failures = ['monitor', 'notify', 'stop'].map((action) => ({
       resource: 'ganeti-node',
       action,

@@ -1,10 +1,12 @@
-// The promotable form of the master role: a switchover while a job runs, promotions that fail, and a master that dies.
+// The promotable form of the master role: switchovers while a job runs, a master that dies, and one that reports a fault.
 
 import assert from 'node:assert/strict';
+import { JOB_MARK } from '../../../src/balancing/rules.ts';
 import { startedOn } from '../configure.ts';
-import { addInstances, masterOf } from '../instances.ts';
+import { addInstances, instances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { drillsOn, waitUntilHealthy } from './drill-lab.ts';
+import { assertFilterHolds, readConfiguration, report, waitForNextMaster, waitForTag } from './faults.ts';
 import { loggedSince } from './invariants.ts';
 import { killAsPredicted, MAY_FAIL_OVER, waitUntilReady } from './ready.ts';
 
@@ -123,3 +125,27 @@ drillWithoutScenario('the prediction names the node that is promoted next', asyn
   await killAsPredicted(lab, [victim]);
   return { fenced: [victim], offlined: [victim], offlineNow: [victim] };
 });
+
+drillWithoutScenario(
+  'a promoted master that reports a fault hands its role over, and is emptied',
+  async ({ lab }) => {
+    const master = await masterOf(lab);
+    const configuration = await readConfiguration(lab, master);
+    await report(lab, master, { status: 'evacuate', details: 'sdb' });
+    await addInstances(
+      lab,
+      ['web1', 'web2', 'web3'].map((name) => ({ name, template: 'sharedfile', host: master })),
+    );
+    // The daemon balances only after ten minutes, so this gives hbal the same reason by hand.
+    const hbal = `timeout -s KILL 8 hbal -L -X -l 1 --reason ${JOB_MARK}`;
+    await assertFilterHolds(lab, master, () => lab.exec(master, hbal, { check: false }));
+
+    const next = await waitForNextMaster(lab, master);
+    await waitForTag(lab, next, master, 'maintd:repairready:');
+    for (const { name, host } of (await instances(lab, next)).values()) assert.notEqual(host, master, name);
+    assert.equal(await readConfiguration(lab, next), configuration);
+    const score = ['crm_attribute', '--promotion=ganeti-master', `--node=${next}`, '--query', '--quiet'];
+    assert.equal((await lab.exec(next, score)).stdout.trim(), '1000');
+    return { emptied: [master], offlineNow: [master] };
+  },
+);
