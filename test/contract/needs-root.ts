@@ -1,6 +1,6 @@
-// Skips a contract test where it cannot mount an overlay.
+// Skips a test where it cannot mount or make namespaces.
 
 import { findLackForNamespaces } from '../lab/needs.ts';
 
-/** For the `skip` option of a test whose tools run in the lab's overlay. */
+/** For the `skip` option of a test, such as one whose tools run in the lab's overlay. */
 export const needsRoot: string | false = findLackForNamespaces() ?? false;

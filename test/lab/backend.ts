@@ -11,7 +11,8 @@ export const isVagrant = LAB === 'vagrant';
 /** Every time limit of the lab is multiplied by this. Emulated machines are about ten times slower. */
 export const slowness = isVagrant ? 10 : 1;
 
-const MAX_OVERLOAD = 5;
+/** No time limit of a test grows by more than this factor. */
+export const MAX_OVERLOAD = 5;
 
 /**
  * A wait whose end would be a failure may take this many times as long. One lab alone has about two runnable processes

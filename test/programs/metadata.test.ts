@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { findLackForNamespaces } from '../lab/needs.ts';
+import { needsRoot } from '../contract/needs-root.ts';
 import { assertExit, runAgent } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 
@@ -19,7 +19,7 @@ for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable']
   });
 
   test(`${agent} meta-data works without network and DNS`, {
-    skip: findLackForNamespaces() ?? false,
+    skip: needsRoot,
   }, async () => {
     const run = await runAgent(agent, ['meta-data'], { PATH: '/usr/bin:/bin' }, ['unshare', '--net']);
     assert.deepEqual([run.code, run.stdout], [0, xml]);

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
-import { findLackForNamespaces } from '../lab/needs.ts';
+import { needsRoot } from '../contract/needs-root.ts';
 import { type AgentRun, assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import { hungLuxid } from './monitor-states.ts';
@@ -18,7 +18,7 @@ const STARTED = {
 };
 
 /** Skips tests that mount file systems in their own namespace, if this is not possible here. */
-const needsMounts = { skip: findLackForNamespaces() ?? false };
+const needsMounts = { skip: needsRoot };
 
 interface State {
   readonly name: string;

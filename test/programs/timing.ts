@@ -1,6 +1,7 @@
 // Checks that an action ends in time, also on a busy machine.
 
 import assert from 'node:assert/strict';
+import { MAX_OVERLOAD } from '../lab/backend.ts';
 import type { AgentRun } from './agent-run.ts';
 import type { AgentName, World } from './world.ts';
 
@@ -22,7 +23,8 @@ export async function withinLimit(
   for (let tries = 0; tries < 3; tries++) {
     const bare = await world.run(agent, 'usage');
     const run = await attempt();
-    if (run.ms - bare.ms < limitMs * Math.max(1, bare.ms / USUAL_START_MS)) return run;
+    const overload = Math.min(MAX_OVERLOAD, Math.max(1, bare.ms / USUAL_START_MS));
+    if (run.ms - bare.ms < limitMs * overload) return run;
     durations.push(`${Math.round(run.ms)} ms (bare start ${Math.round(bare.ms)} ms)`);
   }
   return assert.fail(`over the limit of ${limitMs} ms each time: ${durations.join(', ')}`);

@@ -20,6 +20,7 @@ import {
 import { reportsFile } from '../guests/records.ts';
 import { closeLab, type Lab, labAt, openLab } from '../lab.ts';
 import { ownRoot, RELEASES } from '../layer/own-root.ts';
+import { findLackForLab } from '../needs.ts';
 import { labPaths } from '../paths.ts';
 import { Administrator } from './administrator.ts';
 import type { Chaos } from './chaos.ts';
@@ -48,7 +49,7 @@ async function main(argv: readonly string[]): Promise<number> {
   const { values, positionals } = parseArgs({ args: [...argv], allowPositionals: true, options });
   const [minutes = 0, seed = randomInt(2 ** 31)] = positionals.map(Number);
   const release = RELEASES[values.debian ?? '12'];
-  if (!(minutes > 0) || !Number.isInteger(seed) || release === undefined || process.getuid?.() !== 0) {
+  if (!(minutes > 0) || !Number.isInteger(seed) || release === undefined || findLackForLab() !== undefined) {
     console.error(USAGE);
     return 2;
   }

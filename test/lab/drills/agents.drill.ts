@@ -12,34 +12,13 @@ import {
   drillsOn,
   QUICK_MONITORS,
   QUICK_ROUND_MS,
-  type Scene,
   waitUntilHealthy,
 } from './drill-lab.ts';
-import {
-  type Expected,
-  hasResults,
-  loggedSince,
-  logLinesSince,
-  type Mark,
-  markNow,
-  resultsSince,
-} from './invariants.ts';
+import { hasResults, loggedSince, logLinesSince, type Mark, markNow, resultsSince } from './invariants.ts';
 
 const { drill } = drillsOn({ hosts: 3, update: QUICK_MONITORS });
 
-/** Also checks that no event log reports a problem with a node. Administrators must not see false alarms. */
-function quietDrill(title: string, steps: (scene: Scene) => Promise<Expected | undefined>): void {
-  drill(title, async (scene) => {
-    const expected = await steps(scene);
-    const alarms = loggedSince(scene.lab, scene.mark).filter(
-      ({ event }) => event === 'decided' || event === 'blocked' || event === 'problem',
-    );
-    assert.deepEqual(alarms, [], 'entries in the event logs about a node');
-    return expected;
-  });
-}
-
-quietDrill('Pacemaker follows a manual `gnt-cluster master-failover`', async ({ lab, mark }) => {
+drill('Pacemaker follows a manual `gnt-cluster master-failover`', async ({ lab, mark }) => {
   const old = await masterOf(lab);
   const target = await notMaster(lab);
   await lab.exec(target, ['gnt-cluster', 'master-failover'], { timeoutMs: 180_000, check: false });
@@ -48,6 +27,10 @@ quietDrill('Pacemaker follows a manual `gnt-cluster master-failover`', async ({ 
   await waitUntilHealthy(lab);
   await sleep(QUICK_ROUND_MS);
   assert.equal(await lab.ganetiMaster(), target, 'the role stays where the administrator moved it');
+  const alarms = loggedSince(lab, mark).filter(
+    ({ event }) => event === 'decided' || event === 'blocked' || event === 'problem',
+  );
+  assert.deepEqual(alarms, [], 'false alarms about a node in the event logs');
   // Pacemaker reacts quickly and usually cancels this monitor before its result arrives.
   return { failures: [{ resource: 'ganeti-master', action: 'monitor', reason: 'GNH108' }] };
 });
