@@ -127,12 +127,13 @@ drill(
     await lab.exec(master, 'ip link set guest0 down');
 
     const next = await waitForNextMaster(lab, master);
-    const jobsBefore = (await lab.gntJobs(next)).length;
+    // The watcher archives its jobs, so their number says nothing.
+    const lastBefore = Math.max(...(await lab.gntJobs(next)).map(({ id }) => Number(id)));
     await assertFilterHolds(lab, next, async () => {});
     await waitForTag(lab, next, master, 'maintd:repairready:');
     await client.waitUntilHeard('shop');
     assertNeverRestarted(client, 'shop');
-    await assertMarked(lab, next, jobsBefore);
+    await assertMarked(lab, next, lastBefore);
     assert.equal(await readConfiguration(lab, next), configuration);
     assert.doesNotMatch((await lab.exec(next, 'crm_mon -1 -A')).stdout, /ganeti-master-moved/);
 
@@ -165,9 +166,9 @@ drill(
 );
 
 /** The daemon's jobs are the drain, the migration, the tags of its result, and the offline flag. */
-async function assertMarked(lab: Lab, master: string, jobsBefore: number): Promise<void> {
+async function assertMarked(lab: Lab, master: string, lastBefore: number): Promise<void> {
   const jobs = (await lab.gntJobs(master))
-    .slice(jobsBefore)
+    .filter(({ id }) => Number(id) > lastBefore)
     .filter(({ summary }) => summary.includes('TAGS_'));
   assert.ok(jobs.length >= 4, JSON.stringify(jobs));
   for (const { id } of jobs) {
