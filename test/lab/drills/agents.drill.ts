@@ -76,6 +76,7 @@ drill('in full mode, a failed or hung noded or confd is restarted', async ({ lab
   const otherHost = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
   await lab.exec(master, ['gnt-cluster', 'add-tags', 'ocf:ganeti-node:mode:full']);
   for (const damage of damages) await harm(lab, otherHost, damage);
+  await harm(lab, master, damages[0]);
   assert.equal(await lab.ganetiMaster(), master, 'the role stayed where it was');
   return { failures: [SICK_NODED, SICK_CONFD] };
 });
