@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
+import { until } from './until.ts';
 import {
   agePast,
   eventLog,
@@ -50,6 +51,18 @@ describe('the pass that submits jobs', { concurrency: 3 }, () => {
     world.put('/answers/luxid-master', 'h2.lab.test\n');
     const run = await monitor(world);
     assert.match(run.reported, /^GNH302 .*h2\.lab\.test/);
+    assert.deepEqual(luxid.jobs, []);
+  });
+
+  onMaster('does not blame luxid if a manual failover interrupts the pass', {}, async (world, luxid) => {
+    fence(world, 'h3');
+    const asked = luxid.methods.length;
+    luxid.swallows = 'QueryConfigValues';
+    const running = monitor(world);
+    await until(() => luxid.methods.includes('QueryConfigValues', asked), 'a request of the pass');
+    world.put('/var/lib/ganeti/ssconf_master_node', 'h2.lab.test\n');
+    await luxid.close();
+    assert.doesNotMatch((await running).stderr + eventLog(world), /GNH302/);
     assert.deepEqual(luxid.jobs, []);
   });
 
