@@ -7,7 +7,7 @@ import { HANDLER_PROPERTY } from '../../../src/drbd/rules/records.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';
 import { viewCluster } from '../../../src/health/observe.ts';
-import { summarizeInstances } from '../../../src/health/texts.ts';
+import type { InstanceHealth } from '../../../src/health/rules/instances.ts';
 import { addGaneti } from '../ganeti/ganeti.ts';
 import type { GanetiOptions } from '../ganeti/initial.ts';
 import type { PacemakerOptions } from '../pacemaker/model.ts';
@@ -288,11 +288,17 @@ async function describeHealth({ world, pacemaker }: SimCluster): Promise<string>
       const codes = problems.map(({ code, node }) =>
         node === undefined ? ` ${code}` : ` ${code}(${node.split('.')[0]})`,
       );
-      told = `${state}${codes.join('')}${instances?.length ? `; ${summarizeInstances(instances)}` : ''}`;
+      told = [`${state}${codes.join('')}`, ...countInstances(instances ?? [])].join('; ');
     },
   });
   while (asking.isRunning) await world.runUntil(world.clock.now() + 100);
   return `health on ${host.name}: ${told}\n`;
+}
+
+/** Counts by the values of the JSON output, so that the wording of `gnt-ha status` stays out of the logs. */
+function countInstances(instances: readonly InstanceHealth[]): readonly string[] {
+  const groups = Map.groupBy(instances, ({ state, protection }) => `${state} (${protection})`);
+  return [...groups.keys()].sort().map((key) => `${groups.get(key)?.length} ${key}`);
 }
 
 function runCommand(simCluster: SimCluster, { verb, words, line }: ScenarioCommand, file: string): void {

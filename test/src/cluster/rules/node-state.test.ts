@@ -18,6 +18,7 @@ import {
 } from '../../../../src/cluster/rules/node-state.ts';
 import { mapNames } from '../../../../src/ganeti/names.ts';
 import { GOING_DOWN_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
+import { HOLD_TEXTS } from '../../../../src/pacemaker/holds.ts';
 import { parseNodeList } from '../../../../src/pacemaker/membership.ts';
 import { capture, recordedState } from '../../pacemaker/fixtures.ts';
 import { goneNode, HEALTHY_CLUSTER } from './gone.ts';
@@ -254,11 +255,6 @@ describe('the facts about a node', () => {
       'failing: its fencing failed: no BMC',
     ],
     ['have the only failure', [FAILED], 'failing: its fencing failed'],
-    [
-      'count a fencing that is held back as the first try',
-      [FAILED, { ...PENDING, heldFor: 'pause' }],
-      'first-try: its fencing is held back by a pause',
-    ],
   ] as const)
     it(title, () => {
       const { openFencing } = factsOf(
@@ -267,6 +263,16 @@ describe('the facts about a node', () => {
       );
       assert.equal(openFencing && `${openFencing.kind}: ${openFencing.text}`, expected);
     });
+
+  it('count a fencing that is held back as the first try, and name the reason', () => {
+    const events = [FAILED, { ...PENDING, heldFor: 'pause' } as const];
+    const { openFencing } = factsOf(
+      {},
+      events.map((own) => ({ id: '', target: 'x', action: 'off', ...own })),
+    );
+    assert.equal(openFencing?.kind, 'first-try');
+    assert.ok(openFencing.text.endsWith(HOLD_TEXTS.pause), openFencing.text);
+  });
 });
 
 // The scenarios gnt-ha-why-* have the texts and times for a member and for a fenced node.
