@@ -165,12 +165,14 @@ drill(
   },
 );
 
-/** The daemon's jobs are the drain, the migration, the tags of its result, and the offline flag. */
+/** The daemon's jobs are the drain, the migration, the offline flag, and the tags of the result, which may come last. */
 async function assertMarked(lab: Lab, master: string, lastBefore: number): Promise<void> {
-  const jobs = (await lab.gntJobs(master))
-    .filter(({ id }) => Number(id) > lastBefore)
-    .filter(({ summary }) => summary.includes('TAGS_'));
-  assert.ok(jobs.length >= 4, JSON.stringify(jobs));
+  const listJobs = async () => {
+    const all = await lab.gntJobs(master);
+    const own = all.filter(({ id, summary }) => Number(id) > lastBefore && summary.includes('TAGS_'));
+    return own.length >= 4 ? own : new NotYet(JSON.stringify(own));
+  };
+  const jobs = await lab.waitFor('four jobs of the daemon', listJobs, 60_000, 2_000);
   for (const { id } of jobs) {
     const { stdout } = await lab.exec(master, ['cat', `/var/lib/ganeti/queue/job-${id}`]);
     for (const { input } of JSON.parse(stdout).ops)
