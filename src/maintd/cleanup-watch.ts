@@ -5,7 +5,7 @@ import { stackOf } from '../env/format.ts';
 import { restartAnsweringDevices } from '../fencing/restart.ts';
 import { isInPacemaker, type Placement, queryPlacement } from '../pacemaker/cib.ts';
 import { cleanUpResources } from '../pacemaker/cleanup.ts';
-import { queryLostMonitors } from '../pacemaker/lost-monitors.ts';
+import { hasRestartedMonitor, type MonitorHistory, queryMonitorHistory } from '../pacemaker/lost-monitors.ts';
 import { cibIdentity } from '../pacemaker/membership.ts';
 
 /** A change of Pacemaker's configuration may be the start or the end of its maintenance mode. */
@@ -26,6 +26,8 @@ export class CleanupWatch {
   #wasUnmanaged = false;
   /** The last cleanup was for these lost monitors. It also resets fail counts, so it is not repeated if it did not help. */
   #cleanedFor = '';
+  /** The last known record of each monitor. */
+  #running: MonitorHistory['running'] = new Map();
   #unblockedMs = Number.NEGATIVE_INFINITY;
 
   constructor(env: Env) {
@@ -80,8 +82,12 @@ export class CleanupWatch {
     // The cleanup would lift this ban, and so meet the start that follows. The ban ends by its `failure-timeout`.
     if (bans.some(({ kind, resource }) => kind === 'failed' && instances.some(({ id }) => id === resource)))
       return;
-    const lost = (await queryLostMonitors(env, TIMEOUT_MS))?.join(', ');
-    if (lost === undefined) return;
+    const history = await queryMonitorHistory(env, TIMEOUT_MS);
+    if (history === undefined) return;
+    // A maintenance mode may begin and end between two looks. Then only the other monitors show it.
+    if (history.isDoubtful && hasRestartedMonitor(this.#running, history)) this.#wasUnmanaged = true;
+    this.#running = new Map([...this.#running, ...history.running]);
+    const lost = history.lost.join(', ');
     if (this.#wasUnmanaged || (lost !== '' && lost !== this.#cleanedFor)) {
       if (!(await cleanUpResources(env, [...new Set(instances.map(({ id }) => id))]))) return;
       env.log('info', 'Pacemaker was told to start the monitors that its maintenance mode may have stopped');

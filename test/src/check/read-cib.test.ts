@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { readSetup } from '../../../src/check/read-cib.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
-import { queryLostMonitors } from '../../../src/pacemaker/lost-monitors.ts';
+import { queryMonitorHistory } from '../../../src/pacemaker/lost-monitors.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { capture, printed } from '../pacemaker/fixtures.ts';
 
@@ -68,13 +68,14 @@ describe("Pacemaker's configuration", () => {
 
   const CANCELLED = capture('cib/lost-monitors.xml').replaceAll('build_active_RAs', 'do_update_resource');
 
+  const lostIn = async (xml: string) =>
+    (await queryMonitorHistory({ ...env, run: async () => printed(xml) }, 1_000))?.lost;
+
   it('has not lost a degraded monitor whose records were written again when a node joined', async () => {
-    const run = async () => printed(capture('cib/lost-monitors.xml'));
-    assert.deepEqual(await queryLostMonitors({ ...env, run }, 1_000), ['ganeti-node on h3']);
+    assert.deepEqual(await lostIn(capture('cib/lost-monitors.xml')), ['ganeti-node on h3']);
   });
 
   it('has lost a degraded monitor after maintenance mode, until the resource starts again', async () => {
-    const lostIn = (xml: string) => queryLostMonitors({ ...env, run: async () => printed(xml) }, 1_000);
     const history = CANCELLED;
     assert.deepEqual(await lostIn(history), ['ganeti-node on h1', 'ganeti-node on h3']);
     assert.deepEqual(await lostIn(history.replace('call-id="25"', 'call-id="30"')), ['ganeti-node on h3']);
@@ -84,8 +85,7 @@ describe("Pacemaker's configuration", () => {
 
   it('lists lost monitors by name, whatever their order in the CIB', async () => {
     const history = CANCELLED.replaceAll('on_node="h1"', 'on_node="h4"');
-    const lost = await queryLostMonitors({ ...env, run: async () => printed(history) }, 1_000);
-    assert.deepEqual(lost, ['ganeti-node on h3', 'ganeti-node on h4']);
+    assert.deepEqual(await lostIn(history), ['ganeti-node on h3', 'ganeti-node on h4']);
   });
 
   it('is undefined without a configuration', async () => {

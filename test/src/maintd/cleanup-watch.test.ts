@@ -31,6 +31,18 @@ const UNMANAGED = HEALTHY.placement.replaceAll('managed="true"', 'managed="false
 
 const LOST = capture('cib/lost-monitors.xml');
 
+/** A degraded monitor on h1, whose record was written again when a node joined. On h2 a monitor runs. */
+function formatRebuilt(startKey: string, monitorKey: string, code = 190): { history: string } {
+  const history = `<xpath-query><lrm_resource id="ganeti-node">
+    <lrm_rsc_op id="ganeti-node_last_failure_0" operation_key="ganeti-node_monitor_20000" on_node="h1" call-id="32"
+      crm-debug-origin="build_active_RAs" rc-code="${code}" interval="20000"/>
+  </lrm_resource><lrm_resource id="ganeti-node">
+    <lrm_rsc_op id="ganeti-node_last_0" on_node="h2" transition-key="${startKey}" interval="0"/>
+    <lrm_rsc_op id="ganeti-node_monitor_20000" on_node="h2" transition-key="${monitorKey}" interval="20000"/>
+  </lrm_resource></xpath-query>`;
+  return { history };
+}
+
 const AGENTS = 'ganeti-master ganeti-node';
 
 /** Lets the daemon look once each minute. Returns the resources that were cleaned up after each look. */
@@ -75,6 +87,19 @@ describe('the maintenance daemon', () => {
 
   it('has the monitors started again after a maintenance mode, and not during it', async () => {
     assert.deepEqual(await cleanupsAfter({ placement: UNMANAGED, history: LOST }, {}, {}), ['', AGENTS, '']);
+  });
+
+  it('notices a maintenance mode between two looks by a monitor that has begun again', async () => {
+    const [before, after] = [formatRebuilt('a', 'b'), formatRebuilt('a', 'c')];
+    assert.deepEqual(await cleanupsAfter(before, before, after, after), ['', '', AGENTS, '']);
+  });
+
+  it('does not take the restart of a resource for a maintenance mode', async () => {
+    assert.deepEqual(await cleanupsAfter(formatRebuilt('a', 'b'), formatRebuilt('c', 'd')), ['', '']);
+  });
+
+  it('keeps the fail counts after such a short maintenance mode if no monitor was degraded', async () => {
+    assert.deepEqual(await cleanupsAfter(formatRebuilt('a', 'b', 1), formatRebuilt('a', 'c', 1)), ['', '']);
   });
 
   it('has a blocked node agent tried again, but only every ten minutes', async () => {
