@@ -21,7 +21,10 @@ function isMigrating({ allowsTwoPrimaries, role }: OwnDevice): boolean {
  * not answer comes second: it most likely waits for the last flush of the migration. Drill: `drbd-suspension`.
  */
 export async function mustYield(env: Env, device: OwnDevice, call: Call | undefined): Promise<boolean> {
-  if (!isMigrating(device) || call === undefined || call.ageMs >= 2 * TURN_MS) return false;
+  if (call === undefined || call.ageMs >= 2 * TURN_MS) return false;
+  // Ganeti demotes the target when it gives a migration up. Its call is then no request for a promotion.
+  if (device.role === 'Secondary') return device.isSuspended;
+  if (!isMigrating(device)) return false;
   const instance = findInstance(env, device.minor);
   if (instance === undefined) return true;
   const status = (await askQemu(env, instance))?.status;

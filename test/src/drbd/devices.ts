@@ -12,6 +12,7 @@ const LINES = {
   'two primaries': 'cs:Connected ro:Primary/Primary ds:UpToDate/UpToDate C r-----',
   suspended: 'cs:WFConnection ro:Primary/Unknown ds:UpToDate/DUnknown C s---d-',
   alone: 'cs:WFConnection ro:Primary/Unknown ds:UpToDate/Outdated C r-----',
+  demoted: 'cs:WFConnection ro:Secondary/Unknown ds:UpToDate/DUnknown C s-----',
   waiting: 'cs:WFConnection ro:Secondary/Unknown ds:UpToDate/DUnknown C r-----',
   'stand-alone': 'cs:StandAlone ro:Secondary/Unknown ds:UpToDate/DUnknown   r-----',
   outdated: 'cs:WFConnection ro:Secondary/Unknown ds:Outdated/DUnknown C r-----',

@@ -188,6 +188,17 @@ describe('a mirror that breaks during a live migration', () => {
       assert.deepEqual([await migrate(host, status, ageSeconds), host.changes], ['call', []]);
     });
 
+  it('a target that Ganeti demotes during its call still lets the source go first', async () => {
+    const host = await settled();
+    host.setState('demoted');
+    host.call();
+    await syncDrbd(host.env, 'handler');
+    assert.deepEqual([host.verdict, host.changes], ['call', []]);
+    host.properties.set(RIVAL, recordOf('b'));
+    await syncDrbd(host.env, 'handler');
+    assert.deepEqual([host.verdict, host.changes], ['refuse', []]);
+  });
+
   it('an outdated end stops receiving the guest', async () => {
     const host = await settled();
     host.properties.set(RIVAL, recordOf('b'));
