@@ -3,13 +3,13 @@
 import { spawn } from 'node:child_process';
 import { setFlagsFromString } from 'node:v8';
 import project from '../package.json' with { type: 'json' };
+import { describeMaintenanceDaemon, lookUpPort, type MaintenanceOptions } from '../src/daemon/options.ts';
 import type { Env, Log } from '../src/env/env.ts';
 import { HttpChild } from '../src/env/http-child.ts';
 import type { HttpAnswer } from '../src/env/http-server.ts';
 import { MAINTD_LOG, MAINTD_PID_FILE } from '../src/env/paths.ts';
 import { openForAppend, realEnv, realFiles, testRoot } from '../src/env/real.ts';
 import type { SharedView } from '../src/health/observe.ts';
-import { describeMaintenanceDaemon, lookUpPort, type MaintenanceOptions } from '../src/maintd/options.ts';
 import type { MaintdView } from '../src/monitoring/daemon-view.ts';
 import { HTTP_PATHS, type HttpPath } from '../src/monitoring/http-paths.ts';
 
@@ -34,7 +34,7 @@ export async function main(args: readonly string[]): Promise<void> {
   setFlagsFromString(SMALL_V8);
   const env = realEnv(process.env, createLog(options));
   const port = options.port ?? (await lookUpPort(env));
-  const { runMaintenanceDaemon } = await import('../src/maintd/daemon.ts');
+  const { runMaintenanceDaemon } = await import('../src/daemon/daemon.ts');
   const { shareClusterView } = await import('../src/health/observe.ts');
   const sharedView = shareClusterView(env);
   let last: MaintdView | undefined;

@@ -1,13 +1,13 @@
 // Where the resource agent for the master role starts.
 
-import { masterActions } from '../src/agent/actions.ts';
+import { masterActions } from '../src/ocf-actions/actions.ts';
 import { runAgentProcess } from './agent-process.ts';
 
 /** Runs one action of `ocf:ganeti:ganeti-master`. */
 export function main(args: readonly string[]): Promise<void> {
   const actions = {
     ...masterActions.actions,
-    'validate-all': async () => (await import('../src/agent/node.ts')).validateAll,
+    'validate-all': async () => (await import('../src/ocf-actions/node.ts')).validateAll,
   };
   return runAgentProcess({ name: 'ganeti-master', metadata, ...masterActions, actions }, args);
 }

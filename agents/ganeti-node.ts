@@ -1,13 +1,13 @@
 // Where the resource agent that runs on every node starts.
 
-import { nodeActions } from '../src/agent/actions.ts';
+import { nodeActions } from '../src/ocf-actions/actions.ts';
 import { runAgentProcess } from './agent-process.ts';
 
 /** Runs one action of `ocf:ganeti:ganeti-node`. */
 export function main(args: readonly string[]): Promise<void> {
   const actions = {
     ...nodeActions.actions,
-    'validate-all': async () => (await import('../src/agent/node.ts')).validateAll,
+    'validate-all': async () => (await import('../src/ocf-actions/node.ts')).validateAll,
   };
   return runAgentProcess({ name: 'ganeti-node', metadata, ...nodeActions, actions }, args);
 }

@@ -1,6 +1,6 @@
 // Describes the master agent for Pacemaker and for its man page.
 
-import { MAINTD_PORT } from '../src/maintd/options.ts';
+import { MAINTD_PORT } from '../src/daemon/options.ts';
 import type { AgentDescription } from '../src/ocf/metadata.ts';
 import { modeParameter, PASS_PARAMETERS } from './parameters.ts';
 

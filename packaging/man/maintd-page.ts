@@ -2,9 +2,9 @@
 
 import { JOB_MARK } from '../../src/balancing/rules.ts';
 import { REPAIR_OFF } from '../../src/cluster/rules/protection.ts';
+import { EXIT_FAILURE, EXIT_NOT_MASTER } from '../../src/daemon/daemon.ts';
+import { describeMaintenanceDaemon } from '../../src/daemon/options.ts';
 import { EVENT_LOG_FILE, MAINTD_LOG } from '../../src/env/paths.ts';
-import { EXIT_FAILURE, EXIT_NOT_MASTER } from '../../src/maintd/daemon.ts';
-import { describeMaintenanceDaemon } from '../../src/maintd/options.ts';
 import type { Edition } from './agent-page.ts';
 import { optionEntry } from './gnt-ha-page.ts';
 import { entry, heading, page, paragraph, title, verbatim } from './roff.ts';

@@ -9,8 +9,8 @@ import {
 } from '../ganeti/instances.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { createNameExpander, groupByInstance, type Observation } from '../instances/observe.ts';
-import { isCareSource } from '../instances/rules/care.ts';
 import { isStandingBy } from '../instances/rules/jobs.ts';
+import { isCareSource } from '../instances/rules/reconnect.ts';
 import type { RepairJob, StepKind } from './facts.ts';
 import { findDeferral, wasWritten } from './rules/deferred.ts';
 import { readRepairId } from './rules/jobs.ts';

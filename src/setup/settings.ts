@@ -14,6 +14,7 @@ import { hashContent, hashText, readCopiesOf, readOwnClusterConfiguration } from
 import { adoptDevices } from './rules/adoption.ts';
 import { type Copies, type Copy, chooseNewest, isEdited, planRecord } from './rules/copies.ts';
 import { listPasswordFiles, readOptionsFile } from './rules/devices.ts';
+import { planForgetting } from './rules/differences.ts';
 import {
   ENTRIES,
   type Entries,
@@ -31,7 +32,6 @@ import {
 } from './rules/entries.ts';
 import { COPY_PATH, type SetupFacts, type SetupRecord } from './rules/facts.ts';
 import { isTarget } from './rules/receivers.ts';
-import { planForgetting } from './rules/wishes.ts';
 
 export interface Settings {
   readonly kind: 'settings';

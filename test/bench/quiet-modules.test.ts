@@ -33,9 +33,9 @@ const HEAVY = /^node:(net|tls|https?|http2|dgram|dns|child_process|crypto|worker
 const NEEDED = filesOf(
   'agents/*.ts',
   'src/{env,ocf}/*.ts',
-  'src/agent/*-monitor.ts',
-  'src/agent/actions.ts',
-  'src/agent/publish.ts',
+  'src/ocf-actions/*-monitor.ts',
+  'src/ocf-actions/actions.ts',
+  'src/ocf-actions/publish.ts',
   'src/cluster/changes.ts',
   'src/cluster/rules/observe-only.ts',
   'src/cluster/rules/settings.ts',
@@ -71,7 +71,7 @@ for (const agent of ['ganeti-node', 'ganeti-master'] as const) {
       assert.equal((await world.run('ganeti-node', 'start')).code, 0);
       const evaluated = await evaluatedBy(world, agent, 'monitor');
       assert.ok(
-        evaluated.includes(`src/agent/${agent.replace('ganeti-', '')}-monitor.ts`),
+        evaluated.includes(`src/ocf-actions/${agent.replace('ganeti-', '')}-monitor.ts`),
         evaluated.join(' '),
       );
       assert.deepEqual(evaluated.filter(isTooMuch), []);
@@ -99,6 +99,6 @@ inWorld('a monitor of an unpromoted node loads none of these modules', { master:
   await votesFor(world);
   assert.equal((await world.run('ganeti-master-promotable', 'start')).code, 0);
   const evaluated = await evaluatedBy(world, 'ganeti-master-promotable', 'monitor');
-  assert.ok(evaluated.includes('src/agent/promotable-monitor.ts'), evaluated.join(' '));
+  assert.ok(evaluated.includes('src/ocf-actions/promotable-monitor.ts'), evaluated.join(' '));
   assert.deepEqual(evaluated.filter(isTooMuch), []);
 });

@@ -6,7 +6,7 @@ export const SAFETY_RULES = [
   'src/master/rules/{start,stop,no-voting}.ts',
   'src/nodes/rules/{offline,limits}.ts',
   'src/instances/rules/{gate,mirror}.ts',
-  'src/repair/rules/{decide,node-state,way}.ts',
+  'src/repair/rules/{decide,node-state,blocking-jobs}.ts',
   'src/maintenance/rules/recover.ts',
   'src/drbd/rules/*.ts',
 ];

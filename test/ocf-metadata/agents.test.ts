@@ -8,8 +8,8 @@ import { AGENTS } from '../../ocf-metadata/agents.ts';
 import { ganetiMaster } from '../../ocf-metadata/ganeti-master.ts';
 import { ganetiMasterPromotable } from '../../ocf-metadata/ganeti-master-promotable.ts';
 import { current, generatedFiles } from '../../packaging/generated.ts';
-import { masterActions, promotableActions } from '../../src/agent/actions.ts';
 import { readParameters } from '../../src/ocf/call.ts';
+import { masterActions, promotableActions } from '../../src/ocf-actions/actions.ts';
 
 /** The values that the longdesc of each parameter must name. */
 const NAMED: Readonly<Record<string, readonly string[]>> = {

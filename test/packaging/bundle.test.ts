@@ -7,7 +7,7 @@ import { build, type Metafile } from 'esbuild';
 import { BINARY_INPUTS } from '../../packaging/binary/inputs.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');
-/** Key: agent. Value: first part of the name of its monitor file in src/agent. */
+/** Key: agent. Value: first part of the name of its monitor file in src/ocf-actions. */
 const AGENTS = { 'ganeti-master': 'master', 'ganeti-master-promotable': 'promotable', 'ganeti-node': 'node' };
 
 /** Returns all files that are evaluated together with this one. Files behind an `import()` are not. */
@@ -63,13 +63,13 @@ describe('the bundled code', async () => {
 
   for (const [agent, folder] of Object.entries(AGENTS)) {
     it(`loads no npm package and no network module of Node at the start of a ${agent} monitor`, () => {
-      for (const entry of ['agents/main.ts', `agents/${agent}.ts`, `src/agent/${folder}-monitor.ts`])
+      for (const entry of ['agents/main.ts', `agents/${agent}.ts`, `src/ocf-actions/${folder}-monitor.ts`])
         assertLight(entry);
     });
   }
 
   // Pacemaker fences a node whose stop takes too long.
-  for (const entry of ['src/agent/node.ts', 'src/agent/master-stop.ts'])
+  for (const entry of ['src/ocf-actions/node.ts', 'src/ocf-actions/master-stop.ts'])
     it(`loads no npm package and no network module of Node for a stop, in ${entry}`, () =>
       assertLight(entry));
 });

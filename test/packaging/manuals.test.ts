@@ -8,7 +8,7 @@ import { gntHaPage } from '../../packaging/man/gnt-ha-page.ts';
 import { maintdPage } from '../../packaging/man/maintd-page.ts';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import type { Subcommand } from '../../src/cli/shared.ts';
-import { describeMaintenanceDaemon } from '../../src/maintd/options.ts';
+import { describeMaintenanceDaemon } from '../../src/daemon/options.ts';
 
 const PAGE = gntHaPage({ version: '0.1.0', date: '2026-11-21' });
 

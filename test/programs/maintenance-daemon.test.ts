@@ -3,14 +3,14 @@
 import assert from 'node:assert/strict';
 import { hostname } from 'node:os';
 import { describe } from 'node:test';
-import { monitor } from '../../src/agent/master-monitor.ts';
+import { runMaintenanceDaemon } from '../../src/daemon/daemon.ts';
 import type { Env } from '../../src/env/env.ts';
 import { isOwnerRunning } from '../../src/env/process.ts';
 import { realEnv } from '../../src/env/real.ts';
-import { runMaintenanceDaemon } from '../../src/maintd/daemon.ts';
 import { readCall, readParameters } from '../../src/ocf/call.ts';
 import { SUCCESS } from '../../src/ocf/result.ts';
 import { NO_SIMULATIONS } from '../../src/ocf/simulation.ts';
+import { monitor } from '../../src/ocf-actions/master-monitor.ts';
 import { assertExit, runAgent } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import { NO_VOTING } from './maintenance-daemon.ts';

@@ -29,10 +29,10 @@ const SRC_FOLDERS = [
   'setup',
   'maintenance',
   'report',
-  'agent',
+  'ocf-actions',
   'notify',
   'monitoring',
-  'maintd',
+  'daemon',
   'cli',
 ];
 

@@ -1,7 +1,7 @@
 // A deliberate mistake: every instance of the promotable clone reports that it is promoted.
 
-import type * as real from '../../../src/agent/promotable-monitor.ts';
 import { ExitCode } from '../../../src/ocf/result.ts';
+import type * as real from '../../../src/ocf-actions/promotable-monitor.ts';
 import type { Broken } from './replace.ts';
 
 export const monitor: Broken<typeof real.monitor> = (monitor) => async (context) => {

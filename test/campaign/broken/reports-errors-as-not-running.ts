@@ -1,7 +1,7 @@
 // A deliberate mistake: the master monitor returns "not running" instead of an error.
 
-import type * as real from '../../../src/agent/master-monitor.ts';
 import { NOT_RUNNING } from '../../../src/ocf/result.ts';
+import type * as real from '../../../src/ocf-actions/master-monitor.ts';
 import type { Broken } from './replace.ts';
 
 export const monitor: Broken<typeof real.monitor> = (monitor) => async (context) => {

@@ -1,7 +1,7 @@
 // A deliberate mistake: the monitor reports a started ganeti-node with a problem as not running.
 
-import type * as real from '../../../src/agent/node-monitor.ts';
 import { NOT_RUNNING } from '../../../src/ocf/result.ts';
+import type * as real from '../../../src/ocf-actions/node-monitor.ts';
 import type { Broken } from './replace.ts';
 
 export const monitor: Broken<typeof real.monitor> = (monitor) => async (context) => {

@@ -1,6 +1,6 @@
 // A deliberate mistake: the master monitor returns "running" although it cannot confirm the role.
 
-import type * as real from '../../../src/agent/master.ts';
+import type * as real from '../../../src/ocf-actions/master.ts';
 import type { Broken } from './replace.ts';
 
 export const examineMasterRole: Broken<typeof real.examineMasterRole> =

@@ -1,6 +1,6 @@
 // A deliberate mistake: nobody asks where a guest runs, and a migration that has failed is simply tried again.
 
-import type * as care from '../../../src/instances/care.ts';
+import type * as care from '../../../src/instances/reconcile.ts';
 import type * as gate from '../../../src/instances/rules/gate.ts';
 import type * as observed from '../../../src/repair/rules/observed.ts';
 import type { Broken } from './replace.ts';

@@ -1,7 +1,7 @@
 // A deliberate mistake: the stop of a master without quorum fails.
 
-import type * as real from '../../../src/agent/master-stop.ts';
 import { actionFailure } from '../../../src/ocf/result.ts';
+import type * as real from '../../../src/ocf-actions/master-stop.ts';
 import { queryQuorum } from '../../../src/pacemaker/membership.ts';
 import type { Broken } from './replace.ts';
 

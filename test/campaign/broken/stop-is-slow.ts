@@ -1,6 +1,6 @@
 // A deliberate mistake: a stop takes three seconds.
 
-import type * as real from '../../../src/agent/node.ts';
+import type * as real from '../../../src/ocf-actions/node.ts';
 import type { Broken } from './replace.ts';
 
 export const stop: Broken<typeof real.stop> = (stop) => async (context) => {

@@ -1,7 +1,7 @@
 // A deliberate mistake: a monitor waits until the job that it submitted has ended.
 
-import type * as real from '../../../src/agent/node-monitor.ts';
 import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';
+import type * as real from '../../../src/ocf-actions/node-monitor.ts';
 import type { Broken } from './replace.ts';
 
 export const monitor: Broken<typeof real.monitor> = (monitor) => async (context) => {

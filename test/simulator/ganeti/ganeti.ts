@@ -1,8 +1,8 @@
 // Puts the simulated Ganeti together, and installs it on the hosts.
 
+import { runMaintenanceDaemon } from '../../../src/daemon/daemon.ts';
 import type { Env, Outcome } from '../../../src/env/env.ts';
 import { GATE_HOOKS } from '../../../src/ganeti/conditions.ts';
-import { runMaintenanceDaemon } from '../../../src/maintd/daemon.ts';
 import type { SimHost, World } from '../world/world.ts';
 import { administrator, type SimGaneti } from './administrator.ts';
 import type { Configuration } from './config.ts';

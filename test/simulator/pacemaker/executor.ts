@@ -1,7 +1,7 @@
 // Calls the agents on a member: actions, notifications and recurring monitors.
 
-import { masterActions, nodeActions, promotableActions } from '../../../src/agent/actions.ts';
 import { runAgent } from '../../../src/ocf/run-agent.ts';
+import { masterActions, nodeActions, promotableActions } from '../../../src/ocf-actions/actions.ts';
 import { type SimProcess, update } from '../world/world.ts';
 import {
   agentName,

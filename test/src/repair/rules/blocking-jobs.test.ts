@@ -6,7 +6,6 @@ import { ONLY_OBSERVES } from '../../../../src/cluster/rules/observe-only.ts';
 import type { Opcode } from '../../../../src/ganeti/opcodes.ts';
 import type { OpenJob } from '../../../../src/ganeti/open-jobs.ts';
 import type { RepairFacts, RepairInstance, RepairJob, Submitted } from '../../../../src/repair/facts.ts';
-import { formatJobSource } from '../../../../src/repair/rules/jobs.ts';
 import {
   describeObstacle,
   EXPORT,
@@ -17,7 +16,8 @@ import {
   listObstacles,
   planWay,
   type QueueFacts,
-} from '../../../../src/repair/rules/way.ts';
+} from '../../../../src/repair/rules/blocking-jobs.ts';
+import { formatJobSource } from '../../../../src/repair/rules/jobs.ts';
 import { KEEP_EXPORTS } from '../../../../src/repair/tags.ts';
 import {
   clusterOf,

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { CleanupWatch } from '../../../src/daemon/cleanup-watch.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { CleanupWatch } from '../../../src/maintd/cleanup-watch.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { capture, printed } from '../pacemaker/fixtures.ts';

@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { runNodePass } from '../../../src/agent/node-pass.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { realEnv } from '../../../src/env/real.ts';
 import { CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
 import { reportBlockedNodes } from '../../../src/nodes/report.ts';
 import { isTemporaryBlock } from '../../../src/nodes/rules/offline.ts';
 import { readCall, readParameters } from '../../../src/ocf/call.ts';
+import { runNodePass } from '../../../src/ocf-actions/node-pass.ts';
 import { openEventLog } from '../../../src/state/event-log.ts';
 import { parseCluster, parseCommands } from '../../simulator/scenario/cluster.ts';
 import { runScenario } from '../../simulator/scenario/scenario.ts';

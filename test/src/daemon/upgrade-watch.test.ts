@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { UpgradeWatch } from '../../../src/daemon/upgrade-watch.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { UpgradeWatch } from '../../../src/maintd/upgrade-watch.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { capture, printed } from '../pacemaker/fixtures.ts';

@@ -8,7 +8,7 @@ import {
   decideMirrorJob,
   findRetryDelayMs,
   type MirrorCareFacts,
-} from '../../../../src/instances/rules/care.ts';
+} from '../../../../src/instances/rules/reconnect.ts';
 import { instanceJob } from '../sightings.ts';
 
 const WELL: MirrorCareFacts = {

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { dropFulfilled, listResting, planAutorepair } from '../../../../src/setup/rules/differences.ts';
 import { describeStep } from '../../../../src/setup/rules/plan.ts';
-import { dropFulfilled, listResting, planAutorepair } from '../../../../src/setup/rules/wishes.ts';
 import { facts, IDLE_SBD, planned } from './hosts.ts';
 
 const FRESH = facts({ h1: {}, h2: {} });

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { lookUpPort } from '../../../src/maintd/options.ts';
+import { lookUpPort } from '../../../src/daemon/options.ts';
 import { readParameters } from '../../../src/ocf/call.ts';
 
 function portWith(code: number, stdout: string): Promise<number> {

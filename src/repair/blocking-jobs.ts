@@ -25,7 +25,7 @@ import {
   NO_RECOVERY,
   planWay,
   type QueueFacts,
-} from './rules/way.ts';
+} from './rules/blocking-jobs.ts';
 
 const INTERVAL_MS = 2_000;
 

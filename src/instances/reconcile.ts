@@ -21,8 +21,8 @@ import { failDeadJobs } from './dead-jobs.ts';
 import type { Remedy } from './facts.ts';
 import { endTransfersToDeadNodes, killLeftovers } from './migrations.ts';
 import { groupByInstance, type Observation, type ObserveRequest, observeInstances } from './observe.ts';
-import { type CareKind, decideMirrorJob, findRetryDelayMs, formatCareSource } from './rules/care.ts';
 import { findFailedMigration } from './rules/jobs.ts';
+import { type CareKind, decideMirrorJob, findRetryDelayMs, formatCareSource } from './rules/reconnect.ts';
 
 export interface CareRequest extends Omit<ObserveRequest, 'reachability'> {
   /** The instances to look after. */
