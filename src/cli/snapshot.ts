@@ -13,7 +13,7 @@ import { observeRepairs } from '../repair/pass.ts';
 import type { Subcommand } from './shared.ts';
 
 /** Changes when a snapshot of an older version can no longer be decided on. */
-const FORMAT = 'ganeti-ha snapshot 1';
+const FORMAT = 'ganeti-ha snapshot 2';
 
 const FILE = v.object({
   format: v.literal(FORMAT),

@@ -20,6 +20,7 @@ import {
   type NodeCondition,
   updateConditions,
 } from './rules/members.ts';
+import { toClusterNodes } from './rules/node.ts';
 import { determineNodeStates, type ObservedNodeState } from './rules/node-state.ts';
 import { parseObservations } from './rules/parse-observations.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from './rules/settings.ts';
@@ -124,7 +125,8 @@ function deriveNodeStates(
   const { ganetiNodes, notifiedFenced, simulatedUnproven } = request;
   const known = { ganetiNodes, names: names.byGaneti, cluster, corosyncMembers, observations };
   const input = { ...known, notifiedFenced, simulatedUnproven };
-  return { states: determineNodeStates(input), evidence: collectEvidence({ ...input, nowMs }) };
+  const states = toClusterNodes(determineNodeStates(input), cluster, names);
+  return { states, evidence: collectEvidence({ ...input, nowMs }) };
 }
 
 function storedObservations(env: Env): Observations | undefined {

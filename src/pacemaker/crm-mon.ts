@@ -47,7 +47,7 @@ export interface PacemakerNode {
   readonly attributes: Readonly<Record<string, string>>;
 }
 
-interface FenceEvent {
+export interface FenceEvent {
   /**
    * Identifies the event on this host. It does not depend on time zone, daylight saving time or Pacemaker version.
    */

@@ -1,6 +1,6 @@
 // The prediction for one failure: who fences, where the master role goes, what is marked offline, where instances start.
 
-import type { ObservedNodeState } from '../../cluster/rules/node-state.ts';
+import { assumeState } from '../../cluster/rules/node.ts';
 import { isObserveOnly } from '../../cluster/rules/observe-only.ts';
 import { keepsQuorumWithout, listMayBeOff } from '../../cluster/rules/quorum.ts';
 import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
@@ -177,21 +177,13 @@ function toGanetiName(
 
 /** The snapshot that a pass would have after the failure. */
 function assumeFailed(snapshot: Snapshot, failed: readonly Fenced[]): Snapshot {
-  const states = snapshot.cluster.states.map((state): ObservedNodeState => {
+  const states = snapshot.cluster.states.map((state) => {
     const { node, fencedBy, problem } = failed.find((entry) => entry.node === state.node) ?? {};
     if (node === undefined) return state;
     const isConfirmed = problem === undefined && isObserveOnly(snapshot.ssconf.clusterTags);
-    if (fencedBy?.length !== 0 || isConfirmed)
-      return {
-        node,
-        state: 'fenced',
-        reasons: [{ rule: 'fencing-proven', text: `${node} would be fenced` }],
-      };
-    return {
-      node,
-      state: problem === undefined ? 'lost' : 'unknown',
-      reasons: [{ rule: 'gone-unfenced', text: `${node} would be lost` }],
-    };
+    return fencedBy?.length !== 0 || isConfirmed
+      ? assumeState(state, 'fenced', `${node} would be fenced`)
+      : assumeState(state, problem === undefined ? 'lost' : 'unknown', `${node} would be lost`);
   });
   return { ...snapshot, cluster: { ...snapshot.cluster, states } };
 }

@@ -400,10 +400,10 @@ interface NodeAnswer {
  * come from the node itself, which hangs. It does not contradict `fenced`, because another host may use the address
  * now. The same holds for a node that was up when it was shunned.
  */
-export function applyNetworkAnswers(
-  states: readonly ObservedNodeState[],
+export function applyNetworkAnswers<Node extends ObservedNodeState>(
+  states: readonly Node[],
   nodeAnswers: readonly NodeAnswer[],
-): readonly ObservedNodeState[] {
+): readonly Node[] {
   return states.map((state) => {
     const answers = nodeAnswers.find(({ node }) => node === state.node)?.answers;
     const isWrong =
@@ -411,7 +411,7 @@ export function applyNetworkAnswers(
       (state.state === 'lost' && answers !== false && answers !== undefined);
     return isWrong
       ? {
-          node: state.node,
+          ...state,
           state: 'unknown',
           reasons: [answersReason(state, answers === 'shunned'), ...state.reasons.slice(1)],
         }

@@ -7,7 +7,8 @@ import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
 import type { Evidence, LogEntry } from '../../state/event-log.ts';
 import type { ConditionRecord } from './members.ts';
-import type { NodeStateName, ObservedNodeState } from './node-state.ts';
+import type { ClusterNode } from './node.ts';
+import type { NodeStateName } from './node-state.ts';
 import type { Overrides } from './overrides.ts';
 import type { Settings } from './settings.ts';
 import type { Configurations } from './votes.ts';
@@ -20,7 +21,8 @@ export interface ClusterSnapshot {
   readonly ring: number | undefined;
   readonly answer: ClusterAnswer;
   readonly names: NameMap;
-  readonly states: readonly ObservedNodeState[];
+  /** One record for each Ganeti node. See `findNode`. */
+  readonly states: readonly ClusterNode[];
   /** By Ganeti's node name: what each source reported, and when. */
   readonly evidence: ReadonlyMap<string, readonly Evidence[]>;
 }

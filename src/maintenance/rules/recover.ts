@@ -1,6 +1,6 @@
 // Decides whether `gnt-ha recover` may take the word of a person, before anything is changed.
 
-import type { ObservedNodeState } from '../../cluster/rules/node-state.ts';
+import { assumeState } from '../../cluster/rules/node.ts';
 import { pauseReason } from '../../cluster/rules/overrides.ts';
 import { describeDrainedQueue, listLoweredProtection } from '../../cluster/rules/protection.ts';
 import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
@@ -60,15 +60,8 @@ function findNodeObstacle(node: string, { cluster }: Snapshot): string | undefin
 /** Asks the rules of the master role and of the offline mark, as if the nodes were fenced. */
 function listLaterObstacles(nodes: readonly string[], facts: RecoveryFacts): readonly string[] {
   const { snapshot } = facts;
-  const states = snapshot.cluster.states.map(
-    ({ node, ...seen }): ObservedNodeState =>
-      nodes.includes(node)
-        ? {
-            node,
-            state: 'fenced',
-            reasons: [{ rule: 'fencing-proven', text: `${node} would count as fenced` }],
-          }
-        : { node, ...seen },
+  const states = snapshot.cluster.states.map((seen) =>
+    nodes.includes(seen.node) ? assumeState(seen, 'fenced', `${seen.node} would count as fenced`) : seen,
   );
   const after = { ...snapshot, cluster: { ...snapshot.cluster, states } };
   const next = findNextMaster(nodes, { ...facts, snapshot: after });

@@ -14,7 +14,6 @@ import {
   NO_VOTING_ENV,
 } from '../../../src/env/paths.ts';
 import { ownerLine } from '../../../src/env/process.ts';
-import { mapNames } from '../../../src/ganeti/names.ts';
 import type { Ssconf } from '../../../src/ganeti/ssconf.ts';
 import {
   DEFAULTS_BLOCK,
@@ -26,7 +25,7 @@ import {
 } from '../../../src/master/no-voting.ts';
 import { isNoVoting, restoreVoting } from '../../../src/state/run-state.ts';
 import { goneNode, HEALTHY_CLUSTER } from '../cluster/rules/gone.ts';
-import { snapshotOf } from '../cluster/rules/small-snapshot.ts';
+import { joinAnswer, snapshotOf } from '../cluster/rules/small-snapshot.ts';
 import { type Machine, makeMachine } from '../ganeti/machine.ts';
 
 /** Like the file in Debian 12, but the administrator has added `-d` for luxid. */
@@ -229,8 +228,7 @@ function clusterOf(others: readonly NodeStateName[], hasQuorum = true): ClusterS
     kind: 'ok',
     state: { ...HEALTHY_CLUSTER, quorum: hasQuorum, dc: ME, nodes, fenceEvents: [] },
   } as const;
-  const nodeList = states.map(({ node }) => node);
-  return { ...SMALL.cluster, answer, states, names: mapNames(nodes, nodeList) };
+  return { ...SMALL.cluster, ...joinAnswer(answer, states) };
 }
 
 function ssconfOf({ states }: ClusterSnapshot): Ssconf {

@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict';
 import type { Snapshot } from '../../../src/cluster/rules/snapshot.ts';
 import { areMastersSame, successorsOf } from '../../../src/cluster/rules/successors.ts';
-import { mapNames } from '../../../src/ganeti/names.ts';
 import { assessHealth, describeClusterBasis } from '../../../src/health/rules/health.ts';
 import { type InstanceHealth, isUnwell, listInstances } from '../../../src/health/rules/instances.ts';
 import type { Shown } from '../../../src/monitoring/http.ts';
@@ -17,6 +16,7 @@ import type { Incident } from '../../../src/state/incident-tags.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
 import { goneNode } from '../cluster/rules/gone.ts';
 import {
+  joinAnswer,
   NOW as SNAPSHOT_MS,
   type SnapshotChanges,
   snapshotOf,
@@ -73,8 +73,7 @@ function withPacemaker(changes: SnapshotChanges): Snapshot {
     ...snapshot,
     cluster: {
       ...snapshot.cluster,
-      answer: { kind: 'ok', state: { ...answer.state, nodes, fenceEvents } },
-      names: mapNames(nodes, ['a', 'b', 'c']),
+      ...joinAnswer({ kind: 'ok', state: { ...answer.state, nodes, fenceEvents } }, snapshot.cluster.states),
     },
   };
 }

@@ -12,7 +12,6 @@ import { NO_RECORDS } from '../../../../src/drbd/rules/records.ts';
 import { DRBD_HELPER } from '../../../../src/env/paths.ts';
 import type { ConfiguredDevice } from '../../../../src/fencing/devices.ts';
 import type { SbdReport } from '../../../../src/fencing/watchdog.ts';
-import { mapNames } from '../../../../src/ganeti/names.ts';
 import type { Needs } from '../../../../src/ganeti/needs.ts';
 import type { NodeReport } from '../../../../src/ganeti/noded.ts';
 import type { Problem } from '../../../../src/ocf/result.ts';
@@ -24,7 +23,7 @@ import type { RepairInstance } from '../../../../src/repair/facts.ts';
 import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
 import { FAULTS } from '../../../lab/drills/check-faults.ts';
 import { goneNode } from '../../cluster/rules/gone.ts';
-import { NOW, type SnapshotChanges, snapshotOf } from '../../cluster/rules/small-snapshot.ts';
+import { joinAnswer, NOW, type SnapshotChanges, snapshotOf } from '../../cluster/rules/small-snapshot.ts';
 import { clusterOf, P, instance as repairInstance } from '../../repair/small-cluster.ts';
 import { SBD } from '../../setup/rules/hosts.ts';
 
@@ -200,12 +199,15 @@ function withState(changes: Partial<State>): ReturnType<typeof snapshotOf> {
   assert.ok(answer.kind === 'ok');
   const nodes = NODES.map(pacemakerNode);
   const state = { ...answer.state, nodes, ...changes };
-  const names = mapNames(state.nodes, NODES);
   const ssconf = {
     ...snapshot.ssconf,
     clusterTags: ['ocf:check:accept:bmc-only', 'ocf:check:accept:no-fencing-wait'],
   };
-  return { ...snapshot, ssconf, cluster: { ...snapshot.cluster, names, answer: { kind: 'ok', state } } };
+  return {
+    ...snapshot,
+    ssconf,
+    cluster: { ...snapshot.cluster, ...joinAnswer({ kind: 'ok', state }, snapshot.cluster.states) },
+  };
 }
 
 function fenced(status: 'success' | 'failed', completedMs: number): State['fenceEvents'][number] {

@@ -1,6 +1,7 @@
 // Builds the snapshot of a small cluster, for the tests of decisions.
 
 import type { NodeCondition } from '../../../../src/cluster/rules/members.ts';
+import { type ClusterNode, toClusterNodes } from '../../../../src/cluster/rules/node.ts';
 import type {
   NodeStateName,
   ObservedNodeState,
@@ -12,7 +13,8 @@ import type { ClusterSnapshot, Snapshot } from '../../../../src/cluster/rules/sn
 import { mapNames } from '../../../../src/ganeti/names.ts';
 import type { GanetiNode } from '../../../../src/ganeti/queries.ts';
 import { readParameters } from '../../../../src/ocf/call.ts';
-import type { ClusterState, PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
+import { GOING_DOWN_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
+import type { ClusterAnswer, ClusterState, PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import type { Evidence } from '../../../../src/state/event-log.ts';
 import { goneNode, HEALTHY_CLUSTER } from './gone.ts';
 
@@ -40,9 +42,20 @@ export interface SnapshotChanges extends Partial<Snapshot> {
   readonly evidence?: readonly Evidence[];
 }
 
-export function stateOf(node: string, text: StateText): ObservedNodeState {
+/** Pacemaker's flags follow from the rules. */
+export function stateOf(node: string, text: StateText): ClusterNode {
   const [state = 'unknown', ...rules] = text.split(' ') as [NodeStateName, ...StateRule[]];
-  return { node, state, reasons: rules.map((rule) => ({ rule, text: `${node}: ${rule}` })) };
+  const pacemaker = pacemakerNode(node, {
+    online: rules.includes('online'),
+    pending: rules.includes('pending'),
+    standby: rules.includes('standby'),
+    maintenance: rules.includes('maintenance'),
+    shutdown: rules.includes('shutting-down'),
+    unclean: rules.includes('unclean-online'),
+    attributes: rules.includes('going-down') ? { [GOING_DOWN_ATTRIBUTE]: '1' } : {},
+  });
+  const reasons = rules.map((rule) => ({ rule, text: `${node}: ${rule}` }));
+  return { node, state, reasons, pacemaker, fencings: [] };
 }
 
 function ganetiNode(name: string, changes: Partial<GanetiNode> = {}): GanetiNode {
@@ -166,9 +179,14 @@ export function clusterOf(
     given === 'silent'
       ? { kind: 'unavailable', message: 'exit 102' }
       : { kind: 'ok', state: clusterStateOf({ nodes, ...given }) };
+  return { ...snapshotOf().cluster, ...joinAnswer(answer, states) };
+}
+
+/** The part of a snapshot that follows from this answer of Pacemaker, if the nodes have these states. */
+export function joinAnswer(answer: ClusterAnswer, states: readonly ObservedNodeState[]) {
   const names = mapNames(
-    nodes,
+    answer.kind === 'ok' ? answer.state.nodes : [],
     states.map(({ node }) => node),
   );
-  return { ...snapshotOf().cluster, answer, names, states };
+  return { answer, names, states: toClusterNodes(states, answer, names) };
 }

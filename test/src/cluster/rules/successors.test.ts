@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { successorsOf, successorsText } from '../../../../src/cluster/rules/successors.ts';
-import { mapNames } from '../../../../src/ganeti/names.ts';
 import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import { capture, placementIn, recordedState } from '../../pacemaker/fixtures.ts';
+import { joinAnswer, stateOf } from './small-snapshot.ts';
 
 const BANNED = capture('crm_mon/banned.xml');
 const HEALTHY = BANNED.replace(/<ban .*\/>/, '');
@@ -23,8 +23,10 @@ async function targets(
   );
   const nodeList = ['h1', 'h2', 'h3'];
   const answer = { kind: 'ok', state: { ...state, nodes } } as const;
-  const states = [{ node: 'h1', state: 'member', reasons: [] }] as const;
-  const view = { answer, names: mapNames(nodes, nodeList), states: states };
+  const view = joinAnswer(
+    answer,
+    nodeList.map((node) => stateOf(node, 'member online')),
+  );
   const ssconf = { nodeList, masterNode: 'h1', masterCandidates, offlineNodes: [] as string[] };
   const successors = successorsOf(ssconf, view, found);
   return successors && [successorsText(successors), successors.remedy];

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { NodeStateName } from '../../../../src/cluster/rules/node-state.ts';
-import { mapNames } from '../../../../src/ganeti/names.ts';
 import { listHindrances } from '../../../../src/maintenance/rules/cleanup.ts';
 import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import { parseXml } from '../../../../src/pacemaker/tools.ts';
+import { joinAnswer } from '../../cluster/rules/small-snapshot.ts';
 import { recordedState } from '../../pacemaker/fixtures.ts';
 
 interface Cluster {
@@ -44,11 +44,10 @@ async function find({ property, ofH1, ofH2, meta, ban, master = 'member', furthe
     ...state.nodes,
     ...state.nodes.slice(0, further ? 1 : 0).map((node) => ({ ...node, ...further })),
   ];
-  const cluster = {
-    answer: { kind: 'ok', state: { ...state, nodes } },
-    names: mapNames(nodes, ['h1', 'h2']),
-    states: [{ node: 'h1', state: master, reasons: [] }],
-  } as const;
+  const cluster = joinAnswer({ kind: 'ok', state: { ...state, nodes } }, [
+    { node: 'h1', state: master, reasons: [] },
+    { node: 'h2', state: 'unknown', reasons: [] },
+  ]);
   const memberIds = state.nodes.map(({ id }) => id);
   assert.ok(configuration);
   return listHindrances({ configuration, cluster, master: 'h1', inService: ['h1'], memberIds });

@@ -3,8 +3,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NodeStateName } from '../../../../src/cluster/rules/node-state.ts';
-import { mapNames } from '../../../../src/ganeti/names.ts';
-import type { ClusterState } from '../../../../src/pacemaker/crm-mon.ts';
 import { parseXml } from '../../../../src/pacemaker/tools.ts';
 import { fencingConfiguration, ROLE_CONFIGURATION, remoteConfiguration } from '../../../../src/setup/cib.ts';
 import {
@@ -14,6 +12,7 @@ import {
   planMode,
 } from '../../../../src/setup/rules/mode.ts';
 import { describeStep } from '../../../../src/setup/rules/plan.ts';
+import { clusterStateOf, joinAnswer, pacemakerNode } from '../../cluster/rules/small-snapshot.ts';
 import { FIRST_LINE, Site } from '../sites.ts';
 import { facts, SBD } from './hosts.ts';
 
@@ -111,11 +110,11 @@ describe('observe-only in a Pacemaker cluster that exists', () => {
 
 describe('a node that is offline when the fencing is switched on', () => {
   function find(state: NodeStateName, { known = 'h3', stonithEnabled = false } = {}): string | undefined {
-    return findArmingObstacle(['h3'], {
-      answer: { kind: 'ok', state: { stonithEnabled } as ClusterState },
-      names: mapNames([{ name: known, attributes: {} }], ['h3']),
-      states: [{ node: 'h3', state, reasons: [] }],
-    });
+    const answer = {
+      kind: 'ok',
+      state: clusterStateOf({ stonithEnabled, nodes: [pacemakerNode(known)] }),
+    } as const;
+    return findArmingObstacle(['h3'], joinAnswer(answer, [{ node: 'h3', state, reasons: [] }]));
   }
 
   it('must be back, or confirmed to be off', () => {

@@ -1,0 +1,67 @@
+// The record of one node. It joins the node's two names, so other code never searches Pacemaker's answer for a node.
+
+import { mapNames, type NameMap, type NameMatch, pacemakerNameOf } from '../../ganeti/names.ts';
+import type { ClusterAnswer, FenceEvent, PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import type { NodeStateName, ObservedNodeState } from './node-state.ts';
+
+/** What is known about one Ganeti node at one moment. Plain data. `node` is Ganeti's name. */
+export interface ClusterNode extends ObservedNodeState {
+  /**
+   * Pacemaker's entry, with flags such as `standby`. Its `name` is the one that Pacemaker's tools need. Undefined if
+   * Pacemaker did not answer, or if no entry or several fit the node.
+   */
+  readonly pacemaker: PacemakerNode | undefined;
+  /** The events of the fencing history that have this node as their target, newest first. */
+  readonly fencings: readonly FenceEvent[];
+  /** Why `pacemaker` is undefined, and what to do about it. */
+  readonly unmapped?: Exclude<NameMatch, { kind: 'mapped' }>;
+}
+
+/** Adds to each state what Pacemaker's answer says about its node. */
+export function toClusterNodes(
+  states: readonly ObservedNodeState[],
+  answer: ClusterAnswer,
+  { byGaneti }: NameMap,
+): readonly ClusterNode[] {
+  const { nodes = [], fenceEvents = [] } = answer.kind === 'ok' ? answer.state : {};
+  return states.map(({ node, state, reasons }) => {
+    const match = byGaneti.get(node);
+    const name = match?.kind === 'mapped' ? match.pacemaker : undefined;
+    return {
+      node,
+      state,
+      reasons,
+      pacemaker: nodes.find((entry) => entry.name === name),
+      fencings: fenceEvents.filter(({ target }) => target === name),
+      ...(match !== undefined && match.kind !== 'mapped' && { unmapped: match }),
+    };
+  });
+}
+
+/** Returns the record of a node by Ganeti's name. A name that was not observed gets the state `unknown`. */
+export function findNode({ states }: { readonly states: readonly ClusterNode[] }, node: string): ClusterNode {
+  const found = states.find((observed) => observed.node === node);
+  return found ?? { node, state: 'unknown', reasons: [], pacemaker: undefined, fencings: [] };
+}
+
+/** Returns the record as it would be after a failure, for a prediction. */
+export function assumeState(node: ClusterNode, state: NodeStateName, text: string): ClusterNode {
+  return {
+    ...node,
+    state,
+    reasons: [{ rule: state === 'fenced' ? 'fencing-proven' : 'gone-unfenced', text }],
+  };
+}
+
+/**
+ * Returns Pacemaker's entry for `node`, which is one of `ganetiNodes`. For callers that must not take the time to
+ * observe the whole cluster. Undefined if no entry or several fit.
+ */
+export function findPacemakerNode(
+  entries: readonly PacemakerNode[],
+  ganetiNodes: readonly string[],
+  node: string,
+): PacemakerNode | undefined {
+  const name = pacemakerNameOf(mapNames(entries, ganetiNodes), node);
+  return entries.find((entry) => entry.name === name);
+}
