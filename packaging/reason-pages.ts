@@ -1,10 +1,10 @@
 // The line "Given by" of each reason's page, from the table of codes.
 
-import { isReasonCode, REASONS, type Way } from '../src/ocf/reasons.ts';
+import { isReasonCode, type Origin, REASONS } from '../src/ocf/reasons.ts';
 
 const SHOWN = '`gnt-ha status`, the page, the metrics and the notifications';
 
-const GIVEN_BY: Readonly<Record<Way, string>> = {
+const GIVEN_BY: Readonly<Record<Origin, string>> = {
   view: `${SHOWN}, for as long as it holds`,
   monitor: `${SHOWN}, for as long as the monitor of a node finds it`,
   daemon: `${SHOWN}, for as long as the maintenance daemon finds it`,
@@ -22,6 +22,6 @@ export function reasonPages(
     .map((code) => {
       const path = `docs/reasons/${code}.md`;
       const lines = (read(path) ?? '\n\n\n').split('\n');
-      return { path, text: lines.with(2, `Given by: ${GIVEN_BY[REASONS[code].way]}.`).join('\n') };
+      return { path, text: lines.with(2, `Given by: ${GIVEN_BY[REASONS[code].origin]}.`).join('\n') };
     });
 }

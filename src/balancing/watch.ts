@@ -1,4 +1,4 @@
-// The maintenance daemon's care for the balance: it starts hbal when that is due, and says what balancing does.
+// The maintenance daemon starts hbal when that is due, and says what balancing does.
 
 import type { Env } from '../env/env.ts';
 import { formatCount, stackOf } from '../env/format.ts';

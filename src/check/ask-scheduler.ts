@@ -10,7 +10,7 @@ import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 import { querySchedule, type Schedule, type ScheduleAnswer } from '../pacemaker/scheduler.ts';
 import { type CheckFacts, listMembers, listPacemakerNodes, type SimulatedFailure } from './rules/finding.ts';
 
-type Cluster = Pick<CheckFacts, 'snapshot' | 'votes' | 'placement'>;
+type CibFacts = Pick<CheckFacts, 'snapshot' | 'votes' | 'placement'>;
 
 /**
  * Up to this many failures, each has a run of its own. A run takes a core for 0.07 s with 6 nodes, and for 2 s with 32,
@@ -21,7 +21,7 @@ const MAX_SINGLE_RUNS = 4;
 /** `failures`: for each one, Ganeti's names of the nodes that fail together. `atOnce`: how many runs at a time. */
 export async function askScheduler(
   env: Env,
-  cluster: Cluster,
+  cluster: CibFacts,
   failures: readonly (readonly string[])[],
   atOnce: number,
 ): Promise<readonly SimulatedFailure[]> {
@@ -56,7 +56,7 @@ export async function askScheduler(
  * Returns the nodes whose failure should change nothing but their own state: the members, and the remote nodes. These
  * two do not fail in one run, because a remote node loses its connection with a member.
  */
-function groupPlainNodes(cluster: Cluster, nodes: readonly string[]): readonly (readonly string[])[] {
+function groupPlainNodes(cluster: CibFacts, nodes: readonly string[]): readonly (readonly string[])[] {
   if (cluster.placement === undefined) return [];
   const masters = findPacemakerMasters(cluster.placement);
   const plain = nodes.flatMap((node) =>
@@ -71,7 +71,7 @@ function groupPlainNodes(cluster: Cluster, nodes: readonly string[]): readonly (
  * Returns the schedule for one node from that of its whole group. Undefined unless the node is fenced, and the master
  * keeps both its roles. Any other answer may be caused by another node of the group.
  */
-function selectPlainSchedule(cluster: Cluster, answer: ScheduleAnswer, node: string): Schedule | undefined {
+function selectPlainSchedule(cluster: CibFacts, answer: ScheduleAnswer, node: string): Schedule | undefined {
   const name = pacemakerNameOf(cluster.snapshot.cluster.names, node) ?? '';
   if (answer.kind === 'unknown' || cluster.placement === undefined) return undefined;
   const { fenced, masters, withNodeRole } = answer;
@@ -82,19 +82,19 @@ function selectPlainSchedule(cluster: Cluster, answer: ScheduleAnswer, node: str
   return isMasterKept && fenced.includes(name) ? { ...answer, fenced: [name] } : undefined;
 }
 
-function findOnlineNodes({ snapshot }: Cluster, nodes: readonly string[]): readonly PacemakerNode[] {
+function findOnlineNodes({ snapshot }: CibFacts, nodes: readonly string[]): readonly PacemakerNode[] {
   const names = nodes.map((node) => pacemakerNameOf(snapshot.cluster.names, node));
   return listPacemakerNodes(snapshot).filter(({ name, online }) => online && names.includes(name));
 }
 
-function hasQuorumWithout({ snapshot, votes }: Cluster, failed: readonly string[]): boolean {
+function hasQuorumWithout({ snapshot, votes }: CibFacts, failed: readonly string[]): boolean {
   const gone = [...failed, ...listMayBeOff(snapshot)];
   return votes.kind === 'known' && keepsQuorumWithout(votes, snapshot.cluster, gone);
 }
 
 async function runScheduler(
   env: Env,
-  cluster: Cluster,
+  cluster: CibFacts,
   failed: readonly string[],
   hasQuorum: boolean,
 ): Promise<ScheduleAnswer> {

@@ -8,7 +8,7 @@ import { uptimeMs } from '../env/process.ts';
 import { readNeeds } from '../ganeti/needs.ts';
 import { readCheckVerdict, writeInstanceList } from '../health/instances.ts';
 import type { ClusterView, SharedView } from '../health/observe.ts';
-import { describeClusterBasis, isUnderWay } from '../health/rules/health.ts';
+import { describeClusterBasis, isNodeChanging } from '../health/rules/health.ts';
 import type { CheckVerdict } from '../health/rules/instances.ts';
 import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
 import type { RepairFacts } from '../repair/facts.ts';
@@ -104,7 +104,7 @@ export class CheckWatch {
     const [env, view] = [this.#env, await viewed];
     if (view === undefined || view === this.#seen || !view.isSetUp || !view.snapshot.onMaster) return;
     // A recovery begins before the daemon has a record of it.
-    if (view.plan.nodes.some(isUnderWay)) return;
+    if (view.plan.nodes.some(isNodeChanging)) return;
     const problems = listKnownProblems(view);
     const basis = describeClusterBasis(view, problems);
     const last = readCheckVerdict(env);

@@ -323,7 +323,7 @@ const NOT_SUBMITTED = v.strictObject({
 
 const ENDED = v.strictObject({ instance: v.string(), outcome: OUTCOME, because: v.string() });
 
-const CARE = v.strictObject({
+const INSTANCE_EVENT = v.strictObject({
   instance: v.string(),
   did: v.picklist([
     'transfer-ended',
@@ -345,7 +345,7 @@ export const REPAIR_SHAPE = v.strictObject({
   submitted: v.array(SUBMITTED),
   failures: v.array(NOT_SUBMITTED),
   ended: v.array(ENDED),
-  care: v.array(CARE),
+  care: v.array(INSTANCE_EVENT),
   left: v.boolean(),
   ...VIEW,
 });
@@ -362,7 +362,7 @@ export const REPAIR_EVENT_SHAPE = v.variant('event', [
     instances: v.array(v.string()),
     error: v.optional(v.string()),
   }),
-  v.strictObject({ event: v.literal('care'), atMs: TIMESTAMP, ...CARE.entries }),
+  v.strictObject({ event: v.literal('care'), atMs: TIMESTAMP, ...INSTANCE_EVENT.entries }),
   v.strictObject({ event: v.literal('ended'), atMs: TIMESTAMP, ...ENDED.entries }),
 ]);
 

@@ -14,7 +14,7 @@ import {
   gainQuorum,
   listUnconfirmed,
   NOTHING_DONE,
-  type Recovery,
+  type RecoverContext,
 } from '../maintenance/recover.ts';
 import { confirmPowerOff } from '../pacemaker/fencing.ts';
 import { readLogbook } from '../report/logbook.ts';
@@ -73,7 +73,7 @@ async function recover(env: Env, typed: readonly string[], options: Options, io:
   return await recover(env, typed, { yes: true }, io);
 }
 
-async function printBadCopies({ env, io, nodes }: Recovery, view: ClusterView): Promise<void> {
+async function printBadCopies({ env, io, nodes }: RecoverContext, view: ClusterView): Promise<void> {
   for (const node of listUnconfirmed(nodes, view))
     for (const line of await describeBadCopies(env, node, view)) io.print(line);
 }
@@ -110,7 +110,7 @@ async function confirmStranger(
 const WARNING = `Nothing answers. That is no proof: a node without a network still runs its guests.
 If it is on, they will run twice, and destroy their data.`;
 
-async function beginAndFollow(recovery: Recovery, view: ClusterView): Promise<number> {
+async function beginAndFollow(recovery: RecoverContext, view: ClusterView): Promise<number> {
   const { env, io, nodes } = recovery;
   const { answer } = view.snapshot.cluster;
   const hasQuorum = answer.kind === 'ok' && answer.state.quorum;
@@ -149,7 +149,7 @@ const POLL_MS = 1_000;
 /** A start of the master role has five minutes. */
 const MAX_IDLE_MS = 360_000;
 
-interface Progress {
+interface StepLog {
   /** One sentence for each step so far. */
   readonly done: readonly string[];
   /** The exit code, once nothing more will follow. */
@@ -163,7 +163,7 @@ interface Lost {
 }
 
 /** Reads only files of this host: ssconf, and the record of the failure that the master sends to each candidate. */
-function observeProgress(env: Env, { nodes, primaries }: Lost, { snapshot, me }: ClusterView): Progress {
+function observeProgress(env: Env, { nodes, primaries }: Lost, { snapshot, me }: ClusterView): StepLog {
   const read = readSsconf(env.files);
   if (read.kind !== 'ok') return { done: [] };
   const { masterNode, masterCandidates, offlineNodes } = read.ssconf;

@@ -7,7 +7,7 @@ import { attemptOnMaster, runJob } from '../maintenance/steps.ts';
 import type { RepairRequest } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { logEvents } from '../repair/pass.ts';
-import { forgetFailures } from '../repair/rules/forget.ts';
+import { planForgettingFailures } from '../repair/rules/forget.ts';
 
 /** `snapshot`: of the selected instances. Fails without a change if no new repair could follow now. */
 export async function forgetFailedRepairs(
@@ -21,7 +21,7 @@ export async function forgetFailedRepairs(
   if (held !== undefined) return refuse(`a tag forbids repairs of ${held.instance}`);
   const changes = facts.instances
     .filter(({ name }) => plan.instances.some(({ instance }) => instance === name))
-    .map(({ name, tags, writtenTags = tags }) => ({ name, ...forgetFailures(writtenTags) }))
+    .map(({ name, tags, writtenTags = tags }) => ({ name, ...planForgettingFailures(writtenTags) }))
     .filter(({ remove }) => remove.length > 0);
   if (changes.length === 0) return DONE;
   const busy = facts.jobs.find(

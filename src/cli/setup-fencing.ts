@@ -20,14 +20,14 @@ import {
 import type { Mistake } from '../setup/rules/entries.ts';
 import type { MembershipStep, SetupFacts } from '../setup/rules/facts.ts';
 import { isRemoteNow } from '../setup/rules/remote.ts';
-import type { Settings } from '../setup/settings.ts';
+import type { SetupSettings } from '../setup/settings.ts';
 import { USAGE_ERROR } from './shared.ts';
 
 export interface FencingOptions {
   readonly nodesOnly?: boolean;
   /** False: the administrator agreed to work without fencing. Then the entries about devices rest. */
   readonly fencing: boolean;
-  readonly settings: Settings;
+  readonly settings: SetupSettings;
 }
 
 interface ClusterToFence {
@@ -93,7 +93,7 @@ export async function findWorkingDevices(
 /** The message points to the first device with which the list becomes unsafe. */
 function findUnsafe(
   devices: readonly ResolvedDevice[],
-  settings: Settings,
+  settings: SetupSettings,
   facts: SetupFacts,
 ): string | undefined {
   const message = findUnsafeDevice(devices);
@@ -154,7 +154,7 @@ const DEVICE_TIMEOUT_MS = 60_000;
 
 interface Trials {
   readonly devices: readonly ResolvedDevice[];
-  readonly settings: Settings;
+  readonly settings: SetupSettings;
   readonly facts: SetupFacts;
 }
 

@@ -3,7 +3,14 @@
 import { Command, InvalidArgumentError, Option } from 'commander';
 import type { Env } from '../env/env.ts';
 import { SETUP_FILE } from '../env/paths.ts';
-import { ENTRIES, ENTRY_NAMES, type Entries, type Entry, keyOf, type Pairs } from '../setup/rules/entries.ts';
+import {
+  ENTRIES,
+  ENTRY_NAMES,
+  type Entries,
+  type EntrySpec,
+  type Pairs,
+  toOptionName,
+} from '../setup/rules/entries.ts';
 
 /** Of a dry run. 2 and 3 are results of the check. */
 export const DIFFERS = 4;
@@ -19,7 +26,7 @@ export function describeSetup(): Command {
     )
     .option('-y, --yes', 'do not ask');
   for (const name of ENTRY_NAMES)
-    for (const option of describeEntry(keyOf(name), ENTRIES[name])) command.addOption(option);
+    for (const option of describeEntry(toOptionName(name), ENTRIES[name])) command.addOption(option);
   const alone = (flag: string, help: string, ...others: readonly string[]): Option =>
     new Option(flag, help).conflicts([...ENTRY_NAMES, ...others]);
   return command
@@ -28,7 +35,7 @@ export function describeSetup(): Command {
     .addOption(alone('--report', 'only print what setup must know about this host', 'undo', 'nodesOnly'));
 }
 
-function describeEntry(key: string, { kind, value, help, end, choices }: Entry): readonly Option[] {
+function describeEntry(key: string, { kind, value, help, end, choices }: EntrySpec): readonly Option[] {
   const negative = end === undefined ? [] : [new Option(`--no-${key}`, end)];
   if (help === undefined) return negative;
   const option = new Option(value === undefined ? `--${key}` : `--${key} <${value}>`, help);
@@ -62,7 +69,7 @@ export function readGiven({ files }: Env, command: Command): Entries {
   const toAbsolute = (path: string): string =>
     /^(?:\/|$)/.test(path) ? path : `${files.readLink('/proc/self/cwd') ?? '.'}/${path}`;
   const given = ENTRY_NAMES.filter((name) => command.getOptionValueSource(name) === 'cli').map((name) => {
-    const entry: Entry = ENTRIES[name];
+    const entry: EntrySpec = ENTRIES[name];
     const value: string | Pairs = command.getOptionValue(name);
     if (entry.value !== 'file') return [name, value];
     if (typeof value === 'string') return [name, toAbsolute(value)];

@@ -15,11 +15,11 @@ type Frozen<T> = unknown extends T ? T : { readonly [Key in keyof T]: Frozen<T[K
 
 type Json = Frozen<InferOutput<typeof STATUS_SHAPE>>;
 
-type Shown = Pick<InstanceHealth, 'instance' | 'node' | 'state' | 'protection'>;
+type InstanceLine = Pick<InstanceHealth, 'instance' | 'node' | 'state' | 'protection'>;
 
 interface Status extends Omit<Json, 'nodes' | 'instances' | 'pauses' | 'last'> {
   readonly nodes: readonly (Omit<Json['nodes'][number], 'pending'> & { readonly pending: DecisionJson })[];
-  readonly instances: readonly Shown[] | null;
+  readonly instances: readonly InstanceLine[] | null;
   readonly pauses: readonly Pause[] | null;
 }
 
@@ -101,7 +101,7 @@ function listNodes({ nodes, instances }: Status): readonly string[] {
 
 const MAX_INSTANCES = 20;
 
-function listInstances(instances: readonly Shown[]): readonly string[] {
+function listInstances(instances: readonly InstanceLine[]): readonly string[] {
   if (instances.length === 0) return [];
   const rows = sortByUrgency(instances)
     .slice(0, MAX_INSTANCES)

@@ -7,7 +7,7 @@ import { MAINTENANCE_LOCK } from '../env/paths.ts';
 import { operatorName } from '../env/process.ts';
 import { resolveName } from '../ganeti/names.ts';
 import type { Session } from '../maintenance/maintain.ts';
-import { moveMasterRole } from '../maintenance/switchover.ts';
+import { moveMasterRole } from '../maintenance/move-master.ts';
 import { withLock } from '../state/lock.ts';
 import type { Subcommand } from './shared.ts';
 

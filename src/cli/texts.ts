@@ -125,7 +125,7 @@ export function eventJson(event: RepairEvent): string {
   return formatJson('repair --watch', toEventJson(event), 0);
 }
 
-export function toCareJson({ instance, did, job, text }: InstanceEvent) {
+export function toInstanceEventJson({ instance, did, job, text }: InstanceEvent) {
   return { instance, did, job, text };
 }
 
@@ -141,7 +141,7 @@ function toEventJson(event: RepairEvent) {
       return { event: event.kind, atMs, job: id, status, instances, error };
     }
     case 'care':
-      return { event: event.kind, atMs, ...toCareJson(event.what) };
+      return { event: event.kind, atMs, ...toInstanceEventJson(event.what) };
     case 'ended': {
       const { instance, outcome, because } = event;
       return { event: event.kind, atMs, instance, outcome, because };

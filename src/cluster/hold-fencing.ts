@@ -55,7 +55,7 @@ export async function holdFencing(env: Env, node: string): Promise<'fence' | 're
   return 'refuse';
 }
 
-interface Look {
+interface HoldCheck {
   readonly decision: HoldDecision;
   /** Undefined if there is no record of this absence. */
   readonly before: Hold | undefined;
@@ -63,7 +63,7 @@ interface Look {
 }
 
 /** Undefined if Pacemaker does not answer. */
-async function lookAtFencing(env: Env, node: string): Promise<Look | undefined> {
+async function lookAtFencing(env: Env, node: string): Promise<HoldCheck | undefined> {
   const [answer, read, placement] = await Promise.all([
     queryClusterState(env, TIMEOUT_MS),
     readProperties(env, TIMEOUT_MS),

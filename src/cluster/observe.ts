@@ -29,7 +29,7 @@ import type { ClusterSnapshot } from './rules/snapshot.ts';
 /** How long to wait for the lock. The work under it takes a few milliseconds. */
 const OBSERVATIONS_LOCK_TIMEOUT_MS = 1_000;
 
-interface ObserveRequest {
+interface ClusterRequest {
   readonly ganetiNodes: readonly string[];
   /** Pacemaker's names of the nodes that were fenced according to the notification of this call. */
   readonly notifiedFenced: readonly string[];
@@ -43,7 +43,7 @@ interface ObserveRequest {
  * Observes the cluster and remembers the result. All nodes do this, not only the master. The next master needs its
  * own records to distinguish a new fencing event from an old one.
  */
-export async function observeCluster(env: Env, request: ObserveRequest): Promise<ClusterSnapshot> {
+export async function observeCluster(env: Env, request: ClusterRequest): Promise<ClusterSnapshot> {
   // Read this first. If the membership changes while Pacemaker answers, that change does not count as observed.
   const ring = ringSequence(env);
   const observedMs = env.clock.monotonic();
@@ -119,7 +119,7 @@ function deriveNodeStates(
   names: NameMap,
   corosyncMembers: readonly string[] | undefined,
   observations: Observations | undefined,
-  request: ObserveRequest,
+  request: ClusterRequest,
   nowMs: number,
 ): Pick<ClusterSnapshot, 'states' | 'evidence'> {
   const { ganetiNodes, notifiedFenced, simulatedUnproven } = request;

@@ -3,7 +3,7 @@
 import type { Env } from '../env/env.ts';
 import { stackOf } from '../env/format.ts';
 import { restartAnsweringDevices } from '../fencing/restart.ts';
-import { isInPacemaker, type Placement, queryPlacement } from '../pacemaker/cib.ts';
+import { isInPacemaker, queryPlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
 import { cleanUpResources } from '../pacemaker/cleanup.ts';
 import { hasRestartedMonitor, type MonitorHistory, queryMonitorHistory } from '../pacemaker/lost-monitors.ts';
 import { cibIdentity } from '../pacemaker/membership.ts';
@@ -67,7 +67,7 @@ export class CleanupWatch {
   }
 
   /** With `on-fail=block` Pacemaker never forgets a failed stop. `ignore` would restart a broken agent without end. */
-  async #unblock(blocked: Placement['instances']): Promise<void> {
+  async #unblock(blocked: ResourcePlacement['instances']): Promise<void> {
     const env = this.#env;
     if (env.clock.monotonic() - this.#unblockedMs < UNBLOCK_INTERVAL_MS) return;
     const done = await Promise.all(blocked.map(({ id, nodes }) => cleanUpResources(env, [id], nodes[0])));
@@ -77,7 +77,7 @@ export class CleanupWatch {
   }
 
   /** Pacemaker's records do not show each lost monitor. So the end of a maintenance mode is reason enough. */
-  async #restartMonitors({ instances, bans }: Placement): Promise<void> {
+  async #restartMonitors({ instances, bans }: ResourcePlacement): Promise<void> {
     const env = this.#env;
     // The cleanup would lift this ban, and so meet the start that follows. The ban ends by its `failure-timeout`.
     if (bans.some(({ kind, resource }) => kind === 'failed' && instances.some(({ id }) => id === resource)))

@@ -18,7 +18,7 @@ import type { SharedView } from '../health/observe.ts';
 import { shareClusterView } from '../health/observe.ts';
 import { NodeWatch } from '../incidents/ask-nodes.ts';
 import { reactToFaults } from '../incidents/jobs.ts';
-import { endSwitchover } from '../incidents/pacemaker.ts';
+import { withdrawOverduePreference } from '../incidents/pacemaker.ts';
 import type { IncidentJobs } from '../incidents/rules/plan.ts';
 import { InstanceWatch } from '../instances/watch.ts';
 import { ShutdownWatch } from '../maintenance/shutdown-watch.ts';
@@ -29,7 +29,7 @@ import { NotifyWatch } from '../notify/watch.ts';
 import { type Parameters, readParameters } from '../ocf/call.ts';
 import { roleConfiguration } from '../pacemaker/cib.ts';
 import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
-import { WayWatch } from '../repair/blocking-jobs.ts';
+import { BlockingJobWatch } from '../repair/blocking-jobs.ts';
 import type { RepairNode } from '../repair/facts.ts';
 import { type RepairPassReport, runRepairPass } from '../repair/pass.ts';
 import { hasLastingExport } from '../repair/rules/blocking-jobs.ts';
@@ -137,7 +137,7 @@ interface Memory {
   readonly watch: NodeWatch;
   readonly instances: InstanceWatch;
   readonly queue: QueueWatch;
-  readonly way: WayWatch;
+  readonly way: BlockingJobWatch;
   readonly holds: HoldWatch;
   readonly cleanup: CleanupWatch;
   readonly upgrade: UpgradeWatch;
@@ -163,7 +163,7 @@ function createMemory(env: Env, view: SharedView): Memory {
     watch: new NodeWatch(env),
     instances: new InstanceWatch(env),
     queue: new QueueWatch(env),
-    way: new WayWatch(env),
+    way: new BlockingJobWatch(env),
     holds: new HoldWatch(env),
     cleanup: new CleanupWatch(env),
     upgrade: new UpgradeWatch(env),
@@ -211,7 +211,7 @@ async function workWhileMaster(
     notePass(state, pass, memory);
     publish?.(viewOf(env, state, pass));
     // Waiting for the nodes takes no CPU time. A rest after a node that has just died would delay its failovers.
-    const waitedMs = (pass?.observation.waitedMs ?? 0) + (pass?.care.tookMs ?? 0);
+    const waitedMs = (pass?.observation.waitedMs ?? 0) + (pass?.reconciled.tookMs ?? 0);
     const tookMs = clock.monotonic() - beganMs - waitedMs;
     env.log('debug', `pass of ${Math.round(tookMs)} ms: ${JSON.stringify(state)}`);
     const restEndMs = clock.monotonic() + Math.min(MAX_REST_MS, REST_FACTOR * tookMs);
@@ -296,7 +296,7 @@ async function runMaintdPass(
   memory: Memory,
 ): Promise<{ readonly state: RepairState; readonly pass?: RepairPassReport }> {
   const atMs = env.clock.now();
-  await endSwitchover(env);
+  await withdrawOverduePreference(env);
   if (readClusterTags(env.files).includes(REPAIR_OFF)) return { state: { ...NO_REPAIRS, atMs, off: true } };
   try {
     const pass = await runRepairPass({

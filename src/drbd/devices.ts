@@ -26,12 +26,12 @@ export function readDevices({ files }: Pick<Env, 'files'>): readonly Device[] | 
   return read.kind === 'text' ? parseDevices(read.text) : undefined;
 }
 
-export type ConfiguredDevice = Device & DeviceSettings;
+export type ConfiguredDrbdDevice = Device & DeviceSettings;
 
 /** Returns Ganeti's devices with their settings. The state is read last, so that it is as new as possible. */
 export async function queryDevices(
   env: Env,
-): Promise<{ readonly kind: 'ok'; readonly devices: readonly ConfiguredDevice[] } | Failure> {
+): Promise<{ readonly kind: 'ok'; readonly devices: readonly ConfiguredDrbdDevice[] } | Failure> {
   if (readDevices(env)?.[0] === undefined) return { kind: 'ok', devices: [] };
   // The output has the secrets of the connections, so it is never logged.
   const shown = await env.run({ program: 'drbdsetup', args: ['show', 'all'], timeoutMs: TIMEOUT_MS });

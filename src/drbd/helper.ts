@@ -5,7 +5,7 @@ import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { DRBD_HELPER } from '../env/paths.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
-import { type ConfiguredDevice, DEVICES_AT_ONCE, runDrbdsetup } from './devices.ts';
+import { type ConfiguredDrbdDevice, DEVICES_AT_ONCE, runDrbdsetup } from './devices.ts';
 import { FENCING_POLICY } from './rules/device.ts';
 
 const PARAMETER = '/sys/module/drbd/parameters/usermode_helper';
@@ -67,7 +67,7 @@ async function setKernelHelper(env: Env, path: string): Promise<Attempt> {
 export async function enableHandler(
   env: Env,
   siteHelper: string,
-  devices: readonly ConfiguredDevice[],
+  devices: readonly ConfiguredDrbdDevice[],
 ): Promise<Attempt> {
   const files = [
     [DRBD_HELPER, formatHelper(isPlainPath(siteHelper) ? siteHelper : NO_HELPER), 0o755],
@@ -84,7 +84,7 @@ export async function enableHandler(
 }
 
 /** Does nothing unless our helper is installed, so a policy of the site's own stays. No device stays suspended. */
-export async function disableHandler(env: Env, devices: readonly ConfiguredDevice[]): Promise<Attempt> {
+export async function disableHandler(env: Env, devices: readonly ConfiguredDrbdDevice[]): Promise<Attempt> {
   const siteHelper = readSiteHelper(env);
   if (siteHelper === undefined) return DONE;
   const fencing = devices.filter(({ hasPolicy }) => hasPolicy);
@@ -103,13 +103,13 @@ export async function disableHandler(env: Env, devices: readonly ConfiguredDevic
   return DONE;
 }
 
-function setPolicy(env: Env, devices: readonly ConfiguredDevice[], policy: string): Promise<Attempt> {
+function setPolicy(env: Env, devices: readonly ConfiguredDrbdDevice[], policy: string): Promise<Attempt> {
   return runOnEach(env, devices, (minor) => ['disk-options', minor, `--fencing=${policy}`]);
 }
 
 async function runOnEach(
   env: Env,
-  devices: readonly ConfiguredDevice[],
+  devices: readonly ConfiguredDrbdDevice[],
   toArgs: (minor: string) => readonly string[],
 ): Promise<Attempt> {
   const attempts = await mapLimited(devices, DEVICES_AT_ONCE, ({ minor }) =>

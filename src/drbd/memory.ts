@@ -9,7 +9,7 @@ import { replaceLastingFile } from '../state/state-file.ts';
 import type { Duty, Unrecorded } from './rules/node.ts';
 import { type AheadRecord, type DrbdRecords, findRecord } from './rules/records.ts';
 
-interface Memory {
+interface DrbdMemory {
   readonly duty: Duty;
   readonly unrecorded: Unrecorded;
   /** The records of this node, as the CIB last had them. */
@@ -35,25 +35,30 @@ const MEMORY = v.object({
   ),
 });
 
-function parseMemory(content: unknown): Memory {
+function parseMemory(content: unknown): DrbdMemory {
   return v.parse(MEMORY, Object(content));
 }
 
 /** A node without the file has never promised anything. With a damaged one, it may have. */
-export function readMemory({ files }: Env): Memory {
+export function readMemory({ files }: Env): DrbdMemory {
   const read = files.read(DRBD_STATE);
   if (read.kind === 'missing') return { duty: { kind: 'none' }, unrecorded: {}, recorded: {}, rivals: [] };
   return parseMemory(read.kind === 'text' ? parseJson(read.text) : undefined);
 }
 
 /** A CIB without the promise of this node may also lack its records: see `distrustAbsentNodes`. `duty`: as it is now. */
-export function recallUnrecorded(memory: Memory, records: DrbdRecords, duty: Duty, me: string): Unrecorded {
+export function recallUnrecorded(
+  memory: DrbdMemory,
+  records: DrbdRecords,
+  duty: Duty,
+  me: string,
+): Unrecorded {
   const former = memory.duty.kind === 'all' && duty.kind === 'none' ? Object.entries(memory.recorded) : [];
   const lost = former.filter(([volume]) => findRecord(records, volume, me) === undefined);
   return { ...Object.fromEntries(lost), ...memory.unrecorded };
 }
 
-export function remember(env: Env, change: Partial<Memory>): Attempt {
+export function remember(env: Env, change: Partial<DrbdMemory>): Attempt {
   const before = readMemory(env);
   const text = JSON.stringify({ ...before, ...change });
   return text === JSON.stringify(before)

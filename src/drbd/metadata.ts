@@ -5,14 +5,14 @@ import type { Env, Outcome } from '../env/env.ts';
 import { DEVICES_AT_ONCE, readDevices, runDrbdsetup } from './devices.ts';
 import { type Device, isConnected } from './rules/device.ts';
 
-interface Copy {
+interface MetaDisk {
   readonly minor: number;
   /** The volume with the metadata, as `GROUP/NAME`. */
   readonly volume: string;
 }
 
 /** `words`: one `MINOR:GROUP/VOLUME` for each copy. */
-function parseCopies(words: string): readonly Copy[] {
+function parseCopies(words: string): readonly MetaDisk[] {
   return words.split(' ').flatMap((word) => {
     const [, minor, volume] = /^(\d{1,7}):(\w[\w.+-]*\/\w[\w.+-]*)$/.exec(word) ?? [];
     return volume === undefined ? [] : [{ minor: Number(minor), volume }];
@@ -21,13 +21,16 @@ function parseCopies(words: string): readonly Copy[] {
 
 const TIMEOUT_MS = 3_000;
 
-function runDrbdmeta(env: Env, { minor, volume }: Copy, ...command: readonly string[]): Promise<Outcome> {
+function runDrbdmeta(env: Env, { minor, volume }: MetaDisk, ...command: readonly string[]): Promise<Outcome> {
   const args = ['--force', String(minor), 'v08', `/dev/${volume}`, 'flex-external', ...command];
   return env.run({ program: 'drbdmeta', args, timeoutMs: TIMEOUT_MS });
 }
 
 /** `dstate` changes nothing, and prints one word. Older versions of drbdmeta add a slash, and the state of the peer. */
-async function readDiskState(env: Env, copy: Copy): Promise<{ disk: string | undefined; device?: Device }> {
+async function readDiskState(
+  env: Env,
+  copy: MetaDisk,
+): Promise<{ disk: string | undefined; device?: Device }> {
   const device = readDevices(env)?.find(({ minor }) => minor === copy.minor);
   if (device !== undefined) return { disk: device.disk, device };
   const outcome = await runDrbdmeta(env, copy, 'dstate');

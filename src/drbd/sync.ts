@@ -13,7 +13,7 @@ import { deleteProperties } from '../pacemaker/cib-changes.ts';
 import { withLock } from '../state/lock.ts';
 import { answerCall, type Call, listCalls, publishSuspended } from './calls.ts';
 import {
-  type ConfiguredDevice,
+  type ConfiguredDrbdDevice,
   DEVICES_AT_ONCE,
   noteConnections,
   queryDevices,
@@ -25,6 +25,7 @@ import { readMemory, recallUnrecorded, remember } from './memory.ts';
 import { endTransfer, mustYield } from './migration.ts';
 import { hasMajority } from './rules/authority.ts';
 import {
+  type DrbdNodeFacts,
   type Duty,
   decideVerdict,
   isWaiting,
@@ -33,7 +34,6 @@ import {
   listObsoleteRecords,
   listOwnRecords,
   listUnrecorded,
-  type NodeFacts,
   type OwnDevice,
   readDuty,
   type Unrecorded,
@@ -57,10 +57,10 @@ import {
   releaseGuards,
 } from './store.ts';
 
-interface Look extends NodeFacts {
+interface SyncFacts extends DrbdNodeFacts {
   readonly calls: readonly Call[];
   /** Also those without a disk. */
-  readonly configured: readonly ConfiguredDevice[];
+  readonly configured: readonly ConfiguredDrbdDevice[];
   readonly authority: Authority;
   readonly duty: Duty;
   readonly recorded: Unrecorded;
@@ -68,7 +68,7 @@ interface Look extends NodeFacts {
   readonly isReleased: boolean;
 }
 
-async function look(env: Env): Promise<Look | string> {
+async function look(env: Env): Promise<SyncFacts | string> {
   const ganeti = readSsconf(env.files);
   if (ganeti.kind !== 'ok') return `${ganeti.file} is ${ganeti.kind}`;
   // The calls come first: the state that is read after them is at least as new as their cause.
@@ -147,7 +147,7 @@ function holdDevices(env: Env, because: string): Attempt {
   return failure(because);
 }
 
-async function answerDevices(env: Env, seen: Look, waiting: readonly OwnDevice[]): Promise<Attempt> {
+async function answerDevices(env: Env, seen: SyncFacts, waiting: readonly OwnDevice[]): Promise<Attempt> {
   const { me, calls, duty } = seen;
   const findCall = ({ minor }: OwnDevice): Call | undefined => calls.find((call) => call.minor === minor);
   const current = waiting.filter(({ volume }) => findRival(seen.records, volume, me) === undefined);
@@ -190,9 +190,9 @@ async function answerDevices(env: Env, seen: Look, waiting: readonly OwnDevice[]
 /** `failure`: why the records that are due were not stored. */
 async function storeRecords(
   env: Env,
-  seen: Look,
+  seen: SyncFacts,
   candidates: readonly OwnDevice[],
-): Promise<Pick<Look, 'records'> & { readonly failure?: string }> {
+): Promise<Pick<SyncFacts, 'records'> & { readonly failure?: string }> {
   const due = listDueRecords(seen, candidates);
   if (due.length === 0) return { records: seen.records };
   const stored = seen.authority.kind === 'failed' ? seen.authority : await commit(env, due.map(formatAhead));
@@ -216,7 +216,7 @@ async function applyVerdict(
 }
 
 /** A node promises only after each device has the policy, and all that it has written alone is recorded. */
-async function syncGuard(env: Env, seen: Look): Promise<Attempt> {
+async function syncGuard(env: Env, seen: SyncFacts): Promise<Attempt> {
   const { me, records, authority, configured } = seen;
   if (authority.kind === 'failed') return authority;
   const { siteHelper } = records;

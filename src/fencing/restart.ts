@@ -1,7 +1,7 @@
 // Has a fence device started again when its BMC is back.
 
 import type { Env } from '../env/env.ts';
-import { type Placement, readStoredConfiguration } from '../pacemaker/cib.ts';
+import { type ResourcePlacement, readStoredConfiguration } from '../pacemaker/cib.ts';
 import { applyChange, deleteElement, enableResource, forgetFailedStarts } from '../pacemaker/cleanup.ts';
 import { childOf, childrenOf } from '../pacemaker/tools.ts';
 import { type ConfiguredDevice, isWaitDevice } from './devices.ts';
@@ -18,7 +18,7 @@ const TIMEOUT_MS = 10_000;
  */
 export async function restartAnsweringDevices(
   env: Env,
-  { brokenDevices, bans }: Placement,
+  { brokenDevices, bans }: ResourcePlacement,
 ): Promise<readonly string[]> {
   if (bans.some(({ kind, resource }) => kind === 'banned' && isWaitDevice(resource)))
     await freeWaitDevices(env);

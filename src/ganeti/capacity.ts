@@ -5,7 +5,7 @@ import type { LuxiCall } from './luxi.ts';
 import { queryTable } from './luxi-table.ts';
 
 /** What a node reports about itself. Sizes are in MiB. */
-export interface NodeReport {
+export interface NodeResources {
   /** Free now. */
   readonly memory: number;
   /**
@@ -31,7 +31,7 @@ const SIZE_FIELDS = ['mtotal', 'mnode', 'ctotal', 'cnos'] as const;
 export async function queryNodeReports(
   call: LuxiCall,
   nodes: readonly string[],
-): Promise<ReadonlyMap<string, NodeReport>> {
+): Promise<ReadonlyMap<string, NodeResources>> {
   // Without a filter luxid would ask every node.
   if (nodes.length === 0) return new Map();
   const rows = await queryTable(
@@ -40,7 +40,7 @@ export async function queryNodeReports(
     ['name', 'mfree', 'dfree', ...SIZE_FIELDS],
     ['|', ...nodes.map(isNamed)],
   );
-  const reports = new Map<string, NodeReport>();
+  const reports = new Map<string, NodeResources>();
   for (const row of rows) {
     const [memory, disk] = [row.value('mfree'), row.value('dfree')];
     if (typeof memory !== 'number') continue;

@@ -12,7 +12,7 @@ import {
 } from './opcodes.ts';
 
 /** Elements of the reason trail. The hook looks for them in the opcode that runs. */
-export const CONDITIONS = {
+export const JOB_CONDITIONS = {
   isUp: 'only-if:instance-up',
   isPrimaryOffline: 'only-if:primary-offline',
   /** Another element names the node: see `formatPrimary`. */
@@ -37,7 +37,7 @@ export const FORCE_REASON = 'ha-force';
  * 1929). The caller knows that the primary copy is good. Scenario: `a-crashed-guest-starts-although-its-mirror-is-cut`.
  */
 export function startIfUp(instance: string, why: JobReason): Opcode {
-  return { ...startup(instance, { ...why, condition: CONDITIONS.isUp }), no_remember: true, force: true };
+  return { ...startup(instance, { ...why, condition: JOB_CONDITIONS.isUp }), no_remember: true, force: true };
 }
 
 /** The element of the reason trail that goes with `isUnmoved`. `node`: the full name. */
@@ -56,7 +56,7 @@ export function failOverIfUnmoved(
   to: Destination,
   why: JobReason,
 ): readonly Opcode[] {
-  const op = failover(instance, to, { ...why, condition: CONDITIONS.isUnmoved });
+  const op = failover(instance, to, { ...why, condition: JOB_CONDITIONS.isUnmoved });
   return withReasonElement([op], formatPrimary(primary));
 }
 
@@ -72,7 +72,7 @@ export function failOverInSteps(instance: string, target: string, why: JobReason
   return [
     // Without the condition, Ganeti would also take the instance from an online node that does not answer, although the
     // instance may run there.
-    setPrimaryNode(instance, target, { ...why, condition: CONDITIONS.isPrimaryOffline }),
+    setPrimaryNode(instance, target, { ...why, condition: JOB_CONDITIONS.isPrimaryOffline }),
     startIfUp(instance, why),
   ];
 }

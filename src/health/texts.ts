@@ -26,15 +26,16 @@ export function describeProtection(protection: Protection): string {
   return isAtRisk(protection) ? `not protected: ${ALL_RISKS[protection]}` : OTHER_PROTECTIONS[protection];
 }
 
-type Shown = Pick<InstanceHealth, 'state' | 'protection'>;
+type StateAndProtection = Pick<InstanceHealth, 'state' | 'protection'>;
 
 /** For example `1 down, 7 running; 7 not protected`. */
-export function summarizeInstances(instances: readonly Shown[] | null): string {
+export function summarizeInstances(instances: readonly StateAndProtection[] | null): string {
   if (instances === null) return 'unknown';
   if (instances.length === 0) return 'none';
   const formatCounts = (counts: readonly (readonly [string, number])[]): string =>
     counts.flatMap(([word, count]) => (count === 0 ? [] : [`${count} ${word}`])).join(', ');
-  const count = (isCounted: (line: Shown) => boolean): number => instances.filter(isCounted).length;
+  const count = (isCounted: (line: StateAndProtection) => boolean): number =>
+    instances.filter(isCounted).length;
   const states = INSTANCE_STATES.map((state) => [state, count((line) => line.state === state)] as const);
   const protections = [
     ['not protected', count(({ protection }) => isAtRisk(protection) || protection === 'accepted')],
@@ -49,8 +50,8 @@ export function summarizeInstances(instances: readonly Shown[] | null): string {
 }
 
 /** The worst state first, and then those that are not protected. Equal ones keep their order. */
-export function sortByUrgency<Line extends Shown>(instances: readonly Line[]): readonly Line[] {
-  const rank = ({ state, protection }: Shown): number => {
+export function sortByUrgency<Line extends StateAndProtection>(instances: readonly Line[]): readonly Line[] {
+  const rank = ({ state, protection }: StateAndProtection): number => {
     const isWell = state === 'running' || state === 'stopped' || state === 'user-down';
     return isWell ? INSTANCE_STATES.length + Number(!isAtRisk(protection)) : INSTANCE_STATES.indexOf(state);
   };

@@ -36,7 +36,7 @@ const COMMAND_NAME = /^[\w-]+$/;
 
 const EVENT_ID = /^[A-Za-z0-9.-]{1,80}$/;
 
-type Report = Readonly<Record<string, unknown>>;
+type ScriptReport = Readonly<Record<string, unknown>>;
 
 /**
  * What a node knows about its own faults. If `problems` is empty, every script has reported. Otherwise a fault that is
@@ -44,7 +44,7 @@ type Report = Readonly<Record<string, unknown>>;
  */
 interface ScriptReports {
   /** The JSON objects that the scripts printed. Contains none with the status `Ok`. */
-  readonly reports: readonly { readonly script: string; readonly original: Report }[];
+  readonly reports: readonly { readonly script: string; readonly original: ScriptReport }[];
   /** Says for each script without a valid report what happened and what to do. */
   readonly problems: readonly string[];
   /** The scripts that have looked, and reported `Ok`. Missing if there is none. */
@@ -89,7 +89,7 @@ async function runScripts(env: Env): Promise<ScriptReports> {
 /** `failed`: the script itself has a problem, so it says nothing about the node. `unchecked`: it had nothing to check. */
 type ScriptResult =
   | { readonly kind: 'healthy' | 'unchecked' }
-  | { readonly kind: 'fault'; readonly report: Report }
+  | { readonly kind: 'fault'; readonly report: ScriptReport }
   | Failure;
 
 async function runScript(env: Env, script: string): Promise<ScriptResult> {
@@ -137,7 +137,7 @@ function readReport(outcome: Outcome): ScriptResult {
 }
 
 /** The repair command ran. */
-interface EndedRepair {
+interface EndedCommand {
   readonly state: 'ended';
   /** Undefined if the command was killed or could not be started. Then `problem` says why. */
   readonly code?: number | undefined;
@@ -148,7 +148,7 @@ interface EndedRepair {
 
 /** How far the repair command of one event is. */
 export type RepairAnswer =
-  | EndedRepair
+  | EndedCommand
   /** It runs, or waits for the command of another event. Only another call can start it then. */
   | { readonly state: 'running' }
   /** It was started, and there is no result. It is never started again. */
@@ -180,7 +180,7 @@ export async function repairNode(env: Env): Promise<RepairAnswer> {
 /** Returns undefined only if the command was certainly never started. */
 function readRepair(env: Env, file: string): RepairAnswer | undefined {
   if (env.files.lstat(file).kind === 'missing') return undefined;
-  const ended = readStateFile<EndedRepair>(env, file, {
+  const ended = readStateFile<EndedCommand>(env, file, {
     state: (value) => value === 'ended',
     code: isOptional(isNumber),
     output: isText,
@@ -215,7 +215,7 @@ async function startRepair(env: Env, file: string, command: string): Promise<Rep
   return ended;
 }
 
-function describeEnd(command: string, outcome: Outcome): EndedRepair {
+function describeEnd(command: string, outcome: Outcome): EndedCommand {
   const output = 'stdout' in outcome ? (outcome.stdout + outcome.stderr).slice(-MAX_OUTPUT_LENGTH) : '';
   if (outcome.kind === 'exited') return { state: 'ended', code: outcome.code, output };
   const problem = `${command} ${describeFailure(outcome)}. It does not run again for this incident. Check that node.`;

@@ -15,7 +15,7 @@ function readLastSeen(env: Env): ReadonlyMap<string, LastSeen> {
   return new Map(Object.entries(stored?.guests ?? {}));
 }
 
-interface Answers {
+interface TimedAnswers {
   readonly cluster: ConfiguredCluster;
   readonly answers: ReadonlyMap<string, NodeAnswer>;
   readonly askedMs: number;
@@ -24,7 +24,7 @@ interface Answers {
 /** Adds what an observation has seen to what is stored, and stores nothing. `lastJob`: the newest job when it began. */
 export function updateLastSeen(
   env: Env,
-  { cluster, answers, askedMs }: Answers,
+  { cluster, answers, askedMs }: TimedAnswers,
   guestsOf: ReadonlyMap<string, readonly Guest[]>,
   lastJob: number | undefined,
 ): ReadonlyMap<string, LastSeen> {

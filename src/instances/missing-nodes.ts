@@ -6,7 +6,7 @@ import { readSsconf } from '../ganeti/ssconf.ts';
 import type { NodeAccess } from './ask-nodes.ts';
 import type { Guest, NodeAnswer } from './facts.ts';
 
-interface Answers {
+interface AnswersWithAccess {
   readonly cluster: ConfiguredCluster;
   readonly answers: ReadonlyMap<string, NodeAnswer>;
   readonly access: NodeAccess | undefined;
@@ -17,8 +17,8 @@ interface Answers {
  * ganeti-ha asks those only if a cleanup may be due, because a node that is off would delay each pass.
  * `busy`: has the instances with a job. Scenario: `a-cleanup-waits-for-a-node-that-is-not-vm-capable`.
  */
-export async function listMissingNodes(
-  { cluster, answers, access }: Answers,
+export async function listSilentNodes(
+  { cluster, answers, access }: AnswersWithAccess,
   guestsOf: ReadonlyMap<string, readonly Guest[]>,
   busy: Pick<ReadonlySet<string>, 'has'>,
 ): Promise<readonly string[]> {

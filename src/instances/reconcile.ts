@@ -22,9 +22,14 @@ import type { Remedy } from './facts.ts';
 import { endTransfersToDeadNodes, killLeftovers } from './migrations.ts';
 import { groupByInstance, type Observation, type ObserveRequest, observeInstances } from './observe.ts';
 import { findFailedMigration } from './rules/jobs.ts';
-import { type CareKind, decideMirrorJob, findRetryDelayMs, formatCareSource } from './rules/reconnect.ts';
+import {
+  decideMirrorJob,
+  findRetryDelayMs,
+  formatReconcileSource,
+  type ReconcileKind,
+} from './rules/reconnect.ts';
 
-export interface CareRequest extends Omit<ObserveRequest, 'reachability'> {
+export interface ReconcileRequest extends Omit<ObserveRequest, 'reachability'> {
   /** The instances to look after. */
   readonly instances: readonly ConfiguredInstance[];
   /** False during a pause or a suspension. `dead`: nodes that are the cause. */
@@ -35,8 +40,8 @@ export interface CareRequest extends Omit<ObserveRequest, 'reachability'> {
   log(events: readonly InstanceEvent[]): void;
 }
 
-interface CareJob {
-  readonly kind: CareKind;
+interface ReconcileJob {
+  readonly kind: ReconcileKind;
   readonly instance: ConfiguredInstance;
   /** Only for `cleanup`: the node on which the guest runs, if that is not its primary node. */
   readonly adopt?: string | undefined;
@@ -52,13 +57,13 @@ const SOON_MS = 60_000;
  * Does what is due, and waits for no job. Returns whether something is under way, so that the next pass should come
  * soon. Throws LuxiError.
  */
-export async function careForInstances(
+export async function reconcileInstances(
   call: LuxiCall,
   observation: Observation,
-  request: CareRequest,
+  request: ReconcileRequest,
 ): Promise<boolean> {
   const selected = new Set(request.instances.map(({ name }) => name));
-  const mayAct: CareRequest['mayAct'] = (name, dead) => selected.has(name) && request.mayAct(name, dead);
+  const mayAct: ReconcileRequest['mayAct'] = (name, dead) => selected.has(name) && request.mayAct(name, dead);
   const isLeftToGaneti =
     request.isObserveOnly && ![...observation.answers.values()].some(({ kind }) => kind === 'dead');
   const hasDoubtfulJobs = !isLeftToGaneti && (await failDeadJobs(call, observation.jobs, request.env));
@@ -91,7 +96,7 @@ const QUICK_FENCING_MS = 10_000;
  * once. So a job for a mirror would only delay the failovers.
  * Scenario: `instances-of-a-fenced-node-are-repaired-only-as-their-tags-allow`.
  */
-async function isFencingAboutToEnd({ env, membership }: CareRequest): Promise<boolean> {
+async function isFencingAboutToEnd({ env, membership }: ReconcileRequest): Promise<boolean> {
   const states = [...(await membership).states.values()];
   const isFencing = states.some(({ reasons }) => reasons.some(({ rule }) => rule === 'fencing-under-way'));
   return isFencing && hasRingChangedWithin(env, QUICK_FENCING_MS);
@@ -105,8 +110,8 @@ function findRemedy({ instances }: Observation, name: string): Remedy | undefine
 async function planMirrorJobs(
   call: LuxiCall,
   observation: Observation,
-  request: CareRequest,
-): Promise<readonly CareJob[]> {
+  request: ReconcileRequest,
+): Promise<readonly ReconcileJob[]> {
   const { instances, access, records } = observation;
   const isReachable = createReachableTest(observation);
   const jobsOf = groupByInstance(observation.jobs);
@@ -117,7 +122,7 @@ async function planMirrorJobs(
   const moves = groupByInstance(
     await queryJobsOnInstances(call, refused, ['INSTANCE_MIGRATE', 'INSTANCE_FAILOVER']),
   );
-  return idle.flatMap((instance): readonly CareJob[] => {
+  return idle.flatMap((instance): readonly ReconcileJob[] => {
     const { name, primary } = instance;
     const observed = instances.get(name);
     const kind =
@@ -140,8 +145,8 @@ async function planMirrorJobs(
  */
 function planShutdownRecords(
   observation: Observation,
-  { instances, isObserveOnly }: CareRequest,
-): readonly CareJob[] {
+  { instances, isObserveOnly }: ReconcileRequest,
+): readonly ReconcileJob[] {
   return (isObserveOnly ? [] : instances)
     .filter(({ name }) => {
       const state = observation.instances.get(name)?.state;
@@ -160,9 +165,9 @@ function createReachableTest({ answers, cluster }: Observation): (instance: Conf
 async function loadRetryDelays(
   call: LuxiCall,
   observation: Observation,
-  jobs: readonly CareJob[],
+  jobs: readonly ReconcileJob[],
   nowMs: number,
-): Promise<(kind: CareKind, instance: ConfiguredInstance) => number> {
+): Promise<(kind: ReconcileKind, instance: ConfiguredInstance) => number> {
   const reconnected = jobs.flatMap(({ kind, instance }) => (kind === 'reconnect' ? [instance.name] : []));
   const [failed, activations] = await Promise.all([
     queryFailedInstanceJobs(call),
@@ -170,7 +175,7 @@ async function loadRetryDelays(
   ]);
   return (kind, { name }) => {
     const isEarlier = ({ source, instances }: InstanceJob): boolean =>
-      source === formatCareSource(kind) && instances.includes(name);
+      source === formatReconcileSource(kind) && instances.includes(name);
     if (kind !== 'reconnect') return findRetryDelayMs(failed.filter(isEarlier), nowMs);
     const sinceMs = observation.instances.get(name)?.badCopies?.[0]?.sinceMs ?? 0;
     const earlier = activations.filter((job) => isEarlier(job) && (job.endedMs ?? nowMs) >= sinceMs);
@@ -189,7 +194,7 @@ async function settleMigrations(
   call: LuxiCall,
   first: Observation,
   instances: readonly ConfiguredInstance[],
-  request: CareRequest,
+  request: ReconcileRequest,
 ): Promise<void> {
   const { env, membership } = request;
   await env.clock.sleep(SECOND_LOOK_AFTER_MS);
@@ -215,13 +220,13 @@ async function settleMigrations(
 
 async function submitJobs(
   call: LuxiCall,
-  jobs: readonly CareJob[],
-  { env, log }: CareRequest,
+  jobs: readonly ReconcileJob[],
+  { env, log }: ReconcileRequest,
 ): Promise<void> {
   const nowMs = env.clock.now();
   const built = jobs.map((job) => {
     const text = describeJob(job);
-    const opcode = buildOpcode(job, { source: formatCareSource(job.kind), text, nowMs });
+    const opcode = buildOpcode(job, { source: formatReconcileSource(job.kind), text, nowMs });
     return { job, text, ops: [opcode] };
   });
   const answers = await submitManyJobs(
@@ -238,7 +243,7 @@ async function submitJobs(
   log(events);
 }
 
-function describeJob({ kind, instance: { primary, secondaries }, adopt }: CareJob): string {
+function describeJob({ kind, instance: { primary, secondaries }, adopt }: ReconcileJob): string {
   const secondary = secondaries[0] ?? 'its secondary node';
   switch (kind) {
     case 'reconnect':
@@ -254,7 +259,7 @@ function describeJob({ kind, instance: { primary, secondaries }, adopt }: CareJo
   }
 }
 
-function buildOpcode({ kind, instance: { name, template }, adopt }: CareJob, why: JobReason): Opcode {
+function buildOpcode({ kind, instance: { name, template }, adopt }: ReconcileJob, why: JobReason): Opcode {
   switch (kind) {
     case 'reconnect':
       return activateDisks(name, why);

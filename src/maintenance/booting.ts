@@ -20,17 +20,17 @@ const POLL_MS = 2_000;
 const SSH_TIMEOUT_MS = 15_000;
 
 /** `joining`: Corosync runs there, and Pacemaker has not finished joining. */
-export type Readiness = 'ready' | 'joining' | 'not-ready';
+export type BootState = 'ready' | 'joining' | 'not-ready';
 
 /** `doDaemonsAnswer`: its noded and its ConfD. */
-export function toReadiness({ states }: ClusterSnapshot, node: string, doDaemonsAnswer: boolean): Readiness {
+export function toBootState({ states }: ClusterSnapshot, node: string, doDaemonsAnswer: boolean): BootState {
   const state = states.find((known) => known.node === node);
   if (state?.state !== 'member') return 'not-ready';
   if (!isFullMember(state)) return 'joining';
   return doDaemonsAnswer ? 'ready' : 'not-ready';
 }
 
-export async function observeReadiness(env: Env, ssconf: Ssconf, node: string): Promise<Readiness> {
+export async function observeBootState(env: Env, ssconf: Ssconf, node: string): Promise<BootState> {
   const address = ssconf.primaryIps.get(node);
   if (address === undefined) return 'not-ready';
   const [cluster, clock, confd] = await Promise.all([
@@ -38,14 +38,14 @@ export async function observeReadiness(env: Env, ssconf: Ssconf, node: string): 
     askClock(env, address),
     pingConfd(env, address),
   ]);
-  return toReadiness(cluster, node, clock.kind !== 'failed' && confd.kind === 'answered');
+  return toBootState(cluster, node, clock.kind !== 'failed' && confd.kind === 'answered');
 }
 
 interface BootingNode {
   readonly ssconf: SshTargets;
   readonly node: string;
   /** What the caller has just seen. */
-  readonly first: Readiness;
+  readonly first: BootState;
 }
 
 /**
@@ -55,7 +55,7 @@ interface BootingNode {
 export async function awaitBoot(
   { env, io }: { readonly env: Env; readonly io: Pick<CommandIo, 'print'> },
   { ssconf, node, first }: BootingNode,
-  check: () => Promise<Readiness>,
+  check: () => Promise<BootState>,
 ): Promise<boolean> {
   const { clock } = env;
   const endMs = clock.monotonic() + MAX_BOOT_MS;

@@ -17,7 +17,7 @@ export interface ReturnSession
 }
 
 /** What this call has done. No step is taken twice, and none after a failure of the same instance. */
-interface Attempts {
+interface TakenSteps {
   /** Key: name of the instance, and the step. Value: when it began, by the monotonic clock. */
   readonly taken: Map<string, number>;
   /** Key: name of the instance. */
@@ -29,7 +29,7 @@ interface Attempts {
  * Returns whether everything is done.
  */
 export async function bringBack(session: ReturnSession): Promise<boolean> {
-  const attempts: Attempts = { taken: new Map(), failures: new Map() };
+  const attempts: TakenSteps = { taken: new Map(), failures: new Map() };
   const isDone = await repeat<boolean>(session, async () => {
     const place = await locateMaster(session.env);
     if (place.kind === 'unknown') return { wait: place.text };
@@ -56,7 +56,7 @@ async function takeNextStep(
   call: LuxiCall,
   session: ReturnSession,
   ssconf: Ssconf,
-  { taken, failures }: Attempts,
+  { taken, failures }: TakenSteps,
 ): Promise<Progress<boolean>> {
   const { env, io, node, bringsBack, removesVolumes, dryRun } = session;
   const facts = await observeReturn(call, session, ssconf, node);
@@ -93,7 +93,7 @@ function listLeft(plans: readonly ReturnPlan[]): readonly string[] {
 function reportEnd(
   { io, node, bringsBack, removesVolumes }: ReturnSession,
   plans: readonly ReturnPlan[],
-  failures: Attempts['failures'],
+  failures: TakenSteps['failures'],
 ): boolean {
   const left = [...listLeft(plans), ...[...failures].map(([instance, message]) => `${instance}: ${message}`)];
   if (left.length > 0) {

@@ -5,7 +5,7 @@ import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { readNodeUse } from '../ganeti/guest-config.ts';
 import { noClusterText, readSsconf } from '../ganeti/ssconf.ts';
-import { type Placement, queryPlacement } from '../pacemaker/cib.ts';
+import { queryPlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
 import {
   applyChange,
   type Change,
@@ -92,7 +92,7 @@ export async function forgetFailures(env: Env, io: CommandIo): Promise<Attempt> 
 }
 
 /** These come first, so that no start meets the cleanup: see `forgetFailedStarts`. */
-async function liftFailureBans(env: Env, { bans }: Placement, ids: readonly string[]): Promise<void> {
+async function liftFailureBans(env: Env, { bans }: ResourcePlacement, ids: readonly string[]): Promise<void> {
   for (const { kind, resource, node } of bans)
     if (kind === 'failed' && ids.includes(resource)) await forgetFailCounts(env, resource, node);
 }

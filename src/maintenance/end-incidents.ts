@@ -7,7 +7,7 @@ import { removeTags } from '../ganeti/opcodes.ts';
 import { type GanetiNode, queryNodes } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { askFaults } from '../incidents/ask-nodes.ts';
-import { type Ending, planDone, planRetry } from '../incidents/rules/ending.ts';
+import { type IncidentEnding, planDone, planRetry } from '../incidents/rules/ending.ts';
 import { undrainOps } from '../nodes/members.ts';
 import { logEvents } from '../repair/pass.ts';
 import { locateNode } from './maintain.ts';
@@ -53,7 +53,7 @@ export async function endIncidents(session: EndSession, typed: string): Promise<
 interface Planned {
   readonly kind: 'planned';
   readonly node: GanetiNode;
-  readonly ending: Ending;
+  readonly ending: IncidentEnding;
 }
 
 /** Asks everything that could stop the command. Changes nothing. */
@@ -93,7 +93,7 @@ async function submit(
   call: LuxiCall,
   { env, operator, verb }: EndSession,
   node: GanetiNode,
-  { next, remove }: Ending,
+  { next, remove }: IncidentEnding,
 ): Promise<Attempt> {
   const why = { source: 'gnt-ha', text: `incidents ${verb} by ${operator}`, nowMs: env.clock.now() };
   // The tags go last, so that the same command goes on after an interruption.

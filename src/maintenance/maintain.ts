@@ -21,7 +21,7 @@ import {
 } from './rules/steps.ts';
 import { changeNode, type MaintenanceCall, observeNode, withMaster } from './steps.ts';
 
-export interface Options {
+export interface MaintenanceFlags {
   readonly dryRun?: boolean;
   readonly failover?: boolean;
   readonly rolling?: boolean;
@@ -31,7 +31,7 @@ export interface Options {
 /** Who takes the steps: a command, or the maintenance daemon. */
 export interface StepSession extends MaintenanceCall {
   readonly io: Pick<CommandIo, 'print' | 'warn'>;
-  readonly options: Options;
+  readonly options: MaintenanceFlags;
   /** The node goes down by itself. */
   readonly isShutdown?: boolean;
   /** A rehearsal goes on when the node is empty, so the administrator must not switch it off. */
@@ -117,7 +117,7 @@ export async function maintainOnce(session: StepSession, order: Order): Promise<
     );
     if (hail.problem !== undefined) io.warn(`${formatProblem(hail.problem)}\n`);
     const places = { ...observed.places, advice: hail.advice };
-    const facts = { ...observed, ...toWishes(session), places, settled };
+    const facts = { ...observed, ...toEmptyingOptions(session), places, settled };
     const step = wanted === 'on' ? decideOn(facts) : decideOff(facts);
     if (isRefusedAhead(session, facts, step)) return { end: 'failed' };
     if (options.dryRun === true) return { end: showSteps(session, facts, wanted) };
@@ -126,7 +126,7 @@ export async function maintainOnce(session: StepSession, order: Order): Promise<
   return result.kind === 'failed' ? { wait: result.message } : result.value;
 }
 
-function toWishes({ options, isRehearsal = false, isShutdown = false }: StepSession) {
+function toEmptyingOptions({ options, isRehearsal = false, isShutdown = false }: StepSession) {
   return { mayStop: options.failover === true, isRehearsal, isShutdown };
 }
 
@@ -146,7 +146,7 @@ export async function checkEmptyingAhead(
 ): Promise<ReturnType<typeof predictEmptying>> {
   const observed = await withMaster(session, (call) => observeNode(call, session, ssconf, node));
   if (observed.kind === 'failed') return observed;
-  return predictEmptying({ ...observed.value, ...toWishes(session), settled: new Map() });
+  return predictEmptying({ ...observed.value, ...toEmptyingOptions(session), settled: new Map() });
 }
 
 /** For a command that works only on the master. Returns Ganeti's name of the typed node. */

@@ -20,7 +20,7 @@ import { submitReadmit } from '../nodes/members.ts';
 import { findReadmitObjections, type ReadmitObjection } from '../nodes/rules/readmit.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { withLock, withPassLock } from '../state/lock.ts';
-import { awaitBoot, observeReadiness, type Readiness, toReadiness } from './booting.ts';
+import { awaitBoot, type BootState, observeBootState, toBootState } from './booting.ts';
 import { bringBack } from './bring-back.ts';
 import { observeReturn } from './return.ts';
 import { attemptOnMaster, type MaintenanceCall } from './steps.ts';
@@ -91,7 +91,7 @@ interface Try extends ReadmitOptions {
 }
 
 /** `waited`: the node was booting, so all that was observed is old. */
-type Result = boolean | 'waited';
+type ReadmitResult = boolean | 'waited';
 
 /**
  * The checks would take a node that still boots for a broken one, and give wrong advice. Returns whether it has waited.
@@ -102,13 +102,13 @@ export async function awaitNode(
   ssconf: Ssconf,
   node: string,
   io: CommandIo,
-  seen?: Readiness,
+  seen?: BootState,
 ): Promise<boolean> {
-  const observe = (): Promise<Readiness> => observeReadiness(env, ssconf, node);
+  const observe = (): Promise<BootState> => observeBootState(env, ssconf, node);
   return await awaitBoot({ env, io }, { ssconf, node, first: seen ?? (await observe()) }, observe);
 }
 
-async function tryReadmit(env: Env, options: Try, io: CommandIo): Promise<Result> {
+async function tryReadmit(env: Env, options: Try, io: CommandIo): Promise<ReadmitResult> {
   const inspected = await inspect(env);
   if (inspected.kind === 'no-cluster') {
     io.warn(`${inspected.text} Nothing was done.\n`);
@@ -155,7 +155,7 @@ async function setOnline(
   node: GanetiNode,
   options: Try,
   io: CommandIo,
-): Promise<Result> {
+): Promise<ReadmitResult> {
   const luxi = luxiOptions(REQUEST_TIMEOUT_MS, CONNECT_TIMEOUT_MS);
   const result = await withLuxi(env, luxi, (call) => checkAndSubmit(env, call, snapshot, node, options, io));
   if (result.kind === 'ok') return result.value;
@@ -170,12 +170,12 @@ async function checkAndSubmit(
   node: GanetiNode,
   options: Try,
   io: CommandIo,
-): Promise<Result> {
+): Promise<ReadmitResult> {
   const { ssconf } = snapshot;
   const { name } = node;
   const { dryRun, removeOldVolumes, mayWait } = options;
   const check = await checkNode(call, env, ssconf, name);
-  const readiness = toReadiness(snapshot.cluster, name, check.daemons.kind === 'answered' && check.confd);
+  const readiness = toBootState(snapshot.cluster, name, check.daemons.kind === 'answered' && check.confd);
   if (mayWait && node.offline && (await awaitNode(env, ssconf, name, io, readiness))) return 'waited';
   const own = findReadmitObjections(name, { ...snapshot, checks: [check] });
   const objections =

@@ -26,7 +26,7 @@ import { listRecoveryObstacles } from './rules/recover.ts';
 import { listPeers, listSignsOfLife, type Sign } from './signs-of-life.ts';
 
 /** `nodes`: Ganeti's names. */
-export interface Recovery {
+export interface RecoverContext {
   readonly env: Env;
   readonly io: CommandIo;
   readonly nodes: readonly string[];
@@ -38,7 +38,7 @@ export function listUnconfirmed(nodes: readonly string[], { snapshot }: ClusterV
 }
 
 /** Changes nothing. Prints each objection, and returns whether there is none. */
-export async function checkRecovery(recovery: Recovery, view: ClusterView): Promise<boolean> {
+export async function checkRecovery(recovery: RecoverContext, view: ClusterView): Promise<boolean> {
   const { env, io, nodes } = recovery;
   const isQueueDrained = env.files.stat(DRAIN_FLAG).kind === 'file';
   const isTwoNode = hasTwoNode(env);
@@ -92,7 +92,10 @@ const MIRROR_MS = 30_000;
 
 const POLL_MS = 2_000;
 
-async function areSilent({ env, io, nodes }: Recovery, { snapshot, me }: ClusterView): Promise<boolean> {
+async function areSilent(
+  { env, io, nodes }: RecoverContext,
+  { snapshot, me }: ClusterView,
+): Promise<boolean> {
   const others = without([...nodesWithState(snapshot.cluster, 'member')], me);
   const look = async (node: string) => {
     const signs = await listSignsOfLife(env, node, { ssconf: snapshot.ssconf, me, others });
@@ -121,7 +124,7 @@ function describeSigns(node: string, signs: readonly Sign[]): string {
 const MASTER_MS = 120_000;
 
 /** Only the master knows luxid, the offline limit and its own pause file. One that cannot be asked objects later. */
-async function askMaster({ env, io, nodes }: Recovery, { snapshot }: ClusterView): Promise<boolean> {
+async function askMaster({ env, io, nodes }: RecoverContext, { snapshot }: ClusterView): Promise<boolean> {
   const { ssconf, cluster, onMaster } = snapshot;
   if (onMaster || findNodeState(cluster, ssconf.masterNode) !== 'member') return true;
   const words = ['gnt-ha', 'recover', '--dry-run', '--', ...nodes];
@@ -139,7 +142,7 @@ const AGENT_MS = 90_000;
  * For one of two nodes that has booted alone. Waits for the agent, which trusts no confirmation from before its start.
  * Scenario: `recover-lets-one-of-two-nodes-go-on-that-has-booted-alone`.
  */
-export async function gainQuorum({ env, io }: Recovery): Promise<Attempt> {
+export async function gainQuorum({ env, io }: RecoverContext): Promise<Attempt> {
   const alone = await stopWaitingForSecondNode(env);
   if (alone.kind === 'failed') return alone;
   io.print('Corosync goes on with this node alone.\n');
@@ -153,7 +156,7 @@ export async function gainQuorum({ env, io }: Recovery): Promise<Attempt> {
 }
 
 /** Each step may be repeated. From the first confirmation on, the recovery goes on without this command. */
-export async function beginRecovery({ env, io, nodes }: Recovery, view: ClusterView): Promise<Attempt> {
+export async function beginRecovery({ env, io, nodes }: RecoverContext, view: ClusterView): Promise<Attempt> {
   const { ssconf, cluster } = view.snapshot;
   const failed = (view.placement?.bans ?? []).filter(
     ({ kind, resource }) => kind === 'failed' && isMasterRole(resource, view),

@@ -18,7 +18,7 @@ import { type PacemakerNode, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { withLock } from '../state/lock.ts';
 import { isInMaintenance, shutdownTag } from '../state/maintenance-tags.ts';
 import { maintainOnce, type StepSession } from './maintain.ts';
-import { type Duty, listDuties, type ShutdownNode } from './rules/shutdown.ts';
+import { listDuties, type ShutdownDuty, type ShutdownNode } from './rules/shutdown.ts';
 import { withMaster } from './steps.ts';
 
 /** No file changes when a node sets an attribute, so Pacemaker has to be asked. */
@@ -30,13 +30,13 @@ const TIMEOUT_MS = 10_000;
 const RETRY_MS = 5 * 60_000;
 
 /** A maintenance that is under way. It can be lost: all lasting state is in Ganeti and Pacemaker. */
-interface Work {
-  readonly kind: Duty['kind'];
+interface OpenMaintenance {
+  readonly kind: ShutdownDuty['kind'];
   readonly settled: Map<string, Attempt>;
   waitsFor: string;
 }
 
-interface SeenNode extends ShutdownNode {
+interface ObservedShutdownNode extends ShutdownNode {
   readonly seen: PacemakerNode | undefined;
 }
 
@@ -44,7 +44,7 @@ export class ShutdownWatch {
   readonly #env: Env;
   readonly #session: StepSession;
   /** Key of both: the name of the node. */
-  readonly #work = new Map<string, Work>();
+  readonly #work = new Map<string, OpenMaintenance>();
   readonly #retryMs = new Map<string, number>();
   #dueMs = 0;
   /** Whether a node may have the tag of a shutdown. Undefined before the first look. */
@@ -98,7 +98,7 @@ export class ShutdownWatch {
   }
 
   /** Undefined if Pacemaker or luxid does not answer, or there is no quorum. */
-  async #observe(): Promise<readonly SeenNode[] | undefined> {
+  async #observe(): Promise<readonly ObservedShutdownNode[] | undefined> {
     const env = this.#env;
     if (this.#hasTagged === false) {
       const answer = await queryClusterState(env, TIMEOUT_MS);
@@ -108,7 +108,7 @@ export class ShutdownWatch {
     const { answer, names, states } = await observeForCommand(env, readNodeList(env.files));
     const configured = await withMaster(this.#session, queryNodes);
     if (answer.kind !== 'ok' || !answer.state.quorum || configured.kind !== 'ok') return undefined;
-    const nodes = configured.value.map(({ name, tags = [] }): SeenNode => {
+    const nodes = configured.value.map(({ name, tags = [] }): ObservedShutdownNode => {
       const seen = answer.state.nodes.find((node) => node.name === pacemakerNameOf(names, name));
       const state = states.find(({ node }) => node === name);
       return {
@@ -124,7 +124,7 @@ export class ShutdownWatch {
   }
 
   /** Undefined if the maintenance goes on. */
-  async #takeStep({ node, kind }: Duty): Promise<'done' | 'failed' | undefined> {
+  async #takeStep({ node, kind }: ShutdownDuty): Promise<'done' | 'failed' | undefined> {
     const env = this.#env;
     const work = this.#work.get(node) ?? { kind, settled: new Map(), waitsFor: '' };
     this.#work.set(node, work);
@@ -146,7 +146,7 @@ export class ShutdownWatch {
     return undefined;
   }
 
-  async #release(node: SeenNode | undefined): Promise<void> {
+  async #release(node: ObservedShutdownNode | undefined): Promise<void> {
     const id = node?.seen?.attributes[GOING_DOWN_ATTRIBUTE];
     if (node?.seen === undefined || id === undefined) return;
     const told = await setAttributeOfAny(this.#env, node.seen.name, MAY_GO_ATTRIBUTE, id, TIMEOUT_MS);

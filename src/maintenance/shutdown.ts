@@ -31,7 +31,7 @@ const MAX_MIRRORS_MS = 30_000;
 
 const MIRRORS_AT_ONCE = 8;
 
-interface Departure {
+interface Shutdown {
   readonly env: Env;
   readonly ssconf: Ssconf;
   /** Ganeti's name of this node. */
@@ -93,7 +93,7 @@ async function announce(env: Env, node: string, id: string): Promise<Attempt> {
     : await setAttributeOfAny(env, node, GOING_DOWN_ATTRIBUTE, id, TIMEOUT_MS);
 }
 
-async function awaitDeparture(departure: Departure): Promise<void> {
+async function awaitDeparture(departure: Shutdown): Promise<void> {
   const { clock, log } = departure.env;
   const beganMs = clock.monotonic();
   let movingMs = beganMs;
@@ -120,7 +120,7 @@ async function awaitDeparture(departure: Departure): Promise<void> {
   }
 }
 
-async function observeDeparture({ env, ssconf, me, id, migrationMs }: Departure): Promise<DepartureFacts> {
+async function observeDeparture({ env, ssconf, me, id, migrationMs }: Shutdown): Promise<DepartureFacts> {
   const cluster = await observeForCommand(env, ssconf.nodeList);
   const placement = await queryPlacement(env, TIMEOUT_MS);
   const name = pacemakerNameOf(cluster.names, me) ?? '';

@@ -17,7 +17,7 @@ export interface Sign {
   readonly text: string;
 }
 
-export interface Witnesses {
+export interface WitnessNodes {
   readonly ssconf: Ssconf;
   /** Ganeti's names of this node, and of the other members. */
   readonly me: string;
@@ -30,7 +30,7 @@ const AT_ONCE = 32;
 export async function listSignsOfLife(
   env: Env,
   node: string,
-  witnesses: Witnesses,
+  witnesses: WitnessNodes,
 ): Promise<readonly Sign[]> {
   const { ssconf, me, others } = witnesses;
   const config = readGuestConfig(env);

@@ -12,7 +12,7 @@ import { statusPage } from './page.ts';
 const VERSIONS = [1];
 
 /** Everything that an answer may show. */
-export interface Shown extends MaintdView {
+export interface HttpView extends MaintdView {
   /** Only for `/metrics` and `/ui`. */
   readonly seen?: ShownCluster | undefined;
   /** The administrator allows everybody to read the reports of diagnose scripts. */
@@ -26,7 +26,7 @@ const NOT_SEEN: HttpAnswer = {
 };
 
 /** Returns the answer for a path. It has no login, so it shows no text of a script or of a person. */
-export function answerRequest(path: HttpPath, view: Shown, nowMs: number): HttpAnswer {
+export function answerRequest(path: HttpPath, view: HttpView, nowMs: number): HttpAnswer {
   const { seen } = view;
   switch (path) {
     case '/':
@@ -53,7 +53,7 @@ export function answerRequest(path: HttpPath, view: Shown, nowMs: number): HttpA
 }
 
 /** The keys of ganeti-maintd(8), `node-name` and `action`. */
-function toIncidentJson(incident: Incident, view: Shown): unknown {
+function toIncidentJson(incident: Incident, view: HttpView): unknown {
   const { uuid, node, nodeUuid, original, action, status, jobs, tag } = incident;
   const shown = view.showsReports === true ? original : original && { status: original.status };
   return {

@@ -4,7 +4,7 @@ import { formatAge } from '../env/format.ts';
 import type { ClusterHealth } from '../health/rules/health.ts';
 import type { FailureRecord } from '../report/records.ts';
 import { type InstanceRow, listInstanceRows, toRow } from '../report/rules/instance-rows.ts';
-import { describeFailure, describeStep, makeReport } from '../report/rules/report.ts';
+import { describeFailure, describeReportStep, makeReport } from '../report/rules/report.ts';
 import { type Html, html, type Tone } from './html.ts';
 
 interface Bar {
@@ -23,7 +23,7 @@ export function failureSection(
 ): Html {
   const report = makeReport(failure, health);
   const steps = report.steps.map(
-    (step): Bar => ({ ...step, text: describeStep(step), tone: step.step === 'died' ? 'bad' : 'busy' }),
+    (step): Bar => ({ ...step, text: describeReportStep(step), tone: step.step === 'died' ? 'bad' : 'busy' }),
   );
   const waiting = report.isOver ? 'bad' : 'warn';
   const toBar = (row: InstanceRow): Bar => ({ ...row, tone: row.seconds === null ? waiting : 'good' });

@@ -62,7 +62,7 @@ export async function followJobs(
         text: describeFilter(job.job, job.node, filter),
       });
     else if (ended.outcome === 'failed')
-      eventLog.report({ ...describeFailure(job, ended.text), node: job.node, job: job.job });
+      eventLog.report({ ...describeFailedJob(job, ended.text), node: job.node, job: job.job });
   }
 }
 
@@ -162,7 +162,7 @@ async function cancelOutdatedJob(
   });
 }
 
-export function describeFailure(
+export function describeFailedJob(
   { job, node, what }: Pick<PendingJob, 'job' | 'node' | 'what'>,
   text: string,
   againMs?: number,

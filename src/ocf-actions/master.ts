@@ -22,7 +22,7 @@ import { persistNoVotingOrWarn } from '../master/no-voting.ts';
 import { observeAndDecide } from '../master/observe.ts';
 import type { Role, Self } from '../master/rules/role.ts';
 import {
-  decideRestart,
+  decideDaemonRestart,
   decideStart,
   describeUnidentified,
   type StartPlan,
@@ -256,7 +256,7 @@ async function recheckLuxid(context: ActionContext, me: string, deadline: Deadli
   const read = readSsconf(env.files);
   if (read.kind !== 'ok' || read.ssconf.masterNode !== me) return SUCCESS;
   const self = { me, ssconf: read.ssconf };
-  const steps = await observeAndDecide(context, (snapshot) => decideRestart(snapshot, self));
+  const steps = await observeAndDecide(context, (snapshot) => decideDaemonRestart(snapshot, self));
   return await applyStart(context, self, steps, deadline);
 }
 

@@ -48,8 +48,8 @@ async function answerUnpromoted(context: ActionContext, hasOtherMaster: boolean)
     await endDrain(context, hasOtherMaster);
   }
   if (context.env.files.stat(SWITCHOVER_BEGUN).kind === 'file') {
-    const { endSwitchover } = await import('../master/switchover.ts');
-    await endSwitchover(context);
+    const { undrainIfOverdue } = await import('../master/planned-move.ts');
+    await undrainIfOverdue(context);
   }
   await updatePromotionScore(context);
   return { code: ExitCode.success };

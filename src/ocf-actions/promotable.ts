@@ -6,6 +6,14 @@ import { stackOf } from '../env/format.ts';
 import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
 import { observeAndDecide } from '../master/observe.ts';
 import {
+  afterFailedPromote,
+  drainAndAwaitJobs,
+  forgetSwitchover,
+  hasBegunSwitchover,
+  recordSwitchover,
+  undrainIfOverdue,
+} from '../master/planned-move.ts';
+import {
   DRAIN_FLAG,
   deleteDrainRecord,
   findAdminDrains,
@@ -22,14 +30,6 @@ import {
   refreshPromotionScore,
   removeOwnScore,
 } from '../master/score.ts';
-import {
-  afterFailedPromote,
-  drainAndAwaitJobs,
-  endSwitchover,
-  forgetSwitchover,
-  hasBegunSwitchover,
-  recordSwitchover,
-} from '../master/switchover.ts';
 import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
 import { describeBadRunState } from '../ocf/own-node.ts';
 import { type ActionResult, actionFailure, failureFor, notInstalled, SUCCESS } from '../ocf/result.ts';
@@ -67,7 +67,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
       env.log('info', `GNH357 the queue may still be drained, the monitor tries again: ${undrained.message}`);
   }
   // Clean up after a promote that was killed, if no monitor has done so.
-  if (hasBegunSwitchover(env)) await endSwitchover(context);
+  if (hasBegunSwitchover(env)) await undrainIfOverdue(context);
   const active = markPromotableStarted(env);
   if (active.kind === 'failed') return failRunState(active.message);
   await refreshPromotionScore(context);

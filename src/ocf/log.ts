@@ -9,7 +9,7 @@ interface BufferedLog {
   flush(env: Env, tag: string): Promise<void>;
 }
 
-interface Line {
+interface BufferedLine {
   readonly level: LogLevel;
   readonly message: string;
 }
@@ -29,7 +29,7 @@ export function bufferedLog(stderr: {
   isTerminal(): boolean;
   write(text: string): void;
 }): BufferedLog {
-  const lines: Line[] = [];
+  const lines: BufferedLine[] = [];
   return {
     log: (level, message) => {
       lines.push({ level, message: message.replace(/\s*\n\s*/g, ' ') });
@@ -51,10 +51,10 @@ async function sendToSyslog(
   env: Env,
   tag: string,
   facility: string,
-  lines: readonly Line[],
-): Promise<readonly Line[]> {
+  lines: readonly BufferedLine[],
+): Promise<readonly BufferedLine[]> {
   const endMs = env.clock.monotonic() + LOGGER_BUDGET_MS;
-  const unsent: Line[] = [];
+  const unsent: BufferedLine[] = [];
   for (const level of ['error', 'warning', 'info', 'debug'] as const) {
     const linesOfLevel = lines.filter((line) => line.level === level);
     if (linesOfLevel.length === 0) continue;
@@ -72,7 +72,7 @@ async function sendToSyslog(
   return unsent;
 }
 
-function copyToFile(env: Env, tag: string, lines: readonly Line[]): void {
+function copyToFile(env: Env, tag: string, lines: readonly BufferedLine[]): void {
   const file = env.vars.HA_LOGFILE;
   if (file === undefined || !file.startsWith('/')) return;
   const stamp = new Date(env.clock.now()).toISOString();

@@ -66,9 +66,9 @@ const RESOURCE_ARGS = [
 ] as const;
 
 /** Where the resources of our agents run, and on which nodes they must not run. */
-export interface Placement {
+export interface ResourcePlacement {
   readonly instances: readonly AgentInstance[];
-  readonly bans: readonly Ban[];
+  readonly bans: readonly ResourceBan[];
   /** Ids of the fence devices that are disabled, or that Pacemaker has given up after their failures. */
   readonly brokenDevices: readonly string[];
 }
@@ -92,7 +92,7 @@ export interface AgentInstance {
 }
 
 /** A node on which a resource must not run. */
-export interface Ban {
+export interface ResourceBan {
   readonly resource: string;
   readonly node: string;
   readonly kind: 'banned' | 'failed';
@@ -111,13 +111,13 @@ export function scoreOf(text = ''): number {
 }
 
 /** Asks Pacemaker for the state of our resources. Undefined if it does not answer. */
-export async function queryPlacement(env: Env, timeoutMs: number): Promise<Placement | undefined> {
+export async function queryPlacement(env: Env, timeoutMs: number): Promise<ResourcePlacement | undefined> {
   const outcome = await env.run({ program: 'crm_mon', args: RESOURCE_ARGS, timeoutMs, env: { TZ: 'UTC' } });
   if (outcome.kind !== 'exited' || outcome.code !== 0) return undefined;
   const root = await parseXml(outcome.stdout);
   const resources = childOf(root, 'resources');
   if (resources === undefined) return undefined;
-  const bans = childrenOf(childOf(root, 'bans'), 'ban').flatMap(({ attributes }): readonly Ban[] => {
+  const bans = childrenOf(childOf(root, 'bans'), 'ban').flatMap(({ attributes }): readonly ResourceBan[] => {
     const { id = '', resource = '', node = '', weight } = attributes;
     return scoreOf(weight) <= -INFINITY ? [{ resource, node, kind: 'banned', why: `banned by ${id}` }] : [];
   });
@@ -147,7 +147,7 @@ export function devicesIn(element: XmlElement): readonly (readonly [string, Devi
   });
 }
 
-function addExitReason(ban: Ban, failures: readonly XmlElement[]): Ban {
+function addExitReason(ban: ResourceBan, failures: readonly XmlElement[]): ResourceBan {
   const reason = failures.find(
     ({ attributes: { node, op_key: key = '' } }) => node === ban.node && key.startsWith(`${ban.resource}_`),
   )?.attributes.exitreason;
@@ -172,8 +172,8 @@ function readInstances(element: XmlElement, containers: readonly string[] = []):
 }
 
 /** When the fail count reaches `migration-threshold`, the resource must not run on the node until a cleanup. */
-function failuresOn({ attributes: { name: node = '' }, children }: XmlElement): readonly Ban[] {
-  return children.flatMap(({ attributes }): readonly Ban[] => {
+function failuresOn({ attributes: { name: node = '' }, children }: XmlElement): readonly ResourceBan[] {
+  return children.flatMap(({ attributes }): readonly ResourceBan[] => {
     const { id: resource = '', 'fail-count': count, 'migration-threshold': threshold } = attributes;
     // A threshold of 0 never moves a resource away.
     if (count === undefined || threshold === '0' || scoreOf(count) < scoreOf(threshold)) return [];
@@ -187,7 +187,7 @@ function failuresOn({ attributes: { name: node = '' }, children }: XmlElement): 
  * Returns the nodes that have the master role according to Pacemaker, by Pacemaker name. There `ganeti-master` is
  * started, or `ganeti-master-promotable` is promoted (role `Master` before 2.1).
  */
-export function findPacemakerMasters({ instances }: Pick<Placement, 'instances'>): readonly string[] {
+export function findPacemakerMasters({ instances }: Pick<ResourcePlacement, 'instances'>): readonly string[] {
   const holders = instances.filter(isMasterInstance).flatMap(({ nodes }) => nodes);
   return [...new Set(holders)].sort();
 }

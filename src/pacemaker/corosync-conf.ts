@@ -66,7 +66,7 @@ export function readCorosyncConf({ files }: Pick<Env, 'files'>): CorosyncConfAns
 }
 
 /** A section `node` of corosync.conf. */
-export interface Entry {
+export interface CorosyncNode {
   /** Empty if the section has none. */
   readonly name: string;
   readonly id: number;
@@ -76,7 +76,7 @@ export interface Entry {
 }
 
 /** `conf`: the text of corosync.conf. */
-export function listEntries(conf: string): readonly Entry[] {
+export function listEntries(conf: string): readonly CorosyncNode[] {
   return sectionsIn(parseConf(conf), 'nodelist')
     .flatMap(({ items }) => sectionsIn(items, 'node'))
     .map(({ items }) => ({

@@ -65,7 +65,7 @@ export function readStoredHolds({ files }: Env): ReadonlyMap<string, Hold | unde
   return new Map([...pairs].map(([, node = '', value]) => [node, parseHold(value)]));
 }
 
-interface Attempt {
+interface FencingAttempt {
   readonly status: string;
   readonly client: string;
   readonly completedMs?: number;
@@ -79,7 +79,7 @@ export const DEVICE_MS = 60_000;
 const RETRY_MS = 3_000;
 
 /** Drops an attempt that we have refused: it says nothing about the device. Marks one that we hold, or have held. */
-export function applyHold<T extends Attempt>(
+export function applyHold<T extends FencingAttempt>(
   attempt: T,
   hold: Hold | undefined,
   nowMs: number,

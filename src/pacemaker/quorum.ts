@@ -5,7 +5,7 @@ import type { Env } from '../env/env.ts';
 import { hasTwoNode } from './corosync-conf.ts';
 import { describeOutcome } from './tools.ts';
 
-export interface Votes {
+export interface QuorumVotes {
   readonly kind: 'known';
   /** The votes in this partition now, with that of a quorum device. */
   readonly total: number;
@@ -15,7 +15,7 @@ export interface Votes {
   readonly byNode: ReadonlyMap<string, number>;
 }
 
-export type VotesAnswer = Votes | { readonly kind: 'unknown'; readonly message: string };
+export type VotesAnswer = QuorumVotes | { readonly kind: 'unknown'; readonly message: string };
 
 const TIMEOUT_MS = 5_000;
 

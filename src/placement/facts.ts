@@ -1,6 +1,6 @@
 // The types of placement: what is on each node, what asks for a place, and which rules a place breaks.
 
-import type { NodeReport } from '../ganeti/capacity.ts';
+import type { NodeResources } from '../ganeti/capacity.ts';
 
 /**
  * The soft rules, the most important first. `migration-tag` is hard for a live migration. The names are in the event
@@ -90,7 +90,7 @@ export interface Target {
   /** UUID of its node group. */
   readonly group: string;
   /** Undefined if the node did not report. */
-  readonly free: Pick<NodeReport, 'memory' | 'disk'> | undefined;
+  readonly free: Pick<NodeResources, 'memory' | 'disk'> | undefined;
   /** How many instances have it as their primary node. */
   readonly instances: number;
   /** A job to this node would wait for the end of another job. */

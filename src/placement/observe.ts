@@ -2,7 +2,7 @@
 
 import type { Env, Outcome } from '../env/env.ts';
 import {
-  type NodeReport,
+  type NodeResources,
   queryInstancePolicies,
   queryInstanceSpecs,
   queryNodeReports,
@@ -21,7 +21,7 @@ export async function observeLayout(
   call: LuxiCall,
   { cluster, jobs }: Pick<LayoutSources, 'cluster' | 'jobs'>,
   { nodes, moving }: { readonly nodes: readonly string[]; readonly moving: readonly string[] },
-): Promise<{ readonly reports: ReadonlyMap<string, NodeReport>; readonly layout: Layout }> {
+): Promise<{ readonly reports: ReadonlyMap<string, NodeResources>; readonly layout: Layout }> {
   const [reports, policies, specs] = await Promise.all([
     queryNodeReports(call, nodes),
     queryInstancePolicies(call),

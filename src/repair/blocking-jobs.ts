@@ -16,14 +16,14 @@ import { noteProblem } from '../state/problems.ts';
 import { HungNodes } from './hung-nodes.ts';
 import { logEvents, type RepairPassReport } from './pass.ts';
 import {
-  describeObstacle,
+  canUseOtherTarget,
+  describeBlockingJob,
   EXPORT,
   findRecovery,
   hasOnlyHooksLeft,
-  hasOtherWay,
   listObstacles,
   NO_RECOVERY,
-  planWay,
+  planUnblocking,
   type QueueFacts,
 } from './rules/blocking-jobs.ts';
 
@@ -46,7 +46,7 @@ const MAX_HOLD_MS = 900_000;
 /** A backup begins with a shutdown, which a guest ignores while it boots. */
 const BOOT_MS = 60_000;
 
-export class WayWatch {
+export class BlockingJobWatch {
   /** One for each job that holds up a recovery, and stays. */
   problems: readonly Problem[] = [];
   readonly #env: Env;
@@ -124,7 +124,7 @@ export class WayWatch {
     const { maxRunningJobs: slots, tags: clusterTags } = pass.observation.cluster;
     const queue = { jobs, locks, slots, clusterTags, stranded: this.#recovery.stranded };
     const recovery = jobs.filter(({ id }) => this.#recovery.jobs.has(id));
-    const { end, cancel } = planWay(recovery, queue);
+    const { end, cancel } = planUnblocking(recovery, queue);
     if ([...end, ...cancel].some(({ ops }) => ops.some(({ OP_ID }) => OP_ID === EXPORT)))
       await this.#holdBackups(call);
     for (const job of cancel) await this.#postpone(call, job, pass);
@@ -226,13 +226,13 @@ export class WayWatch {
       if (hasOnlyHooksLeft(obstacle, pass.facts, this.#sources)) await this.#leaveHooks(call, obstacle, pass);
     const long = listOlder(LONG_WAIT_MS);
     this.problems = [...Map.groupBy(long, ({ obstacle }) => obstacle)].map(([obstacle, held]) =>
-      describeObstacle(
+      describeBlockingJob(
         obstacle,
         held.map(({ instance }) => instance),
       ),
     );
     for (const { job, obstacle, instance } of long) {
-      if (this.#replanned.has(instance) || !hasOtherWay(job, obstacle, queue)) continue;
+      if (this.#replanned.has(instance) || !canUseOtherTarget(job, obstacle, queue)) continue;
       if (!(await killIfWaiting(call, this.#env, job.id))) continue;
       this.#replanned.add(instance);
       const text = `job ${obstacle.id} has locked one of its nodes, so its failover is planned again`;

@@ -10,7 +10,7 @@ import {
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { createNameExpander, groupByInstance, type Observation } from '../instances/observe.ts';
 import { isStandingBy } from '../instances/rules/jobs.ts';
-import { isCareSource } from '../instances/rules/reconnect.ts';
+import { isReconcileSource } from '../instances/rules/reconnect.ts';
 import type { RepairJob, StepKind } from './facts.ts';
 import { findDeferral, wasWritten } from './rules/deferred.ts';
 import { readRepairId } from './rules/jobs.ts';
@@ -23,7 +23,7 @@ export function toRepairJob(job: InstanceJob): RepairJob {
   return {
     ...rest,
     repair: readRepairId(source),
-    isCare: isCareSource(source),
+    isReconciling: isReconcileSource(source),
     step,
     ...(isStandingBy(job) && { isStandingBy: true }),
   };

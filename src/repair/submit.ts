@@ -159,7 +159,7 @@ export async function submitPlan(
 ): Promise<readonly PassAttempt[]> {
   const withOperatorReason = (text: string): string => (reason === undefined ? text : `${reason}: ${text}`);
   const attempts: PassAttempt[] = [];
-  const submission: Submission = {
+  const submission: PassSubmission = {
     attempts,
     submit: async (requests) => {
       for (let first = 0; first < requests.length; first += JOBS_PER_CALL) {
@@ -180,7 +180,7 @@ export async function submitPlan(
   };
   const { submit, requestFor } = submission;
   const steps = stepsOf(facts, plan, isFollowed);
-  const listUrgent = (isUp: boolean): readonly Step[] =>
+  const listUrgent = (isUp: boolean): readonly PlannedStep[] =>
     steps.filter(({ action, instance }) => isUrgent(action.step) && (instance.adminState === 'up') === isUp);
   if (!(await submitUrgent(submission, listUrgent(true), facts, isFollowed))) return attempts;
   // Scenario: `until-the-last-guest-runs-only-its-jobs-are-submitted`.
@@ -197,12 +197,12 @@ export async function submitPlan(
 }
 
 /** The jobs of one pass. */
-interface Submission {
+interface PassSubmission {
   readonly attempts: readonly PassAttempt[];
   /** Returns false if luxid did not answer. Then later requests would get no answer either. */
   submit(requests: readonly PassJobRequest[]): Promise<boolean>;
   /** `after`: the jobs that must have ended before. */
-  requestFor(step: Step, after: readonly number[]): PassJobRequest;
+  requestFor(step: PlannedStep, after: readonly number[]): PassJobRequest;
 }
 
 async function submitUnlessFailing(
@@ -222,8 +222,8 @@ async function submitUnlessFailing(
 
 /** Submits starts and failovers by their priority. Returns false if a later pass has to go on. */
 async function submitUrgent(
-  { attempts, submit, requestFor }: Submission,
-  steps: readonly Step[],
+  { attempts, submit, requestFor }: PassSubmission,
+  steps: readonly PlannedStep[],
   facts: RepairFacts,
   isFollowed: boolean,
 ): Promise<boolean> {
@@ -268,7 +268,7 @@ function splitIfContended(request: PassJobRequest, { jobs }: RepairFacts): reado
 }
 
 /** The IDs of all submitted jobs, or of the one for this step. */
-function listJobs(attempts: readonly PassAttempt[], of?: Step): readonly number[] {
+function listJobs(attempts: readonly PassAttempt[], of?: PlannedStep): readonly number[] {
   const chosen = of === undefined ? attempts : attempts.filter(({ on }) => on.name === of.instance.name);
   return chosen.flatMap((attempt) => ('job' in attempt ? [attempt.job] : []));
 }
@@ -277,7 +277,7 @@ interface PassJobRequest extends JobRequest {
   readonly writesTags: boolean;
 }
 
-interface Step {
+interface PlannedStep {
   readonly instance: RepairInstance;
   readonly action: RepairAction;
   /** The job writes `tags` before its step. It only names `deferred` in its reason. */
@@ -289,7 +289,11 @@ interface Step {
 
 const NO_CHANGE: TagChange = { set: [], remove: [] };
 
-function stepsOf({ instances, nodes }: RepairFacts, plan: RepairPlan, mayDefer: boolean): readonly Step[] {
+function stepsOf(
+  { instances, nodes }: RepairFacts,
+  plan: RepairPlan,
+  mayDefer: boolean,
+): readonly PlannedStep[] {
   const byName = new Map(instances.map((instance) => [instance.name, instance]));
   return plan.instances.flatMap(({ instance: name, action, because, tags = NO_CHANGE }) => {
     const instance = byName.get(name);
@@ -302,7 +306,7 @@ function stepsOf({ instances, nodes }: RepairFacts, plan: RepairPlan, mayDefer: 
 }
 
 function requestStepJob(
-  { instance, action, tags, deferred, because, isInSteps = false }: Step,
+  { instance, action, tags, deferred, because, isInSteps = false }: PlannedStep,
   order: JobDependencies,
   { nowMs, iallocator, limits, nodes }: RepairFacts,
   withOperatorReason: (text: string) => string,
@@ -346,7 +350,7 @@ function findIncidents(
  * from a node that is online but does not answer.
  */
 function findOfflineJobs(
-  { instance: { primary, secondary } }: Step,
+  { instance: { primary, secondary } }: PlannedStep,
   { nodes }: RepairFacts,
 ): readonly number[] {
   return [primary, secondary ?? ''].flatMap((name) => nodes.get(name)?.offlineBy ?? []);

@@ -6,7 +6,7 @@ import type { ReasonCode } from '../ocf/reasons.ts';
 import { is } from '../ocf/reasons.ts';
 import type { Problem } from '../ocf/result.ts';
 import { addTimes } from '../state/problems.ts';
-import type { Wait } from '../state/repair-state.ts';
+import type { WaitingInstance } from '../state/repair-state.ts';
 import {
   isOverdue,
   limitOf,
@@ -157,9 +157,9 @@ export function collectReasons(
 /** Returns who waits now. An instance keeps its time for as long as it waits in the same way. */
 function listWaits(
   { facts, plan }: RepairPassReport,
-  before: readonly Wait[],
+  before: readonly WaitingInstance[],
   nowMs: number,
-): readonly Wait[] {
+): readonly WaitingInstance[] {
   const pending = new Set(plan.instances.filter(isPending).map(({ instance }) => instance));
   const known = new Map(before.map((wait) => [wait.instance, wait]));
   const waits = facts.instances.flatMap(({ name: instance, adminState, observed }) => {
@@ -169,7 +169,7 @@ function listWaits(
     // After the clock was set back, the limit would be far away.
     return [last?.isAbsent === wait.isAbsent && last.sinceMs <= nowMs ? last : wait];
   });
-  const byUrgency = (left: Wait, right: Wait): number =>
+  const byUrgency = (left: WaitingInstance, right: WaitingInstance): number =>
     Number(right.isAbsent) - Number(left.isAbsent) || left.sinceMs - right.sinceMs;
   return waits.toSorted(byUrgency).slice(0, MAX_LISTED);
 }
@@ -180,7 +180,7 @@ function listWaits(
  */
 function listOverdue(
   { facts, plan, observation }: RepairPassReport,
-  waits: readonly Wait[],
+  waits: readonly WaitingInstance[],
   nowMs: number,
 ): readonly Problem[] {
   const lines = new Map(plan.instances.map((line) => [line.instance, line]));
@@ -313,13 +313,13 @@ export function summarizePass(
 
 function resultsOf(
   pass: RepairPassReport,
-  waits: readonly Wait[],
+  waits: readonly WaitingInstance[],
   nowMs: number,
 ): Omit<RepairState, 'atMs' | 'incidents'> {
-  const { facts, care, plan, submitted, failures } = pass;
+  const { facts, reconciled, plan, submitted, failures } = pass;
   const hasShortWait = plan.instances.some(isWaitShort);
   return {
-    open: hasShortWait || care.isOpen || submitted.length > 0 || failures.length > 0,
+    open: hasShortWait || reconciled.isOpen || submitted.length > 0 || failures.length > 0,
     counts: countProblems(plan),
     observed: summarizeObserved(facts),
     reasons: [
@@ -352,7 +352,7 @@ function reasonForRefusal({ code, text }: Refusal): Problem {
 }
 
 /** Whether the repair of this instance goes on without a person. */
-export function isUnderWay(line: InstancePlan): boolean {
+export function isRepairProgressing(line: InstancePlan): boolean {
   const { action, diagnosis } = line;
   const isBusy = diagnosis.kind === 'blocked' && diagnosis.rule === 'busy';
   return isBusy || isWaitShort(line) || (isPending(line) && action.kind !== 'wait');

@@ -85,7 +85,7 @@ export const OUTCOMES = ['success', 'failure', 'enoperm'] as const;
 export type RepairOutcome = (typeof OUTCOMES)[number];
 
 /** A parsed `result` tag. */
-interface Result {
+interface ResultTag {
   readonly type: RepairType;
   readonly id: string;
   /** When the repair ended, in seconds since the epoch. */
@@ -104,7 +104,7 @@ export type RepairTag =
   /** A suspension whose end cannot be read. It counts as forever, because somebody wanted to forbid repairs. */
   | { readonly kind: 'unreadable-suspend'; readonly tag: string; readonly because: string }
   | { readonly kind: 'pending'; readonly pending: PendingRepair }
-  | { readonly kind: 'result'; readonly result: Result }
+  | { readonly kind: 'result'; readonly result: ResultTag }
   | {
       readonly kind: 'unclear';
       readonly about: 'policy' | 'record';
@@ -182,7 +182,7 @@ export function formatPending({ type, id, since, jobs }: Omit<PendingRepair, 'ta
   return appendJobs(`${AUTOREPAIR_PREFIX}pending:${type}:${id}:${since}:`, jobs);
 }
 
-export function formatResult({ type, id, at, outcome, jobs }: Omit<Result, 'tag'>): string {
+export function formatResult({ type, id, at, outcome, jobs }: Omit<ResultTag, 'tag'>): string {
   return appendJobs(`${AUTOREPAIR_PREFIX}result:${type}:${id}:${at}:${outcome}:`, jobs);
 }
 
@@ -269,15 +269,15 @@ export interface RepairTagState {
   /** Tags that cannot be read, or that contradict each other. So the state of a repair is not known. */
   readonly unclear: readonly { readonly tag: string; readonly because: string }[];
   /** Failed repairs, newest first. The instance is skipped while it has one of these tags: see `decideFailed`. */
-  readonly failures: readonly Result[];
+  readonly failures: readonly ResultTag[];
   /** The oldest pending repair. It is worked on first. */
   readonly active: PendingRepair | undefined;
   /** All other pending repairs, oldest first. */
   readonly later: readonly PendingRepair[];
   /** Repairs that policy did not allow, newest first. A refusal is recorded only once. */
-  readonly enoperm: readonly Result[];
+  readonly enoperm: readonly ResultTag[];
   /** The newest repair that has succeeded. */
-  readonly success: Result | undefined;
+  readonly success: ResultTag | undefined;
   /** Result tags that need no attention. The next tag change removes them. */
   readonly finished: readonly string[];
   /** Tag changes that are needed before anything else. Undefined if the tags are in order. */
@@ -298,7 +298,7 @@ const MAX_PENDING_TAGS = 8;
 export function readRepairTagState(tags: readonly string[]): RepairTagState {
   const unclear: { readonly tag: string; readonly because: string }[] = [];
   const copies: PendingRepair[] = [];
-  const results: Result[] = [];
+  const results: ResultTag[] = [];
   const startTags: { readonly id: string; readonly tag: string }[] = [];
   // Ganeti does not order tags. Sorting makes every pass see the same order.
   for (const tag of tags.toSorted()) {
@@ -341,7 +341,7 @@ function oldestFirst(left: PendingRepair, right: PendingRepair): number {
   return left.since - right.since || (left.id < right.id ? -1 : 1);
 }
 
-function newestFirst(left: Result, right: Result): number {
+function newestFirst(left: ResultTag, right: ResultTag): number {
   return right.at - left.at || (left.tag < right.tag ? -1 : 1);
 }
 

@@ -16,7 +16,7 @@ export const STATE_TEXTS: Readonly<Record<HealthState, string>> = {
 };
 
 /** In the order of the output. */
-export const HEALTH_STATES = [
+export const REPAIR_HEALTH_STATES = [
   'failed',
   'unclear',
   'not-healthy',

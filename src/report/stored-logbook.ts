@@ -71,13 +71,13 @@ function completeFirstVersion({ failures, messages }: Stored, own: Logbook): Sto
   };
 }
 
-type Entry = Readonly<Record<string, unknown>>;
+type StoredEntry = Readonly<Record<string, unknown>>;
 
 function complete(
-  entries: readonly Entry[],
-  known: readonly Entry[] | null | undefined,
+  entries: readonly StoredEntry[],
+  known: readonly StoredEntry[] | null | undefined,
   key: string,
-): Entry[] {
+): StoredEntry[] {
   const byKey = new Map(known?.map((entry) => [entry[key], entry]));
   return entries.map((entry) => ({ ...byKey.get(entry[key]), ...entry }));
 }

@@ -16,10 +16,10 @@ import {
   ENTRIES,
   ENTRY_NAMES,
   type Entries,
-  type Entry,
+  type EntrySpec,
   type EntryValue,
-  keyOf,
   type Place,
+  toOptionName,
 } from './rules/entries.ts';
 
 /** Each value is a text. Otherwise the plug 010 would become 10, and the user `null` nothing. */
@@ -51,7 +51,7 @@ export function parseFile(text: string): ParsedFile | WrongLine {
     return { kind: 'wrong', line: lineOf(top), message: 'Each entry needs the form KEY: VALUE' };
   const entries: Record<string, EntryValue> = {};
   for (const { key, value } of isMap(top) ? top.items : []) {
-    const name = ENTRY_NAMES.find((known) => keyOf(known) === String(key));
+    const name = ENTRY_NAMES.find((known) => toOptionName(known) === String(key));
     if (name === undefined)
       return { kind: 'wrong', line: lineOf(key), message: `The key ${key} is unknown. ${KEYS}` };
     const read = readValue(ENTRIES[name], value);
@@ -62,7 +62,7 @@ export function parseFile(text: string): ParsedFile | WrongLine {
     entries[name] = read;
   }
   const findLine = ({ entry, key }: Place): number | undefined => {
-    const pair = findPair(top, keyOf(entry));
+    const pair = findPair(top, toOptionName(entry));
     const inner = isSeq(pair?.value) ? pair.value.items[Number(key)] : findPair(pair?.value, key)?.key;
     return pair && lineOf(inner ?? pair.key);
   };
@@ -71,7 +71,7 @@ export function parseFile(text: string): ParsedFile | WrongLine {
 
 const KEYS = 'The keys are the options of gnt-ha setup --help';
 
-const FORMS: Readonly<Record<Entry['kind'], string>> = {
+const FORMS: Readonly<Record<EntrySpec['kind'], string>> = {
   flag: 'must be true or false',
   text: 'needs one value',
   list: 'needs lines of the form "- VALUE" below it',
@@ -92,7 +92,7 @@ function readText(node: unknown): string | undefined {
 }
 
 /** Undefined if the value has another form. Ansible's templates write True and False. */
-function readValue({ kind, end }: Entry, node: unknown): EntryValue | undefined {
+function readValue({ kind, end }: EntrySpec, node: unknown): EntryValue | undefined {
   const text = readText(node);
   if (/^(?:false|no)$/i.test(text ?? '') && (kind === 'flag' || end !== undefined)) return false;
   switch (kind) {
@@ -122,7 +122,7 @@ export function editFile(text: string, edits: readonly Edit[]): string {
   // A file that has lost its last entry is written as `{}`.
   if (top.items.length === 0) top.flow = false;
   for (const { entry, key, value } of edits) {
-    const name = keyOf(entry);
+    const name = toOptionName(entry);
     if (key !== undefined && !top.has(name)) top.set(name, document.createNode({}));
     const map = key === undefined ? top : (top.get(name) as YAMLMap);
     if (value !== undefined) map.set(key ?? name, typeof value === 'boolean' ? String(value) : value);

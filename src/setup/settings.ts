@@ -12,7 +12,7 @@ import {
 } from '../env/paths.ts';
 import { hashContent, hashText, readCopiesOf, readOwnClusterConfiguration } from './observe.ts';
 import { adoptDevices } from './rules/adoption.ts';
-import { type Copies, type Copy, chooseNewest, isEdited, planRecord } from './rules/copies.ts';
+import { type Copies, chooseNewest, isEdited, planRecord, type SharedFile } from './rules/copies.ts';
 import { listPasswordFiles, readOptionsFile } from './rules/devices.ts';
 import { planForgetting } from './rules/differences.ts';
 import {
@@ -23,17 +23,17 @@ import {
   findUnusedEntry,
   findValueMistake,
   IN_FILE,
-  keyOf,
   listTexts,
   type Mistake,
   mistake,
   type Place,
   planEdits,
+  toOptionName,
 } from './rules/entries.ts';
 import { COPY_PATH, type SetupFacts, type SetupRecord } from './rules/facts.ts';
 import { isTarget } from './rules/receivers.ts';
 
-export interface Settings {
+export interface SetupSettings {
   readonly kind: 'settings';
   /** Those of the file, after the options have changed them. */
   readonly entries: Entries;
@@ -52,7 +52,7 @@ export interface Settings {
 }
 
 /** The files of the last setup, by path, and its record. */
-interface Stored {
+interface StoredSetup {
   readonly texts: ReadonlyMap<string, string>;
   readonly record: SetupRecord | undefined;
 }
@@ -70,7 +70,7 @@ export async function loadSettings(
   facts: SetupFacts,
   options: Entries,
   isForHook: boolean,
-): Promise<Settings | (Failure & { readonly isMistake?: true })> {
+): Promise<SetupSettings | (Failure & { readonly isMistake?: true })> {
   const newest = chooseNewest(facts);
   if (newest.kind === 'failed') return newest;
   const read = await readCopiesOf(env, facts, newest.node);
@@ -98,7 +98,7 @@ export async function loadSettings(
   const { entries } = after;
   const unused = findUnusedEntry(entries, nodes);
   if (unused !== undefined) return refuse(explain(unused));
-  const isCopied: Settings['isCopied'] = (source) => hasCopyOf(stored, source);
+  const isCopied: SetupSettings['isCopied'] = (source) => hasCopyOf(stored, source);
   const common = { kind: 'settings', entries, given, explain, isCopied } as const;
   const run = { nowMs: env.clock.now(), cluster: facts.clusterName };
   if (isForHook) return { ...common, ...keepCopies(stored, edited === text ? undefined : edited, run) };
@@ -109,7 +109,7 @@ export async function loadSettings(
   return { ...common, copies, record, changed: listChanged(stored, copies) };
 }
 
-function hasCopyOf({ record }: Stored, source: string | undefined): boolean {
+function hasCopyOf({ record }: StoredSetup, source: string | undefined): boolean {
   return Object.entries(record?.copies ?? {}).some(
     ([path, copy]) => copy.source === source && path !== source,
   );
@@ -127,11 +127,14 @@ function isGiven(given: Entries, { entry, key }: Place): boolean {
   return key === undefined || listTexts(value).some(([other]) => isSameKey(other));
 }
 
-function explainWith(given: Entries, findLine: (place: Place) => number | undefined): Settings['explain'] {
+function explainWith(
+  given: Entries,
+  findLine: (place: Place) => number | undefined,
+): SetupSettings['explain'] {
   return ({ message, place }) => {
     if (place === undefined) return message;
     if (isGiven(given, place))
-      return `--${given[place.entry] === false ? 'no-' : ''}${keyOf(place.entry)}: ${message}`;
+      return `--${given[place.entry] === false ? 'no-' : ''}${toOptionName(place.entry)}: ${message}`;
     const line = findLine(place);
     return line === undefined ? message : `${SETUP_FILE}, line ${line}: ${message}`;
   };
@@ -158,23 +161,23 @@ function findWebhookCopy(source: string): string {
 }
 
 /** The mail addresses and URLs. Undefined if the file says nothing about them. */
-export function listTargets({ entries: { notify }, copies }: Settings): readonly string[] | undefined {
+export function listTargets({ entries: { notify }, copies }: SetupSettings): readonly string[] | undefined {
   const read = (target: string): string =>
     copies.get(findWebhookCopy(target.slice(IN_FILE.length)))?.content.trim() ?? '';
   if (notify === undefined) return undefined;
   return (notify || []).map((target) => (target.startsWith(IN_FILE) ? read(target) : target));
 }
 
-function toCopy(source: string, content: string): Copy {
+function toCopy(source: string, content: string): SharedFile {
   return { source, content, hash: hashContent(content) };
 }
 
 /** For a hook. `edited`: the new text of the file, if it changes. */
 function keepCopies(
-  { texts, record }: Stored,
+  { texts, record }: StoredSetup,
   edited: string | undefined,
   run: Parameters<typeof planRecord>[3],
-): Pick<Settings, 'copies' | 'record' | 'changed'> {
+): Pick<SetupSettings, 'copies' | 'record' | 'changed'> {
   const kept = [...texts].filter(([path]) => record === undefined || path in record.copies);
   const copies = new Map(kept.map(([path, text]) => [path, toCopy(path, text)]));
   if (edited === undefined || record === undefined) return { copies, record, changed: [] };
@@ -187,7 +190,7 @@ function keepCopies(
   };
 }
 
-interface Told {
+interface SetupInput {
   readonly entries: Entries;
   readonly given: Entries;
   /** Ganeti's names. */
@@ -202,7 +205,7 @@ const FIXED_COPIES = [
 ] as const;
 
 /** The files with secrets that the entries name. `path`: of the copy on each node. */
-function listSources({ entries, nodes }: Told): readonly (Place & { source: string; path: string })[] {
+function listSources({ entries, nodes }: SetupInput): readonly (Place & { source: string; path: string })[] {
   const { bmc = {}, bmcPasswordFile = {}, notify } = entries;
   return [
     ...FIXED_COPIES.flatMap(([entry, path]) =>
@@ -226,8 +229,8 @@ function listSources({ entries, nodes }: Told): readonly (Place & { source: stri
  */
 function readSecrets(
   { files }: Env,
-  told: Told,
-  { texts, record, urls }: Stored & { readonly urls: ReadonlyMap<string, string> },
+  told: SetupInput,
+  { texts, record, urls }: StoredSetup & { readonly urls: ReadonlyMap<string, string> },
 ): { readonly kind: 'read'; readonly copies: Copies } | Mistake {
   const earlier = Object.entries(record?.copies ?? {});
   // A device may use a password that no entry names: one from before the file, or one that a person has put there.
@@ -235,7 +238,7 @@ function readSecrets(
     .concat(Object.values(told.entries.bmc ?? {}).flatMap(listPasswordFiles))
     .filter((path) => path.endsWith('-password') || (record?.copies[path]?.source ?? path) === path);
   const kept = [...texts].filter(([path]) => unnamed.includes(path));
-  const copies = new Map<string, Copy>();
+  const copies = new Map<string, SharedFile>();
   for (const { source, path, ...place } of listSources(told)) {
     const fail = (message: string): Mistake => mistake(message, place.entry, place.key);
     const read = files.read(source);
@@ -272,7 +275,7 @@ function listOptionNames(copies: Copies, versions: readonly Entries[]): readonly
 }
 
 /** Compares with the record, because a person may have written a new password right into its copy. */
-function listChanged({ texts, record }: Stored, copies: Copies): readonly string[] {
+function listChanged({ texts, record }: StoredSetup, copies: Copies): readonly string[] {
   const paths = new Set([...copies.keys(), ...Object.keys(record?.copies ?? {})]);
   return [...paths].filter(
     (path) => copies.get(path)?.hash !== (record?.copies[path]?.hash ?? hashContent(texts.get(path) ?? '')),

@@ -3,7 +3,7 @@
 import { resolveName } from '../ganeti/names.ts';
 import { addressesOf, type Ssconf } from '../ganeti/ssconf.ts';
 import { addressFamily } from '../nodes/firewall.ts';
-import type { Entry } from '../pacemaker/corosync-conf.ts';
+import type { CorosyncNode } from '../pacemaker/corosync-conf.ts';
 import type { VotesAnswer } from '../pacemaker/quorum.ts';
 import type { ShunEntry } from '../state/shunned-nodes.ts';
 
@@ -11,7 +11,11 @@ import type { ShunEntry } from '../state/shunned-nodes.ts';
 export const SHUN_TABLE = 'inet ganeti_ha_shun';
 
 /** Returns the sections of corosync.conf that belong to this Ganeti node, by name or by address. */
-export function findOwnEntries(node: string, ssconf: Ssconf, members: readonly Entry[]): readonly Entry[] {
+export function findOwnEntries(
+  node: string,
+  ssconf: Ssconf,
+  members: readonly CorosyncNode[],
+): readonly CorosyncNode[] {
   const inGaneti = addressesOf(node, ssconf);
   return members.filter(
     ({ name, addresses }) =>
@@ -20,7 +24,7 @@ export function findOwnEntries(node: string, ssconf: Ssconf, members: readonly E
 }
 
 /** Returns the node's addresses in Ganeti and in Corosync. Over a link of its own it would stay a member. */
-export function listAddresses(node: string, ssconf: Ssconf, own: readonly Entry[]): readonly string[] {
+export function listAddresses(node: string, ssconf: Ssconf, own: readonly CorosyncNode[]): readonly string[] {
   const links = own.flatMap(({ addresses }) => addresses).filter((link) => addressFamily(link) !== undefined);
   return [...new Set([...addressesOf(node, ssconf), ...links])];
 }
@@ -30,7 +34,7 @@ export function listAddresses(node: string, ssconf: Ssconf, own: readonly Entry[
  * and a watchdog resets it with its guests. Of two members either may win, and fence the other.
  * Votes that cannot be read are a danger, too.
  */
-export function endangersMaster(votes: VotesAnswer, own: readonly Entry[]): boolean {
+export function endangersMaster(votes: VotesAnswer, own: readonly CorosyncNode[]): boolean {
   if (votes.kind === 'unknown') return true;
   const [lost] = own.flatMap(({ id }) => votes.byNode.get(String(id)) ?? []);
   return lost !== undefined && (votes.byNode.size <= 2 || votes.total - lost < votes.needed);

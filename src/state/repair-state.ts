@@ -26,7 +26,7 @@ export interface RepairState {
   /** Unresolved problems, most urgent first. */
   readonly reasons: readonly Problem[];
   /** The oldest first. A large cluster may have more. */
-  readonly waits: readonly Wait[];
+  readonly waits: readonly WaitingInstance[];
   /** Faults that nodes reported. */
   readonly incidents: readonly Incident[];
   /** What balancing does or waits for, in names and numbers only. Missing if balancing is off. */
@@ -46,7 +46,7 @@ export interface ObservedSummary {
 }
 
 /** An instance that is not well, since the first pass that found it so. */
-export interface Wait {
+export interface WaitingInstance {
   readonly instance: string;
   readonly sinceMs: number;
   /** It should run, and was not seen running. Otherwise it runs, and its repair has not ended. */
@@ -57,11 +57,11 @@ export interface Wait {
 const WAIT_LIMIT_MS = { absent: 120_000, repair: 3_600_000 } as const;
 
 /** When the wait becomes a problem, in milliseconds since the epoch. */
-export function limitOf({ sinceMs, isAbsent }: Wait): number {
+export function limitOf({ sinceMs, isAbsent }: WaitingInstance): number {
   return sinceMs + WAIT_LIMIT_MS[isAbsent ? 'absent' : 'repair'];
 }
 
-export function isOverdue(wait: Wait, nowMs: number): boolean {
+export function isOverdue(wait: WaitingInstance, nowMs: number): boolean {
   return nowMs >= limitOf(wait);
 }
 

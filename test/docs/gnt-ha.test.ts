@@ -18,7 +18,7 @@ import {
 } from '../../src/cli/json-shapes.ts';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import { EXIT_CODES } from '../../src/cli/status.ts';
-import { HEALTH_STATES } from '../../src/repair/texts.ts';
+import { REPAIR_HEALTH_STATES } from '../../src/repair/texts.ts';
 import { filesOf } from '../runner/files.ts';
 import { findScenario } from '../scenarios/files.ts';
 import { runScenario } from '../simulator/scenario/scenario.ts';
@@ -152,7 +152,7 @@ describe('docs/json.md', () => {
 
   it('names every state of an instance', () => {
     const text = rows('`repair status`:').get('counts') ?? '';
-    for (const state of HEALTH_STATES) assert.ok(text.includes(`\`${state}\``), state);
+    for (const state of REPAIR_HEALTH_STATES) assert.ok(text.includes(`\`${state}\``), state);
   });
 });
 

@@ -54,11 +54,11 @@ export function assessDrbd({ drbd, drbdRecords, readiness }: MasterFacts, facts:
 }
 
 /** `isGuarded`: the CIB has the promise of the node. */
-type NodeReport = NonNullable<Readiness['drbd']> & { readonly isGuarded: boolean };
+type DrbdReadiness = NonNullable<Readiness['drbd']> & { readonly isGuarded: boolean };
 
 function assessNode(
   node: string,
-  report: NodeReport,
+  report: DrbdReadiness,
   isObserving: boolean,
 ): readonly (Finding | undefined)[] {
   const risky = listDevices(report, ({ splitBrainPolicies }) =>
@@ -81,7 +81,7 @@ function assessNode(
   );
 }
 
-function assessHandler(node: string, report: NodeReport, isObserving: boolean): Finding | undefined {
+function assessHandler(node: string, report: DrbdReadiness, isObserving: boolean): Finding | undefined {
   const { helper, isGuarded } = report;
   const fencing = listDevices(report, ({ hasPolicy }) => hasPolicy);
   const lacking = listDevices(report, ({ hasPolicy }) => !hasPolicy);
@@ -101,8 +101,8 @@ function assessHandler(node: string, report: NodeReport, isObserving: boolean): 
 }
 
 function listDevices(
-  { devices }: NodeReport,
-  isListed: (device: NodeReport['devices'][number]) => boolean,
+  { devices }: DrbdReadiness,
+  isListed: (device: DrbdReadiness['devices'][number]) => boolean,
 ): string {
   return listSome(devices.filter(isListed).map(({ minor }) => `drbd${minor}`));
 }

@@ -77,26 +77,27 @@ export function planFencing(
   const devices = (levels.length > 0 ? [...new Set(levels.flat())] : usable).filter(
     (id) => !isWaitDevice(id),
   );
-  const ways = (levels.length > 0 ? levels : usable.map((id) => [id])).filter((way) =>
-    way.every((id) => usable.includes(id)),
+  const usableLevels = (levels.length > 0 ? levels : usable.map((id) => [id])).filter((level) =>
+    level.every((id) => usable.includes(id)),
   );
   const isReset = reliesOnWatchdog(setup, target, levels);
   const by = others.filter((member) => isReset || devices.some((id) => usableBy(member)?.includes(id)));
   const harm = findWorst([
-    ...ways.map((way) => findHarm(facts, name, way)),
+    ...usableLevels.map((level) => findHarm(facts, name, level)),
     isReset ? assessSbd(name, readiness.get(name)) : undefined,
   ]);
-  const useful = ways.filter(
-    (way) => way.some((id) => isPowerSwitch(setup, id)) && !way.some((id) => isKdump(setup, id)),
+  const useful = usableLevels.filter(
+    (level) => level.some((id) => isPowerSwitch(setup, id)) && !level.some((id) => isKdump(setup, id)),
   );
   const unresponsive = others.filter((member) => usableBy(member) === undefined);
-  const answers = useful.map((way) => findWorst(way.map((id) => assessTrials(facts, name, id, failing))));
+  const answers = useful.map((level) => findWorst(level.map((id) => assessTrials(facts, name, id, failing))));
   return {
     by,
     devices: isReset && devices.length === 0 ? [WATCHDOG] : devices,
     deviceProblem: harm ?? (useful.length > 0 || isReset ? undefined : describeMissing(name, unresponsive)),
     answerProblem: joinAnswers(isReset ? [...answers, undefined] : answers),
-    needsPower: !isReset && useful.length > 0 && useful.every((way) => way.some((id) => isBmc(setup, id))),
+    needsPower:
+      !isReset && useful.length > 0 && useful.every((level) => level.some((id) => isBmc(setup, id))),
   };
 }
 
@@ -181,13 +182,13 @@ const HARMLESS_AGENTS = ['fence_kdump', 'fence_watchdog'];
 
 const CORRECT = adviseSetting('Correct the device at once');
 
-/** `way`: devices whose success together counts as a fencing. */
+/** `level`: devices whose success together counts as a fencing. */
 function findHarm(
   { setup, readiness, bmcAddresses }: FencingFacts,
   name: string,
-  way: readonly string[],
+  level: readonly string[],
 ): Finding | undefined {
-  const devices = way
+  const devices = level
     .flatMap((id) => findDevice(setup, id) ?? [])
     .filter(({ agent }) => !HARMLESS_AGENTS.includes(agent));
   const [first] = devices;

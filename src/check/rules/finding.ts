@@ -8,12 +8,12 @@ import type { DrbdParameters } from '../../ganeti/guest-config.ts';
 import type { QueueProgress } from '../../ganeti/job-queue.ts';
 import type { JobOutcome } from '../../ganeti/jobs.ts';
 import type { Needs } from '../../ganeti/needs.ts';
-import type { NodeReport } from '../../ganeti/noded.ts';
+import type { VerifyReport } from '../../ganeti/noded.ts';
 import type { JobFilter } from '../../ganeti/queries.ts';
 import { formatProblem } from '../../health/texts.ts';
 import type { ReasonCode } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
-import type { Placement } from '../../pacemaker/cib.ts';
+import type { ResourcePlacement } from '../../pacemaker/cib.ts';
 import type { CorosyncConfAnswer } from '../../pacemaker/corosync-conf.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import type { DetectionAnswer } from '../../pacemaker/detection.ts';
@@ -30,7 +30,7 @@ export interface CheckFacts {
   /** The problems of the health, without those of an earlier check. */
   readonly problems: readonly Problem[];
   /** Undefined if Pacemaker did not answer. */
-  readonly placement: Placement | undefined;
+  readonly placement: ResourcePlacement | undefined;
   /** Where the master role runs, by Pacemaker's names. Undefined if Pacemaker did not answer. */
   readonly roleHolders: readonly string[] | undefined;
   readonly corosync: CorosyncConfAnswer;
@@ -73,7 +73,7 @@ export interface FoundFilter extends JobFilter {
 /** What only the master can find out. */
 export interface MasterFacts {
   /** From the noded of each node that is online in Ganeti, by Ganeti's name. */
-  readonly nodes: ReadonlyMap<string, Answer<NodeReport>>;
+  readonly nodes: ReadonlyMap<string, Answer<VerifyReport>>;
   /** Size of the program of ganeti-ha on each of these nodes. It shows that versions differ. */
   readonly programs: ReadonlyMap<string, Answer<number | 'missing'>>;
   /** From the hook on each of these nodes. */

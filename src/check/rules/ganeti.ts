@@ -3,7 +3,7 @@
 import { listSome } from '../../env/format.ts';
 import { NOTIFY_DIR } from '../../env/paths.ts';
 import type { JobOutcome } from '../../ganeti/jobs.ts';
-import type { NodeReport } from '../../ganeti/noded.ts';
+import type { VerifyReport } from '../../ganeti/noded.ts';
 import { formatProblem } from '../../health/texts.ts';
 import { is } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
@@ -146,7 +146,7 @@ const WARN_DAYS = 30;
 const FAIL_DAYS = 7;
 
 function assessCertificates({ certificates, master, snapshot: { nowMs } }: CheckFacts): Finding {
-  const { known, unresponsive } = splitAnswers(master?.nodes ?? new Map<string, Answer<NodeReport>>());
+  const { known, unresponsive } = splitAnswers(master?.nodes ?? new Map<string, Answer<VerifyReport>>());
   const shared = certificates.flatMap(({ file, endsMs }) => {
     if (endsMs === undefined) return [];
     const days = Math.floor((endsMs - nowMs) / DAY_MS);

@@ -1,6 +1,6 @@
 // Decides whether a fencing that Pacemaker has begun goes on, waits, or ends. No answer here proves a death.
 
-import type { Placement } from '../../pacemaker/cib.ts';
+import type { ResourcePlacement } from '../../pacemaker/cib.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
 import { findRequesterOf } from '../../pacemaker/fencing.ts';
 import { ATTEMPT_MS, type Hold, type HoldReason, isHeldNow } from '../../pacemaker/holds.ts';
@@ -67,7 +67,7 @@ function isOnlyPacemakerAsking({ node, state }: HoldFacts): boolean {
 export function isMissingSinceRestart(
   node: string,
   { nodes }: ClusterState,
-  placement: Placement | undefined,
+  placement: ResourcePlacement | undefined,
 ): boolean {
   if (nodes.some(({ name, unclean, expectedUp }) => name === node && unclean && !expectedUp)) return true;
   const agents =

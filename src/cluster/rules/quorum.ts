@@ -1,14 +1,14 @@
 // Whether quorum survives the loss of nodes. A node that may be switched off counts as off.
 
 import { pacemakerNameOf } from '../../ganeti/names.ts';
-import type { Votes, VotesAnswer } from '../../pacemaker/quorum.ts';
+import type { QuorumVotes, VotesAnswer } from '../../pacemaker/quorum.ts';
 import { isInMaintenance } from '../../state/maintenance-tags.ts';
 import type { ClusterSnapshot, Snapshot } from './snapshot.ts';
 
-type Cluster = Pick<ClusterSnapshot, 'answer' | 'names'>;
+type Voters = Pick<ClusterSnapshot, 'answer' | 'names'>;
 
 /** The votes of the nodes that are up, and not among these Ganeti nodes. With a quorum device the total is higher. */
-function leaveOut({ total, byNode }: Votes, { answer, names }: Cluster, off: readonly string[]) {
+function leaveOut({ total, byNode }: QuorumVotes, { answer, names }: Voters, off: readonly string[]) {
   const leaving = off.map((node) => pacemakerNameOf(names, node));
   const nodes = answer.kind === 'ok' ? answer.state.nodes : [];
   const ids = nodes.flatMap(({ name, id }) => (leaving.includes(name) ? [id] : []));
@@ -18,7 +18,7 @@ function leaveOut({ total, byNode }: Votes, { answer, names }: Cluster, off: rea
   };
 }
 
-export function keepsQuorumWithout(votes: Votes, cluster: Cluster, off: readonly string[]): boolean {
+export function keepsQuorumWithout(votes: QuorumVotes, cluster: Voters, off: readonly string[]): boolean {
   return leaveOut(votes, cluster, off).total >= votes.needed;
 }
 
@@ -36,7 +36,7 @@ export function listMayBeOff({ ganeti, cluster }: Pick<Snapshot, 'ganeti' | 'clu
 /** How many more nodes may fail, whichever they are, before quorum is lost. Null if that is not known. */
 export function countTolerableFailures(
   votes: VotesAnswer,
-  cluster: Cluster,
+  cluster: Voters,
   off: readonly string[],
 ): number | null {
   if (votes.kind === 'unknown' || cluster.answer.kind === 'unavailable') return null;

@@ -2,7 +2,7 @@
 
 import { isSameNode, type NameMap, pacemakerNameOf } from '../../ganeti/names.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
-import type { AgentInstance, Ban, Placement } from '../../pacemaker/cib.ts';
+import type { AgentInstance, ResourceBan, ResourcePlacement } from '../../pacemaker/cib.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { isObserveOnly } from './observe-only.ts';
 import { type ClusterSnapshot, isRemoteNode } from './snapshot.ts';
@@ -10,7 +10,7 @@ import { type ClusterSnapshot, isRemoteNode } from './snapshot.ts';
 /** The nodes to which Pacemaker could move the master role if the master failed. Names are Ganeti's. */
 export interface Successors {
   readonly able: readonly string[];
-  readonly unable: readonly Obstacle[];
+  readonly unable: readonly SuccessorObstacle[];
   /** Why the role can run on no node at all; null if nothing prevents it. */
   readonly stopped: string | null;
   /** What to do if no node can take the role; otherwise null. */
@@ -18,7 +18,7 @@ export interface Successors {
 }
 
 /** Why a node cannot take the role. */
-interface Obstacle {
+interface SuccessorObstacle {
   readonly node: string;
   readonly kind: 'not-in-service' | 'no-candidate' | 'banned' | 'failed';
   readonly why: string;
@@ -37,20 +37,20 @@ export const RUN_CLEANUP = 'Run: gnt-ha cleanup';
 export function successorsOf(
   ssconf: SsconfFacts,
   { answer, names, states }: Pick<ClusterSnapshot, 'answer' | 'names' | 'states'>,
-  placement: Placement | undefined,
+  placement: ResourcePlacement | undefined,
 ): Successors | undefined {
   const role = placement?.instances.find(({ type }) => type.startsWith('ganeti-master'));
   if (answer.kind === 'unavailable' || placement === undefined || role === undefined) return undefined;
   const { maintenanceMode, nodes } = answer.state;
   // While ganeti-ha only observes, it keeps the role from all other nodes by this rule. `gnt-ha recover` ends that.
-  const isOwnBan = ({ why }: Ban): boolean =>
+  const isOwnBan = ({ why }: ResourceBan): boolean =>
     isObserveOnly(ssconf.clusterTags ?? []) && CANDIDATE_RULE.test(why);
   const allowed = { ...placement, bans: placement.bans.filter((ban) => !isOwnBan(ban)) };
   // A remote node never takes the role, and no remedy changes that.
   const others = ssconf.nodeList.filter(
     (node) => node !== ssconf.masterNode && !isRemoteNode({ answer, names }, node),
   );
-  const unable = others.flatMap((node): readonly Obstacle[] => {
+  const unable = others.flatMap((node): readonly SuccessorObstacle[] => {
     const name = pacemakerNameOf(names, node);
     const seen = nodes.find((pacemakerNode) => pacemakerNode.name === name);
     const found = findNodeObstacle(seen, node, ssconf) ?? findPlacementObstacle(seen, role, allowed);
@@ -106,7 +106,7 @@ export function obstaclesText({ unable, stopped }: Successors): string {
   return stopped ?? (listed || 'there is no other node');
 }
 
-type FoundObstacle = Omit<Obstacle, 'node'> | undefined;
+type FoundObstacle = Omit<SuccessorObstacle, 'node'> | undefined;
 
 function findNodeObstacle(
   seen: PacemakerNode | undefined,
@@ -126,7 +126,7 @@ function findNodeObstacle(
 function findPlacementObstacle(
   seen: PacemakerNode | undefined,
   { id, containers }: AgentInstance,
-  { bans, instances }: Placement,
+  { bans, instances }: ResourcePlacement,
 ): FoundObstacle {
   const name = seen?.name ?? '';
   const ban = bans.find(({ node, resource }) => node === name && [id, ...containers].includes(resource));
@@ -138,8 +138,8 @@ function findPlacementObstacle(
 }
 
 /** Returns the remedy for the first obstacle that can be removed at once. */
-function remedyFor(unable: readonly Obstacle[], deadMaster: string | undefined): string {
-  const findFirst = (wanted: Obstacle['kind']): Obstacle | undefined =>
+function remedyFor(unable: readonly SuccessorObstacle[], deadMaster: string | undefined): string {
+  const findFirst = (wanted: SuccessorObstacle['kind']): SuccessorObstacle | undefined =>
     unable.find(({ kind }) => kind === wanted);
   // A node that has banned itself ends that itself.
   const isHeldBack = unable.some(

@@ -70,7 +70,7 @@ export interface PeerAgreementInput {
   readonly peerAnswers: readonly PeerAnswer[];
 }
 
-interface Votes {
+interface MasterVotes {
   readonly confirming: readonly string[];
   readonly contradicting: readonly string[];
   readonly unresponsive: readonly string[];
@@ -85,7 +85,7 @@ interface Votes {
 }
 
 /** Whether the candidates agree with the master in this node's ssconf. */
-export type PeerAgreement = Votes &
+export type PeerAgreement = MasterVotes &
   (
     | { readonly kind: 'confirmed' | 'undecided' }
     | {
@@ -153,7 +153,7 @@ function countVotes(
   agreeing: readonly MasterReport[],
   objecting: readonly MasterReport[],
   { ssconfMaster, mySerial }: PeerAgreementInput,
-): Omit<Votes, 'unresponsive'> {
+): Omit<MasterVotes, 'unresponsive'> {
   const confirming = candidatesOf(agreeing);
   const newer = objecting.filter(({ serial }) => mySerial === undefined || serial > mySerial);
   const isSelfProclaimed = newer.length === 1 && newer.every(({ peer, master }) => peer === master);

@@ -12,7 +12,7 @@ export interface OwnDevice extends Device, Omit<DeviceSettings, 'volume'> {
 /** When this node began to write alone, for each volume whose record is not stored yet. Milliseconds since the epoch. */
 export type Unrecorded = Readonly<Record<string, number>>;
 
-export interface NodeFacts {
+export interface DrbdNodeFacts {
   /** Ganeti's name of this node. */
   readonly me: string;
   readonly nowMs: number;
@@ -28,7 +28,7 @@ export function isWaiting(device: OwnDevice): boolean {
 }
 
 /** Adds the devices that are ahead now, and drops those whose peers have caught up. */
-export function listUnrecorded({ me, nowMs, devices, records, unrecorded }: NodeFacts): Unrecorded {
+export function listUnrecorded({ me, nowMs, devices, records, unrecorded }: DrbdNodeFacts): Unrecorded {
   const entries = new Map(Object.entries(unrecorded));
   for (const device of devices) {
     const { volume } = device;
@@ -46,7 +46,7 @@ export function listUnrecorded({ me, nowMs, devices, records, unrecorded }: Node
 }
 
 /** The records of this node that still count, so that it can store them again if another CIB replaces its own. */
-export function listOwnRecords({ me, devices, records }: NodeFacts): Unrecorded {
+export function listOwnRecords({ me, devices, records }: DrbdNodeFacts): Unrecorded {
   const isObsolete = (volume: string): boolean =>
     devices.some((device) => device.volume === volume && isInSync(device));
   const own = records.ahead.filter(
@@ -56,7 +56,7 @@ export function listOwnRecords({ me, devices, records }: NodeFacts): Unrecorded 
 }
 
 /** The records that this node has to store: for writes that it has made, and for those that `waiting` want to make. */
-export function listDueRecords(facts: NodeFacts, waiting: readonly OwnDevice[]): readonly AheadRecord[] {
+export function listDueRecords(facts: DrbdNodeFacts, waiting: readonly OwnDevice[]): readonly AheadRecord[] {
   const { me, nowMs, records, unrecorded } = facts;
   const volumes = new Set([...Object.keys(unrecorded), ...waiting.map(({ volume }) => volume)]);
   return [...volumes].map((volume) => ({
@@ -76,7 +76,7 @@ const STALE_BELIEF_MS = 60_000;
  * connection. Only a primary removes it, and only an old one, which would otherwise suspend its guest at the next loss.
  * Scenario: `a-record-ends-with-the-resync`.
  */
-export function listObsoleteRecords({ me, nowMs, devices, records }: NodeFacts): readonly AheadRecord[] {
+export function listObsoleteRecords({ me, nowMs, devices, records }: DrbdNodeFacts): readonly AheadRecord[] {
   return records.ahead.filter(({ volume, node, sinceMs }) => {
     const device = devices.find((candidate) => candidate.volume === volume);
     if (device === undefined || !isInSync(device)) return false;
@@ -111,7 +111,7 @@ export type Verdict =
   | { readonly kind: 'allow' }
   | { readonly kind: 'refuse' | 'wait'; readonly because: string; readonly isOutdated?: true };
 
-export interface VerdictFacts extends Pick<NodeFacts, 'me' | 'records'> {
+export interface VerdictFacts extends Pick<DrbdNodeFacts, 'me' | 'records'> {
   readonly duty: Duty;
   /** Why the record of this device was not stored. Undefined: a partition with authority has it. */
   readonly failure: string | undefined;

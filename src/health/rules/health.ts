@@ -21,7 +21,7 @@ import {
 import type { ReasonCode } from '../../ocf/reasons.ts';
 import { is } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
-import type { Placement } from '../../pacemaker/cib.ts';
+import type { ResourcePlacement } from '../../pacemaker/cib.ts';
 import { keyOf } from '../../state/problems.ts';
 import { isOverdue, type RepairState } from '../../state/repair-state.ts';
 import type { Inspection } from '../inspect.ts';
@@ -54,7 +54,7 @@ export interface HealthFacts extends Pick<Inspection, 'snapshot' | 'plan'>, Publ
   /** Whether this host is a remote node of Pacemaker. */
   readonly isRemote: boolean;
   /** Undefined if Pacemaker did not answer. */
-  readonly placement: Placement | undefined;
+  readonly placement: ResourcePlacement | undefined;
   /** The fence devices that Pacemaker has stopped. */
   readonly brokenDevices: readonly Pick<ConfiguredDevice, 'id' | 'options'>[];
   /** Monitors that may no longer run. */
@@ -66,14 +66,14 @@ export interface HealthFacts extends Pick<Inspection, 'snapshot' | 'plan'>, Publ
   /** What this host finds in its own files, such as a missing daemon. */
   readonly found: readonly Problem[];
   /** Undefined if a person looks. */
-  readonly caller: Caller | undefined;
+  readonly caller: WaitingCommand | undefined;
 }
 
 /**
  * A command that waits for a healthy cluster, and lowers the protection itself. It goes on although repairs are off, or
  * its own node is in maintenance.
  */
-export interface Caller {
+export interface WaitingCommand {
   readonly node?: string;
 }
 
@@ -150,7 +150,7 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
  * Whoever may tag one instance must not stop a caller's work on all nodes. Neither must a broken mail server.
  * Scenario: `a-wrong-tag-of-one-instance-stops-no-rolling-maintenance`.
  */
-function holdsUp(caller: Caller): (problem: Problem) => boolean {
+function holdsUp(caller: WaitingCommand): (problem: Problem) => boolean {
   return (problem) =>
     is('chosen')(problem)
       ? problem.node !== undefined && problem.node !== caller.node
@@ -309,14 +309,14 @@ function isActing(
   // Without its monitor no agent may ever carry out the plan.
   if (problems.some(is('stalls')) || (lostMonitors ?? []).length > 0) return false;
   const hasJob = snapshot.ganeti?.jobs.some(({ source }) => isAgentSource(source)) === true;
-  if (hasJob || plan.nodes.some(isUnderWay)) return true;
+  if (hasJob || plan.nodes.some(isNodeChanging)) return true;
   if (repairs?.open !== true || plan.offline.some(({ kind }) => kind === 'blocked')) return false;
   const isLate = repairs.waits.length > 0 && repairs.waits.every((wait) => isOverdue(wait, snapshot.nowMs));
   return !isLate && !problems.some(is('stops-repairs'));
 }
 
 /** Whether the agents are about to change this node, or wait for its fencing. */
-export function isUnderWay({ kind, ...decision }: NodeDecision): boolean {
+export function isNodeChanging({ kind, ...decision }: NodeDecision): boolean {
   switch (kind) {
     case 'offline':
     case 'readmit':

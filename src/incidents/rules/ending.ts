@@ -11,7 +11,7 @@ import {
 import { isInMaintenance } from '../../state/maintenance-tags.ts';
 import type { ReportedFaults } from './common.ts';
 
-export interface Ending {
+export interface IncidentEnding {
   readonly kind: 'end';
   /** Tags of the node. */
   readonly remove: readonly string[];
@@ -24,7 +24,7 @@ export interface Ending {
 type Node = Pick<GanetiNode, 'name' | 'tags' | 'offline' | 'drained'>;
 
 /** `gnt-ha incidents retry`: without its tag, a fault that the node still reports is handled again. */
-export function planRetry({ name, tags, offline }: Node): Ending | Failure {
+export function planRetry({ name, tags, offline }: Node): IncidentEnding | Failure {
   const incidents = readIncidentTags(tags);
   if (incidents.length === 0) return failure(`${name} has no incident to end. See: gnt-ha incidents`);
   // Nobody asks an offline node, so a repair command that died with it would be pending for ever.
@@ -46,7 +46,7 @@ export function planRetry({ name, tags, offline }: Node): Ending | Failure {
  * it would get instances, and be emptied again. A fault that an administrator has cancelled stays ignored.
  * Scenario: `an-incident-ends-only-when-its-node-no-longer-reports-the-fault`.
  */
-export function planDone(node: Node, answer: ReportedFaults | Failure): Ending | Failure {
+export function planDone(node: Node, answer: ReportedFaults | Failure): IncidentEnding | Failure {
   const { name, tags, offline, drained } = node;
   const all = planRetry(node);
   if (all.kind === 'failed') return all;

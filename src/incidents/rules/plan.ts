@@ -24,7 +24,7 @@ import type { KeptReport } from '../kept-reports.ts';
 import type { NodeAnswers } from './common.ts';
 import { type Block, findCommonBlock, findEvacuationBlock, listNames, MAX_NAMED } from './evacuation.ts';
 import { findLiveRepairBlock } from './live-repair.ts';
-import { decideSwitchover, type SwitchoverFacts, type SwitchoverStep } from './switchover.ts';
+import { decideSwitchover, type SwitchoverFacts, type SwitchoverStep } from './next-master.ts';
 
 /** The answer of a node about the repair command of an incident, or that of Pacemaker about its fencing. */
 export type CommandState =
@@ -137,12 +137,12 @@ export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts):
 }
 
 /** No step is taken now. `text` says what is waited for, if anything. */
-interface Wait {
+interface NoStep {
   readonly kind: 'wait';
   readonly text: string;
 }
 
-function wait(text: string): Wait {
+function wait(text: string): NoStep {
   return { kind: 'wait', text };
 }
 
@@ -150,7 +150,7 @@ function wait(text: string): Wait {
 function findWait(
   { name, state, because }: RepairNode,
   { facts, tagging }: RepairSnapshot,
-): Wait | undefined {
+): NoStep | undefined {
   if (facts.stopped !== undefined) return wait(`nothing new starts: ${facts.stopped}`);
   if (tagging.has(`node ${name}`)) return wait(`a job changes ${name}`);
   return state === 'unknown' ? wait(`the state of ${name} is not known: ${because}`) : undefined;
@@ -196,7 +196,11 @@ interface NodeCase {
 }
 
 /** Returns the next step, or what is waited for. */
-function decideStep(nodeCase: NodeCase, snapshot: RepairSnapshot, facts: IncidentFacts): IncidentStep | Wait {
+function decideStep(
+  nodeCase: NodeCase,
+  snapshot: RepairSnapshot,
+  facts: IncidentFacts,
+): IncidentStep | NoStep {
   const { node, tags, noted } = nodeCase;
   const obsolete = findObsoleteTags(node.tags);
   if (obsolete.length > 0) return endIncidents(obsolete, 'forgotten', 'it was cancelled');
@@ -237,7 +241,7 @@ function findObstacle(
   report: FaultReport,
   snapshot: RepairSnapshot,
   facts: IncidentFacts,
-): IncidentStep | Wait | undefined {
+): IncidentStep | NoStep | undefined {
   const { master, switchover } = facts;
   const block = findEvacuationBlock(node, emptied, report, snapshot, facts);
   if (block !== undefined || node.name !== master) return block;
@@ -253,7 +257,7 @@ function continueFencing(
   incident: OpenIncident,
   snapshot: RepairSnapshot,
   facts: IncidentFacts,
-): IncidentStep | Wait {
+): IncidentStep | NoStep {
   const { name } = nodeCase.node;
   const fencing = facts.commands.get(commandKey(incident));
   if (fencing?.kind === 'ended' && !fencing.success) return endIncidents([incident], 'failed', fencing.text);
@@ -318,7 +322,7 @@ function continueEvacuation(
   { name, state }: RepairNode,
   open: readonly OpenIncident[],
   snapshot: RepairSnapshot,
-): IncidentStep | Wait {
+): IncidentStep | NoStep {
   const {
     facts: { instances, jobs },
     plan,
@@ -349,7 +353,10 @@ function continueEvacuation(
 }
 
 /** Ganeti's configuration does not prove that a node is empty. Once it is offline, no job reaches a guest there. */
-function findRemainingGuest(name: string, { observation }: RepairSnapshot): IncidentStep | Wait | undefined {
+function findRemainingGuest(
+  name: string,
+  { observation }: RepairSnapshot,
+): IncidentStep | NoStep | undefined {
   const answer = observation.answers.get(name);
   if (answer?.kind === 'no-reply') return wait(`${name} does not list its instances: ${answer.message}`);
   const guests = answer?.kind === 'answered' ? [...answer.guests.keys()] : [];
@@ -384,7 +391,7 @@ function continueLiveRepair(
   { name }: RepairNode,
   incident: OpenIncident,
   { reports, commands }: IncidentFacts,
-): IncidentStep | Wait {
+): IncidentStep | NoStep {
   const report = reports.get(name)?.find(({ uuid }) => uuid === incident.uuid);
   const command = commands.get(commandKey(incident));
   if (command?.kind === 'ended') {

@@ -5,20 +5,20 @@ import type { ObservedInstance } from '../facts.ts';
 import { findBadCopy, isOnlyOld } from './mirror.ts';
 
 /** `cleanup` tells Ganeti where a migration has ended. `user-down` tells it that a user has shut the guest down. */
-export type CareKind = 'reconnect' | 'cleanup' | 'user-down';
+export type ReconcileKind = 'reconnect' | 'cleanup' | 'user-down';
 
 const SOURCE_PREFIX = 'gnt-ha:instances:';
 
 /** The source in the reason of a job. By it later passes find the job. */
-export function formatCareSource(kind: CareKind): string {
+export function formatReconcileSource(kind: ReconcileKind): string {
   return SOURCE_PREFIX + kind;
 }
 
-export function isCareSource(source: string | undefined): boolean {
+export function isReconcileSource(source: string | undefined): boolean {
   return source?.startsWith(SOURCE_PREFIX) === true;
 }
 
-export interface MirrorCareFacts
+export interface MirrorJobFacts
   extends Pick<ObservedInstance, 'state' | 'mirror' | 'badCopies' | 'givenUp' | 'apart'> {
   readonly primary: string;
   /** Ganeti records its disks as active. */
@@ -33,7 +33,7 @@ export interface MirrorCareFacts
  * Decides the next job for the mirror of an instance that has no job, and whose nodes both answer. Once they are connected,
  * DRBD decides which copy is newer. Scenario: `a-mirror-is-connected-before-its-guest-starts-on-an-outdated-copy`.
  */
-export function decideMirrorJob(facts: MirrorCareFacts): CareKind | undefined {
+export function decideMirrorJob(facts: MirrorJobFacts): ReconcileKind | undefined {
   const { state, mirror, apart, badCopies = [], primary } = facts;
   const isRunning = state.kind === 'running';
   // A failed activation has marked the disks inactive. Ganeti would fail such a guest over without a look at its mirror.

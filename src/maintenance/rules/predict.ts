@@ -5,7 +5,7 @@ import { placeAll } from '../../placement/rules/place.ts';
 import { maintenanceTag, rehearsalTag } from '../../state/maintenance-tags.ts';
 import {
   decideOn,
-  describeObstacle,
+  explainNoMigration,
   listRequests,
   type MaintainedNode,
   type MaintenanceFacts,
@@ -100,7 +100,7 @@ function predictMoves(facts: MaintenanceFacts, moves: readonly Move[]): Maintena
     // An instance without a place is settled as failed. Otherwise it could get a place that the moved instances have
     // just taken.
     else if (placement?.kind === 'no-place')
-      settled.set(instance.name, failure(describeObstacle(instance, placement, places)));
+      settled.set(instance.name, failure(explainNoMigration(instance, placement, places)));
   }
   return {
     ...facts,

@@ -9,12 +9,12 @@ import { pacemakerNameOf } from '../../ganeti/names.ts';
 import { decideNoVoting } from '../../master/rules/no-voting.ts';
 import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
 import { describeBlocked, describeNoSuccessor, describeSilentPacemaker } from '../../nodes/rules/problems.ts';
-import type { Placement } from '../../pacemaker/cib.ts';
+import type { ResourcePlacement } from '../../pacemaker/cib.ts';
 
 export interface RecoveryFacts {
   readonly snapshot: Snapshot;
   /** Undefined if Pacemaker did not answer. */
-  readonly placement: Placement | undefined;
+  readonly placement: ResourcePlacement | undefined;
   /** Whether Pacemaker runs the master role on Ganeti's master. Null if that is not known. */
   readonly mastersAgree: boolean | null;
   readonly daemonSetting: 'on' | 'off';

@@ -65,18 +65,18 @@ export function planReturns(facts: ReturnFacts): readonly ReturnPlan[] {
         { instance: name, steps: [], wait: describeResyncs([instance]) ?? 'its mirror catches up', left: [] },
       ];
     const removal = isRemoving ? planRemoval(instance, node) : NOTHING;
-    const way = away.includes(instance) ? planWayBack(instance, facts, objections.get(name)) : NOTHING;
+    const moves = away.includes(instance) ? planMovesHome(instance, facts, objections.get(name)) : NOTHING;
     return [
-      { instance: name, steps: [...removal.steps, ...way.steps], left: [...removal.left, ...way.left] },
+      { instance: name, steps: [...removal.steps, ...moves.steps], left: [...removal.left, ...moves.left] },
     ];
   });
 }
 
-type Part = Pick<ReturnPlan, 'steps' | 'left'>;
+type PlanPart = Pick<ReturnPlan, 'steps' | 'left'>;
 
-const NOTHING: Part = { steps: [], left: [] };
+const NOTHING: PlanPart = { steps: [], left: [] };
 
-function planRemoval(instance: ReturningInstance, node: string): Part {
+function planRemoval(instance: ReturningInstance, node: string): PlanPart {
   const { tags, oldVolumes: volumes = [] } = instance;
   const doubt = findDoubtAboutVolumes(instance, node);
   if (doubt !== undefined) {
@@ -107,7 +107,11 @@ function findDoubtAboutVolumes(
   return mirror === 'in-sync' ? undefined : 'it does not have two other copies that are in sync';
 }
 
-function planWayBack(instance: ReturningInstance, facts: ReturnFacts, objection: string | undefined): Part {
+function planMovesHome(
+  instance: ReturningInstance,
+  facts: ReturnFacts,
+  objection: string | undefined,
+): PlanPart {
   const { storage, state, primary, secondary, mirror, tags } = instance;
   const { node } = facts;
   const untag = { kind: 'untag', tags: findDeparturesSince(tags, node) } as const;

@@ -56,7 +56,7 @@ export interface ShutdownNode {
 }
 
 /** `on`, `off`: the next step of its maintenance. `release`: it goes down as it is. */
-export interface Duty {
+export interface ShutdownDuty {
   readonly node: string;
   readonly kind: 'on' | 'off' | 'release';
 }
@@ -66,13 +66,13 @@ export interface Duty {
  * has begun is neither continued nor ended.
  * Scenario: `a-plain-reboot-does-not-end-the-maintenance-of-an-administrator`.
  */
-export function listDuties(nodes: readonly ShutdownNode[], isPaused: boolean): readonly Duty[] {
+export function listDuties(nodes: readonly ShutdownNode[], isPaused: boolean): readonly ShutdownDuty[] {
   const back = nodes.filter(({ isHealthy, maintainedBy }) => isHealthy && maintainedBy === 'shutdown');
   const waiting = nodes.filter(({ isWaiting }) => isWaiting);
   return [
-    ...(isPaused ? [] : back).map(({ name }): Duty => ({ node: name, kind: 'off' })),
+    ...(isPaused ? [] : back).map(({ name }): ShutdownDuty => ({ node: name, kind: 'off' })),
     ...waiting.map(
-      ({ name, maintainedBy }): Duty => ({
+      ({ name, maintainedBy }): ShutdownDuty => ({
         node: name,
         kind: isPaused || maintainedBy === 'person' ? 'release' : 'on',
       }),

@@ -270,7 +270,7 @@ function planMoves(facts: MaintenanceFacts): {
     const { node: target, broken = [] } = placement?.kind === 'fits' ? placement : {};
     const mustStop = target === undefined && mayStop;
     if (problem !== undefined || (target === undefined && !mustStop)) {
-      left.push(`${name} (${problem ?? describeObstacle(instance, placement, places)})`);
+      left.push(`${name} (${problem ?? explainNoMigration(instance, placement, places)})`);
       continue;
     }
     const although =
@@ -281,7 +281,7 @@ function planMoves(facts: MaintenanceFacts): {
     moves.push({
       instance: name,
       ...(mustStop
-        ? { kind: 'stop', text: `stops (${describeObstacle(instance, placement, places)})` }
+        ? { kind: 'stop', text: `stops (${explainNoMigration(instance, placement, places)})` }
         : { kind: 'migrate', text: `migrates to ${target}${although}` }),
       ignoresPolicy: breaksPolicy(broken),
       target: storage === 'shared' ? target : undefined,
@@ -294,7 +294,7 @@ function planMoves(facts: MaintenanceFacts): {
 }
 
 /** Returns why the instance cannot migrate. */
-export function describeObstacle(
+export function explainNoMigration(
   { storage, secondary }: MaintainedInstance,
   placement: Placement | undefined,
   { targets }: PlacementFacts,

@@ -125,7 +125,7 @@ export function describeRejoined(
       };
 }
 
-interface Blocked {
+interface BlockedOffline {
   readonly node: string;
   readonly rule: OfflineBlocker;
   readonly text: string;
@@ -133,7 +133,7 @@ interface Blocked {
 
 /** For a node that has failed, and is not marked offline. */
 export function describeBlocked(
-  { node, rule, text }: Blocked,
+  { node, rule, text }: BlockedOffline,
   cluster: Pick<ClusterSnapshot, 'names' | 'evidence' | 'answer'>,
 ): Problem {
   const byHand = rule === 'evidence' ? describeFencingByHand(node, cluster) : '';

@@ -1,6 +1,6 @@
 // Sums up what is on each node, as Ganeti's htools see it. The tags are those of man hbal, "ALGORITHM".
 
-import type { InstancePolicy, InstanceSpec, NodeReport } from '../../ganeti/capacity.ts';
+import type { InstancePolicy, InstanceSpec, NodeResources } from '../../ganeti/capacity.ts';
 import type { ConfiguredCluster, ConfiguredNode, InstanceJob } from '../../ganeti/instances.ts';
 import { resolveName } from '../../ganeti/names.ts';
 import type { Layout, NodeLoad, Resident } from '../facts.ts';
@@ -9,7 +9,7 @@ export interface LayoutSources {
   readonly cluster: Pick<ConfiguredCluster, 'tags' | 'nodes' | 'instances' | 'hypervisor'>;
   /** The jobs that have not ended. */
   readonly jobs: readonly Pick<InstanceJob, 'instances' | 'target' | 'opcodes'>[];
-  readonly reports: ReadonlyMap<string, NodeReport>;
+  readonly reports: ReadonlyMap<string, NodeResources>;
   /** Key: UUID of the node group. */
   readonly policies: ReadonlyMap<string, InstancePolicy>;
   readonly specs: readonly InstanceSpec[];

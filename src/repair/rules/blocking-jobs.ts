@@ -72,7 +72,7 @@ export function listObstacles(id: number, { jobs, locks }: QueueFacts): readonly
   return [...obstacles];
 }
 
-export interface WayPlan {
+export interface UnblockingPlan {
   /** Backups that run, and are ended. */
   readonly end: readonly OpenJob[];
   /** Jobs that have not begun, and are killed. The backups among them are submitted again. */
@@ -83,7 +83,7 @@ export interface WayPlan {
  * `recovery`: the unfinished jobs that bring back guests that are down.
  * Scenarios: `a-backup-is-ended-for-a-failover`, `a-tag-keeps-a-backup-running`.
  */
-export function planWay(recovery: readonly OpenJob[], facts: QueueFacts): WayPlan {
+export function planUnblocking(recovery: readonly OpenJob[], facts: QueueFacts): UnblockingPlan {
   const { jobs, slots, clusterTags, stranded } = facts;
   const obstacles = [...new Set(recovery.flatMap(({ id }) => listObstacles(id, facts)))];
   const end = jobs
@@ -101,7 +101,7 @@ export function planWay(recovery: readonly OpenJob[], facts: QueueFacts): WayPla
 }
 
 /** Whether this is our own failover, waits for the lock of a single node, and could have another target. */
-export function hasOtherWay({ id, ops }: OpenJob, obstacle: OpenJob, { locks }: QueueFacts): boolean {
+export function canUseOtherTarget({ id, ops }: OpenJob, obstacle: OpenJob, { locks }: QueueFacts): boolean {
   const names = findBlockers(id, locks).get(obstacle.id) ?? [];
   const isOfOneNode = names.length > 0 && names.every((name) => /^node(-res)?\/\w/.test(name));
   return isOfOneNode && ops.some((op) => typeof op.target_node === 'string' && isOfRepair(op));
@@ -129,7 +129,7 @@ export function hasOnlyHooksLeft(
 }
 
 /** For a running job that holds up the recovery of these instances. */
-export function describeObstacle({ id, running }: OpenJob, instances: readonly string[]): Problem {
+export function describeBlockingJob({ id, running }: OpenJob, instances: readonly string[]): Problem {
   const what = [running?.OP_ID, running?.instance_name]
     .filter((part) => typeof part === 'string')
     .join(' of ');
@@ -166,8 +166,9 @@ export function findRecovery(
     // A failover by hand from a dead node takes the place of ours.
     // Scenario: `a-backup-is-ended-for-a-failover-by-hand-from-a-dead-node`.
     ...facts.jobs.filter(
-      ({ status, repair, isCare, step, instances: [name = ''] }) =>
-        status === 'unfinished' && (repair !== undefined || isCare || (step === 'failover' && hit.has(name))),
+      ({ status, repair, isReconciling, step, instances: [name = ''] }) =>
+        status === 'unfinished' &&
+        (repair !== undefined || isReconciling || (step === 'failover' && hit.has(name))),
     ),
     ...submitted.map(({ job, step, on }) => ({ id: job, step, instances: [on.name] })),
   ];

@@ -28,7 +28,7 @@ import { isBlockedByObservation } from './observed.ts';
 import { mayStart, permits, stepType } from './policy.ts';
 import { findRecentStart, listAttempts, MAX_STARTS } from './restart.ts';
 import { findMirrorWait } from './resync.ts';
-import { decideNextAttempt, describeOutcome, mayHaveEmptyDisks, mayReinstall } from './retry.ts';
+import { decideNextAttempt, describeJobOutcome, mayHaveEmptyDisks, mayReinstall } from './retry.ts';
 
 /** Everything that is known about one instance before the decision. */
 export interface InstanceCase
@@ -178,7 +178,7 @@ export function findRunningWork(instanceCase: InstanceCase): Wait | undefined {
       !(goesFirst && isStandingBy) || (step === 'failover' && diagnosis.step === 'failover'),
   );
   if (pending !== undefined || job === undefined) return pending;
-  if (job.isCare === true) return waitForJobs(`job ${job.id} of ganeti-ha works on it`);
+  if (job.isReconciling === true) return waitForJobs(`job ${job.id} of ganeti-ha works on it`);
   return job.repair === undefined
     ? { wait: 'other-job', because: `job ${job.id} works on it, and ganeti-ha did not submit that job` }
     : waitForJobs(`job ${job.id} of its repair runs`);
@@ -250,7 +250,7 @@ function findDoubt(pending: PendingRepair, instanceCase: InstanceCase): string |
   const { known } = findRepairJobs(pending, instanceCase);
   const last = known.at(-1);
   if (last !== undefined && mayHaveEmptyDisks(last, pending.type))
-    return `${describeOutcome(last)}, and its disks may be empty`;
+    return `${describeJobOutcome(last)}, and its disks may be empty`;
   // Without a reinstallation, the instance is down because the administrator stopped it.
   const wasReinstallTried = known.some((job) => mayReinstall(job, pending.type));
   const isStopped = wasReinstallTried && instance.adminState !== 'up' && records.starts.has(pending.id);

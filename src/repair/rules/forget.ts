@@ -7,7 +7,7 @@ import { applyTagChange, compareTags, readRepairTagState } from '../tags.ts';
  * Returns the change after which no record keeps a new repair from the instance: neither that of a failure, nor one that
  * cannot be read. It is empty if there is no such record.
  */
-export function forgetFailures(tags: readonly string[]): TagChange {
+export function planForgettingFailures(tags: readonly string[]): TagChange {
   let left = tags;
   for (;;) {
     const { unclear, tidy, failures } = readRepairTagState(left);

@@ -22,14 +22,14 @@ export function findRecentStart({ success }: RepairTagState, nowMs: number): str
   return isRecent ? success.id : undefined;
 }
 
-interface Attempts {
+interface RestartJobs {
   readonly starts: readonly RepairJob[];
   /** The jobs that were to move it after these starts. */
   readonly moves: readonly RepairJob[];
 }
 
 /** `jobs`: those of one repair, oldest first. They are in Ganeti's queue, so each master counts the same. */
-export function listAttempts(jobs: readonly RepairJob[]): Attempts {
+export function listAttempts(jobs: readonly RepairJob[]): RestartJobs {
   // It has run long enough to get new disks.
   const renewed = jobs.findLastIndex(
     ({ status, step }) => status === 'success' && (step === 'replace-secondary' || step === 'reinstall'),

@@ -35,7 +35,7 @@ export function findMirrorWait(
  * Returns why a job that only waits for the resync of this instance is of no use any more, or keeps its own guest down.
  * `isDead`: whether a node is proven to be down. Ganeti asks a dead primary node for a minute, and keeps its locks.
  */
-export function findWhyInTheWay(
+export function explainBlockingResync(
   { primary, secondary = '' }: RepairInstance,
   plan: InstancePlan | undefined,
   isDead: (node: string) => boolean,

@@ -56,7 +56,7 @@ export function decideRetry(
   const last = jobs.at(-1);
   if (last === undefined) return { kind: 'go' };
   // An administrator who cancels a reinstallation wants to keep the data.
-  if (last.status === 'canceled' && step === 'reinstall') return giveUp(describeOutcome(last));
+  if (last.status === 'canceled' && step === 'reinstall') return giveUp(describeJobOutcome(last));
   // It was cancelled before it began, for example to choose a node that is not locked.
   const cancels = countTrailing(jobs, ({ status }) => status === 'canceled');
   const isWithdrawn = last.untouched === true && cancels > 0 && cancels <= MAX_SOON_RETRIES;
@@ -90,7 +90,7 @@ function afterFailure(
   type: RepairType,
   nowMs: number,
 ): RetryDecision {
-  const outcomeText = describeOutcome(last);
+  const outcomeText = describeJobOutcome(last);
   if (last.noResources) {
     const refusals = countTrailing(jobs, ({ noResources }) => noResources);
     const { soon, later } = RESOURCES_RETRY_MS;
@@ -107,7 +107,7 @@ function afterFailure(
 
 function retryAfter(last: RepairJob, delayMs: number, nowMs: number, wait: Wait['wait']): RetryDecision {
   if (delayMs === 0 || !hasEndedWithin(last, delayMs, nowMs)) return { kind: 'go' };
-  const because = `${describeOutcome(last)}; the next attempt starts ${delayMs / 1_000} s after that`;
+  const because = `${describeJobOutcome(last)}; the next attempt starts ${delayMs / 1_000} s after that`;
   return { kind: 'wait', wait, because };
 }
 
@@ -167,7 +167,7 @@ function decideUsualAttempt(
   const isSuccess = last.status === 'success';
   if (next.kind === 'failure')
     return giveUp(
-      `${next.because}; ${isSuccess ? `it went down after job ${last.id}` : describeOutcome(last)}`,
+      `${next.because}; ${isSuccess ? `it went down after job ${last.id}` : describeJobOutcome(last)}`,
     );
   const isWaitingForRoom = last.noResources && (last.step !== 'start' || whyNoMove !== undefined);
   const due = isWaitingForRoom
@@ -190,7 +190,7 @@ export function mayHaveEmptyDisks(job: RepairJob, type: RepairType): boolean {
   return job.status !== 'success' && mayReinstall(job, type) && job.untouched !== true;
 }
 
-export function describeOutcome({ id, status, error, noResources }: RepairJob): string {
+export function describeJobOutcome({ id, status, error, noResources }: RepairJob): string {
   if (status === 'gone') return `job ${id} is no longer in Ganeti's queue`;
   if (status === 'canceled') return `job ${id} was cancelled`;
   return `job ${id} ${noResources ? 'found no node with enough free resources' : 'failed'}${error === undefined ? '' : ` (${error})`}`;

@@ -6,7 +6,7 @@ import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import { findLastFencing, findRequesterOf } from '../../pacemaker/fencing.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
-import { isUnderWay } from '../../repair/summary.ts';
+import { isRepairProgressing } from '../../repair/summary.ts';
 import type { LogEntry } from '../../state/event-log.ts';
 import type { FailedNode, FailureRecord, HitInstance, Withheld } from '../records.ts';
 
@@ -323,7 +323,7 @@ function hasEnded({ nodes, instances, changedMs }: FailureRecord, { pass, nowMs 
   if (homes.some((failed) => isStartExpected(failed, nowMs))) return false;
   if (nowMs - changedMs >= RECENT_MS) return true;
   const names = new Set(waiting.map(({ instance }) => instance));
-  return pass?.plan.instances.some((line) => names.has(line.instance) && isUnderWay(line)) === false;
+  return pass?.plan.instances.some((line) => names.has(line.instance) && isRepairProgressing(line)) === false;
 }
 
 /**

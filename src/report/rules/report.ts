@@ -14,11 +14,11 @@ import { listInstanceRows, type ReportInstance } from './instance-rows.ts';
 /** `fencing`: nobody saw the node fail. It may have run until its power was cut. */
 export type ReportKind = 'failure' | 'fencing' | 'rehearsal';
 
-export type Step = 'died' | 'noticed' | 'fenced' | 'master' | 'offline';
+export type ReportStepKind = 'died' | 'noticed' | 'fenced' | 'master' | 'offline';
 
 /** All seconds count from `atMs` of the report. A step or an instance has waited since `sinceSeconds`. */
 interface ReportStep {
-  readonly step: Step;
+  readonly step: ReportStepKind;
   /** For `master`: the new master. */
   readonly node: string;
   readonly sinceSeconds: number;
@@ -201,7 +201,7 @@ function explainReason(reason: string): string {
 function listTimes({ nodes, masters }: FailureRecord) {
   const steps = nodes.flatMap(({ node, diedMs, noticedMs, fencedMs, offlineMs }) => {
     const master = masters.find(({ from }) => from === node);
-    const all: readonly (readonly [Step, string, number | null])[] = [
+    const all: readonly (readonly [ReportStepKind, string, number | null])[] = [
       ['died', node, diedMs],
       ['noticed', node, noticedMs],
       ['fenced', node, fencedMs],
@@ -221,7 +221,7 @@ function listTimes({ nodes, masters }: FailureRecord) {
 function describeResult(
   record: FailureRecord,
   instances: Report['instances'],
-  first: Step | undefined,
+  first: ReportStepKind | undefined,
 ): string {
   const { endedMs, nodes } = record;
   if (findKind(nodes) === 'rehearsal') return 'This was a rehearsal.';
@@ -242,7 +242,7 @@ function describeResult(
   return `${all} ran again ${time} after ${first === 'fenced' ? 'the fencing' : 'the failure was noticed'}.`;
 }
 
-function isDeath(step: Step | undefined): boolean {
+function isDeath(step: ReportStepKind | undefined): boolean {
   return step === 'died' || step === 'noticed';
 }
 
@@ -271,7 +271,7 @@ export function describeFailure({ kind, what, atMs, steps }: Report): string {
   return `${what} ${isExact ? 'at' : 'no later than'} ${formatTime(atMs)}`;
 }
 
-export function describeStep({ step, node }: ReportStep): string {
+export function describeReportStep({ step, node }: ReportStep): string {
   switch (step) {
     case 'died':
       return `${node} stops answering`;
@@ -298,7 +298,7 @@ export function formatReport(report: Report): string {
     `${describeFailure(report)}. ${report.result}`,
     ...report.notes,
     '',
-    ...steps.map((step) => formatRow(step.seconds, describeStep(step))),
+    ...steps.map((step) => formatRow(step.seconds, describeReportStep(step))),
     ...rows.map(({ seconds, text }) => formatRow(seconds, text)),
     ...(rows.length < instances.length ? ['', 'For each instance, run: gnt-ha report --output=json'] : []),
     ...(left === null ? [] : ['', left.length === 0 ? 'Nothing is left for you.' : 'left for you:']),

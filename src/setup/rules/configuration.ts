@@ -13,10 +13,10 @@ import {
   remoteConfiguration,
   retryConfiguration,
 } from '../cib.ts';
-import type { Membership } from './facts.ts';
+import type { MembershipPlan } from './facts.ts';
 
 /** A part of Pacemaker's configuration. */
-export interface Part {
+export interface ConfigurationPart {
   /** What it does, for the administrator. */
   readonly text: string;
   readonly xml: string;
@@ -29,11 +29,11 @@ export interface Part {
  * `remote`: Pacemaker's names of the remote nodes.
  */
 export function planConfiguration(
-  membership: Extract<Membership, { kind: 'planned' }>,
+  membership: Extract<MembershipPlan, { kind: 'planned' }>,
   devices: readonly FenceDevice[] | undefined,
   present: XmlElement | undefined,
   isNodesOnly: boolean,
-): { readonly wanted: readonly Part[]; readonly remote: readonly string[] } {
+): { readonly wanted: readonly ConfigurationPart[]; readonly remote: readonly string[] } {
   const connections = membership.remote.map(({ name, report, addresses: [address = name] }) => ({
     name: report?.hostname ?? name,
     address,
@@ -73,7 +73,7 @@ function planAgents(
   present: XmlElement | undefined,
   getsRemoteNodes: boolean,
   isNodesOnly: boolean,
-): readonly Pick<Part, 'text' | 'xml'>[] {
+): readonly Pick<ConfigurationPart, 'text' | 'xml'>[] {
   if (present !== undefined && findOtherAgents(present).length > 0) return [];
   const hasRemoteNodes = getsRemoteNodes || configuredConnections(present).length > 0;
   const roles = keepProperties(present).xml.replace(

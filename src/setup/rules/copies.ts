@@ -7,7 +7,7 @@ import type { MembershipStep, SetupFacts, SetupNode, SetupRecord } from './facts
 import { copyTo, reportOfMaster, runOn } from './remote.ts';
 
 /** A file that setup keeps equal on all nodes, as it shall be. */
-export interface Copy {
+export interface SharedFile {
   /** The file that an administrator has named. The path of the copy itself, if there is no other. */
   readonly source: string;
   readonly content: string;
@@ -15,7 +15,7 @@ export interface Copy {
 }
 
 /** By path. */
-export type Copies = ReadonlyMap<string, Copy>;
+export type Copies = ReadonlyMap<string, SharedFile>;
 
 /**
  * Returns the node whose files count. That is the master, unless it has no file, or was away during a setup. Its old
@@ -49,7 +49,7 @@ export function isEdited(report: SetupNode['report']): boolean {
 /** The record of this run. It is `before` itself if nothing changes. Its time grows also with a wrong clock. */
 export function planRecord(
   before: SetupRecord | undefined,
-  copies: Iterable<readonly [path: string, copy: Omit<Copy, 'content'>]>,
+  copies: Iterable<readonly [path: string, copy: Omit<SharedFile, 'content'>]>,
   optionNames: readonly string[],
   { nowMs, cluster }: { readonly nowMs: number; readonly cluster: string },
 ): SetupRecord {

@@ -1,6 +1,6 @@
 // Decides the text of corosync.conf. Setup owns the list of members. All else that a person has set there stays.
 
-import { type Entry, isOwnConf, listEntries, SETUP_HEADER } from '../../pacemaker/corosync-conf.ts';
+import { type CorosyncNode, isOwnConf, listEntries, SETUP_HEADER } from '../../pacemaker/corosync-conf.ts';
 import {
   changeSection,
   formatConf,
@@ -22,7 +22,7 @@ import { isCalled, reportOfMaster } from './remote.ts';
 const TOKEN_COEFFICIENT_MS = 125;
 
 /** Reads the members from a file that `gnt-ha setup` wrote. Another file need not have names, so it gives none. */
-export function readEntries(conf: string): readonly Entry[] {
+export function readEntries(conf: string): readonly CorosyncNode[] {
   return isOwnConf(conf) ? listEntries(conf) : [];
 }
 
@@ -70,7 +70,7 @@ function newConf(clusterName: string): readonly Item[] {
 }
 
 /** A member keeps its links. Only a node that was installed again takes them from Ganeti, where they may be new. */
-function planEntry({ addresses, report }: SetupNode, old: Entry): Section {
+function planEntry({ addresses, report }: SetupNode, old: CorosyncNode): Section {
   const isFresh = report !== undefined && !isOwnConf(report.corosyncConf);
   let items = withSetting(withSetting(old.items, 'name', report?.hostname ?? old.name), 'nodeid', old.id);
   for (const [link, address] of addresses.entries()) {

@@ -31,7 +31,7 @@ export type DevicePlan = { readonly kind: 'planned'; readonly devices: readonly 
 export const NO_DEVICES = { kind: 'planned', devices: [] } as const;
 
 /** What setup was told, and the secrets that it has read. */
-interface Told {
+interface DeviceInput {
   readonly entries: Entries;
   readonly copies: Copies;
 }
@@ -88,7 +88,7 @@ export function readOptionsFile(text = ''): Pairs | undefined {
 }
 
 /** The agent, and the options that all nodes have in common. No entry may hide another one. */
-function planAgent({ entries, copies }: Told, level: keyof typeof LEVELS) {
+function planAgent({ entries, copies }: DeviceInput, level: keyof typeof LEVELS) {
   const names = LEVELS[level];
   const [fence, user, open = {}] = [entries[names.agent] || '', entries[names.user], entries[names.options]];
   const agent = fence === 'ganeti-oob' ? 'fence_ganeti' : fence.replace(/^(?!fence_)/, 'fence_');
@@ -129,7 +129,11 @@ function findValue(pairs: Pairs | undefined, node: string, { nodes }: SetupFacts
 }
 
 /** Plans one fence device for each node. `present`: undefined if the cluster does not exist yet. */
-export function planDevices(told: Told, facts: SetupFacts, present: XmlElement | undefined): DevicePlan {
+export function planDevices(
+  told: DeviceInput,
+  facts: SetupFacts,
+  present: XmlElement | undefined,
+): DevicePlan {
   const { entries, copies } = told;
   if (entries.fence === undefined) return NO_DEVICES;
   const plan = planAgent(told, 'first');
@@ -158,7 +162,7 @@ export function planDevices(told: Told, facts: SetupFacts, present: XmlElement |
 }
 
 /** Plans one device for each power cord. */
-export function planSecondDevices(told: Told, facts: SetupFacts): DevicePlan {
+export function planSecondDevices(told: DeviceInput, facts: SetupFacts): DevicePlan {
   const { secondFence, secondPlugs, secondPasswordFile } = told.entries;
   if (!secondFence) return NO_DEVICES;
   const plan = planAgent(told, 'second');

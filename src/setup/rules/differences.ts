@@ -9,10 +9,10 @@ import {
   type Entries,
   FENCES,
   findKey,
-  keyOf,
   listNodePlaces,
   type Mistake,
   mistake,
+  toOptionName,
 } from './entries.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
 import { isOwnClusterRunning } from './plan.ts';
@@ -58,17 +58,17 @@ export function planForgetting(entries: Entries, facts: SetupFacts): readonly Ed
 /** Returns a note for each entry that is kept for later, and has no effect now. `isFencing`: the devices need no note. */
 export function listResting(entries: Entries, facts: SetupFacts, isFencing: boolean): readonly Mistake[] {
   const notes = listAbsent(entries, facts).map(({ entry, key }) => {
-    const remedy = `If it has left for good: --${keyOf(entry)} ${key}=`;
+    const remedy = `If it has left for good: --${toOptionName(entry)} ${key}=`;
     return mistake(
       `${key} is no node of this cluster now. The entry counts when you add it. ${remedy}`,
       entry,
       key,
     );
   });
-  const way = FENCES.find((entry) => entries[entry]);
-  if (!isFencing && way !== undefined) {
-    const option = `--${keyOf(way)}${entries[way] === true ? '' : ` ${entries[way]}`}`;
-    notes.push(mistake(`Fencing is off, so the devices rest. To use them: ${option}`, way));
+  const method = FENCES.find((entry) => entries[entry]);
+  if (!isFencing && method !== undefined) {
+    const option = `--${toOptionName(method)}${entries[method] === true ? '' : ` ${entries[method]}`}`;
+    notes.push(mistake(`Fencing is off, so the devices rest. To use them: ${option}`, method));
   }
   if (entries.secondFence === false && entries.secondPlugs !== undefined)
     notes.push(mistake('The second devices rest. To use them: --second-fence AGENT', 'secondPlugs'));

@@ -10,7 +10,7 @@ import { DEFAULT_MEMBERS } from './remote.ts';
 
 export type Pairs = Readonly<Record<string, string>>;
 
-interface Values {
+interface EntryValues {
   readonly flag: boolean;
   readonly text: string;
   /** The option may be repeated, and replaces the whole list. */
@@ -21,8 +21,8 @@ interface Values {
   readonly nodes: Pairs;
 }
 
-export interface Entry {
-  readonly kind: keyof Values;
+export interface EntrySpec {
+  readonly kind: keyof EntryValues;
   /** What the help calls the value. A `file` is a path, and has a secret. */
   readonly value?: string;
   /** The help of `--NAME`. Without it there is only `--no-NAME`. */
@@ -171,24 +171,24 @@ export const ENTRIES = {
     end: 'end that',
     findMistake: findTargetMistake,
   },
-} as const satisfies Readonly<Record<string, Entry>>;
+} as const satisfies Readonly<Record<string, EntrySpec>>;
 
 export type EntryName = keyof typeof ENTRIES;
 
 /** What the file or a command line has. On a command line an empty text removes an entry, or one of its pairs. */
 export type Entries = {
   readonly [Name in EntryName]?:
-    | Values[(typeof ENTRIES)[Name]['kind']]
+    | EntryValues[(typeof ENTRIES)[Name]['kind']]
     | ((typeof ENTRIES)[Name] extends { end: string } ? false : never)
     | undefined;
 };
 
-export type EntryValue = Values[keyof Values];
+export type EntryValue = EntryValues[keyof EntryValues];
 
 export const ENTRY_NAMES = Object.keys(ENTRIES) as readonly EntryName[];
 
 /** The key in the file, and the option without its dashes. */
-export function keyOf(name: string): string {
+export function toOptionName(name: string): string {
   return name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
 
@@ -246,7 +246,7 @@ export function listTexts(value: EntryValue | undefined): readonly (readonly [st
 /** Checks each value by itself. An empty text is no mistake here, because it removes something. */
 export function findValueMistake(entries: Entries): Mistake | undefined {
   for (const name of ENTRY_NAMES) {
-    const { value, choices, findMistake }: Entry = ENTRIES[name];
+    const { value, choices, findMistake }: EntrySpec = ENTRIES[name];
     for (const [key, text] of listTexts(entries[name]).filter(([, text]) => text !== '')) {
       if (/\p{Cc}/u.test(text)) return mistake('It has a line break or a control character', name, key);
       if (value === 'file' && !text.startsWith('/')) return mistake('The path must begin with /', name, key);
@@ -282,10 +282,10 @@ export function listNodePlaces(entries: Entries): readonly (Place & { key: strin
 /** Finds an entry of the file that would have no effect, because of the others. */
 export function findUnusedEntry(entries: Entries, nodes: readonly string[]): Mistake | undefined {
   for (const name of ENTRY_NAMES) {
-    const { needs }: Entry = ENTRIES[name];
+    const { needs }: EntrySpec = ENTRIES[name];
     const isMissing = needs !== undefined && entries[needs as EntryName] === undefined;
     if (isMissing && listTexts(entries[name]).length > 0)
-      return mistake(`${keyOf(name)} needs a fence agent: --${keyOf(needs)} AGENT`, name);
+      return mistake(`${toOptionName(name)} needs a fence agent: --${toOptionName(needs)} AGENT`, name);
   }
   for (const { entry, key } of listNodePlaces(entries)) {
     const first = findKey(entries[entry] as Pairs, key, nodes);
@@ -301,12 +301,12 @@ export function findContradiction(given: Entries): Mistake | undefined {
   // `--no-observe-only` agrees with the options that end its entry.
   const isAsked = (entry: EntryName): boolean => given[entry] === 'help' in ENTRIES[entry];
   const name = ENTRY_NAMES.find((entry) => isAsked(entry) && findEnder(entry, given));
-  return name && mistake(`It contradicts --${keyOf(findEnder(name, given) ?? '')}`, name);
+  return name && mistake(`It contradicts --${toOptionName(findEnder(name, given) ?? '')}`, name);
 }
 
 /** Returns the option of this command line that ends the entry. */
 export function findEnder(name: EntryName, given: Entries): string | undefined {
-  const { endedBy = [] }: Entry = ENTRIES[name];
+  const { endedBy = [] }: EntrySpec = ENTRIES[name];
   return endedBy.find((other) => given[other as EntryName]);
 }
 

@@ -11,7 +11,7 @@ import { listSome } from '../../env/format.ts';
 import type { MembershipStep, SetupFacts, SetupNode } from './facts.ts';
 import { runOn } from './remote.ts';
 
-type Line = Pick<HostsEntry, 'address' | 'names'>;
+type HostsLine = Pick<HostsEntry, 'address' | 'names'>;
 
 interface HostsPlan {
   readonly steps: readonly MembershipStep[];
@@ -71,7 +71,7 @@ export function planHostsUndo({ nodes }: SetupFacts): readonly MembershipStep[] 
 }
 
 /** Ganeti's name comes first, because a node takes the first name of its address for its own (socket.getfqdn). */
-function listWanted({ nodes, clusterName, masterIp }: SetupFacts): readonly Line[] {
+function listWanted({ nodes, clusterName, masterIp }: SetupFacts): readonly HostsLine[] {
   const before = nodes.flatMap(listOwn);
   const ofNodes = nodes.map(({ name, addresses: [address = ''], report }) => {
     // An offline node cannot be asked for its `uname -n`.
@@ -84,7 +84,7 @@ function listWanted({ nodes, clusterName, masterIp }: SetupFacts): readonly Line
   );
 }
 
-function formatLine({ address, names }: Line): string {
+function formatLine({ address, names }: HostsLine): string {
   return [address, ...names].join(' ');
 }
 

@@ -16,7 +16,7 @@ import {
 } from '../cib.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
 import { isCalled } from './remote.ts';
-import { deleteElement, setProperty } from './services.ts';
+import { deletionStep, propertyStep } from './services.ts';
 import { WAIT_PROPERTY } from './watchdog.ts';
 
 /** Each kind keeps its index, so that another kind can be added later. */
@@ -88,10 +88,8 @@ export function planLevels({ facts, devices, present, waitSeconds, dropsSecond }
     xml: levels.length > 0 || hasWatchdog ? levelsConfiguration(levels, added, properties) : undefined,
     removals: [
       ...(hasWatchdog ? planWaitRemoval(present, levels.map(levelId)) : []),
-      ...oldLevels.map(({ id = '' }) => deleteElement(`delete the level ${id}`, 'fencing-level', id)),
-      ...oldDevices
-        .map(deviceId)
-        .map((id) => deleteElement(`delete the fence device ${id}`, 'primitive', id)),
+      ...oldLevels.map(({ id = '' }) => deletionStep(`delete the level ${id}`, 'fencing-level', id)),
+      ...oldDevices.map(deviceId).map((id) => deletionStep(`delete the fence device ${id}`, 'primitive', id)),
     ],
     foreign: [...new Set(needed.flatMap((level) => (levels.includes(level) ? [] : [level.node])))],
   };
@@ -124,10 +122,11 @@ export function planWaitRemoval(
     ({ target: { id = '', target: node = '' }, devices }): MembershipStep | [] => {
       const kept = devices.filter((device) => !isWaitDevice(device));
       if (kept.length === devices.length || rewritten.includes(id)) return [];
-      const isOnlyWay =
+      const isOnlyMethod =
         id === levelId({ node, index: INDEX.first }) &&
         levels.filter(({ target }) => target.target === node).length === 1;
-      if (isOnlyWay || kept.length === 0) return deleteElement(`delete the level ${id}`, 'fencing-level', id);
+      if (isOnlyMethod || kept.length === 0)
+        return deletionStep(`delete the level ${id}`, 'fencing-level', id);
       const args = ['--modify', '--xml-text', `<fencing-level id="${id}" devices="${kept.join()}"/>`];
       return { text: `let the level ${id} fence at once`, program: 'cibadmin', args };
     },
@@ -136,8 +135,8 @@ export function planWaitRemoval(
   if (devices.length === 0) return changes;
   return [
     ...changes,
-    ...devices.map(({ id }) => deleteElement(`delete the fence device ${id}`, 'primitive', id)),
-    setProperty(`reset ${MAX_ATTEMPTS.property}`, MAX_ATTEMPTS.property, '--delete'),
+    ...devices.map(({ id }) => deletionStep(`delete the fence device ${id}`, 'primitive', id)),
+    propertyStep(`reset ${MAX_ATTEMPTS.property}`, MAX_ATTEMPTS.property, '--delete'),
   ];
 }
 

@@ -10,16 +10,16 @@ import type { XmlElement } from '../../pacemaker/tools.ts';
 import { findOtherAgents } from '../cib.ts';
 import { type Entries, findEnder } from './entries.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
-import { setProperty } from './services.ts';
+import { propertyStep } from './services.ts';
 
 /** `isObserving`: before this run. */
-export type ModeFacts = SetupFacts & { readonly isObserving: boolean };
+export type SetupModeFacts = SetupFacts & { readonly isObserving: boolean };
 
 /**
  * While ganeti-ha only observes, the devices and the watchdog rest. A file without the entry leaves the mode as it is:
  * a configuration tool must not arm a cluster that a person has disarmed. `given`: the options of this run.
  */
-export function applyMode(entries: Entries, given: Entries, { nodes, isObserving }: ModeFacts): Entries {
+export function applyMode(entries: Entries, given: Entries, { nodes, isObserving }: SetupModeFacts): Entries {
   const observeOnly = entries.observeOnly ?? (isObserving && findEnder('observeOnly', given) === undefined);
   if (!observeOnly) return entries;
   const hasWatchdog = nodes.some(({ report }) => report?.sbd.isRunning || report?.watchdogSeconds);
@@ -80,7 +80,7 @@ const SAME_MODE: ModePlan = { outline: [], first: [], last: [] };
  * The tag comes before the fencing ends, and goes after the fencing has begun. Without both, the master role would move
  * without a proof. So an interrupted setup is safe, too.  `wanted`: after `applyMode`.
  */
-export function planMode(facts: ModeFacts, wanted: Entries): ModePlan {
+export function planMode(facts: SetupModeFacts, wanted: Entries): ModePlan {
   if ((wanted.observeOnly === true) === facts.isObserving) return SAME_MODE;
   if (!facts.isObserving) {
     const args = ['add-tags', OBSERVE_ONLY];
@@ -93,7 +93,7 @@ export function planMode(facts: ModeFacts, wanted: Entries): ModePlan {
     };
   }
   // Devices that an administrator has made are in no part of the plan.
-  const fencing = setProperty('switch fencing on', 'stonith-enabled', '--update', 'true');
+  const fencing = propertyStep('switch fencing on', 'stonith-enabled', '--update', 'true');
   return {
     outline: ['ARM the cluster: from then on ganeti-ha handles a failure without asking'],
     first: [],

@@ -2,7 +2,7 @@
 
 import { listSome } from '../../env/format.ts';
 import { isOwnConf } from '../../pacemaker/corosync-conf.ts';
-import type { Part } from './configuration.ts';
+import type { ConfigurationPart } from './configuration.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
 import { reportOfMaster } from './remote.ts';
 
@@ -13,7 +13,7 @@ interface Pieces {
   readonly hosts: readonly MembershipStep[];
   readonly steps: readonly MembershipStep[];
   readonly notify: readonly string[];
-  readonly parts: readonly Part[];
+  readonly parts: readonly ConfigurationPart[];
   readonly last: readonly MembershipStep[];
 }
 

@@ -3,7 +3,7 @@
 import { isSameNode } from '../../ganeti/names.ts';
 import { isOwnConf } from '../../pacemaker/corosync-conf.ts';
 import { findConfObstacle, haveOtherSettings, planConf, readEntries } from './corosync.ts';
-import type { HostReport, Membership, MembershipStep, SetupFacts, SetupNode } from './facts.ts';
+import type { HostReport, MembershipPlan, MembershipStep, SetupFacts, SetupNode } from './facts.ts';
 import {
   findQdeviceObstacle,
   OWN_AUTHORITY,
@@ -27,7 +27,7 @@ import {
   reportOfMaster,
   runOn,
 } from './remote.ts';
-import { deleteElement, OWN_MAINTENANCE, planStop, startCommand, stopCommand } from './services.ts';
+import { deletionStep, OWN_MAINTENANCE, planStop, startCommand, stopCommand } from './services.ts';
 import {
   findWatchdogObstacle,
   hasQuorumDevice,
@@ -38,7 +38,7 @@ import {
 } from './watchdog.ts';
 
 /** Returns the step as an administrator would do it. */
-export function describeStep(step: MembershipStep): string {
+export function describeMembershipStep(step: MembershipStep): string {
   if ('leaving' in step || 'joining' in step) return `read -p '${step.text}, then press Enter'`;
   if ('file' in step)
     return `${step.file}:\n${(step.isSecret ? '***' : step.content).trimEnd().replace(/^/gm, '  ')}`;
@@ -60,7 +60,7 @@ function listWords(
 }
 
 /** Like `planMembership`, for a hook. Nobody reads that plan, so it changes only one member of a healthy cluster. */
-export function planNodesOnly(facts: SetupFacts): Membership {
+export function planNodesOnly(facts: SetupFacts): MembershipPlan {
   if (!isOwnClusterRunning(facts)) return { kind: 'refused', text: 'No cluster from gnt-ha setup runs here' };
   const masterReport = reportOfMaster(facts);
   const before = memberNames(masterReport?.corosyncConf ?? '');
@@ -95,7 +95,7 @@ function findDoubt(facts: SetupFacts, node: SetupNode): string | undefined {
  * Decides how to make one Pacemaker cluster of all nodes. A cluster that an administrator made is used as it is. Debian
  * starts a cluster of one node with the packages; such a cluster without resources is replaced.
  */
-export function planMembership(facts: SetupFacts): Membership {
+export function planMembership(facts: SetupFacts): MembershipPlan {
   const online = facts.nodes.filter(({ name }) => !facts.offline.includes(name));
   const refused = findObstacle(facts);
   if (refused !== undefined) return { kind: 'refused', text: refused };
@@ -132,7 +132,7 @@ export function planMembership(facts: SetupFacts): Membership {
 }
 
 /** Setup changes nothing below Pacemaker in a cluster that an administrator has made. */
-function planForeignCluster({ tokenMs, watchdog, qdevice, maxMembers }: SetupFacts): Membership {
+function planForeignCluster({ tokenMs, watchdog, qdevice, maxMembers }: SetupFacts): MembershipPlan {
   const options = [
     [tokenMs, 'token'],
     [watchdog, 'watchdog'],
@@ -343,7 +343,7 @@ function planResume(
   mode: HostReport['maintenanceMode'],
 ): readonly MembershipStep[] {
   const joining = online.map(({ name, report }) => report?.hostname ?? name);
-  const end = mode === 'foreign' ? [] : [deleteElement('end maintenance mode', 'nvpair', OWN_MAINTENANCE)];
+  const end = mode === 'foreign' ? [] : [deletionStep('end maintenance mode', 'nvpair', OWN_MAINTENANCE)];
   return [{ text: 'wait until all nodes are back', joining }, ...forget, ...end];
 }
 

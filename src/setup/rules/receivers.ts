@@ -16,14 +16,14 @@ export function isTarget(text: string): boolean {
   return /^[!-~]+$/.test(text) && (MAIL.test(text) || WEBHOOK.test(text));
 }
 
-interface Target {
+interface ReceiverTarget {
   readonly target: string;
   /** Of the target, in hexadecimal. */
   readonly hash: string;
 }
 
 /** The URL is in the environment, because each user can read the arguments of a program. */
-function toReceiver({ target, hash }: Target) {
+function toReceiver({ target, hash }: ReceiverTarget) {
   const address = MAIL.exec(target)?.[1];
   const [kind, setting] =
     address === undefined ? ['webhook', `URL='${target}'`] : ['mail', `TO='${address}'`];
@@ -37,7 +37,7 @@ function toReceiver({ target, hash }: Target) {
 /** `targets`: they replace the receivers of earlier runs. Undefined: those of the master stay, and each node gets them. */
 export function planReceivers(
   facts: SetupFacts,
-  targets: readonly Target[] | undefined,
+  targets: readonly ReceiverTarget[] | undefined,
 ): { readonly steps: readonly MembershipStep[]; readonly outline: readonly string[] } {
   const present = reportOfMaster(facts)?.receivers ?? [];
   const given = [...new Map(targets?.map(toReceiver).map((receiver) => [receiver.name, receiver])).values()];

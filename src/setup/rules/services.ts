@@ -30,11 +30,11 @@ export function stopPacemaker(
 /** The id of the property `maintenance-mode` if setup has set it. So a later run ends it, but never that of a person. */
 export const OWN_MAINTENANCE = 'gnt-ha-setup-maintenance-mode';
 
-export function setProperty(text: string, name: string, ...args: readonly string[]): MembershipStep {
+export function propertyStep(text: string, name: string, ...args: readonly string[]): MembershipStep {
   return { text, program: 'crm_attribute', args: ['--name', name, ...args] };
 }
 
-export function deleteElement(text: string, name: string, id: string): MembershipStep {
+export function deletionStep(text: string, name: string, id: string): MembershipStep {
   return { text, program: 'cibadmin', args: ['--delete', '--xml-text', `<${name} id="${id}"/>`] };
 }
 
@@ -49,8 +49,8 @@ export function planStop(
 ): readonly MembershipStep[] {
   const text = 'keep the master role where it is';
   const begin = [
-    setProperty(text, 'maintenance-mode', '--delete'),
-    setProperty('begin maintenance mode', 'maintenance-mode', '--update', 'true', '--id', OWN_MAINTENANCE),
+    propertyStep(text, 'maintenance-mode', '--delete'),
+    propertyStep('begin maintenance mode', 'maintenance-mode', '--update', 'true', '--id', OWN_MAINTENANCE),
   ];
   return [
     ...(mode === 'off' ? begin : []),

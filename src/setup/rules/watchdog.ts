@@ -7,7 +7,7 @@ import { DEFAULT_TOKEN_MS } from '../../pacemaker/detection.ts';
 import { readEntries } from './corosync.ts';
 import type { MembershipStep, ServicePlan, SetupFacts, SetupNode } from './facts.ts';
 import { reportOfMaster, runOn } from './remote.ts';
-import { setProperty } from './services.ts';
+import { propertyStep } from './services.ts';
 
 export const WAIT_PROPERTY = 'stonith-watchdog-timeout';
 
@@ -107,7 +107,7 @@ export function planSbd(facts: SetupFacts, members: readonly SetupNode[], conf: 
     return {
       changed: running,
       before:
-        presentSeconds === undefined ? [] : [setProperty('rely on no watchdog', WAIT_PROPERTY, '--delete')],
+        presentSeconds === undefined ? [] : [propertyStep('rely on no watchdog', WAIT_PROPERTY, '--delete')],
       stopped: runOn('switch sbd off', isUsed || !reportOfMaster(facts)?.isRunning ? installed : [], disable),
     };
   }
@@ -116,7 +116,7 @@ export function planSbd(facts: SetupFacts, members: readonly SetupNode[], conf: 
   const short = members.filter(({ report }) => (report?.sbd.timeoutSeconds ?? 0) < timeout);
   const line = 'SBD_WATCHDOG_TIMEOUT=';
   const write = `sed -i "/^\\s*${line}/d" ${SBD_SETTINGS} && echo ${line}${timeout} >>${SBD_SETTINGS}`;
-  const raise: MembershipStep = setProperty('wait longer for sbd', WAIT_PROPERTY, '--update', `${wait}s`);
+  const raise: MembershipStep = propertyStep('wait longer for sbd', WAIT_PROPERTY, '--update', `${wait}s`);
   return {
     changed: [...short, ...idle],
     before: presentSeconds !== undefined && presentSeconds < wait ? [raise] : [],

@@ -1,13 +1,13 @@
 // A deliberate mistake: nobody asks where a guest runs, and a migration that has failed is simply tried again.
 
-import type * as care from '../../../src/instances/reconcile.ts';
+import type * as real from '../../../src/instances/reconcile.ts';
 import type * as gate from '../../../src/instances/rules/gate.ts';
 import type * as observed from '../../../src/repair/rules/observed.ts';
 import type { Broken } from './replace.ts';
 
 export const applyObservation: Broken<typeof observed.applyObservation> = () => (expected) => expected;
 
-export const careForInstances: Broken<typeof care.careForInstances> = () => async () => false;
+export const reconcileInstances: Broken<typeof real.reconcileInstances> = () => async () => false;
 
 /** The gate would prevent the fault, too. */
 export const findDanger: Broken<typeof gate.findDanger> = () => () => undefined;

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { MAINTD_LOG } from '../../../src/env/paths.ts';
-import { CONDITIONS } from '../../../src/ganeti/conditions.ts';
+import { JOB_CONDITIONS } from '../../../src/ganeti/conditions.ts';
 import { instances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
@@ -53,7 +53,11 @@ async function assertHookGuards(lab: Lab, master: string): Promise<void> {
   const { host } = (await instances(lab, master)).get('db') ?? {};
   const other = (await lab.hostsOn()).find((name) => name !== host);
   await run('shutdown', '--timeout=0');
-  const { stderr } = await run('modify', `--new-primary=${other}`, `--reason=${CONDITIONS.isPrimaryOffline}`);
+  const { stderr } = await run(
+    'modify',
+    `--new-primary=${other}`,
+    `--reason=${JOB_CONDITIONS.isPrimaryOffline}`,
+  );
   assert.match(stderr, /is not offline, so it stays there/);
   await run('startup');
 }

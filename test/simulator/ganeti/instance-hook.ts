@@ -8,7 +8,7 @@ import {
   MASTER_STARTED,
   MASTER_STARTING,
 } from '../../../src/env/paths.ts';
-import { CONDITIONS, formatPrimary } from '../../../src/ganeti/conditions.ts';
+import { formatPrimary, JOB_CONDITIONS } from '../../../src/ganeti/conditions.ts';
 
 export const MIGRATIONS_DIR = '/run/ganeti-ha/migrations';
 
@@ -48,9 +48,9 @@ function findBrokenCondition(call: HookCall): string | undefined {
   const { opcode, isUp, primary, secondary } = call;
   const isToCopy = secondary === undefined || hasText(call, secondary);
   const conditions: Readonly<Record<string, readonly [name: string, holds: boolean]>> = {
-    STARTUP: [CONDITIONS.isUp, isUp],
-    FAILOVER: [CONDITIONS.isUnmoved, hasText(call, formatPrimary(primary))],
-    SET_PARAMS: [CONDITIONS.isPrimaryOffline, isPrimaryOffline(call) && isToCopy],
+    STARTUP: [JOB_CONDITIONS.isUp, isUp],
+    FAILOVER: [JOB_CONDITIONS.isUnmoved, hasText(call, formatPrimary(primary))],
+    SET_PARAMS: [JOB_CONDITIONS.isPrimaryOffline, isPrimaryOffline(call) && isToCopy],
   };
   const [name = '', holds = true] = conditions[opcode] ?? [];
   return !holds && hasText(call, name) ? name : undefined;

@@ -12,7 +12,9 @@ import { ARRIVED, beforeListing, H2, H3, RECEIVING, refuse, SENT, WEB, withInsta
 /** Runs one pass, and returns what it did for migrations and mirrors. */
 async function pass(world: World): Promise<readonly string[]> {
   const report = await runRepairPass({ ...REQUEST, env: mortal(world.root).env });
-  return report.kind === 'refused' ? assert.fail(report.text) : report.care.events.map(({ did }) => did);
+  return report.kind === 'refused'
+    ? assert.fail(report.text)
+    : report.reconciled.events.map(({ did }) => did);
 }
 
 /** Leaves these processes on the source h3 and on the target h2. */

@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
-import { awaitBoot, type Readiness } from '../../../src/maintenance/booting.ts';
+import { awaitBoot, type BootState } from '../../../src/maintenance/booting.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 
 const { env: realEnv } = scopedMachine();
 
 /** `system`: the answer of `systemctl is-system-running`, or undefined if ssh fails. Both get the time in seconds. */
-async function wait(system: (at: number) => string | undefined, readiness: (at: number) => Readiness) {
+async function wait(system: (at: number) => string | undefined, readiness: (at: number) => BootState) {
   let seconds = 0;
   const printed: string[] = [];
   const sleep = async (ms: number): Promise<void> => {
@@ -33,7 +33,7 @@ async function wait(system: (at: number) => string | undefined, readiness: (at: 
   return { seconds, printed };
 }
 
-const never = (): Readiness => 'not-ready';
+const never = (): BootState => 'not-ready';
 
 test('a node is waited for from before its sshd starts until its daemons answer after the boot', async () => {
   const system = (at: number) => (at < 20 ? undefined : at < 100 ? 'starting' : 'running');
@@ -45,7 +45,7 @@ test('a node is waited for from before its sshd starts until its daemons answer 
 
 test('a node that has ended its boot is waited for only while Pacemaker joins', async () => {
   assert.deepEqual(await wait(() => 'degraded', never), { seconds: 0, printed: [] });
-  const joining = (at: number): Readiness => (at < 6 ? 'joining' : 'ready');
+  const joining = (at: number): BootState => (at < 6 ? 'joining' : 'ready');
   assert.equal((await wait(() => 'running', joining)).seconds, 6);
 });
 

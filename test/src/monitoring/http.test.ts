@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { describe, it } from 'node:test';
 import type { HttpAnswer } from '../../../src/env/http-server.ts';
-import { answerRequest, type Shown } from '../../../src/monitoring/http.ts';
+import { answerRequest, type HttpView } from '../../../src/monitoring/http.ts';
 import type { HttpPath } from '../../../src/monitoring/http-paths.ts';
 import type { ShownCluster } from '../../../src/monitoring/metric.ts';
 import { statusPage } from '../../../src/monitoring/page.ts';
@@ -13,7 +13,7 @@ import { NOW_MS } from '../repair/small-cluster.ts';
 import { failureOf } from '../report/records.ts';
 import { clusterView, INCIDENT, largeView, lineOf, viewOf } from './views.ts';
 
-function get(path: HttpPath, view: Shown = viewOf()): HttpAnswer {
+function get(path: HttpPath, view: HttpView = viewOf()): HttpAnswer {
   return answerRequest(path, view, NOW_MS);
 }
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { answerRequest, type Shown } from '../../../src/monitoring/http.ts';
+import { answerRequest, type HttpView } from '../../../src/monitoring/http.ts';
 import type { ShownCluster } from '../../../src/monitoring/metric.ts';
 import { METRICS, metricsText } from '../../../src/monitoring/metrics.ts';
 import { REASONS } from '../../../src/ocf/reasons.ts';
@@ -45,7 +45,7 @@ function parse(text: string): Readonly<Record<string, number>> {
 }
 
 /** What the daemon answers. */
-function read(shown: Shown): Readonly<Record<string, number>> {
+function read(shown: HttpView): Readonly<Record<string, number>> {
   return parse(answerRequest('/metrics', shown, NOW_MS).body);
 }
 

@@ -5,11 +5,11 @@ import type { Snapshot } from '../../../src/cluster/rules/snapshot.ts';
 import { areMastersSame, successorsOf } from '../../../src/cluster/rules/successors.ts';
 import { assessHealth, describeClusterBasis } from '../../../src/health/rules/health.ts';
 import { type InstanceHealth, isUnwell, listInstances } from '../../../src/health/rules/instances.ts';
-import type { Shown } from '../../../src/monitoring/http.ts';
+import type { HttpView } from '../../../src/monitoring/http.ts';
 import type { ShownCluster } from '../../../src/monitoring/metric.ts';
 import { decide } from '../../../src/nodes/rules/plan.ts';
 import { readParameters } from '../../../src/ocf/call.ts';
-import type { Placement } from '../../../src/pacemaker/cib.ts';
+import type { ResourcePlacement } from '../../../src/pacemaker/cib.ts';
 import type { RepairFacts } from '../../../src/repair/facts.ts';
 import { summarizePass } from '../../../src/repair/summary.ts';
 import type { Incident } from '../../../src/state/incident-tags.ts';
@@ -37,7 +37,7 @@ export const INCIDENT: Incident = {
   text: 'its instances move to other nodes',
 };
 
-const PLACEMENT: Placement = {
+const PLACEMENT: ResourcePlacement = {
   bans: [],
   brokenDevices: [],
   instances: [
@@ -149,7 +149,7 @@ export function afterPass(facts: RepairFacts, incidents: readonly Incident[] = [
 export function viewOf({
   incidents = [INCIDENT],
   ...given
-}: Given & { incidents?: readonly Incident[] } = {}): Shown {
+}: Given & { incidents?: readonly Incident[] } = {}): HttpView {
   const facts = clusterOf(
     [
       instance('web1', { tags: [`${P}result:failover:first:${NOW - 900}:failure:4`] }),

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Env, Outcome } from '../../../src/env/env.ts';
-import type { NodeReport } from '../../../src/ganeti/capacity.ts';
+import type { NodeResources } from '../../../src/ganeti/capacity.ts';
 import { formatProblem } from '../../../src/health/texts.ts';
 import { SOFT_RULES } from '../../../src/placement/facts.ts';
 import { buildLayout } from '../../../src/placement/rules/layout.ts';
@@ -24,7 +24,7 @@ interface Options {
   /** MiB. */
   readonly free?: Readonly<Record<string, number>>;
   readonly nodeTags?: Readonly<Record<string, readonly string[]>>;
-  readonly size?: NodeReport['size'];
+  readonly size?: NodeResources['size'];
   readonly source?: 'online' | 'drained';
 }
 

@@ -196,7 +196,7 @@ export function passOf(facts: RepairFacts): RepairPassReport {
     isComplete: true,
     submitted: [],
     failures: [],
-    care: { events: [], isOpen: false },
+    reconciled: { events: [], isOpen: false },
     membership: { states: new Map(), needsFencingProof: false },
     observation: NO_OBSERVATION,
   };

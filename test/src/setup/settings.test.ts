@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import { describeSetup } from '../../../src/cli/setup-options.ts';
 import { BMC_PASSWORD_FILE, SETUP_FILE, SETUP_RECORD } from '../../../src/env/paths.ts';
 import { fencingConfiguration } from '../../../src/setup/cib.ts';
-import { ENTRIES, ENTRY_NAMES, type Entry } from '../../../src/setup/rules/entries.ts';
+import { ENTRIES, ENTRY_NAMES, type EntrySpec } from '../../../src/setup/rules/entries.ts';
 import { listTargets } from '../../../src/setup/settings.ts';
 import { facts, planned } from './rules/hosts.ts';
 import { FIRST_LINE, Site } from './sites.ts';
@@ -78,7 +78,7 @@ describe('the file of setup', () => {
   it('has an entry for each option that is not about the run itself', () => {
     const names = new Set(describeSetup().options.map((option) => option.attributeName()));
     assert.deepEqual([...names], ['dryRun', 'yes', ...ENTRY_NAMES, 'nodesOnly', 'undo', 'report']);
-    for (const { needs = [], endedBy = [] } of Object.values<Entry>(ENTRIES))
+    for (const { needs = [], endedBy = [] } of Object.values<EntrySpec>(ENTRIES))
       for (const name of [needs, endedBy].flat()) assert.ok(name in ENTRIES, name);
   });
 });

@@ -12,7 +12,7 @@ import { realFiles } from '../../../src/env/real.ts';
 import { reportHost } from '../../../src/setup/observe.ts';
 import { planCopies } from '../../../src/setup/rules/copies.ts';
 import type { MembershipStep, SetupFacts } from '../../../src/setup/rules/facts.ts';
-import { loadSettings, type Settings } from '../../../src/setup/settings.ts';
+import { loadSettings, type SetupSettings } from '../../../src/setup/settings.ts';
 import { facts } from './rules/hosts.ts';
 
 export const FIRST_LINE = '--fence ipmilan --bmc h1=b1,h2=b2,h3=b3 --user admin --password-file /root/bmc';
@@ -94,7 +94,7 @@ export class Site {
   }
 
   /** Carries out the steps for the files. */
-  async setUp(line = ''): Promise<Settings & ReturnType<typeof planCopies>> {
+  async setUp(line = ''): Promise<SetupSettings & ReturnType<typeof planCopies>> {
     const settings = await this.#load(line);
     if (settings.kind === 'failed') assert.fail(settings.message);
     const plan = planCopies(await this.observe(), settings, settings.entries.fence !== undefined);

@@ -13,11 +13,11 @@ import { DRBD_HELPER } from '../../../../src/env/paths.ts';
 import type { ConfiguredDevice } from '../../../../src/fencing/devices.ts';
 import type { SbdReport } from '../../../../src/fencing/watchdog.ts';
 import type { Needs } from '../../../../src/ganeti/needs.ts';
-import type { NodeReport } from '../../../../src/ganeti/noded.ts';
+import type { VerifyReport } from '../../../../src/ganeti/noded.ts';
 import type { Problem } from '../../../../src/ocf/result.ts';
 import type { AgentInstance } from '../../../../src/pacemaker/cib.ts';
 import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
-import type { Votes } from '../../../../src/pacemaker/quorum.ts';
+import type { QuorumVotes } from '../../../../src/pacemaker/quorum.ts';
 import type { Schedule } from '../../../../src/pacemaker/scheduler.ts';
 import type { RepairInstance } from '../../../../src/repair/facts.ts';
 import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
@@ -51,7 +51,7 @@ function known<T>(value: T): Answer<T> {
   return { kind: 'known', value };
 }
 
-function reports(b: Partial<NodeReport> = {}): MasterFacts['nodes'] {
+function reports(b: Partial<VerifyReport> = {}): MasterFacts['nodes'] {
   const good = { clockMs: 20, release: '3.0.2', certificate: undefined };
   return new Map(NODES.map((node) => [node, known({ ...good, ...(node === 'b' ? b : {}) })]));
 }
@@ -167,7 +167,12 @@ function schedulesWith(changes: Partial<Schedule> = {}): CheckFacts['schedules']
 
 const ISOLATED: Schedule = { kind: 'known', fenced: [], masters: [], withNodeRole: [] };
 
-const VOTES: Votes = { kind: 'known', total: 3, needed: 2, byNode: new Map(NODES.map((node) => [node, 1])) };
+const VOTES: QuorumVotes = {
+  kind: 'known',
+  total: 3,
+  needed: 2,
+  byNode: new Map(NODES.map((node) => [node, 1])),
+};
 
 function linksToB(...links: boolean[]): CheckFacts['detection'] {
   return { kind: 'known', detectionMs: 6_875, peers: [{ id: 'b', links }] };
@@ -238,7 +243,7 @@ const NO_REPLY = { kind: 'unknown', message: 'no answer in time' } as const;
 const pacemaker = (changes: Partial<State>): Changes => ({ snapshot: withState(changes) });
 const nodeAgent = (changes: Partial<AgentSetup>) =>
   setup({ agents: AGENTS.with(0, agent('ganeti-node', changes)) });
-const onB = (report: Partial<NodeReport>) => master({ nodes: reports(report) });
+const onB = (report: Partial<VerifyReport>) => master({ nodes: reports(report) });
 const certificate = (days: number) => ({
   certificates: [{ file: 'server.pem', endsMs: NOW + days * DAY_MS }],
 });

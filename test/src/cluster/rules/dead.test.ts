@@ -9,7 +9,7 @@ import {
   keepsQuorumWithout,
   listMayBeOff,
 } from '../../../../src/cluster/rules/quorum.ts';
-import type { Votes } from '../../../../src/pacemaker/quorum.ts';
+import type { QuorumVotes } from '../../../../src/pacemaker/quorum.ts';
 import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
 import { clusterOf, pacemakerNode, snapshotOf, stateOf } from './small-snapshot.ts';
 
@@ -70,7 +70,7 @@ it('the mode follows from the tag, and otherwise from what Pacemaker says about 
 
 describe('the quorum', () => {
   const cluster = clusterOf(STATES);
-  const votesOf = (total: number, needed: number, ...votes: readonly number[]): Votes => {
+  const votesOf = (total: number, needed: number, ...votes: readonly number[]): QuorumVotes => {
     return {
       kind: 'known',
       total,

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
+  type DrbdNodeFacts,
   type Duty,
   decideVerdict,
   isWaiting,
@@ -11,7 +12,6 @@ import {
   listObsoleteRecords,
   listOwnRecords,
   listUnrecorded,
-  type NodeFacts,
   type OwnDevice,
   readDuty,
 } from '../../../../src/drbd/rules/node.ts';
@@ -30,7 +30,7 @@ function factsOf(
   state: DeviceState | 'gone',
   ahead: readonly AheadRecord[],
   unrecordedMs?: number,
-): NodeFacts {
+): DrbdNodeFacts {
   return {
     me: 'a',
     nowMs: NOW_MS,

@@ -4,14 +4,14 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { BadCopy } from '../../../../src/instances/facts.ts';
 import {
-  type CareKind,
   decideMirrorJob,
   findRetryDelayMs,
-  type MirrorCareFacts,
+  type MirrorJobFacts,
+  type ReconcileKind,
 } from '../../../../src/instances/rules/reconnect.ts';
 import { instanceJob } from '../sightings.ts';
 
-const WELL: MirrorCareFacts = {
+const WELL: MirrorJobFacts = {
   primary: 'a',
   state: { kind: 'running', hasRuntime: true },
   mirror: 'in-sync',
@@ -28,7 +28,7 @@ const APART = { ...WAITING, apart: 'no-device' } as const;
 const REFUSING = { ...WAITING, apart: 'stand-alone' } as const;
 const DOWN = { state: { kind: 'down' }, apart: 'no-device' } as const;
 
-const CASES: readonly (readonly [string, Partial<MirrorCareFacts>, CareKind | undefined])[] = [
+const CASES: readonly (readonly [string, Partial<MirrorJobFacts>, ReconcileKind | undefined])[] = [
   ['needs nothing while it is in sync', {}, undefined],
   ['needs nothing while both ends wait for each other', WAITING, undefined],
   ['is reconnected if a node has no device', APART, 'reconnect'],

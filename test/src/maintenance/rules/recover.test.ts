@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Snapshot } from '../../../../src/cluster/rules/snapshot.ts';
 import { listRecoveryObstacles, type RecoveryFacts } from '../../../../src/maintenance/rules/recover.ts';
-import type { Ban, Placement } from '../../../../src/pacemaker/cib.ts';
+import type { ResourceBan, ResourcePlacement } from '../../../../src/pacemaker/cib.ts';
 import type { ClusterState } from '../../../../src/pacemaker/crm-mon.ts';
 import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
 import {
@@ -24,7 +24,7 @@ interface Given extends Partial<Omit<RecoveryFacts, 'snapshot'>> {
 
 const [UP, LOST] = ['member online', 'lost gone-unfenced'] as const;
 
-function placed(roles: readonly string[], ...bans: readonly Ban['kind'][]): Placement {
+function placed(roles: readonly string[], ...bans: readonly ResourceBan['kind'][]): ResourcePlacement {
   const role = { id: 'role', type: 'ganeti-master', disabled: false, containers: [], nodes: [] };
   return {
     instances: roles.map((name) => ({ ...role, role: name })),

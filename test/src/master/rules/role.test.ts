@@ -18,7 +18,7 @@ import {
 } from '../../../../src/master/rules/role.ts';
 import { type Candidacy, promotionScore } from '../../../../src/master/rules/score.ts';
 import {
-  decideRestart,
+  decideDaemonRestart,
   decideStart,
   describeUnidentified,
   type WaitLimits,
@@ -350,7 +350,7 @@ table('a start on the master with luxid', start, CONFIRMED, [
 ]);
 
 it('a restart of missing parts obeys observe-only, too', () => {
-  const count = (given: Case) => decided({ ...NO_RAPI, ...given }, decideRestart).actions.length;
+  const count = (given: Case) => decided({ ...NO_RAPI, ...given }, decideDaemonRestart).actions.length;
   assert.deepEqual([count({}), count(observing())], [1, 0]);
 });
 

@@ -7,14 +7,14 @@ import type { Opcode } from '../../../../src/ganeti/opcodes.ts';
 import type { OpenJob } from '../../../../src/ganeti/open-jobs.ts';
 import type { RepairFacts, RepairInstance, RepairJob, Submitted } from '../../../../src/repair/facts.ts';
 import {
-  describeObstacle,
+  canUseOtherTarget,
+  describeBlockingJob,
   EXPORT,
   findRecovery,
   hasLastingExport,
   hasOnlyHooksLeft,
-  hasOtherWay,
   listObstacles,
-  planWay,
+  planUnblocking,
   type QueueFacts,
 } from '../../../../src/repair/rules/blocking-jobs.ts';
 import { formatJobSource } from '../../../../src/repair/rules/jobs.ts';
@@ -45,7 +45,7 @@ function plan(
   status: OpenJob['status'] = 'waiting',
 ): number[][] {
   const own = job(9, status, { OP_ID: 'OP_INSTANCE_FAILOVER' });
-  const { end, cancel } = planWay([own], {
+  const { end, cancel } = planUnblocking([own], {
     jobs: [...others, own],
     locks: LOCKS,
     slots: 20,
@@ -113,7 +113,7 @@ test('a backup is ended if it has the instance, or if the recovery depends on it
   );
   const own = job(9, 'queued', { OP_ID: 'OP_INSTANCE_FAILOVER', depends: [[1, []]] });
   const backup = job(1, 'running');
-  assert.deepEqual(planWay([own], { ...QUEUE, jobs: [backup, own] }).end, [backup]);
+  assert.deepEqual(planUnblocking([own], { ...QUEUE, jobs: [backup, own] }).end, [backup]);
 });
 
 const QUEUE: QueueFacts = { jobs: [], locks: [], slots: 20, clusterTags: [], stranded: [] };
@@ -147,7 +147,7 @@ test('only our own failover that waits for single nodes can choose another targe
     const own = { ...job(9, 'waiting'), ops: [{ OP_ID: 'OP_TAGS_SET' }, op] };
     const locks = names.map((name) => ({ name, owners: [1], waiting: [9] }));
     assert.equal(
-      hasOtherWay(own, job(1, 'running'), { ...QUEUE, locks }),
+      canUseOtherTarget(own, job(1, 'running'), { ...QUEUE, locks }),
       expected,
       JSON.stringify([op, names]),
     );
@@ -173,7 +173,7 @@ test('only hooks are left of our own failover if its guest runs on another node'
 });
 
 test('the problem names the job in the way, and the remedy for a backup', () => {
-  const describe = (obstacle: OpenJob) => describeObstacle(obstacle, ['web1']).text;
+  const describe = (obstacle: OpenJob) => describeBlockingJob(obstacle, ['web1']).text;
   assert.match(describe(job(1, 'running')), /job 1 \(OP_BACKUP_EXPORT\)\. To end that backup/);
   assert.match(
     describe(job(1, 'running', FAILOVER)),
@@ -206,7 +206,7 @@ const RECOVERIES: readonly (readonly [
   ],
   [
     'another job of ganeti-ha is a part of it if the guest is down',
-    { isCare: true },
+    { isReconciling: true },
     CRASHED,
     'recovery stranded',
   ],
@@ -271,6 +271,6 @@ test('a job is not in its own way, and a migration steps aside only for a recove
 test('a backup gives up its slot as soon as one job of the recovery lacks one', () => {
   const [backup, begun, queued] = [job(1, 'waiting'), job(8, 'waiting', OURS), job(9, 'queued', OURS)];
   const cancel = (...recovery: OpenJob[]) =>
-    planWay(recovery, { ...QUEUE, jobs: [backup, begun, queued], slots: 2 }).cancel;
+    planUnblocking(recovery, { ...QUEUE, jobs: [backup, begun, queued], slots: 2 }).cancel;
   assert.deepEqual([cancel(begun), cancel(begun, queued)], [[], [backup]]);
 });

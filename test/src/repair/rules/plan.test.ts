@@ -326,7 +326,7 @@ table('an instance', {
       { because: /has to write its tags/ },
     ],
     [{ tags: [MAY], jobs: [job(7, { ...RUNNING, tagsOnly: true })] }, { action: wait('other-job') }],
-    [{ tags: [MAY], jobs: [job(7, { ...RUNNING, isCare: true })] }, { because: /job 7 of ganeti-ha/ }],
+    [{ tags: [MAY], jobs: [job(7, { ...RUNNING, isReconciling: true })] }, { because: /job 7 of ganeti-ha/ }],
     [{ tags: [MAY], jobs: [job(7, { ...RUNNING, repair: 'b' })] }, { because: /job 7 of its repair runs/ }],
     [{ ...AFTER_JOB_7, jobs: [job(7, RUNNING)] }, { because: /job 7 of its repair runs/ }],
   ],

@@ -3,20 +3,22 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { dropFulfilled, listResting, planAutorepair } from '../../../../src/setup/rules/differences.ts';
-import { describeStep } from '../../../../src/setup/rules/plan.ts';
+import { describeMembershipStep } from '../../../../src/setup/rules/plan.ts';
 import { facts, IDLE_SBD, planned } from './hosts.ts';
 
 const FRESH = facts({ h1: {}, h2: {} });
 
 it('autorepair replaces another tag of the cluster, and the new one comes first', () => {
   const [old, wanted] = ['ganeti:watcher:autorepair:migrate', 'ganeti:watcher:autorepair:failover'];
-  assert.deepEqual(planAutorepair([old], 'failover').map(describeStep), [
+  assert.deepEqual(planAutorepair([old], 'failover').map(describeMembershipStep), [
     `gnt-cluster add-tags ${wanted}`,
     `gnt-cluster remove-tags ${old}`,
   ]);
   assert.deepEqual(planAutorepair([wanted], 'failover'), []);
   assert.deepEqual(planAutorepair([old], undefined), []);
-  assert.deepEqual(planAutorepair([old], false).map(describeStep), [`gnt-cluster remove-tags ${old}`]);
+  assert.deepEqual(planAutorepair([old], false).map(describeMembershipStep), [
+    `gnt-cluster remove-tags ${old}`,
+  ]);
 });
 
 it('the host of a quorum device that is set up is asked again only for an option, or for another host', () => {

@@ -11,7 +11,7 @@ import {
   findModeObstacle,
   planMode,
 } from '../../../../src/setup/rules/mode.ts';
-import { describeStep } from '../../../../src/setup/rules/plan.ts';
+import { describeMembershipStep } from '../../../../src/setup/rules/plan.ts';
 import { clusterStateOf, joinAnswer, pacemakerNode } from '../../cluster/rules/small-snapshot.ts';
 import { FIRST_LINE, Site } from '../sites.ts';
 import { facts, SBD } from './hosts.ts';
@@ -63,14 +63,17 @@ describe('observe-only in the file of setup', () => {
 describe('the change of the mode', () => {
   it('sets the tag before anything else, and only once', () => {
     const { first, last } = planMode(ARMED, { observeOnly: true });
-    assert.deepEqual([first.map(describeStep), last], [['gnt-cluster add-tags ocf:observe-only'], []]);
+    assert.deepEqual(
+      [first.map(describeMembershipStep), last],
+      [['gnt-cluster add-tags ocf:observe-only'], []],
+    );
     assert.deepEqual(planMode(OBSERVING, { observeOnly: true }), { outline: [], first: [], last: [] });
   });
 
   it('removes the tag only when the fencing is on, and then admits the other candidates', () => {
     const { first, last } = planMode(OBSERVING, {});
     assert.deepEqual(first, []);
-    assert.deepEqual(last.map(describeStep), [
+    assert.deepEqual(last.map(describeMembershipStep), [
       'crm_attribute --name stonith-enabled --update true',
       'gnt-cluster remove-tags ocf:observe-only',
       'attrd_updater --name ganeti-master-candidate --update true --node h2',
@@ -78,7 +81,10 @@ describe('the change of the mode', () => {
   });
 
   it('leaves the fencing off after --no-fencing', () => {
-    assert.doesNotMatch(planMode(OBSERVING, { fencing: false }).last.map(describeStep).join(), /stonith/);
+    assert.doesNotMatch(
+      planMode(OBSERVING, { fencing: false }).last.map(describeMembershipStep).join(),
+      /stonith/,
+    );
   });
 });
 

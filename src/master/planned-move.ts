@@ -75,7 +75,7 @@ export async function afterFailedPromote(context: ActionContext): Promise<void> 
 }
 
 /** Called on an unpromoted instance: undrains the previous master's queue if the switchover has taken too long. */
-export async function endSwitchover(context: ActionContext): Promise<void> {
+export async function undrainIfOverdue(context: ActionContext): Promise<void> {
   if (isOverdue(context.env)) await undrainCurrentMaster(context);
 }
 

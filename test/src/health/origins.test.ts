@@ -1,4 +1,4 @@
-// Each reason code has a way into the health, and so into status, the page, the metrics and the messages.
+// A problem of each origin reaches the health, and so status, the page, the metrics and the messages.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { describe, it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
 import { viewCluster } from '../../../src/health/observe.ts';
 import { readCall } from '../../../src/ocf/call.ts';
-import { is, isReasonCode, REASONS, type ReasonCode, type Way } from '../../../src/ocf/reasons.ts';
+import { is, isReasonCode, type Origin, REASONS, type ReasonCode } from '../../../src/ocf/reasons.ts';
 import { actionFailure, degraded } from '../../../src/ocf/result.ts';
 import { publishAs } from '../../../src/ocf-actions/publish.ts';
 import { noteProblem } from '../../../src/state/problems.ts';
@@ -19,7 +19,7 @@ import { clusterView } from '../monitoring/views.ts';
 
 const CODES = Object.keys(REASONS).filter(isReasonCode);
 
-const codesOf = (way: Way): readonly ReasonCode[] => CODES.filter((code) => is(way)({ code }));
+const codesOf = (origin: Origin): readonly ReasonCode[] => CODES.filter((code) => is(origin)({ code }));
 
 const read = (file: string): string => readFileSync(join(PROJECT, file), 'utf8');
 

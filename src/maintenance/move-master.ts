@@ -11,11 +11,11 @@ import { queryUnfinishedJobs } from '../ganeti/jobs.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import { readMasterNode } from '../ganeti/ssconf.ts';
 import { type ClusterView, viewCluster } from '../health/observe.ts';
-import { endSwitchover, observeSwitchover, requestSwitchover } from '../incidents/pacemaker.ts';
+import { observeSwitchover, requestSwitchover, withdrawOverduePreference } from '../incidents/pacemaker.ts';
 import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
 import { isPacemakerIdle } from '../pacemaker/cleanup.ts';
 import { type Progress, repeat, type Session } from './maintain.ts';
-import { decideMove, type MoveFacts } from './rules/switchover.ts';
+import { decideMove, type MoveFacts } from './rules/switchover-obstacles.ts';
 import { withMaster } from './steps.ts';
 
 const TIMEOUT_MS = 10_000;
@@ -86,7 +86,7 @@ function isPromotable({ type }: { readonly type: string }): boolean {
   return type === 'ganeti-master-promotable';
 }
 
-/** `begin`: until `endSwitchover` takes the request back. `end`: with the timeout of the role's start. */
+/** `begin`: until `withdrawOverduePreference` takes the request back. `end`: with the timeout of the role's start. */
 const MOVE_MS = { begin: 125_000, end: 330_000 } as const;
 
 const POLL_MS = 1_000;
@@ -111,7 +111,7 @@ async function awaitMove({ env, io }: Session, { snapshot }: ClusterView, to: st
     const ban = placement?.bans.find(({ node, resource }) => node === there && resource === role?.id);
     if (ban !== undefined) return failure(`The role has not moved to ${to} (${ban.why}). See: gnt-ha status`);
     if (env.clock.monotonic() - beganMs < MOVE_MS[holders === here ? 'begin' : 'end']) continue;
-    await endSwitchover(env);
+    await withdrawOverduePreference(env);
     return failure(
       `The role has not moved to ${to} in time. A rule may tie it to its node. See: gnt-ha cleanup --dry-run`,
     );
