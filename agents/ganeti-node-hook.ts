@@ -5,7 +5,7 @@ import { realEnv } from '../src/env/real.ts';
 import { asciiJson } from '../src/ganeti/json.ts';
 import { answerWithReports } from '../src/incidents/kept-reports.ts';
 import { diagnoseNode, repairNode } from '../src/incidents/node-hook.ts';
-import { reportGuests } from '../src/instances/node-hook.ts';
+import { answerGuestsRequest } from '../src/instances/node-hook.ts';
 
 /** Answers the maintenance daemon of the master, which calls this program through noded on each node. */
 export async function main([task = '']: readonly string[]): Promise<void> {
@@ -21,9 +21,13 @@ export async function main([task = '']: readonly string[]): Promise<void> {
     case 'reports':
       process.stdout.write(`${asciiJson(answerWithReports(env))}\n`);
       return;
-    case 'guests':
-      process.stdout.write(`${asciiJson(await reportGuests(env))}\n`);
+    case 'guests': {
+      const answer = await answerGuestsRequest(env);
+      const unknown = `ganeti-ha ${project.version} does not know this request; nothing was done`;
+      process.stdout.write(`${answer === undefined ? unknown : asciiJson(answer)}\n`);
+      process.exitCode = answer === undefined ? 1 : 0;
       return;
+    }
     case 'check': {
       const { reportReadiness } = await import('../src/check/node-hook.ts');
       process.stdout.write(`${asciiJson(await reportReadiness(env, project.version))}\n`);

@@ -1,28 +1,27 @@
 // Reads and changes the metadata of DRBD copies. After a boot there is no device, and only they know the state of a copy.
 
+import * as v from 'valibot';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env, Outcome } from '../env/env.ts';
 import { DEVICES_AT_ONCE, readDevices, runDrbdsetup } from './devices.ts';
 import { type Device, isConnected } from './rules/device.ts';
 
-interface MetaDisk {
-  readonly minor: number;
-  /** The volume with the metadata, as `GROUP/NAME`. */
-  readonly volume: string;
-}
+/** The copies in a request. `metaVolume` is `GROUP/NAME`, and a copy with any other path is left out. */
+export const COPIES = v.pipe(
+  v.array(v.object({ minor: v.pipe(v.number(), v.integer(), v.minValue(0)), metaVolume: v.string() })),
+  v.filterItems(({ metaVolume }) => /^\w[\w.+-]*\/\w[\w.+-]*$/.test(metaVolume)),
+);
 
-/** `words`: one `MINOR:GROUP/VOLUME` for each copy. */
-function parseCopies(words: string): readonly MetaDisk[] {
-  return words.split(' ').flatMap((word) => {
-    const [, minor, volume] = /^(\d{1,7}):(\w[\w.+-]*\/\w[\w.+-]*)$/.exec(word) ?? [];
-    return volume === undefined ? [] : [{ minor: Number(minor), volume }];
-  });
-}
+type MetaDisk = v.InferOutput<typeof COPIES>[number];
 
 const TIMEOUT_MS = 3_000;
 
-function runDrbdmeta(env: Env, { minor, volume }: MetaDisk, ...command: readonly string[]): Promise<Outcome> {
-  const args = ['--force', String(minor), 'v08', `/dev/${volume}`, 'flex-external', ...command];
+function runDrbdmeta(
+  env: Env,
+  { minor, metaVolume }: MetaDisk,
+  ...command: readonly string[]
+): Promise<Outcome> {
+  const args = ['--force', String(minor), 'v08', `/dev/${metaVolume}`, 'flex-external', ...command];
   return env.run({ program: 'drbdmeta', args, timeoutMs: TIMEOUT_MS });
 }
 
@@ -40,9 +39,8 @@ async function readDiskState(
 /** Returns the minors of the copies that DRBD would not promote. */
 export async function inspectCopies(
   env: Env,
-  words: string,
+  copies: readonly MetaDisk[],
 ): Promise<{ incomplete: number[]; outdated: number[] }> {
-  const copies = parseCopies(words);
   const states = await mapLimited(copies, DEVICES_AT_ONCE, (copy) => readDiskState(env, copy));
   const select = (state: string): number[] =>
     copies.filter((_, index) => states[index]?.disk === state).map(({ minor }) => minor);
@@ -53,8 +51,8 @@ export async function inspectCopies(
  * A secondary that leaves its primary in order marks itself as outdated, and Ganeti has no option to promote such a copy.
  * This sets the flags "consistent" and "was up to date" (drbdmeta(8)). An incomplete copy is never touched.
  */
-export async function acceptOutdated(env: Env, words: string): Promise<void> {
-  await mapLimited(parseCopies(words), DEVICES_AT_ONCE, async (copy) => {
+export async function acceptOutdated(env: Env, copies: readonly MetaDisk[]): Promise<void> {
+  await mapLimited(copies, DEVICES_AT_ONCE, async (copy) => {
     const { disk, device } = await readDiskState(env, copy);
     if (disk !== 'Outdated' || (device !== undefined && isConnected(device))) return;
     if (device !== undefined) await runDrbdsetup(env, 'down', `resource${copy.minor}`);
@@ -63,8 +61,8 @@ export async function acceptOutdated(env: Env, words: string): Promise<void> {
 }
 
 /** Marks copies as outdated, so that DRBD itself refuses to promote them. A copy that is in use or connected stays as it is. */
-export async function markOutdated(env: Env, words: string): Promise<void> {
-  await mapLimited(parseCopies(words), DEVICES_AT_ONCE, async (copy) => {
+export async function markOutdated(env: Env, copies: readonly MetaDisk[]): Promise<void> {
+  await mapLimited(copies, DEVICES_AT_ONCE, async (copy) => {
     const { disk, device } = await readDiskState(env, copy);
     if (disk === undefined) await runDrbdmeta(env, copy, 'outdate');
     else if (disk === 'UpToDate' && device?.role === 'Secondary' && !isConnected(device))

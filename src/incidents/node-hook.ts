@@ -1,10 +1,12 @@
 // Runs on each node, called by noded: runs the administrator's diagnose scripts and repair commands.
 
+import * as v from 'valibot';
 import { type Failure, failure } from '../env/attempt.ts';
 import type { Command, Env, Log, Outcome } from '../env/env.ts';
 import { NODE_DIAGNOSE_LOCK, NODE_REPAIR_LOCK, NODE_REPAIRS_DIR, UNKILLABLE_DIR } from '../env/paths.ts';
 import { checkSafeToRun, isOwnerRunning, ownerLine } from '../env/process.ts';
 import { asciiJson, parseJson } from '../ganeti/json.ts';
+import { readHookRequest } from '../ganeti/noded.ts';
 import { FAULT_STATUSES } from '../state/incident-tags.ts';
 import { withLock } from '../state/lock.ts';
 import { hasFields, isNumber, isOptional, isText, readStateFile } from '../state/state-file.ts';
@@ -34,7 +36,21 @@ const MAX_OUTPUT_LENGTH = 1_000;
 /** As noded does, this ignores files with a dot in their name, such as backups. */
 const COMMAND_NAME = /^[\w-]+$/;
 
-const EVENT_ID = /^[A-Za-z0-9.-]{1,80}$/;
+const EVENT_ID = v.pipe(v.string(), v.regex(/^[A-Za-z0-9.-]{1,80}$/));
+
+const REPAIR_REQUEST = v.variant('kind', [
+  // Starts the command with the report as its input, unless it was started for this event before.
+  v.object({
+    kind: v.literal('run-command'),
+    event: EVENT_ID,
+    command: v.string(),
+    report: v.record(v.string(), v.unknown()),
+  }),
+  // Only asks what became of the command of this event.
+  v.object({ kind: v.literal('query-command'), event: EVENT_ID }),
+]);
+
+export type RepairRequest = v.InferOutput<typeof REPAIR_REQUEST>;
 
 type ScriptReport = Readonly<Record<string, unknown>>;
 
@@ -155,7 +171,7 @@ export type RepairAnswer =
   | { readonly state: 'interrupted' }
   /** It was not started. Another call may start it. */
   | { readonly state: 'refused'; readonly problem: string }
-  /** It was never started, and the call names no command. */
+  /** It was never started, and the request only asks. */
   | { readonly state: 'unknown' };
 
 /**
@@ -164,16 +180,16 @@ export type RepairAnswer =
  * 20 slots for up to 10 minutes.
  */
 export async function repairNode(env: Env): Promise<RepairAnswer> {
-  const { GANETI_MAINTD_EVENT: event = '', GANETI_MAINTD_COMMAND: command = '' } = env.vars;
-  if (!EVENT_ID.test(event))
-    return { state: 'refused', problem: 'Nothing was run: GANETI_MAINTD_EVENT is not the ID of an event.' };
-  const file = `${NODE_REPAIRS_DIR}/${event}.json`;
+  const request = readHookRequest(env.vars, REPAIR_REQUEST);
+  if (request === undefined) return { state: 'refused', problem: 'Nothing was run: the request is unknown.' };
+  const file = `${NODE_REPAIRS_DIR}/${request.event}.json`;
   const recorded = readRepair(env, file);
   if (recorded?.state === 'ended') return recorded;
-  if (recorded === undefined && command === '') return { state: 'unknown' };
+  if (recorded === undefined && request.kind === 'query-command') return { state: 'unknown' };
   // Read again, because the command may have run until now.
   const repair = async (): Promise<RepairAnswer> =>
-    readRepair(env, file) ?? (await startRepair(env, file, command));
+    readRepair(env, file) ??
+    (request.kind === 'run-command' ? await startRepair(env, file, request) : { state: 'unknown' });
   return (await withLock(env, NODE_REPAIR_LOCK, 0, repair)) ?? { state: 'running' };
 }
 
@@ -189,7 +205,11 @@ function readRepair(env: Env, file: string): RepairAnswer | undefined {
   return ended ?? { state: 'interrupted' };
 }
 
-async function startRepair(env: Env, file: string, command: string): Promise<RepairAnswer> {
+async function startRepair(
+  env: Env,
+  file: string,
+  { command, report }: Extract<RepairRequest, { kind: 'run-command' }>,
+): Promise<RepairAnswer> {
   const refuse = (problem: string): RepairAnswer => ({
     state: 'refused',
     problem: `${command.slice(0, 80)} was not run: ${problem}`,
@@ -208,7 +228,7 @@ async function startRepair(env: Env, file: string, command: string): Promise<Rep
     env.files.remove(file);
     return refuse(`${saved.message}. Make ${NODE_REPAIRS_DIR} writable.`);
   }
-  const { GANETI_MAINTD_INPUT: input = '' } = env.vars;
+  const input = JSON.stringify(report);
   const outcome = await env.run({ ...commandIn(REPAIR_COMMANDS, command, REPAIR_TIMEOUT_MS), input });
   const ended = describeEnd(command, outcome);
   env.files.write(file, asciiJson(ended), 0o600);

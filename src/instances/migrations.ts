@@ -46,17 +46,16 @@ async function endTransfer(
   const node = access.config.nodes.get(source.node);
   const port = access.config.instance(instance)?.migrationPort;
   if (node === undefined || port === undefined) return [];
-  const ran = await runGuestsHook(nodedOf(access, node), {
-    GANETI_MAINTD_DEAD: dead.map(({ secondaryIp }) => secondaryIp).join(' '),
-    GANETI_MAINTD_PORT: String(port),
-  });
-  const closed = ran.kind === 'ok' ? (ran.report.closed ?? 0) : ran.message;
-  if (typeof closed === 'string') {
-    access.env.log('warning', `GNH431 ${instance}: its transfer from ${node.name} was not ended: ${closed}`);
+  const addresses = dead.map(({ secondaryIp }) => secondaryIp);
+  const ran = await runGuestsHook(nodedOf(access, node), { kind: 'close-transfers', addresses, port });
+  const closed = ran.kind === 'ok' ? ran.answer : ran;
+  if (closed.kind === 'failed') {
+    const text = `its transfer from ${node.name} was not ended: ${closed.message}`;
+    access.env.log('warning', `GNH431 ${instance}: ${text}`);
     return [];
   }
   const text = `its migration from ${node.name} was ended, because the target is dead`;
-  return closed === 0 ? [] : [{ event: 'instance', instance, did: 'transfer-ended', text }];
+  return closed.count === 0 ? [] : [{ event: 'instance', instance, did: 'transfer-ended', text }];
 }
 
 /**

@@ -1,8 +1,9 @@
-// The hook on a node that asks each QEMU for its state. noded only knows that a process exists.
+// The guests hook: what the master can ask a node about its guests and DRBD copies, beyond what noded offers.
 
 import * as v from 'valibot';
-import { acceptOutdated, inspectCopies, markOutdated } from '../drbd/metadata.ts';
+import { acceptOutdated, COPIES, inspectCopies, markOutdated } from '../drbd/metadata.ts';
 import type { Env } from '../env/env.ts';
+import { readHookRequest } from '../ganeti/noded.ts';
 import { askQemu, KVM_DIR, QEMU_STATE } from '../ganeti/qmp.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { closeConnections } from '../nodes/firewall.ts';
@@ -10,58 +11,98 @@ import { closeConnections } from '../nodes/firewall.ts';
 /** The name of the hook, below `/etc/ganeti/hooks`. */
 export const GUESTS_HOOK = 'maintd-guests';
 
-/** What the hook prints. A QEMU that does not answer is missing in `guests`. */
-export const GUESTS_REPORT = v.object({
-  guests: v.array(QEMU_STATE),
-  /** Instances that their users have shut down, as ganeti-kvmd noted it. */
-  userDown: v.array(v.string()),
-  /** Instances that have switched themselves off, for whatever reason. Missing if there is none. */
-  poweredOff: v.optional(v.array(v.string())),
-  /** Only after a call that names copies: DRBD minors, by their metadata. */
-  incomplete: v.optional(v.array(v.number())),
-  outdated: v.optional(v.array(v.number())),
-  /** Only after a call with `GANETI_MAINTD_PROBE`: why that node seems to be on. Null if nothing answers. */
-  signOfLife: v.optional(v.nullable(v.string())),
-  /** Only after a call with `GANETI_MAINTD_DEAD`: how many connections were closed, or why none could be. */
-  closed: v.optional(v.union([v.number(), v.string()])),
-});
+const REQUEST = v.variant('kind', [
+  // Asks each QEMU for its state. noded only knows that a process exists.
+  v.object({ kind: v.literal('report-guests') }),
+  // Tries to reach another node.
+  v.object({ kind: v.literal('probe-node'), node: v.string() }),
+  // Reads the metadata of DRBD copies. The next two change the metadata first: see src/drbd/metadata.ts.
+  v.object({ kind: v.literal('inspect-copies'), copies: COPIES }),
+  v.object({ kind: v.literal('accept-outdated'), copies: COPIES }),
+  v.object({ kind: v.literal('mark-outdated'), copies: COPIES }),
+  // Closes the connections of migrations to dead nodes. `migrate_cancel` would end any transfer, and at its very end
+  // the guest could then go on running on both nodes.
+  v.object({
+    kind: v.literal('close-transfers'),
+    addresses: v.array(v.string()),
+    port: v.pipe(v.number(), v.integer(), v.minValue(1)),
+  }),
+  // Ends the transfers that write a backup of the instance to this node.
+  v.object({ kind: v.literal('end-backup'), instance: v.string() }),
+]);
 
-export type GuestsReport = v.InferOutput<typeof GUESTS_REPORT>;
+export type GuestsRequest = v.InferOutput<typeof REQUEST>;
 
-/**
- * Reports the guests of this node. With the variables `GANETI_MAINTD_DEAD` (addresses) and `GANETI_MAINTD_PORT`, it
- * first closes the connections of migrations to these dead nodes. With `GANETI_MAINTD_EXPORT` it first ends the
- * transfers that write a backup of that instance here. Ends within `QMP_TIMEOUT_MS` after that.
- * With `GANETI_MAINTD_COPIES` (words `MINOR:GROUP/VOLUME`) it only reads DRBD's metadata in these volumes.
- * With `GANETI_MAINTD_ACCEPT` (the same words) it first declares outdated copies up to date.
- * With `GANETI_MAINTD_OUTDATE` (the same words) it first marks these copies as outdated.
- * With `GANETI_MAINTD_PROBE` (the name of a node) it only tries to reach that node.
- * The script of the hook answers `GANETI_MAINTD_FINGERPRINT` and `GANETI_MAINTD_DRBD` by itself.
- */
-export async function reportGuests(env: Env): Promise<GuestsReport> {
-  const {
-    GANETI_MAINTD_COPIES: copies,
-    GANETI_MAINTD_ACCEPT: accepted,
-    GANETI_MAINTD_OUTDATE: replaced,
-    GANETI_MAINTD_PROBE: probed,
-  } = env.vars;
-  if (probed !== undefined) return { guests: [], userDown: [], signOfLife: await probeNode(env, probed) };
-  if (accepted !== undefined) await acceptOutdated(env, accepted);
-  if (replaced !== undefined) await markOutdated(env, replaced);
-  const inspected = accepted ?? replaced ?? copies;
-  if (inspected !== undefined) return { guests: [], userDown: [], ...(await inspectCopies(env, inspected)) };
-  const closed = await closeTransfers(env);
-  endBackup(env);
+/** The script of the hook answers these requests by itself, with lines of text, because they come in each round. */
+export type ScriptRequest = { readonly kind: 'take-fingerprint' | 'report-mirrors' };
+
+/** The DRBD minors of the copies that DRBD would not promote. */
+const COPY_STATES = v.object({ incomplete: v.array(v.number()), outdated: v.array(v.number()) });
+
+/** What the hook prints for each request. */
+export const GUESTS_ANSWERS = {
+  'report-guests': v.object({
+    /** A QEMU that does not answer within `QMP_TIMEOUT_MS` is missing. */
+    guests: v.array(QEMU_STATE),
+    /** Instances that their users have shut down, as ganeti-kvmd noted it. */
+    userDown: v.array(v.string()),
+    /** Instances that have switched themselves off, for whatever reason. */
+    poweredOff: v.array(v.string()),
+  }),
+  /** Why that node seems to be on. Null if nothing answers. */
+  'probe-node': v.object({ signOfLife: v.nullable(v.string()) }),
+  'inspect-copies': COPY_STATES,
+  'accept-outdated': COPY_STATES,
+  'mark-outdated': COPY_STATES,
+  'close-transfers': v.variant('kind', [
+    v.object({ kind: v.literal('ended'), count: v.number() }),
+    v.object({ kind: v.literal('failed'), message: v.string() }),
+  ]),
+  'end-backup': v.object({}),
+} satisfies Record<GuestsRequest['kind'], v.GenericSchema>;
+
+export type GuestsAnswer<K extends GuestsRequest['kind']> = v.InferOutput<(typeof GUESTS_ANSWERS)[K]>;
+
+/** Carries out the request of this call of the hook. Undefined, and nothing is done, if the request is unknown. */
+export async function answerGuestsRequest(
+  env: Env,
+): Promise<GuestsAnswer<GuestsRequest['kind']> | undefined> {
+  const request = readHookRequest(env.vars, REQUEST);
+  switch (request?.kind) {
+    case undefined:
+      return undefined;
+    case 'report-guests':
+      return await reportGuests(env);
+    case 'probe-node':
+      return { signOfLife: await probeNode(env, request.node) };
+    case 'inspect-copies':
+      return await inspectCopies(env, request.copies);
+    case 'accept-outdated':
+      await acceptOutdated(env, request.copies);
+      return await inspectCopies(env, request.copies);
+    case 'mark-outdated':
+      await markOutdated(env, request.copies);
+      return await inspectCopies(env, request.copies);
+    case 'close-transfers':
+      return await closeConnections(env, request.addresses, request.port);
+    case 'end-backup':
+      endBackup(env, request.instance);
+      return {};
+    default:
+      return request satisfies never;
+  }
+}
+
+/** Asks each QEMU of this node, and changes nothing. */
+export async function reportGuests(env: Env): Promise<GuestsAnswer<'report-guests'>> {
   const files = env.files.list(`${KVM_DIR}/ctrl`);
-  const namesWith = (ending: string): readonly string[] =>
+  const namesWith = (ending: string): string[] =>
     files.filter((file) => file.endsWith(ending)).map((file) => file.slice(0, -ending.length));
   const guests = await Promise.all(namesWith('.qmp').map((name) => askQemu(env, name)));
-  const poweredOff = listPoweredOff(env);
   return {
-    ...(poweredOff.length === 0 ? {} : { poweredOff }),
     guests: guests.filter((guest) => guest !== undefined),
-    userDown: [...namesWith('.shutdown')],
-    ...(closed === undefined ? {} : { closed }),
+    userDown: namesWith('.shutdown'),
+    poweredOff: listPoweredOff(env),
   };
 }
 
@@ -94,8 +135,7 @@ const TRANSFERS_DIR = '/var/run/ganeti/import-export';
  * Does what noded's `impexp_abort` does (lib/backend.py). Only an export writes to the folder `INSTANCE.new`, so this
  * never ends an import or a move.
  */
-function endBackup({ vars: { GANETI_MAINTD_EXPORT: instance }, files, host }: Env): void {
-  if (instance === undefined) return;
+function endBackup({ files, host }: Env, instance: string): void {
   for (const transfer of files.list(TRANSFERS_DIR)) {
     const pidFile = files.read(`${TRANSFERS_DIR}/${transfer}/pid`);
     const pid = pidFile.kind === 'text' ? Number(pidFile.text) : 0;
@@ -104,15 +144,4 @@ function endBackup({ vars: { GANETI_MAINTD_EXPORT: instance }, files, host }: En
     if (words.some((word) => word.startsWith('--cmd-suffix=>') && word.includes(`/${instance}.new/`)))
       host.signal(pid, 'SIGTERM');
   }
-}
-
-/**
- * `migrate_cancel` would end any transfer. At its very end the guest could then go on running on both nodes. Closing
- * by address touches only transfers whose target is dead.
- */
-async function closeTransfers(env: Env): Promise<GuestsReport['closed']> {
-  const { GANETI_MAINTD_DEAD: dead, GANETI_MAINTD_PORT: port = '' } = env.vars;
-  if (dead === undefined || !/^[1-9]\d{0,4}$/.test(port)) return undefined;
-  const result = await closeConnections(env, dead.split(' '), Number(port));
-  return result.kind === 'ended' ? result.count : result.message;
 }

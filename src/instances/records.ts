@@ -7,7 +7,7 @@ import type { Env } from '../env/env.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
 import { isInPacemaker } from '../pacemaker/cib.ts';
 import { deleteProperties, setProperties } from '../pacemaker/cib-changes.ts';
-import { formatCopies, listDisks, nodedOf, runGuestsHook } from './ask-nodes.ts';
+import { listDisks, nodedOf, runGuestsHook, toCopies } from './ask-nodes.ts';
 import type { BadCopy } from './facts.ts';
 import type { Observation } from './observe.ts';
 
@@ -33,11 +33,12 @@ export async function giveUpWrites(
     const stored = authority.kind === 'failed' ? authority : await commit(env, givenUp);
     if (stored.kind === 'failed') return stored;
   }
-  const ran = await runGuestsHook(nodedOf(access, target), { GANETI_MAINTD_ACCEPT: formatCopies(disks) });
+  const ran = await runGuestsHook(nodedOf(access, target), {
+    kind: 'accept-outdated',
+    copies: toCopies(disks),
+  });
   if (ran.kind === 'failed') return ran;
-  return ran.report.outdated?.[0] === undefined
-    ? DONE
-    : failure(`DRBD on ${node} still calls its copy outdated`);
+  return ran.answer.outdated.length === 0 ? DONE : failure(`DRBD on ${node} still calls its copy outdated`);
 }
 
 /**
@@ -82,6 +83,6 @@ export async function outdateReplacedCopies({ access, answers, records }: Observ
       return isReplaced && isUnmarked && findRival(records, volume, node.name) !== undefined;
     });
     if (replaced.length > 0)
-      await runGuestsHook(nodedOf(access, node), { GANETI_MAINTD_OUTDATE: formatCopies(replaced) });
+      await runGuestsHook(nodedOf(access, node), { kind: 'mark-outdated', copies: toCopies(replaced) });
   }
 }

@@ -48,12 +48,11 @@ export async function listSignsOfLife(
 /** Only one node may have lost its way to the other. noded answers only a master candidate. */
 async function askWitness(env: Env, witness: string, node: string, { primaryIps }: Ssconf): Promise<Sign[]> {
   const noded = { env, address: primaryIps.get(witness) ?? '' };
-  const answer = await runGuestsHook(noded, { GANETI_MAINTD_PROBE: node });
-  const sign = answer.kind === 'ok' ? answer.report.signOfLife : undefined;
-  if (sign === null) return [];
-  if (sign !== undefined) return [{ kind: 'host', text: `seen from ${witness}, ${sign}` }];
-  const why = answer.kind === 'ok' ? 'it has an older ganeti-ha' : answer.message;
-  return [{ kind: 'unasked', text: `${witness} did not say whether it reaches ${node}: ${why}` }];
+  const ran = await runGuestsHook(noded, { kind: 'probe-node', node });
+  if (ran.kind === 'failed')
+    return [{ kind: 'unasked', text: `${witness} did not say whether it reaches ${node}: ${ran.message}` }];
+  const { signOfLife } = ran.answer;
+  return signOfLife === null ? [] : [{ kind: 'host', text: `seen from ${witness}, ${signOfLife}` }];
 }
 
 async function askInstances(

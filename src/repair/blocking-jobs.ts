@@ -178,7 +178,7 @@ export class BlockingJobWatch {
   async #endBackup(call: LuxiCall, job: OpenJob, pass: RepairPassReport): Promise<void> {
     const { instance, target, isSourceDead } = locate(job, pass);
     this.#ending.set(job.id, job);
-    if (target !== undefined) await runGuestsHook(target, { GANETI_MAINTD_EXPORT: instance });
+    if (target !== undefined) await runGuestsHook(target, { kind: 'end-backup', instance });
     if (isSourceDead) await killJob(call, job.id);
   }
 

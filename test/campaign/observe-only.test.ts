@@ -18,7 +18,7 @@ const NODED_CALLS =
   /^\/(version|master_node_name|node_verify|node_info|instance_list|bridges_exist|get_file_info|hooks_runner)$/;
 
 /** The hooks and variables that change something on a node. */
-const ACTING_HOOKS = /maintd-(repair|shun)|GANETI_MAINTD_(DEAD|EXPORT|ACCEPT)/;
+const ACTING_HOOKS = /maintd-(repair|shun)|close-transfers|end-backup|accept-outdated/;
 
 /** The state of repairs in the tags that harep uses for it. */
 const RECORDS = [`${AUTOREPAIR_PREFIX}result:`, `${AUTOREPAIR_PREFIX}pending:`, 'ocf:repair:start:'];

@@ -2,6 +2,7 @@
 
 import * as v from 'valibot';
 import type { Witness } from '../../src/drbd/rules/witness.ts';
+import type { GuestsRequest, ScriptRequest } from '../../src/instances/node-hook.ts';
 import type { NodedAnswer } from '../programs/noded-server.ts';
 import { type Cluster, type ClusterInstance, type ClusterNode, isAnswering, type Qemu } from './cluster.ts';
 
@@ -52,10 +53,18 @@ function listGuests({ instances }: Cluster, node: ClusterNode) {
 const HOOK_SUCCEEDED = 2;
 
 function runGuestsHook(cluster: Cluster, node: ClusterNode, vars: unknown): readonly unknown[] {
-  return ['maintd-guests-post.d/ganeti-ha', HOOK_SUCCEEDED, formatHookOutput(cluster, node, Object(vars))];
+  return [
+    'maintd-guests-post.d/ganeti-ha',
+    HOOK_SUCCEEDED,
+    formatHookOutput(cluster, node, JSON.parse(Object(vars).GANETI_MAINTD_REQUEST)),
+  ];
 }
 
-function formatHookOutput(cluster: Cluster, node: ClusterNode, vars: object): string {
+function formatHookOutput(
+  cluster: Cluster,
+  node: ClusterNode,
+  { kind }: GuestsRequest | ScriptRequest,
+): string {
   const [guests, ends] = [listGuests(cluster, node), listEnds(cluster, node)];
   const devices = ends.flatMap(({ minor, state }) =>
     state
@@ -64,8 +73,10 @@ function formatHookOutput(cluster: Cluster, node: ClusterNode, vars: object): st
   );
   // noded escapes the end of each line.
   const complete = (...lines: readonly string[]): string => [...lines, 'complete'].join('\\n');
-  if ('GANETI_MAINTD_FINGERPRINT' in vars) return complete(...guests.map(({ name }) => name), ...devices);
-  if (!('GANETI_MAINTD_DRBD' in vars)) return JSON.stringify({ guests, userDown: [] });
+  if (kind === 'take-fingerprint') return complete(...guests.map(({ name }) => name), ...devices);
+  if (kind === 'report-guests') return JSON.stringify({ guests, userDown: [], poweredOff: [] });
+  if (kind !== 'report-mirrors')
+    return JSON.stringify({ incomplete: [], outdated: [], kind: 'ended', count: 0 });
   const minors = Object.fromEntries(ends.map(({ minor, witness }) => [minor, witness]));
   return complete(...devices, JSON.stringify({ minors }));
 }

@@ -6,7 +6,9 @@ import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync
 import { join } from 'node:path';
 import { beforeEach, describe, test } from 'node:test';
 import { DRBD_STATE, DRBD_WITNESS, MASTER_STARTED, UNCHANGED_FILE } from '../../src/env/paths.ts';
+import { toHookVars } from '../../src/ganeti/noded.ts';
 import { offlineNode } from '../../src/ganeti/opcodes.ts';
+import type { ScriptRequest } from '../../src/instances/node-hook.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 
 const { root, script } = scriptRoot();
@@ -104,12 +106,12 @@ describe('the hooks for diagnoses and repairs', () => {
   });
 });
 
-/** Returns what the hook prints if this variable is set. Throws if it fails. */
-function runGuestsHook(variable: string): string {
+/** Returns what the hook prints for this request. Throws if it fails. */
+function runGuestsHook(kind: ScriptRequest['kind']): string {
   const file = join(import.meta.dirname, '../../packaging/hooks/maintd-guests-post.d/ganeti-ha');
   const text = readFileSync(file, 'utf8').replaceAll(/ \/(?=var\/|usr\/|run\/|proc\/drbd)/g, ` ${root}/`);
   return execFileSync('/bin/sh', ['-c', text], {
-    env: { [variable]: 'yes' },
+    env: toHookVars({ kind }),
     encoding: 'utf8',
     stdio: 'pipe',
   });
@@ -124,7 +126,7 @@ describe('the fingerprint of guests and mirrors', () => {
     script('/proc/drbd', ` 0: ${state} C r-----\n    ns:${written} nr:0 dw:${written} dr:0 al:8 bm:0 oos:0`);
   }
 
-  const takeFingerprint = (): string => runGuestsHook('GANETI_MAINTD_FINGERPRINT');
+  const takeFingerprint = (): string => runGuestsHook('take-fingerprint');
 
   beforeEach(() => {
     script(BINARY, 'exit 65');
@@ -175,7 +177,7 @@ describe('the report of the DRBD devices', () => {
   const PROGRESS = "\t[=>..................] sync'ed: 12.5% (896/1024)M";
   const WITNESS = '{"minors":{"0":{"connectedMs":5}}}';
   const MEMORY = '{"unrecorded":{"web.disk0_data":5}}';
-  const report = (): string => runGuestsHook('GANETI_MAINTD_DRBD');
+  const report = (): string => runGuestsHook('report-mirrors');
 
   beforeEach(() => {
     script(BINARY, 'exit 65');

@@ -2,7 +2,7 @@
 
 import type { NetResult, Stream } from '../../../src/env/env.ts';
 import { DRBD_STATE, DRBD_WITNESS } from '../../../src/env/paths.ts';
-import type { GuestsReport } from '../../../src/instances/node-hook.ts';
+import type { GuestsAnswer, GuestsRequest, ScriptRequest } from '../../../src/instances/node-hook.ts';
 import { instanceOfDisk, MIGRATION_PORT, VOLUME_GROUP, volumeOf } from './config-file.ts';
 import { forgetDrbd } from './drbd-devices.ts';
 import { formatDevices } from './drbd-tools.ts';
@@ -48,21 +48,41 @@ export function executeGuestCall(
   }
 }
 
-/** What src/instances/node-hook.ts prints on this host. */
-export function runGuestsHook(ganeti: Ganeti, ganetiHost: GanetiHost, vars: unknown): GuestsReport {
-  const { GANETI_MAINTD_DEAD: dead, GANETI_MAINTD_PORT: port, GANETI_MAINTD_EXPORT: backup } = Object(vars);
-  const { GANETI_MAINTD_PROBE: probed } = Object(vars);
-  const target = ganeti.world.host(String(probed));
-  if (target !== undefined) {
-    const isUp = ganeti.world.connected(ganetiHost.host, target);
-    return { guests: [], userDown: [], signOfLife: isUp ? `it answers at ${target.address}` : null };
+/** What the guests hook prints on this host. Undefined if the real program has to answer, from the host's disks. */
+export function answerGuestsHook(
+  ganeti: Ganeti,
+  ganetiHost: GanetiHost,
+  request: GuestsRequest | ScriptRequest,
+): string | undefined {
+  switch (request.kind) {
+    case 'take-fingerprint':
+      return takeFingerprint(ganeti, ganetiHost);
+    case 'report-mirrors':
+      return reportMirrors(ganeti, ganetiHost);
+    case 'report-guests':
+      return JSON.stringify(reportGuests(ganeti, ganetiHost));
+    case 'probe-node': {
+      const target = ganeti.world.host(request.node);
+      const isUp = target !== undefined && ganeti.world.connected(ganetiHost.host, target);
+      return JSON.stringify({ signOfLife: isUp ? `it answers at ${target.address}` : null });
+    }
+    case 'close-transfers': {
+      const closed = [...ganetiHost.guests].filter(
+        ([, { transfer }]) =>
+          request.port === MIGRATION_PORT && request.addresses.includes(transfer?.to.host.address ?? ''),
+      );
+      for (const [name] of closed) failTransfer(ganeti, ganetiHost, name);
+      return JSON.stringify({ kind: 'ended', count: closed.length });
+    }
+    case 'end-backup':
+      ganetiHost.backups.delete(request.instance);
+      return '{}';
+    default:
+      return undefined;
   }
-  ganetiHost.backups.delete(backup);
-  const addresses = typeof dead === 'string' && port === String(MIGRATION_PORT) ? dead.split(' ') : [];
-  const closed = [...ganetiHost.guests].filter(([, { transfer }]) =>
-    addresses.includes(transfer?.to.host.address ?? ''),
-  );
-  for (const [name] of closed) failTransfer(ganeti, ganetiHost, name);
+}
+
+function reportGuests(ganeti: Ganeti, ganetiHost: GanetiHost): GuestsAnswer<'report-guests'> {
   return {
     guests: [...ganetiHost.guests].map(([name, qemu]) => ({
       name,
@@ -76,20 +96,18 @@ export function runGuestsHook(ganeti: Ganeti, ganetiHost: GanetiHost, vars: unkn
     })),
     poweredOff: [...ganetiHost.poweredOff],
     userDown: [...ganetiHost.userDown],
-    ...(dead === undefined ? {} : { closed: closed.length }),
   };
 }
 
 /** What the script of the hook prints for a round. It has the state of each device, but not the progress of a resync. */
-export function takeFingerprint(ganeti: Ganeti, ganetiHost: GanetiHost): string {
+function takeFingerprint(ganeti: Ganeti, ganetiHost: GanetiHost): string {
   const guests = [...ganetiHost.guests].map(([name, qemu]) => `${name} ${pidOf(qemu)}`);
   const devices = formatDevices(ganeti, ganetiHost).flatMap((line) => /^.* ds:\S+/.exec(line)?.[0] ?? []);
   // noded escapes the end of each line.
   return [...guests, ...devices, 'complete'].join('\\n');
 }
 
-/** What the script of the hook prints for `GANETI_MAINTD_DRBD`. */
-export function reportMirrors(ganeti: Ganeti, ganetiHost: GanetiHost): string {
+function reportMirrors(ganeti: Ganeti, ganetiHost: GanetiHost): string {
   const files = [DRBD_WITNESS, DRBD_STATE].map((path) => ganetiHost.host.disk.read(path));
   const remembered = files.flatMap((read) => (read.kind === 'text' ? read.text.trim() : []));
   return [...formatDevices(ganeti, ganetiHost), ...remembered, 'complete'].join('\\n');

@@ -7,7 +7,7 @@ import { CONFD_PORT, CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import { PROBLEMS_HOOK } from '../../../src/health/ask-nodes.ts';
 import { answerWithReports, REPORTS_HOOK } from '../../../src/incidents/kept-reports.ts';
-import { GUESTS_HOOK, reportGuests } from '../../../src/instances/node-hook.ts';
+import { answerGuestsRequest, GUESTS_HOOK } from '../../../src/instances/node-hook.ts';
 import { FENCED_HOOK } from '../../../src/report/fencing-reason.ts';
 import { answerWithLogbook, LOGBOOK_HOOK } from '../../../src/report/logbook.ts';
 import { readPublications } from '../../../src/state/problems.ts';
@@ -17,7 +17,7 @@ import type { HttpAnswer, TcpAnswer } from '../world/world.ts';
 import { type Configuration, masterOf } from './config.ts';
 import { stopMaster } from './daemons.ts';
 import { readConfig, readSsconfMaster, takeDownMasterIp } from './network.ts';
-import { executeGuestCall, reportMirrors, runGuestsHook, takeFingerprint } from './noded-guests.ts';
+import { answerGuestsHook, executeGuestCall } from './noded-guests.ts';
 import { setLocalDrainFlag } from './queue.ts';
 import {
   createTask,
@@ -99,13 +99,11 @@ function answerNoded(
   const [hook, , vars] = path === '/hooks_runner' ? args : [];
   const toHookAnswer = (output: unknown): HttpAnswer => toAnswer(toHookResults(String(hook), output));
   if (hook === CHECK_HOOK) return runCheckHook(ganeti, to, vars).then(toHookAnswer);
-  if (
-    hook === GUESTS_HOOK &&
-    ['GANETI_MAINTD_COPIES', 'GANETI_MAINTD_ACCEPT', 'GANETI_MAINTD_OUTDATE'].some(
-      (name) => name in Object(vars),
-    )
-  )
-    return runMetadataHook(ganeti, to, vars).then(toHookAnswer);
+  if (hook === GUESTS_HOOK) {
+    const text = answerGuestsHook(ganeti, to, JSON.parse(Object(vars).GANETI_MAINTD_REQUEST));
+    if (text === undefined) return runMetadataHook(ganeti, to, vars).then(toHookAnswer);
+    return toAnswer([[`${GUESTS_HOOK}-post.d/ganeti-ha`, 2, text]]);
+  }
   return toAnswer(executeNodedCall(ganeti, path, to, args));
 }
 
@@ -132,7 +130,7 @@ function runMetadataHook({ world }: Ganeti, { host }: GanetiHost, vars: unknown)
     world.start(host, {
       vars: Object(vars),
       timeoutMs: 60_000,
-      run: async (env) => resolve(await reportGuests(env)),
+      run: async (env) => resolve(await answerGuestsRequest(env)),
     }),
   );
 }
@@ -169,15 +167,7 @@ function executeNodedCall(ganeti: Ganeti, path: string, to: GanetiHost, args: re
         const read = to.host.disk.read(`${FENCING_REASONS_DIR}/${Object(vars).GANETI_MAINTD_REQUEST}`);
         return [[`${FENCED_HOOK}-post.d/ganeti-ha`, 2, read.kind === 'text' ? read.text : '']];
       }
-      if (argument === GUESTS_HOOK && 'GANETI_MAINTD_FINGERPRINT' in Object(vars))
-        return [[`${GUESTS_HOOK}-post.d/ganeti-ha`, 2, takeFingerprint(ganeti, to)]];
-      if (argument === GUESTS_HOOK && 'GANETI_MAINTD_DRBD' in Object(vars))
-        return [[`${GUESTS_HOOK}-post.d/ganeti-ha`, 2, reportMirrors(ganeti, to)]];
-      const output =
-        argument === GUESTS_HOOK
-          ? runGuestsHook(ganeti, to, vars)
-          : runHook(ganeti, to, String(argument), vars);
-      return toHookResults(String(argument), output);
+      return toHookResults(String(argument), runHook(ganeti, to, String(argument), vars));
     }
     default:
       return executeGuestCall(ganeti, path, to, args);
@@ -206,7 +196,7 @@ function runHook({ world }: Ganeti, { host }: GanetiHost, name: string, vars: un
     return [(uptimeMs({ files: disk }) ?? 0) / 1_000, ...own];
   }
   if (name === REPORTS_HOOK) return answerWithReports({ files: disk, vars: Object(vars) });
-  const { GANETI_MAINTD_EVENT: event, GANETI_MAINTD_COMMAND: command } = Object(vars);
+  const { event, command } = JSON.parse(Object(vars).GANETI_MAINTD_REQUEST);
   const file = `${NODE_REPAIRS_DIR}/${event}`;
   const begun = disk.read(file);
   if (begun.kind !== 'text') {

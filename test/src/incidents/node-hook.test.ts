@@ -6,7 +6,13 @@ import { once } from 'node:events';
 import { chmodSync, chownSync, mkdirSync, rmSync, symlinkSync, utimesSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Env } from '../../../src/env/env.ts';
-import { diagnoseNode, type RepairAnswer, repairNode } from '../../../src/incidents/node-hook.ts';
+import { toHookVars } from '../../../src/ganeti/noded.ts';
+import {
+  diagnoseNode,
+  type RepairAnswer,
+  type RepairRequest,
+  repairNode,
+} from '../../../src/incidents/node-hook.ts';
 import { programCommand, runAgent } from '../../programs/agent-run.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
@@ -202,13 +208,16 @@ onMachine(
   },
 );
 
+function toVars(event: string, command?: string) {
+  const request: RepairRequest =
+    command === undefined
+      ? { kind: 'query-command', event }
+      : { kind: 'run-command', event, command, report: { disk: 'ü' } };
+  return toHookVars(request);
+}
+
 function repair(machine: Machine, event: string, command?: string, env = machine.env): Promise<RepairAnswer> {
-  const vars = {
-    GANETI_MAINTD_EVENT: event,
-    GANETI_MAINTD_COMMAND: command,
-    GANETI_MAINTD_INPUT: '{"disk":"ü"}',
-  };
-  return repairNode({ ...env, vars: { ...env.vars, ...vars } });
+  return repairNode({ ...env, vars: { ...env.vars, ...toVars(event, command) } });
 }
 
 onMachine('a repair command gets the event as input, and runs only once for it', async (machine) => {
@@ -236,7 +245,7 @@ onMachine('only the end of a long output is returned', async (machine) => {
 onMachine('a repair that was interrupted is never started again', async (machine) => {
   script(machine, `${REPAIR}/fixdisk`, 'echo >>$GANETI_HA_ROOT/runs; exec sleep 20');
   const [file = '', ...words] = [...programCommand('ganeti-node-hook'), 'repair'];
-  const vars = { GANETI_MAINTD_EVENT: 'e1', GANETI_MAINTD_COMMAND: 'fixdisk' };
+  const vars = toVars('e1', 'fixdisk');
   const hook = spawn(file, words, { env: { GANETI_HA_ROOT: machine.root, ...vars }, stdio: 'ignore' });
   await until(() => runs(machine) === 1);
   assert.deepEqual(await repair(machine, 'e1', 'fixdisk'), { state: 'running' });

@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Env, Outcome } from '../../../src/env/env.ts';
-import { reportGuests } from '../../../src/instances/node-hook.ts';
+import { toHookVars } from '../../../src/ganeti/noded.ts';
+import { answerGuestsRequest, reportGuests } from '../../../src/instances/node-hook.ts';
 import { formatDevice } from '../drbd/devices.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { answerQmp, formatQmp, KVM_DIR, type QmpScript, startQmp } from './qmp-server.ts';
@@ -14,7 +15,7 @@ const RUNNING = { name: 'web.lab.test', status: 'running', hasRuntime: false };
 
 describe('the report of the guests of a node', () => {
   it('is empty on a node without KVM', async () => {
-    assert.deepEqual(await reportGuests(scopedMachine().env), { guests: [], userDown: [] });
+    assert.deepEqual(await reportGuests(scopedMachine().env), { guests: [], userDown: [], poweredOff: [] });
   });
 
   it('has the state of each QEMU, and asks nothing that changes it', async () => {
@@ -61,11 +62,15 @@ describe('the report of the guests of a node', () => {
     const machine = scopedMachine();
     for (const file of ['web.lab.test.shutdown', 'db.lab.test.monitor'])
       machine.put(`${KVM_DIR}/ctrl/${file}`, '');
-    assert.deepEqual(await reportGuests(machine.env), { guests: [], userDown: ['web.lab.test'] });
+    assert.deepEqual(await reportGuests(machine.env), {
+      guests: [],
+      userDown: ['web.lab.test'],
+      poweredOff: [],
+    });
   });
 
   /** Returns the report, and the commands that were run. `stored`: what the metadata of minor 3 say. */
-  async function reportCopies(variable: string, stored: string, procDrbd = '') {
+  async function reportCopies(kind: string, stored: string, procDrbd = '') {
     const machine = scopedMachine();
     machine.put('/proc/drbd', procDrbd);
     const commands: string[] = [];
@@ -73,8 +78,14 @@ describe('the report of the guests of a node', () => {
       commands.push([program, ...args].join(' '));
       return { kind: 'exited', code: 0, stdout: `${stored}\n`, stderr: '', durationMs: 1 };
     };
-    const vars = { [variable]: '3:xenvg/a.disk0_meta 4:../etc/passwd' };
-    return { ...(await reportGuests({ ...machine.env, run, vars })), commands };
+    const vars = toHookVars({
+      kind,
+      copies: [
+        { minor: 3, metaVolume: 'xenvg/a.disk0_meta' },
+        { minor: 4, metaVolume: '../etc/passwd' },
+      ],
+    });
+    return { ...(await answerGuestsRequest({ ...machine.env, run, vars })), commands };
   }
 
   const DRBDMETA = 'drbdmeta --force 3 v08 /dev/xenvg/a.disk0_meta flex-external';
@@ -88,9 +99,13 @@ describe('the report of the guests of a node', () => {
   ] as const)
     it(`calls a copy ${word} whose metadata say ${stored}`, async () => {
       const commands = [`${DRBDMETA} dstate`];
-      const expected = { guests: [], userDown: [], incomplete, outdated, commands };
-      assert.deepEqual(await reportCopies('GANETI_MAINTD_COPIES', stored), expected);
+      const expected = { incomplete, outdated, commands };
+      assert.deepEqual(await reportCopies('inspect-copies', stored), expected);
     });
+
+  it('does nothing for a request that it does not know', async () => {
+    assert.deepEqual(await reportCopies('wipe-copies', 'Outdated'), { commands: [] });
+  });
 
   const ACCEPT = `${DRBDMETA} set-gi ::::1:1`;
 
@@ -111,7 +126,7 @@ describe('the report of the guests of a node', () => {
     ],
   ] as const)
     it(title, async () => {
-      const { commands } = await reportCopies('GANETI_MAINTD_ACCEPT', stored, procDrbd);
+      const { commands } = await reportCopies('accept-outdated', stored, procDrbd);
       assert.deepEqual(
         commands.filter((command) => !command.endsWith(' dstate')),
         changes,
@@ -126,11 +141,7 @@ describe('the report of the guests of a node', () => {
     ['does not mark a copy that has reached its peer', '', 'secondary', []],
   ] as const)
     it(title, async () => {
-      const { commands } = await reportCopies(
-        'GANETI_MAINTD_OUTDATE',
-        stored,
-        state && formatDevice(state, 3),
-      );
+      const { commands } = await reportCopies('mark-outdated', stored, state && formatDevice(state, 3));
       assert.deepEqual(
         commands.filter((command) => !command.endsWith(' dstate')),
         changes,
@@ -236,22 +247,22 @@ describe('the hook gives up on a QEMU that', () => {
 describe('the transfers to dead nodes', () => {
   const ONE_CLOSED = { kind: 'exited', code: 0, stdout: 'ESTAB 0 0\n', stderr: '', durationMs: 1 } as const;
 
-  async function close(dead: string | undefined, port: string | undefined, outcome: Outcome = ONE_CLOSED) {
+  async function close(addresses: readonly unknown[], port: unknown, outcome: Outcome = ONE_CLOSED) {
     const commands: string[] = [];
     const env: Env = {
       ...scopedMachine().withHost({ addresses: () => ['192.0.2.11'] }),
-      vars: { GANETI_MAINTD_DEAD: dead, GANETI_MAINTD_PORT: port },
+      vars: toHookVars({ kind: 'close-transfers', addresses, port }),
       run: async ({ program, args }) => {
         commands.push([program, ...args].join(' '));
         return outcome;
       },
     };
-    return { closed: (await reportGuests(env)).closed, commands };
+    return { closed: await answerGuestsRequest(env), commands };
   }
 
   it('are closed by address and port', async () => {
-    assert.deepEqual(await close('192.0.2.12 192.0.2.13', '8102'), {
-      closed: 2,
+    assert.deepEqual(await close(['192.0.2.12', '192.0.2.13'], 8102), {
+      closed: { kind: 'ended', count: 2 },
       commands: [12, 13].map(
         (host) => `ss --kill --tcp --numeric --no-header dst 192.0.2.${host} dport = 8102`,
       ),
@@ -260,16 +271,19 @@ describe('the transfers to dead nodes', () => {
 
   it('stay open if the kernel cannot close them, and the report says why', async () => {
     const refused = { ...ONE_CLOSED, stderr: 'SOCK_DESTROY answers: Operation not supported' };
-    assert.match(String((await close('192.0.2.12', '8102', refused)).closed), /Operation not supported/);
+    assert.match(
+      JSON.stringify((await close(['192.0.2.12'], 8102, refused)).closed),
+      /Operation not supported/,
+    );
   });
 
   it('are not touched for anything but the address of another node', async () => {
     for (const dead of [undefined, '', ' ', '*', '0.0.0.0/0', '192.0.2.11', '--kill', 'h2.lab.test', '$(id)'])
-      assert.deepEqual((await close(dead, '8102')).commands, [], String(dead));
+      assert.deepEqual((await close([dead], 8102)).commands, [], String(dead));
   });
 
   it('are not touched for anything but one port', async () => {
-    for (const port of [undefined, '', '0', '-1', '8102 or dport = 22', '8102\n', '1e3', ':ssh'])
-      assert.deepEqual((await close('192.0.2.12', port)).commands, [], String(port));
+    for (const port of [undefined, '', 0, -1, 81.5, '8102 or dport = 22', '8102\n', '1e3', ':ssh'])
+      assert.deepEqual((await close(['192.0.2.12'], port)).commands, [], String(port));
   });
 });
