@@ -38,7 +38,7 @@ const COMMAND_NAME = /^[\w-]+$/;
 
 const EVENT_ID = v.pipe(v.string(), v.regex(/^[A-Za-z0-9.-]{1,80}$/));
 
-const REPAIR_REQUEST = v.variant('kind', [
+const COMMAND_REQUEST = v.variant('kind', [
   // Starts the command with the report as its input, unless it was started for this event before.
   v.object({
     kind: v.literal('run-command'),
@@ -50,7 +50,7 @@ const REPAIR_REQUEST = v.variant('kind', [
   v.object({ kind: v.literal('query-command'), event: EVENT_ID }),
 ]);
 
-export type RepairRequest = v.InferOutput<typeof REPAIR_REQUEST>;
+export type CommandRequest = v.InferOutput<typeof COMMAND_REQUEST>;
 
 type ScriptReport = Readonly<Record<string, unknown>>;
 
@@ -180,7 +180,7 @@ export type RepairAnswer =
  * 20 slots for up to 10 minutes.
  */
 export async function repairNode(env: Env): Promise<RepairAnswer> {
-  const request = readHookRequest(env.vars, REPAIR_REQUEST);
+  const request = readHookRequest(env.vars, COMMAND_REQUEST);
   if (request === undefined) return { state: 'refused', problem: 'Nothing was run: the request is unknown.' };
   const file = `${NODE_REPAIRS_DIR}/${request.event}.json`;
   const recorded = readRepair(env, file);
@@ -208,7 +208,7 @@ function readRepair(env: Env, file: string): RepairAnswer | undefined {
 async function startRepair(
   env: Env,
   file: string,
-  { command, report }: Extract<RepairRequest, { kind: 'run-command' }>,
+  { command, report }: Extract<CommandRequest, { kind: 'run-command' }>,
 ): Promise<RepairAnswer> {
   const refuse = (problem: string): RepairAnswer => ({
     state: 'refused',

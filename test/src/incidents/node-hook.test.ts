@@ -8,9 +8,9 @@ import { dirname } from 'node:path';
 import type { Env } from '../../../src/env/env.ts';
 import { toHookVars } from '../../../src/ganeti/noded.ts';
 import {
+  type CommandRequest,
   diagnoseNode,
   type RepairAnswer,
-  type RepairRequest,
   repairNode,
 } from '../../../src/incidents/node-hook.ts';
 import { programCommand, runAgent } from '../../programs/agent-run.ts';
@@ -209,7 +209,7 @@ onMachine(
 );
 
 function toVars(event: string, command?: string) {
-  const request: RepairRequest =
+  const request: CommandRequest =
     command === undefined
       ? { kind: 'query-command', event }
       : { kind: 'run-command', event, command, report: { disk: 'ü' } };
