@@ -1,10 +1,10 @@
 // Asks Pacemaker's scheduler about each failure of `gnt-ha check`, with few runs in a large cluster.
 
+import { findNode } from '../cluster/rules/node.ts';
 import { keepsQuorumWithout, listMayBeOff } from '../cluster/rules/quorum.ts';
 import type { Snapshot } from '../cluster/rules/snapshot.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
-import { pacemakerNameOf } from '../ganeti/names.ts';
 import { findPacemakerMasters } from '../pacemaker/cib.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 import { querySchedule, type Schedule, type ScheduleAnswer } from '../pacemaker/scheduler.ts';
@@ -72,7 +72,7 @@ function groupPlainNodes(cluster: CibFacts, nodes: readonly string[]): readonly 
  * keeps both its roles. Any other answer may be caused by another node of the group.
  */
 function selectPlainSchedule(cluster: CibFacts, answer: ScheduleAnswer, node: string): Schedule | undefined {
-  const name = pacemakerNameOf(cluster.snapshot.cluster.names, node) ?? '';
+  const name = findNode(cluster.snapshot.cluster, node).pacemaker?.name ?? '';
   if (answer.kind === 'unknown' || cluster.placement === undefined) return undefined;
   const { fenced, masters, withNodeRole } = answer;
   const isMasterKept =
@@ -83,8 +83,8 @@ function selectPlainSchedule(cluster: CibFacts, answer: ScheduleAnswer, node: st
 }
 
 function findOnlineNodes({ snapshot }: CibFacts, nodes: readonly string[]): readonly PacemakerNode[] {
-  const names = nodes.map((node) => pacemakerNameOf(snapshot.cluster.names, node));
-  return listPacemakerNodes(snapshot).filter(({ name, online }) => online && names.includes(name));
+  const names = nodes.map((node) => findNode(snapshot.cluster, node).pacemaker?.name);
+  return listPacemakerNodes(snapshot).filter((entry) => entry.online && names.includes(entry.name));
 }
 
 function hasQuorumWithout({ snapshot, votes }: CibFacts, failed: readonly string[]): boolean {

@@ -51,7 +51,7 @@ async function recover(env: Env, typed: readonly string[], options: Options, io:
   if (view.kind !== 'seen' || !view.isSetUp)
     return refuse(`${view.kind === 'seen' ? NOT_SET_UP.text : view.text}\n`);
   const { nodeList } = view.snapshot.ssconf;
-  const stranger = view.snapshot.cluster.names.notGanetis.find((name) => name === typed.join());
+  const stranger = view.snapshot.cluster.notInGaneti.find((name) => name === typed.join());
   if (stranger !== undefined) return await confirmStranger(env, stranger, view, { ...options, ...io });
   const wrong = typed.find((name) => resolveName(name, nodeList) === undefined);
   if (wrong !== undefined) return refuse(`The node name "${wrong}" is unknown or ambiguous. `, USAGE_ERROR);

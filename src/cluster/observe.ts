@@ -20,8 +20,8 @@ import {
   type NodeCondition,
   updateConditions,
 } from './rules/members.ts';
-import { toClusterNodes } from './rules/node.ts';
-import { determineNodeStates, type ObservedNodeState } from './rules/node-state.ts';
+import { type ClusterNode, toClusterNodes } from './rules/node.ts';
+import { determineNodeStates } from './rules/node-state.ts';
 import { parseObservations } from './rules/parse-observations.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from './rules/settings.ts';
 import type { ClusterSnapshot } from './rules/snapshot.ts';
@@ -51,7 +51,7 @@ export async function observeCluster(env: Env, request: ClusterRequest): Promise
   if (answer.kind === 'unavailable') {
     const names = mapNames([], request.ganetiNodes);
     const derived = deriveNodeStates(answer, names, undefined, undefined, request, env.clock.now());
-    return { observedMs, ring, answer, names, ...derived };
+    return { observedMs, ring, answer, ...derived };
   }
   const names = mapNames(answer.state.nodes, request.ganetiNodes);
   const areAllOnline = answer.state.nodes.every(({ online, pending }) => online && !pending);
@@ -80,7 +80,7 @@ export async function observeCluster(env: Env, request: ClusterRequest): Promise
   const observations = request.remember ? await updateObservations(env, observeNow) : observeNow();
   const asked = { ...request, notifiedFenced };
   const derived = deriveNodeStates(answer, names, corosync, observations, asked, env.clock.now());
-  return { observedMs, ring, answer, names, ...derived };
+  return { observedMs, ring, answer, ...derived };
 }
 
 /**
@@ -97,10 +97,16 @@ async function updateObservations(env: Env, observeNow: () => Observations): Pro
 }
 
 /**
- * Records that these nodes (Pacemaker's names) still answered after they had been fenced. Their fencing then no
+ * Records that these nodes still answered after they had been fenced. Their fencing then no
  * longer proves that they are down.
  */
-export async function rememberAnswered(env: Env, names: readonly string[], askedMs: number): Promise<void> {
+export async function rememberAnswered(
+  env: Env,
+  nodes: readonly ClusterNode[],
+  askedMs: number,
+): Promise<void> {
+  const names = nodes.flatMap(({ pacemaker }) => pacemaker?.name ?? []);
+  if (names.length === 0) return;
   await withLock(env, OBSERVATIONS_LOCK, OBSERVATIONS_LOCK_TIMEOUT_MS, async () => {
     const known = storedObservations(env);
     if (known === undefined) return;
@@ -121,12 +127,12 @@ function deriveNodeStates(
   observations: Observations | undefined,
   request: ClusterRequest,
   nowMs: number,
-): Pick<ClusterSnapshot, 'states' | 'evidence'> {
+): Pick<ClusterSnapshot, 'states' | 'notInGaneti' | 'evidence'> {
   const { ganetiNodes, notifiedFenced, simulatedUnproven } = request;
   const known = { ganetiNodes, names: names.byGaneti, cluster, corosyncMembers, observations };
   const input = { ...known, notifiedFenced, simulatedUnproven };
   const states = toClusterNodes(determineNodeStates(input), cluster, names);
-  return { states, evidence: collectEvidence({ ...input, nowMs }) };
+  return { states, notInGaneti: names.notGanetis, evidence: collectEvidence({ ...input, nowMs }) };
 }
 
 function storedObservations(env: Env): Observations | undefined {
@@ -226,7 +232,7 @@ export function isStillValid(
 }
 
 /** Updates and stores since when each node has been healthy or stopped. */
-export function recordHealthySince(env: Env, states: readonly ObservedNodeState[]): ConditionRecord {
+export function recordHealthySince(env: Env, states: readonly ClusterNode[]): ConditionRecord {
   const kept = computeHealthySince(env, states);
   const written = env.files.write(HEALTHY_SINCE_FILE, JSON.stringify(kept));
   if (written.kind === 'failed') {
@@ -236,7 +242,7 @@ export function recordHealthySince(env: Env, states: readonly ObservedNodeState[
 }
 
 /** Like `recordHealthySince`, but stores nothing. For commands of administrators. */
-export function computeHealthySince(env: Env, states: readonly ObservedNodeState[]): ConditionRecord {
+export function computeHealthySince(env: Env, states: readonly ClusterNode[]): ConditionRecord {
   const conditions = new Map<string, NodeCondition>();
   for (const state of states) {
     if (isHealthy(state)) conditions.set(state.node, 'healthy');

@@ -2,11 +2,11 @@
 
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { pacemakerNameOf } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { switchPower } from '../pacemaker/fencing.ts';
 import { queryVotes } from '../pacemaker/quorum.ts';
 import { observeForCommand } from './observe.ts';
+import { findNode } from './rules/node.ts';
 import { findPowerBan, type PowerFacts, type PowerPurpose } from './rules/power.ts';
 import { readOverrides } from './stored-overrides.ts';
 
@@ -33,5 +33,11 @@ export async function cutPower(
 ): Promise<Attempt> {
   const ban = findPowerBan(node, purpose, facts);
   if (ban !== undefined) return failure(ban);
-  return await switchPower(env, pacemakerNameOf(facts.cluster.names, node) ?? '', 'off', purpose, timeoutMs);
+  return await switchPower(
+    env,
+    findNode(facts.cluster, node).pacemaker?.name ?? '',
+    'off',
+    purpose,
+    timeoutMs,
+  );
 }

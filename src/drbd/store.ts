@@ -1,8 +1,8 @@
 // Reads and stores the records about DRBD in Pacemaker's CIB. Neither needs Ganeti's master or a job.
 
+import { findPacemakerNode } from '../cluster/rules/node.ts';
 import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { mapNames, pacemakerNameOf } from '../ganeti/names.ts';
 import { readProperties } from '../pacemaker/cib.ts';
 import { deleteProperties, raiseAdminEpoch, setProperties } from '../pacemaker/cib-changes.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
@@ -76,8 +76,8 @@ async function distrustAbsentNodes(env: Env, state: ClusterState, { guards }: Dr
 
 /** `node` is one of `all`, which are Ganeti's names. */
 function isOnline({ nodes }: ClusterState, node: string, all: readonly string[]): boolean {
-  const wanted = pacemakerNameOf(mapNames(nodes, all), node);
-  return nodes.some(({ name, online, unclean }) => name === wanted && online && !unclean);
+  const seen = findPacemakerNode(nodes, all, node);
+  return seen?.online === true && !seen.unclean;
 }
 
 /**

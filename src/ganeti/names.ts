@@ -159,11 +159,5 @@ export function pacemakerNameOf({ byGaneti }: Pick<NameMap, 'byGaneti'>, node: s
   return match?.kind === 'mapped' ? match.pacemaker : undefined;
 }
 
-/** Returns what to do if no Pacemaker node or several fit a Ganeti node; empty if exactly one fits. */
-export function nameRemedy({ byGaneti }: Pick<NameMap, 'byGaneti'>, node: string): string {
-  const match = byGaneti.get(node);
-  return match === undefined || match.kind === 'mapped' ? '' : match.remedy;
-}
-
 /** Ganeti's maximum length of a tag (MAX_TAG_LEN). */
 export const MAX_TAG_LENGTH = 128;

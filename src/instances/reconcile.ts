@@ -1,5 +1,6 @@
 // Acts on an observation: ends interrupted migrations, reconnects mirrors, records shutdowns by users.
 
+import { hasReason } from '../cluster/rules/node-state.ts';
 import {
   type ConfiguredInstance,
   type InstanceJob,
@@ -98,7 +99,7 @@ const QUICK_FENCING_MS = 10_000;
  */
 async function isFencingAboutToEnd({ env, membership }: ReconcileRequest): Promise<boolean> {
   const states = [...(await membership).states.values()];
-  const isFencing = states.some(({ reasons }) => reasons.some(({ rule }) => rule === 'fencing-under-way'));
+  const isFencing = states.some((state) => hasReason(state, 'fencing-under-way'));
   return isFencing && hasRingChangedWithin(env, QUICK_FENCING_MS);
 }
 

@@ -2,6 +2,7 @@
 
 import { observeForCommand } from '../cluster/observe.ts';
 import { isFullMember } from '../cluster/rules/members.ts';
+import { findNode } from '../cluster/rules/node.ts';
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { pingConfd } from '../ganeti/confd.ts';
@@ -23,9 +24,9 @@ const SSH_TIMEOUT_MS = 15_000;
 export type BootState = 'ready' | 'joining' | 'not-ready';
 
 /** `doDaemonsAnswer`: its noded and its ConfD. */
-export function toBootState({ states }: ClusterSnapshot, node: string, doDaemonsAnswer: boolean): BootState {
-  const state = states.find((known) => known.node === node);
-  if (state?.state !== 'member') return 'not-ready';
+export function toBootState(cluster: ClusterSnapshot, node: string, doDaemonsAnswer: boolean): BootState {
+  const state = findNode(cluster, node);
+  if (state.state !== 'member') return 'not-ready';
   if (!isFullMember(state)) return 'joining';
   return doDaemonsAnswer ? 'ready' : 'not-ready';
 }

@@ -2,13 +2,13 @@
 
 import { readSetup } from '../check/read-cib.ts';
 import { pollPeers } from '../cluster/peers.ts';
+import { findNode } from '../cluster/rules/node.ts';
 import { isObserveOnly, ROLE_STAYS } from '../cluster/rules/observe-only.ts';
 import { nodesWithState } from '../cluster/rules/snapshot.ts';
 import { otherOnlineCandidates } from '../cluster/rules/votes.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { SWITCHOVERS } from '../env/paths.ts';
 import { queryUnfinishedJobs } from '../ganeti/jobs.ts';
-import { pacemakerNameOf } from '../ganeti/names.ts';
 import { readMasterNode } from '../ganeti/ssconf.ts';
 import { type ClusterView, viewCluster } from '../health/observe.ts';
 import { observeSwitchover, requestSwitchover, withdrawOverduePreference } from '../incidents/pacemaker.ts';
@@ -93,8 +93,8 @@ const POLL_MS = 1_000;
 
 /** Judges by where the role is in the end. */
 async function awaitMove({ env, io }: Session, { snapshot }: ClusterView, to: string): Promise<Attempt> {
-  const [here, there] = [snapshot.ssconf.masterNode, to].map((node) =>
-    pacemakerNameOf(snapshot.cluster.names, node),
+  const [here, there] = [snapshot.ssconf.masterNode, to].map(
+    (node) => findNode(snapshot.cluster, node).pacemaker?.name,
   );
   const beganMs = env.clock.monotonic();
   for (;;) {

@@ -1,5 +1,6 @@
 // The first half of `gnt-ha recover`: checks the word of a person, and gives it to Pacemaker. The agents do the rest.
 
+import { findNode } from '../cluster/rules/node.ts';
 import { findNodeState, nodesWithState } from '../cluster/rules/snapshot.ts';
 import { without } from '../cluster/rules/votes.ts';
 import { WRITE_TIMEOUT_MS } from '../cluster/stored-overrides.ts';
@@ -9,7 +10,6 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { DOCS_DIR } from '../env/paths.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
-import { pacemakerNameOf } from '../ganeti/names.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
 import type { ClusterView } from '../health/observe.ts';
 import { askNode, inspectIdleCopies } from '../instances/ask-nodes.ts';
@@ -164,7 +164,7 @@ export async function beginRecovery({ env, io, nodes }: RecoverContext, view: Cl
   if (nodes.includes(ssconf.masterNode))
     for (const { resource, node } of failed) await forgetFailedStarts(env, resource, [node]);
   for (const node of listUnconfirmed(nodes, view)) {
-    const name = pacemakerNameOf(cluster.names, node) ?? node;
+    const name = findNode(cluster, node).pacemaker?.name ?? node;
     const confirmed = await confirmPowerOff(env, name);
     if (confirmed.kind === 'failed') return confirmed;
     io.print(`${node} counts as fenced, by your word.\n`);

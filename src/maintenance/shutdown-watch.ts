@@ -2,15 +2,16 @@
 
 import { observeForCommand } from '../cluster/observe.ts';
 import { isHealthy } from '../cluster/rules/members.ts';
+import { findNode } from '../cluster/rules/node.ts';
 import { isObserveOnly } from '../cluster/rules/observe-only.ts';
 import { pauseReason } from '../cluster/rules/overrides.ts';
 import { shutdownMigrationMs } from '../cluster/rules/settings.ts';
+import { hasQuorum } from '../cluster/rules/snapshot.ts';
 import { readOverrides } from '../cluster/stored-overrides.ts';
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { stackOf } from '../env/format.ts';
 import { MAINTENANCE_LOCK } from '../env/paths.ts';
-import { pacemakerNameOf } from '../ganeti/names.ts';
 import { queryNodes } from '../ganeti/queries.ts';
 import { readClusterTags, readNodeList } from '../ganeti/ssconf.ts';
 import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE, setAttributeOfAny } from '../pacemaker/attributes.ts';
@@ -105,17 +106,17 @@ export class ShutdownWatch {
       if (answer.kind !== 'ok') return undefined;
       if (!answer.state.nodes.some(isWaiting)) return [];
     }
-    const { answer, names, states } = await observeForCommand(env, readNodeList(env.files));
+    const cluster = await observeForCommand(env, readNodeList(env.files));
     const configured = await withMaster(this.#session, queryNodes);
-    if (answer.kind !== 'ok' || !answer.state.quorum || configured.kind !== 'ok') return undefined;
+    if (!hasQuorum(cluster) || configured.kind !== 'ok') return undefined;
     const nodes = configured.value.map(({ name, tags = [] }): ObservedShutdownNode => {
-      const seen = answer.state.nodes.find((node) => node.name === pacemakerNameOf(names, name));
-      const state = states.find(({ node }) => node === name);
+      const state = findNode(cluster, name);
+      const seen = state.pacemaker;
       return {
         name,
         seen,
         isWaiting: seen !== undefined && isWaiting(seen),
-        isHealthy: state !== undefined && isHealthy(state),
+        isHealthy: isHealthy(state),
         maintainedBy: tags.includes(shutdownTag) ? 'shutdown' : isInMaintenance(tags) ? 'person' : undefined,
       };
     });

@@ -1,6 +1,7 @@
 // What a node does between `reboot` or `poweroff` and the stop of Ganeti and Pacemaker: `ganeti-shutdown.service`.
 
 import { observeForCommand } from '../cluster/observe.ts';
+import { findNode } from '../cluster/rules/node.ts';
 import { isObserveOnly, ONLY_OBSERVES } from '../cluster/rules/observe-only.ts';
 import { shutdownMigrationMs } from '../cluster/rules/settings.ts';
 import { successorsOf } from '../cluster/rules/successors.ts';
@@ -10,7 +11,6 @@ import type { Attempt } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { GOING_DOWN_FILE } from '../env/paths.ts';
-import { pacemakerNameOf } from '../ganeti/names.ts';
 import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE, setAttributeOfAny } from '../pacemaker/attributes.ts';
 import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
@@ -62,8 +62,8 @@ async function handOver(env: Env, ssconf: Ssconf, me: string): Promise<void> {
   if ((await queryPlacement(env, TIMEOUT_MS))?.instances[0] === undefined)
     return env.log('info', 'this node goes down: Pacemaker reports no agent of ganeti-ha');
   const id = String(env.clock.now());
-  const { names } = await observeForCommand(env, ssconf.nodeList);
-  const announced = await announce(env, pacemakerNameOf(names, me) ?? '', id);
+  const cluster = await observeForCommand(env, ssconf.nodeList);
+  const announced = await announce(env, findNode(cluster, me).pacemaker?.name ?? '', id);
   if (announced.kind === 'failed') return env.log('warning', `this node goes down: ${announced.message}`);
   await awaitDeparture({ env, ssconf, me, id, migrationMs: shutdownMigrationMs(ssconf.clusterTags) });
 }
@@ -123,9 +123,8 @@ async function awaitDeparture(departure: Shutdown): Promise<void> {
 async function observeDeparture({ env, ssconf, me, id, migrationMs }: Shutdown): Promise<DepartureFacts> {
   const cluster = await observeForCommand(env, ssconf.nodeList);
   const placement = await queryPlacement(env, TIMEOUT_MS);
-  const name = pacemakerNameOf(cluster.names, me) ?? '';
+  const { name = '', attributes } = findNode(cluster, me).pacemaker ?? {};
   const state = cluster.answer.kind === 'ok' ? cluster.answer.state : undefined;
-  const attributes = state?.nodes.find((node) => node.name === name)?.attributes;
   const migration =
     migrationMs === undefined ? 'not-wanted' : attributes?.[MAY_GO_ATTRIBUTE] === id ? 'ended' : 'open';
   if (state === undefined || placement === undefined)

@@ -3,7 +3,6 @@
 import { findMode } from '../cluster/rules/observe-only.ts';
 import { activePauses, type Pause } from '../cluster/rules/overrides.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
-import { pacemakerNameOf } from '../ganeti/names.ts';
 import type { ClusterView } from '../health/observe.ts';
 import { cooldownEnd } from '../nodes/rules/limits.ts';
 import { slotsOf, takenSlots } from '../nodes/rules/offline.ts';
@@ -254,13 +253,11 @@ function lastEvents({ events }: ClusterView): readonly Sample[] {
 }
 
 function failedFencings(view: ClusterView): readonly Sample[] {
-  const state = pacemakerState(view);
-  if (state?.fenceHistoryKnown !== true) return [];
-  return view.plan.states.map(({ node, state: nodeState }) => {
-    const name = pacemakerNameOf(view.snapshot.cluster.names, node);
-    const last = findLastFencing(state, name);
-    return { labels: { node }, value: toNumber(nodeState !== 'member' && last?.status === 'failed') };
-  });
+  if (pacemakerState(view)?.fenceHistoryKnown !== true) return [];
+  return view.plan.states.map(({ node, state, fencings }) => ({
+    labels: { node },
+    value: toNumber(state !== 'member' && findLastFencing(fencings)?.status === 'failed'),
+  }));
 }
 
 /** Formats all known metrics in Prometheus' text format 0.0.4. Metrics without facts are left out. */

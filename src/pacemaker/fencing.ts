@@ -3,7 +3,7 @@
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { type DeviceState, devicesIn } from './cib.ts';
-import type { ClusterState } from './crm-mon.ts';
+import type { FenceEvent } from './crm-mon.ts';
 import { childOf, childrenOf, describeOutcome, parseXml } from './tools.ts';
 
 /** What Pacemaker reports about fencing and about versions now. Names are Pacemaker's. */
@@ -100,12 +100,9 @@ async function askFencer(env: Env, args: readonly string[], timeoutMs: number): 
   return failure(`stonith_admin ${args.join(' ')}: ${describeOutcome(outcome)}`);
 }
 
-/** Returns the last fencing of this node that has ended. `node`: Pacemaker's name. */
-export function findLastFencing(
-  { fenceEvents }: Pick<ClusterState, 'fenceEvents'>,
-  node: string | undefined,
-): ClusterState['fenceEvents'][number] | undefined {
-  const ended = fenceEvents.filter(({ target, status }) => target === node && status !== 'pending');
+/** Returns the last of these fencings that has ended. */
+export function findLastFencing(fencings: readonly FenceEvent[]): FenceEvent | undefined {
+  const ended = fencings.filter(({ status }) => status !== 'pending');
   return ended.toSorted((a, b) => (b.completedMs ?? 0) - (a.completedMs ?? 0))[0];
 }
 

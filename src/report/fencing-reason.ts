@@ -1,8 +1,8 @@
 // Asks why Pacemaker fences a node.
 
+import { findNode, ganetiNameOf } from '../cluster/rules/node.ts';
 import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
-import { pacemakerNameOf } from '../ganeti/names.ts';
 import { runHookOn } from '../ganeti/noded.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { findRequesterOf } from '../pacemaker/fencing.ts';
@@ -26,16 +26,16 @@ export async function askForReasons(
   env: Env,
   failed: readonly FailedNode[],
   cluster: ClusterSnapshot,
-  { nodeList, primaryIps }: Ssconf,
+  { primaryIps }: Ssconf,
 ): Promise<ReadonlyMap<string, string>> {
   const reasons = new Map<string, string>();
   const ringAgeMs = readRingAgeMs(env);
   const maxAgeSeconds = Math.round((FENCING_MS + (Number.isFinite(ringAgeMs) ? ringAgeMs : 0)) / 1_000);
   const ask = async ({ node, request }: FailedNode): Promise<void> => {
     if (request === null || findRequesterOf(request.client) !== 'pacemaker') return;
-    const origin = nodeList.find((other) => pacemakerNameOf(cluster.names, other) === request.origin);
+    const origin = ganetiNameOf(cluster, request.origin);
     if (origin === undefined || findNodeState(cluster, origin) !== 'member') return;
-    const [address, name] = [primaryIps.get(origin), pacemakerNameOf(cluster.names, node)];
+    const [address, name] = [primaryIps.get(origin), findNode(cluster, node).pacemaker?.name];
     if (address === undefined || name === undefined) return;
     const vars = { GANETI_MAINTD_REQUEST: name, GANETI_MAINTD_MAX_AGE: String(maxAgeSeconds) };
     const answer = await runHookOn(env, address, FENCED_HOOK, vars, TIMEOUT_MS);

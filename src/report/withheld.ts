@@ -2,13 +2,13 @@
 
 import { askIfAnswering } from '../cluster/hold-fencing.ts';
 import { findHoldReason } from '../cluster/rules/hold.ts';
+import { findNode } from '../cluster/rules/node.ts';
 import { isObserveOnly } from '../cluster/rules/observe-only.ts';
 import { activePauses } from '../cluster/rules/overrides.ts';
 import { returnWaitMs } from '../cluster/rules/settings.ts';
 import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
 import { readOverrides } from '../cluster/stored-overrides.ts';
 import type { Env } from '../env/env.ts';
-import { pacemakerNameOf } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { FailedNode, Withheld } from './records.ts';
 
@@ -25,12 +25,10 @@ export async function predictFencings(
   const pauses = overrides.kind === 'known' ? activePauses(overrides.pauses, nowMs) : [];
   const pauseEndMs = Math.max(0, ...pauses.map(({ untilMs = 0 }) => untilMs));
   const waitMs = returnWaitMs(clusterTags);
-  const members =
-    cluster.answer.kind === 'ok' ? cluster.answer.state.nodes.filter(({ type }) => type === 'member') : [];
   const predict = async ({ node, noticedMs }: FailedNode): Promise<Omit<Withheld, 'wasMaster'>> => {
     const heldFor = findHoldReason({
       isPaused: pauseEndMs > 0,
-      canWait: waitMs > 0 && members.some(({ name }) => name === pacemakerNameOf(cluster.names, node)),
+      canWait: waitMs > 0 && findNode(cluster, node).pacemaker?.type === 'member',
       // Nobody has seen it leave, so it has been missing since the agents started.
       isAfterRestart: noticedMs === null,
       isAnswering: await askIfAnswering(env, primaryIps.get(node)),

@@ -136,3 +136,19 @@ it('each file reaches the world outside through Env only', () => {
     [],
   );
 });
+
+describe('the record of a node', () => {
+  const findUsers = (pattern: RegExp, ...allowed: readonly string[]): readonly string[] =>
+    SRC_FILES.filter((file) => !allowed.some((path) => file.startsWith(path)) && pattern.test(codeOf(file)));
+
+  it("is the only way from Ganeti's name of a node to Pacemaker's, except where setup configures the names", () => {
+    const mapping = /\b(mapNames|pacemakerNameOf|NameMap|byGaneti)\b/;
+    assert.deepEqual(findUsers(mapping, 'src/cluster/'), ['src/ganeti/names.ts', 'src/setup/rules/names.ts']);
+  });
+
+  it('has the flags of a node, so that no other folder searches the reasons of a state', () => {
+    const search = /\breasons\??\.\w+\(\s*(\(\{ rule\b|\(\w+\) => \w+\.rule\b)/;
+    assert.notDeepEqual(findUsers(search), []);
+    assert.deepEqual(findUsers(search, 'src/cluster/'), []);
+  });
+});

@@ -2,7 +2,6 @@
 
 import { successorsOf } from '../../cluster/rules/successors.ts';
 import { listSome } from '../../env/format.ts';
-import { pacemakerNameOf } from '../../ganeti/names.ts';
 import { isAtRisk } from '../../health/rules/instances.ts';
 import { lacksTag, readPolicy } from '../../repair/rules/policy.ts';
 import { type InstancePrediction, isRiskAccepted, type Risk } from '../../repair/rules/prediction.ts';
@@ -13,7 +12,6 @@ import {
   failed,
   findWorst,
   hasCode,
-  listPacemakerNodes,
   type MasterFacts,
   ok,
   onMaster,
@@ -99,10 +97,8 @@ function assessSuccessors(master: MasterFacts, facts: CheckFacts): Finding {
   const candidates = able.map((node) => assessCandidate(facts, master, node));
   const worst = findWorst(candidates);
   const isOneFit = candidates.includes(undefined);
-  const remote = listPacemakerNodes(snapshot).flatMap(({ name, type }) =>
-    type === 'remote' && ssconf.masterCandidates.some((node) => pacemakerNameOf(cluster.names, node) === name)
-      ? [name]
-      : [],
+  const remote = cluster.states.flatMap(({ node, pacemaker }) =>
+    pacemaker?.type === 'remote' && ssconf.masterCandidates.includes(node) ? [pacemaker.name] : [],
   );
   return (
     findWorst([

@@ -1,5 +1,6 @@
 // How one node would be fenced, by what the fencers and the fence devices have answered.
 
+import { findNode } from '../../cluster/rules/node.ts';
 import {
   type ConfiguredDevice,
   type FencingLevel,
@@ -8,7 +9,6 @@ import {
 } from '../../fencing/devices.ts';
 import { aimAt, cutsPower, findAmbiguousTarget, findForeignBmc, isInsideNode } from '../../fencing/rules.ts';
 import { SBD_SETTINGS, WATCHDOG } from '../../fencing/watchdog.ts';
-import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import type { Readiness } from '../node-hook.ts';
 import {
@@ -51,7 +51,7 @@ export function collectFencingFacts(
 ): FencingFacts {
   const answers = [...master.readiness].flatMap(([node, answer]) =>
     answer.kind === 'known'
-      ? [[pacemakerNameOf(snapshot.cluster.names, node) ?? node, answer.value] as const]
+      ? [[findNode(snapshot.cluster, node).pacemaker?.name ?? node, answer.value] as const]
       : [],
   );
   return {

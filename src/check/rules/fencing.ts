@@ -223,7 +223,9 @@ function formatOptions(options: Readonly<Record<string, string>>): string {
 function assessLastFencing(state: ClusterState, nodes: readonly string[]): Finding {
   if (!state.fenceHistoryKnown)
     return unknown('the fencing history is not known', 'See: journalctl -u pacemaker');
-  const last = nodes.flatMap((node) => findLastFencing(state, node) ?? []);
+  const last = nodes.flatMap(
+    (node) => findLastFencing(state.fenceEvents.filter(({ target }) => target === node)) ?? [],
+  );
   const failures = last.filter(({ status }) => status === 'failed');
   const isAwaited = ({ target }: { readonly target: string }): boolean =>
     state.nodes.some(({ name, unclean }) => name === target && unclean);

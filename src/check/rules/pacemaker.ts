@@ -261,9 +261,9 @@ function hasSbdDisk({ fencing }: NonNullable<CheckFacts['setup']>): boolean {
 }
 
 function assessNames(facts: CheckFacts): Finding {
-  const { answer, names } = facts.snapshot.cluster;
+  const { answer, states } = facts.snapshot.cluster;
   if (answer.kind === 'unavailable') return pacemakerUnavailable(facts);
-  const wrong = [...names.byGaneti.values()].flatMap((match) => (match.kind === 'mapped' ? [] : [match]));
+  const wrong = states.flatMap(({ unmapped }) => unmapped ?? []);
   const [first] = wrong;
   return first === undefined
     ? ok('each Ganeti node is one node in Pacemaker')
@@ -274,7 +274,7 @@ function assessMaster(facts: CheckFacts): Finding {
   const { ssconf, cluster } = facts.snapshot;
   const { roleHolders } = facts;
   if (roleHolders === undefined) return pacemakerUnavailable(facts);
-  const areSame = areMastersSame(ssconf, cluster.names, roleHolders);
+  const areSame = areMastersSame(ssconf, cluster, roleHolders);
   if (areSame === null) return unknown(`${ssconf.masterNode} has no name in Pacemaker`, 'See the line names');
   return (
     selectProblems(facts, hasCode('GNH109', 'GNH378'), () => true) ??

@@ -1,12 +1,11 @@
 // The prediction for one failure: who fences, where the master role goes, what is marked offline, where instances start.
 
-import { assumeState } from '../../cluster/rules/node.ts';
+import { assumeState, findNode, ganetiNameOf } from '../../cluster/rules/node.ts';
 import { isObserveOnly } from '../../cluster/rules/observe-only.ts';
 import { keepsQuorumWithout, listMayBeOff } from '../../cluster/rules/quorum.ts';
 import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, successorsOf } from '../../cluster/rules/successors.ts';
 import { CANNOT_WRITE, explainSilence } from '../../cluster/rules/votes.ts';
-import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { AtRisk, Protection } from '../../health/rules/instances.ts';
 import { ALL_RISKS } from '../../health/rules/instances.ts';
 import { decideNoVoting } from '../../master/rules/no-voting.ts';
@@ -27,7 +26,6 @@ import {
   failed as failure,
   findWorst,
   hasCode,
-  listPacemakerNodes,
   MASTER_AGENTS,
   type MasterFacts,
   type SimulatedFailure,
@@ -130,10 +128,11 @@ function predictFencing(
   node: string,
 ): Fenced {
   const { snapshot, setup } = facts;
-  const { answer, names } = snapshot.cluster;
+  const { cluster } = snapshot;
+  const { answer } = cluster;
   const unfenced = (problem: Finding | undefined): Fenced => ({ node, fencedBy: [], devices: [], problem });
-  const target = listPacemakerNodes(snapshot).find(({ name }) => name === pacemakerNameOf(names, node));
-  if (target?.online !== true || target.pending || findNodeState(snapshot.cluster, node) !== 'member') {
+  const { state, pacemaker: target } = findNode(cluster, node);
+  if (target?.online !== true || target.pending || state !== 'member') {
     const report = listMayBeOff(snapshot).includes(node) ? warning : failure;
     return unfenced(
       report(
@@ -148,7 +147,7 @@ function predictFencing(
     return unfenced(undefined);
   if (!schedule.fenced.includes(target.name) || target.maintenance || setup === undefined)
     return unfenced(failure(`Pacemaker would not fence ${node}`, SEE_SETTINGS));
-  const failing = failed.flatMap((name) => pacemakerNameOf(names, name) ?? []);
+  const failing = failed.flatMap((name) => findNode(cluster, name).pacemaker?.name ?? []);
   const { by, devices, deviceProblem, answerProblem } = planFencing(
     collectFencingFacts(facts, setup.fencing, master),
     target,
@@ -162,17 +161,10 @@ function predictFencing(
     });
   return {
     node,
-    fencedBy: by.map((name) => toGanetiName(snapshot, name) ?? name),
+    fencedBy: by.map((name) => ganetiNameOf(cluster, name) ?? name),
     devices,
     problem: undefined,
   };
-}
-
-function toGanetiName(
-  { cluster: { names }, ssconf }: Snapshot,
-  name: string | undefined,
-): string | undefined {
-  return ssconf.nodeList.find((node) => name !== undefined && pacemakerNameOf(names, node) === name);
 }
 
 /** The snapshot that a pass would have after the failure. */
@@ -197,7 +189,7 @@ function listNextMasters(
 ): readonly string[] {
   if (!isObserveOnly(ssconf.clusterTags) || !failed.includes(ssconf.masterNode)) return masters;
   const next = successorsOf(ssconf, cluster, placement)?.able.find((node) => !failed.includes(node));
-  return [pacemakerNameOf(cluster.names, next ?? '') ?? []].flat();
+  return [findNode(cluster, next ?? '').pacemaker?.name ?? []].flat();
 }
 
 function predictMaster(
@@ -208,7 +200,7 @@ function predictMaster(
 ): Pick<Prediction, 'master' | 'problem'> {
   const { cluster, ssconf } = after;
   const [name, ...more] = listNextMasters(facts, after, schedule, failed);
-  const next = toGanetiName(after, name);
+  const next = ganetiNameOf(after.cluster, name);
   const none = (why: string, remedy: string) => ({
     master: null,
     problem: failure(`without ${failed.join(', ')} there would be no master: ${why}`, remedy),

@@ -1,6 +1,8 @@
 // Whether a node is healthy or has left cleanly, and since when.
 
-import type { ObservedNodeState, StateRule } from './node-state.ts';
+import { GOING_DOWN_ATTRIBUTE } from '../../pacemaker/attributes.ts';
+import type { ClusterNode } from './node.ts';
+import { explainNodeState } from './node-state.ts';
 
 /**
  * How a node has left the cluster, or is about to leave. `stopped` counts only after a while, because a joining node
@@ -11,44 +13,41 @@ type Departure =
   /** The node has not left: it works, it is in maintenance, or its state is not known. */
   | { readonly kind: 'none' };
 
-/** A node with only these rules in its state is a normal member. */
-const NORMAL_MEMBER_RULES: ReadonlySet<StateRule> = new Set(['online']);
-
 /**
  * Finds out whether Pacemaker was shut down cleanly on the node, or the node is in standby. Maintenance does not
  * count: the node goes on working, and Pacemaker only stops watching it.
  */
-export function findDeparture(
-  { state, reasons }: ObservedNodeState,
-  isInMaintenanceMode: boolean,
-): Departure {
-  const rules = new Set(reasons.map(({ rule }) => rule));
-  if (isInMaintenanceMode || rules.has('maintenance')) return { kind: 'none' };
+export function findDeparture(node: ClusterNode, isInMaintenanceMode: boolean): Departure {
+  const { state, pacemaker } = node;
+  if (isInMaintenanceMode || pacemaker?.maintenance === true) return { kind: 'none' };
   // Its maintenance may be about to drain it, and would leave a drain by others in place.
-  if (rules.has('going-down')) return { kind: 'none' };
-  const text = reasons.map((reason) => reason.text).join('; ');
+  if (isGoingDown(node)) return { kind: 'none' };
+  const text = explainNodeState(node);
   if (state === 'left') return { kind: 'left', text };
-  if (state !== 'member' || rules.has('unclean-online') || !rules.has('online')) return { kind: 'none' };
-  if (rules.has('pending')) return { kind: 'stopped', text };
-  return rules.has('standby') ? { kind: 'standby', text } : { kind: 'none' };
+  if (state !== 'member' || pacemaker?.online !== true || pacemaker.unclean) return { kind: 'none' };
+  if (pacemaker.pending) return { kind: 'stopped', text };
+  return pacemaker.standby ? { kind: 'standby', text } : { kind: 'none' };
 }
 
-/** A member that is not joining, not in standby or maintenance, and not about to be fenced. */
-export function isHealthy({ state, reasons }: ObservedNodeState): boolean {
-  return (
-    state === 'member' && reasons.length > 0 && reasons.every(({ rule }) => NORMAL_MEMBER_RULES.has(rule))
-  );
+/** A member that is not joining or shutting down, not in standby or maintenance, and not about to be fenced. */
+export function isHealthy(node: ClusterNode): boolean {
+  const { standby, maintenance, unclean } = node.pacemaker ?? {};
+  return isFullMember(node) && isStaying(node) && !(standby || maintenance || unclean);
 }
 
 /** Whether the node is a member and has finished joining. */
-export function isFullMember({ state, reasons }: ObservedNodeState): boolean {
-  const rules = reasons.map(({ rule }) => rule);
-  return state === 'member' && rules.includes('online') && !rules.includes('pending');
+export function isFullMember({ state, pacemaker }: ClusterNode): boolean {
+  return state === 'member' && pacemaker?.online === true && !pacemaker.pending;
+}
+
+/** A member that has not begun to shut down. */
+export function isStaying(node: ClusterNode | undefined): boolean {
+  return node?.state === 'member' && !isGoingDown(node) && node.pacemaker?.shutdown !== true;
 }
 
 /** Whether its host has begun to reboot or power off. Its guests still run, but it must get no further one. */
-export function isGoingDown(state: ObservedNodeState | undefined): boolean {
-  return state?.reasons.some(({ rule }) => rule === 'going-down') === true;
+export function isGoingDown(node: ClusterNode | undefined): boolean {
+  return node?.pacemaker?.attributes[GOING_DOWN_ATTRIBUTE] !== undefined;
 }
 
 /** A condition that must last for a while before the node is drained, undrained or set online. */

@@ -269,18 +269,33 @@ function additionalReasons(seen: CrmMonNode): readonly StateReason[] {
   return reasons;
 }
 
-/** Rules that mean: the node did not shut down cleanly, and there is no proof that it is down. */
-const UNPROVEN_RULES: ReadonlySet<StateRule> = new Set([
-  'maintenance',
-  'gone-without-quorum',
-  'fenced-but-unclean',
-  'remote-disconnected',
-  'membership-not-known',
-]);
+/** These reasons only repeat Pacemaker's flags for people. Code reads the flags in the record of the node. */
+type FlagRule = 'online' | 'pending' | 'standby' | 'shutting-down' | 'going-down' | 'unclean-online';
 
-/** Such a node may still run its instances and master daemons. */
-export function isUnproven({ state, reasons }: ObservedNodeState): boolean {
-  return state === 'lost' || (state === 'unknown' && reasons.some(({ rule }) => UNPROVEN_RULES.has(rule)));
+/** Whether one of these rules has led to the state. */
+export function hasReason(
+  state: ObservedNodeState | undefined,
+  ...rules: readonly Exclude<StateRule, FlagRule>[]
+): boolean {
+  return state?.reasons.some(({ rule }) => rules.some((wanted) => wanted === rule)) === true;
+}
+
+/** Returns all reasons for the state as one text. */
+export function explainNodeState({ reasons }: ObservedNodeState): string {
+  return reasons.map(({ text }) => text).join('; ') || 'Pacemaker reports nothing about it';
+}
+
+/** The node did not shut down cleanly, and nothing proves that it is down. It may still run instances and master daemons. */
+export function isUnproven(observed: ObservedNodeState): boolean {
+  if (observed.state !== 'unknown') return observed.state === 'lost';
+  return hasReason(
+    observed,
+    'maintenance',
+    'gone-without-quorum',
+    'fenced-but-unclean',
+    'remote-disconnected',
+    'membership-not-known',
+  );
 }
 
 function unknownState(node: string, rule: StateRule, text: string): ObservedNodeState {

@@ -17,6 +17,10 @@ export interface ClusterNode extends ObservedNodeState {
   readonly unmapped?: Exclude<NameMatch, { kind: 'mapped' }>;
 }
 
+interface Nodes {
+  readonly states: readonly ClusterNode[];
+}
+
 /** Adds to each state what Pacemaker's answer says about its node. */
 export function toClusterNodes(
   states: readonly ObservedNodeState[],
@@ -39,9 +43,14 @@ export function toClusterNodes(
 }
 
 /** Returns the record of a node by Ganeti's name. A name that was not observed gets the state `unknown`. */
-export function findNode({ states }: { readonly states: readonly ClusterNode[] }, node: string): ClusterNode {
+export function findNode({ states }: Nodes, node: string): ClusterNode {
   const found = states.find((observed) => observed.node === node);
   return found ?? { node, state: 'unknown', reasons: [], pacemaker: undefined, fencings: [] };
+}
+
+/** Returns Ganeti's name of the node that Pacemaker calls `name`; undefined if that is no node of Ganeti. */
+export function ganetiNameOf({ states }: Nodes, name: string | undefined): string | undefined {
+  return states.find(({ pacemaker }) => pacemaker !== undefined && pacemaker.name === name)?.node;
 }
 
 /** Returns the record as it would be after a failure, for a prediction. */

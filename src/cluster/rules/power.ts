@@ -1,7 +1,7 @@
 // The one rule that says whether ganeti-ha may cut the power of a node.
 
-import { nameRemedy, pacemakerNameOf } from '../../ganeti/names.ts';
 import type { VotesAnswer } from '../../pacemaker/quorum.ts';
+import { findNode } from './node.ts';
 import { isObserveOnly, ONLY_OBSERVES } from './observe-only.ts';
 import { type Overrides, pauseReason } from './overrides.ts';
 import { keepsQuorumWithout } from './quorum.ts';
@@ -20,7 +20,7 @@ export type PowerPurpose = keyof typeof FORBIDDEN_BY;
 type Ban = (typeof FORBIDDEN_BY)[PowerPurpose][number];
 
 export interface PowerFacts {
-  readonly cluster: Pick<ClusterSnapshot, 'answer' | 'names'>;
+  readonly cluster: Pick<ClusterSnapshot, 'answer' | 'states'>;
   readonly clusterTags: readonly string[];
   readonly overrides: Overrides;
   readonly nowMs: number;
@@ -35,11 +35,11 @@ export interface PowerFacts {
 /** Returns a clause that says why the node keeps its power. Undefined if it may be fenced. `node`: Ganeti's name. */
 export function findPowerBan(node: string, purpose: PowerPurpose, facts: PowerFacts): string | undefined {
   const { cluster, votes, resting } = facts;
-  const { answer, names } = cluster;
+  const { answer } = cluster;
   if (answer.kind !== 'ok') return 'Pacemaker does not answer';
-  const { quorum, stonithEnabled, maintenanceMode, nodes } = answer.state;
-  const seen = nodes.find(({ name }) => name === pacemakerNameOf(names, node));
-  if (seen === undefined) return `Pacemaker does not know it. ${nameRemedy(names, node)}`;
+  const { quorum, stonithEnabled, maintenanceMode } = answer.state;
+  const { pacemaker: seen, unmapped } = findNode(cluster, node);
+  if (seen === undefined) return `Pacemaker does not know it. ${unmapped?.remedy ?? ''}`;
   const keepsQuorum = votes?.kind === 'known' && keepsQuorumWithout(votes, cluster, [node, ...resting]);
   const bans: Record<Ban, string | false> = {
     'no-quorum': !quorum && 'this partition has no quorum',

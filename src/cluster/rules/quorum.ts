@@ -1,17 +1,16 @@
 // Whether quorum survives the loss of nodes. A node that may be switched off counts as off.
 
-import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { QuorumVotes, VotesAnswer } from '../../pacemaker/quorum.ts';
 import { isInMaintenance } from '../../state/maintenance-tags.ts';
 import type { ClusterSnapshot, Snapshot } from './snapshot.ts';
 
-type Voters = Pick<ClusterSnapshot, 'answer' | 'names'>;
+type Voters = Pick<ClusterSnapshot, 'answer' | 'states'>;
 
 /** The votes of the nodes that are up, and not among these Ganeti nodes. With a quorum device the total is higher. */
-function leaveOut({ total, byNode }: QuorumVotes, { answer, names }: Voters, off: readonly string[]) {
-  const leaving = off.map((node) => pacemakerNameOf(names, node));
-  const nodes = answer.kind === 'ok' ? answer.state.nodes : [];
-  const ids = nodes.flatMap(({ name, id }) => (leaving.includes(name) ? [id] : []));
+function leaveOut({ total, byNode }: QuorumVotes, cluster: Voters, off: readonly string[]) {
+  const ids = cluster.states.flatMap(({ node, pacemaker }) =>
+    pacemaker && off.includes(node) ? [pacemaker.id] : [],
+  );
   return {
     total: ids.reduce((sum, id) => sum - (byNode.get(id) ?? 0), total),
     others: [...byNode].flatMap(([id, votes]) => (ids.includes(id) ? [] : [votes])),
@@ -26,11 +25,7 @@ export function keepsQuorumWithout(votes: QuorumVotes, cluster: Voters, off: rea
 export function listMayBeOff({ ganeti, cluster }: Pick<Snapshot, 'ganeti' | 'cluster'>): readonly string[] {
   if (ganeti !== undefined)
     return ganeti.nodes.flatMap(({ name, tags }) => (isInMaintenance(tags) ? [name] : []));
-  const nodes = cluster.answer.kind === 'ok' ? cluster.answer.state.nodes : [];
-  const resting = nodes.flatMap(({ name, standby }) => (standby ? [name] : []));
-  return [...cluster.names.byGaneti.keys()].filter((node) =>
-    resting.includes(pacemakerNameOf(cluster.names, node) ?? ''),
-  );
+  return cluster.states.flatMap(({ node, pacemaker }) => (pacemaker?.standby ? [node] : []));
 }
 
 /** How many more nodes may fail, whichever they are, before quorum is lost. Null if that is not known. */

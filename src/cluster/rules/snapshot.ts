@@ -1,13 +1,12 @@
 // The snapshot: everything on which a pass decides, as plain data.
 
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
-import { type NameMap, pacemakerNameOf } from '../../ganeti/names.ts';
 import type { ConfigValues, GanetiNode } from '../../ganeti/queries.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
 import type { Evidence, LogEntry } from '../../state/event-log.ts';
 import type { ConditionRecord } from './members.ts';
-import type { ClusterNode } from './node.ts';
+import { type ClusterNode, findNode } from './node.ts';
 import type { NodeStateName } from './node-state.ts';
 import type { Overrides } from './overrides.ts';
 import type { Settings } from './settings.ts';
@@ -20,7 +19,8 @@ export interface ClusterSnapshot {
   /** Corosync's ring sequence number at that time. It changes with every change of the membership. */
   readonly ring: number | undefined;
   readonly answer: ClusterAnswer;
-  readonly names: NameMap;
+  /** Pacemaker's names of its nodes that are not in Ganeti, such as a host that only adds a vote. */
+  readonly notInGaneti: readonly string[];
   /** One record for each Ganeti node. See `findNode`. */
   readonly states: readonly ClusterNode[];
   /** By Ganeti's node name: what each source reported, and when. */
@@ -102,12 +102,17 @@ export function hasQuorum({ answer }: Pick<ClusterSnapshot, 'answer'>): boolean 
   return answer.kind === 'ok' && answer.state.quorum;
 }
 
+/** False also if Pacemaker did not answer. */
+export function isFencingOn({ answer }: Pick<ClusterSnapshot, 'answer'>): boolean {
+  return answer.kind === 'ok' && answer.state.stonithEnabled;
+}
+
 export function isInMaintenanceMode({ answer }: Pick<ClusterSnapshot, 'answer'>): boolean {
   return answer.kind === 'ok' && answer.state.maintenanceMode;
 }
 
-export function findNodeState({ states }: Pick<ClusterSnapshot, 'states'>, node: string): NodeStateName {
-  return states.find((observed) => observed.node === node)?.state ?? 'unknown';
+export function findNodeState(cluster: Pick<ClusterSnapshot, 'states'>, node: string): NodeStateName {
+  return findNode(cluster, node).state;
 }
 
 export function nodesWithState(
@@ -115,15 +120,4 @@ export function nodesWithState(
   ...wanted: readonly NodeStateName[]
 ): ReadonlySet<string> {
   return new Set(states.flatMap(({ node, state }) => (wanted.includes(state) ? [node] : [])));
-}
-
-/** Whether this node of Ganeti is a remote node in Pacemaker. False if that is not known. */
-export function isRemoteNode(
-  { answer, names }: Pick<ClusterSnapshot, 'answer' | 'names'>,
-  node: string,
-): boolean {
-  const name = pacemakerNameOf(names, node);
-  return (
-    answer.kind === 'ok' && answer.state.nodes.some((seen) => seen.type === 'remote' && seen.name === name)
-  );
 }

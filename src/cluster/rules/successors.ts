@@ -1,11 +1,12 @@
 // Finds the nodes that could take the master role, and why the others cannot.
 
-import { isSameNode, type NameMap, pacemakerNameOf } from '../../ganeti/names.ts';
+import { isSameNode } from '../../ganeti/names.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { AgentInstance, ResourceBan, ResourcePlacement } from '../../pacemaker/cib.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import { findNode } from './node.ts';
 import { isObserveOnly } from './observe-only.ts';
-import { type ClusterSnapshot, isRemoteNode } from './snapshot.ts';
+import type { ClusterSnapshot } from './snapshot.ts';
 
 /** The nodes to which Pacemaker could move the master role if the master failed. Names are Ganeti's. */
 export interface Successors {
@@ -36,9 +37,10 @@ export const RUN_CLEANUP = 'Run: gnt-ha cleanup';
 /** Returns undefined if Pacemaker did not answer, or has no resource for the master role. */
 export function successorsOf(
   ssconf: SsconfFacts,
-  { answer, names, states }: Pick<ClusterSnapshot, 'answer' | 'names' | 'states'>,
+  cluster: Pick<ClusterSnapshot, 'answer' | 'states'>,
   placement: ResourcePlacement | undefined,
 ): Successors | undefined {
+  const { answer } = cluster;
   const role = placement?.instances.find(({ type }) => type.startsWith('ganeti-master'));
   if (answer.kind === 'unavailable' || placement === undefined || role === undefined) return undefined;
   const { maintenanceMode, nodes } = answer.state;
@@ -48,11 +50,10 @@ export function successorsOf(
   const allowed = { ...placement, bans: placement.bans.filter((ban) => !isOwnBan(ban)) };
   // A remote node never takes the role, and no remedy changes that.
   const others = ssconf.nodeList.filter(
-    (node) => node !== ssconf.masterNode && !isRemoteNode({ answer, names }, node),
+    (node) => node !== ssconf.masterNode && findNode(cluster, node).pacemaker?.type !== 'remote',
   );
   const unable = others.flatMap((node): readonly SuccessorObstacle[] => {
-    const name = pacemakerNameOf(names, node);
-    const seen = nodes.find((pacemakerNode) => pacemakerNode.name === name);
+    const seen = findNode(cluster, node).pacemaker;
     const found = findNodeObstacle(seen, node, ssconf) ?? findPlacementObstacle(seen, role, allowed);
     return found === undefined ? [] : [{ node, ...found }];
   });
@@ -63,7 +64,7 @@ export function successorsOf(
   const able = stopped === null ? free : [];
   const remedy = (): string => {
     if (stopped !== null) return RUN_CLEANUP;
-    const isUp = states.some(({ node, state }) => node === ssconf.masterNode && state === 'member');
+    const isUp = findNode(cluster, ssconf.masterNode).state === 'member';
     return remedyFor(unable, isUp ? undefined : ssconf.masterNode);
   };
   return { able, unable, stopped, remedy: able.length > 0 ? null : remedy() };
@@ -84,10 +85,10 @@ export function explainUnmanaged(
  */
 export function areMastersSame(
   { masterNode }: Pick<Ssconf, 'masterNode'>,
-  names: Pick<NameMap, 'byGaneti'>,
+  cluster: Pick<ClusterSnapshot, 'states'>,
   roleHolders: readonly string[] | undefined,
 ): boolean | null {
-  const name = pacemakerNameOf(names, masterNode);
+  const name = findNode(cluster, masterNode).pacemaker?.name;
   if (roleHolders === undefined || name === undefined) return null;
   const [holder, ...more] = roleHolders;
   return holder !== undefined && more.length === 0 && isSameNode(holder, name);

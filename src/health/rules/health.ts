@@ -1,14 +1,14 @@
 // The one answer about the cluster. Status, the page, the metrics and the notifications show it, and decide nothing.
 
+import { findNode } from '../../cluster/rules/node.ts';
 import { describeDrainedQueue, findFencingOff } from '../../cluster/rules/protection.ts';
-import { findNodeState, nodesWithState } from '../../cluster/rules/snapshot.ts';
+import { findNodeState, isFencingOn, nodesWithState } from '../../cluster/rules/snapshot.ts';
 import type { Successors } from '../../cluster/rules/successors.ts';
 import { listSome } from '../../env/format.ts';
 import { MAINTD_LOG } from '../../env/paths.ts';
 import type { ConfiguredDevice } from '../../fencing/devices.ts';
 import { maySwitchNode } from '../../fencing/rules.ts';
 import { isAgentSource } from '../../ganeti/jobs.ts';
-import { pacemakerNameOf } from '../../ganeti/names.ts';
 import { takenSlots } from '../../nodes/rules/offline.ts';
 import type { NodeDecision } from '../../nodes/rules/plan.ts';
 import {
@@ -234,7 +234,7 @@ function findLostMonitors({ lostMonitors, caller }: HealthFacts): readonly Probl
 function listBlockedAgents({ placement, snapshot: { cluster } }: HealthFacts): readonly Problem[] {
   const agents = placement?.instances.filter(({ type, blocked }) => type === 'ganeti-node' && blocked) ?? [];
   return [...nodesWithState(cluster, 'member')].flatMap((node) => {
-    const name = pacemakerNameOf(cluster.names, node) ?? node;
+    const name = findNode(cluster, node).pacemaker?.name ?? node;
     const text = `The stop of ganeti-node has failed on ${node}, so no monitor runs there. When the cause is mended, run: gnt-ha cleanup`;
     return agents.some(({ nodes }) => nodes.includes(name))
       ? [{ ...publicProblem('GNH381', text), node }]
@@ -243,9 +243,9 @@ function listBlockedAgents({ placement, snapshot: { cluster } }: HealthFacts): r
 }
 
 /** Returns a problem if this node is in the maintenance mode of Pacemaker. */
-function findUnmanaged({ cluster: { states } }: Inspection['snapshot'], node: string): Problem | undefined {
-  const seen = states.find((entry) => entry.node === node);
-  if (seen?.state !== 'member' || !seen.reasons.some(({ rule }) => rule === 'maintenance')) return undefined;
+function findUnmanaged({ cluster }: Inspection['snapshot'], node: string): Problem | undefined {
+  const { state, pacemaker } = findNode(cluster, node);
+  if (state !== 'member' || pacemaker?.maintenance !== true) return undefined;
   const text = `${node} is in the maintenance mode of Pacemaker, so its failure would not be handled. To end it: gnt-ha cleanup`;
   return { code: 'GNH335', node, text, isPublic: true };
 }
@@ -254,9 +254,8 @@ function listBrokenDevices(
   { brokenDevices, snapshot: { cluster } }: HealthFacts,
   node: string,
 ): readonly string[] {
-  const { answer, names } = cluster;
-  if (answer.kind === 'unavailable' || !answer.state.stonithEnabled) return [];
-  const name = pacemakerNameOf(names, node) ?? node;
+  if (!isFencingOn(cluster)) return [];
+  const name = findNode(cluster, node).pacemaker?.name ?? node;
   return brokenDevices.flatMap((device) => (maySwitchNode(device, name) ? [device.id] : []));
 }
 

@@ -1,8 +1,8 @@
 // Joins the problems that others have published with those of a fresh snapshot.
 
+import { findNode } from '../../cluster/rules/node.ts';
 import type { Snapshot } from '../../cluster/rules/snapshot.ts';
 import { isInMaintenanceMode } from '../../cluster/rules/snapshot.ts';
-import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { ReasonCode } from '../../ocf/reasons.ts';
 import { is } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
@@ -28,12 +28,8 @@ const FAILED_ACTION_MS = 180_000;
 /** The nodes whose word is needed: each member that is online in Ganeti, and that Pacemaker monitors. */
 function listMonitored({ cluster, ssconf }: Snapshot): readonly string[] {
   if (isInMaintenanceMode(cluster)) return [];
-  return cluster.states.flatMap(({ node, state, reasons }) =>
-    state === 'member' &&
-    !ssconf.offlineNodes.includes(node) &&
-    !reasons.some(({ rule }) => rule === 'maintenance')
-      ? [node]
-      : [],
+  return cluster.states.flatMap(({ node, state, pacemaker }) =>
+    state === 'member' && !ssconf.offlineNodes.includes(node) && !pacemaker?.maintenance ? [node] : [],
   );
 }
 
@@ -62,10 +58,8 @@ export function listPublished({
 }
 
 /** The daemon only knows that a monitor does not run. The snapshot may show why. */
-function explainStandby(problem: Problem, { cluster: { answer, names } }: Snapshot): Problem {
-  const name = pacemakerNameOf(names, problem.node ?? '');
-  const isStandby =
-    answer.kind === 'ok' && answer.state.nodes.some((node) => node.name === name && node.standby);
+function explainStandby(problem: Problem, { cluster }: Snapshot): Problem {
+  const isStandby = findNode(cluster, problem.node ?? '').pacemaker?.standby === true;
   if (problem.code !== 'GNH381' || !isStandby) return problem;
   const text = `${problem.node} is in Pacemaker's standby, so no monitor runs there, and its problems are not known. To end that: gnt-ha cleanup`;
   return { ...problem, text };

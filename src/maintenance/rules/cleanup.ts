@@ -1,15 +1,15 @@
 // Finds what a person has set in Pacemaker, and what keeps ganeti-ha from its work until somebody ends it.
 
-import { type ClusterSnapshot, findNodeState } from '../../cluster/rules/snapshot.ts';
+import { findNode } from '../../cluster/rules/node.ts';
+import type { ClusterSnapshot } from '../../cluster/rules/snapshot.ts';
 import { isWaitDevice } from '../../fencing/devices.ts';
-import { pacemakerNameOf } from '../../ganeti/names.ts';
 import { configuredAgents, configuredResources, INFINITY, isTrue, scoreOf } from '../../pacemaker/cib.ts';
 import { type Change, deleteElement } from '../../pacemaker/cleanup.ts';
 import { childOf, childrenOf, type XmlElement } from '../../pacemaker/tools.ts';
 
 export interface CleanupFacts {
   readonly configuration: XmlElement;
-  readonly cluster: Pick<ClusterSnapshot, 'answer' | 'names' | 'states'>;
+  readonly cluster: Pick<ClusterSnapshot, 'answer' | 'notInGaneti' | 'states'>;
   /** Ganeti's name. */
   readonly master: string;
   /** Ganeti's names of the nodes that are known not to be in a `gnt-ha maintenance`, which ends its standby itself. */
@@ -70,9 +70,8 @@ function listProperties(facts: CleanupFacts): readonly Hindrance[] {
 
 /** When Pacemaker stops, it leaves running what it does not manage. If it managed the role again, it would start a second master. */
 function findUnwatchedMaster({ cluster, master }: CleanupFacts): string | undefined {
-  const nodes = cluster.answer.kind === 'ok' ? cluster.answer.state.nodes : [];
-  const seen = nodes.find(({ name }) => name === pacemakerNameOf(cluster.names, master));
-  return findNodeState(cluster, master) === 'left' || seen?.pending === true
+  const { state, pacemaker } = findNode(cluster, master);
+  return state === 'left' || pacemaker?.pending === true
     ? `Pacemaker is stopped on the master ${master}, so a second master could start. First run there: systemctl start pacemaker`
     : undefined;
 }
@@ -80,8 +79,8 @@ function findUnwatchedMaster({ cluster, master }: CleanupFacts): string | undefi
 function listNodeSettings(facts: CleanupFacts): readonly Hindrance[] {
   const { configuration, cluster, master, inService } = facts;
   const entries = childrenOf(childOf(configuration, 'nodes'), 'node');
-  return [...cluster.names.byGaneti.keys()].flatMap((node) => {
-    const entry = entries.find(({ attributes }) => attributes.uname === pacemakerNameOf(cluster.names, node));
+  return cluster.states.flatMap(({ node, pacemaker }) => {
+    const entry = entries.find(({ attributes }) => attributes.uname === pacemaker?.name);
     const list = (wanted: string, text: string) =>
       listPairs(entry, 'instance_attributes', (name, value) => name === wanted && isTrue(value) && text);
     const obstacle = node === master ? findUnwatchedMaster(facts) : undefined;
@@ -118,7 +117,7 @@ function listResourceSettings(facts: CleanupFacts): readonly Hindrance[] {
  * `cli-` begins the constraints that a move or a ban leaves behind. Other bans may be wanted: of a fence device from its
  * own node, or of our agents from a host that is not in Ganeti.
  */
-function listBans({ configuration, cluster: { names } }: CleanupFacts): readonly Hindrance[] {
+function listBans({ configuration, cluster }: CleanupFacts): readonly Hindrance[] {
   const agents = configuredAgents(configuration).flatMap(({ id, containers }) => [
     id,
     ...containers.map(({ attributes }) => attributes.id),
@@ -127,7 +126,7 @@ function listBans({ configuration, cluster: { names } }: CleanupFacts): readonly
   return childrenOf(childOf(configuration, 'constraints'), 'rsc_location').flatMap(({ attributes }) => {
     const { id = '', rsc = '', node = '', score } = attributes;
     const isLeftOver = id.startsWith('cli-') && [...agents, ...devices].includes(rsc);
-    const isNeededThere = isWaitDevice(rsc) || (agents.includes(rsc) && !names.notGanetis.includes(node));
+    const isNeededThere = isWaitDevice(rsc) || (agents.includes(rsc) && !cluster.notInGaneti.includes(node));
     return isLeftOver || (isNeededThere && scoreOf(score) <= -INFINITY)
       ? { text: `the rule ${id} limits where ${rsc} may run`, change: deleteElement('rsc_location', id) }
       : [];

@@ -1,11 +1,11 @@
 // Decides whether `gnt-ha recover` may take the word of a person, before anything is changed.
 
-import { assumeState } from '../../cluster/rules/node.ts';
+import { assumeState, findNode } from '../../cluster/rules/node.ts';
+import { explainNodeState, hasReason } from '../../cluster/rules/node-state.ts';
 import { pauseReason } from '../../cluster/rules/overrides.ts';
 import { describeDrainedQueue, listLoweredProtection } from '../../cluster/rules/protection.ts';
 import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { successorsOf } from '../../cluster/rules/successors.ts';
-import { pacemakerNameOf } from '../../ganeti/names.ts';
 import { decideNoVoting } from '../../master/rules/no-voting.ts';
 import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
 import { describeBlocked, describeNoSuccessor, describeSilentPacemaker } from '../../nodes/rules/problems.ts';
@@ -48,11 +48,11 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
 }
 
 function findNodeObstacle(node: string, { cluster }: Snapshot): string | undefined {
-  const { state, reasons = [] } = cluster.states.find((entry) => entry.node === node) ?? {};
-  const why = reasons.map(({ text }) => text).join('; ');
-  if (state === 'member') return `${node} is up: ${why}. If you have just switched it off, wait ten seconds`;
-  const isUnmanaged = reasons.some(({ rule }) => rule === 'maintenance');
-  return isUnmanaged || pacemakerNameOf(cluster.names, node) === undefined
+  const seen = findNode(cluster, node);
+  const why = explainNodeState(seen);
+  if (seen.state === 'member')
+    return `${node} is up: ${why}. If you have just switched it off, wait ten seconds`;
+  return hasReason(seen, 'maintenance') || seen.pacemaker === undefined
     ? `${why}. See: gnt-ha check`
     : undefined;
 }

@@ -1,5 +1,6 @@
 // When luxid and wconfd need to start without Ganeti's vote, and when they may.
 
+import { findNode } from '../../cluster/rules/node.ts';
 import { type ClusterSnapshot, hasQuorum } from '../../cluster/rules/snapshot.ts';
 import {
   canWinVote,
@@ -9,7 +10,6 @@ import {
   type PeerQuestion,
   type Poll,
 } from '../../cluster/rules/votes.ts';
-import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { MasterAnswer } from '../../ganeti/noded.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { Problem } from '../../ocf/result.ts';
@@ -74,12 +74,7 @@ function filterVoters(nodes: readonly string[], { offlineNodes }: Ssconf, me: st
 
 /** Counts the nodes that can vote for this one, also in standby or maintenance, because noded answers there, too. */
 export function countReachableVoters(view: ClusterSnapshot, ssconf: Ssconf, me: string): number {
-  const online = view.answer.kind === 'ok' ? view.answer.state.nodes.filter((node) => node.online) : [];
-  const names = new Set(online.map(({ name }) => name));
-  const reachable = ssconf.nodeList.filter((node) => {
-    const name = pacemakerNameOf(view.names, node);
-    return node === me || (name !== undefined && names.has(name));
-  });
+  const reachable = ssconf.nodeList.filter((node) => node === me || findNode(view, node).pacemaker?.online);
   return filterVoters(reachable, ssconf, me).size;
 }
 

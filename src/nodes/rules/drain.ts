@@ -6,7 +6,8 @@ import {
   isHealthy,
   type NodeCondition,
 } from '../../cluster/rules/members.ts';
-import type { ObservedNodeState } from '../../cluster/rules/node-state.ts';
+import type { ClusterNode } from '../../cluster/rules/node.ts';
+import { explainNodeState } from '../../cluster/rules/node-state.ts';
 import { pauseReason } from '../../cluster/rules/overrides.ts';
 import { hasQuorum, isInMaintenanceMode, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
@@ -61,7 +62,7 @@ export function isDrainManaged({ settings, entries }: Pick<Snapshot, 'settings' 
  * Decides whether a node is drained or undrained. The master is never changed, and a drain by an administrator stays.
  * Undefined if there is nothing to say: the node works, or it is dead or offline.
  */
-export function decideDrain(state: ObservedNodeState, snapshot: Snapshot): DrainDecision | undefined {
+export function decideDrain(state: ClusterNode, snapshot: Snapshot): DrainDecision | undefined {
   const { ganeti } = snapshot;
   if (ganeti === undefined) return decideWithoutLuxid(state, snapshot);
   const node = ganeti.nodes.find(({ name }) => name === state.node);
@@ -82,7 +83,7 @@ export function decideDrain(state: ObservedNodeState, snapshot: Snapshot): Drain
 }
 
 function makeDecision(
-  { node }: Pick<ObservedNodeState, 'node'>,
+  { node }: Pick<ClusterNode, 'node'>,
   kind: DrainDecision['kind'],
   rule: DrainRule,
   text: string,
@@ -91,7 +92,7 @@ function makeDecision(
 }
 
 /** Without luxid it is unknown whether a node is drained: ssconf does not contain this flag. */
-function decideWithoutLuxid(state: ObservedNodeState, snapshot: Snapshot): DrainDecision | undefined {
+function decideWithoutLuxid(state: ClusterNode, snapshot: Snapshot): DrainDecision | undefined {
   const departure = findDeparture(state, isInMaintenanceMode(snapshot.cluster));
   if (!snapshot.settings.drainOnLeave || departure.kind === 'none') return undefined;
   const { text } = departure;
@@ -126,7 +127,7 @@ function findBlocker({ name: node, role }: GanetiNode, snapshot: Snapshot): Drai
   return undefined;
 }
 
-function drain(state: ObservedNodeState, snapshot: Snapshot): DrainDecision | undefined {
+function drain(state: ClusterNode, snapshot: Snapshot): DrainDecision | undefined {
   const departure = findDeparture(state, isInMaintenanceMode(snapshot.cluster));
   if (!snapshot.settings.drainOnLeave || departure.kind === 'none') return undefined;
   const paused = pauseReason(snapshot.overrides, snapshot.nowMs);
@@ -137,7 +138,7 @@ function drain(state: ObservedNodeState, snapshot: Snapshot): DrainDecision | un
     : makeDecision(state, 'wait', 'joining', 'it may be joining');
 }
 
-function undrain(node: GanetiNode, state: ObservedNodeState, snapshot: Snapshot): DrainDecision {
+function undrain(node: GanetiNode, state: ClusterNode, snapshot: Snapshot): DrainDecision {
   const { drainedSerial } = node.ownershipTags;
   if (drainedSerial === undefined)
     return makeDecision(
@@ -147,7 +148,7 @@ function undrain(node: GanetiNode, state: ObservedNodeState, snapshot: Snapshot)
       'an administrator drained it and has to undrain it',
     );
   if (!isHealthy(state)) {
-    const seen = state.reasons.map(({ text }) => text).join('; ');
+    const seen = explainNodeState(state);
     const text = `it was drained when it left, and is not a healthy member yet: ${seen}`;
     return makeDecision(state, 'nothing', 'not-back', text);
   }

@@ -1,6 +1,6 @@
 // Which failed nodes are marked offline now, and which rule blocks the others.
 
-import type { ObservedNodeState } from '../../cluster/rules/node-state.ts';
+import { explainNodeState, hasReason, type ObservedNodeState } from '../../cluster/rules/node-state.ts';
 import {
   activePauses,
   nodesWithLiftedLimit,
@@ -235,7 +235,7 @@ function decideNode(node: string, input: OfflineInput): OfflineDecision {
   if (state === undefined || more.length > 0 || node === '' || !input.knownNodes.includes(node)) {
     return blocked(node, 'name', `"${node}" is not exactly one Ganeti node; nothing is done to it`);
   }
-  const because = state.reasons.map(({ text }) => text).join('; ');
+  const because = explainNodeState(state);
   if (state.state === 'member') return nothing(node, 'member', because);
   if (input.offlineInGaneti.includes(node)) {
     return nothing(node, 'already-offline', 'it is marked offline in Ganeti');
@@ -247,7 +247,7 @@ function decideNode(node: string, input: OfflineInput): OfflineDecision {
       return blocked(node, blockerOfUnknown(state), because);
     case 'lost':
       // The proof follows within seconds, so even `evidence=lost` waits for it.
-      if (state.reasons.some(({ rule }) => rule === 'fencing-under-way')) {
+      if (hasReason(state, 'fencing-under-way')) {
         return blocked(node, 'fencing', `${because}; it is marked offline once that has succeeded`);
       }
       return input.evidenceWanted === 'lost'
@@ -259,13 +259,9 @@ function decideNode(node: string, input: OfflineInput): OfflineDecision {
 }
 
 function blockerOfUnknown(state: ObservedNodeState): OfflineBlocker {
-  if (isNotInPacemaker(state)) return 'name';
-  return state.reasons.some(({ rule }) => rule === 'gone-but-answers') ? 'answers' : 'unknown';
-}
-
-/** Without a Pacemaker node nothing is known about this node, and only an administrator can change that. */
-function isNotInPacemaker({ reasons }: OfflineInput['states'][number]): boolean {
-  return reasons.some(({ rule }) => rule === 'not-mapped' || rule === 'ambiguous-name');
+  // Without a Pacemaker node nothing is known about this node, and only an administrator can change that.
+  if (hasReason(state, 'not-mapped', 'ambiguous-name')) return 'name';
+  return hasReason(state, 'gone-but-answers') ? 'answers' : 'unknown';
 }
 
 /** The evidence is sufficient. Checks whether anything else forbids marking the node offline. */

@@ -1,7 +1,8 @@
 // Makes the plan of a pass from a snapshot: one decision for each node, and the actions in order.
 
 import { isFullMember } from '../../cluster/rules/members.ts';
-import { applyNetworkAnswers, type ObservedNodeState } from '../../cluster/rules/node-state.ts';
+import type { ClusterNode } from '../../cluster/rules/node.ts';
+import { applyNetworkAnswers } from '../../cluster/rules/node-state.ts';
 import { mayActFor } from '../../cluster/rules/observe-only.ts';
 import { pauseReason } from '../../cluster/rules/overrides.ts';
 import { type GanetiFacts, hasQuorum, type Snapshot } from '../../cluster/rules/snapshot.ts';
@@ -29,7 +30,7 @@ export type NodeDecision = OfflineDecision | ReadmitDecision | DrainDecision;
 
 /** Something that the master does. All but `block-traffic` are jobs of Ganeti. */
 export type PassAction =
-  | { readonly do: 'block-traffic'; readonly states: readonly ObservedNodeState[] }
+  | { readonly do: 'block-traffic'; readonly states: readonly ClusterNode[] }
   | {
       readonly do: 'mark-offline';
       readonly node: string;
@@ -56,7 +57,7 @@ export interface Plan {
   /** In their order. Empty until luxid has answered, and all nodes to mark offline were asked. */
   readonly actions: readonly PassAction[];
   /** The node states after the check over the network. */
-  readonly states: readonly ObservedNodeState[];
+  readonly states: readonly ClusterNode[];
   /** One for each node: whether it is marked offline. */
   readonly offline: readonly OfflineDecision[];
   /** One for each node: the decision that applies to it. */
@@ -102,7 +103,7 @@ export function decide(snapshot: Snapshot): Plan {
 }
 
 function decideNode(
-  state: ObservedNodeState,
+  state: ClusterNode,
   offline: readonly OfflineDecision[],
   snapshot: Snapshot,
 ): NodeDecision {
@@ -244,7 +245,7 @@ function planOfflineJobs(plan: Decisions, snapshot: Snapshot, ganeti: GanetiFact
  * Scenario: `after-a-slow-luxid-the-next-pass-submits-the-poweroff-job`.
  */
 function listLatePowerOffs(
-  states: readonly ObservedNodeState[],
+  states: readonly ClusterNode[],
   { settings, entries, overrides, nowMs }: Snapshot,
 ): readonly PendingJob[] {
   if (!settings.usePoweroff || pauseReason(overrides, nowMs) !== undefined) return [];

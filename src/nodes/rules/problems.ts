@@ -1,15 +1,15 @@
 // The problems that follow from a snapshot. The monitor on the master and the health both get them from here.
 
+import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
+import { hasReason } from '../../cluster/rules/node-state.ts';
 import { adviseRecovery, isObserveOnly, ONLY_OBSERVES } from '../../cluster/rules/observe-only.ts';
 import type { Overrides } from '../../cluster/rules/overrides.ts';
 import { activePauses, pauseText } from '../../cluster/rules/overrides.ts';
-import type { ClusterSnapshot, Snapshot } from '../../cluster/rules/snapshot.ts';
+import { type ClusterSnapshot, isFencingOn, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import type { Successors } from '../../cluster/rules/successors.ts';
 import { obstaclesText } from '../../cluster/rules/successors.ts';
 import { UPSTREAM_PAUSE_FILE } from '../../cluster/stored-overrides.ts';
 import { inBrackets } from '../../env/format.ts';
-import type { NameMap } from '../../ganeti/names.ts';
-import { nameRemedy, pacemakerNameOf } from '../../ganeti/names.ts';
 import type { ReasonCode } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
 import { adviseFencingByHand } from '../../pacemaker/fencing.ts';
@@ -55,7 +55,8 @@ export function describeNoSuccessor(successors: Successors): Problem {
 /** One problem for each node that is not a member, or is offline in Ganeti. */
 export function listNodeProblems(snapshot: Snapshot, plan: Plan): readonly Problem[] {
   const isObserving = isObserveOnly(snapshot.ssconf.clusterTags);
-  return plan.states.flatMap(({ node, state, reasons }): Problem | [] => {
+  return plan.states.flatMap((observed): Problem | [] => {
+    const { node, state, reasons } = observed;
     const decision = plan.nodes.find((entry) => entry.node === node);
     const isOffline = plan.input.offlineInGaneti.includes(node);
     // The rehearsal brings its node back, and GNH336 tells of it. A person who followed this advice would disturb it.
@@ -63,7 +64,7 @@ export function listNodeProblems(snapshot: Snapshot, plan: Plan): readonly Probl
     if (state === 'member') return isOffline ? describeRejoined(node, decision, snapshot) : [];
     if (isOffline) {
       const found = state === 'fenced' ? 'is down' : 'is not in the cluster';
-      const problem = reasons.some(({ rule }) => rule === 'gone-but-answers')
+      const problem = hasReason(observed, 'gone-but-answers')
         ? `${node} has answered over the network, but is not in the cluster, and is offline in Ganeti. Let it join`
         : `${node} ${found}, and offline in Ganeti. Repair it, switch it on`;
       const text = `${problem}, and run on the master: gnt-ha readmit --bring-back ${node}`;
@@ -134,38 +135,22 @@ interface BlockedOffline {
 /** For a node that has failed, and is not marked offline. */
 export function describeBlocked(
   { node, rule, text }: BlockedOffline,
-  cluster: Pick<ClusterSnapshot, 'names' | 'evidence' | 'answer'>,
+  cluster: Pick<ClusterSnapshot, 'states' | 'evidence' | 'answer'>,
 ): Problem {
-  const byHand = rule === 'evidence' ? describeFencingByHand(node, cluster) : '';
-
+  const observed = findNode(cluster, node);
+  const hasFailed = isFencingOn(cluster) && observed.fencings.some(({ status }) => status === 'failed');
+  const byHand = rule === 'evidence' && hasFailed ? `${adviseFencingByHand(node)}. ` : '';
+  const isPaused = observed.fencings.some(
+    ({ status, heldFor }) => status === 'pending' && heldFor === 'pause',
+  );
   const isSimulated = cluster.evidence.get(node)?.some(({ source }) => source === 'simulation') === true;
-  const remedy = rule === 'fencing' && isHeldByPause(node, cluster) ? 'pause' : rule;
+  const remedy = rule === 'fencing' && isPaused ? 'pause' : rule;
   return {
     code: codeOfBlocker(rule),
     node,
-    text: `${text}. ${byHand}${remedyOf(remedy, node, cluster.names)}`,
+    text: `${text}. ${byHand}${remedyOf(remedy, observed)}`,
     ...(isSimulated && { isSimulated }),
   };
-}
-
-function isHeldByPause(node: string, { answer, names }: Pick<ClusterSnapshot, 'names' | 'answer'>): boolean {
-  const name = pacemakerNameOf(names, node);
-  const events = answer.kind === 'ok' ? answer.state.fenceEvents : [];
-  return events.some(
-    ({ target, status, heldFor }) => target === name && status === 'pending' && heldFor === 'pause',
-  );
-}
-
-/** Only after a failed attempt. */
-function describeFencingByHand(
-  node: string,
-  { answer, names }: Pick<ClusterSnapshot, 'names' | 'answer'>,
-): string {
-  const name = pacemakerNameOf(names, node);
-  const events = answer.kind === 'ok' && answer.state.stonithEnabled ? answer.state.fenceEvents : [];
-  return events.some(({ target, status }) => target === name && status === 'failed')
-    ? `${adviseFencingByHand(node)}. `
-    : '';
 }
 
 /** The code of the page that explains this reason. */
@@ -199,7 +184,7 @@ export function codeOfBlocker(rule: OfflineBlocker): ReasonCode {
 }
 
 /** What the administrator should do. One short sentence, because Pacemaker cuts off longer texts. */
-function remedyOf(rule: OfflineBlocker, node: string, names: NameMap): string {
+function remedyOf(rule: OfflineBlocker, { node, unmapped }: ClusterNode): string {
   switch (rule) {
     case 'evidence':
     case 'fencing':
@@ -215,7 +200,7 @@ function remedyOf(rule: OfflineBlocker, node: string, names: NameMap): string {
     case 'no-quorum':
       return 'Bring nodes back; see: gnt-ha status';
     case 'name':
-      return nameRemedy(names, node);
+      return unmapped?.remedy ?? '';
     case 'answers':
     case 'master':
     case 'unknown':

@@ -1,7 +1,8 @@
 // When an offline node that has rejoined is set online again, and the objections against it.
 
 import { conditionSinceMs, isFullMember, isHealthy } from '../../cluster/rules/members.ts';
-import type { ObservedNodeState } from '../../cluster/rules/node-state.ts';
+import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
+import { explainNodeState } from '../../cluster/rules/node-state.ts';
 import { pauseReason } from '../../cluster/rules/overrides.ts';
 import {
   findNodeState,
@@ -12,7 +13,6 @@ import {
 } from '../../cluster/rules/snapshot.ts';
 import { formatTime } from '../../env/format.ts';
 import { isSkewTooLargeForConfd } from '../../ganeti/confd.ts';
-import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
 import { findUnmendedFaults } from '../../state/incident-tags.ts';
 import { hasUnfinishedJob, nodesBeingMarked } from './jobs.ts';
@@ -51,7 +51,7 @@ export type ReadmitDecision = {
 export const MIN_READMIT_INTERVAL_MS = 24 * 60 * 60 * 1000;
 
 /** Decides whether a node that has rejoined is set online. If any fact is missing, it stays offline. */
-export function decideReadmit(state: ObservedNodeState, snapshot: Snapshot): ReadmitDecision {
+export function decideReadmit(state: ClusterNode, snapshot: Snapshot): ReadmitDecision {
   const { node } = state;
   const decide = (kind: 'blocked' | 'nothing', rule: ReadmitRule, text: string): ReadmitDecision => ({
     about: 'readmit',
@@ -88,7 +88,7 @@ export function decideReadmit(state: ObservedNodeState, snapshot: Snapshot): Rea
 }
 
 function findBlocker(
-  state: ObservedNodeState,
+  state: ClusterNode,
   snapshot: Snapshot,
 ): { readonly rule: ReadmitRule; readonly why: string } | undefined {
   const { settings, cluster, ganeti, nowMs } = snapshot;
@@ -102,7 +102,10 @@ function findBlocker(
   if (paused !== undefined) return { rule: 'pause', why: paused };
   const node = ganeti?.nodes.find(({ name }) => name === state.node);
   if (node === undefined) return { rule: 'ganeti-not-known', why: 'luxid did not report its state' };
-  return findNodeBlocker(node, nowMs) ?? (isHealthy(state) ? undefined : unhealthy(state));
+  return (
+    findNodeBlocker(node, nowMs) ??
+    (isHealthy(state) ? undefined : { rule: 'not-healthy', why: explainNodeState(state) })
+  );
 }
 
 function findNodeBlocker(
@@ -116,10 +119,6 @@ function findNodeBlocker(
     return { rule: 'changed-since', why: 'it was changed in Ganeti since it was marked offline' };
   if (readmittedMs === undefined || nowMs - readmittedMs >= MIN_READMIT_INTERVAL_MS) return undefined;
   return { rule: 'readmitted-before', why: `it was set online before, at ${formatTime(readmittedMs)}` };
-}
-
-function unhealthy({ reasons }: ObservedNodeState): { readonly rule: ReadmitRule; readonly why: string } {
-  return { rule: 'not-healthy', why: reasons.map(({ text }) => text).join('; ') };
 }
 
 /** Whether a job to set this node online has failed, as far back as the event log is read. */
@@ -156,17 +155,14 @@ export function findReadmitObjections(node: string, snapshot: Snapshot): readonl
 
 function pacemakerObjections(node: string, { cluster }: Snapshot): readonly ReadmitObjection[] {
   const found: ReadmitObjection[] = [];
-  const state = cluster.states.find((nodeState) => nodeState.node === node);
-  const because = state?.reasons.map(({ text }) => text).join('; ') ?? 'nothing is known about it';
-  if (state === undefined || !isFullMember(state))
+  const state = findNode(cluster, node);
+  if (!isFullMember(state))
     found.push({
-      text: `${node} is not a member of the cluster: ${because}`,
+      text: `${node} is not a member of the cluster: ${explainNodeState(state)}`,
       remedy: `If it is off, switch it on. See: gnt-ha why ${node}`,
     });
-  const name = pacemakerNameOf(cluster.names, node);
-  const events = cluster.answer.kind === 'ok' ? cluster.answer.state.fenceEvents : [];
-  const isBeingFenced = events.some(({ target, status }) => target === name && status === 'pending');
-  if (isBeingFenced || state?.reasons.some(({ rule }) => rule === 'unclean-online') === true)
+  const isBeingFenced = state.fencings.some(({ status }) => status === 'pending');
+  if (isBeingFenced || (state.pacemaker?.online === true && state.pacemaker.unclean))
     found.push({ text: `${node} is about to be fenced`, remedy: `See: gnt-ha why ${node}` });
   if (!hasQuorum(cluster)) found.push({ text: 'this partition has no quorum', remedy: 'See: gnt-ha status' });
   return found;

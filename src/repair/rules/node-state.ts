@@ -2,7 +2,8 @@
 
 import { adviseProof, isDead } from '../../cluster/rules/dead.ts';
 import { isGoingDown } from '../../cluster/rules/members.ts';
-import { isUnproven, type ObservedNodeState, type StateRule } from '../../cluster/rules/node-state.ts';
+import type { ClusterNode } from '../../cluster/rules/node.ts';
+import { isUnproven } from '../../cluster/rules/node-state.ts';
 import type { NetworkAnswer } from '../../cluster/rules/snapshot.ts';
 import type { ConfiguredNode } from '../../ganeti/instances.ts';
 import { isInMaintenance, shutdownTag } from '../../state/maintenance-tags.ts';
@@ -31,7 +32,7 @@ export function deriveNodeState(
 /** What is known about whether a node runs. */
 interface LivenessEvidence {
   /** The node state by Pacemaker. */
-  readonly state: ObservedNodeState | undefined;
+  readonly state: ClusterNode | undefined;
   /** Pacemaker fences lost nodes, and only confirmed fencing proves that a node is down. */
   readonly needsFencingProof: boolean;
   /** The node's own answer on the network. Undefined if it was not asked. */
@@ -58,17 +59,8 @@ export function toRepairNode(node: ConfiguredNode, evidence: LivenessEvidence): 
  * instances. It may also have rejoined after fencing, with the only copy of their data. Pacemaker's `left` only means
  * that Pacemaker was stopped cleanly there.
  */
-export function isNodeQueryNeeded(
-  { offline }: ConfiguredNode,
-  state: ObservedNodeState | undefined,
-): boolean {
+export function isNodeQueryNeeded({ offline }: ConfiguredNode, state: ClusterNode | undefined): boolean {
   return offline && state?.state !== 'member';
-}
-
-/** A member that has not begun to shut down. */
-export function isStaying(state: ObservedNodeState | undefined): boolean {
-  if (state?.state !== 'member' || isGoingDown(state)) return false;
-  return !state.reasons.some(({ rule }) => rule === 'shutting-down');
 }
 
 /** Returns why an instance that is down must not be started on this node now. Undefined if it may. */
@@ -85,22 +77,14 @@ export function findStartObstacle(
   return isMember ? undefined : { kind: 'not-member', because: `${name} is not a member of the cluster` };
 }
 
-/** Rules that mean: Pacemaker knows nothing about the node. Then only Ganeti's flags are left. */
-const NOT_IN_PACEMAKER_RULES: ReadonlySet<StateRule> = new Set([
-  'no-cluster-state',
-  'not-mapped',
-  'ambiguous-name',
-  'not-in-pacemaker',
-  'not-a-cluster-node',
-]);
-
 /**
  * Whether a cluster member is missing. It may be marked offline soon, so until then its instances do not count as
  * healthy.
  */
-function isMemberMissing(state: ObservedNodeState | undefined): boolean {
+function isMemberMissing(state: ClusterNode | undefined): boolean {
   if (state?.state !== 'unknown') return state?.state === 'lost';
-  return !state.reasons.some(({ rule }) => NOT_IN_PACEMAKER_RULES.has(rule));
+  // If Pacemaker does not know the node as one of its own, only Ganeti's flags are left.
+  return state.pacemaker?.type === 'member' || state.pacemaker?.type === 'remote';
 }
 
 function findLiveness(

@@ -1,8 +1,8 @@
 // Follows each failure from its first sign to its end, and notes when each step was done.
 
-import { type ClusterSnapshot, findNodeState, isRemoteNode } from '../../cluster/rules/snapshot.ts';
+import { findNode } from '../../cluster/rules/node.ts';
+import { type ClusterSnapshot, findNodeState } from '../../cluster/rules/snapshot.ts';
 import { isoSeconds } from '../../env/format.ts';
-import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import { findLastFencing, findRequesterOf } from '../../pacemaker/fencing.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
@@ -14,7 +14,7 @@ import type { FailedNode, FailureRecord, HitInstance, Withheld } from '../record
 export interface FailureFacts {
   readonly nowMs: number;
   readonly ssconf: Pick<Ssconf, 'nodeList' | 'offlineNodes'>;
-  readonly cluster: Pick<ClusterSnapshot, 'answer' | 'names' | 'states'>;
+  readonly cluster: Pick<ClusterSnapshot, 'answer' | 'states'>;
   /** The event log of this host, for `RECENT_MS`. */
   readonly entries: readonly LogEntry[];
   /** When Corosync's membership last changed. Undefined if this host was not in the cluster before that. */
@@ -91,7 +91,7 @@ function findNewFailure(
   const fencedMs = findFirstFencing(node, sinceMs, facts)?.completedMs ?? null;
   // The time of a fencing comes from another clock, so it is no sign by itself.
   const wasMaster = fencedMs !== null && taken?.from === node && taken.atMs > sinceMs;
-  const state = findNodeState(cluster, node);
+  const { state, pacemaker } = findNode(cluster, node);
   const isGone = state === 'lost' || state === 'fenced' || wasMaster;
   if (!isMarkedOffline && (!isGone || ssconf.offlineNodes.includes(node))) return undefined;
   const request = findRequest(node, sinceMs, facts);
@@ -104,7 +104,7 @@ function findNewFailure(
     ringMs !== undefined &&
     ringMs > returnMs &&
     ringMs <= (fencedMs ?? nowMs) + WHOLE_SECOND_MS &&
-    !isRemoteNode(cluster, node);
+    pacemaker?.type !== 'remote';
   const noticedMs = isNoticed ? ringMs : null;
   const diedMs = noticedMs === null || detectionMs === undefined ? null : noticedMs - detectionMs;
   const withheld = facts.withheld?.get(node);
@@ -121,17 +121,14 @@ const GONE_REASONS: readonly (string | null)[] = [
 /** Returns the request for a fencing that belongs to a failure after this time, whether it has succeeded or not. */
 function findRequest(node: string, sinceMs: number, facts: FailureFacts): FailedNode['request'] {
   const { cluster, reasons, ringMs = Number.POSITIVE_INFINITY } = facts;
-  if (cluster.answer.kind !== 'ok') return null;
-  const name = pacemakerNameOf(cluster.names, node);
-  const fenceEvents = cluster.answer.state.fenceEvents.filter(({ action }) => action !== 'on');
-  const pending = fenceEvents.find(({ target, status }) => target === name && status === 'pending');
-  const last = findLastFencing({ fenceEvents }, name);
+  const fenceEvents = listFencings(cluster, node);
+  const pending = fenceEvents.find(({ status }) => status === 'pending');
+  const last = findLastFencing(fenceEvents);
   // The clock of the node that did the fencing may be wrong.
   const isRecent = (last?.completedMs ?? 0) > sinceMs || findNodeState(cluster, node) === 'fenced';
   // An administrator may end what Pacemaker has tried in vain. Scenario: `a-report-counts-the-time-in-which-the-fencing-failed`.
   const tried = fenceEvents.find(
-    ({ target, status, client, completedMs = 0 }) =>
-      target === name &&
+    ({ status, client, completedMs = 0 }) =>
       status === 'failed' &&
       completedMs >= ringMs - WHOLE_SECOND_MS &&
       findRequesterOf(client) === 'pacemaker',
@@ -146,23 +143,22 @@ function findRequest(node: string, sinceMs: number, facts: FailureFacts): Failed
 /** Pacemaker 2.1 gives the time of a fencing without fractions. */
 const WHOLE_SECOND_MS = 1_000;
 
+/** The history also has the requests to switch a node on. */
+function listFencings(cluster: FailureFacts['cluster'], node: string) {
+  return findNode(cluster, node).fencings.filter(({ action }) => action !== 'on');
+}
+
 /** Returns the first successful fencing after this time. */
 function findFirstFencing(node: string, sinceMs: number, { cluster, nowMs }: FailureFacts) {
-  const events = cluster.answer.kind === 'ok' ? cluster.answer.state.fenceEvents : [];
-  const name = pacemakerNameOf(cluster.names, node);
-  const fencings = events.filter(({ target, action, status, completedMs = 0 }) => {
-    const isFencing = target === name && status === 'success' && action !== 'on';
-    return isFencing && completedMs > sinceMs && completedMs <= nowMs;
-  });
+  const fencings = listFencings(cluster, node).filter(
+    ({ status, completedMs = 0 }) => status === 'success' && completedMs > sinceMs && completedMs <= nowMs,
+  );
   return fencings.toSorted((left, right) => (left.completedMs ?? 0) - (right.completedMs ?? 0))[0];
 }
 
 function hasFailedFencing(node: string, sinceMs: number, { cluster }: FailureFacts): boolean {
-  const events = cluster.answer.kind === 'ok' ? cluster.answer.state.fenceEvents : [];
-  const name = pacemakerNameOf(cluster.names, node);
-  return events.some(
-    ({ target, action, status, completedMs = 0 }) =>
-      target === name && action !== 'on' && status === 'failed' && completedMs >= sinceMs - WHOLE_SECOND_MS,
+  return listFencings(cluster, node).some(
+    ({ status, completedMs = 0 }) => status === 'failed' && completedMs >= sinceMs - WHOLE_SECOND_MS,
   );
 }
 
@@ -171,10 +167,8 @@ function findHold(
   sinceMs: number,
   { cluster, nowMs }: FailureFacts,
 ): Pick<FailedNode, 'heldFor'> {
-  const events = cluster.answer.kind === 'ok' ? cluster.answer.state.fenceEvents : [];
-  const name = pacemakerNameOf(cluster.names, node);
-  const held = events.find(
-    ({ target, heldFor, completedMs = nowMs }) => target === name && heldFor && completedMs >= sinceMs,
+  const held = findNode(cluster, node).fencings.find(
+    ({ heldFor, completedMs = nowMs }) => heldFor && completedMs >= sinceMs,
   );
   return held === undefined ? {} : { heldFor: held.heldFor };
 }

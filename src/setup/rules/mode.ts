@@ -1,9 +1,9 @@
 // Plans how setup disarms a cluster, so that ganeti-ha only observes, and how it arms it.
 
+import { findNode } from '../../cluster/rules/node.ts';
 import { OBSERVE_ONLY } from '../../cluster/rules/observe-only.ts';
 import { type ClusterSnapshot, nodesWithState } from '../../cluster/rules/snapshot.ts';
 import { listSome } from '../../env/format.ts';
-import { pacemakerNameOf } from '../../ganeti/names.ts';
 import { CANDIDATE_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import { configuredConnections, configuredResources } from '../../pacemaker/cib.ts';
 import type { XmlElement } from '../../pacemaker/tools.ts';
@@ -50,11 +50,11 @@ export function findModeObstacle(entries: Entries, present: XmlElement | undefin
  */
 export function findArmingObstacle(
   offline: readonly string[],
-  cluster: Pick<ClusterSnapshot, 'answer' | 'names' | 'states'>,
+  cluster: Pick<ClusterSnapshot, 'answer' | 'states'>,
 ): string | undefined {
   if (cluster.answer.kind !== 'ok' || cluster.answer.state.stonithEnabled) return undefined;
   const settled = nodesWithState(cluster, 'member', 'fenced');
-  const away = offline.filter((node) => !settled.has(node) && pacemakerNameOf(cluster.names, node));
+  const away = offline.filter((node) => !settled.has(node) && findNode(cluster, node).pacemaker);
   return away.length === 0
     ? undefined
     : `With fencing, Pacemaker may at once cut the power of ${listSome(away)}. First bring each node back, or make sure that it is off, and run: gnt-ha recover ${away.join(' ')}`;

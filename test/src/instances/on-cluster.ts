@@ -7,6 +7,7 @@ import type { Qemu } from '../../luxi-cluster/cluster.ts';
 import type { InstanceDescription } from '../../luxi-cluster/description.ts';
 import type { ClusterOnWorld } from '../../luxi-cluster/on-world.ts';
 import type { World } from '../../programs/world.ts';
+import { stateOf } from '../cluster/rules/small-snapshot.ts';
 import { onMaster } from '../repair/on-master.ts';
 
 export const [H1, H2, H3] = ['h1.lab.test', 'h2.lab.test', 'h3.lab.test'] as const;
@@ -32,10 +33,9 @@ export function withInstance(
 
 /** What Pacemaker says, with fencing. A node that is not named is a member. */
 export function membershipOf(given: Readonly<Record<string, NodeStateName>> = {}): Membership {
-  const states = [H1, H2, H3].map((node) => {
-    const reasons = [{ rule: 'online', text: 'so reported' }] as const;
-    return [node, { node, state: given[node] ?? 'member', reasons }] as const;
-  });
+  const states = [H1, H2, H3].map(
+    (node) => [node, stateOf(node, `${given[node] ?? 'member'} online`)] as const,
+  );
   return { states: new Map(states), needsFencingProof: true };
 }
 

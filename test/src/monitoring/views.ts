@@ -1,6 +1,7 @@
 // Views of a cluster for the tests of the page and the metrics.
 
 import assert from 'node:assert/strict';
+import { findNode } from '../../../src/cluster/rules/node.ts';
 import type { Snapshot } from '../../../src/cluster/rules/snapshot.ts';
 import { areMastersSame, successorsOf } from '../../../src/cluster/rules/successors.ts';
 import { assessHealth, describeClusterBasis } from '../../../src/health/rules/health.ts';
@@ -62,6 +63,7 @@ function withPacemaker(changes: SnapshotChanges): Snapshot {
     id: name,
     attributes: {},
     online: isUp || name !== 'b',
+    maintenance: findNode(snapshot.cluster, name).pacemaker?.maintenance === true,
   }));
   const fencing = { id: 'x', target: 'b', action: 'off', client: '', origin: '' };
   const fenceEvents = [
@@ -93,7 +95,7 @@ export function clusterView(changes: SnapshotChanges = {}, given: Given = {}): S
     plan: decide(snapshot),
     placement: PLACEMENT,
     roleHolders: ['a'],
-    mastersAgree: areMastersSame(ssconf, cluster.names, ['a']),
+    mastersAgree: areMastersSame(ssconf, cluster, ['a']),
     successors: successorsOf(ssconf, cluster, PLACEMENT) ?? null,
     mayFail: 1,
     isSetUp: true,

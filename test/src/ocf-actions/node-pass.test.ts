@@ -43,7 +43,6 @@ it('an internal error in a pass is returned as a reason and logged, not thrown',
   assert.match(logged.join('\n'), /GNH011.*monitor.*Invalid time value/);
 });
 
-const NAMES = { byGaneti: new Map(), notGanetis: [] };
 const BLOCKED = {
   about: 'offline',
   node: 'h3',
@@ -60,7 +59,7 @@ onMachine('a running fencing is logged at once and reported after a minute', ({ 
     const eventLog = openEventLog(laterEnv, 'monitor');
     reportBlockedNodes(
       [BLOCKED],
-      { names: NAMES, evidence: new Map(), answer: { kind: 'unavailable', message: '' } },
+      { states: [], evidence: new Map(), answer: { kind: 'unavailable', message: '' } },
       eventLog,
       nowMs + ageMs,
     );
@@ -86,7 +85,7 @@ onMachine('each rule that blocks has its code, and only a wrong name is permanen
     const eventLog = openEventLog(machine.env, 'monitor');
     reportBlockedNodes(
       [decision],
-      { names: NAMES, evidence: new Map(), answer: { kind: 'unavailable', message: '' } },
+      { states: [], evidence: new Map(), answer: { kind: 'unavailable', message: '' } },
       eventLog,
       machine.env.clock.now(),
     );

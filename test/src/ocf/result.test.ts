@@ -5,7 +5,6 @@ import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
-import { mapNames } from '../../../src/ganeti/names.ts';
 import { reportBlockedNodes } from '../../../src/nodes/report.ts';
 import type { OfflineBlocker } from '../../../src/nodes/rules/offline.ts';
 import { REASONS, type ReasonCode } from '../../../src/ocf/reasons.ts';
@@ -136,10 +135,9 @@ function blockedOne(blocker: OfflineBlocker): readonly Template[] {
     reasons: () => [],
   };
   const text = `${NAME} is lost, and so on and on, with ${NAME} and all that is known of it, at length`;
-  const names = mapNames([{ name: NAME, attributes: {} }], [NAME]);
   reportBlockedNodes(
     [{ about: 'offline', kind: 'blocked', node: NAME, rule: blocker, text }],
-    { names, evidence: new Map(), answer: { kind: 'unavailable', message: '' } },
+    { states: [], evidence: new Map(), answer: { kind: 'unavailable', message: '' } },
     eventLog,
     3_600_000,
   );

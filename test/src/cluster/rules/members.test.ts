@@ -42,7 +42,7 @@ describe('the departure of a node', () => {
   });
 
   it('a member without any reason in its state does not count as healthy', () => {
-    assert.equal(isHealthy({ node: 'c', state: 'member', reasons: [] }), false);
+    assert.equal(isHealthy({ ...stateOf('c', 'member online'), pacemaker: undefined }), false);
   });
 });
 

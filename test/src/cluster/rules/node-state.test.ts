@@ -22,7 +22,7 @@ import { HOLD_TEXTS } from '../../../../src/pacemaker/holds.ts';
 import { parseNodeList } from '../../../../src/pacemaker/membership.ts';
 import { capture, recordedState } from '../../pacemaker/fixtures.ts';
 import { goneNode, HEALTHY_CLUSTER } from './gone.ts';
-import { clusterOf, stateOf } from './small-snapshot.ts';
+import { stateOf } from './small-snapshot.ts';
 
 const GANETI = ['h1.lab.test', 'h2.lab.test', 'h3.lab.test'];
 const RING_BEFORE = 9;
@@ -227,7 +227,7 @@ describe('the facts about a node', () => {
   ): NodeFacts =>
     collectNodeFacts('x', {
       ganetiNodes: ['x'],
-      names: clusterOf([stateOf('x', 'lost online')]).names.byGaneti,
+      names: mapNames([{ name: 'x', attributes: {} }], ['x']).byGaneti,
       cluster: { kind: 'ok', state: { ...HEALTHY_CLUSTER, nodes: [{ ...SEEN, ...flags }], fenceEvents } },
       corosyncMembers: [],
       observations: { version: 1, atMs: 0, nodes: { x: { member: false, olderEvents: [], events } } },

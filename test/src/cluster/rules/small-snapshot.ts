@@ -42,10 +42,13 @@ export interface SnapshotChanges extends Partial<Snapshot> {
   readonly evidence?: readonly Evidence[];
 }
 
+const WITHOUT_ENTRY = ['no-cluster-state', 'not-mapped', 'ambiguous-name', 'not-in-pacemaker'];
+
 /** Pacemaker's flags follow from the rules. */
 export function stateOf(node: string, text: StateText): ClusterNode {
   const [state = 'unknown', ...rules] = text.split(' ') as [NodeStateName, ...StateRule[]];
-  const pacemaker = pacemakerNode(node, {
+  const entry = pacemakerNode(node, {
+    type: rules.includes('not-a-cluster-node') ? 'guest' : 'member',
     online: rules.includes('online'),
     pending: rules.includes('pending'),
     standby: rules.includes('standby'),
@@ -54,6 +57,7 @@ export function stateOf(node: string, text: StateText): ClusterNode {
     unclean: rules.includes('unclean-online'),
     attributes: rules.includes('going-down') ? { [GOING_DOWN_ATTRIBUTE]: '1' } : {},
   });
+  const pacemaker = rules.some((rule) => WITHOUT_ENTRY.includes(rule)) ? undefined : entry;
   const reasons = rules.map((rule) => ({ rule, text: `${node}: ${rule}` }));
   return { node, state, reasons, pacemaker, fencings: [] };
 }
@@ -120,7 +124,7 @@ export function snapshotOf(changes: SnapshotChanges = {}): Snapshot {
           fenceEvents: [],
         },
       },
-      names: { byGaneti: new Map(), notGanetis: [] },
+      notInGaneti: [],
       states: [stateOf('a', 'member online'), stateOf('b', state), stateOf('c', 'member online')],
       evidence: new Map([['b', changes.evidence ?? []]]),
     },
@@ -188,5 +192,5 @@ export function joinAnswer(answer: ClusterAnswer, states: readonly ObservedNodeS
     answer.kind === 'ok' ? answer.state.nodes : [],
     states.map(({ node }) => node),
   );
-  return { answer, names, states: toClusterNodes(states, answer, names) };
+  return { answer, notInGaneti: names.notGanetis, states: toClusterNodes(states, answer, names) };
 }

@@ -82,7 +82,11 @@ const CASES: readonly (readonly [string, Given, RegExp])[] = [
     { nodes: { a: UP, b: 'unknown standby maintenance', c: UP } },
     /^b: standby; b: maintenance/,
   ],
-  ['refuses a node that Pacemaker does not know', { recovered: ['d'] }, /^\. See: gnt-ha check$/],
+  [
+    'refuses a node that Pacemaker does not know',
+    { recovered: ['d'] },
+    /^Pacemaker reports nothing about it\. See: gnt-ha check$/,
+  ],
   [
     'is refused during a pause',
     { changes: { overrides: { kind: 'known', pauses: [PAUSE], releases: [] } } },

@@ -2,17 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type {
-  NodeStateName,
-  ObservedNodeState,
-  StateRule,
-} from '../../../../src/cluster/rules/node-state.ts';
+import { isStaying } from '../../../../src/cluster/rules/members.ts';
+import type { ClusterNode } from '../../../../src/cluster/rules/node.ts';
+import type { NodeStateName, StateRule } from '../../../../src/cluster/rules/node-state.ts';
 import type { NetworkAnswer } from '../../../../src/cluster/rules/snapshot.ts';
 import type { RepairNodeState } from '../../../../src/repair/facts.ts';
 import {
   findStartObstacle,
   isNodeQueryNeeded,
-  isStaying,
   toRepairNode,
 } from '../../../../src/repair/rules/node-state.ts';
 import { maintenanceTag, shutdownTag } from '../../../../src/state/maintenance-tags.ts';
@@ -29,8 +26,11 @@ const ONLINE = {
 const OFFLINE = { ...ONLINE, offline: true };
 const DRAINED = { ...ONLINE, drained: true };
 
-function observed(state: NodeStateName, rule: StateRule): ObservedNodeState {
-  return { node: 'h2.lab.test', state, reasons: [{ rule, text: `Pacemaker reports: ${rule}` }] };
+function observed(state: NodeStateName, rule: StateRule): ClusterNode {
+  return {
+    ...withRules('h2.lab.test', `${state} ${rule}`),
+    reasons: [{ rule, text: `Pacemaker reports: ${rule}` }],
+  };
 }
 
 function answer(answers: NetworkAnswer['answers']): NetworkAnswer {
@@ -39,7 +39,7 @@ function answer(answers: NetworkAnswer['answers']): NetworkAnswer {
 
 function stateOf(
   node: typeof ONLINE,
-  state?: ObservedNodeState,
+  state?: ClusterNode,
   answer?: NetworkAnswer,
   needsFencingProof = false,
 ): RepairNodeState {
