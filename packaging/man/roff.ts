@@ -67,7 +67,7 @@ function filled(words: string): string {
 const WIDTH = 66;
 
 /** Escapes text for troff. `-` becomes an ASCII minus, so that readers can search for options and copy commands. */
-export function text(words: string): string {
+function text(words: string): string {
   return words
     .replaceAll('\\', '\\e')
     .replaceAll('-', '\\-')

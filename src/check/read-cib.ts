@@ -53,14 +53,14 @@ export interface AgentSetup {
   readonly monitored: boolean;
 }
 
-export interface ShortTimeout {
+interface ShortTimeout {
   readonly operation: string;
   readonly seconds: number;
   readonly neededSeconds: number;
 }
 
 /** Whether the constraints between the master role and the node role are there. */
-export interface ConstraintSetup {
+interface ConstraintSetup {
   readonly colocation: boolean;
   readonly order: 'optional' | 'mandatory' | 'none';
   /** The rule that keeps the role off nodes that are no master candidates. */

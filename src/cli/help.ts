@@ -8,7 +8,7 @@ interface HelpEntry {
 const BMCS = 'node1=10.0.9.1,node2=10.0.9.2,node3=10.0.9.3';
 
 /** By group and by command, in the order of the help and the man page. */
-export const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>> = {
+const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>> = {
   'Set up:': {
     setup: {
       summary: 'make this Ganeti cluster highly available',

@@ -18,7 +18,7 @@ export interface ShownCluster extends ClusterView {
 }
 
 /** On a host where the maintenance daemon runs. */
-export interface RepairsView extends ShownCluster {
+interface RepairsView extends ShownCluster {
   readonly repairs: RepairState;
 }
 

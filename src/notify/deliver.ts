@@ -23,7 +23,7 @@ const MAX_AGE_MS = 3 * 86_400_000;
 const IN_ORDER_MS = 3_600_000;
 
 /** What a receiver reads on its standard input. */
-export function toEventJson(message: Message, failures: readonly FailureRecord[]) {
+function toEventJson(message: Message, failures: readonly FailureRecord[]) {
   const { id, atMs, event, cluster, subject, text, problems } = message;
   const record = failures.find((known) => known.id === message.failure);
   const report = record === undefined ? null : { ...makeReport(record, undefined), left: problems };

@@ -9,7 +9,7 @@ export const DEFAULT_TOKEN_MS = 3_000;
 /** Corosync's default before 3.1.0. Busy hosts lost tokens with it, so nothing shorter is offered. */
 export const MIN_TOKEN_MS = 1_000;
 
-export interface Peer {
+interface Peer {
   readonly id: string;
   /** For each link, whether it is connected. */
   readonly links: readonly boolean[];

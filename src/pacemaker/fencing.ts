@@ -7,7 +7,7 @@ import type { FenceEvent } from './crm-mon.ts';
 import { childOf, childrenOf, describeOutcome, parseXml } from './tools.ts';
 
 /** What Pacemaker reports about fencing and about versions now. Names are Pacemaker's. */
-export interface FencingReport {
+interface FencingReport {
   /** The fence devices, and whether they run. Pacemaker stops a device that does not answer. */
   readonly devices: ReadonlyMap<string, DeviceState>;
   /** Differs between nodes while Pacemaker is being upgraded. Missing before 2.1.5. */

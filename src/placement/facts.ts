@@ -44,7 +44,7 @@ export interface Resident {
   readonly policyViolation?: string | undefined;
 }
 
-export interface Capacity {
+interface Capacity {
   /** MiB: all memory of the node, and what its instances may use of that. */
   readonly total: number;
   readonly memory: number;

@@ -8,7 +8,7 @@ import type { VotesAnswer } from '../pacemaker/quorum.ts';
 import type { ShunEntry } from '../state/shunned-nodes.ts';
 
 /** Belongs to ganeti-shun alone. */
-export const SHUN_TABLE = 'inet ganeti_ha_shun';
+const SHUN_TABLE = 'inet ganeti_ha_shun';
 
 /** Returns the sections of corosync.conf that belong to this Ganeti node, by name or by address. */
 export function findOwnEntries(

@@ -21,13 +21,13 @@ export interface Case {
  * `compared`: its CPU time is compared with that of the case with the title `upstream`.
  * `kept`: the same, and it must also stay within the budget.
  */
-export type Budget =
+type Budget =
   | { readonly kind: 'none' }
   | { readonly kind: 'compared'; readonly upstream: string }
   | { readonly kind: 'kept'; readonly upstream: string };
 
 const AGENTS = '/usr/lib/ocf/resource.d';
-export const UPSTREAM_AGENT = '/lab/upstream-role';
+const UPSTREAM_AGENT = '/lab/upstream-role';
 const UPSTREAM_MASTER = 'upstream master role';
 const UPSTREAM_NODE = 'upstream, asks who is master';
 

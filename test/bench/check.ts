@@ -33,7 +33,7 @@ export async function benchCheck(): Promise<number> {
  * Prints the seconds of some checks on h1, which must be the master of a cluster that is set up. Returns whether their
  * median is within the budget. Throws if an answer is FAILED or UNKNOWN, because a check that gives up is fast.
  */
-export async function measureCheck(lab: Lab): Promise<boolean> {
+async function measureCheck(lab: Lab): Promise<boolean> {
   await lab.waitFor('the end of the checks of the daemon', () => isVerdictOld(lab), 120_000, 1_000);
   const [seconds, cpuSeconds]: [number[], number[]] = [[], []];
   while (seconds.length < RUNS) {

@@ -16,7 +16,7 @@ export interface Figures {
 }
 
 /** A run ended with an unexpected exit code. So it did not measure what its title says. */
-export class OtherOutcome extends Error {
+class OtherOutcome extends Error {
   readonly title: string;
   readonly code: number;
   readonly said: string;

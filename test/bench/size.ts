@@ -110,7 +110,7 @@ function compare({ goals }: Cluster, ours: readonly Recovery[], plain: readonly 
 }
 
 /** Each run has a new cluster. Throws if an instance runs twice. */
-export async function recover(cluster: Cluster, way: keyof typeof WAYS): Promise<Recovery> {
+async function recover(cluster: Cluster, way: keyof typeof WAYS): Promise<Recovery> {
   const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-size-'));
   const lab = await openLab({ ...cluster.lab, dir, tied: true });
   try {

@@ -21,7 +21,7 @@ export function servesSince({ world }: SimCluster, { name }: SimHost): number {
 }
 
 /** Long enough for a failover, a pass and its job. */
-export const BOUND_MS = 150_000;
+const BOUND_MS = 150_000;
 
 /** Called at the end of a scenario. Reports nothing unless a single master had enough time to react. */
 export function forgotten(

@@ -8,7 +8,7 @@ import { queryLuxid } from './luxi.ts';
 import { fullName, guestAddresses, shortName } from './network.ts';
 
 /** plain and drbd need a lab with `blockStorage`. */
-export type LabTemplate = 'diskless' | 'file' | 'sharedfile' | 'plain' | 'drbd';
+type LabTemplate = 'diskless' | 'file' | 'sharedfile' | 'plain' | 'drbd';
 
 export interface NewInstance {
   /** Without the domain. */

@@ -26,9 +26,8 @@ import { provisionHosts } from './provision.ts';
 import { snapshotLayers } from './snapshot.ts';
 import { enableBlockStorage } from './storage/storage.ts';
 
-export { type ExecOptions, type GanetiJob, type GanetiNode, Lab } from './cluster.ts';
-export { CommandFailed, type CommandResult } from './command.ts';
-export { NotYet, WaitTimeout, waitFor } from './wait.ts';
+export { Lab } from './cluster.ts';
+export { NotYet, waitFor } from './wait.ts';
 
 export interface UpOptions {
   /** 1 to 9. */

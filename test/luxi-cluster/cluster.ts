@@ -26,7 +26,7 @@ export interface Cluster {
   findInstance(name: unknown): ClusterInstance | undefined;
 }
 
-export interface ClusterGroup {
+interface ClusterGroup {
   readonly uuid: string;
   readonly name: string;
   tags: string[];

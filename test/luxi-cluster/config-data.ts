@@ -2,7 +2,7 @@
 
 import type { Cluster, ClusterInstance } from './cluster.ts';
 
-export const MIGRATION_PORT = 8102;
+const MIGRATION_PORT = 8102;
 
 const FIRST_DRBD_PORT = 11_000;
 

@@ -13,7 +13,7 @@ export interface ClusterDescription {
   readonly instances?: readonly InstanceDescription[];
 }
 
-export interface GroupDescription {
+interface GroupDescription {
   readonly name: string;
   readonly tags?: readonly string[];
 }

@@ -6,7 +6,7 @@ import type { Cluster } from './cluster.ts';
 import { type ClusterOpcode, instanceOf } from './opcode.ts';
 import { perform } from './opcode-effects.ts';
 
-export type JobStatus = 'queued' | 'waiting' | 'canceling' | 'running' | 'canceled' | 'success' | 'error';
+type JobStatus = 'queued' | 'waiting' | 'canceling' | 'running' | 'canceled' | 'success' | 'error';
 
 export interface ClusterJob {
   readonly id: number;
@@ -20,7 +20,7 @@ export interface ClusterJob {
 }
 
 /** The result of one opcode. The default is `done`: the opcode changes the cluster as in Ganeti. */
-export type Outcome =
+type Outcome =
   | { readonly kind: 'done' }
   | { readonly kind: 'error'; readonly className?: string; readonly text: string; readonly code?: string }
   /** The opcode runs until the test calls `finish`. */
@@ -167,7 +167,7 @@ function accepted(op: ClusterOpcode, id: number, index: number): ClusterOpcode {
   return { ...op, reason: [...trail, [source, `job=${id};index=${index}`, Date.now() * 1_000_000]] };
 }
 
-export function isEnded({ status }: ClusterJob): boolean {
+function isEnded({ status }: ClusterJob): boolean {
   return status === 'success' || status === 'error' || status === 'canceled';
 }
 

@@ -10,13 +10,13 @@ import { parseOpcodes } from './opcode.ts';
 import { clusterInfo, jobRows, queryRows } from './query.ts';
 import { type JobQueue, makeQueue } from './queue.ts';
 
-export interface LuxiRequest {
+interface LuxiRequest {
   readonly method: string;
   readonly args: readonly unknown[];
 }
 
 /** A test can use this to wait or to change the cluster. `hang-up` closes the connection at once. */
-export type Around = (request: LuxiRequest, number: number) => Promise<'hang-up' | undefined>;
+type Around = (request: LuxiRequest, number: number) => Promise<'hang-up' | undefined>;
 
 /** A simulated luxid on a real unix socket. */
 export interface LuxiCluster extends AsyncDisposable {

@@ -2,7 +2,7 @@
 
 import { createServer, type Socket } from 'node:net';
 
-export interface LuxidNode {
+interface LuxidNode {
   readonly name: string;
   offline: boolean;
   candidate: boolean;
@@ -19,7 +19,7 @@ export interface LuxidNode {
 /**
  * A lock as wconfd reports it. `owner` contains job ids as text. `pending` contains the mode and ids of waiting jobs.
  */
-export interface LuxidLock {
+interface LuxidLock {
   readonly name: string;
   readonly owner: readonly string[];
   readonly pending: readonly (readonly [string, readonly string[]])[];

@@ -13,7 +13,7 @@ export interface MonNode {
   readonly attributes?: Readonly<Record<string, string>>;
 }
 
-export interface MonFencing {
+interface MonFencing {
   readonly target: string;
   readonly action?: 'off' | 'reboot';
   readonly status?: 'success' | 'failed' | 'pending';

@@ -21,7 +21,7 @@ import { GANETI_QUESTIONS } from './ganeti.ts';
 import { PACEMAKER_QUESTIONS } from './pacemaker.ts';
 import { predictFailure, predictRecovery } from './prediction.ts';
 
-export interface CheckResult extends Finding {
+interface CheckResult extends Finding {
   /** Stable, for monitoring and for the table in the documentation. */
   readonly id: string;
 }

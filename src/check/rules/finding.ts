@@ -116,7 +116,7 @@ export function listMembers(snapshot: Pick<Snapshot, 'cluster'>): readonly strin
   );
 }
 
-export const CHECK_STATUSES = ['ok', 'warning', 'failed', 'unknown'] as const;
+const CHECK_STATUSES = ['ok', 'warning', 'failed', 'unknown'] as const;
 
 /**
  * `failed`: the next failure would not be handled. `warning`: it would, but later or not completely. `unknown`: it

@@ -46,7 +46,7 @@ export interface Prediction {
   readonly risk: AtRisk | undefined;
 }
 
-export interface NodePrediction {
+interface NodePrediction {
   readonly node: string;
   /** Pacemaker chooses one of these members. Empty if the node would not be fenced. */
   readonly fencedBy: readonly string[];

@@ -12,7 +12,7 @@ import {
 export type NodeStateName = 'member' | 'left' | 'fenced' | 'lost' | 'unknown';
 
 /** Why a node has this state: `rule` for programs, `text` for people. */
-export interface StateReason {
+interface StateReason {
   readonly rule: StateRule;
   readonly text: string;
 }
@@ -302,7 +302,7 @@ function unknownState(node: string, rule: StateRule, text: string): ObservedNode
   return { node, state: 'unknown', reasons: [{ rule, text }] };
 }
 
-export interface PacemakerSnapshot {
+interface PacemakerSnapshot {
   readonly quorum: boolean;
   readonly stonithEnabled: boolean;
   readonly maintenanceMode: boolean;

@@ -48,8 +48,6 @@ export type Overrides =
   | { readonly kind: 'known'; readonly pauses: readonly Pause[]; readonly releases: readonly LiftedLimit[] }
   | { readonly kind: 'unknown'; readonly message: string };
 
-export const NO_OVERRIDES: Overrides = { kind: 'known', pauses: [], releases: [] };
-
 /** Returns the nodes with a lifted limit. */
 export function nodesWithLiftedLimit(overrides: Overrides, nowMs: number): ReadonlySet<string> {
   if (overrides.kind === 'unknown') return new Set();

@@ -71,10 +71,7 @@ export function successorsOf(
 }
 
 /** Pacemaker also shows a resource as unmanaged while its node is in maintenance mode. */
-export function explainUnmanaged(
-  { id, nodes: activeOn }: AgentInstance,
-  nodes: readonly PacemakerNode[],
-): string {
+function explainUnmanaged({ id, nodes: activeOn }: AgentInstance, nodes: readonly PacemakerNode[]): string {
   const node = nodes.find(({ name, maintenance }) => maintenance && activeOn.includes(name));
   return node === undefined ? `${id} is unmanaged` : `${node.name} is in Pacemaker's maintenance mode`;
 }
@@ -92,13 +89,6 @@ export function areMastersSame(
   if (roleHolders === undefined || name === undefined) return null;
   const [holder, ...more] = roleHolders;
   return holder !== undefined && more.length === 0 && isSameNode(holder, name);
-}
-
-/** For example: `h3 (h2 banned by cli-ban-ganeti-master-on-h2)`. */
-export function successorsText(successors: Successors): string {
-  const { able, unable } = successors;
-  const why = able.length > 0 && unable.length === 0 ? '' : ` (${obstaclesText(successors)})`;
-  return `${able.join(', ') || 'no node'}${why}`;
 }
 
 /** Why the other nodes cannot take the role. */

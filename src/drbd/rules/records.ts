@@ -17,7 +17,7 @@ export interface AheadRecord {
  * `guarded`: the node has promised that it writes alone only after it has stored a record. `releasing`: the promise is
  * being withdrawn. The node still keeps it, but the others no longer rely on it. A node without an entry promises nothing.
  */
-export type Guard = 'guarded' | 'releasing';
+type Guard = 'guarded' | 'releasing';
 
 export interface DrbdRecords {
   /** The usermode helper that the site had before. It is set if, and only if, setup has enabled the handler. */

@@ -329,10 +329,7 @@ export function buildOfflineInput(snapshot: Snapshot, states: readonly ObservedN
  * Returns the nodes that luxid lists as offline or about to be, and since when. A node without a known time counts as
  * changed now. So the offline limit may allow too few nodes, but never too many.
  */
-export function offlineEvents({
-  ganeti,
-  nowMs,
-}: Pick<Snapshot, 'ganeti' | 'nowMs'>): readonly OfflineEvent[] {
+function offlineEvents({ ganeti, nowMs }: Pick<Snapshot, 'ganeti' | 'nowMs'>): readonly OfflineEvent[] {
   const nodes = ganeti?.nodes ?? [];
   // The maintenance daemon emptied these nodes. They are no failures, and must not delay the next failover.
   const emptied = nodes.flatMap(({ name, tags }) => (isEmptied(tags) ? [name] : []));

@@ -196,7 +196,10 @@ function waitForJobs(because: string): Wait {
   return { wait: 'jobs-running', because };
 }
 
-/** Replaces `pending` tags by `result` tags in one job. It sets the new tags before it removes the old ones. */
+/**
+ * Replaces `pending` tags by `result` tags in one job. It sets the new tags before it removes the old ones.
+ * @replaceable
+ */
 export function endRepairs(
   instanceCase: InstanceCase,
   pendings: readonly PendingRepair[],
@@ -228,7 +231,7 @@ function failRepair(
   );
 }
 
-/** The instance is healthy and no job works on it. Its pending repairs are over, no matter who repaired it. */
+/** The instance is healthy and no job works on it. Its pending repairs are over, no matter who repaired it. @replaceable */
 export function decideHealthy(instanceCase: InstanceCase): InstanceDecision {
   const { diagnosis, records } = instanceCase;
   const pendings = listPendingRepairs(records);

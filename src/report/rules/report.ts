@@ -14,7 +14,7 @@ import { listInstanceRows, type ReportInstance } from './instance-rows.ts';
 /** `fencing`: nobody saw the node fail. It may have run until its power was cut. */
 export type ReportKind = 'failure' | 'fencing' | 'rehearsal';
 
-export type ReportStepKind = 'died' | 'noticed' | 'fenced' | 'master' | 'offline';
+type ReportStepKind = 'died' | 'noticed' | 'fenced' | 'master' | 'offline';
 
 /** All seconds count from `atMs` of the report. A step or an instance has waited since `sinceSeconds`. */
 interface ReportStep {

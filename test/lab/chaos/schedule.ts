@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto';
 /** What has begun when the faults come. `lost uplink`: the daemon empties that host. */
 export const ACTIVITIES = ['nothing', 'migration', 'drain', 'maintenance', 'lost uplink'] as const;
 
-export type Activity = (typeof ACTIVITIES)[number];
+type Activity = (typeof ACTIVITIES)[number];
 
 /**
  * These take a host away. A round has at most one, because three hosts keep quorum only with two. `blackout`: the

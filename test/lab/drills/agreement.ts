@@ -8,7 +8,7 @@ import { actionsInScenario, powerCutsInScenario } from './actions.ts';
 import { agree, type Decision, decisionLines, decisionsOf, type EventLine } from './decisions.ts';
 
 /** Returns the scenario's file. Its name is the title in lower case, with dashes for all other characters. */
-export function scenarioOf(title: string): string {
+function scenarioOf(title: string): string {
   const slug = title.toLowerCase().replace(/[^a-z0-9]+/g, '-');
   return findScenario(slug.replace(/^-|-$/g, ''));
 }

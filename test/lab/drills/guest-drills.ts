@@ -206,10 +206,6 @@ export async function waitForStatus(lab: Lab, wanted: RegExp, timeoutMs = 90_000
   return await lab.waitFor(`${wanted} in gnt-ha status`, ask, timeoutMs, 2_000);
 }
 
-export async function maintain(lab: Lab, master: string, host: string, state: 'on' | 'off'): Promise<void> {
-  await lab.exec(master, ['gnt-ha', 'maintenance', host, state], { timeoutMs: 240_000 });
-}
-
 /** As cron does every five minutes. On an old master the watcher hangs, because luxid wins no vote. */
 export async function runWatcher(lab: Lab, host: string): Promise<void> {
   await lab.exec(host, ['ganeti-watcher'], { check: false, timeoutMs: 20_000 });

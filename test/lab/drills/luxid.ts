@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { type Lab, NotYet } from '../lab.ts';
 import { forgetFailures, SETTLE } from './drill-lab.ts';
 
-export async function luxidAnswers(lab: Lab, host: string): Promise<boolean | NotYet> {
+async function luxidAnswers(lab: Lab, host: string): Promise<boolean | NotYet> {
   const { code, stderr } = await lab.exec(host, 'timeout 5 gnt-cluster info >/dev/null', { check: false });
   return code === 0 || new NotYet(stderr);
 }

@@ -21,7 +21,7 @@ export interface ClusterKind extends Pick<UpOptions, 'realGuests' | 'blockStorag
 }
 
 /** Each drill file has its own lab folder, so that two files can run at the same time. */
-export function ownFolder(): string {
+function ownFolder(): string {
   const [, file = 'drill'] = process.argv;
   return join(labPaths().dir, basename(file).replace(/\..*$/, ''));
 }

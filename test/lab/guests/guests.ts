@@ -12,7 +12,6 @@ export { qemuStates, waitForTransfer } from './qemu.ts';
 export {
   assertNothingLost,
   formatVerdict,
-  type GuestVerdict,
   isNothingLost,
   type Verdict,
 } from './verdict.ts';

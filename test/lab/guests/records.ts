@@ -14,7 +14,7 @@ export interface GuestRecord {
 }
 
 /** One QEMU process. */
-export interface Copy {
+interface Copy {
   readonly id: string;
   readonly host: string;
 }

@@ -39,7 +39,7 @@ export interface Absence {
 }
 
 /** What one QEMU process has written. Two runs with the same `boot` are a live migration. */
-export interface Run {
+interface Run {
   readonly host: string;
   readonly boot: string;
   readonly firstRecord: number;

@@ -18,7 +18,7 @@ export type HolderRequest =
 
 export type Link = 'up' | 'cut' | 'no-carrier';
 
-export interface HostState {
+interface HostState {
   readonly on: boolean;
   /** Pid of the host's init in the holder's pid namespace. 0 if the host is off. */
   readonly pid: number;

@@ -202,7 +202,7 @@ export interface GanetiFaults {
   oob?: (target: SimHost) => boolean;
 }
 
-export interface Resync {
+interface Resync {
   readonly target: GanetiHost;
   readonly timer: Timer;
   /** In simulated ms. */

@@ -9,7 +9,7 @@ import { addPacemaker } from '../pacemaker/pacemaker.ts';
 import { type Hosts, makeHosts } from './hosts.ts';
 
 /** One call of an agent, with the environment variables that it received. */
-export interface SeenCall {
+interface SeenCall {
   readonly ms: number;
   readonly node: string;
   readonly resource: string;

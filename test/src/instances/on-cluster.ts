@@ -10,7 +10,8 @@ import type { World } from '../../programs/world.ts';
 import { stateOf } from '../cluster/rules/small-snapshot.ts';
 import { onMaster } from '../repair/on-master.ts';
 
-export const [H1, H2, H3] = ['h1.lab.test', 'h2.lab.test', 'h3.lab.test'] as const;
+const H1 = 'h1.lab.test';
+export const [H2, H3] = ['h2.lab.test', 'h3.lab.test'] as const;
 
 export const WEB = { name: 'web.lab.test', template: 'sharedfile', pnode: H3 } as const;
 

@@ -18,7 +18,7 @@ export const ACTIVITIES = [
 /** What one node says: the activity of its process, or why it names none. */
 export type Said = Activity | 'nothing' | 'dead' | 'no-reply';
 
-export const NODES = ['a', 'b', 'c'] as const;
+const NODES = ['a', 'b', 'c'] as const;
 
 type NodeName = (typeof NODES)[number];
 

@@ -15,7 +15,7 @@ export interface Decisions {
   readonly everywhere: readonly TableRow[];
 }
 
-export interface Situation {
+interface Situation {
   readonly name: string;
   /** The columns are PLACED_COLUMNS. */
   readonly placed: readonly TableRow[];

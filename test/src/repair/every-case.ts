@@ -2,7 +2,6 @@
 // tags are in one large cluster.
 
 import {
-  type AdminState,
   type InstancePlan,
   REPAIR_NODE_STATES,
   REPAIR_TYPES,
@@ -114,12 +113,12 @@ export interface Placed {
   readonly primary: RepairNodeState;
   /** Only for DRBD. */
   readonly secondary: RepairNodeState | undefined;
-  readonly admin: AdminState;
+  readonly admin: RepairInstance['adminState'];
   /** A key of SIGHTINGS, or AS_EXPECTED. */
   readonly nodesSay: string;
 }
 
-export interface Tagged {
+interface Tagged {
   readonly suspend: keyof typeof SUSPENSIONS;
   readonly tags: TagCase;
   readonly policy: RepairType | 'none';

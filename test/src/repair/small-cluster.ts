@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict';
 import type { InstanceState } from '../../../src/instances/facts.ts';
 import type {
-  AdminState,
   InstancePlan,
   RepairFacts,
   RepairInstance,
@@ -87,7 +86,10 @@ export function observeAsExpected(
   return { ...configured, observed: { state, mirror } };
 }
 
-function expectState(adminState: AdminState, primary: RepairNodeState | undefined): InstanceState {
+function expectState(
+  adminState: RepairInstance['adminState'],
+  primary: RepairNodeState | undefined,
+): InstanceState {
   if (adminState !== 'up') return INSTANCE_STATES.stopped;
   if (primary === undefined || primary === 'unknown') return INSTANCE_STATES.unknown;
   return primary === 'offline' ? INSTANCE_STATES.down : INSTANCE_STATES.running;

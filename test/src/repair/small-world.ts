@@ -26,7 +26,7 @@ export const FATES = [
   'not-started',
 ] as const;
 
-export type Fate = (typeof FATES)[number];
+type Fate = (typeof FATES)[number];
 
 export const TAG_FATES = [
   'done',

@@ -7,7 +7,7 @@ import type {
   ObservedNodeState,
   StateRule,
 } from '../../../../src/cluster/rules/node-state.ts';
-import { NO_OVERRIDES } from '../../../../src/cluster/rules/overrides.ts';
+import type { Overrides } from '../../../../src/cluster/rules/overrides.ts';
 import { resolveSettings, type Settings } from '../../../../src/cluster/rules/settings.ts';
 import type { ClusterSnapshot, Snapshot } from '../../../../src/cluster/rules/snapshot.ts';
 import { mapNames } from '../../../../src/ganeti/names.ts';
@@ -17,6 +17,8 @@ import { GOING_DOWN_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
 import type { ClusterAnswer, ClusterState, PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import type { Evidence } from '../../../../src/state/event-log.ts';
 import { goneNode, HEALTHY_CLUSTER } from './gone.ts';
+
+export const NO_OVERRIDES: Overrides = { kind: 'known', pauses: [], releases: [] };
 
 export const NOW = 1_800_000_000_000;
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { successorsOf, successorsText } from '../../../../src/cluster/rules/successors.ts';
+import { obstaclesText, successorsOf } from '../../../../src/cluster/rules/successors.ts';
 import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import { capture, placementIn, recordedState } from '../../pacemaker/fixtures.ts';
 import { joinAnswer, stateOf } from './small-snapshot.ts';
@@ -29,7 +29,10 @@ async function targets(
   );
   const ssconf = { nodeList, masterNode: 'h1', masterCandidates, offlineNodes: [] as string[] };
   const successors = successorsOf(ssconf, view, found);
-  return successors && [successorsText(successors), successors.remedy];
+  if (successors === undefined) return undefined;
+  const { able, unable, remedy } = successors;
+  const why = able.length > 0 && unable.length === 0 ? '' : ` (${obstaclesText(successors)})`;
+  return [`${able.join(', ') || 'no node'}${why}`, remedy];
 }
 
 describe('the nodes to which the master role can move', () => {

@@ -5,7 +5,6 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import {
   activePauses,
-  NO_OVERRIDES,
   nodesWithLiftedLimit,
   type Overrides,
 } from '../../../../src/cluster/rules/overrides.ts';
@@ -18,6 +17,7 @@ import {
   offlineSlots,
 } from '../../../../src/nodes/rules/limits.ts';
 import { decideOffline, type OfflineInput } from '../../../../src/nodes/rules/offline.ts';
+import { NO_OVERRIDES } from '../../cluster/rules/small-snapshot.ts';
 
 type Decide = typeof decideOffline;
 

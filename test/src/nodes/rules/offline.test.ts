@@ -7,7 +7,6 @@ import type {
   ObservedNodeState,
   StateRule,
 } from '../../../../src/cluster/rules/node-state.ts';
-import { NO_OVERRIDES } from '../../../../src/cluster/rules/overrides.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/settings.ts';
 import {
   cooldownEnd,
@@ -28,6 +27,7 @@ import {
 } from '../../../../src/nodes/rules/offline.ts';
 import type { LogEntry, LogEvent } from '../../../../src/state/event-log.ts';
 import {
+  NO_OVERRIDES,
   NOW as SNAPSHOT_MS,
   type SnapshotChanges,
   snapshotOf,

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { type AdminState, type Policy, REPAIR_TYPES } from '../../../../src/repair/facts.ts';
+import { type Policy, REPAIR_TYPES, type RepairInstance } from '../../../../src/repair/facts.ts';
 import {
   createImportanceLookup,
   createPolicyLookup,
@@ -186,7 +186,7 @@ const PRIORITY = 'ocf:repair:priority:';
 interface Ranked {
   readonly name: string;
   readonly tags?: readonly string[];
-  readonly admin?: AdminState;
+  readonly admin?: RepairInstance['adminState'];
   readonly since?: number;
 }
 
