@@ -1,8 +1,7 @@
 // The loop of `ganeti-maintd`: repairs, incidents and balancing, as long as this node is the master.
 
-import { balanceSettings, JOB_MARK } from '../balancing/rules.ts';
-import { BalanceWatch } from '../balancing/watch.ts';
-import { CheckWatch } from '../check/watch.ts';
+import { isDeepStrictEqual } from 'node:util';
+import { JOB_MARK } from '../balancing/rules.ts';
 import { askPeers } from '../cluster/peers.ts';
 import { REPAIR_OFF } from '../cluster/rules/protection.ts';
 import { majorityMaster } from '../cluster/rules/votes.ts';
@@ -13,40 +12,25 @@ import { EVENT_LOG_FILE, MAINTD_LOG, MAINTD_PID_FILE } from '../env/paths.ts';
 import { ownerLine } from '../env/process.ts';
 import { listKilledJobs, listRunningOpcodes } from '../ganeti/jobs.ts';
 import { GANETI_CONFIG, readClusterTags, readMasterNode, readSsconf, ssconfPath } from '../ganeti/ssconf.ts';
-import { ProblemWatch } from '../health/ask-nodes.ts';
 import type { SharedView } from '../health/observe.ts';
 import { shareClusterView } from '../health/observe.ts';
-import { NodeWatch } from '../incidents/ask-nodes.ts';
 import { reactToFaults } from '../incidents/jobs.ts';
 import { withdrawOverduePreference } from '../incidents/pacemaker.ts';
 import type { IncidentJobs } from '../incidents/rules/plan.ts';
-import { InstanceWatch } from '../instances/watch.ts';
-import { ShutdownWatch } from '../maintenance/shutdown-watch.ts';
 import { type MaintdView, viewOf } from '../monitoring/daemon-view.ts';
 import { pendingJobs } from '../nodes/rules/jobs.ts';
-import { needsHealth } from '../notify/rules.ts';
-import { NotifyWatch } from '../notify/watch.ts';
 import { type Parameters, readParameters } from '../ocf/call.ts';
+import type { Problem } from '../ocf/result.ts';
 import { roleConfiguration } from '../pacemaker/cib.ts';
 import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
-import { BlockingJobWatch } from '../repair/blocking-jobs.ts';
-import type { RepairNode } from '../repair/facts.ts';
 import { type RepairPassReport, runRepairPass } from '../repair/pass.ts';
 import { hasLastingExport } from '../repair/rules/blocking-jobs.ts';
 import { hasWaitingFailovers, nextPassIn, summarizePass } from '../repair/summary.ts';
-import { CrashWatch } from '../report/crash-watch.ts';
-import { OwnLogbook } from '../report/logbook.ts';
-import { FailureWatch } from '../report/watch.ts';
-import { ShunWatch } from '../shunning/watch.ts';
 import { readEntriesForPass } from '../state/event-log.ts';
-import { readIncidentTags } from '../state/incident-tags.ts';
 import { promiseProgress } from '../state/progress.ts';
 import { NO_REPAIRS, type RepairState, writeRepairState } from '../state/repair-state.ts';
 import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
-import { CleanupWatch } from './cleanup-watch.ts';
-import { HoldWatch } from './hold-watch.ts';
-import { QueueWatch } from './queue-watch.ts';
-import { UpgradeWatch } from './upgrade-watch.ts';
+import { createTasks, type DaemonTasks } from './tasks.ts';
 
 /** The same exit codes as Ganeti's own master daemons. */
 export const EXIT_NOT_MASTER = 11;
@@ -61,9 +45,6 @@ const REST_FACTOR = 3;
 
 /** A luxid that hangs makes a pass long. The repairs must go on soon after it answers again. */
 const MAX_REST_MS = 20_000;
-
-/** How often the nodes diagnose themselves. A node with a new fault is asked again sooner. */
-const DIAGNOSE_MS = { normal: 60_000, newFault: 10_000 } as const;
 
 /**
  * After these times the monitor replaces the daemon. A pass may wait 30 s for each of several answers of luxid. Between
@@ -133,53 +114,8 @@ async function isConfirmed(env: Env): Promise<boolean> {
 }
 
 /** What the daemon remembers between two passes. It can be lost: the nodes and luxid report it again. */
-interface Memory {
-  readonly watch: NodeWatch;
-  readonly instances: InstanceWatch;
-  readonly queue: QueueWatch;
-  readonly way: BlockingJobWatch;
-  readonly holds: HoldWatch;
-  readonly cleanup: CleanupWatch;
-  readonly upgrade: UpgradeWatch;
-  readonly shunning: ShunWatch;
-  readonly shutdowns: ShutdownWatch;
-  readonly problems: ProblemWatch;
-  readonly check: CheckWatch;
-  readonly logbook: OwnLogbook;
-  readonly failures: FailureWatch;
-  readonly crashes: CrashWatch;
-  readonly notify: NotifyWatch;
-  readonly balancing: BalanceWatch;
+interface Memory extends DaemonTasks {
   readonly jobs: IncidentJobs;
-  /** Nodes that can be asked, by the last pass. */
-  nodes: readonly RepairNode[];
-  /** When the nodes were asked last. */
-  askedMs: number;
-}
-
-function createMemory(env: Env, view: SharedView): Memory {
-  const logbook = new OwnLogbook(env);
-  return {
-    watch: new NodeWatch(env),
-    instances: new InstanceWatch(env),
-    queue: new QueueWatch(env),
-    way: new BlockingJobWatch(env),
-    holds: new HoldWatch(env),
-    cleanup: new CleanupWatch(env),
-    upgrade: new UpgradeWatch(env),
-    shunning: new ShunWatch(env),
-    shutdowns: new ShutdownWatch(env),
-    problems: new ProblemWatch(env),
-    check: new CheckWatch(env, view),
-    logbook,
-    failures: new FailureWatch(env, logbook),
-    crashes: new CrashWatch(env, logbook),
-    notify: new NotifyWatch(env, logbook, view),
-    balancing: new BalanceWatch(env),
-    jobs: new Map(),
-    nodes: [],
-    askedMs: Number.NEGATIVE_INFINITY,
-  };
 }
 
 /** Returns the exit code. */
@@ -193,7 +129,8 @@ async function workWhileMaster(
   let parameters = configured;
   let state: RepairState = { ...NO_REPAIRS, atMs: clock.now() };
   let cib = cibIdentity(env);
-  const memory = createMemory(env, view);
+  const memory: Memory = { ...createTasks(env, view, () => parameters), jobs: new Map() };
+  const { runner } = memory;
   for (;;) {
     // Read the marks first, so that no change is missed.
     const marks = readMarks(env, memory);
@@ -201,14 +138,9 @@ async function workWhileMaster(
     promiseProgress(env, owner, PROGRESS_MS.pass);
     if (!(await isMaster(env))) return EXIT_NOT_MASTER;
     const beganMs = clock.monotonic();
-    const { pass, ...result } = await runMaintdPass(env, parameters, state, memory);
+    const { pass, problems, ...result } = await runMaintdPass(env, parameters, state, memory);
     logNewReasons(env, state, result.state);
-    const dead = [...(pass?.observation.answers ?? [])].flatMap(([node, { kind }]) =>
-      kind === 'dead' ? [node] : [],
-    );
-    state = { ...result.state, dead, balancing: memory.balancing.follow(pass) };
-    writeRepairState(env, owner, state);
-    notePass(state, pass, memory);
+    state = result.state;
     publish?.(viewOf(env, state, pass));
     // Waiting for the nodes takes no CPU time. A rest after a node that has just died would delay its failovers.
     const waitedMs = (pass?.observation.waitedMs ?? 0) + (pass?.reconciled.tookMs ?? 0);
@@ -217,57 +149,36 @@ async function workWhileMaster(
     const restEndMs = clock.monotonic() + Math.min(MAX_REST_MS, REST_FACTOR * tookMs);
     const endMs = restEndMs + nextPassIn(state, pass);
     const isUnchanged = (): boolean =>
-      clock.monotonic() < endMs && !hasNews(marks, readMarks(env, memory), pass);
-    let renewMs = 0;
-    do {
-      if (clock.monotonic() >= renewMs) {
-        promiseProgress(env, owner, PROGRESS_MS.idle);
-        renewMs = clock.monotonic() + PROGRESS_MS.idle / 3;
-      }
-      beginDueWork(env, parameters, memory);
-      await clock.sleep(POLL_MS[state.open ? 'busy' : 'idle']);
-    } while (isWanted(env, owner) && (clock.monotonic() < restEndMs || isUnchanged()));
+      clock.monotonic() < endMs &&
+      isDeepStrictEqual(problems, runner.listProblems()) &&
+      !hasNews(marks, readMarks(env, memory), pass);
+    const isResting = (): boolean => clock.monotonic() < restEndMs || isUnchanged();
+    await runTasksWhile(isResting, { env, owner, state, runner });
     const newCib = cibIdentity(env);
     if (newCib !== cib) parameters = await configuredParameters(env);
     cib = newCib;
   }
 }
 
-function notePass(state: RepairState, pass: RepairPassReport | undefined, memory: Memory): void {
-  // GNH411: a `gnt-ha repair` had the lock, so this pass saw nothing. The last list of instances stays.
-  if (!state.reasons.some(({ code }) => code === 'GNH411')) memory.check.follow(pass);
-  void memory.failures.follow(state.off === true ? 'off' : pass);
-  if (pass !== undefined) memory.crashes.follow(pass);
+interface Rest extends Pick<DaemonTasks, 'runner'> {
+  readonly env: Env;
+  readonly owner: string;
+  readonly state: RepairState;
 }
 
-/** All of this runs beside the passes. */
-function beginDueWork(env: Env, parameters: Parameters, memory: Memory): void {
-  void memory.upgrade.followUpgrade();
-  memory.holds.passIfDue(parameters);
-  diagnoseNodes(env, memory);
-  memory.way.clearIfDue();
-  memory.queue.askIfDue();
-  void memory.cleanup.lookIfDue();
-  memory.shunning.askIfDue();
-  memory.shutdowns.lookIfDue(memory.nodes);
-  memory.instances.askIfDue();
-  memory.problems.askIfDue();
-  memory.balancing.requestPassIfDue();
-  memory.check.checkIfDue(!needsHealth(memory.logbook.content, env.clock.now()));
-  memory.notify.notifyIfDue();
-  memory.failures.sendIfDue();
-}
-
-function diagnoseNodes({ clock, files }: Env, memory: Memory): void {
-  const isNew = memory.nodes.some(({ name, tags }) => {
-    const tagged = readIncidentTags(tags).map(({ uuid }) => uuid);
-    const reports = memory.watch.reports.get(name) ?? [];
-    return reports.some(({ uuid, isConfirmed }) => !isConfirmed && !tagged.includes(uuid));
-  });
-  if (clock.monotonic() - memory.askedMs < DIAGNOSE_MS[isNew ? 'newFault' : 'normal']) return;
-  memory.askedMs = clock.monotonic();
-  const read = readSsconf(files);
-  if (read.kind === 'ok') memory.watch.diagnose(read.ssconf, memory.nodes);
+/** The time between two passes. It begins with writing `state`, and the tasks get at least one turn. */
+async function runTasksWhile(isResting: () => boolean, { env, owner, state, runner }: Rest): Promise<void> {
+  const { clock } = env;
+  let renewMs = 0;
+  do {
+    if (clock.monotonic() >= renewMs) {
+      promiseProgress(env, owner, PROGRESS_MS.idle);
+      writeRepairState(env, owner, { ...state, taskSuccesses: runner.successes });
+      renewMs = clock.monotonic() + PROGRESS_MS.idle / 3;
+    }
+    runner.startDue();
+    await clock.sleep(POLL_MS[state.open ? 'busy' : 'idle']);
+  } while (isWanted(env, owner) && isResting());
 }
 
 /** The agent deletes the file to stop the daemon. */
@@ -288,18 +199,43 @@ async function isMaster(env: Env): Promise<boolean> {
   );
 }
 
-/** Repairs instances, then reacts to faults. An error in one part does not stop the other, or the daemon. */
+interface PassResult {
+  readonly state: RepairState;
+  /** Undefined if the pass has learned nothing. */
+  readonly pass: RepairPassReport | undefined;
+  /** The problems of the tasks at the end of the pass. */
+  readonly problems: readonly Problem[];
+}
+
+/** Runs one pass, and lets the tasks follow it. */
 async function runMaintdPass(
   env: Env,
-  { evidence }: Parameters,
+  parameters: Parameters,
   last: RepairState,
   memory: Memory,
-): Promise<{ readonly state: RepairState; readonly pass?: RepairPassReport }> {
+): Promise<PassResult> {
   const atMs = env.clock.now();
+  const { outcome, faults } = await repairAndReact(env, parameters, last, memory);
+  memory.runner.follow(outcome);
+  const problems = memory.runner.listProblems();
+  const pass = outcome.kind === 'done' ? outcome : undefined;
+  const found = faults && { ...faults, reasons: [...problems, ...faults.reasons] };
+  const summary =
+    outcome.kind === 'off'
+      ? { ...NO_REPAIRS, atMs, off: true as const }
+      : summarizePass(last, outcome, atMs, found);
+  const dead = [...(pass?.observation.answers ?? [])].flatMap(([node, { kind }]) =>
+    kind === 'dead' ? [node] : [],
+  );
+  return { state: { ...summary, dead, balancing: memory.balancing.status }, pass, problems };
+}
+
+/** Repairs instances, then reacts to faults. An error does not stop the daemon. */
+async function repairAndReact(env: Env, { evidence }: Parameters, last: RepairState, memory: Memory) {
   await withdrawOverduePreference(env);
-  if (readClusterTags(env.files).includes(REPAIR_OFF)) return { state: { ...NO_REPAIRS, atMs, off: true } };
+  if (readClusterTags(env.files).includes(REPAIR_OFF)) return { outcome: { kind: 'off' } as const };
   try {
-    const pass = await runRepairPass({
+    const outcome = await runRepairPass({
       env,
       evidence,
       trigger: 'maintd',
@@ -307,31 +243,13 @@ async function runMaintdPass(
       offlining: offliningJobs(env),
       reachability: memory.instances,
     });
-    if (pass.kind === 'refused') return { state: summarizePass(last, pass, atMs) };
-    memory.instances.follow(pass.observation);
-    memory.way.follow(pass);
-    memory.nodes = [...pass.facts.nodes.values()].filter(({ name }) => pass.living.includes(name));
-    const { watch, jobs: submitted } = memory;
-    const faults = await reactToFaults(env, pass, {
-      watch,
-      submitted,
-      before: last.incidents,
-    });
-    const stalled = memory.queue.problem === undefined ? [] : [memory.queue.problem];
-    const reasons = [
-      ...stalled,
-      ...memory.way.problems,
-      ...memory.shunning.problems,
-      ...faults.reasons,
-      ...memory.notify.problems,
-      ...balanceSettings(pass.facts.clusterTags).warnings.map((text) => ({ code: 'GNH405', text }) as const),
-      ...memory.crashes.listProblems(pass),
-    ];
-    return { state: summarizePass(last, pass, atMs, { ...faults, reasons }), pass };
+    if (outcome.kind === 'refused') return { outcome };
+    const remembered = { task: memory.faults, submitted: memory.jobs, before: last.incidents };
+    return { outcome, faults: await reactToFaults(env, outcome, remembered) };
   } catch (error) {
     env.log('error', `GNH011 the repair pass failed: ${stackOf(error)}`);
     const text = `The repair pass fails (${messageOf(error)}), so no instance is repaired. See ${MAINTD_LOG}`;
-    return { state: summarizePass(last, { kind: 'refused', code: 'GNH011', text }, atMs) };
+    return { outcome: { kind: 'refused', code: 'GNH011', text } as const };
   }
 }
 
@@ -352,38 +270,30 @@ function offliningJobs(env: Env): ReadonlyMap<string, number> {
  * the agents. Also with each new answer of a node, and with a job that is killed.
  * Scenario: `a-killed-job-does-not-hold-up-a-maintenance`.
  */
-function readMarks(env: Env, memory: Memory): Marks {
-  // Ganeti writes ssconf after config.data. So a new master may be missing when config.data has changed.
-  const ssconf = ['master_node', 'master_ip', 'cluster_tags'].map(ssconfPath);
-  const files = [GANETI_CONFIG, ...ssconf, EVENT_LOG_FILE].map((file) => env.files.stat(file));
-  const [config, ...marks] = files.map((stat) =>
-    stat.kind === 'file' ? `${stat.size}:${stat.mtimeMs}` : stat.kind,
-  );
+function readMarks(env: Env, { runner, instances }: Memory) {
   const running = listRunningOpcodes(env.files);
-  const killedJobs = listKilledJobs(env);
-  const { watch, instances, queue, shunning, notify } = memory;
-  const answers = [
-    watch.changes,
-    memory.balancing.changes,
-    memory.check.changes,
-    memory.failures.changes,
-    JSON.stringify([queue.problem?.text, shunning.problems, notify.problems, memory.way.problems]),
-    running.length > 0 && hasLastingExport(running, readClusterTags(env.files)),
-  ];
+  // Ganeti writes ssconf after config.data. So a new master may be missing when config.data has changed.
+  const files = [...['master_node', 'master_ip', 'cluster_tags'].map(ssconfPath), EVENT_LOG_FILE];
   return {
-    ofFailovers: `${config} ${instances.changes}`,
-    others: [...marks, ringIdentity(env), ...answers, ...killedJobs].join(' '),
+    // Each failover changes Ganeti's configuration, and the guests that the nodes report.
+    ofFailovers: { config: env.files.stat(GANETI_CONFIG), instanceChanges: instances.changes },
+    others: {
+      files: files.map((file) => env.files.stat(file)),
+      ring: ringIdentity(env),
+      taskChanges: runner.changes - instances.changes,
+      hasLastingExport: running.length > 0 && hasLastingExport(running, readClusterTags(env.files)),
+      killedJobs: listKilledJobs(env),
+    },
   };
 }
 
-interface Marks {
-  /** Each failover changes these. */
-  readonly ofFailovers: string;
-  readonly others: string;
-}
+type Marks = ReturnType<typeof readMarks>;
 
 /** A pass after each of many failovers would only take their CPU time. One comes every few seconds all the same. */
 function hasNews(before: Marks, now: Marks, pass: RepairPassReport | undefined): boolean {
-  if (now.others !== before.others) return true;
-  return now.ofFailovers !== before.ofFailovers && (pass === undefined || !hasWaitingFailovers(pass));
+  if (!isDeepStrictEqual(now.others, before.others)) return true;
+  return (
+    !isDeepStrictEqual(now.ofFailovers, before.ofFailovers) &&
+    (pass === undefined || !hasWaitingFailovers(pass))
+  );
 }

@@ -1,9 +1,10 @@
 // How the master learns what the agents of the other nodes have found.
 
+import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
-import { inBrackets, stackOf } from '../env/format.ts';
+import { inBrackets } from '../env/format.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { runHookOn } from '../ganeti/noded.ts';
 import { readSsconf, readSsconfLines } from '../ganeti/ssconf.ts';
@@ -11,6 +12,7 @@ import { isReasonCode } from '../ocf/reasons.ts';
 import type { Problem } from '../ocf/result.ts';
 import { ringIdentity } from '../pacemaker/membership.ts';
 import { NODE_MONITOR, publishProblems, withdrawProblems } from '../state/problems.ts';
+import type { LastRun, Task } from '../state/task.ts';
 import { addOrigin } from './rules/published.ts';
 
 /** The name of the hook, below `/etc/ganeti/hooks`. */
@@ -61,14 +63,14 @@ const ANSWER = v.tupleWithRest(
 );
 
 /** Asks each node that is online in Ganeti, beside the passes, and publishes its answer on this master. */
-export class ProblemWatch {
+export class ProblemTask implements Task {
+  readonly name = 'node-problems';
   readonly #env: Env;
   #dueMs = 0;
   #lookMs = 0;
   /** Since when each node has not said what its monitor finds. Monotonic clock. */
   readonly #silentMs = new Map<string, number>();
-  #isAsking = false;
-  #marks = '';
+  #marks: unknown;
   #ring: string | undefined;
   /** When the recent rings were noticed. Monotonic clock. */
   #ringsMs: readonly number[] = [];
@@ -77,23 +79,15 @@ export class ProblemWatch {
     this.#env = env;
   }
 
-  /** Does not wait for the answers. */
-  askIfDue(): void {
-    const { clock, files, log } = this.#env;
+  isDue({ isRunning }: LastRun): boolean {
+    const { clock, files } = this.#env;
     const isUnstable = this.#watchRing();
-    if (this.#isAsking || clock.monotonic() < this.#lookMs) return;
+    if (isRunning || clock.monotonic() < this.#lookMs) return false;
     this.#lookMs = clock.monotonic() + ASK_MS.silent;
-    const marks = JSON.stringify([readSsconfLines(files, 'online_nodes'), isUnstable || this.#ring]);
-    if (marks !== this.#marks) this.#startAgain();
+    const marks = [readSsconfLines(files, 'online_nodes'), isUnstable || this.#ring];
+    if (!isDeepStrictEqual(marks, this.#marks)) this.#startAgain();
     this.#marks = marks;
-    if (clock.monotonic() < this.#dueMs) return;
-    this.#isAsking = true;
-    this.#dueMs = clock.monotonic() + ASK_MS.normal;
-    void this.#askAll()
-      .catch((error: unknown) => log('error', `GNH011 the nodes were not asked: ${stackOf(error)}`))
-      .finally(() => {
-        this.#isAsking = false;
-      });
+    return clock.monotonic() >= this.#dueMs;
   }
 
   /**
@@ -121,10 +115,11 @@ export class ProblemWatch {
     this.#silentMs.clear();
   }
 
-  async #askAll(): Promise<void> {
+  async run(): Promise<boolean> {
     const env = this.#env;
+    this.#dueMs = env.clock.monotonic() + ASK_MS.normal;
     const read = readSsconf(env.files);
-    if (read.kind !== 'ok') return;
+    if (read.kind !== 'ok') return false;
     const { primaryIps, offlineNodes, masterNode } = read.ssconf;
     const online = [...primaryIps].filter(([node]) => !offlineNodes.includes(node));
     await mapLimited(online, AT_ONCE, async ([node, address]) => {
@@ -144,6 +139,7 @@ export class ProblemWatch {
         );
       else this.#dueMs = Math.min(this.#dueMs, nowMs + ASK_MS.silent);
     });
+    return true;
   }
 }
 

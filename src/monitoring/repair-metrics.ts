@@ -23,6 +23,15 @@ export const REPAIR_METRICS: readonly RepairMetric[] = [
     samples: ({ repairs }) => toSamples(repairs.atMs / 1_000),
   },
   {
+    name: 'ganeti_ha_task_last_success_timestamp_seconds',
+    help: 'When each task of the maintenance daemon last succeeded, in seconds since 1970. Missing until its first success.',
+    type: 'gauge',
+    labels: ['task'],
+    knownBy: 'daemon',
+    samples: ({ repairs: { taskSuccesses = {} } }) =>
+      Object.entries(taskSuccesses).map(([task, atMs]) => ({ labels: { task }, value: atMs / 1_000 })),
+  },
+  {
     name: 'ganeti_ha_repairs_off',
     help: `1 if the cluster tag ${REPAIR_OFF} switches repairs off, otherwise 0.`,
     type: 'gauge',

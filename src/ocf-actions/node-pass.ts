@@ -206,7 +206,7 @@ async function runMissingNodes(
 ): Promise<Omit<PassReport, 'view'>> {
   if (view === undefined || status.kind === 'stale') return { reasons: [], needsRecheck: false };
   if (isObserveOnly(self.ssconf.clusterTags) && findNodeState(view, self.ssconf.masterNode) === 'lost')
-    await (await import('../report/watch.ts')).noteLostMaster(context.env, self, view);
+    await (await import('../report/failure-task.ts')).noteLostMaster(context.env, self, view);
   const isMasterMissing = findNodeState(view, self.ssconf.masterNode) !== 'member';
   if (trigger !== 'monitor' && !(trigger === 'start' && isMasterMissing))
     return { reasons: [], needsRecheck: view.states.some(({ state }) => state !== 'member') };

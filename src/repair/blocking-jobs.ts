@@ -1,7 +1,6 @@
-// Clears the way for the jobs that bring guests back. It runs beside the passes of the maintenance daemon.
+// The task of the maintenance daemon that ends or postpones the jobs which block a recovery of guests.
 
 import type { Env } from '../env/env.ts';
-import { stackOf } from '../env/format.ts';
 import { opcodeSource, queryJobs, UNFINISHED } from '../ganeti/job.ts';
 import { isAgentSource, killIfWaiting, killJob, queryJobOutcomes, submitJob } from '../ganeti/jobs.ts';
 import { type LuxiCall, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
@@ -13,7 +12,7 @@ import { readSsconf } from '../ganeti/ssconf.ts';
 import { runGuestsHook } from '../instances/ask-nodes.ts';
 import type { Problem } from '../ocf/result.ts';
 import { noteProblem } from '../state/problems.ts';
-import { HungNodes } from './hung-nodes.ts';
+import type { LastRun, PassOutcome, Task } from '../state/task.ts';
 import { logEvents, type RepairPassReport } from './pass.ts';
 import {
   canUseOtherTarget,
@@ -46,14 +45,13 @@ const MAX_HOLD_MS = 900_000;
 /** A backup begins with a shutdown, which a guest ignores while it boots. */
 const BOOT_MS = 60_000;
 
-export class BlockingJobWatch {
+export class BlockingJobTask implements Task<RepairPassReport> {
+  readonly name = 'blocking-jobs';
   /** One for each job that holds up a recovery, and stays. */
   problems: readonly Problem[] = [];
   readonly #env: Env;
-  readonly #hung: HungNodes;
   #pass: RepairPassReport | undefined;
   #recovery = NO_RECOVERY;
-  #dueMs = 0;
   /** Since when the filter exists. Monotonic clock, as all times here. */
   #heldMs: number | undefined;
   /** The backups whose end was asked for. */
@@ -71,10 +69,15 @@ export class BlockingJobWatch {
 
   constructor(env: Env) {
     this.#env = env;
-    this.#hung = new HungNodes(env);
   }
 
-  follow(pass: RepairPassReport): void {
+  /** Whether the last pass found jobs of a recovery in the queue. */
+  get hasRecoveryJobs(): boolean {
+    return this.#recovery.jobs.size > 0;
+  }
+
+  follow(pass: PassOutcome<RepairPassReport>): void {
+    if (pass.kind !== 'done') return;
     const { facts, plan, submitted, observation } = pass;
     // An earlier daemon has left it.
     if (observation.access?.config.filters.includes(FILTER_ID)) this.#heldMs ??= this.#env.clock.monotonic();
@@ -91,27 +94,22 @@ export class BlockingJobWatch {
     }
   }
 
-  /** Does not wait. It asks nothing unless a recovery shares the queue with other jobs. */
-  clearIfDue(): void {
-    const [env, pass] = [this.#env, this.#pass];
-    if (pass !== undefined) this.#hung.skipIfDue(pass, this.#recovery.jobs.size > 0);
-    if (pass === undefined || env.clock.monotonic() < this.#dueMs) return;
+  /** luxid is asked only if a recovery shares the queue with other jobs. */
+  isDue({ sinceEndMs }: LastRun): boolean {
+    const pass = this.#pass;
+    if (pass === undefined || sinceEndMs < INTERVAL_MS) return false;
     const isShared =
       this.#recovery.jobs.size + this.#recovery.stranded.length > 0 &&
       pass.observation.jobs.some(({ id, source, tagsOnly }) => !tagsOnly && this.#isOther(id, source));
-    if (!isShared && this.#heldMs === undefined && this.#ending.size + this.#obstaclesMs.size === 0) return;
-    this.#dueMs = Number.POSITIVE_INFINITY;
-    void withLuxi(env, luxiOptions(TIMEOUT_MS), (call) => this.#clear(call, pass))
-      .then((done) => {
-        if (done.kind === 'failed')
-          env.log('warning', `the jobs before a recovery are not known: ${done.error.message}`);
-      })
-      .catch((error: unknown) =>
-        env.log('error', `GNH011 no job gave way to the recovery: ${stackOf(error)}`),
-      )
-      .finally(() => {
-        this.#dueMs = env.clock.monotonic() + INTERVAL_MS;
-      });
+    return isShared || this.#heldMs !== undefined || this.#ending.size + this.#obstaclesMs.size > 0;
+  }
+
+  async run(): Promise<boolean> {
+    const [env, pass] = [this.#env, this.#pass];
+    const done = pass && (await withLuxi(env, luxiOptions(TIMEOUT_MS), (call) => this.#clear(call, pass)));
+    if (done?.kind === 'failed')
+      env.log('warning', `the jobs before a recovery are not known: ${done.error.message}`);
+    return done?.kind === 'ok';
   }
 
   /** The jobs of the agents mark nodes offline, so they belong to the recovery. */

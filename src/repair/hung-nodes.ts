@@ -1,10 +1,10 @@
 // Keeps a noded that hangs from slowing down a recovery on other nodes.
 
 import type { Env } from '../env/env.ts';
-import { stackOf } from '../env/format.ts';
 import { callNoded, isFromNoded, noteRefusedCalls } from '../ganeti/noded.ts';
 import { HUNG_SECONDS, refuseNodedCalls } from '../nodes/firewall.ts';
 import { hasRingChangedWithin } from '../pacemaker/membership.ts';
+import type { PassOutcome, Task } from '../state/task.ts';
 import type { RepairSnapshot } from './load.ts';
 
 /** Ganeti gives a call up if TLS is not set up within this time (Constants.hs, rpcConnectTimeout). */
@@ -18,53 +18,72 @@ const LOAD_MS = 1_000;
  * While guests are down, those calls are made to fail at once. That node gets the same as before: nothing.
  * Scenario: `a-noded-that-hangs-on-one-node-holds-up-no-failover-to-another`.
  */
-export class HungNodes {
+export class HungNodeTask implements Task<RepairSnapshot> {
+  readonly name = 'hung-noded';
   readonly #env: Env;
+  readonly #queue: { readonly hasRecoveryJobs: boolean };
+  #pass: RepairSnapshot | undefined;
+  /** The addresses of the living nodes that did not answer the last pass. */
+  #silent: readonly string[] = [];
   /** Monotonic clock. */
   #probeMs = 0;
   #refusedUntilMs = 0;
   /** The addresses that hung at the last probe. It is made before anything fails, so that a recovery need not wait for it. */
   #hung: readonly string[] = [];
 
-  constructor(env: Env) {
+  constructor(env: Env, queue: { readonly hasRecoveryJobs: boolean }) {
     this.#env = env;
+    this.#queue = queue;
   }
 
-  /** Does not wait. `hasJobs`: jobs of a recovery are in the queue. */
-  skipIfDue(
-    { living, facts, membership, observation: { answers, access } }: RepairSnapshot,
-    hasJobs: boolean,
-  ): void {
-    const env = this.#env;
-    const nowMs = env.clock.monotonic();
-    if (nowMs < this.#refusedUntilMs || facts.stopped !== undefined) return;
-    const silent = living
+  follow(pass: PassOutcome<RepairSnapshot>): void {
+    if (pass.kind !== 'done') return;
+    const { answers, access } = pass.observation;
+    this.#pass = pass;
+    this.#silent = pass.living
       .filter((node) => answers.get(node)?.kind === 'no-reply')
       .flatMap((node) => access?.config.nodes.get(node)?.primaryIp ?? [])
-      .filter((address) => !env.host.addresses().includes(address));
-    this.#hung = this.#hung.filter((address) => silent.includes(address));
-    if (silent.length === 0) return;
-    const fail = (error: unknown): void =>
-      env.log('error', `GNH011 a hung noded was not skipped: ${stackOf(error)}`);
-    // A node is lost some seconds before the job that marks it offline. A new ring alone is no recovery.
-    // Scenario: `a-ring-that-keeps-changing-is-reported-and-is-no-recovery`.
+      .filter((address) => !this.#env.host.addresses().includes(address));
+  }
+
+  isDue(): boolean {
+    if (this.#env.clock.monotonic() < this.#refusedUntilMs || this.#pass?.facts.stopped !== undefined)
+      return false;
+    this.#hung = this.#hung.filter((address) => this.#silent.includes(address));
+    return this.#silent.length > 0;
+  }
+
+  /** A refusal does not wait for a probe that is in progress. */
+  listSubjects(): readonly ('refusal' | 'probe')[] {
+    if (this.#hung.length > 0 && (this.#queue.hasRecoveryJobs || this.#hasNodeJustFailed()))
+      return ['refusal'];
+    return this.#env.clock.monotonic() >= this.#probeMs ? ['probe'] : [];
+  }
+
+  async run(subject: string): Promise<boolean> {
+    const [env, hung] = [this.#env, this.#hung];
+    if (subject === 'refusal') {
+      [this.#hung, this.#refusedUntilMs] = [[], env.clock.monotonic() + HUNG_SECONDS * 1_000 + LOAD_MS];
+      return await refuse(env, hung);
+    }
+    this.#probeMs = env.clock.monotonic() + 2 * CONNECT_MS;
+    const found = await findHung(env, this.#silent);
+    this.#hung = env.clock.monotonic() < this.#refusedUntilMs ? [] : found;
+    return true;
+  }
+
+  /**
+   * A node is lost some seconds before the job that marks it offline. A new ring alone is no recovery.
+   * Scenario: `a-ring-that-keeps-changing-is-reported-and-is-no-recovery`.
+   */
+  #hasNodeJustFailed(): boolean {
+    if (this.#pass === undefined) return false;
+    const { facts, membership } = this.#pass;
     const hasFailedNode = [...facts.nodes.values()].some(
       ({ name, state }) =>
         state === 'unknown' && ['lost', 'fenced'].includes(membership.states.get(name)?.state ?? ''),
     );
-    if (
-      this.#hung.length > 0 &&
-      (hasJobs || (hasFailedNode && hasRingChangedWithin(env, HUNG_SECONDS * 1_000)))
-    ) {
-      this.#refusedUntilMs = nowMs + HUNG_SECONDS * 1_000 + LOAD_MS;
-      void refuse(env, this.#hung).catch(fail);
-      this.#hung = [];
-    } else if (nowMs >= this.#probeMs) {
-      this.#probeMs = nowMs + 2 * CONNECT_MS;
-      void findHung(env, silent).then((hung) => {
-        this.#hung = env.clock.monotonic() < this.#refusedUntilMs ? [] : hung;
-      }, fail);
-    }
+    return hasFailedNode && hasRingChangedWithin(this.#env, HUNG_SECONDS * 1_000);
   }
 }
 
@@ -76,10 +95,11 @@ async function findHung(env: Env, addresses: readonly string[]): Promise<readonl
   return (await Promise.all(probes)).flat();
 }
 
-async function refuse(env: Env, addresses: readonly string[]): Promise<void> {
+async function refuse(env: Env, addresses: readonly string[]): Promise<boolean> {
   const refused = await refuseNodedCalls(env, addresses);
   if (refused.kind === 'blocked') noteRefusedCalls(env, addresses, HUNG_SECONDS * 1_000);
   const result =
     refused.kind === 'blocked' ? `calls to it are refused for ${HUNG_SECONDS} s` : refused.reason;
   env.log('warning', `noded at ${addresses.join(', ')} hangs during a recovery: ${result}`);
+  return refused.kind === 'blocked';
 }

@@ -31,6 +31,8 @@ export interface RepairState {
   readonly incidents: readonly Incident[];
   /** What balancing does or waits for, in names and numbers only. Missing if balancing is off. */
   readonly balancing?: string | undefined;
+  /** When each task of the daemon last succeeded, by its name. This field is also updated between passes. */
+  readonly taskSuccesses?: Readonly<Record<string, number>>;
 }
 
 /** What the nodes said about the instances. */
@@ -109,6 +111,7 @@ export function readRepairState(
     waits: Array.isArray,
     incidents: Array.isArray,
     balancing: isOptional(isText),
+    taskSuccesses: isOptional(isObject),
   });
   if (state === undefined || !isOwnerRunning(env, state.owner)) return undefined;
   const nowMs = env.clock.now();

@@ -3,7 +3,6 @@
 import { observeForAgent } from '../cluster/observe.ts';
 import { nodesWithState } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
-import { stackOf } from '../env/format.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { runMasterPass } from '../nodes/pass.ts';
@@ -13,6 +12,7 @@ import { CIB_FILE } from '../pacemaker/cib.ts';
 import { DEVICE_MS, readStoredHolds } from '../pacemaker/holds.ts';
 import { cibIdentity } from '../pacemaker/membership.ts';
 import { isNodeStarted } from '../state/run-state.ts';
+import type { LastRun, Task } from '../state/task.ts';
 
 const INTERVAL_MS = 1_000;
 
@@ -26,51 +26,54 @@ const DRBD_RECORD = /<nvpair [^>]*"ganeti-ha-drbd-[^>]*>/g;
  * The record of a DRBD primary that has lost its peer does the same, and DRBD's timeout often ends during the fencing.
  * Scenario: `a-record-during-a-fencing-delays-no-failover`.
  */
-export class HoldWatch {
+export class HoldTask implements Task {
+  readonly name = 'pass-after-fencing';
   readonly #env: Env;
+  readonly #getParameters: () => Parameters;
   #cib: string | undefined;
   #holds: ReturnType<typeof readStoredHolds> = new Map();
   #drbdRecords: string | undefined;
-  /** Until then a fencing may end whose notification was lost to a record about DRBD. Monotonic clock, as the next one. */
+  /** Until then a fencing may end whose notification was lost to a record about DRBD. Monotonic clock. */
   #watchedUntilMs = 0;
-  #dueMs = 0;
 
-  constructor(env: Env) {
+  /** `getParameters` returns those of `ganeti-node`. */
+  constructor(env: Env, getParameters: () => Parameters) {
     this.#env = env;
+    this.#getParameters = getParameters;
   }
 
-  /** Does not wait. `parameters`: those of `ganeti-node`. */
-  passIfDue(parameters: Parameters): void {
+  isDue({ sinceEndMs }: LastRun): boolean {
     const env = this.#env;
     this.#followCib();
-    const isWatched = env.clock.monotonic() < this.#watchedUntilMs;
-    const released = [...this.#holds].flatMap(([node, hold]) =>
-      hold?.state === 'over' && Math.abs(env.clock.now() - hold.writtenMs) <= DEVICE_MS ? [node] : [],
+    if (sinceEndMs < INTERVAL_MS) return false;
+    const isAwaited = [...this.#holds].some(
+      ([node, hold]) =>
+        hold?.state === 'over' &&
+        Math.abs(env.clock.now() - hold.writtenMs) <= DEVICE_MS &&
+        !isOffline(env, node),
     );
-    if ((released.length === 0 && !isWatched) || env.clock.monotonic() < this.#dueMs || !isNodeStarted(env))
-      return;
+    return (env.clock.monotonic() < this.#watchedUntilMs || isAwaited) && isNodeStarted(env);
+  }
+
+  async run(): Promise<boolean> {
+    const env = this.#env;
     const read = readSsconf(env.files);
-    if (read.kind !== 'ok') return;
+    if (read.kind !== 'ok') return false;
     const { ssconf } = read;
-    if (!isWatched && released.every((node) => resolveName(node, ssconf.offlineNodes) !== undefined)) return;
-    const context = { env, parameters, simulations: readSimulations(env, 'ganeti-node') };
-    this.#dueMs = Number.POSITIVE_INFINITY;
-    void runMasterPass(context, {
+    const context = {
+      env,
+      parameters: this.#getParameters(),
+      simulations: readSimulations(env, 'ganeti-node'),
+    };
+    const { view } = await runMasterPass(context, {
       ssconf,
       source: 'ocf:ganeti:ganeti-node',
       trigger: 'maintd',
       lockWaitMs: 0,
       observe: () => observeForAgent(context, ssconf),
-    })
-      .then(({ view }) => {
-        if (view !== undefined && nodesWithState(view, 'lost').size === 0) this.#watchedUntilMs = 0;
-      })
-      .catch((error: unknown) =>
-        env.log('error', `GNH011 the pass after a fencing failed: ${stackOf(error)}`),
-      )
-      .finally(() => {
-        this.#dueMs = env.clock.monotonic() + INTERVAL_MS;
-      });
+    });
+    if (view !== undefined && nodesWithState(view, 'lost').size === 0) this.#watchedUntilMs = 0;
+    return view !== undefined;
   }
 
   #followCib(): void {
@@ -83,4 +86,9 @@ export class HoldWatch {
     if (records !== (this.#drbdRecords ?? records)) this.#watchedUntilMs = env.clock.monotonic() + DEVICE_MS;
     this.#drbdRecords = records;
   }
+}
+
+function isOffline({ files }: Env, node: string): boolean {
+  const read = readSsconf(files);
+  return read.kind === 'ok' && resolveName(node, read.ssconf.offlineNodes) !== undefined;
 }

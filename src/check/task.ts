@@ -1,9 +1,9 @@
 // The maintenance daemon repeats `gnt-ha check`: after each change, and every few minutes. Only its verdict makes the
 // health call an instance protected.
 
+import { isDeepStrictEqual } from 'node:util';
 import { checkStateDisk } from '../cluster/own-daemons.ts';
 import type { Env } from '../env/env.ts';
-import { stackOf } from '../env/format.ts';
 import { uptimeMs } from '../env/process.ts';
 import { readNeeds } from '../ganeti/needs.ts';
 import { readCheckVerdict, writeInstanceList } from '../health/instances.ts';
@@ -15,6 +15,7 @@ import type { RepairFacts } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { loadPlaces } from '../repair/load-places.ts';
 import { keyOf } from '../state/problems.ts';
+import type { LastRun, PassOutcome, Task } from '../state/task.ts';
 import { addAdvice, concludeCheck, listKnownProblems, observeForCheck } from './observe.ts';
 import type { CheckFacts } from './rules/finding.ts';
 
@@ -50,77 +51,80 @@ interface Occasion {
   readonly isRecent: boolean;
 }
 
-export class CheckWatch {
+export class CheckTask implements Task<RepairSnapshot> {
+  readonly name = 'check';
   /** Increases when a pass is needed. */
   changes = 0;
-  #occasion = '';
+  #occasion: unknown;
   readonly #env: Env;
   readonly #view: SharedView;
+  readonly #isRecovering: () => boolean;
   #pass: RepairSnapshot | undefined;
   #instanceBasis: string | undefined;
-  #marks = '';
-  /** When a change was noticed that no check has followed yet. Monotonic clock, as the next one. */
+  #marks: unknown;
+  /** When a change was noticed that no check has followed yet. Monotonic clock. */
   #changedMs: number | undefined;
-  #restEndMs = 0;
   #seen: ClusterView | undefined;
   #asked: Asked | undefined;
   /** Since when the verdicts have had the same bad answers. Uptime in milliseconds. */
   #same = { key: '', sinceMs: 0 };
 
-  constructor(env: Env, view: SharedView) {
+  constructor(env: Env, view: SharedView, isRecovering: () => boolean) {
     this.#env = env;
     this.#view = view;
+    this.#isRecovering = isRecovering;
   }
 
-  /** Publishes the states of the instances. `pass`: undefined if it has learned nothing. */
-  follow(pass: RepairSnapshot | undefined): void {
-    this.#pass = pass;
-    this.#instanceBasis = writeInstanceList(this.#env, pass);
+  /** Publishes the states of the instances. */
+  follow(pass: PassOutcome<RepairSnapshot>): void {
+    // A `gnt-ha repair` had the lock, so this pass saw nothing. The last list of instances stays.
+    if (pass.kind === 'refused' && pass.code === 'GNH411') return;
+    this.#pass = pass.kind === 'done' ? pass : undefined;
+    this.#instanceBasis = writeInstanceList(this.#env, this.#pass);
   }
 
-  /** Does not wait for the answers. It asks nobody during a recovery, which needs the time of all nodes. */
-  checkIfDue(isRecovering: boolean): void {
-    const env = this.#env;
-    const [pass, nowMs] = [this.#pass, env.clock.monotonic()];
-    if (nowMs < this.#restEndMs) return;
-    const marks = [this.#instanceBasis, cibIdentity(env), ringIdentity(env)].join();
-    if (marks !== this.#marks) this.#changedMs ??= nowMs;
+  /** No check begins during a recovery, which needs the time of all nodes. */
+  isDue({ sinceEndMs, tookMs }: LastRun): boolean {
+    const [env, nowMs] = [this.#env, this.#env.clock.monotonic()];
+    if (sinceEndMs < REST_MS.min + Math.min(tookMs, REST_MS.max)) return false;
+    const marks = [this.#instanceBasis, cibIdentity(env), ringIdentity(env)];
+    if (!isDeepStrictEqual(marks, this.#marks)) this.#changedMs ??= nowMs;
     this.#marks = marks;
-    if (pass === undefined || isRecovering) return;
-    const isAwaited = pass.facts.instances.length > 0 || this.#seen === undefined;
-    const pace = PACE_MS[isAwaited ? 'withInstances' : 'without'];
-    if (this.#changedMs !== undefined && nowMs < this.#changedMs + pace.settle) return;
-    const viewed = this.#view(this.#changedMs === undefined ? pace.view : 0);
-    [this.#changedMs, this.#restEndMs] = [undefined, Number.POSITIVE_INFINITY];
-    void this.#check(viewed, pass)
-      .catch((error: unknown) => env.log('error', `GNH011 the cluster was not checked: ${stackOf(error)}`))
-      .finally(() => {
-        const endMs = env.clock.monotonic();
-        this.#restEndMs = endMs + REST_MS.min + Math.min(endMs - nowMs, REST_MS.max);
-      });
+    if (this.#pass === undefined || this.#isRecovering()) return false;
+    return this.#changedMs === undefined || nowMs >= this.#changedMs + this.#pace.settle;
   }
 
-  async #check(viewed: ReturnType<SharedView>, pass: RepairSnapshot): Promise<void> {
-    const [env, view] = [this.#env, await viewed];
-    if (view === undefined || view === this.#seen || !view.isSetUp || !view.snapshot.onMaster) return;
+  get #pace() {
+    const isAwaited = this.#pass?.facts.instances.length !== 0 || this.#seen === undefined;
+    return PACE_MS[isAwaited ? 'withInstances' : 'without'];
+  }
+
+  /** Succeeds if the verdict is about the present cluster afterwards. */
+  async run(): Promise<boolean> {
+    const [env, pass] = [this.#env, this.#pass];
+    const maxAgeMs = this.#changedMs === undefined ? this.#pace.view : 0;
+    this.#changedMs = undefined;
+    const view = await this.#view(maxAgeMs);
+    if (pass === undefined || view === this.#seen || !view?.isSetUp || !view.snapshot.onMaster) return false;
     // A recovery begins before the daemon has a record of it.
-    if (view.plan.nodes.some(isNodeChanging)) return;
+    if (view.plan.nodes.some(isNodeChanging)) return false;
     const problems = listKnownProblems(view);
     const basis = describeClusterBasis(view, problems);
     const last = readCheckVerdict(env);
-    const isRecent = last?.basis.cluster === basis && !this.#isDue(last);
-    if (!isRecent && pass.facts.instances.length > 0 && this.#requestPass(`${basis} ${last?.askedMs}`))
-      return;
+    const isRecent = last?.basis.cluster === basis && !this.#isOutdated(last);
+    if (!isRecent && pass.facts.instances.length > 0 && this.#requestPass([basis, last?.askedMs]))
+      return false;
     this.#seen = view;
-    if (isRecent && last.basis.instances === this.#instanceBasis) return;
+    if (isRecent && last.basis.instances === this.#instanceBasis) return true;
     const { facts, atMs } = await this.#ask(view, pass, { basis, last, isRecent });
-    if (facts.master === undefined) return;
+    if (facts.master === undefined) return false;
     const repairs = { kind: 'known', value: await loadRepairFacts(env, pass, facts) } as const;
     const master = { ...facts.master, repairs };
     concludeCheck(env, view, { ...facts, snapshot: view.snapshot, problems, master }, atMs);
+    return true;
   }
 
-  #isDue({ basis, problems, isSettled, askedMs }: CheckVerdict): boolean {
+  #isOutdated({ basis, problems, isSettled, askedMs }: CheckVerdict): boolean {
     // In partial mode no monitor looks at the disk, and a master that cannot write accepts no job.
     if (isSettled && checkStateDisk(this.#env) !== undefined) return true;
     const key = JSON.stringify([basis.cluster, problems.map(keyOf), isSettled]);
@@ -134,8 +138,8 @@ export class CheckWatch {
    * A pause or a drained queue starts no pass, so the last pass may not know of it. Returns whether a pass has to come
    * first. Scenario: `the-protection-is-known-soon-after-each-change`.
    */
-  #requestPass(occasion: string): boolean {
-    if (occasion === this.#occasion) return false;
+  #requestPass(occasion: readonly unknown[]): boolean {
+    if (isDeepStrictEqual(occasion, this.#occasion)) return false;
     this.#occasion = occasion;
     this.#pass = undefined;
     this.changes += 1;

@@ -1,24 +1,31 @@
 // The maintenance daemon starts hbal when that is due, and says what balancing does.
 
 import type { Env } from '../env/env.ts';
-import { formatCount, stackOf } from '../env/format.ts';
+import { formatCount } from '../env/format.ts';
 import { MAINTD_LOG } from '../env/paths.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
+import type { Problem } from '../ocf/result.ts';
 import { logEvents, type RepairPassReport } from '../repair/pass.ts';
 import { logEntryText } from '../state/event-texts.ts';
+import type { PassOutcome, Task } from '../state/task.ts';
 import { balance, describeMoves } from './balance.ts';
 import { type BalancingFacts, balanceSettings, planBalancing, REPAIRS_STOPPED } from './rules.ts';
 
 const FAILED = `The last run has failed. See: ${MAINTD_LOG}`;
 
-export class BalanceWatch {
+export class BalanceTask implements Task<RepairPassReport> {
+  readonly name = 'balancing';
   /** Grows with the end of each run, and when the next one is due. */
   changes = 0;
+  /** What balancing does or waits for, by the last pass. Undefined if balancing is off. */
+  status: string | undefined;
+  problems: readonly Problem[] = [];
   readonly #env: Env;
   /** When the last run ended, or when the daemon started. Wall clock. */
   #lastMs: number;
   #lastResult: string | undefined;
-  #isRunning = false;
+  /** Set from the pass that finds hbal due until the end of that run. */
+  #input: Omit<BalancingFacts, 'moved'> | undefined;
   #dueMs = Number.POSITIVE_INFINITY;
 
   constructor(env: Env) {
@@ -26,50 +33,55 @@ export class BalanceWatch {
     this.#lastMs = env.clock.now();
   }
 
-  /** Only a pass starts hbal, and a quiet cluster has few passes. */
-  requestPassIfDue(): void {
-    if (this.#env.clock.now() < this.#dueMs) return;
-    this.#dueMs = Number.POSITIVE_INFINITY;
-    this.changes += 1;
+  isDue(): boolean {
+    // Only a pass starts hbal, and a quiet cluster has few passes.
+    if (this.#env.clock.now() >= this.#dueMs) {
+      this.#dueMs = Number.POSITIVE_INFINITY;
+      this.changes += 1;
+    }
+    return this.#input !== undefined;
   }
 
-  /**
-   * Starts hbal if it is due, and does not wait for it: hbal waits for its jobs. Returns what balancing does or waits
-   * for, or undefined if balancing is off. `pass`: undefined if the pass has learned nothing.
-   */
-  follow(pass: RepairPassReport | undefined): string | undefined {
-    const { settings } = balanceSettings(pass?.facts.clusterTags ?? readClusterTags(this.#env.files));
-    if (settings === undefined) return undefined;
+  follow(outcome: PassOutcome<RepairPassReport>): void {
+    const pass = outcome.kind === 'done' ? outcome : undefined;
+    const { settings, warnings } = balanceSettings(
+      pass?.facts.clusterTags ?? readClusterTags(this.#env.files),
+    );
+    this.problems = warnings.map((text) => ({ code: 'GNH405', text }));
+    this.status = settings && this.#plan(settings, pass);
+  }
+
+  /** Decides whether hbal runs, and returns the status. `pass`: undefined if the pass has learned nothing. */
+  #plan(settings: BalancingFacts['settings'], pass: RepairPassReport | undefined): string {
     const dueMs = this.#lastMs + 1_000 * settings.intervalSeconds;
     if (dueMs > this.#env.clock.now()) this.#dueMs = dueMs;
     const waits = (because: string): string =>
       [`on; it waits, because ${because}`, this.#lastResult ?? []].flat().join('. ');
-    if (!this.#isRunning) {
+    if (this.#input === undefined) {
       if (pass === undefined) return waits(REPAIRS_STOPPED);
       const input = { settings, facts: pass.facts, plan: pass.plan, lastMs: this.#lastMs };
       const plan = planBalancing({ ...input, moved: new Set() });
       if (plan.kind === 'wait') return waits(plan.because);
-      void this.#run(input);
+      this.#input = input;
     }
     return 'on; hbal compares the nodes, or waits for its moves';
   }
 
-  async #run(input: Omit<BalancingFacts, 'moved'>): Promise<void> {
-    this.#isRunning = true;
+  async run(): Promise<boolean> {
+    if (this.#input === undefined) return false;
+    let result: string | undefined;
     try {
-      this.#lastResult = await balanceAndLog(this.#env, input);
-    } catch (error) {
-      this.#env.log('error', `GNH011 the balancing failed: ${stackOf(error)}`);
-      this.#lastResult = FAILED;
+      result = await balanceAndLog(this.#env, this.#input);
+      return result !== undefined;
+    } finally {
+      [this.#lastMs, this.#lastResult, this.#input] = [this.#env.clock.now(), result ?? FAILED, undefined];
+      this.changes += 1;
     }
-    this.#lastMs = this.#env.clock.now();
-    this.#isRunning = false;
-    this.changes += 1;
   }
 }
 
-/** Returns the result in a sentence. */
-async function balanceAndLog(env: Env, input: Omit<BalancingFacts, 'moved'>): Promise<string> {
+/** Returns the result in a sentence, or undefined if the run has failed. */
+async function balanceAndLog(env: Env, input: Omit<BalancingFacts, 'moved'>): Promise<string | undefined> {
   const result = await balance(env, input);
   if (result.kind === 'wait') return 'At the last run no instance was allowed to move';
   const { jobs, failures } = result;
@@ -83,7 +95,7 @@ async function balanceAndLog(env: Env, input: Omit<BalancingFacts, 'moved'>): Pr
       `luxid did not say which instance the balancing moves with job ${job}. See: gnt-job info ${job}`,
     );
   for (const failure of failures) env.log('warning', failure);
-  if (failures.length > 0) return FAILED;
+  if (failures.length > 0) return undefined;
   return jobs.length === 0
     ? 'The last run found no move that gains enough'
     : `The last run began ${formatCount(jobs.length, 'move')}. See: gnt-ha history`;

@@ -1,57 +1,52 @@
 // The maintenance daemon sends the list of shunned nodes again to nodes that were off or have lost their rules.
 
+import { isDeepStrictEqual } from 'node:util';
 import type { Env } from '../env/env.ts';
-import { stackOf } from '../env/format.ts';
 import { SHUN_PROGRAM } from '../env/paths.ts';
 import { readOobPrograms } from '../ganeti/config.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import type { Problem } from '../ocf/result.ts';
 import { ringIdentity } from '../pacemaker/membership.ts';
 import { readShunEntries } from '../state/shunned-nodes.ts';
+import type { LastRun, Task } from '../state/task.ts';
 import { describeUnconfirmed, exchangeEntries, type Unconfirmed } from './lists.ts';
 import { listShunned } from './rules.ts';
 
 const INTERVAL_MS = 30_000;
 
-export class ShunWatch {
+export class ShunTask implements Task {
+  readonly name = 'shunning';
+  readonly waitsFirst = true;
   problems: readonly Problem[] = [];
   readonly #env: Env;
-  #dueMs: number;
   /**
    * The nodes and the list at the last exchange after which every node had the list, and no node was shunned. While
    * these are unchanged, no exchange is needed.
    */
-  #settled: string | undefined;
+  #settled: unknown;
 
   constructor(env: Env) {
     this.#env = env;
-    this.#dueMs = env.clock.monotonic() + INTERVAL_MS;
   }
 
-  /** Does not wait for the answers. Asks no node in a cluster that does not use shunning. */
-  askIfDue(): void {
-    const { clock, log } = this.#env;
-    if (clock.monotonic() < this.#dueMs) return;
-    this.#dueMs = Number.POSITIVE_INFINITY;
-    void this.#exchange()
-      .catch((error: unknown) => log('error', `GNH011 the shunned nodes were not sent: ${stackOf(error)}`))
-      .finally(() => {
-        this.#dueMs = clock.monotonic() + INTERVAL_MS;
-      });
+  isDue({ sinceEndMs }: LastRun): boolean {
+    return sinceEndMs >= INTERVAL_MS;
   }
 
-  async #exchange(): Promise<void> {
+  /** Asks no node in a cluster that does not use shunning. */
+  async run(): Promise<boolean> {
     const env = this.#env;
     const read = readSsconf(env.files);
-    if (read.kind !== 'ok') return;
+    if (read.kind !== 'ok') return false;
     const { ssconf } = read;
     const entries = readShunEntries(env);
-    const marks = JSON.stringify([ssconf.nodeList, ssconf.offlineNodes, ringIdentity(env), entries]);
-    if (marks === this.#settled) return;
+    const marks = [ssconf.nodeList, ssconf.offlineNodes, ringIdentity(env), entries];
+    if (isDeepStrictEqual(marks, this.#settled)) return true;
     const isUsed = entries.length > 0 || isConfigured(env);
     const unconfirmed = isUsed ? await exchangeEntries(env, ssconf) : [];
     this.problems = listProblems(env, unconfirmed);
     this.#settled = unconfirmed.length + this.problems.length === 0 ? marks : undefined;
+    return unconfirmed.length === 0;
   }
 }
 

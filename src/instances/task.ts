@@ -1,10 +1,10 @@
 // The maintenance daemon's round over all nodes. It notices that a guest or a mirror has changed.
 
 import type { Env } from '../env/env.ts';
-import { stackOf } from '../env/format.ts';
 import type { GuestNode } from '../ganeti/guest-config.ts';
 import { listRunningOpcodes } from '../ganeti/jobs.ts';
 import { ringIdentity } from '../pacemaker/membership.ts';
+import type { PassOutcome, Task } from '../state/task.ts';
 import { askFingerprint, askNode, isFingerprintCheaper, type NodeAccess } from './ask-nodes.ts';
 import type { NodeAnswer } from './facts.ts';
 
@@ -28,8 +28,14 @@ interface Fingerprint {
   readonly isConfirmed: boolean;
 }
 
+interface PassAnswers {
+  readonly access: NodeAccess | undefined;
+  readonly answers: ReadonlyMap<string, NodeAnswer>;
+}
+
 /** Decides nothing: a change starts a pass, and that pass asks again. */
-export class InstanceWatch implements Reachability {
+export class InstanceTask implements Task<{ readonly observation: PassAnswers }>, Reachability {
+  readonly name = 'instances';
   /** Grows with each round in which an answer differs from the one before. */
   changes = 0;
   readonly noReply = new Map<string, string>();
@@ -40,6 +46,7 @@ export class InstanceWatch implements Reachability {
   readonly #beingAsked = new Set<string>();
   #access: NodeAccess | undefined;
   #dueMs = 0;
+  #isNewRing = false;
   #hasNews = false;
   #wasMigrating = false;
   /** By the last pass. A node that is proven dead raises no doubt. */
@@ -51,36 +58,36 @@ export class InstanceWatch implements Reachability {
   }
 
   /** Takes the configuration and the answers of a pass. So a change is found by comparing with what the pass saw. */
-  follow({
-    access,
-    answers,
-  }: {
-    readonly access: NodeAccess | undefined;
-    readonly answers: ReadonlyMap<string, NodeAnswer>;
-  }): void {
+  follow(pass: PassOutcome<{ readonly observation: PassAnswers }>): void {
+    if (pass.kind !== 'done') return;
+    const { access, answers } = pass.observation;
     this.#access = access;
     this.#hasSilentNode = [...answers.values()].some(({ kind }) => kind === 'no-reply');
     for (const [node, answer] of answers) this.#remember(node, answer);
   }
 
-  /** Begins a round if one is due or the membership has changed, and does not wait for it. Offline nodes are asked, too. */
-  askIfDue(): void {
-    const access = this.#access;
-    if (access === undefined) return;
+  /** A round begins when its time has come or the membership has changed. */
+  isDue(): boolean {
+    if (this.#access === undefined) return false;
     this.#watchMigrations();
-    const nowMs = this.#env.clock.monotonic();
-    const ring = ringIdentity(this.#env);
-    const isNewRing = ring !== this.#ring;
-    if (nowMs < this.#dueMs && !isNewRing) return;
-    this.#ring = ring;
-    this.#dueMs = nowMs + ROUND_MS;
-    for (const node of access.config.nodes.values()) {
-      if (this.#beingAsked.has(node.name)) continue;
-      this.#beingAsked.add(node.name);
-      void this.#ask(access, node, isNewRing)
-        .catch((error: unknown) => this.#env.log('error', `GNH011 a round failed: ${stackOf(error)}`))
-        .finally(() => this.#endQuestion(node.name));
-    }
+    const [nowMs, ring] = [this.#env.clock.monotonic(), ringIdentity(this.#env)];
+    this.#isNewRing = ring !== this.#ring;
+    if (nowMs < this.#dueMs && !this.#isNewRing) return false;
+    [this.#ring, this.#dueMs] = [ring, nowMs + ROUND_MS];
+    return true;
+  }
+
+  /** Offline nodes are asked, too. */
+  listSubjects(): readonly string[] {
+    return [...(this.#access?.config.nodes.keys() ?? [])];
+  }
+
+  async run(name: string): Promise<boolean> {
+    const [access, node] = [this.#access, this.#access?.config.nodes.get(name)];
+    if (access === undefined || node === undefined) return false;
+    this.#beingAsked.add(name);
+    await this.#ask(access, node).finally(() => this.#endQuestion(name));
+    return !this.noReply.has(name);
   }
 
   /**
@@ -97,9 +104,9 @@ export class InstanceWatch implements Reachability {
   }
 
   /** Each question is a TLS connection. So a node whose fingerprint has not changed is asked nothing else. */
-  async #ask(access: NodeAccess, node: GuestNode, isNewRing: boolean): Promise<void> {
+  async #ask(access: NodeAccess, node: GuestNode): Promise<void> {
     const { name } = node;
-    const mayBeUnchanged = !isNewRing && !node.offline && !this.noReply.has(name);
+    const mayBeUnchanged = !this.#isNewRing && !node.offline && !this.noReply.has(name);
     const isTaken = mayBeUnchanged && isFingerprintCheaper(access, node);
     const fingerprint = isTaken ? await askFingerprint(access, node) : undefined;
     // A second wait for a dead node would delay the news of its peers.

@@ -10,14 +10,15 @@ import { hasQuorum } from '../cluster/rules/snapshot.ts';
 import { readOverrides } from '../cluster/stored-overrides.ts';
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { stackOf } from '../env/format.ts';
 import { MAINTENANCE_LOCK } from '../env/paths.ts';
 import { queryNodes } from '../ganeti/queries.ts';
 import { readClusterTags, readNodeList } from '../ganeti/ssconf.ts';
 import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE, setAttributeOfAny } from '../pacemaker/attributes.ts';
 import { type PacemakerNode, queryClusterState } from '../pacemaker/crm-mon.ts';
+import type { RepairSnapshot } from '../repair/load.ts';
 import { withLock } from '../state/lock.ts';
 import { isInMaintenance, shutdownTag } from '../state/maintenance-tags.ts';
+import type { LastRun, PassOutcome, Task } from '../state/task.ts';
 import { maintainOnce, type StepSession } from './maintain.ts';
 import { listDuties, type ShutdownDuty, type ShutdownNode } from './rules/shutdown.ts';
 import { withMaster } from './steps.ts';
@@ -41,15 +42,16 @@ interface ObservedShutdownNode extends ShutdownNode {
   readonly seen: PacemakerNode | undefined;
 }
 
-export class ShutdownWatch {
+export class ShutdownTask implements Task<RepairSnapshot> {
+  readonly name = 'shutdowns';
   readonly #env: Env;
   readonly #session: StepSession;
   /** Key of both: the name of the node. */
   readonly #work = new Map<string, OpenMaintenance>();
   readonly #retryMs = new Map<string, number>();
-  #dueMs = 0;
   /** Whether a node may have the tag of a shutdown. Undefined before the first look. */
   #hasTagged: boolean | undefined;
+  #isTaggedInPass = false;
 
   constructor(env: Env) {
     this.#env = env;
@@ -58,25 +60,25 @@ export class ShutdownWatch {
     this.#session = { env, operator: 'its shutdown', isShutdown: true, options: {}, io: { print, warn } };
   }
 
-  /** Does not wait. `nodes`: by the last pass. So a node also returns if the cluster tag was removed meanwhile. */
-  lookIfDue(nodes: readonly { readonly tags?: readonly string[] }[]): void {
-    const { clock, files, log } = this.#env;
-    if (clock.monotonic() < this.#dueMs) return;
-    if (nodes.some(({ tags }) => tags?.includes(shutdownTag))) this.#hasTagged = true;
-    const isWanted = shutdownMigrationMs(readClusterTags(files)) !== undefined;
-    if (!isWanted && this.#hasTagged !== true) return;
-    this.#dueMs = Number.POSITIVE_INFINITY;
-    void this.#look(isWanted)
-      .catch((error: unknown) => log('error', `GNH011 a shutdown was not followed: ${stackOf(error)}`))
-      .finally(() => {
-        this.#dueMs = clock.monotonic() + (this.#work.size > 0 ? 0 : INTERVAL_MS);
-      });
+  /** A node with the tag of a shutdown also returns if the cluster tag was removed meanwhile. */
+  follow(pass: PassOutcome<RepairSnapshot>): void {
+    if (pass.kind === 'done')
+      this.#isTaggedInPass = pass.living.some((node) =>
+        pass.facts.nodes.get(node)?.tags?.includes(shutdownTag),
+      );
   }
 
-  async #look(isWanted: boolean): Promise<void> {
+  isDue({ sinceEndMs, isRunning }: LastRun): boolean {
+    if (isRunning || (this.#work.size === 0 && sinceEndMs < INTERVAL_MS)) return false;
+    if (this.#isTaggedInPass) this.#hasTagged = true;
+    return this.#hasTagged === true || isMigrationWanted(this.#env);
+  }
+
+  async run(): Promise<boolean> {
     const env = this.#env;
+    const isWanted = isMigrationWanted(env);
     const nodes = await this.#observe();
-    if (nodes === undefined) return;
+    if (nodes === undefined) return false;
     const isPaused =
       isObserveOnly(readClusterTags(env.files)) ||
       pauseReason(await readOverrides(env), env.clock.now()) !== undefined;
@@ -96,6 +98,7 @@ export class ShutdownWatch {
       else if (ending === 'done' || !isReturning)
         await this.#release(nodes.find(({ name }) => name === duty.node));
     }
+    return true;
   }
 
   /** Undefined if Pacemaker or luxid does not answer, or there is no quorum. */
@@ -154,6 +157,10 @@ export class ShutdownWatch {
     if (told.kind === 'failed') this.#env.log('warning', `${node.name} goes on waiting: ${told.message}`);
     else this.#env.log('info', `${node.name} may go down now`);
   }
+}
+
+function isMigrationWanted({ files }: Env): boolean {
+  return shutdownMigrationMs(readClusterTags(files)) !== undefined;
 }
 
 function isWaiting({ attributes }: PacemakerNode): boolean {

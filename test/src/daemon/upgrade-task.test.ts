@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { UpgradeWatch } from '../../../src/daemon/upgrade-watch.ts';
+import { UpgradeTask } from '../../../src/daemon/upgrade-task.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
@@ -22,7 +22,7 @@ async function follow(...programs: readonly string[]): Promise<readonly string[]
     changes.push(args[args.indexOf('ganeti-ha-pause-upgrade') + 1] ?? '');
     return printed('');
   };
-  const watch = new UpgradeWatch({
+  const task = new UpgradeTask({
     ...machine.env,
     run,
     clock: { ...machine.env.clock, monotonic: () => nowMs },
@@ -30,7 +30,7 @@ async function follow(...programs: readonly string[]): Promise<readonly string[]
   const results: string[] = [];
   for (const program of programs) {
     machine.put('/proc/4711/cmdline', program);
-    await watch.followUpgrade();
+    if (task.isDue()) await task.run();
     results.push(changes.splice(0).join());
     nowMs += 40_000;
   }

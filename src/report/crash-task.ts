@@ -1,7 +1,6 @@
 // The maintenance daemon notes each crash of a guest in the logbook and in the event log.
 
 import type { Env } from '../env/env.ts';
-import { stackOf } from '../env/format.ts';
 import { SEEN_GUESTS } from '../env/paths.ts';
 import { queryAllInstanceJobs } from '../ganeti/instances.ts';
 import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
@@ -11,6 +10,7 @@ import type { RepairSnapshot } from '../repair/load.ts';
 import { logEvents } from '../repair/pass.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import { readStateFile } from '../state/state-file.ts';
+import type { PassOutcome, Task } from '../state/task.ts';
 import type { OwnLogbook } from './logbook.ts';
 import {
   type Crash,
@@ -27,10 +27,13 @@ const LUXI_TIMEOUT_MS = 30_000;
 /** A pass comes every five minutes. After a longer gap another master may have counted the crash. */
 const KEPT_MS = 600_000;
 
-export class CrashWatch {
+export class CrashTask implements Task<RepairSnapshot> {
+  readonly name = 'crashes';
+  problems: readonly Problem[] = [];
   readonly #env: Env;
   readonly #logbook: OwnLogbook;
-  #work: Promise<void> = Promise.resolve();
+  /** Each pass is noted in its turn, so that a restart comes after its crash. */
+  readonly #passes: RepairSnapshot[] = [];
   #seen: ReadonlyMap<string, SeenGuest>;
 
   constructor(env: Env, logbook: OwnLogbook) {
@@ -43,15 +46,19 @@ export class CrashWatch {
     this.#seen = new Map(stored?.guests.filter(([, { seenMs }]) => env.clock.now() - seenMs < KEPT_MS));
   }
 
-  listProblems({ facts }: RepairSnapshot): readonly Problem[] {
-    return findRepeatedCrashes(this.#logbook.content.crashes, facts);
+  follow(pass: PassOutcome<RepairSnapshot>): void {
+    if (pass.kind !== 'done') return;
+    this.problems = findRepeatedCrashes(this.#logbook.content.crashes, pass.facts);
+    this.#passes.push(pass);
   }
 
-  /** Does not wait. Each pass is noted in its turn, so that a restart comes after its crash. */
-  follow(pass: RepairSnapshot): void {
-    this.#work = this.#work
-      .then(() => this.#note(pass))
-      .catch((error: unknown) => this.#env.log('error', `GNH011 a crash was not noted: ${stackOf(error)}`));
+  isDue(): boolean {
+    return this.#passes.length > 0;
+  }
+
+  async run(): Promise<boolean> {
+    for (const pass of this.#passes.splice(0)) await this.#note(pass);
+    return true;
   }
 
   async #note(pass: RepairSnapshot): Promise<void> {

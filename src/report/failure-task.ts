@@ -1,9 +1,9 @@
 // The maintenance daemon notes each failure in the logbook, and sends the logbook to the other candidates.
 
+import { isDeepStrictEqual } from 'node:util';
 import { observeForCommand } from '../cluster/observe.ts';
 import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
-import { stackOf } from '../env/format.ts';
 import { GANETI_RUN_DIR, NODE_STARTED } from '../env/paths.ts';
 import { queryInstanceJobsById } from '../ganeti/instances.ts';
 import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
@@ -16,6 +16,7 @@ import { queryDetectionTime } from '../pacemaker/detection.ts';
 import { readRingAgeMs } from '../pacemaker/membership.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { type LogEntry, readEntriesSince } from '../state/event-log.ts';
+import type { PassOutcome, Task } from '../state/task.ts';
 import { askForReasons } from './fencing-reason.ts';
 import { OwnLogbook } from './logbook.ts';
 import type { FailedNode, FailureRecord } from './records.ts';
@@ -37,7 +38,7 @@ export async function noteLostMaster(
 ): Promise<void> {
   if (findRequester(ssconf, cluster) !== me) return;
   const logbook = new OwnLogbook(env);
-  await new FailureWatch(env, logbook).follow(undefined);
+  await new FailureTask(env, logbook).note(undefined, env.clock.now());
   const others = ssconf.masterCandidates.filter(
     (node) => node !== me && findNodeState(cluster, node) === 'member',
   );
@@ -45,40 +46,45 @@ export async function noteLostMaster(
   await Promise.all(addresses.map((address) => logbook.exchangeWith(address)));
 }
 
-export class FailureWatch {
-  /** Increases when a candidate has told of a failure that this master has missed. Only a pass can end its record. */
-  changes = 0;
+export class FailureTask implements Task<RepairSnapshot> {
+  readonly name = 'failures';
+  /** As the last note saw them. */
+  cluster: ClusterSnapshot | undefined;
+  ssconf: Ssconf | undefined;
   readonly #env: Env;
   readonly #logbook: OwnLogbook;
-  #work: Promise<void> = Promise.resolve();
-  #cluster: ClusterSnapshot | undefined;
-  #ssconf: Ssconf | undefined;
+  /** Each pass is noted in its turn: the next one may no longer show what ran on a dead node. */
+  readonly #passes: { readonly pass: RepairSnapshot | 'off' | undefined; readonly nowMs: number }[] = [];
   readonly #jobEnds = new Map<number, number>();
-  /** By the name of the candidate: what it has got, and when it may be called again. */
-  readonly #copies = new Map<string, { mark: string; dueMs: number }>();
 
   constructor(env: Env, logbook: OwnLogbook) {
     this.#env = env;
     this.#logbook = logbook;
   }
 
-  /** Never rejects. Each pass is noted in its turn: the next one may no longer show what ran on a dead node. */
-  follow(pass: RepairSnapshot | 'off' | undefined): Promise<void> {
-    const nowMs = this.#env.clock.now();
-    this.#work = this.#work
-      .then(() => this.#note(pass, nowMs))
-      .catch((error: unknown) => this.#env.log('error', `GNH011 a failure was not noted: ${stackOf(error)}`));
-    return this.#work;
+  follow(pass: PassOutcome<RepairSnapshot>): void {
+    const seen = pass.kind === 'done' ? pass : undefined;
+    this.#passes.push({ pass: pass.kind === 'off' ? 'off' : seen, nowMs: this.#env.clock.now() });
   }
 
-  async #note(pass: RepairSnapshot | 'off' | undefined, nowMs: number): Promise<void> {
+  isDue(): boolean {
+    return this.#passes.length > 0;
+  }
+
+  async run(): Promise<boolean> {
+    for (const { pass, nowMs } of this.#passes.splice(0)) await this.note(pass, nowMs);
+    return this.cluster !== undefined;
+  }
+
+  /** Updates the records of failures. `pass` is undefined if none has learned anything. `nowMs` is when it ended. */
+  async note(pass: RepairSnapshot | 'off' | undefined, nowMs: number): Promise<void> {
     const env = this.#env;
     const read = readSsconf(env.files);
     if (read.kind !== 'ok') return;
     const ssconf = typeof pass === 'object' ? withNodesOf(pass, read.ssconf) : read.ssconf;
     const seen = typeof pass === 'object' ? pass.membership.view : undefined;
     const cluster = seen ?? (isInPacemaker(env) ? await observeForCommand(env, ssconf.nodeList) : undefined);
-    [this.#cluster, this.#ssconf] = [cluster, ssconf];
+    [this.cluster, this.ssconf] = [cluster, ssconf];
     if (cluster === undefined) return;
     // A pass may wait long for a node that has just died. Newer facts would not fit what it saw.
     // Scenario: `a-pass-from-before-a-death-does-not-end-its-report`.
@@ -128,40 +134,58 @@ export class FailureWatch {
     for (const { id, status, endedMs } of answer.kind === 'ok' ? answer.value.jobs : [])
       if (status === 'success' && endedMs !== undefined) this.#jobEnds.set(id, endedMs);
   }
+}
 
-  async #exchangeWith(address: string): Promise<boolean> {
-    const countWithheld = (): number =>
-      this.#logbook.content.failures.filter(({ nodes }) => nodes.some(({ withheld }) => withheld)).length;
-    const before = countWithheld();
-    const isSent = await this.#logbook.exchangeWith(address);
-    if (countWithheld() > before) this.changes += 1;
-    return isSent;
+/** Sends the logbook to each other candidate after a change, here or in the membership. */
+export class LogbookTask implements Task {
+  readonly name = 'logbook';
+  /** Increases when a candidate has told of a failure that this master has missed. Only a pass can end its record. */
+  changes = 0;
+  readonly #env: Env;
+  readonly #logbook: OwnLogbook;
+  readonly #failures: FailureTask;
+  /** By the name of the candidate: what it has got, and when it may be called again. */
+  readonly #copies = new Map<string, { version?: unknown; dueMs: number }>();
+
+  constructor(env: Env, logbook: OwnLogbook, failures: FailureTask) {
+    this.#env = env;
+    this.#logbook = logbook;
+    this.#failures = failures;
   }
 
-  /** Calls a candidate only after a change, here or in the membership. Does not wait for the answers. */
-  sendIfDue(): void {
-    const [cluster, ssconf, { clock, log }] = [this.#cluster, this.#ssconf, this.#env];
-    if (ssconf === undefined) return;
-    const mark = `${this.#logbook.changes} ${cluster?.ring}`;
+  get #version() {
+    return [this.#logbook.changes, this.#failures.cluster?.ring];
+  }
+
+  isDue(): boolean {
     // A node that is no candidate removes its copy.
     for (const node of this.#copies.keys())
-      if (!ssconf.masterCandidates.includes(node)) this.#copies.delete(node);
-    for (const node of ssconf.masterCandidates) {
-      const address = ssconf.primaryIps.get(node);
-      const copy = this.#copies.get(node) ?? { mark: '', dueMs: 0 };
+      if (!this.#failures.ssconf?.masterCandidates.includes(node)) this.#copies.delete(node);
+    return this.listSubjects().length > 0;
+  }
+
+  listSubjects(): readonly string[] {
+    const { cluster, ssconf } = this.#failures;
+    return (ssconf?.masterCandidates ?? []).filter((node) => {
+      const { version, dueMs = 0 } = this.#copies.get(node) ?? {};
       const isUp = cluster === undefined || findNodeState(cluster, node) === 'member';
-      const isDue = copy.mark !== mark && clock.monotonic() >= copy.dueMs;
-      if (node === ssconf.masterNode || address === undefined || !isUp || !isDue) continue;
-      this.#copies.set(node, { ...copy, dueMs: Number.POSITIVE_INFINITY });
-      void this.#exchangeWith(address)
-        .catch((error: unknown) => log('error', `GNH011 the logbook was not sent: ${stackOf(error)}`))
-        .then((isSent) =>
-          this.#copies.set(
-            node,
-            isSent ? { mark, dueMs: 0 } : { ...copy, dueMs: clock.monotonic() + RETRY_MS },
-          ),
-        );
-    }
+      const isDue = !isDeepStrictEqual(version, this.#version) && this.#env.clock.monotonic() >= dueMs;
+      return node !== ssconf?.masterNode && isUp && isDue;
+    });
+  }
+
+  async run(node: string): Promise<boolean> {
+    const countWithheld = (): number =>
+      this.#logbook.content.failures.filter(({ nodes }) => nodes.some(({ withheld }) => withheld)).length;
+    const [before, version] = [countWithheld(), this.#version];
+    const address = this.#failures.ssconf?.primaryIps.get(node);
+    const isSent = address !== undefined && (await this.#logbook.exchangeWith(address));
+    if (countWithheld() > before) this.changes += 1;
+    this.#copies.set(
+      node,
+      isSent ? { version, dueMs: 0 } : { dueMs: this.#env.clock.monotonic() + RETRY_MS },
+    );
+    return isSent;
   }
 }
 

@@ -2,7 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { CleanupWatch } from '../../../src/daemon/cleanup-watch.ts';
+import { setImmediate as settle } from 'node:timers/promises';
+import { CleanupTask } from '../../../src/daemon/cleanup-task.ts';
+import { TaskRunner } from '../../../src/daemon/task-runner.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
@@ -56,15 +58,13 @@ async function cleanupsAfter(...looks: readonly Partial<typeof HEALTHY>[]): Prom
     if (program === 'crmadmin') return printed(args.includes('--status') ? pacemaker.state : 'h1\n');
     return printed(program === 'crm_mon' ? pacemaker.placement : pacemaker.history);
   };
-  const watch = new CleanupWatch({
-    ...machine.env,
-    run,
-    clock: { ...machine.env.clock, monotonic: () => nowMs },
-  });
+  const env = { ...machine.env, run, clock: { ...machine.env.clock, monotonic: () => nowMs } };
+  const runner = new TaskRunner(env, [new CleanupTask(env)]);
   const results: string[] = [];
   for (const changes of looks) {
     [nowMs, pacemaker] = [nowMs + 60_000, { ...HEALTHY, ...changes }];
-    await watch.lookIfDue();
+    runner.startDue();
+    await settle();
     results.push(cleaned.splice(0).sort().join(' '));
   }
   return results;

@@ -1,12 +1,12 @@
 // The daemon's look at what a trouble has left behind in Pacemaker: stopped fence devices, blocked agents, lost monitors.
 
 import type { Env } from '../env/env.ts';
-import { stackOf } from '../env/format.ts';
 import { restartAnsweringDevices } from '../fencing/restart.ts';
 import { isInPacemaker, queryPlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
 import { cleanUpResources } from '../pacemaker/cleanup.ts';
 import { hasRestartedMonitor, type MonitorHistory, queryMonitorHistory } from '../pacemaker/lost-monitors.ts';
 import { cibIdentity } from '../pacemaker/membership.ts';
+import type { LastRun, Task } from '../state/task.ts';
 
 /** A change of Pacemaker's configuration may be the start or the end of its maintenance mode. */
 const INTERVAL_MS = { normal: 60_000, afterChange: 10_000 } as const;
@@ -16,10 +16,10 @@ const TIMEOUT_MS = 5_000;
 /** Like the `failure-timeout`. An agent that still hangs keeps Pacemaker busy for minutes after each cleanup. */
 const UNBLOCK_INTERVAL_MS = 600_000;
 
-export class CleanupWatch {
+export class CleanupTask implements Task {
+  readonly name = 'pacemaker-cleanup';
+  readonly waitsFirst = true;
   readonly #env: Env;
-  #lookedMs: number;
-  #isLooking = false;
   /** Pacemaker's configuration at the last look. */
   #cib: string | undefined;
   /** Pacemaker has cancelled monitors of our agents, and no cleanup has followed yet. */
@@ -32,30 +32,18 @@ export class CleanupWatch {
 
   constructor(env: Env) {
     this.#env = env;
-    this.#lookedMs = env.clock.monotonic();
     this.#cib = cibIdentity(env);
   }
 
-  /** Never rejects, so that the daemon need not wait for it. */
-  async lookIfDue(): Promise<void> {
-    const env = this.#env;
-    const cib = cibIdentity(env);
-    const intervalMs = INTERVAL_MS[cib === this.#cib ? 'normal' : 'afterChange'];
-    if (this.#isLooking || env.clock.monotonic() - this.#lookedMs < intervalMs) return;
-    [this.#lookedMs, this.#cib, this.#isLooking] = [env.clock.monotonic(), cib, true];
-    await this.#look()
-      .catch((error: unknown) =>
-        env.log('error', `GNH011 the cleanup of Pacemaker failed: ${stackOf(error)}`),
-      )
-      .finally(() => {
-        this.#isLooking = false;
-      });
+  isDue({ sinceStartMs }: LastRun): boolean {
+    return sinceStartMs >= INTERVAL_MS[cibIdentity(this.#env) === this.#cib ? 'normal' : 'afterChange'];
   }
 
-  async #look(): Promise<void> {
+  async run(): Promise<boolean> {
     const env = this.#env;
+    this.#cib = cibIdentity(env);
     const placement = isInPacemaker(env) ? await queryPlacement(env, TIMEOUT_MS) : undefined;
-    if (placement === undefined) return;
+    if (placement === undefined) return false;
     const blocked = placement.instances.filter(
       (instance) => instance.type === 'ganeti-node' && instance.blocked,
     );
@@ -64,6 +52,7 @@ export class CleanupWatch {
     else await this.#restartMonitors(placement);
     for (const id of await restartAnsweringDevices(env, placement))
       env.log('info', `the fence device ${id} answers again, so Pacemaker was told to start it`);
+    return true;
   }
 
   /** With `on-fail=block` Pacemaker never forgets a failed stop. `ignore` would restart a broken agent without end. */

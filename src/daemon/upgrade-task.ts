@@ -4,6 +4,7 @@ import { endPause, writePause } from '../cluster/stored-overrides.ts';
 import type { Env } from '../env/env.ts';
 import { GANETI_DATA_DIR } from '../env/paths.ts';
 import { isInPacemaker } from '../pacemaker/cib.ts';
+import type { Task } from '../state/task.ts';
 
 /** Only the master has it: `OLD-VERSION,NEW-VERSION,PID` (lib/client/gnt_cluster.py). Ganeti has no hook for an upgrade. */
 const INTENT_FILE = `${GANETI_DATA_DIR}/intent-to-upgrade`;
@@ -15,23 +16,27 @@ const PAUSE_MS = 300_000;
 
 const RENEW_MS = 60_000;
 
-export class UpgradeWatch {
+export class UpgradeTask implements Task {
+  readonly name = 'upgrade-pause';
   readonly #env: Env;
   /** Monotonic clock. Undefined while this daemon keeps no pause. */
   #renewMs: number | undefined;
-  #isWriting = false;
 
   constructor(env: Env) {
     this.#env = env;
   }
 
-  /** Never rejects, so that the daemon need not wait for it. */
-  async followUpgrade(): Promise<void> {
+  isDue(): boolean {
+    const env = this.#env;
+    const isDue = isUpgradeRunning(env)
+      ? env.clock.monotonic() >= (this.#renewMs ?? 0)
+      : this.#renewMs !== undefined;
+    return isDue && isInPacemaker(env);
+  }
+
+  async run(): Promise<boolean> {
     const env = this.#env;
     const isUpgrading = isUpgradeRunning(env);
-    const isDue = isUpgrading ? env.clock.monotonic() >= (this.#renewMs ?? 0) : this.#renewMs !== undefined;
-    if (this.#isWriting || !isDue || !isInPacemaker(env)) return;
-    this.#isWriting = true;
     const sinceMs = env.clock.now();
     const written = await (isUpgrading
       ? writePause(env, { ...PAUSE, sinceMs, untilMs: sinceMs + PAUSE_MS })
@@ -41,7 +46,7 @@ export class UpgradeWatch {
     // A pause that was not ended ends by its time.
     if (!isUpgrading) this.#renewMs = undefined;
     else if (written.kind === 'done') this.#renewMs = env.clock.monotonic() + RENEW_MS;
-    this.#isWriting = false;
+    return written.kind === 'done';
   }
 }
 

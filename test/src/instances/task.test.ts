@@ -3,10 +3,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate as settle } from 'node:timers/promises';
+import { TaskRunner } from '../../../src/daemon/task-runner.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { readGuestConfig } from '../../../src/ganeti/guest-config.ts';
 import { askNode } from '../../../src/instances/ask-nodes.ts';
-import { InstanceWatch } from '../../../src/instances/watch.ts';
+import { InstanceTask } from '../../../src/instances/task.ts';
 import { isAnswering, makeCluster } from '../../luxi-cluster/cluster.ts';
 import { formatConfigData } from '../../luxi-cluster/config-data.ts';
 import type { ClusterDescription } from '../../luxi-cluster/description.ts';
@@ -60,12 +61,13 @@ async function watching(description = CLUSTER) {
   const asked = [...config.nodes].map(
     async ([name, node]) => [name, await askNode(access, node, 'inspect')] as const,
   );
-  const watch = new InstanceWatch(env);
-  watch.follow({ access, answers: new Map(await Promise.all(asked)) });
+  const watch = new InstanceTask(env);
+  const runner = new TaskRunner(env, [watch]);
+  watch.follow({ kind: 'done', observation: { access, answers: new Map(await Promise.all(asked)) } });
   const tick = async (seconds: number): Promise<readonly string[]> => {
     for (let second = 0; second < seconds; second++) {
       master.nowMs += 1_000;
-      watch.askIfDue();
+      runner.startDue();
       await settle();
     }
     return master.calls.splice(0);
@@ -135,7 +137,8 @@ describe('the watch over the instances', () => {
   it('notices the end of a fault that only a pass has seen', async () => {
     const { tick, watch, cluster, access, h1 } = await watchingQuietly();
     cluster.instance('web').isMirrorCut = true;
-    watch.follow({ access, answers: new Map([['h1', await askNode(access, h1, 'inspect')]]) });
+    const answers = new Map([['h1', await askNode(access, h1, 'inspect')]]);
+    watch.follow({ kind: 'done', observation: { access, answers } });
     cluster.instance('web').isMirrorCut = false;
     await tick(10);
     assert.equal(watch.changes, 1);

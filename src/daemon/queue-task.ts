@@ -1,0 +1,40 @@
+// The daemon's look at Ganeti's job queue. A job that never starts changes nothing else that the daemon would notice.
+
+import type { Env } from '../env/env.ts';
+import { GANETI_DATA_DIR } from '../env/paths.ts';
+import { queryQueueProgress } from '../ganeti/job-queue.ts';
+import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import type { Problem } from '../ocf/result.ts';
+import type { LastRun, Task } from '../state/task.ts';
+
+const INTERVAL_MS = 30_000;
+
+export class QueueTask implements Task {
+  readonly name = 'job-queue';
+  readonly waitsFirst = true;
+  problems: readonly Problem[] = [];
+  readonly #env: Env;
+  /** The last job of the queue when none was queued. Without a newer job luxid need not be asked. */
+  #settledSerial: string | undefined;
+
+  constructor(env: Env) {
+    this.#env = env;
+  }
+
+  isDue({ sinceStartMs }: LastRun): boolean {
+    return sinceStartMs >= INTERVAL_MS;
+  }
+
+  async run(): Promise<boolean> {
+    const { clock, files } = this.#env;
+    const read = files.read(`${GANETI_DATA_DIR}/queue/serial`);
+    const serial = read.kind === 'text' ? read.text : '';
+    if (serial === this.#settledSerial) return true;
+    const options = luxiOptions(INTERVAL_MS / 2);
+    const answer = await withLuxi(this.#env, options, (call) => queryQueueProgress(call, clock.now()));
+    if (answer.kind === 'failed') return false;
+    this.problems = answer.value.kind === 'stalled' ? [answer.value.problem] : [];
+    this.#settledSerial = answer.value.kind === 'flowing' ? serial : undefined;
+    return true;
+  }
+}

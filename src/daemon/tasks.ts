@@ -1,0 +1,62 @@
+// The list of the maintenance daemon's tasks. A new task is a file with a class that implements `Task`, and a line here.
+
+import { BalanceTask } from '../balancing/task.ts';
+import { CheckTask } from '../check/task.ts';
+import type { Env } from '../env/env.ts';
+import { ProblemTask } from '../health/ask-nodes.ts';
+import type { SharedView } from '../health/observe.ts';
+import { FaultTask } from '../incidents/ask-nodes.ts';
+import { InstanceTask } from '../instances/task.ts';
+import { ShutdownTask } from '../maintenance/shutdown-task.ts';
+import { needsHealth } from '../notify/rules.ts';
+import { DeliveryTask, NotifyTask } from '../notify/task.ts';
+import type { Parameters } from '../ocf/call.ts';
+import { BlockingJobTask } from '../repair/blocking-jobs.ts';
+import { HungNodeTask } from '../repair/hung-nodes.ts';
+import type { RepairPassReport } from '../repair/pass.ts';
+import { CrashTask } from '../report/crash-task.ts';
+import { FailureTask, LogbookTask } from '../report/failure-task.ts';
+import { OwnLogbook } from '../report/logbook.ts';
+import { ShunTask } from '../shunning/task.ts';
+import { CleanupTask } from './cleanup-task.ts';
+import { HoldTask } from './hold-task.ts';
+import { QueueTask } from './queue-task.ts';
+import { TaskRunner } from './task-runner.ts';
+import { UpgradeTask } from './upgrade-task.ts';
+
+/**
+ * Returns the runner of all tasks, and the three tasks whose findings a pass reads. What the tasks remember can be lost:
+ * the nodes and luxid report it again. `getParameters` returns the current parameters of `ganeti-node`.
+ */
+export function createTasks(env: Env, view: SharedView, getParameters: () => Parameters) {
+  const logbook = new OwnLogbook(env);
+  const faults = new FaultTask(env);
+  const blockingJobs = new BlockingJobTask(env);
+  const instances = new InstanceTask(env);
+  const balancing = new BalanceTask(env);
+  const failures = new FailureTask(env, logbook);
+  const notify = new NotifyTask(env, logbook, view);
+  const runner = new TaskRunner<RepairPassReport>(env, [
+    new UpgradeTask(env),
+    new HoldTask(env, getParameters),
+    faults,
+    new HungNodeTask(env, blockingJobs),
+    new QueueTask(env),
+    blockingJobs,
+    new CleanupTask(env),
+    new ShunTask(env),
+    new ShutdownTask(env),
+    instances,
+    new ProblemTask(env),
+    new CheckTask(env, view, () => !needsHealth(logbook.content, env.clock.now())),
+    notify,
+    new DeliveryTask(env, logbook, notify),
+    balancing,
+    new LogbookTask(env, logbook, failures),
+    failures,
+    new CrashTask(env, logbook),
+  ]);
+  return { runner, faults, instances, balancing };
+}
+
+export type DaemonTasks = ReturnType<typeof createTasks>;

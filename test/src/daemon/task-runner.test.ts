@@ -1,0 +1,88 @@
+// How the maintenance daemon runs its tasks: isolation of errors, the limit of a run, and the last success.
+
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { setImmediate as settle } from 'node:timers/promises';
+import { RUN_LIMIT_MS, TaskRunner } from '../../../src/daemon/task-runner.ts';
+import type { Env } from '../../../src/env/env.ts';
+import { readPublications } from '../../../src/state/problems.ts';
+import type { Task } from '../../../src/state/task.ts';
+import { scopedMachine } from '../ganeti/on-machine.ts';
+
+/** Runs these tasks, and after them the task `good`. Each is always due and succeeds, unless it says otherwise. */
+function start(...tasks: readonly (Partial<Task> & Pick<Task, 'name'>)[]) {
+  let nowMs = 0;
+  const logged: string[] = [];
+  const real = scopedMachine().env;
+  const clock = { ...real.clock, now: () => nowMs, monotonic: () => nowMs };
+  const env: Env = { ...real, clock, log: (_, text) => logged.push(text.split('\n')[0] ?? '') };
+  const all = [...tasks, { name: 'good' }].map((task) => ({
+    isDue: () => true,
+    run: async () => true,
+    ...task,
+  }));
+  const runner = new TaskRunner(env, all);
+  const tick = async (afterMs = 1_000): Promise<void> => {
+    nowMs += afterMs;
+    runner.startDue();
+    await settle();
+  };
+  const listReported = () =>
+    readPublications(env).flatMap(({ problems }) => problems.map(({ code, topic }) => `${code} ${topic}`));
+  return { runner, tick, logged, listReported };
+}
+
+function fail(): never {
+  throw new Error('a bug');
+}
+
+for (const method of ['isDue', 'listSubjects', 'run', 'follow'])
+  it(`an error in ${method} is logged each time, and does not stop the other tasks`, async () => {
+    const { runner, tick, logged } = start({ name: 'bad', [method]: fail });
+    for (const _ of [1, 2]) {
+      runner.follow({ kind: 'off' });
+      await tick();
+    }
+    assert.deepEqual(logged, Array(2).fill('GNH011 the task "bad" failed: Error: a bug'));
+    assert.equal(runner.successes.good, 2_000);
+  });
+
+it('a run that hangs is reported after the limit, is not started again, and holds up no other task', async () => {
+  const runs: PromiseWithResolvers<boolean>[] = [];
+  const run = () => runs[runs.push(Promise.withResolvers()) - 1]?.promise ?? fail();
+  const { runner, tick, listReported } = start({ name: 'slow', run });
+  await tick(0);
+  await tick(RUN_LIMIT_MS - 1);
+  assert.deepEqual(listReported(), []);
+  await tick(1);
+  assert.deepEqual(
+    [listReported(), runs.length, runner.successes],
+    [['GNH011 slow'], 1, { good: RUN_LIMIT_MS }],
+  );
+  runs[0]?.resolve(true);
+  await settle();
+  await tick();
+  assert.deepEqual([runs.length, runner.successes.slow], [2, RUN_LIMIT_MS]);
+});
+
+it('a subject that hangs does not hold up the other subjects of its task', async () => {
+  const asked: string[] = [];
+  const run = (node: string): Promise<boolean> => {
+    asked.push(node);
+    return node === 'h1' ? new Promise(() => {}) : Promise.resolve(true);
+  };
+  const { tick } = start({ name: 'nodes', listSubjects: () => ['h1', 'h2'], run });
+  await tick();
+  await tick();
+  assert.deepEqual(asked, ['h1', 'h2', 'h2']);
+});
+
+it('only a run that has done its work counts as a success', async () => {
+  const results = [true, false];
+  const { runner, tick } = start(
+    { name: 'once', run: async () => results.shift() ?? fail() },
+    { name: 'idle', isDue: () => false },
+  );
+  for (const _ of [1, 2, 3]) await tick();
+  assert.deepEqual(runner.successes, { once: 1_000, good: 3_000 });
+});
