@@ -23,7 +23,7 @@ import { withLock, withPassLock } from '../state/lock.ts';
 import { awaitBoot, type BootState, observeBootState, toBootState } from './booting.ts';
 import { bringBack } from './bring-back.ts';
 import { observeReturn } from './return.ts';
-import { attemptOnMaster, type MaintenanceCall } from './steps.ts';
+import { type MaintenanceCall, withMaster } from './steps.ts';
 
 export interface ReadmitOptions {
   /** As typed by the user. */
@@ -63,27 +63,38 @@ function hasMoreToDo({ bringBack, removeOldVolumes }: ReadmitOptions): boolean {
   return bringBack === true || removeOldVolumes === true;
 }
 
+/** What the earlier steps of a command will have done to the node. */
+type NodeChange = Partial<Pick<GanetiNode, 'offline' | 'tags'>>;
+
 /**
- * For a command whose last step sets the node online. Fails with the objections that this step would have.
- * `change`: what the earlier steps will have done to the node.
+ * Returns what would stop `readmit` from setting the node online, each with its remedy. Changes and prints nothing.
+ * If the cluster cannot be observed, that is the only objection.
  */
+export async function queryReadmitObjections(
+  session: MaintenanceCall,
+  name: string,
+  change: NodeChange = {},
+): Promise<readonly string[]> {
+  const inspected = await inspect(session.env);
+  if (inspected.kind === 'no-cluster') return [inspected.text];
+  const { snapshot } = inspected.inspection;
+  const { ssconf, ganeti } = snapshot;
+  if (ganeti === undefined) return ['luxid does not answer. See: gnt-cluster master-ping'];
+  const check = await withMaster(session, (call) => checkNode(call, session.env, ssconf, name));
+  if (check.kind === 'failed') return [check.message];
+  const nodes = ganeti.nodes.map((node) => (node.name === name ? { ...node, ...change } : node));
+  const changed = { ...snapshot, ganeti: { ...ganeti, nodes }, checks: [check.value] };
+  return findReadmitObjections(name, changed).map(({ text, remedy }) => `${text}. ${remedy}`);
+}
+
+/** For a command whose last step sets the node online. Fails with the objections that this step would have. */
 export async function checkReadmitAhead(
   session: MaintenanceCall,
   name: string,
-  change: Partial<Pick<GanetiNode, 'offline' | 'tags'>>,
+  change: NodeChange,
 ): Promise<Attempt> {
-  const inspected = await inspect(session.env);
-  if (inspected.kind === 'no-cluster') return failure(inspected.text);
-  const { snapshot } = inspected.inspection;
-  const { ssconf, ganeti } = snapshot;
-  if (ganeti === undefined) return failure('luxid does not answer. See: gnt-cluster master-ping');
-  const nodes = ganeti.nodes.map((node) => (node.name === name ? { ...node, ...change } : node));
-  return await attemptOnMaster(session, async (call) => {
-    const checks = [await checkNode(call, session.env, ssconf, name)];
-    const objections = findReadmitObjections(name, { ...snapshot, ganeti: { ...ganeti, nodes }, checks });
-    const texts = objections.map(({ text, remedy }) => `${text}. ${remedy}`);
-    return texts.length === 0 ? DONE : failure(`${name} could not be set online: ${texts.join('\n')}`);
-  });
+  const texts = await queryReadmitObjections(session, name, change);
+  return texts.length === 0 ? DONE : failure(`${name} could not be set online: ${texts.join('\n')}`);
 }
 
 interface Try extends ReadmitOptions {

@@ -2,6 +2,7 @@
 
 import type {
   BrokenDiagnosis,
+  Escape,
   PendingRepair,
   Policy,
   RepairJob,
@@ -131,9 +132,13 @@ export function decideNextAttempt(
   diagnosis: BrokenDiagnosis,
   facts: AttemptFacts,
 ): RetryDecision {
-  const next = decideUsualAttempt(jobs, pending, diagnosis, facts);
+  const { step, escape: move } = diagnosis;
+  const next =
+    move === undefined
+      ? decideRetry(listJobsThatCount(jobs, step, facts.instance.primary), pending.type, step, facts.nowMs)
+      : decideStartOrMove(jobs, pending.type, { ...diagnosis, escape: move }, facts);
   const last = jobs.at(-1);
-  if (next.kind !== 'failure' || !isUrgent(diagnosis.step) || last === undefined) return next;
+  if (next.kind !== 'failure' || !isUrgent(step) || last === undefined) return next;
   if (mayHaveEmptyDisks(last, pending.type)) return next;
   const { min, max } = SLOW_RETRY_MS;
   const failingMs = (last.endedMs ?? facts.nowMs) - (jobs[0]?.endedMs ?? 0);
@@ -142,42 +147,62 @@ export function decideNextAttempt(
   return { kind: 'slow', isDue: !hasEndedWithin(last, delayMs, facts.nowMs), because };
 }
 
-/** After three starts the step may be a move instead. */
-function decideUsualAttempt(
+/**
+ * Returns the jobs whose failures count against `step`. Starts and new mirrors may have failed because their node was
+ * dying, and so may a failover to that node. They must not delay or end the failover away from it.
+ * Scenario: `a-guest-whose-target-dies-before-its-start-moves-on-at-once`.
+ */
+function listJobsThatCount(
   jobs: readonly RepairJob[],
-  { type }: PendingRepair,
-  { step, escape: way, because }: BrokenDiagnosis,
-  { policy, nowMs, instance }: AttemptFacts,
-): RetryDecision {
-  // Starts and new mirrors may have failed because their node was dying. They must not delay or end the failover.
-  // So may a failover to that node. Scenario: `a-guest-whose-target-dies-before-its-start-moves-on-at-once`.
+  step: StepKind,
+  primary: string,
+): readonly RepairJob[] {
   const hasMovedHere = (job: RepairJob): boolean =>
-    job.step === 'failover' && job.status !== 'success' && job.target === instance.primary;
-  const isOver = (job: RepairJob): boolean =>
+    job.step === 'failover' && job.status !== 'success' && job.target === primary;
+  const resetsCount = (job: RepairJob): boolean =>
     job.step === 'start' || (step === 'failover' && (job.step === 'replace-secondary' || hasMovedHere(job)));
-  if (way === undefined) return decideRetry(jobs.slice(jobs.findLastIndex(isOver) + 1), type, step, nowMs);
+  return jobs.slice(jobs.findLastIndex(resetsCount) + 1);
+}
+
+/** For an instance that is down on a node that runs: it is started up to three times, and then moved if it may be. */
+function decideStartOrMove(
+  jobs: readonly RepairJob[],
+  type: RepairType,
+  { escape: move, because }: Required<BrokenDiagnosis>,
+  { policy, nowMs }: AttemptFacts,
+): RetryDecision {
   const last = jobs.at(-1);
   if (last === undefined) return { kind: 'go' };
   if (!last.noResources && mayHaveEmptyDisks(last, type)) return afterFailure(jobs, last, type, nowMs);
+  const whyNoMove = explainNoMove(move, type, policy);
+  const restart = decideRestart(jobs, whyNoMove, nowMs);
+  if (restart.kind === 'failure') {
+    const outcome =
+      last.status === 'success' ? `it went down after job ${last.id}` : describeJobOutcome(last);
+    return giveUp(`${restart.because}; ${outcome}`);
+  }
+  // A start that lacked memory needs no wait for free resources if the instance may move instead.
+  const isWaitingForRoom = last.noResources && (last.step !== 'start' || whyNoMove !== undefined);
+  const timing = isWaitingForRoom
+    ? afterFailure(jobs, last, type, nowMs)
+    : afterRestart(last, restart.delayMs, nowMs);
+  if (timing.kind !== 'go' || restart.kind === 'start' || move.kind === 'impossible') return timing;
+  const moves = `${because}; three starts did not keep it running, so it moves to another node`;
+  return { kind: 'go', instead: { step: move.step, because: moves } };
+}
+
+/** Undefined if the instance may move to another node. */
+function explainNoMove(move: Escape, type: RepairType, policy: Policy): string | undefined {
   const isAllowed =
     permits(type, 'failover') || (policy.kind === 'allowed' && permits(policy.type, 'failover'));
-  const obstacle = way.kind === 'impossible' ? way.because : undefined;
-  const whyNoMove = isAllowed ? obstacle : 'no tag allows a failover';
-  const next = decideRestart(jobs, whyNoMove, nowMs);
-  const isSuccess = last.status === 'success';
-  if (next.kind === 'failure')
-    return giveUp(
-      `${next.because}; ${isSuccess ? `it went down after job ${last.id}` : describeJobOutcome(last)}`,
-    );
-  const isWaitingForRoom = last.noResources && (last.step !== 'start' || whyNoMove !== undefined);
-  const due = isWaitingForRoom
-    ? afterFailure(jobs, last, type, nowMs)
-    : isSuccess
-      ? afterSuccess(last, nowMs)
-      : retryAfter(last, next.delayMs, nowMs, 'retry-later');
-  if (due.kind !== 'go' || next.kind === 'start' || way.kind === 'impossible') return due;
-  const moves = `${because}; three starts did not keep it running, so it moves to another node`;
-  return { kind: 'go', instead: { step: way.step, because: moves } };
+  if (!isAllowed) return 'no tag allows a failover';
+  return move.kind === 'impossible' ? move.because : undefined;
+}
+
+function afterRestart(last: RepairJob, delayMs: number, nowMs: number): RetryDecision {
+  return last.status === 'success'
+    ? afterSuccess(last, nowMs)
+    : retryAfter(last, delayMs, nowMs, 'retry-later');
 }
 
 /** If it is not known what a job did, assume the worst that its repair allows. */
