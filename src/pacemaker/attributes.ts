@@ -2,7 +2,7 @@
 
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { describeOutcome } from './tools.ts';
+import { attemptCommand } from './tools.ts';
 
 /** A location rule on this node attribute keeps the master role away from nodes that are no candidates. */
 export const CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
@@ -35,10 +35,7 @@ export async function setAttributeOf(
   timeoutMs: number,
 ): Promise<Attempt> {
   if (node.trim() === '')
-    return {
-      kind: 'failed',
-      message: `the node attribute ${name} was not set: the name of the node is not known`,
-    };
+    return failure(`the node attribute ${name} was not set: the name of the node is not known`);
   return await updateAttribute(env, name, ['--update', value, '--node', node], timeoutMs);
 }
 
@@ -53,12 +50,10 @@ export async function setAttributeOfAny(
   value: string,
   timeoutMs: number,
 ): Promise<Attempt> {
-  const notSet = (why: string) => failure(`the node attribute ${name} was not set: ${why}`);
-  if (node.trim() === '') return notSet('the name of the node is not known');
+  const notSet = `the node attribute ${name} was not set: `;
+  if (node.trim() === '') return failure(`${notSet}the name of the node is not known`);
   const args = [`--node=${node}`, '--lifetime=reboot', `--name=${name}`, `--update=${value}`];
-  const outcome = await env.run({ program: 'crm_attribute', args, timeoutMs });
-  if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'done' };
-  return notSet(`crm_attribute: ${describeOutcome(outcome)}`);
+  return await attemptCommand(env, { program: 'crm_attribute', args, timeoutMs }, `${notSet}crm_attribute: `);
 }
 
 /** Deletes a transient attribute of a node. Succeeds also if it is not set. `node`: its name in Pacemaker. */
@@ -69,10 +64,7 @@ export async function deleteAttributeOf(
   timeoutMs: number,
 ): Promise<Attempt> {
   if (node.trim() === '')
-    return {
-      kind: 'failed',
-      message: `the node attribute ${name} was not deleted: the name of the node is not known`,
-    };
+    return failure(`the node attribute ${name} was not deleted: the name of the node is not known`);
   return await updateAttribute(env, name, ['--delete', '--node', node], timeoutMs);
 }
 
@@ -83,12 +75,8 @@ async function updateAttribute(
   timeoutMs: number,
 ): Promise<Attempt> {
   const args = ['--name', name, ...change];
-  const outcome = await env.run({ program: 'attrd_updater', args, timeoutMs });
-  if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'done' };
-  return {
-    kind: 'failed',
-    message: `the node attribute ${name} was not changed: attrd_updater: ${describeOutcome(outcome)}`,
-  };
+  const prefix = `the node attribute ${name} was not changed: attrd_updater: `;
+  return await attemptCommand(env, { program: 'attrd_updater', args, timeoutMs }, prefix);
 }
 
 /**
@@ -127,17 +115,10 @@ async function changeScore(
 ): Promise<Attempt> {
   // Without a node name, crm_attribute would change an option of the whole cluster.
   if (resource.trim() === '' || node.trim() === '')
-    return {
-      kind: 'failed',
-      message: 'the promotion score was not changed: the name of the resource or node is not known',
-    };
+    return failure('the promotion score was not changed: the name of the resource or node is not known');
   const args = [`--promotion=${resource}`, `--node=${node}`, ...change];
-  const outcome = await env.run({ program: 'crm_attribute', args, timeoutMs });
-  if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'done' };
-  return {
-    kind: 'failed',
-    message: `the promotion score of ${resource} was not changed: crm_attribute: ${describeOutcome(outcome)}`,
-  };
+  const prefix = `the promotion score of ${resource} was not changed: crm_attribute: `;
+  return await attemptCommand(env, { program: 'crm_attribute', args, timeoutMs }, prefix);
 }
 
 /**
@@ -151,15 +132,10 @@ export async function setStandby(
   timeoutMs: number,
 ): Promise<Attempt> {
   // Without a node name, crm_attribute would change an option of the whole cluster.
-  if (node.trim() === '')
-    return { kind: 'failed', message: 'standby was not changed: the name of the node is not known' };
+  if (node.trim() === '') return failure('standby was not changed: the name of the node is not known');
   const args = [`--node=${node}`, '--name=standby', ...(isStandby ? ['--update=on'] : ['--delete'])];
-  const outcome = await env.run({ program: 'crm_attribute', args, timeoutMs });
-  if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'done' };
-  return {
-    kind: 'failed',
-    message: `the standby of ${node} was not changed: crm_attribute: ${describeOutcome(outcome)}`,
-  };
+  const prefix = `the standby of ${node} was not changed: crm_attribute: `;
+  return await attemptCommand(env, { program: 'crm_attribute', args, timeoutMs }, prefix);
 }
 
 /** Tells Pacemaker to connect to a remote node, or to end the connection. The connection has the name of its node. */
@@ -169,18 +145,10 @@ export async function setConnection(
   isWanted: boolean,
   timeoutMs: number,
 ): Promise<Attempt> {
-  if (node.trim() === '') return { kind: 'failed', message: 'the name of the remote node is not known' };
+  if (node.trim() === '') return failure('the name of the remote node is not known');
   const change = isWanted ? ['-d', 'target-role'] : ['-p', 'target-role', '-v', 'Stopped'];
-  const outcome = await env.run({
-    program: 'crm_resource',
-    args: ['-r', node, '--meta', ...change],
-    timeoutMs,
-  });
-  if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'done' };
-  return {
-    kind: 'failed',
-    message: `the connection to ${node} was not changed: crm_resource: ${describeOutcome(outcome)}`,
-  };
+  const command = { program: 'crm_resource', args: ['-r', node, '--meta', ...change], timeoutMs };
+  return await attemptCommand(env, command, `the connection to ${node} was not changed: crm_resource: `);
 }
 
 /** False also if Pacemaker does not answer. */

@@ -1,9 +1,9 @@
 // Pacemaker's configuration: our resources and where they run, and our cluster properties.
 
-import type { Attempt } from '../env/attempt.ts';
-import type { Env, Outcome } from '../env/env.ts';
+import { type Attempt, failure } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
 import { GANETI_NAME_ATTRIBUTE, isSameNode } from '../ganeti/names.ts';
-import { childOf, childrenOf, describeOutcome, parseXml, type XmlElement } from './tools.ts';
+import { attemptCommand, childOf, childrenOf, describeOutcome, parseXml, type XmlElement } from './tools.ts';
 
 /** The configuration, stored on every cluster node. Pacemaker writes the file again on each change. */
 export const CIB_FILE = '/var/lib/pacemaker/cib/cib.xml';
@@ -342,17 +342,10 @@ async function changeProperty(
   timeoutMs: number,
 ): Promise<Attempt> {
   if (!name.startsWith(PROPERTY_PREFIX))
-    return {
-      kind: 'failed',
-      message: `the cluster property "${name}" does not belong to ganeti-ha and was not changed`,
-    };
+    return failure(`the cluster property "${name}" does not belong to ganeti-ha and was not changed`);
   const args = ['--type', 'crm_config', '--set-name', PROPERTY_SET_ID, '--name', name, ...change];
-  const outcome: Outcome = await env.run({ program: 'crm_attribute', args, timeoutMs });
-  if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'done' };
-  return {
-    kind: 'failed',
-    message: `the cluster property ${name} was not changed: crm_attribute: ${describeOutcome(outcome)}`,
-  };
+  const prefix = `the cluster property ${name} was not changed: crm_attribute: `;
+  return await attemptCommand(env, { program: 'crm_attribute', args, timeoutMs }, prefix);
 }
 
 /** How our two agents are configured in Pacemaker. */

@@ -1,9 +1,9 @@
 // Makes Pacemaker forget failures whose cause has passed, and ends settings that hold it back.
 
-import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { escapeXml } from '../ocf/metadata.ts';
-import { describeOutcome } from './tools.ts';
+import { attemptCommand } from './tools.ts';
 
 const TIMEOUT_MS = 30_000;
 
@@ -61,10 +61,7 @@ export function deleteElement(name: string, id: string): Change {
 }
 
 export async function applyChange(env: Env, [program, ...args]: Change): Promise<Attempt> {
-  const outcome = await env.run({ program, args, timeoutMs: TIMEOUT_MS });
-  return outcome.kind === 'exited' && outcome.code === 0
-    ? DONE
-    : failure(`${program}: ${describeOutcome(outcome)}`);
+  return await attemptCommand(env, { program, args, timeoutMs: TIMEOUT_MS }, `${program}: `);
 }
 
 export async function enableResource(env: Env, id: string): Promise<boolean> {

@@ -1,10 +1,10 @@
 // Asks Pacemaker about its fence devices, and lets it switch a node off or on.
 
-import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { type DeviceState, devicesIn } from './cib.ts';
 import type { FenceEvent } from './crm-mon.ts';
-import { childOf, childrenOf, describeOutcome, parseXml } from './tools.ts';
+import { attemptCommand, childOf, childrenOf, describeOutcome, parseXml } from './tools.ts';
 
 /** What Pacemaker reports about fencing and about versions now. Names are Pacemaker's. */
 interface FencingReport {
@@ -95,9 +95,8 @@ export async function confirmPowerOff(env: Env, node: string): Promise<Attempt> 
 }
 
 async function askFencer(env: Env, args: readonly string[], timeoutMs: number): Promise<Attempt> {
-  const outcome = await env.run({ program: 'stonith_admin', args, timeoutMs });
-  if (outcome.kind === 'exited' && outcome.code === 0) return DONE;
-  return failure(`stonith_admin ${args.join(' ')}: ${describeOutcome(outcome)}`);
+  const prefix = `stonith_admin ${args.join(' ')}: `;
+  return await attemptCommand(env, { program: 'stonith_admin', args, timeoutMs }, prefix);
 }
 
 /** Returns the last of these fencings that has ended. */

@@ -1,6 +1,7 @@
-// Reads what Pacemaker's tools print: their XML and their errors.
+// Runs Pacemaker's tools, and reads what they print: their XML and their errors.
 
-import type { Outcome } from '../env/env.ts';
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import type { Command, Env, Outcome } from '../env/env.ts';
 
 /** An XML element with all fields present. In the objects of xml2js they can be missing. */
 export interface XmlElement {
@@ -65,6 +66,12 @@ function attributesOf(node: unknown): Readonly<Record<string, string>> {
 
 function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** Runs a command that changes something. The message of a failure is `prefix`, followed by the reason. */
+export async function attemptCommand(env: Env, command: Command, prefix = ''): Promise<Attempt> {
+  const outcome = await env.run(command);
+  return outcome.kind === 'exited' && outcome.code === 0 ? DONE : failure(prefix + describeOutcome(outcome));
 }
 
 /** Returns the reason why a Pacemaker tool gave no answer, for messages. */
