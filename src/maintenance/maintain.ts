@@ -164,12 +164,12 @@ export async function locateNode(
     : { kind: 'found', ssconf, node };
 }
 
-interface Order extends Pick<Task, 'wanted' | 'run' | 'settled'> {
+interface Order extends Pick<NodeOrder, 'wanted' | 'run' | 'settled'> {
   /** The name of the node, perhaps the short one. */
   readonly typed: string;
 }
 
-interface Task {
+interface NodeOrder {
   readonly ssconf: Ssconf;
   readonly node: string;
   readonly wanted: 'on' | 'off';
@@ -183,7 +183,7 @@ const GO_ON = { wait: '' } as const;
 async function takeStep(
   call: LuxiCall,
   session: StepSession,
-  task: Task,
+  task: NodeOrder,
   step: MaintenanceStep,
 ): Promise<Progress<Ending>> {
   const { ssconf, node, run, settled } = task;
@@ -221,7 +221,7 @@ async function takeStep(
 /** So `gnt-ha history` says who has begun a maintenance, and who has ended it. */
 function logRequest(
   { env, operator, isRehearsal }: StepSession,
-  { node, wanted, flags }: Task,
+  { node, wanted, flags }: NodeOrder,
   { kind }: MaintenanceStep,
 ): void {
   const isFirst = kind === 'mark' && !isInMaintenance(flags.tags);
@@ -235,7 +235,7 @@ const SYNC_MS = 15_000;
 
 function reportEnd(
   { io, isRehearsal, isShutdown }: StepSession,
-  { node, wanted, run, flags }: Task,
+  { node, wanted, run, flags }: NodeOrder,
   left: readonly string[],
 ): Ending {
   const names = left.join('; ');

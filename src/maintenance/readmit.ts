@@ -64,7 +64,7 @@ function hasMoreToDo({ bringBack, removeOldVolumes }: ReadmitOptions): boolean {
 }
 
 /** What the earlier steps of a command will have done to the node. */
-type NodeChange = Partial<Pick<GanetiNode, 'offline' | 'tags'>>;
+type EarlierChange = Partial<Pick<GanetiNode, 'offline' | 'tags'>>;
 
 /**
  * Returns what would stop `readmit` from setting the node online, each with its remedy. Changes and prints nothing.
@@ -73,7 +73,7 @@ type NodeChange = Partial<Pick<GanetiNode, 'offline' | 'tags'>>;
 export async function queryReadmitObjections(
   session: MaintenanceCall,
   name: string,
-  change: NodeChange = {},
+  change: EarlierChange = {},
 ): Promise<readonly string[]> {
   const inspected = await inspect(session.env);
   if (inspected.kind === 'no-cluster') return [inspected.text];
@@ -91,7 +91,7 @@ export async function queryReadmitObjections(
 export async function checkReadmitAhead(
   session: MaintenanceCall,
   name: string,
-  change: NodeChange,
+  change: EarlierChange,
 ): Promise<Attempt> {
   const texts = await queryReadmitObjections(session, name, change);
   return texts.length === 0 ? DONE : failure(`${name} could not be set online: ${texts.join('\n')}`);

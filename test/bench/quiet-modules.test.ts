@@ -89,7 +89,7 @@ inWorld('the modules that a monitor loads for a full pass are recorded', {}, asy
   for (const expected of [
     /node_modules\/execa\//,
     /node_modules\/xml2js\//,
-    /src\/agent\/node-pass\.ts/,
+    /src\/ocf-actions\/node-pass\.ts/,
     /^node:net$/m,
   ])
     assert.match(evaluated, expected);
