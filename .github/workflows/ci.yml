@@ -23,10 +23,12 @@ jobs:
         with:
           persist-credentials: false
       - uses: docker://rhysd/actionlint:1.7.12
-      - name: Lint, types and unit tests
+      - name: Lint, types, unused code and unit tests
         run: |
           sh packaging/with-setup.sh biome ci --error-on-warnings .
           sh packaging/with-setup.sh tsc --noEmit
+          sh packaging/with-setup.sh knip
+          sh packaging/with-setup.sh knip --production
           npm test -- unit
 
   lab:
