@@ -9,10 +9,12 @@ import { runHook } from '../src/setup/hook.ts';
 const EXIT_MESSAGE = 65;
 
 /** Runs one of Ganeti's hooks. Ganeti shows the output of a hook only if the hook fails. */
-export async function main(): Promise<void> {
+export async function main([doubt]: readonly string[]): Promise<void> {
   const env = realEnv(process.env, () => {});
   const instance = env.vars.GANETI_INSTANCE_NAME;
-  const answer = await (instance === undefined ? runHook(env, project.version) : runGate(env, instance));
+  const answer = await (instance === undefined
+    ? runHook(env, project.version)
+    : runGate(env, instance, doubt === 'in-doubt'));
   if (answer.kind === 'nothing') return;
   process.stdout.write(answer.text);
   process.exitCode = EXIT_MESSAGE;

@@ -1,6 +1,8 @@
-// Opcodes that run only while a condition holds. Our hook packaging/instance-hook checks it under Ganeti's locks.
+// Opcodes that run only while a condition holds. Our hook for instances checks it under Ganeti's locks.
 
 import type { Files } from '../env/env.ts';
+import { reasonTexts } from './job.ts';
+import { isOwnOpcode } from './jobs.ts';
 import {
   type Destination,
   failover,
@@ -11,8 +13,8 @@ import {
   withReasonElement,
 } from './opcodes.ts';
 
-/** Elements of the reason trail. The hook looks for them in the opcode that runs. */
-export const JOB_CONDITIONS = {
+/** Elements of the reason trail. packaging/instance-hook knows these texts, too. */
+const JOB_CONDITIONS = {
   isUp: 'only-if:instance-up',
   isPrimaryOffline: 'only-if:primary-offline',
   /** Another element names the node: see `formatPrimary`. */
@@ -41,7 +43,7 @@ export function startIfUp(instance: string, why: JobReason): Opcode {
 }
 
 /** The element of the reason trail that goes with `isUnmoved`. `node`: the full name. */
-export function formatPrimary(node: string): string {
+function formatPrimary(node: string): string {
   return `primary:${node}`;
 }
 
@@ -75,6 +77,29 @@ export function failOverInSteps(instance: string, target: string, why: JobReason
     setPrimaryNode(instance, target, { ...why, condition: JOB_CONDITIONS.isPrimaryOffline }),
     startIfUp(instance, why),
   ];
+}
+
+/** An instance as Ganeti describes it to a hook. Nodes have their full names. */
+export interface LockedInstance {
+  readonly isUp: boolean;
+  readonly primary: string;
+  readonly isPrimaryOffline: boolean;
+  readonly secondary: string | undefined;
+}
+
+/** Says why an opcode must not run any more. Undefined if its conditions hold, or if ganeti-ha has not submitted it. */
+export function findBrokenCondition(op: Opcode, instance: LockedInstance): string | undefined {
+  const { isUp, primary, isPrimaryOffline, secondary } = instance;
+  const texts = isOwnOpcode(op) ? reasonTexts(op) : [];
+  if (texts.includes(JOB_CONDITIONS.isUp) && !isUp)
+    return 'somebody has stopped it meanwhile, so it is not started';
+  if (texts.includes(JOB_CONDITIONS.isUnmoved) && !texts.includes(formatPrimary(primary)))
+    return `somebody has moved it to ${primary} meanwhile, so it stays there`;
+  if (!texts.includes(JOB_CONDITIONS.isPrimaryOffline)) return undefined;
+  if (!isPrimaryOffline) return `its node ${primary} is not offline, so it stays there`;
+  return secondary === undefined || op.pnode === secondary
+    ? undefined
+    : `its mirror is on ${secondary} now, so it is not moved`;
 }
 
 const HOOKS_DIR = '/etc/ganeti/hooks';

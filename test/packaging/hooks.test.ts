@@ -5,11 +5,18 @@ import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, test } from 'node:test';
-import { DRBD_STATE, DRBD_WITNESS, MASTER_STARTED, UNCHANGED_FILE } from '../../src/env/paths.ts';
+import {
+  DRBD_STATE,
+  DRBD_WITNESS,
+  GANETI_DATA_DIR,
+  MASTER_STARTED,
+  UNCHANGED_FILE,
+} from '../../src/env/paths.ts';
 import { toHookVars } from '../../src/ganeti/noded.ts';
 import { offlineNode } from '../../src/ganeti/opcodes.ts';
 import type { ScriptRequest } from '../../src/instances/node-hook.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
+import { toJobFiles, toRapiReason } from './job-files.ts';
 
 const { root, script } = scriptRoot();
 const BINARY = '/usr/lib/ganeti-ha/ganeti-ha';
@@ -21,22 +28,29 @@ function hook(phase = 'pre', path = 'node-modify'): number | null {
     GANETI_HOOKS_PHASE: phase,
     GANETI_HOOKS_PATH: path,
     GANETI_OP_TARGET: 'h3',
-    GANETI_DATA_DIR: root,
+    GANETI_OP_CODE: path === 'node-modify' ? 'OP_NODE_SET_PARAMS' : 'OP_NODE_REMOVE',
+    GANETI_DATA_DIR: root + GANETI_DATA_DIR,
   };
   return spawnSync('/bin/sh', ['-c', text.replaceAll(/([ =])\/(run|usr|var)\//g, `$1${root}/$2/`)], { env })
     .status;
 }
 
-function runJob(node: string, source: string): void {
-  const input = offlineNode(node, { autoPromote: false }, { source, text: '', nowMs: 0 });
-  script('/queue/job-109', JSON.stringify({ ops: [{ input }] }));
-  script('/var/run/ganeti/livelocks/job_000109_1798158000', '');
+function runJob(node: string, source: string, id = 109, parameters: object = {}): void {
+  const input = {
+    ...offlineNode(node, { autoPromote: false }, { source, text: '', nowMs: 0 }),
+    ...parameters,
+  };
+  for (const [path, text] of Object.entries(toJobFiles(id, input))) {
+    script(path, '');
+    writeFileSync(root + path, text);
+  }
 }
 
 describe('the hook for changes of nodes', () => {
   beforeEach(() => {
     script(BINARY, 'exit 65');
     script(MASTER_STARTED, '');
+    rmSync(`${root}/var`, { recursive: true, force: true });
     runJob('h3', 'gnt:client:gnt-node');
   });
 
@@ -53,6 +67,22 @@ describe('the hook for changes of nodes', () => {
       runJob('h33', source);
       assert.equal(hook(), 1, source);
     }
+  });
+
+  test('asks the binary about a job that has our source in a parameter', () => {
+    runJob('h3', '', 109, { reason: toRapiReason(''), ndparams: { reason: [['gnt-ha']] } });
+    assert.equal(hook(), 1);
+  });
+
+  test('asks the binary about the job of another program while one of ours has started, too', () => {
+    runJob('h3', 'another-tool');
+    runJob('h3', 'gnt-ha', 110);
+    assert.equal(hook(), 1);
+  });
+
+  test('asks the binary about a removal while one of our jobs modifies that node', () => {
+    runJob('h3', 'gnt-ha');
+    assert.equal(hook('pre', 'node-remove'), 1);
   });
 
   test('allows a change if the binary fails or is missing', () => {

@@ -13,9 +13,13 @@ import {
   MASTER_STARTED,
   MASTER_STARTING,
 } from '../../src/env/paths.ts';
+import { realEnv } from '../../src/env/real.ts';
 import { failOverIfUnmoved, failOverInSteps, startIfUp } from '../../src/ganeti/conditions.ts';
-import { decideHook, type HookCall, MIGRATIONS_DIR } from '../simulator/ganeti/instance-hook.ts';
+import type { Opcode } from '../../src/ganeti/opcodes.ts';
+import { runGate } from '../../src/instances/gate.ts';
+import { decideHook, type HookCall, MIGRATIONS_DIR, toVariables } from '../simulator/ganeti/instance-hook.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
+import { toJobFiles, toRapiReason } from './job-files.ts';
 
 const { root, script } = scriptRoot();
 const BINARY = '/usr/lib/ganeti-ha/ganeti-ha';
@@ -36,7 +40,14 @@ const DEAD = { ...OFFLINE, ...pass('dead h3') };
 type Files = Readonly<Record<string, string | undefined>>;
 
 /** By default web should run on h3, and the hook runs on a master whose daemon doubts only another instance. */
-type Case = Partial<HookCall> & Pick<HookCall, 'opcode'> & { readonly files?: Files };
+interface Case extends Partial<Omit<HookCall, 'op'>> {
+  /** Without `OP_INSTANCE_`. */
+  readonly opcode: string;
+  readonly op?: object;
+  /** It runs in another job. */
+  readonly other?: Opcode;
+  readonly files?: Files;
+}
 
 const WHY = { source: 'gnt-ha', text: '', nowMs: 0 };
 const OUR_START = { opcode: 'STARTUP', op: startIfUp('web', WHY) };
@@ -48,84 +59,138 @@ const OUR_MOVE = { opcode: 'SET_PARAMS', op: { ...failOverInSteps('web', 'h2', W
 const [START, FAILOVER, MIGRATE] = [{ opcode: 'STARTUP' }, { opcode: 'FAILOVER' }, { opcode: 'MIGRATE' }];
 const TO_H3 = { primary: 'h2', target: 'h3', files: GOING_DOWN };
 
-const CASES: Readonly<Record<'passes' | 'asks the gate about' | 'refuses', Readonly<Record<string, Case>>>> =
-  {
-    passes: {
-      'a start of an instance that is not in doubt': START,
-      'a start of an instance with a mirror': { ...START, secondary: 'h2' },
-      "a person's start of a stopped instance": { ...START, isUp: false },
-      'our start of an instance that should still run': OUR_START,
-      'a failover from a node that lives': FAILOVER,
-      'a failover from a dead node': { ...FAILOVER, files: DEAD },
-      'a failover of a mirror from a dead node': { ...FAILOVER, secondary: 'h2', files: DEAD },
-      'our failover of an instance that has not moved': OUR_FAILOVER,
-      'our new primary node for an instance of a dead node': { ...OUR_MOVE, files: DEAD },
-      'our new primary node if it has the mirror': { ...OUR_MOVE, secondary: 'h2', files: DEAD },
-      'a change that leaves the primary node alone': { opcode: 'SET_PARAMS' },
-      'a start after a pass that followed a migration': { ...START, files: { [MIGRATED]: '989' } },
-      'a start by a pass that is almost six minutes old': { ...START, files: pass('', 359) },
-      'each start where Pacemaker runs no master role': {
-        ...START,
-        files: { ...pass('doubt web'), [MASTER_STARTED]: undefined },
-      },
-      'a migration away from a node that goes down': { ...MIGRATE, target: 'h2', files: GOING_DOWN },
-      'a start elsewhere while this node goes down': { ...START, primary: 'h2', files: GOING_DOWN },
-      'the cleanup of a migration to a node that goes down': { ...MIGRATE, ...TO_H3, op: { cleanup: true } },
-      'a change of an instance whose node goes down': { opcode: 'SET_PARAMS', files: GOING_DOWN },
-    },
-    'asks the gate about': {
-      'an instance in doubt': { ...START, files: pass('doubt web') },
-      'an instance in doubt while the master role starts': {
-        ...START,
-        files: { ...pass('doubt web'), [MASTER_STARTED]: undefined, [MASTER_STARTING]: '' },
-      },
-      'an instance in doubt whose node is dead': { ...FAILOVER, files: pass('dead h3\ndoubt web') },
-      'a failover that ignores the consistency': { ...FAILOVER, op: { ignore_consistency: true } },
-      'a failover from an offline node that is not known to be dead': { ...FAILOVER, files: OFFLINE },
-      'a failover from an offline node if only another one is dead': {
-        ...FAILOVER,
-        files: { ...OFFLINE, ...pass('dead h33') },
-      },
-      'a failover of a mirror whose primary node lives': { ...FAILOVER, secondary: 'h2' },
-      "a person's new primary node while the old one is online": {
-        opcode: 'SET_PARAMS',
-        op: { pnode: 'h2' },
-      },
-      'an instance that began to migrate in the second of the pass': {
-        ...START,
-        files: { [MIGRATED]: '990' },
-      },
-      'each instance if the pass is six minutes old': { ...START, files: pass('', 360) },
-      'each instance if the pass is that of an earlier daemon': {
-        ...START,
-        files: { [MAINTD_PID_FILE]: '7 80' },
-      },
-      'each instance without a daemon': { ...START, files: { [MAINTD_PID_FILE]: undefined } },
-      'each instance without a pass': { ...START, files: { [GATE_FILE]: undefined } },
-    },
-    refuses: {
-      'our start of an instance that somebody has stopped meanwhile': { ...OUR_START, isUp: false },
-      'our failover of an instance that somebody has moved meanwhile': { ...OUR_FAILOVER, primary: 'h2' },
-      'our new primary node if the old one is online again': { ...OUR_MOVE, files: pass('dead h3') },
-      'our new primary node if it has no copy of the mirror': { ...OUR_MOVE, secondary: 'h4', files: DEAD },
-      'a start on a node that goes down': { ...START, files: GOING_DOWN },
-      'a failover to a node that goes down': { ...FAILOVER, ...TO_H3 },
-      'a migration to a node that goes down': { ...MIGRATE, ...TO_H3 },
-      'a move to a node that goes down': { opcode: 'MOVE', ...TO_H3 },
-    },
+/** A caller of RAPI chooses the comment and the text of the reason, and a shutdown can run for a long time. */
+function forge(text: string, opcode = 'SHUTDOWN'): Opcode {
+  return {
+    OP_ID: `OP_INSTANCE_${opcode}`,
+    instance_name: 'mine',
+    comment: 'web',
+    reason: toRapiReason(text),
   };
+}
 
-function prepare({ files = {}, op = {}, ...given }: Case): HookCall {
-  const input = { OP_ID: `OP_INSTANCE_${given.opcode}`, instance_name: 'web', ...op };
-  // The conditions of a waiting opcode, and of one for another instance, do not count.
-  const others = [startIfUp('web', WHY), startIfUp('web2', WHY)].map((other, index) => ({
-    input: other,
-    status: index === 0 ? 'queued' : 'running',
-  }));
+const CASES: Readonly<Record<string, Readonly<Record<string, Case>>>> = {
+  passes: {
+    'a start of an instance that is not in doubt': START,
+    'a start of an instance with a mirror': { ...START, secondary: 'h2' },
+    "a person's start of a stopped instance": { ...START, isUp: false },
+    'our start of an instance that should still run': OUR_START,
+    'a failover from a node that lives': FAILOVER,
+    'a failover from a dead node': { ...FAILOVER, files: DEAD },
+    'a failover of a mirror from a dead node': { ...FAILOVER, secondary: 'h2', files: DEAD },
+    'our failover of an instance that has not moved': OUR_FAILOVER,
+    'our new primary node for an instance of a dead node': { ...OUR_MOVE, files: DEAD },
+    'our new primary node if it has the mirror': { ...OUR_MOVE, secondary: 'h2', files: DEAD },
+    'a change that leaves the primary node alone': { opcode: 'SET_PARAMS' },
+    'a start after a pass that followed a migration': { ...START, files: { [MIGRATED]: '989' } },
+    'a start by a pass that is almost six minutes old': { ...START, files: pass('', 359) },
+    'each start where Pacemaker runs no master role': {
+      ...START,
+      files: { ...pass('doubt web'), [MASTER_STARTED]: undefined },
+    },
+    'a migration away from a node that goes down': { ...MIGRATE, target: 'h2', files: GOING_DOWN },
+    'a start elsewhere while this node goes down': { ...START, primary: 'h2', files: GOING_DOWN },
+    "a person's failover while another job has the condition that it is unmoved": {
+      ...FAILOVER,
+      other: forge('only-if:unmoved'),
+    },
+  },
+  'asks the gate about': {
+    'an instance in doubt': { ...START, files: pass('doubt web') },
+    'an instance in doubt while the master role starts': {
+      ...START,
+      files: { ...pass('doubt web'), [MASTER_STARTED]: undefined, [MASTER_STARTING]: '' },
+    },
+    'an instance in doubt whose node is dead': { ...FAILOVER, files: pass('dead h3\ndoubt web') },
+    'a failover that ignores the consistency': { ...FAILOVER, op: { ignore_consistency: true } },
+    'a failover from an offline node that is not known to be dead': { ...FAILOVER, files: OFFLINE },
+    'a failover from an offline node if only another one is dead': {
+      ...FAILOVER,
+      files: { ...OFFLINE, ...pass('dead h33') },
+    },
+    'a failover of a mirror whose primary node lives': { ...FAILOVER, secondary: 'h2' },
+    "a person's new primary node while the old one is online": {
+      opcode: 'SET_PARAMS',
+      op: { pnode: 'h2' },
+    },
+    'an instance that began to migrate in the second of the pass': {
+      ...START,
+      files: { [MIGRATED]: '990' },
+    },
+    'each instance if the pass is six minutes old': { ...START, files: pass('', 360) },
+    'each instance if the pass is that of an earlier daemon': {
+      ...START,
+      files: { [MAINTD_PID_FILE]: '7 80' },
+    },
+    'each instance without a daemon': { ...START, files: { [MAINTD_PID_FILE]: undefined } },
+    'each instance without a pass': { ...START, files: { [GATE_FILE]: undefined } },
+  },
+  'has the binary allow': {
+    'the cleanup of a migration to a node that goes down': { ...MIGRATE, ...TO_H3, op: { cleanup: true } },
+    'a change of an instance whose node goes down': { opcode: 'SET_PARAMS', files: GOING_DOWN },
+    "a person's start while another job has the condition that it is up": {
+      ...START,
+      isUp: false,
+      other: forge('only-if:instance-up'),
+    },
+    "a person's change while another job has the condition that its node is offline": {
+      opcode: 'SET_PARAMS',
+      other: forge('only-if:primary-offline'),
+    },
+    'our failover while another job names another primary node': {
+      ...OUR_FAILOVER,
+      other: forge('primary:h2'),
+    },
+    'a start through RAPI that has our condition as its reason': {
+      ...START,
+      isUp: false,
+      op: { reason: toRapiReason('only-if:instance-up') },
+    },
+    "a person's start while our start of it waits": {
+      ...START,
+      isUp: false,
+      files: toJobFiles(112, OUR_START.op, 'waiting'),
+    },
+    "a person's start after our start of it was killed": {
+      ...START,
+      isUp: false,
+      files: toJobFiles(112, OUR_START.op, 'running', 4_194_305),
+    },
+  },
+  'has the binary refuse': {
+    'our start of an instance that somebody has stopped meanwhile': { ...OUR_START, isUp: false },
+    'our failover of an instance that somebody has moved meanwhile': { ...OUR_FAILOVER, primary: 'h2' },
+    'our new primary node if the old one is online again': { ...OUR_MOVE, files: pass('dead h3') },
+    'our new primary node if it has no copy of the mirror': { ...OUR_MOVE, secondary: 'h4', files: DEAD },
+    'our outdated failover although another job names the new primary node': {
+      ...OUR_FAILOVER,
+      primary: 'h2',
+      other: forge('primary:h2'),
+    },
+    'our new primary node although another job names the node of the mirror': {
+      ...OUR_MOVE,
+      secondary: 'h4',
+      files: DEAD,
+      other: { ...forge('h4', 'SET_PARAMS'), pnode: 'h4' },
+    },
+    'our start of a stopped instance while one with a similar name starts': {
+      ...OUR_START,
+      isUp: false,
+      other: { ...forge('', 'STARTUP'), instance_name: 'WEB' },
+    },
+    'a start on a node that goes down': { ...START, files: GOING_DOWN },
+    'a failover to a node that goes down': { ...FAILOVER, ...TO_H3 },
+    'a migration to a node that goes down': { ...MIGRATE, ...TO_H3 },
+    'a move to a node that goes down': { opcode: 'MOVE', ...TO_H3 },
+  },
+};
+
+function prepare({ opcode, files = {}, op = {}, other = startIfUp('web2', WHY), ...given }: Case): HookCall {
+  const input = { OP_ID: `OP_INSTANCE_${opcode}`, instance_name: 'web', reason: toRapiReason(''), ...op };
   const all: Files = {
     '/proc/uptime': `${UPTIME_SECONDS}.50 0`,
-    '/var/run/ganeti/livelocks/job_000110_1798158000': '',
-    [`${GANETI_DATA_DIR}/queue/job-110`]: JSON.stringify({ ops: [{ input, status: 'running' }, ...others] }),
+    ...toJobFiles(110, input),
+    ...toJobFiles(111, other),
     [MASTER_STARTED]: '',
     [MAINTD_PID_FILE]: '7 70',
     ...pass('doubt web2'),
@@ -136,24 +201,12 @@ function prepare({ files = {}, op = {}, ...given }: Case): HookCall {
     mkdirSync(dirname(root + path), { recursive: true });
     writeFileSync(root + path, `${text}\n`);
   }
-  const call = { name: 'web', primary: 'h3', isUp: true, uptimeSeconds: UPTIME_SECONDS, ...given };
-  return { ...call, op: input, read: (path) => all[path] };
+  return { name: 'web', primary: 'h3', isUp: true, ...given, op: input };
 }
 
-/** Returns the exit code. Source of the variables: BuildHooksEnv in lib/cmdlib/instance_migration.py and instance.py. */
-function runScript({ opcode, name, primary, secondary = '', target, isUp, op }: HookCall): number | null {
-  const toWord = (flag: unknown): string => (flag === true ? 'True' : 'False');
-  const env = {
-    GANETI_DATA_DIR: root + GANETI_DATA_DIR,
-    GANETI_OP_CODE: `OP_INSTANCE_${opcode}`,
-    GANETI_INSTANCE_NAME: name,
-    GANETI_INSTANCE_PRIMARY: primary,
-    GANETI_INSTANCE_SECONDARIES: secondary,
-    GANETI_INSTANCE_STATUS: isUp ? 'up' : 'down',
-    [opcode === 'MOVE' ? 'GANETI_TARGET_NODE' : 'GANETI_NEW_PRIMARY']: target,
-    [`GANETI_${opcode}_CLEANUP`]: toWord(op.cleanup),
-    GANETI_IGNORE_CONSISTENCY: toWord(op.ignore_consistency),
-  };
+/** Returns the exit code. */
+function runScript(call: HookCall): number | null {
+  const env = { ...toVariables(call), GANETI_DATA_DIR: root + GANETI_DATA_DIR };
   const text = HOOK.replaceAll(/([ =<])\/(run|usr|var|proc)\//g, `$1${root}/$2/`);
   return spawnSync('/bin/sh', ['-c', text], { env }).status;
 }
@@ -161,16 +214,21 @@ function runScript({ opcode, name, primary, secondary = '', target, isUp, op }: 
 describe('the hook and its copy in the simulator', () => {
   for (const [verb, cases] of Object.entries(CASES))
     for (const [title, given] of Object.entries(cases))
-      it(`each ${verb} ${title}`, () => {
+      it(`each ${verb} ${title}`, async () => {
         const call = prepare(given);
-        script(BINARY, `: >${root}/asked; exit 65`);
-        const code = runScript(call);
-        const words = { 'no-gate': 'passes', pass: 'passes', ask: 'asks the gate about', refuse: 'refuses' };
-        const ofScript = code === 0 ? words.pass : existsSync(`${root}/asked`) ? words.ask : words.refuse;
-        assert.deepEqual(
-          { ofScript, ofCopy: words[decideHook(call).kind] },
-          { ofScript: verb, ofCopy: verb },
-        );
+        script(BINARY, `echo "ask\${2:+-$2}" >${root}/asked; exit 65`);
+        const env = realEnv({ ...toVariables(call), GANETI_HA_ROOT: root }, () => {});
+        const ofCopy = decideHook(env.files, call);
+        const ofScript = runScript(call) === 0 ? 'pass' : readFileSync(`${root}/asked`, 'utf8').trim();
+        assert.equal(ofCopy, ofScript);
+        const isRefused = (await runGate(env, 'web', false)).kind === 'refusal';
+        const words = {
+          pass: 'passes',
+          ask: isRefused ? 'has the binary refuse' : 'has the binary allow',
+          'ask-in-doubt': isRefused ? 'has the binary refuse' : 'asks the gate about',
+        };
+        assert.equal(words[ofCopy], verb);
+        assert.ok(!isRefused || ofScript !== 'pass', 'the script has passed what the binary refuses');
       });
 });
 

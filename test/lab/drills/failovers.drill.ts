@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict';
 import { MAINTD_LOG } from '../../../src/env/paths.ts';
-import { JOB_CONDITIONS } from '../../../src/ganeti/conditions.ts';
 import { instances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
@@ -31,7 +30,6 @@ drill(
       ({ status, summary }) => status === 'error' && /SET_PARAMS\(web/.test(summary),
     );
     assert.ok(isKilled, 'no failover side by side was interrupted');
-    await assertHookGuards(lab, master);
     return { fenced: [third], offlined: [third], offlineNow: [third] };
   },
 );
@@ -44,22 +42,6 @@ async function waitForNewPrimary(lab: Lab, master: string, dead: string): Promis
     return moved.length > 1 || new NotYet(`moved: ${moved.join(' ')}`);
   };
   await lab.waitFor('a new primary node for a second web server', hasLeft, 240_000);
-}
-
-/** A job of ganeti-ha gives no instance of an online node a new primary node. */
-async function assertHookGuards(lab: Lab, master: string): Promise<void> {
-  const run = (...words: readonly string[]) =>
-    lab.exec(master, ['gnt-instance', ...words, 'db'], { check: false, timeoutMs: 90_000 });
-  const { host } = (await instances(lab, master)).get('db') ?? {};
-  const other = (await lab.hostsOn()).find((name) => name !== host);
-  await run('shutdown', '--timeout=0');
-  const { stderr } = await run(
-    'modify',
-    `--new-primary=${other}`,
-    `--reason=${JOB_CONDITIONS.isPrimaryOffline}`,
-  );
-  assert.match(stderr, /is not offline, so it stays there/);
-  await run('startup');
 }
 
 drill(

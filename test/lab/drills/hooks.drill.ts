@@ -2,8 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { before, test } from 'node:test';
+import { failOverIfUnmoved, failOverInSteps } from '../../../src/ganeti/conditions.ts';
 import { addInstances, instances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
+import { fullName } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { readTimeline } from '../timeline.ts';
 import { waitUntilHealthy } from './drill-lab.ts';
@@ -69,6 +71,30 @@ test('a rehearsal fences a node and brings it back, and no hook starts the binar
   await run('test ! -e /root/hook-asked');
   assert.match(await run('gnt-ha history h2'), /"rehearse" by alice@h1/);
   await run('gnt-ha incidents done h2');
+  await waitUntilHealthy(lab);
+});
+
+/** Ganeti's commands would replace the reason. */
+const RUN_OPCODE = `
+import json, sys
+sys.path.insert(0, '/usr/share/ganeti/default')
+from ganeti import cli, opcodes
+cli.SubmitOpCode(opcodes.OpCode.LoadOpCode(json.loads(sys.argv[1])))
+`;
+
+test('a condition refuses an outdated job of ganeti-ha, and no job of a person', async () => {
+  const [web, why] = [fullName('web'), { source: 'gnt-ha', text: 'drill', nowMs: Date.now() }];
+  const submit = async (op: unknown): Promise<string> => {
+    const words = ['python3', '-c', RUN_OPCODE, JSON.stringify(op)];
+    return (await lab.exec('h1', words, { check: false, timeoutMs: 60_000 })).stderr;
+  };
+  const [moved] = failOverIfUnmoved(web, fullName('h3'), { kind: 'secondary' }, why);
+  assert.match(await submit(moved), /somebody has moved it to h2\.lab\.test meanwhile/);
+  await run('gnt-instance shutdown --timeout=0 web');
+  const [setPrimary, start] = failOverInSteps(web, fullName('h1'), why);
+  assert.match(await submit(setPrimary), /is not offline, so it stays there/);
+  assert.match(await submit(start), /somebody has stopped it meanwhile/);
+  await run('gnt-instance startup --reason=only-if:instance-up web');
   await waitUntilHealthy(lab);
 });
 

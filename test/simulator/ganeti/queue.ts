@@ -354,7 +354,7 @@ function wallMs({ world }: Ganeti, { host }: GanetiHost): number {
 
 /** Stores the job on this host and on the other master candidates that are reachable. */
 function storeJob(ganeti: Ganeti, ganetiHost: GanetiHost, job: SimJob): void {
-  const ops = job.opstatus.map((status, index) => ({ status, input: { OP_ID: job.ops[index]?.OP_ID } }));
+  const ops = job.opstatus.map((status, index) => ({ status, input: job.ops[index] }));
   const text = JSON.stringify({ id: job.id, ops, livelock: livelockOf(job.id), process_id: pidOf(job.id) });
   for (const peer of [ganetiHost, ...otherCandidates(ganeti, ganetiHost)]) {
     peer.jobs.set(job.id, job);
