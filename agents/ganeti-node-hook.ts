@@ -21,17 +21,11 @@ export async function main([task = '']: readonly string[]): Promise<void> {
     case 'reports':
       process.stdout.write(`${asciiJson(answerWithReports(env))}\n`);
       return;
-    case 'guests': {
-      const answer = await answerGuestsRequest(env);
-      const unknown = `ganeti-ha ${project.version} does not know this request; nothing was done`;
-      process.stdout.write(`${answer === undefined ? unknown : asciiJson(answer)}\n`);
-      process.exitCode = answer === undefined ? 1 : 0;
-      return;
-    }
+    case 'guests':
+      return printAnswer(await answerGuestsRequest(env));
     case 'check': {
-      const { reportReadiness } = await import('../src/check/node-hook.ts');
-      process.stdout.write(`${asciiJson(await reportReadiness(env, project.version))}\n`);
-      return;
+      const { answerCheckRequest } = await import('../src/check/node-hook.ts');
+      return printAnswer(await answerCheckRequest(env, project.version));
     }
     case 'logbook': {
       const { answerWithLogbook } = await import('../src/report/logbook.ts');
@@ -51,4 +45,11 @@ export async function main([task = '']: readonly string[]): Promise<void> {
       );
       process.exitCode = 64;
   }
+}
+
+/** Without an answer the hook fails, and the master shows the reason. */
+function printAnswer(answer: object | undefined): void {
+  const unknown = `ganeti-ha ${project.version} does not know this request; nothing was done`;
+  process.stdout.write(`${answer === undefined ? unknown : asciiJson(answer)}\n`);
+  process.exitCode = answer === undefined ? 1 : 0;
 }

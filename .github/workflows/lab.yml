@@ -29,8 +29,6 @@ jobs:
       - uses: actions/checkout@v4.2.2
         with:
           persist-credentials: false
-          # The tests of upgrades build an older commit.
-          fetch-depth: 0
       # The cache action drops the extended attributes in which overlays mark their directories, so it gets an archive.
       - id: cache
         uses: actions/cache@v4.2.3

@@ -79,7 +79,6 @@ export async function describeMoves(env: Env, jobs: readonly number[], facts: Re
         event: 'balanced',
         instance: moved.name,
         job: job.id,
-        jobs: [job.id],
         from: moved.primary,
         ...(to !== undefined && { to }),
         step,

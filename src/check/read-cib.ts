@@ -88,7 +88,9 @@ export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerS
     hasRemoteNodes: configuredConnections(configuration).length > 0,
     hasStartupFencing: isTrue(properties['startup-fencing'] ?? 'true'),
     givesUpFencing: !(scoreOf(properties[MAX_ATTEMPTS.property]) >= MAX_ATTEMPTS.value),
-    fencesForNodeAgent: fencesForNodeAgent(configuration),
+    fencesForNodeAgent: configuredAgents(configuration).some(
+      (agent) => agent.type === 'ganeti-node' && isFencedAfterStop(agent),
+    ),
     constraints: constraintSetup(childOf(configuration, 'constraints'), agents),
     fencing: readFencingSetup(configuration),
     unmonitored: listFenceResources(configuration).flatMap((device) =>
@@ -136,13 +138,6 @@ function agentSetup(
 
 function operationsOf({ settings }: ConfiguredResource): readonly XmlElement[] {
   return childrenOf(settings, 'operations').flatMap((operations) => childrenOf(operations, 'op'));
-}
-
-/** Whether a failed stop of ganeti-node gets its node fenced, as in each configuration of version 0.1.0. */
-export function fencesForNodeAgent(configuration: XmlElement | undefined): boolean {
-  return configuredAgents(configuration).some(
-    (agent) => agent.type === 'ganeti-node' && isFencedAfterStop(agent),
-  );
 }
 
 function isFencedAfterStop(resource: ConfiguredResource): boolean {

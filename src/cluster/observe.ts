@@ -251,7 +251,7 @@ export function computeHealthySince(env: Env, states: readonly ClusterNode[]): C
   return updateConditions(readConditions(env), conditions, ringSequence(env), env.clock.now());
 }
 
-/** The file may be damaged or written by an older version. Then the time starts again. */
+/** The file may be damaged or written by another version. Then the time starts again. */
 function readConditions(env: Env): ConditionRecord | undefined {
   return readStateFile<ConditionRecord>(env, HEALTHY_SINCE_FILE, {
     atMs: isNumber,

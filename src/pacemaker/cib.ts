@@ -283,8 +283,7 @@ export async function isMasterConfigured(env: Env): Promise<boolean> {
 
 /**
  * Our own set of cluster properties; SAPHanaSR has one too. It is available on every node, and survives a power
- * failure of all hosts. Pacemaker (2.1.5) ignores the unknown names, and a change starts no actions. The id must be
- * unique in the whole configuration, and an alert of an earlier release is already called ganeti-ha.
+ * failure of all hosts. Pacemaker (2.1.5) ignores the unknown names, and a change starts no actions.
  */
 export const PROPERTY_SET_ID = 'ganeti-ha-orders';
 

@@ -62,9 +62,6 @@ type Purpose = (typeof PURPOSES)[number];
 /** Pacemaker adds the tag of a request to the name of its client. So the fencing history of each node has it. */
 const TAG_PREFIX = 'ganeti-ha-';
 
-/** For a rehearsal whose entry in the fencing history is not known. */
-export const REHEARSAL_CLIENT = `${TAG_PREFIX}rehearsal`;
-
 /** Says who has asked for a fencing. `client` is from the fencing history, such as `pacemaker-controld.108`. */
 export function findRequesterOf(client: string): Purpose | 'pacemaker' | 'other' {
   const parts = client.split('.');

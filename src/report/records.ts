@@ -113,10 +113,10 @@ function listOf<Entry>(entry: v.GenericSchema<unknown, Entry>) {
   );
 }
 
-/** Nodes with different versions exchange it. So a new field must be optional: see stored-logbook.ts. */
-export const LOGBOOK = v.object({
+/** Nodes with different versions exchange it. A field that is added after a release must be optional. */
+const LOGBOOK = v.object({
   failures: listOf(FAILURE),
-  crashes: v.optional(listOf(CRASH), []),
+  crashes: listOf(CRASH),
   messages: listOf(MESSAGE),
 });
 
@@ -135,3 +135,11 @@ export type Message = v.InferOutput<typeof MESSAGE>;
 
 /** All lists have the newest last. */
 export type Logbook = v.InferOutput<typeof LOGBOOK>;
+
+export const EMPTY_LOGBOOK: Logbook = { failures: [], crashes: [], messages: [] };
+
+/** Reads what any version has stored or sent. Leaves out entries that it cannot read, and is empty for garbage. */
+export function parseLogbook(content: unknown): Logbook {
+  const parsed = v.safeParse(LOGBOOK, content);
+  return parsed.success ? parsed.output : EMPTY_LOGBOOK;
+}

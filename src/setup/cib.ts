@@ -1,12 +1,6 @@
 // The XML that `gnt-ha setup` adds to Pacemaker's configuration, and how it differs from what is there.
 
-import {
-  isWaitDevice,
-  listFenceResources,
-  listNeverRetried,
-  WAIT_AGENT,
-  waitDeviceId,
-} from '../fencing/devices.ts';
+import { isWaitDevice, listFenceResources, WAIT_AGENT, waitDeviceId } from '../fencing/devices.ts';
 import type { FenceDevice } from '../fencing/rules.ts';
 import { escapeXml } from '../ocf/metadata.ts';
 import { isTrue, pairsOf } from '../pacemaker/cib.ts';
@@ -261,16 +255,6 @@ function retryXml(id: string): string {
   return `      <meta_attributes id="${id}-meta_attributes">
 ${formatPairs(`${id}-meta_attributes`, pairs, '        ')}      </meta_attributes>
 `;
-}
-
-/** Mends the devices of an earlier setup that have no `failure-timeout`. Undefined if there is none. */
-export function retryConfiguration(present: XmlElement | undefined): string | undefined {
-  const own = [...readOwnDevices(present), ...readOwnDevices(present, 'second')].map(deviceId);
-  const devices = listNeverRetried(present)
-    .filter((id) => own.includes(id))
-    .map((id) => `    <primitive id="${id}">\n${retryXml(id)}    </primitive>\n`);
-  if (devices.length === 0) return undefined;
-  return `<configuration>\n  <resources>\n${devices.join('')}  </resources>\n</configuration>\n`;
 }
 
 /** Pacemaker tries the levels of a node by their index. `devices`: ids. */

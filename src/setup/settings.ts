@@ -10,8 +10,7 @@ import {
   SETUP_FILE,
   WEBHOOK_FILE_PREFIX,
 } from '../env/paths.ts';
-import { hashContent, hashText, readCopiesOf, readOwnClusterConfiguration } from './observe.ts';
-import { adoptDevices } from './rules/adoption.ts';
+import { hashContent, hashText, readCopiesOf } from './observe.ts';
 import { type Copies, chooseNewest, isEdited, planRecord, type SharedFile } from './rules/copies.ts';
 import { listPasswordFiles, readOptionsFile } from './rules/devices.ts';
 import { planForgetting } from './rules/differences.ts';
@@ -81,8 +80,7 @@ export async function loadSettings(
   const { parseFile, editFile } = await import('./file.ts');
   const nodes = facts.nodes.map(({ name }) => name);
   const old = isForHook && isEdited(report) ? '' : stored.texts.get(SETUP_FILE);
-  const adopted = old === undefined ? adoptDevices(facts, await readOwnClusterConfiguration(env)) : {};
-  const text = old ?? editFile(NEW_FILE, planEdits({}, adopted, nodes));
+  const text = old ?? NEW_FILE;
   const before = parseFile(text);
   if (before.kind === 'wrong') return refuse(`${SETUP_FILE}, line ${before.line}: ${before.message}`);
   const explainLine = explainWith({}, old === undefined ? () => undefined : before.findLine);

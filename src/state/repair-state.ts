@@ -40,7 +40,7 @@ export interface ObservedSummary {
   /** Number of instances in each state of `src/instances`, the worst state first. */
   readonly counts: Readonly<Record<string, number>>;
   /** Number of instances that should run, and that no tag allows a failover. */
-  readonly withoutTag?: number;
+  readonly withoutTag: number;
   /** Instances that run on two nodes. */
   readonly twice: readonly string[];
   /** Instances whose copy on the secondary node is behind, the oldest copy first. */

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { basename } from 'node:path';
 import { before, describe, it } from 'node:test';
 import { makePackage } from '../../packaging/deb/package.ts';
-import { findLackOfFirstVersion, firstVersionPackage } from '../lab/layer/first-version.ts';
 import { inLayer } from '../lab/layer/in-layer.ts';
 import { needsRoot } from './needs-root.ts';
 
@@ -60,22 +59,6 @@ describe('the finished Debian package', { skip: needsRoot }, () => {
     });
     const changed = stdout.split('\n').filter((line) => /^[<>]/.test(line) && !NOT_OURS.test(line.slice(2)));
     assert.deepEqual(changed, []);
-  });
-
-  it('keeps its logbook after a downgrade to 0.1.0', { skip: findLackOfFirstVersion() }, async () => {
-    const script = `
-      set -e
-      cd /var/lib
-      dpkg --force-unsafe-io --install "$1" >&2
-      echo earlier >ganeti-ha/logbook.json.kept-1
-      echo newer >ganeti-ha/logbook.json
-      dpkg --force-unsafe-io --install /mnt/old.deb 2>&1 | grep -o '0.1.0 cannot run or obey'
-      gnt-ha --version
-      cat ganeti-ha/logbook.json.kept-*`;
-    const binds = [{ source: await firstVersionPackage(), target: '/mnt/old.deb' }];
-    const options = { agents: false, binds, timeoutMs: 180_000 };
-    const { stdout } = await inLayer(['bash', '-c', script, 'downgrade', deb], options);
-    assert.equal(stdout, '0.1.0 cannot run or obey\nganeti-ha 0.1.0\nearlier\nnewer\n');
   });
 
   for (const page of MAN_PAGES) {

@@ -10,7 +10,7 @@ import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import type { Subcommand } from '../../src/cli/shared.ts';
 import { describeMaintenanceDaemon } from '../../src/daemon/options.ts';
 
-const PAGE = gntHaPage({ version: '0.1.0', date: '2026-11-21' });
+const PAGE = gntHaPage({ version: '0.2.0', date: '2026-11-21' });
 
 /** Returns all commands and subcommands with their options. */
 function commands(
@@ -38,7 +38,7 @@ describe('the man page of gnt-ha', () => {
 });
 
 test('the man page of ganeti-maintd has all its options', () => {
-  const page = maintdPage({ version: '0.1.0', date: '2026-11-21' });
+  const page = maintdPage({ version: '0.2.0', date: '2026-11-21' });
   const section = page.split('.SH OPTIONS\n')[1]?.split('.SH ')[0] ?? '';
   const { options } = describeMaintenanceDaemon();
   assert.ok(options.length > 0);

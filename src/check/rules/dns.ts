@@ -32,15 +32,11 @@ export function assessLookups({ readiness }: MasterFacts, facts: CheckFacts): Fi
       needs.map(({ remedy }) => remedy).join('. '),
     );
   const silent = answers.flatMap(({ node, lookups }) => (lookups === undefined ? [node] : []));
-  // Version 0.1.0 answers, but not to this question.
-  const haveAnswered = silent.every((node) => readiness.get(node)?.kind === 'known');
   return silent.length === 0
     ? ok('each node finds the nodes, the cluster and the fence devices without DNS')
     : unknown(
         `it is not known which names need DNS on ${listSome(silent)}`,
-        haveAnswered
-          ? 'Install this version of ganeti-ha there'
-          : 'Run there: daemon-util start ganeti-noded',
+        'Run there: daemon-util start ganeti-noded',
       );
 }
 

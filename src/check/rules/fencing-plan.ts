@@ -122,7 +122,7 @@ function isBmc(setup: FencingSetup, id: string): boolean {
 
 /** Pacemaker only waits, and then assumes that the node has reset itself. */
 function assessSbd(name: string, answer: Readiness | undefined): Finding | undefined {
-  if (answer?.sbd?.isRunning === undefined)
+  if (answer?.sbd.isRunning === undefined)
     return unknown(
       `${name} does not say whether sbd runs there`,
       'Run there: daemon-util start ganeti-noded',

@@ -201,9 +201,7 @@ function assessVersions({ nodes, programs, readiness }: MasterFacts, { fencing }
   const bare = sizes.known.flatMap(([node, size]) => (size === 'missing' ? [node] : []));
   if (bare.length > 0)
     return failed(`ganeti-ha is not installed on ${bare.join(', ')}`, 'Install the package ganeti-ha there');
-  const versions = groupNodes(
-    splitAnswers(readiness).known.map(([node, { version = '0.1.0' }]) => [node, version]),
-  );
+  const versions = groupNodes(splitAnswers(readiness).known.map(([node, { version }]) => [node, version]));
   if (versions.size > 1)
     return warning(
       `ganeti-ha differs: ${describeGroups(versions)}`,
@@ -224,16 +222,13 @@ function assessVersions({ nodes, programs, readiness }: MasterFacts, { fencing }
   return findMissedSetup(readiness) ?? unresponsive ?? sizes.unresponsive ?? same;
 }
 
-/** An offline node gets no change from setup, and an upgrade of the package changes nothing in Pacemaker. */
+/** An offline node gets no change from setup. */
 function findMissedSetup(readiness: MasterFacts['readiness']): Finding | undefined {
   const { known } = splitAnswers(readiness);
   const newestMs = Math.max(...known.map(([, { setupMs = 0 }]) => setupMs));
-  const behind = known.filter(([, { setupMs }]) => setupMs === 0 || (setupMs ?? newestMs) < newestMs);
+  const behind = known.filter(([, { setupMs }]) => (setupMs ?? newestMs) < newestMs);
   if (behind.length === 0) return undefined;
-  const text =
-    newestMs === 0
-      ? 'ganeti-ha was upgraded, but Pacemaker still has the configuration of the old version'
-      : `a setup has not reached ${listSome(behind.map(([node]) => node))}, so fencing may use an old password there`;
+  const text = `a setup has not reached ${listSome(behind.map(([node]) => node))}, so fencing may use an old password there`;
   return { ...warning(text, 'Run on the master: gnt-ha setup'), isDue: true };
 }
 
@@ -262,12 +257,10 @@ function assessTags(facts: CheckFacts): Finding {
 /** Each node may be the one that is left to send. */
 function assessNotifications({ readiness }: MasterFacts, facts: CheckFacts): Finding {
   const { known, unresponsive } = splitAnswers(readiness);
-  const all = [...new Set(known.flatMap(([, { notify }]) => notify?.receivers ?? []))];
+  const all = [...new Set(known.flatMap(([, { notify }]) => notify.receivers))];
   const nodesWith = (isWanted: (notify: Readiness['notify']) => boolean): string =>
     listSome(known.flatMap(([node, { notify }]) => (isWanted(notify) ? [node] : [])));
-  const refusals = known.flatMap(
-    ([node, { notify }]) => notify?.refusals.map((text) => `${node}: ${text}`) ?? [],
-  );
+  const refusals = known.flatMap(([node, { notify }]) => notify.refusals.map((text) => `${node}: ${text}`));
   if (refusals.length > 0) return warning(listSome(refusals, '; '), '');
   if (all.length === 0) {
     const remedy = 'Run: gnt-ha setup --notify mailto:ADDRESS';
@@ -279,8 +272,8 @@ function assessNotifications({ readiness }: MasterFacts, facts: CheckFacts): Fin
     );
     return known.length === 0 ? (unresponsive ?? nobody) : nobody;
   }
-  const lacking = nodesWith((notify) => all.some((name) => notify?.receivers.includes(name) !== true));
-  const withoutCron = nodesWith((notify) => notify?.hasCron !== true);
+  const lacking = nodesWith((notify) => all.some((name) => !notify.receivers.includes(name)));
+  const withoutCron = nodesWith((notify) => !notify.hasCron);
   return (
     findWorst([
       lacking === ''

@@ -11,7 +11,6 @@ import {
   MEMBERS_ONLY_CONFIGURATION,
   NO_NOTIFY_CONFIGURATION,
   remoteConfiguration,
-  retryConfiguration,
 } from '../cib.ts';
 import type { MembershipPlan } from './facts.ts';
 
@@ -45,9 +44,7 @@ export function planConfiguration(
   const late = devices?.filter(({ node }) => remote.includes(node)) ?? [];
   const early = devices?.filter((device) => !late.includes(device));
   const hasWatchdog = membership.waitSeconds !== undefined;
-  const retry = isNodesOnly ? undefined : retryConfiguration(present);
   const first = [
-    retry !== undefined && { text: RETRY, xml: retry },
     early !== undefined &&
       (early.length > 0 || late.length === 0) && {
         text: describeFencing(early, hasWatchdog),
@@ -91,7 +88,6 @@ function planAgents(
 }
 
 const AGENTS = 'start the agents of ganeti-ha, which watch the nodes and the master role';
-const RETRY = 'let Pacemaker try a fence device again that has failed';
 const NO_NOTIFY = 'let no failover wait for a notification of a remote node';
 
 function describeFencing(devices: readonly FenceDevice[], hasWatchdog: boolean): string {

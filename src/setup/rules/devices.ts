@@ -63,7 +63,7 @@ function bmcOptions(address: string): Pairs {
 }
 
 /** The reverse of `bmcOptions`. */
-export function formatAddress({ ip, ipport }: Pairs): string | undefined {
+function formatAddress({ ip, ipport }: Pairs): string | undefined {
   return ipport === undefined || ip?.includes(':') !== false ? ip : `${ip}:${ipport}`;
 }
 

@@ -17,14 +17,3 @@ export function findOtherVersions({ nodes, self }: SetupFacts): string | undefin
   const texts = others.map(({ name, version }) => `${name} has ${version}`);
   return `${listSome(texts)}, and ${self} has ${own}. First install the same version on all nodes`;
 }
-
-/**
- * Nobody can ask an offline node for its version. With 0.1.0 it would come back without fence_ganeti_wait, and could
- * fence no other node. `isOfFirstVersion`: no setup of a later version has seen all nodes yet.
- */
-export function findUnknownVersions({ offline }: SetupFacts, isOfFirstVersion: boolean): string | undefined {
-  if (!isOfFirstVersion || offline.length === 0) return undefined;
-  const remedy =
-    'First install this version there, and run: gnt-ha readmit NODE. For a node that will not return: gnt-node remove NODE';
-  return `This is the first setup after an upgrade, and an offline node may still have ganeti-ha 0.1.0: ${listSome(offline)}. ${remedy}`;
-}

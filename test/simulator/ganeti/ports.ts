@@ -1,6 +1,6 @@
 // What Ganeti's daemons answer over the network.
 
-import { CHECK_HOOK, reportReadiness } from '../../../src/check/node-hook.ts';
+import { answerCheckRequest, CHECK_HOOK } from '../../../src/check/node-hook.ts';
 import { NODE_REPAIRS_DIR } from '../../../src/env/paths.ts';
 import { uptimeMs } from '../../../src/env/process.ts';
 import { CONFD_PORT, CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
@@ -119,7 +119,7 @@ function runCheckHook({ world }: Ganeti, { host }: GanetiHost, vars: unknown): P
       vars: { GANETI_MAINTD_REQUEST: JSON.stringify(request) },
       timeoutMs: 60_000,
       pid: 1_000_000 + Math.floor(world.clock.now()),
-      run: async (env) => resolve(await reportReadiness(env, 'simulated')),
+      run: async (env) => resolve(await answerCheckRequest(env, 'simulated')),
     }),
   );
 }

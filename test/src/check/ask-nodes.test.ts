@@ -14,10 +14,19 @@ const LAST = '/dev/disk/by-id/lun-1199';
 
 const HOOK_CALL = v.tuple([v.string(), v.string(), v.object({ GANETI_MAINTD_REQUEST: v.string() })]);
 
-/** A node with version 0.1.0 needs `dataDir`. */
-const ASKED = v.object({ paths: v.array(v.string()), dataDir: v.literal('/var/lib/ganeti') });
+const ASKED = v.object({ paths: v.array(v.string()) });
 
-const NOTHING = { usable: {}, trials: [], bmcAddresses: [], simulations: [], obstacles: [], doubts: [] };
+const NOTHING = {
+  version: '0.2.0',
+  sbd: { isInstalled: false, needsSystemd: false, hasDisk: false, timeoutSeconds: 5, path: '' },
+  notify: { receivers: [], refusals: [], hasCron: true },
+  usable: {},
+  trials: [],
+  bmcAddresses: [],
+  simulations: [],
+  obstacles: [],
+  doubts: [],
+};
 
 /** The node has every path but the last. `atLast`: what its hook does when it is asked for that one. */
 function ask(luxid: ClusterOnWorld, world: World, atLast: 'answers' | 'fails') {
@@ -27,7 +36,7 @@ function ask(luxid: ClusterOnWorld, world: World, atLast: 'answers' | 'fails') {
     if (missingPaths.length > 0 && atLast === 'fails') return [false, 'no luck'];
     return [true, [['maintd-check-post.d/ganeti-ha', 2, JSON.stringify({ ...NOTHING, missingPaths })]]];
   };
-  const request = { targets: [], tried: [], paths: PATHS };
+  const request = { kind: 'report-readiness' as const, targets: [], tried: [], paths: PATHS };
   return askReadiness(mortal(world.root).env, world.address(H2), request);
 }
 

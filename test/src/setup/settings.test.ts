@@ -4,10 +4,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { describeSetup } from '../../../src/cli/setup-options.ts';
 import { BMC_PASSWORD_FILE, SETUP_FILE, SETUP_RECORD } from '../../../src/env/paths.ts';
-import { fencingConfiguration } from '../../../src/setup/cib.ts';
 import { ENTRIES, ENTRY_NAMES, type EntrySpec } from '../../../src/setup/rules/entries.ts';
 import { listTargets } from '../../../src/setup/settings.ts';
-import { facts, planned } from './rules/hosts.ts';
 import { FIRST_LINE, Site } from './sites.ts';
 
 const BY_HAND = `# Managed by the team
@@ -269,26 +267,4 @@ describe('the setup of a hook', () => {
     site.write('h1', SETUP_FILE, BY_HAND);
     assert.deepEqual((await site.setUp('--nodes-only')).entries, {});
   });
-});
-
-it('a cluster from before the file gets one from its devices, so a new password alone is enough', async (t) => {
-  const site = new Site(t);
-  const common = { lanplus: '1', username: 'u', cipher: '3', ipmitool_path: '/usr/share/ganeti-ha/ipmitool' };
-  const devices = ['h1', 'h2', 'h3'].map((node, index) => ({
-    node,
-    agent: 'fence_ipmilan',
-    options: { ...common, ip: 'b', ipport: `${index}`, api_key: 'SECRET' },
-  }));
-  site.write('h1', '/etc/corosync/corosync.conf', planned(facts({ h1: {}, h2: {}, h3: {} })).conf);
-  site.write('h1', '/var/lib/pacemaker/cib/cib.xml', `<cib>${fencingConfiguration(devices)}</cib>`);
-  site.write('h1', BMC_PASSWORD_FILE, 'old\n');
-  const { entries, changed } = await site.setUp('--password-file /root/bmc');
-  assert.deepEqual(entries, {
-    fence: 'ipmilan',
-    bmc: { 'h1.lab.test': 'b:0', 'h2.lab.test': 'b:1', 'h3.lab.test': 'b:2' },
-    user: 'u',
-    passwordFile: '/root/bmc',
-    fenceOption: { cipher: '3' },
-  });
-  assert.ok(changed.includes(BMC_PASSWORD_FILE));
 });

@@ -156,7 +156,7 @@ it('a problem with the code of a newer version counts as not known', () => {
   );
 });
 
-it('a balancing that 0.1.0 has logged is printed with its jobs', () => {
+it('an event that another version has logged with other fields is printed with those', () => {
   const env = newHost();
   env.files.put(paths.EVENT_LOG_FILE, '{"at":1,"trigger":"maintd","event":"balanced","jobs":[68]}\n');
   assert.deepEqual(readEntriesSince(env, 0).map(logEntryText), ['balanced jobs=[68]']);

@@ -97,6 +97,8 @@ function readinessOf(me: string, ofB: readonly string[] = ['fence-b'], result = 
     ids.map((device) => ({ target, device, result: target === 'b' ? result : ON })),
   );
   return {
+    version: '0.2.0',
+    sbd: { isInstalled: false, needsSystemd: false, hasDisk: false, timeoutSeconds: 5, path: '' },
     usable: Object.fromEntries(usable),
     trials,
     bmcAddresses: [],
@@ -592,7 +594,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['a clock that is 11 s slow', onB({ clockMs: -11_000 }), 'warning', 'clocks'],
   ['a clock that Ganeti refuses', onB({ clockMs: 151_000 }), 'failed', 'clocks'],
   ['an older Ganeti', onB({ release: '3.0.1' }), 'warning', 'versions'],
-  ['a newer ganeti-ha on b', answering('b', { version: '0.2.0' }), 'warning', 'versions'],
+  ['a newer ganeti-ha on b', answering('b', { version: '0.3.0' }), 'warning', 'versions'],
   ['a Ganeti that is too old', onB({ release: '2.16.1' }), 'failed', 'versions'],
   [
     'no ganeti-ha on b',
@@ -776,14 +778,13 @@ describe('the check of a cluster', () => {
       if (!isOfMaster) assert.notEqual(protectionWith(changes), 'protected');
     });
 
-  it('tells the health that a setup is missing, after an upgrade and on a node that was offline', () => {
+  it('tells the health that a setup is missing on a node that was offline', () => {
     const textWith = (...times: readonly (number | undefined)[]): string => {
       const readiness = answersOf((node) => ({ ...readinessOf(node), setupMs: times[NODES.indexOf(node)] }));
       return verdictOf({ ...HEALTHY, ...master({ readiness }) })
         .problems.map(({ text }) => text)
         .join();
     };
-    assert.match(textWith(0, 0, 0), /was upgraded.*: gnt-ha setup$/);
     assert.match(textWith(1, 2, 2), /has not reached a, .*: gnt-ha setup$/);
     assert.equal(textWith(2, 2, undefined), '');
   });

@@ -11,7 +11,6 @@ import {
   keepProperties,
   ROLE_CONFIGURATION,
   readOwnDevices,
-  retryConfiguration,
 } from '../../../../src/setup/cib.ts';
 import { planConfiguration } from '../../../../src/setup/rules/configuration.ts';
 import { deviceFor } from '../../../../src/setup/rules/devices.ts';
@@ -394,12 +393,4 @@ describe('the setup that a hook starts', () => {
     assert.equal(hasFenceDevices(grouped), true);
     assert.deepEqual(readOwnDevices(grouped), []);
   });
-});
-
-it('a later setup gives failure-timeout to its own devices that have none, and leaves the others', async () => {
-  const xml = fencingConfiguration([{ node: 'h1', agent: 'fence_ipmilan', options: {} }]);
-  const earlier = xml.replace(/<meta_attributes.*<\/meta_attributes>/s, '');
-  assert.match(retryConfiguration(await parseXml(earlier)) ?? '', /id="fence-h1".*"failure-timeout"/s);
-  assert.equal(retryConfiguration(await parseXml(xml)), undefined);
-  assert.equal(retryConfiguration(await parseXml(earlier.replaceAll('fence-h1', 'mine'))), undefined);
 });
