@@ -1,4 +1,4 @@
-// The daemon's look at what a trouble has left behind in Pacemaker: stopped fence devices, blocked agents, lost monitors.
+// The task that cleans up what a failure has left behind in Pacemaker: stopped fence devices, blocked agents, lost monitors.
 
 import type { Env } from '../env/env.ts';
 import { restartAnsweringDevices } from '../fencing/restart.ts';

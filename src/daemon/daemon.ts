@@ -23,7 +23,7 @@ import { type Parameters, readParameters } from '../ocf/call.ts';
 import type { Problem } from '../ocf/result.ts';
 import { roleConfiguration } from '../pacemaker/cib.ts';
 import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
-import { type RepairPassReport, runRepairPass } from '../repair/pass.ts';
+import { type Refusal, type RepairPassReport, runRepairPass } from '../repair/pass.ts';
 import { hasLastingExport } from '../repair/rules/blocking-jobs.ts';
 import { hasWaitingFailovers, nextPassIn, summarizePass } from '../repair/summary.ts';
 import { readEntriesForPass } from '../state/event-log.ts';
@@ -215,8 +215,8 @@ async function runMaintdPass(
   memory: Memory,
 ): Promise<PassResult> {
   const atMs = env.clock.now();
-  const { outcome, faults } = await repairAndReact(env, parameters, last, memory);
-  memory.runner.follow(outcome);
+  const { outcome, faults, repairs } = await repairAndReact(env, parameters, last, memory);
+  memory.runner.follow(repairs ?? outcome);
   const problems = memory.runner.listProblems();
   const pass = outcome.kind === 'done' ? outcome : undefined;
   const found = faults && { ...faults, reasons: [...problems, ...faults.reasons] };
@@ -230,12 +230,13 @@ async function runMaintdPass(
   return { state: { ...summary, dead, balancing: memory.balancing.status }, pass, problems };
 }
 
-/** Repairs instances, then reacts to faults. An error does not stop the daemon. */
+/** Repairs instances, then reacts to faults. An error does not stop the daemon, and the tasks still get `repairs`. */
 async function repairAndReact(env: Env, { evidence }: Parameters, last: RepairState, memory: Memory) {
   await withdrawOverduePreference(env);
   if (readClusterTags(env.files).includes(REPAIR_OFF)) return { outcome: { kind: 'off' } as const };
+  let repairs: RepairPassReport | Refusal | undefined;
   try {
-    const outcome = await runRepairPass({
+    repairs = await runRepairPass({
       env,
       evidence,
       trigger: 'maintd',
@@ -243,13 +244,13 @@ async function repairAndReact(env: Env, { evidence }: Parameters, last: RepairSt
       offlining: offliningJobs(env),
       reachability: memory.instances,
     });
-    if (outcome.kind === 'refused') return { outcome };
+    if (repairs.kind === 'refused') return { outcome: repairs };
     const remembered = { task: memory.faults, submitted: memory.jobs, before: last.incidents };
-    return { outcome, faults: await reactToFaults(env, outcome, remembered) };
+    return { outcome: repairs, faults: await reactToFaults(env, repairs, remembered) };
   } catch (error) {
     env.log('error', `GNH011 the repair pass failed: ${stackOf(error)}`);
     const text = `The repair pass fails (${messageOf(error)}), so no instance is repaired. See ${MAINTD_LOG}`;
-    return { outcome: { kind: 'refused', code: 'GNH011', text } as const };
+    return { outcome: { kind: 'refused', code: 'GNH011', text } as const, repairs };
   }
 }
 

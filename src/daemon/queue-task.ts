@@ -1,4 +1,4 @@
-// The daemon's look at Ganeti's job queue. A job that never starts changes nothing else that the daemon would notice.
+// The task that checks Ganeti's job queue. A job that never starts changes nothing else that the daemon would notice.
 
 import type { Env } from '../env/env.ts';
 import { GANETI_DATA_DIR } from '../env/paths.ts';

@@ -1,7 +1,7 @@
 // Runs the tasks of the maintenance daemon, so that a task that fails or hangs disturbs neither the loop nor the others.
 
 import type { Env } from '../env/env.ts';
-import { stackOf } from '../env/format.ts';
+import { messageOf, stackOf } from '../env/format.ts';
 import type { Problem } from '../ocf/result.ts';
 import { noteProblem } from '../state/problems.ts';
 import type { PassOutcome, Task } from '../state/task.ts';
@@ -11,6 +11,9 @@ export const RUN_LIMIT_MS = 20 * 60_000;
 
 /** A published problem expires after some minutes. It is published again at this interval while the run hangs. */
 const REPORT_INTERVAL_MS = 60_000;
+
+/** A run that has thrown may have done half of its work, such as sending a message. It must not repeat that each second. */
+const PAUSE_AFTER_ERROR_MS = 10_000;
 
 /** The times are on the monotonic clock. */
 interface TaskState<Pass> {
@@ -27,6 +30,8 @@ export class TaskRunner<Pass> {
   readonly successes: Record<string, number> = {};
   readonly #env: Env;
   readonly #states: readonly TaskState<Pass>[];
+  /** The last error of each task since its last success, by its name. The same error is not logged each second. */
+  readonly #errors = new Map<string, string>();
 
   constructor(env: Env, tasks: readonly Task<Pass>[]) {
     this.#env = env;
@@ -74,9 +79,13 @@ export class TaskRunner<Pass> {
     state.startMs = startMs;
     running.set(subject, startMs + RUN_LIMIT_MS);
     try {
-      if (await task.run(subject)) this.successes[task.name] = clock.now();
+      if (await task.run(subject)) {
+        this.successes[task.name] = clock.now();
+        this.#errors.delete(task.name);
+      }
     } catch (error) {
       this.#logError(task, error);
+      await clock.sleep(PAUSE_AFTER_ERROR_MS);
     }
     running.delete(subject);
     state.endMs = clock.monotonic();
@@ -103,6 +112,8 @@ export class TaskRunner<Pass> {
   }
 
   #logError({ name }: Task<Pass>, error: unknown): void {
-    this.#env.log('error', `GNH011 the task "${name}" failed: ${stackOf(error)}`);
+    if (this.#errors.get(name) !== messageOf(error))
+      this.#env.log('error', `GNH011 the task "${name}" failed: ${stackOf(error)}`);
+    this.#errors.set(name, messageOf(error));
   }
 }

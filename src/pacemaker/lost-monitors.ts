@@ -12,7 +12,7 @@ const NO_SUCH_OBJECT = 105;
 /**
  * When a node joins, Pacemaker writes the records of the DC again. It then leaves out the record of a degraded monitor,
  * although that monitor still runs (run, 3.0.0). Such a record says nothing about a lost monitor, so ganeti-maintd
- * also restarts all monitors after each maintenance mode (daemon/cleanup-watch.ts).
+ * also restarts all monitors after each maintenance mode (daemon/cleanup-task.ts).
  */
 const REBUILT = 'build_active_RAs';
 

@@ -30,7 +30,7 @@ const INTERVAL_MS = 2_000;
 
 const TIMEOUT_MS = 30_000;
 
-/** Most jobs end sooner. After this time a failover looks for another node, and the job in its way is told. */
+/** Most jobs end sooner. After this time a failover looks for another node, and the job that blocks it is reported. */
 const LONG_WAIT_MS = 15_000;
 
 /** A failover whose guest runs may keep the next one waiting for this long. By then Ganeti has begun its post hooks. */
@@ -56,13 +56,13 @@ export class BlockingJobTask implements Task<RepairPassReport> {
   #heldMs: number | undefined;
   /** The backups whose end was asked for. */
   readonly #ending = new Map<number, OpenJob>();
-  /** luxid lists a killed job for a moment longer. It must not be told twice. */
+  /** luxid lists a killed job for a moment longer. It must not be logged twice. */
   readonly #killed = new Set<number>();
   /** For each job of this recovery, the primary node of its instance before that job. */
   readonly #sources = new Map<number, string>();
   /** When a recovery was last under way. */
   #recoveringMs = 0;
-  /** Since when each job has been in the way. */
+  /** Since when each job has blocked the recovery. */
   #obstaclesMs: ReadonlyMap<number, number> = new Map();
   /** The instances whose failover was planned again in this recovery. Once is enough: there may be no other node. */
   readonly #replanned = new Set<string>();
@@ -202,7 +202,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     }
   }
 
-  /** Tells the jobs that stay in the way. Scenario: `a-failover-that-waits-for-a-lock-is-planned-again`. */
+  /** Reports the jobs that keep blocking. Scenario: `a-failover-that-waits-for-a-lock-is-planned-again`. */
   async #followObstacles(
     call: LuxiCall,
     recovery: readonly OpenJob[],

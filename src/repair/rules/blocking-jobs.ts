@@ -1,4 +1,4 @@
-// Which jobs are in the way of a recovery, and which of them give way.
+// Which jobs block a recovery, and which of them are ended or postponed.
 
 import { listSome } from '../../env/format.ts';
 import { opcodeSource } from '../../ganeti/job.ts';

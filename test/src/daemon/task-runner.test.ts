@@ -14,7 +14,9 @@ function start(...tasks: readonly (Partial<Task> & Pick<Task, 'name'>)[]) {
   let nowMs = 0;
   const logged: string[] = [];
   const real = scopedMachine().env;
-  const clock = { ...real.clock, now: () => nowMs, monotonic: () => nowMs };
+  const sleepers: { readonly untilMs: number; readonly wake: () => void }[] = [];
+  const sleep = (ms: number) => new Promise<void>((wake) => sleepers.push({ untilMs: nowMs + ms, wake }));
+  const clock = { now: () => nowMs, monotonic: () => nowMs, sleep };
   const env: Env = { ...real, clock, log: (_, text) => logged.push(text.split('\n')[0] ?? '') };
   const all = [...tasks, { name: 'good' }].map((task) => ({
     isDue: () => true,
@@ -24,6 +26,8 @@ function start(...tasks: readonly (Partial<Task> & Pick<Task, 'name'>)[]) {
   const runner = new TaskRunner(env, all);
   const tick = async (afterMs = 1_000): Promise<void> => {
     nowMs += afterMs;
+    for (const { untilMs, wake } of sleepers) if (untilMs <= nowMs) wake();
+    await settle();
     runner.startDue();
     await settle();
   };
@@ -37,15 +41,26 @@ function fail(): never {
 }
 
 for (const method of ['isDue', 'listSubjects', 'run', 'follow'])
-  it(`an error in ${method} is logged each time, and does not stop the other tasks`, async () => {
-    const { runner, tick, logged } = start({ name: 'bad', [method]: fail });
+  it(`an error in ${method} is logged once, and does not stop the other tasks`, async () => {
+    const { runner, tick, logged } = start({ name: 'bad', run: async () => false, [method]: fail });
     for (const _ of [1, 2]) {
       runner.follow({ kind: 'off' });
       await tick();
     }
-    assert.deepEqual(logged, Array(2).fill('GNH011 the task "bad" failed: Error: a bug'));
+    assert.deepEqual(logged, ['GNH011 the task "bad" failed: Error: a bug']);
     assert.equal(runner.successes.good, 2_000);
   });
+
+it('a run that has thrown is repeated after a pause, and its error is logged again after a success', async () => {
+  const runs = [fail, async () => true, fail];
+  const { tick, logged } = start({ name: 'flaky', run: () => (runs.shift() ?? fail)() });
+  await tick();
+  await tick(9_000);
+  assert.equal(runs.length, 2);
+  await tick();
+  await tick();
+  assert.deepEqual([runs.length, logged.length], [0, 2]);
+});
 
 it('a run that hangs is reported after the limit, is not started again, and holds up no other task', async () => {
   const runs: PromiseWithResolvers<boolean>[] = [];
