@@ -239,37 +239,54 @@ function followInstances(
   { pass, cluster, nowMs }: FailureFacts,
 ): HitInstance[] | null {
   if (pass === undefined || pass === 'off') return record.instances;
-  const { instances, jobs } = pass.facts;
   const known = new Map(record.instances?.map((hit) => [hit.instance, hit]));
   const gone = record.nodes.flatMap(({ node, returnedMs }) => (returnedMs === null ? [node] : []));
-  for (const { name, primary, adminState, observed } of instances) {
+  for (const instance of pass.facts.instances) {
+    const { name, primary, adminState, observed } = instance;
     const hit = known.get(name);
-    const shouldRun = adminState === 'up' && observed.state.kind !== 'user-down';
-    const isHit = shouldRun && gone.includes(primary) && (hit !== undefined || known.size < MAX_INSTANCES);
-    const isRunning = observed.state.kind === 'running' && findNodeState(cluster, primary) === 'member';
-    const from = hit?.from ?? primary;
     if (hit?.hasKeptRunning === true && !gone.includes(hit.to ?? '')) continue;
-    const host = isHit ? findOtherHost(name, gone, pass.observation) : undefined;
-    if (host !== undefined)
-      known.set(name, { instance: name, from, to: host, runningMs: nowMs, hasKeptRunning: true });
+    const shouldRun = adminState === 'up' && observed.state.kind !== 'user-down';
     // It is hit a second time if its new node fails, too.
-    else if (isHit) known.set(name, { instance: name, from, to: null, runningMs: null });
+    if (shouldRun && gone.includes(primary) && (hit !== undefined || known.size < MAX_INSTANCES))
+      known.set(
+        name,
+        beginHit(name, hit?.from ?? primary, findOtherHost(name, gone, pass.observation), nowMs),
+      );
     else if (hit?.runningMs === null && observed.state.kind === 'down')
       known.set(name, { ...hit, wasDown: true });
-    if (!isRunning || known.get(name)?.runningMs !== null) continue;
-    const ends = jobs.flatMap(({ instances: names, status, step, endedMs = 0 }) =>
-      names.includes(name) && status === 'success' && STARTS.includes(step) && endedMs > record.seenMs
-        ? [endedMs]
-        : [],
-    );
-    const runningMs = ends.length === 0 ? nowMs : Math.max(...ends);
-    const wasFenced = record.nodes.some(({ node, fencedMs }) => node === from && fencedMs !== null);
-    // A node that was only cut off has run it all the time.
-    if (primary === from && ends.length === 0 && !wasFenced && !hit?.wasDown) known.delete(name);
-    else known.set(name, { instance: name, from, to: primary, runningMs });
+    const open = known.get(name);
+    const isRunning = observed.state.kind === 'running' && findNodeState(cluster, primary) === 'member';
+    if (!isRunning || open?.runningMs !== null) continue;
+    const ended = endHit({ ...hit, ...open }, primary, record, { nowMs, jobs: pass.facts.jobs });
+    if (ended === undefined) known.delete(name);
+    else known.set(name, ended);
   }
   const isComplete = pass.observation.cluster.unreadable.length === 0;
   return isComplete ? dropUnwanted([...known.values()], pass.facts) : [...known.values()];
+}
+
+/** `host`: another node on which the guest still runs. */
+function beginHit(instance: string, from: string, host: string | undefined, nowMs: number): HitInstance {
+  return host === undefined
+    ? { instance, from, to: null, runningMs: null }
+    : { instance, from, to: host, runningMs: nowMs, hasKeptRunning: true };
+}
+
+/** For an instance that runs again on `to`. Undefined if it has run all the time, on a node that was only cut off. */
+function endHit(
+  { instance, from, wasDown }: HitInstance,
+  to: string,
+  { nodes, seenMs }: FailureRecord,
+  { jobs, nowMs }: Pick<RepairSnapshot['facts'], 'jobs' | 'nowMs'>,
+): HitInstance | undefined {
+  const ends = jobs.flatMap(({ instances, status, step, endedMs = 0 }) =>
+    instances.includes(instance) && status === 'success' && STARTS.includes(step) && endedMs > seenMs
+      ? [endedMs]
+      : [],
+  );
+  const wasFenced = nodes.some(({ node, fencedMs }) => node === from && fencedMs !== null);
+  if (to === from && ends.length === 0 && !wasFenced && !wasDown) return undefined;
+  return { instance, from, to, runningMs: ends.length === 0 ? nowMs : Math.max(...ends) };
 }
 
 /**
