@@ -14,7 +14,7 @@ export function monitoringPage(): string {
   const [before, rest] = page.split(BEGIN);
   const after = rest?.split(END)[1];
   if (after === undefined) throw new Error(`${MONITORING_PAGE} has no place for the table of metrics`);
-  const rows = METRICS.map(({ name, labels, help, knownBy }) => {
+  const rows = METRICS.map(({ name, labels = [], help, knownBy }) => {
     const shown = labels.map((label) => `\`${label}\``).join(', ');
     return `| \`${name}\` | ${shown} | ${help} | ${knownBy} |\n`;
   });

@@ -45,7 +45,6 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_health',
     help: '1 for the health that gnt-ha status shows: healthy, degraded, acting or unknown. 0 for the others.',
-    type: 'gauge',
     labels: ['state'],
     knownBy: 'master',
     samples: ({ health }) =>
@@ -54,7 +53,6 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_problem',
     help: 'Always 1: a problem that gnt-ha status shows, with its reason code.',
-    type: 'gauge',
     labels: ['code', 'reason'],
     knownBy: 'master',
     samples: (view) => listProblems(view),
@@ -62,7 +60,6 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_protection_lowered',
     help: 'Always 1: a maintenance, a rehearsal or switched off repairs, with the reason code.',
-    type: 'gauge',
     labels: ['code', 'reason'],
     knownBy: 'master',
     samples: (view) => listProblems(view, is('chosen')),
@@ -70,7 +67,6 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_daemon_problem',
     help: 'Always 1: the maintenance daemon is missing, is stuck or restarts often, with the reason code.',
-    type: 'gauge',
     labels: ['code', 'reason'],
     knownBy: 'master',
     samples: (view) => listProblems(view, is('of-daemon')),
@@ -78,7 +74,6 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_instances',
     help: 'Number of instances that are healthy, and of those with a problem.',
-    type: 'gauge',
     labels: ['state'],
     knownBy: 'master',
     samples: (view) =>
@@ -89,7 +84,6 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_observed_instances',
     help: 'Number of instances by the state that the nodes report, such as running, down or unknown.',
-    type: 'gauge',
     labels: ['state'],
     knownBy: 'master',
     samples: (view) => countInstances(view, 'state', INSTANCE_STATES, ({ state }) => state),
@@ -97,7 +91,6 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_instance_runs_twice',
     help: 'Always 1: an instance that runs on two nodes.',
-    type: 'gauge',
     labels: ['name'],
     knownBy: 'master',
     samples: (view) =>
@@ -109,7 +102,6 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_unprotected_instances',
     help: 'Number of instances that would not come back after a failure of their node, by the reason.',
-    type: 'gauge',
     labels: ['reason'],
     knownBy: 'master',
     samples: (view) =>
@@ -123,7 +115,6 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_instance_unprotected',
     help: `Always 1: one of the first ${MAX_NAMED} instances that would not come back, with the reason.`,
-    type: 'gauge',
     labels: ['name', 'reason'],
     knownBy: 'master',
     samples: (view) =>
@@ -135,7 +126,6 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_last_failure_timestamp_seconds',
     help: 'When the last failure began, in seconds since 1970, for each of its nodes. The kind is failure, or fencing if nobody saw the node fail. A rehearsal does not count.',
-    type: 'gauge',
     labels: ['node', 'kind'],
     knownBy: 'master',
     samples: (view) =>
@@ -148,8 +138,6 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_last_recovery_seconds',
     help: 'How long the last failure took until its last instance ran again. Missing if one did not come back.',
-    type: 'gauge',
-    labels: [],
     knownBy: 'master',
     samples: (view) =>
       listLastFailure(view).flatMap((failure) => {

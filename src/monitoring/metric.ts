@@ -22,13 +22,13 @@ interface RepairsView extends ShownCluster {
   readonly repairs: RepairState;
 }
 
+/** All metrics are gauges. */
 interface MetricHead {
   readonly name: string;
   /** One sentence, without backslashes and line breaks: it is not escaped. */
   readonly help: string;
-  readonly type: 'gauge';
   /** In addition to `cluster`. */
-  readonly labels: readonly string[];
+  readonly labels?: readonly string[];
 }
 
 /** `samples` returns nothing if the numbers are not known. Zero would look healthy. */

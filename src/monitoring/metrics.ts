@@ -32,40 +32,30 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_observed_timestamp_seconds',
     help: 'When these numbers were measured, in seconds since 1970.',
-    type: 'gauge',
-    labels: [],
     knownBy: 'node',
     samples: ({ snapshot }) => toSamples(snapshot.nowMs / 1_000),
   },
   {
     name: 'ganeti_ha_quorum',
     help: '1 if Pacemaker has quorum on this node, otherwise 0.',
-    type: 'gauge',
-    labels: [],
     knownBy: 'node',
     samples: (view) => toSamples(pacemakerState(view)?.quorum),
   },
   {
     name: 'ganeti_ha_tolerable_failures',
     help: 'How many more nodes may fail before quorum is lost.',
-    type: 'gauge',
-    labels: [],
     knownBy: 'node',
     samples: ({ mayFail }) => toSamples(mayFail),
   },
   {
     name: 'ganeti_ha_maintenance_mode',
     help: '1 if the cluster is in the maintenance mode of Pacemaker, otherwise 0.',
-    type: 'gauge',
-    labels: [],
     knownBy: 'node',
     samples: (view) => toSamples(pacemakerState(view)?.maintenanceMode),
   },
   {
     name: 'ganeti_ha_master_role_nodes',
     help: 'Number of nodes on which Pacemaker runs the master role. It should be 1.',
-    type: 'gauge',
-    labels: [],
     knownBy: 'node',
     samples: ({ placement }) =>
       placement?.instances.some(({ type }) => type.startsWith('ganeti-master')) === true
@@ -75,15 +65,12 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_masters_agree',
     help: '1 if Ganeti and Pacemaker have the same master, otherwise 0.',
-    type: 'gauge',
-    labels: [],
     knownBy: 'master',
     samples: ({ mastersAgree }) => toSamples(mastersAgree),
   },
   {
     name: 'ganeti_ha_master',
     help: 'Always 1: the node that is the Ganeti master.',
-    type: 'gauge',
     labels: ['node'],
     knownBy: 'master',
     samples: ({ snapshot }) => [{ labels: { node: snapshot.ssconf.masterNode }, value: 1 }],
@@ -91,31 +78,24 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_successors',
     help: 'Number of nodes that could take the master role now.',
-    type: 'gauge',
-    labels: [],
     knownBy: 'node',
     samples: ({ successors }) => toSamples(successors?.able.length),
   },
   {
     name: 'ganeti_ha_armed',
     help: '1 if ganeti-ha handles a failure by itself, 0 if it only observes or fencing is off.',
-    type: 'gauge',
-    labels: [],
     knownBy: 'node',
     samples: ({ snapshot }) => toSamples(Number(findMode(snapshot) === 'armed')),
   },
   {
     name: 'ganeti_ha_pauses',
     help: 'Number of active pauses.',
-    type: 'gauge',
-    labels: [],
     knownBy: 'node',
     samples: (view) => toSamples(pausesOf(view)?.length),
   },
   {
     name: 'ganeti_ha_pause_end_timestamp_seconds',
     help: 'When each active pause ends, in seconds since 1970. Missing for a pause without an end.',
-    type: 'gauge',
     labels: ['pause'],
     knownBy: 'node',
     samples: (view) =>
@@ -126,8 +106,6 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_unfinished_jobs',
     help: 'Number of unfinished Ganeti jobs of ganeti-ha.',
-    type: 'gauge',
-    labels: [],
     knownBy: 'master',
     samples: ({ snapshot: { ganeti } }) =>
       toSamples(
@@ -138,7 +116,6 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_last_event_timestamp_seconds',
     help: 'When each kind of event was last in the event log of this node, in seconds since 1970.',
-    type: 'gauge',
     labels: ['event', 'node', 'code'],
     knownBy: 'node',
     samples: lastEvents,
@@ -149,7 +126,6 @@ const NODE_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_node_state',
     help: 'Always 1: the state of each node: member, left, fenced, lost or unknown.',
-    type: 'gauge',
     labels: ['node', 'state'],
     knownBy: 'node',
     samples: (view) =>
@@ -160,7 +136,6 @@ const NODE_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_node_offline',
     help: '1 if the node is offline in Ganeti, otherwise 0.',
-    type: 'gauge',
     labels: ['node'],
     knownBy: 'master',
     samples: ({ plan }) =>
@@ -172,7 +147,6 @@ const NODE_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_node_drained',
     help: '1 if the node is drained in Ganeti, otherwise 0.',
-    type: 'gauge',
     labels: ['node'],
     knownBy: 'master',
     samples: ({ snapshot: { ganeti } }) =>
@@ -184,7 +158,6 @@ const NODE_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_node_blocked',
     help: 'Always 1: a failed node that is not marked offline, with the reason code.',
-    type: 'gauge',
     labels: ['node', 'code', 'reason'],
     knownBy: 'master',
     samples: (view) =>
@@ -199,7 +172,6 @@ const NODE_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_node_fencing_failed',
     help: '1 if the node is down and its last fencing failed, otherwise 0.',
-    type: 'gauge',
     labels: ['node'],
     knownBy: 'node',
     samples: failedFencings,
@@ -207,16 +179,12 @@ const NODE_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_offline_limit',
     help: 'How many nodes may be marked offline within ten minutes.',
-    type: 'gauge',
-    labels: [],
     knownBy: 'master',
     samples: ({ plan }) => toSamples(slotsOf(plan.input)),
   },
   {
     name: 'ganeti_ha_offline_remaining',
     help: 'How many more nodes the offline limit allows now.',
-    type: 'gauge',
-    labels: [],
     knownBy: 'master',
     samples: ({ plan: { input } }) => {
       const isBlocked = cooldownEnd(input.massFailure, input.cooldownMs, input.nowMs) !== undefined;
@@ -263,11 +231,11 @@ function failedFencings(view: ClusterView): readonly Sample[] {
 /** Formats all known metrics in Prometheus' text format 0.0.4. Metrics without facts are left out. */
 export function metricsText(view: ShownCluster): string {
   return METRICS.map((metric) => {
-    const { name, help, type } = metric;
+    const { name, help } = metric;
     const lines = samplesOf(metric, view).map(
       ({ labels, value }) => `${name}{${formatLabels({ cluster: view.cluster, ...labels })}} ${value}\n`,
     );
-    return lines.length === 0 ? '' : `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${lines.join('')}`;
+    return lines.length === 0 ? '' : `# HELP ${name} ${help}\n# TYPE ${name} gauge\n${lines.join('')}`;
   }).join('');
 }
 

@@ -17,15 +17,12 @@ export const REPAIR_METRICS: readonly RepairMetric[] = [
   {
     name: 'ganeti_ha_last_pass_timestamp_seconds',
     help: 'When the maintenance daemon last checked the instances, in seconds since 1970.',
-    type: 'gauge',
-    labels: [],
     knownBy: 'daemon',
     samples: ({ repairs }) => toSamples(repairs.atMs / 1_000),
   },
   {
     name: 'ganeti_ha_task_last_success_timestamp_seconds',
     help: 'When each task of the maintenance daemon last succeeded, in seconds since 1970. Missing until its first success.',
-    type: 'gauge',
     labels: ['task'],
     knownBy: 'daemon',
     samples: ({ repairs: { taskSuccesses = {} } }) =>
@@ -34,15 +31,12 @@ export const REPAIR_METRICS: readonly RepairMetric[] = [
   {
     name: 'ganeti_ha_repairs_off',
     help: `1 if the cluster tag ${REPAIR_OFF} switches repairs off, otherwise 0.`,
-    type: 'gauge',
-    labels: [],
     knownBy: 'daemon',
     samples: ({ repairs }) => toSamples(repairs.off === true),
   },
   {
     name: 'ganeti_ha_mirror_behind_timestamp_seconds',
     help: 'Since when the DRBD copy of an instance misses writes, in seconds since 1970.',
-    type: 'gauge',
     labels: ['name'],
     knownBy: 'daemon',
     samples: ({ repairs: { observed } }) =>
@@ -54,7 +48,6 @@ export const REPAIR_METRICS: readonly RepairMetric[] = [
   {
     name: 'ganeti_ha_repairs',
     help: 'Number of instances by the state of their repair. A blocked instance may also be suspended or disallowed.',
-    type: 'gauge',
     labels: ['state'],
     knownBy: 'daemon',
     samples: ({ repairs }) =>
@@ -65,7 +58,6 @@ export const REPAIR_METRICS: readonly RepairMetric[] = [
   {
     name: 'ganeti_ha_incidents',
     help: 'Number of faults that nodes reported, by the status of the reaction.',
-    type: 'gauge',
     labels: ['status'],
     knownBy: 'daemon',
     samples: ({ repairs: { incidents } }) =>

@@ -23,6 +23,7 @@ function parse(text: string): Readonly<Record<string, number>> {
   for (const line of text.slice(0, -1).split('\n')) {
     const [, head = '', name = ''] = /^# (HELP|TYPE) (\S+) ./.exec(line) ?? [];
     if (head === 'HELP') family = name;
+    if (head === 'TYPE') assert.match(line, / gauge$/);
     if (head !== '') {
       assert.equal(name, family, line);
       continue;
@@ -231,10 +232,9 @@ describe('the metrics of the maintenance daemon', () => {
 });
 
 describe('each metric follows the rules of promtool:', () => {
-  for (const { name, help, type } of METRICS)
+  for (const { name, help } of METRICS)
     it(name, () => {
       assert.match(name, /^ganeti_ha(_[a-z]+)+$/);
-      assert.equal(type, 'gauge');
       assert.doesNotMatch(name, /_(total|count|sum|bucket|info|gauge)$/, 'this ending is for another type');
       assert.match(help, /^[^\\\n]+\.$/);
     });
