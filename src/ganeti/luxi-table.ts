@@ -6,13 +6,6 @@ import { type LuxiCall, LuxiError, parseAnswer } from './luxi.ts';
 /** The status of one cell in a query result (Constants.hs:3836). `ok` is RS_NORMAL. */
 export type CellStatus = 'ok' | 'unknown-field' | 'no-data' | 'unavailable' | 'offline';
 
-interface Cell {
-  readonly status: CellStatus;
-  readonly value: unknown;
-}
-
-type Row<F extends string> = Readonly<Record<F, Cell>>;
-
 const STATUSES = ['ok', 'unknown-field', 'no-data', 'unavailable', 'offline'] as const;
 
 export const CELL_STATUS = v.pipe(
@@ -23,37 +16,27 @@ export const CELL_STATUS = v.pipe(
 const ANSWER = v.object({ data: v.array(v.array(v.tuple([CELL_STATUS, v.unknown()]))) });
 
 /**
- * Sends a query. Use static fields only: for a live field luxid asks every node, and waits for nodes that are down.
- * `filter` has the form in Language.hs:205, or is null to get everything. Throws LuxiError.
+ * Returns all rows of a table, with the fields that `schema` names. Use static fields only: for a live field luxid asks
+ * every node, and waits for nodes that are down. Throws LuxiError, also if a required cell has no value.
  */
-export async function query<F extends string>(
+export async function queryRows<S extends v.ObjectSchema<v.ObjectEntries, undefined>>(
   call: LuxiCall,
-  table: 'node' | 'job' | 'instance' | 'group' | 'lock' | 'filter',
-  fields: readonly F[],
-  filter: unknown,
-): Promise<readonly Row<F>[]> {
-  const { data } = parseAnswer('Query', ANSWER, await call('Query', [table, fields, filter]));
+  table: 'node' | 'instance' | 'lock' | 'filter',
+  schema: S,
+): Promise<v.InferOutput<S>[]> {
+  const fields = Object.keys(schema.entries);
+  const { data } = parseAnswer('Query', ANSWER, await call('Query', [table, fields, null]));
   return data.map((cells) => {
-    const named = fields.map((field, index): readonly [F, Cell] => {
-      const [status, value] = cells[index] ?? ['no-data', null];
-      return [field, { status, value }];
-    });
-    return Object.fromEntries(named) as Row<F>;
+    const known = cells.flatMap(([status, value], index) =>
+      status === 'ok' ? [[fields[index], value]] : [],
+    );
+    return parseAnswer('Query', schema, Object.fromEntries(known));
   });
 }
 
-/** Returns the values of a row. Throws LuxiError `protocol` if a required cell has no value. */
-export function rowValues<S extends v.GenericSchema>(
-  row: Readonly<Record<string, Cell>>,
-  schema: S,
-): v.InferOutput<S> {
-  const cells = Object.entries(row).filter(([, cell]) => cell.status === 'ok');
-  return parseAnswer('Query', schema, Object.fromEntries(cells.map(([field, cell]) => [field, cell.value])));
-}
-
 /**
- * Like `query`, but faster: 15 ms instead of 350 ms for 10,000 instances, because it uses no schemas. Use static
- * fields only. Throws LuxiError.
+ * Like `queryRows`, but faster: 15 ms instead of 350 ms for 10,000 instances, because it uses no schemas. `filter` has
+ * the form in Language.hs:205, or is null to get everything. Throws LuxiError.
  */
 export async function queryTable<F extends string>(
   call: LuxiCall,

@@ -1,19 +1,56 @@
 // Queries to luxid about the cluster: nodes, settings, locks and job filters. Also drains the job queue.
 
 import * as v from 'valibot';
-import { type OwnershipTags, readOwnershipTags } from './config.ts';
 import { type LuxiCall, parseAnswer } from './luxi.ts';
-import { query, rowValues } from './luxi-table.ts';
+import { queryRows } from './luxi-table.ts';
+import { type OwnershipTags, readOwnershipTags } from './node-roles.ts';
 import type { Hypervisors, MasterNetwork } from './noded.ts';
 
-const JOB_SLOTS = v.object({ max_running_jobs: v.number() });
+/** The settings of the whole cluster. */
+export interface ClusterInfo {
+  readonly tags: readonly string[];
+  /** The default allocator. Undefined if the cluster has none. */
+  readonly iallocator: string | undefined;
+  /** The first enabled one is the default. */
+  readonly hypervisors: Hypervisors;
+  /** How many jobs run at the same time. Jobs that wait for a lock also use a slot, and a high priority does not help. */
+  readonly maxRunningJobs: number;
+  /** How many master candidates Ganeti wants to have. */
+  readonly poolSize: number;
+  readonly masterNetwork: MasterNetwork;
+}
 
-/**
- * Returns how many jobs Ganeti runs at the same time. Jobs that wait for a lock also use a slot, and a high priority
- * does not help. Throws LuxiError.
- */
-export async function queryJobSlots(call: LuxiCall): Promise<number> {
-  return parseAnswer('QueryClusterInfo', JOB_SLOTS, await call('QueryClusterInfo', [])).max_running_jobs;
+const CLUSTER_INFO = v.object({
+  tags: v.array(v.string()),
+  default_iallocator: v.string(),
+  enabled_hypervisors: v.array(v.string()),
+  hvparams: v.record(v.string(), v.record(v.string(), v.unknown())),
+  max_running_jobs: v.number(),
+  candidate_pool_size: v.pipe(v.number(), v.integer()),
+  master_netdev: v.string(),
+  master_netmask: v.number(),
+  primary_ip_version: v.picklist([4, 6]),
+  use_external_mip_script: v.boolean(),
+});
+
+const FAMILIES = { 4: 2, 6: 10 } as const;
+
+/** Returns what `gnt-cluster info` shows. luxid asks no node for it. Throws LuxiError. */
+export async function queryClusterInfo(call: LuxiCall): Promise<ClusterInfo> {
+  const info = parseAnswer('QueryClusterInfo', CLUSTER_INFO, await call('QueryClusterInfo', []));
+  return {
+    tags: info.tags,
+    iallocator: info.default_iallocator || undefined,
+    hypervisors: { enabled: info.enabled_hypervisors, parameters: info.hvparams },
+    maxRunningJobs: info.max_running_jobs,
+    poolSize: info.candidate_pool_size,
+    masterNetwork: {
+      netdev: info.master_netdev,
+      netmask: info.master_netmask,
+      ip_family: FAMILIES[info.primary_ip_version],
+      externalScript: info.use_external_mip_script,
+    },
+  };
 }
 
 /** A job filter that an administrator created with `gnt-filter`. */
@@ -53,11 +90,9 @@ export async function findBlockingFilter(
   job: FilteredJob,
   inDoubt: 'blocks' | 'ignored' = 'ignored',
 ): Promise<JobFilter | undefined> {
-  const fields = ['uuid', 'priority', 'watermark', 'action', 'predicates', 'reason_trail'] as const;
-  const rows = await query(call, 'filter', fields, null);
-  const sortedFilters = rows
-    .map((row) => rowValues(row, FILTER))
-    .sort((first, second) => first.priority - second.priority || first.watermark - second.watermark);
+  const sortedFilters = (await queryRows(call, 'filter', FILTER)).sort(
+    (first, second) => first.priority - second.priority || first.watermark - second.watermark,
+  );
   for (const filter of sortedFilters) {
     const isTrueInDoubt = inDoubt === 'blocks' && filter.action !== 'ACCEPT';
     const isMatch = filter.predicates.every(
@@ -151,20 +186,6 @@ export interface ConfigValues {
 const ROLES = { M: 'master', C: 'candidate', R: 'regular', D: 'drained', O: 'offline' } as const;
 
 /** All these fields are in the configuration (Query/Node.hs:186), so luxid does not wait for nodes that are down. */
-const NODE_FIELDS = [
-  'name',
-  'uuid',
-  'role',
-  'offline',
-  'drained',
-  'master_candidate',
-  'master_capable',
-  'powered',
-  'serial_no',
-  'mtime',
-  'tags',
-] as const;
-
 const NODE_ROW = v.object({
   name: v.pipe(v.string(), v.nonEmpty()),
   uuid: v.pipe(v.string(), v.nonEmpty()),
@@ -181,31 +202,20 @@ const NODE_ROW = v.object({
 
 /** Returns every node of the cluster. A new master has the same answer. Throws LuxiError. */
 export async function queryNodes(call: LuxiCall): Promise<readonly GanetiNode[]> {
-  const rows = await query(call, 'node', NODE_FIELDS, null);
-  return rows.map((row) => {
-    const { mtime, ...node } = rowValues(row, NODE_ROW);
-    return {
-      name: node.name,
-      uuid: node.uuid,
-      role: ROLES[node.role],
-      offline: node.offline,
-      drained: node.drained,
-      masterCandidate: node.master_candidate,
-      masterCapable: node.master_capable,
-      powered: node.powered,
-      serial: node.serial_no,
-      changedMs: typeof mtime === 'number' ? Math.round(mtime * 1000) : undefined,
-      ownershipTags: readOwnershipTags(node.tags),
-      tags: node.tags,
-    };
-  });
-}
-
-const POOL_SIZE = v.object({ candidate_pool_size: v.pipe(v.number(), v.integer()) });
-
-/** Returns how many master candidates Ganeti wants to have. Throws LuxiError. */
-export async function queryCandidatePoolSize(call: LuxiCall): Promise<number> {
-  return parseAnswer('QueryClusterInfo', POOL_SIZE, await call('QueryClusterInfo', [])).candidate_pool_size;
+  return (await queryRows(call, 'node', NODE_ROW)).map(({ mtime, ...node }) => ({
+    name: node.name,
+    uuid: node.uuid,
+    role: ROLES[node.role],
+    offline: node.offline,
+    drained: node.drained,
+    masterCandidate: node.master_candidate,
+    masterCapable: node.master_capable,
+    powered: node.powered,
+    serial: node.serial_no,
+    changedMs: typeof mtime === 'number' ? Math.round(mtime * 1000) : undefined,
+    ownershipTags: readOwnershipTags(node.tags),
+    tags: node.tags,
+  }));
 }
 
 const CONFIG_VALUES = v.tuple([v.pipe(v.string(), v.nonEmpty()), v.boolean()]);
@@ -236,9 +246,7 @@ const LOCK_ROW = v.object({
 
 /** Returns the locks that are held or requested. luxid returns the job ids as text (run, 3.0.2). Throws LuxiError. */
 export async function queryLocks(call: LuxiCall): Promise<readonly GanetiLock[]> {
-  const rows = await query(call, 'lock', ['name', 'owner', 'pending'], null);
-  return rows.map((row) => {
-    const { name, owner, pending } = rowValues(row, LOCK_ROW);
+  return (await queryRows(call, 'lock', LOCK_ROW)).map(({ name, owner, pending }) => {
     const waiting = (pending ?? []).flatMap(([, clients]) => jobsOf(clients));
     return { name, owners: jobsOf(owner), waiting };
   });
@@ -255,44 +263,7 @@ const INSTANCE_ROW = v.object({
 
 /** Returns the primary node of each instance, by the instance's name. Throws LuxiError. */
 export async function queryPrimaries(call: LuxiCall): Promise<ReadonlyMap<string, string>> {
-  const rows = await query(call, 'instance', ['name', 'pnode'], null);
-  return new Map(
-    rows.map((row) => {
-      const { name, pnode } = rowValues(row, INSTANCE_ROW);
-      return [name, pnode] as const;
-    }),
-  );
-}
-
-const HYPERVISOR_INFO = v.object({
-  enabled_hypervisors: v.array(v.string()),
-  hvparams: v.record(v.string(), v.record(v.string(), v.unknown())),
-});
-
-/** Throws LuxiError. */
-export async function queryHypervisors(call: LuxiCall): Promise<Hypervisors> {
-  const info = parseAnswer('QueryClusterInfo', HYPERVISOR_INFO, await call('QueryClusterInfo', []));
-  return { enabled: info.enabled_hypervisors, parameters: info.hvparams };
-}
-
-const MASTER_NETWORK_INFO = v.object({
-  master_netdev: v.string(),
-  master_netmask: v.number(),
-  primary_ip_version: v.picklist([4, 6]),
-  use_external_mip_script: v.boolean(),
-});
-
-const FAMILIES = { 4: 2, 6: 10 } as const;
-
-/** Throws LuxiError. */
-export async function queryMasterNetwork(call: LuxiCall): Promise<MasterNetwork> {
-  const info = parseAnswer('QueryClusterInfo', MASTER_NETWORK_INFO, await call('QueryClusterInfo', []));
-  return {
-    netdev: info.master_netdev,
-    netmask: info.master_netmask,
-    ip_family: FAMILIES[info.primary_ip_version],
-    externalScript: info.use_external_mip_script,
-  };
+  return new Map((await queryRows(call, 'instance', INSTANCE_ROW)).map(({ name, pnode }) => [name, pnode]));
 }
 
 /**

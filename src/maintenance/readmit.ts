@@ -8,9 +8,9 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { MAINTENANCE_LOCK } from '../env/paths.ts';
 import { operatorName } from '../env/process.ts';
-import { findLeftoverVolumes } from '../ganeti/config.ts';
 import { waitForJobs } from '../ganeti/job-wait.ts';
 import { queryJobOutcomes } from '../ganeti/jobs.ts';
+import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
 import { type LuxiCall, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
@@ -232,7 +232,7 @@ async function reportLeftoverVolumes(
   io: CommandIo,
 ): Promise<void> {
   const search = await findLeftoverVolumes(env, name, primaryIps.get(name) ?? '');
-  if (search.kind === 'unknown') {
+  if (search.kind === 'failed') {
     io.warn(`Whether instances left volumes on ${name} is not known: ${search.message}\n`);
     return;
   }

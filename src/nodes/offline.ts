@@ -2,11 +2,11 @@
 
 import type { Settings } from '../cluster/rules/settings.ts';
 import type { GanetiFacts } from '../cluster/rules/snapshot.ts';
-import { needsAutoPromote, type PoolNode, roleTag } from '../ganeti/config.ts';
 import { submitJob } from '../ganeti/jobs.ts';
 import type { LuxiCall, LuxiError } from '../ganeti/luxi.ts';
+import { needsAutoPromote, type PoolNode, roleTag } from '../ganeti/node-roles.ts';
 import { offlineNode, onlyAfter, powercycleNode, powerOffNode, setTags } from '../ganeti/opcodes.ts';
-import { queryCandidatePoolSize } from '../ganeti/queries.ts';
+import { queryClusterInfo } from '../ganeti/queries.ts';
 import type { EventLog } from '../state/event-log.ts';
 import { type JobSource, submitOrReport } from './jobs.ts';
 import { actionsOf, type Plan } from './rules/plan.ts';
@@ -33,7 +33,7 @@ export async function submitOffline(
   const inOrder = actionsOf(plan, 'mark-offline');
   if (inOrder.length === 0) return [];
   let pool: readonly PoolNode[] = ganeti.nodes;
-  const poolSize = await queryCandidatePoolSize(call);
+  const { poolSize } = await queryClusterInfo(call);
   for (const [index, { node, because, evidence }] of inOrder.entries()) {
     // The first job is always submitted. Otherwise a luxid that is always slow would never get any.
     if (index > 0 && isExpired()) break;

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Env } from '../env/env.ts';
 import { SHUN_PROGRAM } from '../env/paths.ts';
-import { readOobPrograms } from '../ganeti/config.ts';
+import { listOobPrograms, readConfig } from '../ganeti/config.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import type { Problem } from '../ocf/result.ts';
 import { ringIdentity } from '../pacemaker/membership.ts';
@@ -55,8 +55,8 @@ export class ShunTask implements Task {
  * first order.
  */
 function isConfigured(env: Env): boolean {
-  const found = readOobPrograms(env);
-  return found.kind === 'known' && [...found.programs.values()].includes(SHUN_PROGRAM);
+  const config = readConfig(env);
+  return config.kind === 'known' && [...listOobPrograms(config).values()].includes(SHUN_PROGRAM);
 }
 
 function listProblems(env: Env, unconfirmed: readonly Unconfirmed[]): readonly Problem[] {

@@ -23,7 +23,7 @@ const WHOLE_TAG =
 /** Where the code joins a prefix and a word to a tag, and how it writes the word there. */
 const JOINED_TAGS: readonly (readonly [prefix: string, files: string, word: RegExp])[] = [
   [AUTOREPAIR_PREFIX, 'src/**/*.ts', /\$\{AUTOREPAIR_PREFIX\}([a-z]+)/g],
-  ['ocf:node-offline:', 'src/ganeti/config.ts', /\bvalue\('(\w+)'\)/g],
+  ['ocf:node-offline:', 'src/ganeti/node-roles.ts', /\bvalue\('(\w+)'\)/g],
   ['ocf:balance:', 'src/balancing/*.ts', /(?:words\.has|numberSetting)\('([a-z:-]+)'\)/g],
   ['ocf:check:accept:', 'src/check/**/*.ts', /warningUnlessAccepted\(\s*\w+,\s*'([a-z-]+)'/g],
   ['ocf:maintenance:', 'src/state/maintenance-tags.ts', /\$\{PREFIX\}([a-z-]+)/g],

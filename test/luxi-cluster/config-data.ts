@@ -29,6 +29,7 @@ export function formatConfigData(cluster: Cluster, addressOf: (node: string) => 
     cluster: {
       cluster_name: cluster.name,
       master_node: cluster.findNode(cluster.master)?.uuid,
+      master_netdev: 'lo',
       enabled_hypervisors: [cluster.hypervisor],
       hvparams: { fake: {}, kvm: { acpi: true, migration_port: MIGRATION_PORT } },
       beparams: { default: { vcpus: 1, auto_balance: true } },

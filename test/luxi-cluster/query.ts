@@ -172,7 +172,7 @@ function timestamp(ms: number | undefined): readonly [number, number] | null {
   return ms === undefined ? null : [Math.floor(ms / 1000), (ms % 1000) * 1000];
 }
 
-const RECORDED = recorded();
+export const RECORDED = recorded();
 
 const IPOLICY = { ...object(RECORDED.ipolicy), 'disk-templates': DISK_TEMPLATES };
 

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe } from 'node:test';
+import { smallConfig } from '../src/ganeti/config-data.ts';
 import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import type { LuxidServer } from './luxid-server.ts';
@@ -41,10 +42,12 @@ function ageMembership(world: World): void {
 
 /** Volumes of `db` were on h3 before. Ganeti does not update the nodes in the `children` of a DRBD disk. */
 const MOVED_AWAY = {
+  ...smallConfig('u1', { u1: { name: 'h1.lab.test' }, u2: { name: 'h2.lab.test' }, u3: { name: H3 } }),
   serial_no: 8,
-  cluster: { master_node: 'u1' },
-  nodes: { u1: { name: 'h1.lab.test' }, u2: { name: 'h2.lab.test' }, u3: { name: H3 } },
-  instances: { i1: { name: 'db', disks: ['d1'] }, i2: { name: 'web', disks: ['d2'] } },
+  instances: {
+    i1: { name: 'db', primary_node: 'u2', hypervisor: 'fake', disks: ['d1'] },
+    i2: { name: 'web', primary_node: 'u3', hypervisor: 'fake', disks: ['d2'] },
+  },
   disks: {
     d1: {
       dev_type: 'drbd',

@@ -18,6 +18,7 @@ import { dirname, join } from 'node:path';
 import { MAINTD_PROGRESS } from '../../src/env/paths.ts';
 import { ownerLine } from '../../src/env/process.ts';
 import { realEnv } from '../../src/env/real.ts';
+import { smallConfig } from '../src/ganeti/config-data.ts';
 import { type AgentRun, runAgent } from './agent-run.ts';
 import { assertDecentCalls, type Call, readCalls } from './calls.ts';
 import { type ConfdScript, confdServer } from './confd-server.ts';
@@ -347,9 +348,13 @@ function putConfiguration(
     node_secondary_ips: world.nodes.map((node) => `${node} ${world.address(node)}`),
   };
   for (const [name, list] of Object.entries(files)) world.put(`${DATA}/ssconf_${name}`, lines(list));
-  const described = Object.fromEntries(world.nodes.map((name) => [`uuid-${name}`, { name }]));
-  const configuration = { serial_no: 10, cluster: { master_node: `uuid-${master}` }, nodes: described };
-  world.put(`${DATA}/config.data`, JSON.stringify(configuration));
+  const described = Object.fromEntries(
+    world.nodes.map((name) => [
+      `uuid-${name}`,
+      { name, primary_ip: world.address(name), secondary_ip: world.address(name) },
+    ]),
+  );
+  world.put(`${DATA}/config.data`, JSON.stringify(smallConfig(`uuid-${master}`, described)));
 }
 
 /**

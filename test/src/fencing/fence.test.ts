@@ -6,6 +6,7 @@ import { dirname } from 'node:path';
 import type { Env } from '../../../src/env/env.ts';
 import { fence } from '../../../src/fencing/fence.ts';
 import { type FenceSettings, toSettings } from '../../../src/fencing/parameters.ts';
+import { smallConfig } from '../ganeti/config-data.ts';
 import { DATA, type Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
 
@@ -78,9 +79,8 @@ function configure(machine: Machine, { cluster: all = '', group, node }: Program
   machine.put(
     `${DATA}/config.data`,
     JSON.stringify({
-      cluster: params(all),
-      nodegroups: { g1: params(), g2: params(group) },
-      nodes: Object.fromEntries(nodes),
+      ...smallConfig('h1.lab.test', Object.fromEntries(nodes), params(all)),
+      nodegroups: { g1: { name: 'g1', ...params() }, g2: { name: 'g2', ...params(group) } },
     }),
   );
 }

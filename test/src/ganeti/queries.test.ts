@@ -2,15 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { readOwnershipTags } from '../../../src/ganeti/config.ts';
-import { query } from '../../../src/ganeti/luxi-table.ts';
+import { queryTable } from '../../../src/ganeti/luxi-table.ts';
+import { readOwnershipTags } from '../../../src/ganeti/node-roles.ts';
 import { findBlockers } from '../../../src/ganeti/open-jobs.ts';
-import {
-  queryCandidatePoolSize,
-  queryConfigValues,
-  queryLocks,
-  queryNodes,
-} from '../../../src/ganeti/queries.ts';
+import { queryClusterInfo, queryConfigValues, queryLocks, queryNodes } from '../../../src/ganeti/queries.ts';
 import { isProtocolError, replayed, tableOf } from './scripted-luxid.ts';
 
 const H3 = {
@@ -50,7 +45,7 @@ test('a node that was marked offline and powered off has both flags', async () =
 });
 
 test('the size of the candidate pool comes from the cluster info', async () => {
-  assert.equal(await replayed('cluster-info', queryCandidatePoolSize), 10);
+  assert.equal((await replayed('cluster-info', queryClusterInfo)).poolSize, 10);
 });
 
 test('one query returns the master and whether the queue is drained', async () => {
@@ -61,10 +56,9 @@ test('one query returns the master and whether the queue is drained', async () =
 
 test('each cell of a query has its own status', async () => {
   const rows = await replayed('cell-status', (call) =>
-    query(call, 'node', ['name', 'nosuch', 'bootid'], null),
+    queryTable(call, 'node', ['name', 'nosuch', 'bootid'], null),
   );
-  assert.deepEqual(rows[0]?.name, { status: 'ok', value: 'h1.lab.test' });
-  assert.deepEqual(rows[0]?.nosuch, { status: 'unknown-field', value: null });
+  assert.deepEqual([rows[0]?.value('name'), rows[0]?.value('nosuch')], ['h1.lab.test', undefined]);
 });
 
 /** In the order of the fields that `queryNodes` asks for. */

@@ -1,0 +1,87 @@
+// The roles of nodes in Ganeti: our ownership tags, and the rule for the candidate pool.
+
+/**
+ * Ownership tags on a node. They show the next master that ganeti-ha drained the node or marked it offline. Such a
+ * tag contains the serial of the node's entry after that change. If the serial is different now, the node was changed
+ * again later.
+ */
+export interface OwnershipTags {
+  readonly drainedSerial: number | undefined;
+  readonly offlinedSerial: number | undefined;
+  /** When the node was last set online again, in milliseconds since the epoch. */
+  readonly readmittedMs: number | undefined;
+  /** All ownership tags of the node. */
+  readonly tags: readonly string[];
+  /** The tags for `drained` and `offlined`. They are no longer valid when the node is in service again. */
+  readonly roleTags: readonly string[];
+}
+
+type TagKind = 'drained' | 'offlined' | 'readmitted';
+
+const TAG_PREFIX = 'ocf:node-offline:';
+
+/** OP_NODE_SET_PARAMS raises the node's serial by 2 if the role changes. OP_TAGS_SET raises it by 1 (run, 3.0.2). */
+const SERIAL_STEPS_OF_ROLE_CHANGE = 2;
+
+const SERIAL_STEPS_OF_TAG_CHANGE = 1;
+
+/** Reads the ownership tags. If there are several tags of one kind, the one with the highest number is the newest. */
+export function readOwnershipTags(tags: readonly string[]): OwnershipTags {
+  const value = (kind: TagKind): number | undefined => {
+    const numbers = tags.flatMap((tag) => readTagNumber(tag, kind) ?? []);
+    return numbers.length === 0 ? undefined : Math.max(...numbers);
+  };
+  const tagged = (...kinds: readonly TagKind[]): readonly string[] =>
+    tags.filter((tag) => kinds.some((kind) => readTagNumber(tag, kind) !== undefined));
+  const seconds = value('readmitted');
+  return {
+    drainedSerial: value('drained'),
+    offlinedSerial: value('offlined'),
+    readmittedMs: seconds === undefined ? undefined : seconds * 1000,
+    tags: tagged('drained', 'offlined', 'readmitted'),
+    roleTags: tagged('drained', 'offlined'),
+  };
+}
+
+/**
+ * Returns the tag for a node that a job drains or marks offline. `serial` is the node's serial before the job. The
+ * tag contains the serial after the job, which includes the change of the tags.
+ */
+export function roleTag(kind: 'drained' | 'offlined', serial: number): string {
+  return `${TAG_PREFIX}${kind}:${serial + SERIAL_STEPS_OF_ROLE_CHANGE + SERIAL_STEPS_OF_TAG_CHANGE}`;
+}
+
+export function readmittedTag(nowMs: number): string {
+  return `${TAG_PREFIX}readmitted:${Math.floor(nowMs / 1000)}`;
+}
+
+function readTagNumber(tag: string, kind: TagKind): number | undefined {
+  const start = `${TAG_PREFIX}${kind}:`;
+  const digits = tag.startsWith(start) ? tag.slice(start.length) : '';
+  return /^\d{1,12}$/.test(digits) ? Number(digits) : undefined;
+}
+
+/** The fields of a node that `needsAutoPromote` reads. A `GanetiNode` has them. */
+export interface PoolNode {
+  readonly name: string;
+  readonly offline: boolean;
+  readonly drained: boolean;
+  readonly masterCandidate: boolean;
+  readonly masterCapable: boolean;
+}
+
+/**
+ * Returns true if marking this node offline fails with "Not enough master candidates" unless `auto_promote` is set.
+ * The rule is Ganeti's own (lib/cmdlib/node.py:641, lib/config GetMasterCandidateStats). Enough candidates must
+ * remain: as many as the pool size, or all eligible nodes if there are fewer.
+ */
+export function needsAutoPromote(node: string, nodes: readonly PoolNode[], poolSize: number): boolean {
+  const isCandidate = nodes.some(({ name, masterCandidate }) => name === node && masterCandidate);
+  if (!isCandidate) return false;
+  const others = nodes.filter(({ name }) => name !== node);
+  const candidates = others.filter(({ masterCandidate }) => masterCandidate).length;
+  const eligible = others.filter(
+    (poolNode) => !poolNode.offline && !poolNode.drained && poolNode.masterCapable,
+  ).length;
+  return candidates < Math.min(poolSize, eligible);
+}
