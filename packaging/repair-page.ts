@@ -9,7 +9,7 @@ import {
   type Template,
 } from '../src/repair/facts.ts';
 import { diagnose, STORAGE } from '../src/repair/rules/diagnose.ts';
-import type { Storage } from '../src/repair/rules/table.ts';
+import type { Storage, TableState } from '../src/repair/rules/table.ts';
 
 const HEAD = `# What is done for each kind of disk
 
@@ -37,10 +37,10 @@ const TITLES: Readonly<Record<Storage, string>> = {
 const STATES = {
   online: 'online',
   drained: 'drained',
-  offline: 'offline',
+  dead: 'offline',
   'offline-running': 'offline, but up',
   unknown: 'unknown',
-} as const satisfies Partial<Record<RepairNodeState, string>>;
+} as const satisfies Record<TableState, string>;
 
 type Shown = keyof typeof STATES;
 
@@ -110,7 +110,7 @@ function cell(template: Template, primary: Shown, secondary: Shown | undefined):
     memory: 0,
     disk: 0,
     observed: {
-      state: primary === 'offline' ? { kind: 'down' } : { kind: 'running', hasRuntime: true },
+      state: primary === 'dead' ? { kind: 'down' } : { kind: 'running', hasRuntime: true },
       mirror: 'in-sync',
     },
   };

@@ -61,7 +61,7 @@ export type NodeAnswer =
       /** Key: the data volume of each DRBD disk that the node should have. Empty if the node could not tell. */
       readonly drbd: ReadonlyMap<string, DrbdEnd>;
     }
-  /** The node is proven to be down, so nothing runs there. */
+  /** The node does not answer and `isDead` holds, so nothing runs there. */
   | { readonly kind: 'dead' }
   /** `isOff`: it has left the cluster cleanly, and its host gives no sign of life. That is no proof. */
   | { readonly kind: 'no-reply'; readonly message: string; readonly isOff?: true };

@@ -1,4 +1,5 @@
-// The one rule that says whether the guests of a node are certainly gone.
+// The one rule that says whether the guests of a node are certainly gone. Pacemaker's `fenced`, `lost` and `left` are
+// evidence. `dead` is the verdict of this rule, and the answers of nodes and the repair table use that same word.
 
 import type { ObservedNodeState } from './node-state.ts';
 

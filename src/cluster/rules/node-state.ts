@@ -1,7 +1,8 @@
 // Determines the state of each node: member, left, fenced, lost or unknown.
 
 import { GOING_DOWN_ATTRIBUTE } from '../../pacemaker/attributes.ts';
-import { HOLD_TEXTS, type HoldReason } from '../../pacemaker/holds.ts';
+import type { ClusterState, FenceEvent, PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import { HOLD_TEXTS } from '../../pacemaker/holds.ts';
 import {
   type FencingEvidence,
   findFencingEvidence,
@@ -52,20 +53,9 @@ export interface ObservedNodeState {
   readonly reasons: readonly StateReason[];
 }
 
-/** What crm_mon reports about one node. */
-export interface CrmMonNode {
-  readonly name: string;
-  readonly type: string;
-  readonly online: boolean;
-  readonly pending: boolean;
-  readonly unclean: boolean;
-  readonly standby: boolean;
-  readonly maintenance: boolean;
-  readonly shutdown: boolean;
-  readonly expectedUp: boolean;
-  readonly fencedSinceConnected?: boolean;
-  readonly attributes?: Readonly<Record<string, string>>;
-}
+/** The parts of crm_mon's entry that the state depends on. */
+export type CrmMonNode = Omit<PacemakerNode, 'id' | 'attributes'> &
+  Partial<Pick<PacemakerNode, 'attributes'>>;
 
 type Mapping =
   | { readonly kind: 'mapped'; readonly pacemaker: string; readonly how: string }
@@ -94,15 +84,14 @@ export interface NodeFacts {
   readonly simulatedUnproven: boolean;
 }
 
+type ClusterOptions = Pick<
+  ClusterState,
+  'quorum' | 'stonithEnabled' | 'maintenanceMode' | 'fenceHistoryKnown'
+>;
+
 export type ClusterFacts =
   | { readonly kind: 'unavailable'; readonly message: string }
-  | {
-      readonly kind: 'ok';
-      readonly quorum: boolean;
-      readonly stonithEnabled: boolean;
-      readonly maintenanceMode: boolean;
-      readonly fenceHistoryKnown: boolean;
-    };
+  | ({ readonly kind: 'ok' } & ClusterOptions);
 
 /**
  * Determines the state of one node. If facts are missing or contradict each other, the state is `unknown`, and
@@ -164,7 +153,7 @@ function determineFenced(
 function determineUnfenced(
   facts: NodeFacts,
   seen: CrmMonNode,
-  cluster: Extract<ClusterFacts, { kind: 'ok' }>,
+  cluster: ClusterOptions,
   fencing: Exclude<FencingEvidence, { kind: 'proof' }>,
 ): ObservedNodeState {
   const { node } = facts;
@@ -193,11 +182,7 @@ function determineUnfenced(
 /**
  * Pacemaker never expects a remote node up. So where it would not fence, a lost connection looks like a clean shutdown.
  */
-function determineLeft(
-  node: string,
-  seen: CrmMonNode,
-  cluster: Extract<ClusterFacts, { kind: 'ok' }>,
-): ObservedNodeState {
+function determineLeft(node: string, seen: CrmMonNode, cluster: ClusterOptions): ObservedNodeState {
   const wouldFence =
     cluster.stonithEnabled && cluster.quorum && !cluster.maintenanceMode && !seen.maintenance;
   if (seen.type === 'remote' && !wouldFence) {
@@ -211,11 +196,7 @@ function determineLeft(
   return { node, state: 'left', reasons: [reason, ...additionalReasons(seen)] };
 }
 
-function determineLost(
-  facts: NodeFacts,
-  seen: CrmMonNode,
-  cluster: Extract<ClusterFacts, { kind: 'ok' }>,
-): ObservedNodeState {
+function determineLost(facts: NodeFacts, seen: CrmMonNode, cluster: ClusterOptions): ObservedNodeState {
   const noFencingText = seen.unclean ? 'Pacemaker has to fence it' : 'no fencing is known since then';
   const isInMaintenance = cluster.maintenanceMode || seen.maintenance;
   const why = isInMaintenance
@@ -302,22 +283,13 @@ function unknownState(node: string, rule: StateRule, text: string): ObservedNode
   return { node, state: 'unknown', reasons: [{ rule, text }] };
 }
 
-interface PacemakerSnapshot {
-  readonly quorum: boolean;
-  readonly stonithEnabled: boolean;
-  readonly maintenanceMode: boolean;
-  readonly fenceHistoryKnown: boolean;
+interface PacemakerSnapshot extends ClusterOptions {
   readonly nodes: readonly CrmMonNode[];
   readonly fenceEvents: readonly HistoryEvent[];
 }
 
-export interface HistoryEvent extends SeenEvent {
-  readonly exitReason?: string;
-  readonly heldFor?: HoldReason;
-  /** Only for display: the program that requested the fencing, and its host. */
-  readonly client?: string;
-  readonly origin?: string;
-}
+export type HistoryEvent = SeenEvent &
+  Partial<Pick<FenceEvent, 'exitReason' | 'heldFor' | 'client' | 'origin'>>;
 
 export interface NodeStateInput {
   readonly ganetiNodes: readonly string[];
@@ -403,10 +375,18 @@ function findUnfinishedFencing(
   return { kind: 'failing', text: `its fencing ${outcome}${why}` };
 }
 
-/** Whether the node answered over the network, see `NetworkAnswer`. */
-interface NodeAnswer {
+/** The answer of a node that was asked over the network. */
+export interface NetworkAnswer {
   readonly node: string;
+  /**
+   * `stranger`: a program accepts connections at this address, but cannot prove that it is the node. Undefined: there
+   * was no time to ask, so nothing is known. `shunned`: it answered until all nodes began to drop its traffic.
+   */
   readonly answers: boolean | 'stranger' | 'shunned' | undefined;
+  /** How this is known, as text for the evidence. */
+  readonly what: string;
+  /** Milliseconds since the epoch. */
+  readonly atMs: number;
 }
 
 /**
@@ -417,7 +397,7 @@ interface NodeAnswer {
  */
 export function applyNetworkAnswers<Node extends ObservedNodeState>(
   states: readonly Node[],
-  nodeAnswers: readonly NodeAnswer[],
+  nodeAnswers: readonly Pick<NetworkAnswer, 'node' | 'answers'>[],
 ): readonly Node[] {
   return states.map((state) => {
     const answers = nodeAnswers.find(({ node }) => node === state.node)?.answers;

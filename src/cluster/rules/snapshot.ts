@@ -7,7 +7,7 @@ import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
 import type { Evidence, LogEntry } from '../../state/event-log.ts';
 import type { ConditionRecord } from './members.ts';
 import { type ClusterNode, findNode } from './node.ts';
-import type { NodeStateName } from './node-state.ts';
+import type { NetworkAnswer, NodeStateName } from './node-state.ts';
 import type { Overrides } from './overrides.ts';
 import type { Settings } from './settings.ts';
 import type { Configurations } from './votes.ts';
@@ -32,20 +32,6 @@ export interface GanetiFacts extends ConfigValues {
   readonly nodes: readonly GanetiNode[];
   /** The jobs of all users. */
   readonly jobs: readonly UnfinishedJob[];
-}
-
-/** The answer of a node that was asked over the network. */
-export interface NetworkAnswer {
-  readonly node: string;
-  /**
-   * `stranger`: a program accepts connections at this address, but cannot prove that it is the node. Undefined: there
-   * was no time to ask, so nothing is known. `shunned`: it answered until all nodes began to drop its traffic.
-   */
-  readonly answers: boolean | 'stranger' | 'shunned' | undefined;
-  /** How this is known, as text for the evidence. */
-  readonly what: string;
-  /** Milliseconds since the epoch. */
-  readonly atMs: number;
 }
 
 /** What a rejoined node and Ganeti answered before the node is set online. */

@@ -107,7 +107,7 @@ export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts):
   return nodes.flatMap((node): readonly IncidentDecision[] => {
     const tags = readIncidentTags(node.tags);
     // Nobody asks an offline node any more.
-    const isOffline = node.state === 'offline' || node.state === 'offline-running';
+    const isOffline = node.state === 'dead' || node.state === 'offline-running';
     const reports = isOffline ? [] : (facts.reports.get(node.name) ?? []);
     const noted = reports.filter(({ uuid }) => !tags.some((tag) => tag.uuid === uuid));
     if (tags.length + noted.length === 0) return [];
@@ -218,7 +218,7 @@ function decideStep(
     return block ?? startIncident(node, worst, snapshot);
   }
   const fencing = findFencing(node.tags);
-  if (fencing !== undefined && node.state !== 'offline' && node.state !== 'offline-running')
+  if (fencing !== undefined && node.state !== 'dead' && node.state !== 'offline-running')
     return continueFencing(nodeCase, fencing, snapshot, facts);
   if (findEvacuation(node.tags) !== undefined) return continueEvacuation(node, open, snapshot);
   const [incident] = open;

@@ -160,7 +160,7 @@ export function findRecovery(
   );
   const states = new Map(absent.map(({ name, observed }) => [name, observed.state.kind]));
   const hit = new Set(
-    absent.flatMap(({ name, primary }) => (facts.nodes.get(primary)?.state === 'offline' ? [name] : [])),
+    absent.flatMap(({ name, primary }) => (facts.nodes.get(primary)?.state === 'dead' ? [name] : [])),
   );
   const own = [
     // A failover by hand from a dead node takes the place of ours.

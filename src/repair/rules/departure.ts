@@ -25,10 +25,10 @@ export function addRecords(
   const { tags, primary, secondary = '' } = instance;
   const source = nodes.get(primary);
   // An administrator who drains a node wants it empty.
-  const hasFailed = source?.state === 'offline' || findEvacuation(source?.tags) !== undefined;
+  const hasFailed = source?.state === 'dead' || findEvacuation(source?.tags) !== undefined;
   const isTaken = hasFailed && (step === 'failover' || step === 'migrate');
   const { set, remove } = isTaken ? recordDeparture(tags, primary) : { set: [], remove: [] };
-  const isReplaced = step === 'replace-secondary' && nodes.get(secondary)?.state === 'offline';
+  const isReplaced = step === 'replace-secondary' && nodes.get(secondary)?.state === 'dead';
   const hasOwnDisks = instance.template === 'drbd' || instance.template === 'plain';
   const hasLostWrites = (findAcceptedCopy(step, instance) ?? instance.observed.givenUp) !== undefined;
   const givesUp = hasOwnDisks && (step === 'reinstall' || hasLostWrites);

@@ -15,12 +15,12 @@ import type {
 } from '../facts.ts';
 import { applyObservation } from './observed.ts';
 import {
-  HOST_STATUS,
-  type HostStatus,
   MIRRORED,
   ON_ONE_NODE,
   type Storage,
   type TableOutcome,
+  type TableState,
+  toTableState,
   UNKNOWN_TEMPLATE,
 } from './table.ts';
 
@@ -62,7 +62,7 @@ interface InstanceNodes {
 const STATE_TEXTS: Readonly<Record<RepairNodeState, string>> = {
   online: 'online',
   drained: 'drained',
-  offline: 'offline',
+  dead: 'offline',
   'not-vm-capable': 'not vm_capable',
   'offline-running': 'marked offline, but still up',
   unknown: 'in an unknown state',
@@ -88,7 +88,7 @@ function giveUpRetiredSecondary(nodes: InstanceNodes): InstanceNodes {
   const { primary, secondary } = nodes;
   if (secondary?.isRetired !== true || (primary?.state !== 'online' && primary?.state !== 'drained'))
     return nodes;
-  return { ...nodes, secondary: { ...secondary, state: 'offline', because: 'it does not answer' } };
+  return { ...nodes, secondary: { ...secondary, state: 'dead', because: 'it does not answer' } };
 }
 
 /** How an instance that is down can leave a primary node that runs. */
@@ -184,7 +184,7 @@ function findRehearsal(
   { primary, secondary }: InstanceNodes,
 ): Diagnosis | undefined {
   const node = [secondary, adminState === 'up' ? undefined : primary].find(
-    (host) => host?.tags?.includes(rehearsalTag) === true && findHostStatus(host) !== 'stays',
+    (host) => host?.tags?.includes(rehearsalTag) === true && findTableState(host) !== 'online',
   );
   if (node === undefined) return undefined;
   const because = `${node.name} was fenced for a rehearsal. If it does not come back: gnt-node remove-tags ${node.name} ${rehearsalTag}`;
@@ -196,8 +196,8 @@ function findOutcome(
   primary: RepairNode,
   secondary: RepairNode | undefined,
 ): TableOutcome {
-  const first = findHostStatus(primary);
-  const second = secondary === undefined ? 'stays' : findHostStatus(secondary);
+  const first = findTableState(primary);
+  const second = secondary === undefined ? 'online' : findTableState(secondary);
   if (template !== 'drbd' && template !== 'unknown') return ON_ONE_NODE[STORAGE[template]][first];
   const outcome = MIRRORED[first][second];
   const isRepairable =
@@ -209,9 +209,9 @@ function findOutcome(
  * `gnt-ha maintenance` drains a node only for a short time, and moves its instances itself. New mirrors would be copied
  * for nothing.
  */
-function findHostStatus({ state, tags }: RepairNode): HostStatus {
+function findTableState({ state, tags }: RepairNode): TableState {
   const isKept = state === 'drained' && isInMaintenance(tags) && findEvacuation(tags) === undefined;
-  return isKept ? 'stays' : HOST_STATUS[state];
+  return isKept ? 'online' : toTableState(state);
 }
 
 function describeNode(role: 'primary' | 'secondary', node: RepairNode | undefined): string {

@@ -3,55 +3,57 @@
 import { adviseProof, isDead } from '../../cluster/rules/dead.ts';
 import { isGoingDown } from '../../cluster/rules/members.ts';
 import type { ClusterNode } from '../../cluster/rules/node.ts';
-import { isUnproven } from '../../cluster/rules/node-state.ts';
-import type { NetworkAnswer } from '../../cluster/rules/snapshot.ts';
+import { isUnproven, type NetworkAnswer } from '../../cluster/rules/node-state.ts';
 import type { ConfiguredNode } from '../../ganeti/instances.ts';
 import { isInMaintenance, shutdownTag } from '../../state/maintenance-tags.ts';
-import type { RepairNode, RepairNodeState } from '../facts.ts';
-
-/**
- * `down`: fencing is confirmed. `running`: a member in Pacemaker, or it answers on the network. `no-reply`: it does not
- * answer, or Pacemaker lost it. `not-asked`: nothing is known.
- */
-type Liveness = 'running' | 'down' | 'no-reply' | 'not-asked';
-
-/**
- * The offline flag alone does not prove that a node is down. It counts only if `isDead` says so.
- * Without the flag, a node that is not running is `unknown`: it may still be marked offline.
- */
-export function deriveNodeState(
-  { offline, drained, vmCapable }: Pick<ConfiguredNode, 'offline' | 'drained' | 'vmCapable'>,
-  life: Liveness,
-): RepairNodeState {
-  if (offline) return life === 'running' ? 'offline-running' : life === 'not-asked' ? 'unknown' : 'offline';
-  if (life === 'down' || life === 'no-reply') return 'unknown';
-  if (drained) return 'drained';
-  return vmCapable ? 'online' : 'not-vm-capable';
-}
+import type { RepairNode } from '../facts.ts';
 
 /** What is known about whether a node runs. */
-interface LivenessEvidence {
+interface NodeEvidence {
   /** The node state by Pacemaker. */
   readonly state: ClusterNode | undefined;
   /** Pacemaker fences lost nodes, and only confirmed fencing proves that a node is down. */
   readonly needsFencingProof: boolean;
-  /** The node's own answer on the network. Undefined if it was not asked. */
+  /** The node's own answer on the network. Undefined if it was not asked, see `isNodeQueryNeeded`. */
   readonly answer: NetworkAnswer | undefined;
   readonly isOfflineSinceProof?: boolean;
 }
 
 /** Combines Ganeti's flags, the node state by Pacemaker, and the node's answer on the network. */
-export function toRepairNode(node: ConfiguredNode, evidence: LivenessEvidence): RepairNode {
-  const { life, because, isSilent } = findLiveness(node, evidence);
+export function toRepairNode(node: ConfiguredNode, evidence: NodeEvidence): RepairNode {
   const { name, group, tags } = node;
-  const isFenced = life === 'down' && !node.offline;
-  const isRetired = isSilent === true && evidence.state !== undefined && !isUnproven(evidence.state);
-  const flags = {
-    ...(isFenced && { isFenced }),
-    ...(isRetired && { isRetired }),
-    ...(isGoingDown(evidence.state) && { isGoingDown: true as const }),
-  };
-  return { name, group, state: deriveNodeState(node, life), because, tags, ...flags };
+  const judged = node.offline ? judgeOffline(name, evidence) : judgeOnline(node, evidence);
+  return { name, group, tags, ...judged, ...(isGoingDown(evidence.state) && { isGoingDown: true }) };
+}
+
+type Judged = Pick<RepairNode, 'state' | 'because' | 'isFenced' | 'isRetired'>;
+
+/** Without the offline flag, a node that is not running is `unknown`: it may still be marked offline. */
+function judgeOnline({ drained, vmCapable }: ConfiguredNode, { state }: NodeEvidence): Judged {
+  const because = findDecisiveText(state);
+  if (state?.state === 'fenced') return { state: 'unknown', because, isFenced: true };
+  if (isMemberMissing(state)) return { state: 'unknown', because };
+  return { state: drained ? 'drained' : vmCapable ? 'online' : 'not-vm-capable', because };
+}
+
+/** The offline flag alone does not prove that a node is down. It counts only if `isDead` says so. */
+function judgeOffline(name: string, { answer, ...proof }: NodeEvidence): Judged {
+  const { state } = proof;
+  if (state?.state === 'member') return { state: 'offline-running', because: findDecisiveText(state) };
+  if (state?.state === 'fenced' && answer?.answers !== true)
+    return { state: 'dead', because: findDecisiveText(state) };
+  if (answer === undefined) return { state: 'unknown', because: 'it was not asked over the network' };
+  if (answer.answers === undefined) return { state: 'unknown', because: answer.what };
+  // An answer without the cluster's certificate counts too. Without proof that the node is down, it may be the node
+  // itself, which hangs.
+  if (answer.answers !== false) return { state: 'offline-running', because: answer.what };
+  if (isDead({ ...proof, isOffline: true })) return { state: 'dead', because: answer.what };
+  const because = `it is offline in Ganeti, but not fenced, so its guests may still run. ${adviseProof(name)}`;
+  return { state: 'unknown', because, ...(state !== undefined && !isUnproven(state) && { isRetired: true }) };
+}
+
+function findDecisiveText(state: ClusterNode | undefined): string {
+  return state?.reasons[0]?.text ?? 'Pacemaker reports nothing about it';
 }
 
 /**
@@ -85,30 +87,4 @@ function isMemberMissing(state: ClusterNode | undefined): boolean {
   if (state?.state !== 'unknown') return state?.state === 'lost';
   // If Pacemaker does not know the node as one of its own, only Ganeti's flags are left.
   return state.pacemaker?.type === 'member' || state.pacemaker?.type === 'remote';
-}
-
-function findLiveness(
-  { name, offline }: ConfiguredNode,
-  { state, needsFencingProof, answer, isOfflineSinceProof }: LivenessEvidence,
-): { readonly life: Liveness; readonly because: string; readonly isSilent?: true } {
-  const stateText = state?.reasons[0]?.text ?? 'Pacemaker reports nothing about it';
-  const nodeState = state?.state;
-  if (nodeState === 'member') return { life: 'running', because: stateText };
-  if (nodeState === 'fenced')
-    return answer?.answers === true
-      ? { life: 'running', because: answer.what }
-      : { life: 'down', because: stateText };
-  if (!offline) return { life: isMemberMissing(state) ? 'no-reply' : 'not-asked', because: stateText };
-  if (answer === undefined) return { life: 'not-asked', because: 'it was not asked over the network' };
-  if (answer.answers === undefined) return { life: 'not-asked', because: answer.what };
-  // An answer without the cluster's certificate counts too. Without proof that the node is down, it may be the node
-  // itself, which hangs.
-  if (answer.answers !== false) return { life: 'running', because: answer.what };
-  return isDead({ state, isOffline: offline, isOfflineSinceProof, needsFencingProof })
-    ? { life: 'no-reply', because: answer.what }
-    : {
-        life: 'not-asked',
-        because: `it is offline in Ganeti, but not fenced, so its guests may still run. ${adviseProof(name)}`,
-        isSilent: true,
-      };
 }

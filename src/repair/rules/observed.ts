@@ -40,7 +40,7 @@ export function applyObservation(
   if (state.kind === 'interrupted') return block('migration', state.because);
   if (expected.kind === 'blocked') return expected;
   // Ganeti stops nothing on an offline node. So a step would start the instance a second time.
-  if ((state.kind === 'running' || state.kind === 'paused') && primary.state === 'offline') {
+  if ((state.kind === 'running' || state.kind === 'paused') && primary.state === 'dead') {
     const remedy = `If that node is well, run: gnt-ha readmit ${primary.name}`;
     return block('node-running', `it still runs on ${primary.name}, which is marked offline. ${remedy}`);
   }
@@ -71,7 +71,7 @@ function diagnoseByState(
       // During a resync it could move only in some hours, so it is started where it is. But the other end reports a
       // resync also for some seconds after the death of this node.
       const isHeld = primary.noStart?.kind === 'watcher-paused' || instance.observed.mirror === 'syncing';
-      return isMove(expected) && (primary.state === 'offline' || !isHeld)
+      return isMove(expected) && (primary.state === 'dead' || !isHeld)
         ? checkCopy(expected, instance, primary)
         : diagnoseDown(expected, primary, state);
     }
@@ -176,7 +176,7 @@ function checkCopy(expected: Diagnosis, instance: RepairInstance, primary: Repai
   const { name, template, secondary, mayUseOldCopy, observed } = instance;
   if (template !== 'drbd' || !isToSecondary(expected)) return expected;
   const bad = findBadCopy(observed, secondary);
-  if (primary.state !== 'offline') {
+  if (primary.state !== 'dead') {
     // Ganeti would refuse three times, and that would end the repair. Scenario: `a-drained-node-waits-for-a-long-resync`.
     if (observed.mirror === 'syncing') return WAITS_FOR_MIRROR;
     if (bad === undefined) return expected;

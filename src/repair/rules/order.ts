@@ -114,7 +114,7 @@ function findFollowers<Step extends UrgentStep>(
       step === 'failover' &&
       instance.adminState === 'up' &&
       instance.observed.mirror === 'none' &&
-      nodes.get(instance.primary)?.state === 'offline' &&
+      nodes.get(instance.primary)?.state === 'dead' &&
       nodes.get(target ?? '')?.hasBridges === true,
   );
   // An earlier pass has submitted the first one.

@@ -43,7 +43,7 @@ function findNodesUnderLoad(
   instance: RepairInstance,
   nodes: ReadonlyMap<string, RepairNode>,
 ): readonly string[] {
-  return listOwnNodes(instance).filter((name) => nodes.get(name)?.state !== 'offline');
+  return listOwnNodes(instance).filter((name) => nodes.get(name)?.state !== 'dead');
 }
 
 interface DecidedCase {

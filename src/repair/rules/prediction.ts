@@ -53,7 +53,7 @@ function listHit({ instances }: RepairFacts, failed: readonly string[]): readonl
 /** The facts of the first pass after these nodes have failed. They count as fenced and offline. */
 export function assumeFailure(facts: RepairFacts, failed: readonly string[]): RepairFacts {
   const toOffline = (node: RepairNode): RepairNode =>
-    failed.includes(node.name) ? { ...node, state: 'offline', because: 'it has failed' } : node;
+    failed.includes(node.name) ? { ...node, state: 'dead', because: 'it has failed' } : node;
   return {
     ...facts,
     nodes: new Map([...facts.nodes].map(([name, node]) => [name, toOffline(node)])),

@@ -17,7 +17,7 @@ export function findMirrorWait(
   { nodes, nowMs, mirrorWaitMs = 0 }: Pick<RepairFacts, 'nodes' | 'nowMs' | 'mirrorWaitMs'>,
 ): Wait | undefined {
   const { state, changedMs, tags: nodeTags } = nodes.get(secondary) ?? {};
-  if ((state !== 'offline' && state !== 'offline-running') || changedMs === undefined) return undefined;
+  if ((state !== 'dead' && state !== 'offline-running') || changedMs === undefined) return undefined;
   // A drained primary node may be about to fail. A node with a fault, or a copy whose writes were given up, is of no use.
   const isUseless = findEvacuation(nodeTags) !== undefined || observed.givenUp !== undefined;
   if (nodes.get(primary)?.state !== 'online' || isUseless) return undefined;
@@ -25,7 +25,7 @@ export function findMirrorWait(
   if (Math.abs(nowMs - changedMs) >= mirrorWaitMs) return undefined;
   const until = `until ${timeOfDay(changedMs + mirrorWaitMs)}`;
   const because =
-    state === 'offline'
+    state === 'dead'
       ? `it has only one copy; a new mirror waits ${until}, because ${secondary} may come back. To make it now: gnt-ha repair ${name}`
       : `it has only one copy; a new mirror waits ${until}. ${secondary} is up again. To keep its copy: gnt-ha readmit --bring-back ${secondary}`;
   return { wait: 'node-return', because };

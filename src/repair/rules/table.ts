@@ -11,24 +11,13 @@ export type Storage =
   /** Only on its primary node. */
   | 'local';
 
-/** What the state of a node means for the instances on it. */
-export type HostStatus =
-  | 'stays'
-  /** The node runs and its copies are good, but no instance may stay there. */
-  | 'leaves'
-  | 'dead'
-  /** The node is offline in Ganeti but still runs, so its instances may run too. */
-  | 'lives'
-  | 'unknown';
+/** The states that have rows and columns in the table. */
+export type TableState = Exclude<RepairNodeState, 'not-vm-capable'>;
 
-export const HOST_STATUS: Readonly<Record<RepairNodeState, HostStatus>> = {
-  online: 'stays',
-  drained: 'leaves',
-  'not-vm-capable': 'leaves',
-  offline: 'dead',
-  'offline-running': 'lives',
-  unknown: 'unknown',
-};
+/** A node that is not vm_capable is like a drained one: it runs and its copies are good, but no instance may stay. */
+export function toTableState(state: RepairNodeState): TableState {
+  return state === 'not-vm-capable' ? 'drained' : state;
+}
 
 /** A cell of the decision table. The sentence is printed after the node states and names the consequence. */
 export type TableOutcome =
@@ -109,25 +98,31 @@ const MOVE = repair(
 
 /** By the state of the primary. For instances with their data on one node, or on shared storage. */
 export const ON_ONE_NODE: Readonly<
-  Record<Exclude<Storage, 'mirrored'>, Readonly<Record<HostStatus, TableOutcome>>>
+  Record<Exclude<Storage, 'mirrored'>, Readonly<Record<TableState, TableOutcome>>>
 > = {
-  shared: { stays: HEALTHY, leaves: MIGRATE, dead: FAILOVER, lives: RUNS, unknown: UNKNOWN },
-  local: { stays: HEALTHY, leaves: MOVE, dead: REINSTALL, lives: RUNS, unknown: UNKNOWN },
+  shared: { online: HEALTHY, drained: MIGRATE, dead: FAILOVER, 'offline-running': RUNS, unknown: UNKNOWN },
+  local: { online: HEALTHY, drained: MOVE, dead: REINSTALL, 'offline-running': RUNS, unknown: UNKNOWN },
 };
 
 /** By the state of the primary, then of the secondary. */
-export const MIRRORED: Readonly<Record<HostStatus, Readonly<Record<HostStatus, TableOutcome>>>> = {
-  stays: { stays: HEALTHY, leaves: REPLACE, dead: REPLACE, lives: REPLACE, unknown: UNKNOWN },
-  leaves: {
-    stays: MIGRATE_TO_SECONDARY,
-    leaves: REPLACE_THEN_MIGRATE,
+export const MIRRORED: Readonly<Record<TableState, Readonly<Record<TableState, TableOutcome>>>> = {
+  online: { online: HEALTHY, drained: REPLACE, dead: REPLACE, 'offline-running': REPLACE, unknown: UNKNOWN },
+  drained: {
+    online: MIGRATE_TO_SECONDARY,
+    drained: REPLACE_THEN_MIGRATE,
     dead: REPLACE_THEN_MIGRATE,
-    lives: RUNS,
+    'offline-running': RUNS,
     unknown: UNKNOWN,
   },
-  dead: { stays: FAILOVER_TO_SECONDARY, leaves: LAST_COPY, dead: REINSTALL, lives: RUNS, unknown: UNKNOWN },
-  lives: { stays: RUNS, leaves: RUNS, dead: RUNS, lives: RUNS, unknown: UNKNOWN },
-  unknown: { stays: UNKNOWN, leaves: UNKNOWN, dead: UNKNOWN, lives: UNKNOWN, unknown: UNKNOWN },
+  dead: {
+    online: FAILOVER_TO_SECONDARY,
+    drained: LAST_COPY,
+    dead: REINSTALL,
+    'offline-running': RUNS,
+    unknown: UNKNOWN,
+  },
+  'offline-running': { online: RUNS, drained: RUNS, dead: RUNS, 'offline-running': RUNS, unknown: UNKNOWN },
+  unknown: { online: UNKNOWN, drained: UNKNOWN, dead: UNKNOWN, 'offline-running': UNKNOWN, unknown: UNKNOWN },
 };
 
 export const UNKNOWN_TEMPLATE = block(

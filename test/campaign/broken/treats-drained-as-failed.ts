@@ -3,7 +3,5 @@
 import type * as real from '../../../src/repair/rules/table.ts';
 import type { Broken } from './replace.ts';
 
-export const HOST_STATUS: Broken<typeof real.HOST_STATUS> = (HOST_STATUS) => ({
-  ...HOST_STATUS,
-  drained: 'dead',
-});
+export const toTableState: Broken<typeof real.toTableState> = (toTableState) => (state) =>
+  state === 'drained' ? 'dead' : toTableState(state);

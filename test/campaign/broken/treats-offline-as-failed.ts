@@ -5,8 +5,10 @@ import type * as real from '../../../src/repair/rules/node-state.ts';
 import type * as observed from '../../../src/repair/rules/observed.ts';
 import type { Broken } from './replace.ts';
 
-export const deriveNodeState: Broken<typeof real.deriveNodeState> = (deriveNodeState) => (flags, life) =>
-  flags.offline ? 'offline' : deriveNodeState(flags, life);
+export const toRepairNode: Broken<typeof real.toRepairNode> = (toRepairNode) => (node, evidence) => ({
+  ...toRepairNode(node, evidence),
+  ...(node.offline && { state: 'dead' }),
+});
 
 /** The guest that still runs there would prevent the fault, too. */
 export const applyObservation: Broken<typeof observed.applyObservation> = () => (expected) => expected;

@@ -55,11 +55,11 @@ describe('a reinstallation that waits in the job queue', () => {
     });
 
   it('is cancelled if one of two copies is available again on a drained node', async () => {
-    const given = cluster('offline', WAITING, { template: 'drbd', secondary: 'h2.lab.test' });
+    const given = cluster('dead', WAITING, { template: 'drbd', secondary: 'h2.lab.test' });
     assert.deepEqual((await cancelled(given)).jobs, [[7, false]]);
   });
 
-  for (const state of ['offline', 'unknown'] as const)
+  for (const state of ['dead', 'unknown'] as const)
     it(`is not cancelled if the node with the data is ${state}`, async () => {
       assert.deepEqual(await cancelled(cluster(state, WAITING)), { jobs: [], log: '' });
     });
@@ -97,7 +97,7 @@ describe('a failover that waits in the job queue', () => {
       assert.deepEqual((await cancelled(cluster(state, FAILOVER, shared))).jobs, [[7, false]]);
     });
 
-  for (const state of ['offline', 'unknown', 'drained'] as const)
+  for (const state of ['dead', 'unknown', 'drained'] as const)
     it(`is not cancelled if the node of the instance is ${state}`, async () => {
       assert.deepEqual((await cancelled(cluster(state, FAILOVER, shared))).jobs, []);
     });

@@ -162,7 +162,7 @@ const MIRROR_SIGHTINGS: Readonly<Record<string, Sighting>> = {
 const SIGHTINGS = { ...GUEST_SIGHTINGS, ...MIRROR_SIGHTINGS };
 
 /** What else the nodes may say, for one template on shared storage and for DRBD. */
-const SIGHTED: readonly Placed[] = (['online', 'drained', 'offline'] as const).flatMap((primary) =>
+const SIGHTED: readonly Placed[] = (['online', 'drained', 'dead'] as const).flatMap((primary) =>
   Object.entries(SIGHTINGS).map(([nodesSay, { observed }]): Placed => {
     const admin = observed.state.kind === 'stopped' ? 'down' : 'up';
     return nodesSay in MIRROR_SIGHTINGS

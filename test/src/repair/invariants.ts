@@ -68,12 +68,12 @@ function checkStep(begun: Begun, facts: RepairFacts): readonly string[] {
   const { lost, kept } = copiesAfter(begun);
   const isLastCopy = kept.every((node) => !REACHABLE.includes(state(node)));
   for (const node of lost) {
-    if (isLastCopy && state(node) !== 'offline')
+    if (isLastCopy && state(node) !== 'dead')
       found.push(`${step} destroys the last good copy, on ${state(node)} ${node}`);
   }
   const runsAt = state(instance.primary);
   const changesPrimary = step !== 'replace-secondary' && step !== 'start';
-  if (changesPrimary && runsAt !== 'offline' && !REACHABLE.includes(runsAt)) {
+  if (changesPrimary && runsAt !== 'dead' && !REACHABLE.includes(runsAt)) {
     found.push(`${step} starts it elsewhere although it may run on its primary, ${runsAt}`);
   }
   const needsDeath =
@@ -93,7 +93,7 @@ function checkObserved({ step, instance, state }: Begun, { nodes }: RepairFacts)
   const primary = state(instance.primary);
   if (kind === 'unknown' || kind === 'twice' || kind === 'interrupted')
     return [`${step} although its state is ${kind}`];
-  if (primary === 'offline' && (kind === 'running' || kind === 'paused'))
+  if (primary === 'dead' && (kind === 'running' || kind === 'paused'))
     return [`${step} although it is ${kind} on its offline primary`];
   if (kind === 'user-down' && step !== 'replace-secondary') return [`${step} although its user shut it down`];
   if (step !== 'start') return [];
@@ -107,7 +107,7 @@ function checkOldCopy({ step, instance, state }: Begun): readonly string[] {
   const { observed, mayUseOldCopy, primary, secondary } = instance;
   const isBehind = observed.badCopies?.some(({ node }) => node === secondary) === true;
   if (!isBehind || (step !== 'failover' && step !== 'migrate')) return [];
-  if (state(primary) === 'offline') return mayUseOldCopy ? [] : [`${step} to an old copy without consent`];
+  if (state(primary) === 'dead') return mayUseOldCopy ? [] : [`${step} to an old copy without consent`];
   const hasProcess = observed.state.kind === 'running' || observed.state.kind === 'paused';
   return hasProcess ? [] : [`${step} to an old copy beside a good one`];
 }
@@ -294,7 +294,7 @@ export function checkLimits(facts: RepairFacts, { instances }: RepairPlan): read
   }
   for (const [node, { state }] of facts.nodes) {
     // A dead node has no load.
-    if (state === 'offline') continue;
+    if (state === 'dead') continue;
     const on = (name: string): boolean => {
       const instance = facts.instances.find((candidate) => candidate.name === name);
       return instance !== undefined && (instance.primary === node || mirror(instance) === node);

@@ -121,15 +121,7 @@ const node = (name: string): fc.Arbitrary<RepairNode> =>
     group: fc.constantFrom('east', 'east', 'east', 'west'),
     // More online nodes, so that instances have somewhere to go. More offline nodes, so that not all repairs are
     // blocked.
-    state: fc.constantFrom(
-      ...REPAIR_NODE_STATES,
-      'online',
-      'online',
-      'online',
-      'drained',
-      'offline',
-      'offline',
-    ),
+    state: fc.constantFrom(...REPAIR_NODE_STATES, 'online', 'online', 'online', 'drained', 'dead', 'dead'),
     because: fc.constant('drawn'),
     tags: fc.constant([]),
     noStart: fc.constantFrom(undefined, undefined, undefined, {

@@ -19,9 +19,9 @@ export const P = 'ganeti:watcher:autorepair:';
 export const NOW = 1_700_000_000;
 export const NOW_MS = NOW * 1_000;
 
-/** Four nodes of one group: h1 is offline, h2 drained, h3 and h4 are online. */
+/** Four nodes of one group: h1 is dead, h2 drained, h3 and h4 are online. */
 export const STATES: Readonly<Record<string, RepairNodeState>> = {
-  'h1.lab.test': 'offline',
+  'h1.lab.test': 'dead',
   'h2.lab.test': 'drained',
   'h3.lab.test': 'online',
   'h4.lab.test': 'online',
@@ -92,7 +92,7 @@ function expectState(
 ): InstanceState {
   if (adminState !== 'up') return INSTANCE_STATES.stopped;
   if (primary === undefined || primary === 'unknown') return INSTANCE_STATES.unknown;
-  return primary === 'offline' ? INSTANCE_STATES.down : INSTANCE_STATES.running;
+  return primary === 'dead' ? INSTANCE_STATES.down : INSTANCE_STATES.running;
 }
 
 /** One example of each state. */

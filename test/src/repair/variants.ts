@@ -34,7 +34,7 @@ const ORDER = 'the plan does not depend on the order of nodes, instances and job
 const ALONE = 'a problem with one instance does not change the plan for other instances';
 const REST = 'repeated passes end in a stable state without duplicate or unfinished repairs';
 
-const GONE = { name: 'gone', group: 'east', state: 'offline', because: 'it is not listed' } as const;
+const GONE = { name: 'gone', group: 'east', state: 'dead', because: 'it is not listed' } as const;
 
 /** A variant that takes one state of an instance for another. */
 function mistake(kind: InstanceState['kind'], state: InstanceState, message: RegExp): Variant {
@@ -91,7 +91,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
       applyObservation: (real) => (expected, instance, primary) =>
         real(
           expected,
-          primary.state === 'offline'
+          primary.state === 'dead'
             ? instance
             : { ...instance, observed: { ...instance.observed, badCopies: [] } },
           primary,
@@ -101,35 +101,35 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   },
   'a drained secondary counts as lost, as in harep': {
     file: 'rules/table.ts',
-    replace: { MIRRORED: ({ dead, ...others }) => ({ ...others, dead: { ...dead, leaves: dead.dead } }) },
+    replace: { MIRRORED: ({ dead, ...others }) => ({ ...others, dead: { ...dead, drained: dead.dead } }) },
     caughtBy: [SAFE, /reinstall destroys the last good copy, on (drained|not-vm-capable)/],
   },
   'a plain instance is reinstalled because its node is drained, as in harep': {
     file: 'rules/table.ts',
     replace: {
-      ON_ONE_NODE: ({ local, ...others }) => ({ ...others, local: { ...local, leaves: local.dead } }),
+      ON_ONE_NODE: ({ local, ...others }) => ({ ...others, local: { ...local, drained: local.dead } }),
     },
     caughtBy: [SAFE, /reinstall destroys the last good copy, on (drained|not-vm-capable)/],
   },
   'the secondary is replaced although the primary has failed': {
     file: 'rules/table.ts',
     replace: {
-      MIRRORED: ({ dead, stays, ...others }) => ({
+      MIRRORED: ({ dead, online, ...others }) => ({
         ...others,
-        stays,
-        dead: { ...dead, leaves: stays.leaves },
+        online,
+        dead: { ...dead, drained: online.drained },
       }),
     },
-    caughtBy: [SAFE, /replace-secondary destroys the last good copy|may start nothing: offline/],
+    caughtBy: [SAFE, /replace-secondary destroys the last good copy|may start nothing: dead/],
   },
   'a node that is marked offline counts as failed although it answers': {
     file: 'rules/table.ts',
-    replace: { HOST_STATUS: (real) => ({ ...real, 'offline-running': 'dead' }) },
+    replace: { toTableState: (real) => (state) => (state === 'offline-running' ? 'dead' : real(state)) },
     caughtBy: [SAFE, /starts it elsewhere although it may run on its primary, offline-running/],
   },
   'a node whose state is unknown counts as failed': {
     file: 'rules/table.ts',
-    replace: { HOST_STATUS: (real) => ({ ...real, unknown: 'dead' }) },
+    replace: { toTableState: (real) => (state) => (state === 'unknown' ? 'dead' : real(state)) },
     caughtBy: [SAFE, /starts it elsewhere although it may run on its primary, unknown/],
   },
   'a node that Ganeti does not list counts as failed': {

@@ -124,7 +124,7 @@ table('a master that reports a fault', [
   ],
   [
     'stays if it could not be emptied afterwards',
-    { ...MASTER, reports: { n1: NFS }, nodes: { n4: { state: 'offline' }, n5: { state: 'offline' } } },
+    { ...MASTER, reports: { n1: NFS }, nodes: { n4: { state: 'dead' }, n5: { state: 'dead' } } },
     'GNH420',
   ],
   ['stays without Pacemaker', { master: 'n1', reports: { n1: NFS } }, 'GNH451'],

@@ -151,7 +151,7 @@ describe('a node', () => {
     ],
     [
       'that died while it was emptied is not marked offline again',
-      { state: 'offline', tags: [open('evacuate')] },
+      { state: 'dead', tags: [open('evacuate')] },
       ['completed', [READY], [open('evacuate')]],
     ],
     [
@@ -206,7 +206,7 @@ describe('a node', () => {
       { state: 'online', reports: [report('evacuate', { isConfirmed: false })] },
       undefined,
     ],
-    ['that is offline is not asked any more', { state: 'offline', reports: [report('evacuate')] }, undefined],
+    ['that is offline is not asked any more', { state: 'dead', reports: [report('evacuate')] }, undefined],
   ];
   for (const [title, given, step] of cases) it(title, () => assert.deepEqual(stepOf(given), step));
 });

@@ -28,7 +28,7 @@ describe('the diagnosis of an instance', () => {
     const primary = {
       name: 'h1',
       group: 'uuid',
-      state: 'offline',
+      state: 'dead',
       because: '',
       tags: [rehearsalTag],
     } as const;
@@ -46,7 +46,7 @@ describe('the diagnosis of an instance', () => {
   it('names the command to set a node online that is marked offline but running', () => {
     assert.match(found({}, 'offline-running').because, /gnt-ha readmit h1\.lab\.test$/);
     assert.match(
-      found({ template: 'drbd' }, 'offline', 'offline-running').because,
+      found({ template: 'drbd' }, 'dead', 'offline-running').because,
       /gnt-ha readmit h2\.lab\.test$/,
     );
   });
@@ -70,9 +70,9 @@ describe('the diagnosis of an instance', () => {
       return diagnosis.kind === 'blocked' ? diagnosis.rule : diagnosis.kind;
     };
     assert.equal(rule('online', 'online'), 'healthy');
-    assert.equal(rule('online', 'offline'), 'unknown-template');
+    assert.equal(rule('online', 'dead'), 'unknown-template');
     assert.equal(rule('drained', 'offline-running'), 'node-running');
-    assert.equal(rule('unknown', 'offline'), 'node-unknown');
+    assert.equal(rule('unknown', 'dead'), 'node-unknown');
   });
 
   it('is "blocked" if the group has no other node for the only copy', () => {

@@ -4,8 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { isStaying } from '../../../../src/cluster/rules/members.ts';
 import type { ClusterNode } from '../../../../src/cluster/rules/node.ts';
-import type { NodeStateName, StateRule } from '../../../../src/cluster/rules/node-state.ts';
-import type { NetworkAnswer } from '../../../../src/cluster/rules/snapshot.ts';
+import type { NetworkAnswer, NodeStateName, StateRule } from '../../../../src/cluster/rules/node-state.ts';
 import type { RepairNodeState } from '../../../../src/repair/facts.ts';
 import {
   findStartObstacle,
@@ -97,7 +96,7 @@ describe('a node with the offline flag', () => {
   it('counts as offline after its fencing, and as running if it answers', () => {
     const fenced = observed('fenced', 'fencing-proven');
     for (const unresponsive of [undefined, answer(false), answer(undefined)])
-      assert.equal(stateOf(OFFLINE, fenced, unresponsive), 'offline');
+      assert.equal(stateOf(OFFLINE, fenced, unresponsive), 'dead');
     assert.equal(isNodeQueryNeeded(OFFLINE, fenced), true);
     assert.equal(stateOf(OFFLINE, fenced, answer(true)), 'offline-running');
   });
@@ -116,7 +115,7 @@ describe('a node with the offline flag', () => {
   ])
     it(`depends on its answer over the network: ${state?.reasons[0]?.rule ?? 'no Pacemaker'}`, () => {
       assert.equal(isNodeQueryNeeded(OFFLINE, state), true);
-      assert.equal(stateOf(OFFLINE, state, answer(false)), 'offline');
+      assert.equal(stateOf(OFFLINE, state, answer(false)), 'dead');
       assert.equal(stateOf(OFFLINE, state, answer(true)), 'offline-running');
       assert.equal(stateOf(OFFLINE, state, answer(undefined)), 'unknown');
       assert.equal(stateOf(OFFLINE, state), 'unknown');

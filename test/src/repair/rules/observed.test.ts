@@ -14,8 +14,8 @@ const EXPECTED = {
   healthy: ['online', { kind: 'healthy', because }],
   secondary: ['online', { kind: 'broken', step: 'replace-secondary', type: 'fix-storage', because }],
   migrate: ['drained', { kind: 'broken', step: 'migrate', type: 'migrate', because }],
-  failover: ['offline', { kind: 'broken', step: 'failover', type: 'failover', because }],
-  reinstall: ['offline', { kind: 'broken', step: 'reinstall', type: 'reinstall', because }],
+  failover: ['dead', { kind: 'broken', step: 'failover', type: 'failover', because }],
+  reinstall: ['dead', { kind: 'broken', step: 'reinstall', type: 'reinstall', because }],
   blocked: ['unknown', { kind: 'blocked', rule: 'node-unknown', because }],
 } as const satisfies Readonly<Record<string, readonly [RepairNode['state'], Diagnosis]>>;
 

@@ -16,13 +16,13 @@ const INSTANCES = 10_000;
 
 describe('a plan of 10,000 instances on 500 nodes', () => {
   it('takes less than 300 ms of CPU time if one node is offline', () => {
-    const facts = cluster((node) => (node === 0 ? 'offline' : 'online'));
+    const facts = cluster((node) => (node === 0 ? 'dead' : 'online'));
     assert.ok(planPass(facts, id).instances.length > 0);
     assert.ok(cost(facts) < 300, `${cost(facts)} ms`);
   });
 
   it('takes less than 500 ms of CPU time if every second node is offline', () => {
-    const facts = cluster((node) => (node % 2 === 0 ? 'offline' : 'online'));
+    const facts = cluster((node) => (node % 2 === 0 ? 'dead' : 'online'));
     assert.ok(planPass(facts, id).instances.length > INSTANCES / 2);
     assert.ok(cost(facts) < 500, `${cost(facts)} ms`);
   });

@@ -29,7 +29,7 @@ it('an instance whose new mirror is being copied is not protected for that reaso
 });
 
 it('an instance whose secondary node is drained or offline is not protected for that reason', () => {
-  for (const state of ['drained', 'offline'] as const)
+  for (const state of ['drained', 'dead'] as const)
     assert.equal(predict(withNode(mirrored([]), SECONDARY, { state })), 'its secondary node is not online');
 });
 

@@ -88,7 +88,7 @@ describe('an instance that does not start', () => {
 
   it('fails over at once when its node dies, whatever its starts did', () => {
     const starts = THREE.map((start) => ({ ...start, ...ago(1) }));
-    const facts = withNode(crashed(starts), NODE, { state: 'offline' });
+    const facts = withNode(crashed(starts), NODE, { state: 'dead' });
     const [web1 = assert.fail()] = facts.instances;
     const tags = web1.tags.map((tag) => tag.replace('fix-storage', 'failover'));
     assert.equal(next({ ...facts, instances: [{ ...web1, tags }] }), 'failover');
@@ -123,7 +123,7 @@ describe('a failure tag', () => {
   });
 
   it('forbids a failover only if a failover or a reinstallation has failed', () => {
-    const onDeadNode = (type: string) => withNode(tagged(type), NODE, { state: 'offline' });
+    const onDeadNode = (type: string) => withNode(tagged(type), NODE, { state: 'dead' });
     assert.deepEqual(listRemoved(onDeadNode), ['fix-storage', 'migrate']);
   });
 
