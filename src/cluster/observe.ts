@@ -3,11 +3,11 @@
 import type { Env } from '../env/env.ts';
 import { CLOCK_FILE, HEALTHY_SINCE_FILE, OBSERVATIONS_FILE, OBSERVATIONS_LOCK } from '../env/paths.ts';
 import { uptimeMs } from '../env/process.ts';
-import { mapNames, type NameMap, toListedSpelling } from '../ganeti/names.ts';
+import { mapNames, toListedSpelling } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { readSimulations, type Simulations } from '../ocf/simulation.ts';
 import { CIB_FILE, readStoredConfiguration, readWatchdogSeconds } from '../pacemaker/cib.ts';
-import { type ClusterAnswer, hasRemoteNodes, queryClusterState } from '../pacemaker/crm-mon.ts';
+import { type ClusterState, hasRemoteNodes, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { corosyncMembers, readRingAgeMs, ringSequence } from '../pacemaker/membership.ts';
 import { withLock } from '../state/lock.ts';
 import { hasFields, isNumber, isObject, isOptional, readStateFile } from '../state/state-file.ts';
@@ -48,15 +48,29 @@ export async function observeCluster(env: Env, request: ClusterRequest): Promise
   const ring = ringSequence(env);
   const observedMs = env.clock.monotonic();
   const answer = await queryClusterState(env, request.timeoutMs);
-  if (answer.kind === 'unavailable') {
-    const names = mapNames([], request.ganetiNodes);
-    const derived = deriveNodeStates(answer, names, undefined, undefined, request, env.clock.now());
-    return { observedMs, ring, answer, ...derived };
-  }
-  const names = mapNames(answer.state.nodes, request.ganetiNodes);
-  const areAllOnline = answer.state.nodes.every(({ online, pending }) => online && !pending);
+  const { ganetiNodes, simulatedUnproven } = request;
+  const names = mapNames(answer.kind === 'ok' ? answer.state.nodes : [], ganetiNodes);
+  const memory =
+    answer.kind === 'ok' ? await recordAnswer(env, answer.state, ring, request) : NOTHING_RECORDED;
+  const input = { ...memory, ganetiNodes, simulatedUnproven, names: names.byGaneti, cluster: answer };
+  const states = toClusterNodes(determineNodeStates(input), answer, names);
+  const evidence = collectEvidence({ ...input, nowMs: env.clock.now() });
+  return { observedMs, ring, answer, states, notInGaneti: names.notGanetis, evidence };
+}
+
+const NOTHING_RECORDED = { corosyncMembers: undefined, observations: undefined, notifiedFenced: [] };
+
+/** Asks Corosync about the nodes that are not online, and adds both answers to what this host has observed before. */
+async function recordAnswer(
+  env: Env,
+  state: ClusterState,
+  ring: number | undefined,
+  request: ClusterRequest,
+) {
+  const { nodes, fenceEvents, fenceHistoryKnown } = state;
+  const areAllOnline = nodes.every(({ online, pending }) => online && !pending);
   const members = areAllOnline ? undefined : await corosyncMembers(env, request.timeoutMs);
-  const listed = answer.state.nodes.map(({ name }) => name);
+  const listed = nodes.map(({ name }) => name);
   const toListed = (nodeNames: readonly string[]): readonly string[] =>
     nodeNames.map((name) => toListedSpelling(listed, name));
   const corosync = members?.kind === 'ok' ? toListed(members.members) : undefined;
@@ -66,9 +80,9 @@ export async function observeCluster(env: Env, request: ClusterRequest): Promise
     addObservation(
       storedObservations(env),
       {
-        nodes: answer.state.nodes,
-        fenceEvents: answer.state.fenceEvents,
-        fenceHistoryKnown: answer.state.fenceHistoryKnown,
+        nodes,
+        fenceEvents,
+        fenceHistoryKnown,
         ...(ring === undefined ? {} : { ring }),
         ...(corosync === undefined ? {} : { corosyncMembers: corosync }),
         notifiedFenced,
@@ -78,9 +92,7 @@ export async function observeCluster(env: Env, request: ClusterRequest): Promise
       env.clock.now(),
     );
   const observations = request.remember ? await updateObservations(env, observeNow) : observeNow();
-  const asked = { ...request, notifiedFenced };
-  const derived = deriveNodeStates(answer, names, corosync, observations, asked, env.clock.now());
-  return { observedMs, ring, answer, ...derived };
+  return { corosyncMembers: corosync, observations, notifiedFenced };
 }
 
 /**
@@ -97,8 +109,8 @@ async function updateObservations(env: Env, observeNow: () => Observations): Pro
 }
 
 /**
- * Records that these nodes still answered after they had been fenced. Their fencing then no
- * longer proves that they are down.
+ * Records that these nodes still answered after they had been fenced. Their fencing then no longer proves
+ * that they are down.
  */
 export async function rememberAnswered(
   env: Env,
@@ -118,21 +130,6 @@ export async function rememberAnswered(
 function writeObservations(env: Env, observations: Observations): void {
   const stored = env.files.write(OBSERVATIONS_FILE, JSON.stringify(observations));
   if (stored.kind === 'failed') env.log('warning', `the observations could not be saved: ${stored.message}`);
-}
-
-function deriveNodeStates(
-  cluster: ClusterAnswer,
-  names: NameMap,
-  corosyncMembers: readonly string[] | undefined,
-  observations: Observations | undefined,
-  request: ClusterRequest,
-  nowMs: number,
-): Pick<ClusterSnapshot, 'states' | 'notInGaneti' | 'evidence'> {
-  const { ganetiNodes, notifiedFenced, simulatedUnproven } = request;
-  const known = { ganetiNodes, names: names.byGaneti, cluster, corosyncMembers, observations };
-  const input = { ...known, notifiedFenced, simulatedUnproven };
-  const states = toClusterNodes(determineNodeStates(input), cluster, names);
-  return { states, notInGaneti: names.notGanetis, evidence: collectEvidence({ ...input, nowMs }) };
 }
 
 function storedObservations(env: Env): Observations | undefined {

@@ -1,5 +1,6 @@
 // Keeps a noded that hangs from slowing down a recovery on other nodes.
 
+import { hasVanished } from '../cluster/rules/node-state.ts';
 import type { Env } from '../env/env.ts';
 import { callNoded, isFromNoded, noteRefusedCalls } from '../ganeti/noded.ts';
 import { HUNG_SECONDS, refuseNodedCalls } from '../nodes/firewall.ts';
@@ -80,8 +81,7 @@ export class HungNodeTask implements Task<RepairSnapshot> {
     if (this.#pass === undefined) return false;
     const { facts, membership } = this.#pass;
     const hasFailedNode = [...facts.nodes.values()].some(
-      ({ name, state }) =>
-        state === 'unknown' && ['lost', 'fenced'].includes(membership.states.get(name)?.state ?? ''),
+      ({ name, state }) => state === 'unknown' && hasVanished(membership.states.get(name)?.state),
     );
     return hasFailedNode && hasRingChangedWithin(this.#env, HUNG_SECONDS * 1_000);
   }

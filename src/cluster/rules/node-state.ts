@@ -250,6 +250,11 @@ function additionalReasons(seen: CrmMonNode): readonly StateReason[] {
   return reasons;
 }
 
+/** The node has left the cluster without a clean shutdown. Only `isDead` says whether its guests are gone too. */
+export function hasVanished(state: NodeStateName | undefined): boolean {
+  return state === 'fenced' || state === 'lost';
+}
+
 /** These reasons only repeat Pacemaker's flags for people. Code reads the flags in the record of the node. */
 type FlagRule = 'online' | 'pending' | 'standby' | 'shutting-down' | 'going-down' | 'unclean-online';
 

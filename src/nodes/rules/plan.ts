@@ -2,7 +2,7 @@
 
 import { isFullMember } from '../../cluster/rules/members.ts';
 import type { ClusterNode } from '../../cluster/rules/node.ts';
-import { applyNetworkAnswers } from '../../cluster/rules/node-state.ts';
+import { applyNetworkAnswers, hasVanished } from '../../cluster/rules/node-state.ts';
 import { mayActFor } from '../../cluster/rules/observe-only.ts';
 import { pauseReason } from '../../cluster/rules/overrides.ts';
 import { type GanetiFacts, hasQuorum, type Snapshot } from '../../cluster/rules/snapshot.ts';
@@ -249,7 +249,7 @@ function listLatePowerOffs(
   { settings, entries, overrides, nowMs }: Snapshot,
 ): readonly PendingJob[] {
   if (!settings.usePoweroff || pauseReason(overrides, nowMs) !== undefined) return [];
-  const gone = states.flatMap(({ node, state }) => (state === 'fenced' || state === 'lost' ? [node] : []));
+  const gone = states.flatMap(({ node, state }) => (hasVanished(state) ? [node] : []));
   return findOfflinesWithoutPowerJob(entries, nowMs).filter(({ node }) => gone.includes(node));
 }
 

@@ -1,6 +1,7 @@
 // Follows each failure from its first sign to its end, and notes when each step was done.
 
 import { findNode } from '../../cluster/rules/node.ts';
+import { hasVanished } from '../../cluster/rules/node-state.ts';
 import { type ClusterSnapshot, findNodeState } from '../../cluster/rules/snapshot.ts';
 import { isoSeconds } from '../../env/format.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
@@ -92,7 +93,7 @@ function findNewFailure(
   // The time of a fencing comes from another clock, so it is no sign by itself.
   const wasMaster = fencedMs !== null && taken?.from === node && taken.atMs > sinceMs;
   const { state, pacemaker } = findNode(cluster, node);
-  const isGone = state === 'lost' || state === 'fenced' || wasMaster;
+  const isGone = hasVanished(state) || wasMaster;
   if (!isMarkedOffline && (!isGone || ssconf.offlineNodes.includes(node))) return undefined;
   const request = findRequest(node, sinceMs, facts);
   // Corosync also loses a healthy node, when a fencing cuts its power. That is no time of death.
