@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { AGENTS } from '../ocf-metadata/agents.ts';
 import { metadataXml } from '../src/ocf/metadata.ts';
 import { MONITORING_PAGE, monitoringPage } from './metrics-table.ts';
+import { permissionsPage } from './permissions-page.ts';
 import { reasonPages } from './reason-pages.ts';
 import { repairPage } from './repair-page.ts';
 import { tagsPage } from './tags/page.ts';
@@ -18,7 +19,7 @@ export interface GeneratedFile {
 }
 
 /**
- * Returns the files that `npm run generate` writes: the agents' metadata, the pages on repairs and tags, and the metrics.
+ * Returns the files that `npm run generate` writes: the agents' metadata, the pages on repairs, permissions and tags, and the metrics.
  * The XML files are for readers and for validation. An agent does not read them, because a package upgrade may replace
  * files while the agent runs.
  */
@@ -31,6 +32,7 @@ export function generatedFiles(): GeneratedFile[] {
     ...metadata,
     ...reasonPages(current),
     { path: 'docs/repair-decisions.md', text: repairPage() },
+    { path: 'docs/permissions.md', text: permissionsPage() },
     { path: 'docs/tags.md', text: tagsPage() },
     { path: MONITORING_PAGE, text: monitoringPage() },
   ];

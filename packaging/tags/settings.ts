@@ -1,8 +1,8 @@
 // The tags that an administrator sets.
 
 import { ACCEPT_PREFIX } from '../../src/check/rules/finding.ts';
-import { OBSERVE_ONLY } from '../../src/cluster/rules/observe-only.ts';
 import { REPAIR_OFF } from '../../src/cluster/rules/protection.ts';
+import { OBSERVE_ONLY } from '../../src/permissions/rules/observe-only.ts';
 import { DEFAULT_PRIORITY } from '../../src/repair/rules/policy.ts';
 import {
   AUTOREPAIR_PREFIX,

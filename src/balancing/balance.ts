@@ -1,9 +1,11 @@
 // Balances the cluster: runs hbal as planned, and finds out which jobs it submitted.
 
+import type { Failure } from '../env/attempt.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
 import { type InstanceJob, queryMoves } from '../ganeti/instances.ts';
 import { type LuxiResult, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import { runHbal } from '../permissions/jobs.ts';
 import type { RepairFacts } from '../repair/facts.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import { type BalancingFacts, planBalancing } from './rules.ts';
@@ -47,7 +49,7 @@ export async function balance(env: Env, input: Omit<BalancingFacts, 'moved'>): P
   if (plan.kind === 'wait') return plan;
   const ended = await Promise.all(
     plan.runs.map(async ({ group, args }) => {
-      const outcome = await env.run({ program: 'hbal', args, timeoutMs: HBAL_TIMEOUT_MS });
+      const outcome = await runHbal(env, input.facts.situation, args, HBAL_TIMEOUT_MS);
       return { group, outcome };
     }),
   );
@@ -103,13 +105,13 @@ async function findNewJobs(env: Env, before: readonly InstanceJob[]): Promise<re
   return moves.value.filter(({ id, source }) => source === 'hbal' && !old.has(id)).map(({ id }) => id);
 }
 
-function readJobIds(outcome: Outcome): readonly number[] {
+function readJobIds(outcome: Outcome | Failure): readonly number[] {
   const line = 'stdout' in outcome ? /^Got job IDs (.+)$/m.exec(outcome.stdout)?.[1] : undefined;
   return line?.split(', ').map(Number) ?? [];
 }
 
 /** hbal has also succeeded if it moved nothing. */
-function toAttempt(outcome: Outcome): Attempt {
+function toAttempt(outcome: Outcome | Failure): Attempt {
   switch (outcome.kind) {
     case 'exited': {
       if (outcome.code === 0) return DONE;
@@ -124,6 +126,7 @@ function toAttempt(outcome: Outcome): Attempt {
     case 'not-found':
       return failure('it is not installed');
     case 'not-started':
+    case 'failed':
       return failure(outcome.message);
     default:
       return outcome satisfies never;

@@ -3,6 +3,7 @@
 import { describeUnusedTag, type NumberSetting, readNumberTags } from '../cluster/rules/settings.ts';
 import { formatTime } from '../env/format.ts';
 import { isObservedHealthy } from '../instances/rules/health.ts';
+import { isAllowed } from '../permissions/rules/table.ts';
 import type { RepairFacts, RepairInstance, RepairPlan } from '../repair/facts.ts';
 import { groupOnlineNodes, STORAGE } from '../repair/rules/diagnose.ts';
 import { createPolicyLookup } from '../repair/rules/policy.ts';
@@ -141,9 +142,9 @@ export const REPAIRS_STOPPED = 'repairs are paused, switched off or not possible
 
 /** Returns why nothing at all may be moved. The page shows it, so it has only names and numbers. */
 function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string | undefined {
-  const { nowMs, stopped, jobs } = facts;
-  // `stopped` may quote the reason of a pause, which the page must not show.
-  if (stopped !== undefined) return REPAIRS_STOPPED;
+  const { nowMs, situation, jobs } = facts;
+  // The refusal may quote the reason of a pause, which the page must not show.
+  if (!isAllowed(situation, 'balance')) return REPAIRS_STOPPED;
   const planned = findPlannedWork(facts.nodes.values(), nowMs);
   if (planned !== undefined) return planned;
   const emptied = [...facts.nodes.values()].find(({ tags }) => findEvacuation(tags) !== undefined);

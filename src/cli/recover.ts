@@ -1,6 +1,7 @@
 // `gnt-ha recover`: takes the word of a person that a node is off, and follows the recovery to its end.
 
 import { Command } from 'commander';
+import { situationOf } from '../cluster/rules/snapshot.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
 import { resolveName } from '../ganeti/names.ts';
@@ -16,7 +17,8 @@ import {
   NOTHING_DONE,
   type RecoverContext,
 } from '../maintenance/recover.ts';
-import { confirmPowerOff } from '../pacemaker/fencing.ts';
+import { confirmOff } from '../permissions/power.ts';
+import { isAllowed } from '../permissions/rules/table.ts';
 import { readLogbook } from '../report/logbook.ts';
 import type { FailureRecord } from '../report/records.ts';
 import { type Subcommand, USAGE_ERROR } from './shared.ts';
@@ -82,17 +84,14 @@ async function printBadCopies({ env, io, nodes }: RecoverContext, view: ClusterV
 async function confirmStranger(
   env: Env,
   name: string,
-  {
-    snapshot: {
-      cluster: { answer },
-    },
-  }: ClusterView,
+  { snapshot }: ClusterView,
   { dryRun, yes, ...io }: Options & CommandIo,
 ): Promise<number> {
   const { print, warn } = io;
+  const [{ answer }, situation] = [snapshot.cluster, situationOf(snapshot, 'person')];
   const isGone =
     answer.kind === 'ok' &&
-    answer.state.quorum &&
+    isAllowed(situation, 'confirm-off') &&
     answer.state.nodes.some((node) => node.name === name && !node.online && !node.pending);
   const question = `${name} is no node of Ganeti, so it is not asked. Have you made sure that it is off?`;
   if (!isGone || dryRun === true || (yes !== true && !(await io.confirm(question)))) {
@@ -101,7 +100,7 @@ async function confirmStranger(
   }
   // The answer may have taken minutes.
   if (yes !== true) return await recover(env, [name], { yes: true }, io);
-  const confirmed = await confirmPowerOff(env, name);
+  const confirmed = await confirmOff(env, situation, name);
   if (confirmed.kind === 'failed') warn(`${confirmed.message}\n`);
   else print(`${name} counts as fenced, by your word.\n`);
   return confirmed.kind === 'done' ? 0 : 1;

@@ -4,6 +4,7 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { operatorName } from '../env/process.ts';
 import { removeTags, setTags } from '../ganeti/opcodes.ts';
 import { attemptOnMaster, runJob } from '../maintenance/steps.ts';
+import { findRefusal } from '../permissions/rules/table.ts';
 import type { RepairRequest } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { logEvents } from '../repair/pass.ts';
@@ -16,7 +17,8 @@ export async function forgetFailedRepairs(
 ): Promise<Attempt> {
   const { facts, plan } = snapshot;
   const refuse = (why: string): Attempt => failure(`Nothing was done: ${why}. See: gnt-ha repair status`);
-  if (facts.stopped !== undefined) return refuse(facts.stopped);
+  const refusal = findRefusal(facts.situation, 'start-instance');
+  if (refusal !== undefined) return refuse(refusal.text);
   const held = plan.instances.find(({ policy }) => policy.kind === 'suspended' || policy.kind === 'unclear');
   if (held !== undefined) return refuse(`a tag forbids repairs of ${held.instance}`);
   const changes = facts.instances
@@ -35,7 +37,7 @@ export async function forgetFailedRepairs(
     ...(set.length === 0 ? [] : [setTags({ kind: 'instance', name }, set, why)]),
     removeTags({ kind: 'instance', name }, remove, why),
   ]);
-  const removed = await attemptOnMaster({ env, operator }, (call) => runJob(call, env, ops));
+  const removed = await attemptOnMaster({ env, operator }, (call) => runJob(call, { env, operator }, ops));
   if (removed.kind === 'failed') return failure(`${removed.message}. To try again, run the same command.`);
   const request = { event: 'request', did: 'repair --retry', by: operator } as const;
   logEvents(

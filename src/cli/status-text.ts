@@ -1,11 +1,11 @@
 // The text of `gnt-ha status`. A line that would say nothing is left out.
 
 import type { InferOutput } from 'valibot';
-import { MODE_TEXTS } from '../cluster/rules/observe-only.ts';
-import { type Pause, pauseText } from '../cluster/rules/overrides.ts';
 import { formatAge, formatCount, formatTable, listSome } from '../env/format.ts';
 import type { InstanceHealth } from '../health/rules/instances.ts';
 import { describeProtection, sortByUrgency, summarizeInstances } from '../health/texts.ts';
+import { MODE_TEXTS } from '../permissions/rules/observe-only.ts';
+import { type Pause, pauseText } from '../permissions/rules/overrides.ts';
 import type { DecisionJson } from './inspection.ts';
 import type { STATUS_SHAPE } from './json-shapes.ts';
 import { formatSection } from './shared.ts';

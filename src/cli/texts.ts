@@ -3,7 +3,7 @@
 import type { CommandIo } from '../env/env.ts';
 import { formatTime } from '../env/format.ts';
 import type { NotSubmitted, Policy, PolicySource, Submitted } from '../repair/facts.ts';
-import type { Refusal } from '../repair/pass.ts';
+import type { PassRefusal } from '../repair/pass.ts';
 import type { EndedRepair, RepairEvent } from '../repair/round.ts';
 import type { InstanceEvent, LogEntry } from '../state/event-log.ts';
 import { instanceEventText, logEntryText, OUTCOME_TEXTS, STEP_TEXTS } from '../state/event-texts.ts';
@@ -70,7 +70,7 @@ export function entryText(entry: LogEntry): string {
 export const REPAIR_USAGE_ERROR = 2;
 
 /** Prints why nothing was done, and returns the exit code. */
-export function printRefusal({ code, text, isUsageError }: Refusal, io: CommandIo): number {
+export function printRefusal({ code, text, isUsageError }: PassRefusal, io: CommandIo): number {
   io.warn(`${code} ${text}\n`);
   return isUsageError === true ? REPAIR_USAGE_ERROR : 1;
 }

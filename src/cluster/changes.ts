@@ -5,9 +5,9 @@ import { UNCHANGED_FILE } from '../env/paths.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
 import type { Problem } from '../ocf/result.ts';
 import { cibIdentity, hasRingChangedWithin, ringIdentity } from '../pacemaker/membership.ts';
+import { isObserveOnly } from '../permissions/rules/observe-only.ts';
 import { areKnownProblems } from '../state/problems.ts';
 import { isNumber, isText, readStateFile } from '../state/state-file.ts';
-import { isObserveOnly } from './rules/observe-only.ts';
 
 /**
  * How long the result of a full pass is valid if nothing changes. Not every event can be noticed: for example, an

@@ -6,6 +6,7 @@ import { callNoded, isFromNoded, NODED_PORT } from '../ganeti/noded.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { queryPlacement, readProperties, setProperty } from '../pacemaker/cib.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
+import type { HoldReason } from '../pacemaker/holds.ts';
 import {
   ATTEMPT_MS,
   formatHold,
@@ -16,8 +17,17 @@ import {
   parseHold,
 } from '../pacemaker/holds.ts';
 import { ringSequence } from '../pacemaker/membership.ts';
-import { decideHold, findWaitedMs, type HoldDecision, isMissingSinceRestart } from './rules/hold.ts';
-import { parsePause } from './rules/overrides.ts';
+import { assessSituation } from '../permissions/rules/situation.ts';
+import { isAllowed } from '../permissions/rules/table.ts';
+import { readOverrides, toOverrides } from '../permissions/stored-overrides.ts';
+import {
+  decideHold,
+  findHoldReason,
+  findWaitedMs,
+  type HoldDecision,
+  isMissingSinceRestart,
+} from './rules/hold.ts';
+import type { ClusterNode } from './rules/node.ts';
 import { returnWaitMs } from './rules/settings.ts';
 
 const TIMEOUT_MS = 4_000;
@@ -77,15 +87,16 @@ async function lookAtFencing(env: Env, node: string): Promise<HoldCheck | undefi
   const before = waitedMs === undefined ? undefined : stored;
   const isAnswering =
     ganeti.kind === 'ok' && (await askIfAnswering(env, findAddress(node, state, ganeti.ssconf), before));
+  const clusterTags = ganeti.kind === 'ok' ? ganeti.ssconf.clusterTags : [];
+  const overrides = toOverrides(env, read.properties);
   const decision = decideHold({
     node,
     state,
-    // A pause without an end would switch the fencing off for ever.
-    isPaused: Object.entries(read.properties).some((pair) => nowMs < (parsePause(...pair)?.untilMs ?? 0)),
+    isPaused: !isAllowed(assessSituation('automatic', { clusterTags, overrides, nowMs }), 'fence-lost'),
     isAnswering,
     isAfterRestart: before?.reason === 'restart' || isMissingSinceRestart(node, state, placement),
     isHeld: isHeldNow(before, nowMs),
-    hasTimeLeft: (waitedMs ?? 0) < returnWaitMs(ganeti.kind === 'ok' ? ganeti.ssconf.clusterTags : []),
+    hasTimeLeft: (waitedMs ?? 0) < returnWaitMs(clusterTags),
   });
   const failures = state.fenceEvents.filter(({ target, status }) => target === node && status === 'failed');
   const failedMs = Math.max(0, ...failures.map(({ completedMs = 0 }) => completedMs));
@@ -102,8 +113,37 @@ function findAddress(
   return [...primaryIps].find(([name]) => pacemakerNameOf(names, name) === node)?.[1];
 }
 
+/** When a fencing would go on, in milliseconds since the epoch, and why not at once. */
+interface FencingPrediction {
+  readonly atMs: number;
+  readonly heldFor?: HoldReason;
+}
+
+/**
+ * What `holdFencing` would do with a lost node if the cluster were armed. `noticedMs`: when the node left. Null if it
+ * has been missing since the agents started.
+ */
+export async function predictHold(
+  env: Env,
+  { clusterTags, primaryIps }: Ssconf,
+  { node, pacemaker }: ClusterNode,
+  noticedMs: number | null,
+): Promise<FencingPrediction> {
+  const [nowMs, overrides, waitMs] = [env.clock.now(), await readOverrides(env), returnWaitMs(clusterTags)];
+  const heldFor = findHoldReason({
+    isPaused: !isAllowed(assessSituation('automatic', { clusterTags, overrides, nowMs }), 'fence-lost'),
+    canWait: waitMs > 0 && pacemaker?.type === 'member',
+    isAfterRestart: noticedMs === null,
+    isAnswering: await askIfAnswering(env, primaryIps.get(node)),
+  });
+  const sinceMs = noticedMs ?? nowMs;
+  if (heldFor === undefined) return { atMs: sinceMs };
+  const pauseEnds = overrides.kind === 'known' ? overrides.pauses.map(({ untilMs = 0 }) => untilMs) : [];
+  return { atMs: heldFor === 'pause' ? Math.max(...pauseEnds) : sinceMs + waitMs, heldFor };
+}
+
 /** Whether noded answers with the cluster's certificate. `before`: the record of an earlier attempt. */
-export async function askIfAnswering(env: Env, address: string | undefined, before?: Hold): Promise<boolean> {
+async function askIfAnswering(env: Env, address: string | undefined, before?: Hold): Promise<boolean> {
   if (address === undefined) return false;
   const hasAnswered = before?.state === 'held' && before.reason === 'answers';
   if (!hasAnswered && (await env.net.probeTcp(address, NODED_PORT, ANSWER_MS.connect)).kind !== 'ok')

@@ -1,43 +1,29 @@
-// The only place where ganeti-ha asks Pacemaker to cut the power of a node.
+// Fences a running node, after a new observation of the cluster.
 
-import { type Attempt, failure } from '../env/attempt.ts';
+import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import { switchPower } from '../pacemaker/fencing.ts';
 import { queryVotes } from '../pacemaker/quorum.ts';
+import { cutPower } from '../permissions/power.ts';
+import type { Purpose } from '../permissions/rules/table.ts';
+import { readOverrides } from '../permissions/stored-overrides.ts';
 import { observeForCommand } from './observe.ts';
-import { findNode } from './rules/node.ts';
-import { findPowerBan, type PowerFacts, type PowerPurpose } from './rules/power.ts';
-import { readOverrides } from './stored-overrides.ts';
+import { describeTarget } from './rules/fencing-target.ts';
+import { situationOf } from './rules/snapshot.ts';
 
-export async function observePower(
+/** `node`: Ganeti's name. `resting`: the nodes that are in maintenance. */
+export async function observeAndFence(
   env: Env,
-  { nodeList, clusterTags }: Ssconf,
+  ssconf: Ssconf,
+  purpose: Purpose,
+  node: string,
   resting: readonly string[],
-): Promise<PowerFacts> {
+): Promise<Attempt> {
   const [cluster, votes, overrides] = await Promise.all([
-    observeForCommand(env, nodeList),
+    observeForCommand(env, ssconf.nodeList),
     queryVotes(env),
     readOverrides(env),
   ]);
-  return { cluster, votes, overrides, clusterTags, resting, nowMs: env.clock.now() };
-}
-
-/** Asks the rule itself, so that no caller can forget it. `facts` must be new. `node`: Ganeti's name. */
-export async function cutPower(
-  env: Env,
-  node: string,
-  purpose: PowerPurpose,
-  facts: PowerFacts,
-  timeoutMs?: number,
-): Promise<Attempt> {
-  const ban = findPowerBan(node, purpose, facts);
-  if (ban !== undefined) return failure(ban);
-  return await switchPower(
-    env,
-    findNode(facts.cluster, node).pacemaker?.name ?? '',
-    'off',
-    purpose,
-    timeoutMs,
-  );
+  const situation = situationOf({ ssconf, cluster, overrides, nowMs: env.clock.now() }, purpose);
+  return await cutPower(env, situation, 'fence', describeTarget(node, { cluster, votes, resting }));
 }

@@ -23,7 +23,7 @@ import { type Parameters, readParameters } from '../ocf/call.ts';
 import type { Problem } from '../ocf/result.ts';
 import { roleConfiguration } from '../pacemaker/cib.ts';
 import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
-import { type Refusal, type RepairPassReport, runRepairPass } from '../repair/pass.ts';
+import { type PassRefusal, type RepairPassReport, runRepairPass } from '../repair/pass.ts';
 import { hasLastingExport } from '../repair/rules/blocking-jobs.ts';
 import { hasWaitingFailovers, nextPassIn, summarizePass } from '../repair/summary.ts';
 import { readEntriesForPass } from '../state/event-log.ts';
@@ -234,7 +234,7 @@ async function runMaintdPass(
 async function repairAndReact(env: Env, { evidence }: Parameters, last: RepairState, memory: Memory) {
   await withdrawOverduePreference(env);
   if (readClusterTags(env.files).includes(REPAIR_OFF)) return { outcome: { kind: 'off' } as const };
-  let repairs: RepairPassReport | Refusal | undefined;
+  let repairs: RepairPassReport | PassRefusal | undefined;
   try {
     repairs = await runRepairPass({
       env,

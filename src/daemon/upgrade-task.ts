@@ -1,9 +1,9 @@
 // Keeps a pause while `gnt-cluster upgrade` runs, which stops Ganeti's daemons on all nodes and rewrites its configuration.
 
-import { endPause, writePause } from '../cluster/stored-overrides.ts';
 import type { Env } from '../env/env.ts';
 import { GANETI_DATA_DIR } from '../env/paths.ts';
 import { isInPacemaker } from '../pacemaker/cib.ts';
+import { endPause, writePause } from '../permissions/stored-overrides.ts';
 import type { Task } from '../state/task.ts';
 
 /** Only the master has it: `OLD-VERSION,NEW-VERSION,PID` (lib/client/gnt_cluster.py). Ganeti has no hook for an upgrade. */

@@ -1,16 +1,11 @@
 // Reads and changes the metadata of DRBD copies. After a boot there is no device, and only they know the state of a copy.
 
-import * as v from 'valibot';
+import type * as v from 'valibot';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env, Outcome } from '../env/env.ts';
+import type { COPIES } from '../ganeti/guests-hook.ts';
 import { DEVICES_AT_ONCE, readDevices, runDrbdsetup } from './devices.ts';
 import { type Device, isConnected } from './rules/device.ts';
-
-/** The copies in a request. `metaVolume` is `GROUP/NAME`, and a copy with any other path is left out. */
-export const COPIES = v.pipe(
-  v.array(v.object({ minor: v.pipe(v.number(), v.integer(), v.minValue(0)), metaVolume: v.string() })),
-  v.filterItems(({ metaVolume }) => /^\w[\w.+-]*\/\w[\w.+-]*$/.test(metaVolume)),
-);
 
 type MetaDisk = v.InferOutput<typeof COPIES>[number];
 

@@ -1,7 +1,5 @@
 // Brings the records in line with the DRBD devices of this node, and answers DRBD's calls. The handler and the agent share it.
 
-import { isObserveOnly } from '../cluster/rules/observe-only.ts';
-import { activePauses, parsePause } from '../cluster/rules/overrides.ts';
 import { findOwnName } from '../cluster/self.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
@@ -10,6 +8,8 @@ import { DRBD_LOCK, PACEMAKER_STOPPING } from '../env/paths.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { readProperties } from '../pacemaker/cib.ts';
 import { deleteProperties } from '../pacemaker/cib-changes.ts';
+import { activePauses, parsePause } from '../permissions/rules/overrides.ts';
+import { isForbiddenByMode } from '../permissions/rules/table.ts';
 import { withLock } from '../state/lock.ts';
 import { answerCall, type Call, listCalls, publishSuspended } from './calls.ts';
 import {
@@ -105,7 +105,7 @@ async function look(env: Env): Promise<SyncFacts | string> {
     duty,
     isReleased:
       activePauses(pauses, nowMs).length > 0 ||
-      isObserveOnly(ganeti.ssconf.clusterTags) ||
+      isForbiddenByMode(ganeti.ssconf.clusterTags, 'control-drbd') ||
       env.files.stat(PACEMAKER_STOPPING).kind === 'file',
   };
 }

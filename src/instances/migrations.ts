@@ -2,9 +2,12 @@
 
 import type { Attempt } from '../env/attempt.ts';
 import type { GuestNode } from '../ganeti/guest-config.ts';
-import { finalizeTarget, killGuestOn } from '../ganeti/noded-guests.ts';
+import { finalizeTarget } from '../ganeti/noded-guests.ts';
+import { endGuest, orderGuestsHook } from '../permissions/nodes.ts';
+import type { Situation } from '../permissions/rules/table.ts';
+import { isAllowed } from '../permissions/rules/table.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
-import { type NodeAccess, nodedOf, runGuestsHook } from './ask-nodes.ts';
+import { type NodeAccess, nodedOf } from './ask-nodes.ts';
 import type { Guest, Remedy } from './facts.ts';
 import type { Observation } from './observe.ts';
 
@@ -15,30 +18,27 @@ import type { Observation } from './observe.ts';
  */
 export async function endTransfersToDeadNodes(
   { instances, answers, access }: Observation,
-  mayAct: (instance: string, dead: readonly string[]) => boolean,
+  selected: readonly { readonly name: string }[],
+  situation: Situation,
 ): Promise<readonly InstanceEvent[]> {
   const dead = [...(access?.config.nodes.values() ?? [])].filter(
     ({ name }) => answers.get(name)?.kind === 'dead',
   );
-  if (access === undefined || dead.length === 0) return [];
-  const stuck = [...instances].flatMap(([instance, { guests }]) => {
-    const [source, ...others] = guests;
-    return source?.activity === 'sending' &&
-      others.length === 0 &&
-      mayAct(
-        instance,
-        dead.map(({ name }) => name),
-      )
-      ? [{ instance, source }]
-      : [];
+  if (access === undefined || dead.length === 0 || !isAllowed(situation, 'end-guest')) return [];
+  const stuck = selected.flatMap(({ name }) => {
+    const [source, ...others] = instances.get(name)?.guests ?? [];
+    return source?.activity === 'sending' && others.length === 0 ? [{ instance: name, source }] : [];
   });
   return (
-    await Promise.all(stuck.map(({ instance, source }) => endTransfer(access, instance, source, dead)))
+    await Promise.all(
+      stuck.map(({ instance, source }) => endTransfer(access, situation, instance, source, dead)),
+    )
   ).flat();
 }
 
 async function endTransfer(
   access: NodeAccess,
+  situation: Situation,
   instance: string,
   source: Guest,
   dead: readonly GuestNode[],
@@ -47,7 +47,11 @@ async function endTransfer(
   const port = access.config.instance(instance)?.migrationPort;
   if (node === undefined || port === undefined) return [];
   const addresses = dead.map(({ secondaryIp }) => secondaryIp);
-  const ran = await runGuestsHook(nodedOf(access, node), { kind: 'close-transfers', addresses, port });
+  const ran = await orderGuestsHook(nodedOf(access, node), situation, {
+    kind: 'close-transfers',
+    addresses,
+    port,
+  });
   const closed = ran.kind === 'ok' ? ran.answer : ran;
   if (closed.kind === 'failed') {
     const text = `its transfer from ${node.name} was not ended: ${closed.message}`;
@@ -65,6 +69,7 @@ async function endTransfer(
  */
 export async function killLeftovers(
   access: NodeAccess,
+  situation: Situation,
   instance: string,
   guests: readonly Guest[],
   { adopt, kill }: Remedy,
@@ -78,7 +83,7 @@ export async function killLeftovers(
     if (copied.kind === 'failed') warn(`${adopt} did not get its runtime file: ${copied.message}`);
   }
   for (const node of kill) {
-    const killed = await killGuest(access, instance, node);
+    const killed = await killGuest(access, situation, 'end-guest', instance, node);
     if (killed.kind === 'failed') {
       warn(`its leftover process on ${node} was not ended: ${killed.message}`);
       return { events, isDone: false };
@@ -103,8 +108,14 @@ async function copyRuntime(access: NodeAccess, name: string, from: string, to: s
 }
 
 /** Kills the process of an instance on one node, also on a node that is offline. */
-export async function killGuest(access: NodeAccess, name: string, nodeName: string): Promise<Attempt> {
+export async function killGuest(
+  access: NodeAccess,
+  situation: Situation,
+  action: 'end-guest' | 'end-second-copy',
+  name: string,
+  nodeName: string,
+): Promise<Attempt> {
   const [instance, node] = [access.config.instance(name), access.config.nodes.get(nodeName)];
   if (instance === undefined || node === undefined) return NOT_CONFIGURED;
-  return await killGuestOn(nodedOf(access, node), instance);
+  return await endGuest(nodedOf(access, node), situation, action, instance);
 }

@@ -1,73 +1,19 @@
 // The guests hook: what the master can ask a node about its guests and DRBD copies, beyond what noded offers.
 
-import * as v from 'valibot';
-import { acceptOutdated, COPIES, inspectCopies, markOutdated } from '../drbd/metadata.ts';
+import { acceptOutdated, inspectCopies, markOutdated } from '../drbd/metadata.ts';
 import type { Env } from '../env/env.ts';
+import { closeConnections } from '../ganeti/connections.ts';
+import type { GuestsAnswer, GuestsRequest } from '../ganeti/guests-hook.ts';
+import { GUESTS_REQUEST } from '../ganeti/guests-hook.ts';
 import { readHookRequest } from '../ganeti/noded.ts';
-import { askQemu, KVM_DIR, QEMU_STATE } from '../ganeti/qmp.ts';
+import { askQemu, KVM_DIR } from '../ganeti/qmp.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import { closeConnections } from '../nodes/firewall.ts';
-
-/** The name of the hook, below `/etc/ganeti/hooks`. */
-export const GUESTS_HOOK = 'maintd-guests';
-
-const REQUEST = v.variant('kind', [
-  // Asks each QEMU for its state. noded only knows that a process exists.
-  v.object({ kind: v.literal('report-guests') }),
-  // Tries to reach another node.
-  v.object({ kind: v.literal('probe-node'), node: v.string() }),
-  // Reads the metadata of DRBD copies. The next two change the metadata first: see src/drbd/metadata.ts.
-  v.object({ kind: v.literal('inspect-copies'), copies: COPIES }),
-  v.object({ kind: v.literal('accept-outdated'), copies: COPIES }),
-  v.object({ kind: v.literal('mark-outdated'), copies: COPIES }),
-  // Closes the connections of migrations to dead nodes. `migrate_cancel` would end any transfer, and at its very end
-  // the guest could then go on running on both nodes.
-  v.object({
-    kind: v.literal('close-transfers'),
-    addresses: v.array(v.string()),
-    port: v.pipe(v.number(), v.integer(), v.minValue(1)),
-  }),
-  // Ends the transfers that write a backup of the instance to this node.
-  v.object({ kind: v.literal('end-backup'), instance: v.string() }),
-]);
-
-export type GuestsRequest = v.InferOutput<typeof REQUEST>;
-
-/** The script of the hook answers these requests by itself, with lines of text, because they come in each round. */
-export type ScriptRequest = { readonly kind: 'take-fingerprint' | 'report-mirrors' };
-
-/** The DRBD minors of the copies that DRBD would not promote. */
-const COPY_STATES = v.object({ incomplete: v.array(v.number()), outdated: v.array(v.number()) });
-
-/** What the hook prints for each request. */
-export const GUESTS_ANSWERS = {
-  'report-guests': v.object({
-    /** A QEMU that does not answer within `QMP_TIMEOUT_MS` is missing. */
-    guests: v.array(QEMU_STATE),
-    /** Instances that their users have shut down, as ganeti-kvmd noted it. */
-    userDown: v.array(v.string()),
-    /** Instances that have switched themselves off, for whatever reason. */
-    poweredOff: v.array(v.string()),
-  }),
-  /** Why that node seems to be on. Null if nothing answers. */
-  'probe-node': v.object({ signOfLife: v.nullable(v.string()) }),
-  'inspect-copies': COPY_STATES,
-  'accept-outdated': COPY_STATES,
-  'mark-outdated': COPY_STATES,
-  'close-transfers': v.variant('kind', [
-    v.object({ kind: v.literal('ended'), count: v.number() }),
-    v.object({ kind: v.literal('failed'), message: v.string() }),
-  ]),
-  'end-backup': v.object({}),
-} satisfies Record<GuestsRequest['kind'], v.GenericSchema>;
-
-export type GuestsAnswer<K extends GuestsRequest['kind']> = v.InferOutput<(typeof GUESTS_ANSWERS)[K]>;
 
 /** Carries out the request of this call of the hook. Undefined, and nothing is done, if the request is unknown. */
 export async function answerGuestsRequest(
   env: Env,
 ): Promise<GuestsAnswer<GuestsRequest['kind']> | undefined> {
-  const request = readHookRequest(env.vars, REQUEST);
+  const request = readHookRequest(env.vars, GUESTS_REQUEST);
   switch (request?.kind) {
     case undefined:
       return undefined;

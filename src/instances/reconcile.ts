@@ -7,7 +7,6 @@ import {
   queryFailedInstanceJobs,
   queryJobsOnInstances,
 } from '../ganeti/instances.ts';
-import { submitManyJobs } from '../ganeti/jobs.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import {
   activateDisks,
@@ -17,6 +16,9 @@ import {
   recordUserShutdown,
 } from '../ganeti/opcodes.ts';
 import { hasRingChangedWithin } from '../pacemaker/membership.ts';
+import { submitJobs } from '../permissions/jobs.ts';
+import type { Situation } from '../permissions/rules/table.ts';
+import { causedBy, forAnyRecovery, isAllowed } from '../permissions/rules/table.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
 import { failDeadJobs } from './dead-jobs.ts';
 import type { Remedy } from './facts.ts';
@@ -33,10 +35,9 @@ import {
 export interface ReconcileRequest extends Omit<ObserveRequest, 'reachability'> {
   /** The instances to look after. */
   readonly instances: readonly ConfiguredInstance[];
-  /** False during a pause or a suspension. `dead`: nodes that are the cause. */
-  mayAct(instance: string, dead?: readonly string[]): boolean;
-  /** Then Ganeti keeps its own records of shutdowns and of dead jobs, as it does without ganeti-ha. */
-  readonly isObserveOnly?: boolean;
+  readonly situation: Situation;
+  /** False while a tag suspends the repairs of the instance. */
+  isRepairable(instance: string): boolean;
   /** Gets each event at once, so that none is lost if luxid fails later. */
   log(events: readonly InstanceEvent[]): void;
 }
@@ -63,23 +64,24 @@ export async function reconcileInstances(
   observation: Observation,
   request: ReconcileRequest,
 ): Promise<boolean> {
-  const selected = new Set(request.instances.map(({ name }) => name));
-  const mayAct: ReconcileRequest['mayAct'] = (name, dead) => selected.has(name) && request.mayAct(name, dead);
-  const isLeftToGaneti =
-    request.isObserveOnly && ![...observation.answers.values()].some(({ kind }) => kind === 'dead');
-  const hasDoubtfulJobs = !isLeftToGaneti && (await failDeadJobs(call, observation.jobs, request.env));
-  request.log(await endTransfersToDeadNodes(observation, mayAct));
+  const { env, situation } = request;
+  const hasDoubtfulJobs = await failDeadJobs(call, observation.jobs, env, forAnyRecovery(situation));
+  const repairable = request.instances.filter(({ name }) => request.isRepairable(name));
+  request.log(await endTransfersToDeadNodes(observation, repairable, forAnyRecovery(situation)));
   const jobs = [
     ...(await planMirrorJobs(call, observation, request)),
     ...planShutdownRecords(observation, request),
   ];
-  const interrupted = request.instances.filter(({ name }) => mayAct(name) && findRemedy(observation, name));
+  const interrupted = repairable.filter(
+    (instance) =>
+      findRemedy(observation, instance.name) && isAllowed(situationFor(instance, request), 'end-guest'),
+  );
   if (jobs.length + interrupted.length === 0) return hasDoubtfulJobs;
-  const delayOf = await loadRetryDelays(call, observation, jobs, request.env.clock.now());
+  const delayOf = await loadRetryDelays(call, observation, jobs, env.clock.now());
   const dueJobs = (await isFencingAboutToEnd(request))
     ? []
     : jobs.filter(({ kind, instance }) => delayOf(kind, instance) === 0);
-  await submitJobs(call, dueJobs.slice(0, MAX_JOBS), request);
+  await submitAndLog(call, dueJobs.slice(0, MAX_JOBS), request);
   const dueInstances = interrupted.filter((instance) => delayOf('cleanup', instance) === 0);
   if (dueInstances.length > 0) await settleMigrations(call, observation, dueInstances, request);
   return (
@@ -87,6 +89,13 @@ export async function reconcileInstances(
     interrupted.length > 0 ||
     jobs.some(({ kind, instance }) => delayOf(kind, instance) < SOON_MS)
   );
+}
+
+function situationFor(
+  { primary, secondaries }: ConfiguredInstance,
+  { situation }: ReconcileRequest,
+): Situation {
+  return causedBy(situation, primary, ...secondaries);
 }
 
 /** Most fence devices need less. With a slower one, other mirrors must not wait any longer. */
@@ -135,7 +144,8 @@ async function planMirrorJobs(
         hasHandler: records?.siteHelper !== undefined,
         hasFailedMigration: findFailedMigration(moves.get(name) ?? []) !== undefined,
       });
-    return kind === undefined || !request.mayAct(name) ? [] : [{ kind, instance }];
+    const mayAct = request.isRepairable(name) && isAllowed(situationFor(instance, request), 'connect-mirror');
+    return kind === undefined || !mayAct ? [] : [{ kind, instance }];
   });
 }
 
@@ -146,9 +156,9 @@ async function planMirrorJobs(
  */
 function planShutdownRecords(
   observation: Observation,
-  { instances, isObserveOnly }: ReconcileRequest,
+  { instances, situation }: ReconcileRequest,
 ): readonly ReconcileJob[] {
-  return (isObserveOnly ? [] : instances)
+  return (isAllowed(situation, 'housekeeping') ? instances : [])
     .filter(({ name }) => {
       const state = observation.instances.get(name)?.state;
       return state?.kind === 'user-down' && state.job === undefined;
@@ -208,32 +218,36 @@ async function settleMigrations(
     if (remedy === undefined || JSON.stringify(remedy) !== JSON.stringify(findRemedy(first, instance.name)))
       return;
     const guests = second.instances.get(instance.name)?.guests ?? [];
-    const { events, isDone } = await killLeftovers(access, instance.name, guests, remedy);
+    const { events, isDone } = await killLeftovers(
+      access,
+      situationFor(instance, request),
+      instance.name,
+      guests,
+      remedy,
+    );
     request.log(events);
     // During a migration both ends of a mirror are primary. The cleanup ends that.
     const isMirrorOpen =
       instance.template === 'drbd' && guests.length > remedy.kill.length && isReachable(instance);
     if (isDone && (remedy.adopt !== undefined || isMirrorOpen))
-      await submitJobs(call, [{ kind: 'cleanup', instance, adopt: remedy.adopt }], request);
+      await submitAndLog(call, [{ kind: 'cleanup', instance, adopt: remedy.adopt }], request);
   };
   await Promise.all(instances.map(settle));
 }
 
-async function submitJobs(
+async function submitAndLog(
   call: LuxiCall,
   jobs: readonly ReconcileJob[],
-  { env, log }: ReconcileRequest,
+  request: ReconcileRequest,
 ): Promise<void> {
+  const { env, log } = request;
   const nowMs = env.clock.now();
   const built = jobs.map((job) => {
     const text = describeJob(job);
     const opcode = buildOpcode(job, { source: formatReconcileSource(job.kind), text, nowMs });
-    return { job, text, ops: [opcode] };
+    return { job, text, situation: situationFor(job.instance, request), ops: [opcode] };
   });
-  const answers = await submitManyJobs(
-    call,
-    built.map(({ ops }) => ops),
-  );
+  const answers = await submitJobs(call, built);
   const events = built.flatMap(({ job: { kind, instance }, text }, index): readonly InstanceEvent[] => {
     const answer = answers[index];
     if (answer?.kind === 'submitted')

@@ -7,7 +7,10 @@ import type { Env } from '../env/env.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
 import { isInPacemaker } from '../pacemaker/cib.ts';
 import { deleteProperties, setProperties } from '../pacemaker/cib-changes.ts';
-import { listDisks, nodedOf, runGuestsHook, toCopies } from './ask-nodes.ts';
+import { orderGuestsHook } from '../permissions/nodes.ts';
+import type { Situation } from '../permissions/rules/table.ts';
+import { findRefusal } from '../permissions/rules/table.ts';
+import { listDisks, nodedOf, toCopies } from './ask-nodes.ts';
 import type { BadCopy } from './facts.ts';
 import type { Observation } from './observe.ts';
 
@@ -17,12 +20,15 @@ import type { Observation } from './observe.ts';
  */
 export async function giveUpWrites(
   { access, records }: Observation,
+  situation: Situation,
   instance: string,
   { node, sinceMs }: BadCopy,
   other: string,
 ): Promise<Attempt> {
   const target = access?.config.nodes.get(node);
   if (access === undefined || target === undefined) return failure(`config.data does not have ${node}`);
+  const refusal = findRefusal(situation, 'choose-copy');
+  if (refusal !== undefined) return failure(refusal.text);
   const { env } = access;
   const disks = listDisks(target, instance);
   if (records !== undefined && isInPacemaker(env)) {
@@ -33,7 +39,7 @@ export async function giveUpWrites(
     const stored = authority.kind === 'failed' ? authority : await commit(env, givenUp);
     if (stored.kind === 'failed') return stored;
   }
-  const ran = await runGuestsHook(nodedOf(access, target), {
+  const ran = await orderGuestsHook(nodedOf(access, target), situation, {
     kind: 'accept-outdated',
     copies: toCopies(disks),
   });
@@ -72,7 +78,10 @@ export async function tendRecords(
  * A copy that has written alone remembers that its peer was outdated, so DRBD would promote it without asking the
  * handler. Once the other copy has replaced it, it is marked as soon as its node answers. Drill: `drbd-fencing`.
  */
-export async function outdateReplacedCopies({ access, answers, records }: Observation): Promise<void> {
+export async function outdateReplacedCopies(
+  { access, answers, records }: Observation,
+  situation: Situation,
+): Promise<void> {
   if (access === undefined || records?.siteHelper === undefined) return;
   for (const node of access.config.nodes.values()) {
     const answer = answers.get(node.name);
@@ -83,6 +92,9 @@ export async function outdateReplacedCopies({ access, answers, records }: Observ
       return isReplaced && isUnmarked && findRival(records, volume, node.name) !== undefined;
     });
     if (replaced.length > 0)
-      await runGuestsHook(nodedOf(access, node), { kind: 'mark-outdated', copies: toCopies(replaced) });
+      await orderGuestsHook(nodedOf(access, node), situation, {
+        kind: 'mark-outdated',
+        copies: toCopies(replaced),
+      });
   }
 }

@@ -101,5 +101,5 @@ async function submit(
     ...(next === 'undrain' ? undrainOps(node, why) : []),
     ...(remove.length === 0 ? [] : [removeTags({ kind: 'node', name: node.name }, remove, why)]),
   ];
-  return ops.length === 0 ? DONE : await runJob(call, env, ops);
+  return ops.length === 0 ? DONE : await runJob(call, { env, operator }, ops);
 }

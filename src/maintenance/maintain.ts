@@ -32,10 +32,6 @@ export interface MaintenanceFlags {
 export interface StepSession extends MaintenanceCall {
   readonly io: Pick<CommandIo, 'print' | 'warn'>;
   readonly options: MaintenanceFlags;
-  /** The node goes down by itself. */
-  readonly isShutdown?: boolean;
-  /** A rehearsal goes on when the node is empty, so the administrator must not switch it off. */
-  readonly isRehearsal?: boolean;
 }
 
 /** One call of the command. */

@@ -3,8 +3,7 @@
 import { readSetup } from '../check/read-cib.ts';
 import { pollPeers } from '../cluster/peers.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import { isObserveOnly, ROLE_STAYS } from '../cluster/rules/observe-only.ts';
-import { nodesWithState } from '../cluster/rules/snapshot.ts';
+import { nodesWithState, situationOf } from '../cluster/rules/snapshot.ts';
 import { otherOnlineCandidates } from '../cluster/rules/votes.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { SWITCHOVERS } from '../env/paths.ts';
@@ -14,6 +13,9 @@ import { type ClusterView, viewCluster } from '../health/observe.ts';
 import { observeSwitchover, requestSwitchover, withdrawOverduePreference } from '../incidents/pacemaker.ts';
 import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
 import { isPacemakerIdle } from '../pacemaker/cleanup.ts';
+import { ROLE_STAYS } from '../permissions/rules/observe-only.ts';
+import { adviseOn } from '../permissions/rules/situation.ts';
+import { findRefusal } from '../permissions/rules/table.ts';
 import { type Progress, repeat, type Session } from './maintain.ts';
 import { decideMove, type MoveFacts } from './rules/switchover-obstacles.ts';
 import { withMaster } from './steps.ts';
@@ -31,7 +33,10 @@ async function tryMove(session: Session, wanted: string | undefined): Promise<Pr
   const view = await viewCluster(env);
   if (view.kind !== 'seen' || !view.snapshot.onMaster) return refuse('This node is no longer the master');
   const { ssconf } = view.snapshot;
-  if (isObserveOnly(ssconf.clusterTags)) return refuse(ROLE_STAYS);
+  const situation = situationOf(view.snapshot, 'person');
+  const refusal = findRefusal(situation, 'move-master-role');
+  if (refusal?.kind === 'observe-only') return refuse(ROLE_STAYS);
+  if (refusal !== undefined) return refuse(`It is not allowed now: ${refusal.text}. ${adviseOn(refusal)}`);
   const switchover = await observeSwitchover(env, ssconf);
   const { successors } = view;
   if (switchover === undefined || successors === null)
@@ -50,7 +55,13 @@ async function tryMove(session: Session, wanted: string | undefined): Promise<Pr
     return { end: DONE };
   }
   const text = `${operator} moves the master role to ${to}`;
-  const requested = await requestSwitchover(env, { kind: 'switchover', to, text }, switchover, 'switchover');
+  const requested = await requestSwitchover(
+    env,
+    situation,
+    { kind: 'switchover', to, text },
+    switchover,
+    'switchover',
+  );
   if (requested.kind === 'failed') return refuse(requested.message);
   io.print(`waiting: the master role moves to ${to}\n`);
   return { end: await awaitMove(session, view, to) };
@@ -72,7 +83,6 @@ async function observeMove(
   const jobs = await withMaster(session, (call) => queryUnfinishedJobs(call, []));
   return {
     master: ssconf.masterNode,
-    hasQuorum: cluster.answer.kind === 'ok' && cluster.answer.state.quorum,
     isAtRest: mastersAgree === true && (await isPacemakerIdle(env)),
     successors,
     hasRule: setup?.constraints.manualFailover === true || setup?.agents.some(isPromotable) === true,

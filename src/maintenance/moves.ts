@@ -2,7 +2,6 @@
 
 import { observeForCommand } from '../cluster/observe.ts';
 import { type Attempt, failure } from '../env/attempt.ts';
-import { submitJob } from '../ganeti/jobs.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import {
   activateDisks,
@@ -18,9 +17,18 @@ import {
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { InstanceState } from '../instances/facts.ts';
 import { describeState } from '../instances/rules/health.ts';
+import { observeSituation } from '../permissions/guard.ts';
+import { submitJob } from '../permissions/jobs.ts';
 import type { Move } from './rules/steps.ts';
 import { movedTag, stoppedTag } from './rules/tags.ts';
-import { awaitEndedJobs, findState, type MaintenanceCall, observeGuests, reasonOf } from './steps.ts';
+import {
+  awaitEndedJobs,
+  findState,
+  type MaintenanceCall,
+  observeGuests,
+  purposeOf,
+  reasonOf,
+} from './steps.ts';
 
 interface MoveOrder {
   readonly ssconf: Ssconf;
@@ -39,15 +47,25 @@ export async function moveInstances(
   const { env } = maintenance;
   const why = reasonOf(maintenance, node);
   const open = new Map<number, Move>();
+  const attempts = new Map<string, Attempt>();
+  const situation = await observeSituation(env, purposeOf(maintenance));
   for (const move of moves) {
     const tags = [movedTag(move.instance), ...(move.kind === 'stop' ? [stoppedTag(move.instance)] : [])];
     const record = move.set.length === 0 ? [] : [setTags({ kind: 'node', name: node }, tags, why)];
     const ops = [...record, ...buildMove(move, mayStop, why)];
-    const job = await submitJob(call, move.ignoresPolicy === true ? ignoringInstancePolicy(ops) : ops);
-    open.set(job, move);
-    onProgress(`${move.instance} ${move.text} (job ${job})`);
+    const answer = await submitJob(
+      call,
+      situation,
+      move.ignoresPolicy === true ? ignoringInstancePolicy(ops) : ops,
+    );
+    if (answer.kind === 'submitted') open.set(answer.job, move);
+    else attempts.set(move.instance, failure(answer.text));
+    onProgress(
+      answer.kind === 'submitted'
+        ? `${move.instance} ${move.text} (job ${answer.job})`
+        : `${move.instance}: ${answer.text}`,
+    );
   }
-  const attempts = new Map<string, Attempt>();
   while (open.size > 0) {
     const ended = await awaitEndedJobs(call, env, [...open.keys()]);
     const cluster = await observeForCommand(env, ssconf.nodeList);

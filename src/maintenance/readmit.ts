@@ -18,6 +18,7 @@ import type { Ssconf } from '../ganeti/ssconf.ts';
 import { inspect } from '../health/inspect.ts';
 import { submitReadmit } from '../nodes/members.ts';
 import { findReadmitObjections, type ReadmitObjection } from '../nodes/rules/readmit.ts';
+import { observeSituation } from '../permissions/guard.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { withLock, withPassLock } from '../state/lock.ts';
 import { awaitBoot, type BootState, observeBootState, toBootState } from './booting.ts';
@@ -252,14 +253,18 @@ async function submitAndWait(
   io: CommandIo,
 ): Promise<boolean> {
   const eventLog = openEventLog(env, 'readmit');
-  const job = await withPassLock(env, LOCK_WAIT_MS, () => {
-    const from = { source: 'gnt-ha', nowMs: env.clock.now() };
-    return submitReadmit(call, node, `requested by ${operatorName(env)}`, from, eventLog);
+  const answer = await withPassLock(env, LOCK_WAIT_MS, async () => {
+    const situation = await observeSituation(env, 'person');
+    const from = { call, situation, eventLog, source: 'gnt-ha', nowMs: env.clock.now() };
+    return await submitReadmit(from, node, `requested by ${operatorName(env)}`);
   });
-  if (job === undefined) {
-    io.warn(`Another pass of the agents still runs. Not set online: ${node.name}. Try again.\n`);
+  if (answer?.kind !== 'submitted') {
+    io.warn(
+      `Not set online: ${node.name}: ${answer?.text ?? 'another pass of the agents still runs'}. Try again.\n`,
+    );
     return false;
   }
+  const { job } = answer;
   io.print(`Job ${job} sets it online...\n`);
   if (!(await awaitSuccess(env, call, { job, node }, io))) return false;
   const namedMaster = await askMasterOf(env, ssconf, { node: node.name });

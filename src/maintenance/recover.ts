@@ -1,9 +1,8 @@
 // The first half of `gnt-ha recover`: checks the word of a person, and gives it to Pacemaker. The agents do the rest.
 
 import { findNode } from '../cluster/rules/node.ts';
-import { findNodeState, nodesWithState } from '../cluster/rules/snapshot.ts';
+import { findNodeState, nodesWithState, situationOf } from '../cluster/rules/snapshot.ts';
 import { without } from '../cluster/rules/votes.ts';
-import { WRITE_TIMEOUT_MS } from '../cluster/stored-overrides.ts';
 import { hasMajority } from '../drbd/rules/authority.ts';
 import { queryRecords } from '../drbd/store.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
@@ -19,9 +18,10 @@ import { DRAIN_FLAG } from '../master/queue-drain.ts';
 import { queryPlacement, setProperty } from '../pacemaker/cib.ts';
 import { forgetFailedStarts } from '../pacemaker/cleanup.ts';
 import { hasTwoNode } from '../pacemaker/corosync-conf.ts';
-import { confirmPowerOff } from '../pacemaker/fencing.ts';
 import { formatHold, holdProperty } from '../pacemaker/holds.ts';
 import { stopWaitingForSecondNode } from '../pacemaker/quorum.ts';
+import { confirmOff } from '../permissions/power.ts';
+import { WRITE_TIMEOUT_MS } from '../permissions/stored-overrides.ts';
 import { listRecoveryObstacles } from './rules/recover.ts';
 import { listPeers, listSignsOfLife, type Sign } from './signs-of-life.ts';
 
@@ -165,7 +165,7 @@ export async function beginRecovery({ env, io, nodes }: RecoverContext, view: Cl
     for (const { resource, node } of failed) await forgetFailedStarts(env, resource, [node]);
   for (const node of listUnconfirmed(nodes, view)) {
     const name = findNode(cluster, node).pacemaker?.name ?? node;
-    const confirmed = await confirmPowerOff(env, name);
+    const confirmed = await confirmOff(env, situationOf(view.snapshot, 'person'), name);
     if (confirmed.kind === 'failed') return confirmed;
     io.print(`${node} counts as fenced, by your word.\n`);
     // Without fencing Pacemaker notifies no agent. With this record the master acts at once, not at its next monitor.

@@ -3,11 +3,8 @@
 import { observeForCommand } from '../cluster/observe.ts';
 import { isHealthy } from '../cluster/rules/members.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import { isObserveOnly } from '../cluster/rules/observe-only.ts';
-import { pauseReason } from '../cluster/rules/overrides.ts';
 import { shutdownMigrationMs } from '../cluster/rules/settings.ts';
 import { hasQuorum } from '../cluster/rules/snapshot.ts';
-import { readOverrides } from '../cluster/stored-overrides.ts';
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { MAINTENANCE_LOCK } from '../env/paths.ts';
@@ -15,6 +12,8 @@ import { queryNodes } from '../ganeti/queries.ts';
 import { readClusterTags, readNodeList } from '../ganeti/ssconf.ts';
 import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE, setAttributeOfAny } from '../pacemaker/attributes.ts';
 import { type PacemakerNode, queryClusterState } from '../pacemaker/crm-mon.ts';
+import { observeSituation } from '../permissions/guard.ts';
+import { isAllowed } from '../permissions/rules/table.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { withLock } from '../state/lock.ts';
 import { isInMaintenance, shutdownTag } from '../state/maintenance-tags.ts';
@@ -79,10 +78,8 @@ export class ShutdownTask implements Task<RepairSnapshot> {
     const isWanted = isMigrationWanted(env);
     const nodes = await this.#observe();
     if (nodes === undefined) return false;
-    const isPaused =
-      isObserveOnly(readClusterTags(env.files)) ||
-      pauseReason(await readOverrides(env), env.clock.now()) !== undefined;
-    const duties = listDuties(nodes, isPaused).filter(({ node, kind }) =>
+    const isAllowedNow = isAllowed(await observeSituation(env, 'automatic'), 'move-instance');
+    const duties = listDuties(nodes, !isAllowedNow).filter(({ node, kind }) =>
       kind === 'off' ? env.clock.monotonic() >= (this.#retryMs.get(node) ?? 0) : isWanted,
     );
     for (const [name, work] of this.#work)

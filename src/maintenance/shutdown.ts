@@ -2,7 +2,6 @@
 
 import { observeForCommand } from '../cluster/observe.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import { isObserveOnly, ONLY_OBSERVES } from '../cluster/rules/observe-only.ts';
 import { shutdownMigrationMs } from '../cluster/rules/settings.ts';
 import { successorsOf } from '../cluster/rules/successors.ts';
 import { findOwnName } from '../cluster/self.ts';
@@ -15,6 +14,9 @@ import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE, setAttributeOfAny } from '../pacemaker/attributes.ts';
 import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
+import { assessMode } from '../permissions/guard.ts';
+import { changeStandby } from '../permissions/nodes.ts';
+import { findRefusal } from '../permissions/rules/table.ts';
 import { type DepartureFacts, decideDeparture, listSpareMirrors } from './rules/shutdown.ts';
 
 /** The promotable form waits some minutes for running jobs. */
@@ -49,8 +51,8 @@ export async function prepareShutdown(env: Env): Promise<void> {
   const read = readSsconf(env.files);
   if (read.kind !== 'ok') return;
   const { ssconf } = read;
-  if (isObserveOnly(ssconf.clusterTags))
-    return env.log('info', `this node goes down as it is: ${ONLY_OBSERVES}`);
+  const refusal = findRefusal(assessMode(env), 'standby');
+  if (refusal !== undefined) return env.log('info', `this node goes down as it is: ${refusal.text}`);
   const me = await findOwnName(env, { onNode: undefined }, ssconf.nodeList);
   if (me.kind !== 'known') return env.log('warning', me.text);
   env.files.write(GOING_DOWN_FILE, `${me.name}\n`);
@@ -87,7 +89,7 @@ async function leaveMirrors(env: Env): Promise<void> {
 
 /** Pacemaker forgets both attributes when the node leaves. Standby comes first, so that no maintenance sets a lasting one. */
 async function announce(env: Env, node: string, id: string): Promise<Attempt> {
-  const standby = await setAttributeOfAny(env, node, 'standby', 'on', TIMEOUT_MS);
+  const standby = await changeStandby(env, assessMode(env), node, 'going-down');
   return standby.kind === 'failed'
     ? standby
     : await setAttributeOfAny(env, node, GOING_DOWN_ATTRIBUTE, id, TIMEOUT_MS);

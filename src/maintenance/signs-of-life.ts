@@ -6,8 +6,9 @@ import { isConnected } from '../drbd/rules/device.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { type GuestConfig, type GuestNode, readGuestConfig } from '../ganeti/guest-config.ts';
+import { askGuestsHook } from '../ganeti/guests-hook.ts';
 import { SSH_PORT, type Ssconf } from '../ganeti/ssconf.ts';
-import { askMirrors, nodedOf, runGuestsHook } from '../instances/ask-nodes.ts';
+import { askMirrors, nodedOf } from '../instances/ask-nodes.ts';
 import { PROBE_MS } from '../instances/node-hook.ts';
 
 /** Each text is a clause. */
@@ -48,7 +49,7 @@ export async function listSignsOfLife(
 /** Only one node may have lost its way to the other. noded answers only a master candidate. */
 async function askWitness(env: Env, witness: string, node: string, { primaryIps }: Ssconf): Promise<Sign[]> {
   const noded = { env, address: primaryIps.get(witness) ?? '' };
-  const ran = await runGuestsHook(noded, { kind: 'probe-node', node });
+  const ran = await askGuestsHook(noded, { kind: 'probe-node', node });
   if (ran.kind === 'failed')
     return [{ kind: 'unasked', text: `${witness} did not say whether it reaches ${node}: ${ran.message}` }];
   const { signOfLife } = ran.answer;

@@ -1,7 +1,5 @@
 // The table of all metrics, and their text for Prometheus.
 
-import { findMode } from '../cluster/rules/observe-only.ts';
-import { activePauses, type Pause } from '../cluster/rules/overrides.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
 import type { ClusterView } from '../health/observe.ts';
 import { cooldownEnd } from '../nodes/rules/limits.ts';
@@ -10,6 +8,8 @@ import { codeOfBlocker } from '../nodes/rules/problems.ts';
 import { findPacemakerMasters } from '../pacemaker/cib.ts';
 import type { ClusterState } from '../pacemaker/crm-mon.ts';
 import { findLastFencing } from '../pacemaker/fencing.ts';
+import { findMode } from '../permissions/rules/observe-only.ts';
+import { activePauses, type Pause } from '../permissions/rules/overrides.ts';
 import { HEALTH_METRICS } from './health-metrics.ts';
 import {
   type ClusterMetric,

@@ -1,6 +1,5 @@
 // The page `/ui`: the health, the last failure, and a card for each node.
 
-import { findMode, MODE_TEXTS } from '../cluster/rules/observe-only.ts';
 import { formatAge, formatCount, formatTime, listSome, timeOfDay } from '../env/format.ts';
 import { MAINTD_LOG } from '../env/paths.ts';
 import type { ClusterHealth, Health } from '../health/rules/health.ts';
@@ -9,6 +8,7 @@ import { isAtRisk } from '../health/rules/instances.ts';
 import { describeProtection, summarizeInstances } from '../health/texts.ts';
 import { REASONS } from '../ocf/reasons.ts';
 import type { Problem } from '../ocf/result.ts';
+import { findMode, MODE_TEXTS } from '../permissions/rules/observe-only.ts';
 import { nextPassIn } from '../repair/summary.ts';
 import { outlineEntry } from '../state/event-texts.ts';
 import { describeReaction } from '../state/incident-tags.ts';

@@ -3,7 +3,6 @@
 import type { Env } from '../env/env.ts';
 import { timeOfDay } from '../env/format.ts';
 import {
-  cancelJob,
   isAgentSource,
   type JobOutcome,
   oobResults,
@@ -11,12 +10,15 @@ import {
   queryOfflineJobs,
   type UnfinishedJob,
 } from '../ganeti/jobs.ts';
-import { type LuxiCall, LuxiError, type LuxiSession } from '../ganeti/luxi.ts';
+import type { LuxiCall, LuxiSession } from '../ganeti/luxi.ts';
+import type { Opcode } from '../ganeti/opcodes.ts';
 import { findBlockingFilter, type JobFilter } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { Parameters } from '../ocf/call.ts';
 import type { Problem } from '../ocf/result.ts';
 import type { Simulations } from '../ocf/simulation.ts';
+import { cancelOwnJob, submitJob } from '../permissions/jobs.ts';
+import type { Situation } from '../permissions/rules/table.ts';
 import type { EventLog } from '../state/event-log.ts';
 import { findDecisionsWithoutJob, isOutdated, type PendingJob, pendingJobs } from './rules/jobs.ts';
 
@@ -131,7 +133,7 @@ async function cancelOutdatedJob(
   job: PendingJob,
   eventLog: EventLog,
 ): Promise<void> {
-  const { done, message } = await cancelJob(call, env, job.job);
+  const { done, message } = await cancelOwnJob(call, env, job.job);
   if (done) {
     const { node, what } = job;
     eventLog.add({
@@ -238,30 +240,30 @@ export async function findUnacknowledgedJobs(
   }
 }
 
-/**
- * Submits one job. If luxid rejects it, this is reported, and the caller can go on with the next job. Throws any
- * other LuxiError, because the connection cannot be used after it.
- */
-export async function submitOrReport(
-  subject: string,
-  eventLog: EventLog,
-  submit: () => Promise<void>,
-): Promise<void> {
-  try {
-    await submit();
-  } catch (error) {
-    if (!(error instanceof LuxiError) || error.failure.kind !== 'rejected') throw error;
-    eventLog.report({
-      code: 'GNH302',
-      text: `${error.message}; not done: ${subject}. It is tried again. See: gnt-cluster queue info`,
-    });
-  }
-}
-
-export interface JobSource {
+/** Who submits the jobs of a pass. */
+export interface Submitter {
+  readonly call: LuxiCall;
+  readonly situation: Situation;
+  readonly eventLog: EventLog;
   /** For Ganeti's reason trail, e.g. `ocf:ganeti:ganeti-node`. */
   readonly source: string;
   readonly nowMs: number;
+}
+
+/**
+ * Submits one job, and returns its id. A refusal is reported, and the caller can go on with the next job. Throws
+ * LuxiError if the connection cannot be used any more. `subject`: what is not done without the job.
+ */
+export async function submitOrReport(
+  { call, situation, eventLog }: Pick<Submitter, 'call' | 'situation' | 'eventLog'>,
+  subject: string,
+  ops: readonly Opcode[],
+): Promise<number | undefined> {
+  const answer = await submitJob(call, situation, ops);
+  if (answer.kind === 'submitted') return answer.job;
+  const text = `${answer.text}; not done: ${subject}. It is tried again. See: gnt-cluster queue info`;
+  eventLog.report({ code: 'GNH302', text });
+  return undefined;
 }
 
 /** What every step of a pass needs. */

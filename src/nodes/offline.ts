@@ -2,13 +2,14 @@
 
 import type { Settings } from '../cluster/rules/settings.ts';
 import type { GanetiFacts } from '../cluster/rules/snapshot.ts';
-import { submitJob } from '../ganeti/jobs.ts';
-import type { LuxiCall, LuxiError } from '../ganeti/luxi.ts';
-import { needsAutoPromote, type PoolNode, roleTag } from '../ganeti/node-roles.ts';
+import type { LuxiError } from '../ganeti/luxi.ts';
+import type { PoolNode } from '../ganeti/node-roles.ts';
+import { needsAutoPromote, roleTag } from '../ganeti/node-roles.ts';
 import { offlineNode, onlyAfter, powercycleNode, powerOffNode, setTags } from '../ganeti/opcodes.ts';
 import { queryClusterInfo } from '../ganeti/queries.ts';
-import type { EventLog } from '../state/event-log.ts';
-import { type JobSource, submitOrReport } from './jobs.ts';
+import { causedBy } from '../permissions/rules/table.ts';
+import type { Submitter } from './jobs.ts';
+import { submitOrReport } from './jobs.ts';
 import { actionsOf, type Plan } from './rules/plan.ts';
 
 /** A node whose offline job was submitted in this pass. */
@@ -22,13 +23,12 @@ interface SubmittedOffline {
  * the rest. Throws LuxiError; jobs submitted before that are in the event log.
  */
 export async function submitOffline(
-  call: LuxiCall,
+  from: Submitter,
   plan: Plan,
   ganeti: GanetiFacts,
-  from: JobSource,
-  eventLog: EventLog,
   isExpired: () => boolean,
 ): Promise<readonly SubmittedOffline[]> {
+  const { call, eventLog } = from;
   const submitted: SubmittedOffline[] = [];
   const inOrder = actionsOf(plan, 'mark-offline');
   if (inOrder.length === 0) return [];
@@ -39,16 +39,19 @@ export async function submitOffline(
     if (index > 0 && isExpired()) break;
     // Logged before the submission. If luxid's answer is lost, the next pass knows that it has to look for the job.
     eventLog.addOnce({ event: 'decided', node, decision: 'offline', text: because, evidence });
-    await submitOrReport(`${node} marked offline`, eventLog, async () => {
-      const autoPromote = needsAutoPromote(node, pool, poolSize);
-      const why = { source: from.source, text: because, nowMs: from.nowMs };
-      const job = await submitJob(call, [offlineNode(node, { autoPromote }, why)]);
-      eventLog.add({ event: 'offline-submitted', node, job, because, autoPromote, evidence });
-      submitted.push({ node, job });
-      pool = pool.map((entry) =>
-        entry.name === node ? { ...entry, offline: true, masterCandidate: false } : entry,
-      );
-    });
+    const autoPromote = needsAutoPromote(node, pool, poolSize);
+    const op = offlineNode(node, { autoPromote }, { source: from.source, text: because, nowMs: from.nowMs });
+    const job = await submitOrReport(
+      { ...from, situation: causedBy(from.situation, node) },
+      `${node} marked offline`,
+      [op],
+    );
+    if (job === undefined) continue;
+    eventLog.add({ event: 'offline-submitted', node, job, because, autoPromote, evidence });
+    submitted.push({ node, job });
+    pool = pool.map((entry) =>
+      entry.name === node ? { ...entry, offline: true, masterCandidate: false } : entry,
+    );
   }
   return submitted;
 }
@@ -58,11 +61,9 @@ export async function submitOffline(
  * them. Returns the nodes that got a job.
  */
 export async function submitPowerJobs(
-  call: LuxiCall,
+  from: Submitter,
   plan: Plan,
   offlined: readonly SubmittedOffline[],
-  from: JobSource,
-  eventLog: EventLog,
   isExpired: () => boolean,
 ): Promise<readonly string[]> {
   const done: string[] = [];
@@ -75,11 +76,10 @@ export async function submitPowerJobs(
     // Ganeti refuses to power off a node that is not offline yet. So this job waits for the offline job.
     const opcode =
       power === 'poweroff' ? onlyAfter(powerOffNode(node, why), offlineJob) : powercycleNode(node, why);
-    await submitOrReport(`${power} of ${node}`, eventLog, async () => {
-      const job = await submitJob(call, [opcode]);
-      eventLog.add({ event: 'power-submitted', node, job, power });
-      done.push(node);
-    });
+    const job = await submitOrReport(from, `${power} of ${node}`, [opcode]);
+    if (job === undefined) continue;
+    from.eventLog.add({ event: 'power-submitted', node, job, power });
+    done.push(node);
   }
   return done;
 }
@@ -89,11 +89,9 @@ export async function submitPowerJobs(
  * its own, because the offline job must not depend on it. Returns the nodes that got one. Throws LuxiError.
  */
 export async function submitOwnershipTags(
-  call: LuxiCall,
+  from: Submitter,
   plan: Plan,
   offlined: readonly SubmittedOffline[],
-  from: JobSource,
-  eventLog: EventLog,
   isExpired: () => boolean,
 ): Promise<readonly string[]> {
   const done: string[] = [];
@@ -104,10 +102,8 @@ export async function submitOwnershipTags(
     if (isExpired()) break;
     const why = { source: from.source, text: `marked offline by job ${job}`, nowMs: from.nowMs };
     const tag = setTags({ kind: 'node', name: node }, [roleTag('offlined', serial)], why);
-    await submitOrReport(`ownership tag of ${node}`, eventLog, async () => {
-      await submitJob(call, [onlyAfter(tag, job)]);
+    if ((await submitOrReport(from, `ownership tag of ${node}`, [onlyAfter(tag, job)])) !== undefined)
       done.push(node);
-    });
   }
   return done;
 }

@@ -8,6 +8,7 @@ import { applyStop } from '../master/stop-daemons.ts';
 import { deadlineIn } from '../ocf/deadline.ts';
 import { type ActionResult, actionFailure, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
+import { assessMode } from '../permissions/guard.ts';
 import { appendEvents } from '../state/event-log.ts';
 import { markSteppedDown, readRunState } from '../state/run-state.ts';
 import { noteUnrecordedStop } from './publish.ts';
@@ -31,7 +32,8 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   // A node without quorum may be fenced before its daemons have ended.
   if (why !== undefined) record(why);
   let done = '';
-  for (const action of actions) done = await applyStop(context, action, deadline.left());
+  for (const action of actions)
+    done = await applyStop(context, assessMode(context.env), action, deadline.left());
   if (why === undefined)
     record(`this partition has quorum; ${done || 'the daemons run until the next failover stops them'}`);
   return SUCCESS;
@@ -40,5 +42,10 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
 /** For the node role: stops master daemons on an isolated node where Pacemaker sees no master role to stop. */
 export async function stopMasterWithoutQuorum(context: ActionContext): Promise<void> {
   for (const action of await observeAndDecide(context, decideWithoutQuorum))
-    await applyStop(context, action, deadlineIn(context.env.clock, context.call.timeoutMs).left());
+    await applyStop(
+      context,
+      assessMode(context.env),
+      action,
+      deadlineIn(context.env.clock, context.call.timeoutMs).left(),
+    );
 }

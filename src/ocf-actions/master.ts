@@ -2,7 +2,6 @@
 
 import { forgetUnchanged } from '../cluster/changes.ts';
 import { askLuxid } from '../cluster/luxid.ts';
-import { isObserveOnly } from '../cluster/rules/observe-only.ts';
 import { masterReportText } from '../cluster/rules/votes.ts';
 import { ganetiPresence, isOnRemoteNode } from '../cluster/self.ts';
 import { GANETI_DATA_DIR } from '../env/paths.ts';
@@ -21,12 +20,12 @@ import {
 import { persistNoVotingOrWarn } from '../master/no-voting.ts';
 import { observeAndDecide } from '../master/observe.ts';
 import type { Role, Self } from '../master/rules/role.ts';
+import type { AllowedSteps } from '../master/rules/start.ts';
 import {
   decideDaemonRestart,
   decideStart,
   describeUnidentified,
   type StartPlan,
-  type StartSteps,
   type WaitLimits,
 } from '../master/rules/start.ts';
 import { decideRole } from '../master/rules/status.ts';
@@ -47,6 +46,7 @@ import {
   SUCCESS,
 } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
+import { isForbiddenByMode } from '../permissions/rules/table.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { markMasterStarted, type RunState, withStartMarker } from '../state/run-state.ts';
 
@@ -172,7 +172,9 @@ async function monitorNonMaster(
   if (state === 'started' && !context.call.probe) {
     recordManualFailover(context.env);
     await setMovedAttribute(context, ssconf);
-    const advice = isObserveOnly(ssconf.clusterTags) ? '' : '. Next time run: gnt-ha switchover NODE';
+    const advice = isForbiddenByMode(ssconf.clusterTags, 'move-master-role')
+      ? ''
+      : '. Next time run: gnt-ha switchover NODE';
     return notRunning(
       'GNH108',
       `A manual failover moved the master role to ${ssconf.masterNode}; this node is no longer master${advice}`,
@@ -297,7 +299,7 @@ async function awaitStartPlan(context: ActionContext, deadline: Deadline): Promi
 async function applyStart(
   context: ActionContext,
   { me, ssconf }: Self,
-  { warning, refusal, actions }: StartSteps,
+  { warning, refusal, actions, situation }: AllowedSteps,
   deadline: Deadline,
 ): Promise<ActionResult> {
   const { env } = context;
@@ -307,19 +309,19 @@ async function applyStart(
     let result = SUCCESS;
     switch (action.do) {
       case 'block-traffic':
-        await blockFenced(env, action.cluster.states, ssconf, openEventLog(env, 'master-start'));
+        await blockFenced(env, situation, action.cluster.states, ssconf, openEventLog(env, 'master-start'));
         break;
       case 'stop-master-daemons':
-        await applyStop(context, action, deadline.cap(LEFTOVER_BUDGET_MS));
+        await applyStop(context, situation, action, deadline.cap(LEFTOVER_BUDGET_MS));
         break;
       case 'skip-vote':
         await persistNoVotingOrWarn(context, action.because);
         break;
       case 'take-master-role':
-        result = await takeMasterRole(context, { ...action, me, ssconf }, deadline);
+        result = await takeMasterRole(context, { ...action, me, ssconf, situation }, deadline);
         break;
       case 'start-master-daemons':
-        result = await restoreMasterDaemons(context, ssconf, action.noVoting, deadline);
+        result = await restoreMasterDaemons(context, situation, ssconf, action.noVoting, deadline);
         break;
       default:
         action satisfies never;

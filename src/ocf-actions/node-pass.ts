@@ -2,7 +2,6 @@
 
 import { forgetUnchanged, readChangeMarks, rememberUnchanged } from '../cluster/changes.ts';
 import { observeForAgent } from '../cluster/observe.ts';
-import { isObserveOnly, mayActFor } from '../cluster/rules/observe-only.ts';
 import { type ClusterSnapshot, findNodeState, nodesWithState } from '../cluster/rules/snapshot.ts';
 import { findOwnName, isOnRemoteNode } from '../cluster/self.ts';
 import { isConnected } from '../drbd/rules/device.ts';
@@ -32,6 +31,8 @@ import type { Problem } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { CANDIDATE_ATTRIBUTE, setNodeAttribute } from '../pacemaker/attributes.ts';
 import { type ClusterAnswer, hasRemoteNodes } from '../pacemaker/crm-mon.ts';
+import { assessSituation } from '../permissions/rules/situation.ts';
+import { causedBy, isAllowed, isForbiddenByMode } from '../permissions/rules/table.ts';
 import { isRoleStarting } from '../state/run-state.ts';
 import { stopMasterWithoutQuorum } from './master-stop.ts';
 
@@ -180,7 +181,7 @@ export async function disconnectFencedMaster(context: ActionContext): Promise<vo
 
 /** `fenced`: Ganeti's names. Observe-only leaves DRBD alone. */
 async function disconnectMirrors(env: Env, ssconf: Ssconf, fenced: readonly string[]): Promise<void> {
-  if (fenced.length === 0 || isObserveOnly(ssconf.clusterTags)) return;
+  if (fenced.length === 0 || isForbiddenByMode(ssconf.clusterTags, 'control-drbd')) return;
   const { disconnectFenced } = await import('../drbd/devices.ts');
   await disconnectFenced(
     env,
@@ -190,7 +191,14 @@ async function disconnectMirrors(env: Env, ssconf: Ssconf, fenced: readonly stri
 
 /** While ganeti-ha only observes, Pacemaker must not try to start the master role on another node than the master. */
 function mayHoldRole(me: string, ssconf: Ssconf, view: ClusterSnapshot | undefined): boolean {
-  return me === ssconf.masterNode || mayActFor([ssconf.masterNode], ssconf, view ?? { states: [] });
+  const situation = assessSituation('automatic', {
+    clusterTags: ssconf.clusterTags,
+    cluster: view,
+    nowMs: 0,
+  });
+  return (
+    me === ssconf.masterNode || isAllowed(causedBy(situation, ssconf.masterNode), 'control-master-daemons')
+  );
 }
 
 /**
@@ -205,7 +213,10 @@ async function runMissingNodes(
   trigger: string,
 ): Promise<Omit<PassReport, 'view'>> {
   if (view === undefined || status.kind === 'stale') return { reasons: [], needsRecheck: false };
-  if (isObserveOnly(self.ssconf.clusterTags) && findNodeState(view, self.ssconf.masterNode) === 'lost')
+  if (
+    isForbiddenByMode(self.ssconf.clusterTags, 'fence') &&
+    findNodeState(view, self.ssconf.masterNode) === 'lost'
+  )
     await (await import('../report/failure-task.ts')).noteLostMaster(context.env, self, view);
   const isMasterMissing = findNodeState(view, self.ssconf.masterNode) !== 'member';
   if (trigger !== 'monitor' && !(trigger === 'start' && isMasterMissing))
@@ -275,7 +286,7 @@ async function reconcileRole(context: ActionContext, self: Self): Promise<PassRo
   // The role has moved while this node was isolated or frozen. Without this file, the next monitor of the master
   // role asks the other nodes too.
   if (plan.master.kind === 'stale' && plan.master.contradiction !== undefined) files.remove(MASTER_STARTED);
-  for (const action of plan.actions) await applyStop(context, action);
+  for (const action of plan.actions) await applyStop(context, plan.situation, action);
   return plan;
 }
 

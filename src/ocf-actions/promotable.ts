@@ -1,6 +1,5 @@
 // The actions start, stop, promote and demote of `ganeti-master-promotable`.
 
-import { isObserveOnly } from '../cluster/rules/observe-only.ts';
 import { ganetiPresence, identifyNode, type NodeIdentity } from '../cluster/self.ts';
 import { stackOf } from '../env/format.ts';
 import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
@@ -34,6 +33,7 @@ import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
 import { describeBadRunState } from '../ocf/own-node.ts';
 import { type ActionResult, actionFailure, failureFor, notInstalled, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
+import { isForbiddenByMode } from '../permissions/rules/table.ts';
 import {
   isPromotableStarted,
   markPromotableStarted,
@@ -175,7 +175,7 @@ export async function demote(context: ActionContext): Promise<ActionResult> {
   const deadline = deadlineIn(env.clock, call.timeoutMs, RESERVE_MS);
   let result: ActionResult | undefined;
   try {
-    if (!isObserveOnly(readClusterTags(env.files)))
+    if (!isForbiddenByMode(readClusterTags(env.files), 'move-master-role'))
       await runOptionalStep(context, () => drainAndAwaitJobs(context, deadline));
     result = await stopOfMaster(context);
   } finally {

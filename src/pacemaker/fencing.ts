@@ -55,18 +55,18 @@ export async function listUsableDevices(
 const POWER_TIMEOUT_MS = 300_000;
 
 /** Why ganeti-ha asks for a fencing: a rehearsal, a node that stays away or reports a fault, `gnt-ha fence`, or `gnt-ha recover`. */
-const PURPOSES = ['rehearsal', 'missing', 'fault', 'person', 'recover'] as const;
+const REQUESTERS = ['rehearsal', 'missing', 'fault', 'person', 'recover'] as const;
 
-type Purpose = (typeof PURPOSES)[number];
+type Requester = (typeof REQUESTERS)[number];
 
 /** Pacemaker adds the tag of a request to the name of its client. So the fencing history of each node has it. */
 const TAG_PREFIX = 'ganeti-ha-';
 
 /** Says who has asked for a fencing. `client` is from the fencing history, such as `pacemaker-controld.108`. */
-export function findRequesterOf(client: string): Purpose | 'pacemaker' | 'other' {
+export function findRequesterOf(client: string): Requester | 'pacemaker' | 'other' {
   const parts = client.split('.');
   if (parts[0] === 'pacemaker-controld') return 'pacemaker';
-  return PURPOSES.find((purpose) => parts.includes(TAG_PREFIX + purpose)) ?? 'other';
+  return REQUESTERS.find((requester) => parts.includes(TAG_PREFIX + requester)) ?? 'other';
 }
 
 /** Lets Pacemaker switch a node with its fence device. `node`: its name in Pacemaker. */
@@ -74,12 +74,12 @@ export async function switchPower(
   env: Env,
   node: string,
   power: 'on' | 'off',
-  purpose: Purpose,
+  requester: Requester,
   timeoutMs = POWER_TIMEOUT_MS,
 ): Promise<Attempt> {
   return await askFencer(
     env,
-    [power === 'on' ? '--unfence' : '--fence', node, '--tag', TAG_PREFIX + purpose],
+    [power === 'on' ? '--unfence' : '--fence', node, '--tag', TAG_PREFIX + requester],
     timeoutMs,
   );
 }

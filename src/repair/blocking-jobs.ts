@@ -2,15 +2,18 @@
 
 import type { Env } from '../env/env.ts';
 import { opcodeSource, queryJobs, UNFINISHED } from '../ganeti/job.ts';
-import { isAgentSource, killIfWaiting, killJob, queryJobOutcomes, submitJob } from '../ganeti/jobs.ts';
+import { isAgentSource, queryJobOutcomes } from '../ganeti/jobs.ts';
 import { type LuxiCall, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { removeExportOn } from '../ganeti/noded-guests.ts';
 import type { OpenJob } from '../ganeti/open-jobs.ts';
 import { queryLocks } from '../ganeti/queries.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import { runGuestsHook } from '../instances/ask-nodes.ts';
 import type { Problem } from '../ocf/result.ts';
+import { endJob, holdJobs, postponeJob } from '../permissions/jobs.ts';
+import { orderGuestsHook } from '../permissions/nodes.ts';
+import type { Situation } from '../permissions/rules/table.ts';
+import { forAnyRecovery } from '../permissions/rules/table.ts';
 import { noteProblem } from '../state/problems.ts';
 import type { LastRun, PassOutcome, Task } from '../state/task.ts';
 import { logEvents, type RepairPassReport } from './pass.ts';
@@ -124,7 +127,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     const recovery = jobs.filter(({ id }) => this.#recovery.jobs.has(id));
     const { end, cancel } = planUnblocking(recovery, queue);
     if ([...end, ...cancel].some(({ ops }) => ops.some(({ OP_ID }) => OP_ID === EXPORT)))
-      await this.#holdBackups(call);
+      await this.#holdBackups(call, pass);
     for (const job of cancel) await this.#postpone(call, job, pass);
     for (const job of end) await this.#endBackup(call, job, pass);
     await this.#tidyUp(call, jobs, pass);
@@ -139,27 +142,22 @@ export class BlockingJobTask implements Task<RepairPassReport> {
   }
 
   /** A script submits its next backup as soon as one has ended. That one waits in the queue, and keeps its job id. */
-  async #holdBackups(call: LuxiCall): Promise<void> {
+  async #holdBackups(call: LuxiCall, pass: RepairPassReport): Promise<void> {
     if (this.#heldMs !== undefined) return;
     const { clock } = this.#env;
     const reason = [
       ['gnt-ha', 'backups wait for the end of a recovery', Math.round(clock.now()) * 1_000_000],
     ];
-    await call('ReplaceFilter', [FILTER_ID, 0, [['opcode', ['=', 'OP_ID', EXPORT]]], 'PAUSE', reason]);
-    this.#heldMs = clock.monotonic();
+    const held = await holdJobs(call, recoveryOf(pass), { id: FILTER_ID, opId: EXPORT, reason });
+    if (held.kind === 'done') this.#heldMs = clock.monotonic();
   }
 
   /** A job that has begun meanwhile is left alone. If it is a backup, the next look ends its transfer. */
   async #postpone(call: LuxiCall, job: OpenJob, pass: RepairPassReport): Promise<void> {
     const { id, ops } = job;
-    if (!(await killIfWaiting(call, this.#env, id))) return;
-    const again =
-      ops[0]?.OP_ID === EXPORT
-        ? await submitJob(
-            call,
-            ops.map((op) => ({ ...op, depends: null })),
-          )
-        : undefined;
+    const isBackup = ops[0]?.OP_ID === EXPORT;
+    const again = isBackup ? await postponeJob(call, this.#env, recoveryOf(pass), job) : undefined;
+    if (isBackup ? again === undefined : !(await this.#end(call, id, 'unblock', pass))) return;
     const text =
       again === undefined
         ? 'its migration had not begun, and was cancelled so that the guest can start'
@@ -176,8 +174,13 @@ export class BlockingJobTask implements Task<RepairPassReport> {
   async #endBackup(call: LuxiCall, job: OpenJob, pass: RepairPassReport): Promise<void> {
     const { instance, target, isSourceDead } = locate(job, pass);
     this.#ending.set(job.id, job);
-    if (target !== undefined) await runGuestsHook(target, { kind: 'end-backup', instance });
-    if (isSourceDead) await killJob(call, job.id);
+    if (target !== undefined)
+      await orderGuestsHook(target, recoveryOf(pass), { kind: 'end-backup', instance });
+    if (isSourceDead) await this.#end(call, job.id, 'kill', pass);
+  }
+
+  async #end(call: LuxiCall, id: number, how: 'unblock' | 'kill', pass: RepairPassReport): Promise<boolean> {
+    return (await endJob(call, this.#env, recoveryOf(pass), id, how)).done;
   }
 
   /** Ganeti leaves the incomplete backup behind. It is removed only while no export can be about to use it. */
@@ -231,7 +234,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     );
     for (const { job, obstacle, instance } of long) {
       if (this.#replanned.has(instance) || !canUseOtherTarget(job, obstacle, queue)) continue;
-      if (!(await killIfWaiting(call, this.#env, job.id))) continue;
+      if (!(await this.#end(call, job.id, 'unblock', pass))) continue;
       this.#replanned.add(instance);
       const text = `job ${obstacle.id} has locked one of its nodes, so its failover is planned again`;
       logEvents(this.#env, 'maintd', [
@@ -241,8 +244,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
   }
 
   async #leaveHooks(call: LuxiCall, job: OpenJob, pass: RepairPassReport): Promise<void> {
-    if (this.#killed.has(job.id)) return;
-    await killJob(call, job.id);
+    if (this.#killed.has(job.id) || !(await this.#end(call, job.id, 'kill', pass))) return;
     this.#killed.add(job.id);
     const text =
       'it runs again, so the job of its failover was ended to let the next one begin. Its hooks go on';
@@ -250,6 +252,10 @@ export class BlockingJobTask implements Task<RepairPassReport> {
       { event: 'instance', instance: locate(job, pass).instance, did: 'gave-way', job: job.id, text },
     ]);
   }
+}
+
+function recoveryOf({ facts }: RepairPassReport): Situation {
+  return forAnyRecovery(facts.situation);
 }
 
 /** The instance of a job, and for a backup the noded of its target, unless that node is dead. */

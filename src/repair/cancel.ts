@@ -1,8 +1,8 @@
 // Cancels waiting repair jobs that are obsolete.
 
 import type { Env } from '../env/env.ts';
-import { cancelJob } from '../ganeti/jobs.ts';
-import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
+import { cancelOwnJob } from '../permissions/jobs.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import type { RepairFacts } from './facts.ts';
 import { findWhyObsolete } from './rules/jobs.ts';
@@ -28,23 +28,10 @@ export async function cancelObsoleteJobs(
     const text = findWhyObsolete(job, instance, facts);
     if (text === undefined) continue;
     const { name } = instance;
-    const { done, message } = await tryCancel(call, env, job.id);
+    const { done, message } = await cancelOwnJob(call, env, job.id);
     const did = done ? 'was cancelled' : `could not be cancelled (${message})`;
     env.log('warning', `GNH402 ${name}: job ${job.id} (${job.step ?? 'repair'}) ${did}: ${text}`);
     canceled.push({ event: 'repair-cancelled', instance: name, job: job.id, done, text });
   }
   return canceled;
-}
-
-async function tryCancel(
-  call: LuxiCall,
-  env: Pick<Env, 'files' | 'host'>,
-  job: number,
-): ReturnType<typeof cancelJob> {
-  try {
-    return await cancelJob(call, env, job);
-  } catch (error) {
-    if (!(error instanceof LuxiError) || error.failure.kind !== 'rejected') throw error;
-    return { done: false, message: error.message };
-  }
 }

@@ -5,6 +5,8 @@ import type { Env } from '../env/env.ts';
 import { callNoded, isFromNoded, noteRefusedCalls } from '../ganeti/noded.ts';
 import { HUNG_SECONDS, refuseNodedCalls } from '../nodes/firewall.ts';
 import { hasRingChangedWithin } from '../pacemaker/membership.ts';
+import type { Situation } from '../permissions/rules/table.ts';
+import { isAllowed } from '../permissions/rules/table.ts';
 import type { PassOutcome, Task } from '../state/task.ts';
 import type { RepairSnapshot } from './load.ts';
 
@@ -48,8 +50,9 @@ export class HungNodeTask implements Task<RepairSnapshot> {
   }
 
   isDue(): boolean {
-    if (this.#env.clock.monotonic() < this.#refusedUntilMs || this.#pass?.facts.stopped !== undefined)
-      return false;
+    const isForbidden =
+      this.#pass === undefined || !isAllowed(this.#pass.facts.situation, 'block-hung-noded');
+    if (isForbidden || this.#env.clock.monotonic() < this.#refusedUntilMs) return false;
     this.#hung = this.#hung.filter((address) => this.#silent.includes(address));
     return this.#silent.length > 0;
   }
@@ -63,9 +66,9 @@ export class HungNodeTask implements Task<RepairSnapshot> {
 
   async run(subject: string): Promise<boolean> {
     const [env, hung] = [this.#env, this.#hung];
-    if (subject === 'refusal') {
+    if (subject === 'refusal' && this.#pass !== undefined) {
       [this.#hung, this.#refusedUntilMs] = [[], env.clock.monotonic() + HUNG_SECONDS * 1_000 + LOAD_MS];
-      return await refuse(env, hung);
+      return await refuse(env, this.#pass.facts.situation, hung);
     }
     this.#probeMs = env.clock.monotonic() + 2 * CONNECT_MS;
     const found = await findHung(env, this.#silent);
@@ -95,8 +98,8 @@ async function findHung(env: Env, addresses: readonly string[]): Promise<readonl
   return (await Promise.all(probes)).flat();
 }
 
-async function refuse(env: Env, addresses: readonly string[]): Promise<boolean> {
-  const refused = await refuseNodedCalls(env, addresses);
+async function refuse(env: Env, situation: Situation, addresses: readonly string[]): Promise<boolean> {
+  const refused = await refuseNodedCalls(env, situation, addresses);
   if (refused.kind === 'blocked') noteRefusedCalls(env, addresses, HUNG_SECONDS * 1_000);
   const result =
     refused.kind === 'blocked' ? `calls to it are refused for ${HUNG_SECONDS} s` : refused.reason;

@@ -3,6 +3,7 @@
 import type { Env } from '../env/env.ts';
 import { giveUpWrites } from '../instances/records.ts';
 import { describeBadCopy } from '../instances/rules/mirror.ts';
+import { causedBy } from '../permissions/rules/table.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
 import { noteProblem } from '../state/problems.ts';
 import type { InstancePlan } from './facts.ts';
@@ -25,7 +26,14 @@ export async function acceptOldCopies(
     if (instance !== undefined && old !== undefined) {
       const { name, primary, secondary = '', mayUseOldCopy } = instance;
       if (mayUseOldCopy !== true) continue;
-      const attempt = await giveUpWrites(observation, name, old, old.node === primary ? secondary : primary);
+      const situation = causedBy(facts.situation, primary, secondary);
+      const attempt = await giveUpWrites(
+        observation,
+        situation,
+        name,
+        old,
+        old.node === primary ? secondary : primary,
+      );
       if (attempt.kind === 'failed') {
         noteProblem(env, {
           code: 'GNH406',

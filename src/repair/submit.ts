@@ -1,6 +1,5 @@
 // Turns a repair plan into Ganeti jobs and submits them.
 
-import { submitManyJobs } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import {
   type JobDependencies,
@@ -13,6 +12,9 @@ import {
   withDependencies,
   withReasonElement,
 } from '../ganeti/opcodes.ts';
+import type { GuardedJob } from '../permissions/jobs.ts';
+import { submitJobs } from '../permissions/jobs.ts';
+import type { Situation } from '../permissions/rules/table.ts';
 import { openEvacuations } from '../state/incident-tags.ts';
 import type {
   NotSubmitted,
@@ -28,12 +30,14 @@ import { canDefer, formatDeferred, includeDeferred } from './rules/deferred.ts';
 import { addRecords } from './rules/departure.ts';
 import { formatJobSource, isUrgent } from './rules/jobs.ts';
 import { isRecovering, orderUrgentSteps } from './rules/order.ts';
+import { situationOfStep } from './rules/permission.ts';
 import { buildStepOpcodes, type RepairAction } from './step-opcodes.ts';
 import { readStartTag, readTag } from './tags.ts';
 
 /** A job to submit. */
 export interface JobRequest {
   readonly of: Omit<Submitted, 'job'>;
+  readonly situation: Situation;
   /** May throw OpcodeRefusedError. */
   ops(): readonly Opcode[];
 }
@@ -48,9 +52,9 @@ export async function submitAll(
 ): Promise<readonly PassAttempt[]> {
   const valid: BuiltJob[] = [];
   const refused: PassAttempt[] = [];
-  for (const { of, ops } of requests) {
+  for (const { of, situation, ops } of requests) {
     try {
-      valid.push({ of, ops: ops() });
+      valid.push({ of, situation, ops: ops() });
     } catch (error) {
       if (!(error instanceof OpcodeRefusedError)) throw error;
       refused.push({ ...of, text: error.message, known: true });
@@ -59,15 +63,13 @@ export async function submitAll(
   return [...(await submitValid(call, valid)), ...refused];
 }
 
-interface BuiltJob {
+interface BuiltJob extends GuardedJob {
   readonly of: JobRequest['of'];
-  readonly ops: readonly Opcode[];
 }
 
 async function submitValid(call: LuxiCall, jobs: readonly BuiltJob[]): Promise<readonly PassAttempt[]> {
-  const ops = jobs.map((job) => job.ops);
   try {
-    const answers = await submitManyJobs(call, ops);
+    const answers = await submitJobs(call, jobs);
     return jobs.map(({ of }, index) => {
       const answer = answers[index];
       if (answer?.kind === 'submitted') return { ...of, job: answer.job };
@@ -308,7 +310,7 @@ function stepsOf(
 function requestStepJob(
   { instance, action, tags, deferred, because, isInSteps = false }: PlannedStep,
   order: JobDependencies,
-  { nowMs, iallocator, limits, nodes }: RepairFacts,
+  { nowMs, iallocator, limits, nodes, situation }: RepairFacts,
   withOperatorReason: (text: string) => string,
   delaySeconds: number,
 ): PassJobRequest {
@@ -323,6 +325,7 @@ function requestStepJob(
   };
   return {
     of: { what: 'step', on, step: action.step },
+    situation: situationOfStep(instance, action.step, action.pending, { situation, nowMs }),
     writesTags: tags.set.length + tags.remove.length > 0,
     ops: () => {
       const ops = [
@@ -357,7 +360,7 @@ function findOfflineJobs(
 }
 
 function requestTagJobs(
-  { jobs, nowMs, instances: known }: RepairFacts,
+  { jobs, nowMs, situation, instances: known }: RepairFacts,
   { instances, expired }: RepairPlan,
   tagging: ReadonlySet<string>,
   withOperatorReason: (text: string) => string,
@@ -384,6 +387,7 @@ function requestTagJobs(
   });
   return [...changes, ...spent].map((change) => ({
     of: { what: 'tags', on: change.on },
+    situation,
     writesTags: true,
     ops: () => buildTagOpcodes(change, withOperatorReason(change.because), nowMs),
   }));

@@ -22,7 +22,7 @@ import type {
   RepairPlan,
   WaitReason,
 } from './facts.ts';
-import type { Refusal, RepairPassReport } from './pass.ts';
+import type { PassRefusal, RepairPassReport } from './pass.ts';
 import { isUrgent } from './rules/jobs.ts';
 import { isBlockedByObservation } from './rules/observed.ts';
 import { createPolicyLookup, lacksTag } from './rules/policy.ts';
@@ -290,7 +290,7 @@ export interface FaultSummary extends Pick<RepairState, 'incidents'> {
 /** Combines a pass with the state before it. A refused pass learned nothing, so the last results stay valid. */
 export function summarizePass(
   last: RepairState,
-  pass: RepairPassReport | Refusal,
+  pass: RepairPassReport | PassRefusal,
   atMs: number,
   faults: FaultSummary = { incidents: last.incidents, reasons: [] },
 ): RepairState {
@@ -343,7 +343,7 @@ function findMissingRuntimes({ instances }: RepairFacts): readonly Problem[] {
   ];
 }
 
-function reasonForRefusal({ code, text }: Refusal): Problem {
+function reasonForRefusal({ code, text }: PassRefusal): Problem {
   if (code !== 'GNH410') return { code, text };
   return {
     code: 'GNH400',

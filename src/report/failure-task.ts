@@ -1,7 +1,9 @@
 // The maintenance daemon notes each failure in the logbook, and sends the logbook to the other candidates.
 
 import { isDeepStrictEqual } from 'node:util';
+import { predictHold } from '../cluster/hold-fencing.ts';
 import { observeForCommand } from '../cluster/observe.ts';
+import { findNode } from '../cluster/rules/node.ts';
 import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
 import { GANETI_RUN_DIR, NODE_STARTED } from '../env/paths.ts';
@@ -14,6 +16,7 @@ import { findRequester } from '../nodes/rules/missing.ts';
 import { isInPacemaker } from '../pacemaker/cib.ts';
 import { queryDetectionTime } from '../pacemaker/detection.ts';
 import { readRingAgeMs } from '../pacemaker/membership.ts';
+import { isForbiddenByMode } from '../permissions/rules/table.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { type LogEntry, readEntriesSince } from '../state/event-log.ts';
 import type { PassOutcome, Task } from '../state/task.ts';
@@ -21,7 +24,6 @@ import { askForReasons } from './fencing-reason.ts';
 import { OwnLogbook } from './logbook.ts';
 import type { FailedNode, FailureRecord } from './records.ts';
 import { type FailureFacts, followFailures, RECENT_MS } from './rules/follow.ts';
-import { predictFencings } from './withheld.ts';
 
 const LUXI_TIMEOUT_MS = 3_000;
 
@@ -187,6 +189,23 @@ export class LogbookTask implements Task {
     );
     return isSent;
   }
+}
+
+/** When each lost node would have been fenced, by Ganeti's name. Empty in a cluster that is armed. */
+async function predictFencings(
+  env: Env,
+  failed: readonly FailedNode[],
+  cluster: ClusterSnapshot,
+  ssconf: Ssconf,
+) {
+  const lost = failed.filter(({ node }) => findNodeState(cluster, node) === 'lost');
+  const predictions = (isForbiddenByMode(ssconf.clusterTags, 'fence') ? lost : []).map(
+    async ({ node, noticedMs }) => {
+      const hold = await predictHold(env, ssconf, findNode(cluster, node), noticedMs);
+      return [node, { ...hold, wasMaster: node === ssconf.masterNode }] as const;
+    },
+  );
+  return new Map(await Promise.all(predictions));
 }
 
 /** Returns the nodes that are new in a record, or whose fencing has just been requested. */

@@ -1,8 +1,8 @@
 // How lists of shunned nodes are merged, and the firewall rules that follow from a list.
 
+import { addressFamily } from '../ganeti/connections.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { addressesOf, type Ssconf } from '../ganeti/ssconf.ts';
-import { addressFamily } from '../nodes/firewall.ts';
 import type { CorosyncNode } from '../pacemaker/corosync-conf.ts';
 import type { VotesAnswer } from '../pacemaker/quorum.ts';
 import type { ShunEntry } from '../state/shunned-nodes.ts';

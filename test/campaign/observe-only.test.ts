@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import fc from 'fast-check';
-import { OBSERVE_ONLY } from '../../src/cluster/rules/observe-only.ts';
-import type { Command, Env, HttpsPost } from '../../src/env/env.ts';
+import { OBSERVE_ONLY } from '../../src/permissions/rules/observe-only.ts';
 import { AUTOREPAIR_PREFIX } from '../../src/repair/tags.ts';
 import { runScenario } from '../simulator/scenario/scenario.ts';
+import type { Effect } from '../simulator/world/world.ts';
 import { SUBJECTS } from './campaign.ts';
 import { parseSchedule, type Schedule } from './schedule.ts';
 
@@ -23,60 +23,36 @@ const ACTING_HOOKS = /maintd-(repair|shun)|close-transfers|end-backup|accept-out
 /** The state of repairs in the tags that harep uses for it. */
 const RECORDS = [`${AUTOREPAIR_PREFIX}result:`, `${AUTOREPAIR_PREFIX}pending:`, 'ocf:repair:start:'];
 
-function isQuestion({ program, args }: Command): boolean {
+function isQuestion(line: string): boolean {
   return (
-    PROGRAMS.test(program) ||
-    /^(drbdsetup show all|drbdmeta .* dstate)$/.test([program, ...args].join(' ')) ||
-    args[0] === '--version' ||
-    (program === 'stonith_admin' && args[0] === '--list')
+    PROGRAMS.test(line.replace(/ .*/s, '')) ||
+    /^(drbdsetup show all$|drbdmeta .* dstate$|\S+ --version|stonith_admin --list)/.test(line)
   );
 }
 
-function isNodedQuestion({ path, body }: HttpsPost): boolean {
-  return NODED_CALLS.test(path) && !ACTING_HOOKS.test(body);
-}
-
 function isQueryOrRecord(request: string): boolean {
-  const { method, args } = JSON.parse(request.slice(0, -1));
+  const { method, args } = JSON.parse(request);
   if (!method.startsWith('Submit')) return method.startsWith('Query') || method === 'echo';
   const isRecord = (tag: string): boolean => RECORDS.some((prefix) => tag.startsWith(prefix));
   const ops: readonly { OP_ID: string; tags: readonly string[] }[] = args.flat(2);
   return ops.every(({ OP_ID, tags }) => OP_ID.startsWith('OP_TAGS_') && tags.every(isRecord));
 }
 
-/** Returns an `Env` that reports each call that is not allowed. */
-function watchEnv(env: Env, report: (change: string) => void): Env {
-  const { net, files, host } = env;
-  const watchedNet: Env['net'] = {
-    ...net,
-    httpsPost: (post) => {
-      if (!isNodedQuestion(post)) report(`noded ${post.path} ${post.body.slice(0, 80)}`);
-      return net.httpsPost(post);
-    },
-    connectUnix: async (path, timeoutMs) => {
-      const connected = await net.connectUnix(path, timeoutMs);
-      if (connected.kind !== 'ok') return connected;
-      const write = (text: string): void => {
-        if (!isQueryOrRecord(text)) report(`luxid ${text.slice(0, 200)}`);
-        connected.value.write(text);
-      };
-      return { kind: 'ok', value: { ...connected.value, write } };
-    },
-  };
-  const write: Env['files']['write'] = (path, ...rest) => {
-    if (!path.includes('ganeti-ha')) report(`write ${path}`);
-    return files.write(path, ...rest);
-  };
-  const signal: Env['host']['signal'] = (pid, name) => {
-    const daemon = files.read('/run/ganeti-ha/maintd.pid');
-    if (daemon.kind !== 'text' || !daemon.text.startsWith(`${pid} `)) report(`${name} to ${pid}`);
-    return host.signal(pid, name);
-  };
-  const run: Env['run'] = (command) => {
-    if (!isQuestion(command)) report([command.program, ...command.args].join(' '));
-    return env.run(command);
-  };
-  return { ...env, net: watchedNet, files: { ...files, write }, host: { ...host, signal }, run };
+function isAllowed({ host, kind, text }: Effect): boolean {
+  switch (kind) {
+    case 'run':
+      return isQuestion(text);
+    case 'noded':
+      return NODED_CALLS.test(text.replace(/ .*/s, '')) && !ACTING_HOOKS.test(text);
+    case 'luxid':
+      return isQueryOrRecord(text);
+    case 'write':
+      return text.includes('ganeti-ha');
+    case 'signal': {
+      const daemon = host.disk.read('/run/ganeti-ha/maintd.pid');
+      return daemon.kind === 'text' && daemon.text.startsWith(`${text.split(' ')[1]} `);
+    }
+  }
 }
 
 /** A person who fences a node, or tells ganeti-ha to repair, wants a change. */
@@ -92,14 +68,10 @@ function toObserving({ cluster, commands }: Schedule, isArmed: boolean): Schedul
 async function listChanges(schedule: Schedule): Promise<readonly string[]> {
   const changes: string[] = [];
   const { text } = await runScenario(parseSchedule(schedule), ({ world }) => {
-    const { start } = world;
-    // The maintenance daemon was started before, so the next monitor has to start a watched one.
-    for (const { disk } of world.hosts) disk.remove('/run/ganeti-ha/maintd.pid');
-    world.start = (host, spec) =>
-      start(host, {
-        ...spec,
-        run: (env) => spec.run(watchEnv(env, (change) => changes.push(`${host.name}: ${change}`))),
-      });
+    world.onEffect = (effect) => {
+      if (!isAllowed(effect))
+        changes.push(`${effect.host.name}: ${effect.kind} ${effect.text.slice(0, 200)}`);
+    };
   });
   return [...new Set(changes), ...(text.match(/.*GNH011.*/) ?? [])];
 }

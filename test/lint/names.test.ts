@@ -21,8 +21,7 @@ function listRepeatedNames(pattern: RegExp, isExempt: (name: string, file: strin
 
 it('no two types have the same name, whether they are exported or not', () => {
   // In the file of a command, `Options` always means the options of that command.
-  const isExempt = (name: string, file: string): boolean =>
-    (name === 'Options' && file.startsWith('src/cli/')) || name === 'NodeAnswer';
+  const isExempt = (name: string, file: string): boolean => name === 'Options' && file.startsWith('src/cli/');
   assert.deepEqual(listRepeatedNames(/^(?:export )?(?:type|interface|class) (\w+)/gm, isExempt), []);
 });
 

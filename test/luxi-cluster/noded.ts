@@ -2,7 +2,7 @@
 
 import * as v from 'valibot';
 import type { Witness } from '../../src/drbd/rules/witness.ts';
-import type { GuestsRequest, ScriptRequest } from '../../src/instances/node-hook.ts';
+import type { GuestsRequest, ScriptRequest } from '../../src/ganeti/guests-hook.ts';
 import type { NodedAnswer } from '../programs/noded-server.ts';
 import { type Cluster, type ClusterInstance, type ClusterNode, isAnswering, type Qemu } from './cluster.ts';
 

@@ -2,7 +2,8 @@
 
 /** Each decides whether a node is dead, who is master, or whether an instance or a copy of its data may be used. */
 export const SAFETY_RULES = [
-  'src/cluster/rules/{dead,node-state,fencing-proof,watchdog-proof,hold,quorum,observe-only}.ts',
+  'src/cluster/rules/{dead,node-state,fencing-proof,watchdog-proof,hold,quorum}.ts',
+  'src/permissions/rules/{table,situation,observe-only}.ts',
   'src/master/rules/{start,stop,no-voting}.ts',
   'src/nodes/rules/{offline,limits}.ts',
   'src/instances/rules/{gate,mirror}.ts',
@@ -11,7 +12,8 @@ export const SAFETY_RULES = [
   'src/drbd/rules/*.ts',
 ];
 
-export const TESTS = 'test/src/{cluster,master,nodes,instances,repair,maintenance,drbd}/rules/*.test.ts';
+export const TESTS =
+  'test/src/{cluster,permissions,master,nodes,instances,repair,maintenance,drbd}/rules/*.test.ts';
 
 /** Each survivor would need seconds for the random tests, and minutes for the scenarios. So neither counts. */
 export const LEFT_OUT = ['**/*.slow.test.ts', '**/*-properties.test.ts'];

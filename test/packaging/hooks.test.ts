@@ -12,9 +12,9 @@ import {
   MASTER_STARTED,
   UNCHANGED_FILE,
 } from '../../src/env/paths.ts';
+import type { ScriptRequest } from '../../src/ganeti/guests-hook.ts';
 import { toHookVars } from '../../src/ganeti/noded.ts';
 import { offlineNode } from '../../src/ganeti/opcodes.ts';
-import type { ScriptRequest } from '../../src/instances/node-hook.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 import { toJobFiles, toRapiReason } from './job-files.ts';
 

@@ -12,6 +12,7 @@ const SRC_FOLDERS = [
   'ocf',
   'ganeti',
   'pacemaker',
+  'permissions',
   'fencing',
   'state',
   'cluster',

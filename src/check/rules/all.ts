@@ -1,9 +1,9 @@
 // All questions of `gnt-ha check` in one table, and the overall status of their answers.
 
-import { isObserveOnly } from '../../cluster/rules/observe-only.ts';
 import type { CheckVerdict } from '../../health/rules/instances.ts';
 import type { ReasonCode } from '../../ocf/reasons.ts';
 import { is } from '../../ocf/reasons.ts';
+import { isForbiddenByMode } from '../../permissions/rules/table.ts';
 import { FAILOVER_QUESTIONS } from './failover.ts';
 import { FENCING_QUESTIONS } from './fencing.ts';
 import {
@@ -128,7 +128,7 @@ export function toVerdict(
   const failsAll = report.results.some(
     ({ id, status }) => status === 'failed' && !(isPredicted && PER_NODE.includes(id)),
   );
-  const good = isObserveOnly(facts.snapshot.ssconf.clusterTags) ? 'after-recover' : 'protected';
+  const good = isForbiddenByMode(facts.snapshot.ssconf.clusterTags, 'fence') ? 'after-recover' : 'protected';
   const due = report.results.filter(({ isDue }) => isDue);
   return {
     problems: [...(isExplained ? own : failed.slice(0, 1)), ...due].map(toProblem),

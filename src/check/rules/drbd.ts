@@ -1,9 +1,9 @@
 // The question of `gnt-ha check` about DRBD: could a failover lose a write? It reads the running devices of each node.
 
-import { isObserveOnly } from '../../cluster/rules/observe-only.ts';
 import { NO_HELPER } from '../../drbd/helper.ts';
 import { listSome } from '../../env/format.ts';
 import { DRBD_HELPER } from '../../env/paths.ts';
+import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import type { Readiness } from '../node-hook.ts';
 import {
   type CheckFacts,

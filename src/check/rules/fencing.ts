@@ -1,6 +1,5 @@
 // The questions of `gnt-ha check` about fencing.
 
-import { isObserveOnly, ONLY_OBSERVES } from '../../cluster/rules/observe-only.ts';
 import { RUN_CLEANUP } from '../../cluster/rules/successors.ts';
 import { formatMinute, listSome } from '../../env/format.ts';
 import { BMC_PASSWORD_FILE, DOCS_DIR } from '../../env/paths.ts';
@@ -16,6 +15,7 @@ import {
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
 import { adviseFencingByHand, findLastFencing } from '../../pacemaker/fencing.ts';
 import { HOLD_TEXTS, MAX_ATTEMPTS } from '../../pacemaker/holds.ts';
+import { isObserveOnly, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 import { collectFencingFacts, type FencingPlan, planFencing } from './fencing-plan.ts';
 import {

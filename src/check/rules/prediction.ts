@@ -1,7 +1,6 @@
 // The prediction for one failure: who fences, where the master role goes, what is marked offline, where instances start.
 
 import { assumeState, findNode, ganetiNameOf } from '../../cluster/rules/node.ts';
-import { isObserveOnly } from '../../cluster/rules/observe-only.ts';
 import { keepsQuorumWithout, listMayBeOff } from '../../cluster/rules/quorum.ts';
 import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, successorsOf } from '../../cluster/rules/successors.ts';
@@ -12,6 +11,8 @@ import { decideNoVoting } from '../../master/rules/no-voting.ts';
 import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
 import { is } from '../../ocf/reasons.ts';
 import type { Schedule } from '../../pacemaker/scheduler.ts';
+import { withConditions } from '../../permissions/rules/situation.ts';
+import { isForbiddenByMode } from '../../permissions/rules/table.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
 import {
   applyNeeds,
@@ -142,7 +143,7 @@ function predictFencing(
     );
   }
   // The prediction then is that for `gnt-ha recover`.
-  if (isObserveOnly(snapshot.ssconf.clusterTags)) return unfenced(undefined);
+  if (isForbiddenByMode(snapshot.ssconf.clusterTags, 'fence')) return unfenced(undefined);
   if (answer.kind === 'ok' && !answer.state.stonithEnabled && snapshot.settings.evidence === 'lost')
     return unfenced(undefined);
   if (!schedule.fenced.includes(target.name) || target.maintenance || setup === undefined)
@@ -172,7 +173,7 @@ function assumeFailed(snapshot: Snapshot, failed: readonly Fenced[]): Snapshot {
   const states = snapshot.cluster.states.map((state) => {
     const { node, fencedBy, problem } = failed.find((entry) => entry.node === state.node) ?? {};
     if (node === undefined) return state;
-    const isConfirmed = problem === undefined && isObserveOnly(snapshot.ssconf.clusterTags);
+    const isConfirmed = problem === undefined && isForbiddenByMode(snapshot.ssconf.clusterTags, 'fence');
     return fencedBy?.length !== 0 || isConfirmed
       ? assumeState(state, 'fenced', `${node} would be fenced`)
       : assumeState(state, problem === undefined ? 'lost' : 'unknown', `${node} would be lost`);
@@ -187,7 +188,8 @@ function listNextMasters(
   { masters }: Schedule,
   failed: readonly string[],
 ): readonly string[] {
-  if (!isObserveOnly(ssconf.clusterTags) || !failed.includes(ssconf.masterNode)) return masters;
+  if (!isForbiddenByMode(ssconf.clusterTags, 'take-master-role') || !failed.includes(ssconf.masterNode))
+    return masters;
   const next = successorsOf(ssconf, cluster, placement)?.able.find((node) => !failed.includes(node));
   return [findNode(cluster, next ?? '').pacemaker?.name ?? []].flat();
 }
@@ -297,7 +299,12 @@ export function predictRepairs(
   const { repairs, readiness, needs } = master;
   if (repairs.kind === 'unknown' || needs === undefined) return undefined;
   const isOff = problems.some(hasCode('GNH415'));
-  const facts = isOff ? { ...repairs.value, stopped: 'repairs are switched off' } : repairs.value;
+  const facts = isOff
+    ? {
+        ...repairs.value,
+        situation: withConditions(repairs.value.situation, { 'repairs-off': 'repairs are switched off' }),
+      }
+    : repairs.value;
   const findMissing = (node: string): readonly string[] | undefined => {
     const answer = readiness.get(node);
     return answer?.kind === 'known' ? answer.value.missingPaths : undefined;

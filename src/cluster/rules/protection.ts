@@ -2,8 +2,8 @@
 
 import type { Problem } from '../../ocf/result.ts';
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
+import { isObserveOnly, OBSERVE_ONLY } from '../../permissions/rules/observe-only.ts';
 import { isInMaintenance, rehearsalTag, shutdownTag } from '../../state/maintenance-tags.ts';
-import { isObserveOnly, OBSERVE_ONLY } from './observe-only.ts';
 import type { Snapshot } from './snapshot.ts';
 
 /** With this cluster tag, the maintenance daemon repairs nothing. `gnt-ha repair` still does. */

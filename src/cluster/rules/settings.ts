@@ -1,7 +1,9 @@
 // The settings of a pass, from resource parameters, cluster tags and defaults.
 
 import type { Parameters } from '../../ocf/call.ts';
-import { isObserveOnly } from './observe-only.ts';
+import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
+import type { GuardedAction } from '../../permissions/rules/table.ts';
+import { isForbiddenByMode } from '../../permissions/rules/table.ts';
 
 /** As long as the window of the offline limit, so that an administrator can look at the mass failure first. */
 const DEFAULT_COOLDOWN_MS = 600_000;
@@ -317,17 +319,16 @@ export function resolveSettings(
   nodeCount: number,
 ): Settings {
   const tagged = settingsFromTags(tags, nodeCount);
-  // With these defaults, a pass changes only nodes that are fenced.
-  const isArmed = !isObserveOnly(tags);
+  const allows = (action: GuardedAction): boolean => !isForbiddenByMode(tags, action);
   const limit = parameters.maxOffline === undefined ? tagged.maxOffline : parseLimit(parameters.maxOffline);
   return {
     evidence: requiredEvidence(parameters.evidence, tags),
     limit,
     cooldownMs: tagged.cooldown === undefined ? DEFAULT_COOLDOWN_MS : 1000 * tagged.cooldown,
-    usePowercycle: isArmed && tagged.usePowercycle,
-    usePoweroff: isArmed && tagged.usePoweroff,
-    drainOnLeave: isArmed && tagged.drainOnLeave,
-    onReturn: isArmed ? (parameters.onReturn ?? tagged.onReturn ?? 'offline') : 'offline',
+    usePowercycle: allows('power-job') && tagged.usePowercycle,
+    usePoweroff: allows('power-job') && tagged.usePoweroff,
+    drainOnLeave: allows('drain') && tagged.drainOnLeave,
+    onReturn: allows('readmit') ? (parameters.onReturn ?? tagged.onReturn ?? 'offline') : 'offline',
     readmitAfterMs: 1000 * (parameters.readmitAfter ?? tagged.readmitAfter ?? DEFAULT_READMIT_AFTER_SECONDS),
     warnings: tagged.warnings,
   };
@@ -346,7 +347,7 @@ export function resolveMode(
   readTags: () => readonly string[],
 ): Mode {
   const tags = readTags();
-  if (isObserveOnly(tags)) return 'partial';
+  if (isForbiddenByMode(tags, 'restart-daemon')) return 'partial';
   if (checkLevel >= 10) return 'full';
   return parameters.mode ?? settingsFromTags(tags, 1)[role] ?? 'partial';
 }

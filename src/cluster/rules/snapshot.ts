@@ -4,11 +4,13 @@ import type { UnfinishedJob } from '../../ganeti/jobs.ts';
 import type { ConfigValues, GanetiNode } from '../../ganeti/queries.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
+import type { Overrides } from '../../permissions/rules/overrides.ts';
+import { assessSituation } from '../../permissions/rules/situation.ts';
+import type { Purpose, Situation } from '../../permissions/rules/table.ts';
 import type { Evidence, LogEntry } from '../../state/event-log.ts';
 import type { ConditionRecord } from './members.ts';
 import { type ClusterNode, findNode } from './node.ts';
 import type { NetworkAnswer, NodeStateName } from './node-state.ts';
-import type { Overrides } from './overrides.ts';
 import type { Settings } from './settings.ts';
 import type { Configurations } from './votes.ts';
 
@@ -82,6 +84,14 @@ export interface Snapshot {
   readonly network: readonly NetworkAnswer[];
   /** What rejoined nodes answered before they were to be set online. */
   readonly checks: readonly NodeCheck[];
+}
+
+/** The situation for the table of permissions. By default that of the agents. */
+export function situationOf(
+  { ssconf, cluster, overrides, nowMs }: Pick<Snapshot, 'ssconf' | 'cluster' | 'overrides' | 'nowMs'>,
+  purpose: Purpose = 'automatic',
+): Situation {
+  return assessSituation(purpose, { clusterTags: ssconf.clusterTags, cluster, overrides, nowMs });
 }
 
 export function hasQuorum({ answer }: Pick<ClusterSnapshot, 'answer'>): boolean {

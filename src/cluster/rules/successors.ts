@@ -4,8 +4,8 @@ import { isSameNode } from '../../ganeti/names.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { AgentInstance, ResourceBan, ResourcePlacement } from '../../pacemaker/cib.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import { findNode } from './node.ts';
-import { isObserveOnly } from './observe-only.ts';
 import type { ClusterSnapshot } from './snapshot.ts';
 
 /** The nodes to which Pacemaker could move the master role if the master failed. Names are Ganeti's. */

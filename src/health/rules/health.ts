@@ -2,7 +2,7 @@
 
 import { findNode } from '../../cluster/rules/node.ts';
 import { describeDrainedQueue, findFencingOff } from '../../cluster/rules/protection.ts';
-import { findNodeState, isFencingOn, nodesWithState } from '../../cluster/rules/snapshot.ts';
+import { findNodeState, hasQuorum, isFencingOn, nodesWithState } from '../../cluster/rules/snapshot.ts';
 import type { Successors } from '../../cluster/rules/successors.ts';
 import { listSome } from '../../env/format.ts';
 import { MAINTD_LOG } from '../../env/paths.ts';
@@ -281,7 +281,7 @@ function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
   const { snapshot, plan, mastersAgree, roleHolders, successors } = facts;
   const { masterNode } = snapshot.ssconf;
   const gone = plan.states.flatMap(({ node, state }) => (state === 'member' ? [] : [node]));
-  if (!plan.input.quorum) {
+  if (!hasQuorum(snapshot.cluster)) {
     const remedy =
       gone.length === 0 ? 'See: systemctl status corosync' : `Bring nodes back: ${listSome(gone)}`;
     return [publicProblem('GNH102', `This partition has no quorum, so no node is marked offline. ${remedy}`)];

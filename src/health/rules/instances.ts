@@ -3,6 +3,7 @@
 import type { InstanceState } from '../../instances/facts.ts';
 import { isAbsent, toShownState } from '../../instances/rules/health.ts';
 import type { Problem } from '../../ocf/result.ts';
+import { findRefusal } from '../../permissions/rules/table.ts';
 import type { HealthState, RepairFacts, RepairPlan } from '../../repair/facts.ts';
 import { createRiskLookup, RISKS } from '../../repair/rules/prediction.ts';
 
@@ -118,7 +119,7 @@ export function describeInstanceBasis({
   nodes,
   groups,
   clusterTags,
-  stopped,
+  situation,
   hasLastingExport,
 }: RepairFacts): string {
   return JSON.stringify([
@@ -128,7 +129,7 @@ export function describeInstanceBasis({
     [...nodes.values()].map(({ name, state }) => name + state),
     [...groups.values()].map(({ tags }) => tags),
     clusterTags,
-    stopped,
+    findRefusal(situation, 'move-instance'),
     hasLastingExport,
   ]);
 }

@@ -1,6 +1,7 @@
 // Decides the next step for each node that reports a fault.
 
 import type { Problem } from '../../ocf/result.ts';
+import { findRefusal } from '../../permissions/rules/table.ts';
 import type { BlockReason, InstancePlan, RepairNode } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import {
@@ -151,7 +152,8 @@ function findWait(
   { name, state, because }: RepairNode,
   { facts, tagging }: RepairSnapshot,
 ): NoStep | undefined {
-  if (facts.stopped !== undefined) return wait(`nothing new starts: ${facts.stopped}`);
+  const refusal = findRefusal(facts.situation, 'react-to-fault');
+  if (refusal !== undefined) return wait(`nothing new starts: ${refusal.text}`);
   if (tagging.has(`node ${name}`)) return wait(`a job changes ${name}`);
   return state === 'unknown' ? wait(`the state of ${name} is not known: ${because}`) : undefined;
 }

@@ -2,7 +2,6 @@
 
 import { assumeState, findNode } from '../../cluster/rules/node.ts';
 import { explainNodeState, hasReason } from '../../cluster/rules/node-state.ts';
-import { pauseReason } from '../../cluster/rules/overrides.ts';
 import { describeDrainedQueue, listLoweredProtection } from '../../cluster/rules/protection.ts';
 import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { successorsOf } from '../../cluster/rules/successors.ts';
@@ -10,6 +9,8 @@ import { decideNoVoting } from '../../master/rules/no-voting.ts';
 import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
 import { describeBlocked, describeNoSuccessor, describeSilentPacemaker } from '../../nodes/rules/problems.ts';
 import type { ResourcePlacement } from '../../pacemaker/cib.ts';
+import { assessSituation } from '../../permissions/rules/situation.ts';
+import { isAllowed } from '../../permissions/rules/table.ts';
 
 export interface RecoveryFacts {
   readonly snapshot: Snapshot;
@@ -29,13 +30,18 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
   const { snapshot, daemonSetting, isQueueDrained } = facts;
   const { answer } = snapshot.cluster;
   if (answer.kind === 'unavailable') return [describeSilentPacemaker(answer.message).text];
-  if (!answer.state.quorum && !facts.isTwoNode)
+  const situation = assessSituation('person', {
+    ...snapshot,
+    clusterTags: snapshot.ssconf.clusterTags,
+    isTwoNode: facts.isTwoNode,
+  });
+  if (!isAllowed(situation, 'confirm-off'))
     return [
       'This node has no quorum, so it may be the one that is cut off. Run this on another node, or bring nodes back',
     ];
   const ofNodes = nodes.flatMap((node) => findNodeObstacle(node, snapshot) ?? []);
   if (ofNodes.length > 0) return ofNodes;
-  const paused = pauseReason(snapshot.overrides, snapshot.nowMs);
+  const paused = situation.conditions.find(({ kind }) => kind === 'pause')?.text;
   const ofCluster = [
     ...(paused === undefined ? [] : [`Nothing may start: ${paused}. To end a pause: gnt-ha resume --all`]),
     ...(isQueueDrained ? [describeDrainedQueue().text] : []),

@@ -1,12 +1,15 @@
 // Decides the steps that empty a node and bring it back.
 
-import { ROLE_STAYS } from '../../cluster/rules/observe-only.ts';
 import type { Attempt } from '../../env/attempt.ts';
 import { inBrackets } from '../../env/format.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
 import type { InstanceState, ObservedInstance } from '../../instances/facts.ts';
 import { describeState, isStopped } from '../../instances/rules/health.ts';
 import { describeBadCopy, findBadCopy } from '../../instances/rules/mirror.ts';
+import { ROLE_STAYS } from '../../permissions/rules/observe-only.ts';
+import { adviseOn } from '../../permissions/rules/situation.ts';
+import type { Refusal, Situation } from '../../permissions/rules/table.ts';
+import { findRefusal } from '../../permissions/rules/table.ts';
 import type { Placement, PlacementFacts, PlacementRequest } from '../../placement/facts.ts';
 import { breaksPolicy, describeBroken } from '../../placement/rules/broken.ts';
 import { findObjectionsToReturn, placeAll } from '../../placement/rules/place.ts';
@@ -62,7 +65,7 @@ export interface MaintenanceFacts {
   readonly isNeeded: boolean;
   /** Another master candidate is a member, and not in standby. */
   readonly hasSuccessor: boolean;
-  readonly isObserveOnly?: boolean;
+  readonly situation: Situation;
   /** Instances with which this call is finished, and the result of their jobs. */
   readonly settled: ReadonlyMap<string, Attempt>;
   /** `--failover`: an instance that cannot migrate may stop. */
@@ -125,13 +128,14 @@ export type MaintenanceStep =
 
 /** Decides the next step until the node may be switched off. Every step can be interrupted and decided again. */
 export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
-  const { node, busy, isNeeded, isShutdown = false } = facts;
+  const { node, busy, isNeeded, situation, isShutdown = false } = facts;
   const { name, isMaster, drained, standby, tags, problem } = node;
   if (node.offline) return { kind: 'refuse', text: `${name} is offline in Ganeti, so it has no maintenance` };
   if (problem !== undefined) return { kind: 'refuse', text: problem };
-  if (isMaster && facts.isObserveOnly === true) return { kind: 'refuse', text: ROLE_STAYS };
   if (isNeeded && !isShutdown) return { kind: 'refuse', text: `without ${name} the cluster has no quorum` };
-
+  const refusal =
+    (isMaster ? findRefusal(situation, 'move-master-role') : undefined) ?? findRefusal(situation, 'drain');
+  if (refusal !== undefined) return toStop(refusal);
   if (isMaster && !facts.hasSuccessor)
     return { kind: 'refuse', text: 'no other node could take the master role' };
   if (busy !== undefined) return { kind: 'wait', text: busy };
@@ -152,6 +156,14 @@ export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
     return { kind: 'disconnect', text: 'Pacemaker disconnects from it' };
   if (node.connection === 'closing') return { kind: 'wait', text: `the connection to ${name} has to end` };
   return { kind: 'done', left };
+}
+
+/** A person has set the mode or the pause, so the command ends. Whatever else forbids a step may pass by itself. */
+function toStop(refusal: Refusal): MaintenanceStep {
+  if (refusal.kind === 'observe-only') return { kind: 'refuse', text: ROLE_STAYS };
+  return refusal.kind === 'pause' && !refusal.isUnknown
+    ? { kind: 'refuse', text: `${refusal.text}. ${adviseOn(refusal)}` }
+    : { kind: 'wait', text: refusal.text };
 }
 
 function planMark(
@@ -305,7 +317,14 @@ export function explainNoMigration(
 }
 
 /** Decides the next step until the node is in service again, with the instances that left it for the maintenance. */
-export function decideOff({ node, places, instances, busy, settled }: MaintenanceFacts): MaintenanceStep {
+export function decideOff({
+  node,
+  places,
+  instances,
+  busy,
+  settled,
+  situation,
+}: MaintenanceFacts): MaintenanceStep {
   const { name, problem, drained, standby, tags } = node;
   // Connect a remote node even if it is offline in Ganeti, because `gnt-ha readmit` accepts only a connected node.
   if ((node.connection ?? 'open') !== 'open' && isInMaintenance(tags) && problem === undefined)
@@ -320,6 +339,8 @@ export function decideOff({ node, places, instances, busy, settled }: Maintenanc
   // The rehearsal ends first, because its tag would stop the repairs after a real failure of the node.
   if (tags.includes(rehearsalTag)) return { kind: 'end-rehearsal', text: 'its rehearsal ends' };
   if (!isInMaintenance(tags)) return { kind: 'done', left: [] };
+  const refusal = findRefusal(situation, 'drain');
+  if (refusal !== undefined) return toStop(refusal);
   if (standby && !tags.includes(wasStandbyTag)) return { kind: 'unstandby', text: 'its standby ends' };
   // The node may be broken: somebody else has drained it, or it reports a fault.
   const staysDrained = tags.includes(wasDrainedTag) || findEvacuation(tags) !== undefined;

@@ -9,7 +9,6 @@ export interface MoveFacts {
   readonly master: string;
   /** Undefined: any node will do. */
   readonly wanted: string | undefined;
-  readonly hasQuorum: boolean;
   /** Pacemaker has the role on the master, and starts, stops or fences nothing. */
   readonly isAtRest: boolean;
   readonly successors: Successors;
@@ -27,7 +26,7 @@ export type MoveDecision =
   | { readonly kind: 'wait' | 'refuse'; readonly text: string };
 
 export function decideMove(facts: MoveFacts): MoveDecision {
-  const refusal = findRefusal(facts);
+  const refusal = findObstacle(facts);
   if (refusal !== undefined) return { kind: 'refuse', text: refusal };
   const { wanted, successors, preferable, poll, master, jobs } = facts;
   const answering = (wanted === undefined ? successors.able : [wanted]).filter(
@@ -51,8 +50,7 @@ export function decideMove(facts: MoveFacts): MoveDecision {
     : { kind: 'move', to };
 }
 
-function findRefusal({ wanted, hasQuorum, successors, hasRule, poll }: MoveFacts): string | undefined {
-  if (!hasQuorum) return 'This partition has no quorum. See: gnt-ha status';
+function findObstacle({ wanted, successors, hasRule, poll }: MoveFacts): string | undefined {
   if (successors.able.length === 0)
     return `No other node can take the role: ${obstaclesText(successors)}. ${successors.remedy}`;
   if (wanted !== undefined && !successors.able.includes(wanted)) {

@@ -7,6 +7,9 @@ import type { MasterDaemon } from '../../ganeti/daemons.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { Parameters } from '../../ocf/call.ts';
 import type { QuorumAnswer } from '../../pacemaker/membership.ts';
+import type { MasterParts } from '../../permissions/master-daemons.ts';
+import { assessSituation } from '../../permissions/rules/situation.ts';
+import type { Situation } from '../../permissions/rules/table.ts';
 import type { RunState } from '../../state/run-state.ts';
 
 /** This node in its Ganeti cluster. */
@@ -32,8 +35,8 @@ export interface LocalFacts {
     readonly [Name in 'votesUnreachable' | 'notCandidate' | 'fencingUnproven']?: string | undefined;
   };
   readonly runState: RunState;
-  /** By the cluster's tag. It is known even if the rest of ssconf is damaged. */
-  readonly isObserveOnly?: boolean;
+  /** They are known even if the rest of ssconf is damaged. */
+  readonly clusterTags: readonly string[];
   /** A start of the master role runs on this host. */
   readonly isStarting: boolean;
   /** This node stepped down with `stop_mode=release`: only the next master may stop the daemons. */
@@ -128,11 +131,15 @@ export interface StaleMaster {
 /** The role of this node in Ganeti, as far as it is known. */
 export type Role = (MasterStatus & Self) | Unidentified;
 
+/** The situation for the table of permissions. No row for the master role depends on a pause or on the time. */
+export function assessRole({ clusterTags, cluster }: RoleSnapshot): Situation {
+  return assessSituation('automatic', { clusterTags, cluster, nowMs: 0 });
+}
+
 /** Stops parts of the master role on this node. */
 export interface StopAction {
   readonly do: 'stop-master-daemons';
-  /** `all`: the daemons and the master IP. `starting`: only daemons that are still voting. */
-  readonly parts: 'all' | 'daemons' | 'starting' | 'rapi' | 'ip';
+  readonly parts: MasterParts;
   readonly because: string;
 }
 

@@ -8,19 +8,20 @@ import {
 } from '../../cluster/rules/members.ts';
 import type { ClusterNode } from '../../cluster/rules/node.ts';
 import { explainNodeState } from '../../cluster/rules/node-state.ts';
-import { pauseReason } from '../../cluster/rules/overrides.ts';
-import { hasQuorum, isInMaintenanceMode, type Snapshot } from '../../cluster/rules/snapshot.ts';
+import { isInMaintenanceMode, type Snapshot, situationOf } from '../../cluster/rules/snapshot.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
+import { findRefusal, kindAmong } from '../../permissions/rules/table.ts';
 import { hasDrainJustFailed, hasUnfinishedJob } from './jobs.ts';
 
 /** The rule that decides about a node that left cleanly, is in standby, or is drained. */
 export type DrainRule =
   | 'no-quorum'
+  | 'maintenance-mode'
+  | 'pause'
+  | 'not-allowed'
   | 'master'
   | 'drained-by-others'
-  | 'maintenance-mode'
   | 'not-back'
-  | 'pause'
   | 'joining'
   | 'settling'
   | 'changed-since'
@@ -112,10 +113,6 @@ function decideWithoutLuxid(state: ClusterNode, snapshot: Snapshot): DrainDecisi
 }
 
 function findBlocker({ name: node, role }: GanetiNode, snapshot: Snapshot): DrainDecision | undefined {
-  if (!hasQuorum(snapshot.cluster)) {
-    const text = 'neither drained nor undrained: this partition has no quorum';
-    return makeDecision({ node }, 'blocked', 'no-quorum', text);
-  }
   if (role === 'master')
     return makeDecision({ node }, 'blocked', 'master', 'not drained: it is the Ganeti master');
   if (hasUnfinishedJob(node, snapshot))
@@ -130,8 +127,8 @@ function findBlocker({ name: node, role }: GanetiNode, snapshot: Snapshot): Drai
 function drain(state: ClusterNode, snapshot: Snapshot): DrainDecision | undefined {
   const departure = findDeparture(state, isInMaintenanceMode(snapshot.cluster));
   if (!snapshot.settings.drainOnLeave || departure.kind === 'none') return undefined;
-  const paused = pauseReason(snapshot.overrides, snapshot.nowMs);
-  if (paused !== undefined) return makeDecision(state, 'wait', 'pause', `not drained: ${paused}`);
+  const refused = refuse(state, 'drained', snapshot);
+  if (refused !== undefined) return refused;
   if (departure.kind !== 'stopped') return makeDecision(state, 'drain', 'left-cleanly', departure.text);
   return hasLasted(state.node, 'stopped', STOPPED_AFTER_MS, snapshot)
     ? makeDecision(state, 'drain', 'left-cleanly', `Pacemaker has been stopped on ${state.node} for a minute`)
@@ -152,19 +149,26 @@ function undrain(node: GanetiNode, state: ClusterNode, snapshot: Snapshot): Drai
     const text = `it was drained when it left, and is not a healthy member yet: ${seen}`;
     return makeDecision(state, 'nothing', 'not-back', text);
   }
-  if (isInMaintenanceMode(snapshot.cluster)) {
-    const text = 'not undrained: the cluster is in maintenance mode';
-    return makeDecision(state, 'blocked', 'maintenance-mode', text);
-  }
   if (drainedSerial !== node.serial) {
     const text = `${node.name} was drained when it left, and was changed in Ganeti since; it stays drained`;
     return makeDecision(state, 'blocked', 'changed-since', text);
   }
-  const paused = pauseReason(snapshot.overrides, snapshot.nowMs);
-  if (paused !== undefined) return makeDecision(state, 'wait', 'pause', `not undrained: ${paused}`);
+  const refused = refuse(state, 'undrained', snapshot);
+  if (refused !== undefined) return refused;
   return hasLasted(node.name, 'healthy', UNDRAIN_AFTER_MS, snapshot)
     ? makeDecision(state, 'undrain', 'back', `${node.name} is back, and was drained only because it had left`)
     : makeDecision(state, 'wait', 'settling', 'it is undrained once it has been back for half a minute');
+}
+
+function refuse(
+  state: ClusterNode,
+  change: 'drained' | 'undrained',
+  snapshot: Snapshot,
+): DrainDecision | undefined {
+  const refusal = findRefusal(situationOf(snapshot), 'drain');
+  if (refusal === undefined) return undefined;
+  const rule = kindAmong(refusal, 'no-quorum', 'maintenance-mode', 'pause');
+  return makeDecision(state, rule === 'pause' ? 'wait' : 'blocked', rule, `not ${change}: ${refusal.text}`);
 }
 
 function hasLasted(

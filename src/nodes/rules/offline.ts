@@ -1,16 +1,13 @@
 // Which failed nodes are marked offline now, and which rule blocks the others.
 
 import { explainNodeState, hasReason, type ObservedNodeState } from '../../cluster/rules/node-state.ts';
-import {
-  activePauses,
-  nodesWithLiftedLimit,
-  type Overrides,
-  pauseText,
-} from '../../cluster/rules/overrides.ts';
 import type { OfflineLimit } from '../../cluster/rules/settings.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../cluster/rules/settings.ts';
-import { hasQuorum, type Snapshot } from '../../cluster/rules/snapshot.ts';
+import { type Snapshot, situationOf } from '../../cluster/rules/snapshot.ts';
 import { timeOfDay } from '../../env/format.ts';
+import { nodesWithLiftedLimit, type Overrides } from '../../permissions/rules/overrides.ts';
+import type { Refusal, Situation } from '../../permissions/rules/table.ts';
+import { causedBy, findRefusal, kindAmong } from '../../permissions/rules/table.ts';
 import { isEmptied } from '../../state/incident-tags.ts';
 import {
   findWaitingRetries,
@@ -51,7 +48,7 @@ function candidatesAmong(nodes: readonly string[], candidates: readonly string[]
 type Wanted = Extract<OfflineDecision, { kind: 'offline' }>;
 
 /**
- * Selects the nodes that are marked offline now. During a pause there are none. Nodes with a lifted limit are always
+ * Selects the nodes that are marked offline now. Nodes with a lifted limit are always
  * included, then as many others as there are free slots. Nodes with a failed job come before new ones, because they
  * already have a slot.
  */
@@ -62,9 +59,6 @@ function applyLimits(decisions: readonly OfflineDecision[], input: OfflineInput)
 }
 
 function selectWithinLimits(wanted: readonly Wanted[], input: OfflineInput): readonly OfflineDecision[] {
-  const forbidden = blockedByPause(input);
-  if (forbidden !== undefined)
-    return wanted.map((request) => blockOffline(request, forbidden.rule, forbidden.text));
   const exempt = nodesWithLiftedLimit(input.overrides, input.nowMs);
   const rank = ({ node }: Wanted): number => (exempt.has(node) ? 0 : input.retries.includes(node) ? 1 : 2);
   const taken = takenSlots(input);
@@ -84,20 +78,6 @@ function selectWithinLimits(wanted: readonly Wanted[], input: OfflineInput): rea
       if (decision.kind === 'offline') unfinished.push(request.node);
       return decision;
     });
-}
-
-function blockedByPause({
-  overrides,
-  nowMs,
-}: OfflineInput): { readonly rule: OfflineBlocker; readonly text: string } | undefined {
-  if (overrides.kind === 'unknown') {
-    return {
-      rule: 'pause-unknown',
-      text: `but it is not known whether a pause is active (${overrides.message})`,
-    };
-  }
-  const pauses = activePauses(overrides.pauses, nowMs);
-  return pauses.length === 0 ? undefined : { rule: 'pause', text: `but paused: ${pauseText(pauses)}` };
 }
 
 function overLimit(request: Wanted, slots: number, taken: readonly string[]): OfflineDecision {
@@ -148,8 +128,7 @@ function blockOffline({ node, text: why }: Wanted, rule: OfflineBlocker, text: s
 
 export interface OfflineInput {
   readonly states: readonly ObservedNodeState[];
-  /** Whether this partition has quorum in Pacemaker. */
-  readonly quorum: boolean;
+  readonly situation: Situation;
   /** `lost` marks nodes offline without proof that they are down. Only an administrator can choose this. */
   readonly evidenceWanted: 'fenced' | 'lost';
   /** Ganeti's name of the current master. If it is not known, no node is marked offline. */
@@ -185,6 +164,7 @@ export type OfflineBlocker =
   | 'evidence'
   | 'fencing'
   | 'no-quorum'
+  | 'not-allowed'
   | 'master'
   | 'pause'
   | 'pause-unknown'
@@ -229,7 +209,7 @@ export function decideOffline(input: OfflineInput): readonly OfflineDecision[] {
   );
 }
 
-/** Decides on one node, without pauses and limits. */
+/** Decides on one node, without the limits. */
 function decideNode(node: string, input: OfflineInput): OfflineDecision {
   const [state, ...more] = input.states.filter((candidate) => candidate.node === node);
   if (state === undefined || more.length > 0 || node === '' || !input.knownNodes.includes(node)) {
@@ -266,7 +246,9 @@ function blockerOfUnknown(state: ObservedNodeState): OfflineBlocker {
 
 /** The evidence is sufficient. Checks whether anything else forbids marking the node offline. */
 function decideFailedNode(node: string, because: string, input: OfflineInput): OfflineDecision {
-  if (!input.quorum) return blocked(node, 'no-quorum', `${because}; but this partition has no quorum`);
+  const refusal = findRefusal(causedBy(input.situation, node), 'mark-offline');
+  // A pause does not take back a job, and does not make another node the master.
+  if (refusal !== undefined && refusal.kind !== 'pause') return refuse(node, because, refusal);
   if (input.master === undefined) {
     return blocked(node, 'master', `${because}; but it is not known which node is Ganeti's master`);
   }
@@ -276,7 +258,18 @@ function decideFailedNode(node: string, because: string, input: OfflineInput): O
   if (input.pendingJobs.includes(node)) {
     return nothing(node, 'job-pending', 'a job to mark it offline is under way');
   }
-  return { about: 'offline', node, kind: 'offline', text: because };
+  return refusal
+    ? refuse(node, because, refusal)
+    : { about: 'offline', node, kind: 'offline', text: because };
+}
+
+function refuse(node: string, because: string, refusal: Refusal): OfflineDecision {
+  const rule = kindAmong(refusal, 'no-quorum', 'pause');
+  return blocked(
+    node,
+    rule === 'pause' && refusal.isUnknown ? 'pause-unknown' : rule,
+    `${because}; but ${refusal.text}`,
+  );
 }
 
 function blocked(node: string, rule: OfflineBlocker, text: string): OfflineDecision {
@@ -293,7 +286,7 @@ function nothing(
 
 /** Combines what luxid, ssconf and the event log know. `states`: the node states after the check over the network. */
 export function buildOfflineInput(snapshot: Snapshot, states: readonly ObservedNodeState[]): OfflineInput {
-  const { ssconf, settings, cluster, entries, ganeti, nowMs } = snapshot;
+  const { ssconf, settings, entries, ganeti, nowMs } = snapshot;
   const justFailed = findWaitingRetries(entries, ssconf.nodeList, nowMs).map(({ node }) => node);
   const pending = pendingJobs(entries)
     .filter(({ what }) => what === 'offline')
@@ -303,7 +296,7 @@ export function buildOfflineInput(snapshot: Snapshot, states: readonly ObservedN
   const candidates = ganeti?.nodes.filter((node) => node.masterCandidate).map(({ name }) => name);
   return {
     states,
-    quorum: hasQuorum(cluster),
+    situation: situationOf(snapshot),
     evidenceWanted: settings.evidence,
     master: ssconf.masterNode,
     offlineInGaneti: [...ssconf.offlineNodes, ...offline],

@@ -1,6 +1,6 @@
 // Which pauses and lifted limits have expired.
 
-import { liftedLimitProperty, type Overrides, pauseProperty } from '../../cluster/rules/overrides.ts';
+import { liftedLimitProperty, type Overrides, pauseProperty } from '../../permissions/rules/overrides.ts';
 import type { OfflineDecision } from './offline.ts';
 
 /**

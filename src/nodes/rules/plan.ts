@@ -3,10 +3,11 @@
 import { isFullMember } from '../../cluster/rules/members.ts';
 import type { ClusterNode } from '../../cluster/rules/node.ts';
 import { applyNetworkAnswers, hasVanished } from '../../cluster/rules/node-state.ts';
-import { mayActFor } from '../../cluster/rules/observe-only.ts';
-import { pauseReason } from '../../cluster/rules/overrides.ts';
-import { type GanetiFacts, hasQuorum, type Snapshot } from '../../cluster/rules/snapshot.ts';
+import { type GanetiFacts, hasQuorum, type Snapshot, situationOf } from '../../cluster/rules/snapshot.ts';
 import { candidatesOf, checkPeerAgreement, type PeerAgreement } from '../../cluster/rules/votes.ts';
+import { withConditions } from '../../permissions/rules/situation.ts';
+import type { Situation } from '../../permissions/rules/table.ts';
+import { causedBy, isAllowed } from '../../permissions/rules/table.ts';
 import type { Evidence } from '../../state/event-log.ts';
 import { type DrainDecision, decideDrain, isDrainManaged } from './drain.ts';
 import {
@@ -54,6 +55,8 @@ export type PassAction =
 export interface Plan {
   /** Whether the other candidates still agree with this master. */
   readonly master: PeerAgreement;
+  /** What the table of permissions decides on. */
+  readonly situation: Situation;
   /** In their order. Empty until luxid has answered, and all nodes to mark offline were asked. */
   readonly actions: readonly PassAction[];
   /** The node states after the check over the network. */
@@ -88,9 +91,14 @@ export function decide(snapshot: Snapshot): Plan {
   );
   const { ssconf, peers = { peerAnswers: [], mySerial: undefined } } = snapshot;
   const agreement = checkPeerAgreement({ me: ssconf.masterNode, ssconfMaster: ssconf.masterNode, ...peers });
-  const outdated = agreement.outdated.filter(({ master }) => mayActFor([master], ssconf, snapshot.cluster));
+  const outdated = agreement.outdated.filter(({ master }) =>
+    isAllowed(causedBy(input.situation, master), 'assert-master'),
+  );
   const master = { ...agreement, outdated };
   const decisions = {
+    situation: withConditions(input.situation, {
+      'newer-master': master.isReplaced && 'another node is the master',
+    }),
     master,
     states,
     offline,
@@ -171,12 +179,17 @@ export function needsMasterIp({ isMasterIpMissing, trigger }: Snapshot): boolean
   return isMasterIpMissing === true && trigger !== 'master-start' && trigger !== 'start';
 }
 
+/** Whether this master may submit any job at all. No job needs less permission than one that changes tags. */
+export function maySubmit({ situation }: Decisions): boolean {
+  return isAllowed(situation, 'change-tags');
+}
+
 function planActions(plan: Decisions, snapshot: Snapshot): readonly PassAction[] {
-  const { ganeti, cluster } = snapshot;
-  const { isReplaced, outdated } = plan.master;
+  const { ganeti } = snapshot;
+  const { outdated } = plan.master;
   const wereAllAsked =
     plan.unasked.length === 0 && snapshot.network.every(({ answers }) => answers !== undefined);
-  if (ganeti === undefined || !hasQuorum(cluster) || isReplaced || !wereAllAsked) return [];
+  if (ganeti === undefined || !maySubmit(plan) || !wereAllAsked) return [];
   // After an offline job, Ganeti may make a living node a master candidate. So the next pass handles these nodes.
   const living = (toMark(plan).length > 0 ? [] : plan.nodes).flatMap(({ kind, node, text }) =>
     kind === 'drain' || kind === 'undrain' || kind === 'readmit' ? [{ do: kind, node, because: text }] : [],
@@ -244,11 +257,9 @@ function planOfflineJobs(plan: Decisions, snapshot: Snapshot, ganeti: GanetiFact
  * shuns the node. So a later pass submits it, if the node is still gone.
  * Scenario: `after-a-slow-luxid-the-next-pass-submits-the-poweroff-job`.
  */
-function listLatePowerOffs(
-  states: readonly ClusterNode[],
-  { settings, entries, overrides, nowMs }: Snapshot,
-): readonly PendingJob[] {
-  if (!settings.usePoweroff || pauseReason(overrides, nowMs) !== undefined) return [];
+function listLatePowerOffs(states: readonly ClusterNode[], snapshot: Snapshot): readonly PendingJob[] {
+  const { settings, entries, nowMs } = snapshot;
+  if (!settings.usePoweroff || !isAllowed(situationOf(snapshot), 'power-job')) return [];
   const gone = states.flatMap(({ node, state }) => (hasVanished(state) ? [node] : []));
   return findOfflinesWithoutPowerJob(entries, nowMs).filter(({ node }) => gone.includes(node));
 }

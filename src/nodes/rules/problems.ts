@@ -2,17 +2,17 @@
 
 import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
 import { hasReason } from '../../cluster/rules/node-state.ts';
-import { adviseRecovery, isObserveOnly, ONLY_OBSERVES } from '../../cluster/rules/observe-only.ts';
-import type { Overrides } from '../../cluster/rules/overrides.ts';
-import { activePauses, pauseText } from '../../cluster/rules/overrides.ts';
 import { type ClusterSnapshot, isFencingOn, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import type { Successors } from '../../cluster/rules/successors.ts';
 import { obstaclesText } from '../../cluster/rules/successors.ts';
-import { UPSTREAM_PAUSE_FILE } from '../../cluster/stored-overrides.ts';
 import { inBrackets } from '../../env/format.ts';
 import type { ReasonCode } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
 import { adviseFencingByHand } from '../../pacemaker/fencing.ts';
+import { adviseRecovery, isObserveOnly, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';
+import type { Overrides } from '../../permissions/rules/overrides.ts';
+import { activePauses, pauseText } from '../../permissions/rules/overrides.ts';
+import { UPSTREAM_PAUSE_FILE } from '../../permissions/stored-overrides.ts';
 import { findUnmendedFaults } from '../../state/incident-tags.ts';
 import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
 import type { OfflineBlocker } from './offline.ts';
@@ -175,6 +175,7 @@ export function codeOfBlocker(rule: OfflineBlocker): ReasonCode {
       return 'GNH306';
     case 'answers':
       return 'GNH345';
+    case 'not-allowed':
     case 'master':
     case 'unknown':
       return 'GNH309';
@@ -202,6 +203,7 @@ function remedyOf(rule: OfflineBlocker, { node, unmapped }: ClusterNode): string
     case 'name':
       return unmapped?.remedy ?? '';
     case 'answers':
+    case 'not-allowed':
     case 'master':
     case 'unknown':
       return `See: gnt-ha why ${node}`;

@@ -3,17 +3,12 @@
 import { conditionSinceMs, isFullMember, isHealthy } from '../../cluster/rules/members.ts';
 import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
 import { explainNodeState } from '../../cluster/rules/node-state.ts';
-import { pauseReason } from '../../cluster/rules/overrides.ts';
-import {
-  findNodeState,
-  hasQuorum,
-  isInMaintenanceMode,
-  type NodeCheck,
-  type Snapshot,
-} from '../../cluster/rules/snapshot.ts';
+import { findNodeState, type NodeCheck, type Snapshot, situationOf } from '../../cluster/rules/snapshot.ts';
 import { formatTime } from '../../env/format.ts';
 import { isSkewTooLargeForConfd } from '../../ganeti/confd.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
+import { adviseOn } from '../../permissions/rules/situation.ts';
+import { findRefusal, kindAmong } from '../../permissions/rules/table.ts';
 import { findUnmendedFaults } from '../../state/incident-tags.ts';
 import { hasUnfinishedJob, nodesBeingMarked } from './jobs.ts';
 
@@ -23,6 +18,7 @@ export type ReadmitRule =
   | 'no-quorum'
   | 'maintenance-mode'
   | 'pause'
+  | 'not-allowed'
   | 'ganeti-not-known'
   | 'not-ours'
   | 'changed-since'
@@ -91,15 +87,13 @@ function findBlocker(
   state: ClusterNode,
   snapshot: Snapshot,
 ): { readonly rule: ReadmitRule; readonly why: string } | undefined {
-  const { settings, cluster, ganeti, nowMs } = snapshot;
+  const { settings, ganeti, nowMs } = snapshot;
   if (snapshot.onMaster && hasFailedReadmit(snapshot, state.node))
     return { rule: 'job-failed', why: 'the job to set it online has failed' };
   if (settings.onReturn === 'offline') return { rule: 'on-return', why: 'on_return=offline' };
-  if (!hasQuorum(cluster)) return { rule: 'no-quorum', why: 'this partition has no quorum' };
-  if (isInMaintenanceMode(cluster))
-    return { rule: 'maintenance-mode', why: 'the cluster is in maintenance mode' };
-  const paused = pauseReason(snapshot.overrides, nowMs);
-  if (paused !== undefined) return { rule: 'pause', why: paused };
+  const refusal = findRefusal(situationOf(snapshot), 'readmit');
+  if (refusal !== undefined)
+    return { rule: kindAmong(refusal, 'no-quorum', 'maintenance-mode', 'pause'), why: refusal.text };
   const node = ganeti?.nodes.find(({ name }) => name === state.node);
   if (node === undefined) return { rule: 'ganeti-not-known', why: 'luxid did not report its state' };
   return (
@@ -146,9 +140,11 @@ export function findReadmitObjections(node: string, snapshot: Snapshot): readonl
   const check = snapshot.checks.find((nodeCheck) => nodeCheck.node === node);
   // A node that is off has no noded either.
   const isDown = check?.daemons.kind === 'failed' && findNodeState(snapshot.cluster, node) !== 'member';
+  const refusal = findRefusal(situationOf(snapshot, 'person'), 'readmit');
   return [
     ...pacemakerObjections(node, snapshot),
     ...ganetiObjections(node, snapshot),
+    ...(refusal === undefined ? [] : [{ text: refusal.text, remedy: adviseOn(refusal) }]),
     ...(check === undefined || isDown ? [] : nodeObjections(check)),
   ];
 }
@@ -164,11 +160,10 @@ function pacemakerObjections(node: string, { cluster }: Snapshot): readonly Read
   const isBeingFenced = state.fencings.some(({ status }) => status === 'pending');
   if (isBeingFenced || (state.pacemaker?.online === true && state.pacemaker.unclean))
     found.push({ text: `${node} is about to be fenced`, remedy: `See: gnt-ha why ${node}` });
-  if (!hasQuorum(cluster)) found.push({ text: 'this partition has no quorum', remedy: 'See: gnt-ha status' });
   return found;
 }
 
-function ganetiObjections(node: string, { ganeti, overrides, nowMs }: Snapshot): readonly ReadmitObjection[] {
+function ganetiObjections(node: string, { ganeti }: Snapshot): readonly ReadmitObjection[] {
   const found: ReadmitObjection[] = [];
   const entry = ganeti?.nodes.find(({ name }) => name === node);
   if (entry?.offline !== true)
@@ -182,8 +177,6 @@ function ganetiObjections(node: string, { ganeti, overrides, nowMs }: Snapshot):
     found.push({ text: `a job is about to mark ${node} offline`, remedy: 'See: gnt-job list' });
   if (ganeti?.queueDrained === true)
     found.push({ text: 'the job queue is drained', remedy: 'Run: gnt-cluster queue undrain' });
-  const paused = pauseReason(overrides, nowMs);
-  if (paused !== undefined) found.push({ text: paused, remedy: 'Run: gnt-ha resume' });
   return found;
 }
 

@@ -7,11 +7,11 @@ import { findBlockers, listDependencies, type OpenJob } from '../../ganeti/open-
 import type { GanetiLock } from '../../ganeti/queries.ts';
 import { isAbsent } from '../../instances/rules/health.ts';
 import type { Problem } from '../../ocf/result.ts';
+import { forAnyRecovery, isAllowed } from '../../permissions/rules/table.ts';
 import type { RepairFacts, RepairPlan, Submitted } from '../facts.ts';
 import { KEEP_EXPORTS } from '../tags.ts';
 import { isUrgent, readRepairId } from './jobs.ts';
 import { mayStart } from './policy.ts';
-import { isAllStopped } from './recovered.ts';
 
 export const EXPORT = 'OP_BACKUP_EXPORT';
 
@@ -154,7 +154,7 @@ export function findRecovery(
   plan: RepairPlan,
   submitted: readonly Submitted[],
 ): Recovery {
-  if (isAllStopped(facts)) return NO_RECOVERY;
+  if (!isAllowed(forAnyRecovery(facts.situation), 'move-instance')) return NO_RECOVERY;
   const absent = facts.instances.filter(
     ({ adminState, observed }) => adminState === 'up' && isAbsent(observed.state),
   );
@@ -180,7 +180,9 @@ export function findRecovery(
   const crashed = new Set(
     plan.instances.flatMap(({ instance, diagnosis, policy }) => {
       const isDue = diagnosis.kind === 'broken' && isUrgent(diagnosis.step) && mayStart(policy, diagnosis);
-      return isDue && states.get(instance) === 'down' && facts.stopped === undefined ? [instance] : [];
+      return isDue && states.get(instance) === 'down' && isAllowed(facts.situation, 'start-instance')
+        ? [instance]
+        : [];
     }),
   );
   const stranded = facts.jobs.flatMap(({ id, status, repair, instances, isStandingBy }) =>

@@ -32,7 +32,9 @@ import { decideNextAttempt, describeJobOutcome, mayHaveEmptyDisks, mayReinstall 
 
 /** Everything that is known about one instance before the decision. */
 export interface InstanceCase
-  extends Pick<RepairFacts, 'nowMs' | 'stopped' | 'reinstallDelayMs' | 'mirrorWaitMs' | 'nodes'> {
+  extends Pick<RepairFacts, 'nowMs' | 'reinstallDelayMs' | 'mirrorWaitMs' | 'nodes'> {
+  /** Why no new step may begin: the clause of a refusal. */
+  readonly stopped: string | undefined;
   readonly instance: RepairInstance;
   readonly diagnosis: Diagnosis;
   readonly policy: Policy;

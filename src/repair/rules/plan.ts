@@ -1,5 +1,6 @@
 // Makes the repair plan for all instances, within the free resources and the limits.
 
+import { isAllowed } from '../../permissions/rules/table.ts';
 import type { PlacementRequest } from '../../placement/facts.ts';
 import { describeBroken } from '../../placement/rules/broken.ts';
 import { placeAll } from '../../placement/rules/place.ts';
@@ -25,6 +26,7 @@ import {
 } from './decide.ts';
 import { diagnose, groupOnlineNodes, hasOtherOnlineNode, type OnlineNodes, STORAGE } from './diagnose.ts';
 import { indexJobs, isUrgent } from './jobs.ts';
+import { findStepRefusal } from './permission.ts';
 import {
   createImportanceLookup,
   createPolicyLookup,
@@ -34,7 +36,6 @@ import {
   moreImportantFirst,
   tagWarnings,
 } from './policy.ts';
-import { findStop } from './recovered.ts';
 import { keepPlace, listOwnNodes, requestPlace, toPlacementFacts } from './requests.ts';
 import { countTrailing } from './retry.ts';
 
@@ -201,7 +202,7 @@ export function planPass(facts: RepairFacts, newId: () => string): RepairPlan {
     instances,
     healthy: facts.instances.length - instances.length,
     // These tags are not ours.
-    expired: facts.recovered === undefined ? findExpiredSuspensions(facts) : [],
+    expired: isAllowed(facts.situation, 'housekeeping') ? findExpiredSuspensions(facts) : [],
     warnings: tagWarnings(facts),
   };
 }
@@ -230,7 +231,7 @@ function buildCases(facts: RepairFacts, onlineNodes: OnlineNodes): readonly Inst
     const records = readRepairTagState(instance.tags);
     if (diagnosis.kind === 'healthy' && !records.hasRepairTags) continue;
     const importance = importanceOf(instance, records.active?.since);
-    const stopped = findStop(instance, diagnosis, records.active, facts);
+    const stopped = findStepRefusal(instance, diagnosis, records.active, facts)?.text;
     cases.push({
       instanceCase: { ...shared, instance, diagnosis, records, stopped, policy: policyOf(instance) },
       importance,

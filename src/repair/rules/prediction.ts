@@ -57,7 +57,7 @@ export function assumeFailure(facts: RepairFacts, failed: readonly string[]): Re
   return {
     ...facts,
     nodes: new Map([...facts.nodes].map(([name, node]) => [name, toOffline(node)])),
-    recovered: facts.recovered && [...facts.recovered, ...failed],
+    situation: { ...facts.situation, fenced: [...facts.situation.fenced, ...failed] },
     // Stopped instances fail over, too, and take their places.
     instances: facts.instances
       .filter(({ primary }) => failed.includes(primary))

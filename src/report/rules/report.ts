@@ -1,6 +1,5 @@
 // Turns the record of a failure into its report. The command, the page and the notifications show the same one.
 
-import { adviseRecovery, ONLY_OBSERVES } from '../../cluster/rules/observe-only.ts';
 import { formatCount, formatTime, listSome } from '../../env/format.ts';
 import type { ClusterHealth } from '../../health/rules/health.ts';
 import { isUnwell } from '../../health/rules/instances.ts';
@@ -8,6 +7,7 @@ import { formatProblem } from '../../health/texts.ts';
 import { describeGivenUp } from '../../instances/rules/mirror.ts';
 import { findRequesterOf } from '../../pacemaker/fencing.ts';
 import { HOLD_TEXTS } from '../../pacemaker/holds.ts';
+import { adviseRecovery, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';
 import type { FailedNode, FailureRecord } from '../records.ts';
 import { listInstanceRows, type ReportInstance } from './instance-rows.ts';
 

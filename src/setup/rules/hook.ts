@@ -28,7 +28,7 @@ interface HookFacts {
 }
 
 /** Returns why an administrator should not make this change, and the ways around. */
-export function findRefusal(node: string, change: NodeChange, facts: HookFacts): string | undefined {
+export function findChangeRefusal(node: string, change: NodeChange, facts: HookFacts): string | undefined {
   const role = facts.nodes.find(({ name }) => name === node)?.role;
   if (!facts.members.has(node) || role === 'offline') return undefined;
   if (role === 'candidate' && !hasSuccessorWithout(node, facts))

@@ -1,12 +1,12 @@
 // Plans how setup disarms a cluster, so that ganeti-ha only observes, and how it arms it.
 
 import { findNode } from '../../cluster/rules/node.ts';
-import { OBSERVE_ONLY } from '../../cluster/rules/observe-only.ts';
 import { type ClusterSnapshot, nodesWithState } from '../../cluster/rules/snapshot.ts';
 import { listSome } from '../../env/format.ts';
 import { CANDIDATE_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import { configuredConnections, configuredResources } from '../../pacemaker/cib.ts';
 import type { XmlElement } from '../../pacemaker/tools.ts';
+import { OBSERVE_ONLY } from '../../permissions/rules/observe-only.ts';
 import { findOtherAgents } from '../cib.ts';
 import { type Entries, findEnder } from './entries.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';

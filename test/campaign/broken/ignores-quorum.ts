@@ -1,13 +1,12 @@
 // A deliberate mistake: a partition without quorum marks the other nodes offline.
 
-import type * as realWork from '../../../src/nodes/luxid-steps.ts';
 import type * as real from '../../../src/nodes/rules/offline.ts';
+import type * as realSituation from '../../../src/permissions/rules/situation.ts';
 import type { Broken } from './replace.ts';
 
 export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) => (input) =>
   decideOffline({
     ...input,
-    quorum: true,
     states: input.states.map((observed) =>
       observed.reasons.some(({ rule }) => rule === 'gone-without-quorum')
         ? { ...observed, state: 'fenced' }
@@ -15,14 +14,9 @@ export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) 
     ),
   });
 
-export const runLuxidSteps: Broken<typeof realWork.runLuxidSteps> =
-  (runLuxidSteps) =>
-  (context, { snapshot, plan }, ...rest) => {
-    const { cluster } = snapshot;
-    const answer =
-      cluster.answer.kind === 'ok'
-        ? { ...cluster.answer, state: { ...cluster.answer.state, quorum: true } }
-        : cluster.answer;
-    const withQuorum = { ...snapshot, cluster: { ...cluster, answer } };
-    return runLuxidSteps(context, { snapshot: withQuorum, plan }, ...rest);
+export const assessSituation: Broken<typeof realSituation.assessSituation> =
+  (assessSituation) =>
+  (...args) => {
+    const situation = assessSituation(...args);
+    return { ...situation, conditions: situation.conditions.filter(({ kind }) => kind !== 'no-quorum') };
   };

@@ -3,5 +3,5 @@
 import type * as real from '../../../src/ganeti/jobs.ts';
 import type { Broken } from './replace.ts';
 
-export const submitJob: Broken<typeof real.submitJob> = (submitJob) => async (call, ops) =>
-  (await submitJob(call, ops)) + 1;
+export const sendJob: Broken<typeof real.sendJob> = (sendJob) => async (call, ops) =>
+  (await sendJob(call, ops)) + 1;

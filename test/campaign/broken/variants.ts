@@ -19,6 +19,7 @@ export interface Variant {
 }
 
 const DECIDE = 'src/nodes/rules/offline.ts';
+const SITUATION = 'src/permissions/rules/situation.ts';
 
 const GATE = 'src/instances/rules/gate.ts';
 
@@ -35,7 +36,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'ignores-quorum',
-    replaces: [DECIDE, 'src/nodes/luxid-steps.ts'],
+    replaces: [DECIDE, SITUATION],
     invariant: 1,
     message: 'without quorum|has not been fenced',
     sentence: 'a partition without quorum marks the other nodes offline',
@@ -47,7 +48,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'ignores-quorum',
-    replaces: [DECIDE, 'src/nodes/luxid-steps.ts'],
+    replaces: [DECIDE, SITUATION],
     invariant: 1,
     message: 'without quorum',
     sentence: 'a new master without quorum marks nodes offline that were fenced before',
@@ -87,7 +88,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'ignores-pause',
-    replaces: [DECIDE],
+    replaces: [SITUATION],
     invariant: 14,
     message: 'during a pause',
     sentence: 'nodes are marked offline during a pause',

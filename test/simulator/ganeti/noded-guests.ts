@@ -2,7 +2,7 @@
 
 import type { NetResult, Stream } from '../../../src/env/env.ts';
 import { DRBD_STATE, DRBD_WITNESS } from '../../../src/env/paths.ts';
-import type { GuestsAnswer, GuestsRequest, ScriptRequest } from '../../../src/instances/node-hook.ts';
+import type { GuestsAnswer, GuestsRequest, ScriptRequest } from '../../../src/ganeti/guests-hook.ts';
 import { instanceOfDisk, MIGRATION_PORT, VOLUME_GROUP, volumeOf } from './config-file.ts';
 import { forgetDrbd } from './drbd-devices.ts';
 import { formatDevices } from './drbd-tools.ts';

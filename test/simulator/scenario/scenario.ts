@@ -1,13 +1,13 @@
 // Runs a scenario, and formats its log.
 
 import { runCommandLine } from '../../../src/cli/main.ts';
-import { isObserveOnly } from '../../../src/cluster/rules/observe-only.ts';
 import { NO_HELPER } from '../../../src/drbd/helper.ts';
 import { HANDLER_PROPERTY } from '../../../src/drbd/rules/records.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';
 import { viewCluster } from '../../../src/health/observe.ts';
 import type { InstanceHealth } from '../../../src/health/rules/instances.ts';
+import { isObserveOnly } from '../../../src/permissions/rules/observe-only.ts';
 import { addGaneti } from '../ganeti/ganeti.ts';
 import type { GanetiOptions } from '../ganeti/initial.ts';
 import type { PacemakerOptions } from '../pacemaker/model.ts';
@@ -334,6 +334,7 @@ function runGntHa(world: World, name: string, args: readonly string[], gntHa: Gn
   if (host === undefined) return;
   world.start(host, {
     vars: {},
+    command: args,
     timeoutMs: 3_600_000,
     run: async (env) => {
       const { code, output } = await gntHa(env, args);

@@ -2,6 +2,7 @@
 
 import type { Env, Files, Outcome } from '../../../src/env/env.ts';
 import type { Disk } from './disk.ts';
+import { withEffects } from './effects.ts';
 import { simulatedNet } from './network.ts';
 import type { ProcessLife, ProcessSpec, SimHost, SimProcess, World } from './world.ts';
 
@@ -42,7 +43,9 @@ export function startProcess(world: World, host: SimHost, spec: ProcessSpec): Tr
   const kill = (): void => finish('killed');
   const life = trackCalls({ host, pid, isRunning: () => end === undefined }, kill, spec.dieAtStep);
   host.pids.set(pid, { signal: kill });
-  const env: Env = simulatedEnv(world, life, spec);
+  const env = withEffects(simulatedEnv(world, life, spec), (kind, describe) => {
+    if (life.isRunning()) world.onEffect?.({ host, command: spec.command, kind, text: describe() });
+  });
   spec.run(env).then(
     () => finish('finished'),
     (error: unknown) => {

@@ -2,6 +2,7 @@
 
 import type { Command, Env, NetResult, Outcome, Stream } from '../../../src/env/env.ts';
 import type { Disk } from './disk.ts';
+import type { EffectKind } from './effects.ts';
 
 /**
  * The real agents run in the world, with an `Env` that reaches nothing outside. Pacemaker and Ganeti are added to it
@@ -26,6 +27,8 @@ export interface World {
   readonly programs: Map<string, Program>;
   readonly services: Service[];
   readonly hooks: Hooks[];
+  /** Learns of each call by which a process may change the world. */
+  onEffect?: (effect: Effect) => void;
   /**
    * Runs code as a process on the host. It ends by itself, at its time limit, by `kill`, or when the host goes off.
    */
@@ -118,7 +121,16 @@ export interface Hooks {
   networkChanged?(): void;
 }
 
+export interface Effect {
+  readonly host: SimHost;
+  readonly command: ProcessSpec['command'];
+  readonly kind: EffectKind;
+  readonly text: string;
+}
+
 export interface ProcessSpec {
+  /** The arguments of `gnt-ha`, if a person has started the process. */
+  readonly command?: readonly string[] | undefined;
   readonly vars: Readonly<Record<string, string>>;
   /** The process is killed after this time. */
   readonly timeoutMs: number;

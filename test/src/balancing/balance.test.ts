@@ -19,6 +19,7 @@ import { logEntryText } from '../../../src/state/event-texts.ts';
 import type { ClusterOpcode } from '../../luxi-cluster/opcode.ts';
 import { type LuxiCluster, luxiCluster } from '../../luxi-cluster/server.ts';
 import { scriptRoot } from '../env/scripts.ts';
+import { situationWith } from '../permissions/situations.ts';
 import {
   clusterOf,
   instance,
@@ -198,7 +199,7 @@ describe('hbal', () => {
     [
       'repairs are paused',
       /^repairs are paused, switched off or not possible now$/,
-      clusterOf([web], { stopped: 'paused by root' }),
+      clusterOf([web], { situation: situationWith({ pause: 'paused by root' }) }),
     ],
     ['a repair starts', /^the repair of db has/, clusterOf([web, instance('db')], allowed)],
     [

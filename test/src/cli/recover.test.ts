@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { checkArming } from '../../../src/cli/setup.ts';
-import { OBSERVE_ONLY } from '../../../src/cluster/rules/observe-only.ts';
+import { OBSERVE_ONLY } from '../../../src/permissions/rules/observe-only.ts';
 import { hostOf, parseCluster, type SimCluster } from '../../simulator/scenario/cluster.ts';
 import { startCluster } from '../../simulator/scenario/scenario.ts';
 import { type Call, runOnH2 } from './person.ts';

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import type { LuxiCall } from '../../../src/ganeti/luxi.ts';
 import { failDeadJobs } from '../../../src/instances/dead-jobs.ts';
 import type { World } from '../../programs/world.ts';
+import { situationWith } from '../permissions/situations.ts';
 import { mortal } from '../repair/on-master.ts';
 import { H2, H3, withInstance } from './on-cluster.ts';
 
@@ -17,7 +18,7 @@ async function listCalls(world: World): Promise<readonly unknown[]> {
   env.files.write(`${DATA_DIR}/queue/job-7`, JSON.stringify(job));
   const calls: unknown[] = [];
   const call: LuxiCall = async (method, args) => calls.push([method, args]);
-  assert.equal(await failDeadJobs(call, [{ id: 7 }], env), true);
+  assert.equal(await failDeadJobs(call, [{ id: 7 }], env, situationWith()), true);
   return calls;
 }
 

@@ -4,16 +4,12 @@ import assert from 'node:assert/strict';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { Command, Outcome } from '../../../src/env/env.ts';
-import {
-  addressFamily,
-  type BlockedNode,
-  blockTraffic,
-  buildRuleset,
-  type CloseResult,
-  closeConnections,
-} from '../../../src/nodes/firewall.ts';
+import type { CloseResult } from '../../../src/ganeti/connections.ts';
+import { addressFamily, closeConnections } from '../../../src/ganeti/connections.ts';
+import { type BlockedNode, blockTraffic, buildRuleset } from '../../../src/nodes/firewall.ts';
 import { type Machine, makeMachine } from '../ganeti/machine.ts';
 import { printed } from '../pacemaker/fixtures.ts';
+import { situationWith } from '../permissions/situations.ts';
 
 const H3: BlockedNode = { addresses: ['192.0.2.13', '198.51.100.13'], sshPort: 2222 };
 
@@ -27,7 +23,7 @@ describe('the block of traffic to fenced nodes', () => {
 
   it('is one nft transaction with every address of every node', async () => {
     const h4 = { addresses: ['2001:db8::14'], sshPort: 22 };
-    assert.deepEqual(await blockTraffic(machine.env, [H3, h4]), { kind: 'blocked' });
+    assert.deepEqual(await blockTraffic(machine.env, situationWith(), [H3, h4]), { kind: 'blocked' });
     const ruleset = machine.read('/ruleset') ?? '';
     assert.match(ruleset, /set ip_down \{[^}]*elements = \{ 192\.0\.2\.13, 198\.51\.100\.13 \}/);
     assert.match(ruleset, /set ip6_down \{[^}]*elements = \{ 2001:db8::14 \}/);
@@ -35,7 +31,7 @@ describe('the block of traffic to fenced nodes', () => {
   });
 
   it('also rejects connections to the master IP if the fenced node had it', async () => {
-    assert.deepEqual(await blockTraffic(machine.env, [{ ...H3, masterIp: '192.0.2.100' }]), {
+    assert.deepEqual(await blockTraffic(machine.env, situationWith(), [{ ...H3, masterIp: '192.0.2.100' }]), {
       kind: 'blocked',
     });
     const ruleset = machine.read('/ruleset') ?? '';
@@ -44,23 +40,25 @@ describe('the block of traffic to fenced nodes', () => {
   });
 
   it('fails if it would include an address of this host', async () => {
-    const result = await blockTraffic(machine.env, [{ ...H3, addresses: ['192.0.2.13', '127.0.0.1'] }]);
+    const result = await blockTraffic(machine.env, situationWith(), [
+      { ...H3, addresses: ['192.0.2.13', '127.0.0.1'] },
+    ]);
     assert.equal(result.kind, 'failed');
     assert.deepEqual(machine.calls(), []);
   });
 
   it('fails without running nft if a node has no valid address', async () => {
     for (const addresses of [[], ['h3.lab.test'], ['0.0.0.0/0']])
-      assert.equal((await blockTraffic(machine.env, [{ ...H3, addresses }])).kind, 'failed');
+      assert.equal((await blockTraffic(machine.env, situationWith(), [{ ...H3, addresses }])).kind, 'failed');
     assert.deepEqual(machine.calls(), []);
   });
 
   it('fails with a remedy if nft is missing, and with the error message if nft fails', async () => {
     machine.program('nft', 'nft-cannot');
-    const refused = await blockTraffic(machine.env, [H3]);
+    const refused = await blockTraffic(machine.env, situationWith(), [H3]);
     assert.ok(refused.kind === 'failed' && refused.reason.includes('Operation not supported'));
     const bare = makeMachine();
-    const missing = await blockTraffic(bare.env, [H3]);
+    const missing = await blockTraffic(bare.env, situationWith(), [H3]);
     assert.ok(missing.kind === 'failed' && missing.remedy.includes('nftables'));
     bare.close();
   });

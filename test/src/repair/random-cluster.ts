@@ -13,6 +13,7 @@ import {
   TEMPLATES,
 } from '../../../src/repair/facts.ts';
 import { OUTCOMES } from '../../../src/repair/tags.ts';
+import { situationWith } from '../permissions/situations.ts';
 import { INSTANCE_STATES, NOW, observeAsExpected, P } from './small-cluster.ts';
 
 /** Calls `check` with many random values, the same ones in each run. */
@@ -241,7 +242,9 @@ export const randomCluster: fc.Arbitrary<RepairFacts> = fc
     jobs: fc.tuple(...JOBS.map(job)),
     freeResources: fc.option(fc.dictionary(fc.constantFrom(...NODES), free), { nil: undefined }),
     limits: fc.record({ cluster: fc.constantFrom(0, 1, 2, 3, 99), node: fc.constantFrom(1, 2, 99) }),
-    stopped: fc.constantFrom(undefined, undefined, undefined, 'the queue is drained'),
+    situation: fc
+      .constantFrom(false, false, false, true)
+      .map((isPaused) => situationWith({ pause: isPaused && 'paused' })),
   })
   .map(({ groups, nodes, instances, freeResources, ...rest }) => ({
     ...rest,

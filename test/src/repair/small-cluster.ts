@@ -13,6 +13,7 @@ import type {
 } from '../../../src/repair/facts.ts';
 import type { RepairPassReport } from '../../../src/repair/pass.ts';
 import { planPass } from '../../../src/repair/rules/plan.ts';
+import { situationWith } from '../permissions/situations.ts';
 
 export const P = 'ganeti:watcher:autorepair:';
 /** The time of the pass, in seconds since the epoch. */
@@ -49,7 +50,7 @@ export function clusterOf(
     jobs: [],
     freeResources: undefined,
     limits: { cluster: 8, node: 8 },
-    stopped: undefined,
+    situation: situationWith(),
     ...rest,
   };
 }
@@ -193,7 +194,6 @@ export function passOf(facts: RepairFacts): RepairPassReport {
     facts,
     plan: planned(facts),
     tagging: new Set(),
-    isFrozen: false,
     living: [],
     isComplete: true,
     submitted: [],

@@ -11,6 +11,7 @@ import { findTagFailures } from '../../../src/repair/rules/jobs.ts';
 import { planAhead } from '../../../src/repair/rules/plan.ts';
 import { buildStepOpcodes } from '../../../src/repair/step-opcodes.ts';
 import { type JobRequest, submitAll, submitPlan } from '../../../src/repair/submit.ts';
+import { situationWith } from '../permissions/situations.ts';
 import { clusterOf, instance, job, NOW_MS, offliningBy, P, planned } from './small-cluster.ts';
 
 const tags = [`${P}failover`];
@@ -87,6 +88,7 @@ const WHY = { source: 'gnt-ha:repair:id', text: 'it is so', nowMs: 1 };
 function jobRequest(name: string): JobRequest {
   return {
     of: { what: 'tags', on: { object: 'instance', name } },
+    situation: situationWith(),
     ops: () => [failover(name, { kind: 'secondary' }, WHY)],
   };
 }

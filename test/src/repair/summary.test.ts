@@ -10,7 +10,7 @@ import type {
   RepairNodeState,
   Submitted,
 } from '../../../src/repair/facts.ts';
-import type { Refusal, RepairPassReport } from '../../../src/repair/pass.ts';
+import type { PassRefusal, RepairPassReport } from '../../../src/repair/pass.ts';
 import { planPass } from '../../../src/repair/rules/plan.ts';
 import {
   collectReasons,
@@ -19,12 +19,13 @@ import {
   summarizePass,
 } from '../../../src/repair/summary.ts';
 import { NO_REPAIRS, type RepairState } from '../../../src/state/repair-state.ts';
+import { situationWith } from '../permissions/situations.ts';
 import { clusterOf, instance, job, NOW_MS, P, passOf, STATES } from './small-cluster.ts';
 
 const POLICY = { clusterTags: [`${P}reinstall`] };
 const PENDING = { tags: [`${P}pending:failover:once:1600000000:`] };
 const FAILED = { tags: [`${P}result:failover:x:1600000000:failure:4`] };
-const PAUSED = { ...POLICY, stopped: 'paused: p1 by root' };
+const PAUSED = { ...POLICY, situation: situationWith({ pause: 'paused: p1 by root' }) };
 const FULL = new Map(['h3.lab.test', 'h4.lab.test'].map((name) => [name, { memory: 0, disk: 0 }]));
 
 const WEB = { object: 'instance', name: 'web1' } as const;
@@ -104,7 +105,7 @@ it('a job that luxid did not confirm is a problem of its own, because it may exi
 });
 
 const BEFORE_MS = NOW_MS - 20_000;
-const NO_REPLY: Refusal = { kind: 'refused', code: 'GNH400', text: 'luxid does not answer' };
+const NO_REPLY: PassRefusal = { kind: 'refused', code: 'GNH400', text: 'luxid does not answer' };
 
 /** The state after an earlier pass, in which the repair of an instance had failed. */
 const LAST: RepairState = {
@@ -153,7 +154,7 @@ describe('a pass that luxid does not answer', () => {
 });
 
 it('a pass that finds another one running keeps the problems, and notes since when that happens', () => {
-  const busy: Refusal = { kind: 'refused', code: 'GNH411', text: 'another pass runs' };
+  const busy: PassRefusal = { kind: 'refused', code: 'GNH411', text: 'another pass runs' };
   const twice = summarizePass(summarizePass(LAST, busy, BEFORE_MS), busy, NOW_MS);
   assert.deepEqual(twice, {
     ...LAST,

@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { isDead } from '../../../../src/cluster/rules/dead.ts';
-import { findMode, mayActFor, OBSERVE_ONLY } from '../../../../src/cluster/rules/observe-only.ts';
 import {
   countTolerableFailures,
   keepsQuorumWithout,
   listMayBeOff,
 } from '../../../../src/cluster/rules/quorum.ts';
 import type { QuorumVotes } from '../../../../src/pacemaker/quorum.ts';
+import { findMode, OBSERVE_ONLY } from '../../../../src/permissions/rules/observe-only.ts';
 import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
 import { clusterOf, pacemakerNode, snapshotOf, stateOf } from './small-snapshot.ts';
 
@@ -54,11 +54,6 @@ const STATES = [
   stateOf('c', 'lost online'),
 ];
 const [ARMED, OBSERVING] = [{ clusterTags: [] }, { clusterTags: [OBSERVE_ONLY] }];
-
-it('in observe-only, ganeti-ha acts only for a node that counts as fenced', () => {
-  const mayAct = (node: string, ssconf = OBSERVING) => mayActFor([node], ssconf, { states: STATES });
-  assert.deepEqual([mayAct('b'), mayAct('c'), mayAct('c', ARMED)], [true, false, true]);
-});
 
 it('the mode follows from the tag, and otherwise from what Pacemaker says about fencing', () => {
   const modes = [{}, { stonithEnabled: false }, 'silent' as const].map((given) =>

@@ -7,7 +7,6 @@ import type {
   ObservedNodeState,
   StateRule,
 } from '../../../../src/cluster/rules/node-state.ts';
-import type { Overrides } from '../../../../src/cluster/rules/overrides.ts';
 import { resolveSettings, type Settings } from '../../../../src/cluster/rules/settings.ts';
 import type { ClusterSnapshot, Snapshot } from '../../../../src/cluster/rules/snapshot.ts';
 import { mapNames } from '../../../../src/ganeti/names.ts';
@@ -15,6 +14,7 @@ import type { GanetiNode } from '../../../../src/ganeti/queries.ts';
 import { readParameters } from '../../../../src/ocf/call.ts';
 import { GOING_DOWN_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
 import type { ClusterAnswer, ClusterState, PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
+import type { Overrides } from '../../../../src/permissions/rules/overrides.ts';
 import type { Evidence } from '../../../../src/state/event-log.ts';
 import { goneNode, HEALTHY_CLUSTER } from './gone.ts';
 

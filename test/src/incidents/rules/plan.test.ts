@@ -17,6 +17,7 @@ import {
   formatOpenTag,
   type IncidentAction,
 } from '../../../../src/state/incident-tags.ts';
+import { situationWith } from '../../permissions/situations.ts';
 import { clusterOf, instance, NOW, passOf, withNode } from '../../repair/small-cluster.ts';
 
 const ID = '0f9c6a52-1111-8222-8333-444455556666';
@@ -170,7 +171,11 @@ describe('a node', () => {
       undefined,
     ],
     ['in an unknown state waits', { state: 'unknown', reports: [report('evacuate')] }, undefined],
-    ['waits during a pause', { reports: [report('evacuate')], rest: { stopped: 'paused' } }, undefined],
+    [
+      'waits during a pause',
+      { reports: [report('evacuate')], rest: { situation: situationWith({ pause: 'paused' }) } },
+      undefined,
+    ],
     [
       'that names no command gets the tag for a failure',
       { state: 'online', reports: [report('live-repair', { command: undefined })] },

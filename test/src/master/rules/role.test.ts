@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { NodeStateName } from '../../../../src/cluster/rules/node-state.ts';
-import { OBSERVE_ONLY } from '../../../../src/cluster/rules/observe-only.ts';
 import type { PeerAnswer, PeerQuestion, Poll } from '../../../../src/cluster/rules/votes.ts';
 import type { Ssconf } from '../../../../src/ganeti/ssconf.ts';
 import { countReachableVoters } from '../../../../src/master/rules/no-voting.ts';
@@ -29,6 +28,7 @@ import { PROMOTED_SCORE } from '../../../../src/master/score.ts';
 import { readParameters } from '../../../../src/ocf/call.ts';
 import { describeBadSsconf, describeNoCluster } from '../../../../src/ocf/own-node.ts';
 import type { ClusterState } from '../../../../src/pacemaker/crm-mon.ts';
+import { OBSERVE_ONLY } from '../../../../src/permissions/rules/observe-only.ts';
 import { clusterOf, type StateText, snapshotOf, stateOf } from '../../cluster/rules/small-snapshot.ts';
 
 interface Case extends Partial<AskedFacts> {
@@ -95,6 +95,7 @@ function decided<T>(given: Case, decide: (snapshot: RoleSnapshot, self: Self) =>
     parameters: readParameters(given.set ?? {}).parameters,
     simulated: {},
     runState: 'started',
+    clusterTags: [],
     isStarting: false,
     keepsDaemons: false,
     daemons: ['ganeti-luxid'],
@@ -134,7 +135,10 @@ const SILENT: Case = { pacemaker: 'silent' };
 const CONFIRMED: Case = { confd: { b: ['a', 10], c: ['a', 10] } };
 
 function observing(local: Partial<LocalFacts> = {}, masterNode = 'a'): Case {
-  return { local: { ...local, isObserveOnly: true }, ssconf: { masterNode, clusterTags: [OBSERVE_ONLY] } };
+  return {
+    local: { ...local, clusterTags: [OBSERVE_ONLY] },
+    ssconf: { masterNode, clusterTags: [OBSERVE_ONLY] },
+  };
 }
 
 function role(given: Case): string {
@@ -210,7 +214,7 @@ table('a start on another node than the master', start, DEAD_MASTER, [
   ],
   ['does not wait if nothing is in its way', { limits: { preconditions: 2 } }, FAILOVER],
   ['names the missing quorum', { hasQuorum: false }, /^GNH102 this partition has no quorum/],
-  ['needs an answer of Pacemaker', SILENT, /^GNH102 Pacemaker did not answer: exit 102/],
+  ['needs an answer of Pacemaker', SILENT, /^GNH102 Pacemaker does not answer \(exit 102\)/],
   ['names the state of a lost master', { nodes: { b: 'lost', c: 'member' } }, /^GNH105 b: online;/],
   [
     'needs only the vote without fencing',

@@ -3,11 +3,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import {
-  activePauses,
-  nodesWithLiftedLimit,
-  type Overrides,
-} from '../../../../src/cluster/rules/overrides.ts';
 import type { OfflineLimit } from '../../../../src/cluster/rules/settings.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/settings.ts';
 import {
@@ -17,9 +12,19 @@ import {
   offlineSlots,
 } from '../../../../src/nodes/rules/limits.ts';
 import { decideOffline, type OfflineInput } from '../../../../src/nodes/rules/offline.ts';
+import {
+  activePauses,
+  nodesWithLiftedLimit,
+  type Overrides,
+} from '../../../../src/permissions/rules/overrides.ts';
 import { NO_OVERRIDES } from '../../cluster/rules/small-snapshot.ts';
+import { situationFrom } from '../../permissions/situations.ts';
 
-type Decide = typeof decideOffline;
+type Drawn = Omit<OfflineInput, 'situation'> & { readonly quorum: boolean };
+
+const decide = (drawn: Drawn) => decideOffline({ ...drawn, situation: situationFrom(drawn) });
+
+type Decide = typeof decide;
 
 const NOW = 50_000_000;
 const NAMES = ['a', 'b', 'c', 'd', 'e', 'f', 'g'];
@@ -64,7 +69,7 @@ const massFailure: fc.Arbitrary<MassFailure> = fc.oneof(
   { weight: 1, arbitrary: nearbyMs.map((atMs): MassFailure => ({ kind: 'over', atMs })) },
 );
 
-const input: fc.Arbitrary<OfflineInput> = fc.record({
+const input: fc.Arbitrary<Drawn> = fc.record({
   states: fc.array(state, { maxLength: 8 }),
   quorum: fc.oneof({ weight: 4, arbitrary: fc.constant(true) }, { weight: 1, arbitrary: fc.constant(false) }),
   evidenceWanted: fc.constantFrom('fenced' as const, 'lost' as const),
@@ -90,7 +95,7 @@ const input: fc.Arbitrary<OfflineInput> = fc.record({
 });
 
 /** Invariants 1 and 6: a node is marked offline only if every rule allows it. */
-function safe(candidate: Decide, drawn: OfflineInput): void {
+function safe(candidate: Decide, drawn: Drawn): void {
   const offlined = candidate(drawn).flatMap((decided) => (decided.kind === 'offline' ? [decided.node] : []));
   for (const node of offlined) {
     const states = drawn.states
@@ -133,7 +138,7 @@ function safe(candidate: Decide, drawn: OfflineInput): void {
 }
 
 /** Invariant 2, as far as decisions go: a fenced node is marked offline, or the decision says why not. */
-function complete(candidate: Decide, drawn: OfflineInput): void {
+function complete(candidate: Decide, drawn: Drawn): void {
   const decisions = candidate(drawn);
   const observed = [...new Set(drawn.states.map(({ node }) => node))].sort();
   assert.deepEqual(
@@ -160,7 +165,7 @@ function complete(candidate: Decide, drawn: OfflineInput): void {
 }
 
 /** If all decisions of a pass have been carried out, the next pass marks no further node offline. */
-function settles(candidate: Decide, drawn: OfflineInput): void {
+function settles(candidate: Decide, drawn: Drawn): void {
   const offlined = candidate(drawn).flatMap((decided) => (decided.kind === 'offline' ? [decided.node] : []));
   const next = candidate({
     ...drawn,
@@ -174,7 +179,7 @@ function settles(candidate: Decide, drawn: OfflineInput): void {
   );
 }
 
-function check(invariant: typeof safe, candidate: Decide): fc.RunDetails<[OfflineInput]> {
+function check(invariant: typeof safe, candidate: Decide): fc.RunDetails<[Drawn]> {
   const property = fc.property(input, (drawn) => invariant(candidate, drawn));
   return fc.check(property, { numRuns: 3_000, seed: 7 });
 }
@@ -186,14 +191,14 @@ describe('for all clusters and node states', () => {
     ['after all decisions were carried out, no further node is marked offline', settles],
   ] as const) {
     it(title, () => {
-      const details = check(property, decideOffline);
+      const details = check(property, decide);
       assert.ok(!details.failed, fc.defaultReportMessage(details) ?? '');
     });
   }
 });
 
 describe('these properties fail for a decision', () => {
-  const broken: readonly [string, typeof safe, (drawn: OfflineInput) => Partial<OfflineInput>][] = [
+  const broken: readonly [string, typeof safe, (drawn: Drawn) => Partial<Drawn>][] = [
     ['ignores missing quorum', safe, () => ({ quorum: true })],
     ['accepts less evidence than required', safe, () => ({ evidenceWanted: 'lost' })],
     ['does not recognise the master', safe, () => ({ master: 'nobody' })],
@@ -219,7 +224,7 @@ describe('these properties fail for a decision', () => {
   ];
   for (const [title, property, mistake] of broken)
     it(`that ${title}`, () => {
-      assert.ok(check(property, (drawn) => decideOffline({ ...drawn, ...mistake(drawn) })).failed);
+      assert.ok(check(property, (drawn) => decide({ ...drawn, ...mistake(drawn) })).failed);
     });
 });
 

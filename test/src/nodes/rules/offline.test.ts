@@ -33,8 +33,11 @@ import {
   snapshotOf,
   stateOf as withRules,
 } from '../../cluster/rules/small-snapshot.ts';
+import { situationFrom } from '../../permissions/situations.ts';
 
-type Changes = Partial<OfflineInput>;
+type Given = Omit<OfflineInput, 'situation'> & { readonly quorum: boolean };
+
+type Changes = Partial<Given>;
 
 const NOW = Date.UTC(2026, 0, 1, 12);
 const FIVE = ['a', 'b', 'c', 'd', 'e'];
@@ -51,7 +54,7 @@ const fenced = (...nodes: readonly string[]) =>
 const cIs = (state: NodeStateName, rule?: StateRule): Changes => ({ states: [stateOf('c', state, rule)] });
 
 /** `c` is fenced. `a` is the master and the only candidate. */
-const BASE: OfflineInput = {
+const BASE: Given = {
   states: fenced('c'),
   nowMs: NOW,
   knownNodes: FIVE,
@@ -70,12 +73,17 @@ const BASE: OfflineInput = {
   overrides: NO_OVERRIDES,
 };
 
+function inputWith(changes: Changes): OfflineInput {
+  const given = { ...BASE, ...changes };
+  return { ...given, situation: situationFrom(given) };
+}
+
 /** A pattern in a row must match the texts of the decisions, one in each line. */
 function table(title: string, base: Changes, cases: readonly [string, Changes, string | RegExp][]): void {
   describe(title, () => {
     for (const [sentence, changes, expected] of cases)
       it(sentence, () => {
-        const decisions = decideOffline({ ...BASE, ...base, ...changes });
+        const decisions = decideOffline(inputWith({ ...base, ...changes }));
         const shown = decisions.map(
           (decision) => `${decision.node} ${decision.kind}${'rule' in decision ? ` ${decision.rule}` : ''}`,
         );
@@ -246,8 +254,8 @@ table('master candidates', { ...TWO_OF_FOUR, limit: { kind: 'count', count: 4 } 
 
 describe('a mass failure', () => {
   const state = { ...BASE, ...ONE, states: fenced('c', 'd') };
-  const after = (changes: Partial<OfflineInput>): string => {
-    const input = { ...state, ...changes };
+  const after = (changes: Changes): string => {
+    const input = inputWith({ ...state, ...changes });
     return nextMassFailure(input.massFailure, decideOffline(input), isLimitReached(input), NOW).kind;
   };
   const taken = { offlineInGaneti: ['c'], recentOfflinings: [{ node: 'c', atMs: NOW - 1 }] };
@@ -317,7 +325,7 @@ describe('an offline slot', () => {
 it('only the limits are lifted by a release, and only a wrong name stays without a person', () => {
   assert.deepEqual(['limit', 'cooldown', 'candidates', 'pause'].map(waitsForSlot), [true, true, true, false]);
   const states = [...fenced('c'), stateOf('d', 'lost'), stateOf('z', 'lost')];
-  assert.deepEqual(decideOffline({ ...BASE, states }).map(isTemporaryBlock), [false, true, false]);
+  assert.deepEqual(decideOffline(inputWith({ states })).map(isTemporaryBlock), [false, true, false]);
 });
 
 it('a fraction of the nodes may be more than one of them', () =>
@@ -331,7 +339,7 @@ describe('the event log gets a mass failure', () => {
     logged(NOW - ageMs, { event: 'mass-failure', state, blocked: [] }),
     logged(NOW, TAKEN),
   ];
-  const decisions = decideOffline({ ...BASE, ...ONE, states: [...fenced('c', 'd'), stateOf('e', 'lost')] });
+  const decisions = decideOffline(inputWith({ ...ONE, states: [...fenced('c', 'd'), stateOf('e', 'lost')] }));
   for (const [title, entries, isBlocked, expected] of [
     ['when it begins', [], true, 'on'],
     ['when it begins again', since('over', 1), true, 'on'],

@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import type { Pause } from '../../../../src/cluster/rules/overrides.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/settings.ts';
 import type { NodeCheck } from '../../../../src/cluster/rules/snapshot.ts';
 import type { PeerAnswer } from '../../../../src/cluster/rules/votes.ts';
 import { takenSlots } from '../../../../src/nodes/rules/offline.ts';
 import { decide } from '../../../../src/nodes/rules/plan.ts';
 import { findReadmitObjections, MIN_READMIT_INTERVAL_MS } from '../../../../src/nodes/rules/readmit.ts';
+import type { Pause } from '../../../../src/permissions/rules/overrides.ts';
 import type { LogEntry } from '../../../../src/state/event-log.ts';
 import { NOW, type SnapshotChanges, type StateText, snapshotOf } from '../../cluster/rules/small-snapshot.ts';
 

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ONLY_OBSERVES } from '../../../../src/cluster/rules/observe-only.ts';
 import type { Opcode } from '../../../../src/ganeti/opcodes.ts';
 import type { OpenJob } from '../../../../src/ganeti/open-jobs.ts';
+import { ONLY_OBSERVES } from '../../../../src/permissions/rules/observe-only.ts';
 import type { RepairFacts, RepairInstance, RepairJob, Submitted } from '../../../../src/repair/facts.ts';
 import {
   canUseOtherTarget,
@@ -19,6 +19,7 @@ import {
 } from '../../../../src/repair/rules/blocking-jobs.ts';
 import { formatJobSource } from '../../../../src/repair/rules/jobs.ts';
 import { KEEP_EXPORTS } from '../../../../src/repair/tags.ts';
+import { situationWith } from '../../permissions/situations.ts';
 import {
   clusterOf,
   clusterWith,
@@ -214,7 +215,13 @@ const RECOVERIES: readonly (readonly [
   ['no job that has ended is a part of it', { step: 'failover', status: 'failed' }, {}, ''],
   ['no failover of a running guest is a part of it', REPAIR, ONLINE, ''],
   ['no failover of a stopped instance is a part of it', REPAIR, { ...CRASHED, adminState: 'down' }, ''],
-  ['no job is a part of it during a pause', REPAIR, {}, '', { stopped: 'a pause' }],
+  [
+    'no job is a part of it during a pause',
+    REPAIR,
+    {},
+    '',
+    { situation: situationWith({ pause: 'a pause' }) },
+  ],
   [
     'a backup of a guest on a dead node is in its way',
     { instances: ['other', 'web1'] },
@@ -235,7 +242,7 @@ const RECOVERIES: readonly (readonly [
     {},
     CRASHED,
     '',
-    { stopped: ONLY_OBSERVES, recovered: ['h1.lab.test'] },
+    { situation: situationWith({ 'observe-only': ONLY_OBSERVES }, { fenced: ['h1.lab.test'] }) },
   ],
   ['no job that stands by is in its way', { isStandingBy: true }, {}, ''],
 ];

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { InstancePlan, RepairFacts, RepairInstance } from '../../../../src/repair/facts.ts';
 import { needsFreeResources, planAhead, planPass } from '../../../../src/repair/rules/plan.ts';
+import { situationWith } from '../../permissions/situations.ts';
 import {
   clusterOf,
   clusterWith,
@@ -22,7 +23,7 @@ type Given = Partial<RepairInstance> &
   Partial<
     Pick<
       RepairFacts,
-      'jobs' | 'clusterTags' | 'groups' | 'nodes' | 'stopped' | 'reinstallDelayMs' | 'mirrorWaitMs'
+      'jobs' | 'clusterTags' | 'groups' | 'nodes' | 'situation' | 'reinstallDelayMs' | 'mirrorWaitMs'
     >
   >;
 
@@ -64,7 +65,7 @@ const wait = <const Why>(why: Why) => ({ kind: 'wait', wait: why }) as const;
 const onGroup = (tag: string): Given => ({ groups: taggedCluster({ group: [tag] }).groups });
 
 const HEALTHY = { primary: 'h3.lab.test' };
-const PAUSED = { stopped: 'the cluster is paused' };
+const PAUSED = { situation: situationWith({ pause: 'the cluster is paused' }) };
 const SUCCESS = { status: 'success' } as const;
 const RUNNING = { status: 'unfinished' } as const;
 const AFTER_JOB_7 = { tags: [pending('a', '7')] };

@@ -6,7 +6,7 @@ import type { GanetiNode } from '../../../../src/ganeti/queries.ts';
 import {
   findAdditionRefusal,
   findAdvice,
-  findRefusal,
+  findChangeRefusal,
   findRemovalRefusal,
   mayLeave,
   type NodeChange,
@@ -43,7 +43,7 @@ for (const [title, change, cluster, expected] of CASES)
     const roles = Object.entries({ h1: 'master', h2, h3 } as const);
     const nodes = roles.map(([name, role]) => ({ name, role, masterCapable }));
     const members = new Set(['h1', 'h2', 'h3'].filter((name) => name !== down));
-    assert.match(findRefusal('h2', change, { nodes, members, poolSize }) ?? 'allowed', expected);
+    assert.match(findChangeRefusal('h2', change, { nodes, members, poolSize }) ?? 'allowed', expected);
   });
 
 it('each flag that ends a candidacy is a change, and its opposite is none', () => {

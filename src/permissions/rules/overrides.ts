@@ -54,13 +54,6 @@ export function nodesWithLiftedLimit(overrides: Overrides, nowMs: number): Reado
   return new Set(overrides.releases.flatMap(({ node, untilMs }) => (nowMs < untilMs ? [node] : [])));
 }
 
-/** Returns why nothing new may be started now; undefined if it may. */
-export function pauseReason(overrides: Overrides, nowMs: number): string | undefined {
-  if (overrides.kind === 'unknown') return `it is not known whether a pause is active: ${overrides.message}`;
-  const pauses = activePauses(overrides.pauses, nowMs);
-  return pauses.length === 0 ? undefined : `paused: ${pauseText(pauses)}`;
-}
-
 // Each pause or lifted limit is a cluster property of its own, so that two administrators never overwrite each other.
 // Its value is `UNTIL SINCE WHO WHY…`, readable in `pcs property`.
 

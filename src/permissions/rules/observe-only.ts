@@ -1,7 +1,6 @@
 // Observe-only: ganeti-ha acts on nothing but the failure of a node that a person has confirmed to be off.
 
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
-import type { ObservedNodeState } from './node-state.ts';
 
 /** A cluster tag, so that each node knows the mode: without a master, without quorum, and without Pacemaker. */
 export const OBSERVE_ONLY = 'ocf:observe-only';
@@ -14,7 +13,7 @@ export function isObserveOnly(clusterTags: readonly string[]): boolean {
 }
 
 interface ModeFacts {
-  readonly ssconf: Tagged;
+  readonly ssconf: { readonly clusterTags: readonly string[] };
   readonly cluster: { readonly answer: ClusterAnswer };
 }
 
@@ -30,27 +29,6 @@ export const MODE_TEXTS = {
   'no-fencing': 'not armed: fencing is off',
   'observe-only': 'observe-only: a failed node waits for gnt-ha recover',
 } as const;
-
-interface Tagged {
-  readonly clusterTags: readonly string[];
-}
-
-/**
- * The rule of this mode: whether ganeti-ha may do something because one of these nodes has failed. Pacemaker fences no
- * node then, so only the word of a person makes a node `fenced`. That permission needs no record of its own. It holds
- * for one node, and ends when that node joins again.
- * Scenario: `a-recovery-allows-nothing-for-the-next-failure`.
- */
-export function mayActFor(
-  nodes: readonly (string | undefined)[],
-  { clusterTags }: Tagged,
-  { states }: { readonly states: readonly ObservedNodeState[] },
-): boolean {
-  return (
-    !isObserveOnly(clusterTags) ||
-    states.some(({ node, state }) => state === 'fenced' && nodes.includes(node))
-  );
-}
 
 /** `node`: Ganeti's name. */
 export function adviseRecovery(node: string): string {

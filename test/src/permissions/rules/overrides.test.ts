@@ -3,14 +3,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { isoTime, timeOfDay } from '../../../../src/env/format.ts';
 import {
   formatOverride,
   liftedLimitProperty,
   parseLiftedLimit,
   parsePause,
   pauseProperty,
-} from '../../../../src/cluster/rules/overrides.ts';
-import { isoTime, timeOfDay } from '../../../../src/env/format.ts';
+} from '../../../../src/permissions/rules/overrides.ts';
 
 const NOW = Date.UTC(2026, 0, 1, 12);
 const DAY_MS = 86_400_000;

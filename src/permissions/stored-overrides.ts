@@ -26,8 +26,14 @@ export const UPSTREAM_PAUSE_FILE = 'ha_node_role_config';
  */
 export async function readOverrides(env: Env): Promise<Overrides> {
   const read = await readProperties(env, READ_TIMEOUT_MS);
-  if (read.kind === 'unavailable') return { kind: 'unknown', message: read.message };
-  const entries = Object.entries(read.properties);
+  return read.kind === 'unavailable'
+    ? { kind: 'unknown', message: read.message }
+    : toOverrides(env, read.properties);
+}
+
+/** `properties`: the cluster properties of Pacemaker. */
+export function toOverrides(env: Env, properties: Readonly<Record<string, string>>): Overrides {
+  const entries = Object.entries(properties);
   return {
     kind: 'known',
     pauses: [...entries.flatMap(([name, value]) => parsePause(name, value) ?? []), ...readUpstreamPause(env)],
@@ -36,7 +42,7 @@ export async function readOverrides(env: Env): Promise<Overrides> {
 }
 
 /** The file has no user, no reason and no end time. It counts only on the master, as it does for upstream's agent. */
-export function readUpstreamPause(env: Env): readonly Pause[] {
+function readUpstreamPause(env: Env): readonly Pause[] {
   const file = `${GANETI_DATA_DIR}/${UPSTREAM_PAUSE_FILE}`;
   if (env.files.stat(file).kind === 'missing') return [];
   return [{ id: UPSTREAM_PAUSE_FILE, who: file, why: '', untilMs: undefined }];

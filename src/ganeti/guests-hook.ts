@@ -1,0 +1,104 @@
+// The requests that the master sends to the guests hook of a node, and their answers. src/instances/node-hook.ts answers them.
+
+import * as v from 'valibot';
+import type { Failure } from '../env/attempt.ts';
+import { failure } from '../env/attempt.ts';
+import { parseJson } from './json.ts';
+import { runHookOn, toHookVars } from './noded.ts';
+import type { Noded } from './noded-guests.ts';
+import { SLOW_CALL_MS } from './noded-guests.ts';
+import { QEMU_STATE } from './qmp.ts';
+
+/** The copies in a request. `metaVolume` is `GROUP/NAME`, and a copy with any other path is left out. */
+export const COPIES = v.pipe(
+  v.array(v.object({ minor: v.pipe(v.number(), v.integer(), v.minValue(0)), metaVolume: v.string() })),
+  v.filterItems(({ metaVolume }) => /^\w[\w.+-]*\/\w[\w.+-]*$/.test(metaVolume)),
+);
+
+/** The name of the hook, below `/etc/ganeti/hooks`. */
+export const GUESTS_HOOK = 'maintd-guests';
+
+export const GUESTS_REQUEST = v.variant('kind', [
+  // Asks each QEMU for its state. noded only knows that a process exists.
+  v.object({ kind: v.literal('report-guests') }),
+  // Tries to reach another node.
+  v.object({ kind: v.literal('probe-node'), node: v.string() }),
+  // Reads the metadata of DRBD copies. The next two change the metadata first: see src/drbd/metadata.ts.
+  v.object({ kind: v.literal('inspect-copies'), copies: COPIES }),
+  v.object({ kind: v.literal('accept-outdated'), copies: COPIES }),
+  v.object({ kind: v.literal('mark-outdated'), copies: COPIES }),
+  // Closes the connections of migrations to dead nodes. `migrate_cancel` would end any transfer, and at its very end
+  // the guest could then go on running on both nodes.
+  v.object({
+    kind: v.literal('close-transfers'),
+    addresses: v.array(v.string()),
+    port: v.pipe(v.number(), v.integer(), v.minValue(1)),
+  }),
+  // Ends the transfers that write a backup of the instance to this node.
+  v.object({ kind: v.literal('end-backup'), instance: v.string() }),
+]);
+
+export type GuestsRequest = v.InferOutput<typeof GUESTS_REQUEST>;
+
+type GuestsQuestion = Extract<GuestsRequest, { kind: 'report-guests' | 'probe-node' | 'inspect-copies' }>;
+
+/** The requests that change something on the node. They need a permission: see `orderGuestsHook`. */
+export type GuestsOrder = Exclude<GuestsRequest, GuestsQuestion>;
+
+/** The script of the hook answers these requests by itself, with lines of text, because they come in each round. */
+export type ScriptRequest = { readonly kind: 'take-fingerprint' | 'report-mirrors' };
+
+/** The DRBD minors of the copies that DRBD would not promote. */
+const COPY_STATES = v.object({ incomplete: v.array(v.number()), outdated: v.array(v.number()) });
+
+/** What the hook prints for each request. */
+const GUESTS_ANSWERS = {
+  'report-guests': v.object({
+    /** A QEMU that does not answer within `QMP_TIMEOUT_MS` is missing. */
+    guests: v.array(QEMU_STATE),
+    /** Instances that their users have shut down, as ganeti-kvmd noted it. */
+    userDown: v.array(v.string()),
+    /** Instances that have switched themselves off, for whatever reason. */
+    poweredOff: v.array(v.string()),
+  }),
+  /** Why that node seems to be on. Null if nothing answers. */
+  'probe-node': v.object({ signOfLife: v.nullable(v.string()) }),
+  'inspect-copies': COPY_STATES,
+  'accept-outdated': COPY_STATES,
+  'mark-outdated': COPY_STATES,
+  'close-transfers': v.variant('kind', [
+    v.object({ kind: v.literal('ended'), count: v.number() }),
+    v.object({ kind: v.literal('failed'), message: v.string() }),
+  ]),
+  'end-backup': v.object({}),
+} satisfies Record<GuestsRequest['kind'], v.GenericSchema>;
+
+export type GuestsAnswer<K extends GuestsRequest['kind']> = v.InferOutput<(typeof GUESTS_ANSWERS)[K]>;
+
+export type HookResult<K extends GuestsRequest['kind']> =
+  | { readonly kind: 'ok'; readonly answer: GuestsAnswer<K> }
+  | Failure;
+
+/** Sends a request to the guests hook of a node, and returns the answer of that kind. */
+export async function runGuestsHook<R extends GuestsRequest>(
+  { env, address }: Noded,
+  request: R,
+  timeoutMs: number = SLOW_CALL_MS,
+): Promise<HookResult<R['kind']>> {
+  const ran = await runHookOn(env, address, GUESTS_HOOK, toHookVars(request), timeoutMs);
+  if (ran.kind === 'failed') return ran;
+  if (ran.output === undefined) return failure(`the hook ${GUESTS_HOOK} is missing. Install ganeti-ha there`);
+  const parsed = v.safeParse(GUESTS_ANSWERS[request.kind], parseJson(ran.output));
+  return parsed.success
+    ? { kind: 'ok', answer: parsed.output }
+    : failure(`the hook ${GUESTS_HOOK} gave an unknown answer`);
+}
+
+/** `runGuestsHook` for the requests that change nothing. */
+export function askGuestsHook<Question extends GuestsQuestion>(
+  noded: Noded,
+  question: Question,
+  timeoutMs?: number,
+): Promise<HookResult<Question['kind']>> {
+  return runGuestsHook(noded, question, timeoutMs);
+}

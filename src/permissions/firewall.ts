@@ -1,0 +1,31 @@
+// The actions that change the firewall of this host, or close its connections.
+
+import type { Failure } from '../env/attempt.ts';
+import type { Env, Outcome } from '../env/env.ts';
+import type { CloseResult } from '../ganeti/connections.ts';
+import { closeConnections } from '../ganeti/connections.ts';
+import { ifAllowed } from './guard.ts';
+import type { Situation } from './rules/table.ts';
+
+const NFT_TIMEOUT_MS = 5_000;
+
+/** Loads a ruleset with `nft -f`, as one transaction. */
+export function loadRuleset(
+  env: Env,
+  situation: Situation,
+  action: 'block-dead-node' | 'block-hung-noded' | 'shun',
+  input: string,
+): Promise<Outcome | Failure> {
+  return ifAllowed(situation, action, () =>
+    env.run({ program: 'nft', args: ['-f', '-'], input, timeoutMs: NFT_TIMEOUT_MS }),
+  );
+}
+
+/** Closes the connections to the noded at each of these addresses of fenced nodes. */
+export function dropNodedConnections(
+  env: Env,
+  situation: Situation,
+  addresses: readonly string[],
+): Promise<CloseResult> {
+  return ifAllowed(situation, 'block-dead-node', () => closeConnections(env, addresses));
+}

@@ -1,0 +1,161 @@
+// The actions that submit or end jobs of Ganeti. The opcodes of a job determine which rows of the table it needs.
+
+import type { Attempt, Failure } from '../env/attempt.ts';
+import { DONE } from '../env/attempt.ts';
+import type { Env, Outcome } from '../env/env.ts';
+import type { Submission } from '../ganeti/jobs.ts';
+import { cancelJob, killIfWaiting, killJob, sendJob, sendJobs } from '../ganeti/jobs.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
+import { LuxiError } from '../ganeti/luxi.ts';
+import type { Opcode } from '../ganeti/opcodes.ts';
+import { ifAllowed } from './guard.ts';
+import type { GuardedAction, Refusal, Situation } from './rules/table.ts';
+import { findRefusal, isAllowed } from './rules/table.ts';
+
+const ACTIONS_BY_OPCODE: Readonly<Record<string, GuardedAction>> = {
+  OP_NODE_POWERCYCLE: 'power-job',
+  OP_OOB_COMMAND: 'power-job',
+  OP_CLUSTER_REDIST_CONF: 'assert-master',
+  OP_CLUSTER_ACTIVATE_MASTER_IP: 'assert-master',
+  OP_TAGS_SET: 'change-tags',
+  OP_TAGS_DEL: 'change-tags',
+  OP_TEST_DELAY: 'change-tags',
+  OP_INSTANCE_STARTUP: 'start-instance',
+  OP_INSTANCE_FAILOVER: 'move-instance',
+  OP_INSTANCE_MIGRATE: 'move-instance',
+  OP_INSTANCE_MOVE: 'move-instance',
+  OP_INSTANCE_SET_PARAMS: 'move-instance',
+  OP_INSTANCE_REPLACE_DISKS: 'move-instance',
+  OP_INSTANCE_RECREATE_DISKS: 'reinstall-instance',
+  OP_INSTANCE_REINSTALL: 'reinstall-instance',
+  OP_INSTANCE_ACTIVATE_DISKS: 'connect-mirror',
+};
+
+function findOpcodeRefusal(situation: Situation, op: Opcode): Refusal | undefined {
+  if (op.OP_ID === 'OP_NODE_SET_PARAMS')
+    return findRefusal(
+      situation,
+      op.offline === undefined ? 'drain' : op.offline ? 'mark-offline' : 'readmit',
+    );
+  if (op.OP_ID === 'OP_INSTANCE_SHUTDOWN')
+    return findRefusal(situation, op.admin_state_source === 'user' ? 'housekeeping' : 'stop-instance');
+  const action = ACTIONS_BY_OPCODE[op.OP_ID];
+  return action === undefined
+    ? { kind: 'purpose', text: `the table of permissions has no row for ${op.OP_ID}` }
+    : findRefusal(situation, action);
+}
+
+export interface GuardedJob {
+  readonly situation: Situation;
+  readonly ops: readonly Opcode[];
+}
+
+function refuseJob({ situation, ops }: GuardedJob): Submission | undefined {
+  const refusal = ops.flatMap((op) => findOpcodeRefusal(situation, op) ?? []).at(0);
+  return refusal && { kind: 'refused', text: refusal.text };
+}
+
+/**
+ * Submits one job, and does not wait for it. `refused`: by the table or by luxid. Throws any other LuxiError. After
+ * `timeout` or `closed` the job may exist, may have ended, or may still appear within 5 s, so search for it before you
+ * submit it again.
+ */
+export async function submitJob(
+  call: LuxiCall,
+  situation: Situation,
+  ops: readonly Opcode[],
+): Promise<Submission> {
+  try {
+    return refuseJob({ situation, ops }) ?? { kind: 'submitted', job: await sendJob(call, ops) };
+  } catch (error) {
+    if (!(error instanceof LuxiError) || error.failure.kind !== 'rejected') throw error;
+    return { kind: 'refused', text: error.message };
+  }
+}
+
+/** Submits the allowed jobs in one call. The results are in the order of `jobs`. Throws as `sendJobs` does. */
+export async function submitJobs(
+  call: LuxiCall,
+  jobs: readonly GuardedJob[],
+): Promise<readonly Submission[]> {
+  const refused = jobs.map(refuseJob);
+  const allowed = jobs.flatMap(({ ops }, index) => (refused[index] === undefined ? [ops] : []));
+  const answers = [...(await sendJobs(call, allowed))];
+  return refused.flatMap((refusal) => refusal ?? answers.shift() ?? []);
+}
+
+/** Runs `hbal`, which submits its moves itself. */
+export function runHbal(
+  env: Env,
+  situation: Situation,
+  args: readonly string[],
+  timeoutMs: number,
+): Promise<Outcome | Failure> {
+  return ifAllowed(situation, 'balance', () => env.run({ program: 'hbal', args, timeoutMs }));
+}
+
+type JobHost = Pick<Env, 'files' | 'host'>;
+
+/**
+ * Ends a job that holds up a recovery. `cancel`: unless an opcode runs. `unblock`: only while it waits for a lock.
+ * `kill`: also while it runs. `message` says why it was not ended. Throws LuxiError.
+ */
+export async function endJob(
+  call: LuxiCall,
+  env: JobHost,
+  situation: Situation,
+  id: number,
+  how: 'cancel' | 'unblock' | 'kill',
+): ReturnType<typeof cancelJob> {
+  const refusal = findRefusal(situation, 'end-job');
+  if (refusal !== undefined) return { done: false, message: refusal.text };
+  if (how === 'cancel') return await cancelJob(call, env, id);
+  if (how === 'unblock')
+    return { done: await killIfWaiting(call, env, id), message: 'it does not wait for a lock' };
+  await killJob(call, id);
+  return { done: true, message: '' };
+}
+
+/** Ends a job that waits for a lock, and submits its opcodes again. Returns the new job, if it did. Throws LuxiError. */
+export async function postponeJob(
+  call: LuxiCall,
+  env: JobHost,
+  situation: Situation,
+  { id, ops }: { readonly id: number; readonly ops: readonly Opcode[] },
+): Promise<number | undefined> {
+  if (!(await endJob(call, env, situation, id, 'unblock')).done) return undefined;
+  return await sendJob(
+    call,
+    ops.map((op) => ({ ...op, depends: null })),
+  );
+}
+
+/** Adds a job filter that keeps new jobs with this opcode in the queue. `reason`: Ganeti's reason trail. Throws LuxiError. */
+export function holdJobs(
+  call: LuxiCall,
+  situation: Situation,
+  filter: { readonly id: string; readonly opId: string; readonly reason: readonly unknown[] },
+): Promise<Attempt> {
+  return ifAllowed(situation, 'end-job', async () => {
+    await call('ReplaceFilter', [
+      filter.id,
+      0,
+      [['opcode', ['=', 'OP_ID', filter.opId]]],
+      'PAUSE',
+      filter.reason,
+    ]);
+    return DONE;
+  });
+}
+
+/** Lets luxid notice that a job has no process any more. Returns whether that was allowed. Throws LuxiError. */
+export async function failDeadJob(call: LuxiCall, situation: Situation, id: number): Promise<boolean> {
+  if (!isAllowed(situation, 'fail-dead-job')) return false;
+  await killJob(call, id);
+  return true;
+}
+
+/** Takes back a job of ganeti-ha that has not begun. That needs no permission, because it only prevents an action. */
+export function cancelOwnJob(call: LuxiCall, env: JobHost, id: number): ReturnType<typeof cancelJob> {
+  return cancelJob(call, env, id);
+}

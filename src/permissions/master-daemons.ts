@@ -1,0 +1,41 @@
+// The action that stops the master daemons on this node. The stop of the role must be quick, so it loads only this file.
+
+import type { Env } from '../env/env.ts';
+import type { DaemonResult } from '../ganeti/daemons.ts';
+import { stopDaemon } from '../ganeti/daemons.ts';
+import {
+  deactivateMasterIp,
+  endStartingDaemons,
+  stopLeftoverMasterDaemons,
+  stopMasterDaemons,
+} from '../ganeti/master-daemons.ts';
+import { ifAllowed } from './guard.ts';
+import type { Situation } from './rules/table.ts';
+
+/** `all`: the daemons and the master IP. `starting`: only the daemons that are still starting. */
+export type MasterParts = 'all' | 'daemons' | 'starting' | 'rapi' | 'ip';
+
+/**
+ * Longest wait for master daemons that are still starting. After they are stopped, Ganeti's init script still runs
+ * for about 3 s.
+ */
+const STOP_STARTING_TIMEOUT_MS = 15_000;
+
+export function stopMasterHere(
+  env: Env,
+  situation: Situation,
+  parts: MasterParts,
+  budgetMs: number,
+): Promise<DaemonResult> {
+  return ifAllowed(
+    situation,
+    'control-master-daemons',
+    {
+      all: () => stopMasterDaemons(env, budgetMs),
+      daemons: () => stopLeftoverMasterDaemons(env, budgetMs),
+      starting: () => endStartingDaemons(env, Math.min(STOP_STARTING_TIMEOUT_MS, budgetMs / 2)),
+      rapi: () => stopDaemon(env, 'ganeti-rapi'),
+      ip: () => deactivateMasterIp(env),
+    }[parts],
+  );
+}

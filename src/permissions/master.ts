@@ -1,0 +1,58 @@
+// The actions that take or move the master role, or that stop a master on another node.
+
+import type { Attempt, Failure } from '../env/attempt.ts';
+import { DONE } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import type { DaemonResult } from '../ganeti/daemons.ts';
+import type { FailoverOptions, FailoverRun } from '../ganeti/master-start.ts';
+import { masterFailover, startMasterDaemons, startMissingMasterDaemons } from '../ganeti/master-start.ts';
+import type { MasterNetwork } from '../ganeti/noded.ts';
+import { removeMasterIpOn, stopMasterDaemonsOn } from '../ganeti/noded.ts';
+import { setAttributeOf } from '../pacemaker/attributes.ts';
+import { ifAllowed } from './guard.ts';
+import type { Situation } from './rules/table.ts';
+
+/** Runs Ganeti's own failover on this node. */
+export function runMasterFailover(
+  env: Env,
+  situation: Situation,
+  options: FailoverOptions,
+): Promise<FailoverRun | Failure> {
+  return ifAllowed(situation, 'take-master-role', () => masterFailover(env, options));
+}
+
+/** Starts the master daemons on this node. `all`: stops leftovers first. `missing`: leaves working daemons alone. */
+export function startMasterHere(
+  env: Env,
+  situation: Situation,
+  which: 'all' | 'missing',
+  options: { readonly noVoting: boolean; readonly budgetMs: number },
+): Promise<DaemonResult> {
+  const start = which === 'all' ? startMasterDaemons : startMissingMasterDaemons;
+  return ifAllowed(situation, 'control-master-daemons', () => start(env, options));
+}
+
+/** Stops the master daemons on the node with this address. With `ip`, the node also gives up the master IP. */
+export function stopMasterOn(
+  env: Env,
+  situation: Situation,
+  address: string,
+  ip?: { readonly address: string; readonly network: MasterNetwork },
+): Promise<Attempt> {
+  return ifAllowed(situation, 'assert-master', async () => {
+    const stopped = await stopMasterDaemonsOn(env, address);
+    const removed = ip === undefined ? DONE : await removeMasterIpOn(env, address, ip.address, ip.network);
+    return stopped.kind === 'failed' ? stopped : removed;
+  });
+}
+
+const TIMEOUT_MS = 5_000;
+
+/** Sets the attribute that makes Pacemaker move the master role to `node`, which is a name in Pacemaker. */
+export function preferSuccessor(
+  env: Env,
+  situation: Situation,
+  { node, name, value }: Readonly<Record<'node' | 'name' | 'value', string>>,
+): Promise<Attempt> {
+  return ifAllowed(situation, 'move-master-role', () => setAttributeOf(env, node, name, value, TIMEOUT_MS));
+}

@@ -1,0 +1,37 @@
+// The actions that change the power of a node, or what Pacemaker believes about it.
+
+import type { Attempt } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { confirmPowerOff, switchPower } from '../pacemaker/fencing.ts';
+import { ifAllowed } from './guard.ts';
+import type { FencingTarget } from './rules/situation.ts';
+import { withTarget } from './rules/situation.ts';
+import type { Situation } from './rules/table.ts';
+
+/**
+ * Has Pacemaker cut the power of a node, and waits for the result. The situation must be new. Pacemaker goes on with
+ * the fencing after `timeoutMs`.
+ */
+export function cutPower(
+  env: Env,
+  situation: Situation,
+  action: 'fence' | 'fence-missing',
+  target: FencingTarget,
+  timeoutMs?: number,
+): Promise<Attempt> {
+  const { purpose } = situation;
+  const requester = purpose !== 'automatic' ? purpose : action === 'fence' ? 'fault' : 'missing';
+  return ifAllowed(withTarget(situation, target), action, () =>
+    switchPower(env, target.name, 'off', requester, timeoutMs),
+  );
+}
+
+/** Has Pacemaker switch a node on. `name`: its name in Pacemaker, as in the next function. */
+export function restorePower(env: Env, situation: Situation, name: string): Promise<Attempt> {
+  return ifAllowed(situation, 'power-on', () => switchPower(env, name, 'on', 'rehearsal'));
+}
+
+/** Tells Pacemaker that a person has seen the node off. If that is wrong, the guests of the node will run twice. */
+export function confirmOff(env: Env, situation: Situation, name: string): Promise<Attempt> {
+  return ifAllowed(situation, 'confirm-off', () => confirmPowerOff(env, name));
+}

@@ -1,0 +1,95 @@
+// Tests that each function of src/permissions asks the table itself, whatever its caller has checked.
+
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import type { Env } from '../../../src/env/env.ts';
+import type { GuestInstance } from '../../../src/ganeti/guest-config.ts';
+import type { LuxiCall } from '../../../src/ganeti/luxi.ts';
+import { offlineNode, setTags, startup } from '../../../src/ganeti/opcodes.ts';
+import * as firewall from '../../../src/permissions/firewall.ts';
+import * as jobs from '../../../src/permissions/jobs.ts';
+import * as master from '../../../src/permissions/master.ts';
+import { stopMasterHere } from '../../../src/permissions/master-daemons.ts';
+import * as nodes from '../../../src/permissions/nodes.ts';
+import * as power from '../../../src/permissions/power.ts';
+import type { Situation } from '../../../src/permissions/rules/table.ts';
+import { situationWith } from './situations.ts';
+
+const TOUCHED = new Error('the function has reached the world');
+
+function touch(): never {
+  throw TOUCHED;
+}
+
+/** Any use of these three throws. */
+const env = new Proxy({}, { get: touch }) as Env;
+const guest = new Proxy({}, { get: touch }) as GuestInstance;
+const call: LuxiCall = touch;
+
+const NODED = { env, address: '192.0.2.2' };
+const WHY = { source: 'gnt-ha', text: 'a test', nowMs: 1 };
+const TARGET = {
+  name: 'h2',
+  unknown: false,
+  isInMaintenance: false,
+  isInStandby: false,
+  costsQuorum: false,
+} as const;
+const START = { noVoting: false, budgetMs: 1, timeoutMs: 1 };
+
+/** With the purpose for which the action is allowed in a healthy cluster. */
+const ACTIONS: Readonly<
+  Record<string, readonly [(given: Situation) => Promise<unknown>, Situation['purpose']?]>
+> = {
+  cutPower: [(given) => power.cutPower(env, given, 'fence', TARGET)],
+  restorePower: [(given) => power.restorePower(env, given, 'h2'), 'rehearsal'],
+  confirmOff: [(given) => power.confirmOff(env, given, 'h2'), 'person'],
+  submitJob: [(given) => jobs.submitJob(call, given, [offlineNode('h2', { autoPromote: false }, WHY)])],
+  submitJobs: [(situation) => jobs.submitJobs(call, [{ situation, ops: [startup('web', WHY)] }])],
+  runHbal: [(given) => jobs.runHbal(env, given, [], 1)],
+  endJob: [(given) => jobs.endJob(call, env, given, 1, 'kill')],
+  postponeJob: [(given) => jobs.postponeJob(call, env, given, { id: 1, ops: [] })],
+  holdJobs: [(given) => jobs.holdJobs(call, given, { id: '', opId: '', reason: [] })],
+  failDeadJob: [(given) => jobs.failDeadJob(call, given, 1)],
+  runMasterFailover: [(given) => master.runMasterFailover(env, given, START)],
+  startMasterHere: [(given) => master.startMasterHere(env, given, 'all', START)],
+  stopMasterOn: [(given) => master.stopMasterOn(env, given, NODED.address)],
+  preferSuccessor: [(given) => master.preferSuccessor(env, given, { node: 'h2', name: 'a', value: 'b' })],
+  stopMasterHere: [(given) => stopMasterHere(env, given, 'all', 1)],
+  changeStandby: [(given) => nodes.changeStandby(env, given, 'h2', 'standby')],
+  restartOwnDaemon: [(given) => nodes.restartOwnDaemon(env, given, 'ganeti-noded', 1)],
+  endGuest: [(given) => nodes.endGuest(NODED, given, 'end-guest', guest)],
+  removeVolume: [(given) => nodes.removeVolume(NODED, given, 'vg/lv'), 'person'],
+  orderGuestsHook: [(given) => nodes.orderGuestsHook(NODED, given, { kind: 'end-backup', instance: 'web' })],
+  callRepairHook: [(given) => nodes.callRepairHook(NODED, given, { kind: 'run-command' }, 1)],
+  loadRuleset: [(given) => firewall.loadRuleset(env, given, 'block-dead-node', '')],
+  dropNodedConnections: [(given) => firewall.dropNodedConnections(env, given, [NODED.address])],
+};
+
+for (const [name, [act, purpose = 'automatic']] of Object.entries(ACTIONS))
+  it(`${name} acts if it is allowed, and reaches nothing while ganeti-ha only observes`, async () => {
+    await assert.rejects(async () => await act(situationWith({}, { purpose })), TOUCHED);
+    await act(situationWith({ 'observe-only': 'it only observes' }));
+  });
+
+it('these are all functions of the folder, except for the one that only takes back our own job', () => {
+  const exported = [firewall, jobs, master, nodes, power, { stopMasterHere }].flatMap(Object.keys);
+  assert.deepEqual(
+    exported.filter((name) => !(name in ACTIONS)),
+    ['cancelOwnJob'],
+  );
+});
+
+it('a job is refused for any of its opcodes, and for one that the table does not know', async () => {
+  const paused = situationWith({ pause: 'paused' });
+  const tags = setTags({ kind: 'cluster' }, ['a'], WHY);
+  const lists = [[tags, startup('web', WHY)], [tags], [{ OP_ID: 'OP_INSTANCE_REMOVE' }]];
+  const answers = await jobs.submitJobs(
+    async () => [[true, 7]],
+    lists.map((ops) => ({ situation: paused, ops })),
+  );
+  assert.deepEqual(
+    answers.map((answer) => (answer.kind === 'submitted' ? answer.job : answer.kind)),
+    ['refused', 7, 'refused'],
+  );
+});
