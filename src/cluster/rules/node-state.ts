@@ -260,10 +260,10 @@ type FlagRule = 'online' | 'pending' | 'standby' | 'shutting-down' | 'going-down
 
 /** Whether one of these rules has led to the state. */
 export function hasReason(
-  state: ObservedNodeState | undefined,
+  { reasons }: ObservedNodeState,
   ...rules: readonly Exclude<StateRule, FlagRule>[]
 ): boolean {
-  return state?.reasons.some(({ rule }) => rules.some((wanted) => wanted === rule)) === true;
+  return reasons.some(({ rule }) => rules.some((wanted) => wanted === rule));
 }
 
 /** Returns all reasons for the state as one text. */

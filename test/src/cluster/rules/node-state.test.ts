@@ -11,6 +11,7 @@ import {
   determineNodeState,
   determineNodeStates,
   type HistoryEvent,
+  hasVanished,
   isUnproven,
   type NodeFacts,
   type NodeStateInput,
@@ -346,4 +347,9 @@ describe('an answer over the network', () => {
     const states = applyNetworkAnswers([state('fenced')], [{ node: 'h2', answers: true }]);
     assert.deepEqual(states, [state('fenced')]);
   });
+});
+
+it('only a fenced or a lost node has vanished', () => {
+  const states = ['member', 'left', 'fenced', 'lost', 'unknown', undefined] as const;
+  assert.deepEqual(states.filter(hasVanished), ['fenced', 'lost']);
 });

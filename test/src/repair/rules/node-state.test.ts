@@ -12,7 +12,7 @@ import {
   toRepairNode,
 } from '../../../../src/repair/rules/node-state.ts';
 import { maintenanceTag, shutdownTag } from '../../../../src/state/maintenance-tags.ts';
-import { stateOf as withRules } from '../../cluster/rules/small-snapshot.ts';
+import { pacemakerNode, stateOf as withRules } from '../../cluster/rules/small-snapshot.ts';
 
 const ONLINE = {
   name: 'h2.lab.test',
@@ -90,6 +90,11 @@ describe('a node without the offline flag', () => {
       assert.deepEqual([node.state, node.because], ['unknown', `Pacemaker reports: ${rule}`]);
       assert.equal(stateOf(DRAINED, observed(state, rule)), 'unknown');
     });
+
+  it('is unknown if it is a remote node to which no member is connected', () => {
+    const pacemaker = pacemakerNode('h2', { type: 'remote', online: false });
+    assert.equal(stateOf(ONLINE, { ...observed('unknown', 'remote-disconnected'), pacemaker }), 'unknown');
+  });
 });
 
 describe('a node with the offline flag', () => {
