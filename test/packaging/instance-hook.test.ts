@@ -243,6 +243,14 @@ describe('the hook', () => {
     assert.equal(runScript(call), 0);
   });
 
+  it('stops our job if its condition may be broken, and the binary gives no answer', () => {
+    const call = prepare({ ...OUR_START, isUp: false });
+    script(BINARY, 'exit 1');
+    assert.equal(runScript(call), 1);
+    rmSync(root + BINARY);
+    assert.equal(runScript(call), 1);
+  });
+
   it('notes when a migration begins, and withdraws the pass if it cannot', () => {
     assert.equal(runScript(prepare(MIGRATE)), 0);
     assert.equal(readFileSync(root + MIGRATED, 'utf8'), `${UPTIME_SECONDS}\n`);
