@@ -3,13 +3,14 @@
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
+import { readClusterTags } from '../ganeti/ssconf.ts';
 import { queryVotes } from '../pacemaker/quorum.ts';
 import { cutPower } from '../permissions/power.ts';
+import { assessSituation } from '../permissions/rules/situation.ts';
 import type { Purpose } from '../permissions/rules/table.ts';
 import { readOverrides } from '../permissions/stored-overrides.ts';
 import { observeForCommand } from './observe.ts';
 import { describeTarget } from './rules/fencing-target.ts';
-import { situationOf } from './rules/snapshot.ts';
 
 /** `node`: Ganeti's name. `resting`: the nodes that are in maintenance. */
 export async function observeAndFence(
@@ -24,6 +25,8 @@ export async function observeAndFence(
     queryVotes(env),
     readOverrides(env),
   ]);
-  const situation = situationOf({ ssconf, cluster, overrides, nowMs: env.clock.now() }, purpose);
+  // A rehearsal may have begun hours ago, so the tags are read again.
+  const clusterTags = readClusterTags(env.files);
+  const situation = assessSituation(purpose, { clusterTags, cluster, overrides, nowMs: env.clock.now() });
   return await cutPower(env, situation, 'fence', describeTarget(node, { cluster, votes, resting }));
 }
