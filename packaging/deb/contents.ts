@@ -65,7 +65,7 @@ function stageHooks(stage: string, script: string, hooks: readonly string[]): vo
 }
 
 /** The files of the project that the package has as documentation. The pages link to those beside their folder. */
-export const DOCUMENTS = ['docs', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md'];
+export const DOCUMENTS = ['docs', 'ARCHITECTURE.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md'];
 
 function stageDocumentation(stage: string): void {
   for (const name of DOCUMENTS)

@@ -97,7 +97,9 @@ describe('the Debian package', () => {
       './usr/share/doc/ganeti-ha/docs -> ../../ganeti-ha/docs',
       './usr/share/doc/ganeti-ha/third-party.txt.gz',
       './usr/share/fish/vendor_completions.d/gnt-ha.fish',
-      ...['CHANGELOG', 'CONTRIBUTING', 'SECURITY'].map((name) => `./usr/share/ganeti-ha/${name}.md`),
+      ...['ARCHITECTURE', 'CHANGELOG', 'CONTRIBUTING', 'SECURITY'].map(
+        (name) => `./usr/share/ganeti-ha/${name}.md`,
+      ),
       './usr/share/ganeti-ha/bmc-password',
       './usr/share/ganeti-ha/drbd-handler',
       './usr/share/ganeti-ha/ganeti-hook',

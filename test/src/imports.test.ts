@@ -6,36 +6,10 @@ import { basename, dirname, join, relative } from 'node:path';
 import { describe, it } from 'node:test';
 import { filesOf, PROJECT } from '../runner/files.ts';
 
-/** The folders of src, the lowest first. A module imports only from its own folder and from lower ones. */
+/** The folders of src in the order of ARCHITECTURE.md. A module imports only from its own folder and from earlier ones. */
 const SRC_FOLDERS = [
-  'env',
-  'ocf',
-  'ganeti',
-  'pacemaker',
-  'permissions',
-  'fencing',
-  'state',
-  'cluster',
-  'drbd',
-  'nodes',
-  'shunning',
-  'master',
-  'instances',
-  'placement',
-  'repair',
-  'incidents',
-  'balancing',
-  'health',
-  'check',
-  'setup',
-  'maintenance',
-  'report',
-  'ocf-actions',
-  'notify',
-  'monitoring',
-  'daemon',
-  'cli',
-];
+  ...readFileSync(join(PROJECT, 'ARCHITECTURE.md'), 'utf8').matchAll(/^\|[^|]*\| `([\w-]+)\/` \|/gm),
+].flatMap(([, name]) => name ?? []);
 
 /** The same for test/simulator. */
 const SIMULATOR_FOLDERS = ['world', 'pacemaker', 'ganeti', 'scenario', 'main.ts', 'tests'];

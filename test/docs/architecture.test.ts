@@ -1,0 +1,42 @@
+// Tests that ARCHITECTURE.md stays short, and true of the code.
+
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { it } from 'node:test';
+import { filesOf } from '../runner/files.ts';
+import { PROJECT, readText } from './project.ts';
+
+const PAGE = readText('ARCHITECTURE.md');
+
+function listMatches(pattern: RegExp): readonly (readonly string[])[] {
+  const found = [...PAGE.matchAll(pattern)].map((match) => match.slice(1));
+  assert.notEqual(found.length, 0);
+  return found;
+}
+
+it('ARCHITECTURE.md has at most 200 lines', () => {
+  assert.ok(PAGE.split('\n').length <= 200);
+});
+
+it('each file and each function that it names exists', () => {
+  for (const [path = ''] of listMatches(/`(\w[\w/.-]*\/[\w.-]*)`/g))
+    assert.ok(
+      [path, `src/${path}`].some((name) => existsSync(join(PROJECT, name))),
+      path,
+    );
+  for (const [file, name] of listMatches(/`([\w/-]+\.ts)` \| `(\w+)` \|$/gm))
+    assert.match(readText(`src/${file}`), new RegExp(`function ${name}\\(`), name);
+});
+
+it('it names each file that cuts power, or that builds a job which can start a guest', () => {
+  const calls = /\b(cutPower|observeAndFence|buildStepOpcodes|cleanUpMigration|startup|failover|migrate)\(\w/;
+  // These only define the calls, or pass them on.
+  const helpers = /^src\/(ganeti\/|cluster\/power|repair\/step-opcodes)/;
+  const callers = filesOf('src/**/*.ts').filter((file) => !helpers.test(file) && calls.test(readText(file)));
+  assert.ok(callers.length > 5);
+  assert.deepEqual(
+    callers.filter((file) => !PAGE.includes(`\`${file.slice('src/'.length)}\``)),
+    [],
+  );
+});
