@@ -25,6 +25,7 @@ import {
   takenSlots,
   waitsForSlot,
 } from '../../../../src/nodes/rules/offline.ts';
+import { assessSituation } from '../../../../src/permissions/rules/situation.ts';
 import type { LogEntry, LogEvent } from '../../../../src/state/event-log.ts';
 import {
   NO_OVERRIDES,
@@ -96,6 +97,11 @@ function table(title: string, base: Changes, cases: readonly [string, Changes, s
 table('a fenced node', {}, [
   ['is marked offline', {}, 'c offline'],
   ['has its evidence as the reason', {}, /^c is fenced$/],
+  [
+    'is blocked without quorum, although its job is under way',
+    { quorum: false, pendingJobs: ['c'] },
+    'c blocked no-quorum',
+  ],
   ['is blocked without quorum', { quorum: false }, 'c blocked no-quorum'],
   ['is blocked if it is the master', { master: 'c' }, 'c blocked master'],
   ['is blocked while the master is unknown', { master: undefined }, 'c blocked master'],
@@ -171,6 +177,11 @@ table('the offline limit', {}, [
   ['names its size and the used slots', { ...AFTER_C, ...ONE }, /no more than 1 .* within 10 minutes \(c\)$/],
 ]);
 
+it('a Pacemaker that does not answer counts as no quorum, not as an unknown pause', () => {
+  const situation = assessSituation('automatic', { clusterTags: [], nowMs: NOW });
+  assert.partialDeepStrictEqual(decideOffline({ ...BASE, situation }), [{ rule: 'no-quorum' }]);
+});
+
 const PAUSE = { id: '1a2b3c', who: 'root@a', why: 'upgrade', untilMs: undefined };
 
 function paused(...ends: readonly (number | undefined)[]): Changes {
@@ -185,6 +196,7 @@ function overridden(node: string, untilMs = NOW + 1, pauses: (typeof PAUSE)[] = 
 table('a pause', paused(NOW + 1), [
   ['blocks every fenced node', { states: fenced('c', 'd') }, 'c blocked pause, d blocked pause'],
   ['is explained', {}, /^c is fenced; but paused: 1a2b3c by root@a until 2026-01-01 12:00 UTC: upgrade$/],
+  ['is not the reason while the job is under way', { pendingJobs: ['c'] }, 'c nothing job-pending'],
   ['ends at its end time', paused(NOW), 'c offline'],
   ['blocks after the end of another one', paused(NOW - 1, NOW + 1), 'c blocked pause'],
   ['blocks if it has no end', paused(undefined), 'c blocked pause'],
