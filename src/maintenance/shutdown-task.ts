@@ -43,6 +43,8 @@ interface ObservedShutdownNode extends ShutdownNode {
 
 export class ShutdownTask implements Task<RepairSnapshot> {
   readonly name = 'shutdowns';
+  /** A run waits for the migrations of a whole node. */
+  readonly limitMs = 2 * 3_600_000;
   readonly #env: Env;
   readonly #session: StepSession;
   /** Key of both: the name of the node. */

@@ -11,6 +11,8 @@ export interface Task<Pass = unknown> {
   readonly name: string;
   /** Counts the start of the daemon as a run, so that the task waits for one interval before its first run. */
   readonly waitsFirst?: true;
+  /** For a task whose runs may rightly take longer than `RUN_LIMIT_MS`. */
+  readonly limitMs?: number;
   /** Called once or twice a second between passes, also during a run. It may read small files, and must not block. */
   isDue(last: LastRun): boolean;
   /**

@@ -80,6 +80,19 @@ it('a run that hangs is reported after the limit, is not started again, and hold
   assert.deepEqual([runs.length, runner.successes.slow], [2, RUN_LIMIT_MS]);
 });
 
+it('a task with a limit of its own is reported only after that limit', async () => {
+  const { tick, listReported } = start({
+    name: 'long',
+    limitMs: 2 * RUN_LIMIT_MS,
+    run: () => new Promise(() => {}),
+  });
+  await tick(0);
+  await tick(RUN_LIMIT_MS);
+  assert.deepEqual(listReported(), []);
+  await tick(RUN_LIMIT_MS);
+  assert.deepEqual(listReported(), ['GNH011 long']);
+});
+
 it('a subject that hangs does not hold up the other subjects of its task', async () => {
   const asked: string[] = [];
   const run = (node: string): Promise<boolean> => {
