@@ -41,12 +41,12 @@ function listLastFailure({ failures }: ShownCluster) {
   return failures.filter(({ nodes }) => findKind(nodes) !== 'rehearsal').slice(-1);
 }
 
-export const HEALTH_METRICS: readonly ClusterMetric[] = [
+/** Only the master knows them. */
+export const HEALTH_METRICS: readonly Omit<ClusterMetric, 'knownBy'>[] = [
   {
     name: 'ganeti_ha_health',
     help: '1 for the health that gnt-ha status shows: healthy, degraded, acting or unknown. 0 for the others.',
     labels: ['state'],
-    knownBy: 'master',
     samples: ({ health }) =>
       HEALTH_STATES.map((state) => ({ labels: { state }, value: Number(state === health.state) })),
   },
@@ -54,28 +54,24 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
     name: 'ganeti_ha_problem',
     help: 'Always 1: a problem that gnt-ha status shows, with its reason code.',
     labels: ['code', 'reason'],
-    knownBy: 'master',
     samples: (view) => listProblems(view),
   },
   {
     name: 'ganeti_ha_protection_lowered',
     help: 'Always 1: a maintenance, a rehearsal or switched off repairs, with the reason code.',
     labels: ['code', 'reason'],
-    knownBy: 'master',
     samples: (view) => listProblems(view, is('chosen')),
   },
   {
     name: 'ganeti_ha_daemon_problem',
     help: 'Always 1: the maintenance daemon is missing, is stuck or restarts often, with the reason code.',
     labels: ['code', 'reason'],
-    knownBy: 'master',
     samples: (view) => listProblems(view, is('of-daemon')),
   },
   {
     name: 'ganeti_ha_instances',
     help: 'Number of instances that are healthy, and of those with a problem.',
     labels: ['state'],
-    knownBy: 'master',
     samples: (view) =>
       countInstances(view, 'state', ['healthy', 'problem'], ({ repair }) =>
         repair === 'healthy' ? repair : 'problem',
@@ -85,14 +81,12 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
     name: 'ganeti_ha_observed_instances',
     help: 'Number of instances by the state that the nodes report, such as running, down or unknown.',
     labels: ['state'],
-    knownBy: 'master',
     samples: (view) => countInstances(view, 'state', INSTANCE_STATES, ({ state }) => state),
   },
   {
     name: 'ganeti_ha_instance_runs_twice',
     help: 'Always 1: an instance that runs on two nodes.',
     labels: ['name'],
-    knownBy: 'master',
     samples: (view) =>
       nameInstances(view, ({ state }) => state === 'twice').map(({ instance }) => ({
         labels: { name: instance },
@@ -103,7 +97,6 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
     name: 'ganeti_ha_unprotected_instances',
     help: 'Number of instances that would not come back after a failure of their node, by the reason.',
     labels: ['reason'],
-    knownBy: 'master',
     samples: (view) =>
       countInstances(
         view,
@@ -116,7 +109,6 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
     name: 'ganeti_ha_instance_unprotected',
     help: `Always 1: one of the first ${MAX_NAMED} instances that would not come back, with the reason.`,
     labels: ['name', 'reason'],
-    knownBy: 'master',
     samples: (view) =>
       nameInstances(view, ({ protection }) => isAtRisk(protection)).map(({ instance, protection }) => ({
         labels: { name: instance, reason: protection },
@@ -127,7 +119,6 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
     name: 'ganeti_ha_last_failure_timestamp_seconds',
     help: 'When the last failure began, in seconds since 1970, for each of its nodes. The kind is failure, or fencing if nobody saw the node fail. A rehearsal does not count.',
     labels: ['node', 'kind'],
-    knownBy: 'master',
     samples: (view) =>
       listLastFailure(view).flatMap((failure) => {
         const value = makeReport(failure, undefined).atMs / 1_000;
@@ -138,7 +129,6 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_last_recovery_seconds',
     help: 'How long the last failure took until its last instance ran again. Missing if one did not come back.',
-    knownBy: 'master',
     samples: (view) =>
       listLastFailure(view).flatMap((failure) => {
         const { isOver, steps, instances } = makeReport(failure, undefined);

@@ -17,11 +17,6 @@ export interface ShownCluster extends ClusterView {
   readonly failures: readonly FailureRecord[];
 }
 
-/** On a host where the maintenance daemon runs. */
-interface RepairsView extends ShownCluster {
-  readonly repairs: RepairState;
-}
-
 /** All metrics are gauges. */
 interface MetricHead {
   readonly name: string;
@@ -40,7 +35,7 @@ export interface ClusterMetric extends MetricHead {
 
 export interface RepairMetric extends MetricHead {
   readonly knownBy: 'daemon';
-  samples(view: RepairsView): readonly Sample[];
+  samples(repairs: RepairState): readonly Sample[];
 }
 
 export type Metric = ClusterMetric | RepairMetric;

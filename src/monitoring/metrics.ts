@@ -21,8 +21,6 @@ import {
 } from './metric.ts';
 import { REPAIR_METRICS } from './repair-metrics.ts';
 
-const toNumber = (flag: boolean): number => (flag ? 1 : 0);
-
 function pacemakerState({ snapshot }: ClusterView): ClusterState | undefined {
   const { answer } = snapshot.cluster;
   return answer.kind === 'ok' ? answer.state : undefined;
@@ -141,7 +139,7 @@ const NODE_METRICS: readonly ClusterMetric[] = [
     samples: ({ plan }) =>
       plan.states.map(({ node }) => ({
         labels: { node },
-        value: toNumber(plan.input.offlineInGaneti.includes(node)),
+        value: Number(plan.input.offlineInGaneti.includes(node)),
       })),
   },
   {
@@ -152,7 +150,7 @@ const NODE_METRICS: readonly ClusterMetric[] = [
     samples: ({ snapshot: { ganeti } }) =>
       (ganeti?.nodes ?? []).map(({ name, role }) => ({
         labels: { node: name },
-        value: toNumber(role === 'drained'),
+        value: Number(role === 'drained'),
       })),
   },
   {
@@ -195,10 +193,10 @@ const NODE_METRICS: readonly ClusterMetric[] = [
 
 /** All metrics, for the output and for the documentation. */
 export const METRICS: readonly Metric[] = [
-  ...HEALTH_METRICS,
+  ...HEALTH_METRICS.map((metric): Metric => ({ ...metric, knownBy: 'master' })),
   ...CLUSTER_METRICS,
   ...NODE_METRICS,
-  ...REPAIR_METRICS,
+  ...REPAIR_METRICS.map((metric): Metric => ({ ...metric, knownBy: 'daemon' })),
 ];
 
 /** Undefined if the pauses cannot be read. */
@@ -224,7 +222,7 @@ function failedFencings(view: ClusterView): readonly Sample[] {
   if (pacemakerState(view)?.fenceHistoryKnown !== true) return [];
   return view.plan.states.map(({ node, state, fencings }) => ({
     labels: { node },
-    value: toNumber(state !== 'member' && findLastFencing(fencings)?.status === 'failed'),
+    value: Number(state !== 'member' && findLastFencing(fencings)?.status === 'failed'),
   }));
 }
 
@@ -241,7 +239,7 @@ export function metricsText(view: ShownCluster): string {
 
 function samplesOf(metric: Metric, view: ShownCluster): readonly Sample[] {
   const { repairs, snapshot } = view;
-  if (metric.knownBy === 'daemon') return repairs === undefined ? [] : metric.samples({ ...view, repairs });
+  if (metric.knownBy === 'daemon') return repairs === undefined ? [] : metric.samples(repairs);
   return metric.knownBy === 'master' && !snapshot.onMaster ? [] : metric.samples(view);
 }
 

@@ -3,8 +3,7 @@
 import { formatAge, formatCount, formatTime, listSome, timeOfDay } from '../env/format.ts';
 import { MAINTD_LOG } from '../env/paths.ts';
 import type { ClusterHealth, Health } from '../health/rules/health.ts';
-import type { InstanceHealth } from '../health/rules/instances.ts';
-import { isAtRisk } from '../health/rules/instances.ts';
+import { type InstanceHealth, isAtRisk } from '../health/rules/instances.ts';
 import { describeProtection, summarizeInstances } from '../health/texts.ts';
 import { REASONS } from '../ocf/reasons.ts';
 import type { Problem } from '../ocf/result.ts';

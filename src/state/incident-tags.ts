@@ -30,7 +30,9 @@ export interface FaultReport {
 }
 
 /** The words of the man page ganeti-maintd(8). */
-export type IncidentStatus = 'noted' | 'pending' | 'canceled' | 'failed' | 'completed';
+export const INCIDENT_STATUSES = ['noted', 'pending', 'canceled', 'failed', 'completed'] as const;
+
+export type IncidentStatus = (typeof INCIDENT_STATUSES)[number];
 
 /** A fault that a node reported, and how far the reaction to it is. */
 export interface Incident {
