@@ -8,7 +8,6 @@ import {
   readFencingSetup,
 } from '../fencing/devices.ts';
 import {
-  CIB_FILE,
   type ConfiguredResource,
   configuredAgents,
   configuredConnections,
@@ -16,6 +15,7 @@ import {
   isTrue,
   pairsOf,
   parseSeconds,
+  readStoredConfiguration,
   scoreOf,
 } from '../pacemaker/cib.ts';
 import { MAX_ATTEMPTS } from '../pacemaker/holds.ts';
@@ -71,9 +71,7 @@ interface ConstraintSetup {
 
 /** Reads the configuration on disk, and asks the agents how much time they need. Undefined if it cannot be read. */
 export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerSetup | undefined> {
-  const file = env.files.read(CIB_FILE);
-  const configuration =
-    file.kind === 'text' ? childOf(await parseXml(file.text), 'configuration') : undefined;
+  const configuration = await readStoredConfiguration(env);
   if (configuration === undefined) return undefined;
   const defaults = pairsOf(childOf(configuration, 'op_defaults'), 'meta_attributes');
   const properties = pairsOf(childOf(configuration, 'crm_config'), 'cluster_property_set');
@@ -88,9 +86,7 @@ export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerS
     hasRemoteNodes: configuredConnections(configuration).length > 0,
     hasStartupFencing: isTrue(properties['startup-fencing'] ?? 'true'),
     givesUpFencing: !(scoreOf(properties[MAX_ATTEMPTS.property]) >= MAX_ATTEMPTS.value),
-    fencesForNodeAgent: configuredAgents(configuration).some(
-      (agent) => agent.type === 'ganeti-node' && isFencedAfterStop(agent),
-    ),
+    fencesForNodeAgent: agents.some((agent) => agent.type === 'ganeti-node' && isFencedAfterStop(agent)),
     constraints: constraintSetup(childOf(configuration, 'constraints'), agents),
     fencing: readFencingSetup(configuration),
     unmonitored: listFenceResources(configuration).flatMap((device) =>
@@ -118,20 +114,17 @@ function agentSetup(
     const seconds = named.map(({ attributes }) => parseSeconds(attributes.timeout) ?? fallbackSeconds);
     return seconds.length === 0 ? fallbackSeconds : Math.min(...seconds);
   };
-  const used = [...(needed ?? [])].filter(([operation]) => hasNotify || operation !== 'notify');
+  const short = [...(needed ?? [])]
+    .filter(([operation]) => hasNotify || operation !== 'notify')
+    .map(([operation, neededSeconds]) => ({ operation, seconds: shortestOf(operation), neededSeconds }))
+    .filter(({ seconds, neededSeconds }) => seconds < neededSeconds);
   return {
     id: clone?.attributes.id ?? agent.id,
     primitive: agent.id,
     type: agent.type,
     cloned: clone !== undefined,
     notify: hasNotify,
-    short:
-      needed === undefined
-        ? undefined
-        : used.flatMap(([operation, neededSeconds]) => {
-            const seconds = shortestOf(operation);
-            return seconds < neededSeconds ? [{ operation, seconds, neededSeconds }] : [];
-          }),
+    short: needed === undefined ? undefined : short,
     monitored: hasMonitor(agent),
   };
 }

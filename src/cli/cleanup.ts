@@ -1,24 +1,18 @@
 // `gnt-ha cleanup`: lets Pacemaker try again, and offers to end what a person has set there.
 
 import { Command } from 'commander';
-import { type Attempt, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { endHindrances, findHindrances, forgetFailures } from '../maintenance/cleanup.ts';
 import { acceptOldConfiguration } from '../state/run-state.ts';
-import type { Subcommand } from './shared.ts';
+import { type ChangeFlags, failWith, type Subcommand } from './shared.ts';
 
-interface Options {
-  readonly dryRun?: boolean;
-  readonly yes?: boolean;
+interface Options extends ChangeFlags {
   readonly acceptOldConfig?: boolean;
 }
 
 /** Returns the exit code. */
 async function cleanUp(env: Env, options: Options, io: CommandIo): Promise<number> {
-  const refuse = (why: string): number => {
-    io.warn(`Nothing was changed. ${why}\n`);
-    return 1;
-  };
+  const refuse = (why: string): number => failWith(io, `Nothing was changed. ${why}`);
   const search = await findHindrances(env);
   if (search.kind === 'failed') return refuse(search.message);
   if (options.dryRun === true) {
@@ -26,20 +20,18 @@ async function cleanUp(env: Env, options: Options, io: CommandIo): Promise<numbe
     io.print(`${[...lines, 'Pacemaker would forget its failures. Nothing was changed.'].join('\n')}\n`);
     return 0;
   }
-  const accepted = options.acceptOldConfig === true ? await acceptAfterQuestion(env, io) : undefined;
-  if (accepted?.kind === 'failed') return refuse(accepted.message);
+  if (options.acceptOldConfig === true) {
+    const question = 'Let this node become master, although the newest changes in Ganeti may be lost?';
+    if (!(await io.confirm(question))) return refuse('To go on without a question, add --yes.');
+    const accepted = acceptOldConfiguration(env);
+    if (accepted.kind === 'failed') return refuse(accepted.message);
+  }
   const areEnded = await endHindrances(env, search.found, io);
   const forgotten = await forgetFailures(env, io);
   if (forgotten.kind === 'done')
     io.print('Pacemaker has forgotten its failures, and tries again. See: gnt-ha status\n');
   else io.warn(`${forgotten.message}, so no failure was forgotten. See: gnt-ha status\n`);
   return areEnded && forgotten.kind === 'done' ? 0 : 1;
-}
-
-async function acceptAfterQuestion(env: Env, { confirm }: CommandIo): Promise<Attempt> {
-  return (await confirm('Let this node become master, although the newest changes in Ganeti may be lost?'))
-    ? acceptOldConfiguration(env)
-    : failure('To go on without a question, add --yes.');
 }
 
 export const cleanupCommand: Subcommand = {

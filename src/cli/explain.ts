@@ -4,7 +4,7 @@ import { posix } from 'node:path';
 import { Command } from 'commander';
 import { DOCS_DIR } from '../env/paths.ts';
 import { REASONS } from '../ocf/reasons.ts';
-import { type Subcommand, USAGE_ERROR } from './shared.ts';
+import { failWith, type Subcommand, USAGE_ERROR } from './shared.ts';
 
 const PAGES = `${DOCS_DIR}/reasons`;
 
@@ -28,19 +28,17 @@ export const explainCommand: Subcommand = {
         `print the page of a reason code: what happened, what was not done, and what to do. All pages are in ${DOCS_DIR}. Needs neither root nor a cluster`,
       )
       .argument('<code>', 'a code from a message, such as GNH330, or only its number'),
-  run: async (env, command, { print, warn }) => {
+  run: async (env, command, io) => {
     const [typed = ''] = command.args;
     const code = parseCode(typed);
     if (code === undefined) {
-      warn(`"${typed}" is no reason code. A code looks like GNH330. All codes are in ${PAGES}\n`);
+      io.warn(`"${typed}" is no reason code. A code looks like GNH330. All codes are in ${PAGES}\n`);
       return USAGE_ERROR;
     }
     const page = env.files.read(`${PAGES}/${code}.md`);
-    if (page.kind !== 'text') {
-      warn(`${PAGES}/${code}.md cannot be read. Install the package ganeti-ha again.\n`);
-      return 1;
-    }
-    print(spellOutLinks(page.text));
+    if (page.kind !== 'text')
+      return failWith(io, `${PAGES}/${code}.md cannot be read. Install the package ganeti-ha again.`);
+    io.print(spellOutLinks(page.text));
     return 0;
   },
 };

@@ -4,7 +4,7 @@ import { Command } from 'commander';
 import { viewCluster } from '../health/observe.ts';
 import { metricsText } from '../monitoring/metrics.ts';
 import { readLogbook } from '../report/logbook.ts';
-import type { Subcommand } from './shared.ts';
+import { failWith, type Subcommand } from './shared.ts';
 
 export const metricsCommand: Subcommand = {
   describe: () =>
@@ -16,16 +16,13 @@ export const metricsCommand: Subcommand = {
         '-w, --write <file>',
         "replace this file instead, in one step: for the textfile collector of Prometheus' node exporter",
       ),
-  run: async (env, command, { print, warn }) => {
+  run: async (env, command, io) => {
     const { write: path } = command.opts<{ write?: string }>();
     const view = await viewCluster(env);
-    if (view.kind !== 'seen') {
-      warn(`${view.text}\n`);
-      return 3;
-    }
+    if (view.kind !== 'seen') return failWith(io, view.text, 3);
     const text = metricsText({ ...view, failures: readLogbook(env).failures });
     if (path === undefined) {
-      print(text);
+      io.print(text);
       return 0;
     }
     const { kind } = env.files.lstat(path);
@@ -34,7 +31,7 @@ export const metricsCommand: Subcommand = {
         ? env.files.write(path, text, 0o644)
         : { kind: 'failed' as const, message: 'it is no plain file' };
     if (written.kind === 'done') return 0;
-    warn(`${path} was not written: ${written.message}. Prometheus may still read old numbers from it.\n`);
+    io.warn(`${path} was not written: ${written.message}. Prometheus may still read old numbers from it.\n`);
     return 1;
   },
 };

@@ -1,10 +1,9 @@
 // `gnt-ha recover`: takes the word of a person that a node is off, and follows the recovery to its end.
 
 import { Command } from 'commander';
-import { situationOf } from '../cluster/rules/snapshot.ts';
+import { hasQuorum, situationOf } from '../cluster/rules/snapshot.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
-import { resolveName } from '../ganeti/names.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { type ClusterView, viewCluster } from '../health/observe.ts';
 import { NOT_SET_UP } from '../health/rules/health.ts';
@@ -21,12 +20,7 @@ import { confirmOff } from '../permissions/power.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import { readLogbook } from '../report/logbook.ts';
 import type { FailureRecord } from '../report/records.ts';
-import { type Subcommand, USAGE_ERROR } from './shared.ts';
-
-interface Options {
-  readonly dryRun?: boolean;
-  readonly yes?: boolean;
-}
+import { type ChangeFlags, failWith, resolveNames, type Subcommand, USAGE_ERROR } from './shared.ts';
 
 /** The node is offline, but this host cannot see what becomes of its instances. */
 const NOT_KNOWN = 3;
@@ -40,10 +34,15 @@ export const recoverCommand: Subcommand = {
       .argument('<node...>', "Ganeti's names of the nodes, or the short ones")
       .option('-n, --dry-run', 'check, and change nothing')
       .option('-y, --yes', 'do not ask: you have made sure that the node is off'),
-  run: (env, command, io) => recover(env, command.args, command.opts<Options>(), io),
+  run: (env, command, io) => recover(env, command.args, command.opts<ChangeFlags>(), io),
 };
 
-async function recover(env: Env, typed: readonly string[], options: Options, io: CommandIo): Promise<number> {
+async function recover(
+  env: Env,
+  typed: readonly string[],
+  options: ChangeFlags,
+  io: CommandIo,
+): Promise<number> {
   const refuse = (text: string, code = 1): number => {
     io.warn(`${text}${NOTHING_DONE}`);
     return code;
@@ -52,12 +51,10 @@ async function recover(env: Env, typed: readonly string[], options: Options, io:
   const view = await viewCluster(env);
   if (view.kind !== 'seen' || !view.isSetUp)
     return refuse(`${view.kind === 'seen' ? NOT_SET_UP.text : view.text}\n`);
-  const { nodeList } = view.snapshot.ssconf;
   const stranger = view.snapshot.cluster.notInGaneti.find((name) => name === typed.join());
   if (stranger !== undefined) return await confirmStranger(env, stranger, view, { ...options, ...io });
-  const wrong = typed.find((name) => resolveName(name, nodeList) === undefined);
-  if (wrong !== undefined) return refuse(`The node name "${wrong}" is unknown or ambiguous. `, USAGE_ERROR);
-  const nodes = [...new Set(typed.flatMap((name) => resolveName(name, nodeList) ?? []))];
+  const { found: nodes, wrong } = resolveNames(typed, view.snapshot.ssconf.nodeList);
+  if (wrong.length > 0) return refuse(`The node name "${wrong[0]}" is unknown or ambiguous. `, USAGE_ERROR);
   const recovery = { env, io, nodes };
   if (!(await checkRecovery(recovery, view))) return refuse('');
   const unconfirmed = listUnconfirmed(nodes, view).join(', ');
@@ -85,7 +82,7 @@ async function confirmStranger(
   env: Env,
   name: string,
   { snapshot }: ClusterView,
-  { dryRun, yes, ...io }: Options & CommandIo,
+  { dryRun, yes, ...io }: ChangeFlags & CommandIo,
 ): Promise<number> {
   const { print, warn } = io;
   const [{ answer }, situation] = [snapshot.cluster, situationOf(snapshot, 'person')];
@@ -111,14 +108,10 @@ If it is on, they will run twice, and destroy their data.`;
 
 async function beginAndFollow(recovery: RecoverContext, view: ClusterView): Promise<number> {
   const { env, io, nodes } = recovery;
-  const { answer } = view.snapshot.cluster;
-  const hasQuorum = answer.kind === 'ok' && answer.state.quorum;
-  const begun = hasQuorum ? await beginRecovery(recovery, view) : await gainQuorum(recovery);
-  if (begun.kind === 'failed') {
-    io.warn(`${begun.message}. To try again, run the same command.\n`);
-    return 1;
-  }
-  if (!hasQuorum) return await recover(env, nodes, { yes: true }, io);
+  const isQuorate = hasQuorum(view.snapshot.cluster);
+  const begun = isQuorate ? await beginRecovery(recovery, view) : await gainQuorum(recovery);
+  if (begun.kind === 'failed') return failWith(io, `${begun.message}. To try again, run the same command.`);
+  if (!isQuorate) return await recover(env, nodes, { yes: true }, io);
   await printBadCopies(recovery, view);
   io.print('The recovery goes on even if you end this command.\n');
   if (view.snapshot.onMaster && view.snapshot.ganeti === undefined) io.print(NO_LUXID);

@@ -21,7 +21,7 @@ import type { Mistake } from '../setup/rules/entries.ts';
 import type { MembershipStep, SetupFacts } from '../setup/rules/facts.ts';
 import { isRemoteNow } from '../setup/rules/remote.ts';
 import type { SetupSettings } from '../setup/settings.ts';
-import { USAGE_ERROR } from './shared.ts';
+import { failWith, USAGE_ERROR } from './shared.ts';
 
 export interface FencingOptions {
   readonly nodesOnly?: boolean;
@@ -30,7 +30,7 @@ export interface FencingOptions {
   readonly settings: SetupSettings;
 }
 
-interface ClusterToFence {
+interface ClusterToFence extends FencingOptions {
   readonly facts: SetupFacts;
   /** Pacemaker's configuration. Undefined if the cluster does not exist yet. */
   readonly present: XmlElement | undefined;
@@ -53,48 +53,39 @@ type WorkingDevices =
  */
 export async function findWorkingDevices(
   env: Env,
-  options: FencingOptions,
   cluster: ClusterToFence,
   io: CommandIo,
 ): Promise<WorkingDevices> {
-  const [{ facts, present }, { settings }] = [cluster, options];
-  const refuse = (text: string, exitCode = USAGE_ERROR): WorkingDevices => {
-    io.warn(`${text}\n`);
-    return { kind: 'failed', exitCode };
-  };
-  const [first, second] = [planFirst(options, cluster), planSecond(options, cluster)];
+  const { present, settings, nodesOnly } = cluster;
+  const refuse = (text: string, code = USAGE_ERROR) =>
+    ({ kind: 'failed', exitCode: failWith(io, text, code) }) as const;
+  const [first, second] = [planFirst(cluster), planSecond(cluster)];
   if (first.kind === 'failed') return refuse(`${settings.explain(first)}. ${SEE_HELP}`);
   if (second.kind === 'failed') return refuse(`${settings.explain(second)}. ${SEE_HELP}`);
   const devices = [...first.devices, ...second.devices];
   const resolved = await Promise.all(
     devices.map(async (device) => ({ ...device, addresses: await resolveBmc(env, device) })),
   );
-  const unsafe = findUnsafe(resolved, settings, facts);
+  const unsafe = findUnsafe(resolved, cluster);
   if (unsafe !== undefined) return refuse(`${unsafe}. Nothing was changed, and no device was asked.`);
-  const missing = first.devices.length === 0 ? findMissingFencing(options, cluster) : undefined;
+  const missing = first.devices.length === 0 ? findMissingFencing(cluster) : undefined;
   if (missing !== undefined) return refuse(`${missing}\nNothing was changed.`);
   const changes = resolved.map((device) =>
     compareDevice(device, present, settings.record?.optionNames ?? []),
   );
-  const untried = changes.filter(
-    ({ device, isChanged }) =>
-      isChanged || listFilesOf(device).some((path) => settings.changed.includes(path)),
+  const untried = changes.flatMap(({ device, isChanged }) =>
+    isChanged || listFilesOf(device).some((path) => settings.changed.includes(path)) ? [device] : [],
   );
-  const isWorking = await tryDevices(
-    env,
-    { devices: untried.map(({ device }) => device), settings, facts },
-    io,
-  );
+  const isWorking = await tryDevices(env, untried, cluster, io);
   if (!isWorking) return refuse('Nothing was changed. Correct the options of the fence devices.', 1);
-  const removals = options.nodesOnly === true ? [] : changes.flatMap((change) => change.removals);
+  const removals = nodesOnly === true ? [] : changes.flatMap((change) => change.removals);
   return { kind: 'working', devices, removals };
 }
 
 /** The message points to the first device with which the list becomes unsafe. */
 function findUnsafe(
   devices: readonly ResolvedDevice[],
-  settings: SetupSettings,
-  facts: SetupFacts,
+  { settings, facts }: ClusterToFence,
 ): string | undefined {
   const message = findUnsafeDevice(devices);
   if (message === undefined) return undefined;
@@ -104,10 +95,8 @@ function findUnsafe(
 
 const SEE_HELP = 'Nothing was changed. See: gnt-ha setup --help';
 
-function findMissingFencing(
-  { nodesOnly, fencing }: FencingOptions,
-  { facts, present, steps, hasWatchdog }: ClusterToFence,
-): string | undefined {
+function findMissingFencing(cluster: ClusterToFence): string | undefined {
+  const { nodesOnly, fencing, facts, present, steps, hasWatchdog } = cluster;
   if (nodesOnly === true || !fencing) return undefined;
   if (!hasFenceDevices(present)) return hasWatchdog ? undefined : WITHOUT_FENCING;
   const hasNewNode = facts.nodes.some(
@@ -117,8 +106,7 @@ function findMissingFencing(
 }
 
 /** For a hook, and without the entry `fence`, the devices stay. A new node gets a copy if that is safe. */
-function planFirst({ nodesOnly, fencing, settings }: FencingOptions, cluster: ClusterToFence): DevicePlan {
-  const { facts, present, steps } = cluster;
+function planFirst({ nodesOnly, fencing, settings, facts, present, steps }: ClusterToFence): DevicePlan {
   if (!fencing) return NO_DEVICES;
   const described = planDevices(settings, facts, present);
   const hasOwn = readOwnDevices(present).length > 0;
@@ -130,10 +118,10 @@ function planFirst({ nodesOnly, fencing, settings }: FencingOptions, cluster: Cl
 }
 
 /** A hook only adds the devices of a new node, if the file has its plugs. */
-function planSecond({ nodesOnly, fencing, settings }: FencingOptions, cluster: ClusterToFence): DevicePlan {
-  const described = fencing ? planSecondDevices(settings, cluster.facts) : NO_DEVICES;
+function planSecond({ nodesOnly, fencing, settings, facts, present }: ClusterToFence): DevicePlan {
+  const described = fencing ? planSecondDevices(settings, facts) : NO_DEVICES;
   if (nodesOnly !== true) return described;
-  const known = readOwnDevices(cluster.present, 'second').map(({ node }) => node);
+  const known = readOwnDevices(present, 'second').map(({ node }) => node);
   if (described.kind === 'failed' || known.length === 0) return NO_DEVICES;
   return { kind: 'planned', devices: described.devices.filter(({ node }) => !known.includes(node)) };
 }
@@ -152,15 +140,14 @@ const SLOW_DEVICE_MS = 5_000;
 
 const DEVICE_TIMEOUT_MS = 60_000;
 
-interface Trials {
-  readonly devices: readonly ResolvedDevice[];
-  readonly settings: SetupSettings;
-  readonly facts: SetupFacts;
-}
-
 /** Asks each device for the power status of its node. Returns whether all belong to their nodes, and say "on". */
-async function tryDevices(env: Env, trials: Trials, { print, warn }: CommandIo): Promise<boolean> {
-  const { devices, settings } = trials;
+async function tryDevices(
+  env: Env,
+  devices: readonly ResolvedDevice[],
+  cluster: ClusterToFence,
+  { print, warn }: CommandIo,
+): Promise<boolean> {
+  const { settings } = cluster;
   const problems = new Set<string>();
   let slowestMs = 0;
   if (devices.length > 0) print(`Trying ${formatCount(devices.length, 'fence device')} ...\n`);
@@ -169,7 +156,7 @@ async function tryDevices(env: Env, trials: Trials, { print, warn }: CommandIo):
     const { content, source } = settings.copies.get(path) ?? {};
     const configured = { ...device, id: deviceId(device) };
     const trial = await tryConfiguredDevice(env, configured, device.node, DEVICE_TIMEOUT_MS, content?.trim());
-    const problem = findProblem(device, trial, trials);
+    const problem = findProblem(device, trial, cluster);
     if (problem !== undefined) problems.add(settings.explain(problem));
     if (trial.kind === 'on') slowestMs = Math.max(slowestMs, trial.durationMs);
     if (trial.kind === 'no-answer' && settings.changed.includes(path) && settings.isCopied(source))
@@ -186,7 +173,7 @@ async function tryDevices(env: Env, trials: Trials, { print, warn }: CommandIo):
 function findProblem(
   device: ResolvedDevice,
   trial: Trial,
-  { settings: { entries, record }, facts }: Trials,
+  { settings: { entries, record }, facts }: ClusterToFence,
 ): Pick<Mistake, 'message' | 'place'> | undefined {
   const { node, agent, cord, options, addresses = [] } = device;
   const name =

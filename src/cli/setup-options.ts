@@ -11,9 +11,17 @@ import {
   type Pairs,
   toOptionName,
 } from '../setup/rules/entries.ts';
+import type { ChangeFlags } from './shared.ts';
 
 /** Of a dry run. 2 and 3 are results of the check. */
 export const DIFFERS = 4;
+
+/** The options that are no entries of the file. */
+export interface SetupFlags extends ChangeFlags {
+  readonly undo?: boolean;
+  readonly report?: boolean;
+  readonly nodesOnly?: boolean;
+}
 
 export function describeSetup(): Command {
   const command = new Command('setup')

@@ -10,7 +10,7 @@ import { isMissing, type RoleSnapshot } from '../master/rules/role.ts';
 import { decide } from '../nodes/rules/plan.ts';
 import type { RepairFacts } from '../repair/facts.ts';
 import { observeRepairs } from '../repair/pass.ts';
-import type { Subcommand } from './shared.ts';
+import { failWith, type Subcommand } from './shared.ts';
 
 /** Changes when a snapshot of an older version can no longer be decided on. */
 const FORMAT = 'ganeti-ha snapshot 2';
@@ -87,28 +87,22 @@ export const snapshotCommand: Subcommand = {
         'save all facts about nodes and instances to a file, for a bug report. It contains names, addresses and tags, but no keys or passwords. `gnt-ha why --from FILE NODE` and `gnt-ha repair status --from FILE` repeat the decisions on any host',
       )
       .argument('<file>', 'the file to write; an existing one is replaced'),
-  run: async (env, command, { print, warn }) => {
+  run: async (env, command, io) => {
     const [path = ''] = command.args;
     const { kind } = env.files.lstat(path);
     if (kind !== 'missing' && kind !== 'file') {
-      warn(`${path} is no plain file, so it was not replaced. Nothing was saved. Name another file.\n`);
+      io.warn(`${path} is no plain file, so it was not replaced. Nothing was saved. Name another file.\n`);
       return 1;
     }
     const inspected = await inspect(env, true);
-    if (inspected.kind === 'no-cluster') {
-      warn(`${inspected.text}\n`);
-      return 3;
-    }
+    if (inspected.kind === 'no-cluster') return failWith(io, inspected.text, 3);
     const { evidence } = inspected.parameters;
     const observed = await observeRepairs({ env, evidence, trigger: 'snapshot', unattended: true });
     const repairs = observed.kind === 'done' ? observed.facts : undefined;
     const written = env.files.write(path, formatSnapshot({ ...inspected.inspection, repairs }), 0o600);
-    if (written.kind === 'failed') {
-      warn(`${path} was not written: ${written.message}\n`);
-      return 1;
-    }
-    print(`Saved: ${path}. To use it on any host: gnt-ha why --from ${path} NODE\n`);
-    print(
+    if (written.kind === 'failed') return failWith(io, `${path} was not written: ${written.message}`);
+    io.print(`Saved: ${path}. To use it on any host: gnt-ha why --from ${path} NODE\n`);
+    io.print(
       repairs === undefined
         ? 'It has no instances, because only a working master knows them. See: gnt-ha repair status\n'
         : `For the instances: gnt-ha repair status --from ${path}\n`,

@@ -1,27 +1,12 @@
 // The text of `gnt-ha status`. A line that would say nothing is left out.
 
-import type { InferOutput } from 'valibot';
 import { formatAge, formatCount, formatTable, listSome } from '../env/format.ts';
-import type { InstanceHealth } from '../health/rules/instances.ts';
 import { describeProtection, sortByUrgency, summarizeInstances } from '../health/texts.ts';
 import { MODE_TEXTS } from '../permissions/rules/observe-only.ts';
-import { type Pause, pauseText } from '../permissions/rules/overrides.ts';
-import type { DecisionJson } from './inspection.ts';
-import type { STATUS_SHAPE } from './json-shapes.ts';
+import { pauseText } from '../permissions/rules/overrides.ts';
 import { formatSection } from './shared.ts';
+import type { Status } from './status-json.ts';
 import { outlineDecision } from './why.ts';
-
-type Frozen<T> = unknown extends T ? T : { readonly [Key in keyof T]: Frozen<T[Key]> };
-
-type Json = Frozen<InferOutput<typeof STATUS_SHAPE>>;
-
-type InstanceLine = Pick<InstanceHealth, 'instance' | 'node' | 'state' | 'protection'>;
-
-interface Status extends Omit<Json, 'nodes' | 'instances' | 'pauses' | 'last'> {
-  readonly nodes: readonly (Omit<Json['nodes'][number], 'pending'> & { readonly pending: DecisionJson })[];
-  readonly instances: readonly InstanceLine[] | null;
-  readonly pauses: readonly Pause[] | null;
-}
 
 /** One screen: the cluster, its problems, one line for each node, and the instances that matter most. */
 export function statusText(status: Status, nowMs: number): string {
@@ -101,7 +86,7 @@ function listNodes({ nodes, instances }: Status): readonly string[] {
 
 const MAX_INSTANCES = 20;
 
-function listInstances(instances: readonly InstanceLine[]): readonly string[] {
+function listInstances(instances: NonNullable<Status['instances']>): readonly string[] {
   if (instances.length === 0) return [];
   const rows = sortByUrgency(instances)
     .slice(0, MAX_INSTANCES)

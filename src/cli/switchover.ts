@@ -9,7 +9,7 @@ import { resolveName } from '../ganeti/names.ts';
 import type { Session } from '../maintenance/maintain.ts';
 import { moveMasterRole } from '../maintenance/move-master.ts';
 import { withLock } from '../state/lock.ts';
-import type { Subcommand } from './shared.ts';
+import { failWith, type Subcommand } from './shared.ts';
 
 async function switchOver(session: Session): Promise<Attempt> {
   const { env, io } = session;
@@ -41,7 +41,6 @@ export const switchoverCommand: Subcommand = {
   run: async (env, command, io) => {
     const options = command.opts<Session['options']>();
     const moved = await switchOver({ env, operator: operatorName(env), io, options, words: command.args });
-    if (moved.kind === 'failed') io.warn(`${moved.message}\n`);
-    return moved.kind === 'done' ? 0 : 1;
+    return moved.kind === 'done' ? 0 : failWith(io, moved.message);
   },
 };

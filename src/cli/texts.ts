@@ -8,6 +8,7 @@ import type { EndedRepair, RepairEvent } from '../repair/round.ts';
 import type { InstanceEvent, LogEntry } from '../state/event-log.ts';
 import { instanceEventText, logEntryText, OUTCOME_TEXTS, STEP_TEXTS } from '../state/event-texts.ts';
 import { formatJson } from './json.ts';
+import { failWith } from './shared.ts';
 
 /** Whether the event log entry concerns this node or this instance. */
 export function isAbout(entry: LogEntry, node: string): boolean {
@@ -71,8 +72,7 @@ export const REPAIR_USAGE_ERROR = 2;
 
 /** Prints why nothing was done, and returns the exit code. */
 export function printRefusal({ code, text, isUsageError }: PassRefusal, io: CommandIo): number {
-  io.warn(`${code} ${text}\n`);
-  return isUsageError === true ? REPAIR_USAGE_ERROR : 1;
+  return failWith(io, `${code} ${text}`, isUsageError === true ? REPAIR_USAGE_ERROR : 1);
 }
 
 /** One line for a user who watches a round. Undefined for jobs that only write tags. */

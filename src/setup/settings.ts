@@ -36,8 +36,6 @@ export interface SetupSettings {
   readonly kind: 'settings';
   /** Those of the file, after the options have changed them. */
   readonly entries: Entries;
-  /** The options of this run. */
-  readonly given: Entries;
   /** What each node shall have: the file and the secrets. */
   readonly copies: Copies;
   /** Undefined only for a hook in a cluster without a file. */
@@ -97,7 +95,7 @@ export async function loadSettings(
   const unused = findUnusedEntry(entries, nodes);
   if (unused !== undefined) return refuse(explain(unused));
   const isCopied: SetupSettings['isCopied'] = (source) => hasCopyOf(stored, source);
-  const common = { kind: 'settings', entries, given, explain, isCopied } as const;
+  const common = { kind: 'settings', entries, explain, isCopied } as const;
   const run = { nowMs: env.clock.now(), cluster: facts.clusterName };
   if (isForHook) return { ...common, ...keepCopies(stored, edited === text ? undefined : edited, run) };
   const secrets = readSecrets(env, { entries, given, nodes }, { ...stored, urls });

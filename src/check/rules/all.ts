@@ -1,18 +1,17 @@
 // All questions of `gnt-ha check` in one table, and the overall status of their answers.
 
 import type { CheckVerdict } from '../../health/rules/instances.ts';
-import type { ReasonCode } from '../../ocf/reasons.ts';
-import { is } from '../../ocf/reasons.ts';
+import { is, type ReasonCode } from '../../ocf/reasons.ts';
 import { isForbiddenByMode } from '../../permissions/rules/table.ts';
 import { FAILOVER_QUESTIONS } from './failover.ts';
 import { FENCING_QUESTIONS } from './fencing.ts';
 import {
   type CheckFacts,
   type CheckStatus,
+  type FactsOnMaster,
   type Finding,
   hasCode,
   listMembers,
-  type MasterFacts,
   NO_PACEMAKER,
   PROBLEMS,
   type Question,
@@ -102,8 +101,7 @@ function toProblem({ id, text, remedy, isDue }: CheckResult): CheckVerdict['prob
 
 /** What the health takes from a check of the failure of each node. */
 export function toVerdict(
-  facts: CheckFacts,
-  master: MasterFacts,
+  facts: FactsOnMaster,
   report: CheckReport,
 ): Pick<CheckVerdict, 'problems' | 'isSettled' | 'protections'> {
   const failed = listCauses(report).filter(({ status }) => status === 'failed');
@@ -119,12 +117,8 @@ export function toVerdict(
   // The check has tried the lock itself. The daemon tells of it only after a minute.
   const told = facts.problems.filter(({ code }) => code !== 'GNH411');
   const isExplained = own.length > 0 || told.some(is('fails-check', 'stops-repairs'));
-  const recoveries = facts.schedules.flatMap(
-    (failure) => predictRecovery(facts, master, failure).instances ?? [],
-  );
-  const isPredicted = facts.schedules.some(
-    (failure) => predictFailure(facts, master, failure).risk !== undefined,
-  );
+  const recoveries = facts.schedules.flatMap((failure) => predictRecovery(facts, failure).instances ?? []);
+  const isPredicted = facts.schedules.some((failure) => predictFailure(facts, failure).risk !== undefined);
   const failsAll = report.results.some(
     ({ id, status }) => status === 'failed' && !(isPredicted && PER_NODE.includes(id)),
   );

@@ -4,17 +4,17 @@ import { HOSTS_FILE, NSSWITCH_FILE } from '../../cluster/rules/hosts-file.ts';
 import { listSome } from '../../env/format.ts';
 import type { Lookups } from '../lookups.ts';
 import {
-  type CheckFacts,
+  type FactsOnMaster,
   type Finding,
-  type MasterFacts,
   ok,
+  START_NODED,
   unknown,
   warningUnlessAccepted,
 } from './finding.ts';
 
 /** The name server is often a guest of the node that has died. */
-export function assessLookups({ readiness }: MasterFacts, facts: CheckFacts): Finding {
-  const answers = [...readiness].map(([node, answer]) => ({
+export function assessLookups(facts: FactsOnMaster): Finding {
+  const answers = [...facts.master.readiness].map(([node, answer]) => ({
     node,
     lookups: answer.kind === 'known' ? answer.value.lookups : undefined,
   }));
@@ -34,10 +34,7 @@ export function assessLookups({ readiness }: MasterFacts, facts: CheckFacts): Fi
   const silent = answers.flatMap(({ node, lookups }) => (lookups === undefined ? [node] : []));
   return silent.length === 0
     ? ok('each node finds the nodes, the cluster and the fence devices without DNS')
-    : unknown(
-        `it is not known which names need DNS on ${listSome(silent)}`,
-        'Run there: daemon-util start ganeti-noded',
-      );
+    : unknown(`it is not known which names need DNS on ${listSome(silent)}`, START_NODED);
 }
 
 const NEEDS: readonly {

@@ -5,16 +5,7 @@ import { listSome } from '../../env/format.ts';
 import { DRBD_HELPER } from '../../env/paths.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import type { Readiness } from '../node-hook.ts';
-import {
-  type CheckFacts,
-  type Finding,
-  failed,
-  findWorst,
-  type MasterFacts,
-  ok,
-  unknown,
-  warning,
-} from './finding.ts';
+import { type FactsOnMaster, type Finding, failed, findWorst, ok, unknown, warning } from './finding.ts';
 
 /**
  * After a split brain, these policies overwrite no copy that has changed (Linux, drbd_receiver.c, drbd_asb_recover_1p).
@@ -27,13 +18,14 @@ const RESTART = 'Then restart each DRBD instance: gnt-instance reboot --type=ful
 
 const SETUP = 'Run: gnt-ha setup';
 
-export function assessDrbd({ drbd, drbdRecords, readiness }: MasterFacts, facts: CheckFacts): Finding {
+export function assessDrbd({ master, snapshot }: FactsOnMaster): Finding {
+  const { drbd, drbdRecords, readiness } = master;
   if (drbd === undefined) return unknown("Ganeti's configuration cannot be read", 'Run gnt-ha check as root');
   if (!drbd.isEnabled) return ok('DRBD is not used');
   if (drbdRecords === undefined)
     return unknown('the records about DRBD cannot be read', 'Start Pacemaker on this node');
   const { guards, exempt } = drbdRecords;
-  const isObserving = isObserveOnly(facts.snapshot.ssconf.clusterTags);
+  const isObserving = isObserveOnly(snapshot.ssconf.clusterTags);
   const ofNodes = [...readiness].flatMap(([node, answer]) =>
     answer.kind === 'known' && answer.value.drbd !== undefined
       ? assessNode(node, { ...answer.value.drbd, isGuarded: guards.get(node) === 'guarded' }, isObserving)

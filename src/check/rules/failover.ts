@@ -8,15 +8,16 @@ import { type InstancePrediction, isRiskAccepted, type Risk } from '../../repair
 import { CLUSTER, UNPROTECTED } from '../../repair/tags.ts';
 import {
   type CheckFacts,
+  type FactsOnMaster,
   type Finding,
   failed,
   findWorst,
   hasCode,
-  type MasterFacts,
   ok,
   onMaster,
   pacemakerUnavailable,
   type Question,
+  START_NODED,
   selectProblems,
   unknown,
   warning,
@@ -31,22 +32,20 @@ import {
 
 /** What would Pacemaker, the agents and the repair planner do? */
 export const FAILOVER_QUESTIONS: Readonly<Record<string, Question>> = {
-  failover: onMaster((master, facts) => withPredictions(facts, master, assessFailover)),
-  offline: onMaster((master, facts) => withPredictions(facts, master, assessOffline)),
+  failover: withPredictions(assessFailover),
+  offline: withPredictions(assessOffline),
   isolation: assessIsolation,
   successor: onMaster(assessSuccessors),
   instances: onMaster(assessInstances),
-  maintenance: onMaster((_, facts) => assessMaintenance(facts)),
+  maintenance: onMaster(assessMaintenance),
   simulations: onMaster(assessSimulations),
 };
 
-function withPredictions(
-  facts: CheckFacts,
-  master: MasterFacts,
-  assess: (predictions: readonly Prediction[]) => Finding,
-): Finding {
-  if (facts.snapshot.cluster.answer.kind === 'unavailable') return pacemakerUnavailable(facts);
-  return assess(facts.schedules.map((failure) => predictFailure(facts, master, failure)));
+function withPredictions(assess: (predictions: readonly Prediction[]) => Finding): Question {
+  return onMaster((facts) => {
+    if (facts.snapshot.cluster.answer.kind === 'unavailable') return pacemakerUnavailable(facts);
+    return assess(facts.schedules.map((failure) => predictFailure(facts, failure)));
+  });
 }
 
 function assessFailover(predictions: readonly Prediction[]): Finding {
@@ -89,12 +88,12 @@ function assessIsolation({ isolated }: CheckFacts): Finding {
 }
 
 /** The line `failover` has the candidate that Pacemaker would choose now. Its choice can change at any time. */
-function assessSuccessors(master: MasterFacts, facts: CheckFacts): Finding {
+function assessSuccessors(facts: FactsOnMaster): Finding {
   const { snapshot, placement } = facts;
   const { ssconf, cluster } = snapshot;
   if (cluster.answer.kind === 'unavailable' || placement === undefined) return pacemakerUnavailable(facts);
   const able = successorsOf(ssconf, cluster, placement)?.able ?? [];
-  const candidates = able.map((node) => assessCandidate(facts, master, node));
+  const candidates = able.map((node) => assessCandidate(facts, node));
   const worst = findWorst(candidates);
   const isOneFit = candidates.includes(undefined);
   const remote = cluster.states.flatMap(({ node, pacemaker }) =>
@@ -102,7 +101,7 @@ function assessSuccessors(master: MasterFacts, facts: CheckFacts): Finding {
   );
   return (
     findWorst([
-      assessCandidate(facts, master, ssconf.masterNode),
+      assessCandidate(facts, ssconf.masterNode),
       able.length === 0
         ? failed('no other node could take the master role', 'See the line failover')
         : undefined,
@@ -135,11 +134,11 @@ const REMEDIES: Readonly<Record<Risk, string>> = {
   unknown: 'See: gnt-node list',
 };
 
-function assessInstances(master: MasterFacts, facts: CheckFacts): Finding {
-  const { repairs } = master;
+function assessInstances(facts: FactsOnMaster): Finding {
+  const { repairs } = facts.master;
   if (repairs.kind === 'unknown') return unknown(repairs.message, 'See: gnt-ha repair status');
   if (facts.snapshot.cluster.answer.kind === 'unavailable') return pacemakerUnavailable(facts);
-  const lists = facts.schedules.map(({ failed: nodes }) => predictRepairs(facts, master, nodes));
+  const lists = facts.schedules.map(({ failed: nodes }) => predictRepairs(facts, nodes));
   if (lists.includes(undefined))
     return unknown("Ganeti's configuration cannot be read", 'See: gnt-cluster verify');
   const all = lists.flatMap((list) => list ?? []);
@@ -147,7 +146,7 @@ function assessInstances(master: MasterFacts, facts: CheckFacts): Finding {
   const isAccepted = isRiskAccepted(repairs.value);
   const problem = describeUnprotected(down.filter((prediction) => !isAccepted(prediction)));
   if (problem !== undefined) return problem;
-  const held = facts.schedules.flatMap((failure) => predictRecovery(facts, master, failure).instances ?? []);
+  const held = facts.schedules.flatMap((failure) => predictRecovery(facts, failure).instances ?? []);
   const exposed = held.filter(({ protection }) => isAtRisk(protection));
   if (exposed.length > 0) {
     const assess = exposed.every(({ protection }) => protection === 'unknown') ? unknown : warning;
@@ -189,10 +188,10 @@ function assessMaintenance(facts: CheckFacts): Finding {
   );
 }
 
-function assessSimulations({ readiness }: MasterFacts): Finding {
+function assessSimulations({ master: { readiness } }: FactsOnMaster): Finding {
   const findings = [...readiness].flatMap(([node, answer]) =>
     answer.kind === 'unknown'
-      ? [unknown(`${node}: ${answer.message}`, 'Run there: daemon-util start ganeti-noded')]
+      ? [unknown(`${node}: ${answer.message}`, START_NODED)]
       : answer.value.simulations.map((text) => failed(`${node}: ${text}`, 'Remove that file')),
   );
   return findWorst(findings) ?? ok('no node has a simulation file');

@@ -13,12 +13,13 @@ import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import type { Readiness } from '../node-hook.ts';
 import {
   adviseSetting,
-  type CheckFacts,
+  type FactsOnMaster,
   type Finding,
   failed,
   findWorst,
   listMembers,
   type MasterFacts,
+  START_NODED,
   unknown,
   warning,
 } from './finding.ts';
@@ -44,11 +45,7 @@ export interface FencingFacts {
   readonly bmcAddresses: MasterFacts['bmcAddresses'];
 }
 
-export function collectFencingFacts(
-  { snapshot }: CheckFacts,
-  setup: FencingSetup,
-  master: MasterFacts,
-): FencingFacts {
+export function collectFencingFacts({ snapshot, master }: FactsOnMaster, setup: FencingSetup): FencingFacts {
   const answers = [...master.readiness].flatMap(([node, answer]) =>
     answer.kind === 'known'
       ? [[findNode(snapshot.cluster, node).pacemaker?.name ?? node, answer.value] as const]
@@ -86,9 +83,7 @@ export function planFencing(
     ...usableLevels.map((level) => findHarm(facts, name, level)),
     isReset ? assessSbd(name, readiness.get(name)) : undefined,
   ]);
-  const useful = usableLevels.filter(
-    (level) => level.some((id) => isPowerSwitch(setup, id)) && !level.some((id) => isKdump(setup, id)),
-  );
+  const useful = usableLevels.filter((level) => canSwitchOff(listDevices(setup, level)));
   const unresponsive = others.filter((member) => usableBy(member) === undefined);
   const answers = useful.map((level) => findWorst(level.map((id) => assessTrials(facts, name, id, failing))));
   return {
@@ -97,7 +92,7 @@ export function planFencing(
     deviceProblem: harm ?? (useful.length > 0 || isReset ? undefined : describeMissing(name, unresponsive)),
     answerProblem: joinAnswers(isReset ? [...answers, undefined] : answers),
     needsPower:
-      !isReset && useful.length > 0 && useful.every((level) => level.some((id) => isBmc(setup, id))),
+      !isReset && useful.length > 0 && useful.every((level) => listDevices(setup, level).some(isInsideNode)),
   };
 }
 
@@ -115,18 +110,10 @@ function reliesOnWatchdog(
   return setup.hasWatchdog && type === 'member' && listed.includes(name) && isLevel;
 }
 
-function isBmc(setup: FencingSetup, id: string): boolean {
-  const device = findDevice(setup, id);
-  return device !== undefined && isInsideNode(device);
-}
-
 /** Pacemaker only waits, and then assumes that the node has reset itself. */
 function assessSbd(name: string, answer: Readiness | undefined): Finding | undefined {
   if (answer?.sbd.isRunning === undefined)
-    return unknown(
-      `${name} does not say whether sbd runs there`,
-      'Run there: daemon-util start ganeti-noded',
-    );
+    return unknown(`${name} does not say whether sbd runs there`, START_NODED);
   const { isRunning, device, path } = answer.sbd;
   if (!isRunning)
     return failed(
@@ -155,14 +142,14 @@ function findDevice({ devices }: FencingSetup, id: string): ConfiguredDevice | u
   return devices.find((device) => device.id === id);
 }
 
-function isPowerSwitch(setup: FencingSetup, id: string): boolean {
-  const device = findDevice(setup, id);
-  return device !== undefined && device.agent !== 'fence_watchdog' && cutsPower(device);
+function listDevices(setup: FencingSetup, level: readonly string[]): readonly ConfiguredDevice[] {
+  return level.flatMap((id) => findDevice(setup, id) ?? []);
 }
 
-/** It succeeds only while a kernel writes its dump. So a level with it fails after each other kind of failure. */
-function isKdump(setup: FencingSetup, id: string): boolean {
-  return findDevice(setup, id)?.agent === 'fence_kdump';
+/** `fence_kdump` succeeds only while a kernel writes its dump. So a level with it fails after each other kind of failure. */
+function canSwitchOff(level: readonly ConfiguredDevice[]): boolean {
+  const hasSwitch = level.some((device) => device.agent !== 'fence_watchdog' && cutsPower(device));
+  return hasSwitch && !level.some(({ agent }) => agent === 'fence_kdump');
 }
 
 function describeMissing(name: string, unresponsive: readonly string[]): Finding {
@@ -188,9 +175,7 @@ function findHarm(
   name: string,
   level: readonly string[],
 ): Finding | undefined {
-  const devices = level
-    .flatMap((id) => findDevice(setup, id) ?? [])
-    .filter(({ agent }) => !HARMLESS_AGENTS.includes(agent));
+  const devices = listDevices(setup, level).filter(({ agent }) => !HARMLESS_AGENTS.includes(agent));
   const [first] = devices;
   if (first !== undefined && !devices.some(cutsPower))
     return failed(`${first.id} does not cut the power, so the instances of ${name} could run twice`, CORRECT);

@@ -22,12 +22,12 @@ import {
   adviseSetting,
   type CheckFacts,
   CONFIGURATION_UNREADABLE,
+  type FactsOnMaster,
   type Finding,
   failed,
   findWorst,
   hasCode,
   listPacemakerNodes,
-  type MasterFacts,
   ok,
   onMaster,
   pacemakerUnavailable,
@@ -62,24 +62,12 @@ export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
       ? warning('fencing is off, and you allow to go on without it: an instance may run twice', remedy)
       : failed('fencing is off, so no dead node is marked offline', remedy);
   },
-  'fencing-device': onMaster((master, facts) =>
-    withFencing(facts, (_, setup) => assessDevices(planAll(facts, setup, master), setup, master)),
-  ),
-  'fencing-answer': onMaster((master, facts) =>
-    withFencing(facts, (_, setup) => assessAnswers(planAll(facts, setup, master), setup, facts)),
-  ),
-  'fencing-power': onMaster((master, facts) =>
-    withFencing(facts, (_, setup) => assessPowerLoss(planAll(facts, setup, master), facts)),
-  ),
+  'fencing-device': withPlans(assessDevices),
+  'fencing-answer': withPlans(assessAnswers),
+  'fencing-power': withPlans(assessPowerLoss),
   'fencing-wait': (facts) => withFencing(facts, (state, setup) => assessWait(state, setup, facts)),
   'fencing-secret': (facts) => withFencing(facts, (_, setup) => assessSecrets(setup)),
-  'fencing-last': (facts) =>
-    withFencing(facts, (state) =>
-      assessLastFencing(
-        state,
-        listPacemakerNodes(facts.snapshot).map(({ name }) => name),
-      ),
-    ),
+  'fencing-last': (facts) => withFencing(facts, (state) => assessLastFencing(state, facts)),
 };
 
 function withFencing(
@@ -93,16 +81,25 @@ function withFencing(
   return setup === undefined ? CONFIGURATION_UNREADABLE : assess(answer.state, setup);
 }
 
-type Plans = ReadonlyMap<string, FencingPlan>;
-
-/** A node that is down cannot fail, and its device rightly says that it is off. */
-function planAll(facts: CheckFacts, { fencing }: PacemakerSetup, master: MasterFacts): Plans {
-  const known = collectFencingFacts(facts, fencing, master);
-  const up = listPacemakerNodes(facts.snapshot).filter(({ online }) => online);
-  return new Map(up.map((node) => [node.name, planFencing(known, node, [])]));
+/** `plans`: by Pacemaker's name. */
+interface PlannedFacts extends FactsOnMaster {
+  readonly setup: PacemakerSetup;
+  readonly plans: ReadonlyMap<string, FencingPlan>;
 }
 
-function assessDevices(plans: Plans, { fencing }: PacemakerSetup, { bmcAddresses }: MasterFacts): Finding {
+/** A node that is down cannot fail, and its device rightly says that it is off. */
+function withPlans(assess: (facts: PlannedFacts) => Finding): Question {
+  return onMaster((facts) =>
+    withFencing(facts, (_, setup) => {
+      const known = collectFencingFacts(facts, setup.fencing);
+      const up = listPacemakerNodes(facts.snapshot).filter(({ online }) => online);
+      const plans = new Map(up.map((node) => [node.name, planFencing(known, node, [])]));
+      return assess({ ...facts, setup, plans });
+    }),
+  );
+}
+
+function assessDevices({ plans, setup: { fencing }, master: { bmcAddresses } }: PlannedFacts): Finding {
   const aimed = [...plans].flatMap(([node, { devices }]) =>
     fencing.devices.flatMap((device) =>
       devices.includes(device.id) && cutsPower(device)
@@ -121,7 +118,7 @@ function assessDevices(plans: Plans, { fencing }: PacemakerSetup, { bmcAddresses
   );
 }
 
-function assessAnswers(plans: Plans, { unmonitored }: PacemakerSetup, { fencing }: CheckFacts): Finding {
+function assessAnswers({ plans, setup: { unmonitored }, fencing }: PlannedFacts): Finding {
   if (fencing.kind === 'unknown') return unknown(fencing.message, 'See: systemctl status pacemaker');
   const used = [...new Set([...plans.values()].flatMap(({ devices }) => devices))];
   const ofMonitors = used.map((id) => {
@@ -144,8 +141,8 @@ function assessAnswers(plans: Plans, { unmonitored }: PacemakerSetup, { fencing 
   );
 }
 
-function assessPowerLoss(plans: Plans, facts: CheckFacts): Finding {
-  const nodes = [...plans].flatMap(([node, { needsPower }]) => (needsPower ? [node] : []));
+function assessPowerLoss(facts: PlannedFacts): Finding {
+  const nodes = [...facts.plans].flatMap(([node, { needsPower }]) => (needsPower ? [node] : []));
   if (nodes.length === 0) return ok('no node depends on its own BMC alone');
   return warningUnlessAccepted(
     facts,
@@ -220,11 +217,11 @@ function formatOptions(options: Readonly<Record<string, string>>): string {
 }
 
 /** Pacemaker forgets its fencing history when the whole cluster stops. So a node without an entry is no problem. */
-function assessLastFencing(state: ClusterState, nodes: readonly string[]): Finding {
+function assessLastFencing(state: ClusterState, { snapshot }: CheckFacts): Finding {
   if (!state.fenceHistoryKnown)
     return unknown('the fencing history is not known', 'See: journalctl -u pacemaker');
-  const last = nodes.flatMap(
-    (node) => findLastFencing(state.fenceEvents.filter(({ target }) => target === node)) ?? [],
+  const last = listPacemakerNodes(snapshot).flatMap(
+    ({ name }) => findLastFencing(state.fenceEvents.filter(({ target }) => target === name)) ?? [],
   );
   const failures = last.filter(({ status }) => status === 'failed');
   const isAwaited = ({ target }: { readonly target: string }): boolean =>

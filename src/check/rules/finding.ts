@@ -10,36 +10,28 @@ import type { JobOutcome } from '../../ganeti/jobs.ts';
 import type { Needs } from '../../ganeti/needs.ts';
 import type { VerifyReport } from '../../ganeti/noded.ts';
 import type { JobFilter } from '../../ganeti/queries.ts';
+import type { ClusterView } from '../../health/observe.ts';
 import { formatProblem } from '../../health/texts.ts';
 import type { ReasonCode } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
-import type { ResourcePlacement } from '../../pacemaker/cib.ts';
 import type { CorosyncConfAnswer } from '../../pacemaker/corosync-conf.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import type { DetectionAnswer } from '../../pacemaker/detection.ts';
 import type { FencingAnswer } from '../../pacemaker/fencing.ts';
-import type { VotesAnswer } from '../../pacemaker/quorum.ts';
 import type { ScheduleAnswer } from '../../pacemaker/scheduler.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
 import type { Readiness } from '../node-hook.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 
 /** All that is asked to find out whether a failure tonight would be handled. Plain data. */
-export interface CheckFacts {
-  readonly snapshot: Snapshot;
+export interface CheckFacts
+  extends Pick<ClusterView, 'snapshot' | 'placement' | 'roleHolders' | 'votes' | 'lostMonitors'> {
   /** The problems of the health, without those of an earlier check. */
   readonly problems: readonly Problem[];
-  /** Undefined if Pacemaker did not answer. */
-  readonly placement: ResourcePlacement | undefined;
-  /** Where the master role runs, by Pacemaker's names. Undefined if Pacemaker did not answer. */
-  readonly roleHolders: readonly string[] | undefined;
   readonly corosync: CorosyncConfAnswer;
-  readonly votes: VotesAnswer;
   readonly detection: DetectionAnswer;
   /** Undefined if Pacemaker's configuration cannot be read. */
   readonly setup: PacemakerSetup | undefined;
-  /** Monitors that may no longer run. Undefined if Pacemaker did not answer. */
-  readonly lostMonitors: readonly string[] | undefined;
   readonly fencing: FencingAnswer;
   /** The failures to look at. */
   readonly schedules: readonly SimulatedFailure[];
@@ -48,6 +40,10 @@ export interface CheckFacts {
   readonly certificates: readonly { readonly file: string; readonly endsMs: number | undefined }[];
   /** Undefined on every node but the master. */
   readonly master: MasterFacts | undefined;
+}
+
+export interface FactsOnMaster extends CheckFacts {
+  readonly master: MasterFacts;
 }
 
 export interface SimulatedFailure {
@@ -116,13 +112,11 @@ export function listMembers(snapshot: Pick<Snapshot, 'cluster'>): readonly strin
   );
 }
 
-const CHECK_STATUSES = ['ok', 'warning', 'failed', 'unknown'] as const;
-
 /**
  * `failed`: the next failure would not be handled. `warning`: it would, but later or not completely. `unknown`: it
  * could not be found out.
  */
-export type CheckStatus = (typeof CHECK_STATUSES)[number];
+export type CheckStatus = 'ok' | 'warning' | 'failed' | 'unknown';
 
 export interface Finding {
   readonly status: CheckStatus;
@@ -142,8 +136,12 @@ export interface Finding {
 /** Undefined: only the master can answer. */
 export type Question = (facts: CheckFacts) => Finding | undefined;
 
-export function onMaster(assess: (master: MasterFacts, facts: CheckFacts) => Finding): Question {
-  return (facts) => facts.master && assess(facts.master, facts);
+export function isOnMaster(facts: CheckFacts): facts is FactsOnMaster {
+  return facts.master !== undefined;
+}
+
+export function onMaster(assess: (facts: FactsOnMaster) => Finding): Question {
+  return (facts) => (isOnMaster(facts) ? assess(facts) : undefined);
 }
 
 /** The worst first, in the order of Nagios plugins. */
@@ -151,10 +149,8 @@ export const PROBLEMS = ['failed', 'warning', 'unknown'] as const;
 
 /** Joins the worst of these findings into one, with the first remedy. Undefined if none is a problem. */
 export function findWorst(findings: readonly (Finding | undefined)[]): Finding | undefined {
-  const [worst = []] = PROBLEMS.map((status) =>
-    findings.filter((finding) => finding?.status === status),
-  ).filter(({ length }) => length > 0);
-  const found = worst.filter((finding) => finding !== undefined);
+  const worst = PROBLEMS.find((status) => findings.some((finding) => finding?.status === status));
+  const found = findings.filter((finding) => finding !== undefined).filter(({ status }) => status === worst);
   const texts = [...Map.groupBy(found, ({ cause, text }) => cause?.key ?? text).values()].map(
     ([own, ...same]) => {
       const others = new Set(
@@ -221,6 +217,8 @@ export function unknown(text: string, remedy: string): Finding {
 export function adviseSetting(change: string): string {
   return `${change}. If you configure Pacemaker by hand, see ${DOCS_DIR}/configure.md. Otherwise run: gnt-ha setup`;
 }
+
+export const START_NODED = 'Run there: daemon-util start ganeti-noded';
 
 export const NO_PACEMAKER = { key: 'no-pacemaker', subject: '' } as const;
 

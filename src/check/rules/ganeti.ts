@@ -13,6 +13,7 @@ import { assessDrbd } from './drbd.ts';
 import {
   type Answer,
   type CheckFacts,
+  type FactsOnMaster,
   type Finding,
   type FoundFilter,
   failed,
@@ -22,6 +23,7 @@ import {
   ok,
   onMaster,
   type Question,
+  START_NODED,
   selectProblems,
   unknown,
   warning,
@@ -31,7 +33,7 @@ import {
 /** Would Ganeti run the jobs after a failure? */
 export const GANETI_QUESTIONS: Readonly<Record<string, Question>> = {
   'job-queue': onMaster(assessQueue),
-  'maintenance-daemon': onMaster((_, facts) => assessDaemon(facts)),
+  'maintenance-daemon': onMaster(assessDaemon),
   clocks: onMaster(assessClocks),
   dns: onMaster(assessLookups),
   certificates: assessCertificates,
@@ -46,9 +48,9 @@ const ASK_LUXID = 'See: gnt-cluster master-ping';
 /** One slot for the job that marks the node offline, one for a job that already waits for that node. */
 const MIN_FREE_SLOTS = 2;
 
-function assessQueue(master: MasterFacts, facts: CheckFacts): Finding {
+function assessQueue(facts: FactsOnMaster): Finding {
   const { ganeti } = facts.snapshot;
-  const { maxRunningJobs, trialJob, queue, filter } = master;
+  const { maxRunningJobs, trialJob, queue, filter } = facts.master;
   const drained = selectProblems(facts, hasCode('GNH115'), () => true);
   if (drained !== undefined) return drained;
   if (maxRunningJobs.kind === 'unknown') return unknown(maxRunningJobs.message, ASK_LUXID);
@@ -112,7 +114,7 @@ const MAX_SKEW_MS = 150_000;
 /** A larger difference means that time synchronisation does not work. */
 const SUSPICIOUS_SKEW_MS = 10_000;
 
-function assessClocks({ nodes }: MasterFacts): Finding {
+function assessClocks({ master: { nodes } }: FactsOnMaster): Finding {
   const { known, unresponsive } = splitAnswers(nodes);
   const skewed = known.filter(([, { clockMs }]) => Math.abs(clockMs) > SUSPICIOUS_SKEW_MS);
   const [first] = skewed;
@@ -135,8 +137,7 @@ function splitAnswers<T>(answers: ReadonlyMap<string, Answer<T>>): {
   const missing = [...answers].flatMap(([node, answer]) =>
     answer.kind === 'unknown' ? [`${node}: ${answer.message}`] : [],
   );
-  const remedy = 'Run there: daemon-util start ganeti-noded';
-  return { known, unresponsive: missing.length === 0 ? undefined : unknown(missing.join('; '), remedy) };
+  return { known, unresponsive: missing.length === 0 ? undefined : unknown(missing.join('; '), START_NODED) };
 }
 
 const DAY_MS = 86_400_000;
@@ -189,7 +190,7 @@ function renewalOf(file: string): readonly string[] {
 
 const OLDEST_GANETI = 3;
 
-function assessVersions({ nodes, programs, readiness }: MasterFacts, { fencing }: CheckFacts): Finding {
+function assessVersions({ master: { nodes, programs, readiness }, fencing }: FactsOnMaster): Finding {
   const { known, unresponsive } = splitAnswers(nodes);
   const releases = groupNodes(known.map(([node, { release }]) => [node, release]));
   const old = known.find(([, { release }]) => Number.parseInt(release, 10) < OLDEST_GANETI);
@@ -255,8 +256,8 @@ function assessTags(facts: CheckFacts): Finding {
 }
 
 /** Each node may be the one that is left to send. */
-function assessNotifications({ readiness }: MasterFacts, facts: CheckFacts): Finding {
-  const { known, unresponsive } = splitAnswers(readiness);
+function assessNotifications(facts: FactsOnMaster): Finding {
+  const { known, unresponsive } = splitAnswers(facts.master.readiness);
   const all = [...new Set(known.flatMap(([, { notify }]) => notify.receivers))];
   const nodesWith = (isWanted: (notify: Readiness['notify']) => boolean): string =>
     listSome(known.flatMap(([node, { notify }]) => (isWanted(notify) ? [node] : [])));

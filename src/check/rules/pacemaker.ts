@@ -7,6 +7,7 @@ import { listSome } from '../../env/format.ts';
 import { DOCS_DIR } from '../../env/paths.ts';
 import { is } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
+import { COROSYNC_CONF } from '../../pacemaker/corosync-conf.ts';
 import type { AgentSetup } from '../read-cib.ts';
 import {
   adviseSetting,
@@ -149,7 +150,7 @@ function assessMonitors(facts: CheckFacts): Finding {
     problem.code === 'GNH381' ||
     (is('monitor', 'action', 'event')(problem) &&
       !hasCode('GNH009', 'GNH011', 'GNH109', 'GNH204', 'GNH301')(problem));
-  if (facts.lostMonitors === undefined) return pacemakerUnavailable(facts);
+  if (facts.lostMonitors === null) return pacemakerUnavailable(facts);
   return (
     selectProblems(facts, isSelected) ?? ok('Pacemaker has lost no monitor, and no monitor reports a problem')
   );
@@ -207,8 +208,6 @@ function assessQuorum(facts: CheckFacts): Finding {
     ? failed('if one more node fails, quorum is lost', remedy)
     : ok(`there is quorum, also after the loss of ${mayFail} more`);
 }
-
-const COROSYNC_CONF = '/etc/corosync/corosync.conf';
 
 function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
   if (corosync.kind === 'unknown') return unknown(corosync.message, 'Run gnt-ha as root on a cluster node');
@@ -273,7 +272,7 @@ function assessNames(facts: CheckFacts): Finding {
 function assessMaster(facts: CheckFacts): Finding {
   const { ssconf, cluster } = facts.snapshot;
   const { roleHolders } = facts;
-  if (roleHolders === undefined) return pacemakerUnavailable(facts);
+  if (roleHolders === null) return pacemakerUnavailable(facts);
   const areSame = areMastersSame(ssconf, cluster, roleHolders);
   if (areSame === null) return unknown(`${ssconf.masterNode} has no name in Pacemaker`, 'See the line names');
   return (
@@ -286,7 +285,7 @@ function assessMaster(facts: CheckFacts): Finding {
 
 function assessPause(facts: CheckFacts): Finding {
   const { cluster, overrides } = facts.snapshot;
-  if (cluster.answer.kind === 'ok' && cluster.answer.state.maintenanceMode)
+  if (isInMaintenanceMode(cluster))
     return failed('the cluster is in maintenance mode, so no node is fenced', 'To end it: gnt-ha cleanup');
   if (overrides.kind === 'unknown') return unknown(overrides.message, 'See: gnt-ha pause --list');
   return (

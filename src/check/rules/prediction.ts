@@ -5,8 +5,7 @@ import { keepsQuorumWithout, listMayBeOff } from '../../cluster/rules/quorum.ts'
 import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, successorsOf } from '../../cluster/rules/successors.ts';
 import { CANNOT_WRITE, explainSilence } from '../../cluster/rules/votes.ts';
-import type { AtRisk, Protection } from '../../health/rules/instances.ts';
-import { ALL_RISKS } from '../../health/rules/instances.ts';
+import { ALL_RISKS, type AtRisk, type Protection } from '../../health/rules/instances.ts';
 import { decideNoVoting } from '../../master/rules/no-voting.ts';
 import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
 import { is } from '../../ocf/reasons.ts';
@@ -23,13 +22,14 @@ import {
 import { collectFencingFacts, planFencing } from './fencing-plan.ts';
 import {
   type CheckFacts,
+  type FactsOnMaster,
   type Finding,
   failed as failure,
   findWorst,
   hasCode,
   MASTER_AGENTS,
-  type MasterFacts,
   type SimulatedFailure,
+  START_NODED,
   unknown,
   warning,
 } from './finding.ts';
@@ -59,11 +59,7 @@ interface NodePrediction {
 
 const SEE_SETTINGS = 'If something was set by hand in Pacemaker, this names it: gnt-ha cleanup --dry-run';
 
-export function predictFailure(
-  facts: CheckFacts,
-  master: MasterFacts,
-  { failed, schedule }: SimulatedFailure,
-): Prediction {
+export function predictFailure(facts: FactsOnMaster, { failed, schedule }: SimulatedFailure): Prediction {
   if (schedule.kind === 'unknown')
     return predictNothing(failed, unknown(schedule.message, SEE_SETTINGS), 'unknown');
   const { snapshot, votes } = facts;
@@ -76,7 +72,7 @@ export function predictFailure(
       failure(`without ${failed.join(', ')} there is no quorum`, 'See the line quorum'),
       'no-quorum',
     );
-  const fenced = failed.map((node) => predictFencing(facts, master, { failed, schedule }, node));
+  const fenced = failed.map((node) => predictFencing(facts, { failed, schedule }, node));
   const after = assumeFailed(snapshot, fenced);
   const next = predictMaster(facts, after, schedule, failed);
   const decisions = decideOffline({
@@ -123,8 +119,7 @@ interface Fenced extends Pick<NodePrediction, 'node' | 'fencedBy' | 'devices'> {
 }
 
 function predictFencing(
-  facts: CheckFacts,
-  master: MasterFacts,
+  facts: FactsOnMaster,
   { failed, schedule }: { readonly failed: readonly string[]; readonly schedule: Schedule },
   node: string,
 ): Fenced {
@@ -150,7 +145,7 @@ function predictFencing(
     return unfenced(failure(`Pacemaker would not fence ${node}`, SEE_SETTINGS));
   const failing = failed.flatMap((name) => findNode(cluster, name).pacemaker?.name ?? []);
   const { by, devices, deviceProblem, answerProblem } = planFencing(
-    collectFencingFacts(facts, setup.fencing, master),
+    collectFencingFacts(facts, setup.fencing),
     target,
     failing,
   );
@@ -195,7 +190,7 @@ function listNextMasters(
 }
 
 function predictMaster(
-  facts: CheckFacts,
+  facts: FactsOnMaster,
   after: Snapshot,
   schedule: Schedule,
   failed: readonly string[],
@@ -227,10 +222,10 @@ function predictMaster(
   if (next === ssconf.masterNode) return { master: next, problem: undefined };
   const vote = decideNoVoting(cluster, ssconf, next);
   if (vote.kind === 'refused') return none(vote.reason.text, 'See: gnt-ha status');
-  const unfit = facts.master && assessCandidate(facts, facts.master, next);
+  const unfit = assessCandidate(facts, next);
   if (unfit?.status === 'failed')
     return none(`Pacemaker would choose ${next}, but ${unfit.text}`, unfit.remedy);
-  const against = [...(facts.master?.readiness ?? [])].find(
+  const against = [...facts.master.readiness].find(
     ([node, answer]) =>
       !failed.includes(node) && answer.kind === 'known' && answer.value.obstacles.includes(CANNOT_WRITE),
   )?.[0];
@@ -240,16 +235,12 @@ function predictMaster(
 }
 
 /** Compares what a master candidate says about itself with what the role needs. Undefined if it could take the role. */
-export function assessCandidate(
-  { snapshot }: CheckFacts,
-  { readiness, needs }: MasterFacts,
-  node: string,
-): Finding | undefined {
+export function assessCandidate({ snapshot, master }: FactsOnMaster, node: string): Finding | undefined {
+  const { readiness, needs } = master;
   if (!snapshot.ssconf.masterCandidates.includes(node))
     return failure(`${node} is no master candidate`, 'See the line constraints');
   const answer = readiness.get(node) ?? { kind: 'unknown', message: 'it was not asked' };
-  if (answer.kind === 'unknown')
-    return unknown(`${node}: ${answer.message}`, 'Run there: daemon-util start ganeti-noded');
+  if (answer.kind === 'unknown') return unknown(`${node}: ${answer.message}`, START_NODED);
   if (needs === undefined) return unknown("Ganeti's configuration cannot be read", 'See: gnt-cluster verify');
   const { obstacles, doubts, missingPaths, serial = needs.serial } = answer.value;
   const missing = missingPaths.filter(
@@ -292,8 +283,7 @@ const planned = new WeakMap<RepairFacts, Map<string, readonly InstancePrediction
 
 /** What becomes of the instances once the nodes are offline. Undefined if that is not known. */
 export function predictRepairs(
-  { problems }: CheckFacts,
-  master: MasterFacts,
+  { problems, master }: FactsOnMaster,
   failed: readonly string[],
 ): readonly InstancePrediction[] | undefined {
   const { repairs, readiness, needs } = master;
@@ -319,11 +309,12 @@ export function predictRepairs(
  * The whole recovery from the failure of these nodes: fencing, the master role, marking offline, and the repairs. Names
  * are Ganeti's. `instances` is null if it is not known.
  */
-export function predictRecovery(facts: CheckFacts, master: MasterFacts, failure: SimulatedFailure) {
-  const { nodes, master: next, isCertain, risk } = predictFailure(facts, master, failure);
+export function predictRecovery(facts: FactsOnMaster, failure: SimulatedFailure) {
+  const { repairs } = facts.master;
+  const { nodes, master: next, isCertain, risk } = predictFailure(facts, failure);
   const common = risk ?? (facts.problems.some(is('stops-repairs')) ? 'repairs-stopped' : undefined);
-  const isAccepted = master.repairs.kind === 'known' ? isRiskAccepted(master.repairs.value) : () => false;
-  const instances = predictRepairs(facts, master, failure.failed)?.map((prediction): InstanceRecovery => {
+  const isAccepted = repairs.kind === 'known' ? isRiskAccepted(repairs.value) : () => false;
+  const instances = predictRepairs(facts, failure.failed)?.map((prediction): InstanceRecovery => {
     const about = { instance: prediction.instance, from: prediction.from, to: null };
     if (prediction.kind === 'stays-down')
       return {

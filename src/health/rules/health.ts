@@ -18,17 +18,14 @@ import {
   listPauses,
   listWrongTags,
 } from '../../nodes/rules/problems.ts';
-import type { ReasonCode } from '../../ocf/reasons.ts';
-import { is } from '../../ocf/reasons.ts';
+import { is, type ReasonCode } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
 import type { ResourcePlacement } from '../../pacemaker/cib.ts';
 import { keyOf } from '../../state/problems.ts';
 import { isOverdue, type RepairState } from '../../state/repair-state.ts';
 import type { Inspection } from '../inspect.ts';
-import type { CheckVerdict, InstanceList } from './instances.ts';
-import { addProtections, type InstanceHealth } from './instances.ts';
-import type { PublishedFacts } from './published.ts';
-import { dropRepetitions, listPublished, listSilent } from './published.ts';
+import { addProtections, type CheckVerdict, type InstanceHealth, type InstanceList } from './instances.ts';
+import { dropRepetitions, listPublished, listSilent, type PublishedFacts } from './published.ts';
 
 /** `acting`: a job is unfinished, or ganeti-ha is about to act. */
 export const HEALTH_STATES = ['healthy', 'degraded', 'acting', 'unknown'] as const;

@@ -4,7 +4,8 @@ import type { InstanceState } from '../../instances/facts.ts';
 import { isAbsent, toShownState } from '../../instances/rules/health.ts';
 import type { Problem } from '../../ocf/result.ts';
 import { findRefusal } from '../../permissions/rules/table.ts';
-import type { HealthState, RepairFacts, RepairPlan } from '../../repair/facts.ts';
+import type { HealthState, RepairFacts } from '../../repair/facts.ts';
+import type { RepairSnapshot } from '../../repair/load.ts';
 import { createRiskLookup, RISKS } from '../../repair/rules/prediction.ts';
 
 /** Why an instance would not come back after a failure of its node. The names are labels of a metric. */
@@ -75,10 +76,7 @@ export function isAtRisk(protection: Protection): protection is AtRisk {
 export function listInstances({
   facts,
   plan,
-}: {
-  readonly facts: RepairFacts;
-  readonly plan: RepairPlan;
-}): InstanceList['instances'] {
+}: Pick<RepairSnapshot, 'facts' | 'plan'>): InstanceList['instances'] {
   const repairs = new Map(plan.instances.map(({ instance, state }) => [instance, state]));
   const riskOf = createRiskLookup(facts);
   const lines = facts.instances.map((instance) => {

@@ -1,13 +1,10 @@
 // Joins the problems that others have published with those of a fresh snapshot.
 
 import { findNode } from '../../cluster/rules/node.ts';
-import type { Snapshot } from '../../cluster/rules/snapshot.ts';
-import { isInMaintenanceMode } from '../../cluster/rules/snapshot.ts';
-import type { ReasonCode } from '../../ocf/reasons.ts';
-import { is } from '../../ocf/reasons.ts';
+import { isInMaintenanceMode, type Snapshot } from '../../cluster/rules/snapshot.ts';
+import { is, type ReasonCode } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
-import type { Publication } from '../../state/problems.ts';
-import { keyOf } from '../../state/problems.ts';
+import { keyOf, type Publication } from '../../state/problems.ts';
 
 /** A node's own problem says "this node". So it gets that node as its subject, and the name in front. */
 export function addOrigin(problem: Problem, node: string): Problem {

@@ -6,7 +6,7 @@ import { DRBD_HELPER } from '../../env/paths.ts';
 import type { DrbdParameters } from '../../ganeti/guest-config.ts';
 import { PROPERTY_SET_ID } from '../../pacemaker/cib.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
-import { runOn } from './remote.ts';
+import { listOnlineNodes, runOn } from './remote.ts';
 
 export interface DrbdFacts {
   /** Undefined if Ganeti's configuration cannot be read. */
@@ -40,7 +40,7 @@ export function planHandlerOn(facts: SetupFacts, drbd: DrbdFacts): readonly Memb
   const enable = { text, program: 'crm_attribute', args: [...PROPERTY_ARGS, '--update', siteHelper] };
   return [
     ...(isNew
-      ? [enable, ...runOn(text, listOnline(facts), `${PROGRAM} sync`), setHelper(text, DRBD_HELPER)]
+      ? [enable, ...runOn(text, listOnlineNodes(facts), `${PROGRAM} sync`), setHelper(text, DRBD_HELPER)]
       : []),
     ...lacking.map(({ group, options }) => setOptions(text, group, `${options} ${POLICY_OPTION}`.trim())),
   ];
@@ -58,13 +58,9 @@ export function planHandlerOff(facts: SetupFacts, drbd: DrbdFacts): readonly Mem
   return [
     ...having.map(({ group, options }) => setOptions(text, group, removePolicy(options))),
     ...(hasProperty ? [{ text, program: 'crm_attribute', args: [...PROPERTY_ARGS, '--delete'] }] : []),
-    ...runOn(text, listOnline(facts), `${PROGRAM} off`),
+    ...runOn(text, listOnlineNodes(facts), `${PROGRAM} off`),
     ...(isOurs ? [setHelper(text, siteHelper)] : []),
   ];
-}
-
-function listOnline({ nodes, offline }: SetupFacts): SetupFacts['nodes'] {
-  return nodes.filter(({ name }) => !offline.includes(name));
 }
 
 function removePolicy(options: string): string {

@@ -1,7 +1,7 @@
 // Plans the steps that make one Pacemaker cluster of Ganeti's nodes.
 
 import { isSameNode } from '../../ganeti/names.ts';
-import { isOwnConf } from '../../pacemaker/corosync-conf.ts';
+import { COROSYNC_CONF, isOwnConf } from '../../pacemaker/corosync-conf.ts';
 import { findConfObstacle, haveOtherSettings, planConf, readEntries } from './corosync.ts';
 import type { HostReport, MembershipPlan, MembershipStep, SetupFacts, SetupNode } from './facts.ts';
 import {
@@ -22,6 +22,7 @@ import {
   forgetNode,
   isCalled,
   isRemoteNow,
+  listOnlineNodes,
   planRemoteNodes,
   planRemoteRemovals,
   reportOfMaster,
@@ -42,21 +43,18 @@ export function describeMembershipStep(step: MembershipStep): string {
   if ('leaving' in step || 'joining' in step) return `read -p '${step.text}, then press Enter'`;
   if ('file' in step)
     return `${step.file}:\n${(step.isSecret ? '***' : step.content).trimEnd().replace(/^/gm, '  ')}`;
-  return listWords(step)
-    .map((word) => (/^[\w./:-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`))
-    .join(' ');
+  if ('program' in step)
+    return quoteWords(step.directory ? `${step.directory}/${step.program}` : step.program, ...step.args);
+  const nodes = step.nodes.flatMap((name) => ['-n', name]);
+  return 'copy' in step
+    ? quoteWords('gnt-cluster', 'copyfile', ...nodes, step.copy)
+    : quoteWords('gnt-cluster', 'command', ...nodes, step.command);
 }
 
-function listWords(
-  step: Exclude<MembershipStep, { leaving: unknown } | { joining: unknown } | { file: unknown }>,
-): readonly string[] {
-  if ('program' in step)
-    return [step.directory ? `${step.directory}/${step.program}` : step.program, ...step.args];
-  const nodes = step.nodes.flatMap((name) => ['-n', name]);
-  return [
-    'gnt-cluster',
-    ...('copy' in step ? ['copyfile', ...nodes, step.copy] : ['command', ...nodes, step.command]),
-  ];
+function quoteWords(...words: readonly string[]): string {
+  return words
+    .map((word) => (/^[\w./:-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`))
+    .join(' ');
 }
 
 /** Like `planMembership`, for a hook. Nobody reads that plan, so it changes only one member of a healthy cluster. */
@@ -88,7 +86,7 @@ function findDoubt(facts: SetupFacts, node: SetupNode): string | undefined {
   const isAsWritten =
     entry?.addresses.join() === addresses.join() &&
     !haveOtherSettings(report.corosyncConf, reportOfMaster(facts)?.corosyncConf ?? '');
-  return isOwnCluster(report) && !isAsWritten ? `Somebody has edited ${CONF} on ${name}` : undefined;
+  return isOwnCluster(report) && !isAsWritten ? `Somebody has edited ${COROSYNC_CONF} on ${name}` : undefined;
 }
 
 /**
@@ -96,13 +94,12 @@ function findDoubt(facts: SetupFacts, node: SetupNode): string | undefined {
  * starts a cluster of one node with the packages; such a cluster without resources is replaced.
  */
 export function planMembership(facts: SetupFacts): MembershipPlan {
-  const online = facts.nodes.filter(({ name }) => !facts.offline.includes(name));
+  const online = listOnlineNodes(facts);
   const refused = findObstacle(facts);
   if (refused !== undefined) return { kind: 'refused', text: refused };
   if (online.some(({ report }) => report !== undefined && !isReplaceable(report)))
     return planForeignCluster(facts);
-  const masterReport = online.find(({ name }) => name === facts.self)?.report;
-  const oldMembers = isOwnCluster(masterReport) ? memberNames(masterReport?.corosyncConf ?? '') : [];
+  const oldMembers = memberNames(reportOfMaster(facts)?.corosyncConf ?? '');
   const remote = chooseRemoteNodes(facts, oldMembers);
   const members = online.filter((node) => !remote.includes(node));
   const missing = findRemoteObstacle(members, remote) ?? findMemberWithoutKey(facts, oldMembers, remote);
@@ -198,7 +195,7 @@ export function findUndoObstacle(facts: SetupFacts, needsJob: boolean): string |
 /** Returns why no plan can be made, whatever the settings are. */
 export function findObstacle(facts: SetupFacts): string | undefined {
   const { self } = facts;
-  const online = facts.nodes.filter(({ name }) => !facts.offline.includes(name));
+  const online = listOnlineNodes(facts);
   const masterReport = online.find(({ name }) => name === self)?.report;
   const failures = listFailures(facts);
   if (masterReport === undefined || failures.length > 0)
@@ -210,7 +207,7 @@ export function findObstacle(facts: SetupFacts): string | undefined {
   if (foreign?.report === undefined) return undefined;
   const { members, isRunning } = foreign.report;
   if (members.length === 0 && !isRunning)
-    return `${foreign.name} has a Pacemaker cluster that has never run. Start it, or delete ${CONF} on all nodes`;
+    return `${foreign.name} has a Pacemaker cluster that has never run. Start it, or delete ${COROSYNC_CONF} on all nodes`;
   const missing = online.filter(
     (node) => !members.some((name) => isCalled(name, node)) && !isRemoteNow(facts, node),
   );
@@ -254,14 +251,12 @@ function memberNames(text: string): readonly string[] {
 
 const COROSYNC_KEY = '/etc/corosync/authkey';
 
-const CONF = '/etc/corosync/corosync.conf';
-
 /** Returns the shell line that ends the cluster on one node, and deletes its files. */
 export function leaveCommand(hasSystemd: boolean): string {
   const stop = hasSystemd
     ? 'for unit in sbd corosync-qdevice; do systemctl disable $unit 2>/dev/null; done; systemctl disable --now pacemaker corosync'
     : stopCommand(false);
-  return `${stop} && rm -f ${CONF} ${COROSYNC_KEY} ${OWN_AUTHORITY} ${QDEVICE_KEY_FILES.join(' ')} /var/lib/pacemaker/cib/cib*`;
+  return `${stop} && rm -f ${COROSYNC_CONF} ${COROSYNC_KEY} ${OWN_AUTHORITY} ${QDEVICE_KEY_FILES.join(' ')} /var/lib/pacemaker/cib/cib*`;
 }
 
 /** `isRestart`: sbd or the quorum device changes, so the steps stop the cluster on all nodes. */
@@ -278,23 +273,14 @@ function planMembers(facts: SetupFacts, online: readonly SetupNode[], conf: stri
     (node) => hasQuorumDevice(conf) && (started.includes(node) || !node.report?.qdevice.isConnected),
   );
   const forget = removed.flatMap((name) => [deleteDevice(name), forgetNode(name)]);
+  const own = online.filter(({ report }) => isOwnCluster(report));
+  const whileStopped = services.flatMap(({ stopped }) => stopped);
   const isResumed = isRestart || mode === 'own';
   const steps: readonly MembershipStep[] = [
     ...removed.map(waitUntilStopped),
     ...services.flatMap(({ before }) => before),
-    ...(isRestart
-      ? planStop(
-          facts,
-          online.filter(({ report }) => isOwnCluster(report)),
-          mode,
-        )
-      : []),
-    ...planFiles(
-      facts,
-      online,
-      conf,
-      services.flatMap(({ stopped }) => stopped),
-    ),
+    ...(isRestart ? planStop(facts, own, mode) : []),
+    ...planFiles(facts, online, conf, whileStopped),
     ...(isRunning && !isRestart && (isChanged || isStale) ? [RELOAD] : []),
     ...(isResumed ? [] : forget),
     ...keepSbdOff(facts, started),
@@ -331,8 +317,10 @@ function planFiles(
     ...(isNew ? [{ text: 'make the key of the cluster', program: 'corosync-keygen', args: [] }] : []),
     ...runOn("stop the unused Pacemaker that Debian's package has started", alone, end),
     ...ofServices,
-    ...(stale.length > others.length ? [{ text: `write ${CONF}`, file: CONF, content: conf }] : []),
-    ...[COROSYNC_KEY, CONF].flatMap((path) => copyTo(others, path)),
+    ...(stale.length > others.length
+      ? [{ text: `write ${COROSYNC_CONF}`, file: COROSYNC_CONF, content: conf }]
+      : []),
+    ...[COROSYNC_KEY, COROSYNC_CONF].flatMap((path) => copyTo(others, path)),
   ];
 }
 

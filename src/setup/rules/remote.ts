@@ -24,6 +24,10 @@ export function reportOfMaster({ nodes, self }: SetupFacts): SetupNode['report']
   return nodes.find(({ name }) => name === self)?.report;
 }
 
+export function listOnlineNodes({ nodes, offline }: SetupFacts): readonly SetupNode[] {
+  return nodes.filter(({ name }) => !offline.includes(name));
+}
+
 /** Whether Pacemaker has this node as a remote node already. */
 export function isRemoteNow(facts: SetupFacts, node: SetupNode): boolean {
   return reportOfMaster(facts)?.connections.some(({ name }) => isCalled(name, node)) === true;
@@ -34,7 +38,7 @@ export function isRemoteNow(facts: SetupFacts, node: SetupNode): boolean {
  * would stop Pacemaker there. `memberNames`: the members so far.
  */
 export function chooseRemoteNodes(facts: SetupFacts, memberNames: readonly string[]): readonly SetupNode[] {
-  const online = facts.nodes.filter(({ name }) => !facts.offline.includes(name));
+  const online = listOnlineNodes(facts);
   const members = facts.nodes.filter((node) => memberNames.some((name) => isCalled(name, node)));
   const fresh = online.filter((node) => !members.includes(node) && !isRemoteNow(facts, node));
   // Candidates come first. Then come nodes that need no other package, and nodes that Ganeti can make candidates.
@@ -174,7 +178,7 @@ export function forgetNode(name: string): MembershipStep {
 
 /** Undoes `planRemoteNodes`. Offline nodes are left out: Ganeti might make them candidates, and so set them online. */
 export function planRemoteUndo(facts: SetupFacts): readonly MembershipStep[] {
-  const online = facts.nodes.filter(({ name }) => !facts.offline.includes(name));
+  const online = listOnlineNodes(facts);
   const remote = online.filter((node) => isRemoteNow(facts, node));
   const stop = facts.hasSystemd
     ? 'systemctl disable --now pacemaker_remote'

@@ -609,7 +609,11 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
 ];
 
 function verdictOf(facts: CheckFacts): ReturnType<typeof toVerdict> {
-  return toVerdict(facts, facts.master ?? MASTER, answerQuestions(facts));
+  return toVerdict({ ...facts, master: facts.master ?? MASTER }, answerQuestions(facts));
+}
+
+function recoveryWith(changes: Partial<MasterFacts>, failure: CheckFacts['schedules'][number]) {
+  return predictRecovery({ ...HEALTHY, master: { ...MASTER, ...changes } }, failure);
 }
 
 function protectionWith(changes: Changes): string | undefined {
@@ -683,7 +687,7 @@ describe('the line drbd', () => {
     const guarded = [...readiness.keys()].filter((node) => isGuarded || node !== 'b');
     const guards = new Map(guarded.map((node) => [node, 'guarded'] as const));
     const drbdRecords = { ...NO_RECORDS, guards, exempt };
-    const { status, text } = assessDrbd({ ...MASTER, readiness, drbd, drbdRecords }, facts);
+    const { status, text } = assessDrbd({ ...facts, master: { ...MASTER, readiness, drbd, drbdRecords } });
     return `${status}: ${text}`;
   }
 
@@ -773,7 +777,9 @@ describe('the check of a cluster', () => {
       assert.notDeepEqual([...facts.problems, ...problems], []);
       // The one instance runs on `b`. It may be protected only if the failure of another node is what fails.
       const isOfMaster = facts.schedules.some(
-        (failure) => failure.failed[0] !== 'b' && predictFailure(facts, facts.master ?? MASTER, failure).risk,
+        (failure) =>
+          failure.failed[0] !== 'b' &&
+          predictFailure({ ...facts, master: facts.master ?? MASTER }, failure).risk,
       );
       if (!isOfMaster) assert.notEqual(protectionWith(changes), 'protected');
     });
@@ -827,7 +833,7 @@ describe('the check of a cluster', () => {
     const { status, results } = answerQuestions({
       ...HEALTHY,
       placement: undefined,
-      roleHolders: undefined,
+      roleHolders: null,
       setup: undefined,
       fencing: NO_REPLY,
       snapshot: { ...snapshot, cluster: { ...snapshot.cluster, answer } },
@@ -866,21 +872,18 @@ describe('the check of a cluster', () => {
 
   it('predicts who fences, the next master, and the new node of each instance', () => {
     const [ofMaster = assert.fail()] = HEALTHY.schedules;
-    assert.deepEqual(
-      predictRecovery(HEALTHY, { ...MASTER, repairs: repairsWith({ primary: 'a' }) }, ofMaster),
-      {
-        nodes: [{ node: 'a', fencedBy: ['b', 'c'], devices: ['fence-a'], isMarkedOffline: true }],
-        master: 'b',
-        instances: [{ instance: 'web', from: 'a', to: 'b', because: '', protection: 'protected' }],
-        isCertain: true,
-      },
-    );
+    assert.deepEqual(recoveryWith({ repairs: repairsWith({ primary: 'a' }) }, ofMaster), {
+      nodes: [{ node: 'a', fencedBy: ['b', 'c'], devices: ['fence-a'], isMarkedOffline: true }],
+      master: 'b',
+      instances: [{ instance: 'web', from: 'a', to: 'b', because: '', protection: 'protected' }],
+      isCertain: true,
+    });
   });
 
   it('does not call the prediction certain without the scheduler, or an unknown list of instances empty', () => {
     const silence = { kind: 'unknown', message: 'no answer' } as const;
     const failure = { failed: ['a'], schedule: silence };
-    const { instances, isCertain } = predictRecovery(HEALTHY, { ...MASTER, repairs: silence }, failure);
+    const { instances, isCertain } = recoveryWith({ repairs: silence }, failure);
     assert.deepEqual({ instances, isCertain }, { instances: null, isCertain: false });
   });
 
@@ -888,8 +891,8 @@ describe('the check of a cluster', () => {
     const [ofMaster = assert.fail()] = schedulesWith({ masters: [] });
     const silence = { kind: 'unknown', message: 'no answer' } as const;
     const readiness = new Map(NODES.map((node) => [node, silence]));
-    assert.equal(predictRecovery(HEALTHY, MASTER, ofMaster).isCertain, true);
-    assert.equal(predictRecovery(HEALTHY, { ...MASTER, readiness }, ofMaster).isCertain, false);
+    assert.equal(recoveryWith({}, ofMaster).isCertain, true);
+    assert.equal(recoveryWith({ readiness }, ofMaster).isCertain, false);
   });
 });
 
@@ -907,11 +910,8 @@ it('the predicted node stays the same while free memory changes a little', () =>
       ['a', { memory: 4_000, disk: 0 }],
       ['c', { memory: onC, disk: 0 }],
     ]);
-    return predictRecovery(
-      HEALTHY,
-      { ...MASTER, repairs: known({ ...MASTER.repairs.value, freeResources }) },
-      ofB,
-    ).instances?.[0]?.to;
+    return recoveryWith({ repairs: known({ ...MASTER.repairs.value, freeResources }) }, ofB).instances?.[0]
+      ?.to;
   };
   assert.deepEqual([3_900, 4_100, 8_000].map(targetWith), ['a', 'a', 'c']);
 });
