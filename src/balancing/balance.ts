@@ -1,7 +1,6 @@
 // Balances the cluster: runs hbal as planned, and finds out which jobs it submitted.
 
-import type { Failure } from '../env/attempt.ts';
-import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
 import { type InstanceJob, queryMoves } from '../ganeti/instances.ts';
 import { type LuxiResult, luxiOptions, withLuxi } from '../ganeti/luxi.ts';

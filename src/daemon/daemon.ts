@@ -12,11 +12,9 @@ import { EVENT_LOG_FILE, MAINTD_LOG, MAINTD_PID_FILE } from '../env/paths.ts';
 import { ownerLine } from '../env/process.ts';
 import { listKilledJobs, listRunningOpcodes } from '../ganeti/jobs.ts';
 import { GANETI_CONFIG, readClusterTags, readMasterNode, readSsconf, ssconfPath } from '../ganeti/ssconf.ts';
-import type { SharedView } from '../health/observe.ts';
-import { shareClusterView } from '../health/observe.ts';
+import { type SharedView, shareClusterView } from '../health/observe.ts';
 import { reactToFaults } from '../incidents/jobs.ts';
 import { withdrawOverduePreference } from '../incidents/pacemaker.ts';
-import type { IncidentJobs } from '../incidents/rules/plan.ts';
 import { type MaintdView, viewOf } from '../monitoring/daemon-view.ts';
 import { pendingJobs } from '../nodes/rules/jobs.ts';
 import { type Parameters, readParameters } from '../ocf/call.ts';
@@ -113,11 +111,6 @@ async function isConfirmed(env: Env): Promise<boolean> {
   return false;
 }
 
-/** What the daemon remembers between two passes. It can be lost: the nodes and luxid report it again. */
-interface Memory extends DaemonTasks {
-  readonly jobs: IncidentJobs;
-}
-
 /** Returns the exit code. */
 async function workWhileMaster(
   env: Env,
@@ -129,16 +122,16 @@ async function workWhileMaster(
   let parameters = configured;
   let state: RepairState = { ...NO_REPAIRS, atMs: clock.now() };
   let cib = cibIdentity(env);
-  const memory: Memory = { ...createTasks(env, view, () => parameters), jobs: new Map() };
-  const { runner } = memory;
+  const tasks = createTasks(env, view, () => parameters);
+  const { runner } = tasks;
   for (;;) {
     // Read the marks first, so that no change is missed.
-    const marks = readMarks(env, memory);
+    const marks = readMarks(env, tasks);
     if (!isWanted(env, owner)) return 0;
     promiseProgress(env, owner, PROGRESS_MS.pass);
     if (!(await isMaster(env))) return EXIT_NOT_MASTER;
     const beganMs = clock.monotonic();
-    const { pass, problems, ...result } = await runMaintdPass(env, parameters, state, memory);
+    const { pass, problems, ...result } = await runMaintdPass(env, parameters, state, tasks);
     logNewReasons(env, state, result.state);
     state = result.state;
     publish?.(viewOf(env, state, pass));
@@ -151,7 +144,7 @@ async function workWhileMaster(
     const isUnchanged = (): boolean =>
       clock.monotonic() < endMs &&
       isDeepStrictEqual(problems, runner.listProblems()) &&
-      !hasNews(marks, readMarks(env, memory), pass);
+      !hasNews(marks, readMarks(env, tasks), pass);
     const isResting = (): boolean => clock.monotonic() < restEndMs || isUnchanged();
     await runTasksWhile(isResting, { env, owner, state, runner });
     const newCib = cibIdentity(env);
@@ -212,12 +205,12 @@ async function runMaintdPass(
   env: Env,
   parameters: Parameters,
   last: RepairState,
-  memory: Memory,
+  tasks: DaemonTasks,
 ): Promise<PassResult> {
   const atMs = env.clock.now();
-  const { outcome, faults, repairs } = await repairAndReact(env, parameters, last, memory);
-  memory.runner.follow(repairs ?? outcome);
-  const problems = memory.runner.listProblems();
+  const { outcome, faults, repairs } = await repairAndReact(env, parameters, last, tasks);
+  tasks.runner.follow(repairs ?? outcome);
+  const problems = tasks.runner.listProblems();
   const pass = outcome.kind === 'done' ? outcome : undefined;
   const found = faults && { ...faults, reasons: [...problems, ...faults.reasons] };
   const summary =
@@ -227,11 +220,11 @@ async function runMaintdPass(
   const dead = [...(pass?.observation.answers ?? [])].flatMap(([node, { kind }]) =>
     kind === 'dead' ? [node] : [],
   );
-  return { state: { ...summary, dead, balancing: memory.balancing.status }, pass, problems };
+  return { state: { ...summary, dead, balancing: tasks.balancing.status }, pass, problems };
 }
 
 /** Repairs instances, then reacts to faults. An error does not stop the daemon, and the tasks still get `repairs`. */
-async function repairAndReact(env: Env, { evidence }: Parameters, last: RepairState, memory: Memory) {
+async function repairAndReact(env: Env, { evidence }: Parameters, last: RepairState, tasks: DaemonTasks) {
   await withdrawOverduePreference(env);
   if (readClusterTags(env.files).includes(REPAIR_OFF)) return { outcome: { kind: 'off' } as const };
   let repairs: RepairPassReport | PassRefusal | undefined;
@@ -242,11 +235,10 @@ async function repairAndReact(env: Env, { evidence }: Parameters, last: RepairSt
       trigger: 'maintd',
       unattended: true,
       offlining: offliningJobs(env),
-      reachability: memory.instances,
+      reachability: tasks.instances,
     });
     if (repairs.kind === 'refused') return { outcome: repairs };
-    const remembered = { task: memory.faults, submitted: memory.jobs, before: last.incidents };
-    return { outcome: repairs, faults: await reactToFaults(env, repairs, remembered) };
+    return { outcome: repairs, faults: await reactToFaults(env, repairs, tasks.faults, last.incidents) };
   } catch (error) {
     env.log('error', `GNH011 the repair pass failed: ${stackOf(error)}`);
     const text = `The repair pass fails (${messageOf(error)}), so no instance is repaired. See ${MAINTD_LOG}`;
@@ -271,7 +263,7 @@ function offliningJobs(env: Env): ReadonlyMap<string, number> {
  * the agents. Also with each new answer of a node, and with a job that is killed.
  * Scenario: `a-killed-job-does-not-hold-up-a-maintenance`.
  */
-function readMarks(env: Env, { runner, instances }: Memory) {
+function readMarks(env: Env, { runner, instances }: DaemonTasks) {
   const running = listRunningOpcodes(env.files);
   // Ganeti writes ssconf after config.data. So a new master may be missing when config.data has changed.
   const files = [...['master_node', 'master_ip', 'cluster_tags'].map(ssconfPath), EVENT_LOG_FILE];

@@ -58,14 +58,16 @@ type ScriptReport = Readonly<Record<string, unknown>>;
  * What a node knows about its own faults. If `problems` is empty, every script has reported. Otherwise a fault that is
  * not in `reports` may still exist, so the master must not end its incident.
  */
-interface ScriptReports {
+export const DIAGNOSIS = v.object({
   /** The JSON objects that the scripts printed. Contains none with the status `Ok`. */
-  readonly reports: readonly { readonly script: string; readonly original: ScriptReport }[];
+  reports: v.array(v.object({ script: v.string(), original: v.record(v.string(), v.unknown()) })),
   /** Says for each script without a valid report what happened and what to do. */
-  readonly problems: readonly string[];
+  problems: v.array(v.string()),
   /** The scripts that have looked, and reported `Ok`. Missing if there is none. */
-  readonly healthy?: readonly string[];
-}
+  healthy: v.optional(v.array(v.string()), []),
+});
+
+type ScriptReports = v.InferInput<typeof DIAGNOSIS>;
 
 /**
  * Runs the diagnose scripts of this node, all at the same time. Ends after 20 s at most: noded waits for it without a
@@ -152,27 +154,26 @@ function readReport(outcome: Outcome): ScriptResult {
   return { kind: 'fault', report };
 }
 
-/** The repair command ran. */
-interface EndedCommand {
-  readonly state: 'ended';
-  /** Undefined if the command was killed or could not be started. Then `problem` says why. */
-  readonly code?: number | undefined;
-  /** The end of its output. */
-  readonly output: string;
-  readonly problem?: string | undefined;
-}
-
 /** How far the repair command of one event is. */
-export type RepairAnswer =
-  | EndedCommand
-  /** It runs, or waits for the command of another event. Only another call can start it then. */
-  | { readonly state: 'running' }
-  /** It was started, and there is no result. It is never started again. */
-  | { readonly state: 'interrupted' }
-  /** It was not started. Another call may start it. */
-  | { readonly state: 'refused'; readonly problem: string }
-  /** It was never started, and the request only asks. */
-  | { readonly state: 'unknown' };
+export const REPAIR_ANSWER = v.variant('state', [
+  // It ran. Without a `code` it was killed or could not be started, and `problem` says why.
+  v.object({ state: v.literal('ended'), code: v.optional(v.number()), problem: v.optional(v.string()) }),
+  // It runs, or waits for the command of another event. Only another call can start it then.
+  v.object({ state: v.literal('running') }),
+  // It was started, and there is no result. It is never started again.
+  v.object({ state: v.literal('interrupted') }),
+  // It was not started. Another call may start it.
+  v.object({ state: v.literal('refused'), problem: v.string() }),
+  // It was never started, and the request only asks.
+  v.object({ state: v.literal('unknown') }),
+]);
+
+type SentAnswer = v.InferOutput<typeof REPAIR_ANSWER>;
+
+/** `output`: the end of the command's output. The master does not read it. */
+type EndedCommand = Extract<SentAnswer, { state: 'ended' }> & { readonly output: string };
+
+export type RepairAnswer = EndedCommand | Exclude<SentAnswer, { state: 'ended' }>;
 
 /**
  * Runs the repair command of an event, or says what became of it. A command runs only once for an event, also if

@@ -2,9 +2,9 @@
 
 import type { Env } from '../env/env.ts';
 import { LAST_SEEN_FILE } from '../env/paths.ts';
-import type { ConfiguredCluster } from '../ganeti/instances.ts';
 import { isObject, readStateFile } from '../state/state-file.ts';
-import type { Guest, NodeAnswer } from './facts.ts';
+import type { AskedCluster } from './ask-nodes.ts';
+import type { Guest } from './facts.ts';
 import { isRunningAtHome, type LastSeen } from './rules/jobs.ts';
 
 /** Key: name of the instance. It is empty on a new master until the first pass, so all old jobs count there. */
@@ -15,16 +15,10 @@ function readLastSeen(env: Env): ReadonlyMap<string, LastSeen> {
   return new Map(Object.entries(stored?.guests ?? {}));
 }
 
-interface TimedAnswers {
-  readonly cluster: ConfiguredCluster;
-  readonly answers: ReadonlyMap<string, NodeAnswer>;
-  readonly askedMs: number;
-}
-
 /** Adds what an observation has seen to what is stored, and stores nothing. `lastJob`: the newest job when it began. */
 export function updateLastSeen(
   env: Env,
-  { cluster, answers, askedMs }: TimedAnswers,
+  { cluster, answers, askedMs }: AskedCluster,
   guestsOf: ReadonlyMap<string, readonly Guest[]>,
   lastJob: number | undefined,
 ): ReadonlyMap<string, LastSeen> {

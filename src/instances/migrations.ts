@@ -4,8 +4,7 @@ import type { Attempt } from '../env/attempt.ts';
 import type { GuestNode } from '../ganeti/guest-config.ts';
 import { finalizeTarget } from '../ganeti/noded-guests.ts';
 import { endGuest, orderGuestsHook } from '../permissions/nodes.ts';
-import type { Situation } from '../permissions/rules/table.ts';
-import { isAllowed } from '../permissions/rules/table.ts';
+import { isAllowed, type Situation } from '../permissions/rules/table.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
 import { type NodeAccess, nodedOf } from './ask-nodes.ts';
 import type { Guest, Remedy } from './facts.ts';
@@ -25,15 +24,12 @@ export async function endTransfersToDeadNodes(
     ({ name }) => answers.get(name)?.kind === 'dead',
   );
   if (access === undefined || dead.length === 0 || !isAllowed(situation, 'end-guest')) return [];
-  const stuck = selected.flatMap(({ name }) => {
+  const ended = selected.flatMap(({ name }) => {
     const [source, ...others] = instances.get(name)?.guests ?? [];
-    return source?.activity === 'sending' && others.length === 0 ? [{ instance: name, source }] : [];
+    const isStuck = source?.activity === 'sending' && others.length === 0;
+    return isStuck ? [endTransfer(access, situation, name, source, dead)] : [];
   });
-  return (
-    await Promise.all(
-      stuck.map(({ instance, source }) => endTransfer(access, situation, instance, source, dead)),
-    )
-  ).flat();
+  return (await Promise.all(ended)).flat();
 }
 
 async function endTransfer(

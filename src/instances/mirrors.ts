@@ -4,7 +4,7 @@ import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import { hasMajority } from '../drbd/rules/authority.ts';
 import type { GuestConfig } from '../ganeti/guest-config.ts';
 import type { ConfiguredInstance } from '../ganeti/instances.ts';
-import { listDisks, type NodeAccess } from './ask-nodes.ts';
+import { type AskedCluster, listDisks } from './ask-nodes.ts';
 import type { Guest, ObservedMirror } from './facts.ts';
 import { type MirrorFacts, observeMirror } from './rules/mirror.ts';
 import { isLeftover } from './rules/state.ts';
@@ -12,12 +12,8 @@ import { isLeftover } from './rules/state.ts';
 export function concludeMirror(
   { name, template, primary, secondaries: [secondary = ''] }: ConfiguredInstance,
   guests: readonly Guest[],
-  {
-    access,
-    answers,
-    records,
-  }: Pick<MirrorFacts, 'answers' | 'records'> & { readonly access: NodeAccess | undefined },
-  { view }: { readonly view?: Pick<ClusterSnapshot, 'answer'> | undefined },
+  { access, answers, records }: AskedCluster,
+  view: ClusterSnapshot | undefined,
 ): ObservedMirror {
   if (template !== 'drbd') return { mirror: 'none' };
   const isMajority = view?.answer.kind === 'ok' && hasMajority(view.answer.state);

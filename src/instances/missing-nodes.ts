@@ -1,16 +1,9 @@
 // Finds the nodes for which Ganeti's cleanup of a migration would fail.
 
-import type { ConfiguredCluster } from '../ganeti/instances.ts';
 import { listGuestsOn } from '../ganeti/noded-guests.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import type { NodeAccess } from './ask-nodes.ts';
-import type { Guest, NodeAnswer } from './facts.ts';
-
-interface AnswersWithAccess {
-  readonly cluster: ConfiguredCluster;
-  readonly answers: ReadonlyMap<string, NodeAnswer>;
-  readonly access: NodeAccess | undefined;
-}
+import type { AskedCluster, NodeAccess } from './ask-nodes.ts';
+import type { Guest } from './facts.ts';
 
 /**
  * Returns the online nodes that do not answer. Ganeti's cleanup asks all of them, also those that are not vm_capable.
@@ -18,7 +11,7 @@ interface AnswersWithAccess {
  * `busy`: has the instances with a job. Scenario: `a-cleanup-waits-for-a-node-that-is-not-vm-capable`.
  */
 export async function listSilentNodes(
-  { cluster, answers, access }: AnswersWithAccess,
+  { cluster, answers, access }: AskedCluster,
   guestsOf: ReadonlyMap<string, readonly Guest[]>,
   busy: Pick<ReadonlySet<string>, 'has'>,
 ): Promise<readonly string[]> {

@@ -3,8 +3,7 @@
 import { acceptOutdated, inspectCopies, markOutdated } from '../drbd/metadata.ts';
 import type { Env } from '../env/env.ts';
 import { closeConnections } from '../ganeti/connections.ts';
-import type { GuestsAnswer, GuestsRequest } from '../ganeti/guests-hook.ts';
-import { GUESTS_REQUEST } from '../ganeti/guests-hook.ts';
+import { GUESTS_REQUEST, type GuestsAnswer, type GuestsRequest } from '../ganeti/guests-hook.ts';
 import { readHookRequest } from '../ganeti/noded.ts';
 import { askQemu, KVM_DIR } from '../ganeti/qmp.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';

@@ -17,14 +17,13 @@ import {
 } from '../ganeti/opcodes.ts';
 import { hasRingChangedWithin } from '../pacemaker/membership.ts';
 import { submitJobs } from '../permissions/jobs.ts';
-import type { Situation } from '../permissions/rules/table.ts';
-import { causedBy, forAnyRecovery, isAllowed } from '../permissions/rules/table.ts';
+import { causedBy, forAnyRecovery, isAllowed, type Situation } from '../permissions/rules/table.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
 import { failDeadJobs } from './dead-jobs.ts';
 import type { Remedy } from './facts.ts';
 import { endTransfersToDeadNodes, killLeftovers } from './migrations.ts';
-import { groupByInstance, type Observation, type ObserveRequest, observeInstances } from './observe.ts';
-import { findFailedMigration } from './rules/jobs.ts';
+import { type Observation, type ObserveRequest, observeInstances } from './observe.ts';
+import { findFailedMigration, groupByInstance } from './rules/jobs.ts';
 import {
   decideMirrorJob,
   findRetryDelayMs,

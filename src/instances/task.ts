@@ -5,7 +5,13 @@ import type { GuestNode } from '../ganeti/guest-config.ts';
 import { listRunningOpcodes } from '../ganeti/jobs.ts';
 import { ringIdentity } from '../pacemaker/membership.ts';
 import type { PassOutcome, Task } from '../state/task.ts';
-import { askFingerprint, askNode, isFingerprintCheaper, type NodeAccess } from './ask-nodes.ts';
+import {
+  type AskedCluster,
+  askFingerprint,
+  askNode,
+  isFingerprintCheaper,
+  type NodeAccess,
+} from './ask-nodes.ts';
 import type { NodeAnswer } from './facts.ts';
 
 /** The daemon looks at its clock once a second. So each node is asked at least every 10 s. */
@@ -28,10 +34,7 @@ interface Fingerprint {
   readonly isConfirmed: boolean;
 }
 
-interface PassAnswers {
-  readonly access: NodeAccess | undefined;
-  readonly answers: ReadonlyMap<string, NodeAnswer>;
-}
+type PassAnswers = Pick<AskedCluster, 'access' | 'answers'>;
 
 /** Decides nothing: a change starts a pass, and that pass asks again. */
 export class InstanceTask implements Task<{ readonly observation: PassAnswers }>, Reachability {

@@ -31,7 +31,7 @@ export function toBootState(cluster: ClusterSnapshot, node: string, doDaemonsAns
   return doDaemonsAnswer ? 'ready' : 'not-ready';
 }
 
-export async function observeBootState(env: Env, ssconf: Ssconf, node: string): Promise<BootState> {
+async function observeBootState(env: Env, ssconf: Ssconf, node: string): Promise<BootState> {
   const address = ssconf.primaryIps.get(node);
   if (address === undefined) return 'not-ready';
   const [cluster, clock, confd] = await Promise.all([
@@ -40,6 +40,26 @@ export async function observeBootState(env: Env, ssconf: Ssconf, node: string): 
     pingConfd(env, address),
   ]);
   return toBootState(cluster, node, clock.kind !== 'failed' && confd.kind === 'answered');
+}
+
+/** Who waits, and prints that. */
+interface BootWatcher {
+  readonly env: Env;
+  readonly io: Pick<CommandIo, 'print'>;
+}
+
+/**
+ * The checks would take a node that still boots for a broken one, and give wrong advice. Returns whether it has waited.
+ * `seen`: what the caller has just observed.
+ */
+export async function awaitNode(
+  watcher: BootWatcher,
+  ssconf: Ssconf,
+  node: string,
+  seen?: BootState,
+): Promise<boolean> {
+  const observe = (): Promise<BootState> => observeBootState(watcher.env, ssconf, node);
+  return await awaitBoot(watcher, { ssconf, node, first: seen ?? (await observe()) }, observe);
 }
 
 interface BootingNode {
@@ -54,7 +74,7 @@ interface BootingNode {
  * for long is not waited for, and one that is off only for half a minute. Prints that it waits, and returns whether it did.
  */
 export async function awaitBoot(
-  { env, io }: { readonly env: Env; readonly io: Pick<CommandIo, 'print'> },
+  { env, io }: BootWatcher,
   { ssconf, node, first }: BootingNode,
   check: () => Promise<BootState>,
 ): Promise<boolean> {

@@ -80,7 +80,7 @@ async function takeNextStep(
   else {
     if (text !== '') io.print(`${instance} ${text}\n`);
     taken.set(key, env.clock.monotonic());
-    const attempt = await takeReturnStep(call, session, { ssconf, facts, instance }, step);
+    const attempt = await takeReturnStep(call, session, facts, instance, step);
     if (attempt.kind === 'failed') failures.set(instance, attempt.message);
   }
   return { wait: '' };

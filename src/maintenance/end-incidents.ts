@@ -10,9 +10,10 @@ import { askFaults } from '../incidents/ask-nodes.ts';
 import { type IncidentEnding, planDone, planRetry } from '../incidents/rules/ending.ts';
 import { undrainOps } from '../nodes/members.ts';
 import { logEvents } from '../repair/pass.ts';
+import { awaitNode } from './booting.ts';
 import { locateNode } from './maintain.ts';
-import { awaitNode, checkReadmitAhead, readmit } from './readmit.ts';
-import { type MaintenanceCall, runJob, withMaster } from './steps.ts';
+import { checkReadmitAhead, readmit } from './readmit.ts';
+import { attemptOnMaster, type MaintenanceCall, runJob, withMaster } from './steps.ts';
 
 interface EndSession extends MaintenanceCall {
   readonly io: CommandIo;
@@ -29,8 +30,7 @@ export async function endIncidents(session: EndSession, typed: string): Promise<
   }
   const { node, ending } = planned;
   const { name } = node;
-  const answer = await withMaster(session, (call) => submit(call, session, node, ending));
-  const ended = answer.kind === 'ok' ? answer.value : answer;
+  const ended = await attemptOnMaster(session, (call) => submit(call, session, node, ending));
   if (ended.kind === 'failed') {
     io.warn(`${name}: ${ended.message}. To try again, run the same command.\n`);
     return false;
@@ -58,7 +58,7 @@ interface Planned {
 
 /** Asks everything that could stop the command. Changes nothing. */
 async function plan(session: EndSession, typed: string): Promise<Planned | Failure> {
-  const { env, io, verb } = session;
+  const { env, verb } = session;
   const place = await locateNode(env, typed);
   if (place.kind === 'failed') return place;
   const { ssconf, node: name } = place;
@@ -69,7 +69,7 @@ async function plan(session: EndSession, typed: string): Promise<Planned | Failu
   const retry = planRetry(node);
   if (retry.kind === 'failed') return retry;
   if (verb === 'retry') return { kind: 'planned', node, ending: retry };
-  if (node.offline) await awaitNode(env, ssconf, name, io);
+  if (node.offline) await awaitNode(session, ssconf, name);
   const ending = planDone(node, await askFaultsInTurn(env, ssconf, name));
   if (ending.kind === 'failed') return ending;
   const allowed = ending.next === 'readmit' ? await checkReadmitAhead(session, name, { tags: [] }) : DONE;

@@ -19,20 +19,7 @@ import {
   type MaintenanceFacts,
   type MaintenanceStep,
 } from './rules/steps.ts';
-import { changeNode, type MaintenanceCall, observeNode, withMaster } from './steps.ts';
-
-export interface MaintenanceFlags {
-  readonly dryRun?: boolean;
-  readonly failover?: boolean;
-  readonly rolling?: boolean;
-  readonly reboot?: boolean;
-}
-
-/** Who takes the steps: a command, or the maintenance daemon. */
-export interface StepSession extends MaintenanceCall {
-  readonly io: Pick<CommandIo, 'print' | 'warn'>;
-  readonly options: MaintenanceFlags;
-}
+import { changeNode, observeNode, type StepSession, withMaster } from './steps.ts';
 
 /** One call of the command. */
 export interface Session extends StepSession {
@@ -92,7 +79,7 @@ export async function maintain(
 /** Observes the node, and takes the next step of its maintenance. */
 export async function maintainOnce(session: StepSession, order: Order): Promise<Progress<Ending>> {
   const { io, options } = session;
-  const { typed, wanted, run, settled } = order;
+  const { typed, wanted, settled } = order;
   const place = await locateMaster(session.env);
   if (place.kind === 'unknown') return { wait: place.text };
   if (place.kind === 'other') return { end: 'not-master' };
@@ -103,27 +90,18 @@ export async function maintainOnce(session: StepSession, order: Order): Promise<
     return { end: 'failed' };
   }
   const result = await withMaster(session, async (call): Promise<Progress<Ending>> => {
-    const observed = await observeNode(call, session, ssconf, node);
+    const observed = { ...(await observeNode(call, session, ssconf, node)), settled };
     const isMoving =
       wanted === 'on' && (options.dryRun === true || (observed.node.drained && observed.busy === undefined));
-    const hail = await askHail(
-      session.env,
-      observed.places,
-      isMoving ? listRequests({ ...observed, settled }) : [],
-    );
+    const hail = await askHail(session.env, observed.places, isMoving ? listRequests(observed) : []);
     if (hail.problem !== undefined) io.warn(`${formatProblem(hail.problem)}\n`);
-    const places = { ...observed.places, advice: hail.advice };
-    const facts = { ...observed, ...toEmptyingOptions(session), places, settled };
+    const facts = { ...observed, places: { ...observed.places, advice: hail.advice } };
     const step = wanted === 'on' ? decideOn(facts) : decideOff(facts);
     if (isRefusedAhead(session, facts, step)) return { end: 'failed' };
     if (options.dryRun === true) return { end: showSteps(session, facts, wanted) };
-    return await takeStep(call, session, { ssconf, node, wanted, run, settled, flags: facts.node }, step);
+    return await takeStep(call, session, { ...order, ssconf, node, flags: facts.node }, step);
   });
   return result.kind === 'failed' ? { wait: result.message } : result.value;
-}
-
-function toEmptyingOptions({ options, isRehearsal = false, isShutdown = false }: StepSession) {
-  return { mayStop: options.failover === true, isRehearsal, isShutdown };
 }
 
 /** Before the first change. Prints why. A node that goes down anyway gets rid of as many instances as it can. */
@@ -142,7 +120,7 @@ export async function checkEmptyingAhead(
 ): Promise<ReturnType<typeof predictEmptying>> {
   const observed = await withMaster(session, (call) => observeNode(call, session, ssconf, node));
   if (observed.kind === 'failed') return observed;
-  return predictEmptying({ ...observed.value, ...toEmptyingOptions(session), settled: new Map() });
+  return predictEmptying(observed.value);
 }
 
 /** For a command that works only on the master. Returns Ganeti's name of the typed node. */
@@ -160,18 +138,18 @@ export async function locateNode(
     : { kind: 'found', ssconf, node };
 }
 
-interface Order extends Pick<NodeOrder, 'wanted' | 'run' | 'settled'> {
+interface Order {
   /** The name of the node, perhaps the short one. */
   readonly typed: string;
-}
-
-interface NodeOrder {
-  readonly ssconf: Ssconf;
-  readonly node: string;
   readonly wanted: 'on' | 'off';
   readonly run: string | undefined;
   readonly settled: Map<string, Attempt>;
-  readonly flags: Pick<MaintenanceFacts['node'], 'drained' | 'standby' | 'tags'>;
+}
+
+interface NodeOrder extends Order {
+  readonly ssconf: Ssconf;
+  readonly node: string;
+  readonly flags: MaintenanceFacts['node'];
 }
 
 const GO_ON = { wait: '' } as const;
@@ -182,8 +160,8 @@ async function takeStep(
   task: NodeOrder,
   step: MaintenanceStep,
 ): Promise<Progress<Ending>> {
-  const { ssconf, node, run, settled } = task;
-  const { io, options } = session;
+  const { node, run, settled } = task;
+  const { io } = session;
   switch (step.kind) {
     case 'wait':
       return { wait: step.text };
@@ -193,8 +171,7 @@ async function takeStep(
     case 'done':
       return { end: reportEnd(session, task, step.left) };
     case 'move': {
-      const order = { ssconf, node, mayStop: options.failover === true };
-      const attempts = await moveInstances(call, session, order, step.moves, (line) => io.print(`${line}\n`));
+      const attempts = await moveInstances(call, session, task, step.moves);
       for (const [instance, attempt] of attempts) if (!isUnsynced(attempt)) settled.set(instance, attempt);
       const unsynced = [...attempts].flatMap(([name, attempt]) => (isUnsynced(attempt) ? [name] : []));
       if (unsynced.length === 0) return GO_ON;

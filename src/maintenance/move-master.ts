@@ -74,6 +74,7 @@ async function observeMove(
 ): Promise<Omit<MoveFacts, 'wanted' | 'preferable'>> {
   const { env } = session;
   const setup = await readSetup(env, TIMEOUT_MS);
+  const isPromotable = setup?.agents.some(({ type }) => type === 'ganeti-master-promotable') === true;
   const members = nodesWithState(cluster, 'member');
   const candidates = otherOnlineCandidates(ssconf).filter((node) => members.has(node));
   const poll = await pollPeers(env, ssconf, [
@@ -85,15 +86,11 @@ async function observeMove(
     master: ssconf.masterNode,
     isAtRest: mastersAgree === true && (await isPacemakerIdle(env)),
     successors,
-    hasRule: setup?.constraints.manualFailover === true || setup?.agents.some(isPromotable) === true,
+    hasRule: setup?.constraints.manualFailover === true || isPromotable,
     poll,
     // A luxid that does not answer is a reason to move the role, and no job ends without it.
     jobs: jobs.kind === 'ok' ? jobs.value : [],
   };
-}
-
-function isPromotable({ type }: { readonly type: string }): boolean {
-  return type === 'ganeti-master-promotable';
 }
 
 /** `begin`: until `withdrawOverduePreference` takes the request back. `end`: with the timeout of the role's start. */

@@ -21,30 +21,16 @@ import { observeSituation } from '../permissions/guard.ts';
 import { submitJob } from '../permissions/jobs.ts';
 import type { Move } from './rules/steps.ts';
 import { movedTag, stoppedTag } from './rules/tags.ts';
-import {
-  awaitEndedJobs,
-  findState,
-  type MaintenanceCall,
-  observeGuests,
-  purposeOf,
-  reasonOf,
-} from './steps.ts';
-
-interface MoveOrder {
-  readonly ssconf: Ssconf;
-  readonly node: string;
-  readonly mayStop: boolean;
-}
+import { awaitEndedJobs, findState, observeGuests, purposeOf, reasonOf, type StepSession } from './steps.ts';
 
 /** Submits one job for each instance, and waits for all. Returns the result of each instance. Throws LuxiError. */
 export async function moveInstances(
   call: LuxiCall,
-  maintenance: MaintenanceCall,
-  { ssconf, node, mayStop }: MoveOrder,
+  maintenance: StepSession,
+  { ssconf, node }: { readonly ssconf: Ssconf; readonly node: string },
   moves: readonly Move[],
-  onProgress: (line: string) => void,
 ): Promise<ReadonlyMap<string, Attempt>> {
-  const { env } = maintenance;
+  const { env, io, options } = maintenance;
   const why = reasonOf(maintenance, node);
   const open = new Map<number, Move>();
   const attempts = new Map<string, Attempt>();
@@ -52,24 +38,24 @@ export async function moveInstances(
   for (const move of moves) {
     const tags = [movedTag(move.instance), ...(move.kind === 'stop' ? [stoppedTag(move.instance)] : [])];
     const record = move.set.length === 0 ? [] : [setTags({ kind: 'node', name: node }, tags, why)];
-    const ops = [...record, ...buildMove(move, mayStop, why)];
+    const ops = [...record, ...buildMove(move, options.failover === true, why)];
     const answer = await submitJob(
       call,
       situation,
       move.ignoresPolicy === true ? ignoringInstancePolicy(ops) : ops,
     );
-    if (answer.kind === 'submitted') open.set(answer.job, move);
-    else attempts.set(move.instance, failure(answer.text));
-    onProgress(
-      answer.kind === 'submitted'
-        ? `${move.instance} ${move.text} (job ${answer.job})`
-        : `${move.instance}: ${answer.text}`,
-    );
+    if (answer.kind === 'submitted') {
+      open.set(answer.job, move);
+      io.print(`${move.instance} ${move.text} (job ${answer.job})\n`);
+    } else {
+      attempts.set(move.instance, failure(answer.text));
+      io.print(`${move.instance}: ${answer.text}\n`);
+    }
   }
   while (open.size > 0) {
     const ended = await awaitEndedJobs(call, env, [...open.keys()]);
     const cluster = await observeForCommand(env, ssconf.nodeList);
-    const observation = await observeGuests(call, maintenance, ssconf, cluster);
+    const observation = await observeGuests(call, env, ssconf, cluster);
     for (const [job, move] of open) {
       const result = ended.get(job);
       if (result === undefined) continue;
@@ -77,7 +63,7 @@ export async function moveInstances(
       const attempt = checkMove(move, result, findState(observation, move.instance));
       attempts.set(move.instance, attempt);
       const text = attempt.kind === 'done' ? 'done' : attempt.message;
-      onProgress(`${move.instance}: ${isUnsynced(attempt) ? 'its mirror is not in sync yet' : text}`);
+      io.print(`${move.instance}: ${isUnsynced(attempt) ? 'its mirror is not in sync yet' : text}\n`);
     }
   }
   return attempts;

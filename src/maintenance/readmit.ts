@@ -17,11 +17,11 @@ import type { GanetiNode } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { inspect } from '../health/inspect.ts';
 import { submitReadmit } from '../nodes/members.ts';
-import { findReadmitObjections, type ReadmitObjection } from '../nodes/rules/readmit.ts';
+import { findReadmitObjections } from '../nodes/rules/readmit.ts';
 import { observeSituation } from '../permissions/guard.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { withLock, withPassLock } from '../state/lock.ts';
-import { awaitBoot, type BootState, observeBootState, toBootState } from './booting.ts';
+import { awaitNode, toBootState } from './booting.ts';
 import { bringBack } from './bring-back.ts';
 import { observeReturn } from './return.ts';
 import { type MaintenanceCall, withMaster } from './steps.ts';
@@ -50,14 +50,21 @@ const JOB_TIMEOUT_MS = 180_000;
  * the options ask for is done. After a dry run: whether it would be.
  */
 export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo): Promise<boolean> {
+  const session = { ...options, env, io, operator: operatorName(env) };
   const work = async (): Promise<boolean> => {
-    const first = await tryReadmit(env, { ...options, mayWait: !options.dryRun }, io);
-    return first === 'waited' ? (await tryReadmit(env, { ...options, mayWait: false }, io)) === true : first;
+    const first = await tryReadmit({ ...session, mayWait: !options.dryRun });
+    return first === 'waited' ? (await tryReadmit({ ...session, mayWait: false })) === true : first;
   };
   if (!hasMoreToDo(options)) return await work();
   const isDone = await withLock(env, MAINTENANCE_LOCK, 0, work, true);
-  if (isDone === undefined) io.warn('Nothing was done: another gnt-ha moves instances on this host.\n');
+  if (isDone === undefined) refuse(session, 'Nothing was done: another gnt-ha moves instances on this host.');
   return isDone === true;
+}
+
+/** Prints why the node is not online, and returns the result of the command. */
+function refuse({ io }: Pick<Try, 'io'>, text: string): false {
+  io.warn(`${text}\n`);
+  return false;
 }
 
 function hasMoreToDo({ bringBack, removeOldVolumes }: ReadmitOptions): boolean {
@@ -98,105 +105,65 @@ export async function checkReadmitAhead(
   return texts.length === 0 ? DONE : failure(`${name} could not be set online: ${texts.join('\n')}`);
 }
 
-interface Try extends ReadmitOptions {
+interface Try extends ReadmitOptions, MaintenanceCall {
+  readonly io: CommandIo;
   readonly mayWait: boolean;
 }
 
 /** `waited`: the node was booting, so all that was observed is old. */
 type ReadmitResult = boolean | 'waited';
 
-/**
- * The checks would take a node that still boots for a broken one, and give wrong advice. Returns whether it has waited.
- * `seen`: what the caller has just observed.
- */
-export async function awaitNode(
-  env: Env,
-  ssconf: Ssconf,
-  node: string,
-  io: CommandIo,
-  seen?: BootState,
-): Promise<boolean> {
-  const observe = (): Promise<BootState> => observeBootState(env, ssconf, node);
-  return await awaitBoot({ env, io }, { ssconf, node, first: seen ?? (await observe()) }, observe);
-}
-
-async function tryReadmit(env: Env, options: Try, io: CommandIo): Promise<ReadmitResult> {
+async function tryReadmit(session: Try): Promise<ReadmitResult> {
+  const { env, node: typed } = session;
   const inspected = await inspect(env);
-  if (inspected.kind === 'no-cluster') {
-    io.warn(`${inspected.text} Nothing was done.\n`);
-    return false;
-  }
+  if (inspected.kind === 'no-cluster') return refuse(session, `${inspected.text} Nothing was done.`);
   const { snapshot, gaps } = inspected.inspection;
   const { ssconf, ganeti } = snapshot;
-  const name = resolveName(options.node, ssconf.nodeList);
+  const name = resolveName(typed, ssconf.nodeList);
   if (name === undefined) {
-    io.warn(
-      `The node name "${options.node}" is unknown or ambiguous. Nothing was done. See: gnt-node list\n`,
-    );
-    return false;
+    const text = `The node name "${typed}" is unknown or ambiguous. Nothing was done. See: gnt-node list`;
+    return refuse(session, text);
   }
   const node = ganeti?.nodes.find((entry) => entry.name === name);
   if (node === undefined) {
     const why = snapshot.onMaster
       ? (gaps[0] ?? `luxid does not know ${name}. Run: gnt-cluster redist-conf`)
       : `Run this on the Ganeti master, ${ssconf.masterNode}.`;
-    io.warn(`Not set online: ${name}. ${why}\n`);
-    return false;
+    return refuse(session, `Not set online: ${name}. ${why}`);
   }
-  const { bringBack: bringsBack = false, removeOldVolumes: removesVolumes = false } = options;
   // The master may have set it online by itself, or an earlier call was interrupted.
-  if (node.offline || !hasMoreToDo(options)) {
-    const online = await setOnline(env, snapshot, node, options, io);
-    if (online !== true || !hasMoreToDo(options)) return online;
-  } else if (options.mayWait) await awaitNode(env, ssconf, name, io);
-  const session = {
-    ...options,
-    env,
-    io,
-    operator: operatorName(env),
-    node: name,
-    bringsBack,
-    removesVolumes,
-  };
-  return await bringBack(session);
-}
-
-async function setOnline(
-  env: Env,
-  snapshot: Snapshot,
-  node: GanetiNode,
-  options: Try,
-  io: CommandIo,
-): Promise<ReadmitResult> {
-  const luxi = luxiOptions(REQUEST_TIMEOUT_MS, CONNECT_TIMEOUT_MS);
-  const result = await withLuxi(env, luxi, (call) => checkAndSubmit(env, call, snapshot, node, options, io));
-  if (result.kind === 'ok') return result.value;
-  io.warn(`luxid cannot be used here (${result.error.message}). Not set online: ${node.name}.\n`);
-  return false;
+  if (node.offline || !hasMoreToDo(session)) {
+    const luxi = luxiOptions(REQUEST_TIMEOUT_MS, CONNECT_TIMEOUT_MS);
+    const online = await withLuxi(env, luxi, (call) => checkAndSubmit(call, session, snapshot, node));
+    if (online.kind === 'failed')
+      return refuse(session, `luxid cannot be used here (${online.error.message}). Not set online: ${name}.`);
+    if (online.value !== true || !hasMoreToDo(session)) return online.value;
+  } else if (session.mayWait) await awaitNode(session, ssconf, name);
+  const { bringBack: bringsBack = false, removeOldVolumes: removesVolumes = false } = session;
+  return await bringBack({ ...session, node: name, bringsBack, removesVolumes });
 }
 
 async function checkAndSubmit(
-  env: Env,
   call: LuxiCall,
+  session: Try,
   snapshot: Snapshot,
   node: GanetiNode,
-  options: Try,
-  io: CommandIo,
 ): Promise<ReadmitResult> {
   const { ssconf } = snapshot;
   const { name } = node;
-  const { dryRun, removeOldVolumes, mayWait } = options;
+  const { env, io, dryRun, removeOldVolumes, mayWait } = session;
   const check = await checkNode(call, env, ssconf, name);
   const readiness = toBootState(snapshot.cluster, name, check.daemons.kind === 'answered' && check.confd);
-  if (mayWait && node.offline && (await awaitNode(env, ssconf, name, io, readiness))) return 'waited';
-  const own = findReadmitObjections(name, { ...snapshot, checks: [check] });
-  const objections =
-    own.length === 0 && hasMoreToDo(options) ? await checkReturnAhead(env, call, ssconf, name) : own;
-  for (const { text, remedy } of objections) io.warn(`${text}. ${remedy}\n`);
-  if (objections.length > 0) {
-    io.warn(`Not set online: ${name}.\n`);
-    return false;
+  if (mayWait && node.offline && (await awaitNode(session, ssconf, name, readiness))) return 'waited';
+  const objections = [...findReadmitObjections(name, { ...snapshot, checks: [check] })];
+  if (objections.length === 0 && hasMoreToDo(session)) {
+    // This would stop the steps for the instances, once the node is online.
+    const { refusal: text } = await observeReturn(call, session, ssconf, name);
+    if (text !== undefined)
+      objections.push({ text, remedy: `To only set it online: gnt-ha readmit ${name}` });
   }
+  for (const { text, remedy } of objections) io.warn(`${text}. ${remedy}\n`);
+  if (objections.length > 0) return refuse(session, `Not set online: ${name}.`);
   const running = check.daemons.kind === 'answered' ? check.daemons.running : [];
   const unknownInstances = running.filter((instance) => !check.primaries.has(instance));
   if (unknownInstances.length > 0)
@@ -204,34 +171,16 @@ async function checkAndSubmit(
   io.print(
     `${name} is a member, its daemons answer, its clock is right, and it runs no instance of another node.\n`,
   );
-  if (removeOldVolumes !== true) await reportLeftoverVolumes(env, name, ssconf, io);
+  if (removeOldVolumes !== true) await reportLeftoverVolumes(session, ssconf, name);
   if (dryRun) {
     io.print(`It would be set online, and the configuration would be sent to all nodes. Nothing was done.\n`);
     return true;
   }
-  return await submitAndWait(env, call, ssconf, node, io);
-}
-
-/** Returns what would stop the steps for the instances, once the node is online. Throws LuxiError. */
-async function checkReturnAhead(
-  env: Env,
-  call: LuxiCall,
-  ssconf: Ssconf,
-  node: string,
-): Promise<readonly ReadmitObjection[]> {
-  const { refusal } = await observeReturn(call, { env, operator: operatorName(env) }, ssconf, node);
-  return refusal === undefined
-    ? []
-    : [{ text: refusal, remedy: `To only set it online: gnt-ha readmit ${node}` }];
+  return await submitAndWait(call, session, ssconf, node);
 }
 
 /** Only reports old volumes, and the node is set online anyway. A person must decide whether to delete them. */
-async function reportLeftoverVolumes(
-  env: Env,
-  name: string,
-  { primaryIps }: Ssconf,
-  io: CommandIo,
-): Promise<void> {
+async function reportLeftoverVolumes({ env, io }: Try, { primaryIps }: Ssconf, name: string): Promise<void> {
   const search = await findLeftoverVolumes(env, name, primaryIps.get(name) ?? '');
   if (search.kind === 'failed') {
     io.warn(`Whether instances left volumes on ${name} is not known: ${search.message}\n`);
@@ -246,63 +195,47 @@ async function reportLeftoverVolumes(
 }
 
 async function submitAndWait(
-  env: Env,
   call: LuxiCall,
+  session: Try,
   ssconf: Ssconf,
   node: GanetiNode,
-  io: CommandIo,
 ): Promise<boolean> {
+  const { env, io, operator } = session;
+  const { name } = node;
   const eventLog = openEventLog(env, 'readmit');
   const answer = await withPassLock(env, LOCK_WAIT_MS, async () => {
     const situation = await observeSituation(env, 'person');
     const from = { call, situation, eventLog, source: 'gnt-ha', nowMs: env.clock.now() };
-    return await submitReadmit(from, node, `requested by ${operatorName(env)}`);
+    return await submitReadmit(from, node, `requested by ${operator}`);
   });
   if (answer?.kind !== 'submitted') {
-    io.warn(
-      `Not set online: ${node.name}: ${answer?.text ?? 'another pass of the agents still runs'}. Try again.\n`,
-    );
-    return false;
+    const why = answer?.text ?? 'another pass of the agents still runs';
+    return refuse(session, `Not set online: ${name}: ${why}. Try again.`);
   }
-  const { job } = answer;
-  io.print(`Job ${job} sets it online...\n`);
-  if (!(await awaitSuccess(env, call, { job, node }, io))) return false;
-  const namedMaster = await askMasterOf(env, ssconf, { node: node.name });
-  if (namedMaster !== ssconf.masterNode) {
-    io.warn(
-      `${node.name} is online, but still names ${namedMaster ?? 'no node'} as master. Run: gnt-cluster redist-conf\n`,
-    );
-    return false;
+  io.print(`Job ${answer.job} sets it online...\n`);
+  const ended = await awaitSuccess(call, env, answer.job, name);
+  if (ended.kind === 'failed') return refuse(session, ended.message);
+  const named = await askMasterOf(env, ssconf, { node: name });
+  if (named !== ssconf.masterNode) {
+    const text = `${name} is online, but still names ${named ?? 'no node'} as master.`;
+    return refuse(session, `${text} Run: gnt-cluster redist-conf`);
   }
-  io.print(`${node.name} is online again.\n`);
+  io.print(`${name} is online again.\n`);
   return true;
 }
 
-/** Waits for the job that sets the node online. Prints why, if it does not succeed in time. */
-async function awaitSuccess(
-  env: Env,
-  call: LuxiCall,
-  { job, node }: { readonly job: number; readonly node: GanetiNode },
-  io: CommandIo,
-): Promise<boolean> {
+/** Waits for the job that sets the node online. Fails if it does not succeed in time. */
+async function awaitSuccess(call: LuxiCall, env: Env, job: number, node: string): Promise<Attempt> {
   const wait = { until: 'all', pollMs: POLL_MS, timeoutMs: JOB_TIMEOUT_MS } as const;
   const outcomes = await waitForJobs(env.clock, (open) => queryJobOutcomes(call, open), [job], wait);
   const outcome = outcomes.get(job);
   forgetUnchanged(env);
-  switch (outcome?.kind) {
-    case 'success':
-      return true;
-    case 'unfinished':
-      io.warn(
-        `The job has not ended after ${JOB_TIMEOUT_MS / 1000} s, and still runs. See: gnt-job info ${job}\n`,
-      );
-      return false;
-    default: {
-      const why = outcome?.kind === 'failed' ? outcome.error : 'Ganeti no longer knows it';
-      io.warn(
-        `The job failed: ${why}. See: gnt-job info ${job}. If only the certificates do not match: gnt-node add --readd ${node.name}\n`,
-      );
-      return false;
-    }
-  }
+  if (outcome?.kind === 'success') return DONE;
+  const see = `See: gnt-job info ${job}`;
+  if (outcome?.kind === 'unfinished')
+    return failure(`The job has not ended after ${JOB_TIMEOUT_MS / 1000} s, and still runs. ${see}`);
+  const why = outcome?.kind === 'failed' ? outcome.error : 'Ganeti no longer knows it';
+  return failure(
+    `The job failed: ${why}. ${see}. If only the certificates do not match: gnt-node add --readd ${node}`,
+  );
 }

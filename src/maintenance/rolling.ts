@@ -1,7 +1,11 @@
 // `gnt-ha maintenance --rolling`: empties one node after the other, and runs a command on each.
 
 import { locateMaster } from '../cluster/self.ts';
+import { type Attempt, DONE } from '../env/attempt.ts';
 import { LUXI_SOCKET } from '../env/paths.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
+import { removeTags, setTags } from '../ganeti/opcodes.ts';
+import { queryNodes } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { describeFailureOn, runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
 import { viewCluster } from '../health/observe.ts';
@@ -19,10 +23,10 @@ import { rollingTag } from './rules/tags.ts';
 import {
   attemptOnMaster,
   findNodeProblem,
-  forgetRun,
   observeResyncs,
-  queryRollingNodes,
-  rememberBoot,
+  queryNode,
+  reasonOf,
+  runJob,
   withMaster,
 } from './steps.ts';
 
@@ -40,10 +44,7 @@ export async function maintainAll(session: Session): Promise<Ending> {
     if (place === undefined) return 'failed';
     if (place.kind === 'other') return 'not-master';
     const { ssconf } = place;
-    const nodes = await repeat(session, async () => {
-      const answer = await withMaster(session, (call) => queryRollingNodes(call, ssconf));
-      return answer.kind === 'failed' ? { wait: answer.message } : { end: answer.value };
-    });
+    const nodes = await waitForNodes(session, ssconf);
     if (nodes === undefined) return 'failed';
     if (isAbandoned(nodes, run, env.clock.now())) {
       io.print('This command was last run more than a week ago. It begins with the first node again.\n');
@@ -104,6 +105,15 @@ function waitForMaster(session: Session) {
   });
 }
 
+/** Returns the nodes that a rolling maintenance visits, in Ganeti's order. */
+async function waitForNodes(session: Session, { masterNode }: Ssconf): Promise<RollingNode[] | undefined> {
+  const nodes = await repeat(session, async () => {
+    const answer = await withMaster(session, queryNodes);
+    return answer.kind === 'failed' ? { wait: answer.message } : { end: answer.value };
+  });
+  return nodes?.map(({ name, tags = [] }) => ({ name, tags, isMaster: name === masterNode }));
+}
+
 /** hroller prints groups of nodes, one in each line. Empty without an answer: any order is safe for single nodes. */
 async function askHroller({ env }: Session): Promise<readonly string[]> {
   const args = [`-L${LUXI_SOCKET}`, '--no-headers'];
@@ -111,8 +121,16 @@ async function askHroller({ env }: Session): Promise<readonly string[]> {
   return outcome.kind === 'exited' && outcome.code === 0 ? outcome.stdout.split(/[,\s]+/) : [];
 }
 
+/** Removes the tags of the finished nodes. The next rolling maintenance begins with the first node again. */
 async function forget(session: Session, nodes: readonly RollingNode[], run: string): Promise<boolean> {
-  const forgotten = await attemptOnMaster(session, (call) => forgetRun(call, session, nodes, run));
+  const forgotten = await attemptOnMaster(session, async (call) => {
+    const why = reasonOf(session, 'all nodes');
+    const ops = nodes.flatMap(({ name, tags }) => {
+      const done = findDoneTags(tags, run);
+      return done.length === 0 ? [] : [removeTags({ kind: 'node', name }, done, why)];
+    });
+    return ops.length === 0 ? DONE : await runJob(call, session, ops);
+  });
   if (forgotten.kind === 'failed')
     session.io.warn(
       `The tags of the finished nodes stay: ${forgotten.message}. Run the same command again.\n`,
@@ -193,6 +211,18 @@ async function runCommand(session: Session, ssconf: Ssconf, node: string): Promi
   return (
     outcome.code === 0 || bootAfter !== bootBefore || stop('the connection broke, but it did not reboot')
   );
+}
+
+/** Remembers that the command begins on the node. Throws LuxiError. */
+async function rememberBoot(call: LuxiCall, session: Session, node: string, boot: string): Promise<Attempt> {
+  const why = reasonOf(session, node);
+  const subject = { kind: 'node', name: node } as const;
+  const { tags = [] } = (await queryNode(call, node)) ?? {};
+  const old = tags.filter((tag) => tag.startsWith(rollingTag('boot', '')));
+  return await runJob(call, session, [
+    ...(old.length === 0 ? [] : [removeTags(subject, old, why)]),
+    setTags(subject, [rollingTag('boot', boot)], why),
+  ]);
 }
 
 /** A node that shuts down answers for some seconds more. */

@@ -18,9 +18,9 @@ import type { RepairSnapshot } from '../repair/load.ts';
 import { withLock } from '../state/lock.ts';
 import { isInMaintenance, shutdownTag } from '../state/maintenance-tags.ts';
 import type { LastRun, PassOutcome, Task } from '../state/task.ts';
-import { maintainOnce, type StepSession } from './maintain.ts';
+import { maintainOnce } from './maintain.ts';
 import { listDuties, type ShutdownDuty, type ShutdownNode } from './rules/shutdown.ts';
-import { withMaster } from './steps.ts';
+import { type StepSession, withMaster } from './steps.ts';
 
 /** No file changes when a node sets an attribute, so Pacemaker has to be asked. */
 const INTERVAL_MS = 5_000;

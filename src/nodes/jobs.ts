@@ -1,7 +1,7 @@
 // Follows and cancels the jobs of earlier passes. Also has what all steps need to submit a job.
 
-import type { Env } from '../env/env.ts';
 import { timeOfDay } from '../env/format.ts';
+import type { EndedOutcome } from '../ganeti/job-wait.ts';
 import {
   isAgentSource,
   type JobOutcome,
@@ -14,18 +14,18 @@ import type { LuxiCall, LuxiSession } from '../ganeti/luxi.ts';
 import type { Opcode } from '../ganeti/opcodes.ts';
 import { findBlockingFilter, type JobFilter } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import type { Parameters } from '../ocf/call.ts';
 import type { Problem } from '../ocf/result.ts';
-import type { Simulations } from '../ocf/simulation.ts';
+import type { ActionContext } from '../ocf/run-agent.ts';
 import { cancelOwnJob, submitJob } from '../permissions/jobs.ts';
 import type { Situation } from '../permissions/rules/table.ts';
 import type { EventLog } from '../state/event-log.ts';
 import { findDecisionsWithoutJob, isOutdated, type PendingJob, pendingJobs } from './rules/jobs.ts';
 
-/** The message for the administrator: which filter stops the job, and how to delete the filter. */
-export function describeFilter(job: number, node: string, { uuid, action, why }: JobFilter): string {
+/** Says which filter stops the offline job of this node, and how to delete the filter. */
+export function describeFilter(job: number, node: string, { uuid, action, why }: JobFilter): Problem {
   const reason = why === '' ? '' : ` ("${why}")`;
-  return `A job filter${reason} with ${action} keeps job ${job} from marking ${node} offline. To delete it: gnt-filter delete ${uuid}`;
+  const text = `A job filter${reason} with ${action} keeps job ${job} from marking ${node} offline. To delete it: gnt-filter delete ${uuid}`;
+  return { code: 'GNH349', node, job, text };
 }
 
 /**
@@ -34,10 +34,10 @@ export function describeFilter(job: number, node: string, { uuid, action, why }:
  */
 export async function followJobs(
   call: LuxiCall,
-  env: Env,
+  context: PassContext,
   members: ReadonlySet<string>,
-  eventLog: EventLog,
 ): Promise<void> {
+  const { eventLog } = context;
   const pending = pendingJobs(eventLog.entries());
   if (pending.length === 0) return;
   const outcomes = await queryJobOutcomes(
@@ -49,22 +49,15 @@ export async function followJobs(
   for (const job of pending.toReversed()) {
     const outcome: JobOutcome = outcomes.get(job.job) ?? { kind: 'gone' };
     if (outcome.kind === 'unfinished') {
-      if (isOutdated(job, members)) await cancelOutdatedJob(call, env, job, eventLog);
+      if (isOutdated(job, members)) await cancelOutdatedJob(call, context, job);
       continue;
     }
     const ended = readJobEnd(job, outcome);
     const filter = await findRejectingFilter(call, job, outcome);
     const rejected = filter === undefined ? {} : { filter };
     eventLog.add({ event: 'job-ended', node: job.node, job: job.job, what: job.what, ...ended, ...rejected });
-    if (filter !== undefined)
-      eventLog.report({
-        code: 'GNH349',
-        node: job.node,
-        job: job.job,
-        text: describeFilter(job.job, job.node, filter),
-      });
-    else if (ended.outcome === 'failed')
-      eventLog.report({ ...describeFailedJob(job, ended.text), node: job.node, job: job.job });
+    if (filter !== undefined) eventLog.report(describeFilter(job.job, job.node, filter));
+    else if (ended.outcome === 'failed') eventLog.report(describeFailedJob(job, ended.text));
   }
 }
 
@@ -85,26 +78,24 @@ async function findRejectingFilter(
  */
 export async function cancelJobsOfOldMaster(
   call: LuxiCall,
-  env: Env,
+  context: PassContext,
   jobs: readonly UnfinishedJob[],
   members: ReadonlySet<string>,
-  eventLog: EventLog,
 ): Promise<void> {
-  const nowMs = env.clock.now();
-  const known = new Set(pendingJobs(eventLog.entries()).map(({ job }) => job));
+  const known = new Set(pendingJobs(context.eventLog.entries()).map(({ job }) => job));
   for (const { id, offlines, powers, source } of jobs.toReversed()) {
     if (known.has(id)) continue;
     for (const node of [...offlines, ...powers]) {
-      const purpose = offlines.includes(node) ? 'offline' : 'powercycle';
+      const what = offlines.includes(node) ? 'offline' : 'powercycle';
       if (members.has(node) && isAgentSource(source))
-        await cancelOutdatedJob(call, env, { job: id, what: purpose, node, sinceMs: nowMs }, eventLog);
+        await cancelOutdatedJob(call, context, { job: id, what, node });
     }
   }
 }
 
 type JobEnd = { readonly outcome: 'success' | 'failed' | 'gone'; readonly text: string };
 
-function readJobEnd(job: PendingJob, outcome: Exclude<JobOutcome, { kind: 'unfinished' }>): JobEnd {
+function readJobEnd(job: PendingJob, outcome: EndedOutcome): JobEnd {
   switch (outcome.kind) {
     case 'gone':
       return { outcome: 'gone', text: 'the job is no longer known to Ganeti' };
@@ -129,80 +120,61 @@ function readJobEnd(job: PendingJob, outcome: Exclude<JobOutcome, { kind: 'unfin
  */
 async function cancelOutdatedJob(
   call: LuxiCall,
-  env: Env,
-  job: PendingJob,
-  eventLog: EventLog,
+  { env, eventLog }: PassContext,
+  { job, node, what }: Omit<PendingJob, 'sinceMs'>,
 ): Promise<void> {
-  const { done, message } = await cancelOwnJob(call, env, job.job);
+  const { done, message } = await cancelOwnJob(call, env, job);
+  const report = (text: string): void => eventLog.report({ code: 'GNH310', node, job, text });
   if (done) {
-    const { node, what } = job;
-    eventLog.add({
-      event: 'job-ended',
-      node,
-      job: job.job,
-      what,
-      outcome: 'gone',
-      text: 'cancelled: the node is a member again',
-    });
-    eventLog.report({
-      code: 'GNH310',
-      node: job.node,
-      job: job.job,
-      text: `${node} is a member again; its ${what} job ${job.job} had not started and was cancelled. Nothing to do.`,
-    });
+    const text = 'cancelled: the node is a member again';
+    eventLog.add({ event: 'job-ended', node, job, what, outcome: 'gone', text });
+    report(
+      `${node} is a member again; its ${what} job ${job} had not started and was cancelled. Nothing to do.`,
+    );
     return;
   }
   const remedy =
-    job.what === 'offline'
-      ? `When it is healthy, run: gnt-ha readmit ${job.node}`
-      : `It may still lose power. See: gnt-job info ${job.job}`;
-  eventLog.report({
-    code: 'GNH310',
-    node: job.node,
-    job: job.job,
-    text: `${job.node} is a member again, but its ${job.what} job ${job.job} could not be cancelled (${message}). ${remedy}`,
-  });
+    what === 'offline'
+      ? `When it is healthy, run: gnt-ha readmit ${node}`
+      : `It may still lose power. See: gnt-job info ${job}`;
+  report(
+    `${node} is a member again, but its ${what} job ${job} could not be cancelled (${message}). ${remedy}`,
+  );
 }
 
+/** `text`: the error of the job. `againMs`: when an offline job is tried again. */
 export function describeFailedJob(
-  { job, node, what }: Pick<PendingJob, 'job' | 'node' | 'what'>,
+  { job, node, what }: Omit<PendingJob, 'sinceMs'>,
   text: string,
   againMs?: number,
 ): Problem {
   const when = againMs === undefined ? '' : ` at ${timeOfDay(againMs)}`;
+  const failed = (code: Problem['code'], purpose: string, rest: string): Problem => ({
+    code,
+    text: `Job ${job} ${purpose} failed (${text})${rest}`,
+    node,
+    job,
+  });
+  const see = `See: gnt-job info ${job}`;
   switch (what) {
     case 'offline':
-      return {
-        code: 'GNH307',
-        text: `Job ${job} to mark ${node} offline failed (${text}); it is tried again${when}. See: gnt-job info ${job}`,
-      };
+      return failed('GNH307', `to mark ${node} offline`, `; it is tried again${when}. ${see}`);
     case 'poweroff':
     case 'powercycle':
-      return {
-        code: 'GNH308',
-        text: `Job ${job} (${what} of ${node}) failed (${text}); marking it offline does not depend on this job. See: gnt-job info ${job}`,
-      };
+      return failed(
+        'GNH308',
+        `(${what} of ${node})`,
+        `; marking it offline does not depend on this job. ${see}`,
+      );
     case 'redist':
-      return {
-        code: 'GNH314',
-        text: `Job ${job} to refresh ssconf on ${node} failed (${text}). Run: gnt-cluster redist-conf`,
-      };
+      return failed('GNH314', `to refresh ssconf on ${node}`, '. Run: gnt-cluster redist-conf');
     case 'master-ip':
-      return {
-        code: 'GNH114',
-        text: `Job ${job} to activate the master IP failed (${text}); it is tried again. See: gnt-job info ${job}`,
-      };
+      return failed('GNH114', 'to activate the master IP', `; it is tried again. ${see}`);
     case 'drain':
     case 'undrain':
-      return {
-        code: 'GNH331',
-        text: `Job ${job} to ${what} ${node} failed (${text}); it is tried again in five minutes. See: gnt-job info ${job}`,
-      };
+      return failed('GNH331', `to ${what} ${node}`, `; it is tried again in five minutes. ${see}`);
     case 'readmit':
-      return {
-        code: 'GNH334',
-        text: `Job ${job} to set ${node} online failed (${text}); it is not tried again. See: gnt-job info ${job}`,
-      };
+      return failed('GNH334', `to set ${node} online`, `; it is not tried again. ${see}`);
     default:
       return what satisfies never;
   }
@@ -267,13 +239,14 @@ export async function submitOrReport(
 }
 
 /** What every step of a pass needs. */
-export interface PassContext {
-  readonly env: Env;
+export interface PassContext extends Omit<ActionContext, 'call'> {
   /** The agent's name in Ganeti's reason trail. */
   readonly source: string;
-  readonly parameters: Parameters;
-  readonly simulations: Simulations;
   readonly ssconf: Ssconf;
   /** The connection to luxid for the whole pass. */
   readonly luxid: LuxiSession;
+  readonly eventLog: EventLog;
 }
+
+/** For the steps that the table of permissions guards. */
+export type MasterContext = PassContext & { readonly situation: Situation };

@@ -3,35 +3,31 @@
 import type { Settings } from '../cluster/rules/settings.ts';
 import type { GanetiFacts } from '../cluster/rules/snapshot.ts';
 import type { LuxiError } from '../ganeti/luxi.ts';
-import type { PoolNode } from '../ganeti/node-roles.ts';
-import { needsAutoPromote, roleTag } from '../ganeti/node-roles.ts';
+import { needsAutoPromote, type PoolNode, roleTag } from '../ganeti/node-roles.ts';
 import { offlineNode, onlyAfter, powercycleNode, powerOffNode, setTags } from '../ganeti/opcodes.ts';
 import { queryClusterInfo } from '../ganeti/queries.ts';
 import { causedBy } from '../permissions/rules/table.ts';
-import type { Submitter } from './jobs.ts';
-import { submitOrReport } from './jobs.ts';
+import { type Submitter, submitOrReport } from './jobs.ts';
 import { actionsOf, type Plan } from './rules/plan.ts';
 
-/** A node whose offline job was submitted in this pass. */
-interface SubmittedOffline {
-  readonly node: string;
-  readonly job: number;
+interface OfflineSubmitter extends Submitter {
+  readonly plan: Plan;
+  /** Whether the snapshot has become too old for more jobs. */
+  isExpired(): boolean;
 }
+
+/** The offline jobs that this pass has submitted. Key: name of the node. */
+type OfflineJobs = ReadonlyMap<string, number>;
 
 /**
  * Submits the offline jobs and does not wait for them. If the snapshot gets too old (`isExpired`), the next pass does
  * the rest. Throws LuxiError; jobs submitted before that are in the event log.
  */
-export async function submitOffline(
-  from: Submitter,
-  plan: Plan,
-  ganeti: GanetiFacts,
-  isExpired: () => boolean,
-): Promise<readonly SubmittedOffline[]> {
-  const { call, eventLog } = from;
-  const submitted: SubmittedOffline[] = [];
+export async function submitOffline(from: OfflineSubmitter, ganeti: GanetiFacts): Promise<OfflineJobs> {
+  const { call, eventLog, plan, isExpired } = from;
+  const submitted = new Map<string, number>();
   const inOrder = actionsOf(plan, 'mark-offline');
-  if (inOrder.length === 0) return [];
+  if (inOrder.length === 0) return submitted;
   let pool: readonly PoolNode[] = ganeti.nodes;
   const { poolSize } = await queryClusterInfo(call);
   for (const [index, { node, because, evidence }] of inOrder.entries()) {
@@ -48,7 +44,7 @@ export async function submitOffline(
     );
     if (job === undefined) continue;
     eventLog.add({ event: 'offline-submitted', node, job, because, autoPromote, evidence });
-    submitted.push({ node, job });
+    submitted.set(node, job);
     pool = pool.map((entry) =>
       entry.name === node ? { ...entry, offline: true, masterCandidate: false } : entry,
     );
@@ -61,17 +57,15 @@ export async function submitOffline(
  * them. Returns the nodes that got a job.
  */
 export async function submitPowerJobs(
-  from: Submitter,
-  plan: Plan,
-  offlined: readonly SubmittedOffline[],
-  isExpired: () => boolean,
+  from: OfflineSubmitter,
+  offlined: OfflineJobs,
 ): Promise<readonly string[]> {
   const done: string[] = [];
   // No power job with an old snapshot (`isExpired`): the node may be starting again.
-  for (const { node, power, offlineJob: earlier } of actionsOf(plan, 'power')) {
-    const offlineJob = offlined.find((submitted) => submitted.node === node)?.job ?? earlier;
+  for (const { node, power, offlineJob: earlier } of actionsOf(from.plan, 'power')) {
+    const offlineJob = offlined.get(node) ?? earlier;
     if (offlineJob === undefined) continue;
-    if (isExpired()) break;
+    if (from.isExpired()) break;
     const why = { source: from.source, text: `tag ocf:node-offline:use-${power}`, nowMs: from.nowMs };
     // Ganeti refuses to power off a node that is not offline yet. So this job waits for the offline job.
     const opcode =
@@ -89,17 +83,15 @@ export async function submitPowerJobs(
  * its own, because the offline job must not depend on it. Returns the nodes that got one. Throws LuxiError.
  */
 export async function submitOwnershipTags(
-  from: Submitter,
-  plan: Plan,
-  offlined: readonly SubmittedOffline[],
-  isExpired: () => boolean,
+  from: OfflineSubmitter,
+  offlined: OfflineJobs,
 ): Promise<readonly string[]> {
   const done: string[] = [];
-  for (const { node, serial } of actionsOf(plan, 'tag-offline')) {
-    const job = offlined.find((submitted) => submitted.node === node)?.job;
+  for (const { node, serial } of actionsOf(from.plan, 'tag-offline')) {
+    const job = offlined.get(node);
     if (job === undefined) continue;
     // luxid is slow, maybe because it waits for a dead node. Pacemaker may fence that node only after this call.
-    if (isExpired()) break;
+    if (from.isExpired()) break;
     const why = { source: from.source, text: `marked offline by job ${job}`, nowMs: from.nowMs };
     const tag = setTags({ kind: 'node', name: node }, [roleTag('offlined', serial)], why);
     if ((await submitOrReport(from, `ownership tag of ${node}`, [onlyAfter(tag, job)])) !== undefined)

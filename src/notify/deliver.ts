@@ -4,13 +4,12 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { NOTIFY_DIR, NOTIFY_TIMES } from '../env/paths.ts';
 import { uptimeMs } from '../env/process.ts';
-import type { ClusterHealth } from '../health/rules/health.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
 import type { OwnLogbook } from '../report/logbook.ts';
 import type { FailureRecord, Logbook, Message } from '../report/records.ts';
 import { makeReport } from '../report/rules/report.ts';
 import { isObject, readStateFile } from '../state/state-file.ts';
-import { decideMessages, NO_TIMES, type Times } from './rules.ts';
+import { decideMessages, NO_TIMES, type NotifyFacts, type Times } from './rules.ts';
 
 const TIMEOUT_MS = 60_000;
 
@@ -78,12 +77,7 @@ export async function deliver(env: Env, logbook: OwnLogbook, receiver: string): 
 /** Times that were not renewed for so long say nothing about how long a problem has lasted. */
 const TIMES_VALID_MS = 300_000;
 
-interface Sender {
-  readonly cluster: string;
-  readonly receivers: readonly string[];
-  readonly health: ClusterHealth | undefined;
-  readonly isMaster: boolean;
-}
+type Sender = Pick<NotifyFacts, 'cluster' | 'receivers' | 'health' | 'isMaster'>;
 
 /** Adds the messages that are due to the logbook. The times are in a file, because cron starts a new process each time. */
 export function addDueMessages(env: Env, logbook: OwnLogbook, sender: Sender): void {

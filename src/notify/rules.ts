@@ -32,6 +32,8 @@ export interface NotifyFacts {
   readonly isMaster: boolean;
 }
 
+type FactsWithHealth = NotifyFacts & { readonly health: ClusterHealth };
+
 const WAIT_MS = {
   /** Shorter than the minute between two runs of cron. */
   problem: 45_000,
@@ -70,11 +72,12 @@ export function decideMessages(before: Logbook, times: Times, facts: NotifyFacts
   );
   const { health, uptimeMs } = facts;
   if (health === undefined) return { logbook, times };
+  const seen = { ...facts, health };
   const keys = listKeys(health);
   const announced = logbook.messages.flatMap(({ open }) => open);
   const keep = (from: Times['present'], kept: readonly string[]) =>
     Object.fromEntries(kept.map((key) => [key, from[key] ?? uptimeMs]));
-  const gone = announced.filter((key) => !keys.has(key) && canBeOver(key, health, facts));
+  const gone = announced.filter((key) => !keys.has(key) && canBeOver(key, seen));
   // A problem that comes and goes keeps its time. Scenario: `a-problem-that-comes-and-goes-is-told`.
   const resting = Object.keys(times.present).filter(
     (key) =>
@@ -91,8 +94,8 @@ export function decideMessages(before: Logbook, times: Times, facts: NotifyFacts
       health.state === 'acting' &&
       nodes.every(({ offlineMs }) => offlineMs !== null),
   );
-  const closed = closeProblems(logbook, next, health, facts);
-  return { logbook: isRecovering ? closed : announceProblems(closed, next, health, facts), times: next };
+  const closed = closeProblems(logbook, next, seen);
+  return { logbook: isRecovering ? closed : announceProblems(closed, next, seen), times: next };
 }
 
 /** Returns what a person is told only once, with the time that it must last. */
@@ -123,8 +126,7 @@ function toKeys(problem: Problem): readonly string[] {
 /** A problem that cannot be seen now is not over. */
 function canBeOver(
   key: string,
-  { state, problems, instances }: ClusterHealth,
-  { isMaster }: NotifyFacts,
+  { health: { state, problems, instances }, isMaster }: FactsWithHealth,
 ): boolean {
   const [code = ''] = key.split(' ');
   const isOfDaemon = code === 'instance' || (isReasonCode(code) && is('daemon')({ code }));
@@ -273,20 +275,15 @@ function announceRestarts(logbook: Logbook, facts: NotifyFacts): Logbook {
   return addMessage({ ...logbook, crashes }, draft, facts);
 }
 
-function describeState({ state, instances }: ClusterHealth, { host, nowMs }: NotifyFacts): string {
+function describeState({ health: { state, instances }, host, nowMs }: FactsWithHealth): string {
   return `${host} says at ${formatTime(nowMs)}: the cluster is ${state}. Instances: ${summarizeInstances(instances)}.`;
 }
 
 const indent = (texts: readonly string[]): string => texts.map((text) => `  ${text}\n`).join('');
 
 /** One message for all that is new, as soon as one of it has lasted. */
-function announceProblems(
-  logbook: Logbook,
-  { present }: Times,
-  health: ClusterHealth,
-  facts: NotifyFacts,
-): Logbook {
-  const { uptimeMs, nowMs, host } = facts;
+function announceProblems(logbook: Logbook, { present }: Times, facts: FactsWithHealth): Logbook {
+  const { uptimeMs, nowMs, host, health } = facts;
   const fresh = listNewKeys(logbook, health);
   if (!fresh.some(([key, waitMs]) => uptimeMs - (present[key] ?? uptimeMs) >= waitMs)) return logbook;
   const open = fresh.map(([key]) => key);
@@ -303,7 +300,7 @@ function announceProblems(
   const title = down.length === 0 ? what : `${what}; affects ${listSome(down)}`;
   const problems = shorten(health.problems.map(formatProblem));
   const affected = down.length === 0 ? '' : `Not well: ${listSome(down)}.\n`;
-  const text = `${describeState(health, facts)}\n${affected}\nproblems:\n${indent(problems)}`;
+  const text = `${describeState(facts)}\n${affected}\nproblems:\n${indent(problems)}`;
   const id = `${nowMs}-${host}-attention`;
   return addMessage(
     logbook,
@@ -313,13 +310,9 @@ function announceProblems(
 }
 
 /** A message is over when the last of its problems is. Each problem that returns after its end is announced again. */
-function closeProblems(
-  logbook: Logbook,
-  { gone }: Times,
-  health: ClusterHealth,
-  facts: NotifyFacts,
-): Logbook {
-  const isOver = (key: string): boolean => facts.uptimeMs - (gone[key] ?? facts.uptimeMs) >= WAIT_MS.over;
+function closeProblems(logbook: Logbook, { gone }: Times, facts: FactsWithHealth): Logbook {
+  const { uptimeMs, health } = facts;
+  const isOver = (key: string): boolean => uptimeMs - (gone[key] ?? uptimeMs) >= WAIT_MS.over;
   const ended = logbook.messages.filter(({ open }) => open.length > 0 && open.every(isOver));
   const messages = logbook.messages.map((message) => ({
     ...message,
@@ -336,7 +329,7 @@ function closeProblems(
     id: `${first.id}-resolved`,
     event: 'resolved' as const,
     subject: `${health.state === 'healthy' ? 'healthy again; ' : ''}over: ${earlier[0]}`,
-    text: `${describeState(health, facts)}\n\nover:\n${indent(shorten(earlier))}${rest}`,
+    text: `${describeState(facts)}\n\nover:\n${indent(shorten(earlier))}${rest}`,
     problems,
   };
   return addMessage({ ...logbook, messages }, draft, facts);

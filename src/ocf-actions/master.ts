@@ -20,8 +20,8 @@ import {
 import { persistNoVotingOrWarn } from '../master/no-voting.ts';
 import { observeAndDecide } from '../master/observe.ts';
 import type { Role, Self } from '../master/rules/role.ts';
-import type { AllowedSteps } from '../master/rules/start.ts';
 import {
+  type AllowedSteps,
   decideDaemonRestart,
   decideStart,
   describeUnidentified,
@@ -309,7 +309,10 @@ async function applyStart(
     let result = SUCCESS;
     switch (action.do) {
       case 'block-traffic':
-        await blockFenced(env, situation, action.cluster.states, ssconf, openEventLog(env, 'master-start'));
+        await blockFenced(
+          { env, situation, ssconf, eventLog: openEventLog(env, 'master-start') },
+          action.cluster.states,
+        );
         break;
       case 'stop-master-daemons':
         await applyStop(context, situation, action, deadline.cap(LEFTOVER_BUDGET_MS));

@@ -2,6 +2,8 @@
 
 import { forgetUnchanged, readChangeMarks, rememberUnchanged } from '../cluster/changes.ts';
 import { observeForAgent } from '../cluster/observe.ts';
+import { findFencingOff } from '../cluster/rules/protection.ts';
+import { requiredEvidence } from '../cluster/rules/settings.ts';
 import { type ClusterSnapshot, findNodeState, nodesWithState } from '../cluster/rules/snapshot.ts';
 import { findOwnName, isOnRemoteNode } from '../cluster/self.ts';
 import { isConnected } from '../drbd/rules/device.ts';
@@ -19,7 +21,6 @@ import { applyStop } from '../master/stop-daemons.ts';
 import { watchMissingNodes } from '../nodes/missing.ts';
 import { type PassReport, runMasterPass } from '../nodes/pass.ts';
 import {
-  checkFencingEnabled,
   checkMasterFencing,
   checkNextMaster,
   checkNotifyEnabled,
@@ -140,13 +141,15 @@ async function runFullPass(
     outcome.view?.answer,
   );
   const confdProblems = isCandidate ? await checkOwnConfd(context, ssconf.primaryIps.get(me)) : [];
+  const evidence = requiredEvidence(context.parameters.evidence, ssconf.clusterTags);
   const reasons = [
     ...describeStaleMaster(status, offline),
     ...(await updateNoVoting(context, ssconf, status, outcome.view)),
     ...outcome.reasons,
     ...missing.reasons,
     ...offline,
-    ...checkFencingEnabled(context, ssconf, outcome.view),
+    // Reported while the cluster is still healthy: without fencing no node is marked offline, unless `evidence=lost` is set.
+    ...findFencingOff(outcome.view?.answer, evidence, ssconf.clusterTags),
     ...confdProblems,
     // Not in a notification: its arrival proves `notify=true`, and every command here delays the jobs.
     ...(options.trigger === 'notify' ? [] : await checkNotifyEnabled(context)),

@@ -12,8 +12,7 @@ import { readSsconf } from '../ganeti/ssconf.ts';
 import type { Problem } from '../ocf/result.ts';
 import { endJob, holdJobs, postponeJob } from '../permissions/jobs.ts';
 import { orderGuestsHook } from '../permissions/nodes.ts';
-import type { Situation } from '../permissions/rules/table.ts';
-import { forAnyRecovery } from '../permissions/rules/table.ts';
+import { forAnyRecovery, type Situation } from '../permissions/rules/table.ts';
 import { noteProblem } from '../state/problems.ts';
 import type { LastRun, PassOutcome, Task } from '../state/task.ts';
 import { logEvents, type RepairPassReport } from './pass.ts';
@@ -162,9 +161,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
       again === undefined
         ? 'its migration had not begun, and was cancelled so that the guest can start'
         : `its backup had not begun. It follows the recovery, as job ${again}`;
-    logEvents(this.#env, 'maintd', [
-      { event: 'instance', instance: locate(job, pass).instance, did: 'gave-way', job: id, text },
-    ]);
+    this.#logGaveWay(locate(job, pass).instance, id, text);
   }
 
   /**
@@ -194,7 +191,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
       const isInUse = open.some((other) => other.id !== id && other.running?.OP_ID === EXPORT);
       if (target !== undefined && !isInUse) await removeExportOn(target, `${instance}.new`);
       const text = 'its backup was ended, because it held up a recovery. The older backup is kept';
-      logEvents(this.#env, 'maintd', [{ event: 'instance', instance, did: 'gave-way', job: id, text }]);
+      this.#logGaveWay(instance, id, text);
       const remedy = `To repeat it: gnt-backup export -n NODE ${instance}`;
       noteProblem(this.#env, {
         code: 'GNH417',
@@ -248,9 +245,11 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     this.#killed.add(job.id);
     const text =
       'it runs again, so the job of its failover was ended to let the next one begin. Its hooks go on';
-    logEvents(this.#env, 'maintd', [
-      { event: 'instance', instance: locate(job, pass).instance, did: 'gave-way', job: job.id, text },
-    ]);
+    this.#logGaveWay(locate(job, pass).instance, job.id, text);
+  }
+
+  #logGaveWay(instance: string, job: number, text: string): void {
+    logEvents(this.#env, 'maintd', [{ event: 'instance', instance, did: 'gave-way', job, text }]);
   }
 }
 

@@ -5,7 +5,7 @@ import type { LuxiCall } from '../ganeti/luxi.ts';
 import { cancelOwnJob } from '../permissions/jobs.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import type { RepairFacts } from './facts.ts';
-import { findWhyObsolete } from './rules/jobs.ts';
+import { findWhyObsolete, isOpenRepairJob } from './rules/jobs.ts';
 
 type CancelEvent = Extract<LogEvent, { event: 'repair-cancelled' }>;
 
@@ -22,7 +22,7 @@ export async function cancelObsoleteJobs(
   const { jobs, instances } = facts;
   const canceled: CancelEvent[] = [];
   for (const job of jobs) {
-    if (job.status !== 'unfinished' || job.repair === undefined || job.untouched !== true) continue;
+    if (!isOpenRepairJob(job) || job.untouched !== true) continue;
     const instance = instances.find(({ name }) => job.instances.includes(name));
     if (instance === undefined) continue;
     const text = findWhyObsolete(job, instance, facts);

@@ -5,8 +5,7 @@ import type { Env } from '../env/env.ts';
 import { callNoded, isFromNoded, noteRefusedCalls } from '../ganeti/noded.ts';
 import { HUNG_SECONDS, refuseNodedCalls } from '../nodes/firewall.ts';
 import { hasRingChangedWithin } from '../pacemaker/membership.ts';
-import type { Situation } from '../permissions/rules/table.ts';
-import { isAllowed } from '../permissions/rules/table.ts';
+import { isAllowed, type Situation } from '../permissions/rules/table.ts';
 import type { PassOutcome, Task } from '../state/task.ts';
 import type { RepairSnapshot } from './load.ts';
 

@@ -8,8 +8,8 @@ import {
   STEP_OPCODES,
 } from '../ganeti/instances.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
-import { createNameExpander, groupByInstance, type Observation } from '../instances/observe.ts';
-import { isStandingBy } from '../instances/rules/jobs.ts';
+import { createNameExpander, type Observation } from '../instances/observe.ts';
+import { groupByInstance, isStandingBy } from '../instances/rules/jobs.ts';
 import { isReconcileSource } from '../instances/rules/reconnect.ts';
 import type { RepairJob, StepKind } from './facts.ts';
 import { findDeferral, wasWritten } from './rules/deferred.ts';

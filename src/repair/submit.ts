@@ -2,7 +2,6 @@
 
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import {
-  type JobDependencies,
   type JobReason,
   type Opcode,
   OpcodeRefusedError,
@@ -12,8 +11,7 @@ import {
   withDependencies,
   withReasonElement,
 } from '../ganeti/opcodes.ts';
-import type { GuardedJob } from '../permissions/jobs.ts';
-import { submitJobs } from '../permissions/jobs.ts';
+import { type GuardedJob, submitJobs } from '../permissions/jobs.ts';
 import type { Situation } from '../permissions/rules/table.ts';
 import { openEvacuations } from '../state/incident-tags.ts';
 import type {
@@ -157,54 +155,41 @@ const JOBS_PER_CALL = 8;
 export async function submitPlan(
   call: LuxiCall,
   { facts, plan, tagging }: Pick<RepairSnapshot, 'facts' | 'plan' | 'tagging'>,
-  { reason, delaySeconds, failing, isFollowed = false }: ExecuteOptions,
+  options: ExecuteOptions,
 ): Promise<readonly PassAttempt[]> {
-  const withOperatorReason = (text: string): string => (reason === undefined ? text : `${reason}: ${text}`);
+  const { failing, isFollowed = false } = options;
   const attempts: PassAttempt[] = [];
-  const submission: PassSubmission = {
-    attempts,
-    submit: async (requests) => {
-      for (let first = 0; first < requests.length; first += JOBS_PER_CALL) {
-        const made = await submitUnlessFailing(call, requests.slice(first, first + JOBS_PER_CALL), failing);
-        attempts.push(...made);
-        if (!made.every((attempt) => 'job' in attempt || attempt.known)) return false;
-      }
-      return true;
-    },
-    requestFor: (step, after) =>
-      requestStepJob(
-        step,
-        { needs: findOfflineJobs(step, facts), after },
-        facts,
-        withOperatorReason,
-        delaySeconds,
-      ),
+  const submit = async (requests: readonly PassJobRequest[]): Promise<boolean> => {
+    for (let first = 0; first < requests.length; first += JOBS_PER_CALL) {
+      const made = await submitUnlessFailing(call, requests.slice(first, first + JOBS_PER_CALL), failing);
+      attempts.push(...made);
+      if (!made.every((attempt) => 'job' in attempt || attempt.known)) return false;
+    }
+    return true;
   };
-  const { submit, requestFor } = submission;
+  const submission = { ...options, facts, attempts, submit };
   const steps = stepsOf(facts, plan, isFollowed);
   const listUrgent = (isUp: boolean): readonly PlannedStep[] =>
     steps.filter(({ action, instance }) => isUrgent(action.step) && (instance.adminState === 'up') === isUp);
-  if (!(await submitUrgent(submission, listUrgent(true), facts, isFollowed))) return attempts;
+  if (!(await submitUrgent(submission, listUrgent(true)))) return attempts;
   // Scenario: `until-the-last-guest-runs-only-its-jobs-are-submitted`.
   if (isFollowed && (listJobs(attempts).length > 0 || isRecovering(facts))) return attempts;
-  if (!(await submitUrgent(submission, listUrgent(false), facts, isFollowed))) return attempts;
+  if (!(await submitUrgent(submission, listUrgent(false)))) return attempts;
   const begun = listJobs(attempts);
-  if (!(await submit(requestTagJobs(facts, plan, tagging, withOperatorReason).slice(0, MAX_TAG_JOBS))))
-    return attempts;
+  if (!(await submit(requestTagJobs(submission, plan, tagging).slice(0, MAX_TAG_JOBS)))) return attempts;
   const open = facts.jobs.filter(({ status, step }) => status === 'unfinished' && isUrgent(step));
   const after = [...open.map(({ id }) => id), ...begun];
   const others = steps.filter(({ action }) => !isUrgent(action.step));
-  await submit(others.map((step) => requestFor(step, after)));
+  await submit(others.map((step) => requestStepJob(submission, step, after)));
   return attempts;
 }
 
 /** The jobs of one pass. */
-interface PassSubmission {
+interface PassSubmission extends ExecuteOptions {
+  readonly facts: RepairFacts;
   readonly attempts: readonly PassAttempt[];
   /** Returns false if luxid did not answer. Then later requests would get no answer either. */
   submit(requests: readonly PassJobRequest[]): Promise<boolean>;
-  /** `after`: the jobs that must have ended before. */
-  requestFor(step: PlannedStep, after: readonly number[]): PassJobRequest;
 }
 
 async function submitUnlessFailing(
@@ -223,12 +208,9 @@ async function submitUnlessFailing(
 }
 
 /** Submits starts and failovers by their priority. Returns false if a later pass has to go on. */
-async function submitUrgent(
-  { attempts, submit, requestFor }: PassSubmission,
-  steps: readonly PlannedStep[],
-  facts: RepairFacts,
-  isFollowed: boolean,
-): Promise<boolean> {
+async function submitUrgent(submission: PassSubmission, steps: readonly PlannedStep[]): Promise<boolean> {
+  const { facts, attempts, submit, isFollowed } = submission;
+  const requestFor = (step: PlannedStep, after: readonly number[]) => requestStepJob(submission, step, after);
   for (const { after: earlier, plain, inSteps, held } of orderUrgentSteps(steps, facts)) {
     const higher = [...earlier, ...listJobs(attempts)];
     const requests = plain.flatMap((step) => splitIfContended(requestFor(step, higher), facts));
@@ -307,63 +289,42 @@ function stepsOf(
   });
 }
 
+function addOperatorReason(reason: string | undefined, text: string): string {
+  return reason === undefined ? text : `${reason}: ${text}`;
+}
+
+/** `after`: the jobs that must have ended before. */
 function requestStepJob(
+  { facts, reason, delaySeconds }: PassSubmission,
   { instance, action, tags, deferred, because, isInSteps = false }: PlannedStep,
-  order: JobDependencies,
-  { nowMs, iallocator, limits, nodes, situation }: RepairFacts,
-  withOperatorReason: (text: string) => string,
-  delaySeconds: number,
+  after: readonly number[],
 ): PassJobRequest {
   const on = { object: 'instance', name: instance.name } as const;
-  const context = {
-    nowMs,
-    iallocator,
-    because: withOperatorReason(because),
-    delaySeconds,
-    limits,
-    isInSteps,
-  };
+  const context = { ...facts, because: addOperatorReason(reason, because), delaySeconds, isInSteps };
+  const nodes = [instance.primary, instance.secondary ?? ''].flatMap((name) => facts.nodes.get(name) ?? []);
+  // Ganeti refuses a failover from a node that is online but does not answer. So the step waits for its offline job.
+  const needs = nodes.flatMap(({ offlineBy }) => offlineBy ?? []);
+  // Ganeti's design wants the IDs of the incidents that make the instance leave its node in the reason of each job.
+  const incidents = nodes.flatMap((node) => openEvacuations(node.tags));
   return {
     of: { what: 'step', on, step: action.step },
-    situation: situationOfStep(instance, action.step, action.pending, { situation, nowMs }),
+    situation: situationOfStep(instance, action.step, action.pending, facts),
     writesTags: tags.set.length + tags.remove.length > 0,
     ops: () => {
       const ops = [
-        ...buildTagOpcodes({ on, ...tags, repair: action.pending.id }, context.because, nowMs),
+        ...buildTagOpcodes({ on, ...tags, repair: action.pending.id }, context.because, facts.nowMs),
         ...buildStepOpcodes(action, instance, context),
       ];
-      const texts = [...findIncidents(instance, nodes), ...formatDeferred(deferred)];
-      return withDependencies(texts.reduce(withReasonElement, ops), order);
+      const texts = [...incidents.map(({ uuid }) => uuid), ...formatDeferred(deferred)];
+      return withDependencies(texts.reduce(withReasonElement, ops), { needs, after });
     },
   };
 }
 
-/** The incidents that make the instance leave its node. Ganeti's design wants their IDs in the reason of each job. */
-function findIncidents(
-  { primary, secondary }: RepairInstance,
-  nodes: RepairFacts['nodes'],
-): readonly string[] {
-  return [primary, secondary ?? ''].flatMap((name) =>
-    openEvacuations(nodes.get(name)?.tags).map(({ uuid }) => uuid),
-  );
-}
-
-/**
- * Unfinished jobs that mark the nodes of the instance offline. The step must wait for them: Ganeti refuses a failover
- * from a node that is online but does not answer.
- */
-function findOfflineJobs(
-  { instance: { primary, secondary } }: PlannedStep,
-  { nodes }: RepairFacts,
-): readonly number[] {
-  return [primary, secondary ?? ''].flatMap((name) => nodes.get(name)?.offlineBy ?? []);
-}
-
 function requestTagJobs(
-  { jobs, nowMs, situation, instances: known }: RepairFacts,
+  { facts: { jobs, nowMs, situation, instances: known }, reason }: PassSubmission,
   { instances, expired }: RepairPlan,
   tagging: ReadonlySet<string>,
-  withOperatorReason: (text: string) => string,
 ): readonly PassJobRequest[] {
   const byName = new Map(known.map((instance) => [instance.name, instance]));
   const changes = instances.flatMap(({ instance: name, action, because }) => {
@@ -389,6 +350,6 @@ function requestTagJobs(
     of: { what: 'tags', on: change.on },
     situation,
     writesTags: true,
-    ops: () => buildTagOpcodes(change, withOperatorReason(change.because), nowMs),
+    ops: () => buildTagOpcodes(change, addOperatorReason(reason, change.because), nowMs),
   }));
 }

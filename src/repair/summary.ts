@@ -2,17 +2,16 @@
 
 import { listSome, timeOfDay } from '../env/format.ts';
 import { INSTANCE_STATES, isAbsent, toShownState } from '../instances/rules/health.ts';
-import type { ReasonCode } from '../ocf/reasons.ts';
-import { is } from '../ocf/reasons.ts';
+import { is, type ReasonCode } from '../ocf/reasons.ts';
 import type { Problem } from '../ocf/result.ts';
 import { addTimes } from '../state/problems.ts';
-import type { WaitingInstance } from '../state/repair-state.ts';
 import {
   isOverdue,
   limitOf,
   type ObservedSummary,
   type RepairCounts,
   type RepairState,
+  type WaitingInstance,
 } from '../state/repair-state.ts';
 import type {
   BlockReason,
@@ -23,7 +22,7 @@ import type {
   WaitReason,
 } from './facts.ts';
 import type { PassRefusal, RepairPassReport } from './pass.ts';
-import { isUrgent } from './rules/jobs.ts';
+import { isOpenRepairJob, isUrgent } from './rules/jobs.ts';
 import { isBlockedByObservation } from './rules/observed.ts';
 import { createPolicyLookup, lacksTag } from './rules/policy.ts';
 import { describeWait, isRepairRequested, isWaitingForSlowRetry, selectReason } from './texts.ts';
@@ -270,7 +269,7 @@ function findInterval(plan: RepairPlan | undefined): number {
 
 /** Whether Ganeti has the jobs of all guests that can start, and they are more than it may run at a time. */
 export function hasWaitingFailovers({ facts, plan, submitted }: RepairPassReport): boolean {
-  const open = facts.jobs.filter(({ status, repair }) => status === 'unfinished' && repair !== undefined);
+  const open = facts.jobs.filter(isOpenRepairJob);
   const done = new Set(submitted.map(({ on }) => on.name));
   const isLeft = plan.instances.some(
     ({ instance, action }) =>

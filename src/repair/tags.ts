@@ -388,23 +388,21 @@ export class RunningRepairs {
 
 export const CLUSTER: PolicySource = { object: 'cluster', name: 'cluster' };
 
+export type TagFacts = Pick<RepairFacts, 'clusterTags' | 'groups' | 'instances'>;
+
 interface TaggedObject {
   readonly on: PolicySource;
   readonly tags: readonly string[];
 }
 
 /** All objects whose tags affect repairs, the cluster first. Objects without tags are left out. */
-export function* listTaggedObjects(
-  facts: Pick<RepairFacts, 'clusterTags' | 'groups' | 'instances'>,
-): Generator<TaggedObject> {
-  const { clusterTags } = facts;
-  if (clusterTags.length > 0) yield { on: CLUSTER, tags: clusterTags };
-  for (const { name, tags } of facts.groups.values()) {
-    if (tags.length > 0) yield { on: { object: 'group', name }, tags };
-  }
-  for (const { name, tags } of facts.instances) {
-    if (tags.length > 0) yield { on: { object: 'instance', name }, tags };
-  }
+export function listTaggedObjects({ clusterTags, groups, instances }: TagFacts): readonly TaggedObject[] {
+  const objects: readonly TaggedObject[] = [
+    { on: CLUSTER, tags: clusterTags },
+    ...[...groups.values()].map(({ name, tags }) => ({ on: { object: 'group', name }, tags }) as const),
+    ...instances.map(({ name, tags }) => ({ on: { object: 'instance', name }, tags }) as const),
+  ];
+  return objects.filter(({ tags }) => tags.length > 0);
 }
 
 export const PRIORITY = 'ocf:repair:priority:';

@@ -15,18 +15,6 @@ export const STATE_TEXTS: Readonly<Record<HealthState, string>> = {
   unclear: 'UNCLEAR',
 };
 
-/** In the order of the output. */
-export const REPAIR_HEALTH_STATES = [
-  'failed',
-  'unclear',
-  'not-healthy',
-  'pending',
-  'needs-repair-allowed',
-  'needs-repair-disallowed',
-  'suspended',
-  'healthy',
-] as const satisfies readonly HealthState[];
-
 const WAIT_TEXTS: Readonly<Record<WaitReason, string>> = {
   'jobs-running': 'its own job',
   'other-job': 'another job',

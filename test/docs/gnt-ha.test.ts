@@ -18,7 +18,7 @@ import {
 } from '../../src/cli/json-shapes.ts';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import { EXIT_CODES } from '../../src/cli/status.ts';
-import { REPAIR_HEALTH_STATES } from '../../src/repair/texts.ts';
+import { REPAIR_HEALTH_STATES } from '../../src/repair/facts.ts';
 import { filesOf } from '../runner/files.ts';
 import { findScenario } from '../scenarios/files.ts';
 import { runScenario } from '../simulator/scenario/scenario.ts';

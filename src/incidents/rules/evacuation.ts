@@ -13,6 +13,17 @@ export type Block =
   | { readonly kind: 'wait'; readonly text: string }
   | { readonly kind: 'blocked'; readonly text: string; readonly code?: 'GNH450' | 'GNH451' | 'GNH452' };
 
+/** A node that reports a fault, and all that the rules read. */
+export interface FaultyNode {
+  readonly node: RepairNode;
+  readonly snapshot: RepairSnapshot;
+  readonly answers: NodeAnswers;
+  /** The node that is emptied now. */
+  readonly emptied: string | undefined;
+  /** A node whose live repair has just begun. Its tag is not written yet. */
+  readonly repaired: string | undefined;
+}
+
 /** How many nodes or instances a sentence names. */
 export const MAX_NAMED = 5;
 
@@ -21,11 +32,7 @@ export function listNames(names: readonly string[]): string {
 }
 
 /** Blocks a node while most nodes report the same. The text is the same for all of them, so it is told once. */
-export function findCommonBlock(
-  name: string,
-  snapshot: RepairSnapshot,
-  answers: NodeAnswers,
-): Block | undefined {
+export function findCommonBlock({ node: { name }, snapshot, answers }: FaultyNode): Block | undefined {
   const asked = snapshot.living.flatMap((node) => snapshot.facts.nodes.get(node) ?? []);
   const common = findCommonFaults(asked, answers).find(({ held }) => held.includes(name));
   if (common === undefined) return undefined;
@@ -37,15 +44,10 @@ export function findCommonBlock(
 
 /**
  * Returns why the node must not be emptied now. One node after the other is emptied. Their number stays within the
- * default offline limit: fewer than half of all nodes, but at least one. `emptied`: the node whose turn it is.
+ * default offline limit: fewer than half of all nodes, but at least one.
  */
-export function findEvacuationBlock(
-  node: RepairNode,
-  emptied: string | undefined,
-  report: FaultReport,
-  snapshot: RepairSnapshot,
-  answers: NodeAnswers,
-): Block | undefined {
+export function findEvacuationBlock(faulty: FaultyNode, report: FaultReport): Block | undefined {
+  const { node, emptied, snapshot } = faulty;
   const { name, state } = node;
   const { nodes } = snapshot.facts;
   if ((emptied ?? name) !== name) return { kind: 'wait', text: `it waits until ${emptied} is empty` };
@@ -59,7 +61,7 @@ export function findEvacuationBlock(
     const text = `${name} reports a fault (${report.action}), but too many nodes are not online: ${others}. ${remedy}`;
     return { kind: 'blocked', text };
   }
-  const obstacle = isFenced ? findFenceObstacle(node, report, snapshot, answers) : undefined;
+  const obstacle = isFenced ? findFenceObstacle(faulty, report) : undefined;
   if (obstacle === undefined) return undefined;
   const text = `${name} has lost its storage, but was not fenced: ${obstacle}. Its instances stay. Repair the storage, or fence it yourself`;
   return { kind: 'blocked', code: 'GNH452', text };
@@ -67,18 +69,18 @@ export function findEvacuationBlock(
 
 /** Fencing stops all guests of the node. It must help some, and cost none of them its data. */
 function findFenceObstacle(
-  { name, group, tags }: RepairNode,
+  { node, snapshot, answers }: FaultyNode,
   { script }: FaultReport,
-  { facts, isComplete }: RepairSnapshot,
-  { healthy }: NodeAnswers,
 ): string | undefined {
+  const { name, group, tags } = node;
+  const { facts, isComplete } = snapshot;
   if (isInMaintenance(tags)) return 'it is in maintenance';
   const worksOnAnother = [...facts.nodes.values()].some(
     (other) =>
       other.name !== name &&
       other.group === group &&
       other.state === 'online' &&
-      healthy?.get(other.name)?.includes(script) === true,
+      answers.healthy?.get(other.name)?.includes(script) === true,
   );
   if (!worksOnAnother)
     return `on no other node of its group does the script ${script} find the storage working`;

@@ -1,7 +1,6 @@
 // When the repair command of a node may start: on one node at a time, and only after the last one is healthy again.
 
 import type { RepairNode } from '../../repair/facts.ts';
-import type { RepairSnapshot } from '../../repair/load.ts';
 import {
   type FaultReport,
   hasLiveRepair,
@@ -9,28 +8,20 @@ import {
   readIncidentTags,
 } from '../../state/incident-tags.ts';
 import { findPlannedWork } from '../../state/maintenance-tags.ts';
-import type { NodeAnswers } from './common.ts';
-import type { Block } from './evacuation.ts';
+import type { Block, FaultyNode } from './evacuation.ts';
 
-/**
- * A command may reboot its node, or restart its network. All nodes may report the same fault at once. `begun`: a node
- * whose repair has begun, but has no tag yet.
- */
-export function findLiveRepairBlock(
-  name: string,
-  begun: string | undefined,
-  { facts, living, tagging }: RepairSnapshot,
-  { reports }: NodeAnswers,
-): Block | undefined {
+/** A command may reboot its node, or restart its network. All nodes may report the same fault at once. */
+export function findLiveRepairBlock({ node, repaired, snapshot, answers }: FaultyNode): Block | undefined {
+  const { facts, living, tagging } = snapshot;
   const planned = findPlannedWork(facts.nodes.values(), facts.nowMs);
   if (planned !== undefined) return { kind: 'wait', text: `it waits, because ${planned}` };
   const blocks = [...facts.nodes.values()].flatMap((other): Block | [] => {
-    if (other.name === name) return [];
-    if (other.name === begun || hasLiveRepair(other.tags) || tagging.has(`node ${other.name}`))
+    if (other.name === node.name) return [];
+    if (other.name === repaired || hasLiveRepair(other.tags) || tagging.has(`node ${other.name}`))
       return { kind: 'wait', text: `it waits until the repair of ${other.name} has ended` };
     if (other.state === 'unknown')
       return { kind: 'wait', text: `it waits until ${other.name} is in service again` };
-    return findUnhealed(name, other, living.includes(other.name), reports.get(other.name)) ?? [];
+    return findUnhealed(node.name, other, living.includes(other.name), answers.reports.get(other.name)) ?? [];
   });
   return blocks[0];
 }

@@ -3,7 +3,7 @@
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { readIncidentTags } from '../../state/incident-tags.ts';
 import type { NodeAnswers } from './common.ts';
-import type { Block } from './evacuation.ts';
+import type { Block, FaultyNode } from './evacuation.ts';
 
 /** What Pacemaker says about the master role. All names are Ganeti's. */
 export interface SwitchoverFacts {
@@ -28,10 +28,9 @@ const MAX_ATTEMPTS = 2;
 
 /** `pacemaker`: undefined if it does not manage the role. `isUrgent`: running jobs may never end on this node. */
 export function decideSwitchover(
-  { master, isUrgent }: { readonly master: string; readonly isUrgent: boolean },
+  { node: { name: master }, snapshot, answers }: FaultyNode,
   pacemaker: SwitchoverFacts | undefined,
-  snapshot: RepairSnapshot,
-  answers: NodeAnswers,
+  isUrgent: boolean,
 ): SwitchoverStep | Block {
   const blocked = (why: string): Block => ({
     kind: 'blocked',

@@ -23,7 +23,14 @@ import {
 } from '../../state/incident-tags.ts';
 import type { KeptReport } from '../kept-reports.ts';
 import type { NodeAnswers } from './common.ts';
-import { type Block, findCommonBlock, findEvacuationBlock, listNames, MAX_NAMED } from './evacuation.ts';
+import {
+  type Block,
+  type FaultyNode,
+  findCommonBlock,
+  findEvacuationBlock,
+  listNames,
+  MAX_NAMED,
+} from './evacuation.ts';
 import { findLiveRepairBlock } from './live-repair.ts';
 import { decideSwitchover, type SwitchoverFacts, type SwitchoverStep } from './next-master.ts';
 
@@ -112,21 +119,18 @@ export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts):
     const reports = isOffline ? [] : (facts.reports.get(node.name) ?? []);
     const noted = reports.filter(({ uuid }) => !tags.some((tag) => tag.uuid === uuid));
     if (tags.length + noted.length === 0) return [];
-    const next =
-      findWait(node, snapshot) ?? decideStep({ node, tags, noted, emptied, repaired }, snapshot, facts);
+    const nodeCase = { node, tags, noted, emptied, repaired, snapshot, answers: facts };
+    const next = findWait(nodeCase) ?? decideStep(nodeCase);
     if (next.kind === 'tag' && findEvacuation(next.set) !== undefined) emptied = node.name;
     if (next.kind === 'tag' && hasLiveRepair(next.set)) repaired = node.name;
     const { text } = next;
     const known = [...reports, ...(facts.kept ?? [])];
     const incidents = [
       ...tags.map((tag) => {
-        const described = describeTag(tag, node.name, text);
-        const {
-          script,
-          action = described.action,
-          original,
-        } = known.find(({ uuid }) => uuid === tag.uuid) ?? {};
-        return { ...described, script, action, original };
+        const { uuid, status } = tag;
+        const { action: ofTag, ...described } = describeTag(tag, node.name, text);
+        const { script, action = ofTag, original } = known.find((report) => report.uuid === uuid) ?? {};
+        return { uuid, node: node.name, action, status, ...described, script, original };
       }),
       ...noted.map(({ uuid, script, action, original }) => {
         const tag = formatFinalTag('repairready', uuid);
@@ -138,98 +142,77 @@ export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts):
 }
 
 /** No step is taken now. `text` says what is waited for, if anything. */
-interface NoStep {
-  readonly kind: 'wait';
-  readonly text: string;
-}
+type NoStep = Extract<Block, { kind: 'wait' }>;
 
 function wait(text: string): NoStep {
   return { kind: 'wait', text };
 }
 
 /** Returns why nothing can be done now for the node. */
-function findWait(
-  { name, state, because }: RepairNode,
-  { facts, tagging }: RepairSnapshot,
-): NoStep | undefined {
-  const refusal = findRefusal(facts.situation, 'react-to-fault');
+function findWait({ node: { name, state, because }, snapshot }: NodeCase): NoStep | undefined {
+  const refusal = findRefusal(snapshot.facts.situation, 'react-to-fault');
   if (refusal !== undefined) return wait(`nothing new starts: ${refusal.text}`);
-  if (tagging.has(`node ${name}`)) return wait(`a job changes ${name}`);
+  if (snapshot.tagging.has(`node ${name}`)) return wait(`a job changes ${name}`);
   return state === 'unknown' ? wait(`the state of ${name} is not known: ${because}`) : undefined;
 }
 
-function describeTag(tag: IncidentTag, node: string, text: string): Omit<Incident, 'jobs' | 'original'> {
-  const { uuid, status } = tag;
+function describeTag(
+  tag: IncidentTag,
+  node: string,
+  text: string,
+): Pick<Incident, 'action' | 'tag' | 'text'> {
+  const ended = { action: undefined, tag: tag.tag };
   const end = `When ${node} is healthy, run: gnt-ha incidents done ${node}`;
-  switch (status) {
+  switch (tag.status) {
     case 'pending':
-      return { uuid, node, action: tag.action, status, tag: formatFinalTag('repairready', uuid), text };
+      return { action: tag.action, tag: formatFinalTag('repairready', tag.uuid), text };
     case 'completed':
-      return {
-        uuid,
-        node,
-        action: undefined,
-        status,
-        tag: tag.tag,
-        text: `${describeReaction(tag)}. ${end}`,
-      };
-    case 'failed': {
-      const reported = `${describeReaction(tag)}. To see why: gnt-ha history ${node}. ${end}`;
-      return { uuid, node, action: undefined, status, tag: tag.tag, text: reported };
-    }
+      return { ...ended, text: `${describeReaction(tag)}. ${end}` };
+    case 'failed':
+      return { ...ended, text: `${describeReaction(tag)}. To see why: gnt-ha history ${node}. ${end}` };
     case 'canceled': {
-      const reported = `the fault is ignored as long as ${node} reports it. To react to it again: gnt-ha incidents retry ${node}`;
-      return { uuid, node, action: undefined, status, tag: tag.tag, text: reported };
+      const again = `To react to it again: gnt-ha incidents retry ${node}`;
+      return { ...ended, text: `the fault is ignored as long as ${node} reports it. ${again}` };
     }
     default:
       return tag satisfies never;
   }
 }
 
-interface NodeCase {
-  readonly node: RepairNode;
+interface NodeCase extends FaultyNode {
+  readonly answers: IncidentFacts;
   readonly tags: readonly IncidentTag[];
   /** Reports without a tag. Nothing was done about them yet. */
   readonly noted: readonly FaultReport[];
-  /** The node that is emptied now. */
-  readonly emptied: string | undefined;
-  /** A node whose live repair has just begun. Its tag is not written yet. */
-  readonly repaired: string | undefined;
 }
 
 /** Returns the next step, or what is waited for. */
-function decideStep(
-  nodeCase: NodeCase,
-  snapshot: RepairSnapshot,
-  facts: IncidentFacts,
-): IncidentStep | NoStep {
-  const { node, tags, noted } = nodeCase;
+function decideStep(nodeCase: NodeCase): IncidentStep | NoStep {
+  const { node, tags, noted, snapshot, answers } = nodeCase;
   const obsolete = findObsoleteTags(node.tags);
   if (obsolete.length > 0) return endIncidents(obsolete, 'forgotten', 'it was cancelled');
   const open = tags.filter((tag) => tag.status === 'pending');
   const [worst] = noted.toSorted((a, b) => severityOf(b.action) - severityOf(a.action));
   // A more severe fault must not wait for the end of the first reaction.
   if (worst !== undefined && open.every(({ action }) => severityOf(action) < severityOf(worst.action))) {
-    const common = worst.action === 'live-repair' ? undefined : findCommonBlock(node.name, snapshot, facts);
+    const common = worst.action === 'live-repair' ? undefined : findCommonBlock(nodeCase);
     if (common !== undefined) return common;
     if (!worst.isConfirmed) return wait(`${node.name} is asked again before anything is done`);
     const block =
-      worst.action === 'live-repair'
-        ? findLiveRepairBlock(node.name, nodeCase.repaired, snapshot, facts)
-        : findObstacle(nodeCase, worst, snapshot, facts);
+      worst.action === 'live-repair' ? findLiveRepairBlock(nodeCase) : findObstacle(nodeCase, worst);
     return block ?? startIncident(node, worst, snapshot);
   }
   const fencing = findFencing(node.tags);
   if (fencing !== undefined && node.state !== 'dead' && node.state !== 'offline-running')
-    return continueFencing(nodeCase, fencing, snapshot, facts);
-  if (findEvacuation(node.tags) !== undefined) return continueEvacuation(node, open, snapshot);
+    return continueFencing(nodeCase, fencing);
+  if (findEvacuation(node.tags) !== undefined) return continueEvacuation(nodeCase, open);
   const [incident] = open;
-  if (incident !== undefined) return continueLiveRepair(node, incident, facts);
-  const reports = facts.reports.get(node.name);
+  if (incident !== undefined) return continueLiveRepair(nodeCase, incident);
+  const reports = answers.reports.get(node.name);
   const old = tags.find(
     ({ status, uuid }) => status === 'canceled' && reports?.every((report) => report.uuid !== uuid) === true,
   );
-  if (old === undefined || facts.problems.get(node.name)?.length !== 0) return wait('');
+  if (old === undefined || answers.problems.get(node.name)?.length !== 0) return wait('');
   return endIncidents([old], 'forgotten', `${node.name} does not report this fault any more`);
 }
 
@@ -238,33 +221,24 @@ function severityOf(action: IncidentAction): number {
 }
 
 /** Returns what has to happen before the node is emptied, if anything. */
-function findObstacle(
-  { node, emptied }: NodeCase,
-  report: FaultReport,
-  snapshot: RepairSnapshot,
-  facts: IncidentFacts,
-): IncidentStep | NoStep | undefined {
-  const { master, switchover } = facts;
-  const block = findEvacuationBlock(node, emptied, report, snapshot, facts);
-  if (block !== undefined || node.name !== master) return block;
-  return decideSwitchover({ master, isUrgent: report.action === 'fence' }, switchover, snapshot, facts);
+function findObstacle(nodeCase: NodeCase, report: FaultReport): IncidentStep | NoStep | undefined {
+  const { master, switchover } = nodeCase.answers;
+  const block = findEvacuationBlock(nodeCase, report);
+  if (block !== undefined || nodeCase.node.name !== master) return block;
+  return decideSwitchover(nodeCase, switchover, report.action === 'fence');
 }
 
 /** A node that is still in service this long after its fencing has come back, or was never off. */
 const FENCING_MS = 600_000;
 
 /** Anybody who may write tags can forge this one. So the node's own report and all rules count again. */
-function continueFencing(
-  nodeCase: NodeCase,
-  incident: OpenIncident,
-  snapshot: RepairSnapshot,
-  facts: IncidentFacts,
-): IncidentStep | NoStep {
+function continueFencing(nodeCase: NodeCase, incident: OpenIncident): IncidentStep | NoStep {
+  const { snapshot, answers } = nodeCase;
   const { name } = nodeCase.node;
-  const fencing = facts.commands.get(commandKey(incident));
+  const fencing = answers.commands.get(commandKey(incident));
   if (fencing?.kind === 'ended' && !fencing.success) return endIncidents([incident], 'failed', fencing.text);
   if (fencing?.kind === 'running') return wait(`Pacemaker fences ${name}`);
-  const reports = facts.reports.get(name);
+  const reports = answers.reports.get(name);
   const report = reports?.find(({ uuid, action }) => uuid === incident.uuid && action === 'fence');
   if (reports === undefined || !snapshot.living.includes(name)) return wait(`${name} has not answered yet`);
   if (report === undefined)
@@ -274,8 +248,8 @@ function continueFencing(
       ? wait(`${name} was fenced, and is marked offline next`)
       : endIncidents([incident], 'failed', `${name} was fenced, but is still in service`);
   return (
-    findCommonBlock(name, snapshot, facts) ??
-    findObstacle(nodeCase, report, snapshot, facts) ?? {
+    findCommonBlock(nodeCase) ??
+    findObstacle(nodeCase, report) ?? {
       kind: 'fence',
       incident,
       text: `Pacemaker fences ${name}`,
@@ -321,19 +295,15 @@ function endIncidents(
 }
 
 function continueEvacuation(
-  { name, state }: RepairNode,
+  { node, snapshot }: NodeCase,
   open: readonly OpenIncident[],
-  snapshot: RepairSnapshot,
 ): IncidentStep | NoStep {
-  const {
-    facts: { instances, jobs },
-    plan,
-    isComplete,
-  } = snapshot;
+  const { name, state } = node;
+  const { facts, plan, isComplete } = snapshot;
   if (state === 'online' || state === 'not-vm-capable')
     return endIncidents(open, 'canceled', `somebody undrained ${name}, so its instances stay`);
   const left = new Set(
-    instances.flatMap(({ name: instance, primary, secondary }) =>
+    facts.instances.flatMap(({ name: instance, primary, secondary }) =>
       primary === name || secondary === name ? [instance] : [],
     ),
   );
@@ -341,7 +311,9 @@ function continueEvacuation(
     return wait('luxid described an instance incompletely, which may be there');
   if (left.size === 0) {
     // That job keeps a lock of the node until its resync ends. An offline job behind it would lock all nodes as long.
-    const copy = jobs.find(({ status, step }) => status === 'unfinished' && step === 'replace-secondary');
+    const copy = facts.jobs.find(
+      ({ status, step }) => status === 'unfinished' && step === 'replace-secondary',
+    );
     if (copy !== undefined && state === 'drained') return wait(`job ${copy.id} still copies a new mirror`);
     const step = endIncidents(open, 'completed', `${name} is empty`);
     return state === 'drained' ? (findRemainingGuest(name, snapshot) ?? { ...step, flag: 'offline' }) : step;
@@ -390,10 +362,10 @@ function isBlocked({ state, diagnosis, policy }: InstancePlan): boolean {
 }
 
 function continueLiveRepair(
-  { name }: RepairNode,
+  { node: { name }, answers }: NodeCase,
   incident: OpenIncident,
-  { reports, commands }: IncidentFacts,
 ): IncidentStep | NoStep {
+  const { reports, commands } = answers;
   const report = reports.get(name)?.find(({ uuid }) => uuid === incident.uuid);
   const command = commands.get(commandKey(incident));
   if (command?.kind === 'ended') {

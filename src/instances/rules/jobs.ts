@@ -126,3 +126,13 @@ const MIRRORING_OPCODES = ['OP_INSTANCE_CREATE', 'OP_INSTANCE_SET_PARAMS'];
 export function isCopying({ opcodes, isWaiting }: InstanceJob): boolean {
   return isWaiting !== true && opcodes.some((id) => [...RESYNC_OPCODES, ...MIRRORING_OPCODES].includes(id));
 }
+
+/** Key: name of the instance. Its jobs are sorted, the oldest first. */
+export function groupByInstance<T extends Pick<InstanceJob, 'id' | 'instances'>>(
+  jobs: readonly T[],
+): ReadonlyMap<string, readonly T[]> {
+  const oldestFirst = jobs.toSorted((left, right) => left.id - right.id);
+  const pairs = oldestFirst.flatMap((job) => job.instances.map((name) => ({ name, job })));
+  const groups = Map.groupBy(pairs, ({ name }) => name);
+  return new Map([...groups].map(([name, group]) => [name, group.map(({ job }) => job)]));
+}

@@ -8,8 +8,7 @@ import { describeState, isStopped } from '../../instances/rules/health.ts';
 import { describeBadCopy, findBadCopy } from '../../instances/rules/mirror.ts';
 import { ROLE_STAYS } from '../../permissions/rules/observe-only.ts';
 import { adviseOn } from '../../permissions/rules/situation.ts';
-import type { Refusal, Situation } from '../../permissions/rules/table.ts';
-import { findRefusal } from '../../permissions/rules/table.ts';
+import { findRefusal, type Refusal, type Situation } from '../../permissions/rules/table.ts';
 import type { Placement, PlacementFacts, PlacementRequest } from '../../placement/facts.ts';
 import { breaksPolicy, describeBroken } from '../../placement/rules/broken.ts';
 import { findObjectionsToReturn, placeAll } from '../../placement/rules/place.ts';
@@ -237,7 +236,7 @@ export function findFencingObstacle({
   instances,
   isNeeded,
   busy,
-}: Pick<MaintenanceFacts, 'node' | 'instances' | 'isNeeded' | 'busy'>): string | undefined {
+}: MaintenanceFacts): string | undefined {
   if (node.guests.length > 0) return `${node.guests.join(', ')} runs on ${node.name}`;
   // If Ganeti expects an instance on the node, the repairs would treat the fencing as a real failure of that instance.
   const expected = instances.find(({ shouldRun, primary }) => shouldRun && primary === node.name);
@@ -249,11 +248,7 @@ export function findFencingObstacle({
 }
 
 /** The places that the running instances of the node need. */
-export function listRequests({
-  node,
-  instances,
-  settled,
-}: Pick<MaintenanceFacts, 'node' | 'instances' | 'settled'>): readonly PlacementRequest[] {
+export function listRequests({ node, instances, settled }: MaintenanceFacts): readonly PlacementRequest[] {
   return instances.flatMap(({ name, storage, state, primary, secondary, memory }) => {
     if (state.kind !== 'running' || primary !== node.name || storage === 'local' || settled.has(name))
       return [];
@@ -317,14 +312,8 @@ export function explainNoMigration(
 }
 
 /** Decides the next step until the node is in service again, with the instances that left it for the maintenance. */
-export function decideOff({
-  node,
-  places,
-  instances,
-  busy,
-  settled,
-  situation,
-}: MaintenanceFacts): MaintenanceStep {
+export function decideOff(facts: MaintenanceFacts): MaintenanceStep {
+  const { node, places, instances, busy, settled, situation } = facts;
   const { name, problem, drained, standby, tags } = node;
   // Connect a remote node even if it is offline in Ganeti, because `gnt-ha readmit` accepts only a connected node.
   if ((node.connection ?? 'open') !== 'open' && isInMaintenance(tags) && problem === undefined)
@@ -356,15 +345,11 @@ export function decideOff({
   const moves = checked.filter((move) => !late.some((instance) => instance.name === move.instance));
   if (moves.length > 0) return { kind: 'move', moves };
   const resyncs = describeResyncs(late);
-  return resyncs === undefined ? decideEnd({ node, instances, settled }) : { kind: 'wait', text: resyncs };
+  return resyncs === undefined ? decideEnd(facts) : { kind: 'wait', text: resyncs };
 }
 
 /** After all moves back to the node. */
-function decideEnd({
-  node: { name, tags },
-  instances,
-  settled,
-}: Pick<MaintenanceFacts, 'node' | 'instances' | 'settled'>): MaintenanceStep {
+function decideEnd({ node: { name, tags }, instances, settled }: MaintenanceFacts): MaintenanceStep {
   const away = instances.filter(
     (instance) => readAway(instance.tags)?.home === name || tags.includes(stoppedTag(instance.name)),
   );

@@ -96,20 +96,10 @@ function makeDecision(
 function decideWithoutLuxid(state: ClusterNode, snapshot: Snapshot): DrainDecision | undefined {
   const departure = findDeparture(state, isInMaintenanceMode(snapshot.cluster));
   if (!snapshot.settings.drainOnLeave || departure.kind === 'none') return undefined;
-  const { text } = departure;
+  const whether = (clause: string): string => `${departure.text}; ${clause} whether it is drained`;
   return snapshot.onMaster
-    ? makeDecision(
-        state,
-        'blocked',
-        'ganeti-not-known',
-        `${text}; luxid does not report whether it is drained`,
-      )
-    : makeDecision(
-        state,
-        'nothing',
-        'decided-on-master',
-        `${text}; the master decides whether it is drained`,
-      );
+    ? makeDecision(state, 'blocked', 'ganeti-not-known', whether('luxid does not report'))
+    : makeDecision(state, 'nothing', 'decided-on-master', whether('the master decides'));
 }
 
 function findBlocker({ name: node, role }: GanetiNode, snapshot: Snapshot): DrainDecision | undefined {

@@ -2,8 +2,8 @@
 
 import type { GanetiFacts, Snapshot } from '../../cluster/rules/snapshot.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
-import type { JobFilter } from '../../ganeti/queries.ts';
 import type { JobPurpose, LogEntry } from '../../state/event-log.ts';
+import type { OfflineEvent } from './limits.ts';
 
 /** A job of ganeti-ha that has not ended according to the event log. */
 export interface PendingJob {
@@ -15,6 +15,8 @@ export interface PendingJob {
 }
 
 const PURPOSES = {
+  'offline-submitted': 'offline',
+  'master-ip-submitted': 'master-ip',
   'drain-submitted': 'drain',
   'undrain-submitted': 'undrain',
   'readmit-submitted': 'readmit',
@@ -23,34 +25,22 @@ const PURPOSES = {
 /** Returns the jobs that were submitted and have not ended according to the event log, oldest first. */
 export function pendingJobs(entries: readonly LogEntry[]): readonly PendingJob[] {
   const pending = new Map<number, PendingJob>();
+  const add = ({ job, at }: { readonly job: number; readonly at: number }, what: JobPurpose, node: string) =>
+    pending.set(job, { job, what, node, sinceMs: at });
   for (const entry of entries) {
     switch (entry.event) {
-      case 'offline-submitted':
-        pending.set(entry.job, { job: entry.job, what: 'offline', node: entry.node, sinceMs: entry.at });
-        break;
       case 'power-submitted':
-        pending.set(entry.job, { job: entry.job, what: entry.power, node: entry.node, sinceMs: entry.at });
+        add(entry, entry.power, entry.node);
         break;
       case 'redist-submitted':
-        pending.set(entry.job, {
-          job: entry.job,
-          what: 'redist',
-          node: entry.nodes.join(','),
-          sinceMs: entry.at,
-        });
+        add(entry, 'redist', entry.nodes.join(','));
         break;
+      case 'offline-submitted':
       case 'master-ip-submitted':
-        pending.set(entry.job, { job: entry.job, what: 'master-ip', node: entry.node, sinceMs: entry.at });
-        break;
       case 'drain-submitted':
       case 'undrain-submitted':
       case 'readmit-submitted':
-        pending.set(entry.job, {
-          job: entry.job,
-          what: PURPOSES[entry.event],
-          node: entry.node,
-          sinceMs: entry.at,
-        });
+        add(entry, PURPOSES[entry.event], entry.node);
         break;
       case 'job-ended':
         pending.delete(entry.job);
@@ -62,10 +52,21 @@ export function pendingJobs(entries: readonly LogEntry[]): readonly PendingJob[]
   return [...pending.values()];
 }
 
-/** Returns when the offline jobs of this host were submitted. The offline limit counts them. */
-export function submittedOfflineJobs(
+type JobEndEntry = Extract<LogEntry, { event: 'job-ended' }>;
+
+/** Returns how the jobs with these purposes ended for this node, oldest first. */
+export function listEndedJobs(
   entries: readonly LogEntry[],
-): readonly { readonly node: string; readonly atMs: number }[] {
+  node: string,
+  ...purposes: JobPurpose[]
+): JobEndEntry[] {
+  return entries
+    .filter((entry) => entry.event === 'job-ended')
+    .filter((entry) => entry.node === node && purposes.includes(entry.what));
+}
+
+/** Returns when the offline jobs of this host were submitted. The offline limit counts them. */
+export function submittedOfflineJobs(entries: readonly LogEntry[]): readonly OfflineEvent[] {
   return entries.flatMap((entry) =>
     entry.event === 'offline-submitted' ? [{ node: entry.node, atMs: entry.at }] : [],
   );
@@ -79,9 +80,6 @@ const MAX_RETRY_MS = 15 * 60_000;
 /** A node whose offline job failed, and that waits for the next attempt. */
 export interface WaitingRetry {
   readonly node: string;
-  readonly job: number;
-  readonly text: string;
-  readonly filter: JobFilter | undefined;
   /** When the next attempt is due, in milliseconds since the epoch. */
   readonly againMs: number;
 }
@@ -98,40 +96,21 @@ export function findWaitingRetries(
   return nodes.flatMap((node) => {
     const failed = lastOfflineFailure(entries, node);
     if (failed === undefined) return [];
-    const waitMs = Math.min(MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** (countFailures(entries, node) - 1));
+    const ended = listEndedJobs(entries, node, 'offline');
+    const failuresInRow = ended.length - 1 - ended.findLastIndex(({ outcome }) => outcome !== 'failed');
+    const waitMs = Math.min(MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** (failuresInRow - 1));
     if (Math.abs(nowMs - failed.at) >= waitMs) return [];
-    const { job, text, filter } = failed;
-    return [{ node, job, text, filter, againMs: failed.at + waitMs }];
+    return [{ node, againMs: failed.at + waitMs }];
   });
 }
 
-/** Returns how many offline jobs of this node failed in a row. */
-function countFailures(entries: readonly LogEntry[], node: string): number {
-  let count = 0;
-  for (const entry of entries)
-    if (entry.event === 'job-ended' && entry.node === node && entry.what === 'offline')
-      count = entry.outcome === 'failed' ? count + 1 : 0;
-  return count;
-}
-
 /** Returns the last failed offline job of the node; undefined if another one was submitted since. */
-export function lastOfflineFailure(
-  entries: readonly LogEntry[],
-  node: string,
-): Extract<LogEntry, { event: 'job-ended' }> | undefined {
-  let failed: Extract<LogEntry, { event: 'job-ended' }> | undefined;
-  for (const entry of entries) {
-    if (entry.event === 'offline-submitted' && entry.node === node) failed = undefined;
-    if (
-      entry.event === 'job-ended' &&
-      entry.node === node &&
-      entry.what === 'offline' &&
-      entry.outcome === 'failed'
-    ) {
-      failed = entry;
-    }
-  }
-  return failed;
+export function lastOfflineFailure(entries: readonly LogEntry[], node: string): JobEndEntry | undefined {
+  const submitted = entries.findLastIndex(
+    (entry) => entry.event === 'offline-submitted' && entry.node === node,
+  );
+  const ended = listEndedJobs(entries.slice(submitted + 1), node, 'offline');
+  return ended.findLast(({ outcome }) => outcome === 'failed');
 }
 
 /** Returns the nodes that unfinished jobs will mark offline, including jobs of administrators. */
@@ -144,13 +123,8 @@ const DRAIN_RETRY_MS = 5 * 60_000;
 
 /** Whether the last job that drained or undrained this node failed a short time ago. */
 export function hasDrainJustFailed(entries: readonly LogEntry[], node: string, nowMs: number): boolean {
-  return entries.some(
-    (entry) =>
-      entry.event === 'job-ended' &&
-      entry.node === node &&
-      (entry.what === 'drain' || entry.what === 'undrain') &&
-      entry.outcome === 'failed' &&
-      Math.abs(nowMs - entry.at) < DRAIN_RETRY_MS,
+  return listEndedJobs(entries, node, 'drain', 'undrain').some(
+    ({ outcome, at }) => outcome === 'failed' && Math.abs(nowMs - at) < DRAIN_RETRY_MS,
   );
 }
 

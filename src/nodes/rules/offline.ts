@@ -1,13 +1,17 @@
 // Which failed nodes are marked offline now, and which rule blocks the others.
 
 import { explainNodeState, hasReason, type ObservedNodeState } from '../../cluster/rules/node-state.ts';
-import type { OfflineLimit } from '../../cluster/rules/settings.ts';
-import { OFFLINE_LIMIT_WINDOW_MS } from '../../cluster/rules/settings.ts';
+import { OFFLINE_LIMIT_WINDOW_MS, type OfflineLimit } from '../../cluster/rules/settings.ts';
 import { type Snapshot, situationOf } from '../../cluster/rules/snapshot.ts';
 import { timeOfDay } from '../../env/format.ts';
 import { nodesWithLiftedLimit, type Overrides } from '../../permissions/rules/overrides.ts';
-import type { Refusal, Situation } from '../../permissions/rules/table.ts';
-import { causedBy, findRefusal, kindAmong } from '../../permissions/rules/table.ts';
+import {
+  causedBy,
+  findRefusal,
+  kindAmong,
+  type Refusal,
+  type Situation,
+} from '../../permissions/rules/table.ts';
 import { isEmptied } from '../../state/incident-tags.ts';
 import {
   findWaitingRetries,
@@ -25,26 +29,6 @@ import {
   usedSlots,
 } from './limits.ts';
 
-/**
- * Whether a master candidate may be marked offline while offline jobs of other candidates run (`unfinished`). More
- * than half of the candidates must stay, because Ganeti needs their copies of the configuration to promote others. If
- * no other candidate is affected, it is always allowed, because the node is dead anyway.
- * Scenario: `two-of-three-candidates-that-fail-are-marked-offline-one-after-the-other`.
- */
-function hasEnoughCandidatesWithout(
-  node: string,
-  candidates: readonly string[],
-  unfinished: readonly string[],
-): boolean {
-  if (!candidates.includes(node)) return true;
-  const others = candidatesAmong(unfinished, candidates).filter((candidate) => candidate !== node);
-  return others.length === 0 || 2 * (candidates.length - others.length - 1) > candidates.length;
-}
-
-function candidatesAmong(nodes: readonly string[], candidates: readonly string[]): readonly string[] {
-  return candidates.filter((candidate) => nodes.includes(candidate));
-}
-
 type Wanted = Extract<OfflineDecision, { kind: 'offline' }>;
 
 /**
@@ -52,12 +36,6 @@ type Wanted = Extract<OfflineDecision, { kind: 'offline' }>;
  * included, then as many others as there are free slots. Nodes with a failed job come before new ones, because they
  * already have a slot.
  */
-function applyLimits(decisions: readonly OfflineDecision[], input: OfflineInput): readonly OfflineDecision[] {
-  const wanted = decisions.filter((decision) => decision.kind === 'offline');
-  const selected = new Map(selectWithinLimits(wanted, input).map((decision) => [decision.node, decision]));
-  return decisions.map((decision) => selected.get(decision.node) ?? decision);
-}
-
 function selectWithinLimits(wanted: readonly Wanted[], input: OfflineInput): readonly OfflineDecision[] {
   const exempt = nodesWithLiftedLimit(input.overrides, input.nowMs);
   const rank = ({ node }: Wanted): number => (exempt.has(node) ? 0 : input.retries.includes(node) ? 1 : 2);
@@ -108,13 +86,21 @@ function blockedByCooldown(
   );
 }
 
+/**
+ * Blocks a master candidate while offline jobs of other candidates run (`unfinished`), unless more than half of the
+ * candidates stay. Ganeti needs their copies of the configuration to promote others. If no other candidate is affected,
+ * the node is never blocked, because it is dead anyway.
+ * Scenario: `two-of-three-candidates-that-fail-are-marked-offline-one-after-the-other`.
+ */
 function blockedByCandidates(
   request: Wanted,
   unfinished: readonly string[],
   { candidates }: OfflineInput,
 ): OfflineDecision | undefined {
-  if (hasEnoughCandidatesWithout(request.node, candidates, unfinished)) return undefined;
-  const others = candidatesAmong(unfinished, candidates).filter((node) => node !== request.node);
+  if (!candidates.includes(request.node)) return undefined;
+  const others = candidates.filter((node) => unfinished.includes(node) && node !== request.node);
+  if (others.length === 0 || 2 * (candidates.length - others.length - 1) > candidates.length)
+    return undefined;
   return blockOffline(
     request,
     'candidates',
@@ -203,10 +189,10 @@ export type OfflineDecision = {
  */
 export function decideOffline(input: OfflineInput): readonly OfflineDecision[] {
   const names = [...new Set(input.states.map(({ node }) => node))].sort();
-  return applyLimits(
-    names.map((node) => decideNode(node, input)),
-    input,
-  );
+  const decisions = names.map((node) => decideNode(node, input));
+  const wanted = decisions.filter((decision) => decision.kind === 'offline');
+  const selected = new Map(selectWithinLimits(wanted, input).map((decision) => [decision.node, decision]));
+  return decisions.map((decision) => selected.get(decision.node) ?? decision);
 }
 
 /** Decides on one node, without the limits. */

@@ -4,10 +4,9 @@ import { isFullMember } from '../../cluster/rules/members.ts';
 import type { ClusterNode } from '../../cluster/rules/node.ts';
 import { applyNetworkAnswers, hasVanished } from '../../cluster/rules/node-state.ts';
 import { type GanetiFacts, hasQuorum, type Snapshot, situationOf } from '../../cluster/rules/snapshot.ts';
-import { candidatesOf, checkPeerAgreement, type PeerAgreement } from '../../cluster/rules/votes.ts';
+import { candidatesOf, checkPeerAgreement, type PeerAgreement, without } from '../../cluster/rules/votes.ts';
 import { withConditions } from '../../permissions/rules/situation.ts';
-import type { Situation } from '../../permissions/rules/table.ts';
-import { causedBy, isAllowed } from '../../permissions/rules/table.ts';
+import { causedBy, isAllowed, type Situation } from '../../permissions/rules/table.ts';
 import type { Evidence } from '../../state/event-log.ts';
 import { type DrainDecision, decideDrain, isDrainManaged } from './drain.ts';
 import {
@@ -79,16 +78,8 @@ export function decide(snapshot: Snapshot): Plan {
   const input = buildOfflineInput(snapshot, states);
   const offline = decideOffline(input);
   const nodes = states.map((state) => decideNode(state, offline, snapshot));
-  const wanted = (
-    kind: NodeDecision['kind'],
-    asked: readonly { readonly node: string }[],
-  ): readonly string[] =>
-    nodes.flatMap((decision) =>
-      decision.kind === kind && !asked.some(({ node }) => node === decision.node) ? [decision.node] : [],
-    );
-  const unaskedForPower = listLatePowerOffs(states, snapshot).flatMap(({ node }) =>
-    snapshot.network.some((answer) => answer.node === node) ? [] : [node],
-  );
+  const wanted = (kind: NodeDecision['kind']) => nodes.filter((decision) => decision.kind === kind);
+  const toAsk = [...wanted('offline'), ...listLatePowerOffs(states, snapshot)];
   const { ssconf, peers = { peerAnswers: [], mySerial: undefined } } = snapshot;
   const agreement = checkPeerAgreement({ me: ssconf.masterNode, ssconfMaster: ssconf.masterNode, ...peers });
   const outdated = agreement.outdated.filter(({ master }) =>
@@ -104,8 +95,8 @@ export function decide(snapshot: Snapshot): Plan {
     offline,
     nodes,
     input,
-    unasked: [...new Set([...wanted('offline', snapshot.network), ...unaskedForPower])],
-    unchecked: wanted('readmit', snapshot.checks),
+    unasked: [...new Set(without(nodesOf(toAsk), ...nodesOf(snapshot.network)))],
+    unchecked: without(nodesOf(wanted('readmit')), ...nodesOf(snapshot.checks)),
   };
   return { ...decisions, actions: planActions(decisions, snapshot) };
 }
@@ -168,6 +159,10 @@ export function actionsOf<Kind extends PassAction['do']>(
   return actions.filter((action): action is PassAction & { readonly do: Kind } =>
     kinds.some((kind) => kind === action.do),
   );
+}
+
+export function nodesOf(items: readonly { readonly node: string }[]): readonly string[] {
+  return items.map(({ node }) => node);
 }
 
 export function toMark({ offline }: Decisions): readonly OfflineDecision[] {

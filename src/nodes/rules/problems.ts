@@ -3,19 +3,17 @@
 import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
 import { hasReason } from '../../cluster/rules/node-state.ts';
 import { type ClusterSnapshot, isFencingOn, type Snapshot } from '../../cluster/rules/snapshot.ts';
-import type { Successors } from '../../cluster/rules/successors.ts';
-import { obstaclesText } from '../../cluster/rules/successors.ts';
+import { obstaclesText, type Successors } from '../../cluster/rules/successors.ts';
 import { inBrackets } from '../../env/format.ts';
 import type { ReasonCode } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
 import { adviseFencingByHand } from '../../pacemaker/fencing.ts';
 import { adviseRecovery, isObserveOnly, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';
-import type { Overrides } from '../../permissions/rules/overrides.ts';
-import { activePauses, pauseText } from '../../permissions/rules/overrides.ts';
+import { activePauses, type Overrides, pauseText } from '../../permissions/rules/overrides.ts';
 import { UPSTREAM_PAUSE_FILE } from '../../permissions/stored-overrides.ts';
 import { findUnmendedFaults } from '../../state/incident-tags.ts';
 import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
-import type { OfflineBlocker } from './offline.ts';
+import type { OfflineBlocker, OfflineDecision } from './offline.ts';
 import type { NodeDecision, Plan } from './plan.ts';
 
 export function describeSilentPacemaker(message: string): Problem {
@@ -116,21 +114,13 @@ export function describeRejoined(
   if (own?.kind === 'wait')
     return { code: 'GNH330', node, text: `${own.text}. To do it now, ${readmit}`, isPublic: true };
   // The default needs no explanation. Other reasons may quote a person.
-  return own?.kind === 'blocked' && own.rule !== 'on-return'
-    ? { code: 'GNH330', node, text: `${own.text}. When it is healthy, ${readmit}` }
-    : {
-        code: 'GNH330',
-        node,
-        text: `${node} is back, but still offline in Ganeti. When it is healthy, ${readmit}`,
-        isPublic: true,
-      };
+  const isExplained = own?.kind === 'blocked' && own.rule !== 'on-return';
+  const why = isExplained ? own.text : `${node} is back, but still offline in Ganeti`;
+  const text = `${why}. When it is healthy, ${readmit}`;
+  return { code: 'GNH330', node, text, ...(!isExplained && { isPublic: true }) };
 }
 
-interface BlockedOffline {
-  readonly node: string;
-  readonly rule: OfflineBlocker;
-  readonly text: string;
-}
+export type BlockedOffline = Pick<Extract<OfflineDecision, { kind: 'blocked' }>, 'node' | 'rule' | 'text'>;
 
 /** For a node that has failed, and is not marked offline. */
 export function describeBlocked(

@@ -10,7 +10,7 @@ import type { GanetiNode } from '../../ganeti/queries.ts';
 import { adviseOn } from '../../permissions/rules/situation.ts';
 import { findRefusal, kindAmong } from '../../permissions/rules/table.ts';
 import { findUnmendedFaults } from '../../state/incident-tags.ts';
-import { hasUnfinishedJob, nodesBeingMarked } from './jobs.ts';
+import { hasUnfinishedJob, listEndedJobs, nodesBeingMarked } from './jobs.ts';
 
 /** The rule that decides whether a node that has rejoined stays offline in Ganeti. */
 export type ReadmitRule =
@@ -117,13 +117,7 @@ function findNodeBlocker(
 
 /** Whether a job to set this node online has failed, as far back as the event log is read. */
 function hasFailedReadmit({ entries }: Snapshot, node: string): boolean {
-  return entries.some(
-    (entry) =>
-      entry.event === 'job-ended' &&
-      entry.node === node &&
-      entry.what === 'readmit' &&
-      entry.outcome === 'failed',
-  );
+  return listEndedJobs(entries, node, 'readmit').some(({ outcome }) => outcome === 'failed');
 }
 
 /** Why the node cannot be set online now, and what to do about it. */

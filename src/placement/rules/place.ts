@@ -8,6 +8,7 @@ import type {
   PlacementFacts,
   PlacementRequest,
   Resident,
+  Target,
 } from '../facts.ts';
 import { checkPolicy, compareBroken, createAssessor, describeBroken } from './broken.ts';
 import { count, movedTo } from './layout.ts';
@@ -80,11 +81,8 @@ export function findObjectionsToReturn(
 }
 
 /** A target, without what more important instances have taken. */
-interface Room {
-  readonly name: string;
-  readonly group: string;
+interface Room extends Target {
   readonly free: { memory: number; disk: number } | undefined;
-  readonly isLocked?: boolean | undefined;
   instances: number;
 }
 

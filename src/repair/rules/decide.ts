@@ -164,7 +164,7 @@ export function findRepairJobs(
 
 /** Finds a job that works on the instance, or whose outcome is not known. Nothing new starts before it has ended. */
 export function findRunningWork(instanceCase: InstanceCase): Wait | undefined {
-  const jobs = (instanceCase.jobs.unfinished.get(instanceCase.instance.name) ?? []).map(({ job }) => job);
+  const jobs = instanceCase.jobs.unfinished.get(instanceCase.instance.name) ?? [];
   // Until such a job ends, the tags seen here are outdated.
   const writing = jobs.find(({ tagsOnly, repair }) => tagsOnly && repair !== undefined);
   if (writing !== undefined) return waitForJobs(`job ${writing.id} still has to write its tags`);

@@ -83,6 +83,10 @@ export function diagnose(instance: RepairInstance, given: InstanceNodes): Diagno
   return findNodeOff(diagnosis, nodes) ?? diagnosis;
 }
 
+function block(rule: BlockReason, because: string): Diagnosis {
+  return { kind: 'blocked', rule, because };
+}
+
 /** No guest runs on a secondary node. So while the primary node is up, a start or a new mirror needs no proof of a death. */
 function giveUpRetiredSecondary(nodes: InstanceNodes): InstanceNodes {
   const { primary, secondary } = nodes;
@@ -118,18 +122,9 @@ function findNodeOff(diagnosis: Diagnosis, { primary, secondary }: InstanceNodes
   if (diagnosis.kind !== 'broken') return undefined;
   const isToSecondary = diagnosis.step === 'migrate' || diagnosis.step === 'failover';
   if (isToSecondary && secondary?.isGoingDown)
-    return {
-      kind: 'blocked',
-      rule: 'node-off',
-      because: `it is not moved, because ${secondary.name} goes down`,
-    };
+    return block('node-off', `it is not moved, because ${secondary.name} goes down`);
   const off = [primary, isToSecondary ? secondary : undefined].find((node) => node?.isOff === true);
-  if (off === undefined) return undefined;
-  return {
-    kind: 'blocked',
-    rule: 'node-off',
-    because: `it is not moved, because ${off.name} is switched off`,
-  };
+  return off && block('node-off', `it is not moved, because ${off.name} is switched off`);
 }
 
 /** The diagnosis if the instance runs where Ganeti expects it. */
@@ -149,20 +144,20 @@ function diagnoseByNodes(instance: RepairInstance, primary: RepairNode, nodes: I
     const isFenced = outcome.rule === 'node-unknown' && unknown.every((node) => node?.isFenced === true);
     const sentence = isFenced ? 'its repair begins when that node is marked offline' : outcome.sentence;
     const because = `${found}: ${sentence}${describeRemedy(outcome.rule, primary, secondary)}`;
-    return { kind: 'blocked', rule: outcome.rule, because };
+    return block(outcome.rule, because);
   }
   if (instance.adminState === 'offline') {
     const why =
       'its admin state is offline, so it is not repaired. To allow repairs: gnt-instance modify --online INSTANCE';
-    return { kind: 'blocked', rule: 'admin-offline', because: `${found}: ${why}` };
+    return block('admin-offline', `${found}: ${why}`);
   }
   if (outcome.step === 'move' && !nodes.hasOtherNode) {
     const why = 'its only copy is on that node, and its group has no other online node';
-    return { kind: 'blocked', rule: 'no-target', because: `${found}: ${why}` };
+    return block('no-target', `${found}: ${why}`);
   }
   // Scenario: `a-drained-node-that-has-lost-its-storage-is-fenced-before-a-failover`.
   if (primary.state === 'drained' && findFencing(primary.tags) !== undefined)
-    return { kind: 'blocked', rule: 'node-unknown', because: `${found}: it waits until that node is fenced` };
+    return block('node-unknown', `${found}: it waits until that node is fenced`);
   const { step, type, sentence } = outcome;
   const isMigrationUnsafe = findEvacuation(primary.tags) === 'evacuate-failover';
   if (isMigrationUnsafe && step === 'migrate') {
@@ -188,7 +183,7 @@ function findRehearsal(
   );
   if (node === undefined) return undefined;
   const because = `${node.name} was fenced for a rehearsal. If it does not come back: gnt-node remove-tags ${node.name} ${rehearsalTag}`;
-  return { kind: 'blocked', rule: 'rehearsal', because };
+  return block('rehearsal', because);
 }
 
 function findOutcome(
@@ -223,7 +218,7 @@ function describeNode(role: 'primary' | 'secondary', node: RepairNode | undefine
 function blockUnlistedNode(role: 'primary' | 'secondary', name: string): Diagnosis {
   const detail = name === '' ? 'Ganeti names none' : `Ganeti does not list ${name}`;
   const because = `its ${role} node is unknown (${detail}): it is not repaired`;
-  return { kind: 'blocked', rule: 'node-unknown', because };
+  return block('node-unknown', because);
 }
 
 /** What an administrator can do about a blocked repair. Empty if only waiting helps. */

@@ -2,6 +2,7 @@
 
 import { timeOfDay } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
+import { groupByInstance } from '../../instances/rules/jobs.ts';
 import type { Diagnosis, RepairFacts, RepairInstance, RepairJob, StepKind } from '../facts.ts';
 import { diagnose } from './diagnose.ts';
 import { listAttempts } from './restart.ts';
@@ -23,29 +24,30 @@ export function isUrgent(step: StepKind | undefined): boolean {
   return step === 'failover' || step === 'start';
 }
 
+/** Whether ganeti-ha has submitted the job for a repair, and the job has not ended. */
+export function isOpenRepairJob({ status, repair }: RepairJob): boolean {
+  return status === 'unfinished' && repair !== undefined;
+}
+
 /** The jobs of a pass, indexed once. Otherwise every instance would search the complete list. */
 export interface JobIndex {
   readonly byId: ReadonlyMap<number, RepairJob>;
   /** Key: ID of the repair. Without jobs that only change tags. */
   readonly byRepair: ReadonlyMap<string | undefined, readonly RepairJob[]>;
   /** Key: name of the instance. */
-  readonly unfinished: ReadonlyMap<string, readonly { readonly job: RepairJob }[]>;
+  readonly unfinished: ReadonlyMap<string, readonly RepairJob[]>;
 }
 
 export function indexJobs(jobs: readonly RepairJob[]): JobIndex {
   // By job ID, because Ganeti's answer may have any order.
   const sorted = jobs.toSorted((left, right) => left.id - right.id);
-  const unfinished = sorted.filter(({ status }) => status === 'unfinished');
   return {
     byId: new Map(sorted.map((job) => [job.id, job])),
     byRepair: Map.groupBy(
       sorted.filter(({ tagsOnly }) => !tagsOnly),
       ({ repair }) => repair,
     ),
-    unfinished: Map.groupBy(
-      unfinished.flatMap((job) => job.instances.map((name) => ({ name, job }))),
-      ({ name }) => name,
-    ),
+    unfinished: groupByInstance(jobs.filter(({ status }) => status === 'unfinished')),
   };
 }
 

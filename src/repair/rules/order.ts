@@ -3,7 +3,7 @@
 import type { RepairFacts, RepairInstance, StepKind } from '../facts.ts';
 import { readRepairTagState } from '../tags.ts';
 import { STORAGE } from './diagnose.ts';
-import { isUrgent } from './jobs.ts';
+import { isOpenRepairJob, isUrgent } from './jobs.ts';
 import { createImportanceLookup } from './policy.ts';
 
 interface UrgentStep {
@@ -119,9 +119,7 @@ function findFollowers<Step extends UrgentStep>(
   );
   // An earlier pass has submitted the first one.
   const hasLeader =
-    facts.jobs.some(
-      ({ status, step, repair }) => status === 'unfinished' && step === 'failover' && repair !== undefined,
-    ) && isRecovering(facts);
+    facts.jobs.some((job) => isOpenRepairJob(job) && job.step === 'failover') && isRecovering(facts);
   return [...Map.groupBy(possible, ({ instance }) => instance.primary).values()].flatMap((group) => {
     if (hasLeader) return group.map((step) => ({ step, leader: undefined }));
     const [leader, ...others] = group;

@@ -1,7 +1,13 @@
 // Which row of the table of permissions a repair step needs, and because of which node it is due.
 
-import type { GuardedAction, Refusal, Situation } from '../../permissions/rules/table.ts';
-import { causedBy, findRefusal, forAnyRecovery } from '../../permissions/rules/table.ts';
+import {
+  causedBy,
+  findRefusal,
+  forAnyRecovery,
+  type GuardedAction,
+  type Refusal,
+  type Situation,
+} from '../../permissions/rules/table.ts';
 import type { Diagnosis, PendingRepair, RepairFacts, RepairInstance, StepKind } from '../facts.ts';
 
 const ACTIONS = {

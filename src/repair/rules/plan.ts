@@ -5,11 +5,9 @@ import type { PlacementRequest } from '../../placement/facts.ts';
 import { describeBroken } from '../../placement/rules/broken.ts';
 import { placeAll } from '../../placement/rules/place.ts';
 import type {
-  Diagnosis,
   InstancePlan,
   RepairFacts,
   RepairInstance,
-  RepairNode,
   RepairPlan,
   StepKind,
   TagChange,
@@ -24,8 +22,8 @@ import {
   listPendingRepairs,
   waitFor,
 } from './decide.ts';
-import { diagnose, groupOnlineNodes, hasOtherOnlineNode, type OnlineNodes, STORAGE } from './diagnose.ts';
-import { indexJobs, isUrgent } from './jobs.ts';
+import { diagnose, groupOnlineNodes, hasOtherOnlineNode, STORAGE } from './diagnose.ts';
+import { indexJobs, isOpenRepairJob, isUrgent } from './jobs.ts';
 import { findStepRefusal } from './permission.ts';
 import {
   createImportanceLookup,
@@ -40,10 +38,7 @@ import { keepPlace, listOwnNodes, requestPlace, toPlacementFacts } from './reque
 import { countTrailing } from './retry.ts';
 
 /** The nodes that a step puts under load, as far as they are known before it. A dead node has no load. */
-function findNodesUnderLoad(
-  instance: RepairInstance,
-  nodes: ReadonlyMap<string, RepairNode>,
-): readonly string[] {
+function findNodesUnderLoad(instance: RepairInstance, nodes: RepairFacts['nodes']): readonly string[] {
   return listOwnNodes(instance).filter((name) => nodes.get(name)?.state !== 'dead');
 }
 
@@ -124,7 +119,7 @@ export function listOpenRequests(facts: RepairFacts): readonly PlacementRequest[
 }
 
 function decideCases(facts: RepairFacts, newId: () => string): readonly DecidedCase[] {
-  return buildCases(facts, groupOnlineNodes(facts.nodes)).map((instanceCase) => ({
+  return buildCases(facts).map((instanceCase) => ({
     instanceCase,
     decided: decideInstance(instanceCase, newId),
   }));
@@ -170,12 +165,8 @@ function countRunning(
   cases: readonly DecidedCase[],
   { nodes, limits, jobs, instances }: RepairFacts,
 ): RunningRepairs {
-  const running = new Set<string>();
-  for (const job of jobs) {
-    if (job.status !== 'unfinished' || job.tagsOnly || job.repair === undefined) continue;
-    if (isUrgent(job.step)) continue;
-    for (const name of job.instances) running.add(name);
-  }
+  const own = jobs.filter((job) => isOpenRepairJob(job) && !job.tagsOnly && !isUrgent(job.step));
+  const running = new Set(own.flatMap((job) => job.instances));
   for (const { instanceCase } of cases) {
     const known = listPendingRepairs(instanceCase.records).flatMap(
       (pending) => findRepairJobs(pending, instanceCase).known,
@@ -220,14 +211,18 @@ export function needsFreeResources({ instances }: RepairPlan): boolean {
 }
 
 /** Most important first. Healthy instances without repair tags are left out. */
-function buildCases(facts: RepairFacts, onlineNodes: OnlineNodes): readonly InstanceCase[] {
+function buildCases(facts: RepairFacts): readonly InstanceCase[] {
   const policyOf = createPolicyLookup(facts);
   const importanceOf = createImportanceLookup(facts);
   const { nowMs, reinstallDelayMs, mirrorWaitMs, nodes } = facts;
+  const onlineNodes = groupOnlineNodes(nodes);
   const shared = { jobs: indexJobs(facts.jobs), nowMs, reinstallDelayMs, mirrorWaitMs, nodes };
   const cases: { readonly instanceCase: InstanceCase; readonly importance: Importance }[] = [];
   for (const instance of facts.instances) {
-    const diagnosis = diagnoseInstance(instance, facts, onlineNodes);
+    const primary = nodes.get(instance.primary);
+    const secondary = instance.secondary === undefined ? undefined : nodes.get(instance.secondary);
+    const hasOtherNode = primary !== undefined && hasOtherOnlineNode(onlineNodes, primary);
+    const diagnosis = diagnose(instance, { primary, secondary, hasOtherNode });
     const records = readRepairTagState(instance.tags);
     if (diagnosis.kind === 'healthy' && !records.hasRepairTags) continue;
     const importance = importanceOf(instance, records.active?.since);
@@ -248,17 +243,6 @@ function buildCases(facts: RepairFacts, onlineNodes: OnlineNodes): readonly Inst
  */
 function needsAllocator({ diagnosis, policy }: InstanceCase): boolean {
   return diagnosis.kind === 'broken' && diagnosis.step === 'reinstall' && mayStart(policy, diagnosis);
-}
-
-function diagnoseInstance(
-  instance: RepairInstance,
-  { nodes }: RepairFacts,
-  onlineNodes: OnlineNodes,
-): Diagnosis {
-  const primary = nodes.get(instance.primary);
-  const secondary = instance.secondary === undefined ? undefined : nodes.get(instance.secondary);
-  const hasOtherNode = primary !== undefined && hasOtherOnlineNode(onlineNodes, primary);
-  return diagnose(instance, { primary, secondary, hasOtherNode });
 }
 
 /**

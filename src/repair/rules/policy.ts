@@ -28,6 +28,7 @@ import {
   readRepairTagState,
   readStartTag,
   readTag,
+  type TagFacts,
   UNPROTECTED,
 } from '../tags.ts';
 
@@ -59,18 +60,14 @@ export function mayStart(policy: Policy, diagnosis: Diagnosis): boolean {
  * Finds expired suspensions, even if the object has another one that is still valid. Ganeti's
  * doc/design-autorepair.rst wants their tags removed, but harep never did that.
  */
-export function findExpiredSuspensions(
-  facts: Pick<RepairFacts, 'nowMs' | 'clusterTags' | 'groups' | 'instances'>,
-): RepairPlan['expired'] {
-  const expired: { readonly on: PolicySource; readonly tag: string }[] = [];
-  for (const { on, tags } of listTaggedObjects(facts)) {
-    for (const tag of tags) {
-      const read = readTag(tag);
-      if (read?.kind !== 'suspend' || read.untilMs === undefined) continue;
-      if (read.untilMs <= facts.nowMs) expired.push({ on, tag });
-    }
-  }
-  return expired;
+export function findExpiredSuspensions(facts: TagFacts & Pick<RepairFacts, 'nowMs'>): RepairPlan['expired'] {
+  const isExpired = (tag: string): boolean => {
+    const read = readTag(tag);
+    return read?.kind === 'suspend' && read.untilMs !== undefined && read.untilMs <= facts.nowMs;
+  };
+  return listTaggedObjects(facts).flatMap(({ on, tags }) =>
+    tags.filter(isExpired).map((tag) => ({ on, tag })),
+  );
 }
 
 /** Prefix of ganeti-ha's own tags. harep does not know them. */
@@ -83,9 +80,7 @@ const MAX_WARNINGS = 20;
  * One sentence for each tag that cannot be read or has no effect. It names the consequence and the command that
  * removes the tag.
  */
-export function tagWarnings(
-  facts: Pick<RepairFacts, 'clusterTags' | 'groups' | 'instances'>,
-): readonly string[] {
+export function tagWarnings(facts: TagFacts): readonly string[] {
   const warnings: string[] = [];
   for (const { on, tags } of listTaggedObjects(facts)) {
     const found = [

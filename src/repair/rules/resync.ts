@@ -4,8 +4,8 @@ import { timeOfDay } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
 import { DISK_OPCODES } from '../../ganeti/resync-jobs.ts';
 import { findEvacuation } from '../../state/incident-tags.ts';
-import type { InstancePlan, RepairFacts, RepairInstance, RepairJob, Wait } from '../facts.ts';
-import { isUrgent, readRepairId } from './jobs.ts';
+import type { InstancePlan, RepairFacts, RepairInstance, Wait } from '../facts.ts';
+import { isOpenRepairJob, isUrgent, readRepairId } from './jobs.ts';
 import { mayStart } from './policy.ts';
 
 /**
@@ -67,10 +67,8 @@ export function listDoomedJobs(
 
 /** The jobs that guests wait for: those that mark nodes offline, and our own starts and failovers. */
 export function listRecoveryJobs({ nodes, jobs }: RepairFacts): readonly number[] {
-  const isRecovery = ({ status, repair, step }: RepairJob): boolean =>
-    status === 'unfinished' && repair !== undefined && isUrgent(step);
   return [
     ...[...nodes.values()].flatMap(({ offlineBy }) => offlineBy ?? []),
-    ...jobs.filter(isRecovery).map(({ id }) => id),
+    ...jobs.filter((job) => isOpenRepairJob(job) && isUrgent(job.step)).map(({ id }) => id),
   ];
 }

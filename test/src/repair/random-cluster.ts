@@ -1,12 +1,12 @@
 // Random tags and clusters for property tests.
 
 import fc from 'fast-check';
+import type { ConfiguredGroup } from '../../../src/ganeti/instances.ts';
 import type { InstanceState } from '../../../src/instances/facts.ts';
 import {
   REPAIR_NODE_STATES,
   REPAIR_TYPES,
   type RepairFacts,
-  type RepairGroup,
   type RepairInstance,
   type RepairJob,
   type RepairNode,
@@ -259,7 +259,7 @@ export const randomCluster: fc.Arbitrary<RepairFacts> = fc
     nowMs: NOW * 1_000,
     iallocator: 'hail',
     groups: new Map(
-      groups.map((group): [string, RepairGroup] => [group.name, { ...group, uuid: group.name }]),
+      groups.map((group): [string, ConfiguredGroup] => [group.name, { ...group, uuid: group.name }]),
     ),
     nodes: new Map(nodes.map((drawnNode) => [drawnNode.name, drawnNode])),
     freeResources: freeResources === undefined ? undefined : new Map(Object.entries(freeResources)),
