@@ -37,11 +37,8 @@ export function unresolvedProblems(env: Env): readonly Problem[] | undefined {
     until: isNumber,
     problems: areKnownProblems,
   });
-  if (
-    lastPass === undefined ||
-    lastPass.until <= env.clock.now() ||
-    lastPass.until > env.clock.now() + UNCHANGED_MS
-  )
+  const nowMs = env.clock.now();
+  if (lastPass === undefined || lastPass.until <= nowMs || lastPass.until > nowMs + UNCHANGED_MS)
     return undefined;
   return lastPass.ring === ringIdentity(env) && lastPass.cib === readConfigurationMark(env)
     ? lastPass.problems

@@ -6,12 +6,12 @@ import { callNoded, isFromNoded, NODED_PORT } from '../ganeti/noded.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { queryPlacement, readProperties, setProperty } from '../pacemaker/cib.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
-import type { HoldReason } from '../pacemaker/holds.ts';
 import {
   ATTEMPT_MS,
   formatHold,
   HOLD_TEXTS,
   type Hold,
+  type HoldReason,
   holdProperty,
   isHeldNow,
   parseHold,

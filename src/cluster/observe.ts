@@ -2,11 +2,12 @@
 
 import type { Env } from '../env/env.ts';
 import { CLOCK_FILE, HEALTHY_SINCE_FILE, OBSERVATIONS_FILE, OBSERVATIONS_LOCK } from '../env/paths.ts';
-import { uptimeMs } from '../env/process.ts';
+import { readText, uptimeMs } from '../env/process.ts';
 import { mapNames, toListedSpelling } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
+import { warnIfFailed } from '../ocf/log.ts';
 import { readSimulations, type Simulations } from '../ocf/simulation.ts';
-import { CIB_FILE, readStoredConfiguration, readWatchdogSeconds } from '../pacemaker/cib.ts';
+import { readStoredConfiguration, readWatchdogSeconds } from '../pacemaker/cib.ts';
 import { type ClusterState, hasRemoteNodes, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { corosyncMembers, readRingAgeMs, ringSequence } from '../pacemaker/membership.ts';
 import { withLock } from '../state/lock.ts';
@@ -29,12 +30,13 @@ import type { ClusterSnapshot } from './rules/snapshot.ts';
 /** How long to wait for the lock. The work under it takes a few milliseconds. */
 const OBSERVATIONS_LOCK_TIMEOUT_MS = 1_000;
 
+const CRM_MON_TIMEOUT_MS = 5_000;
+
 interface ClusterRequest {
   readonly ganetiNodes: readonly string[];
   /** Pacemaker's names of the nodes that were fenced according to the notification of this call. */
   readonly notifiedFenced: readonly string[];
   readonly simulatedUnproven: boolean;
-  readonly timeoutMs: number;
   /** False for a command of an administrator: it must not change what the agents remember. */
   readonly remember: boolean;
 }
@@ -47,7 +49,7 @@ export async function observeCluster(env: Env, request: ClusterRequest): Promise
   // Read this first. If the membership changes while Pacemaker answers, that change does not count as observed.
   const ring = ringSequence(env);
   const observedMs = env.clock.monotonic();
-  const answer = await queryClusterState(env, request.timeoutMs);
+  const answer = await queryClusterState(env, CRM_MON_TIMEOUT_MS);
   const { ganetiNodes, simulatedUnproven } = request;
   const names = mapNames(answer.kind === 'ok' ? answer.state.nodes : [], ganetiNodes);
   const memory =
@@ -69,13 +71,13 @@ async function recordAnswer(
 ) {
   const { nodes, fenceEvents, fenceHistoryKnown } = state;
   const areAllOnline = nodes.every(({ online, pending }) => online && !pending);
-  const members = areAllOnline ? undefined : await corosyncMembers(env, request.timeoutMs);
+  const members = areAllOnline ? undefined : await corosyncMembers(env, CRM_MON_TIMEOUT_MS);
   const listed = nodes.map(({ name }) => name);
   const toListed = (nodeNames: readonly string[]): readonly string[] =>
     nodeNames.map((name) => toListedSpelling(listed, name));
   const corosync = members?.kind === 'ok' ? toListed(members.members) : undefined;
   const notifiedFenced = toListed(request.notifiedFenced);
-  const watchdogSeconds = await readStoredWatchdogSeconds(env);
+  const watchdogSeconds = readWatchdogSeconds(await readStoredConfiguration(env, '-watchdog-timeout"'));
   const observeNow = (): Observations =>
     addObservation(
       storedObservations(env),
@@ -83,8 +85,8 @@ async function recordAnswer(
         nodes,
         fenceEvents,
         fenceHistoryKnown,
-        ...(ring === undefined ? {} : { ring }),
-        ...(corosync === undefined ? {} : { corosyncMembers: corosync }),
+        ring,
+        corosyncMembers: corosync,
         notifiedFenced,
         watchdogSeconds,
         ringAgeMs: watchdogSeconds === undefined ? undefined : readRingAgeMs(env),
@@ -129,12 +131,11 @@ export async function rememberAnswered(
 
 function writeObservations(env: Env, observations: Observations): void {
   const stored = env.files.write(OBSERVATIONS_FILE, JSON.stringify(observations));
-  if (stored.kind === 'failed') env.log('warning', `the observations could not be saved: ${stored.message}`);
+  warnIfFailed(env, stored, 'the observations could not be saved: ');
 }
 
 function storedObservations(env: Env): Observations | undefined {
-  const read = env.files.read(OBSERVATIONS_FILE);
-  return read.kind === 'text' ? parseObservations(read.text) : undefined;
+  return parseObservations(readText(env, OBSERVATIONS_FILE));
 }
 
 /** How far the wall clock was ahead of the uptime, and the last uptime at which this was so. */
@@ -185,8 +186,6 @@ function readClockOffsets(env: Env): readonly ClockOffset[] {
   );
 }
 
-const CRM_MON_TIMEOUT_MS = 5_000;
-
 /**
  * Observes the cluster for an agent. `start`, `monitor` and every pass use this function, so they share the same
  * records. `notifiedFenced` contains Pacemaker's names of nodes that were fenced according to the notification of
@@ -202,7 +201,6 @@ export function observeForAgent(
     ganetiNodes: ssconf.nodeList,
     notifiedFenced,
     simulatedUnproven: simulations.active('fencing-unproven') !== undefined,
-    timeoutMs: CRM_MON_TIMEOUT_MS,
     remember: true,
   });
 }
@@ -213,7 +211,6 @@ export function observeForCommand(env: Env, ganetiNodes: readonly string[]): Pro
     ganetiNodes,
     notifiedFenced: [],
     simulatedUnproven: readSimulations(env, 'ganeti-node').active('fencing-unproven') !== undefined,
-    timeoutMs: CRM_MON_TIMEOUT_MS,
     remember: false,
   });
 }
@@ -232,9 +229,7 @@ export function isStillValid(
 export function recordHealthySince(env: Env, states: readonly ClusterNode[]): ConditionRecord {
   const kept = computeHealthySince(env, states);
   const written = env.files.write(HEALTHY_SINCE_FILE, JSON.stringify(kept));
-  if (written.kind === 'failed') {
-    env.log('warning', `how long nodes have been healthy could not be saved: ${written.message}`);
-  }
+  warnIfFailed(env, written, 'how long nodes have been healthy could not be saved: ');
   return kept;
 }
 
@@ -260,11 +255,4 @@ function readConditions(env: Env): ConditionRecord | undefined {
 function isConditionEntry(entry: unknown): boolean {
   const isCondition = (value: unknown): boolean => value === 'healthy' || value === 'stopped';
   return hasFields(entry, { sinceMs: isNumber, condition: isCondition });
-}
-
-/** Like `readWatchdogSeconds`. The file on disk is parsed only if it has the property. */
-async function readStoredWatchdogSeconds(env: Pick<Env, 'files'>): Promise<number | undefined> {
-  const file = env.files.read(CIB_FILE);
-  const isNamed = file.kind === 'text' && file.text.includes('-watchdog-timeout"');
-  return isNamed ? readWatchdogSeconds(await readStoredConfiguration(env)) : undefined;
 }

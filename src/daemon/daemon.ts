@@ -5,13 +5,13 @@ import { JOB_MARK } from '../balancing/rules.ts';
 import { askPeers } from '../cluster/peers.ts';
 import { REPAIR_OFF } from '../cluster/rules/protection.ts';
 import { majorityMaster } from '../cluster/rules/votes.ts';
-import { identifyNode } from '../cluster/self.ts';
+import { identifyMaster } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
 import { messageOf, stackOf } from '../env/format.ts';
 import { EVENT_LOG_FILE, MAINTD_LOG, MAINTD_PID_FILE } from '../env/paths.ts';
 import { ownerLine } from '../env/process.ts';
 import { listKilledJobs, listRunningOpcodes } from '../ganeti/jobs.ts';
-import { GANETI_CONFIG, readClusterTags, readMasterNode, readSsconf, ssconfPath } from '../ganeti/ssconf.ts';
+import { GANETI_CONFIG, readClusterTags, readSsconf, ssconfPath } from '../ganeti/ssconf.ts';
 import { type SharedView, shareClusterView } from '../health/observe.ts';
 import { reactToFaults } from '../incidents/jobs.ts';
 import { withdrawOverduePreference } from '../incidents/pacemaker.ts';
@@ -186,10 +186,7 @@ async function configuredParameters(env: Env): Promise<Parameters> {
 }
 
 async function isMaster(env: Env): Promise<boolean> {
-  const master = readMasterNode(env.files);
-  return (
-    master.kind === 'ok' && (await identifyNode({ env, call: { onNode: undefined } }, master.name)) === 'ours'
-  );
+  return (await identifyMaster({ env, call: { onNode: undefined } })) === 'ours';
 }
 
 interface PassResult {

@@ -45,35 +45,24 @@ export interface Command {
   /** Added to the minimal environment of the command. */
   readonly env?: Readonly<Record<string, string>>;
   /** Text for standard input. Without it standard input is closed, so no command can wait for an answer. */
-  readonly input?: string;
+  readonly input?: string | undefined;
   /** Gets the output and the errors at once, for a command that a person waits for. */
-  readonly onOutput?: (text: string) => void;
+  readonly onOutput?: ((text: string) => void) | undefined;
+}
+
+/** What a command has printed, and how long it ran. */
+export interface CommandOutput {
+  readonly stdout: string;
+  readonly stderr: string;
+  readonly durationMs: number;
 }
 
 /** How a command ended. */
 export type Outcome =
-  | {
-      readonly kind: 'exited';
-      readonly code: number;
-      readonly stdout: string;
-      readonly stderr: string;
-      readonly durationMs: number;
-    }
-  | {
-      readonly kind: 'killed';
-      readonly signal: string;
-      readonly stdout: string;
-      readonly stderr: string;
-      readonly durationMs: number;
-    }
-  | {
-      readonly kind: 'timed-out';
-      readonly stdout: string;
-      readonly stderr: string;
-      readonly durationMs: number;
-      /** Ids of the processes that were killed. A process that waits for a broken disk still runs. */
-      readonly killed?: readonly number[];
-    }
+  | (CommandOutput & { readonly kind: 'exited'; readonly code: number })
+  | (CommandOutput & { readonly kind: 'killed'; readonly signal: string })
+  /** `killed`: ids of the processes that were killed. A process that waits for a broken disk still runs. */
+  | (CommandOutput & { readonly kind: 'timed-out'; readonly killed?: readonly number[] })
   | { readonly kind: 'not-found'; readonly program: string }
   | { readonly kind: 'not-started'; readonly program: string; readonly message: string };
 
@@ -139,12 +128,9 @@ export interface Net {
   /** Returns `ok` if a program accepts TCP connections at this address and port. */
   probeTcp(host: string, port: number, timeoutMs: number): Promise<NetResult<true>>;
   /** GET over HTTP or HTTPS, depending on the URL. The certificate of the server is not checked. */
-  httpGet(
-    url: string,
-    timeoutMs: number,
-  ): Promise<NetResult<{ readonly status: number; readonly body: string }>>;
+  httpGet(url: string, timeoutMs: number): Promise<NetResult<HttpResponse>>;
   /** POST over TLS with a client certificate. */
-  httpsPost(post: HttpsPost): Promise<NetResult<{ readonly status: number; readonly body: string }>>;
+  httpsPost(post: HttpsPost): Promise<NetResult<HttpResponse>>;
   /** Sends a datagram to each address. Waits for answers until `onDatagram` returns true or the time is over. */
   askUdp(question: UdpQuestion): Promise<void>;
 }
@@ -160,6 +146,11 @@ export interface HttpsPost {
   /** PEM: the certificate that must have signed the server's certificate. The host name in it is not checked. */
   readonly authority: string;
   readonly timeoutMs: number;
+}
+
+export interface HttpResponse {
+  readonly status: number;
+  readonly body: string;
 }
 
 export interface Stream {

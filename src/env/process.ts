@@ -2,7 +2,7 @@
 
 import type { ChildProcess } from 'node:child_process';
 import { accessSync, constants, readdirSync, readFileSync, statSync } from 'node:fs';
-import type { Attempt } from './attempt.ts';
+import { type Attempt, DONE, failure } from './attempt.ts';
 import type { Command, Env, Outcome, UdpQuestion } from './env.ts';
 
 /** Returns `PID START` for a process, by default this one. In a file, it lets others check whether it still runs. */
@@ -16,10 +16,29 @@ export function isOwnerRunning({ host }: Env, line: string): boolean {
   return start !== undefined && host.processStart(Number(pid)) === start;
 }
 
+/** Returns the text of a file, or an empty text if it is missing or cannot be read. */
+export function readText({ files }: Pick<Env, 'files'>, path: string): string {
+  const read = files.read(path);
+  return read.kind === 'text' ? read.text : '';
+}
+
+/**
+ * Returns fields 3 (state) and 22 (start time, in ticks) of /proc/PID/stat, see proc(5). The program name before them is
+ * in parentheses and may contain spaces. Undefined if there is no such process, or only a zombie.
+ */
+export function readProcessStat(
+  env: Pick<Env, 'files'>,
+  pid: number,
+): { readonly state: string; readonly start: string | undefined } | undefined {
+  const stat = readText(env, `/proc/${pid}/stat`);
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  const [state = ''] = fields;
+  return ['', 'Z', 'X'].includes(state) ? undefined : { state, start: fields[19] };
+}
+
 /** Milliseconds since the boot. Unlike the wall clock it cannot be set, and all processes of a host share it. */
-export function uptimeMs({ files }: Pick<Env, 'files'>): number | undefined {
-  const uptime = files.read('/proc/uptime');
-  const seconds = uptime.kind === 'text' ? Number.parseFloat(uptime.text) : Number.NaN;
+export function uptimeMs(env: Pick<Env, 'files'>): number | undefined {
+  const seconds = Number.parseFloat(readText(env, '/proc/uptime'));
   return Number.isFinite(seconds) ? 1000 * seconds : undefined;
 }
 
@@ -28,16 +47,15 @@ export function uptimeMs({ files }: Pick<Env, 'files'>): number | undefined {
  * to it. noded checks nothing of this for a hook. The group does not matter, because it cannot write.
  */
 export function checkSafeToRun(env: Env, path: string, kind: 'file' | 'directory'): Attempt {
-  const refuse = (message: string): Attempt => ({ kind: 'failed', message });
   const found = env.files.stat(path);
-  if (found.kind === 'missing') return refuse(`${path} does not exist, or is a link to a missing file.`);
-  if (found.kind === 'unreadable') return refuse(`${found.message}.`);
+  if (found.kind === 'missing') return failure(`${path} does not exist, or is a link to a missing file.`);
+  if (found.kind === 'unreadable') return failure(`${found.message}.`);
   if (found.kind !== kind)
-    return refuse(`${path} is not a ${kind === 'file' ? 'regular file' : 'directory'}.`);
+    return failure(`${path} is not a ${kind === 'file' ? 'regular file' : 'directory'}.`);
   const isSafe = found.uid === env.host.uid && (found.mode & ~0o755) === 0 && (found.mode & 0o100) !== 0;
   const unsafe = isSafe ? findForeignFolder(env, path) : path;
-  if (unsafe === undefined) return { kind: 'done' };
-  return refuse(
+  if (unsafe === undefined) return DONE;
+  return failure(
     `only root may own and change ${unsafe}, and it must be executable. Run: chown root:root ${unsafe} && chmod 755 ${unsafe}`,
   );
 }
@@ -124,11 +142,14 @@ function killTree(pid: number): readonly number[] {
   return [pid, ...descendants];
 }
 
-function trySignal(pid: number, signal: 'SIGSTOP' | 'SIGKILL'): void {
+/** Returns false if that fails, for example because the process has ended. It never signals init or a process group. */
+export function trySignal(pid: number, signal: NodeJS.Signals): boolean {
+  if (!Number.isInteger(pid) || pid <= 1) return false;
   try {
     process.kill(pid, signal);
+    return true;
   } catch {
-    // The process has ended. Its children must still be killed.
+    return false;
   }
 }
 

@@ -1,29 +1,22 @@
 // The real `Env`: files, clock and host of this machine.
 
 import * as fs from 'node:fs';
-import { lstatSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { dirname } from 'node:path';
 import type { Attempt } from './attempt.ts';
 import type { Clock, Env, Files, Host, Log, ReadResult, StatResult } from './env.ts';
+import { messageOf } from './format.ts';
 import { realNet } from './net.ts';
-import { runCommand } from './process.ts';
+import { readProcessStat, runCommand, trySignal } from './process.ts';
 
 /** `GANETI_HA_ROOT` is not a safe directory. Nothing below it was read. */
 export class UntrustedTestRootError extends Error {
-  readonly path: string;
-  readonly uid: number | undefined;
-  readonly mode: number | undefined;
-
-  constructor(path: string, uid: number | undefined, mode: number | undefined) {
+  constructor(path: string) {
     super(
       `GANETI_HA_ROOT=${path} is refused: it must be an absolute, existing directory owned by the calling user ` +
         'and not writable by others. Nothing was done. Unset the variable; it is for tests only.',
     );
     this.name = 'UntrustedTestRootError';
-    this.path = path;
-    this.uid = uid;
-    this.mode = mode;
   }
 }
 
@@ -34,10 +27,10 @@ export class UntrustedTestRootError extends Error {
  */
 export function testRoot(value: string | undefined, uid: number): string {
   if (value === undefined || value === '') return '';
-  const stat = lstatSync(value, { throwIfNoEntry: false });
+  const stat = fs.lstatSync(value, { throwIfNoEntry: false });
   const isTrusted =
     value.startsWith('/') && stat?.isDirectory() === true && stat.uid === uid && (stat.mode & 0o022) === 0;
-  if (!isTrusted) throw new UntrustedTestRootError(value, stat?.uid, stat?.mode);
+  if (!isTrusted) throw new UntrustedTestRootError(value);
   return value.replace(/\/+$/, '');
 }
 
@@ -221,10 +214,6 @@ function isMissing(error: unknown): boolean {
   return code === 'ENOENT' || code === 'ENOTDIR';
 }
 
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
-}
-
 /** The `Env` of agents and commands. Throws UntrustedTestRootError if `GANETI_HA_ROOT` is not a safe directory. */
 export function realEnv(
   vars: Readonly<Record<string, string | undefined>>,
@@ -268,28 +257,7 @@ function realHost(uid: number): Host {
         .createHmac('sha1', Buffer.from(keyBase64, 'base64'))
         .update(text)
         .digest('hex'),
-    processStart,
-    signal: (pid, signal) => trySignal(pid, signal),
+    processStart: (pid) => readProcessStat({ files: hostFiles }, pid)?.start,
+    signal: trySignal,
   };
-}
-
-/**
- * Reads fields 3 (state) and 22 (start time) of /proc/PID/stat, see proc(5). The program name before them is in
- * parentheses and may contain spaces.
- */
-function processStart(pid: number): string | undefined {
-  const stat = hostFiles.read(`/proc/${pid}/stat`);
-  if (stat.kind !== 'text') return undefined;
-  const fields = stat.text.slice(stat.text.lastIndexOf(')') + 2).split(' ');
-  return fields[0] === 'Z' || fields[0] === 'X' ? undefined : fields[19];
-}
-
-function trySignal(pid: number, signal: NodeJS.Signals): boolean {
-  if (!Number.isInteger(pid) || pid <= 1) return false;
-  try {
-    process.kill(pid, signal);
-    return true;
-  } catch {
-    return false;
-  }
 }

@@ -1,12 +1,10 @@
 // The requests that the master sends to the guests hook of a node, and their answers. src/instances/node-hook.ts answers them.
 
 import * as v from 'valibot';
-import type { Failure } from '../env/attempt.ts';
-import { failure } from '../env/attempt.ts';
+import { type Failure, failure } from '../env/attempt.ts';
 import { parseJson } from './json.ts';
 import { runHookOn, toHookVars } from './noded.ts';
-import type { Noded } from './noded-guests.ts';
-import { SLOW_CALL_MS } from './noded-guests.ts';
+import { type Noded, SLOW_CALL_MS } from './noded-guests.ts';
 import { QEMU_STATE } from './qmp.ts';
 
 /** The copies in a request. `metaVolume` is `GROUP/NAME`, and a copy with any other path is left out. */

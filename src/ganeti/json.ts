@@ -2,11 +2,23 @@
 
 /** Returns undefined if the text is not JSON. */
 export function parseJson(text: string): unknown {
+  // A missing file is read as an empty text. That is frequent, and an exception is slow.
+  if (text === '') return undefined;
   try {
     return JSON.parse(text);
   } catch {
     return undefined;
   }
+}
+
+/** Empty for a value that is no list. */
+export function asList(value: unknown): readonly unknown[] {
+  return Array.isArray(value) ? value : [];
+}
+
+/** Empty for a value that is no object. */
+export function asRecord(value: unknown): Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null ? { ...value } : {};
 }
 
 /**

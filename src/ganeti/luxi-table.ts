@@ -1,6 +1,7 @@
 // The tables with which luxid answers a `Query`.
 
 import * as v from 'valibot';
+import { asList, asRecord } from './json.ts';
 import { type LuxiCall, LuxiError, parseAnswer } from './luxi.ts';
 
 /** The status of one cell in a query result (Constants.hs:3836). `ok` is RS_NORMAL. */
@@ -45,7 +46,7 @@ export async function queryTable<F extends string>(
   filter: unknown,
 ): Promise<readonly TableRow<F>[]> {
   const answer = await call('Query', [table, fields, filter]);
-  const data = typeof answer === 'object' && answer !== null && 'data' in answer ? answer.data : undefined;
+  const { data } = asRecord(answer);
   if (!Array.isArray(data)) throw unexpectedValue('its data is not a list', answer);
   return data.map((cells: unknown) => {
     if (!Array.isArray(cells) || cells.length !== fields.length)
@@ -69,8 +70,7 @@ export class TableRow<F extends string> {
 
   /** Returns the value, or undefined if the status of the cell is not RS_NORMAL (Constants.hs:3836). */
   value(field: F): unknown {
-    const cell = this.#cells[this.#fields.indexOf(field)];
-    const [status, value]: readonly unknown[] = Array.isArray(cell) ? cell : [];
+    const [status, value] = asList(this.#cells[this.#fields.indexOf(field)]);
     return status === 0 ? value : undefined;
   }
 

@@ -25,9 +25,10 @@ export interface Opcode {
   readonly [parameter: string]: unknown;
 }
 
+type OpcodeParameters = Readonly<Record<string, unknown>>;
+
 /** A name was not valid. The opcode was not built, and nothing was sent to Ganeti. */
 export class OpcodeRefusedError extends Error {
-  readonly opId: string;
   /** The text that was given as a name. */
   readonly given: string;
 
@@ -36,7 +37,6 @@ export class OpcodeRefusedError extends Error {
       `${opId} needs the full name of one ${kind}, but got ${JSON.stringify(given)}. Nothing was sent to Ganeti.`,
     );
     this.name = 'OpcodeRefusedError';
-    this.opId = opId;
     this.given = given;
   }
 }
@@ -50,7 +50,7 @@ const PRIORITY = { high: -10, normal: 0 } as const;
  */
 function opcode(
   opId: string,
-  parameters: Readonly<Record<string, unknown>>,
+  parameters: OpcodeParameters,
   why: JobReason,
   priority: keyof typeof PRIORITY = 'high',
 ): Opcode {
@@ -104,12 +104,7 @@ export function offlineNode(
   { autoPromote }: { readonly autoPromote: boolean },
   why: JobReason,
 ): Opcode {
-  const name = checkNodeName('OP_NODE_SET_PARAMS', node);
-  return opcode(
-    'OP_NODE_SET_PARAMS',
-    { node_name: name, force: false, offline: true, auto_promote: autoPromote },
-    why,
-  );
+  return nodeOpcode('OP_NODE_SET_PARAMS', node, why, { offline: true, auto_promote: autoPromote });
 }
 
 /** Changes of a node's flags. At most one of `offline`, `drained` and `master_candidate` can be true. */
@@ -128,8 +123,7 @@ interface NodeFlagChanges {
  * `offlineNode`. Ganeti does not set a node online if its noded does not answer (lib/cmdlib/node.py:712).
  */
 export function setNodeFlags(node: string, change: NodeFlagChanges, why: JobReason): Opcode {
-  const name = checkNodeName('OP_NODE_SET_PARAMS', node);
-  return opcode('OP_NODE_SET_PARAMS', { node_name: name, force: false, auto_promote: false, ...change }, why);
+  return nodeOpcode('OP_NODE_SET_PARAMS', node, why, { auto_promote: false, ...change });
 }
 
 /**
@@ -137,11 +131,7 @@ export function setNodeFlags(node: string, change: NodeFlagChanges, why: JobReas
  * fencing. `force` is false, so Ganeti refuses this for the master.
  */
 export function powercycleNode(node: string, why: JobReason): Opcode {
-  return opcode(
-    'OP_NODE_POWERCYCLE',
-    { node_name: checkNodeName('OP_NODE_POWERCYCLE', node), force: false },
-    why,
-  );
+  return nodeOpcode('OP_NODE_POWERCYCLE', node, why, {});
 }
 
 /**
@@ -153,7 +143,7 @@ export function powerOffNode(node: string, why: JobReason): Opcode {
   return opcode(
     'OP_OOB_COMMAND',
     {
-      node_names: [checkNodeName('OP_OOB_COMMAND', node)],
+      node_names: [checkName('OP_OOB_COMMAND', node, 'node')],
       command: 'power-off',
       timeout: 60,
       ignore_status: false,
@@ -214,8 +204,8 @@ export function withReasonElement(ops: readonly Opcode[], text: string): readonl
   });
 }
 
-function checkNodeName(opId: string, node: string): string {
-  return checkName(opId, node, 'node');
+function nodeOpcode(opId: string, node: string, why: JobReason, parameters: OpcodeParameters): Opcode {
+  return opcode(opId, { node_name: checkName(opId, node, 'node'), force: false, ...parameters }, why);
 }
 
 /** An object that can have tags of ganeti-ha. */
@@ -258,7 +248,7 @@ export function replaceSecondary(
     mode: 'replace_new_secondary',
     disks: [],
     ...(to.kind === 'node'
-      ? { remote_node: checkNodeName('OP_INSTANCE_REPLACE_DISKS', to.name) }
+      ? { remote_node: checkName('OP_INSTANCE_REPLACE_DISKS', to.name, 'node') }
       : { iallocator: to.by }),
     early_release: false,
     ignore_ipolicy: false,
@@ -323,7 +313,7 @@ export function ignoringInstancePolicy(ops: readonly Opcode[]): readonly Opcode[
 /** Changes only the configuration, as `gnt-instance modify --new-primary`. Ganeti checks nothing about the new node. */
 export function setPrimaryNode(instance: string, node: string, why: JobReason): Opcode {
   return instanceOpcode('OP_INSTANCE_SET_PARAMS', instance, why, {
-    pnode: checkNodeName('OP_INSTANCE_SET_PARAMS', node),
+    pnode: checkName('OP_INSTANCE_SET_PARAMS', node, 'node'),
     force: false,
     hotplug: false,
     ignore_ipolicy: true,
@@ -425,7 +415,7 @@ function instanceOpcode(
   opId: string,
   instance: string,
   why: JobReason,
-  parameters: Readonly<Record<string, unknown>>,
+  parameters: OpcodeParameters,
 ): Opcode {
   return opcode(opId, { instance_name: checkName(opId, instance, 'instance'), ...parameters }, why, 'normal');
 }

@@ -2,6 +2,7 @@
 
 import * as v from 'valibot';
 import type { Env, Stream } from '../env/env.ts';
+import { readText } from '../env/process.ts';
 import { parseJson } from './json.ts';
 
 /** The files of Ganeti's KVM hypervisor (lib/hypervisor/hv_kvm, _ROOT_DIR). */
@@ -40,9 +41,8 @@ const RETURNS = v.tuple([
 ]);
 
 /** Undefined without a valid pid file. The process may have ended. */
-export function readQemuPid({ files }: Env, name: string): number | undefined {
-  const read = files.read(`${KVM_DIR}/pid/${name}`);
-  const pid = read.kind === 'text' ? Number(read.text) : 0;
+export function readQemuPid(env: Env, name: string): number | undefined {
+  const pid = Number(readText(env, `${KVM_DIR}/pid/${name}`));
   return Number.isSafeInteger(pid) && pid > 0 ? pid : undefined;
 }
 
@@ -50,8 +50,7 @@ export function readQemuPid({ files }: Env, name: string): number | undefined {
 export async function askQemu(env: Env, name: string): Promise<QemuState | undefined> {
   const pid = readQemuPid(env, name);
   // A stopped process cannot answer. Each pass, and so each recovery on any node, would wait for its timeout.
-  const stat = env.files.read(`/proc/${pid ?? 0}/stat`);
-  if (stat.kind === 'text' && /\) [Tt] [^)]*$/.test(stat.text)) return undefined;
+  if (/\) [Tt] [^)]*$/.test(readText(env, `/proc/${pid ?? 0}/stat`))) return undefined;
   const endMs = env.clock.monotonic() + QMP_TIMEOUT_MS;
   const connected = await env.net.connectUnix(`${KVM_DIR}/ctrl/${name}.qmp`, QMP_TIMEOUT_MS);
   if (connected.kind === 'failed') return undefined;

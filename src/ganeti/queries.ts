@@ -1,6 +1,7 @@
 // Queries to luxid about the cluster: nodes, settings, locks and job filters. Also drains the job queue.
 
 import * as v from 'valibot';
+import { asList } from './json.ts';
 import { type LuxiCall, parseAnswer } from './luxi.ts';
 import { queryRows } from './luxi-table.ts';
 import { type OwnershipTags, readOwnershipTags } from './node-roles.ts';
@@ -116,7 +117,7 @@ function toJobFilter({ uuid, action, reason_trail: trail }: Filter): JobFilter {
  * unknown.
  */
 function isPredicateTrue(job: FilteredJob, predicate: unknown, watermark: number): boolean | undefined {
-  const [about, condition]: readonly unknown[] = Array.isArray(predicate) ? predicate : [];
+  const [about, condition] = asList(predicate);
   switch (about) {
     case 'jobid':
       return isConditionTrue(condition, { id: job.id }, watermark);
@@ -134,7 +135,7 @@ function isConditionTrue(
   fields: Readonly<Record<string, string | number | undefined>>,
   watermark: number,
 ): boolean | undefined {
-  const [operator, ...operands]: readonly unknown[] = Array.isArray(condition) ? condition : [];
+  const [operator, ...operands] = asList(condition);
   if (operator === '|' || operator === '&' || operator === '!') {
     const results = operands.map((operand) => isConditionTrue(operand, fields, watermark));
     const deciding = operator !== '&';

@@ -1,17 +1,20 @@
 // A planned move of the master role: waits for running jobs, and cleans up if the move fails.
 
 import { askMasterOf } from '../cluster/peers.ts';
-import { identifyNode } from '../cluster/self.ts';
+import { identifyMaster, identifyNode } from '../cluster/self.ts';
+import type { Failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { inBrackets } from '../env/format.ts';
 import { SWITCHOVER_BEGUN } from '../env/paths.ts';
+import { readText } from '../env/process.ts';
 import { queryUnfinishedJobs, type UnfinishedJob } from '../ganeti/jobs.ts';
 import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import { isSameNode } from '../ganeti/names.ts';
 import { fileSizeOn, undrainQueueOn } from '../ganeti/noded.ts';
 import { probeWconfd } from '../ganeti/probes.ts';
-import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
+import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import type { Deadline } from '../ocf/deadline.ts';
+import { warnIfFailed } from '../ocf/log.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { queryQuorum, ringIdentity } from '../pacemaker/membership.ts';
@@ -60,8 +63,7 @@ export function forgetSwitchover({ files }: Env): void {
 export function recordSwitchover(env: Env): void {
   if (hasBegunSwitchover(env)) return;
   const written = env.files.write(SWITCHOVER_BEGUN, `${env.clock.now()}\n`);
-  if (written.kind === 'failed')
-    env.log('warning', `GNH357 the start of the switchover could not be recorded: ${written.message}`);
+  warnIfFailed(env, written, 'GNH357 the start of the switchover could not be recorded: ');
 }
 
 /**
@@ -80,9 +82,8 @@ export async function undrainIfOverdue(context: ActionContext): Promise<void> {
 }
 
 /** A damaged record counts as old. */
-function isOverdue({ files, clock }: Env): boolean {
-  const read = files.read(SWITCHOVER_BEGUN);
-  const ageMs = clock.now() - (read.kind === 'text' ? Number(read.text) || 0 : 0);
+function isOverdue(env: Env): boolean {
+  const ageMs = env.clock.now() - (Number(readText(env, SWITCHOVER_BEGUN)) || 0);
   return ageMs < 0 || ageMs >= SWITCHOVER_TIMEOUT_MS;
 }
 
@@ -115,9 +116,7 @@ async function undrainCurrentMaster(context: ActionContext): Promise<void> {
   appendEvents(env, call.action, [{ event: 'queue-undrained', text }]);
 }
 
-type RemoteUndrainResult =
-  | { readonly kind: 'undrained' | 'not-ours' }
-  | { readonly kind: 'failed'; readonly message: string };
+type RemoteUndrainResult = { readonly kind: 'undrained' | 'not-ours' } | Failure;
 
 async function undrainRemotely(env: Env, { masterNode, primaryIps }: Ssconf): Promise<RemoteUndrainResult> {
   const address = primaryIps.get(masterNode);
@@ -197,7 +196,7 @@ const LONG_WAIT_MS = 20_000;
  */
 export async function drainAndAwaitJobs(context: ActionContext, deadline: Deadline): Promise<void> {
   const { env } = context;
-  if (!(await isMasterHere(context))) return;
+  if (readRunState(env) !== 'started' || (await identifyMaster(context)) !== 'ours') return;
   const cluster = await queryClusterState(env, Math.min(SWITCHOVER_CRM_MON_TIMEOUT_MS, deadline.left()));
   // If quorum is lost or unknown, the master daemons must stop at once, without waiting for jobs.
   if (cluster.kind === 'unavailable' || !cluster.state.quorum) return;
@@ -253,15 +252,7 @@ async function renewDrainRecord(context: ActionContext): Promise<void> {
     : undefined;
   const isStillLeaving = cluster?.kind === 'ok' ? isLeaving(context, cluster.state) : drainRecord.leaving;
   const marked = writeDrainRecord(env, { why: 'switchover', leaving: isStillLeaving });
-  if (marked.kind === 'failed')
-    env.log('warning', `GNH357 the time of the drain could not be updated: ${marked.message}`);
-}
-
-async function isMasterHere(context: ActionContext): Promise<boolean> {
-  const { env } = context;
-  if (readRunState(env) !== 'started') return false;
-  const master = readMasterNode(env.files);
-  return master.kind === 'ok' && (await identifyNode(context, master.name)) === 'ours';
+  warnIfFailed(env, marked, 'GNH357 the time of the drain could not be updated: ');
 }
 
 /** Whether this node is going to standby or shutting down, and Pacemaker can promote another node. */

@@ -1,8 +1,8 @@
 // The monitor of `ganeti-master`. It runs often, so it loads other modules only when needed.
 
 import { resolveMode } from '../cluster/rules/settings.ts';
-import { identifyNode } from '../cluster/self.ts';
-import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
+import { identifyMaster } from '../cluster/self.ts';
+import { readClusterTags } from '../ganeti/ssconf.ts';
 import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
 import { type ActionResult, actionFailure, degraded, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
@@ -22,22 +22,16 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   const simulated = simulations.active('monitor-fails');
   if (simulated !== undefined) return actionFailure('GNH009', simulated);
   const state = readRunState(env);
-  const master = readMasterNode(env.files);
-  const isKnownMaster =
-    !call.probe &&
-    state === 'started' &&
-    master.kind === 'ok' &&
-    (await identifyNode(context, master.name)) === 'ours';
+  const isKnownMaster = !call.probe && state === 'started' && (await identifyMaster(context)) === 'ours';
   if (!isKnownMaster) {
     const { examineMasterRole: examine } = await import('./master.ts');
     // Many questions follow, each with its own timeout. If Pacemaker's timeout comes first, the reason is lost.
     const deadline = deadlineIn(env.clock, call.timeoutMs, FULL_CHECK_RESERVE_MS);
     const found = await examine({ ...context, env: boundedEnv(env, deadline) }, state);
-    if (found.kind === 'answer') return found.result;
+    if (found !== 'confirmed') return found;
   }
   if (isNoVoting(env)) await (await import('../master/no-voting.ts')).watchNoVoting(context);
-  const readTags = (): readonly string[] => readClusterTags(env.files);
-  const mode = resolveMode('masterMode', parameters, call.checkLevel, readTags);
+  const mode = resolveMode('masterMode', parameters, call.checkLevel, readClusterTags(env.files));
   // A probe changes nothing. The next recurring monitor starts the daemon.
   const repairs = call.probe ? SUCCESS : await watchMaintenanceDaemon(context);
   if (mode === 'partial') return repairs;

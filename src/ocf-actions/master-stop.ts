@@ -41,11 +41,7 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
 
 /** For the node role: stops master daemons on an isolated node where Pacemaker sees no master role to stop. */
 export async function stopMasterWithoutQuorum(context: ActionContext): Promise<void> {
+  const { env, call } = context;
   for (const action of await observeAndDecide(context, decideWithoutQuorum))
-    await applyStop(
-      context,
-      assessMode(context.env),
-      action,
-      deadlineIn(context.env.clock, context.call.timeoutMs).left(),
-    );
+    await applyStop(context, assessMode(env), action, deadlineIn(env.clock, call.timeoutMs).left());
 }

@@ -1,7 +1,6 @@
 // The start of `ganeti-master`, and the slow path of its monitor, which asks other nodes.
 
 import { forgetUnchanged } from '../cluster/changes.ts';
-import { askLuxid } from '../cluster/luxid.ts';
 import { masterReportText } from '../cluster/rules/votes.ts';
 import { ganetiPresence, isOnRemoteNode } from '../cluster/self.ts';
 import { GANETI_DATA_DIR } from '../env/paths.ts';
@@ -29,12 +28,13 @@ import {
   type WaitLimits,
 } from '../master/rules/start.ts';
 import { decideRole } from '../master/rules/status.ts';
-import { refuseIfRoleMoved, restoreMasterDaemons, waitUntilComplete } from '../master/start-daemons.ts';
+import { checkNotMoved, restoreMasterDaemons, waitUntilComplete } from '../master/start-daemons.ts';
 import { applyStop } from '../master/stop-daemons.ts';
 import { blockFenced } from '../nodes/firewall.ts';
 import { saveMasterIpState } from '../nodes/old-masters.ts';
 import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';
-import { describeBadRunState, describeBadSsconf } from '../ocf/own-node.ts';
+import { warnIfFailed } from '../ocf/log.ts';
+import { describeBadSsconf, failRunState } from '../ocf/own-node.ts';
 import {
   type ActionResult,
   actionFailure,
@@ -52,53 +52,50 @@ import { markMasterStarted, type RunState, withStartMarker } from '../state/run-
 
 const QUORUM_TIMEOUT_MS = 1_500;
 
-/** Either the final result of the monitor, or `confirmed`: this node certainly has the master role. */
-type Examination =
-  | { readonly kind: 'answer'; readonly result: ActionResult }
-  | { readonly kind: 'confirmed' };
-
 const LUXID_LEFT_RUNNING = actionFailure(
   'GNH110',
   'This node has stepped down and has no quorum, but luxid still runs; the role does not count as stopped. Bring the other nodes back.',
 );
 
-/** The slow path of the monitor: for a probe, a manual failover, an unreadable ssconf or a rejoined old master. */
-export async function examineMasterRole(context: ActionContext, state: RunState): Promise<Examination> {
+/**
+ * The slow path of the monitor: for a probe, a manual failover, an unreadable ssconf or a rejoined old master. Returns
+ * the final result of the monitor, or `confirmed`: this node certainly has the master role.
+ */
+export async function examineMasterRole(
+  context: ActionContext,
+  state: RunState,
+): Promise<ActionResult | 'confirmed'> {
   // A probe also asks noded. luxid here may have won its vote just before the role moved to another node. ConfD does
   // not show that if the clocks differ by more than 5 minutes.
   const role = await observeAndDecide(context, (snapshot) => decideRole(snapshot, context.call.probe));
   if (state === 'started' && (role.kind === 'not-installed' || role.kind === 'no-cluster')) {
-    return answer(failMissingCluster());
+    return failMissingCluster();
   }
   const isLeftRunning = state === 'stepped-down' && (await isIsolated(context));
-  if (isLeftRunning && role.kind !== 'confirmed') return answer(LUXID_LEFT_RUNNING);
+  if (isLeftRunning && role.kind !== 'confirmed') return LUXID_LEFT_RUNNING;
   switch (role.kind) {
     case 'not-installed':
-      return answer(notInstalled('the master role cannot run here'));
+      return notInstalled('the master role cannot run here');
     case 'no-cluster':
-      return answer(NOT_RUNNING);
+      return NOT_RUNNING;
     case 'unreadable':
-      return answer(
-        failureFor(describeBadSsconf(role.message, 'it is not known whether this node is master')),
-      );
+      return failureFor(describeBadSsconf(role.message, 'it is not known whether this node is master'));
     case 'name-unknown':
-      return answer(actionFailure('GNH007', role.message));
+      return actionFailure('GNH007', role.message);
     case 'other':
-      return answer(await monitorNonMaster(context, role.me, role.ssconf, state));
+      return await monitorNonMaster(context, role.me, role.ssconf, state);
     case 'stale':
-      return answer(monitorStaleMaster(context, role));
+      return monitorStaleMaster(context, role);
     case 'doubtful':
-      if (state === 'stepped-down') return answer(NOT_RUNNING);
-      return answer(
-        actionFailure(
-          'GNH110',
-          `No node confirms that this node is master (${role.message}); the role does not count as running. Run on the other candidates: daemon-util start ganeti-confd`,
-        ),
+      if (state === 'stepped-down') return NOT_RUNNING;
+      return actionFailure(
+        'GNH110',
+        `No node confirms that this node is master (${role.message}); the role does not count as running. Run on the other candidates: daemon-util start ganeti-confd`,
       );
     case 'confirmed':
-      if (state === 'stepped-down' && !isLeftRunning) return answer(NOT_RUNNING);
+      if (state === 'stepped-down' && !isLeftRunning) return NOT_RUNNING;
       recordRunningRole(context, role.ssconf);
-      return { kind: 'confirmed' };
+      return 'confirmed';
     default:
       return role satisfies never;
   }
@@ -126,8 +123,7 @@ function monitorStaleMaster({ env }: ActionContext, role: Extract<Role, { kind: 
  * After a probe that finds the role running, Pacemaker does not call start. This record makes the next monitors fast.
  */
 function recordRunningRole({ env }: ActionContext, ssconf: Ssconf): void {
-  const marked = markMasterStarted(env);
-  if (marked.kind === 'failed') env.log('warning', `GNH008 run state not written: ${marked.message}`);
+  warnIfFailed(env, markMasterStarted(env), 'GNH008 run state not written: ');
   // An old master may still have the master IP. Then the next pass has to bring it here.
   saveMasterIpState(env, ssconf);
 }
@@ -143,10 +139,6 @@ async function isIsolated({ env }: ActionContext): Promise<boolean> {
   const { queryQuorum } = await import('../pacemaker/membership.ts');
   const quorum = await queryQuorum(env, QUORUM_TIMEOUT_MS);
   return quorum.kind === 'ok' && !quorum.quorum;
-}
-
-function answer(result: ActionResult): Examination {
-  return { kind: 'answer', result };
 }
 
 /**
@@ -235,9 +227,7 @@ async function startBeforeDeadline(context: ActionContext, deadline: Deadline): 
   const address = probeMasterIp(env, master.ssconf.masterIp);
   if (address.kind !== 'ok') env.log('warning', `the role is started, but ${address.message}`);
   const marked = markMasterStarted(env, address.kind !== 'ok');
-  if (marked.kind === 'failed') {
-    return failureFor(describeBadRunState('write', marked.message));
-  }
+  if (marked.kind === 'failed') return failRunState('write', marked.message);
   forgetUnchanged(env);
   // The remaining steps must end before Pacemaker's timeout, or this start counts as failed. The next monitor does
   // the rest.
@@ -332,11 +322,4 @@ async function applyStart(
     if (result.code !== ExitCode.success) return result;
   }
   return SUCCESS;
-}
-
-const LUXID_TIMEOUT_MS = 2_000;
-
-async function checkNotMoved(context: ActionContext, me: string): Promise<ActionResult> {
-  const luxid = await askLuxid(context.env, LUXID_TIMEOUT_MS);
-  return refuseIfRoleMoved(context, luxid, me);
 }

@@ -3,17 +3,16 @@
 import { unresolvedProblems } from '../cluster/changes.ts';
 import type { DaemonProblems } from '../cluster/own-daemons.ts';
 import { resolveMode } from '../cluster/rules/settings.ts';
-import { findOwnName, ganetiPresence } from '../cluster/self.ts';
+import { ganetiPresence, readSelf } from '../cluster/self.ts';
 import { isDaemonActive } from '../ganeti/daemons.ts';
-import { readClusterTags, readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
+import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
 import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';
-import { describeBadRunState, describeBadSsconf, describeNoCluster } from '../ocf/own-node.ts';
+import { describeBadSsconf, describeNoCluster, failRunState } from '../ocf/own-node.ts';
 import {
   type ActionResult,
   actionFailure,
   addFurtherCodes,
   ExitCode,
-  failureFor,
   NOT_RUNNING,
   notInstalled,
   type Problem,
@@ -29,19 +28,14 @@ const NO_PROBLEMS: DaemonProblems = { optional: [] };
 /** Checks the daemons of this node in full mode. Does nothing in partial mode. */
 async function checkOwnDaemons(context: ActionContext, deadline: Deadline): Promise<DaemonProblems> {
   const { env, call, parameters } = context;
-  const readTags = (): readonly string[] => readClusterTags(env.files);
-  const mode = resolveMode('nodeMode', parameters, call.checkLevel, readTags);
-  if (mode === 'partial') return NO_PROBLEMS;
-  const read = readSsconf(env.files);
-  if (read.kind !== 'ok') return NO_PROBLEMS;
-  const { ssconf } = read;
-  const me = await findOwnName(env, call, ssconf.nodeList);
-  const address = me.kind === 'known' ? ssconf.primaryIps.get(me.name) : undefined;
-  if (me.kind !== 'known' || address === undefined) return NO_PROBLEMS;
+  const mode = resolveMode('nodeMode', parameters, call.checkLevel, readClusterTags(env.files));
+  const self = mode === 'full' ? await readSelf(context) : undefined;
+  if (self?.address === undefined) return NO_PROBLEMS;
+  const { ssconf, me, address } = self;
   const { checkDaemons, findOptionalProblems } = await import('../cluster/own-daemons.ts');
   const [essential, optional] = await Promise.all([
     checkDaemons(env, address, deadline),
-    findOptionalProblems(env, ssconf, me.name, address),
+    findOptionalProblems(env, ssconf, me, address),
   ]);
   return { ...essential, optional: [...essential.optional, ...optional] };
 }
@@ -58,9 +52,7 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
   const deadline = deadlineIn(env.clock, call.timeoutMs, MARGIN_MS);
   const readable = checkRunStateReadable(env);
-  if (readable.kind === 'failed') {
-    return failureFor(describeBadRunState('read', readable.message));
-  }
+  if (readable.kind === 'failed') return failRunState('read', readable.message);
   if (!isNodeStarted(env)) return answerNotStarted(context);
   const fails = simulations.active('monitor-fails');
   if (fails !== undefined) return actionFailure('GNH009', fails);

@@ -13,7 +13,7 @@ import { MASTER_IP_MISSING, MASTER_STARTED, MASTER_STEPPED_DOWN, MASTER_TAKEN } 
 import { limitWaitFor } from '../env/process.ts';
 import { isSameNode, resolveName } from '../ganeti/names.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
-import { endNoVoting, keepNoVoting } from '../master/no-voting.ts';
+import { endNoVoting, keepNoVoting, mayControlMasterDaemons } from '../master/no-voting.ts';
 import { observeAndDecide } from '../master/observe.ts';
 import type { Self } from '../master/rules/role.ts';
 import { decidePassRole, type PassRole, type PassRolePlan } from '../master/rules/stop.ts';
@@ -28,12 +28,12 @@ import {
   checkOwnOffline,
 } from '../nodes/report.ts';
 import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';
+import { warnIfFailed } from '../ocf/log.ts';
 import type { Problem } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { CANDIDATE_ATTRIBUTE, setNodeAttribute } from '../pacemaker/attributes.ts';
 import { type ClusterAnswer, hasRemoteNodes } from '../pacemaker/crm-mon.ts';
-import { assessSituation } from '../permissions/rules/situation.ts';
-import { causedBy, isAllowed, isForbiddenByMode } from '../permissions/rules/table.ts';
+import { isForbiddenByMode } from '../permissions/rules/table.ts';
 import { isRoleStarting } from '../state/run-state.ts';
 import { stopMasterWithoutQuorum } from './master-stop.ts';
 
@@ -57,7 +57,7 @@ export async function runNodePass(context: ActionContext, options: PassOptions):
   const passWaitMs = Math.min(options.passWaitMs, deadline.left() / 2);
   try {
     const boundedContext = { ...context, env: boundedEnv(env, deadline) };
-    const reasons = await runBoundedPass(boundedContext, { ...options, passWaitMs, deadline });
+    const reasons = await runBoundedPass(boundedContext, { ...options, passWaitMs });
     if (deadline.left() > 0) return reasons;
     forgetUnchanged(env);
     return [describeTimeout(call.timeoutMs), ...reasons];
@@ -77,7 +77,7 @@ function describeTimeout(timeoutMs: number): Problem {
 
 async function runBoundedPass(
   boundedContext: ActionContext,
-  options: PassOptions & { readonly deadline: Deadline },
+  options: PassOptions,
 ): Promise<readonly Problem[]> {
   const { call } = boundedContext;
   const changeMarks = readChangeMarks(boundedContext.env, options.trigger);
@@ -92,14 +92,12 @@ async function runBoundedPass(
     ];
   }
   const { ssconf } = read;
-  const fenced = options.notifiedFenced.flatMap(
-    (name) => ssconf.primaryIps.get(resolveName(name, ssconf.nodeList) ?? '') ?? [],
-  );
+  const notified = options.notifiedFenced.flatMap((name) => resolveName(name, ssconf.nodeList) ?? []);
+  const fenced = notified.flatMap((node) => ssconf.primaryIps.get(node) ?? []);
   const env = limitWaitFor(boundedContext.env, fenced);
   const context = { ...boundedContext, env };
   const me = await findOwnName(env, call, ssconf.nodeList);
   if (me.kind === 'unknown') return [{ code: 'GNH007', text: me.text }];
-  const notified = options.notifiedFenced.flatMap((name) => resolveName(name, ssconf.nodeList) ?? []);
   // Beside the pass, because guests wait for both.
   const disconnecting = disconnectMirrors(env, ssconf, notified);
   if (isOnRemoteNode(env) && !ssconf.masterCandidates.includes(me.name)) {
@@ -125,19 +123,18 @@ async function runFullPass(
   me: string,
   options: PassOptions,
 ): Promise<PassReport> {
-  const { env, call } = context;
   const role = await reconcileRole(context, { me, ssconf });
   const status = role.master;
   const outcome = await runPassForRole(context, ssconf, role, options);
   const missing = await runMissingNodes(context, { me, ssconf }, status, outcome.view, options.trigger);
   const offline = status.kind === 'master' ? [] : await checkOwnOffline(context, ssconf, me);
   const isCandidate = ssconf.masterCandidates.includes(me) && status.kind !== 'stale' && offline.length === 0;
+  // While ganeti-ha only observes, Pacemaker must not try to start the master role on another node than the master.
+  const mayHoldRole =
+    me === ssconf.masterNode || mayControlMasterDaemons(ssconf, outcome.view, [ssconf.masterNode]);
   await publishCandidateAttribute(
-    env,
-    isCandidate &&
-      mayHoldRole(me, ssconf, outcome.view) &&
-      context.simulations.active('not-candidate') === undefined,
-    call.onNode ?? env.host.nodename,
+    context,
+    isCandidate && mayHoldRole && context.simulations.active('not-candidate') === undefined,
     outcome.view?.answer,
   );
   const confdProblems = isCandidate ? await checkOwnConfd(context, ssconf.primaryIps.get(me)) : [];
@@ -192,18 +189,6 @@ async function disconnectMirrors(env: Env, ssconf: Ssconf, fenced: readonly stri
   );
 }
 
-/** While ganeti-ha only observes, Pacemaker must not try to start the master role on another node than the master. */
-function mayHoldRole(me: string, ssconf: Ssconf, view: ClusterSnapshot | undefined): boolean {
-  const situation = assessSituation('automatic', {
-    clusterTags: ssconf.clusterTags,
-    cluster: view,
-    nowMs: 0,
-  });
-  return (
-    me === ssconf.masterNode || isAllowed(causedBy(situation, ssconf.masterNode), 'control-master-daemons')
-  );
-}
-
 /**
  * A failover must not wait for a slow BMC. So this runs outside the lock of the pass, and only in a monitor. The
  * exception is a start while the master is missing: the role comes next, and needs that proof.
@@ -250,8 +235,7 @@ async function runRemotePass(
   ssconf: Ssconf,
   me: string,
 ): Promise<readonly Problem[]> {
-  const { env, call } = context;
-  await publishCandidateAttribute(env, false, call.onNode ?? env.host.nodename, undefined);
+  await publishCandidateAttribute(context, false, undefined);
   return await checkOwnOffline(context, ssconf, me);
 }
 
@@ -318,18 +302,14 @@ const ATTRIBUTE_TIMEOUT_MS = 5_000;
  * so every pass compares it.
  */
 async function publishCandidateAttribute(
-  env: Env,
+  { env, call }: ActionContext,
   isCandidate: boolean,
-  pacemakerName: string,
   answer: ClusterAnswer | undefined,
 ): Promise<void> {
   const wanted = isCandidate && !isOnRemoteNode(env) ? 'true' : 'false';
-  const own =
-    answer?.kind === 'ok'
-      ? answer.state.nodes.find(({ name }) => isSameNode(name, pacemakerName))
-      : undefined;
+  const nodes = answer?.kind === 'ok' ? answer.state.nodes : [];
+  const own = nodes.find(({ name }) => isSameNode(name, call.onNode ?? env.host.nodename));
   if (own?.attributes[CANDIDATE_ATTRIBUTE] === wanted) return;
   const set = await setNodeAttribute(env, CANDIDATE_ATTRIBUTE, wanted, ATTRIBUTE_TIMEOUT_MS);
-  if (set.kind === 'failed')
-    env.log('warning', `node attribute ${CANDIDATE_ATTRIBUTE}=${wanted} not set: ${set.message}`);
+  warnIfFailed(env, set, `node attribute ${CANDIDATE_ATTRIBUTE}=${wanted} not set: `);
 }

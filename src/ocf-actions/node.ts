@@ -2,22 +2,15 @@
 
 import { forgetUnchanged } from '../cluster/changes.ts';
 import { resolveMode } from '../cluster/rules/settings.ts';
-import { findOwnName, ganetiPresence } from '../cluster/self.ts';
+import { ganetiPresence, readSelf } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
 import { EVENT_LOG_FILE, GANETI_RUN_DIR, NODE_STARTED } from '../env/paths.ts';
 import { isSameNode } from '../ganeti/names.ts';
-import { readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
+import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
 import { fencedByNotification, readNotification } from '../ocf/call.ts';
 import { deadlineIn } from '../ocf/deadline.ts';
-import { describeBadRunState, describeNoCluster } from '../ocf/own-node.ts';
-import {
-  type ActionResult,
-  actionFailure,
-  ExitCode,
-  failureFor,
-  notInstalled,
-  SUCCESS,
-} from '../ocf/result.ts';
+import { describeNoCluster, failRunState } from '../ocf/own-node.ts';
+import { type ActionResult, actionFailure, ExitCode, notInstalled, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { isNodeStarted, markNodeStarted, markNodeStopped } from '../state/run-state.ts';
 import { noteUnrecordedStop } from './publish.ts';
@@ -31,24 +24,14 @@ export async function start(context: ActionContext): Promise<ActionResult> {
     return notInstalled('the role was not started');
   }
   const deadline = deadlineIn(env.clock, call.timeoutMs);
-  const read = readSsconf(env.files);
-  if (read.kind === 'ok') {
-    const { ssconf } = read;
-    const mode = resolveMode('nodeMode', parameters, call.checkLevel, () => ssconf.clusterTags);
-    if (mode === 'full') {
-      const me = await findOwnName(env, call, ssconf.nodeList);
-      const { restartBrokenDaemons } = await import('../cluster/own-daemons.ts');
-      const failed =
-        me.kind === 'known'
-          ? await restartBrokenDaemons(env, ssconf.primaryIps.get(me.name), deadline)
-          : undefined;
-      if (failed !== undefined) return failed;
-    }
+  if (resolveMode('nodeMode', parameters, call.checkLevel, readClusterTags(env.files)) === 'full') {
+    const self = await readSelf(context);
+    const { restartBrokenDaemons } = await import('../cluster/own-daemons.ts');
+    const failed = await restartBrokenDaemons(env, self?.address, deadline);
+    if (failed !== undefined) return failed;
   }
   const marked = markNodeStarted(env);
-  if (marked.kind === 'failed') {
-    return failureFor(describeBadRunState('write', marked.message));
-  }
+  if (marked.kind === 'failed') return failRunState('write', marked.message);
   removeTemporaryFiles(env);
   forgetUnchanged(env);
   const { runNodePass } = await import('./node-pass.ts');
@@ -110,7 +93,7 @@ export async function notify(context: ActionContext): Promise<ActionResult> {
   if (master.kind !== 'ok') return SUCCESS;
   // A slow answer to a `pre` notification delays the event, so it runs no pass.
   if (notification.type === 'pre') {
-    const isMasterGone = notification.stop.some(({ node }) => isSameNode(node, master.name));
+    const isMasterGone = notification.stop.some((node) => isSameNode(node, master.name));
     if (isMasterGone && notification.operation === 'stop' && env.files.read('/proc/drbd').kind === 'text')
       await (await import('./node-pass.ts')).disconnectFencedMaster(context);
     return SUCCESS;

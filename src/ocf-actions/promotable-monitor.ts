@@ -1,8 +1,7 @@
 // The monitor of `ganeti-master-promotable`. It runs often, so it loads other modules only when needed.
 
-import { identifyNode } from '../cluster/self.ts';
+import { identifyMaster } from '../cluster/self.ts';
 import { QUEUE_DRAINED, SWITCHOVER_BEGUN } from '../env/paths.ts';
-import { readMasterNode } from '../ganeti/ssconf.ts';
 import type { UndrainResult } from '../master/queue-drain.ts';
 import { publishPromotedScore, updatePromotionScore } from '../master/score.ts';
 import { type ActionResult, ExitCode } from '../ocf/result.ts';
@@ -20,22 +19,16 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
   const isRecurring = !call.probe;
   const state = readRunState(env);
-  const master = readMasterNode(env.files);
-  const owner = master.kind === 'ok' ? await identifyNode(context, master.name) : 'unknown';
+  const owner = await identifyMaster(context);
   const isFailureSimulated = simulations.active('monitor-fails') !== undefined;
-  if (
-    isRecurring &&
-    !isFailureSimulated &&
-    isPromotableStarted(env) &&
-    owner !== 'unknown' &&
-    state !== 'started'
-  ) {
-    const isUnpromoted = owner === 'another' || state === 'stepped-down';
-    if (isUnpromoted) return await answerUnpromoted(context, owner === 'another');
-  }
-  if (isRecurring && !isFailureSimulated && state === 'started' && owner === 'another') {
-    const { followManualFailover } = await import('../master/manual-failover.ts');
-    return await followManualFailover(context);
+  if (isRecurring && !isFailureSimulated) {
+    const isUnpromoted =
+      owner === 'another' ? state !== 'started' : owner === 'ours' && state === 'stepped-down';
+    if (isUnpromoted && isPromotableStarted(env)) return await answerUnpromoted(context, owner === 'another');
+    if (state === 'started' && owner === 'another') {
+      const { followManualFailover } = await import('../master/manual-failover.ts');
+      return await followManualFailover(context);
+    }
   }
   // Decide this before the check below: it also records a role as started that it only found running.
   const isPromoted = isRecurring && state === 'started' && owner === 'ours';

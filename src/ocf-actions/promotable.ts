@@ -1,8 +1,8 @@
 // The actions start, stop, promote and demote of `ganeti-master-promotable`.
 
-import { ganetiPresence, identifyNode, type NodeIdentity } from '../cluster/self.ts';
+import { ganetiPresence, identifyMaster } from '../cluster/self.ts';
 import { stackOf } from '../env/format.ts';
-import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
+import { readClusterTags } from '../ganeti/ssconf.ts';
 import { observeAndDecide } from '../master/observe.ts';
 import {
   afterFailedPromote,
@@ -30,7 +30,8 @@ import {
   removeOwnScore,
 } from '../master/score.ts';
 import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
-import { describeBadRunState } from '../ocf/own-node.ts';
+import { warnIfFailed } from '../ocf/log.ts';
+import { failRunState } from '../ocf/own-node.ts';
 import { type ActionResult, actionFailure, failureFor, notInstalled, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { isForbiddenByMode } from '../permissions/rules/table.ts';
@@ -60,7 +61,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   // Do not record a stale old master as stepped down: ganeti-node must keep reporting it as stale.
   else if (role.kind !== 'stale') {
     const steppedDown = markSteppedDown(env);
-    if (steppedDown.kind === 'failed') return failRunState(steppedDown.message);
+    if (steppedDown.kind === 'failed') return failRunState('write', steppedDown.message);
     // An interrupted switchover may have left the queue drained, for example after a power failure of all hosts.
     const undrained = await undrainQueue(context);
     if (undrained.kind === 'failed')
@@ -69,13 +70,9 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   // Clean up after a promote that was killed, if no monitor has done so.
   if (hasBegunSwitchover(env)) await undrainIfOverdue(context);
   const active = markPromotableStarted(env);
-  if (active.kind === 'failed') return failRunState(active.message);
+  if (active.kind === 'failed') return failRunState('write', active.message);
   await refreshPromotionScore(context);
   return SUCCESS;
-}
-
-function failRunState(message: string): ActionResult {
-  return failureFor(describeBadRunState('write', message));
 }
 
 /** A stop should take at most 1 s. This is a part of it. */
@@ -117,7 +114,7 @@ const UNDRAIN_TIMEOUT_MS = 2_000;
 /** Takes the master role like the start of `ganeti-master`. Then undrains the queue that a switchover drained. */
 export async function promote(context: ActionContext): Promise<ActionResult> {
   const { env } = context;
-  const isMaster = (await findRoleOwner(context)) === 'ours';
+  const isMaster = (await identifyMaster(context)) === 'ours';
   // This node is still master. Undrain the queue first, because the pass at the end of start submits jobs.
   if (isMaster) await undrainQueue(context, UNDRAIN_TIMEOUT_MS);
   const adminDrains = isMaster ? [] : await findAdminDrains(context);
@@ -125,7 +122,7 @@ export async function promote(context: ActionContext): Promise<ActionResult> {
   if (!isMaster && adminDrains.length === 0) recordUnfinishedFailover(context);
   const { start: startOfMaster } = await import('./master.ts');
   const result = await startOfMaster(context);
-  const owner = await findRoleOwner(context);
+  const owner = await identifyMaster(context);
   if (owner === 'another') deleteDrainRecord(env);
   if (owner === 'ours') {
     const undrained = await undrainQueue(context, UNDRAIN_TIMEOUT_MS);
@@ -138,8 +135,7 @@ export async function promote(context: ActionContext): Promise<ActionResult> {
   }
   forgetSwitchover(env);
   await restoreAdminDrain(context, adminDrains);
-  const active = markPromotableStarted(env);
-  if (active.kind === 'failed') env.log('warning', `GNH008 run state not written: ${active.message}`);
+  warnIfFailed(env, markPromotableStarted(env), 'GNH008 run state not written: ');
   await publishPromotedScore(context);
   return result;
 }
@@ -153,13 +149,7 @@ function recordUnfinishedFailover({ env }: ActionContext): void {
   if (env.files.stat(DRAIN_FLAG).kind !== 'file') return;
   if (readDrainRecord(env) !== undefined) return;
   const marked = writeDrainRecord(env, { why: 'failover', leaving: false });
-  if (marked.kind === 'failed')
-    env.log('warning', `GNH357 the start of the failover could not be recorded: ${marked.message}`);
-}
-
-async function findRoleOwner(context: ActionContext): Promise<NodeIdentity> {
-  const master = readMasterNode(context.env.files);
-  return master.kind === 'ok' ? await identifyNode(context, master.name) : 'unknown';
+  warnIfFailed(env, marked, 'GNH357 the start of the failover could not be recorded: ');
 }
 
 /** Time kept free for stepping down. Without quorum this includes stopping the master daemons. */

@@ -1,5 +1,6 @@
 // The log of an agent: collects lines, and sends them to syslog or standard error.
 
+import type { Attempt } from '../env/attempt.ts';
 import type { Env, Log, LogLevel } from '../env/env.ts';
 
 /** Collects log lines until the action ends. An action that logs nothing starts no `logger` process. */
@@ -44,6 +45,11 @@ export function bufferedLog(stderr: {
       copyToFile(env, tag, wanted);
     },
   };
+}
+
+/** Logs the message of a failure as a warning, after `prefix`. For steps whose failure does not stop the caller. */
+export function warnIfFailed({ log }: Pick<Env, 'log'>, result: Attempt, prefix = ''): void {
+  if (result.kind === 'failed') log('warning', prefix + result.message);
 }
 
 /** Returns the lines that syslog did not accept. They go to standard error, which Pacemaker logs. */

@@ -1,7 +1,7 @@
 // The problems with a node's own files, which any action of an agent may find. `consequence`: what was not done.
 
 import { GANETI_DATA_DIR } from '../env/paths.ts';
-import type { Problem } from './result.ts';
+import { type ActionResult, actionFailure, type Problem } from './result.ts';
 
 export function describeNoCluster(consequence: string): Problem {
   const text = `No Ganeti cluster below ${GANETI_DATA_DIR}; ${consequence}. Add this node to a cluster.`;
@@ -16,10 +16,10 @@ export function describeBadSsconf(
   return { code: 'GNH006', text: `${found}; ${consequence}. ${remedy}` };
 }
 
-export function describeBadRunState(access: 'read' | 'write', message: string): Problem {
+export function failRunState(access: 'read' | 'write', message: string): ActionResult {
   const text =
     access === 'read'
       ? `The run state cannot be read (${message}); it is not known whether the role is started. See: ls -la /run/ganeti-ha`
       : `The run state could not be written (${message}); the role was not started. Free space under /run.`;
-  return { code: 'GNH008', text };
+  return actionFailure('GNH008', text);
 }

@@ -127,13 +127,10 @@ export function isReasonTooLong(reason: Problem): boolean {
 export function addFurtherCodes(text: string, codes: readonly string[]): string {
   if (codes.length === 0) return text;
   const also = `(also: ${codes.join(', ')})`;
-  const start = findLastSentence(text.trim());
-  if (start === 0) return `${also} ${text.trim()}`;
-  const problem = text
-    .trim()
-    .slice(0, start)
-    .replace(/\.\s*$/, '');
-  return `${problem} ${also}. ${text.trim().slice(start)}`;
+  const line = text.trim();
+  const start = findLastSentence(line);
+  if (start === 0) return `${also} ${line}`;
+  return `${line.slice(0, start).replace(/\.\s*$/, '')} ${also}. ${line.slice(start)}`;
 }
 
 function shortenReason(line: string): string {

@@ -2,6 +2,7 @@
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { messageOf, stackOf } from '../env/format.ts';
 import { type OcfCall, type Parameters, readCall, readParameters } from './call.ts';
 import {
   type ActionResult,
@@ -135,11 +136,10 @@ async function stopAfterError(
 }
 
 function internalError(env: Env, call: OcfCall, error: unknown): ActionResult {
-  const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  env.log('error', `GNH011 internal error in ${call.action}: ${text}`);
+  env.log('error', `GNH011 internal error in ${call.action}: ${stackOf(error)}`);
   return actionFailure(
     'GNH011',
-    `Internal error in ${call.action} (${error instanceof Error ? error.message : text}); it was not completed. See the log, then run: gnt-ha cleanup`,
+    `Internal error in ${call.action} (${messageOf(error)}); it was not completed. See the log, then run: gnt-ha cleanup`,
   );
 }
 

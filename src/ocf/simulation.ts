@@ -1,6 +1,7 @@
 // Reads the files in simulate.d, with which an administrator simulates a fault.
 
 import type { Env, StatResult } from '../env/env.ts';
+import { isoSeconds } from '../env/format.ts';
 import { SIMULATE_DIR } from '../env/paths.ts';
 
 /**
@@ -106,7 +107,9 @@ function readOne(env: Env, agentName: string, name: string, folder: StatResult):
     return { kind: 'refused', text: `${path} has a time in the future, so its end is not known` };
   }
   const untilMs = Math.min(readExpiry(content.text, content.mtimeMs), content.mtimeMs + MAX_LIFETIME_MS);
-  return untilMs > nowMs ? { kind: 'active', condition, text: describe(path, untilMs) } : IGNORED;
+  if (untilMs <= nowMs) return IGNORED;
+  const text = `SIMULATED by ${path} until ${isoSeconds(untilMs)}. Remove the file to end it.`;
+  return { kind: 'active', condition, text };
 }
 
 function isTrusted(stat: StatResult, kind: 'file' | 'directory', uid: number): boolean {
@@ -136,9 +139,4 @@ function readExpiry(content: string, mtimeMs: number): number {
 
 function unitMs(unit: string | undefined): number {
   return unit === 'h' ? 3_600_000 : unit === 'm' ? 60_000 : 1_000;
-}
-
-function describe(path: string, untilMs: number): string {
-  const untilText = new Date(untilMs).toISOString().replace(/\.\d+Z$/, 'Z');
-  return `SIMULATED by ${path} until ${untilText}. Remove the file to end it.`;
 }

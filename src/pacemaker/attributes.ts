@@ -81,42 +81,21 @@ async function updateAttribute(
 
 /**
  * Sets the promotion score of a resource on a node. Pacemaker deletes the score when the node leaves the cluster. The
- * attribute manager answers at once. `node`: its name in Pacemaker.
+ * attribute manager answers at once. `node`: its name in Pacemaker. Undefined deletes the score, so that Pacemaker does
+ * not promote the resource on this node. That succeeds also if there is no score.
  */
 export async function setPromotionScore(
   env: Env,
   resource: string,
   node: string,
-  score: number,
-  timeoutMs: number,
-): Promise<Attempt> {
-  return await changeScore(env, resource, node, [`--update=${score}`], timeoutMs);
-}
-
-/**
- * Deletes the promotion score, so that Pacemaker does not promote the resource on this node. Succeeds also if there
- * is no score.
- */
-export async function deletePromotionScore(
-  env: Env,
-  resource: string,
-  node: string,
-  timeoutMs: number,
-): Promise<Attempt> {
-  return await changeScore(env, resource, node, ['--delete'], timeoutMs);
-}
-
-async function changeScore(
-  env: Env,
-  resource: string,
-  node: string,
-  change: readonly string[],
+  score: number | undefined,
   timeoutMs: number,
 ): Promise<Attempt> {
   // Without a node name, crm_attribute would change an option of the whole cluster.
   if (resource.trim() === '' || node.trim() === '')
     return failure('the promotion score was not changed: the name of the resource or node is not known');
-  const args = [`--promotion=${resource}`, `--node=${node}`, ...change];
+  const change = score === undefined ? '--delete' : `--update=${score}`;
+  const args = [`--promotion=${resource}`, `--node=${node}`, change];
   const prefix = `the promotion score of ${resource} was not changed: crm_attribute: `;
   return await attemptCommand(env, { program: 'crm_attribute', args, timeoutMs }, prefix);
 }

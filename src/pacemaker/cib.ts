@@ -3,7 +3,15 @@
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { GANETI_NAME_ATTRIBUTE, isSameNode } from '../ganeti/names.ts';
-import { attemptCommand, childOf, childrenOf, describeOutcome, parseXml, type XmlElement } from './tools.ts';
+import {
+  attemptCommand,
+  childOf,
+  childrenOf,
+  describeOutcome,
+  parseOutput,
+  parseXml,
+  type XmlElement,
+} from './tools.ts';
 
 /** The configuration, stored on every cluster node. Pacemaker writes the file again on each change. */
 export const CIB_FILE = '/var/lib/pacemaker/cib/cib.xml';
@@ -18,12 +26,17 @@ export function isInPacemaker(env: Pick<Env, 'files'>): boolean {
   return read.kind === 'text' ? read.text.includes('type="ganeti-') : read.kind !== 'missing';
 }
 
-/** The element `configuration` of this member's copy. Undefined if it cannot be read. */
-export async function readStoredConfiguration({
-  files,
-}: Pick<Env, 'files'>): Promise<XmlElement | undefined> {
+/**
+ * The element `configuration` of this member's copy. Undefined if it cannot be read. With `neededText`, a file without
+ * that text is not parsed and gives undefined, too.
+ */
+export async function readStoredConfiguration(
+  { files }: Pick<Env, 'files'>,
+  neededText = '',
+): Promise<XmlElement | undefined> {
   const file = files.read(CIB_FILE);
-  return file.kind === 'text' ? childOf(await parseXml(file.text), 'configuration') : undefined;
+  if (file.kind !== 'text' || !file.text.includes(neededText)) return undefined;
+  return childOf(await parseXml(file.text), 'configuration');
 }
 
 /**
@@ -32,9 +45,7 @@ export async function readStoredConfiguration({
  * if the file cannot be read.
  */
 export async function permanentGanetiNames(env: Env): Promise<ReadonlyMap<string, string>> {
-  const file = env.files.read(CIB_FILE);
-  if (file.kind !== 'text' || !file.text.includes(`"${GANETI_NAME_ATTRIBUTE}"`)) return new Map();
-  const nodes = childOf(childOf(await parseXml(file.text), 'configuration'), 'nodes');
+  const nodes = childOf(await readStoredConfiguration(env, `"${GANETI_NAME_ATTRIBUTE}"`), 'nodes');
   return new Map(childrenOf(nodes, 'node').flatMap(ganetiNameOf));
 }
 
@@ -113,8 +124,7 @@ export function scoreOf(text = ''): number {
 /** Asks Pacemaker for the state of our resources. Undefined if it does not answer. */
 export async function queryPlacement(env: Env, timeoutMs: number): Promise<ResourcePlacement | undefined> {
   const outcome = await env.run({ program: 'crm_mon', args: RESOURCE_ARGS, timeoutMs, env: { TZ: 'UTC' } });
-  if (outcome.kind !== 'exited' || outcome.code !== 0) return undefined;
-  const root = await parseXml(outcome.stdout);
+  const root = await parseOutput(outcome);
   const resources = childOf(root, 'resources');
   if (resources === undefined) return undefined;
   const bans = childrenOf(childOf(root, 'bans'), 'ban').flatMap(({ attributes }): readonly ResourceBan[] => {
@@ -206,7 +216,6 @@ async function effectiveParameters(
   env: Env,
   instances: readonly AgentInstance[],
   isType: (type: string) => boolean,
-  timeoutMs: number,
 ): Promise<Readonly<Record<string, string>> | undefined> {
   const active = instances.filter(({ type, nodes }) => isType(type) && nodes.length > 0);
   const isHere = (name: string): boolean => isSameNode(name, env.host.nodename);
@@ -214,9 +223,8 @@ async function effectiveParameters(
   const node = instance?.nodes.find(isHere) ?? instance?.nodes[0];
   if (instance === undefined || node === undefined) return undefined;
   const args = ['--digests', '--resource', instance.id, '--node', node, '--output-as=xml'];
-  const outcome = await env.run({ program: 'crm_resource', args, timeoutMs });
-  if (outcome.kind !== 'exited' || outcome.code !== 0) return undefined;
-  const digests = childrenOf(childOf(await parseXml(outcome.stdout), 'digests'), 'digest');
+  const outcome = await env.run({ program: 'crm_resource', args, timeoutMs: TIMEOUT_MS });
+  const digests = childrenOf(childOf(await parseOutput(outcome), 'digests'), 'digest');
   const all = digests.find(({ attributes }) => attributes.type === 'all');
   return all && childOf(all, 'parameters')?.attributes;
 }
@@ -275,10 +283,7 @@ export function configuredResources(configuration: XmlElement | undefined): read
  * Reads the file on disk, because an isolated host has no time to ask Pacemaker and may get no answer.
  */
 export async function isMasterConfigured(env: Env): Promise<boolean> {
-  const file = env.files.read(CIB_FILE);
-  if (file.kind !== 'text') return false;
-  const agents = configuredAgents(childOf(await parseXml(file.text), 'configuration'));
-  return agents.some(({ type }) => type.startsWith('ganeti-master'));
+  return configuredAgents(await readStoredConfiguration(env)).some(({ type }) => isMasterAgent(type));
 }
 
 /**
@@ -364,33 +369,25 @@ const TIMEOUT_MS = 5_000;
  * use the same agent, the active one counts. Undefined if there is no configuration or no ganeti-node in it.
  */
 export async function roleConfiguration(env: Env): Promise<RoleConfiguration | undefined> {
-  const file = env.files.read(CIB_FILE);
-  if (file.kind !== 'text') return undefined;
-  const configuration = childOf(await parseXml(file.text), 'configuration');
+  const configuration = await readStoredConfiguration(env);
   const agents = configuredAgents(configuration);
   if (!agents.some(({ type }) => isNodeAgent(type))) return undefined;
   const instances = (await queryPlacement(env, TIMEOUT_MS))?.instances ?? [];
   const active = new Set(instances.flatMap(({ id, nodes }) => (nodes.length > 0 ? [id] : [])));
-  const used = (isType: (type: string) => boolean): ConfiguredResource | undefined =>
-    agents.find(({ id, type }) => isType(type) && active.has(id)) ?? agents.find(({ type }) => isType(type));
-  const [node, master] = [used(isNodeAgent), used(isMasterAgent)];
-  const parametersOf = async (
-    isType: (type: string) => boolean,
-    agent: ConfiguredResource | undefined,
-  ): Promise<Readonly<Record<string, string>>> =>
-    (await effectiveParameters(env, instances, isType, TIMEOUT_MS)) ??
-    pairsOf(agent?.settings, 'instance_attributes');
-  const [nodeParameters, masterParameters] = await Promise.all([
-    parametersOf(isNodeAgent, node),
-    parametersOf(isMasterAgent, master),
-  ]);
+  const findUsed = async (isType: (type: string) => boolean) => {
+    const ofType = agents.filter(({ type }) => isType(type));
+    const agent = ofType.find(({ id }) => active.has(id)) ?? ofType[0];
+    const effective = await effectiveParameters(env, instances, isType);
+    return { ...agent, parameters: effective ?? pairsOf(agent?.settings, 'instance_attributes') };
+  };
+  const [node, master] = await Promise.all([findUsed(isNodeAgent), findUsed(isMasterAgent)]);
   return {
     notify:
-      node?.containers.some((container) => isTrue(pairsOf(container, 'meta_attributes').notify)) === true,
+      node.containers?.some((container) => isTrue(pairsOf(container, 'meta_attributes').notify)) === true,
     hasRemoteNodes: configuredConnections(configuration).length > 0,
-    promotable: master?.type === 'ganeti-master-promotable',
-    nodeParameters,
-    masterParameters,
+    promotable: master.type === 'ganeti-master-promotable',
+    nodeParameters: node.parameters,
+    masterParameters: master.parameters,
   };
 }
 

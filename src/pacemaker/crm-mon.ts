@@ -4,7 +4,7 @@ import type { Env } from '../env/env.ts';
 import { GANETI_NAME_ATTRIBUTE, toListedSpelling } from '../ganeti/names.ts';
 import { permanentGanetiNames } from './cib.ts';
 import { applyHold, type HoldReason, readStoredHolds } from './holds.ts';
-import { childOf, childrenOf, describeOutcome, parseXml, type XmlElement } from './tools.ts';
+import { childOf, childrenOf, describeOutcome, parseOutput, parseXml, type XmlElement } from './tools.ts';
 
 /** The state of the whole cluster, from one call of `crm_mon` on this node. */
 export interface ClusterState {
@@ -73,24 +73,6 @@ export interface FenceEvent {
 export type ClusterAnswer =
   | { readonly kind: 'ok'; readonly state: ClusterState }
   | { readonly kind: 'unavailable'; readonly message: string };
-
-interface FenceHistory {
-  readonly fenceHistoryKnown: boolean;
-  readonly fenceEvents: readonly FenceEvent[];
-}
-
-/**
- * Reads the `fence_history` element of crm_mon. It is missing if there are no events. If the fencer did not answer,
- * its status is not 0 (st_output.c, full_history_xml).
- */
-function readFenceHistory(element: XmlElement | undefined): FenceHistory {
-  const status = element?.attributes.status ?? '0';
-  const events = childrenOf(element, 'fence_event').map(readFenceEvent);
-  return {
-    fenceHistoryKnown: status === '0',
-    fenceEvents: events.filter((event) => event !== undefined),
-  };
-}
 
 /** Undefined for an event without target or action, or with an unknown status: it proves nothing. */
 function readFenceEvent(element: XmlElement): FenceEvent | undefined {
@@ -191,7 +173,7 @@ const STATUS_ARGS = ['--query', '--xpath', '/cib/status/node_state', '--no-child
  */
 async function addRemoteStatus(env: Env, state: ClusterState, timeoutMs: number): Promise<ClusterAnswer> {
   const outcome = await env.run({ program: 'cibadmin', args: STATUS_ARGS, timeoutMs });
-  const root = outcome.kind === 'exited' && outcome.code === 0 ? await parseXml(outcome.stdout) : undefined;
+  const root = await parseOutput(outcome);
   if (root === undefined) {
     const message = `cibadmin did not report the state of the remote nodes: ${describeOutcome(outcome)}`;
     return { kind: 'unavailable', message };
@@ -231,12 +213,7 @@ export async function parseClusterState(
 }
 
 /** The output has an unknown form. No part of it was used. */
-class UnexpectedOutputError extends Error {
-  constructor(message: string) {
-    super(message);
-    this.name = 'UnexpectedOutputError';
-  }
-}
+class UnexpectedOutputError extends Error {}
 
 function readState(root: XmlElement, ganetiNames: ReadonlyMap<string, string>): ClusterState {
   const summary = childOf(root, 'summary');
@@ -250,7 +227,10 @@ function readState(root: XmlElement, ganetiNames: ReadonlyMap<string, string>): 
   const hasDc = dc?.present === 'true';
   const known = childrenOf(nodes, 'node').map((node) => readNode(node, attributes, ganetiNames));
   const listed = known.map(({ name }) => name);
-  const { fenceHistoryKnown, fenceEvents } = readFenceHistory(childOf(root, 'fence_history'));
+  // This element is missing if there are no events. If the fencer did not answer, its status is not 0 (st_output.c,
+  // full_history_xml).
+  const history = childOf(root, 'fence_history');
+  const fenceEvents = childrenOf(history, 'fence_event').flatMap((event) => readFenceEvent(event) ?? []);
   return {
     quorum: hasDc && dc.with_quorum === 'true',
     dc: hasDc ? dc.name : undefined,
@@ -258,7 +238,7 @@ function readState(root: XmlElement, ganetiNames: ReadonlyMap<string, string>): 
     stonithEnabled: (options['fencing-enabled'] ?? options['stonith-enabled']) === 'true',
     maintenanceMode: options['maintenance-mode'] === 'true',
     nodes: known,
-    fenceHistoryKnown,
+    fenceHistoryKnown: (history?.attributes.status ?? '0') === '0',
     fenceEvents: fenceEvents.map((event) => ({ ...event, target: toListedSpelling(listed, event.target) })),
   };
 }

@@ -4,7 +4,7 @@ import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { type DeviceState, devicesIn } from './cib.ts';
 import type { FenceEvent } from './crm-mon.ts';
-import { attemptCommand, childOf, childrenOf, describeOutcome, parseXml } from './tools.ts';
+import { attemptCommand, childOf, childrenOf, describeOutcome, parseOutput } from './tools.ts';
 
 /** What Pacemaker reports about fencing and about versions now. Names are Pacemaker's. */
 interface FencingReport {
@@ -26,7 +26,7 @@ const REPORT_ARGS = ['--one-shot', '--output-as=xml', '--exclude=all', '--includ
  */
 export async function queryFencing(env: Env, timeoutMs: number): Promise<FencingAnswer> {
   const outcome = await env.run({ program: 'crm_mon', args: REPORT_ARGS, timeoutMs });
-  const root = outcome.kind === 'exited' && outcome.code === 0 ? await parseXml(outcome.stdout) : undefined;
+  const root = await parseOutput(outcome);
   const resources = childOf(root, 'resources');
   if (resources === undefined) return { kind: 'unknown', message: `crm_mon: ${describeOutcome(outcome)}` };
   const featureSets = childrenOf(childOf(root, 'nodes'), 'node').flatMap(
@@ -77,21 +77,18 @@ export async function switchPower(
   requester: Requester,
   timeoutMs = POWER_TIMEOUT_MS,
 ): Promise<Attempt> {
-  return await askFencer(
-    env,
-    [power === 'on' ? '--unfence' : '--fence', node, '--tag', TAG_PREFIX + requester],
-    timeoutMs,
-  );
+  return await askFencer(env, [power === 'on' ? '--unfence' : '--fence', node], requester, timeoutMs);
 }
 
 const CONFIRM_TIMEOUT_MS = 30_000;
 
 /** Tells Pacemaker that a person has seen this node off. That counts as a fencing, also while fencing is off. */
 export async function confirmPowerOff(env: Env, node: string): Promise<Attempt> {
-  return await askFencer(env, ['--confirm', node, '--tag', `${TAG_PREFIX}recover`], CONFIRM_TIMEOUT_MS);
+  return await askFencer(env, ['--confirm', node], 'recover', CONFIRM_TIMEOUT_MS);
 }
 
-async function askFencer(env: Env, args: readonly string[], timeoutMs: number): Promise<Attempt> {
+async function askFencer(env: Env, order: string[], by: Requester, timeoutMs: number): Promise<Attempt> {
+  const args = [...order, '--tag', TAG_PREFIX + by];
   const prefix = `stonith_admin ${args.join(' ')}: `;
   return await attemptCommand(env, { program: 'stonith_admin', args, timeoutMs }, prefix);
 }

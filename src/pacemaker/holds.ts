@@ -1,6 +1,7 @@
 // The record of a fencing that ganeti-ha holds back. Pacemaker's history shows such a fencing only as failed.
 
 import type { Env } from '../env/env.ts';
+import { readText } from '../env/process.ts';
 import { CIB_FILE } from './cib.ts';
 
 /** Why a fencing is held back. Each text continues "held back". */
@@ -58,10 +59,8 @@ export function isHeldNow(hold: Hold | undefined, nowMs: number): boolean {
 }
 
 /** By Pacemaker's name, from the configuration on disk. It is not parsed as XML, because each monitor comes here. */
-export function readStoredHolds({ files }: Env): ReadonlyMap<string, Hold | undefined> {
-  const file = files.read(CIB_FILE);
-  const pairs =
-    file.kind === 'text' ? file.text.matchAll(new RegExp(` name="${PREFIX}(.*?)" value="(.*?)"`, 'g')) : [];
+export function readStoredHolds(env: Env): ReadonlyMap<string, Hold | undefined> {
+  const pairs = readText(env, CIB_FILE).matchAll(new RegExp(` name="${PREFIX}(.*?)" value="(.*?)"`, 'g'));
   return new Map([...pairs].map(([, node = '', value]) => [node, parseHold(value)]));
 }
 

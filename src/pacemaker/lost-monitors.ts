@@ -1,8 +1,7 @@
 // Finds the monitors that Pacemaker believes to run, but has cancelled.
 
 import type { Env } from '../env/env.ts';
-import type { XmlElement } from './tools.ts';
-import { childrenOf, parseXml } from './tools.ts';
+import { childrenOf, parseOutput, type XmlElement } from './tools.ts';
 
 const HISTORY_ARGS = ['--query', '--xpath', '/cib/status//lrm_resource[@provider="ganeti"]'] as const;
 
@@ -33,7 +32,7 @@ export interface MonitorHistory {
 export async function queryMonitorHistory(env: Env, timeoutMs: number): Promise<MonitorHistory | undefined> {
   const outcome = await env.run({ program: 'cibadmin', args: HISTORY_ARGS, timeoutMs });
   if (outcome.kind === 'exited' && outcome.code === NO_SUCH_OBJECT) return readHistory([]);
-  const root = outcome.kind === 'exited' && outcome.code === 0 ? await parseXml(outcome.stdout) : undefined;
+  const root = await parseOutput(outcome);
   return root && readHistory([root, ...root.children]);
 }
 

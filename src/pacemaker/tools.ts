@@ -30,7 +30,8 @@ async function parseUncached(text: string): Promise<XmlElement | undefined> {
   const { Parser } = await import('xml2js');
   const parser = new Parser({ explicitRoot: false, explicitChildren: true, preserveChildrenOrder: true });
   try {
-    return elementOf(await parser.parseStringPromise(text));
+    const root: ParsedElement | null = await parser.parseStringPromise(text);
+    return root === null ? undefined : elementOf(root);
   } catch {
     // The error contains only a position, so the caller reports the problem.
     return undefined;
@@ -47,25 +48,20 @@ export function childrenOf(element: XmlElement | undefined, name: string): reado
   return element?.children.filter((child) => child.name === name) ?? [];
 }
 
-function elementOf(node: unknown): XmlElement | undefined {
-  if (!isRecord(node) || typeof node['#name'] !== 'string') return undefined;
-  const children = Array.isArray(node.$$) ? node.$$ : [];
-  return {
-    name: node['#name'],
-    attributes: attributesOf(node.$),
-    children: children.map(elementOf).filter((child) => child !== undefined),
-  };
+/** An element as xml2js returns it with the options above. */
+interface ParsedElement {
+  readonly '#name': string;
+  readonly $?: Readonly<Record<string, string>>;
+  readonly $$?: readonly ParsedElement[];
 }
 
-function attributesOf(node: unknown): Readonly<Record<string, string>> {
-  if (!isRecord(node)) return {};
-  return Object.fromEntries(
-    Object.entries(node).filter((entry): entry is [string, string] => typeof entry[1] === 'string'),
-  );
+function elementOf({ '#name': name, $: attributes, $$: children = [] }: ParsedElement): XmlElement {
+  return { name, attributes: { ...attributes }, children: children.map(elementOf) };
 }
 
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
+/** Returns the root element of what a tool has printed. Undefined if the tool has failed, or has printed no XML. */
+export async function parseOutput(outcome: Outcome): Promise<XmlElement | undefined> {
+  return outcome.kind === 'exited' && outcome.code === 0 ? await parseXml(outcome.stdout) : undefined;
 }
 
 /** Runs a command that changes something. The message of a failure is `prefix`, followed by the reason. */

@@ -148,13 +148,7 @@ function stepText(step: string): string {
 }
 
 /** If there are many instances, the event log contains only the first names and the total number. */
-function instancesText({
-  instances,
-  count,
-}: {
-  readonly instances: readonly string[];
-  readonly count: number;
-}): string {
+function instancesText({ instances, count }: Extract<LogEntry, { count: number }>): string {
   const more = count - instances.length;
   return `${instances.join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
 }

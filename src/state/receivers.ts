@@ -3,7 +3,7 @@
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { NOTIFY_DIR } from '../env/paths.ts';
-import { checkSafeToRun } from '../env/process.ts';
+import { checkSafeToRun, readText } from '../env/process.ts';
 
 /** As run-parts(8). So the backup of an editor, or of dpkg, gets nothing. */
 const NAME = /^[\w-]+$/;
@@ -28,10 +28,9 @@ export function listReceivers(env: Env): { receivers: string[]; refusals: string
 }
 
 /** Names a receiver of `gnt-ha setup` by its address, and another one by its file. A URL may have a secret after its host. */
-export function describeReceiver({ files }: Pick<Env, 'files'>, name: string): string {
-  const read = files.read(`${NOTIFY_DIR}/${name}`);
+export function describeReceiver(env: Pick<Env, 'files'>, name: string): string {
   const [, variable, value = ''] =
-    /^(TO|URL)='([^']*)' exec /m.exec(read.kind === 'text' ? read.text : '') ?? [];
+    /^(TO|URL)='([^']*)' exec /m.exec(readText(env, `${NOTIFY_DIR}/${name}`)) ?? [];
   const host = URL.parse(value)?.host;
   if (variable === 'TO') return `the mail server for ${value}`;
   return variable === 'URL' && host !== undefined ? `the webhook at ${host}` : `${NOTIFY_DIR}/${name}`;

@@ -3,6 +3,7 @@
 import type { Env } from '../env/env.ts';
 import { REPAIR_STATE } from '../env/paths.ts';
 import { isOwnerRunning } from '../env/process.ts';
+import { warnIfFailed } from '../ocf/log.ts';
 import { REASONS } from '../ocf/reasons.ts';
 import type { Problem } from '../ocf/result.ts';
 import type { Incident } from './incident-tags.ts';
@@ -125,6 +126,5 @@ export function readRepairState(
 
 export function writeRepairState(env: Env, owner: string, state: RepairState): void {
   const written = env.files.write(REPAIR_STATE, JSON.stringify({ owner, ...state }));
-  if (written.kind === 'failed')
-    env.log('warning', `the state of the repairs could not be written: ${written.message}`);
+  warnIfFailed(env, written, 'the state of the repairs could not be written: ');
 }

@@ -15,7 +15,7 @@ import {
   OLD_CONFIG_ACCEPTED,
   PROMOTABLE_STARTED,
 } from '../env/paths.ts';
-import { isOwnerRunning, ownerLine } from '../env/process.ts';
+import { isOwnerRunning, ownerLine, readText } from '../env/process.ts';
 import { isNumber, type LastingFile, replaceLastingFile } from './state-file.ts';
 
 /**
@@ -61,8 +61,7 @@ const WITHOUT_IP = 'master-ip\n';
  * try the role on each candidate in turn, until it runs nowhere.
  */
 export function isStartedWithoutIp(env: Env): boolean {
-  const read = env.files.read(MASTER_STARTED);
-  return read.kind === 'text' && read.text.endsWith(WITHOUT_IP);
+  return readText(env, MASTER_STARTED).endsWith(WITHOUT_IP);
 }
 
 /**
@@ -83,14 +82,12 @@ export function markSteppedDown(env: Env, keepDaemons = false): Attempt {
 
 /** Whether the maintenance daemon runs here. It may be stuck: see `readDaemonProgress`. */
 export function isMaintenanceDaemonRunning(env: Env): boolean {
-  const owner = env.files.read(MAINTD_PID_FILE);
-  return owner.kind === 'text' && isOwnerRunning(env, owner.text);
+  return isOwnerRunning(env, readText(env, MAINTD_PID_FILE));
 }
 
 /** Whether a `start` of the master role is running on this host. */
 export function isRoleStarting(env: Env): boolean {
-  const starting = env.files.read(MASTER_STARTING);
-  return starting.kind === 'text' && isOwnerRunning(env, starting.text);
+  return isOwnerRunning(env, readText(env, MASTER_STARTING));
 }
 
 /**
@@ -157,8 +154,7 @@ const OFFLINE_FILE: LastingFile = { path: KNOWN_OFFLINE, rewrite: (serial) => is
 /** Records the serial in which this node is offline. It survives a reboot, because the outdated configuration does. */
 export function rememberOffline({ files }: Env, serial: number): void {
   const text = `${serial}\n`;
-  const known = files.read(KNOWN_OFFLINE);
-  if (known.kind !== 'text' || known.text !== text) replaceLastingFile({ files }, OFFLINE_FILE, text);
+  if (readText({ files }, KNOWN_OFFLINE) !== text) replaceLastingFile({ files }, OFFLINE_FILE, text);
 }
 
 export function forgetOffline({ files }: Env): void {

@@ -2,7 +2,8 @@
 
 import { type Attempt, DONE } from '../env/attempt.ts';
 import type { Files } from '../env/env.ts';
-import { parseJson } from '../ganeti/json.ts';
+import { readText } from '../env/process.ts';
+import { asRecord, parseJson } from '../ganeti/json.ts';
 
 /** For each field, whether a value is valid. */
 type Fields<T> = { readonly [K in keyof T]-?: (value: unknown) => boolean };
@@ -16,14 +17,8 @@ export function readStateFile<T extends object>(
   path: string,
   fields: Fields<T>,
 ): T | undefined {
-  const read = files.read(path);
-  if (read.kind !== 'text') return undefined;
-  try {
-    const value: unknown = JSON.parse(read.text);
-    return hasFields(value, fields) ? value : undefined;
-  } catch {
-    return undefined;
-  }
+  const value = parseJson(readText({ files }, path));
+  return hasFields(value, fields) ? value : undefined;
 }
 
 /**
@@ -73,8 +68,8 @@ function isPartOf(part: unknown, whole: unknown): boolean {
 
 /** Whether the value is an object in which all these fields are valid. */
 export function hasFields<T extends object>(value: unknown, fields: Fields<T>): value is T {
-  if (typeof value !== 'object' || value === null) return false;
-  const given: Readonly<Record<string, unknown>> = { ...value };
+  if (!isObject(value)) return false;
+  const given = asRecord(value);
   return Object.entries<(field: unknown) => boolean>(fields).every(([name, isValid]) => isValid(given[name]));
 }
 

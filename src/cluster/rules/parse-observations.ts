@@ -1,5 +1,6 @@
 // Checks the stored observations of fencings before they are used.
 
+import { parseJson } from '../../ganeti/json.ts';
 import type { Observations } from './fencing-proof.ts';
 import { isWatchdogMemory } from './watchdog-proof.ts';
 
@@ -8,12 +9,8 @@ import { isWatchdogMemory } from './watchdog-proof.ts';
  * without observations: this can only remove proofs.
  */
 export function parseObservations(text: string): Observations | undefined {
-  try {
-    const value: unknown = JSON.parse(text);
-    return isObservations(value) ? value : undefined;
-  } catch {
-    return undefined;
-  }
+  const value = parseJson(text);
+  return isObservations(value) ? value : undefined;
 }
 
 function isObservations(value: unknown): value is Observations {

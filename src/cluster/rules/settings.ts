@@ -2,8 +2,7 @@
 
 import type { Parameters } from '../../ocf/call.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
-import type { GuardedAction } from '../../permissions/rules/table.ts';
-import { isForbiddenByMode } from '../../permissions/rules/table.ts';
+import { type GuardedAction, isForbiddenByMode } from '../../permissions/rules/table.ts';
 
 /** As long as the window of the offline limit, so that an administrator can look at the mass failure first. */
 const DEFAULT_COOLDOWN_MS = 600_000;
@@ -20,11 +19,6 @@ function parseLimit(text: string): OfflineLimit | undefined {
   const denominator = Number(match[2]);
   if (denominator === 0 || first > denominator) return undefined;
   return { kind: 'fraction', numerator: first, denominator };
-}
-
-/** Returns the limit that allows fewer nodes in a cluster of this size; `left` if both allow the same. */
-function stricterLimit(left: OfflineLimit, right: OfflineLimit, nodeCount: number): OfflineLimit {
-  return allowedNodes(right, nodeCount) < allowedNodes(left, nodeCount) ? right : left;
 }
 
 function allowedNodes(limit: OfflineLimit, nodeCount: number): number {
@@ -85,17 +79,14 @@ const POWEROFF = 'ocf:node-offline:use-poweroff';
 const OWN_PREFIXES = ['ocf:ganeti-master:', 'ocf:ganeti-node:', 'ocf:node-offline:'];
 
 /** One minute to one day. A shorter time does not show that the node is healthy. For a longer one, use `offline`. */
-const READMIT_AFTER_SECONDS = secondsSetting(READMIT_AFTER, 60, 86_400);
+const READMIT_AFTER_SECONDS = durationSetting(READMIT_AFTER, 60, 86_400, 'seconds');
 
 /** Up to six hours. A pass does not read older entries of the event log, so it would not find the mass failure. */
-const COOLDOWN_SECONDS = secondsSetting(COOLDOWN, 0, 21_600);
+const COOLDOWN_SECONDS = durationSetting(COOLDOWN, 0, 21_600, 'seconds');
 
-const FENCE_AFTER_MINUTES: NumberSetting = {
-  ...secondsSetting(FENCE_AFTER, 1, 1_440),
-  whyInvalid: () => '; it needs 1 to 1440 minutes',
-};
+const FENCE_AFTER_MINUTES = durationSetting(FENCE_AFTER, 1, 1_440, 'minutes');
 
-const RETURN_WAIT_SECONDS = secondsSetting(RETURN_WAIT, 0, 900);
+const RETURN_WAIT_SECONDS = durationSetting(RETURN_WAIT, 0, 900, 'seconds');
 
 const DEFAULT_RETURN_WAIT_SECONDS = 60;
 
@@ -105,10 +96,7 @@ export function returnWaitMs(tags: readonly string[]): number {
 }
 
 /** systemd cuts a shutdown short after 30 minutes (`JobTimeoutSec` of reboot.target). */
-const SHUTDOWN_MINUTES: NumberSetting = {
-  ...secondsSetting(MIGRATE_ON_SHUTDOWN, 1, 25),
-  whyInvalid: () => '; it needs 1 to 25 minutes',
-};
+const SHUTDOWN_MINUTES = durationSetting(MIGRATE_ON_SHUTDOWN, 1, 25, 'minutes');
 
 /** How long a node that goes down waits for its instances to migrate. Undefined if they stay on it. */
 export function shutdownMigrationMs(tags: readonly string[]): number | undefined {
@@ -116,8 +104,8 @@ export function shutdownMigrationMs(tags: readonly string[]): number | undefined
   return value === undefined ? undefined : value * 60_000;
 }
 
-function secondsSetting(prefix: string, min: number, max: number): NumberSetting {
-  const whyInvalid = () => `; it needs ${min} to ${max} seconds`;
+function durationSetting(prefix: string, min: number, max: number, unit: string): NumberSetting {
+  const whyInvalid = () => `; it needs ${min} to ${max} ${unit}`;
   return { prefix, form: /^\d{1,5}$/, min, max, safer: 'longer', whyInvalid };
 }
 
@@ -235,11 +223,11 @@ function limitFromTags(
       found.push({ value, limit });
     }
   }
-  const [first, ...others] = found;
-  if (first === undefined) return undefined;
-  let best = first;
-  for (const candidate of others)
-    best = stricterLimit(best.limit, candidate.limit, nodeCount) === best.limit ? best : candidate;
+  // Of two limits that allow the same number of nodes, the first one counts.
+  const [best] = found.toSorted(
+    (left, right) => allowedNodes(left.limit, nodeCount) - allowedNodes(right.limit, nodeCount),
+  );
+  if (best === undefined) return undefined;
   for (const { value } of found.filter((candidate) => candidate !== best)) {
     warnings.push(describeUnusedTag(MAX_OFFLINE + value, `, because ${MAX_OFFLINE}${best.value} is smaller`));
   }
@@ -344,9 +332,8 @@ export function resolveMode(
   role: 'masterMode' | 'nodeMode',
   parameters: Parameters,
   checkLevel: number,
-  readTags: () => readonly string[],
+  tags: readonly string[],
 ): Mode {
-  const tags = readTags();
   if (isForbiddenByMode(tags, 'restart-daemon')) return 'partial';
   if (checkLevel >= 10) return 'full';
   return parameters.mode ?? settingsFromTags(tags, 1)[role] ?? 'partial';

@@ -6,5 +6,5 @@ import type { Broken } from './replace.ts';
 export const examineMasterRole: Broken<typeof real.examineMasterRole> =
   (examineMasterRole) => async (context, state) => {
     const found = await examineMasterRole(context, state);
-    return found.kind === 'answer' && found.result.reason !== undefined ? { kind: 'confirmed' } : found;
+    return found !== 'confirmed' && found.reason !== undefined ? 'confirmed' : found;
   };

@@ -34,7 +34,8 @@ describe('the simulated Pacemaker notifies the clone like the real one', () => {
     assert.ok(pre !== undefined && post !== undefined);
     assert.ok(post.ms - pre.ms >= 5_000, 'it waits for the fencing');
     assert.equal(post.vars.OCF_RESKEY_CRM_meta_notify_active_uname, 'h1 h2 h3', 'the state before');
-    assert.deepEqual(readNotification(post.vars)?.stop, [{ node: 'h3', resource: 'ganeti-node:2' }]);
+    assert.deepEqual(readNotification(post.vars)?.stop, ['h3']);
+    assert.equal(post.vars.OCF_RESKEY_CRM_meta_notify_stop_resource, 'ganeti-node:2');
     assert.equal(post.vars.OCF_RESKEY_CRM_meta_notify_inactive_resource, 'ganeti-node:2');
     assert.equal(post.vars.OCF_RESKEY_CRM_meta_notify_promote_resource, ' ', 'an empty list is one space');
   });

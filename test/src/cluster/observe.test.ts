@@ -24,7 +24,6 @@ const REQUEST = {
   ganetiNodes: ['h1', 'h2'],
   notifiedFenced: [],
   simulatedUnproven: false,
-  timeoutMs: 1_000,
   remember: true,
 };
 

@@ -162,9 +162,9 @@ test('a folder that only its owner can write is accepted as test root', () => {
 });
 
 for (const mode of [0o775, 0o757, 0o777, 0o1777]) {
-  test(`a folder with mode ${mode.toString(8)} is refused with its path, user, mode and a remedy`, () => {
+  test(`a folder with mode ${mode.toString(8)} is refused with its path and a remedy`, () => {
     const path = folderWith(mode);
-    const details = { path, uid, mode: fs.statSync(path).mode, message: /Unset the variable/ };
+    const details = { message: new RegExp(`=${path} is refused.*Unset the variable`) };
     assert.throws(() => testRoot(path, uid), details);
     assert.throws(() => realEnv({ GANETI_HA_ROOT: path }, () => {}), UntrustedTestRootError);
   });

@@ -1,7 +1,6 @@
 // Where an instance runs, by the answers of a simulated luxid and of the noded of each node.
 
 import assert from 'node:assert/strict';
-import { LUXI_SOCKET } from '../../../src/env/paths.ts';
 import { withLuxi } from '../../../src/ganeti/luxi.ts';
 import type { ObservedInstance } from '../../../src/instances/facts.ts';
 import { type ObserveRequest, observeInstances } from '../../../src/instances/observe.ts';
@@ -12,7 +11,7 @@ import { beforeListing, H2, H3, membershipOf, refuse, WEB, withInstance } from '
 
 async function observe(world: World, given: Partial<ObserveRequest> = {}): Promise<ObservedInstance> {
   const { env } = mortal(world.root);
-  const options = { socket: LUXI_SOCKET, connectTimeoutMs: 2_000, requestTimeoutMs: 5_000 };
+  const options = { connectTimeoutMs: 2_000, requestTimeoutMs: 5_000 };
   const request = { env, membership: membershipOf(), ...given };
   const done = await withLuxi(env, options, (call) => observeInstances(call, request));
   if (done.kind === 'failed') throw done.error;

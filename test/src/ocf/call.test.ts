@@ -147,20 +147,16 @@ test('unknown parameters are ignored, also those that an earlier configuration h
 });
 
 test('the mode comes from the check level, then the parameter, then the tag, else it is partial', () => {
-  const modeOf = (level: number, raw: Record<string, string>, tags: () => readonly string[]) =>
+  const modeOf = (level: number, raw: Record<string, string>, tags: readonly string[]) =>
     resolveMode('masterMode', readParameters(raw).parameters, level, tags);
-  const tag = (mode: string) => () => [`ocf:ganeti-master:mode:${mode}`];
-  const noTags = () => [];
+  const tag = (mode: string) => [`ocf:ganeti-master:mode:${mode}`];
   assert.equal(modeOf(10, { mode: 'partial' }, tag('partial')), 'full');
-  assert.equal(modeOf(20, { mode: 'partial' }, noTags), 'full');
+  assert.equal(modeOf(20, { mode: 'partial' }, []), 'full');
   assert.equal(modeOf(0, { mode: 'partial' }, tag('full')), 'partial');
   assert.equal(modeOf(0, {}, tag('full')), 'full');
-  assert.equal(modeOf(5, {}, noTags), 'partial');
+  assert.equal(modeOf(5, {}, []), 'partial');
   assert.equal(modeOf(0, { mode: 'full' }, tag('partial')), 'full');
-  assert.equal(
-    modeOf(10, { mode: 'full' }, () => ['ocf:observe-only']),
-    'partial',
-  );
+  assert.equal(modeOf(10, { mode: 'full' }, ['ocf:observe-only']), 'partial');
 });
 
 const PREFIX = 'OCF_RESKEY_CRM_meta_notify_';
@@ -178,14 +174,6 @@ function fenced(changes: Readonly<Record<string, string>> = {}): readonly string
 test('without notify variables there is no notification', () => {
   assert.equal(readNotification({}), undefined);
   assert.deepEqual(fencedByNotification(undefined), []);
-});
-
-test('names are paired with resources, and a missing resource is undefined', () => {
-  const notification = readNotification(vars({ ...FENCED, stop_uname: 'h3 h2', stop_resource: 'n:2' }));
-  assert.deepEqual(notification?.stop, [
-    { node: 'h3', resource: 'n:2' },
-    { node: 'h2', resource: undefined },
-  ]);
 });
 
 test('a node that is listed twice is returned once', () =>

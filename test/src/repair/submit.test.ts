@@ -144,7 +144,7 @@ describe('several jobs', () => {
 
   it('are reported as not confirmed if luxid does not answer', async () => {
     const call: LuxiCall = async (method) => {
-      throw new LuxiError({ kind: 'closed', method, received: 0, message: 'gone' });
+      throw new LuxiError({ kind: 'closed', method, message: 'gone' });
     };
     const attempts = await submitAll(call, ['a', 'b'].map(jobRequest));
     assert.deepEqual(
