@@ -41,7 +41,11 @@ export function assessSituation(purpose: Purpose, facts: SituationFacts): Situat
     ],
     fenced: states.flatMap(({ node, state }) => (state === 'fenced' ? [node] : [])),
   };
-  // Scenario: `observe-only-fences-no-missing-node-although-fencing-is-on`.
+  return withMode(situation, clusterTags);
+}
+
+/** Scenario: `observe-only-fences-no-missing-node-although-fencing-is-on`. */
+export function withMode(situation: Situation, clusterTags: readonly string[]): Situation {
   return withConditions(situation, { 'observe-only': isObserveOnly(clusterTags) && ONLY_OBSERVES });
 }
 
