@@ -10,6 +10,8 @@ import type { Ssconf } from '../ganeti/ssconf.ts';
 import { describeFailureOn, runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
 import { viewCluster } from '../health/observe.ts';
 import { formatProblem } from '../health/texts.ts';
+import { observeSituation } from '../permissions/guard.ts';
+import { runRollingCommand } from '../permissions/nodes.ts';
 import {
   checkEmptyingAhead,
   type Ending,
@@ -195,12 +197,13 @@ async function runCommand(session: Session, ssconf: Ssconf, node: string): Promi
   const remembered = await attemptOnMaster(session, (call) => rememberBoot(call, session, node, bootBefore));
   if (remembered.kind === 'failed') return stop(remembered.message);
   io.print(`${node}: runs ${words.join(' ')}\n`);
-  const outcome = await runOnNode(env, ssconf, {
+  const outcome = await runRollingCommand(env, await observeSituation(env, 'person'), ssconf, {
     node,
     words,
     timeoutMs: MAX_COMMAND_MS,
     onOutput: (text) => io.print(text),
   });
+  if (outcome.kind === 'failed') return stop(outcome.message);
   if (outcome.kind !== 'exited') return stop('the command did not end');
   if (outcome.code !== 0 && outcome.code !== SSH_FAILED)
     return stop(`the command failed with exit code ${outcome.code}`);

@@ -1,7 +1,7 @@
 // The actions on a node that need no job: they go to its noded, to our hooks there, or to Pacemaker.
 
-import type { Attempt } from '../env/attempt.ts';
-import type { Env } from '../env/env.ts';
+import type { Attempt, Failure } from '../env/attempt.ts';
+import type { Env, Outcome } from '../env/env.ts';
 import type { Daemon, DaemonResult } from '../ganeti/daemons.ts';
 import { restartDaemon } from '../ganeti/daemons.ts';
 import type { GuestInstance } from '../ganeti/guest-config.ts';
@@ -10,6 +10,8 @@ import { runGuestsHook } from '../ganeti/guests-hook.ts';
 import { runHookOn, toHookVars } from '../ganeti/noded.ts';
 import type { Noded } from '../ganeti/noded-guests.ts';
 import { killGuestOn, removeVolumeOn } from '../ganeti/noded-guests.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import { runOnNode } from '../ganeti/ssh.ts';
 import { setAttributeOfAny, setConnection, setStandby } from '../pacemaker/attributes.ts';
 import { ifAllowed } from './guard.ts';
 import type { GuardedAction, Situation } from './rules/table.ts';
@@ -29,6 +31,16 @@ export function changeStandby(
       ? setConnection(env, name, change === 'connect', PACEMAKER_TIMEOUT_MS)
       : setStandby(env, name, change === 'standby', PACEMAKER_TIMEOUT_MS);
   });
+}
+
+/** Runs the administrator's command on a node that a rolling maintenance has emptied. */
+export function runRollingCommand(
+  env: Env,
+  situation: Situation,
+  ssconf: Ssconf,
+  command: Parameters<typeof runOnNode>[2],
+): Promise<Outcome | Failure> {
+  return ifAllowed(situation, 'run-on-node', () => runOnNode(env, ssconf, command));
 }
 
 /** Restarts one of Ganeti's daemons on this node. */

@@ -77,6 +77,7 @@ const SCENARIOS: Readonly<Record<Exclude<GuardedAction, 'shun'>, Partial<Record<
     person: READMIT,
   },
   standby: { automatic: 'maintenance/the-master-role-moves-before-a-plain-reboot', person: MAINTENANCE },
+  'run-on-node': { person: 'maintenance/a-wrong-tag-of-one-instance-stops-no-rolling-maintenance' },
   'restart-daemon': { automatic: 'ocf-actions/in-full-mode-a-killed-confd-is-restarted' },
   'end-guest': { automatic: 'instances/a-migration-typed-by-hand-is-adopted-without-a-repair-tag' },
   'end-second-copy': { person: 'instances/a-second-copy-on-a-node-that-returns-is-the-first-problem' },
@@ -94,7 +95,8 @@ const SCENARIOS: Readonly<Record<Exclude<GuardedAction, 'shun'>, Partial<Record<
 
 /**
  * These would not happen without the table either. Without quorum Pacemaker stops luxid, and a node whose traffic is
- * blocked is always fenced, so that observe-only allows the block. A rehearsal drains right after `gnt-ha check`.
+ * blocked is always fenced, so that observe-only allows the block. A rehearsal drains right after `gnt-ha check`,
+ * and a rolling maintenance begins a node only while the cluster is healthy.
  */
 const GUARDED_TWICE = [
   'change-tags automatic',
@@ -102,6 +104,7 @@ const GUARDED_TWICE = [
   'assert-master person',
   'block-dead-node automatic',
   'drain rehearsal',
+  'run-on-node person',
 ];
 
 const PAUSE = ['gnt-ha master pause --for 1d'];

@@ -35,6 +35,7 @@ const EFFECTS: Readonly<Record<GuardedAction, RegExp>> = {
     /^(run \S*daemon-util \S+ ganeti-(luxid|wconfd|rapi)|run \S*daemon-util \S+-master)/,
   'assert-master': /^(noded \/node_(stop_master|deactivate_master_ip) |opcode .*"OP_CLUSTER_)/,
   standby: /^run (crm_attribute|attrd_updater) .*standby/,
+  'run-on-node': /^run ssh .* '?(reboot|true)'?$/,
   'restart-daemon': /^run \S*daemon-util \S+ ganeti-(noded|confd)/,
   'end-guest': /^(noded \/instance_shutdown|noded .*close-transfers)/,
   'end-second-copy': /^noded \/instance_shutdown/,

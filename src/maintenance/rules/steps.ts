@@ -134,7 +134,7 @@ export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
   if (isNeeded && !isShutdown) return { kind: 'refuse', text: `without ${name} the cluster has no quorum` };
   const refusal =
     (isMaster ? findRefusal(situation, 'move-master-role') : undefined) ?? findRefusal(situation, 'drain');
-  if (refusal !== undefined) return toStop(refusal);
+  if (refusal !== undefined) return toStop(refusal, node);
   if (isMaster && !facts.hasSuccessor)
     return { kind: 'refuse', text: 'no other node could take the master role' };
   if (busy !== undefined) return { kind: 'wait', text: busy };
@@ -157,12 +157,11 @@ export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
   return { kind: 'done', left };
 }
 
-/** A person has set the mode or the pause, so the command ends. Whatever else forbids a step may pass by itself. */
-function toStop(refusal: Refusal): MaintenanceStep {
+/** A pause refuses a maintenance that has not begun. One that has begun waits, so that no node is left half done. */
+function toStop(refusal: Refusal, { tags }: MaintainedNode): MaintenanceStep {
   if (refusal.kind === 'observe-only') return { kind: 'refuse', text: ROLE_STAYS };
-  return refusal.kind === 'pause' && !refusal.isUnknown
-    ? { kind: 'refuse', text: `${refusal.text}. ${adviseOn(refusal)}` }
-    : { kind: 'wait', text: refusal.text };
+  const isRefused = refusal.kind === 'pause' && !refusal.isUnknown && !isInMaintenance(tags);
+  return { kind: isRefused ? 'refuse' : 'wait', text: `${refusal.text}. ${adviseOn(refusal)}` };
 }
 
 function planMark(
@@ -329,7 +328,7 @@ export function decideOff(facts: MaintenanceFacts): MaintenanceStep {
   if (tags.includes(rehearsalTag)) return { kind: 'end-rehearsal', text: 'its rehearsal ends' };
   if (!isInMaintenance(tags)) return { kind: 'done', left: [] };
   const refusal = findRefusal(situation, 'drain');
-  if (refusal !== undefined) return toStop(refusal);
+  if (refusal !== undefined) return toStop(refusal, node);
   if (standby && !tags.includes(wasStandbyTag)) return { kind: 'unstandby', text: 'its standby ends' };
   // The node may be broken: somebody else has drained it, or it reports a fault.
   const staysDrained = tags.includes(wasDrainedTag) || findEvacuation(tags) !== undefined;

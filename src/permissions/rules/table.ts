@@ -161,6 +161,7 @@ const TABLE = {
     rehearsal: ['maintenance-mode'],
     person: ['maintenance-mode'],
   },
+  'run-on-node': { does: 'run the command of a rolling maintenance, such as `reboot`', person: ['pause'] },
   'restart-daemon': {
     does: "restart one of Ganeti's daemons, or fail a monitor so that Pacemaker does, in full mode",
     automatic: ['observe-only', 'pause'],

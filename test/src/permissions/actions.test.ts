@@ -6,6 +6,7 @@ import type { Env } from '../../../src/env/env.ts';
 import type { GuestInstance } from '../../../src/ganeti/guest-config.ts';
 import type { LuxiCall } from '../../../src/ganeti/luxi.ts';
 import { offlineNode, setTags, startup } from '../../../src/ganeti/opcodes.ts';
+import type { Ssconf } from '../../../src/ganeti/ssconf.ts';
 import * as firewall from '../../../src/permissions/firewall.ts';
 import * as jobs from '../../../src/permissions/jobs.ts';
 import * as master from '../../../src/permissions/master.ts';
@@ -21,9 +22,10 @@ function touch(): never {
   throw TOUCHED;
 }
 
-/** Any use of these three throws. */
+/** Any use of these four throws. */
 const env = new Proxy({}, { get: touch }) as Env;
 const guest = new Proxy({}, { get: touch }) as GuestInstance;
+const ssconf = new Proxy({}, { get: touch }) as Ssconf;
 const call: LuxiCall = touch;
 
 const NODED = { env, address: '192.0.2.2' };
@@ -57,6 +59,10 @@ const ACTIONS: Readonly<
   preferSuccessor: [(given) => master.preferSuccessor(env, given, { node: 'h2', name: 'a', value: 'b' })],
   stopMasterHere: [(given) => stopMasterHere(env, given, 'all', 1)],
   changeStandby: [(given) => nodes.changeStandby(env, given, 'h2', 'standby')],
+  runRollingCommand: [
+    (given) => nodes.runRollingCommand(env, given, ssconf, { node: 'h2', words: ['reboot'], timeoutMs: 1 }),
+    'person',
+  ],
   restartOwnDaemon: [(given) => nodes.restartOwnDaemon(env, given, 'ganeti-noded', 1)],
   endGuest: [(given) => nodes.endGuest(NODED, given, 'end-guest', guest)],
   removeVolume: [(given) => nodes.removeVolume(NODED, given, 'vg/lv'), 'person'],
