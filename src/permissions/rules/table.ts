@@ -194,7 +194,7 @@ const TABLE = {
     automatic: ['observe-only'],
   },
   'control-drbd': {
-    does: 'suspend the writes of a guest, or disconnect a fenced peer',
+    does: 'disconnect a fenced DRBD peer, or keep the writes of a guest suspended, which a pause also ends',
     automatic: ['observe-only'],
   },
 } as const satisfies Readonly<Record<string, Permission>>;
