@@ -148,7 +148,8 @@ describe('the table of permissions', () => {
       [kindAmong(pause, 'no-quorum', 'pause'), kindAmong(mode, 'pause')],
       ['pause', 'not-allowed'],
     );
-    assert.notEqual(adviseOn(pause), adviseOn(mode));
+    assert.match(adviseOn(pause), /gnt-ha resume/);
+    assert.doesNotMatch(adviseOn(mode), /gnt-ha resume/);
   });
 });
 
