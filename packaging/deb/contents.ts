@@ -1,10 +1,18 @@
 // The files that the deb and the rpm install.
 
-import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
-import { DOCS_DIR, EVENT_LOG_FILE, NOTIFY_DIR, OWN_LOG_DIR, SIMULATE_DIR } from '../../src/env/paths.ts';
+import {
+  DOCS_DIR,
+  EVENT_LOG_FILE,
+  HOOKS_DIR,
+  NOTIFY_DIR,
+  OWN_LOG_DIR,
+  SHIPPED_HOOKS_DIR,
+  SIMULATE_DIR,
+} from '../../src/env/paths.ts';
 import { GATE_HOOKS } from '../../src/ganeti/conditions.ts';
 import { bashCompletion } from '../completion/bash.ts';
 import { agentPage, type Edition } from '../man/agent-page.ts';
@@ -16,7 +24,7 @@ import { thirdPartyLicences } from './third-party.ts';
 
 /** Folders below packaging/, and where they are installed. Scripts must be executable, also in git. */
 const FOLDERS = [
-  ['hooks', 'etc/ganeti/hooks'],
+  ['hooks', SHIPPED_HOOKS_DIR],
   ['diagnose', 'usr/share/ganeti-ha/node-diagnose-commands'],
   ['fencing', 'usr/share/ganeti-ha'],
   ['notify', 'usr/share/ganeti-ha/notify'],
@@ -53,14 +61,25 @@ const NODE_HOOKS = [
   'node-remove-pre',
 ];
 
-/** Links are removed with the package. A configuration file would stay, and Ganeti would go on running it. */
+/** Installs a script that serves several hooks. */
 function stageHooks(stage: string, script: string, hooks: readonly string[]): void {
-  const installed = `/usr/share/ganeti-ha/${script}`;
-  cpSync(join(import.meta.dirname, '..', script), join(stage, installed));
+  cpSync(join(import.meta.dirname, '..', script), join(stage, SHIPPED_HOOKS_DIR, '..', script));
   for (const hook of hooks) {
-    const folder = join(stage, `etc/ganeti/hooks/${hook}.d`);
+    const folder = join(stage, SHIPPED_HOOKS_DIR, `${hook}.d`);
     mkdirSync(folder);
-    symlinkSync(installed, join(folder, 'ganeti-ha'));
+    symlinkSync(`../../${script}`, join(folder, 'ganeti-ha'));
+  }
+}
+
+/**
+ * Ganeti gets only links. dpkg would treat a file below /etc as configuration: it would not restore a deleted one, and
+ * would leave it behind when the package is removed.
+ */
+function linkHooks(stage: string): void {
+  for (const folder of readdirSync(join(stage, SHIPPED_HOOKS_DIR))) {
+    mkdirSync(join(stage, HOOKS_DIR, folder), { recursive: true });
+    for (const name of readdirSync(join(stage, SHIPPED_HOOKS_DIR, folder)))
+      symlinkSync(join(SHIPPED_HOOKS_DIR, folder, name), join(stage, HOOKS_DIR, folder, name));
   }
 }
 
@@ -92,6 +111,7 @@ export function stageContents(
   cpSync(join(import.meta.dirname, '../drbd-handler'), join(stage, 'usr/share/ganeti-ha/drbd-handler'));
   stageHooks(stage, 'ganeti-hook', NODE_HOOKS);
   stageHooks(stage, 'instance-hook', GATE_HOOKS);
+  linkHooks(stage);
   // No administrator must have to enable these: a node that lacks one gives no sign of that until it is too late.
   mkdirSync(join(stage, UNITS, 'multi-user.target.wants'), { recursive: true });
   for (const unit of ENABLED_UNITS)

@@ -35,8 +35,7 @@ chmod -R u=rwX,go=rX .
 rm -r usr/share/lintian
 mv usr/share/zsh/vendor-completions usr/share/zsh/site-functions
 # Debian wants these links absolute, and rpmlint relative.
-find etc/ganeti/hooks -type l -exec ln -sf ../../../../usr/share/ganeti-ha/ganeti-hook {} \;
-find etc/ganeti/hooks/instance-* -type l -exec ln -sf ../../../../usr/share/ganeti-ha/instance-hook {} \;
+for link in etc/ganeti/hooks/*/*; do ln -sf "../../../..$(readlink "$link")" "$link"; done
 
 %post
 set -- configure
@@ -56,10 +55,7 @@ set -- remove
 
 %files
 %dir /etc/ganeti/hooks/*.d
-%config(noreplace) /etc/ganeti/hooks/ma*.d/*
-/etc/ganeti/hooks/cluster-*.d/*
-/etc/ganeti/hooks/instance-*.d/*
-/etc/ganeti/hooks/node-*.d/*
+/etc/ganeti/hooks/*.d/*
 /etc/ganeti-ha
 %config(noreplace) /etc/cron.d/ganeti-ha-notify
 %config(noreplace) /etc/logrotate.d/ganeti-ha

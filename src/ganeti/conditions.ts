@@ -1,6 +1,7 @@
 // Opcodes that run only while a condition holds. Our hook for instances checks it under Ganeti's locks.
 
 import type { Files } from '../env/env.ts';
+import { HOOKS_DIR } from '../env/paths.ts';
 import { reasonTexts } from './job.ts';
 import { isOwnOpcode } from './jobs.ts';
 import {
@@ -101,8 +102,6 @@ export function findBrokenCondition(op: Opcode, instance: LockedInstance): strin
     ? undefined
     : `its mirror is on ${secondary} now, so it is not moved`;
 }
-
-const HOOKS_DIR = '/etc/ganeti/hooks';
 
 /**
  * Whether `failOverInSteps` is safe on this master. It needs our hooks. And it would leave out an administrator's hooks

@@ -2,6 +2,7 @@
 
 import * as v from 'valibot';
 import { type Failure, failure } from '../env/attempt.ts';
+import { RESTORE_HOOKS } from './hooks.ts';
 import { parseJson } from './json.ts';
 import { runHookOn, toHookVars } from './noded.ts';
 import { type Noded, SLOW_CALL_MS } from './noded-guests.ts';
@@ -85,7 +86,7 @@ export async function runGuestsHook<R extends GuestsRequest>(
 ): Promise<HookResult<R['kind']>> {
   const ran = await runHookOn(env, address, GUESTS_HOOK, toHookVars(request), timeoutMs);
   if (ran.kind === 'failed') return ran;
-  if (ran.output === undefined) return failure(`the hook ${GUESTS_HOOK} is missing. Install ganeti-ha there`);
+  if (ran.output === undefined) return failure(`the hook ${GUESTS_HOOK} is missing. ${RESTORE_HOOKS}`);
   const parsed = v.safeParse(GUESTS_ANSWERS[request.kind], parseJson(ran.output));
   return parsed.success
     ? { kind: 'ok', answer: parsed.output }

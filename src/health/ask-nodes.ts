@@ -5,6 +5,7 @@ import * as v from 'valibot';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { inBrackets } from '../env/format.ts';
+import { RESTORE_HOOKS } from '../ganeti/hooks.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { runHookOn } from '../ganeti/noded.ts';
 import { readSsconf, readSsconfLines } from '../ganeti/ssconf.ts';
@@ -159,7 +160,7 @@ async function askNode(
   }
   const read = v.safeParse(ANSWER, parseJson(ran.output ?? ''));
   if (!read.success) {
-    const text = `The hook ${PROBLEMS_HOOK} gives no answer on ${node}, so the problems of that node are not known. Install this version of ganeti-ha there.`;
+    const text = `The hook ${PROBLEMS_HOOK} gives no answer on ${node}, so the problems of that node are not known. ${RESTORE_HOOKS}`;
     return { found: [], silence: { code: 'GNH381', node, text, isPublic: true } };
   }
   const [uptimeSeconds, ...all] = read.output;

@@ -16,18 +16,26 @@ const PROJECT = join(import.meta.dirname, '../..');
 const DIAGNOSE = './usr/share/ganeti-ha/node-diagnose-commands/';
 const CRON = '/etc/cron.d/ganeti-ha-notify';
 const LOGROTATE = '/etc/logrotate.d/ganeti-ha';
+const SHIPPED = '/usr/share/ganeti-ha/hooks';
+
+/** The hooks that have a script of their own. */
 const HOOKS = [
-  '/etc/ganeti/hooks/maintd-check-post.d/ganeti-ha',
-  '/etc/ganeti/hooks/maintd-diagnose-post.d/ganeti-ha',
-  '/etc/ganeti/hooks/maintd-fenced-post.d/ganeti-ha',
-  '/etc/ganeti/hooks/maintd-guests-post.d/ganeti-ha',
-  '/etc/ganeti/hooks/maintd-logbook-post.d/ganeti-ha',
-  '/etc/ganeti/hooks/maintd-problems-post.d/ganeti-ha',
-  '/etc/ganeti/hooks/maintd-repair-post.d/ganeti-ha',
-  '/etc/ganeti/hooks/maintd-reports-post.d/ganeti-ha',
-  '/etc/ganeti/hooks/maintd-shun-post.d/ganeti-ha',
-  '/etc/ganeti/hooks/master-ip-turnup-post.d/ganeti-maintd',
+  ...['check', 'diagnose', 'fenced', 'guests', 'logbook', 'problems', 'repair', 'reports', 'shun'].map(
+    (name) => `maintd-${name}-post.d/ganeti-ha`,
+  ),
+  'master-ip-turnup-post.d/ganeti-maintd',
 ];
+
+/** The other hooks, each with the script that it shares. */
+const SHARING = new Map([
+  ...['export', 'failover', 'migrate', 'modify', 'move', 'reboot', 'start'].map(
+    (name) => [`instance-${name}-pre.d/ganeti-ha`, 'instance-hook'] as const,
+  ),
+  ...['add', 'modify', 'remove'].flatMap((name) =>
+    ['pre', 'post'].map((phase) => [`node-${name}-${phase}.d/ganeti-ha`, 'ganeti-hook'] as const),
+  ),
+  ['cluster-rename-post.d/ganeti-ha', 'ganeti-hook'],
+]);
 
 describe('the Debian package', () => {
   let deb = '';
@@ -49,23 +57,10 @@ describe('the Debian package', () => {
     const files = paths.filter(
       (path) => !path.endsWith('/') && !path.startsWith(DIAGNOSE) && !path.startsWith(`.${DOCS_DIR}/`),
     );
-    const link = (hook: string) =>
-      `./etc/ganeti/hooks/${hook}.d/ganeti-ha -> /usr/share/ganeti-ha/ganeti-hook`;
+    const hooks = [...HOOKS, ...SHARING.keys()].sort();
     assert.deepEqual(files.sort(), [
       `.${CRON}`,
-      link('cluster-rename-post'),
-      ...['export', 'failover', 'migrate', 'modify', 'move', 'reboot', 'start'].map(
-        (name) => `./etc/ganeti/hooks/instance-${name}-pre.d/ganeti-ha -> /usr/share/ganeti-ha/instance-hook`,
-      ),
-      ...HOOKS.map((hook) => `.${hook}`),
-      ...[
-        'node-add-post',
-        'node-add-pre',
-        'node-modify-post',
-        'node-modify-pre',
-        'node-remove-post',
-        'node-remove-pre',
-      ].map(link),
+      ...hooks.map((hook) => `./etc/ganeti/hooks/${hook} -> ${SHIPPED}/${hook}`),
       `.${LOGROTATE}`,
       './usr/lib/ganeti-ha/ganeti-ha',
       './usr/lib/ganeti-ha/ganeti-shun -> ganeti-ha',
@@ -103,6 +98,9 @@ describe('the Debian package', () => {
       './usr/share/ganeti-ha/bmc-password',
       './usr/share/ganeti-ha/drbd-handler',
       './usr/share/ganeti-ha/ganeti-hook',
+      ...hooks.map(
+        (hook) => `.${SHIPPED}/${hook}${SHARING.has(hook) ? ` -> ../../${SHARING.get(hook)}` : ''}`,
+      ),
       './usr/share/ganeti-ha/instance-hook',
       './usr/share/ganeti-ha/ipmitool',
       './usr/share/ganeti-ha/monitoring/ganeti-ha-dashboard.json',
@@ -132,7 +130,11 @@ describe('the Debian package', () => {
   it('has the hooks of noded and all diagnose scripts as executable files', () => {
     const scripts = readdirSync(join(PROJECT, 'packaging/diagnose')).map((name) => `${DIAGNOSE}${name}`);
     const listing = execFileSync('dpkg-deb', ['--contents', deb], { encoding: 'utf8' }).split('\n');
-    for (const path of [...HOOKS.map((hook) => `.${hook}`), './usr/share/ganeti-ha/ganeti-hook', ...scripts])
+    for (const path of [
+      ...HOOKS.map((hook) => `.${SHIPPED}/${hook}`),
+      './usr/share/ganeti-ha/ganeti-hook',
+      ...scripts,
+    ])
       assert.ok(
         listing.some((line) => line.startsWith('-rwxr-xr-x') && line.endsWith(` ${path}`)),
         path,
@@ -145,9 +147,9 @@ describe('the Debian package', () => {
       assert.ok(listing.includes(` .${DOCS_DIR}/reasons/${code}.md\n`), code);
   });
 
-  it('keeps changes of the administrator to the files in /etc', () => {
+  it('treats only the files for cron and logrotate as configuration, and no hook', () => {
     const conffiles = execFileSync('dpkg-deb', ['--info', deb, 'conffiles'], { encoding: 'utf8' });
-    assert.deepEqual(conffiles.trim().split('\n'), [CRON, ...HOOKS, LOGROTATE]);
+    assert.deepEqual(conffiles.trim().split('\n'), [CRON, LOGROTATE]);
   });
 
   it('depends on the programs that the agents call and on the libraries of the binary', () => {

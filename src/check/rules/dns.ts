@@ -4,10 +4,10 @@ import { HOSTS_FILE, NSSWITCH_FILE } from '../../cluster/rules/hosts-file.ts';
 import { listSome } from '../../env/format.ts';
 import type { Lookups } from '../lookups.ts';
 import {
+  adviseSilent,
   type FactsOnMaster,
   type Finding,
   ok,
-  START_NODED,
   unknown,
   warningUnlessAccepted,
 } from './finding.ts';
@@ -34,7 +34,10 @@ export function assessLookups(facts: FactsOnMaster): Finding {
   const silent = answers.flatMap(({ node, lookups }) => (lookups === undefined ? [node] : []));
   return silent.length === 0
     ? ok('each node finds the nodes, the cluster and the fence devices without DNS')
-    : unknown(`it is not known which names need DNS on ${listSome(silent)}`, START_NODED);
+    : unknown(
+        `it is not known which names need DNS on ${listSome(silent)}`,
+        adviseSilent(facts.master.readiness.values()),
+      );
 }
 
 const NEEDS: readonly {

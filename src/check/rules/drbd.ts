@@ -5,7 +5,16 @@ import { listSome } from '../../env/format.ts';
 import { DRBD_HELPER } from '../../env/paths.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import type { Readiness } from '../node-hook.ts';
-import { type FactsOnMaster, type Finding, failed, findWorst, ok, unknown, warning } from './finding.ts';
+import {
+  adviseSilent,
+  type FactsOnMaster,
+  type Finding,
+  failed,
+  findWorst,
+  ok,
+  unknown,
+  warning,
+} from './finding.ts';
 
 /**
  * After a split brain, these policies overwrite no copy that has changed (Linux, drbd_receiver.c, drbd_asb_recover_1p).
@@ -29,7 +38,12 @@ export function assessDrbd({ master, snapshot }: FactsOnMaster): Finding {
   const ofNodes = [...readiness].flatMap(([node, answer]) =>
     answer.kind === 'known' && answer.value.drbd !== undefined
       ? assessNode(node, { ...answer.value.drbd, isGuarded: guards.get(node) === 'guarded' }, isObserving)
-      : [unknown(`${node} has not reported its DRBD devices`, `Run there: drbdsetup show all`)],
+      : [
+          unknown(
+            `${node} has not reported its DRBD devices`,
+            answer.kind === 'known' ? 'Run there: drbdsetup show all' : adviseSilent([answer]),
+          ),
+        ],
   );
   const isLasting = drbd.diskOptions.every(({ options }) => options.includes('--fencing'));
   const ofNewDevices =

@@ -7,6 +7,7 @@ import { lacksTag, readPolicy } from '../../repair/rules/policy.ts';
 import { type InstancePrediction, isRiskAccepted, type Risk } from '../../repair/rules/prediction.ts';
 import { CLUSTER, UNPROTECTED } from '../../repair/tags.ts';
 import {
+  adviseSilent,
   type CheckFacts,
   type FactsOnMaster,
   type Finding,
@@ -17,7 +18,6 @@ import {
   onMaster,
   pacemakerUnavailable,
   type Question,
-  START_NODED,
   selectProblems,
   unknown,
   warning,
@@ -191,7 +191,7 @@ function assessMaintenance(facts: CheckFacts): Finding {
 function assessSimulations({ master: { readiness } }: FactsOnMaster): Finding {
   const findings = [...readiness].flatMap(([node, answer]) =>
     answer.kind === 'unknown'
-      ? [unknown(`${node}: ${answer.message}`, START_NODED)]
+      ? [unknown(`${node}: ${answer.message}`, adviseSilent([answer]))]
       : answer.value.simulations.map((text) => failed(`${node}: ${text}`, 'Remove that file')),
   );
   return findWorst(findings) ?? ok('no node has a simulation file');

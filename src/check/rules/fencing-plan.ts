@@ -13,13 +13,13 @@ import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import type { Readiness } from '../node-hook.ts';
 import {
   adviseSetting,
+  adviseSilent,
   type FactsOnMaster,
   type Finding,
   failed,
   findWorst,
   listMembers,
   type MasterFacts,
-  START_NODED,
   unknown,
   warning,
 } from './finding.ts';
@@ -42,6 +42,8 @@ export interface FencingFacts {
   readonly members: readonly string[];
   /** By Pacemaker's name. A node that did not answer is missing. */
   readonly readiness: ReadonlyMap<string, Readiness>;
+  /** What to do about such nodes. Undefined if all have answered. */
+  readonly silenceRemedy: string | undefined;
   readonly bmcAddresses: MasterFacts['bmcAddresses'];
 }
 
@@ -55,6 +57,8 @@ export function collectFencingFacts({ snapshot, master }: FactsOnMaster, setup: 
     setup,
     members: listMembers(snapshot),
     readiness: new Map(answers),
+    silenceRemedy:
+      answers.length < master.readiness.size ? adviseSilent(master.readiness.values()) : undefined,
     bmcAddresses: master.bmcAddresses,
   };
 }
@@ -81,7 +85,7 @@ export function planFencing(
   const by = others.filter((member) => isReset || devices.some((id) => usableBy(member)?.includes(id)));
   const harm = findWorst([
     ...usableLevels.map((level) => findHarm(facts, name, level)),
-    isReset ? assessSbd(name, readiness.get(name)) : undefined,
+    isReset ? assessSbd(facts, name) : undefined,
   ]);
   const useful = usableLevels.filter((level) => canSwitchOff(listDevices(setup, level)));
   const unresponsive = others.filter((member) => usableBy(member) === undefined);
@@ -89,7 +93,8 @@ export function planFencing(
   return {
     by,
     devices: isReset && devices.length === 0 ? [WATCHDOG] : devices,
-    deviceProblem: harm ?? (useful.length > 0 || isReset ? undefined : describeMissing(name, unresponsive)),
+    deviceProblem:
+      harm ?? (useful.length > 0 || isReset ? undefined : describeMissing(facts, name, unresponsive)),
     answerProblem: joinAnswers(isReset ? [...answers, undefined] : answers),
     needsPower:
       !isReset && useful.length > 0 && useful.every((level) => listDevices(setup, level).some(isInsideNode)),
@@ -111,9 +116,13 @@ function reliesOnWatchdog(
 }
 
 /** Pacemaker only waits, and then assumes that the node has reset itself. */
-function assessSbd(name: string, answer: Readiness | undefined): Finding | undefined {
+function assessSbd({ readiness, silenceRemedy }: FencingFacts, name: string): Finding | undefined {
+  const answer = readiness.get(name);
   if (answer?.sbd.isRunning === undefined)
-    return unknown(`${name} does not say whether sbd runs there`, START_NODED);
+    return unknown(
+      `${name} does not say whether sbd runs there`,
+      silenceRemedy ?? 'Run there: systemctl status sbd',
+    );
   const { isRunning, device, path } = answer.sbd;
   if (!isRunning)
     return failed(
@@ -152,11 +161,15 @@ function canSwitchOff(level: readonly ConfiguredDevice[]): boolean {
   return hasSwitch && !level.some(({ agent }) => agent === 'fence_kdump');
 }
 
-function describeMissing(name: string, unresponsive: readonly string[]): Finding {
+function describeMissing(
+  { silenceRemedy }: FencingFacts,
+  name: string,
+  unresponsive: readonly string[],
+): Finding {
   return unresponsive.length > 0
     ? unknown(
         `the fencer of ${unresponsive.join(', ')} does not say whether it could fence ${name}`,
-        'Check noded and Pacemaker there',
+        silenceRemedy ?? 'Run there: systemctl status pacemaker',
       )
     : failed(
         `no other member has a fence device, or a complete level, for ${name}`,
@@ -199,7 +212,7 @@ function findHarm(
 const CALLS_PER_FENCING = 3;
 
 function assessTrials(
-  { setup, readiness }: FencingFacts,
+  { setup, readiness, silenceRemedy }: FencingFacts,
   name: string,
   id: string,
   failing: readonly string[],
@@ -212,7 +225,10 @@ function assessTrials(
     ),
   );
   if (trials.length === 0)
-    return unknown(`no remaining member has tried ${id}`, `Test it: gnt-ha rehearse ${name}`);
+    return unknown(
+      `no remaining member has tried ${id}`,
+      silenceRemedy ?? `Test it: gnt-ha rehearse ${name}`,
+    );
   const errors = trials.flatMap(({ by, result }) => (result.kind === 'no-answer' ? [{ by, ...result }] : []));
   const [error] = errors;
   if (error !== undefined) {

@@ -52,10 +52,10 @@ export interface SimulatedFailure {
   readonly schedule: ScheduleAnswer;
 }
 
-/** An answer that may be missing. It never counts as a good one. */
+/** An answer that may be missing. It never counts as a good one. `remedy`: set if the cause is known. */
 export type Answer<T> =
   | { readonly kind: 'known'; readonly value: T }
-  | { readonly kind: 'unknown'; readonly message: string };
+  | { readonly kind: 'unknown'; readonly message: string; readonly remedy?: string };
 
 export function toUnknown({ message }: { readonly message: string }): Answer<never> {
   return { kind: 'unknown', message };
@@ -218,7 +218,11 @@ export function adviseSetting(change: string): string {
   return `${change}. If you configure Pacemaker by hand, see ${DOCS_DIR}/configure.md. Otherwise run: gnt-ha setup`;
 }
 
-export const START_NODED = 'Run there: daemon-util start ganeti-noded';
+/** Returns the remedy for the nodes that have not given these answers. */
+export function adviseSilent(answers: Iterable<Answer<unknown>>): string {
+  const [known] = [...answers].flatMap((answer) => (answer.kind === 'unknown' && answer.remedy) || []);
+  return known ?? 'If that node is not just busy, run there: daemon-util start ganeti-noded';
+}
 
 export const NO_PACEMAKER = { key: 'no-pacemaker', subject: '' } as const;
 

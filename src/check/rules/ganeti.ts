@@ -2,6 +2,7 @@
 
 import { listSome } from '../../env/format.ts';
 import { NOTIFY_DIR } from '../../env/paths.ts';
+import { RESTORE_HOOKS } from '../../ganeti/hooks.ts';
 import type { JobOutcome } from '../../ganeti/jobs.ts';
 import type { VerifyReport } from '../../ganeti/noded.ts';
 import { formatProblem } from '../../health/texts.ts';
@@ -12,6 +13,7 @@ import { assessLookups } from './dns.ts';
 import { assessDrbd } from './drbd.ts';
 import {
   type Answer,
+  adviseSilent,
   type CheckFacts,
   type FactsOnMaster,
   type Finding,
@@ -23,7 +25,6 @@ import {
   ok,
   onMaster,
   type Question,
-  START_NODED,
   selectProblems,
   unknown,
   warning,
@@ -137,7 +138,11 @@ function splitAnswers<T>(answers: ReadonlyMap<string, Answer<T>>): {
   const missing = [...answers].flatMap(([node, answer]) =>
     answer.kind === 'unknown' ? [`${node}: ${answer.message}`] : [],
   );
-  return { known, unresponsive: missing.length === 0 ? undefined : unknown(missing.join('; '), START_NODED) };
+  return {
+    known,
+    unresponsive:
+      missing.length === 0 ? undefined : unknown(missing.join('; '), adviseSilent(answers.values())),
+  };
 }
 
 const DAY_MS = 86_400_000;
@@ -219,8 +224,23 @@ function assessVersions({ master: { nodes, programs, readiness }, fencing }: Fac
       `Pacemaker differs (feature set): ${describeGroups(features)}`,
       'Install the same version on all nodes',
     );
-  const same = ok(`Ganeti ${[...releases.keys()].join()} and the same programs on all nodes`);
-  return findMissedSetup(readiness) ?? unresponsive ?? sizes.unresponsive ?? same;
+  return (
+    findWorst([
+      findMissingHooks(readiness),
+      findMissedSetup(readiness),
+      unresponsive ?? sizes.unresponsive ?? splitAnswers(readiness).unresponsive,
+      fencing.kind === 'unknown' ? unknown(fencing.message, 'See: systemctl status pacemaker') : undefined,
+    ]) ?? ok(`Ganeti ${[...releases.keys()].join()} and the same programs on all nodes`)
+  );
+}
+
+/** Nothing else would notice that the gate is gone, because Ganeti runs a job also without a hook. */
+function findMissingHooks(readiness: MasterFacts['readiness']): Finding | undefined {
+  const lacking = splitAnswers(readiness).known.filter(([, { missingHooks }]) => missingHooks?.length);
+  if (lacking.length === 0) return undefined;
+  const hooks = new Set(lacking.flatMap(([, { missingHooks = [] }]) => missingHooks));
+  const text = `hooks of ganeti-ha are missing or changed on ${listSome(lacking.map(([node]) => node))}: ${listSome([...hooks])}`;
+  return { ...warning(text, RESTORE_HOOKS), isDue: true };
 }
 
 /** An offline node gets no change from setup. */

@@ -21,6 +21,7 @@ import {
 } from '../../repair/rules/prediction.ts';
 import { collectFencingFacts, planFencing } from './fencing-plan.ts';
 import {
+  adviseSilent,
   type CheckFacts,
   type FactsOnMaster,
   type Finding,
@@ -29,7 +30,6 @@ import {
   hasCode,
   MASTER_AGENTS,
   type SimulatedFailure,
-  START_NODED,
   unknown,
   warning,
 } from './finding.ts';
@@ -240,7 +240,7 @@ export function assessCandidate({ snapshot, master }: FactsOnMaster, node: strin
   if (!snapshot.ssconf.masterCandidates.includes(node))
     return failure(`${node} is no master candidate`, 'See the line constraints');
   const answer = readiness.get(node) ?? { kind: 'unknown', message: 'it was not asked' };
-  if (answer.kind === 'unknown') return unknown(`${node}: ${answer.message}`, START_NODED);
+  if (answer.kind === 'unknown') return unknown(`${node}: ${answer.message}`, adviseSilent([answer]));
   if (needs === undefined) return unknown("Ganeti's configuration cannot be read", 'See: gnt-cluster verify');
   const { obstacles, doubts, missingPaths, serial = needs.serial } = answer.value;
   const missing = missingPaths.filter(

@@ -9,8 +9,8 @@ import { reportOfMaster } from './remote.ts';
 interface Pieces {
   /** What happens to the file of setup, and to the secrets. */
   readonly copies: readonly string[];
-  /** The steps that change /etc/hosts. */
-  readonly hosts: readonly MembershipStep[];
+  /** The steps that restore hooks, or change /etc/hosts. */
+  readonly upkeep: readonly MembershipStep[];
   readonly steps: readonly MembershipStep[];
   readonly notify: readonly string[];
   readonly parts: readonly ConfigurationPart[];
@@ -20,7 +20,7 @@ interface Pieces {
 /** At most ten lines. Each begins with a verb. */
 export function outlinePlan(
   facts: SetupFacts,
-  { copies, hosts, steps, notify, parts, last }: Pieces,
+  { copies, upkeep, steps, notify, parts, last }: Pieces,
 ): readonly string[] {
   const join = (pieces: readonly { readonly text: string }[]): readonly string[] =>
     pieces.length === 0 ? [] : [listSome([...new Set(pieces.map(({ text }) => text))], '; ')];
@@ -33,6 +33,6 @@ export function outlinePlan(
     ...copies,
     ...parts.map(({ text }) => text),
     ...notify,
-    ...join([...hosts, ...last]),
+    ...join([...upkeep, ...last]),
   ];
 }

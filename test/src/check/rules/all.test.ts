@@ -12,6 +12,7 @@ import { NO_RECORDS } from '../../../../src/drbd/rules/records.ts';
 import { DRBD_HELPER } from '../../../../src/env/paths.ts';
 import type { ConfiguredDevice } from '../../../../src/fencing/devices.ts';
 import type { SbdReport } from '../../../../src/fencing/watchdog.ts';
+import { RESTORE_HOOKS } from '../../../../src/ganeti/hooks.ts';
 import type { Needs } from '../../../../src/ganeti/needs.ts';
 import type { VerifyReport } from '../../../../src/ganeti/noded.ts';
 import type { Problem } from '../../../../src/ocf/result.ts';
@@ -346,7 +347,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     NO_FENCING,
   ],
   ['fencing off', pacemaker({ stonithEnabled: false }), 'failed', 'fencing-enabled'],
-  ['no answer of crm_mon about devices', { fencing: NO_REPLY }, 'unknown', 'fencing-answer'],
+  ['no answer of crm_mon about devices', { fencing: NO_REPLY }, 'unknown', 'fencing-answer versions'],
   ['no answer of the fencers', answering('abc', { usable: {} }), 'unknown', `${NO_FENCING} offline`],
   ['no receiver', answering('abc', { notify: { ...NOTIFY, receivers: [] } }), 'warning', 'notifications'],
   [
@@ -593,6 +594,12 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ],
   ['a clock that is 11 s slow', onB({ clockMs: -11_000 }), 'warning', 'clocks'],
   ['a clock that Ganeti refuses', onB({ clockMs: 151_000 }), 'failed', 'clocks'],
+  [
+    'a node without the gate',
+    answering('b', { missingHooks: ['instance-start-pre.d/ganeti-ha'] }),
+    'warning',
+    'versions',
+  ],
   ['an older Ganeti', onB({ release: '3.0.1' }), 'warning', 'versions'],
   ['a newer ganeti-ha on b', answering('b', { version: '0.3.0' }), 'warning', 'versions'],
   ['a Ganeti that is too old', onB({ release: '2.16.1' }), 'failed', 'versions'],
@@ -793,6 +800,16 @@ describe('the check of a cluster', () => {
     };
     assert.match(textWith(1, 2, 2), /has not reached a, .*: gnt-ha setup$/);
     assert.equal(textWith(2, 2, undefined), '');
+  });
+
+  it('gives one advice for all that is not known because the hooks are purged', () => {
+    const purged = { kind: 'unknown', message: 'the hook gives no answer', remedy: RESTORE_HOOKS } as const;
+    const readiness = new Map(NODES.map((node) => [node, purged]));
+    const report = answerQuestions({ ...HEALTHY, ...master({ readiness }) });
+    const [first] = listCauses(report);
+    assert.equal(first?.remedy, RESTORE_HOOKS);
+    assert.ok(first.ids.includes('versions'));
+    assert.doesNotMatch(JSON.stringify(report), /ganeti-noded/);
   });
 
   it('tells a failed line beside a problem that has another cause', () => {
