@@ -8,7 +8,7 @@ import {
   TEMPLATES,
   type Template,
 } from '../src/repair/facts.ts';
-import { diagnose, STORAGE } from '../src/repair/rules/diagnose.ts';
+import { diagnose, storageOf } from '../src/repair/rules/diagnose.ts';
 import type { Storage, TableState } from '../src/repair/rules/table.ts';
 
 const HEAD = `# What is done for each kind of disk
@@ -81,7 +81,7 @@ export function repairPage(): string {
 }
 
 function storageSection(storage: Storage): string {
-  const templates = TEMPLATES.filter((template) => STORAGE[template] === storage);
+  const templates = TEMPLATES.filter((template) => storageOf({ template }) === storage);
   const [template] = templates;
   if (template === undefined) return '';
   const states = Object.keys(STATES) as Shown[];

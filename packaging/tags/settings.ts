@@ -13,6 +13,7 @@ import {
   MIRROR_WAIT,
   PREFER_AVAILABILITY,
   PRIORITY,
+  STORAGE_TAG,
   UNPROTECTED,
 } from '../../src/repair/tags.ts';
 import type { Tag, TagGroup } from './tag.ts';
@@ -97,6 +98,17 @@ const REPAIRS: TagGroup = {
       INSTANCE,
       'You accept that this instance would stay down if its node died.',
       '[`gnt-ha check`](check.md) warns',
+    ),
+    yours(
+      `${STORAGE_TAG}PROVIDER:shared`,
+      CLUSTER,
+      'All nodes reach the same volumes of this `ext` provider. The name `blockdev` stands for block devices that are not named by an ID.',
+      'its instances [do not count as protected](placement.md#storage-that-may-not-be-shared)',
+    ),
+    yours(
+      `${STORAGE_TAG}PROVIDER:local`,
+      CLUSTER,
+      'Each node has volumes of its own with this provider, so its instances never leave their node.',
     ),
     yours(
       REPAIR_OFF,

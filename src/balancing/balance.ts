@@ -2,10 +2,13 @@
 
 import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
+import { readGuestConfig } from '../ganeti/guest-config.ts';
 import { type InstanceJob, queryMoves } from '../ganeti/instances.ts';
 import { type LuxiResult, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import { findLack, surveyNodes } from '../ganeti/needs.ts';
 import { runHbal } from '../permissions/jobs.ts';
 import type { RepairFacts } from '../repair/facts.ts';
+import { groupOnlineNodes } from '../repair/rules/diagnose.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import { type BalancingFacts, planBalancing } from './rules.ts';
 
@@ -36,15 +39,16 @@ const HBAL_TIMEOUT_MS = 120_000;
  * Lets hbal submit the first set of moves in each node group, if `planBalancing` allows it. This can take some minutes,
  * so a loop must not wait for it. Never start it twice at the same time.
  */
-export async function balance(env: Env, input: Omit<BalancingFacts, 'moved'>): Promise<BalancingResult> {
+export async function balance(env: Env, input: Omit<BalancingFacts, 'pinned'>): Promise<BalancingResult> {
   // luxid is asked only if nothing else forbids balancing.
-  const early = planBalancing({ ...input, moved: new Set() });
+  const early = planBalancing({ ...input, pinned: new Set() });
   if (early.kind === 'wait') return early;
   const moves = await loadMoves(env);
   if (moves.kind === 'failed')
     return { kind: 'ran', jobs: [], failures: [`${moves.error.message} No instance was balanced.`] };
-  const moved = new Set(moves.value.flatMap(({ instances }) => instances));
-  const plan = planBalancing({ ...input, moved });
+  const moved = moves.value.flatMap(({ instances }) => instances);
+  const pinned = new Set([...moved, ...(await listDemanding(env, input.facts))]);
+  const plan = planBalancing({ ...input, pinned });
   if (plan.kind === 'wait') return plan;
   const ended = await Promise.all(
     plan.runs.map(async ({ group, args }) => {
@@ -64,6 +68,25 @@ export async function balance(env: Env, input: Omit<BalancingFacts, 'moved'>): P
         ];
   });
   return { kind: 'ran', jobs: [...jobs], failures };
+}
+
+/**
+ * Returns the instances that some node of their group cannot run, or has not said so. hbal takes no list of possible
+ * nodes, so they do not move at all. Scenario: `balancing-leaves-an-instance-that-a-node-cannot-run`.
+ */
+async function listDemanding(env: Env, { nodes, instances }: RepairFacts): Promise<readonly string[]> {
+  const [config, online] = [readGuestConfig(env), groupOnlineNodes(nodes)];
+  const names = instances.map(({ name }) => name);
+  const survey = await surveyNodes(
+    env,
+    config.kind === 'known' ? config : undefined,
+    [...online.values()].flat(),
+    names,
+  );
+  return instances.flatMap(({ name, primary }) => {
+    const group = online.get(nodes.get(primary)?.group ?? '') ?? [];
+    return group.every((node) => survey?.answers.has(node) && !findLack(survey, name, node)) ? [] : [name];
+  });
 }
 
 /** Says which instance each of these jobs moves, and where. `facts`: from before the jobs. Leaves out unknown jobs. */

@@ -5,7 +5,7 @@ import { formatTime } from '../env/format.ts';
 import { isObservedHealthy } from '../instances/rules/health.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import type { RepairFacts, RepairInstance, RepairPlan } from '../repair/facts.ts';
-import { groupOnlineNodes, STORAGE } from '../repair/rules/diagnose.ts';
+import { groupOnlineNodes, storageOf } from '../repair/rules/diagnose.ts';
 import { createPolicyLookup } from '../repair/rules/policy.ts';
 import { readRepairTagState } from '../repair/tags.ts';
 import { findEvacuation } from '../state/incident-tags.ts';
@@ -105,8 +105,8 @@ export interface BalancingFacts {
    * new master first has some time to repair.
    */
   readonly lastMs: number;
-  /** Full names of the instances that a job moved or tried to move lately, see `REST_MS` in balance.ts. */
-  readonly moved: ReadonlySet<string>;
+  /** Full names of instances that must stay: a job moved them lately, or a node cannot run them. See balance.ts. */
+  readonly pinned: ReadonlySet<string>;
 }
 
 export type BalancingPlan =
@@ -178,10 +178,10 @@ function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string
  * Returns a function that says whether hbal may move an instance. hbal itself would also move instances away from
  * offline and drained nodes, without asking their tags.
  */
-function createMoveCheck({ facts, moved }: BalancingFacts): (instance: RepairInstance) => boolean {
+function createMoveCheck({ facts, pinned }: BalancingFacts): (instance: RepairInstance) => boolean {
   const policyOf = createPolicyLookup(facts);
   return (instance) => {
-    const { name, template, primary, secondary = primary, tags, observed } = instance;
+    const { name, primary, secondary = primary, tags, observed } = instance;
     // Ganeti lists both as down. So hbal would fail them over, which starts or restarts them.
     const isMistaken =
       observed.state.kind === 'user-down' ||
@@ -189,11 +189,11 @@ function createMoveCheck({ facts, moved }: BalancingFacts): (instance: RepairIns
     const { failures, unclear } = readRepairTagState(tags);
     const policy = policyOf(instance).kind;
     return (
-      template !== 'unknown' &&
-      STORAGE[template] !== 'local' &&
+      (storageOf(instance) ?? 'local') !== 'local' &&
+      instance.undeclared === undefined &&
       [primary, secondary].every((node) => facts.nodes.get(node)?.state === 'online') &&
       !isMistaken &&
-      !moved.has(name) &&
+      !pinned.has(name) &&
       policy !== 'suspended' &&
       policy !== 'unclear' &&
       failures.length === 0 &&

@@ -25,7 +25,7 @@ export class BalanceTask implements Task<RepairPassReport> {
   #lastMs: number;
   #lastResult: string | undefined;
   /** Set from the pass that finds hbal due until the end of that run. */
-  #input: Omit<BalancingFacts, 'moved'> | undefined;
+  #input: Omit<BalancingFacts, 'pinned'> | undefined;
   #dueMs = Number.POSITIVE_INFINITY;
 
   constructor(env: Env) {
@@ -60,7 +60,7 @@ export class BalanceTask implements Task<RepairPassReport> {
     if (this.#input === undefined) {
       if (pass === undefined) return waits(REPAIRS_STOPPED);
       const input = { settings, facts: pass.facts, plan: pass.plan, lastMs: this.#lastMs };
-      const plan = planBalancing({ ...input, moved: new Set() });
+      const plan = planBalancing({ ...input, pinned: new Set() });
       if (plan.kind === 'wait') return waits(plan.because);
       this.#input = input;
     }
@@ -81,7 +81,7 @@ export class BalanceTask implements Task<RepairPassReport> {
 }
 
 /** Returns the result in a sentence, or undefined if the run has failed. */
-async function balanceAndLog(env: Env, input: Omit<BalancingFacts, 'moved'>): Promise<string | undefined> {
+async function balanceAndLog(env: Env, input: Omit<BalancingFacts, 'pinned'>): Promise<string | undefined> {
   const result = await balance(env, input);
   if (result.kind === 'wait') return 'At the last run no instance was allowed to move';
   const { jobs, failures } = result;

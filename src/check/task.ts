@@ -171,7 +171,7 @@ async function loadRepairFacts(
   if (pass.facts.instances.length === 0) return pass.facts;
   const facts = await loadPlaces(env, pass);
   const isLacking = [...(master?.readiness.values() ?? [])].some(
-    (answer) => answer.kind === 'unknown' || answer.value.missingPaths.length > 0,
+    (answer) => answer.kind === 'unknown' || answer.value.missing.length > 0,
   );
   return isLacking
     ? await addAdvice(

@@ -80,6 +80,21 @@ export function failOverInSteps(instance: string, target: string, why: JobReason
   ];
 }
 
+/**
+ * Moves an instance that is down away from an online node which cannot open its disks. Ganeti's failover would try to
+ * close them there, and fail. Ganeti and the gate both make sure that the guest has no process. Throws OpcodeRefusedError.
+ * Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
+ */
+export function reassignIfUnmoved(
+  instance: string,
+  primary: string,
+  target: string,
+  why: JobReason,
+): readonly Opcode[] {
+  const op = setPrimaryNode(instance, target, { ...why, condition: JOB_CONDITIONS.isUnmoved });
+  return [...withReasonElement([op], formatPrimary(primary)), startIfUp(instance, why)];
+}
+
 /** An instance as Ganeti describes it to a hook. Nodes have their full names. */
 export interface LockedInstance {
   readonly isUp: boolean;
@@ -108,11 +123,15 @@ export function findBrokenCondition(op: Opcode, instance: LockedInstance): strin
  * for failovers, which may prepare the storage or the network.
  */
 export function canFailOverInSteps(files: Pick<Files, 'list'>): boolean {
-  const list = (hook: string): readonly string[] => files.list(`${HOOKS_DIR}/${hook}.d`);
   return (
-    CONDITION_HOOKS.every((hook) => list(hook).includes('ganeti-ha')) &&
-    ['instance-failover-pre', 'instance-failover-post'].every((hook) =>
-      list(hook).every((name) => name === 'ganeti-ha'),
-    )
+    CONDITION_HOOKS.every((hook) => files.list(`${HOOKS_DIR}/${hook}.d`).includes('ganeti-ha')) &&
+    !hasSiteHooks(files, ['failover-pre', 'failover-post'])
+  );
+}
+
+/** Whether this host has hooks of the site for one of these phases of an operation on instances, such as `start-pre`. */
+export function hasSiteHooks(files: Pick<Files, 'list'>, phases: readonly string[]): boolean {
+  return phases.some((phase) =>
+    files.list(`${HOOKS_DIR}/instance-${phase}.d`).some((name) => name !== 'ganeti-ha'),
   );
 }

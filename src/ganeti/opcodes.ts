@@ -320,6 +320,12 @@ export function setPrimaryNode(instance: string, node: string, why: JobReason): 
   });
 }
 
+/** Lets a running guest keep only so many MiB, as `gnt-instance modify --runtime-memory`. Its parameters stay. */
+export function limitMemory(instance: string, memory: number, why: JobReason): Opcode {
+  const parameters = { runtime_mem: memory, force: false, hotplug: false, ignore_ipolicy: true };
+  return instanceOpcode('OP_INSTANCE_SET_PARAMS', instance, why, parameters);
+}
+
 /** Shuts the instance down, copies its disks and starts it on the target node. */
 export function move(instance: string, target: string, why: JobReason): Opcode {
   return instanceOpcode('OP_INSTANCE_MOVE', instance, why, {
@@ -330,24 +336,26 @@ export function move(instance: string, target: string, why: JobReason): Opcode {
   });
 }
 
+interface Reinstallation {
+  /** The name of an allocator, or the new nodes, the primary one first. */
+  readonly on: string | readonly string[];
+  readonly isUp: boolean;
+  readonly start: boolean;
+}
+
 /**
  * Creates new empty disks and reinstalls the operating system. This is for an instance whose data is lost with an
  * offline node. The caller must make sure that no copy of the data is left.
  */
 export function reinstall(
   instance: string,
-  {
-    iallocator,
-    up: isUp,
-    start,
-  }: { readonly iallocator: string; readonly up: boolean; readonly start: boolean },
+  { on, isUp, start }: Reinstallation,
   why: JobReason,
 ): readonly Opcode[] {
-  const recreate = instanceOpcode('OP_INSTANCE_RECREATE_DISKS', instance, why, {
-    disks: [],
-    nodes: [],
-    iallocator,
-  });
+  const opId = 'OP_INSTANCE_RECREATE_DISKS';
+  const nodes = typeof on === 'string' ? [] : on.map((node) => checkName(opId, node, 'node'));
+  const allocator = typeof on === 'string' ? { iallocator: on } : {};
+  const recreate = instanceOpcode(opId, instance, why, { disks: [], nodes, ...allocator });
   return [
     // The node can be set online again while this job waits for its locks. The dry run then fails, and nothing has
     // changed: Ganeti accepts it only for an offline node and with enough space (instance_storage.py:983; run,

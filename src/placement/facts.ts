@@ -1,6 +1,7 @@
 // The types of placement: what is on each node, what asks for a place, and which rules a place breaks.
 
 import type { NodeResources } from '../ganeti/capacity.ts';
+import type { Survey } from '../ganeti/needs.ts';
 
 /**
  * The soft rules, the most important first. `migration-tag` is hard for a live migration. The names are in the event
@@ -103,6 +104,8 @@ export interface PlacementFacts {
   /** Without it, only free memory and disk space count. */
   readonly layout?: Layout | undefined;
   readonly advice?: Advice | undefined;
+  /** Without it, each node counts as able to run each instance. */
+  readonly survey?: Survey | undefined;
 }
 
 /** The free resources that an instance needs on one node, in MiB. Ganeti refuses its job without them. */
@@ -124,9 +127,25 @@ export interface PlacementRequest {
   readonly move: 'live' | 'cold' | 'none';
   /** Its disks are copied. No allocator does that, so the node must have reported its free resources. */
   readonly isCopied?: boolean;
+  /** The nodes on which earlier attempts have failed. Every other node is chosen before them, and they in this order. */
+  readonly tried?: readonly string[] | undefined;
 }
 
+export interface Fit {
+  readonly kind: 'fits';
+  /** Undefined if only nodes that did not report are left. Ganeti's allocator may know more about them. */
+  readonly node: string | undefined;
+  readonly broken: readonly BrokenRule[];
+  /**
+   * The node for each need, if Ganeti's allocator must not choose. It knows neither what a node lacks, nor where an
+   * attempt has failed.
+   */
+  readonly named?: readonly string[];
+  /** MiB between `minmem` and `maxmem` that the guest may keep, because the others on its new node need the rest. */
+  readonly memoryLimit?: number;
+}
+
+/** `isLacking`: each possible node lacks something that the instance needs, so free resources would not help. */
 export type Placement =
-  /** `node` is undefined if only nodes that did not report are left. Ganeti's allocator may know more about them. */
-  | { readonly kind: 'fits'; readonly node: string | undefined; readonly broken: readonly BrokenRule[] }
-  | { readonly kind: 'no-place'; readonly because: string };
+  | Fit
+  | { readonly kind: 'no-place'; readonly because: string; readonly isLacking?: true };

@@ -13,7 +13,7 @@ import { groupByInstance, isStandingBy } from '../instances/rules/jobs.ts';
 import { isReconcileSource } from '../instances/rules/reconnect.ts';
 import type { RepairJob, StepKind } from './facts.ts';
 import { findDeferral, wasWritten } from './rules/deferred.ts';
-import { readRepairId } from './rules/jobs.ts';
+import { readChosenNode, readRepairId } from './rules/jobs.ts';
 import { findRecentStart } from './rules/restart.ts';
 import { applyTagChange, readRepairTagState } from './tags.ts';
 
@@ -23,6 +23,7 @@ export function toRepairJob(job: InstanceJob): RepairJob {
   return {
     ...rest,
     repair: readRepairId(source),
+    node: readChosenNode(job.reasons),
     isReconciling: isReconcileSource(source),
     step,
     ...(isStandingBy(job) && { isStandingBy: true }),

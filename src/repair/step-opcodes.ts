@@ -1,12 +1,13 @@
 // The opcodes of each step of a repair.
 
-import { failOverIfUnmoved, failOverInSteps, startIfUp } from '../ganeti/conditions.ts';
+import { failOverIfUnmoved, failOverInSteps, reassignIfUnmoved, startIfUp } from '../ganeti/conditions.ts';
 import {
   type Destination,
   delay,
   failover,
   ignoringInstancePolicy,
   type JobReason,
+  limitMemory,
   migrate,
   move,
   type Opcode,
@@ -16,7 +17,7 @@ import {
 } from '../ganeti/opcodes.ts';
 import { breaksPolicy } from '../placement/rules/broken.ts';
 import type { Action, RepairFacts, RepairInstance, RepairLimits } from './facts.ts';
-import { STORAGE } from './rules/diagnose.ts';
+import { storageOf } from './rules/diagnose.ts';
 import { formatJobSource, isUrgent } from './rules/jobs.ts';
 import { permits } from './rules/policy.ts';
 
@@ -38,29 +39,39 @@ export function buildStepOpcodes(
   instance: RepairInstance,
   context: StepContext,
 ): readonly Opcode[] {
-  const { step, pending, target } = action;
+  const { step, pending, target, memoryLimit } = action;
   const why: JobReason = {
     source: formatJobSource(pending.id),
     text: `${step} of ${instance.name}: ${context.because}`,
     nowMs: context.nowMs,
-    ...(isUrgent(step) ? { limits: failoverLimits(action, instance, context.limits) } : {}),
+    ...(isUrgent(step) ? { limits: failoverLimits(findChosenNode(action, instance), context.limits) } : {}),
   };
   const to = target ?? instance.secondary;
   const strict =
     context.isInSteps === true && to !== undefined
       ? failOverInSteps(instance.name, to, why)
       : opcodesOf(action, instance, context.iallocator, why);
-  const ops = breaksPolicy(action.broken) ? ignoringInstancePolicy(strict) : strict;
-  return context.delaySeconds > 0 ? [delay(context.delaySeconds, why), ...ops] : ops;
+  return [
+    ...(context.delaySeconds > 0 ? [delay(context.delaySeconds, why)] : []),
+    ...(breaksPolicy(action.broken) ? ignoringInstancePolicy(strict) : strict),
+    ...(memoryLimit === undefined ? [] : [limitMemory(instance.name, memoryLimit, why)]),
+  ];
+}
+
+/** The node on which a step puts the guest or its new disks. Undefined if Ganeti's allocator chooses it. */
+export function findChosenNode(
+  { step, target }: RepairAction,
+  { template, primary, secondary }: RepairInstance,
+) {
+  if (step === 'start') return primary;
+  return template === 'drbd' && (step === 'failover' || step === 'migrate') ? secondary : target;
 }
 
 /** Ganeti's rate limits for failovers and starts: in the whole cluster, and to the node that takes the instance. */
 function failoverLimits(
-  { step, target }: RepairAction,
-  { template, primary, secondary }: RepairInstance,
+  to: string | undefined,
   { cluster, node }: RepairLimits,
 ): Readonly<Record<string, number>> {
-  const to = step === 'start' ? primary : template === 'drbd' ? secondary : target;
   return {
     'gnt-ha failovers': cluster,
     ...(to === undefined ? {} : { [`gnt-ha failovers to ${to}`]: node }),
@@ -68,33 +79,37 @@ function failoverLimits(
 }
 
 function opcodesOf(
-  { step, pending, start, target }: RepairAction,
+  { step, pending, start, target, mirror, retry }: RepairAction,
   instance: RepairInstance,
   iallocator: string,
   why: JobReason,
 ): readonly Opcode[] {
-  const { name, adminState, template } = instance;
-  const isShared = STORAGE[template] === 'shared';
-  const otherNode: Destination =
+  const { name, adminState, primary } = instance;
+  const isShared = storageOf(instance) === 'shared';
+  const otherNode: Exclude<Destination, { kind: 'secondary' }> =
     target === undefined ? { kind: 'allocated', by: iallocator } : { kind: 'node', name: target };
   const to: Destination = isShared ? otherNode : { kind: 'secondary' };
   switch (step) {
     case 'start':
       return [startIfUp(name, why)];
     case 'replace-secondary':
-      return [replaceSecondary(name, { kind: 'allocated', by: iallocator }, why)];
+      return [replaceSecondary(name, otherNode, why)];
     case 'migrate': {
       // Ganeti migrates only running instances. A failover moves one that is down, and starts it if it should run.
       if (adminState !== 'up' || instance.observed.state.kind === 'down') return [failover(name, to, why)];
       return [migrate(name, to, { allowFailover: permits(pending.type, 'failover') }, why)];
     }
     case 'failover':
-      return failOverIfUnmoved(name, instance.primary, to, why);
+      return retry?.isStuck === true && target !== undefined
+        ? reassignIfUnmoved(name, primary, target, why)
+        : failOverIfUnmoved(name, primary, to, why);
     case 'move':
       if (target === undefined) throw new OpcodeRefusedError('OP_INSTANCE_MOVE', '', 'node');
       return [move(name, target, why)];
-    case 'reinstall':
-      return reinstall(name, { iallocator, up: adminState === 'up', start }, why);
+    case 'reinstall': {
+      const on = target === undefined ? iallocator : [target, mirror ?? []].flat();
+      return reinstall(name, { on, isUp: adminState === 'up', start }, why);
+    }
     default:
       return step satisfies never;
   }

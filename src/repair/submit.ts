@@ -26,10 +26,10 @@ import type {
 import type { RepairSnapshot } from './load.ts';
 import { canDefer, formatDeferred, includeDeferred } from './rules/deferred.ts';
 import { addRecords } from './rules/departure.ts';
-import { formatJobSource, isUrgent } from './rules/jobs.ts';
+import { formatChosenNode, formatJobSource, isUrgent } from './rules/jobs.ts';
 import { isRecovering, orderUrgentSteps } from './rules/order.ts';
 import { situationOfStep } from './rules/permission.ts';
-import { buildStepOpcodes, type RepairAction } from './step-opcodes.ts';
+import { buildStepOpcodes, findChosenNode, type RepairAction } from './step-opcodes.ts';
 import { readStartTag, readTag } from './tags.ts';
 
 /** A job to submit. */
@@ -315,7 +315,9 @@ function requestStepJob(
         ...buildTagOpcodes({ on, ...tags, repair: action.pending.id }, context.because, facts.nowMs),
         ...buildStepOpcodes(action, instance, context),
       ];
-      const texts = [...incidents.map(({ uuid }) => uuid), ...formatDeferred(deferred)];
+      const node = findChosenNode(action, instance);
+      const chosen = node === undefined ? [] : [formatChosenNode(node)];
+      const texts = [...incidents.map(({ uuid }) => uuid), ...formatDeferred(deferred), ...chosen];
       return withDependencies(texts.reduce(withReasonElement, ops), { needs, after });
     },
   };

@@ -2,6 +2,7 @@
 
 import { type NumberSetting, readNumberTags } from '../cluster/rules/settings.ts';
 import { MAX_TAG_LENGTH } from '../ganeti/names.ts';
+import type { Sharing } from './facts.ts';
 import {
   type PendingRepair,
   type PolicySource,
@@ -426,6 +427,18 @@ function parsePriority(text: string): number | undefined {
 
 /** The administrator knows that this instance would not come back after a failure of its node. */
 export const UNPROTECTED = 'ocf:repair:unprotected';
+
+/** A cluster tag. Then come the name of a storage provider, a colon, and `shared` or `local`. */
+export const STORAGE_TAG = 'ocf:repair:storage:';
+
+/** Reads what the site has declared about these providers. If two tags contradict each other, `local` counts. */
+export function readSharing(clusterTags: readonly string[], providers: readonly string[]): Sharing {
+  const isDeclared = (provider: string, scope: string) =>
+    clusterTags.includes(`${STORAGE_TAG}${provider}:${scope}`);
+  if (providers.some((provider) => isDeclared(provider, 'local'))) return { isDeclaredLocal: true };
+  const undeclared = providers.find((provider) => !isDeclared(provider, 'shared'));
+  return undeclared === undefined ? {} : { undeclared };
+}
 
 /** With this cluster tag a running `gnt-backup export` is never ended for a recovery. */
 export const KEEP_EXPORTS = 'ocf:repair:keep-exports';

@@ -44,6 +44,11 @@ export function findDeparturesSince(tags: readonly string[], node: string): read
   return first === -1 ? [] : departures.slice(first).map(({ tag }) => tag);
 }
 
+/** Whether a failure has taken the instance from a node, and it is not back on such a node. */
+export function isDisplaced(tags: readonly string[], primary: string): boolean {
+  return readDepartures(tags).length > 0 && findDeparturesSince(tags, primary).length === 0;
+}
+
 /** The tag change for an instance that has to leave this node now. No node gets a second tag. */
 export function recordDeparture(
   tags: readonly string[],

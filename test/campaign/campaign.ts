@@ -6,6 +6,7 @@ import { asScenario, type Checked, checkSchedule } from './check-schedule.ts';
 import { instanceSchedules } from './instance-schedule.ts';
 import { lifeAndFaultSchedules, lifeSchedules } from './life-schedule.ts';
 import { type Schedule, schedules } from './schedule.ts';
+import { unevenSchedules } from './uneven-schedule.ts';
 
 /**
  * Schedules per block. Small, so that the blocks spread evenly over any number of cores. Only the seed decides what a
@@ -16,12 +17,14 @@ export const BLOCK = 250;
 /**
  * `hosts`: faults in clusters without instances. `instances`: faults in clusters with instances that are repaired.
  * `life`: ordinary life without a fault. `life-and-faults`: ordinary life during the faults of `instances`.
+ * `uneven`: a node with guests dies in a cluster whose nodes differ.
  */
 export const SUBJECTS = {
   hosts: schedules,
   instances: instanceSchedules,
   life: lifeSchedules,
   'life-and-faults': lifeAndFaultSchedules,
+  uneven: unevenSchedules,
 } as const;
 
 export type Subject = keyof typeof SUBJECTS;
@@ -34,7 +37,13 @@ export function isSubject(word: string): word is Subject {
 }
 
 /** The blocks of a mix, again and again. Those with instances are slower. */
-const MIX: readonly Subject[] = [...Array<Subject>(7).fill('hosts'), 'life', 'life-and-faults', 'instances'];
+const MIX: readonly Subject[] = [
+  ...Array<Subject>(6).fill('hosts'),
+  'uneven',
+  'life',
+  'life-and-faults',
+  'instances',
+];
 
 /** The first block is always about hosts. So a failure with hosts can be repeated with its seed alone. */
 export function subjectOf(index: number, subjects: Subjects): Subject {

@@ -16,13 +16,13 @@ export interface Checked {
 }
 
 /** Runs a schedule and returns its violations. A crash of our own code is reported as invariant 0. */
-export async function checkSchedule({ cluster, commands, isFaultless = false }: Schedule): Promise<Checked> {
+export async function checkSchedule({ cluster, commands, ...promises }: Schedule): Promise<Checked> {
   const scenario = {
     ...parseSchedule({ cluster, commands: commands + QUIET_END }),
   };
   let watching: Watch | undefined;
   const { text, simCluster: ended } = await runScenario(scenario, (simCluster) => {
-    watching = watch(simCluster, rulesOf(scenario.cluster, isFaultless), scenario.commands.at(-1)?.atMs);
+    watching = watch(simCluster, rulesOf(scenario.cluster, promises), scenario.commands.at(-1)?.atMs);
   });
   const crash = internalErrorIn(text);
   const crashed = crash === undefined ? [] : [{ invariant: 0, atMs: 0, text: crash }];

@@ -25,7 +25,13 @@ export async function runOnAllCores(
   report: (finished: number, result: Attempt) => void = () => {},
 ): Promise<Outcome> {
   const failures: string[] = [];
-  const bySubject: Record<Subject, number> = { hosts: 0, instances: 0, life: 0, 'life-and-faults': 0 };
+  const bySubject: Record<Subject, number> = {
+    hosts: 0,
+    instances: 0,
+    life: 0,
+    'life-and-faults': 0,
+    uneven: 0,
+  };
   let given = 0;
   let finished = 0;
   const nextBlock = (): Block | undefined => {

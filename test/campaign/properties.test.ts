@@ -12,6 +12,7 @@ const THREADS = 2;
 const GROUPS: readonly (readonly { readonly subject: Subject; readonly runs: number }[])[] = [
   [{ subject: 'hosts', runs: 4_000 }],
   [{ subject: 'instances', runs: 500 }],
+  [{ subject: 'uneven', runs: 100 }],
   [
     { subject: 'life', runs: 100 },
     { subject: 'life-and-faults', runs: 100 },

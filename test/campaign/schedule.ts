@@ -16,6 +16,8 @@ export interface Schedule {
   readonly commands: string;
   /** The commands are ordinary life alone. So no node and no guest may come to harm. */
   readonly isFaultless?: boolean;
+  /** Each instance is protected, and nothing forbids a repair. */
+  readonly promisesRecovery?: boolean;
 }
 
 /** One event. Each host is a random number, which is reduced to the size of the cluster (modulo). */

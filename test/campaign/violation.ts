@@ -25,6 +25,7 @@ export interface Violation {
    * 15: each repair is done, and only once.
    * 16: without a fault no node loses its power, and each guest runs or stays stopped as people have asked.
    *     DRBD's handler keeps no guest suspended whose node has quorum.
+   * 17: if some online node could run a protected guest, the guest runs within five minutes.
    */
   readonly invariant: number;
   readonly atMs: number;
@@ -38,6 +39,7 @@ export interface Rules {
   readonly masterForm: 'primitive' | 'promotable';
   readonly monitorMs: number;
   readonly isFaultless: boolean;
+  readonly promisesRecovery: boolean;
 }
 
 /** The input of each check. `report` records a violation. */
@@ -56,3 +58,4 @@ export const BALANCE = 13;
 export const PAUSE = 14;
 export const REPAIR = 15;
 export const HARM = 16;
+export const RECOVERY = 17;

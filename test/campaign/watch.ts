@@ -5,6 +5,7 @@ import type { ScenarioCluster, SimCluster } from '../simulator/scenario/cluster.
 import { type EventLine, watchEventLogs } from './event-lines.ts';
 import { fencingTruth } from './fencing-truth.ts';
 import { observeLuxid } from './observe-luxid.ts';
+import type { Schedule } from './schedule.ts';
 import { BALANCE, FAULT, type Rules, type Violation, type Watched } from './violation.ts';
 import { watchActions } from './watch-actions.ts';
 import { watchAnswers } from './watch-answers.ts';
@@ -15,6 +16,7 @@ import { watchHealth } from './watch-health.ts';
 import { watchInstances } from './watch-instances.ts';
 import { watchMasters } from './watch-masters.ts';
 import { watchQueue } from './watch-queue.ts';
+import { watchRecovery } from './watch-recovery.ts';
 import { concludeRepairs, watchRepairs } from './watch-repairs.ts';
 import { watchMonitors } from './watch-told.ts';
 import { watchWrites } from './watch-writes.ts';
@@ -25,8 +27,10 @@ export interface Watch {
   conclude(): readonly Violation[];
 }
 
-/** `isFaultless`: nothing fails in the scenario, so ganeti-ha must not disturb anything. */
-export function rulesOf(cluster: ScenarioCluster, isFaultless = false): Rules {
+export function rulesOf(
+  cluster: ScenarioCluster,
+  { isFaultless = false, promisesRecovery = false }: Partial<Schedule> = {},
+): Rules {
   const { max_offline: maxOffline, evidence } = cluster.node_parameters;
   // A parameter outranks its tag.
   const tags = maxOffline === undefined ? cluster.tags : [`ocf:node-offline:max:${maxOffline}`];
@@ -36,6 +40,7 @@ export function rulesOf(cluster: ScenarioCluster, isFaultless = false): Rules {
     masterForm: cluster.master_form,
     monitorMs: cluster.monitor_seconds * 1_000,
     isFaultless,
+    promisesRecovery,
   };
 }
 
@@ -71,6 +76,7 @@ export function watch(simCluster: SimCluster, rules: Rules, endMs?: number): Wat
   watchMasters(watched, watchCalls(watched));
   const concludeQueue = watchQueue(watched);
   watchMonitors(watched);
+  if (rules.promisesRecovery) watchRecovery(watched);
   const harm = rules.isFaultless ? watchHarm(watched) : undefined;
   if (harm !== undefined) watchLines(simCluster, harm.see);
   const conclude = (): readonly Violation[] => {

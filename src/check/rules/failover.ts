@@ -4,8 +4,13 @@ import { successorsOf } from '../../cluster/rules/successors.ts';
 import { listSome } from '../../env/format.ts';
 import { isAtRisk } from '../../health/rules/instances.ts';
 import { lacksTag, readPolicy } from '../../repair/rules/policy.ts';
-import { type InstancePrediction, isRiskAccepted, type Risk } from '../../repair/rules/prediction.ts';
-import { CLUSTER, UNPROTECTED } from '../../repair/tags.ts';
+import {
+  type InstancePrediction,
+  isRiskAccepted,
+  isUncertain,
+  type Risk,
+} from '../../repair/rules/prediction.ts';
+import { CLUSTER, STORAGE_TAG, UNPROTECTED } from '../../repair/tags.ts';
 import {
   adviseSilent,
   type CheckFacts,
@@ -120,6 +125,7 @@ const FAILOVER_TAG = 'gnt-cluster add-tags ganeti:watcher:autorepair:failover';
 
 const REMEDIES: Readonly<Record<Risk, string>> = {
   'local-disks': `Use DRBD or shared storage. Or accept that: gnt-instance add-tags INSTANCE ${UNPROTECTED}`,
+  'undeclared-storage': `If all nodes reach the same volumes: gnt-cluster add-tags ${STORAGE_TAG}PROVIDER:shared. If each node has its own, end that tag with :local`,
   'no-tag': `Run: ${FAILOVER_TAG}`,
   suspended: 'Remove the tag ganeti:watcher:autorepair:suspend from the instance, its group or the cluster',
   'mirror-behind': 'See: gnt-ha repair status',
@@ -169,6 +175,7 @@ function describeUnprotected(
   down: readonly Extract<InstancePrediction, { kind: 'stays-down' }>[],
 ): Finding | undefined {
   const known = down.filter(({ risk }) => risk !== 'unknown');
+  const verb = known.some(({ risk }) => !isUncertain(risk)) ? 'would' : 'may';
   const [first] = [...known, ...down];
   if (first === undefined) return undefined;
   const groups = [...Map.groupBy(down, ({ because }) => because)].map(
@@ -177,7 +184,7 @@ function describeUnprotected(
   const text = listSome(groups, '; ');
   return known.length === 0
     ? unknown(`these may not come back: ${text}`, REMEDIES.unknown)
-    : warning(`these would not come back: ${text}`, REMEDIES[first.risk]);
+    : warning(`these ${verb} not come back: ${text}`, REMEDIES[first.risk]);
 }
 
 function assessMaintenance(facts: CheckFacts): Finding {

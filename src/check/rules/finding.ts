@@ -7,7 +7,7 @@ import { DOCS_DIR } from '../../env/paths.ts';
 import type { DrbdParameters } from '../../ganeti/guest-config.ts';
 import type { QueueProgress } from '../../ganeti/job-queue.ts';
 import type { JobOutcome } from '../../ganeti/jobs.ts';
-import type { Needs } from '../../ganeti/needs.ts';
+import type { Equipment, Needs } from '../../ganeti/needs.ts';
 import type { VerifyReport } from '../../ganeti/noded.ts';
 import type { JobFilter } from '../../ganeti/queries.ts';
 import type { ClusterView } from '../../health/observe.ts';
@@ -73,7 +73,7 @@ export interface MasterFacts {
   /** Size of the program of ganeti-ha on each of these nodes. It shows that versions differ. */
   readonly programs: ReadonlyMap<string, Answer<number | 'missing'>>;
   /** From the hook on each of these nodes. */
-  readonly readiness: ReadonlyMap<string, Answer<Readiness>>;
+  readonly readiness: ReadonlyMap<string, Answer<Readiness & Equipment>>;
   /** The IP addresses with which each fence device reaches its BMC. Key: ID of the device. */
   readonly bmcAddresses: ReadonlyMap<string, readonly string[]>;
   /** Undefined if Ganeti's configuration cannot be read. */

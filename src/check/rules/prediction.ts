@@ -12,14 +12,9 @@ import { is } from '../../ocf/reasons.ts';
 import type { Schedule } from '../../pacemaker/scheduler.ts';
 import { withConditions } from '../../permissions/rules/situation.ts';
 import { isForbiddenByMode } from '../../permissions/rules/table.ts';
-import type { RepairFacts } from '../../repair/facts.ts';
-import {
-  applyNeeds,
-  type InstancePrediction,
-  isRiskAccepted,
-  predictInstances,
-} from '../../repair/rules/prediction.ts';
+import { type InstancePrediction, isRiskAccepted, predictInstances } from '../../repair/rules/prediction.ts';
 import { collectFencingFacts, planFencing } from './fencing-plan.ts';
+import type { MasterFacts } from './finding.ts';
 import {
   adviseSilent,
   type CheckFacts,
@@ -242,10 +237,8 @@ export function assessCandidate({ snapshot, master }: FactsOnMaster, node: strin
   const answer = readiness.get(node) ?? { kind: 'unknown', message: 'it was not asked' };
   if (answer.kind === 'unknown') return unknown(`${node}: ${answer.message}`, adviseSilent([answer]));
   if (needs === undefined) return unknown("Ganeti's configuration cannot be read", 'See: gnt-cluster verify');
-  const { obstacles, doubts, missingPaths, serial = needs.serial } = answer.value;
-  const missing = missingPaths.filter(
-    (path) => MASTER_AGENTS.includes(path) || needs.ofMaster.includes(path),
-  );
+  const { obstacles, doubts, missing: lacking, serial = needs.serial } = answer.value;
+  const missing = lacking.filter((path) => MASTER_AGENTS.includes(path) || needs.ofMaster.includes(path));
   const [obstacle] = [...obstacles, ...missing.map((path) => `has no ${path}`)];
   if (obstacle !== undefined)
     return {
@@ -278,8 +271,8 @@ export function assessCandidate({ snapshot, master }: FactsOnMaster, node: strin
   );
 }
 
-/** Three answers need the plan for each failure, and all plans of 32 nodes take half a second. Inner key: the failed nodes. */
-const planned = new WeakMap<RepairFacts, Map<string, readonly InstancePrediction[]>>();
+/** Three answers need the plan for each failure, and all plans of 32 nodes take half a second. Inner key: the failure. */
+const planned = new WeakMap<MasterFacts, Map<string, readonly InstancePrediction[]>>();
 
 /** What becomes of the instances once the nodes are offline. Undefined if that is not known. */
 export function predictRepairs(
@@ -289,20 +282,17 @@ export function predictRepairs(
   const { repairs, readiness, needs } = master;
   if (repairs.kind === 'unknown' || needs === undefined) return undefined;
   const isOff = problems.some(hasCode('GNH415'));
-  const facts = isOff
-    ? {
-        ...repairs.value,
-        situation: withConditions(repairs.value.situation, { 'repairs-off': 'repairs are switched off' }),
-      }
-    : repairs.value;
-  const findMissing = (node: string): readonly string[] | undefined => {
-    const answer = readiness.get(node);
-    return answer?.kind === 'known' ? answer.value.missingPaths : undefined;
-  };
-  const known = planned.get(facts) ?? new Map<string, readonly InstancePrediction[]>();
-  const predictions = known.get(failed.join()) ?? predictInstances(facts, failed);
-  planned.set(facts, known.set(failed.join(), predictions));
-  return predictions.map((prediction) => applyNeeds(prediction, needs, findMissing));
+  const [key, known] = [[isOff, ...failed].join(), planned.get(master) ?? new Map()];
+  if (known.has(key)) return known.get(key);
+  const situation = withConditions(repairs.value.situation, {
+    'repairs-off': isOff && 'repairs are switched off',
+  });
+  const answers = new Map(
+    [...readiness].flatMap(([node, answer]) => (answer.kind === 'known' ? [[node, answer.value]] : [])),
+  );
+  const predictions = predictInstances({ ...repairs.value, situation, survey: { needs, answers } }, failed);
+  planned.set(master, known.set(key, predictions));
+  return predictions;
 }
 
 /**

@@ -3,7 +3,7 @@
 import { offlineSlots } from '../../nodes/rules/limits.ts';
 import type { RepairInstance, RepairNode } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
-import { STORAGE } from '../../repair/rules/diagnose.ts';
+import { storageOf } from '../../repair/rules/diagnose.ts';
 import type { FaultReport } from '../../state/incident-tags.ts';
 import { isInMaintenance } from '../../state/maintenance-tags.ts';
 import { findCommonFaults, type NodeAnswers } from './common.ts';
@@ -91,8 +91,9 @@ function findFenceObstacle(
   return bound.length === 0 ? undefined : `it may have the only good copy of ${listNames(bound)}`;
 }
 
-function needsNode({ template, primary, secondary, observed }: RepairInstance, node: string): boolean {
+function needsNode(instance: RepairInstance, node: string): boolean {
+  const { primary, secondary, observed } = instance;
   if (primary !== node && secondary !== node) return false;
-  if (template === 'unknown' || STORAGE[template] === 'local') return true;
+  if ((storageOf(instance) ?? 'local') === 'local' || instance.undeclared !== undefined) return true;
   return observed.mirror !== 'none' && observed.mirror !== 'in-sync';
 }

@@ -5,6 +5,7 @@ import { describeState } from '../../instances/rules/health.ts';
 import { describeGivenUp } from '../../instances/rules/mirror.ts';
 import type { PlacementFacts } from '../../placement/facts.ts';
 import { findObjectionsToReturn } from '../../placement/rules/place.ts';
+import { readRepairTagState } from '../../repair/tags.ts';
 import { findDeparturesSince, KEEP_VOLUMES, replacedTag } from '../../state/departure-tags.ts';
 import { describeResyncs } from './resync.ts';
 import type { MaintainedInstance } from './steps.ts';
@@ -60,6 +61,16 @@ export function planReturns(facts: ReturnFacts): readonly ReturnPlan[] {
     if (!isRemoving && !away.includes(instance)) return [];
     if (state.kind === 'busy' || state.kind === 'interrupted')
       return [{ instance: name, steps: [], wait: describeState(state), left: [] }];
+    // The repair tries this node next. Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
+    if (state.kind === 'down' && away.includes(instance) && readRepairTagState(tags).active !== undefined)
+      return [
+        {
+          instance: name,
+          steps: [],
+          wait: 'its repair has to start it. See: gnt-ha repair status',
+          left: [],
+        },
+      ];
     if (mirror === 'syncing')
       return [
         { instance: name, steps: [], wait: describeResyncs([instance]) ?? 'its mirror catches up', left: [] },

@@ -57,6 +57,8 @@ export interface MaintenanceFacts {
   readonly node: MaintainedNode;
   /** The nodes that can take instances and have reported their free memory. The node itself may be one of them. */
   readonly places: PlacementFacts;
+  /** The nodes to which the last migration of an instance has failed, the latest last. Key: name of the instance. */
+  readonly tried?: ReadonlyMap<string, readonly string[]>;
   readonly instances: readonly MaintainedInstance[];
   /** What has to end first: jobs that work on the node or its instances, or a drained queue. */
   readonly busy: string | undefined;
@@ -247,14 +249,14 @@ export function findFencingObstacle({
 }
 
 /** The places that the running instances of the node need. */
-export function listRequests({ node, instances, settled }: MaintenanceFacts): readonly PlacementRequest[] {
+export function listRequests(facts: MaintenanceFacts): readonly PlacementRequest[] {
+  const { node, instances, settled, tried } = facts;
   return instances.flatMap(({ name, storage, state, primary, secondary, memory }) => {
     if (state.kind !== 'running' || primary !== node.name || storage === 'local' || settled.has(name))
       return [];
     const on = storage === 'mirrored' ? secondary : undefined;
-    return [
-      { instance: name, group: node.group, move: 'live', needs: [{ memory, disk: 0, on, not: [primary] }] },
-    ];
+    const needs = [{ memory, disk: 0, on, not: [primary] }];
+    return [{ instance: name, group: node.group, move: 'live', needs, tried: tried?.get(name) }];
   });
 }
 

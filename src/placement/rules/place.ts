@@ -1,5 +1,6 @@
 // Chooses the nodes for instances. Failovers, evacuations, maintenances and predictions all choose here.
 
+import { findLack } from '../../ganeti/needs.ts';
 import type {
   BrokenRule,
   Need,
@@ -41,7 +42,53 @@ export function placeAll(facts: PlacementFacts, requests: readonly PlacementRequ
     last = new Placer(facts).placeInOrder(order);
     if (isBetter(last, best)) best = last;
   }
-  return best;
+  return shareMemory(facts, requests, best);
+}
+
+/** Free memory changes each second, so the guests get only this share of what is left beyond their `minmem`. */
+const SPARE_SHARE = 0.9;
+
+/**
+ * Ganeti checks `minmem`, but starts a guest with all free memory up to its `maxmem` (hv_base.py,
+ * _InstanceStartupMemory). The memory beyond the `minmem` of all guests that start on a node goes to the most important
+ * ones, and the others get a limit. Scenario: `a-guest-with-a-range-of-memory-leaves-room-for-the-next`.
+ */
+function shareMemory(facts: PlacementFacts, requests: readonly PlacementRequest[], placements: Placements) {
+  const limited = new Map(placements);
+  const starts = requests.flatMap(({ instance, move, needs: [need] }) => {
+    const fit = placements.get(instance);
+    if (move !== 'cold' || fit?.kind !== 'fits' || !need?.memory) return [];
+    const { memory } = demandOn(facts, fit.node ?? '', instance, need);
+    const most = facts.layout?.residents.get(instance)?.memory ?? memory;
+    return [
+      { instance, fit, memory, range: facts.survey?.needs.preallocating.has(instance) ? 0 : most - memory },
+    ];
+  });
+  for (const { name, free } of facts.targets) {
+    const guests = starts.filter(({ fit }) => fit.node === name);
+    if (free === undefined || guests.length < 2) continue;
+    let spare = Math.floor(SPARE_SHARE * guests.reduce((rest, { memory }) => rest - memory, free.memory));
+    for (const { instance, fit, memory, range } of guests) {
+      if (range > spare) limited.set(instance, { ...fit, memoryLimit: memory + spare });
+      spare = Math.max(0, spare - range);
+    }
+  }
+  return limited;
+}
+
+const RESOURCES = ['memory', 'hugeMemory', 'disk'] as const;
+
+/** MiB of ordinary memory, of huge pages, and of disk space. */
+type Resources = Record<(typeof RESOURCES)[number], number>;
+
+/** A guest with a `mem_path` takes its whole `maxmem`, from the huge pages of the node if that path has some. */
+function demandOn({ survey, layout }: PlacementFacts, node: string, instance: string, need: Need): Resources {
+  const { memory, disk } = need;
+  if (memory === 0 || survey?.needs.preallocating.has(instance) !== true)
+    return { memory, hugeMemory: 0, disk };
+  const whole = layout?.residents.get(instance)?.memory ?? memory;
+  const hasHugePages = survey.answers.get(node)?.hugeMemory !== undefined;
+  return hasHugePages ? { memory: 0, hugeMemory: whole, disk } : { memory: whole, hugeMemory: 0, disk };
 }
 
 function isWellPlaced(placement: Placement | undefined): boolean {
@@ -74,15 +121,17 @@ export function findObjectionsToReturn(
   for (const instance of instances) {
     const assess = placer.createAssessor(instance, group);
     const [there, here] = [assess(home), assess(facts.layout?.residents.get(instance)?.primary ?? '')];
-    if (compareBroken(there, here) > 0) objections.set(instance, describeBroken(there));
-    else placer.move(instance, home);
+    const lack = facts.survey?.mayBePrepared ? undefined : findLack(facts.survey, instance, home);
+    const objection = lack ?? (compareBroken(there, here) > 0 ? describeBroken(there) : undefined);
+    if (objection === undefined) placer.move(instance, home);
+    else objections.set(instance, objection);
   }
   return objections;
 }
 
 /** A target, without what more important instances have taken. */
 interface Room extends Target {
-  readonly free: { memory: number; disk: number } | undefined;
+  readonly free: Resources | undefined;
   instances: number;
 }
 
@@ -106,7 +155,10 @@ class Placer {
 
   constructor(facts: PlacementFacts) {
     this.#facts = facts;
-    this.#rooms = facts.targets.map((target) => ({ ...target, free: target.free && { ...target.free } }));
+    this.#rooms = facts.targets.map((target) => {
+      const hugeMemory = facts.survey?.answers.get(target.name)?.hugeMemory ?? 0;
+      return { ...target, free: target.free && { ...target.free, hugeMemory } };
+    });
     this.#loads = new Map(facts.layout?.nodes);
   }
 
@@ -150,62 +202,93 @@ class Placer {
 
   /** Reserves room on all nodes that the request needs, or on none of them. */
   #place(request: PlacementRequest): Placement {
-    const { instance, needs, move } = request;
-    const chosen: Choice[] = [];
+    const { instance, group, needs, move, tried = [] } = request;
+    const chosen: (Choice & { readonly demand: Resources })[] = [];
     for (const need of needs) {
       const choice = this.#choose(request, need, chosen);
-      if (typeof choice !== 'string') chosen.push(choice);
-      else {
+      if ('kind' in choice) {
         this.move(instance, undefined);
-        return { kind: 'no-place', because: choice };
+        return choice;
       }
+      chosen.push({ ...choice, demand: demandOn(this.#facts, choice.room.name, instance, need) });
     }
-    for (const [index, { room }] of chosen.entries()) {
+    for (const { room, demand } of chosen) {
       if (move !== 'none') room.instances += 1;
-      if (room.free === undefined) continue;
-      room.free.memory -= needs[index]?.memory ?? 0;
-      room.free.disk -= needs[index]?.disk ?? 0;
+      if (room.free !== undefined) for (const resource of RESOURCES) room.free[resource] -= demand[resource];
     }
     const [first] = chosen;
-    const node = first?.room.free === undefined ? undefined : first.room.name;
+    const isNamed =
+      tried.length > 0 ||
+      this.#rooms.some((room) => room.group === group && findLack(this.#facts.survey, instance, room.name));
+    const node = isNamed || first?.room.free !== undefined ? first?.room.name : undefined;
     if (move !== 'none' && node !== undefined) this.move(instance, node);
-    return { kind: 'fits', node, broken: first?.broken ?? [] };
+    const named = isNamed ? { named: chosen.map(({ room }) => room.name) } : {};
+    return { kind: 'fits', node, broken: first?.broken ?? [], ...named };
   }
 
   /** Returns the best node, or why there is none. */
-  #choose(request: PlacementRequest, need: Need, taken: readonly Choice[]): Choice | string {
+  #choose(request: PlacementRequest, need: Need, taken: readonly Choice[]): Choice | NoPlace {
     const { instance, group, move, isCopied = false } = request;
-    const resident = this.#facts.layout?.residents.get(instance);
+    const { layout, survey, advice } = this.#facts;
+    const resident = layout?.residents.get(instance);
     const onAnyNode = resident === undefined ? [] : checkPolicy(resident);
     const assess = move === 'none' ? () => onAnyNode : this.createAssessor(instance, group);
-    const possible = this.#rooms.filter((room) =>
-      need.on === undefined ? room.group === group && !need.not.includes(room.name) : room.name === need.on,
+    const possible = this.#rooms.filter(
+      (room) =>
+        (need.on === undefined ? room.group === group : room.name === need.on) &&
+        !need.not.includes(room.name),
     );
-    if (possible.length === 0) return 'its group has too few other online nodes';
-    const assessed = possible.map((room) => ({ room, broken: assess(room.name) }));
+    if (possible[0] === undefined) return noPlace('its group has too few other online nodes');
+    // Scenario: `a-failover-avoids-nodes-that-lack-a-bridge-a-file-or-the-storage`.
+    const able = possible.filter(({ name }) => survey?.mayBePrepared || !findLack(survey, instance, name));
+    if (able.length === 0)
+      return { ...noPlace(findLack(survey, instance, possible[0].name) ?? ''), isLacking: true };
+    const assessed = able.map((room) => ({ room, broken: assess(room.name) }));
     // A live migration against the migration tags would fail, or crash the guest. A guest that boots anew is not
     // affected.
     const allowed = assessed.filter(({ broken }) => move !== 'live' || broken[0]?.rule !== 'migration-tag');
-    if (allowed.length === 0) return `it cannot migrate: ${assessed[0]?.broken[0]?.text}`;
+    if (allowed.length === 0) return noPlace(`it cannot migrate: ${assessed[0]?.broken[0]?.text}`);
     const open = allowed.filter(({ room }) => !taken.some((choice) => choice.room === room));
-    const fitting = open.filter(
-      ({ room: { free } }) => free && free.memory >= need.memory && free.disk >= need.disk,
-    );
-    // The guest is down meanwhile. Scenario: `a-failover-avoids-a-node-that-a-long-job-has-locked`.
-    const unlocked = fitting.filter(({ room }) => move !== 'cold' || room.isLocked !== true);
-    const best = selectBest(
-      unlocked.length > 0 ? unlocked : fitting,
-      need,
-      this.#facts.advice?.get(instance),
-    );
+    const fitting = open.filter(({ room }) => this.#hasRoom(room, instance, need));
+    const best = selectBest(this.#prefer(fitting, request), need, advice?.get(instance));
     if (best !== undefined) return best;
     const unreported = open.filter(({ room }) => room.free === undefined);
-    if (unreported[0] !== undefined && !isCopied)
-      return need.on === undefined ? { room: unreported[0].room, broken: onAnyNode } : unreported[0];
-    return unreported.length === allowed.length
-      ? 'no possible node reports its free resources'
-      : describeShortage(need);
+    const [next] = isCopied ? [] : this.#prefer(unreported, request);
+    if (next !== undefined) return need.on === undefined ? { room: next.room, broken: onAnyNode } : next;
+    if (unreported.length === allowed.length) return noPlace('no possible node reports its free resources');
+    return noPlace(describeShortage(demandOn(this.#facts, able[0]?.name ?? '', instance, need)));
   }
+
+  /** Ganeti wants `minmem` of ordinary memory to be free, even for a guest on huge pages. */
+  #hasRoom({ name, free }: Room, instance: string, need: Need): boolean {
+    const demand = demandOn(this.#facts, name, instance, need);
+    return (
+      free !== undefined && free.memory >= need.memory && RESOURCES.every((key) => free[key] >= demand[key])
+    );
+  }
+
+  /** Keeps the nodes on which the job is most likely to succeed, and to do so at once. That outranks all soft rules. */
+  #prefer(choices: readonly Choice[], { instance, move, tried = [] }: PlacementRequest): readonly Choice[] {
+    const { survey } = this.#facts;
+    const drawbacks: readonly ((room: Room) => number | boolean)[] = [
+      // Scenario: `a-guest-that-is-down-tries-each-node-before-it-waits`.
+      ({ name }) => tried.indexOf(name),
+      ({ name }) => findLack(survey, instance, name) !== undefined,
+      ({ name }) => survey?.answers.has(name) === false,
+      // The guest is down meanwhile. Scenario: `a-failover-avoids-a-node-that-a-long-job-has-locked`.
+      ({ isLocked }) => move === 'cold' && isLocked === true,
+    ];
+    return drawbacks.reduce((left, rate) => {
+      const least = Math.min(...left.map(({ room }) => Number(rate(room))));
+      return left.filter(({ room }) => Number(rate(room)) === least);
+    }, choices);
+  }
+}
+
+type NoPlace = Extract<Placement, { kind: 'no-place' }>;
+
+function noPlace(because: string): NoPlace {
+  return { kind: 'no-place', because };
 }
 
 function selectBest(fitting: readonly Choice[], need: Need, advised: string | undefined): Choice | undefined {
@@ -221,9 +304,10 @@ function selectBest(fitting: readonly Choice[], need: Need, advised: string | un
   );
 }
 
-function describeShortage({ memory, disk }: Need): string {
+function describeShortage({ memory, hugeMemory, disk }: Resources): string {
   const needs = [
     ...(memory > 0 ? [`${memory} MiB of memory`] : []),
+    ...(hugeMemory > 0 ? [`${hugeMemory} MiB of huge pages`] : []),
     ...(disk > 0 ? [`${disk} MiB of disk`] : []),
   ];
   return `no online node of its group has ${needs.join(' and ')} free, apart from what more important instances need`;

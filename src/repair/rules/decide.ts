@@ -1,6 +1,7 @@
 // The state machine for one instance: when its repair starts, waits, is tried again, or ends.
 
 import { formatTime } from '../../env/format.ts';
+import { isAbsent } from '../../instances/rules/health.ts';
 import type {
   BrokenDiagnosis,
   Diagnosis,
@@ -26,15 +27,23 @@ import {
 import { isUrgent, type JobIndex } from './jobs.ts';
 import { isBlockedByObservation } from './observed.ts';
 import { mayStart, permits, stepType } from './policy.ts';
-import { findRecentStart, listAttempts, MAX_STARTS } from './restart.ts';
+import {
+  describeFailures,
+  describeJobOutcome,
+  explainNoMove,
+  findRecentStart,
+  listFailures,
+} from './restart.ts';
 import { findMirrorWait } from './resync.ts';
-import { decideNextAttempt, describeJobOutcome, mayHaveEmptyDisks, mayReinstall } from './retry.ts';
+import { decideNextAttempt, mayHaveEmptyDisks, mayReinstall } from './retry.ts';
 
 /** Everything that is known about one instance before the decision. */
 export interface InstanceCase
   extends Pick<RepairFacts, 'nowMs' | 'reinstallDelayMs' | 'mirrorWaitMs' | 'nodes'> {
   /** Why no new step may begin: the clause of a refusal. */
   readonly stopped: string | undefined;
+  /** Why the instance must not leave its primary node, even if it may be started there. */
+  readonly noMove?: string | undefined;
   readonly instance: RepairInstance;
   readonly diagnosis: Diagnosis;
   readonly policy: Policy;
@@ -48,7 +57,7 @@ export function listPendingRepairs({ active, later }: RepairTagState): readonly 
 }
 
 /** The decision for one instance, without regard to other instances. */
-export type InstanceDecision = Pick<InstancePlan, 'state' | 'action' | 'because' | 'ended'>;
+export type InstanceDecision = Pick<InstancePlan, 'state' | 'action' | 'because' | 'ended' | 'lack'>;
 
 /** The state that follows from tags, diagnosis and policy, before any change. */
 function deriveHealthState({ records, diagnosis, policy }: InstanceCase): HealthState {
@@ -312,9 +321,7 @@ function decidePendingRepair(instanceCase: InstanceCase, pending: PendingRepair)
     );
   if (!permits(pending.type, stepType(diagnosis))) return endTooWeakRepair(instanceCase, pending, diagnosis);
   if (next.kind === 'wait') return waitFor('pending', next);
-  if (next.kind === 'slow' && !next.isDue)
-    return waitFor('pending', { wait: 'retry-later', because: next.because });
-  const { step, because } = (next.kind === 'go' ? next.instead : undefined) ?? diagnosis;
+  const { step, because } = next.instead ?? diagnosis;
   if (step === 'reinstall' && known.length === 0 && nowMs - pending.since * 1_000 < reinstallDelayMs) {
     const delayText = `it starts ${reinstallDelayMs / 1_000} s after the repair began, because the node may come back with the data`;
     return waitFor('pending', { wait: 'retry-later', because: `${because}; ${delayText}` });
@@ -327,7 +334,8 @@ function decidePendingRepair(instanceCase: InstanceCase, pending: PendingRepair)
   if (step === 'reinstall' && isUp !== hasStartTag && (isUp || !wasReinstallTried))
     return saveAdminState(pending, isUp, because);
   const action = { kind: 'repair', step, pending, start: isUp || hasStartTag, target: undefined } as const;
-  return { state: 'pending', action, because, ended: undefined };
+  const retry = next.retry && { retry: next.retry };
+  return { state: 'pending', action: { ...action, ...retry }, because, ended: undefined };
 }
 
 /**
@@ -349,20 +357,21 @@ function endTooWeakRepair(
 }
 
 /**
- * Returns why only slow retries are left, or undefined. That stays so while one of them runs, so the problem does not
- * come and go.
+ * Returns why the guest counts as not repaired so far, or undefined. That stays so while the next attempt runs, so the
+ * problem does not come and go.
  */
 function findWhySlow(instanceCase: InstanceCase): string | undefined {
-  const { diagnosis, records } = instanceCase;
-  if (records.active === undefined || diagnosis.kind === 'healthy') return undefined;
-  const { known } = findRepairJobs(records.active, instanceCase);
-  if (diagnosis.kind === 'blocked') {
-    const isLate = diagnosis.rule === 'busy' && listAttempts(known).starts.length > MAX_STARTS;
-    return isLate ? `several starts did not keep it running; now ${diagnosis.because}` : undefined;
-  }
-  const ended = known.filter(({ status }) => status !== 'unfinished');
-  const next = decideNextAttempt(ended, records.active, diagnosis, instanceCase);
-  return next.kind === 'slow' ? next.because : undefined;
+  const { diagnosis, records, instance } = instanceCase;
+  const isBusy =
+    diagnosis.kind === 'blocked' && diagnosis.rule === 'busy' && isAbsent(instance.observed.state);
+  const step = diagnosis.kind === 'broken' ? diagnosis.step : isBusy ? 'start' : undefined;
+  if (records.active === undefined || (step !== 'start' && step !== 'failover')) return undefined;
+  const ended = findRepairJobs(records.active, instanceCase).known.filter(
+    ({ status }) => status !== 'unfinished',
+  );
+  const whyNoMove =
+    diagnosis.kind === 'broken' ? explainNoMove(diagnosis, records.active.type, instanceCase) : undefined;
+  return describeFailures(listFailures(ended, step, instanceCase.nowMs), whyNoMove);
 }
 
 /**

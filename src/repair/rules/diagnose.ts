@@ -1,6 +1,7 @@
 // What is wrong with an instance, and which step repairs it.
 
 import { inBrackets } from '../../env/format.ts';
+import { isDisplaced } from '../../state/departure-tags.ts';
 import { findEvacuation, findFencing } from '../../state/incident-tags.ts';
 import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
 import type {
@@ -11,8 +12,10 @@ import type {
   RepairInstance,
   RepairNode,
   RepairNodeState,
+  StepKind,
   Template,
 } from '../facts.ts';
+import { STORAGE_TAG } from '../tags.ts';
 import { applyObservation } from './observed.ts';
 import {
   MIRRORED,
@@ -38,7 +41,7 @@ export function hasOtherOnlineNode(onlineNodes: OnlineNodes, { name, group }: Re
   return onlineNodes.get(group)?.some((onlineNode) => onlineNode !== name) ?? false;
 }
 
-export const STORAGE = {
+const STORAGE = {
   drbd: 'mirrored',
   plain: 'local',
   file: 'local',
@@ -50,6 +53,14 @@ export const STORAGE = {
   diskless: 'shared',
   unknown: undefined,
 } as const satisfies Readonly<Record<Template | 'unknown', Storage | undefined>>;
+
+/** Where the data of an instance is. Undefined if this version does not know its disk template. */
+export function storageOf({
+  template,
+  isDeclaredLocal,
+}: Pick<RepairInstance, 'template' | 'isDeclaredLocal'>) {
+  return isDeclaredLocal ? 'local' : STORAGE[template];
+}
 
 /** The nodes of an instance. Undefined if Ganeti names none, or names a node that it does not list. */
 interface InstanceNodes {
@@ -95,14 +106,23 @@ function giveUpRetiredSecondary(nodes: InstanceNodes): InstanceNodes {
   return { ...nodes, secondary: { ...secondary, state: 'dead', because: 'it does not answer' } };
 }
 
+const NOT_COPYABLE = 'its disks are only on that node, and Ganeti cannot copy them';
+
+export function describeUndeclared(provider: string): string {
+  return `no tag ${STORAGE_TAG}${provider}:shared says that other nodes reach its disks`;
+}
+
 /** How an instance that is down can leave a primary node that runs. */
-function findEscape(
-  { template, observed: { mirror } }: RepairInstance,
-  { secondary, hasOtherNode }: InstanceNodes,
-): Escape {
+function findEscape(instance: RepairInstance, { secondary, hasOtherNode }: InstanceNodes): Escape {
+  const { primary, tags, undeclared, observed } = instance;
+  const { mirror } = observed;
   const impossible = (because: string): Escape => ({ kind: 'impossible', because });
-  const storage = STORAGE[template];
+  const storage = storageOf(instance);
   if (storage === undefined) return impossible('its disk template is not known');
+  if (instance.isDeclaredLocal) return impossible(NOT_COPYABLE);
+  // Only a failure of its node is worth the risk. Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
+  if (undeclared !== undefined && !isDisplaced(tags, primary))
+    return impossible(describeUndeclared(undeclared));
   if (storage !== 'mirrored') {
     const step = storage === 'shared' ? 'failover' : 'move';
     return hasOtherNode ? { kind: 'possible', step } : impossible('its group has no other online node');
@@ -151,10 +171,8 @@ function diagnoseByNodes(instance: RepairInstance, primary: RepairNode, nodes: I
       'its admin state is offline, so it is not repaired. To allow repairs: gnt-instance modify --online INSTANCE';
     return block('admin-offline', `${found}: ${why}`);
   }
-  if (outcome.step === 'move' && !nodes.hasOtherNode) {
-    const why = 'its only copy is on that node, and its group has no other online node';
-    return block('no-target', `${found}: ${why}`);
-  }
+  const obstacle = findMoveObstacle(instance, outcome.step, nodes);
+  if (obstacle !== undefined) return block('no-target', `${found}: ${obstacle}`);
   // Scenario: `a-drained-node-that-has-lost-its-storage-is-fenced-before-a-failover`.
   if (primary.state === 'drained' && findFencing(primary.tags) !== undefined)
     return block('node-unknown', `${found}: it waits until that node is fenced`);
@@ -168,6 +186,16 @@ function diagnoseByNodes(instance: RepairInstance, primary: RepairNode, nodes: I
   const isMovedWhileDown = step === 'move' && instance.adminState === 'down';
   const needed = isMovedWhileDown ? 'migrate' : isMigrationUnsafe && type === 'migrate' ? 'failover' : type;
   return { kind: 'broken', step, type: needed, because: `${found}: ${sentence}` };
+}
+
+function findMoveObstacle(instance: RepairInstance, step: StepKind, { hasOtherNode }: InstanceNodes) {
+  const { adminState, undeclared, isDeclaredLocal } = instance;
+  // No start would show that the new node lacks its disks. Scenario: `a-stopped-guest-stays-with-undeclared-storage`.
+  if (undeclared !== undefined && adminState !== 'up')
+    return `it is stopped, and ${describeUndeclared(undeclared)}`;
+  if (step !== 'move') return undefined;
+  if (isDeclaredLocal) return NOT_COPYABLE;
+  return hasOtherNode ? undefined : 'its only copy is on that node, and its group has no other online node';
 }
 
 /**
@@ -187,17 +215,18 @@ function findRehearsal(
 }
 
 function findOutcome(
-  { template }: RepairInstance,
+  instance: RepairInstance,
   primary: RepairNode,
   secondary: RepairNode | undefined,
 ): TableOutcome {
   const first = findTableState(primary);
   const second = secondary === undefined ? 'online' : findTableState(secondary);
-  if (template !== 'drbd' && template !== 'unknown') return ON_ONE_NODE[STORAGE[template]][first];
+  const storage = storageOf(instance);
+  if (storage === 'shared' || storage === 'local') return ON_ONE_NODE[storage][first];
   const outcome = MIRRORED[first][second];
   const isRepairable =
     outcome.kind === 'broken' || (outcome.kind === 'blocked' && outcome.rule === 'last-copy');
-  return template === 'unknown' && isRepairable ? UNKNOWN_TEMPLATE : outcome;
+  return storage === undefined && isRepairable ? UNKNOWN_TEMPLATE : outcome;
 }
 
 /**

@@ -5,7 +5,6 @@ import type { InstanceJob } from '../../ganeti/instances.ts';
 import { groupByInstance } from '../../instances/rules/jobs.ts';
 import type { Diagnosis, RepairFacts, RepairInstance, RepairJob, StepKind } from '../facts.ts';
 import { diagnose } from './diagnose.ts';
-import { listAttempts } from './restart.ts';
 
 /** Prefix of the repair ID in the reason of each job. Ganeti keeps the reason, so later passes find the job. */
 const JOB_SOURCE_PREFIX = 'gnt-ha:repair:';
@@ -17,6 +16,17 @@ export function formatJobSource(repair: string): string {
 /** Returns undefined if ganeti-ha did not submit the job. */
 export function readRepairId(source: string | undefined): string | undefined {
   return source?.startsWith(JOB_SOURCE_PREFIX) === true ? source.slice(JOB_SOURCE_PREFIX.length) : undefined;
+}
+
+const CHOSEN_NODE_PREFIX = 'chosen-node:';
+
+/** The element of the reason trail from which later passes learn where an attempt has failed. */
+export function formatChosenNode(node: string): string {
+  return CHOSEN_NODE_PREFIX + node;
+}
+
+export function readChosenNode(reasons: readonly string[] = []): string | undefined {
+  return reasons.find((text) => text.startsWith(CHOSEN_NODE_PREFIX))?.slice(CHOSEN_NODE_PREFIX.length);
 }
 
 /** These steps bring back an instance that is down. They are submitted all at once, and before all others. */
@@ -64,19 +74,19 @@ export function findWhyObsolete(
   const target = job.step === 'failover' ? nodes.get(job.target ?? '') : undefined;
   if (target?.state === 'drained' || target?.state === 'dead' || target?.isGoingDown === true)
     return `${target.name} takes no instances any more`;
-  if (!isRestart(job, jobs)) return isObsolete(job, diagnosis) ? diagnosis.because : undefined;
+  if (!isRestart(job, jobs, instance)) return isObsolete(job, diagnosis) ? diagnosis.because : undefined;
   if (instance.adminState !== 'up') return 'somebody has stopped it';
   if (instance.observed.state.kind === 'running') return job.step === 'start' ? undefined : 'it runs again';
   return primary?.state === 'dead' ? undefined : primary?.noStart?.because;
 }
 
-/** Whether it is a start, or the move after three starts. For these a primary node that runs is no news. */
-function isRestart(job: RepairJob, jobs: readonly RepairJob[]): boolean {
-  if (job.step === 'start') return true;
-  const [name = ''] = job.instances;
-  const own = jobs.filter(({ repair, instances }) => repair === job.repair && instances.includes(name));
-  const steps = own.filter(({ tagsOnly }) => !tagsOnly).sort((left, right) => left.id - right.id);
-  return listAttempts(steps).moves.includes(job);
+/** Whether it is a start, or a move after an attempt on its primary node. For these a primary node that runs is no news. */
+function isRestart(job: RepairJob, jobs: readonly RepairJob[], { name, primary }: RepairInstance): boolean {
+  if (job.step !== 'failover' && job.step !== 'move') return job.step === 'start';
+  return jobs.some(
+    ({ id, repair, instances, node }) =>
+      id < job.id && repair === job.repair && instances.includes(name) && node === primary,
+  );
 }
 
 /** An unknown node state is no reason to cancel, because it is temporary. */

@@ -1,14 +1,18 @@
 // In which order the failovers and starts of a pass run, and which failovers run side by side.
 
+import { findLack } from '../../ganeti/needs.ts';
 import type { RepairFacts, RepairInstance, StepKind } from '../facts.ts';
 import { readRepairTagState } from '../tags.ts';
-import { STORAGE } from './diagnose.ts';
 import { isOpenRepairJob, isUrgent } from './jobs.ts';
 import { createImportanceLookup } from './policy.ts';
 
 interface UrgentStep {
   readonly instance: RepairInstance;
-  readonly action: { readonly step: StepKind; readonly target: string | undefined };
+  readonly action: {
+    readonly step: StepKind;
+    readonly target: string | undefined;
+    readonly memoryLimit?: number | undefined;
+  };
 }
 
 /** The steps of one priority. They wait for the jobs of all higher priorities. */
@@ -23,7 +27,7 @@ export interface PriorityClass<Step> {
 }
 
 /** With fewer instances on a node, the checks of the targets would cost as much time as the steps save. */
-export const MIN_SIDE_BY_SIDE = 4;
+const MIN_SIDE_BY_SIDE = 4;
 
 /** A job of an earlier pass may hang. If its repair is older than this, it holds up no instance of another failure. */
 const MAX_WAIT_MS = 120_000;
@@ -48,7 +52,7 @@ export function orderUrgentSteps<Step extends UrgentStep>(
     .sort(([left], [right]) => right - left)
     .map(([own, members]) => {
       const sorted = members.toSorted(
-        (left, right) => Number(waitsForDrbd(left)) - Number(waitsForDrbd(right)),
+        (left, right) => Number(delaysOthers(left)) - Number(delaysOthers(right)),
       );
       const followers = findFollowers(sorted, facts);
       const following = new Set(followers.map(({ step }) => step));
@@ -64,9 +68,12 @@ export function orderUrgentSteps<Step extends UrgentStep>(
     });
 }
 
-/** The failover of a mirror takes longer, and keeps the lock of the dead node. So the others of its priority go first. */
-function waitsForDrbd({ instance, action }: UrgentStep): boolean {
-  return action.step === 'failover' && STORAGE[instance.template] === 'mirrored';
+/**
+ * The others of its priority go first. The failover of a mirror takes longer, and keeps the lock of the dead node. A guest
+ * with a memory limit takes all free memory for a moment.
+ */
+function delaysOthers({ instance, action }: UrgentStep): boolean {
+  return action.step === 'failover' && (instance.template === 'drbd' || action.memoryLimit !== undefined);
 }
 
 /**
@@ -101,21 +108,22 @@ function listRecentJobs({
 /**
  * Finds the failovers that run in steps. The first instance of each node takes the plain way, alone. That is the fastest
  * for one instance. Ganeti's failover would check the flags, the memory, the instance policy and the bridges of the
- * target. The plan has checked the first three. A target that lacks a bridge is left to Ganeti, which refuses it.
+ * target. The plan has checked all of them, if the target has said what it has.
  */
 function findFollowers<Step extends UrgentStep>(
   steps: readonly Step[],
   facts: RepairFacts,
 ): PriorityClass<Step>['inSteps'] {
-  const { nodes, limits, canFailOverInSteps } = facts;
+  const { nodes, limits, survey, canFailOverInSteps } = facts;
   if (canFailOverInSteps !== true || limits.cluster < 2) return [];
   const possible = steps.filter(
-    ({ instance, action: { step, target = instance.secondary } }) =>
+    ({ instance, action: { step, target = instance.secondary ?? '' } }) =>
       step === 'failover' &&
       instance.adminState === 'up' &&
       instance.observed.mirror === 'none' &&
       nodes.get(instance.primary)?.state === 'dead' &&
-      nodes.get(target ?? '')?.hasBridges === true,
+      survey?.answers.has(target) === true &&
+      findLack(survey, instance.name, target) === undefined,
   );
   // An earlier pass has submitted the first one.
   const hasLeader =

@@ -1,7 +1,7 @@
 // Makes the repair plan for all instances, within the free resources and the limits.
 
-import { isAllowed } from '../../permissions/rules/table.ts';
-import type { PlacementRequest } from '../../placement/facts.ts';
+import { causedBy, findRefusal, isAllowed } from '../../permissions/rules/table.ts';
+import type { Fit, Placement, PlacementRequest } from '../../placement/facts.ts';
 import { describeBroken } from '../../placement/rules/broken.ts';
 import { placeAll } from '../../placement/rules/place.ts';
 import type {
@@ -22,7 +22,7 @@ import {
   listPendingRepairs,
   waitFor,
 } from './decide.ts';
-import { diagnose, groupOnlineNodes, hasOtherOnlineNode, STORAGE } from './diagnose.ts';
+import { diagnose, groupOnlineNodes, hasOtherOnlineNode, storageOf } from './diagnose.ts';
 import { indexJobs, isOpenRepairJob, isUrgent } from './jobs.ts';
 import { findStepRefusal } from './permission.ts';
 import {
@@ -35,7 +35,7 @@ import {
   tagWarnings,
 } from './policy.ts';
 import { keepPlace, listOwnNodes, requestPlace, toPlacementFacts } from './requests.ts';
-import { countTrailing } from './retry.ts';
+import { countTrailing } from './restart.ts';
 
 /** The nodes that a step puts under load, as far as they are known before it. A dead node has no load. */
 function findNodesUnderLoad(instance: RepairInstance, nodes: RepairFacts['nodes']): readonly string[] {
@@ -53,29 +53,57 @@ function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): rea
   const underWay = countRunning(cases, facts);
   const findCleanup = createCleanupLookup(facts);
   return cases.map(({ instanceCase: { instance }, decided }) => {
-    const { action, state, because } = decided;
-    const fit = placements.get(instance.name);
-    if (fit?.kind === 'no-place' && isAnnounced(decided))
-      return { ...decided, because: `${because}; it will wait: ${fit.because}` };
-    if (fit === undefined || action.kind !== 'repair') return decided;
-    if (fit.kind === 'no-place')
-      return waitFor(state, { wait: 'no-resources', because: `${because}; it waits: ${fit.because}` });
-    const target = isTargetChosenHere(action.step, instance) ? fit.node : undefined;
-    const nodes = [...findNodesUnderLoad(instance, facts.nodes), ...(target === undefined ? [] : [target])];
+    const placed = applyPlacement(decided, instance, placements.get(instance.name));
+    const { action, state } = placed;
+    if (action.kind !== 'repair') return placed;
+    const target =
+      action.step === 'replace-secondary' || action.step === 'reinstall' ? [] : (action.target ?? []);
+    const nodes = [findNodesUnderLoad(instance, facts.nodes), target].flat();
     // All failovers and starts are submitted at once, so that Ganeti can start the next one without another pass. Ganeti itself
     // enforces their limits.
     const limitWait = isUrgent(action.step)
       ? underWay.forbidden()
       : (findCleanup(nodes) ?? underWay.full(nodes));
     if (limitWait !== undefined)
-      return waitFor(state, { ...limitWait, because: `${because}; it waits: ${limitWait.because}` });
+      return waitFor(state, { ...limitWait, because: `${decided.because}; it waits: ${limitWait.because}` });
     if (!isUrgent(action.step)) underWay.add(nodes);
-    // Nothing can tell Ganeti to reinstall against the instance policy.
-    const broken = action.step === 'reinstall' ? [] : fit.broken;
-    if (broken.length === 0) return { ...decided, action: { ...action, target } };
-    const told = `${because}; nothing fits better, although ${describeBroken(broken)}`;
-    return { ...decided, because: told, action: { ...action, target, broken } };
+    return placed;
   });
+}
+
+/** Gives a step its nodes. Without a node that may be tried now, the instance waits or is started where it is. */
+function applyPlacement(
+  decided: InstanceDecision,
+  instance: RepairInstance,
+  fit: Placement | undefined,
+): InstanceDecision {
+  const { action, state, because } = decided;
+  const lack = fit?.kind === 'no-place' && fit.isLacking ? { lack: fit.because } : {};
+  if (fit?.kind === 'no-place' && isAnnounced(decided))
+    return { ...decided, ...lack, because: `${because}; it will wait: ${fit.because}` };
+  if (fit === undefined || action.kind !== 'repair') return decided;
+  const { otherwise, resting = [] } = action.retry ?? {};
+  if (otherwise !== undefined && (fit.kind === 'no-place' || resting.includes(fit.node ?? ''))) {
+    if (otherwise === 'start') return { ...decided, action: { ...action, step: 'start', retry: undefined } };
+    return waitFor(state, state === 'failed' ? { ...otherwise, because } : otherwise);
+  }
+  if (fit.kind === 'no-place')
+    return {
+      ...waitFor(state, { wait: 'no-resources', because: `${because}; it waits: ${fit.because}` }),
+      ...lack,
+    };
+  const [target, mirror] = listChosenNodes(action.step, instance, fit);
+  const placed = {
+    ...action,
+    target,
+    ...(mirror && { mirror }),
+    ...(fit.memoryLimit && { memoryLimit: fit.memoryLimit }),
+  };
+  // Nothing can tell Ganeti to reinstall against the instance policy.
+  const broken = action.step === 'reinstall' ? [] : fit.broken;
+  if (broken.length === 0) return { ...decided, action: placed };
+  const told = `${because}; nothing fits better, although ${describeBroken(broken)}`;
+  return { ...decided, because: told, action: { ...placed, broken } };
 }
 
 /** The cleanup of an interrupted migration needs the locks of its nodes. Another migration would keep them for minutes. */
@@ -103,7 +131,8 @@ function listRequests(cases: readonly DecidedCase[], facts: RepairFacts): readon
     const { instance, diagnosis } = instanceCase;
     const { action } = decided;
     if (diagnosis.kind !== 'broken') return [];
-    if (action.kind === 'repair') return [requestPlace(facts, instance, action.step, action.start)];
+    if (action.kind === 'repair')
+      return [requestPlace(facts, instance, action.step, action.start, action.retry)];
     if (!isReservationNeeded(instanceCase, decided)) return [];
     return [keepPlace(facts, requestPlace(facts, instance, diagnosis.step, isRunningAfter(instanceCase)))];
   });
@@ -126,12 +155,12 @@ function decideCases(facts: RepairFacts, newId: () => string): readonly DecidedC
 }
 
 /**
- * Whether the plan chooses the target node. DRBD uses its secondary. For new disks, Ganeti's allocator knows more
- * than the free resources.
+ * Returns the nodes that the job names. DRBD uses its secondary. For new disks, Ganeti's allocator knows more than the
+ * free resources, so it chooses if it can.
  */
-function isTargetChosenHere(step: StepKind, { template }: RepairInstance): boolean {
-  if (step === 'move') return true;
-  return (step === 'failover' || step === 'migrate') && STORAGE[template] === 'shared';
+function listChosenNodes(step: StepKind, instance: RepairInstance, { node, named = [] }: Fit) {
+  if (step === 'replace-secondary' || step === 'reinstall') return named;
+  return step === 'move' || storageOf(instance) === 'shared' ? [node] : [];
 }
 
 /** Whether a repair runs, or will start as soon as possible. */
@@ -227,8 +256,9 @@ function buildCases(facts: RepairFacts): readonly InstanceCase[] {
     if (diagnosis.kind === 'healthy' && !records.hasRepairTags) continue;
     const importance = importanceOf(instance, records.active?.since);
     const stopped = findStepRefusal(instance, diagnosis, records.active, facts)?.text;
+    const noMove = findRefusal(causedBy(facts.situation, instance.primary), 'move-instance')?.text;
     cases.push({
-      instanceCase: { ...shared, instance, diagnosis, records, stopped, policy: policyOf(instance) },
+      instanceCase: { ...shared, instance, diagnosis, records, stopped, noMove, policy: policyOf(instance) },
       importance,
     });
   }

@@ -28,6 +28,7 @@ import {
   readRepairTagState,
   readStartTag,
   readTag,
+  STORAGE_TAG,
   type TagFacts,
   UNPROTECTED,
 } from '../tags.ts';
@@ -133,6 +134,7 @@ function findOwnTagWarning(on: PolicySource, tag: string): string | undefined {
   const isClusterTag =
     tag === REPAIR_OFF ||
     tag === KEEP_EXPORTS ||
+    (tag.startsWith(STORAGE_TAG) && /^[^:]+:(?:shared|local)$/.test(tag.slice(STORAGE_TAG.length))) ||
     [...Object.values(LIMIT_TAGS), MIRROR_WAIT].some((prefix) => tag.startsWith(prefix));
   const isKnown =
     isClusterTag || tag === UNPROTECTED || isDepartureTag(tag) || readStartTag(tag) !== undefined;

@@ -1,19 +1,19 @@
 // What the repair planner would do with the instances of nodes that fail now.
 
-import type { Needs } from '../../ganeti/needs.ts';
 import type { BadCopy } from '../../instances/facts.ts';
 import { isOnlyOld } from '../../instances/rules/mirror.ts';
 import { describeBroken } from '../../placement/rules/broken.ts';
 import type { InstancePlan, Policy, RepairFacts, RepairInstance, RepairNode } from '../facts.ts';
 import { UNPROTECTED } from '../tags.ts';
 import { selectReason } from '../texts.ts';
-import { STORAGE } from './diagnose.ts';
+import { describeUndeclared, storageOf } from './diagnose.ts';
 import { planAhead } from './plan.ts';
 import { createPolicyLookup, lacksTag } from './policy.ts';
 
 /** Why an instance would not come back. The values are labels of a metric, so they never change. */
 export const RISKS = {
   'local-disks': 'its disks are only on its node',
+  'undeclared-storage': 'nobody has declared whether its storage is shared',
   'no-tag': 'no tag allows its failover',
   suspended: 'its repairs are suspended',
   'mirror-behind': 'its mirror is not in sync',
@@ -21,7 +21,7 @@ export const RISKS = {
   'no-secondary': 'its secondary node is not online',
   'repair-failed': 'an earlier repair has failed',
   'no-room': 'no other node has room for it',
-  'node-lacks': 'its next node lacks a bridge, a file or its storage',
+  'node-lacks': 'the other nodes lack a bridge, a file or its storage',
   'repairs-stopped': 'no repair may start',
   'backup-runs': 'a backup locks all nodes, and may not be ended',
   blocked: 'its repair is blocked',
@@ -29,6 +29,11 @@ export const RISKS = {
 } as const;
 
 export type Risk = keyof typeof RISKS;
+
+/** Whether an instance with this risk may come back all the same. */
+export function isUncertain(risk: string): boolean {
+  return risk === 'unknown' || risk === 'undeclared-storage';
+}
 
 /**
  * An instance that should run, and whose primary node fails. `broken`: the soft placement rules that it breaks on its
@@ -93,17 +98,28 @@ function readPlan(instance: RepairInstance, plan: InstancePlan, facts: RepairFac
     action.kind === 'repair' && action.step === 'failover'
       ? (action.target ?? instance.secondary)
       : undefined;
-  const risk =
-    findRisk(instance, plan, facts) ?? (facts.freeResources?.has(to ?? '') === true ? undefined : 'unknown');
+  const { freeResources, survey } = facts;
+  const hasAnswered = freeResources?.has(to ?? '') === true && survey?.answers.has(to ?? '') !== false;
+  const risk = findRisk(instance, plan, facts) ?? (hasAnswered ? undefined : 'unknown');
   const broken = describeBroken((action.kind === 'repair' && action.broken) || []);
   if (risk === undefined && to !== undefined) return { ...about, kind: 'fails-over', to, broken };
-  const because = risk === 'blocked' ? selectReason(plan) : RISKS[risk ?? 'unknown'];
-  return { ...about, kind: 'stays-down', risk: risk ?? 'unknown', because };
+  return {
+    ...about,
+    kind: 'stays-down',
+    risk: risk ?? 'unknown',
+    because: explainRisk(risk ?? 'unknown', instance, plan),
+  };
+}
+
+function explainRisk(risk: Risk, { undeclared = '' }: RepairInstance, plan: InstancePlan): string {
+  if (risk === 'undeclared-storage') return describeUndeclared(undeclared);
+  if (risk === 'node-lacks') return plan.lack ?? RISKS[risk];
+  return risk === 'blocked' ? selectReason(plan) : RISKS[risk];
 }
 
 function findRisk(
   instance: RepairInstance,
-  { state, policy, diagnosis, action }: InstancePlan,
+  { state, policy, diagnosis, action, lack }: InstancePlan,
   facts: RepairFacts,
 ): Risk | undefined {
   const { observed } = instance;
@@ -112,6 +128,7 @@ function findRisk(
   if (state === 'failed' && action.kind === 'none') return 'repair-failed';
   if (diagnosis.kind === 'blocked' && diagnosis.rule === 'old-copy') return 'mirror-behind';
   if (action.kind === 'wait' && action.wait === 'stopped') return 'repairs-stopped';
+  if (lack !== undefined) return 'node-lacks';
   if (action.kind === 'tag' && state === 'needs-repair-allowed') return 'no-room';
   if (action.kind === 'wait' && action.wait === 'no-resources') return 'no-room';
   if (action.kind !== 'repair' || action.step !== 'failover') return 'blocked';
@@ -123,9 +140,10 @@ function findRisk(
 /** The risks that need no plan, and no answer of a node beyond those of each pass. */
 function findEvidentRisk(instance: RepairInstance, policy: Policy, facts: RepairFacts): Risk | undefined {
   const { template, observed, mayUseOldCopy } = instance;
-  if (STORAGE[template] === 'local') return 'local-disks';
+  if (storageOf(instance) === 'local') return 'local-disks';
   if (lacksTag(policy)) return 'no-tag';
   if (policy.kind === 'suspended') return 'suspended';
+  if (instance.undeclared !== undefined) return 'undeclared-storage';
   const ofSecondary = template === 'drbd' ? findSecondaryRisk(instance, facts) : undefined;
   if (ofSecondary !== undefined) return ofSecondary;
   const isAccepted = (bad: BadCopy): boolean => mayUseOldCopy === true && isOnlyOld(bad);
@@ -156,23 +174,6 @@ function findSecondaryRisk(
   );
   if (isCopied) return 'new-mirror';
   return nodes.get(secondary)?.state === 'online' ? undefined : 'no-secondary';
-}
-
-/** An instance stays down if its new node lacks what it needs. `findMissing`: undefined if that node has not answered. */
-export function applyNeeds(
-  prediction: InstancePrediction,
-  needs: Needs,
-  findMissing: (node: string) => readonly string[] | undefined,
-): InstancePrediction {
-  if (prediction.kind === 'stays-down') return prediction;
-  const { instance, from, to } = prediction;
-  const lacking = findMissing(to);
-  if (lacking === undefined)
-    return { instance, from, kind: 'stays-down', risk: 'unknown', because: `${to} has not answered` };
-  const missing = needs.ofInstances.get(instance)?.find((path) => lacking.includes(path));
-  return missing === undefined
-    ? prediction
-    : { instance, from, kind: 'stays-down', risk: 'node-lacks', because: `${to} cannot use ${missing}` };
 }
 
 /** With the tag `UNPROTECTED` on an instance, an administrator accepts that it stays down. Check and the metric leave it out. */

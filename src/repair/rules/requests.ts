@@ -1,10 +1,11 @@
 // What the steps of repairs ask of `src/placement`.
 
 import type { Need, PlacementFacts, PlacementRequest } from '../../placement/facts.ts';
-import type { RepairFacts, RepairInstance, StepKind } from '../facts.ts';
+import type { RepairFacts, RepairInstance, Retry, StepKind } from '../facts.ts';
 import { groupOnlineNodes } from './diagnose.ts';
 
-export function toPlacementFacts({ nodes, freeResources, layout, advice }: RepairFacts): PlacementFacts {
+export function toPlacementFacts(facts: RepairFacts): PlacementFacts {
+  const { nodes, freeResources, layout, advice, survey } = facts;
   const targets = [...groupOnlineNodes(nodes)].flatMap(([group, names]) =>
     names.map((name) => ({
       name,
@@ -14,7 +15,7 @@ export function toPlacementFacts({ nodes, freeResources, layout, advice }: Repai
       isLocked: nodes.get(name)?.isLocked,
     })),
   );
-  return { targets, layout, advice };
+  return { targets, layout, advice, survey };
 }
 
 /** `willRun`: whether the instance runs after the step. */
@@ -23,6 +24,7 @@ export function requestPlace(
   instance: RepairInstance,
   step: StepKind,
   willRun: boolean,
+  { tried, resting = [], givesWay }: Partial<Retry> = {},
 ): PlacementRequest {
   const isLive =
     step === 'migrate' && instance.adminState === 'up' && instance.observed.state.kind !== 'down';
@@ -30,7 +32,10 @@ export function requestPlace(
   return {
     instance: instance.name,
     group: nodes.get(instance.primary)?.group ?? '',
-    needs: listNeeds(step, instance, willRun),
+    needs: listNeeds(step, instance, willRun).map((need) =>
+      givesWay ? { ...need, not: [...need.not, ...resting] } : need,
+    ),
+    tried,
     move: isLive ? 'live' : isMove ? 'cold' : 'none',
     isCopied: step === 'move',
   };

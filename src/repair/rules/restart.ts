@@ -1,13 +1,20 @@
-// What follows when an instance does not start, or does not stay up: another start, a move, or slow retries.
+// What follows when a guest is still down after jobs that were to start it: which node is tried next, and when.
 
-import type { RepairJob } from '../facts.ts';
+import type {
+  BrokenDiagnosis,
+  Policy,
+  RepairFacts,
+  RepairJob,
+  RepairType,
+  Retry,
+  StepKind,
+  Wait,
+} from '../facts.ts';
 import type { RepairTagState } from '../tags.ts';
+import { permits } from './policy.ts';
 
-/** After this many starts the instance moves to another node. */
-export const MAX_STARTS = 3;
-
-/** A move that did not get as far as the start says nothing about the other node. It may have lost its master. */
-const MAX_MOVES = 3;
+/** After so many starts that did not keep a guest running, its node counts as one on which it fails. */
+const MAX_STARTS = 3;
 
 /** A start has failed, too, if the instance is down again within this time. */
 const MIN_UPTIME_MS = 60_000;
@@ -15,80 +22,198 @@ const MIN_UPTIME_MS = 60_000;
 /**
  * Returns the ID of the repair that has just started this instance. If it is down again, that repair goes on. With a
  * new one each time, a guest that crashes at its boot would be started every few seconds, and never move.
- * Scenario: `a-guest-that-crashes-after-each-start-moves-once-and-then-has-failed`.
+ * Scenario: `a-guest-that-crashes-after-each-start-tries-each-node-once`.
  */
 export function findRecentStart({ success }: RepairTagState, nowMs: number): string | undefined {
   const isRecent = success?.type === 'fix-storage' && Math.abs(nowMs - success.at * 1_000) < MIN_UPTIME_MS;
   return isRecent ? success.id : undefined;
 }
 
-interface RestartJobs {
-  readonly starts: readonly RepairJob[];
-  /** The jobs that were to move it after these starts. */
-  readonly moves: readonly RepairJob[];
-}
-
-/** `jobs`: those of one repair, oldest first. They are in Ganeti's queue, so each master counts the same. */
-export function listAttempts(jobs: readonly RepairJob[]): RestartJobs {
-  // It has run long enough to get new disks.
-  const renewed = jobs.findLastIndex(
-    ({ status, step }) => status === 'success' && (step === 'replace-secondary' || step === 'reinstall'),
-  );
-  const later = jobs.slice(renewed + 1);
-  // Nobody knows what a job did that is gone.
-  const starts = later.filter(({ step }) => step === 'start' || step === undefined);
-  const lastAllowed = starts[MAX_STARTS - 1]?.id ?? Number.POSITIVE_INFINITY;
-  const moves = later.filter(({ id, step }) => id > lastAllowed && (step === 'failover' || step === 'move'));
-  return { starts, moves };
-}
-
-/** `delayMs`: how long the step waits after a job that failed. `failure`: only slow retries are left. */
-export type Restart =
-  | { readonly kind: 'start' | 'move'; readonly delayMs: number }
-  | { readonly kind: 'failure'; readonly because: string };
-
-/**
- * Delays after the first and the second failure. If no move can follow, the third failure is reported. So the node
- * gets more time, for example to mount its storage after a boot.
- */
-const DELAYS_MS = { beforeMove: [10_000, 20_000], beforeEnd: [60_000, 300_000] } as const;
-
-/**
- * Decides the next step for an instance that is down on a node that runs. So each of `jobs` has failed to keep it up,
- * whatever its status. `whyNoMove`: undefined if it may move to another node.
- */
-export function decideRestart(
-  jobs: readonly RepairJob[],
-  whyNoMove: string | undefined,
-  nowMs: number,
-): Restart {
-  // If it cannot move, it waits for free memory. That is no failure.
-  const counted = sinceLastRun(jobs, nowMs).filter(
-    ({ noResources, step }) => !noResources || (step === 'start' && !whyNoMove),
-  );
-  const { starts, moves } = listAttempts(counted);
-  const delays = DELAYS_MS[whyNoMove === undefined ? 'beforeMove' : 'beforeEnd'];
-  if (starts.length < MAX_STARTS) return { kind: 'start', delayMs: delays[starts.length < 2 ? 0 : 1] };
-  const failed = `${starts.length} starts did not keep it running`;
-  if (moves.some(hasTriedStart) || moves.length >= MAX_MOVES)
-    return { kind: 'failure', because: `${failed}, and a move to another node did not help` };
-  if (whyNoMove !== undefined) return { kind: 'failure', because: `${failed}, and ${whyNoMove}` };
-  return { kind: 'move', delayMs: moves.length === 0 ? 0 : DELAYS_MS.beforeEnd[0] };
-}
-
 /** If no job was needed for this long after a success, the instance has run. */
 const QUIET_MS = 3_600_000;
 
-/** A repair may stay open for days, for example without a node for a new mirror. Its crashes must not add up. */
-function sinceLastRun(jobs: readonly RepairJob[], nowMs: number): readonly RepairJob[] {
+/**
+ * Returns the jobs that have failed to bring the guest up since it last ran. `jobs`: the ended jobs of one repair, oldest
+ * first. They are in Ganeti's queue, so each master counts the same. `step`: what the guest needs now.
+ */
+export function listFailures(jobs: readonly RepairJob[], step: 'start' | 'failover', nowMs: number) {
+  // A repair may stay open for days, for example without a node for a new mirror. Its crashes must not add up.
   const ran = jobs.findLastIndex(
-    ({ status, endedMs = nowMs }, index) =>
-      status === 'success' && (jobs[index + 1]?.endedMs ?? nowMs) - endedMs > QUIET_MS,
+    ({ status, step: done, endedMs = nowMs }, index) =>
+      status === 'success' &&
+      (done === 'replace-secondary' ||
+        done === 'reinstall' ||
+        (jobs[index + 1]?.endedMs ?? nowMs) - endedMs > QUIET_MS),
   );
-  return jobs.slice(ran + 1);
+  // Starts may have failed because their node was dying. They must not delay the failover away from it.
+  const counted: readonly unknown[] = step === 'start' ? ['start', 'failover', 'move'] : ['failover'];
+  // Nobody knows what a job did that is gone.
+  const attempts = jobs.slice(ran + 1).filter((job) => job.step === undefined || counted.includes(job.step));
+  const inVain = attempts.filter((job) => job.status === 'success' && job.step === step);
+  if (inVain.length >= MAX_STARTS) return attempts;
+  return attempts.slice(attempts.findLastIndex(({ status }) => status === 'success') + 1);
 }
 
-/** Ganeti gives these errors after it has changed the primary node (instance_migration.py, instance.py). */
-function hasTriedStart({ status, error = '' }: RepairJob): boolean {
-  return status === 'success' || /Could not start instance|Can't activate the instance's disks/.test(error);
+export interface AttemptFacts extends Pick<RepairFacts, 'nowMs' | 'nodes'> {
+  readonly instance: { readonly primary: string };
+  readonly policy: Policy;
+  readonly noMove?: string | undefined;
+}
+
+export type NextAttempt =
+  | {
+      readonly kind: 'go';
+      /** Another step than that of the diagnosis. */
+      readonly instead?: { readonly step: StepKind; readonly because: string };
+      readonly retry?: Retry;
+    }
+  | ({ readonly kind: 'wait' } & Wait);
+
+/**
+ * Decides the next attempt for a guest that is down. A node on which it has failed rests for a while, and each other
+ * node is tried at once. `failures`: see `listFailures`. `type`: of its pending repair.
+ * Scenario: `a-guest-that-is-down-tries-each-node-before-it-waits`.
+ */
+export function decideRestart(
+  failures: readonly RepairJob[],
+  type: RepairType,
+  diagnosis: BrokenDiagnosis,
+  facts: AttemptFacts,
+): NextAttempt {
+  const [{ nowMs, instance }, last] = [facts, failures.at(-1)];
+  if (last === undefined) return { kind: 'go' };
+  const restMs = measureRest(failures);
+  const wait: Wait = {
+    wait: last.noResources ? 'no-resources' : 'retry-later',
+    because: `${describeLastAttempt(last)}; the next attempt starts within ${Math.ceil(restMs / 1_000)} s`,
+  };
+  const isAnywhere =
+    findFailingNode(last, instance.primary) === undefined && !isWithdrawn(failures, diagnosis.step);
+  if (isAnywhere && hasEndedWithin(last, restMs, nowMs)) return { kind: 'wait', ...wait };
+  const retry = sortNodes(failures, diagnosis.step, restMs, facts);
+  const { escape: move, because } = diagnosis;
+  if (move === undefined)
+    return { kind: 'go', retry: { ...retry, otherwise: retry.resting.length > 0 ? wait : undefined } };
+  const isResting = retry.resting.includes(instance.primary);
+  const isAllowed = move.kind === 'possible' && explainNoMove(diagnosis, type, facts) === undefined;
+  if (!isAllowed || (move.step === 'move' && !isWorthCopying(failures, instance.primary)))
+    return isResting ? { kind: 'wait', ...wait } : { kind: 'go' };
+  const instead = { step: move.step, because: `${because}; ${describeLastAttempt(last)}` };
+  return { kind: 'go', instead, retry: { ...retry, otherwise: isResting ? wait : 'start' } };
+}
+
+/** Within these limits a node rests for as long as the attempts have failed, so each pause is about twice the last. */
+const REST_MS = { min: 20_000, max: 240_000 } as const;
+
+/** After this time a guest gets only as many attempts as if it had one node. More would fill Ganeti's queue. */
+const PATIENCE_MS = 3_600_000;
+
+function measureRest(failures: readonly RepairJob[]): number {
+  const failingMs = measureFailing(failures);
+  const nodes = failingMs > PATIENCE_MS ? new Set(failures.map(({ node }) => node)).size : 1;
+  return nodes * Math.min(REST_MS.max, Math.max(REST_MS.min, failingMs));
+}
+
+function measureFailing(failures: readonly RepairJob[]): number {
+  const times = failures.flatMap(({ endedMs }) => endedMs ?? []);
+  return (times.at(-1) ?? 0) - (times[0] ?? 0);
+}
+
+/** Undefined if the job says nothing about a node, because it never got there or its node is not known. */
+function findFailingNode(job: RepairJob, primary: string): string | undefined {
+  if (job.untouched === true || job.hasDied === true) return undefined;
+  return isStuck(job) ? primary : job.node;
+}
+
+/** Ganeti gives these errors before it changes the primary node (instance_migration.py, _ExecFailover). */
+function isStuck({ error = '' }: RepairJob): boolean {
+  return /Cannot close instance disks|Can't shut down the instance's disks/.test(error);
+}
+
+/**
+ * Whether the last failover was cancelled before it began, for example to choose a node that is not locked, or has died
+ * with its master. The next one follows at once, unless that keeps happening.
+ * Scenario: `failovers-side-by-side-survive-the-death-of-the-master`.
+ */
+function isWithdrawn(failures: readonly RepairJob[], step: StepKind): boolean {
+  const cancels = countTrailing(
+    failures,
+    ({ status, untouched }) => status === 'canceled' && untouched === true,
+  );
+  const deaths = countTrailing(failures, ({ hasDied }) => hasDied === true);
+  return step === 'failover' && ((cancels > 0 && cancels <= MAX_STARTS) || deaths === 1);
+}
+
+/** Sorts the nodes on which the guest has failed: those that are due again first, and the latest failure last. */
+function sortNodes(failures: readonly RepairJob[], step: StepKind, restMs: number, facts: AttemptFacts) {
+  const { nowMs, instance } = facts;
+  const latest = new Map<string, RepairJob>();
+  for (const job of failures) {
+    const node = findFailingNode(job, instance.primary);
+    if (node !== undefined) latest.set(node, job);
+  }
+  const nodes = [...latest].sort(([, left], [, right]) => left.id - right.id);
+  // A node on which the guest has booted and crashed is not at fault, so the guest does not return there.
+  const resting = nodes.flatMap(([node, job]) =>
+    hasEndedWithin(job, restMs, nowMs) ||
+    (job.status === 'success' && step === 'start' && node !== instance.primary)
+      ? [node]
+      : [],
+  );
+  const due = nodes.flatMap(([node]) => (resting.includes(node) ? [] : [node]));
+  const givesWay = failures.length >= MAX_STARTS;
+  return { tried: [...due, ...resting], resting, givesWay, isStuck: failures.some(isStuck) };
+}
+
+/** A copy of local disks may take hours. It follows only after several starts, and the disks are copied only once. */
+function isWorthCopying(failures: readonly RepairJob[], primary: string): boolean {
+  const moves = failures.filter(({ step }) => step === 'move');
+  return (
+    failures.length >= MAX_STARTS && moves.length < MAX_STARTS && moves.every(({ node }) => node !== primary)
+  );
+}
+
+/** Says why an instance that needs a start may not move to another node. Undefined if it may, or needs no start. */
+export function explainNoMove({ escape: move }: BrokenDiagnosis, type: RepairType, facts: AttemptFacts) {
+  const { policy, noMove } = facts;
+  if (move === undefined) return undefined;
+  const isAllowed =
+    permits(type, 'failover') || (policy.kind === 'allowed' && permits(policy.type, 'failover'));
+  if (!isAllowed) return 'no tag allows a failover';
+  return move.kind === 'impossible' ? move.because : noMove;
+}
+
+/** A node may need this long to mount its storage after a boot. */
+const REPORT_AFTER_MS = 120_000;
+
+/** Returns a clause about the failures once they are worth a problem. A lack of free resources has a problem of its own. */
+export function describeFailures(failures: readonly RepairJob[], whyNoMove: string | undefined) {
+  const counted = failures.filter(({ noResources }) => !noResources);
+  const last = counted.at(-1);
+  if (last === undefined || counted.length < MAX_STARTS || measureFailing(counted) < REPORT_AFTER_MS)
+    return undefined;
+  const failed = [`${counted.length} attempts did not keep it running`, whyNoMove ?? []]
+    .flat()
+    .join(', and ');
+  return `${failed}; ${describeLastAttempt(last)}. ganeti-ha keeps trying`;
+}
+
+function describeLastAttempt(job: RepairJob): string {
+  return job.status === 'success' ? `it went down after job ${job.id}` : describeJobOutcome(job);
+}
+
+export function describeJobOutcome({ id, status, error, noResources }: RepairJob): string {
+  if (status === 'gone') return `job ${id} is no longer in Ganeti's queue`;
+  if (status === 'canceled') return `job ${id} was cancelled`;
+  return `job ${id} ${noResources ? 'found no node with enough free resources' : 'failed'}${error === undefined ? '' : ` (${error})`}`;
+}
+
+/** Also true if the job ended slightly in the future. The clock was set, or another node's clock is ahead. */
+export function hasEndedWithin({ endedMs }: RepairJob, durationMs: number, nowMs: number): boolean {
+  return endedMs !== undefined && Math.abs(nowMs - endedMs) < durationMs;
+}
+
+export function countTrailing(jobs: readonly RepairJob[], matches: (job: RepairJob) => boolean): number {
+  const lastMismatch = jobs.findLastIndex((job) => !matches(job));
+  return jobs.length - 1 - lastMismatch;
 }

@@ -1,26 +1,19 @@
 // What the ended jobs of a repair mean for its next step: it goes on, waits, or has failed.
 
-import type {
-  BrokenDiagnosis,
-  Escape,
-  PendingRepair,
-  Policy,
-  RepairJob,
-  RepairType,
-  StepKind,
-  Wait,
-} from '../facts.ts';
-import { isUrgent } from './jobs.ts';
-import { permits } from './policy.ts';
-import { decideRestart } from './restart.ts';
+import type { BrokenDiagnosis, PendingRepair, RepairJob, RepairType, StepKind, Wait } from '../facts.ts';
+import {
+  type AttemptFacts,
+  countTrailing,
+  decideRestart,
+  describeJobOutcome,
+  hasEndedWithin,
+  listFailures,
+  type NextAttempt,
+} from './restart.ts';
 
 /** What the earlier jobs of a repair mean for its next step. */
 type RetryDecision =
-  /** No job was tried yet, the last one succeeded, or it is time to try again. */
-  | { readonly kind: 'go'; readonly instead?: { readonly step: StepKind; readonly because: string } }
-  | ({ readonly kind: 'wait' } & Wait)
-  /** The usual attempts have failed. The step is tried again all the same, but seldom. */
-  | { readonly kind: 'slow'; readonly isDue: boolean; readonly because: string }
+  | NextAttempt
   /** No safe step is left. */
   | { readonly kind: 'failure'; readonly because: string };
 
@@ -45,10 +38,8 @@ const MAX_SAME_STEPS = 4;
 /** luxid shows a changed configuration after some tenths of a second. A large configuration takes longer. */
 const CONFIG_VISIBLE_AFTER_MS = 5_000;
 
-/**
- * Decides whether a repair continues, waits or has failed. `jobs`: all jobs of this repair, oldest first. All ended.
- */
-export function decideRetry(
+/** For the steps that bring back no guest. They are given up after a few failures. */
+function decideRetry(
   jobs: readonly RepairJob[],
   type: RepairType,
   step: StepKind,
@@ -58,14 +49,6 @@ export function decideRetry(
   if (last === undefined) return { kind: 'go' };
   // An administrator who cancels a reinstallation wants to keep the data.
   if (last.status === 'canceled' && step === 'reinstall') return giveUp(describeJobOutcome(last));
-  // It was cancelled before it began, for example to choose a node that is not locked.
-  const cancels = countTrailing(jobs, ({ status }) => status === 'canceled');
-  const isWithdrawn = last.untouched === true && cancels > 0 && cancels <= MAX_SOON_RETRIES;
-  // It died with its master before it had moved the instance. That says nothing about the next attempt.
-  // Scenario: `failovers-side-by-side-survive-the-death-of-the-master`.
-  const isInterrupted =
-    last.step === 'failover' && countTrailing(jobs, ({ hasDied }) => hasDied === true) === 1;
-  if ((isWithdrawn || isInterrupted) && step === 'failover') return { kind: 'go' };
   if (last.status !== 'success') return afterFailure(jobs, last, type, nowMs);
   const same = countTrailing(jobs, (job) => job.status === 'success' && isSameStep(job, step));
   if (same >= MAX_SAME_STEPS)
@@ -112,97 +95,44 @@ function retryAfter(last: RepairJob, delayMs: number, nowMs: number, wait: Wait[
   return { kind: 'wait', wait, because };
 }
 
-interface AttemptFacts {
-  readonly instance: { readonly primary: string };
-  readonly policy: Policy;
-  readonly nowMs: number;
-}
-
-/** The pause before a slow retry is half of the time for which the attempts have failed, within these limits. */
-const SLOW_RETRY_MS = { min: 60_000, max: 300_000 } as const;
-
 /**
- * Like `decideRetry`, for any diagnosis. A start or a failover is never given up: the instance is down, the cause may
- * pass, and another attempt harms no data.
+ * Decides whether a repair continues, waits or has failed. `jobs`: all jobs of this repair, oldest first. All ended.
+ * A start or a failover is never given up: the instance is down, the cause may pass, and another attempt harms no data.
  * Scenarios: `storage-that-is-away-for-two-minutes-leaves-nothing-behind`, `a-failover-that-fails-is-never-given-up`.
  */
 export function decideNextAttempt(
   jobs: readonly RepairJob[],
-  pending: PendingRepair,
+  { type }: PendingRepair,
   diagnosis: BrokenDiagnosis,
   facts: AttemptFacts,
 ): RetryDecision {
-  const { step, escape: move } = diagnosis;
-  const next =
-    move === undefined
-      ? decideRetry(listJobsThatCount(jobs, step, facts.instance.primary), pending.type, step, facts.nowMs)
-      : decideStartOrMove(jobs, pending.type, { ...diagnosis, escape: move }, facts);
-  const last = jobs.at(-1);
-  if (next.kind !== 'failure' || !isUrgent(step) || last === undefined) return next;
-  if (mayHaveEmptyDisks(last, pending.type)) return next;
-  const { min, max } = SLOW_RETRY_MS;
-  const failingMs = (last.endedMs ?? facts.nowMs) - (jobs[0]?.endedMs ?? 0);
-  const delayMs = Math.min(max, Math.max(min, failingMs / 2));
-  const because = `${next.because}. ganeti-ha tries again within ${max / 60_000} minutes`;
-  return { kind: 'slow', isDue: !hasEndedWithin(last, delayMs, facts.nowMs), because };
+  const [{ step }, last] = [diagnosis, jobs.at(-1)];
+  if (last === undefined) return { kind: 'go' };
+  if ((step === 'start' || step === 'failover') && (last.noResources || !mayHaveEmptyDisks(last, type))) {
+    const isDone = last.status === 'success' && (step === 'start' || (last.step && isSameStep(last, step)));
+    const next = isDone ? afterSuccess(last, facts.nowMs) : undefined;
+    return next?.kind === 'wait'
+      ? next
+      : decideRestart(listFailures(jobs, step, facts.nowMs), type, diagnosis, facts);
+  }
+  // Failed starts say nothing about the next step.
+  const counted = jobs.slice(jobs.findLastIndex((job) => job.step === 'start') + 1);
+  const next = decideRetry(counted, type, step, facts.nowMs);
+  const tried = listTriedNodes(counted, facts.nodes);
+  return next.kind === 'go' && tried.length > 0 ? { ...next, retry: { tried } } : next;
 }
 
 /**
- * Returns the jobs whose failures count against `step`. Starts and new mirrors may have failed because their node was
- * dying, and so may a failover to that node. They must not delay or end the failover away from it.
- * Scenario: `a-guest-whose-target-dies-before-its-start-moves-on-at-once`.
+ * Returns the nodes on which the last jobs have failed, the latest last. If Ganeti's allocator has chosen a node, only
+ * the error names it. Scenario: `a-new-mirror-that-has-failed-on-one-node-tries-another`.
  */
-function listJobsThatCount(
-  jobs: readonly RepairJob[],
-  step: StepKind,
-  primary: string,
-): readonly RepairJob[] {
-  const hasMovedHere = (job: RepairJob): boolean =>
-    job.step === 'failover' && job.status !== 'success' && job.target === primary;
-  const resetsCount = (job: RepairJob): boolean =>
-    job.step === 'start' || (step === 'failover' && (job.step === 'replace-secondary' || hasMovedHere(job)));
-  return jobs.slice(jobs.findLastIndex(resetsCount) + 1);
-}
-
-/** For an instance that is down on a node that runs: it is started up to three times, and then moved if it may be. */
-function decideStartOrMove(
-  jobs: readonly RepairJob[],
-  type: RepairType,
-  { escape: move, because }: Required<BrokenDiagnosis>,
-  { policy, nowMs }: AttemptFacts,
-): RetryDecision {
-  const last = jobs.at(-1);
-  if (last === undefined) return { kind: 'go' };
-  if (!last.noResources && mayHaveEmptyDisks(last, type)) return afterFailure(jobs, last, type, nowMs);
-  const whyNoMove = explainNoMove(move, type, policy);
-  const restart = decideRestart(jobs, whyNoMove, nowMs);
-  if (restart.kind === 'failure') {
-    const outcome =
-      last.status === 'success' ? `it went down after job ${last.id}` : describeJobOutcome(last);
-    return giveUp(`${restart.because}; ${outcome}`);
-  }
-  // A start that lacked memory needs no wait for free resources if the instance may move instead.
-  const isWaitingForRoom = last.noResources && (last.step !== 'start' || whyNoMove !== undefined);
-  const timing = isWaitingForRoom
-    ? afterFailure(jobs, last, type, nowMs)
-    : afterRestart(last, restart.delayMs, nowMs);
-  if (timing.kind !== 'go' || restart.kind === 'start' || move.kind === 'impossible') return timing;
-  const moves = `${because}; three starts did not keep it running, so it moves to another node`;
-  return { kind: 'go', instead: { step: move.step, because: moves } };
-}
-
-/** Undefined if the instance may move to another node. */
-function explainNoMove(move: Escape, type: RepairType, policy: Policy): string | undefined {
-  const isAllowed =
-    permits(type, 'failover') || (policy.kind === 'allowed' && permits(policy.type, 'failover'));
-  if (!isAllowed) return 'no tag allows a failover';
-  return move.kind === 'impossible' ? move.because : undefined;
-}
-
-function afterRestart(last: RepairJob, delayMs: number, nowMs: number): RetryDecision {
-  return last.status === 'success'
-    ? afterSuccess(last, nowMs)
-    : retryAfter(last, delayMs, nowMs, 'retry-later');
+function listTriedNodes(jobs: readonly RepairJob[], nodes: AttemptFacts['nodes']): readonly string[] {
+  const failed = jobs.slice(jobs.findLastIndex(({ status }) => status === 'success') + 1);
+  const named = failed.flatMap(
+    ({ node, error = '', noResources }) =>
+      node ?? (noResources ? [] : error.split(/[^\w.-]+/).filter((word) => nodes.has(word))),
+  );
+  return named.filter((node, index) => named.lastIndexOf(node) === index);
 }
 
 /** If it is not known what a job did, assume the worst that its repair allows. */
@@ -213,22 +143,6 @@ export function mayReinstall({ reinstalls }: RepairJob, type: RepairType): boole
 /** Whether a job may have left empty disks, because it did not succeed. */
 export function mayHaveEmptyDisks(job: RepairJob, type: RepairType): boolean {
   return job.status !== 'success' && mayReinstall(job, type) && job.untouched !== true;
-}
-
-export function describeJobOutcome({ id, status, error, noResources }: RepairJob): string {
-  if (status === 'gone') return `job ${id} is no longer in Ganeti's queue`;
-  if (status === 'canceled') return `job ${id} was cancelled`;
-  return `job ${id} ${noResources ? 'found no node with enough free resources' : 'failed'}${error === undefined ? '' : ` (${error})`}`;
-}
-
-/** Also true if the job ended slightly in the future. The clock was set, or another node's clock is ahead. */
-function hasEndedWithin({ endedMs }: RepairJob, durationMs: number, nowMs: number): boolean {
-  return endedMs !== undefined && Math.abs(nowMs - endedMs) < durationMs;
-}
-
-export function countTrailing(jobs: readonly RepairJob[], matches: (job: RepairJob) => boolean): number {
-  const lastMismatch = jobs.findLastIndex((job) => !matches(job));
-  return jobs.length - 1 - lastMismatch;
 }
 
 function giveUp(because: string): RetryDecision {

@@ -28,6 +28,14 @@ const MIRRORED =
 
 export const VARIANTS: readonly Variant[] = [
   {
+    name: 'retries-the-same-node',
+    replaces: ['src/repair/rules/restart.ts'],
+    invariant: 17,
+    message: 'could run it',
+    sentence: 'a guest that does not start is only tried on the same node again',
+    subject: 'uneven',
+  },
+  {
     name: 'offlines-without-fencing',
     replaces: [DECIDE],
     invariant: 1,

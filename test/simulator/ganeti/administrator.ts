@@ -8,6 +8,7 @@ import {
   type Configuration,
   candidateStats,
   findNode,
+  type InstanceEntry,
   masterOf,
   type NodeEntry,
   withNode,
@@ -15,7 +16,7 @@ import {
 import { type ProgramResult, startDaemon, stopDaemon } from './daemons.ts';
 import { masterFailover } from './failover.ts';
 import { killGuest, shutDownFromInside } from './guests.ts';
-import { listRealInstances, type RealInstance } from './instances.ts';
+import { listAbleNodes, listRealInstances, type RealInstance } from './instances.ts';
 import { answerLuxi } from './luxi.ts';
 import { failDisk, settleMirrors } from './mirrors.ts';
 import { commit, masterIpOf, readConfig, removeAddress, uuidOf, writeConfigFiles } from './network.ts';
@@ -123,6 +124,8 @@ interface GanetiViews {
   jobsOn(host: string): readonly SimJob[];
   /** The instances of the newest configuration, and where they really run. */
   instances(): readonly RealInstance[];
+  /** The online nodes that have the parts, the memory and the data to run this instance now. */
+  listAbleNodes(entry: InstanceEntry): readonly string[];
 }
 
 export function administrator(ganeti: Ganeti): SimGaneti {
@@ -264,6 +267,7 @@ function views(ganeti: Ganeti): GanetiViews {
       return [...(first?.jobs.values() ?? [])];
     },
     jobsOn: (name) => [...hostOf(ganeti, name).jobs.values()],
+    listAbleNodes: (entry) => listAbleNodes(ganeti, newestConfig(ganeti), entry),
     instances: () => listRealInstances(ganeti, newestConfig(ganeti)),
   };
 }

@@ -13,6 +13,8 @@ export function instanceOfDisk(uuid: string): string {
 
 export const VOLUME_GROUP = 'xenvg';
 
+export const [BRIDGE, ISO, SHARED_DIR, PROVIDER] = ['br-vlan', '/srv/install.iso', '/srv/shared', 'pool'];
+
 /** The disk of an instance has one logical volume, with the name of the disk. */
 export function volumeOf(instance: string): string {
   return DISK_PREFIX + instance;
@@ -28,6 +30,8 @@ interface ConfigFile extends Omit<Configuration, 'instances'> {
 interface StoredInstance extends Omit<InstanceEntry, 'secondary_node' | 'memory' | 'disk'> {
   readonly hypervisor: 'kvm';
   readonly beparams: { readonly maxmem: number };
+  readonly hvparams: object;
+  readonly nics: readonly object[];
   readonly disks: readonly [string];
 }
 
@@ -52,9 +56,12 @@ function toFile(config: Configuration): ConfigFile {
     const primary = uuids.get(entry.primary_node) ?? '';
     const disk = DISK_PREFIX + entry.name;
     const stored = { hypervisor: 'kvm', beparams: { maxmem: memory }, disks: [disk] } as const;
-    instances[entry.uuid] = { ...kept, ...stored, primary_node: primary };
+    instances[entry.uuid] = { ...kept, ...stored, ...describeNeeds(entry), primary_node: primary };
     const nodes = secondary === undefined ? [primary] : [primary, uuids.get(secondary)];
-    const id = secondary === undefined ? [] : [...nodes, FIRST_DRBD_PORT + minor, minor, minor, 'secret'];
+    const id =
+      secondary === undefined
+        ? identifyDisk(entry)
+        : [...nodes, FIRST_DRBD_PORT + minor, minor, minor, 'secret'];
     const volume = { dev_type: 'plain', logical_id: [VOLUME_GROUP, volumeOf(entry.name)] } as const;
     const meta = { ...volume, logical_id: [VOLUME_GROUP, `${volumeOf(entry.name)}_meta`] };
     const own = entry.disk_template === 'plain' ? volume : { dev_type: entry.disk_template, logical_id: id };
@@ -63,9 +70,21 @@ function toFile(config: Configuration): ConfigFile {
   return { ...config, instances, disks };
 }
 
+function describeNeeds({ needs = [] }: InstanceEntry): Pick<StoredInstance, 'hvparams' | 'nics'> {
+  return {
+    hvparams: needs.includes('iso') ? { cdrom_image_path: ISO } : {},
+    nics: needs.includes('bridge') ? [{ nicparams: { mode: 'bridged', link: BRIDGE } }] : [],
+  };
+}
+
+function identifyDisk({ name, disk_template: template }: InstanceEntry): readonly string[] {
+  if (template === 'blockdev') return ['manual', `/dev/disk/by-id/${name}`];
+  return template === 'ext' ? [PROVIDER, name] : ['loop', `${SHARED_DIR}/${name}/disk0`];
+}
+
 function fromFile({ instances, disks, ...config }: ConfigFile): Configuration {
   const entries = Object.values(instances).map((stored): InstanceEntry => {
-    const { hypervisor: _, beparams, disks: diskIds, ...kept } = stored;
+    const { hypervisor: _, hvparams: __, nics: ___, beparams, disks: diskIds, ...kept } = stored;
     const disk = disks[diskIds[0]];
     return {
       ...kept,

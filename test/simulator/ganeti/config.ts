@@ -87,6 +87,9 @@ export interface InstanceEntry {
   readonly disks_active: boolean;
   /** In MiB. */
   readonly memory: number;
+  /** Default: `memory`, which is `maxmem`. */
+  readonly min_memory?: number | undefined;
+  readonly needs?: readonly ('bridge' | 'iso')[] | undefined;
   /** Default: 1. */
   readonly vcpus?: number | undefined;
   /** Size of the only disk, in MiB. */

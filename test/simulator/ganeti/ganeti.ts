@@ -66,7 +66,7 @@ export function addGaneti(world: World, options: GanetiOptions = {}): SimGaneti 
     },
     resyncs: new Map(),
     damages: new Map(),
-    nodeMemory: options.nodeMemory ?? NODE_MEMORY,
+    nodeMemory: ({ name }) => options.memoryOf?.[name] ?? options.nodeMemory ?? NODE_MEMORY,
     nodeDisk: options.nodeDisk ?? NODE_DISK,
     startAtBoot: options.startAtBoot ?? true,
     rebootMs: options.rebootMs ?? REBOOT_MS,

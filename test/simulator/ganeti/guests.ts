@@ -1,6 +1,6 @@
 // The QEMU processes of the instances: their starts and ends, live migrations, and the harm that they can do.
 
-import type { Configuration, InstanceEntry } from './config.ts';
+import type { Configuration } from './config.ts';
 import { activateDrbd } from './drbd-devices.ts';
 import { adoptOldCopy, settleMirrors } from './mirrors.ts';
 import type { Damage, Ganeti, GanetiHost, Qemu } from './state.ts';
@@ -24,14 +24,14 @@ export function startInitialGuests(ganeti: Ganeti, ganetiHost: GanetiHost, confi
 }
 
 /** noded's `instance_start`. If it finds any process of the instance, it starts none and reports success. */
-export function startGuest(ganeti: Ganeti, ganetiHost: GanetiHost, { name }: InstanceEntry): void {
+export function startGuest(ganeti: Ganeti, ganetiHost: GanetiHost, name: string, memory: number): void {
   const found = ganetiHost.guests.get(name);
   if (found !== undefined) {
     if (found.status !== 'running')
       ganeti.world.log(ganetiHost.host, `${name} is not started: it has a process here, ${found.status}`);
     return;
   }
-  const qemu: Qemu = { status: 'paused' };
+  const qemu: Qemu = { status: 'paused', memory };
   ganetiHost.guests.set(name, qemu);
   ganetiHost.runtimes.add(name);
   ganetiHost.userDown.delete(name);

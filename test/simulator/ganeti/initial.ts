@@ -37,6 +37,8 @@ export interface GanetiOptions {
   readonly iallocator?: string;
   /** For each node, in MiB. Default: 16384. */
   readonly nodeMemory?: number;
+  /** For the hosts that differ. Key: name of the host. */
+  readonly memoryOf?: Readonly<Record<string, number>>;
   /** For each node, in MiB. Default: 1048576. */
   readonly nodeDisk?: number;
   /** Whether Debian's init script starts Ganeti at boot. Default: true. */
@@ -55,6 +57,8 @@ export interface InitialInstance {
   readonly admin: InstanceEntry['admin_state'];
   /** In MiB. */
   readonly memory: number;
+  readonly min_memory?: number | undefined;
+  readonly needs?: InstanceEntry['needs'];
   readonly vcpus?: number | undefined;
   /** In MiB. */
   readonly disk: number;
@@ -156,6 +160,8 @@ function createInstanceEntry(world: World, first: InitialInstance): InstanceEntr
     admin_state: first.admin,
     disks_active: first.admin === 'up',
     memory: first.memory,
+    min_memory: first.min_memory,
+    needs: first.needs,
     vcpus: first.vcpus,
     disk: first.disk,
     tags: first.tags,

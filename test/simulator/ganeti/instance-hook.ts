@@ -72,6 +72,7 @@ function mayBreakCondition(files: Files, { op, name, isUp, primary, secondary }:
     case 'OP_INSTANCE_FAILOVER':
       return find(/"primary:[^"]*"/g).some((text) => text !== `"primary:${primary}"`);
     case 'OP_INSTANCE_SET_PARAMS':
+      if (find(/"only-if:unmoved"/g).length > 0) return true;
       if (find(/"only-if:primary-offline"/g).length === 0) return false;
       if (!isOffline(files, primary)) return true;
       return secondary !== undefined && find(NEW_PRIMARY).some((text) => !text.includes(`"${secondary}"`));

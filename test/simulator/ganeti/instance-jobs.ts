@@ -3,6 +3,7 @@
 import { exportInstance } from './backup.ts';
 import { type InstanceEntry, withInstance } from './config.ts';
 import { activateDrbd, forgetDrbd, takeDown } from './drbd-devices.ts';
+import { checkVolumes } from './equipment.ts';
 import { passGate } from './gate.ts';
 import { stopGuest } from './guests.ts';
 import {
@@ -55,6 +56,7 @@ async function moveInstance(operation: Operation): Promise<null> {
   await callOrFail(operation, source, `Could not shutdown instance ${name} on node ${source}`, (ganetiHost) =>
     stopGuest(ganeti, ganetiHost, name),
   );
+  checkVolumes(ganeti, target);
   await callOrFail(operation, target, "Can't create block device", (ganetiHost) =>
     ganetiHost.copies.set(name, { installation: 0, state: 'blank', disk: entry.disk }),
   );
@@ -74,7 +76,26 @@ async function moveInstance(operation: Operation): Promise<null> {
   return null;
 }
 
-/** OP_INSTANCE_SET_PARAMS, only with `pnode`. If the old primary node does not answer, Ganeti only warns. */
+/** OP_INSTANCE_SET_PARAMS with `runtime_mem`. */
+async function balloon(operation: Operation): Promise<null> {
+  const entry = instanceOf(operation);
+  const memory = Number(operation.op.runtime_mem);
+  await passGate(operation, entry);
+  await callOrFail(
+    operation,
+    entry.primary_node,
+    'Cannot modify instance runtime memory',
+    ({ host, guests }) => {
+      const qemu = guests.get(entry.name);
+      if (qemu === undefined) throw prerequisiteError(`Instance ${entry.name} is not running`, 'wrong_state');
+      qemu.memory = Math.min(memory, qemu.memory ?? entry.memory);
+      operation.ganeti.world.log(host, `${entry.name} keeps ${qemu.memory} MiB`);
+    },
+  );
+  return null;
+}
+
+/** OP_INSTANCE_SET_PARAMS with `pnode`. If the old primary node does not answer, Ganeti only warns. */
 async function setPrimaryNode(operation: Operation): Promise<null> {
   const { op, config, now } = operation;
   const entry = instanceOf(operation);
@@ -121,6 +142,7 @@ async function replaceDisks(operation: Operation): Promise<null> {
       `Node ${primary} has degraded storage, unsafe to replace disks for instance ${name}`,
     );
   }
+  checkVolumes(ganeti, fresh);
   await callOrFail(operation, fresh, "Can't create block device", (ganetiHost) => {
     forgetDrbd(ganetiHost, name);
     ganetiHost.copies.set(name, { ...primaryCopy, state: 'incomplete' });
@@ -254,6 +276,7 @@ async function recreateDisks(operation: Operation): Promise<null> {
   await operation.save(withInstance(config(), moved, now()));
   setMirror(ganeti, name, second === undefined ? [first] : [first, second]);
   for (const node of second === undefined ? [first] : [first, second]) {
+    checkVolumes(ganeti, node);
     await callOrFail(operation, node, `Can't create block device on node ${node}`, (ganetiHost) => {
       const blank = { installation: 0, state: 'blank', disk: entry.disk } as const;
       forgetDrbd(ganetiHost, name);
@@ -343,7 +366,8 @@ const OPCODES: Readonly<Record<string, (operation: Operation) => Promise<unknown
   OP_INSTANCE_RECREATE_DISKS: recreateDisks,
   OP_INSTANCE_ACTIVATE_DISKS: activateDisks,
   OP_INSTANCE_REINSTALL: reinstall,
-  OP_INSTANCE_SET_PARAMS: setPrimaryNode,
+  OP_INSTANCE_SET_PARAMS: (operation) =>
+    ('runtime_mem' in operation.op ? balloon : setPrimaryNode)(operation),
   OP_INSTANCE_STARTUP: startInstance,
   OP_INSTANCE_SHUTDOWN: stopInstance,
 };

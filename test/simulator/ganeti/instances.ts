@@ -7,6 +7,7 @@ import {
   type InstanceEntry,
   type NodeEntry,
 } from './config.ts';
+import { canRun, checkBridges } from './equipment.ts';
 import { findConnectedEnds } from './mirrors.ts';
 import { callNode, LIMIT_MS, type NodedAnswer } from './network.ts';
 import {
@@ -99,10 +100,33 @@ export function copyOf(
   return hasLocalDisks(entry) ? ganetiHost.copies.get(entry.name) : shared.get(entry.name);
 }
 
+/** Returns the online nodes that could run this instance now, without a loss of writes. */
+export function listAbleNodes(
+  ganeti: Ganeti,
+  config: Configuration,
+  entry: InstanceEntry,
+): readonly string[] {
+  const hosts = hasLocalDisks(entry) ? nodesOf(ganeti, entry) : ganeti.hosts;
+  const able = hosts.filter(
+    (ganetiHost) =>
+      ganetiHost.host.on &&
+      findNode(config, ganetiHost.host.ganetiName)?.offline === false &&
+      copyOf(ganeti, ganetiHost, entry)?.state === 'good' &&
+      canRun(ganeti, ganetiHost, entry) &&
+      freeMemory(ganeti, config, ganetiHost) >= (entry.min_memory ?? entry.memory),
+  );
+  return able.map(({ host }) => host.name);
+}
+
 /** Returns the memory that is free at this moment, in MiB. */
 export function freeMemory({ nodeMemory }: Ganeti, config: Configuration, ganetiHost: GanetiHost): number {
-  const running = [...ganetiHost.guests.keys()].flatMap((name) => config.instances[name] ?? []);
-  return running.reduce((rest, { memory }) => rest - memory, nodeMemory);
+  const taken = [...ganetiHost.guests].map(
+    ([name, { memory }]) => memory ?? config.instances[name]?.memory ?? 0,
+  );
+  return Math.max(
+    0,
+    taken.reduce((rest, memory) => rest - memory, nodeMemory(ganetiHost.host)),
+  );
 }
 
 /**
@@ -190,12 +214,14 @@ export async function checkDown(
     throw prerequisiteError(`Instance ${entry.name} is running, ${detail}`, 'wrong_state');
 }
 
+/** Also checks the bridges, as Ganeti does next. Throws OpcodeError. */
 export async function checkMemory(
   operation: Operation,
   nodeName: string,
-  { name, memory }: InstanceEntry,
+  entry: InstanceEntry,
   purpose: string,
 ): Promise<void> {
+  const { name, min_memory: memory = entry.memory } = entry;
   const nodeAnswer = await callInstanceNode(operation, nodeName, (ganetiHost) =>
     freeMemory(operation.ganeti, operation.config(), ganetiHost),
   );
@@ -205,7 +231,7 @@ export async function checkMemory(
       'environment_error',
     );
   }
-  if (nodeAnswer.value >= memory) return;
+  if (nodeAnswer.value >= memory) return checkBridges(operation.ganeti, nodeName, entry);
   throw new OpcodeError(
     'OpPrereqError',
     `Not enough memory on node ${nodeName} for ${purpose} ${name}: needed ${memory} MiB, available ${nodeAnswer.value} MiB`,
@@ -274,7 +300,7 @@ export async function allocate(
     if (node.offline || node.drained || !node.vm_capable) continue;
     const nodeAnswer = await callInstanceNode(operation, node.name, (ganetiHost) => ({
       node,
-      memory: ganeti.nodeMemory - reservedMemory(config(), ganetiHost),
+      memory: ganeti.nodeMemory(ganetiHost.host) - reservedMemory(config(), ganetiHost),
       disk: freeDisk(ganeti, ganetiHost),
     }));
     if (nodeAnswer.kind === 'failed') {

@@ -6,6 +6,7 @@ import type { GuestsAnswer, GuestsRequest, ScriptRequest } from '../../../src/ga
 import { instanceOfDisk, MIGRATION_PORT, VOLUME_GROUP, volumeOf } from './config-file.ts';
 import { forgetDrbd } from './drbd-devices.ts';
 import { formatDevices } from './drbd-tools.ts';
+import { listStorage } from './equipment.ts';
 import { failTransfer, stopGuest } from './guests.ts';
 import type { Ganeti, GanetiHost, Qemu } from './state.ts';
 
@@ -20,8 +21,10 @@ export function executeGuestCall(
   switch (path) {
     case '/instance_list':
       return [...to.guests.keys()];
-    case '/bridges_exist':
-      return null;
+    case '/vg_list':
+      return listStorage(ganeti, to, 'groups');
+    case '/extstorage_diagnose':
+      return listStorage(ganeti, to, 'providers');
     case '/lv_list':
       return Object.fromEntries(
         [...to.copies.keys()].map((copy) => [`${VOLUME_GROUP}/${volumeOf(copy)}`, []]),

@@ -1,11 +1,12 @@
 // What Ganeti's daemons answer over the network.
 
-import { answerCheckRequest, CHECK_HOOK } from '../../../src/check/node-hook.ts';
+import { answerCheckRequest } from '../../../src/check/node-hook.ts';
 import { NODE_REPAIRS_DIR } from '../../../src/env/paths.ts';
 import { uptimeMs } from '../../../src/env/process.ts';
 import { CONFD_PORT, CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import { GUESTS_HOOK } from '../../../src/ganeti/guests-hook.ts';
+import { CHECK_HOOK } from '../../../src/ganeti/needs.ts';
 import { PROBLEMS_HOOK } from '../../../src/health/ask-nodes.ts';
 import { answerWithReports, REPORTS_HOOK } from '../../../src/incidents/kept-reports.ts';
 import { answerGuestsRequest } from '../../../src/instances/node-hook.ts';
@@ -17,6 +18,7 @@ import { SCENARIO_START_MS, simulatedHmac } from '../world/process.ts';
 import type { HttpAnswer, TcpAnswer } from '../world/world.ts';
 import { type Configuration, masterOf } from './config.ts';
 import { stopMaster } from './daemons.ts';
+import { answerEquipment } from './equipment.ts';
 import { readConfig, readSsconfMaster, takeDownMasterIp } from './network.ts';
 import { answerGuestsHook, executeGuestCall } from './noded-guests.ts';
 import { setLocalDrainFlag } from './queue.ts';
@@ -112,9 +114,11 @@ function toHookResults(name: string, output: unknown): unknown {
   return output === undefined ? [] : [[`${name}-post.d/ganeti-ha`, 2, JSON.stringify(output)]];
 }
 
-/** Runs the real hook. A simulated host has all files that its instances need. */
-function runCheckHook({ world }: Ganeti, { host }: GanetiHost, vars: unknown): Promise<unknown> {
-  const request = { ...JSON.parse(Object(vars).GANETI_MAINTD_REQUEST), paths: [] };
+/** Runs the real hook, except for the question about files: a simulated host has all but those that it lacks. */
+function runCheckHook(ganeti: Ganeti, to: GanetiHost, vars: unknown): Promise<unknown> {
+  const [{ world }, { host }] = [ganeti, to];
+  const request = JSON.parse(Object(vars).GANETI_MAINTD_REQUEST);
+  if (request.kind === 'report-equipment') return Promise.resolve(answerEquipment(ganeti, to, request.paths));
   return new Promise((resolve) =>
     world.start(host, {
       vars: { GANETI_MAINTD_REQUEST: JSON.stringify(request) },

@@ -37,7 +37,7 @@ export function liveNode(ganeti: Ganeti, from: GanetiHost, config: Configuration
     if (ganetiHost === undefined || !isNodedReachable(ganeti, from, ganetiHost)) return 'no-data';
     switch (field) {
       case 'mtotal':
-        return ganeti.nodeMemory + OWN_MEMORY;
+        return ganeti.nodeMemory(ganetiHost.host) + OWN_MEMORY;
       case 'mnode':
         return OWN_MEMORY;
       case 'ctotal':
@@ -298,7 +298,7 @@ function instanceRows(config: Configuration): readonly Fields[] {
       'disk.sizes': entry.disk_template === 'diskless' ? [] : [entry.disk],
       disk_usage: diskUsage(entry),
       'be/maxmem': entry.memory,
-      'be/minmem': entry.memory,
+      'be/minmem': entry.min_memory ?? entry.memory,
       'be/memory': entry.memory,
       'be/vcpus': entry.vcpus ?? 1,
       'be/spindle_use': 1,

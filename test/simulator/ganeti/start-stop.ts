@@ -2,6 +2,7 @@
 
 import { type InstanceEntry, withInstance } from './config.ts';
 import { activateDrbd, findEnd, promote, takeDown } from './drbd-devices.ts';
+import { canAttach, canRun } from './equipment.ts';
 import { passGate } from './gate.ts';
 import { startGuest, stopGuest } from './guests.ts';
 import {
@@ -9,6 +10,7 @@ import {
   callOrFail,
   checkMemory,
   checkOnline,
+  freeMemory,
   instanceOf,
   nodeEntryOf,
   prerequisiteError,
@@ -94,7 +96,7 @@ export async function assembleDisks(
       operation,
       primary,
       NOT_ACTIVATED,
-      ({ copies }) => copies.get(name)?.state !== 'incomplete',
+      ({ copies }) => copies.get(name)?.state !== 'incomplete' && canAttach(ganeti, primary, entry),
     );
   const activate = async (node: string): Promise<boolean> => {
     const answer = await callInstanceNode(operation, node, (ganetiHost) => {
@@ -190,8 +192,10 @@ export async function startOnPrimary(
   }
   const errorText = `Could not start instance ${name} on node ${on}`;
   const hasFailed = await callOrFail(operation, on, errorText, (ganetiHost) => {
-    if (!ganetiHost.guests.has(name) && ganeti.faults.startFails?.(ganetiHost.host) === true) return true;
-    startGuest(ganeti, ganetiHost, entry);
+    if (!ganetiHost.guests.has(name) && !canRun(ganeti, ganetiHost, entry)) return true;
+    // hv_base.py, _InstanceStartupMemory.
+    const free = Math.min(entry.memory, freeMemory(ganeti, operation.config(), ganetiHost));
+    startGuest(ganeti, ganetiHost, name, Math.max(entry.min_memory ?? entry.memory, free));
     return false;
   });
   if (!hasFailed) return;

@@ -4,6 +4,7 @@ import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import type { SimHost, Timer, World } from '../world/world.ts';
 import type { Configuration } from './config.ts';
+import type { Part } from './equipment.ts';
 
 export const DATA_DIR = '/var/lib/ganeti';
 
@@ -68,6 +69,8 @@ export interface Qemu {
   migration?: 'active' | 'completed' | 'failed';
   /** Only while it sends its memory. */
   transfer?: { readonly to: GanetiHost; readonly beganMs: number } | undefined;
+  /** MiB, if that is less than its `maxmem`. */
+  memory?: number | undefined;
   /** The guest has run in another process since this one was paused. */
   hasOldMemory?: boolean;
 }
@@ -187,6 +190,8 @@ export interface GanetiFaults {
   failover?: (host: SimHost) => 'exit-1-after' | 'dies' | 'refused' | undefined;
   /** If true, no instance starts on this host. */
   startFails?: (host: SimHost) => boolean;
+  /** What each node lacks. Key: its name in Ganeti. */
+  lacking?: Map<string, Set<Part>>;
   hail?: 'works' | 'hangs' | 'refuses';
   /** How long the transfers of live migrations take that begin from now on. */
   transferMs?: number;
@@ -231,7 +236,7 @@ export interface Ganeti {
   /** Key: instance name. */
   readonly damages: Map<string, ReadonlySet<Damage>>;
   /** Memory and disk space of each node, in MiB. */
-  readonly nodeMemory: number;
+  nodeMemory(host: SimHost): number;
   readonly nodeDisk: number;
   readonly startAtBoot: boolean;
   /** How long a host is off during a power cycle, in milliseconds. */

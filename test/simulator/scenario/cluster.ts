@@ -82,6 +82,8 @@ const INSTANCE = v.strictObject({
   secondary: v.optional(hostName),
   admin: v.optional(v.picklist(ADMIN_STATES), 'up'),
   memory: v.optional(mebibytes, 1_024),
+  min_memory: v.optional(mebibytes),
+  needs: v.optional(v.array(v.picklist(['bridge', 'iso']))),
   vcpus: v.optional(v.pipe(v.number(), v.integer(), v.minValue(1))),
   disk: v.optional(mebibytes, 10_240),
   tags: v.optional(v.array(v.string()), []),
@@ -116,6 +118,7 @@ export const CLUSTER_JSON = v.strictObject({
   instances: v.optional(v.array(INSTANCE), []),
   /** Memory and disk space of each node, in MiB. */
   node_memory: v.optional(mebibytes, 16_384),
+  memory_of: v.optional(v.record(hostName, mebibytes), {}),
   node_disk: v.optional(mebibytes, 1_048_576),
   /** Ganeti's default iallocator. Empty for none. */
   iallocator: v.optional(v.string(), 'hail'),

@@ -2,6 +2,7 @@
 
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import type { SimGaneti } from '../ganeti/administrator.ts';
+import { PARTS } from '../ganeti/equipment.ts';
 import { DAMAGE_TEXTS } from '../ganeti/guests.ts';
 import { durationOf, forEachHost, hostOf, type Verb, VerbError, type Verbs } from './cluster.ts';
 
@@ -137,6 +138,8 @@ export const instanceVerbs: Verbs = {
   'starts-work': forEachHost('HOST…', 'instances can start there again', ({ faults }, { name }) =>
     faults.startsFail.delete(name),
   ),
+  'take-away': partVerb('these hosts lack this from now on; no question shows the last two', 'add'),
+  'give-back': partVerb('they have it again', 'delete'),
   'pause-watcher': {
     usage: 'DURATION',
     description: 'gnt-cluster watcher pause',
@@ -242,4 +245,21 @@ export function instanceLines(ganeti: SimGaneti): readonly string[] {
       ...(entry.tags.length === 0 ? [] : [`tags: ${entry.tags.join(' ')}`]),
     ].join('; ');
   });
+}
+
+function partVerb(description: string, change: 'add' | 'delete'): Verb {
+  return {
+    usage: `${PARTS.join('|')} HOST…`,
+    description,
+    act: ({ world, ganeti: { faults } }, [word, ...hosts]) => {
+      const part = PARTS.find((known) => known === word);
+      if (part === undefined) throw new VerbError(`"${word ?? ''}" is not an allowed value`);
+      faults.lacking ??= new Map();
+      for (const { ganetiName } of hosts.map((host) => hostOf(world, host))) {
+        const parts = faults.lacking.get(ganetiName) ?? new Set();
+        parts[change](part);
+        faults.lacking.set(ganetiName, parts);
+      }
+    },
+  };
 }

@@ -212,6 +212,7 @@ function ganetiOptions(cluster: ScenarioCluster, ganetiName: (name: string) => s
     nodeTags: cluster.node_tags,
     instances: cluster.instances.map((instance) => ({ ...instance, name: ganetiName(instance.name) })),
     nodeMemory: cluster.node_memory,
+    memoryOf: cluster.memory_of,
     nodeDisk: cluster.node_disk,
     iallocator: cluster.iallocator,
     oob: cluster.oob,

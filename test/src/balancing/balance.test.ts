@@ -102,7 +102,7 @@ function decide(facts: RepairFacts, rest: Partial<BalancingFacts> = {}): Balanci
     facts,
     plan: planned(facts),
     lastMs: 0,
-    moved: new Set(),
+    pinned: new Set(),
     ...rest,
   });
 }
@@ -188,7 +188,7 @@ describe('hbal', () => {
 
   it('does not move instances that were moved a short time ago', () => {
     const facts = clusterOf(['a', 'b', 'c'].map((name) => movable(name)));
-    assert.equal(excluded(decide(facts, { moved: new Set(['a', 'c', 'deleted']) })), 'a,c');
+    assert.equal(excluded(decide(facts, { pinned: new Set(['a', 'c', 'deleted']) })), 'a,c');
   });
 
   const oneOnline = { 'h3.lab.test': 'online', 'h4.lab.test': 'drained' } as const;
@@ -258,7 +258,7 @@ describe('hbal', () => {
       /^a rolling maintenance/,
       withNodeTag(clusterOf([web]), 'h4.lab.test', doneTag('run', clusterOf([web]).nowMs - 60_000)),
     ],
-    ['no instance may move', nothing, clusterOf([web]), { moved: new Set(['web']) }],
+    ['no instance may move', nothing, clusterOf([web]), { pinned: new Set(['web']) }],
     ['there is no instance', nothing, clusterOf([])],
     ['only one node can take instances', nothing, clusterOf([web], {}, oneOnline)],
   ];

@@ -68,7 +68,7 @@ const MADE: Readonly<Record<string, (name: string) => readonly Opcode[]>> = {
   'a migration': (name) => [migrate(name, HAIL, { allowFailover: true }, WHY)],
   'a failover': (name) => [failover(name, SECONDARY, WHY)],
   'a move': (name) => [move(name, 'h2.lab.test', WHY)],
-  'a reinstallation': (name) => reinstall(name, { iallocator: 'hail', up: true, start: true }, WHY),
+  'a reinstallation': (name) => reinstall(name, { on: 'hail', isUp: true, start: true }, WHY),
   tags: (name) => [
     setTags({ kind: 'instance', name }, ['a'], WHY),
     removeTags({ kind: 'nodegroup', name }, ['a'], WHY),
@@ -113,7 +113,7 @@ describe('an opcode of a repair', () => {
 
 describe('a reinstallation', () => {
   it('starts with a dry run while the instance is up', () => {
-    const ops = reinstall('web', { iallocator: 'hail', up: true, start: true }, WHY);
+    const ops = reinstall('web', { on: 'hail', isUp: true, start: true }, WHY);
     assert.deepEqual(
       ops.map(({ dry_run: dry }) => dry),
       [true, undefined, undefined, undefined, undefined],
@@ -121,7 +121,7 @@ describe('a reinstallation', () => {
   });
 
   it('starts an instance that was up before the first attempt', () => {
-    const ids = reinstall('web', { iallocator: 'hail', up: false, start: true }, WHY).map((op) => op.OP_ID);
+    const ids = reinstall('web', { on: 'hail', isUp: false, start: true }, WHY).map((op) => op.OP_ID);
     assert.deepEqual(ids, ['OP_INSTANCE_RECREATE_DISKS', 'OP_INSTANCE_REINSTALL', 'OP_INSTANCE_STARTUP']);
   });
 });

@@ -13,7 +13,7 @@ import { DRBD_HELPER } from '../../../../src/env/paths.ts';
 import type { ConfiguredDevice } from '../../../../src/fencing/devices.ts';
 import type { SbdReport } from '../../../../src/fencing/watchdog.ts';
 import { RESTORE_HOOKS } from '../../../../src/ganeti/hooks.ts';
-import type { Needs } from '../../../../src/ganeti/needs.ts';
+import type { Equipment, Needs } from '../../../../src/ganeti/needs.ts';
 import type { VerifyReport } from '../../../../src/ganeti/noded.ts';
 import type { Problem } from '../../../../src/ocf/result.ts';
 import type { AgentInstance } from '../../../../src/pacemaker/cib.ts';
@@ -90,7 +90,7 @@ type Trial = Readiness['trials'][number]['result'];
 const ON: Trial = { kind: 'on', durationMs: 500 };
 
 /** What a node answers. `ofB`: the devices that it could use against `b`, and the result of their trials. */
-function readinessOf(me: string, ofB: readonly string[] = ['fence-b'], result = ON): Readiness {
+function readinessOf(me: string, ofB: readonly string[] = ['fence-b'], result = ON): Readiness & Equipment {
   const usable = NODES.filter((node) => node !== me).map(
     (node) => [node, node === 'b' ? [...ofB] : [`fence-${node}`]] as const,
   );
@@ -103,7 +103,7 @@ function readinessOf(me: string, ofB: readonly string[] = ['fence-b'], result = 
     usable: Object.fromEntries(usable),
     trials,
     bmcAddresses: [],
-    missingPaths: [],
+    missing: [],
     simulations: [],
     notify: NOTIFY,
     lookups: NO_LOOKUPS,
@@ -113,7 +113,7 @@ function readinessOf(me: string, ofB: readonly string[] = ['fence-b'], result = 
   };
 }
 
-function answersOf(answer: (node: string) => Readiness): MasterFacts['readiness'] {
+function answersOf(answer: (node: string) => Readiness & Equipment): MasterFacts['readiness'] {
   return new Map(NODES.map((node) => [node, known(answer(node))]));
 }
 
@@ -130,6 +130,7 @@ const NEEDS: Needs = {
   serial: 7,
   ofMaster: ['/eth0'],
   ofInstances: new Map([['web', ['/br0']]]),
+  preallocating: new Set(),
   notAscii: [],
 };
 
@@ -268,7 +269,7 @@ function deviceOfB(changes: Partial<ConfiguredDevice>): Changes {
   });
 }
 
-function answering(nodes: string, changes: Partial<Readiness>): Changes {
+function answering(nodes: string, changes: Partial<Readiness & Equipment>): Changes {
   return master({
     readiness: answersOf((node) => ({ ...readinessOf(node), ...(nodes.includes(node) && changes) })),
   });
@@ -482,7 +483,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ],
   [
     'a second candidate that cannot become master',
-    answering('c', { missingPaths: ['/eth0'] }),
+    answering('c', { missing: ['/eth0'] }),
     'warning',
     'successor',
   ],
@@ -539,7 +540,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'instances',
   ],
   ['no room', master({ repairs: repairsWith({}, 1_000) }), 'warning', 'instances'],
-  ['no bridge on the other nodes', answering('ac', { missingPaths: ['/br0'] }), 'warning', 'instances'],
+  ['no bridge on the other nodes', answering('ac', { missing: ['/br0'] }), 'warning', 'instances'],
   [
     'a job that does not start',
     master({ trialJob: known({ kind: 'unfinished', status: 'queued' }) }),

@@ -3,16 +3,23 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { RepairJob, RepairType, StepKind } from '../../../../src/repair/facts.ts';
-import { decideRetry } from '../../../../src/repair/rules/retry.ts';
+import { decideNextAttempt } from '../../../../src/repair/rules/retry.ts';
 import { job, NOW } from '../small-cluster.ts';
 
 function after(
   jobs: readonly Partial<RepairJob>[],
   type: RepairType = 'failover',
-  step: StepKind = 'failover',
+  step: StepKind = 'migrate',
 ) {
   const ended = jobs.map((given, index) => job(index, given));
-  const next = decideRetry(ended, type, step, NOW * 1_000);
+  const pending = { type, id: 'a', since: NOW, jobs: [], tag: '' };
+  const facts = {
+    nowMs: NOW * 1_000,
+    nodes: new Map(),
+    instance: { primary: 'h3' },
+    policy: { kind: 'none' },
+  } as const;
+  const next = decideNextAttempt(ended, pending, { kind: 'broken', step, type, because: '' }, facts);
   return next.kind === 'wait' ? next.wait : next.kind;
 }
 
@@ -20,7 +27,7 @@ const ago = (seconds: number): Partial<RepairJob> => ({ endedMs: (NOW - seconds)
 const FAILED = {};
 const SUCCESS = { status: 'success' } as const;
 
-describe('a repair', () => {
+describe('a repair of an instance that is not down', () => {
   it('starts, and continues after a successful job', () => {
     assert.equal(after([]), 'go');
     assert.equal(after([FAILED, FAILED, SUCCESS]), 'go');
@@ -120,6 +127,7 @@ describe('a repair', () => {
   it('waits a few seconds before it repeats a step that has just succeeded', () => {
     const done = { ...SUCCESS, step: 'failover' } as const;
     assert.equal(after([{ ...done, ...ago(1) }]), 'retry-later');
+    assert.equal(after([{ ...done, ...ago(1) }], 'failover', 'failover'), 'retry-later');
     assert.equal(after([{ ...done, ...ago(5) }]), 'go');
     assert.equal(after([{ ...done, ...ago(1) }], 'failover', 'replace-secondary'), 'go');
   });

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { canFailOverInSteps, GATE_HOOKS } from '../../../../src/ganeti/conditions.ts';
+import type { Equipment } from '../../../../src/ganeti/needs.ts';
 import type { RepairFacts, RepairInstance } from '../../../../src/repair/facts.ts';
 import { orderUrgentSteps } from '../../../../src/repair/rules/order.ts';
 import { clusterOf, instance } from '../small-cluster.ts';
@@ -11,14 +12,16 @@ function sideBySide(
   count: number,
   given: Partial<RepairInstance> = {},
   rest: Partial<RepairFacts> = {},
-  hasBridges = true,
+  answer: Equipment | null = { missing: [] },
 ): readonly string[] {
   const instances = Array.from({ length: count }, (_, index) => instance(`web${index + 1}`, given));
   const action = { step: 'failover', target: 'h4.lab.test' } as const;
   const steps = instances.map((moved) => ({ instance: moved, action }));
   const facts = clusterOf(instances, { canFailOverInSteps: true, ...rest });
-  const nodes = new Map([...facts.nodes].map(([name, node]) => [name, { ...node, hasBridges }]));
-  return orderUrgentSteps(steps, { ...facts, nodes }).flatMap(({ inSteps }) =>
+  const ofInstances = new Map(instances.map(({ name }) => [name, ['/br0']]));
+  const answers = new Map(answer === null ? [] : [[action.target, answer]]);
+  const survey = { needs: { ofInstances, preallocating: new Set<string>() }, answers };
+  return orderUrgentSteps(steps, { ...facts, survey }).flatMap(({ inSteps }) =>
     inSteps.map(({ step, leader }) => `${step.instance.name} after ${leader?.instance.name}`),
   );
 }
@@ -29,7 +32,8 @@ it('from four instances of a dead node on, all but the first fail over side by s
 });
 
 it('a target that has not confirmed its bridges is left to the checks of the plain way', () => {
-  assert.deepEqual(sideBySide(4, {}, {}, false), []);
+  assert.deepEqual(sideBySide(4, {}, {}, { missing: ['/br0'] }), []);
+  assert.deepEqual(sideBySide(4, {}, {}, null), []);
 });
 
 it('instances on DRBD fail over side by side, unless their mirror is in doubt or DRBD is still connected', () => {

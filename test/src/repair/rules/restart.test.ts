@@ -1,4 +1,4 @@
-// What follows for an instance that is down on a node that runs: a start, a move, or slow retries.
+// What follows for an instance that is down on a node that runs: a start, a move, or a wait.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -16,7 +16,7 @@ const NODE = 'h3.lab.test';
 const DOWN = { state: INSTANCE_STATES.down, mirror: 'none' } as const;
 
 const ago = (seconds: number): Partial<RepairJob> => ({ endedMs: (NOW - seconds) * 1_000 });
-const FAILED = { step: 'start', ...ago(290) } as const;
+const FAILED = { step: 'start', node: NODE, ...ago(290) } as const;
 const THREE = [FAILED, FAILED, FAILED];
 
 function crashed(
@@ -33,57 +33,114 @@ function crashed(
   return { ...facts, instances: [{ ...web1, observed: given.observed ?? DOWN }] };
 }
 
-/** The step, the reason of the wait, or the end of the repair. `failure`: only slow retries are left. */
+const [H4, H5] = ['h4.lab.test', 'h5.lab.test'];
+
+/** The step and its target, the reason of the wait, or the end of the repair. */
 function next(facts: RepairFacts): string | undefined {
-  const { action, ended, state } = plans(facts).web1 ?? assert.fail('web1 has no plan');
-  if (state === 'failed') return 'failure';
+  const { action, ended } = plans(facts).web1 ?? assert.fail('web1 has no plan');
   if (action.kind === 'repair') return action.step;
   return action.kind === 'wait' ? action.wait : ended;
 }
 
+/** The node of the next failover in a group of three nodes, or what happens in its place. */
+function nextNode(jobs: readonly Partial<RepairJob>[]): string | undefined {
+  const facts = crashed(jobs);
+  const nodes = new Map(facts.nodes).set(H5, { ...(facts.nodes.get(H4) ?? assert.fail()), name: H5 });
+  const { action } = plans({ ...facts, nodes }).web1 ?? assert.fail();
+  return action.kind === 'repair' && action.step === 'failover' ? action.target : next({ ...facts, nodes });
+}
+
+const on = (node: string, seconds: number, rest: Partial<RepairJob> = {}): Partial<RepairJob> => ({
+  step: node === NODE ? 'start' : 'failover',
+  node,
+  ...ago(seconds),
+  ...rest,
+});
+
 describe('an instance that does not start', () => {
-  it('is started again after 10 s and after 20 s, and then fails over', () => {
-    assert.equal(next(crashed([{ ...FAILED, ...ago(9) }])), 'retry-later');
-    assert.equal(next(crashed([{ ...FAILED, ...ago(10) }])), 'start');
-    assert.equal(next(crashed([FAILED, { ...FAILED, ...ago(19) }])), 'retry-later');
-    assert.equal(next(crashed([FAILED, { ...FAILED, ...ago(20) }])), 'start');
-    assert.equal(next(crashed(THREE)), 'failover');
+  it('tries each other node at once, and then waits', () => {
+    assert.equal(nextNode([on(NODE, 1)]), H4);
+    assert.equal(nextNode([on(NODE, 2), on(H4, 1)]), H5);
+    assert.equal(nextNode([on(NODE, 3), on(H4, 2), on(H5, 1)]), 'retry-later');
   });
 
-  it('has failed after three starts if no tag allows a failover, or no other node is online', () => {
-    assert.equal(next(crashed(THREE, {}, 'migrate')), 'failure');
-    assert.equal(next(withNode(crashed(THREE), 'h4.lab.test', { state: 'drained' })), 'failure');
+  it('goes on with the node whose failure is oldest', () => {
+    assert.equal(nextNode([on(NODE, 20), on(H4, 19), on(H5, 18)]), 'start');
+    assert.equal(nextNode([on(H5, 31), on(H4, 30), on(NODE, 29)]), H5);
+  });
+
+  it('blames no node for a job that never began, and waits after it', () => {
+    const canceled = { status: 'canceled', untouched: true } as const;
+    assert.equal(nextNode([on(NODE, 20), on(H4, 19, canceled)]), 'retry-later');
+    assert.equal(nextNode([on(NODE, 21), on(H4, 20, canceled)]), H4);
+  });
+
+  it('blames its own node if that cannot close its disks', () => {
+    const stuck = { error: 'Cannot close instance disks on node h3' };
+    assert.equal(nextNode([on(NODE, 2), on(H4, 1, stuck)]), H4);
+  });
+
+  it('does not return to a node on which it has booted and crashed', () => {
+    const crashes = [900, 890, 880].map((age) => on(NODE, age, { status: 'success' }));
+    const moved = (node: string, age: number) => on(node, age, { status: 'success' });
+    assert.equal(nextNode(crashes.slice(1)), 'start');
+    assert.equal(nextNode([...crashes, moved(H4, 870)]), H5);
+    assert.equal(nextNode([...crashes, moved(H4, 870), moved(H5, 860)]), 'start');
+  });
+
+  it('stays on its node if no tag allows a failover, or no other node is online', () => {
+    assert.equal(next(crashed(THREE)), 'failover');
+    assert.equal(next(crashed(THREE, {}, 'migrate')), 'start');
+    assert.equal(next(withNode(crashed(THREE), H4, { state: 'drained' })), 'start');
   });
 
   it('does not move to a copy that may be old', () => {
-    const drbd = { template: 'drbd', secondary: 'h4.lab.test' } as const;
+    const drbd = { template: 'drbd', secondary: H4 } as const;
     assert.equal(next(crashed(THREE, drbd)), 'failover');
-    assert.equal(next(crashed(THREE, { ...drbd, observed: { ...DOWN, mirror: 'behind' } })), 'failure');
-    assert.equal(next(crashed(THREE, { ...drbd, observed: { ...DOWN, mirror: 'syncing' } })), 'failure');
+    assert.equal(next(crashed(THREE, { ...drbd, observed: { ...DOWN, mirror: 'behind' } })), 'start');
+    assert.equal(next(crashed(THREE, { ...drbd, observed: { ...DOWN, mirror: 'syncing' } })), 'start');
   });
 
-  it('moves once, but a move that did not get as far as the start is tried three times', () => {
-    const move = { ...FAILED, step: 'failover' } as const;
-    assert.equal(next(crashed([...THREE, { ...move, error: 'Could not start instance web1' }])), 'failure');
-    assert.equal(next(crashed([...THREE, { ...move, status: 'success' }])), 'failure');
-    assert.equal(next(crashed([...THREE, move, move])), 'failover');
-    assert.equal(next(crashed([...THREE, move, move, move])), 'failure');
+  it('leaves storage that may be local only after a failure has taken it from another node', () => {
+    const ext = { template: 'ext', undeclared: 'pool' } as const;
+    assert.equal(next(crashed(THREE, ext)), 'start');
+    assert.equal(next(crashed(THREE, { ...ext, tags: [`ocf:repair:from:1:${H4}`] })), 'failover');
+    assert.equal(next(crashed(THREE, { ...ext, tags: [`ocf:repair:from:1:${NODE}`] })), 'start');
+    assert.equal(next(crashed(THREE, { template: 'ext', isDeclaredLocal: true })), 'start');
   });
 
-  it('is started again after it has failed: after one minute at first, and at least every five minutes', () => {
-    const after = (firstSeconds: number, lastSeconds: number): string => {
-      const jobs = [firstSeconds, lastSeconds, lastSeconds].map((age) => ({ ...FAILED, ...ago(age) }));
-      return plans(crashed(jobs, {}, 'migrate')).web1?.action.kind ?? '';
+  it('has its local disks copied only after three starts, and only once', () => {
+    const step = (jobs: readonly Partial<RepairJob>[]): string | undefined => {
+      const freeResources = new Map([[H4, { memory: 4_096, disk: 100_000 }]]);
+      return next({ ...crashed(jobs, { template: 'plain' }), freeResources });
     };
-    assert.deepEqual([after(100, 59), after(100, 60)], ['wait', 'repair']);
-    assert.deepEqual([after(9_000, 299), after(9_000, 300)], ['wait', 'repair']);
+    assert.equal(step([FAILED, FAILED]), 'start');
+    assert.equal(step(THREE), 'move');
+    assert.equal(step([...THREE, { ...FAILED, step: 'move' }]), 'start');
   });
 
-  it('stays failed while such a start runs', () => {
-    const running = { step: 'start', status: 'unfinished', endedMs: undefined } as const;
-    const observed = { ...DOWN, state: INSTANCE_STATES.busy };
-    assert.equal(next(crashed([FAILED, FAILED, running], { observed }, 'migrate')), 'jobs-running');
-    assert.equal(next(crashed([...THREE, running], { observed }, 'migrate')), 'failure');
+  it('rests on a node for as long as it has failed: at least 20 s, and at most four minutes', () => {
+    const after = (firstSeconds: number, lastSeconds: number): string | undefined =>
+      next(crashed([on(NODE, firstSeconds), on(NODE, lastSeconds)], {}, 'migrate'));
+    assert.deepEqual([after(20, 19), after(21, 20)], ['retry-later', 'start']);
+    assert.deepEqual([after(119, 59), after(120, 60)], ['retry-later', 'start']);
+    assert.deepEqual([after(9_000, 239), after(9_000, 240)], ['retry-later', 'start']);
+  });
+
+  it('gets only one attempt in four minutes after an hour, however many nodes it has', () => {
+    assert.equal(nextNode([on(H4, 3_000), on(H5, 300), on(H4, 290), on(NODE, 280)]), H5);
+    assert.equal(nextNode([on(H4, 4_000), on(H5, 300), on(H4, 290), on(NODE, 280)]), 'retry-later');
+  });
+
+  it('counts as failed after three attempts in two minutes, also while the next one runs', () => {
+    const stateAfter = (ages: readonly number[], isRunning = false): string | undefined => {
+      const running = isRunning ? [{ step: 'start', status: 'unfinished', endedMs: undefined } as const] : [];
+      const observed = { ...DOWN, state: isRunning ? INSTANCE_STATES.busy : DOWN.state };
+      const jobs = [...ages.map((age) => on(NODE, age)), ...running];
+      return plans(crashed(jobs, { observed }, 'migrate')).web1?.state;
+    };
+    assert.deepEqual([stateAfter([300, 1]), stateAfter([120, 60, 1])], ['pending', 'pending']);
+    assert.deepEqual([stateAfter([121, 60, 1]), stateAfter([121, 60, 1], true)], ['failed', 'failed']);
   });
 
   it('fails over at once when its node dies, whatever its starts did', () => {
@@ -137,7 +194,7 @@ describe('a failure tag', () => {
 
 it('crashes that are hours apart do not add up, although their repair stays open', () => {
   const starts = (...seconds: readonly number[]): readonly Partial<RepairJob>[] =>
-    seconds.map((age) => ({ step: 'start', status: 'success', ...ago(age) }));
+    seconds.map((age) => on(NODE, age, { status: 'success' }));
   assert.equal(next(crashed(starts(90, 60, 30))), 'failover');
   assert.equal(next(crashed(starts(14_400, 7_200, 30))), 'start');
 });

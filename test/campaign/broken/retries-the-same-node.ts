@@ -1,0 +1,8 @@
+// A deliberate mistake: a guest that is down is tried again where it has just failed.
+
+import type * as real from '../../../src/repair/rules/restart.ts';
+import type { Broken } from './replace.ts';
+
+export const decideRestart: Broken<typeof real.decideRestart> =
+  (decideRestart) => (failures, type, diagnosis, facts) =>
+    decideRestart(failures, type, diagnosis, { ...facts, noMove: 'it stays' });

@@ -1,0 +1,61 @@
+// What a node can lack: how it answers questions about that, and how the opcodes fail there.
+
+import type { Equipment } from '../../../src/ganeti/needs.ts';
+import type { InstanceEntry } from './config.ts';
+import { BRIDGE, ISO, PROVIDER, SHARED_DIR, VOLUME_GROUP } from './config-file.ts';
+import { type Ganeti, type GanetiHost, OpcodeError } from './state.ts';
+
+/** No question shows the last two. `ext-volumes`: the provider is installed, but does not reach the volumes. */
+export const PARTS = ['bridge', 'iso', 'storage', 'volume-group', 'ext-volumes', 'working-lvm'] as const;
+
+export type Part = (typeof PARTS)[number];
+
+function lacks({ faults }: Ganeti, node: string, part: Part): boolean {
+  return faults.lacking?.get(node)?.has(part) === true;
+}
+
+/** What our hook answers about these paths. */
+export function answerEquipment(ganeti: Ganeti, { host }: GanetiHost, paths: readonly string[]): Equipment {
+  const prefixes = [
+    ['bridge', `/sys/class/net/${BRIDGE}/`],
+    ['iso', ISO],
+    ['storage', SHARED_DIR],
+  ] as const;
+  const isMissing = (path: string): boolean =>
+    prefixes.some(([part, prefix]) => path.startsWith(prefix) && lacks(ganeti, host.ganetiName, part));
+  return { missing: paths.filter(isMissing) };
+}
+
+/** noded's `vg_list` and `extstorage_diagnose`. */
+export function listStorage(ganeti: Ganeti, { host }: GanetiHost, kind: 'groups' | 'providers'): unknown {
+  if (kind === 'groups') return lacks(ganeti, host.ganetiName, 'volume-group') ? {} : { [VOLUME_GROUP]: 1 };
+  return lacks(ganeti, host.ganetiName, 'storage') ? [] : [[PROVIDER, '/usr/share/ganeti/extstorage', true]];
+}
+
+/** Ganeti checks only this before it moves or starts an instance. Throws OpcodeError. */
+export function checkBridges(ganeti: Ganeti, node: string, { needs }: InstanceEntry): void {
+  if (needs?.includes('bridge') && lacks(ganeti, node, 'bridge'))
+    throw new OpcodeError(
+      'OpPrereqError',
+      `Error checking bridges on destination node '${node}': Missing bridges ${BRIDGE}`,
+      'environment_error',
+    );
+}
+
+/** Whether the node reaches the disks of an instance on shared storage. */
+export function canAttach(ganeti: Ganeti, node: string, { disk_template: template }: InstanceEntry): boolean {
+  if (template === 'ext' && lacks(ganeti, node, 'ext-volumes')) return false;
+  return !((template === 'ext' || template === 'sharedfile') && lacks(ganeti, node, 'storage'));
+}
+
+/** Whether QEMU could run the instance on this host, if it had the memory and the data. */
+export function canRun(ganeti: Ganeti, { host }: GanetiHost, entry: InstanceEntry): boolean {
+  const isLacking = entry.needs?.some((part) => lacks(ganeti, host.ganetiName, part)) === true;
+  return !isLacking && canAttach(ganeti, host.ganetiName, entry) && ganeti.faults.startFails?.(host) !== true;
+}
+
+/** Throws OpcodeError if the node cannot create a logical volume. */
+export function checkVolumes(ganeti: Ganeti, node: string): void {
+  if (lacks(ganeti, node, 'volume-group') || lacks(ganeti, node, 'working-lvm'))
+    throw new OpcodeError('OpExecError', `Can't create block device on node ${node}: simulated`);
+}
