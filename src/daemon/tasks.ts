@@ -35,7 +35,10 @@ export function createTasks(env: Env, view: SharedView, getParameters: () => Par
   const instances = new InstanceTask(env);
   const balancing = new BalanceTask(env);
   const failures = new FailureTask(env, logbook);
-  const notify = new NotifyTask(env, logbook, view);
+  // What can wait leaves the master to a recovery. Test: test/src/daemon/long-recovery.test.ts.
+  const isRecovering = (): boolean =>
+    blockingJobs.isMakingProgress || !needsHealth(logbook.content, env.clock.now());
+  const notify = new NotifyTask(env, logbook, view, isRecovering);
   const runner = new TaskRunner<RepairPassReport>(env, [
     new UpgradeTask(env),
     new HoldTask(env, getParameters),
@@ -48,7 +51,7 @@ export function createTasks(env: Env, view: SharedView, getParameters: () => Par
     new ShutdownTask(env),
     instances,
     new ProblemTask(env),
-    new CheckTask(env, view, () => !needsHealth(logbook.content, env.clock.now())),
+    new CheckTask(env, view, isRecovering),
     notify,
     new DeliveryTask(env, logbook, notify),
     balancing,

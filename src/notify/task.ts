@@ -8,7 +8,6 @@ import type { OwnLogbook } from '../report/logbook.ts';
 import { describeReceiver, listReceivers } from '../state/receivers.ts';
 import type { Task } from '../state/task.ts';
 import { addDueMessages, deliver, listWaiting } from './deliver.ts';
-import { needsHealth } from './rules.ts';
 
 /** How often the health is observed, if there are receivers. `report`: while the report of a failure is due. */
 const LOOK_MS = { normal: 20_000, report: 3_000 } as const;
@@ -26,11 +25,13 @@ export class NotifyTask implements Task {
   readonly #env: Env;
   readonly #logbook: OwnLogbook;
   readonly #view: SharedView;
+  readonly #isRecovering: () => boolean;
   #dueMs = 0;
   #logbookChanges = -1;
 
-  constructor(env: Env, logbook: OwnLogbook, view: SharedView) {
+  constructor(env: Env, logbook: OwnLogbook, view: SharedView, isRecovering: () => boolean) {
     this.#view = view;
+    this.#isRecovering = isRecovering;
     this.#env = env;
     this.#logbook = logbook;
   }
@@ -50,8 +51,7 @@ export class NotifyTask implements Task {
     const cluster = readClusterName(env.files) ?? 'Ganeti';
     const sender = { cluster, receivers: this.receivers, isMaster: true };
     addDueMessages(env, logbook, { ...sender, health: undefined });
-    if (!isLookDue || this.receivers.length === 0 || !needsHealth(logbook.content, env.clock.now()))
-      return true;
+    if (!isLookDue || this.receivers.length === 0 || this.#isRecovering()) return true;
     const changes = logbook.changes;
     const view = await this.#view(0);
     // A failure that has begun or ended meanwhile does not fit this view.

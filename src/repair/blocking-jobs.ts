@@ -27,6 +27,7 @@ import {
   planUnblocking,
   type QueueFacts,
 } from './rules/blocking-jobs.ts';
+import { isMakingProgress } from './rules/order.ts';
 
 const INTERVAL_MS = 2_000;
 
@@ -76,6 +77,11 @@ export class BlockingJobTask implements Task<RepairPassReport> {
   /** Whether the last pass found jobs of a recovery in the queue. */
   get hasRecoveryJobs(): boolean {
     return this.#recovery.jobs.size > 0;
+  }
+
+  /** Whether guests are coming back now, and further ones wait. */
+  get isMakingProgress(): boolean {
+    return isMakingProgress(this.#pass?.facts.jobs ?? [], this.#env.clock.now());
   }
 
   follow(pass: PassOutcome<RepairPassReport>): void {

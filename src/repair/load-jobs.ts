@@ -8,6 +8,7 @@ import {
   STEP_OPCODES,
 } from '../ganeti/instances.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
+import { isStalled } from '../ganeti/shared-jobs.ts';
 import { createNameExpander, type Observation } from '../instances/observe.ts';
 import { groupByInstance, isStandingBy } from '../instances/rules/jobs.ts';
 import { isReconcileSource } from '../instances/rules/reconnect.ts';
@@ -63,7 +64,8 @@ export async function loadJobs(
   const expand = createNameExpander(cluster);
   const load = async (ids: readonly number[]) => {
     const { jobs, gone } = await queryInstanceJobsById(call, ids);
-    return { jobs: jobs.map((job) => expand(hideRecentEnd(job, askedMs, clock.now()))), gone };
+    const counted = jobs.filter((job) => !isStalled(job, askedMs));
+    return { jobs: counted.map((job) => expand(hideRecentEnd(job, askedMs, clock.now()))), gone };
   };
   const summaries = cluster.instances.length === 0 ? [] : await listJobSummaries(call);
   const listIds = (wanted: readonly string[]): readonly number[] =>
@@ -83,7 +85,9 @@ export async function loadJobs(
     for (const pending of [active, ...later]) for (const id of pending?.jobs ?? []) ids.add(id);
   }
   const named = await load([...ids]);
-  const found = new Map([...ofRepairs, ...named.jobs, ...running].map((job) => [job.id, job]));
+  const found = new Map(
+    [...ofRepairs, ...named.jobs, ...running].map((job) => [`${job.id} ${job.instances[0]}`, job]),
+  );
   const gone = named.gone.filter((id) => !tagJobs.includes(id));
   return { jobs: [...[...found.values()].map(toRepairJob), ...gone.map(createGoneJob)], dueTags };
 }

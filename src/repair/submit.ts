@@ -27,7 +27,7 @@ import type { RepairSnapshot } from './load.ts';
 import { canDefer, formatDeferred, includeDeferred } from './rules/deferred.ts';
 import { addRecords } from './rules/departure.ts';
 import { formatChosenNode, formatJobSource, isUrgent } from './rules/jobs.ts';
-import { isRecovering, orderUrgentSteps } from './rules/order.ts';
+import { isRecovering, orderUrgentSteps, shareJobs } from './rules/order.ts';
 import { situationOfStep } from './rules/permission.ts';
 import { buildStepOpcodes, findChosenNode, type RepairAction } from './step-opcodes.ts';
 import { readStartTag, readTag } from './tags.ts';
@@ -36,6 +36,8 @@ import { readStartTag, readTag } from './tags.ts';
 export interface JobRequest {
   readonly of: Omit<Submitted, 'job'>;
   readonly situation: Situation;
+  /** Requests with the same value share one job. Their situations must be equal. */
+  readonly shares?: object;
   /** May throw OpcodeRefusedError. */
   ops(): readonly Opcode[];
 }
@@ -48,36 +50,40 @@ export async function submitAll(
   call: LuxiCall,
   requests: readonly JobRequest[],
 ): Promise<readonly PassAttempt[]> {
-  const valid: BuiltJob[] = [];
+  const valid = new Map<object, BuiltJob>();
   const refused: PassAttempt[] = [];
-  for (const { of, situation, ops } of requests) {
+  for (const { of, situation, ops, shares = of } of requests) {
     try {
-      valid.push({ of, situation, ops: ops() });
+      const { subjects = [], ops: earlier = [] } = valid.get(shares) ?? {};
+      valid.set(shares, { subjects: [...subjects, of], situation, ops: [...earlier, ...ops()] });
     } catch (error) {
       if (!(error instanceof OpcodeRefusedError)) throw error;
       refused.push({ ...of, text: error.message, known: true });
     }
   }
-  return [...(await submitValid(call, valid)), ...refused];
+  return [...(await submitValid(call, [...valid.values()])), ...refused];
 }
 
 interface BuiltJob extends GuardedJob {
-  readonly of: JobRequest['of'];
+  readonly subjects: readonly JobRequest['of'][];
 }
 
 async function submitValid(call: LuxiCall, jobs: readonly BuiltJob[]): Promise<readonly PassAttempt[]> {
   try {
     const answers = await submitJobs(call, jobs);
-    return jobs.map(({ of }, index) => {
+    return jobs.flatMap(({ subjects }, index) => {
       const answer = answers[index];
-      if (answer?.kind === 'submitted') return { ...of, job: answer.job };
-      return { ...of, text: answer?.text ?? '', known: true };
+      const result =
+        answer?.kind === 'submitted' ? { job: answer.job } : { text: answer?.text ?? '', known: true };
+      return subjects.map((of) => ({ ...of, ...result }));
     });
   } catch (error) {
     if (!(error instanceof LuxiError)) throw error;
     const isKnown = error.failure.kind === 'rejected';
     if (!isKnown || jobs.length === 1)
-      return jobs.map(({ of }) => ({ ...of, text: error.message, known: isKnown }));
+      return jobs.flatMap(({ subjects }) =>
+        subjects.map((of) => ({ ...of, text: error.message, known: isKnown })),
+      );
   }
   // luxid checks all jobs before it accepts any, so one bad job rejects all. One by one, the good jobs are accepted.
   const attempts: PassAttempt[] = [];
@@ -160,8 +166,9 @@ export async function submitPlan(
   const { failing, isFollowed = false } = options;
   const attempts: PassAttempt[] = [];
   const submit = async (requests: readonly PassJobRequest[]): Promise<boolean> => {
-    for (let first = 0; first < requests.length; first += JOBS_PER_CALL) {
-      const made = await submitUnlessFailing(call, requests.slice(first, first + JOBS_PER_CALL), failing);
+    const jobs = [...Map.groupBy(requests, ({ of, shares = of }) => shares).values()];
+    for (let first = 0; first < jobs.length; first += JOBS_PER_CALL) {
+      const made = await submitUnlessFailing(call, jobs.slice(first, first + JOBS_PER_CALL).flat(), failing);
       attempts.push(...made);
       if (!made.every((attempt) => 'job' in attempt || attempt.known)) return false;
     }
@@ -215,13 +222,22 @@ async function submitUrgent(submission: PassSubmission, steps: readonly PlannedS
     const higher = [...earlier, ...listJobs(attempts)];
     const requests = plain.flatMap((step) => splitIfContended(requestFor(step, higher), facts));
     if (!(await submit(requests))) return false;
+    const leaders = new Map(inSteps.map(({ step, leader }) => [step, leader]));
+    const requestFollower = (step: PlannedStep): PassJobRequest => {
+      const leader = leaders.get(step);
+      return requestFor({ ...step, isInSteps: true }, [
+        ...higher,
+        ...(leader ? listJobs(attempts, leader) : []),
+      ]);
+    };
+    const jobs = shareJobs([...leaders.keys()], facts.limits, (step) => {
+      const { writesTags, situation } = requestFollower(step);
+      return writesTags ? undefined : JSON.stringify([step.instance.primary, situation]);
+    });
     // Submitting all would delay the first guest. Scenario: `the-first-failovers-do-not-wait-until-all-are-submitted`.
-    const hasLeader = inSteps.some(({ leader }) => leader !== undefined);
-    const now = isFollowed && hasLeader ? inSteps.slice(0, JOBS_PER_CALL) : inSteps;
-    const followers = now.map(({ step, leader }) =>
-      requestFor({ ...step, isInSteps: true }, [...higher, ...(leader ? listJobs(attempts, leader) : [])]),
-    );
-    if (!(await submit(followers)) || now.length < inSteps.length || (isFollowed && held.length > 0))
+    const now = isFollowed && inSteps.some(({ leader }) => leader) ? jobs.slice(0, JOBS_PER_CALL) : jobs;
+    const followers = now.flatMap((job) => job.map((step) => ({ ...requestFollower(step), shares: job })));
+    if (!(await submit(followers)) || now.length < jobs.length || (isFollowed && held.length > 0))
       return false;
     if (!(await submit(held.map((step) => requestFor(step, higher))))) return false;
   }
@@ -254,7 +270,7 @@ function splitIfContended(request: PassJobRequest, { jobs }: RepairFacts): reado
 /** The IDs of all submitted jobs, or of the one for this step. */
 function listJobs(attempts: readonly PassAttempt[], of?: PlannedStep): readonly number[] {
   const chosen = of === undefined ? attempts : attempts.filter(({ on }) => on.name === of.instance.name);
-  return chosen.flatMap((attempt) => ('job' in attempt ? [attempt.job] : []));
+  return [...new Set(chosen.flatMap((attempt) => ('job' in attempt ? [attempt.job] : [])))];
 }
 
 interface PassJobRequest extends JobRequest {

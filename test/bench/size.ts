@@ -38,8 +38,7 @@ const CLUSTERS: Readonly<Record<string, Cluster>> = {
     title: '40 of 240 instances on shared storage, 6 nodes',
     lab: { hosts: 6 },
     fill: (lab) => fillWithInstances(lab, 240),
-    // The aim was 0.8. Two cores allow 0.89: they are never idle, and Ganeti takes four fifths of their time.
-    goals: { last: 0.95, copies: 1.3 },
+    goals: { last: 0.8, copies: 1.3 },
   },
   drbd: {
     title: '20 instances on DRBD, 3 nodes',

@@ -33,6 +33,7 @@ export function formatConfigData(cluster: Cluster, addressOf: (node: string) => 
       enabled_hypervisors: [cluster.hypervisor],
       hvparams: { fake: {}, kvm: { acpi: true, migration_port: MIGRATION_PORT } },
       beparams: { default: { vcpus: 1, auto_balance: true } },
+      nicparams: { default: { mode: 'routed' } },
       tags: cluster.tags,
     },
     nodes: byUuid(nodes),

@@ -14,7 +14,12 @@ import {
   MASTER_STARTING,
 } from '../../src/env/paths.ts';
 import { realEnv } from '../../src/env/real.ts';
-import { failOverIfUnmoved, failOverInSteps, startIfUp } from '../../src/ganeti/conditions.ts';
+import {
+  failOverIfUnmoved,
+  failOverInSteps,
+  reassignIfUnmoved,
+  startIfUp,
+} from '../../src/ganeti/conditions.ts';
 import type { Opcode } from '../../src/ganeti/opcodes.ts';
 import { runGate } from '../../src/instances/gate.ts';
 import { decideHook, type HookCall, MIGRATIONS_DIR, toVariables } from '../simulator/ganeti/instance-hook.ts';
@@ -161,6 +166,11 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Case>>>> = {
     'our start of an instance that somebody has stopped meanwhile': { ...OUR_START, isUp: false },
     'our failover of an instance that somebody has moved meanwhile': { ...OUR_FAILOVER, primary: 'h2' },
     'our new primary node if the old one is online again': { ...OUR_MOVE, files: pass('dead h3') },
+    'our new primary node for an instance that somebody has moved meanwhile': {
+      opcode: 'SET_PARAMS',
+      op: { ...reassignIfUnmoved('web', 'h3', 'h4', WHY)[0] },
+      primary: 'h2',
+    },
     'our new primary node if it has no copy of the mirror': { ...OUR_MOVE, secondary: 'h4', files: DEAD },
     'our outdated failover although another job names the new primary node': {
       ...OUR_FAILOVER,

@@ -159,8 +159,9 @@ export function findRepairJobs(
 ): RepairJobs {
   const { byId, byRepair } = jobs;
   // Somebody who sets `pending` tags by hand may use the same ID for several instances.
-  const submitted = (byRepair.get(id) ?? []).filter(({ instances }) => instances.includes(instance.name));
-  const named = listed.flatMap((number) => byId.get(number) ?? []);
+  const isOwn = ({ instances }: RepairJob): boolean => instances.includes(instance.name);
+  const submitted = (byRepair.get(id) ?? []).filter(isOwn);
+  const named = listed.flatMap((number) => byId.get(number)?.find(isOwn) ?? byId.get(number)?.[0] ?? []);
   const known = [...new Set([...submitted, ...named])].sort((left, right) => left.id - right.id);
   const newest = Math.max(-1, ...listed);
   return {
@@ -371,7 +372,7 @@ function findWhySlow(instanceCase: InstanceCase): string | undefined {
   );
   const whyNoMove =
     diagnosis.kind === 'broken' ? explainNoMove(diagnosis, records.active.type, instanceCase) : undefined;
-  return describeFailures(listFailures(ended, step, instanceCase.nowMs), whyNoMove);
+  return describeFailures(listFailures(ended, step, instanceCase), whyNoMove);
 }
 
 /**

@@ -41,7 +41,8 @@ export function isOpenRepairJob({ status, repair }: RepairJob): boolean {
 
 /** The jobs of a pass, indexed once. Otherwise every instance would search the complete list. */
 export interface JobIndex {
-  readonly byId: ReadonlyMap<number, RepairJob>;
+  /** A shared job has a part for each of its instances. */
+  readonly byId: ReadonlyMap<number, readonly RepairJob[]>;
   /** Key: ID of the repair. Without jobs that only change tags. */
   readonly byRepair: ReadonlyMap<string | undefined, readonly RepairJob[]>;
   /** Key: name of the instance. */
@@ -52,7 +53,7 @@ export function indexJobs(jobs: readonly RepairJob[]): JobIndex {
   // By job ID, because Ganeti's answer may have any order.
   const sorted = jobs.toSorted((left, right) => left.id - right.id);
   return {
-    byId: new Map(sorted.map((job) => [job.id, job])),
+    byId: Map.groupBy(sorted, ({ id }) => id),
     byRepair: Map.groupBy(
       sorted.filter(({ tagsOnly }) => !tagsOnly),
       ({ repair }) => repair,

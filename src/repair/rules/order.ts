@@ -1,7 +1,7 @@
 // In which order the failovers and starts of a pass run, and which failovers run side by side.
 
 import { findLack } from '../../ganeti/needs.ts';
-import type { RepairFacts, RepairInstance, StepKind } from '../facts.ts';
+import type { RepairFacts, RepairInstance, RepairJob, RepairLimits, StepKind } from '../facts.ts';
 import { readRepairTagState } from '../tags.ts';
 import { isOpenRepairJob, isUrgent } from './jobs.ts';
 import { createImportanceLookup } from './policy.ts';
@@ -84,6 +84,14 @@ export function isRecovering(facts: RepairFacts): boolean {
   return listRecentJobs(facts).some(({ instance }) => instance.adminState === 'up');
 }
 
+/** Whether one of our failovers has succeeded lately, and further guests wait for their jobs. */
+export function isMakingProgress(jobs: readonly RepairJob[], nowMs: number): boolean {
+  const own = jobs.filter(({ step, repair }) => repair !== undefined && isUrgent(step));
+  const hasSucceeded = ({ status, step, endedMs = 0 }: RepairJob): boolean =>
+    status === 'success' && step === 'failover' && Math.abs(nowMs - endedMs) < MAX_WAIT_MS;
+  return own.some(isOpenRepairJob) && own.some(hasSucceeded);
+}
+
 /** Our unfinished starts and failovers, as long as their repair is new, or some of them have ended recently. */
 function listRecentJobs({
   jobs,
@@ -93,9 +101,7 @@ function listRecentJobs({
   const byName = new Map(instances.map((instance) => [instance.name, instance]));
   const isRecent = (atMs: number): boolean => Math.abs(nowMs - atMs) < MAX_WAIT_MS;
   const own = jobs.filter(({ step, repair }) => repair !== undefined && isUrgent(step));
-  const isProgressing = own.some(
-    ({ status, step, endedMs = 0 }) => status === 'success' && step === 'failover' && isRecent(endedMs),
-  );
+  const isProgressing = isMakingProgress(jobs, nowMs);
   return own.flatMap(({ id, status, instances: [name = ''] }) => {
     const instance = byName.get(name);
     if (status !== 'unfinished' || instance === undefined) return [];
@@ -133,4 +139,33 @@ function findFollowers<Step extends UrgentStep>(
     const [leader, ...others] = group;
     return group.length < MIN_SIDE_BY_SIDE ? [] : others.map((step) => ({ step, leader }));
   });
+}
+
+/** A start that fails or hangs delays the later instances of its job. */
+const MAX_IN_ONE_JOB = 5;
+
+/**
+ * Divides failovers in steps into jobs: see src/ganeti/shared-jobs.ts. `keyOf` must be equal for the steps of one job, and
+ * is undefined for a step that needs a job of its own. Instances share a job only if they would otherwise wait for each
+ * other in Ganeti's queue. Scenario: `many-failovers-share-a-few-jobs`.
+ */
+export function shareJobs<Step extends UrgentStep>(
+  steps: readonly Step[],
+  { cluster, node }: RepairLimits,
+  keyOf: (step: Step) => string | undefined,
+): readonly (readonly Step[])[] {
+  const targetOf = ({ action, instance }: Step) => action.target ?? instance.secondary;
+  const atOnce = Math.min(cluster, node * new Set(steps.map(targetOf)).size);
+  const size = steps.length < 2 * atOnce ? 1 : Math.min(MAX_IN_ONE_JOB, Math.ceil(steps.length / atOnce));
+  const jobs: Step[][] = [];
+  const open = new Map<string, Step[]>();
+  for (const step of steps) {
+    const own = step.action.memoryLimit === undefined ? keyOf(step) : undefined;
+    const key = `${targetOf(step)} ${own ?? step.instance.name}`;
+    const job = open.get(key) ?? [];
+    if (job.length === 0) jobs.push(job);
+    if (job.push(step) < size) open.set(key, job);
+    else open.delete(key);
+  }
+  return jobs;
 }

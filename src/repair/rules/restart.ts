@@ -36,7 +36,11 @@ const QUIET_MS = 3_600_000;
  * Returns the jobs that have failed to bring the guest up since it last ran. `jobs`: the ended jobs of one repair, oldest
  * first. They are in Ganeti's queue, so each master counts the same. `step`: what the guest needs now.
  */
-export function listFailures(jobs: readonly RepairJob[], step: 'start' | 'failover', nowMs: number) {
+export function listFailures(
+  jobs: readonly RepairJob[],
+  step: 'start' | 'failover',
+  { nowMs, instance }: Pick<AttemptFacts, 'nowMs' | 'instance'>,
+) {
   // A repair may stay open for days, for example without a node for a new mirror. Its crashes must not add up.
   const ran = jobs.findLastIndex(
     ({ status, step: done, endedMs = nowMs }, index) =>
@@ -45,10 +49,13 @@ export function listFailures(jobs: readonly RepairJob[], step: 'start' | 'failov
         done === 'reinstall' ||
         (jobs[index + 1]?.endedMs ?? nowMs) - endedMs > QUIET_MS),
   );
-  // Starts may have failed because their node was dying. They must not delay the failover away from it.
+  // What has failed before its node died must not delay the failover. Scenario: `failed-starts-do-not-delay-a-failover`.
+  const arrived = step === 'failover' ? jobs.findLastIndex(({ node }) => node === instance.primary) : -1;
   const counted: readonly unknown[] = step === 'start' ? ['start', 'failover', 'move'] : ['failover'];
   // Nobody knows what a job did that is gone.
-  const attempts = jobs.slice(ran + 1).filter((job) => job.step === undefined || counted.includes(job.step));
+  const attempts = jobs
+    .slice(Math.max(ran, arrived) + 1)
+    .filter((job) => job.step === undefined || counted.includes(job.step));
   const inVain = attempts.filter((job) => job.status === 'success' && job.step === step);
   if (inVain.length >= MAX_STARTS) return attempts;
   return attempts.slice(attempts.findLastIndex(({ status }) => status === 'success') + 1);
@@ -87,13 +94,13 @@ export function decideRestart(
     wait: last.noResources ? 'no-resources' : 'retry-later',
     because: `${describeLastAttempt(last)}; the next attempt starts within ${Math.ceil(restMs / 1_000)} s`,
   };
-  const isAnywhere =
-    findFailingNode(last, instance.primary) === undefined && !isWithdrawn(failures, diagnosis.step);
+  const isAnywhere = findFailingNode(last, instance.primary) === undefined && !isWithdrawn(failures);
   if (isAnywhere && hasEndedWithin(last, restMs, nowMs)) return { kind: 'wait', ...wait };
   const retry = sortNodes(failures, diagnosis.step, restMs, facts);
   const { escape: move, because } = diagnosis;
   if (move === undefined)
     return { kind: 'go', retry: { ...retry, otherwise: retry.resting.length > 0 ? wait : undefined } };
+  if (!retry.tried.includes(instance.primary)) return { kind: 'go' };
   const isResting = retry.resting.includes(instance.primary);
   const isAllowed = move.kind === 'possible' && explainNoMove(diagnosis, type, facts) === undefined;
   if (!isAllowed || (move.step === 'move' && !isWorthCopying(failures, instance.primary)))
@@ -135,13 +142,13 @@ function isStuck({ error = '' }: RepairJob): boolean {
  * with its master. The next one follows at once, unless that keeps happening.
  * Scenario: `failovers-side-by-side-survive-the-death-of-the-master`.
  */
-function isWithdrawn(failures: readonly RepairJob[], step: StepKind): boolean {
+function isWithdrawn(failures: readonly RepairJob[]): boolean {
   const cancels = countTrailing(
     failures,
     ({ status, untouched }) => status === 'canceled' && untouched === true,
   );
   const deaths = countTrailing(failures, ({ hasDied }) => hasDied === true);
-  return step === 'failover' && ((cancels > 0 && cancels <= MAX_STARTS) || deaths === 1);
+  return failures.at(-1)?.step === 'failover' && ((cancels > 0 && cancels <= MAX_STARTS) || deaths === 1);
 }
 
 /** Sorts the nodes on which the guest has failed: those that are due again first, and the latest failure last. */

@@ -113,7 +113,7 @@ export function decideNextAttempt(
     const next = isDone ? afterSuccess(last, facts.nowMs) : undefined;
     return next?.kind === 'wait'
       ? next
-      : decideRestart(listFailures(jobs, step, facts.nowMs), type, diagnosis, facts);
+      : decideRestart(listFailures(jobs, step, facts), type, diagnosis, facts);
   }
   // Failed starts say nothing about the next step.
   const counted = jobs.slice(jobs.findLastIndex((job) => job.step === 'start') + 1);

@@ -205,7 +205,7 @@ function nodeRow(config: Configuration, node: NodeEntry): Fields {
 }
 
 function jobRow(job: SimJob): Fields {
-  const { id, ops, status, opstatus, opresult, log = [], begun = 0, receivedMs, endedMs } = job;
+  const { id, ops, status, opstatus, opresult, log = [], begunMs = [], receivedMs, endedMs } = job;
   return {
     id,
     ops,
@@ -217,8 +217,7 @@ function jobRow(job: SimJob): Fields {
         ? log.map((line, index) => [index + 1, timestamp(receivedMs), 'message', line])
         : [],
     ),
-    // Simplified: only whether an opcode has such a time is right.
-    opexec: ops.map((_, index) => (index < begun ? [Math.floor(receivedMs / 1_000), 0] : null)),
+    opexec: ops.map((_, index) => (begunMs[index] === undefined ? null : timestamp(begunMs[index]))),
     archived: false,
     priority: -10,
     summary: ops.map(summaryOf),

@@ -149,6 +149,8 @@ export function cancelJob(
     finishJob(ganeti, ganetiHost, job, 'canceled', 'Job canceled by request');
     return [true, `Job ${id} canceled`];
   }
+  // Its process reads the signal before the next opcode (lib/jqueue/exec.py).
+  if (process !== undefined) process.isCancelAsked = true;
   return [false, `Job ${id} is no longer waiting in the queue`];
 }
 
@@ -327,9 +329,9 @@ function setOpcodeStatus(
   if (job === undefined) return;
   const opstatus = job.opstatus.with(index, status);
   const opresult = job.opresult.with(index, result);
-  const begun = status === 'running' ? index + 1 : (job.begun ?? 0);
+  const begunMs = [...(job.begunMs ?? []), ...(status === 'running' ? [wallMs(ganeti, ganetiHost)] : [])];
   const jobStatus = status === 'waiting' || status === 'running' ? status : job.status;
-  storeJob(ganeti, ganetiHost, { ...job, status: jobStatus, opstatus, opresult, begun, log: undefined });
+  storeJob(ganeti, ganetiHost, { ...job, status: jobStatus, opstatus, opresult, begunMs, log: undefined });
 }
 
 function finishJob(

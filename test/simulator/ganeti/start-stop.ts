@@ -190,6 +190,8 @@ export async function startOnPrimary(
     await shutDownDisks(operation, entry);
     throw new OpcodeError('OpExecError', NOT_ACTIVATED);
   }
+  const startMs = ganeti.faults.startMs?.[name];
+  if (startMs !== undefined) await operation.task.sleep(startMs);
   const errorText = `Could not start instance ${name} on node ${on}`;
   const hasFailed = await callOrFail(operation, on, errorText, (ganetiHost) => {
     if (!ganetiHost.guests.has(name) && !canRun(ganeti, ganetiHost, entry)) return true;

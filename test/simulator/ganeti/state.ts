@@ -32,8 +32,8 @@ export type JobStatus = 'queued' | 'waiting' | 'canceling' | 'running' | 'cancel
 
 /** A job as it is stored in the queue directory. Each change replaces the whole object. */
 export interface SimJob {
-  /** How many of its opcodes have begun to run. */
-  readonly begun?: number;
+  /** When its opcodes have begun to run. */
+  readonly begunMs?: readonly number[];
   readonly id: number;
   readonly ops: readonly Opcode[];
   readonly status: JobStatus;
@@ -203,6 +203,8 @@ export interface GanetiFaults {
   cutMirrors?: readonly string[];
   /** How long the post hooks of a failover need on this node. */
   postHookMs?: Readonly<Record<string, number>>;
+  /** How long noded needs for the start of an instance. Key: its full name. */
+  startMs?: Readonly<Record<string, number>>;
   /** If false, the out-of-band program fails. */
   oob?: (target: SimHost) => boolean;
 }

@@ -79,6 +79,15 @@ export const instanceVerbs: Verbs = {
       faults.postHookMs = { ...faults.postHookMs, [hostOf(world, host).ganetiName]: durationOf(duration) };
     },
   },
+  'start-takes': {
+    usage: 'INSTANCE DURATION',
+    description: 'each start of this instance needs this time from now on',
+    act: ({ ganeti }, [name = '', duration = '']) => {
+      const full =
+        ganeti.instances().find(({ entry }) => entry.name.split('.')[0] === name)?.entry.name ?? name;
+      ganeti.faults.startMs = { ...ganeti.faults.startMs, [full]: durationOf(duration) };
+    },
+  },
   'resyncs-take': {
     usage: 'DURATION',
     description: 'resyncs of DRBD that begin from now on need this time; at first 10s',

@@ -1,6 +1,8 @@
 // The settings of balancing, when hbal runs and with which arguments, and what becomes of its failures.
 
 import assert from 'node:assert/strict';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { describe, it, test } from 'node:test';
 import { type BalancingResult, balance, describeMoves } from '../../../src/balancing/balance.ts';
 import {
@@ -13,9 +15,11 @@ import {
 import type { Env } from '../../../src/env/env.ts';
 import { LUXI_SOCKET } from '../../../src/env/paths.ts';
 import { realEnv } from '../../../src/env/real.ts';
+import { GANETI_CONFIG } from '../../../src/ganeti/ssconf.ts';
 import { doneTag } from '../../../src/maintenance/rules/rolling.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
 import { logEntryText } from '../../../src/state/event-texts.ts';
+import { formatConfigData } from '../../luxi-cluster/config-data.ts';
 import type { ClusterOpcode } from '../../luxi-cluster/opcode.ts';
 import { type LuxiCluster, luxiCluster } from '../../luxi-cluster/server.ts';
 import { scriptRoot } from '../env/scripts.ts';
@@ -300,8 +304,13 @@ function balancing(
     const names = ['a.lab.test', 'b.lab.test'];
     await using luxid = await luxiCluster(root + LUXI_SOCKET, {
       nodes: [{ name: 'h3.lab.test' }, { name: 'h4.lab.test' }],
-      instances: names.map((name) => ({ name, template: 'rbd', pnode: 'h3.lab.test' })),
+      instances: names.map((name) => ({ name, template: 'diskless', pnode: 'h3.lab.test' })),
     });
+    mkdirSync(dirname(root + GANETI_CONFIG), { recursive: true });
+    writeFileSync(
+      root + GANETI_CONFIG,
+      formatConfigData(luxid.cluster, () => '127.0.0.1'),
+    );
     script('/usr/bin/hbal', `echo "$@" >> "$GANETI_HA_ROOT/calls"\n${hbal}`);
     const real = realEnv({ GANETI_HA_ROOT: root }, () => {});
     const facts = clusterOf(

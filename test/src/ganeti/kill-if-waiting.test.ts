@@ -52,7 +52,7 @@ async function readDeadJob(opId: string, hasBegun: boolean) {
     const names = (args as readonly [string, readonly string[]])[1];
     return { fields: names.map((name) => ({ name })), data: [names.map((name) => [0, cells[name]])] };
   };
-  const [job] = await queryUnfinishedInstanceJobs(call);
+  const [job] = await queryUnfinishedInstanceJobs(call, 0);
   return [job?.status, job?.untouched, job?.failedAtTags];
 }
 

@@ -4,11 +4,13 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Env, Outcome } from '../../../src/env/env.ts';
 import type { NodeResources } from '../../../src/ganeti/capacity.ts';
+import type { Equipment, Survey } from '../../../src/ganeti/needs.ts';
 import { formatProblem } from '../../../src/health/texts.ts';
 import { SOFT_RULES } from '../../../src/placement/facts.ts';
 import { buildLayout } from '../../../src/placement/rules/layout.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
 import { askHailAbout } from '../../../src/repair/load-places.ts';
+import { planAhead } from '../../../src/repair/rules/plan.ts';
 import { assumeFailure, predictInstances } from '../../../src/repair/rules/prediction.ts';
 import { readText } from '../../docs/project.ts';
 import { clusterOf, instance, P, planned } from '../repair/small-cluster.ts';
@@ -133,4 +135,50 @@ it('docs/placement.md lists the soft rules in the order of their importance', ()
     [...rows].map(([, rule]) => rule),
     [...SOFT_RULES],
   );
+});
+
+describe('nodes that differ', () => {
+  const ISO = '/srv/install.iso';
+  const guest = (name: string, given: Partial<RepairInstance> = {}) => dns(name, 'a', { tags: [], ...given });
+
+  /** b has more free memory than c, so it is chosen if nothing speaks against it. */
+  function surveyed(
+    instances: readonly RepairInstance[],
+    answers: Record<string, Equipment>,
+    more: Partial<Survey> = {},
+  ) {
+    const needs = {
+      ofInstances: new Map(instances.map(({ name }) => [name, [ISO]])),
+      preallocating: new Set<string>(),
+    };
+    const survey = { needs, answers: new Map(Object.entries(answers)), ...more };
+    return { ...cluster(instances, { free: { b: 16_384 } }), survey };
+  }
+
+  const [HAS, LACKS] = [{ missing: [] }, { missing: [ISO] }];
+
+  it('a node that has not answered comes after one that has all', () => {
+    assert.deepEqual(predict(surveyed([guest('web')], { c: HAS })), ['web c']);
+  });
+
+  it('a node that lacks a file is no target, even if it is the only one', () => {
+    assert.deepEqual(predict(surveyed([guest('web')], { b: LACKS, c: LACKS })), ['web node-lacks']);
+  });
+
+  it('with hooks of the site, which may provide the file, such a node is the last resort', () => {
+    const place = (answers: Record<string, Equipment>) => {
+      const facts = assumeFailure(surveyed([guest('web')], answers, { mayBePrepared: true }), ['a']);
+      const { action } = planned(facts, planAhead).instances[0] ?? {};
+      return action?.kind === 'repair' ? action.target : action?.kind;
+    };
+    assert.deepEqual([place({ b: LACKS, c: HAS }), place({ b: LACKS, c: LACKS })], ['c', 'b']);
+  });
+
+  it('guests on huge pages need their whole maxmem there, and the more important one gets it', () => {
+    const size = { memory: 512, maxMemory: 2_048 };
+    const guests = [guest('db', size), guest('erp', { ...size, tags: ['ocf:repair:priority:90'] })];
+    const needs = { ofInstances: new Map(), preallocating: new Set(['db', 'erp']) };
+    const answers = { b: { ...HAS, hugeMemory: 1_024 }, c: { ...HAS, hugeMemory: 3_072 } };
+    assert.deepEqual(predict(surveyed(guests, answers, { needs })).toSorted(), ['db no-room', 'erp c']);
+  });
 });

@@ -442,10 +442,10 @@ table('a new repair', {
 const JUST_FAILED = { endedMs: NOW * 1_000 };
 const THREE_FAILURES = {
   tags: [pending('a', '7+8+9')],
-  jobs: [7, 8, 9].map((id) => job(id, { step: 'failover', ...JUST_FAILED })),
+  jobs: [7, 8, 9].map((id) => job(id, { step: 'failover', endedMs: (NOW - 60 * (9 - id)) * 1_000 })),
 };
 
-table('a failover that has failed three times', {
+table('a failover that has failed three times in two minutes', {
   'counts as failed, and is tried again later': [
     [THREE_FAILURES, { state: 'failed', action: wait('retry-later') }],
   ],

@@ -70,9 +70,9 @@ describe('an instance that does not start', () => {
   });
 
   it('blames no node for a job that never began, and waits after it', () => {
-    const canceled = { status: 'canceled', untouched: true } as const;
-    assert.equal(nextNode([on(NODE, 20), on(H4, 19, canceled)]), 'retry-later');
-    assert.equal(nextNode([on(NODE, 21), on(H4, 20, canceled)]), H4);
+    const refused = { untouched: true } as const;
+    assert.equal(nextNode([on(NODE, 20), on(H4, 19, refused)]), 'retry-later');
+    assert.equal(nextNode([on(NODE, 21), on(H4, 20, refused)]), H4);
   });
 
   it('blames its own node if that cannot close its disks', () => {
@@ -135,7 +135,10 @@ describe('an instance that does not start', () => {
   it('counts as failed after three attempts in two minutes, also while the next one runs', () => {
     const stateAfter = (ages: readonly number[], isRunning = false): string | undefined => {
       const running = isRunning ? [{ step: 'start', status: 'unfinished', endedMs: undefined } as const] : [];
-      const observed = { ...DOWN, state: isRunning ? INSTANCE_STATES.busy : DOWN.state };
+      const observed = {
+        ...DOWN,
+        state: isRunning ? ({ kind: 'busy', because: 'it starts', isAbsent: true } as const) : DOWN.state,
+      };
       const jobs = [...ages.map((age) => on(NODE, age)), ...running];
       return plans(crashed(jobs, { observed }, 'migrate')).web1?.state;
     };

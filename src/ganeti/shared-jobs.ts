@@ -1,0 +1,50 @@
+// A job costs the master 1.6 s of CPU time before its first opcode, so one job of a large recovery moves several instances.
+// All readers still see one job for each instance. Those parts have the same ID.
+
+import { type Job, opcodeSource, timestampMs } from './job.ts';
+import { isOwnOpcode } from './jobs.ts';
+
+export interface JobPart extends Job {
+  /** It has not begun, because an opcode for another instance runs since this time. Milliseconds since the epoch. */
+  readonly heldSinceMs?: number | undefined;
+}
+
+/**
+ * Returns one part for each instance of a shared job, and any other job as it is. Ganeti runs the opcodes of a job in
+ * their order, and none after one that has failed. A part that was not reached counts as cancelled.
+ * Scenario: `a-start-that-fails-in-a-shared-job-costs-the-others-no-attempt`.
+ */
+export function splitSharedJob(job: Job): readonly JobPart[] {
+  const names = job.ops.map((op) => (isOwnOpcode(op) ? op.instance_name : undefined));
+  const starts = names.flatMap((name, index) => (index > 0 && name === names[index - 1] ? [] : [index]));
+  if (starts.length < 2 || names.includes(undefined)) return [job];
+  return starts.map((start, index) => cutPart(job, start, starts[index + 1] ?? names.length));
+}
+
+function cutPart(job: Job, start: number, end: number): JobPart {
+  const cut = <T>(list: readonly T[]): readonly T[] => list.slice(start, end);
+  const [ops, opstatus] = [cut(job.ops), cut(job.opstatus)];
+  const lists = { ops, opstatus, opresult: cut(job.opresult), opexec: cut(job.opexec) };
+  const part = { ...job, ...lists, source: opcodeSource(ops[0] ?? {}) };
+  // luxid marks all opcodes of a job that has lost its process as failed. Only their times tell how far it came.
+  const isDone = (last: number): boolean =>
+    job.opstatus[last] === 'success' || timestampMs(job.opexec[last + 1]) !== undefined;
+  const endedMs = timestampMs(job.opexec[end]) ?? job.endedMs;
+  if (isDone(end - 1) && endedMs !== undefined)
+    return { ...part, status: 'success', opstatus: ops.map(() => 'success'), endedMs };
+  if (start === 0 || isDone(start - 1)) return part;
+  if (job.status === 'error') return { ...part, status: 'canceled', opstatus: ops.map(() => 'canceled') };
+  return { ...part, heldSinceMs: timestampMs(job.opexec[job.opstatus.indexOf('running')]) };
+}
+
+/** A start takes some seconds. Ganeti waits 15 minutes for one that hangs (lib/rpc_defs.py, instance_start). */
+const MAX_HELD_MS = 60_000;
+
+/**
+ * Whether a part waits behind an opcode that hangs. It is then ignored, and its instance gets another job. The second of
+ * the two finds its condition broken: see `failOverInSteps`.
+ * Scenario: `a-start-that-hangs-in-a-shared-job-keeps-no-other-guest-down`.
+ */
+export function isStalled({ heldSinceMs }: Pick<JobPart, 'heldSinceMs'>, nowMs: number): boolean {
+  return heldSinceMs !== undefined && nowMs - heldSinceMs > MAX_HELD_MS;
+}
