@@ -18,6 +18,8 @@ export const LOOKUPS = v.object({
   names: v.array(v.string()),
   /** Of the BMCs and other fence devices. */
   devices: v.array(v.string()),
+  /** Names to which a line of setup gives another address than Ganeti has now. */
+  outdated: v.optional(v.array(v.string())),
   /** A server is asked before /etc/hosts. */
   isServerFirst: v.boolean(),
 });
@@ -38,10 +40,15 @@ export function reportLookups(
   const entries = parseHosts(readText(HOSTS_FILE));
   const findMissing = (names: readonly string[], like?: string): string[] =>
     [...new Set(names)].filter((name) => isHostName(name) && !isListed(entries, name, like));
-  const { nodeList, masterIp } = read.ssconf;
+  const { nodeList, masterIp, primaryIps } = read.ssconf;
+  const cluster = readClusterName(files) ?? '';
+  const inGaneti = new Map([...primaryIps, [cluster, masterIp]]);
   return {
     // Each daemon, job and command of Ganeti begins with a lookup of `uname -n`.
-    names: findMissing([host.nodename, ...nodeList, readClusterName(files) ?? ''], masterIp),
+    names: findMissing([host.nodename, ...nodeList, cluster], masterIp),
+    outdated: entries.flatMap(({ isOwn, address, names: [name = ''] }) =>
+      isOwn && address !== (inGaneti.get(name) ?? address) ? [name] : [],
+    ),
     devices: findMissing(devices.map(({ options }) => options.ip ?? options.ipaddr ?? '')),
     isServerFirst: asksServerFirst(readText(NSSWITCH_FILE)),
   };

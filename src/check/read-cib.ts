@@ -13,6 +13,7 @@ import {
   configuredConnections,
   INFINITY,
   isTrue,
+  OWN_CONNECTION,
   pairsOf,
   parseSeconds,
   readStoredConfiguration,
@@ -25,6 +26,8 @@ import { childOf, childrenOf, parseXml, type XmlElement } from '../pacemaker/too
 export interface PacemakerSetup {
   readonly agents: readonly AgentSetup[];
   readonly hasRemoteNodes: boolean;
+  /** The remote nodes that setup has added, each with the address that it has copied from Ganeti. */
+  readonly ownConnections: readonly { readonly name: string; readonly address: string }[];
   readonly hasStartupFencing: boolean;
   /** Pacemaker gives up a fencing before the longest pause has ended. */
   readonly givesUpFencing: boolean;
@@ -84,6 +87,12 @@ export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerS
       ),
     ),
     hasRemoteNodes: configuredConnections(configuration).length > 0,
+    ownConnections: configuredConnections(configuration)
+      .filter(({ settings }) => settings.attributes.description === OWN_CONNECTION)
+      .map(({ id, settings }) => ({
+        name: id,
+        address: pairsOf(settings, 'instance_attributes').server ?? id,
+      })),
     hasStartupFencing: isTrue(properties['startup-fencing'] ?? 'true'),
     givesUpFencing: !(scoreOf(properties[MAX_ATTEMPTS.property]) >= MAX_ATTEMPTS.value),
     fencesForNodeAgent: agents.some((agent) => agent.type === 'ganeti-node' && isFencedAfterStop(agent)),

@@ -247,6 +247,9 @@ export function configuredAgents(configuration: XmlElement | undefined): readonl
   );
 }
 
+/** The description of a connection that `gnt-ha setup` made. Only such a connection is removed later. */
+export const OWN_CONNECTION = 'Made by gnt-ha setup';
+
 /** Finds the connections to Pacemaker Remote nodes. Each has the name of its node. */
 export function configuredConnections(configuration: XmlElement | undefined): readonly ConfiguredResource[] {
   return configuredResources(configuration).filter(

@@ -75,6 +75,12 @@ export interface CorosyncNode {
   readonly items: readonly Item[];
 }
 
+/** Reads the members from the file on disk. Empty if it cannot be read. */
+export function readCorosyncNodes({ files }: Pick<Env, 'files'>): readonly CorosyncNode[] {
+  const file = files.read(COROSYNC_CONF);
+  return file.kind === 'text' ? listEntries(file.text) : [];
+}
+
 /** `conf`: the text of corosync.conf. */
 export function listEntries(conf: string): readonly CorosyncNode[] {
   return sectionsIn(parseConf(conf), 'nodelist')
@@ -82,7 +88,39 @@ export function listEntries(conf: string): readonly CorosyncNode[] {
     .map(({ items }) => ({
       name: readSetting(items, 'name') ?? '',
       id: Number(readSetting(items, 'nodeid') ?? 0),
-      addresses: listSettings(items).flatMap(([path, value]) => (/^ring\d_addr$/.test(path) ? [value] : [])),
+      addresses: listLinks(items).map(([, address]) => address),
       items,
     }));
+}
+
+/** Begins a comment in a section `node`. Only this comment tells a link that setup has copied from one of a person. */
+const COPIED = '# Addresses in Ganeti at the last gnt-ha setup: ';
+
+function isCopiedNote(item: Item): item is Extract<Item, { kind: 'text' }> {
+  return item.kind === 'text' && item.text.startsWith(COPIED);
+}
+
+/** Returns the items of a section `node` with a note of these addresses, in place of an older note. */
+export function noteCopied(items: readonly Item[], inGaneti: readonly string[]): readonly Item[] {
+  const text = COPIED + inGaneti.join(' ');
+  if (items.find(isCopiedNote)?.text === text) return items;
+  return [...items.filter((item) => !isCopiedNote(item)), { kind: 'text', text }];
+}
+
+/**
+ * Returns the links that setup has copied from Ganeti, and whose address Ganeti no longer has. `inGaneti`: see
+ * `addressesOf`. `key` is such as `ring1_addr`. `to` is undefined if the node has lost that network, or has a link in it.
+ */
+export function listOutdatedLinks({ items, addresses }: CorosyncNode, inGaneti: readonly string[]) {
+  const copied = items.find(isCopiedNote)?.text.slice(COPIED.length).split(' ') ?? [];
+  return listLinks(items).flatMap(([key, from]) => {
+    if (!copied.includes(from) || inGaneti.includes(from) || inGaneti.length === 0) return [];
+    const to = inGaneti[copied.indexOf(from)];
+    return [{ key, from, to: addresses.includes(to ?? '') ? undefined : to }];
+  });
+}
+
+/** Returns the setting and the address of each link in a section `node`. */
+export function listLinks(items: readonly Item[]): ReturnType<typeof listSettings> {
+  return listSettings(items).filter(([path]) => /^ring\d_addr$/.test(path));
 }

@@ -3,7 +3,7 @@
 import { isWaitDevice, listFenceResources, WAIT_AGENT, waitDeviceId } from '../fencing/devices.ts';
 import type { FenceDevice } from '../fencing/rules.ts';
 import { escapeXml } from '../ocf/metadata.ts';
-import { isTrue, pairsOf } from '../pacemaker/cib.ts';
+import { isTrue, OWN_CONNECTION, pairsOf } from '../pacemaker/cib.ts';
 import { childOf, childrenOf, type XmlElement } from '../pacemaker/tools.ts';
 
 /**
@@ -119,9 +119,6 @@ export const NO_NOTIFY_CONFIGURATION = `<configuration>
   </resources>
 </configuration>
 `;
-
-/** The description of a connection that `gnt-ha setup` made. Only such a connection is removed later. */
-export const OWN_CONNECTION = 'Made by gnt-ha setup';
 
 /**
  * The connections to these remote nodes. While Pacemaker tries to connect to a dead node, the master role cannot start.

@@ -9,6 +9,7 @@ import {
   type Finding,
   ok,
   unknown,
+  warning,
   warningUnlessAccepted,
 } from './finding.ts';
 
@@ -18,6 +19,13 @@ export function assessLookups(facts: FactsOnMaster): Finding {
     node,
     lookups: answer.kind === 'known' ? answer.value.lookups : undefined,
   }));
+  const wrong = answers.flatMap(({ node, lookups }) =>
+    (lookups?.outdated ?? []).map((name) => `${name} on ${node}`),
+  );
+  if (wrong.length > 0) {
+    const text = `${HOSTS_FILE} has another address than Ganeti for ${listSome(wrong)}`;
+    return { ...warning(text, 'Run on the master: gnt-ha setup'), isDue: true };
+  }
   const needs = NEEDS.flatMap(({ select, remedy }) => {
     const lacking = answers.filter(({ lookups }) => lookups !== undefined && select(lookups).length > 0);
     const names = new Set(lacking.flatMap(({ lookups }) => (lookups === undefined ? [] : select(lookups))));

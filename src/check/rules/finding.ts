@@ -14,7 +14,7 @@ import type { ClusterView } from '../../health/observe.ts';
 import { formatProblem } from '../../health/texts.ts';
 import type { ReasonCode } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
-import type { CorosyncConfAnswer } from '../../pacemaker/corosync-conf.ts';
+import type { CorosyncConfAnswer, CorosyncNode } from '../../pacemaker/corosync-conf.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import type { DetectionAnswer } from '../../pacemaker/detection.ts';
 import type { FencingAnswer } from '../../pacemaker/fencing.ts';
@@ -29,6 +29,8 @@ export interface CheckFacts
   /** The problems of the health, without those of an earlier check. */
   readonly problems: readonly Problem[];
   readonly corosync: CorosyncConfAnswer;
+  /** Empty if corosync.conf cannot be read. */
+  readonly corosyncNodes: readonly CorosyncNode[];
   readonly detection: DetectionAnswer;
   /** Undefined if Pacemaker's configuration cannot be read. */
   readonly setup: PacemakerSetup | undefined;

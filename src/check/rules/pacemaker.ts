@@ -17,15 +17,14 @@ import {
   failed,
   findWorst,
   hasCode,
-  listPacemakerNodes,
   ok,
   pacemakerUnavailable,
   type Question,
   selectProblems,
   unknown,
   warning,
-  warningUnlessAccepted,
 } from './finding.ts';
+import { assessLinks } from './links.ts';
 
 /** Is Pacemaker configured as documented, and would it have quorum? */
 export const PACEMAKER_QUESTIONS: Readonly<Record<string, Question>> = {
@@ -231,27 +230,6 @@ function assessDetection({ detection }: CheckFacts): Finding {
   return detection.kind === 'unknown'
     ? unknown(detection.message, 'See: systemctl status corosync')
     : ok(`Corosync notices a dead member after ${(detection.detectionMs / 1000).toFixed(1)} s`);
-}
-
-/** If the last link to a healthy member fails, that member is fenced. */
-function assessLinks(facts: CheckFacts): Finding {
-  const { detection, snapshot } = facts;
-  if (detection.kind === 'unknown') return unknown(detection.message, 'See: systemctl status corosync');
-  if (detection.peers.length === 0) return unknown('Corosync reaches no other member', 'See the line quorum');
-  const broken = detection.peers.flatMap(({ id, links }) =>
-    links.includes(false) ? (listPacemakerNodes(snapshot).find((node) => node.id === id)?.name ?? id) : [],
-  );
-  if (broken.length > 0)
-    return warning(`a link of Corosync to ${listSome(broken)} is down`, 'See: journalctl -u corosync');
-  const fewest = Math.min(...detection.peers.map(({ links }) => links.length));
-  return fewest > 1
-    ? ok(`Corosync reaches each member over ${fewest} links`)
-    : warningUnlessAccepted(
-        facts,
-        'single-link',
-        'Corosync has a single link, so a failed cable or switch port gets a healthy node fenced',
-        'Give the nodes secondary addresses in Ganeti, and run gnt-ha setup again',
-      );
 }
 
 /** With a shared disk, sbd does not reset a single node. */

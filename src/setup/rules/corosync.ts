@@ -1,6 +1,14 @@
 // Decides the text of corosync.conf. Setup owns the list of members. All else that a person has set there stays.
 
-import { type CorosyncNode, isOwnConf, listEntries, SETUP_HEADER } from '../../pacemaker/corosync-conf.ts';
+import {
+  type CorosyncNode,
+  isOwnConf,
+  listEntries,
+  listLinks,
+  listOutdatedLinks,
+  noteCopied,
+  SETUP_HEADER,
+} from '../../pacemaker/corosync-conf.ts';
 import {
   changeSection,
   formatConf,
@@ -69,16 +77,30 @@ function newConf(clusterName: string): readonly Item[] {
   ];
 }
 
-/** A member keeps its links. Only a node that was installed again takes them from Ganeti, where they may be new. */
+/** A link that was copied from Ganeti follows Ganeti. Those of a person stay, unless the node was installed again. */
 function planEntry({ addresses, report }: SetupNode, old: CorosyncNode): Section {
   const isFresh = report !== undefined && !isOwnConf(report.corosyncConf);
   let items = withSetting(withSetting(old.items, 'name', report?.hostname ?? old.name), 'nodeid', old.id);
+  for (const { key, to } of listOutdatedLinks(old, addresses)) items = withSetting(items, key, to);
   for (const [link, address] of addresses.entries()) {
     const key = `ring${link}_addr`;
-    if (!old.addresses.includes(address) && (isFresh || readSetting(items, key) === undefined))
+    const isUsed = listLinks(items).some(([, used]) => used === address);
+    if (!isUsed && (isFresh || readSetting(items, key) === undefined))
       items = withSetting(items, key, address);
   }
-  return section('node', items);
+  return section('node', noteCopied(items, addresses));
+}
+
+/**
+ * Whether a link has another address in the second file, or is gone. A running Corosync refuses another address
+ * (exec/totemconfig.c, check_things_have_not_changed), and the link that goes may be the only one that works.
+ */
+export function hasMovedLinks(before: string, after: string): boolean {
+  const entries = readEntries(after);
+  return readEntries(before).some(({ id, items }) => {
+    const entry = entries.find((other) => other.id === id);
+    return entry && listLinks(items).some(([key, address]) => readSetting(entry.items, key) !== address);
+  });
 }
 
 function planTimeouts(totem: readonly Item[], tokenMs: number | undefined): readonly Item[] {

@@ -1,8 +1,9 @@
 // Plans the steps that make one Pacemaker cluster of Ganeti's nodes.
 
+import { DOCS_DIR } from '../../env/paths.ts';
 import { isSameNode } from '../../ganeti/names.ts';
 import { COROSYNC_CONF, isOwnConf } from '../../pacemaker/corosync-conf.ts';
-import { findConfObstacle, haveOtherSettings, planConf, readEntries } from './corosync.ts';
+import { findConfObstacle, hasMovedLinks, haveOtherSettings, planConf, readEntries } from './corosync.ts';
 import type { HostReport, MembershipPlan, MembershipStep, SetupFacts, SetupNode } from './facts.ts';
 import {
   findQdeviceObstacle,
@@ -70,7 +71,7 @@ export function planNodesOnly(facts: SetupFacts): MembershipPlan {
   const members = facts.nodes.filter((node) => !plan.remote.includes(node));
   const kept = members.filter((node) => before.some((name) => isCalled(name, node)));
   const doubts = facts.nodes.flatMap((node) => findDoubt(facts, node) ?? []);
-  if (plan.isRestart === true) doubts.push('The cluster would have to be restarted');
+  if (plan.isRestart === true) doubts.unshift('The cluster would have to be restarted');
   if (members.length + before.length - 2 * kept.length > 1) doubts.push('More than one member would change');
   return doubts.length === 0
     ? plan
@@ -143,9 +144,10 @@ function planForeignCluster({ tokenMs, watchdog, qdevice, maxMembers }: SetupFac
 
 const ONLY_MEMBERS = 'A watchdog is set up only if all nodes are full members. Raise --members';
 
-/** A node that is away would come back with other rules for the quorum, or without sbd. */
+/** A node that is away would come back with other rules for the quorum, with old links, or without sbd. */
 function findRestartObstacle({ offline }: SetupFacts, remote: readonly SetupNode[]): string | undefined {
-  if (remote.length > 0) return 'This needs a restart of the cluster, and setup does none with remote nodes';
+  if (remote.length > 0)
+    return `This needs a restart of the cluster, and setup does none with remote nodes. If addresses have changed, see ${DOCS_DIR}/nodes.md`;
   return offline.length === 0
     ? undefined
     : `This changes each node, but ${offline.join(', ')} is offline. Bring it back, or remove it`;
@@ -259,14 +261,16 @@ export function leaveCommand(hasSystemd: boolean): string {
   return `${stop} && rm -f ${COROSYNC_CONF} ${COROSYNC_KEY} ${OWN_AUTHORITY} ${QDEVICE_KEY_FILES.join(' ')} /var/lib/pacemaker/cib/cib*`;
 }
 
-/** `isRestart`: sbd or the quorum device changes, so the steps stop the cluster on all nodes. */
+/** `isRestart`: sbd, the quorum device or the address of a link changes, so the steps stop the cluster on all nodes. */
 function planMembers(facts: SetupFacts, online: readonly SetupNode[], conf: string) {
   const masterReport = isOwnCluster(reportOfMaster(facts)) ? reportOfMaster(facts) : undefined;
   const { maintenanceMode: mode = 'off', isRunning = false } = masterReport ?? {};
   const { removed, isChanged } = compareMembers(masterReport, conf);
   const services = [planSbd(facts, online, conf), planQdevice(facts, online, conf)];
+  const relinked = online.filter(({ report }) => hasMovedLinks(report?.corosyncConf ?? '', conf));
   const isRestart =
-    (mode === 'own' && !isRunning) || services.some(({ changed }) => changed.some(isRunningMember));
+    (mode === 'own' && !isRunning) ||
+    [...relinked, ...services.flatMap(({ changed }) => changed)].some(isRunningMember);
   const started = online.filter((node) => isRestart || !isRunningMember(node));
   const isStale = online.some((node) => isRunningMember(node) && node.report?.corosyncConf !== conf);
   const clients = online.filter(

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { reportLookups } from '../../../src/check/lookups.ts';
-import { asksServerFirst } from '../../../src/cluster/rules/hosts-file.ts';
+import { asksServerFirst, OWN_MARK } from '../../../src/cluster/rules/hosts-file.ts';
 import type { ConfiguredDevice } from '../../../src/fencing/devices.ts';
 import { ssconfPath } from '../../../src/ganeti/ssconf.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
@@ -37,11 +37,19 @@ onMachine(
     const devices = [{ ip: 'bmc1' }, { ip: 'bmc2' }, { ip: '192.0.2.8' }, { ip: '2001:db8::8' }].map(device);
     assert.deepEqual(reportLookups(env, [...devices, device({ ipaddr: 'pdu' }), device({})]), {
       names: ['h1', 'h2.lab.test', 'gnt.lab.test'],
+      outdated: [],
       devices: ['bmc2', 'pdu'],
       isServerFirst: false,
     });
   },
 );
+
+onMachine('a node names the lines of setup in /etc/hosts whose address Ganeti has changed', (machine) => {
+  for (const [key, text] of Object.entries(SSCONF)) machine.put(ssconfPath(key), text);
+  const own = ['192.0.2.2 h2.lab.test h2', '192.0.2.99 gnt.lab.test'].map((line) => `${line} ${OWN_MARK}\n`);
+  machine.put('/etc/hosts', `127.0.1.1 h1.lab.test\n${own.join('')}`);
+  assert.deepEqual(reportLookups(machine.env, [])?.outdated, ['gnt.lab.test']);
+});
 
 for (const [text, isServerFirst] of [
   ['hosts: files dns', false],

@@ -7,6 +7,7 @@ import type { AgentSetup } from '../../../../src/check/read-cib.ts';
 import { answerQuestions, CHECK_QUESTIONS, listCauses, toVerdict } from '../../../../src/check/rules/all.ts';
 import { assessDrbd } from '../../../../src/check/rules/drbd.ts';
 import type { Answer, CheckFacts, CheckStatus, MasterFacts } from '../../../../src/check/rules/finding.ts';
+import { assessLinks } from '../../../../src/check/rules/links.ts';
 import { predictFailure, predictRecovery } from '../../../../src/check/rules/prediction.ts';
 import { NO_RECORDS } from '../../../../src/drbd/rules/records.ts';
 import { DRBD_HELPER } from '../../../../src/env/paths.ts';
@@ -17,6 +18,8 @@ import type { Equipment, Needs } from '../../../../src/ganeti/needs.ts';
 import type { VerifyReport } from '../../../../src/ganeti/noded.ts';
 import type { Problem } from '../../../../src/ocf/result.ts';
 import type { AgentInstance } from '../../../../src/pacemaker/cib.ts';
+import { noteCopied } from '../../../../src/pacemaker/corosync-conf.ts';
+import { setting } from '../../../../src/pacemaker/corosync-syntax.ts';
 import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import type { QuorumVotes } from '../../../../src/pacemaker/quorum.ts';
 import type { Schedule } from '../../../../src/pacemaker/scheduler.ts';
@@ -78,6 +81,7 @@ const SETUP: NonNullable<CheckFacts['setup']> = {
   givesUpFencing: true,
   fencesForNodeAgent: false,
   hasRemoteNodes: false,
+  ownConnections: [],
 };
 
 const REPORT = {
@@ -189,6 +193,7 @@ const HEALTHY: CheckFacts = {
   placement: PLACEMENT,
   roleHolders: ['a'],
   corosync: { kind: 'known', conf: { twoNode: false, nodes: 3, others: [] } },
+  corosyncNodes: [],
   votes: VOTES,
   detection: linksToB(true, true),
   setup: SETUP,
@@ -601,6 +606,12 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'warning',
     'versions',
   ],
+  [
+    'an old address in /etc/hosts',
+    answering('b', { lookups: { ...NO_LOOKUPS, outdated: ['a'] } }),
+    'warning',
+    'dns',
+  ],
   ['an older Ganeti', onB({ release: '3.0.1' }), 'warning', 'versions'],
   ['a newer ganeti-ha on b', answering('b', { version: '0.3.0' }), 'warning', 'versions'],
   ['a Ganeti that is too old', onB({ release: '2.16.1' }), 'failed', 'versions'],
@@ -759,6 +770,48 @@ describe('the line drbd', () => {
     ],
   ];
   for (const [title, given, expected] of cases) it(title, () => assert.match(assess(given), expected));
+});
+
+describe('the line links', () => {
+  const [PRIMARY, OLD, NEW] = ['192.0.2.2', '198.51.100.2', '203.0.113.2'];
+
+  /** Corosync reaches `b` at `PRIMARY` and `OLD`. `copied`: what Ganeti had at the last setup. */
+  function assess(copied: readonly string[], secondary: string, changes: Changes = {}) {
+    const links = [setting('ring0_addr', PRIMARY), setting('ring1_addr', OLD)];
+    const corosyncNodes = [{ name: 'b', id: 2, addresses: [PRIMARY, OLD], items: noteCopied(links, copied) }];
+    const { snapshot } = { ...HEALTHY, ...changes };
+    const addresses = { primaryIps: new Map([['b', PRIMARY]]), secondaryIps: new Map([['b', secondary]]) };
+    const ssconf = { ...snapshot.ssconf, ...addresses };
+    return assessLinks({ ...HEALTHY, ...changes, corosyncNodes, snapshot: { ...snapshot, ssconf } });
+  }
+
+  it('names a copied address that Ganeti has changed, although its link still works', () => {
+    const { text, remedy, isDue } = assess([PRIMARY, OLD], NEW);
+    assert.match(`${text}. ${remedy}`, /: 198.51.100.2 of b\. .*gnt-ha setup$/);
+    assert.equal(isDue, true);
+    assert.equal(assess([PRIMARY, OLD], OLD).status, 'ok');
+  });
+
+  it('is content with a link that a person has added', () => {
+    assert.equal(assess([PRIMARY, '10.0.0.2'], NEW).status, 'ok');
+  });
+
+  it('names the address that a node has lost, if a link is down', () => {
+    const changes = {
+      ...pacemaker({
+        nodes: NODES.map((node, index) => ({ ...pacemakerNode(node), id: String(index + 1) })),
+      }),
+      ...answering('b', { linkAddresses: [PRIMARY] }),
+      detection: linksToB(true, false),
+    };
+    assert.match(assess([], NEW, changes).text, /has its address: 198.51.100.2 of b$/);
+  });
+
+  it('names the old address of a remote node', () => {
+    const connect = (address: string) => setup({ ownConnections: [{ name: 'b', address }] });
+    assert.match(assess([], NEW, connect('192.0.2.99')).text, /: 192.0.2.99 of b$/);
+    assert.equal(assess([], NEW, connect(PRIMARY)).status, 'ok');
+  });
 });
 
 describe('the check of a cluster', () => {

@@ -315,7 +315,8 @@ describe('corosync.conf', () => {
   });
 
   it('is copied and read again after a person has edited it on the master', () => {
-    const { commands } = planned(running(upOfThree.corosyncConf, { h1: { ...up, corosyncConf: byHand } }));
+    const corosyncConf = byHand.replace('ring1_addr: 203.0.113.2', 'ring1_addr: 198.51.100.2');
+    const { commands } = planned(running(upOfThree.corosyncConf, { h1: { ...up, corosyncConf } }));
     assert.match(
       commands.join(),
       /copyfile -n h2.lab.test -n h3.lab.test \S+corosync.conf,corosync-cfgtool -R$/,
@@ -327,9 +328,49 @@ describe('corosync.conf', () => {
     assert.equal(planned(running(conf)).conf, upOfThree.corosyncConf);
   });
 
-  it('gets no member that lacks a link of the others', () => {
+  const renumbered = (given: SetupFacts): SetupFacts => ({
+    ...given,
+    nodes: given.nodes.map((node) => ({
+      ...node,
+      addresses: node.addresses.map((address) => address.replace('198.51.100.', '10.0.0.')),
+    })),
+  });
+  const RESTART = /maintenance-mode --update true.*stop pacemaker corosync,write .*enable --now corosync/;
+
+  it('follows new addresses in Ganeti by a restart in maintenance mode, and then is complete', () => {
+    const { conf, commands } = planned(renumbered(running(upOfThree.corosyncConf)));
+    assert.equal(conf, upOfThree.corosyncConf.replaceAll('198.51.100.', '10.0.0.'));
+    assert.match(commands.join(), RESTART);
+    assert.deepEqual(planned(renumbered(running(conf))), COMPLETE);
+  });
+
+  it("keeps a person's link when Ganeti's addresses change", () => {
+    const { conf } = planned(renumbered(running(byHand)));
+    assert.deepEqual(conf.match(/(?<=ring1_addr: ).*/g), ['10.0.0.1', '203.0.113.2', '10.0.0.3']);
+  });
+
+  it('loses its second link when Ganeti has lost its second network', () => {
+    assert.doesNotMatch(planned(withOneLink(running(upOfThree.corosyncConf))).conf, /198\.51|^$/);
+  });
+
+  it('is restarted, because Corosync would not read an address that a person has changed', () => {
+    const { commands } = planned(running(upOfThree.corosyncConf, { h1: { ...up, corosyncConf: byHand } }));
+    assert.match(commands.join(), /stop pacemaker corosync,.*copyfile.*enable --now corosync/);
+  });
+
+  it('gets no new addresses from a hook, or while a member is offline', () => {
     assert.match(
-      refusal(withOneLink(running(byHand, { h4: {} }))),
+      JSON.stringify(planNodesOnly(renumbered(running(upOfThree.corosyncConf)))),
+      /refused.*restarted/,
+    );
+    const away = { ...running(upOfThree.corosyncConf, { h3: undefined }), offline: ['h3.lab.test'] };
+    assert.match(refusal(renumbered(away)), /h3.lab.test is offline/);
+  });
+
+  it('gets no member that lacks a link of the others', () => {
+    const four = running(byHand, { h4: {} });
+    assert.match(
+      refusal({ ...four, nodes: [...four.nodes.slice(0, 3), ...withOneLink(four).nodes.slice(3)] }),
       /needs 2 addresses of each member, and h4 has fewer/,
     );
   });
