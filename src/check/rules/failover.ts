@@ -3,6 +3,7 @@
 import { successorsOf } from '../../cluster/rules/successors.ts';
 import { listSome } from '../../env/format.ts';
 import { isAtRisk } from '../../health/rules/instances.ts';
+import type { RepairFacts } from '../../repair/facts.ts';
 import { lacksTag, readPolicy } from '../../repair/rules/policy.ts';
 import {
   type InstancePrediction,
@@ -18,6 +19,7 @@ import {
   type Finding,
   failed,
   findWorst,
+  GANETI_UNREADABLE,
   hasCode,
   ok,
   onMaster,
@@ -145,12 +147,12 @@ function assessInstances(facts: FactsOnMaster): Finding {
   if (repairs.kind === 'unknown') return unknown(repairs.message, 'See: gnt-ha repair status');
   if (facts.snapshot.cluster.answer.kind === 'unavailable') return pacemakerUnavailable(facts);
   const lists = facts.schedules.map(({ failed: nodes }) => predictRepairs(facts, nodes));
-  if (lists.includes(undefined))
-    return unknown("Ganeti's configuration cannot be read", 'See: gnt-cluster verify');
+  if (lists.includes(undefined)) return GANETI_UNREADABLE;
   const all = lists.flatMap((list) => list ?? []);
   const down = all.filter((prediction) => prediction.kind === 'stays-down');
   const isAccepted = isRiskAccepted(repairs.value);
-  const problem = describeUnprotected(down.filter((prediction) => !isAccepted(prediction)));
+  const problem =
+    describeUnprotected(down.filter((prediction) => !isAccepted(prediction))) ?? findStranded(repairs.value);
   if (problem !== undefined) return problem;
   const held = facts.schedules.flatMap((failure) => predictRecovery(facts, failure).instances ?? []);
   const exposed = held.filter(({ protection }) => isAtRisk(protection));
@@ -169,6 +171,17 @@ function assessInstances(facts: FactsOnMaster): Finding {
   return ok(
     `no instance runs${isUntagged ? `. A new one would not start on another node without: ${FAILOVER_TAG}` : ''}`,
   );
+}
+
+/** No failure of an offline node is predicted, so its instances are in no prediction. */
+function findStranded({ instances, nodes }: RepairFacts): Finding | undefined {
+  const stranded = instances.filter(
+    ({ adminState, primary }) =>
+      adminState === 'up' && !['online', 'drained'].includes(nodes.get(primary)?.state ?? ''),
+  );
+  if (stranded.length === 0) return undefined;
+  const text = `these should run, but their node is not in service: ${listSome(stranded.map(({ name }) => name))}`;
+  return warning(text, 'See: gnt-ha status');
 }
 
 function describeUnprotected(

@@ -135,15 +135,26 @@ function assessAnswers({ plans, setup: { unmonitored }, fencing }: PlannedFacts)
         )
       : undefined;
   });
+  const ofTrials = [...plans.values()].map(({ answerProblem }) => answerProblem);
   return (
-    findWorst([...[...plans.values()].map(({ answerProblem }) => answerProblem), ...ofMonitors]) ??
+    findWorst([...ofTrials, ...ofMonitors, findUnknownDevices(plans)]) ??
     ok(`${used.length} fence devices answer`)
+  );
+}
+
+/** A plan has no devices if the members have not said which they could use. Then nothing good is known about them. */
+function findUnknownDevices(plans: PlannedFacts['plans']): Finding | undefined {
+  return findWorst(
+    [...plans.values()]
+      .map(({ deviceProblem }) => deviceProblem)
+      .filter((found) => found?.status === 'unknown'),
   );
 }
 
 function assessPowerLoss(facts: PlannedFacts): Finding {
   const nodes = [...facts.plans].flatMap(([node, { needsPower }]) => (needsPower ? [node] : []));
-  if (nodes.length === 0) return ok('no node depends on its own BMC alone');
+  if (nodes.length === 0)
+    return findUnknownDevices(facts.plans) ?? ok('no node depends on its own BMC alone');
   return warningUnlessAccepted(
     facts,
     'bmc-only',

@@ -241,3 +241,5 @@ export const CONFIGURATION_UNREADABLE = unknown(
   "Pacemaker's configuration on this host cannot be read",
   'Run gnt-ha as root on a node of the cluster',
 );
+
+export const GANETI_UNREADABLE = unknown("Ganeti's configuration cannot be read", 'See: gnt-cluster verify');

@@ -20,6 +20,7 @@ import {
   type FoundFilter,
   failed,
   findWorst,
+  GANETI_UNREADABLE,
   hasCode,
   type MasterFacts,
   ok,
@@ -272,7 +273,11 @@ function assessTags(facts: CheckFacts): Finding {
       `Ganeti's configuration has letters that are not ASCII, so jobs and master failovers fail: ${listSome(notAscii)}`,
       'No job can remove them. Stop the master role, and edit config.data on all master candidates',
     );
-  return selectProblems(facts, hasCode('GNH311', 'GNH405')) ?? ok('all tags have an effect');
+  const isUnread = facts.master !== undefined && facts.master.needs === undefined;
+  return (
+    selectProblems(facts, hasCode('GNH311', 'GNH405')) ??
+    (isUnread ? GANETI_UNREADABLE : ok('all tags have an effect'))
+  );
 }
 
 /** Each node may be the one that is left to send. */

@@ -216,7 +216,8 @@ function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
   if (nodes > 2 && twoNode)
     return failed(`two_node is set, but there are ${nodes} nodes`, edit('two_node: 0'));
   if (nodes !== 2) return ok('not a cluster of two nodes');
-  if (twoNode && setup?.fencing.hasWatchdog === true && !hasSbdDisk(setup))
+  if (setup === undefined) return CONFIGURATION_UNREADABLE;
+  if (twoNode && setup.fencing.hasWatchdog && !hasSbdDisk(setup))
     return failed(
       'with two_node and a watchdog, the second node resets itself when the first one dies',
       'Add a quorum device: gnt-ha setup --qdevice HOST',

@@ -354,7 +354,12 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ],
   ['fencing off', pacemaker({ stonithEnabled: false }), 'failed', 'fencing-enabled'],
   ['no answer of crm_mon about devices', { fencing: NO_REPLY }, 'unknown', 'fencing-answer versions'],
-  ['no answer of the fencers', answering('abc', { usable: {} }), 'unknown', `${NO_FENCING} offline`],
+  [
+    'no answer of the fencers',
+    answering('abc', { usable: {} }),
+    'unknown',
+    `${NO_FENCING} fencing-answer fencing-power offline`,
+  ],
   ['no receiver', answering('abc', { notify: { ...NOTIFY, receivers: [] } }), 'warning', 'notifications'],
   [
     'a node without the receiver',
@@ -414,7 +419,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'a node that does not say whether sbd runs',
     withSbd({ isRunning: undefined }),
     'unknown',
-    `${NO_FENCING} offline`,
+    `${NO_FENCING} fencing-answer fencing-power offline`,
   ],
   [
     'a token in the configuration',
@@ -543,6 +548,13 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     web({ template: 'drbd', secondary: 'c', observed: { state: RUNNING, mirror: 'unknown' } }),
     'unknown',
     'instances',
+  ],
+  ['an instance on a node that is gone', web({ primary: 'gone' }), 'warning', 'instances'],
+  [
+    'no configuration of Ganeti',
+    master({ needs: undefined }),
+    'unknown',
+    'failover instances offline successor tags',
   ],
   ['no room', master({ repairs: repairsWith({}, 1_000) }), 'warning', 'instances'],
   ['no bridge on the other nodes', answering('ac', { missing: ['/br0'] }), 'warning', 'instances'],
