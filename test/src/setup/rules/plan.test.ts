@@ -95,9 +95,13 @@ describe('the Pacemaker cluster of a Ganeti cluster', () => {
   });
 
   it('gets a new node, and the others keep their ids and go on', () => {
-    const { conf: corosyncConf } = planned(facts({ h2: {}, h1: {} }));
+    const withOwnAddresses = (given: SetupFacts): SetupFacts => ({
+      ...given,
+      nodes: given.nodes.map((node) => ({ ...node, addresses: [`192.0.2.${node.name.replace(/\D/g, '')}`] })),
+    });
+    const { conf: corosyncConf } = planned(withOwnAddresses(facts({ h2: {}, h1: {} })));
     const report = { corosyncConf, resources: 5 };
-    const { conf, commands } = planned(facts({ h1: report, h15: {}, h2: report }));
+    const { conf, commands } = planned(withOwnAddresses(facts({ h1: report, h15: {}, h2: report })));
     const ids = [...conf.matchAll(/name: (\S+)\n\s+nodeid: (\d)/g)].map(([, name, id]) => `${name} ${id}`);
     assert.deepEqual(ids, ['h1 2', 'h15 3', 'h2 1']);
     const stopped = commands.filter((command) => command.includes('stop'));
