@@ -16,6 +16,7 @@ import {
   OWN_CONNECTION,
   pairsOf,
   parseSeconds,
+  readClusterProperties,
   readStoredConfiguration,
   scoreOf,
 } from '../pacemaker/cib.ts';
@@ -77,7 +78,7 @@ export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerS
   const configuration = await readStoredConfiguration(env);
   if (configuration === undefined) return undefined;
   const defaults = pairsOf(childOf(configuration, 'op_defaults'), 'meta_attributes');
-  const properties = pairsOf(childOf(configuration, 'crm_config'), 'cluster_property_set');
+  const properties = readClusterProperties(configuration);
   const fallbackSeconds = parseSeconds(defaults.timeout) ?? DEFAULT_TIMEOUT_SECONDS;
   const agents = configuredAgents(configuration);
   return {

@@ -7,6 +7,7 @@ import {
   isTrue,
   pairsOf,
   parseSeconds,
+  readClusterProperties,
   readWatchdogSeconds,
 } from '../pacemaker/cib.ts';
 import { childOf, childrenOf, type XmlElement } from '../pacemaker/tools.ts';
@@ -68,7 +69,7 @@ export function listNeverRetried(configuration: XmlElement | undefined): readonl
 }
 
 export function readFencingSetup(configuration: XmlElement | undefined): FencingSetup {
-  const properties = pairsOf(childOf(configuration, 'crm_config'), 'cluster_property_set');
+  const properties = readClusterProperties(configuration);
   const action = properties['stonith-action'] ?? 'reboot';
   const toDevice = ({ id, type: agent, settings }: ConfiguredResource): ConfiguredDevice => {
     const options = pairsOf(settings, 'instance_attributes');

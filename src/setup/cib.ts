@@ -3,7 +3,7 @@
 import { isWaitDevice, listFenceResources, WAIT_AGENT, waitDeviceId } from '../fencing/devices.ts';
 import type { FenceDevice } from '../fencing/rules.ts';
 import { escapeXml } from '../ocf/metadata.ts';
-import { isTrue, OWN_CONNECTION, pairsOf } from '../pacemaker/cib.ts';
+import { isTrue, OWN_CONNECTION, pairsOf, readClusterProperties } from '../pacemaker/cib.ts';
 import { childOf, childrenOf, type XmlElement } from '../pacemaker/tools.ts';
 
 /**
@@ -75,16 +75,14 @@ export const ROLE_CONFIGURATION = `<configuration>
  * `conflicts` has a message for each that has another value than ours.
  */
 export function keepProperties(present: XmlElement | undefined): { xml: string; conflicts: string[] } {
-  const sets = childrenOf(childOf(present, 'crm_config'), 'cluster_property_set');
+  const properties = readClusterProperties(present);
   const conflicts: string[] = [];
   const property = /^ *<nvpair id="cib-bootstrap-options-.*" name="(.*)" value="(.*)"\/>\n/gm;
   const xml = ROLE_CONFIGURATION.replace(property, (line: string, name: string, wanted: string) => {
-    const pair = sets.flatMap(({ children }) => children).find(({ attributes }) => attributes.name === name);
-    if (pair === undefined) return line;
-    if (pair.attributes.value !== wanted)
-      conflicts.push(
-        `Your property ${name}=${pair.attributes.value} stays. For ganeti-ha the value ${wanted} is better.`,
-      );
+    const value = properties[name];
+    if (value === undefined) return line;
+    if (value !== wanted)
+      conflicts.push(`Your property ${name}=${value} stays. For ganeti-ha the value ${wanted} is better.`);
     return '';
   });
   return { xml, conflicts };
@@ -163,8 +161,8 @@ export function hasFenceDevices(configuration: XmlElement | undefined): boolean 
 
 /** False also while the devices rest, because fencing is off. */
 export function usesFenceDevices(configuration: XmlElement | undefined): boolean {
-  const properties = pairsOf(childOf(configuration, 'crm_config'), 'cluster_property_set');
-  return isTrue(properties['stonith-enabled'] ?? 'true') && hasFenceDevices(configuration);
+  const isOn = isTrue(readClusterProperties(configuration)['stonith-enabled'] ?? 'true');
+  return isOn && hasFenceDevices(configuration);
 }
 
 /** Setup puts no device into a group or a clone. So those are not its own, and it copies none of them. */

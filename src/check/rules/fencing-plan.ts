@@ -257,7 +257,7 @@ function assessTrials(
     ? undefined
     : failed(
         `${id} needs about ${neededSeconds} s, but Pacemaker waits only ${device.timeoutSeconds} s`,
-        'Raise stonith-timeout, or pcmk_off_timeout of the device',
+        'Raise stonith-timeout (fencing-timeout since Pacemaker 3.0.2), or pcmk_off_timeout of the device',
       );
 }
 

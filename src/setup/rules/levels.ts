@@ -3,9 +3,9 @@
 import { isWaitDevice, readFencingSetup, waitDeviceId } from '../../fencing/devices.ts';
 import { type FenceDevice, maySwitchNode } from '../../fencing/rules.ts';
 import { WATCHDOG } from '../../fencing/watchdog.ts';
-import { configuredResources, pairsOf, parseSeconds } from '../../pacemaker/cib.ts';
+import { configuredResources, parseSeconds, readClusterProperties } from '../../pacemaker/cib.ts';
 import { MAX_ATTEMPTS } from '../../pacemaker/holds.ts';
-import { childOf, type XmlElement } from '../../pacemaker/tools.ts';
+import type { XmlElement } from '../../pacemaker/tools.ts';
 import {
   type AddedOptions,
   deviceId,
@@ -168,7 +168,7 @@ function planTimes(
   present: XmlElement | undefined,
   waitSeconds: number | undefined,
 ): readonly [readonly AddedOptions[], Readonly<Record<string, string>>] {
-  const properties = pairsOf(childOf(present, 'crm_config'), 'cluster_property_set');
+  const properties = readClusterProperties(present);
   const action = properties['stonith-action'] ?? 'off';
   const [timeout, retries] = [`pcmk_${action}_timeout`, `pcmk_${action}_retries`];
   const configured = readFencingSetup(present).devices;
