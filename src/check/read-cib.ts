@@ -16,10 +16,10 @@ import {
   OWN_CONNECTION,
   pairsOf,
   parseSeconds,
-  readClusterProperties,
   readStoredConfiguration,
   scoreOf,
 } from '../pacemaker/cib.ts';
+import { readClusterProperties } from '../pacemaker/cluster-properties.ts';
 import { MAX_ATTEMPTS } from '../pacemaker/holds.ts';
 import { childOf, childrenOf, parseXml, type XmlElement } from '../pacemaker/tools.ts';
 

@@ -7,9 +7,8 @@ import {
   isTrue,
   pairsOf,
   parseSeconds,
-  readClusterProperties,
-  readWatchdogSeconds,
 } from '../pacemaker/cib.ts';
+import { readClusterProperties, readWatchdogSeconds } from '../pacemaker/cluster-properties.ts';
 import { childOf, childrenOf, type XmlElement } from '../pacemaker/tools.ts';
 import type { FenceDevice } from './rules.ts';
 

@@ -3,7 +3,8 @@
 import { isWaitDevice, listFenceResources, WAIT_AGENT, waitDeviceId } from '../fencing/devices.ts';
 import type { FenceDevice } from '../fencing/rules.ts';
 import { escapeXml } from '../ocf/metadata.ts';
-import { isTrue, OWN_CONNECTION, pairsOf, readClusterProperties } from '../pacemaker/cib.ts';
+import { isTrue, OWN_CONNECTION, pairsOf } from '../pacemaker/cib.ts';
+import { readClusterProperties } from '../pacemaker/cluster-properties.ts';
 import { childOf, childrenOf, type XmlElement } from '../pacemaker/tools.ts';
 
 /**

@@ -3,7 +3,8 @@
 import { isWaitDevice, readFencingSetup, waitDeviceId } from '../../fencing/devices.ts';
 import { type FenceDevice, maySwitchNode } from '../../fencing/rules.ts';
 import { WATCHDOG } from '../../fencing/watchdog.ts';
-import { configuredResources, parseSeconds, readClusterProperties } from '../../pacemaker/cib.ts';
+import { configuredResources, parseSeconds } from '../../pacemaker/cib.ts';
+import { readClusterProperties } from '../../pacemaker/cluster-properties.ts';
 import { MAX_ATTEMPTS } from '../../pacemaker/holds.ts';
 import type { XmlElement } from '../../pacemaker/tools.ts';
 import {

@@ -1,7 +1,7 @@
 // Lets setup write the properties that Pacemaker 3.0.2 has renamed under both names. All other code uses the old names.
 // The new name wins, and a member with an older Pacemaker reads only the old one. So both must have the same value.
 
-import { NEW_PROPERTY_NAMES } from '../../pacemaker/cib.ts';
+import { NEW_PROPERTY_NAMES } from '../../pacemaker/cluster-properties.ts';
 import { childOf, childrenOf, type XmlElement } from '../../pacemaker/tools.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { readFencingSetup } from '../../../../src/fencing/devices.ts';
-import { readClusterProperties, readWatchdogSeconds } from '../../../../src/pacemaker/cib.ts';
+import { readClusterProperties, readWatchdogSeconds } from '../../../../src/pacemaker/cluster-properties.ts';
 import { parseXml } from '../../../../src/pacemaker/tools.ts';
 import { fencingConfiguration, keepProperties, usesFenceDevices } from '../../../../src/setup/cib.ts';
 import { planMode } from '../../../../src/setup/rules/mode.ts';
