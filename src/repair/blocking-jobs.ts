@@ -8,6 +8,7 @@ import { resolveName } from '../ganeti/names.ts';
 import { removeExportOn } from '../ganeti/noded-guests.ts';
 import type { OpenJob } from '../ganeti/open-jobs.ts';
 import { queryLocks } from '../ganeti/queries.ts';
+import { findHookOf, listRunningHooks } from '../ganeti/running-hooks.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import type { Problem } from '../ocf/result.ts';
 import { endJob, holdJobs, postponeJob } from '../permissions/jobs.ts';
@@ -19,7 +20,9 @@ import { logEvents, type RepairPassReport } from './pass.ts';
 import {
   canUseOtherTarget,
   describeBlockingJob,
+  describeSlowHook,
   EXPORT,
+  findOfflinedNode,
   findRecovery,
   hasOnlyHooksLeft,
   listObstacles,
@@ -28,6 +31,7 @@ import {
   type QueueFacts,
 } from './rules/blocking-jobs.ts';
 import { isMakingProgress } from './rules/order.ts';
+import { leaveOfflineHooks } from './slow-hooks.ts';
 
 const INTERVAL_MS = 2_000;
 
@@ -102,13 +106,16 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     }
   }
 
-  /** luxid is asked only if a recovery shares the queue with other jobs. */
+  /** luxid is asked only if a recovery shares the queue with other jobs, or may wait for a hook. */
   isDue({ sinceEndMs }: LastRun): boolean {
     const pass = this.#pass;
     if (pass === undefined || sinceEndMs < INTERVAL_MS) return false;
     const isShared =
       this.#recovery.jobs.size + this.#recovery.stranded.length > 0 &&
       pass.observation.jobs.some(({ id, source, tagsOnly }) => !tagsOnly && this.#isOther(id, source));
+    const hasSlowHook =
+      this.hasRecoveryJobs && listRunningHooks(this.#env).some(({ ageMs }) => ageMs >= HOOKS_MS);
+    if (hasSlowHook || this.problems.length > 0) return true;
     return isShared || this.#heldMs !== undefined || this.#ending.size + this.#obstaclesMs.size > 0;
   }
 
@@ -136,7 +143,9 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     for (const job of cancel) await this.#postpone(call, job, pass);
     for (const job of end) await this.#endBackup(call, job, pass);
     await this.#tidyUp(call, jobs, pass);
-    await this.#followObstacles(call, recovery, queue, pass);
+    const ofJobs = await this.#followObstacles(call, recovery, queue, pass);
+    const ofHooks = await this.#followHooks(call, recovery, queue, pass);
+    this.problems = [...ofHooks, ...ofJobs.filter(({ job }) => !ofHooks.some((hook) => hook.job === job))];
     const [heldMs, nowMs] = [this.#heldMs, this.#env.clock.monotonic()];
     if (recovery.length + queue.stranded.length > 0) this.#recoveringMs = nowMs;
     if (heldMs !== undefined && (nowMs - this.#recoveringMs > BOOT_MS || nowMs - heldMs > MAX_HOLD_MS)) {
@@ -208,13 +217,13 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     }
   }
 
-  /** Reports the jobs that keep blocking. Scenario: `a-failover-that-waits-for-a-lock-is-planned-again`. */
+  /** Returns a problem for each job that keeps blocking. Scenario: `a-failover-that-waits-for-a-lock-is-planned-again`. */
   async #followObstacles(
     call: LuxiCall,
     recovery: readonly OpenJob[],
     queue: QueueFacts,
     pass: RepairPassReport,
-  ): Promise<void> {
+  ): Promise<readonly Problem[]> {
     const nowMs = this.#env.clock.monotonic();
     const waits = recovery.flatMap((job) =>
       listObstacles(job.id, queue)
@@ -229,12 +238,6 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     for (const { obstacle } of listOlder(HOOKS_MS))
       if (hasOnlyHooksLeft(obstacle, pass.facts, this.#sources)) await this.#leaveHooks(call, obstacle, pass);
     const long = listOlder(LONG_WAIT_MS);
-    this.problems = [...Map.groupBy(long, ({ obstacle }) => obstacle)].map(([obstacle, held]) =>
-      describeBlockingJob(
-        obstacle,
-        held.map(({ instance }) => instance),
-      ),
-    );
     for (const { job, obstacle, instance } of long) {
       if (this.#replanned.has(instance) || !canUseOtherTarget(job, obstacle, queue)) continue;
       if (!(await this.#end(call, job.id, 'unblock', pass))) continue;
@@ -244,13 +247,46 @@ export class BlockingJobTask implements Task<RepairPassReport> {
         { event: 'repair-cancelled', instance, job: job.id, done: true, text },
       ]);
     }
+    return [...Map.groupBy(long, ({ obstacle }) => obstacle)].map(([obstacle, held]) =>
+      describeBlockingJob(
+        obstacle,
+        held.map(({ instance }) => instance),
+      ),
+    );
+  }
+
+  /**
+   * Returns a problem for each slow hook on this master that a job of the recovery waits for, in itself or in a job
+   * before it. Scenario: `a-slow-hook-before-a-job-is-named-and-not-skipped`.
+   */
+  async #followHooks(
+    call: LuxiCall,
+    recovery: readonly OpenJob[],
+    queue: QueueFacts,
+    { facts }: RepairPassReport,
+  ): Promise<readonly Problem[]> {
+    const hooks = listRunningHooks(this.#env);
+    const waits = recovery.flatMap((job) =>
+      [job, ...listObstacles(job.id, queue)].map((cause) => ({ cause, job })),
+    );
+    const problems: Problem[] = [];
+    for (const [cause, held] of Map.groupBy(waits, (wait) => wait.cause)) {
+      const hook = findHookOf(hooks, cause.running);
+      if (hook === undefined || hook.ageMs < HOOKS_MS || this.#killed.has(cause.id)) continue;
+      const [{ id }, node] = [cause, findOfflinedNode(cause, hook, facts)];
+      const instances = held.flatMap(({ job }) => this.#recovery.jobs.get(job.id) ?? []);
+      if (node && (await leaveOfflineHooks(call, this.#env, facts.situation, { id, node, hook }, queue.jobs)))
+        this.#killed.add(id);
+      else if (hook.ageMs >= LONG_WAIT_MS) problems.push(describeSlowHook(cause, hook, instances));
+    }
+    return problems;
   }
 
   async #leaveHooks(call: LuxiCall, job: OpenJob, pass: RepairPassReport): Promise<void> {
     if (this.#killed.has(job.id) || !(await this.#end(call, job.id, 'kill', pass))) return;
     this.#killed.add(job.id);
-    const text =
-      'it runs again, so the job of its failover was ended to let the next one begin. Its hooks go on';
+    const hook = findHookOf(listRunningHooks(this.#env), job.running);
+    const text = `it runs again, so the job of its failover was ended to let the next one begin. Its hooks go on${hook ? `: ${hook.path}` : ''}`;
     this.#logGaveWay(locate(job, pass).instance, job.id, text);
   }
 

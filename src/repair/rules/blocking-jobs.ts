@@ -2,9 +2,11 @@
 
 import { listSome } from '../../env/format.ts';
 import { opcodeSource } from '../../ganeti/job.ts';
+import { isAgentSource } from '../../ganeti/jobs.ts';
 import type { Opcode } from '../../ganeti/opcodes.ts';
 import { findBlockers, listDependencies, type OpenJob } from '../../ganeti/open-jobs.ts';
 import type { GanetiLock } from '../../ganeti/queries.ts';
+import type { RunningHook } from '../../ganeti/running-hooks.ts';
 import { isAbsent } from '../../instances/rules/health.ts';
 import type { Problem } from '../../ocf/result.ts';
 import { forAnyRecovery, isAllowed } from '../../permissions/rules/table.ts';
@@ -126,6 +128,34 @@ export function hasOnlyHooksLeft(
   const instance = instances.find(({ name }) => name === running.instance_name);
   const source = sources.get(id);
   return instance?.observed.state.kind === 'running' && source !== undefined && source !== instance.primary;
+}
+
+/**
+ * Returns the node, if this is the agents' job that marks it offline, and only its post hooks are left. The offline flag
+ * alone does not show that: after it Ganeti still promotes another candidate, and revokes the node's keys.
+ * Scenario: `a-slow-hook-after-the-offline-job-delays-no-failover`.
+ */
+export function findOfflinedNode(
+  { running }: OpenJob,
+  hook: RunningHook,
+  { nodes }: RepairFacts,
+): string | undefined {
+  const isOwn = running?.offline === true && isAgentSource(opcodeSource(running));
+  const node = nodes.get(hook.target);
+  // Ganeti also runs the hooks of `config-update` after an opcode that has failed.
+  return isOwn && hook.isPost && node?.state === 'dead' && node.offlineBy === undefined
+    ? hook.target
+    : undefined;
+}
+
+/** For a hook that holds up the recovery of these instances. */
+export function describeSlowHook(
+  { id }: OpenJob,
+  { path }: RunningHook,
+  instances: readonly string[],
+): Problem {
+  const text = `The recovery of ${listSome(instances)} waits for the hook ${path} of job ${id}. Let that hook do its slow work in the background`;
+  return { code: 'GNH346', topic: `job-${id}`, job: id, instances, text };
 }
 
 /** For a running job that holds up the recovery of these instances. */

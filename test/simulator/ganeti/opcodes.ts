@@ -17,6 +17,7 @@ import {
 import { instanceOpcode } from './instance-jobs.ts';
 import { instanceOf } from './instances.ts';
 import { bringUpMasterIp, callNode, commit, LIMIT_MS, takeDownMasterIp, waitForAnswer } from './network.ts';
+import { runSiteHook } from './site-hooks.ts';
 import {
   DATA_DIR,
   type Ganeti,
@@ -42,6 +43,7 @@ async function setNodeParams(operation: Operation): Promise<readonly (readonly [
   // Hooks also run on the node itself. If the node does not answer, the job continues after the time limit. Offline
   // nodes are not called.
   if (!node.offline) await callNode(ganeti, task, target, () => {}, LIMIT_MS.normal);
+  await runSiteHook(operation, 'node-modify', 'pre', node.name);
   const changes = Object.entries(wanted).filter(([flag, value]) => Reflect.get(node, flag) !== value);
   if (changes.length > 0) {
     let next = withNode(config(), node, wanted, operation.now(), ROLE_CHANGE_SAVES);
@@ -54,6 +56,7 @@ async function setNodeParams(operation: Operation): Promise<readonly (readonly [
     await callNode(ganeti, task, target, () => {}, LIMIT_MS.normal);
   }
   if (!node.offline) await callNode(ganeti, task, target, () => {}, LIMIT_MS.normal);
+  await runSiteHook(operation, 'node-modify', 'post', node.name);
   return changes.map(([flag, value]) => [flag, value === true ? 'True' : 'False']);
 }
 

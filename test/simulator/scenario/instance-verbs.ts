@@ -88,6 +88,13 @@ export const instanceVerbs: Verbs = {
       ganeti.faults.startMs = { ...ganeti.faults.startMs, [full]: durationOf(duration) };
     },
   },
+  'hook-takes': {
+    usage: 'node-modify-pre|node-modify-post|instance-failover-pre DURATION',
+    description: 'a hook of the site in this folder needs this time on the master',
+    act: ({ ganeti: { faults } }, [folder = '', duration = '']) => {
+      faults.siteHookMs = { ...faults.siteHookMs, [folder]: durationOf(duration) };
+    },
+  },
   'resyncs-take': {
     usage: 'DURATION',
     description: 'resyncs of DRBD that begin from now on need this time; at first 10s',

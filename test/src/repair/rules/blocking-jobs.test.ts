@@ -9,7 +9,9 @@ import type { RepairFacts, RepairInstance, RepairJob, Submitted } from '../../..
 import {
   canUseOtherTarget,
   describeBlockingJob,
+  describeSlowHook,
   EXPORT,
+  findOfflinedNode,
   findRecovery,
   hasLastingExport,
   hasOnlyHooksLeft,
@@ -171,6 +173,29 @@ test('only hooks are left of our own failover if its guest runs on another node'
   for (const other of others) assert.ok(!isLeft(other, 'h1'), JSON.stringify(other));
   assert.ok(!isLeft(running) && !isLeft(running, 'h3.lab.test'));
   assert.ok(!isLeft(running, 'h1', { adminState: 'down' }) && !isLeft(running, 'h1', { name: 'gone' }));
+});
+
+test('only our own offline job is ended for its hooks, and only when the node is dead and those are post hooks', () => {
+  const target = 'h1.lab.test';
+  const hook = { path: 'slow', isPost: true, opId: 'OP_NODE_SET_PARAMS', target, ageMs: 9_000 };
+  const op = { OP_ID: hook.opId, offline: true, reason: [['ocf:ganeti:ganeti-node', 'fenced', 0]] };
+  const facts = clusterOf([]);
+  const find = (running: Opcode | undefined, given = hook, known = facts) =>
+    findOfflinedNode({ ...job(1, 'running'), running }, given, known);
+  assert.equal(find(op), target);
+  for (const other of [undefined, { ...op, reason: [] }, { ...op, offline: false }])
+    assert.equal(find(other), undefined, JSON.stringify(other));
+  assert.equal(find(op, { ...hook, isPost: false }), undefined);
+  for (const name of ['h3.lab.test', 'gone']) assert.equal(find(op, { ...hook, target: name }), undefined);
+  const notYet = new Map([...facts.nodes].map(([name, node]) => [name, { ...node, offlineBy: 1 }]));
+  assert.equal(find(op, hook, { ...facts, nodes: notYet }), undefined);
+});
+
+test('the problem of a slow hook names the hook, its job and the instances that wait', () => {
+  const hook = { path: '/slow', isPost: false, opId: FAILOVER.OP_ID, target: 'web1', ageMs: 20_000 };
+  const { text, ...about } = describeSlowHook(job(1, 'running'), hook, ['web1']);
+  assert.match(text, /^The recovery of web1 waits for the hook \/slow of job 1\./);
+  assert.deepEqual(about, { code: 'GNH346', topic: 'job-1', job: 1, instances: ['web1'] });
 });
 
 test('the problem names the job in the way, and the remedy for a backup', () => {
