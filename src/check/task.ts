@@ -2,7 +2,6 @@
 // health call an instance protected.
 
 import { isDeepStrictEqual } from 'node:util';
-import { checkStateDisk } from '../cluster/own-daemons.ts';
 import type { Env } from '../env/env.ts';
 import { uptimeMs } from '../env/process.ts';
 import { readNeeds } from '../ganeti/needs.ts';
@@ -125,8 +124,6 @@ export class CheckTask implements Task<RepairSnapshot> {
   }
 
   #isOutdated({ basis, problems, isSettled, askedMs }: CheckVerdict): boolean {
-    // In partial mode no monitor looks at the disk, and a master that cannot write accepts no job.
-    if (isSettled && checkStateDisk(this.#env) !== undefined) return true;
     const key = JSON.stringify([basis.cluster, problems.map(keyOf), isSettled]);
     if (key !== this.#same.key) this.#same = { key, sinceMs: askedMs };
     const { min, max } = ASK_AGAIN_MS;

@@ -101,6 +101,8 @@ export interface Files {
   readLink(path: string): string | undefined;
   /** File names, sorted. Empty if the directory does not exist or cannot be read. */
   list(path: string): readonly string[];
+  /** Fails if the file system of this folder is full, has no free inode, or is read-only. Changes nothing. */
+  checkWritable(folder: string): Attempt;
   /** Replaces the file in one step: readers see the old text or the new text. Creates missing directories. */
   write(path: string, text: string, mode?: number): Attempt;
   /** Creates a new file. Returns `exists` if there is one already. */

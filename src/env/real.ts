@@ -3,7 +3,7 @@
 import * as fs from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { dirname } from 'node:path';
-import type { Attempt } from './attempt.ts';
+import { type Attempt, DONE } from './attempt.ts';
 import type { Clock, Env, Files, Host, Log, ReadResult, StatResult } from './env.ts';
 import { messageOf } from './format.ts';
 import { realNet } from './net.ts';
@@ -47,6 +47,7 @@ export function realFiles(root: string): Files {
     lstat: (path) => statWith(fs.lstatSync, belowRoot(path)),
     readLink: (path) => readLinkBelow(root, path),
     list: (path) => listNames(belowRoot(path)),
+    checkWritable: (folder) => checkWritable(belowRoot(folder)),
     write: (path, text, mode) => attempt(() => replaceFile(belowRoot(path), text, mode)),
     create: (path, text) => createFile(belowRoot(path), text),
     append: (path, text) => attempt(() => appendDurably(belowRoot(path), text)),
@@ -121,6 +122,25 @@ function listNames(path: string): readonly string[] {
   } catch {
     return [];
   }
+}
+
+/** Opens a file without a name, which vanishes when it is closed: open(2). Node has no constant for it. */
+const O_TMPFILE = 0o20000000 | fs.constants.O_DIRECTORY;
+
+/** With less room one write may succeed, but not the next one. */
+const MIN_FREE_BYTES = 256 * 1024;
+
+/**
+ * The free space is that of an ordinary user, because Ganeti's daemons cannot use the blocks that are reserved for root.
+ * Other errors, such as a missing folder or a file system without O_TMPFILE, say nothing about the disk.
+ */
+function checkWritable(folder: string): Attempt {
+  const checked = attempt(() => {
+    const { blocks, bavail, bsize } = fs.statfsSync(folder);
+    if (blocks > 0 && bavail * bsize < MIN_FREE_BYTES) throw new Error('ENOSPC: no space left on device');
+    fs.closeSync(fs.openSync(folder, O_TMPFILE | fs.constants.O_WRONLY, 0o600));
+  });
+  return checked.kind === 'failed' && /^(ENOSPC|EDQUOT|EROFS|EIO)\b/.test(checked.message) ? checked : DONE;
 }
 
 /**

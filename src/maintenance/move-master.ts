@@ -6,8 +6,10 @@ import { findNode } from '../cluster/rules/node.ts';
 import { nodesWithState, situationOf } from '../cluster/rules/snapshot.ts';
 import { otherOnlineCandidates } from '../cluster/rules/votes.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
 import { SWITCHOVERS } from '../env/paths.ts';
 import { queryUnfinishedJobs } from '../ganeti/jobs.ts';
+import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import { readMasterNode } from '../ganeti/ssconf.ts';
 import { type ClusterView, viewCluster } from '../health/observe.ts';
 import { observeSwitchover, requestSwitchover, withdrawOverduePreference } from '../incidents/pacemaker.ts';
@@ -18,7 +20,6 @@ import { adviseOn } from '../permissions/rules/situation.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
 import { type Progress, repeat, type Session } from './maintain.ts';
 import { decideMove, type MoveFacts } from './rules/switchover-obstacles.ts';
-import { withMaster } from './steps.ts';
 
 const TIMEOUT_MS = 10_000;
 
@@ -43,7 +44,7 @@ async function tryMove(session: Session, wanted: string | undefined): Promise<Pr
     return refuse(
       'Pacemaker does not manage it, or does not answer. Without Pacemaker, run on the next master: gnt-cluster master-failover',
     );
-  const facts = await observeMove(session, view, successors);
+  const facts = await observeMove(env, view, successors);
   const decision = decideMove({ ...facts, wanted, preferable: switchover.able });
   if (decision.kind !== 'move') {
     const isWaiting = decision.kind === 'wait' && options.dryRun !== true;
@@ -67,12 +68,12 @@ async function tryMove(session: Session, wanted: string | undefined): Promise<Pr
   return { end: await awaitMove(session, view, to) };
 }
 
-async function observeMove(
-  session: Session,
+/** Asks Pacemaker, luxid and the candidates for all that `decideMove` needs. */
+export async function observeMove(
+  env: Env,
   { snapshot: { ssconf, cluster }, mastersAgree }: ClusterView,
   successors: MoveFacts['successors'],
 ): Promise<Omit<MoveFacts, 'wanted' | 'preferable'>> {
-  const { env } = session;
   const setup = await readSetup(env, TIMEOUT_MS);
   const isPromotable = setup?.agents.some(({ type }) => type === 'ganeti-master-promotable') === true;
   const members = nodesWithState(cluster, 'member');
@@ -81,7 +82,7 @@ async function observeMove(
     { ask: 'confd', nodes: candidates, explainsSilence: true },
     { ask: 'noded', nodes: successors.able },
   ]);
-  const jobs = await withMaster(session, (call) => queryUnfinishedJobs(call, []));
+  const jobs = await withLuxi(env, luxiOptions(TIMEOUT_MS), (call) => queryUnfinishedJobs(call, []));
   return {
     master: ssconf.masterNode,
     isAtRest: mastersAgree === true && (await isPacemakerIdle(env)),

@@ -51,9 +51,10 @@ export async function replaceMaintenanceDaemon(
   const { env } = context;
   // The daemon may be killed at any time, because it keeps all lasting state in Ganeti.
   if (progress.kind === 'stuck') env.host.signal(progress.pid, 'SIGKILL');
-  if (progress.kind !== 'none') noteRestart(env);
   stopMaintenanceDaemon(env);
   const started = await startMaintenanceDaemon(context);
+  // Without a pid file the last daemon was stopped on purpose, or has crashed before it wrote that file.
+  if (progress.kind !== 'none' || !isMaintenanceDaemonRunning(env)) noteRestart(env);
   if (started.kind === 'failed') {
     const text = `ganeti-maintd does not start (${started.message}); no instance is repaired. See ${MAINTD_LOG}`;
     return { code: 'GNH408', text };

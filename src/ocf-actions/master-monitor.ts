@@ -40,7 +40,7 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   return daemons === SUCCESS ? repairs : daemons;
 }
 
-/** Without this daemon no instance is repaired. But it never moves the master role. */
+/** Without this daemon no instance is repaired. If it cannot run here, `ganeti-node` hands the role over. */
 async function watchMaintenanceDaemon(context: ActionContext): Promise<ActionResult> {
   const { env, parameters } = context;
   if (parameters.maintenanceDaemon === 'off') return SUCCESS;

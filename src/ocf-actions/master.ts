@@ -31,7 +31,6 @@ import { decideRole } from '../master/rules/status.ts';
 import { checkNotMoved, restoreMasterDaemons, waitUntilComplete } from '../master/start-daemons.ts';
 import { applyStop } from '../master/stop-daemons.ts';
 import { blockFenced } from '../nodes/firewall.ts';
-import { saveMasterIpState } from '../nodes/old-masters.ts';
 import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import { describeBadSsconf, failRunState } from '../ocf/own-node.ts';
@@ -48,7 +47,13 @@ import {
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { isForbiddenByMode } from '../permissions/rules/table.ts';
 import { openEventLog } from '../state/event-log.ts';
-import { markMasterStarted, type RunState, withStartMarker } from '../state/run-state.ts';
+import {
+  markMasterStarted,
+  type RunState,
+  readRunState,
+  saveMasterIpState,
+  withStartMarker,
+} from '../state/run-state.ts';
 
 const QUORUM_TIMEOUT_MS = 1_500;
 
@@ -125,7 +130,7 @@ function monitorStaleMaster({ env }: ActionContext, role: Extract<Role, { kind: 
 function recordRunningRole({ env }: ActionContext, ssconf: Ssconf): void {
   warnIfFailed(env, markMasterStarted(env), 'GNH008 run state not written: ');
   // An old master may still have the master IP. Then the next pass has to bring it here.
-  saveMasterIpState(env, ssconf);
+  saveMasterIpState(env, probeMasterIp(env, ssconf.masterIp).kind === 'ok');
 }
 
 /**
@@ -223,11 +228,14 @@ async function startBeforeDeadline(context: ActionContext, deadline: Deadline): 
   // A failover has just asked luxid itself.
   const checked = master.kind === 'other' ? SUCCESS : await checkNotMoved(context, master.me);
   if (checked.code !== ExitCode.success) return checked;
-  saveMasterIpState(env, master.ssconf);
   const address = probeMasterIp(env, master.ssconf.masterIp);
   if (address.kind !== 'ok') env.log('warning', `the role is started, but ${address.message}`);
-  const marked = markMasterStarted(env, address.kind !== 'ok');
-  if (marked.kind === 'failed') return failRunState('write', marked.message);
+  saveMasterIpState(env, address.kind === 'ok');
+  const marked = markMasterStarted(env);
+  // Without any record the monitors ask the other nodes. So the role can come back to a node whose /run is full.
+  // Scenario: `the-role-returns-to-a-sick-master-if-its-successors-fail`.
+  if (marked.kind === 'failed' && readRunState(env) === 'stepped-down')
+    return failRunState('write', marked.message);
   forgetUnchanged(env);
   // The remaining steps must end before Pacemaker's timeout, or this start counts as failed. The next monitor does
   // the rest.

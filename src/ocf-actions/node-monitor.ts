@@ -21,7 +21,8 @@ import {
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { listAllSimulations } from '../ocf/simulation.ts';
 import { readRepairState } from '../state/repair-state.ts';
-import { checkRunStateReadable, isNodeStarted } from '../state/run-state.ts';
+import { checkRunStateReadable, isMasterIpMissing, isNodeStarted } from '../state/run-state.ts';
+import { findSickness, type Sickness } from '../state/sickness.ts';
 
 const NO_PROBLEMS: DaemonProblems = { optional: [] };
 
@@ -60,10 +61,12 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   // Without noded this node gets neither a new ssconf nor the order to stop its luxid. So do not reuse the result of
   // the last pass.
   const isNodedWorking = isDaemonActive(env, 'ganeti-noded');
-  const unresolved = ssconfProblems.length === 0 && isNodedWorking ? unresolvedProblems(env) : undefined;
+  const sickness = findSickness(env);
+  const isWell = ssconfProblems.length === 0 && isNodedWorking && !sickness && !isMasterIpMissing(env);
+  const unresolved = isWell ? unresolvedProblems(env) : undefined;
   // In parallel: a slow pass must not use up the time of the daemon checks. Healthy daemons would then seem to hang.
   const [passProblems, daemons] = await Promise.all([
-    unresolved ?? runMonitorPass(context),
+    unresolved ?? runMonitorPass(context, sickness),
     checkOwnDaemons(context, deadline),
     runDrbdPart(context, deadline),
   ]);
@@ -73,7 +76,7 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   const optional = daemons.optional.filter(({ code }) => !(isOffline && code === 'GNH366'));
   const refused = simulations.refused.map((text): Problem => ({ code: 'GNH010', text, topic: text }));
   const simulated = listAllSimulations(env).map((text): Problem => ({ code: 'GNH009', text, topic: text }));
-  const shown = [...passProblems, ...ssconfProblems, ...optional];
+  const shown = [...(sickness ? [sickness.problem] : []), ...passProblems, ...ssconfProblems, ...optional];
   const found = [...shown, ...refused, ...simulated];
   const reason = mergeProblems([...shown, ...(readRepairState(env)?.reasons ?? [])]);
   return reason === undefined ? { ...SUCCESS, found } : { code: ExitCode.degraded, reason, found };
@@ -85,9 +88,12 @@ async function runDrbdPart({ env }: ActionContext, deadline: Deadline): Promise<
   await (await import('../drbd/monitor.ts')).watchDrbd(boundedEnv(env, deadline));
 }
 
-async function runMonitorPass(context: ActionContext): Promise<readonly Problem[]> {
+async function runMonitorPass(
+  context: ActionContext,
+  sickness: Sickness | undefined,
+): Promise<readonly Problem[]> {
   const { runNodePass } = await import('./node-pass.ts');
-  return await runNodePass(context, { trigger: 'monitor', notifiedFenced: [], passWaitMs: 0 });
+  return await runNodePass(context, { trigger: 'monitor', notifiedFenced: [], passWaitMs: 0, sickness });
 }
 
 function answerNotStarted({ env }: ActionContext): ActionResult {

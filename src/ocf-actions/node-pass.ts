@@ -2,9 +2,12 @@
 
 import { forgetUnchanged, readChangeMarks, rememberUnchanged } from '../cluster/changes.ts';
 import { observeForAgent } from '../cluster/observe.ts';
+import { findUnwritable, readHandoverMark, readSickMark } from '../cluster/rules/marks.ts';
+import { findNode } from '../cluster/rules/node.ts';
 import { findFencingOff } from '../cluster/rules/protection.ts';
 import { requiredEvidence } from '../cluster/rules/settings.ts';
 import { type ClusterSnapshot, findNodeState, nodesWithState } from '../cluster/rules/snapshot.ts';
+import { successorsOf } from '../cluster/rules/successors.ts';
 import { findOwnName, isOnRemoteNode } from '../cluster/self.ts';
 import { isConnected } from '../drbd/rules/device.ts';
 import type { Env } from '../env/env.ts';
@@ -32,9 +35,11 @@ import { warnIfFailed } from '../ocf/log.ts';
 import type { Problem } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { CANDIDATE_ATTRIBUTE, setNodeAttribute } from '../pacemaker/attributes.ts';
+import { queryPlacement } from '../pacemaker/cib.ts';
 import { type ClusterAnswer, hasRemoteNodes } from '../pacemaker/crm-mon.ts';
 import { isForbiddenByMode } from '../permissions/rules/table.ts';
 import { isRoleStarting } from '../state/run-state.ts';
+import type { Sickness } from '../state/sickness.ts';
 import { stopMasterWithoutQuorum } from './master-stop.ts';
 
 interface PassOptions {
@@ -44,6 +49,8 @@ interface PassOptions {
   readonly passWaitMs: number;
   /** When the pass must end. Default: shortly before the timeout of this call. */
   readonly deadline?: Deadline;
+  /** Only a monitor looks for it. */
+  readonly sickness?: Sickness | undefined;
 }
 
 /**
@@ -116,6 +123,26 @@ async function runBoundedPass(
   return reasons;
 }
 
+/** Loads the code of a handover only if this node is sick, or Pacemaker has one of its attributes to tidy up. */
+async function runSicknessPart(
+  { env }: ActionContext,
+  me: string,
+  status: PassRole,
+  view: ClusterSnapshot | undefined,
+  { trigger, sickness }: PassOptions,
+): Promise<Omit<PassReport, 'view'>> {
+  const isMaster = status.kind === 'master';
+  const hasWork =
+    view?.answer.kind === 'ok' &&
+    (sickness !== undefined ||
+      readSickMark(findNode(view, me).pacemaker) !== undefined ||
+      (isMaster && view.states.some(({ pacemaker }) => readHandoverMark(pacemaker)?.word === 'open')));
+  if (!hasWork || trigger !== 'monitor') return { reasons: [], needsRecheck: hasWork };
+  const { followSickness } = await import('../maintenance/sick-master.ts');
+  const problem = await followSickness(env, view, { me, isMaster, sickness });
+  return { reasons: problem === undefined ? [] : [problem], needsRecheck: true };
+}
+
 /** Runs the pass that fits the role of this node, and checks the node itself. */
 async function runFullPass(
   context: ActionContext,
@@ -129,19 +156,20 @@ async function runFullPass(
   const missing = await runMissingNodes(context, { me, ssconf }, status, outcome.view, options.trigger);
   const offline = status.kind === 'master' ? [] : await checkOwnOffline(context, ssconf, me);
   const isCandidate = ssconf.masterCandidates.includes(me) && status.kind !== 'stale' && offline.length === 0;
-  // While ganeti-ha only observes, Pacemaker must not try to start the master role on another node than the master.
   const mayHoldRole =
-    me === ssconf.masterNode || mayControlMasterDaemons(ssconf, outcome.view, [ssconf.masterNode]);
+    me === ssconf.masterNode || (await mayTakeRole(context.env, { me, ssconf }, outcome.view));
   await publishCandidateAttribute(
     context,
     isCandidate && mayHoldRole && context.simulations.active('not-candidate') === undefined,
     outcome.view?.answer,
   );
   const confdProblems = isCandidate ? await checkOwnConfd(context, ssconf.primaryIps.get(me)) : [];
+  const sick = await runSicknessPart(context, me, status, outcome.view, options);
   const evidence = requiredEvidence(context.parameters.evidence, ssconf.clusterTags);
   const reasons = [
     ...describeStaleMaster(status, offline),
     ...(await updateNoVoting(context, ssconf, status, outcome.view)),
+    ...sick.reasons,
     ...outcome.reasons,
     ...missing.reasons,
     ...offline,
@@ -154,12 +182,25 @@ async function runFullPass(
   // These problems can end without a change that this node notices. The next monitor must check again, or it would
   // report them for too long.
   const needsRecheck =
-    outcome.needsRecheck ||
-    missing.needsRecheck ||
-    offline.length > 0 ||
-    confdProblems.length > 0 ||
+    [outcome, missing, sick].some((part) => part.needsRecheck) ||
+    offline.length + confdProblems.length > 0 ||
     hasRemoteNodes(outcome.view?.answer);
   return { reasons, needsRecheck, view: outcome.view };
+}
+
+/**
+ * Whether Pacemaker may try the master role on this node, which is not the master. It may not while ganeti-ha only
+ * observes. A node that cannot write its files is only the last resort, because a start that fails there costs minutes.
+ * Scenario: `a-sick-candidate-leaves-the-role-of-a-dead-master-to-another`.
+ */
+async function mayTakeRole(
+  env: Env,
+  { me, ssconf }: Self,
+  view: ClusterSnapshot | undefined,
+): Promise<boolean> {
+  if (!mayControlMasterDaemons(ssconf, view, [ssconf.masterNode])) return false;
+  if (view === undefined || findUnwritable(findNode(view, me).pacemaker) === undefined) return true;
+  return successorsOf(ssconf, view, await queryPlacement(env, ATTRIBUTE_TIMEOUT_MS))?.able[0] === undefined;
 }
 
 /** The start of the next master waits for the answer. */

@@ -13,6 +13,23 @@ export const GOING_DOWN_ATTRIBUTE = 'ganeti-going-down';
 /** The master copies that value here when it has no more instances to migrate from the node. */
 export const MAY_GO_ATTRIBUTE = 'ganeti-may-go-down';
 
+/** A node has this mark for as long as it cannot write its files, or cannot run the maintenance daemon. */
+export const SICK_ATTRIBUTE = 'ganeti-sick';
+
+/** A sick master sets this mark on itself and on its successor. */
+export const HANDOVER_ATTRIBUTE = 'ganeti-master-handover';
+
+/** Sets a mark, which is an attribute with the value `SECONDS:WORD`. No rule of Pacemaker reads it. */
+export function setNodeMark(
+  env: Env,
+  node: string,
+  name: typeof SICK_ATTRIBUTE | typeof HANDOVER_ATTRIBUTE,
+  { word, atMs = env.clock.now() }: { readonly word: string; readonly atMs?: number },
+  timeoutMs: number,
+): Promise<Attempt> {
+  return setAttributeOf(env, node, name, `${Math.floor(atMs / 1_000)}:${word}`, timeoutMs);
+}
+
 /**
  * Sets a transient attribute of this node. The attribute manager answers at once, without waiting for the CIB or a
  * transition. Call it only for a real change: each write can abort a transition.

@@ -96,6 +96,8 @@ export interface Target {
   readonly instances: number;
   /** A job to this node would wait for the end of another job. */
   readonly isLocked?: boolean | undefined;
+  /** It cannot write its files. It is chosen only if no other node has room. */
+  readonly isSick?: boolean | undefined;
 }
 
 export interface PlacementFacts {

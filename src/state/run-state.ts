@@ -6,6 +6,7 @@ import {
   DAEMONS_STAY_UP,
   KNOWN_OFFLINE,
   MAINTD_PID_FILE,
+  MASTER_IP_MISSING,
   MASTER_STARTED,
   MASTER_STARTING,
   MASTER_STEPPED_DOWN,
@@ -16,6 +17,7 @@ import {
   PROMOTABLE_STARTED,
 } from '../env/paths.ts';
 import { isOwnerRunning, ownerLine, readText } from '../env/process.ts';
+import { ssconfPath } from '../ganeti/ssconf.ts';
 import { isNumber, type LastingFile, replaceLastingFile } from './state-file.ts';
 
 /**
@@ -47,21 +49,33 @@ export function readRunState(env: Env): RunState {
   return env.files.stat(MASTER_STARTED).kind === 'file' ? 'started' : 'none';
 }
 
-/** `withoutIp`: the start could not set up the master IP, see `isStartedWithoutIp`. */
-export function markMasterStarted(env: Env, withoutIp = false): Attempt {
+export function markMasterStarted(env: Env): Attempt {
   const removed = env.files.remove(MASTER_STEPPED_DOWN);
-  if (removed.kind === 'failed') return removed;
-  return env.files.write(MASTER_STARTED, `${env.clock.now()}\n${withoutIp ? WITHOUT_IP : ''}`);
+  return removed.kind === 'failed' ? removed : env.files.write(MASTER_STARTED, `${env.clock.now()}\n`);
 }
 
-const WITHOUT_IP = 'master-ip\n';
+/**
+ * After the role was taken or found here, saves whether the master IP is still missing. If another host still has the
+ * address after 30 s, Ganeti's failover goes on without it. luxid at boot does not wait for it at all.
+ */
+export function saveMasterIpState({ files, clock }: Env, hasMasterIp: boolean): void {
+  if (hasMasterIp) files.remove(MASTER_IP_MISSING);
+  else files.write(MASTER_IP_MISSING, `${clock.now()}\n`);
+}
 
 /**
- * Whether the last start could not set up the master IP. The monitor only shows this. If it failed, Pacemaker would
- * try the role on each candidate in turn, until it runs nowhere.
+ * Whether this master has not had the master IP since it took the role. The monitor only shows this. If it failed,
+ * Pacemaker would try the role on each candidate in turn, until it runs nowhere.
  */
 export function isStartedWithoutIp(env: Env): boolean {
-  return readText(env, MASTER_STARTED).endsWith(WITHOUT_IP);
+  return env.files.stat(MASTER_IP_MISSING).kind === 'file';
+}
+
+/** Whether this node has the master role, but not the master IP. Reads only a few files, because `monitor` calls it. */
+export function isMasterIpMissing(env: Env): boolean {
+  if (!isStartedWithoutIp(env) && readRunState(env) !== 'started') return false;
+  const masterIp = readText(env, ssconfPath('master_ip')).trim();
+  return masterIp !== '' && !env.host.addresses().includes(masterIp);
 }
 
 /**

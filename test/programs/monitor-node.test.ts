@@ -98,11 +98,6 @@ describe('full mode of ganeti-node never fails for an optional part', { concurre
       metad,
       /^GNH369 ganeti-metad is dead .*instances get no metadata\. Run: .*daemon-util stop ganeti-metad$/,
     ],
-    [
-      'that no file can be written below /var/lib',
-      (world) => world.put('/var/lib/ganeti-ha/write-probe/in-the-way', ''),
-      /^GNH371 No file can be written below \/var\/lib .*(EISDIR|EPERM|ENOTEMPTY)/,
-    ],
   ];
   for (const [title, prepare, reason] of problems)
     inWorld(`it reports ${title}`, {}, async (world) => {

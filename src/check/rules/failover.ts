@@ -3,6 +3,7 @@
 import { successorsOf } from '../../cluster/rules/successors.ts';
 import { listSome } from '../../env/format.ts';
 import { isAtRisk } from '../../health/rules/instances.ts';
+import { isAbsent } from '../../instances/rules/health.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
 import { lacksTag, readPolicy } from '../../repair/rules/policy.ts';
 import {
@@ -167,6 +168,17 @@ function assessInstances(facts: FactsOnMaster): Finding {
   const accepted = down.length === 0 ? '' : `; ${down.length} would not, as you have accepted`;
   if (all.length > 0)
     return ok(`${all.length - down.length} instances would start on another node${accepted}`);
+  const absent = repairs.value.instances.flatMap(({ name, adminState, observed }) =>
+    adminState === 'up' && isAbsent(observed.state) ? [name] : [],
+  );
+  if (absent.length > 0)
+    return {
+      ...warning(
+        `these should run, but were not seen running: ${listSome(absent)}`,
+        'See: gnt-ha repair status',
+      ),
+      isConsequence: true,
+    };
   const isUntagged = lacksTag(readPolicy(repairs.value.clusterTags, CLUSTER, repairs.value.nowMs));
   return ok(
     `no instance runs${isUntagged ? `. A new one would not start on another node without: ${FAILOVER_TAG}` : ''}`,

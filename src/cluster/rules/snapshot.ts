@@ -79,7 +79,7 @@ export interface Snapshot {
   readonly ganeti: GanetiFacts | undefined;
   /** What ConfD on the other candidates answered. Only the master asks them. */
   readonly peers?: Configurations;
-  /** The master IP has been missing here since the role was taken. Only a pass checks this. */
+  /** The master IP is missing here, and may be activated. Only a pass checks this. */
   readonly isMasterIpMissing?: boolean;
   readonly network: readonly NetworkAnswer[];
   /** What rejoined nodes answered before they were to be set online. */

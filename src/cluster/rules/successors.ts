@@ -5,6 +5,7 @@ import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { AgentInstance, ResourceBan, ResourcePlacement } from '../../pacemaker/cib.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
+import { findUnwritable } from './marks.ts';
 import { findNode } from './node.ts';
 import type { ClusterSnapshot } from './snapshot.ts';
 
@@ -111,7 +112,9 @@ function findNodeObstacle(
   if (seen.standby) return notInService('in standby');
   if (seen.maintenance) return notInService('in maintenance');
   if (offlineNodes.includes(node)) return notInService('offline in Ganeti');
-  return masterCandidates.includes(node) ? undefined : { kind: 'no-candidate', why: 'no master candidate' };
+  if (!masterCandidates.includes(node)) return { kind: 'no-candidate', why: 'no master candidate' };
+  const folder = findUnwritable(seen);
+  return folder === undefined ? undefined : notInService(`cannot write below ${folder}`);
 }
 
 function findPlacementObstacle(

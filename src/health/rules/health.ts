@@ -9,6 +9,7 @@ import { MAINTD_LOG } from '../../env/paths.ts';
 import type { ConfiguredDevice } from '../../fencing/devices.ts';
 import { maySwitchNode } from '../../fencing/rules.ts';
 import { isAgentSource } from '../../ganeti/jobs.ts';
+import { listSicknesses } from '../../master/rules/handover.ts';
 import { takenSlots } from '../../nodes/rules/offline.ts';
 import type { NodeDecision } from '../../nodes/rules/plan.ts';
 import {
@@ -128,6 +129,10 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
   const overdue = (repairs?.waits ?? []).filter((wait) => isOverdue(wait, snapshot.nowMs));
   const all = [
     ...secondCopies,
+    // The node's own text has the error, if it could be published.
+    ...listSicknesses(snapshot, facts.successors).map(
+      (sick) => reasons.find((reason) => keyOf(reason) === keyOf(sick)) ?? sick,
+    ),
     ...listRedundancyProblems(facts),
     ...listFencingProblems(facts),
     ...findLostMonitors(facts),

@@ -10,7 +10,7 @@ export interface Candidacy {
   readonly mySerial: number | undefined;
   /** Highest serial of the other candidates. Undefined if none of them answered. */
   readonly newestOther: number | undefined;
-  /** noded works on this node. Ganeti's failover needs it. */
+  /** noded works on this node, and its disks can be written. Ganeti's failover needs both. */
   readonly isHealthy: boolean;
 }
 

@@ -163,7 +163,7 @@ const TABLE = {
   },
   'run-on-node': { does: 'run the command of a rolling maintenance, such as `reboot`', person: ['pause'] },
   'restart-daemon': {
-    does: "restart one of Ganeti's daemons, or fail a monitor so that Pacemaker does, in full mode",
+    does: "restart one of Ganeti's daemons, restore a master IP that has vanished, or fail a monitor so that Pacemaker does",
     automatic: ['observe-only', 'pause'],
   },
   'end-guest': {

@@ -274,6 +274,8 @@ class Placer {
       // Scenario: `a-guest-that-is-down-tries-each-node-before-it-waits`.
       ({ name }) => tried.indexOf(name),
       ({ name }) => findLack(survey, instance, name) !== undefined,
+      // Scenario: `a-failover-avoids-a-node-with-a-full-run`.
+      ({ isSick }) => isSick === true,
       ({ name }) => survey?.answers.has(name) === false,
       // The guest is down meanwhile. Scenario: `a-failover-avoids-a-node-that-a-long-job-has-locked`.
       ({ isLocked }) => move === 'cold' && isLocked === true,

@@ -1,6 +1,7 @@
 // The state of a node for repairs, from Ganeti's flags, Pacemaker and its answer on the network.
 
 import { adviseProof, isDead } from '../../cluster/rules/dead.ts';
+import { findUnwritable } from '../../cluster/rules/marks.ts';
 import { isGoingDown } from '../../cluster/rules/members.ts';
 import type { ClusterNode } from '../../cluster/rules/node.ts';
 import { isUnproven, type NetworkAnswer } from '../../cluster/rules/node-state.ts';
@@ -23,7 +24,14 @@ interface NodeEvidence {
 export function toRepairNode(node: ConfiguredNode, evidence: NodeEvidence): RepairNode {
   const { name, group, tags } = node;
   const judged = node.offline ? judgeOffline(name, evidence) : judgeOnline(node, evidence);
-  return { name, group, tags, ...judged, ...(isGoingDown(evidence.state) && { isGoingDown: true }) };
+  return {
+    name,
+    group,
+    tags,
+    ...judged,
+    ...(isGoingDown(evidence.state) && { isGoingDown: true }),
+    ...(findUnwritable(evidence.state?.pacemaker) !== undefined && { isSick: true }),
+  };
 }
 
 type Judged = Pick<RepairNode, 'state' | 'because' | 'isFenced' | 'isRetired'>;

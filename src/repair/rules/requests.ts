@@ -13,6 +13,7 @@ export function toPlacementFacts(facts: RepairFacts): PlacementFacts {
       free: freeResources?.get(name),
       instances: nodes.get(name)?.instances ?? 0,
       isLocked: nodes.get(name)?.isLocked,
+      isSick: nodes.get(name)?.isSick,
     })),
   );
   return { targets, layout, advice, survey };

@@ -2,7 +2,7 @@
 
 import { NO_VOTING } from '../../../src/env/paths.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
-import { bringUpMasterIp, callNode, LIMIT_MS, readConfig, readSsconfMaster } from './network.ts';
+import { bringUpMasterIp, callNode, LIMIT_MS, masterIpOf, readConfig, readSsconfMaster } from './network.ts';
 import { addDaemonProcess, addStartingProcess, endDaemon, removeStartingProcess } from './processes.ts';
 import { resumeQueue } from './queue.ts';
 import {
@@ -114,6 +114,9 @@ const DAEMON_STOP_MS = 200;
 /** After this time `start-stop-daemon --retry 30` sends SIGKILL. */
 const KILL_AFTER_MS = 30_000;
 
+/** While a host has this file, its rapi is bound to the master IP. */
+export const RAPI_BOUND = '/etc/simulator/rapi-bound';
+
 /** `daemon-util start DAEMON`. Returns when the daemon answers or has failed to start. */
 export async function startDaemon(
   ganeti: Ganeti,
@@ -150,7 +153,17 @@ export async function startDaemon(
     }
   }
   await task.sleep(DAEMON_START_MS[daemon]);
-  if (ganetiHost.daemons.has(daemon)) return OK;
+  return ganetiHost.daemons.has(daemon) ? OK : comeUp(ganeti, ganetiHost, daemon);
+}
+
+function comeUp(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon): ProgramResult {
+  const { host } = ganetiHost;
+  if (host.disk.fault === 'run-full') return { code: 1, text: 'No space left on device' };
+  if (daemon === 'ganeti-rapi' && host.disk.stat(RAPI_BOUND).kind === 'file') {
+    const hasAddress = host.addresses.has(masterIpOf(ganetiHost) ?? '');
+    ganeti.world.log(host, hasAddress ? 'rapi up' : 'rapi not started: it lacks the master IP');
+    if (!hasAddress) return { code: 1, text: 'Cannot assign requested address' };
+  }
   addDaemonProcess(ganeti, ganetiHost, daemon);
   if (daemon === 'ganeti-wconfd') loadWconfdState(ganetiHost);
   if (daemon === 'ganeti-luxid') {

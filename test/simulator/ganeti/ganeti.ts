@@ -124,8 +124,13 @@ function followPowerAndNetwork(ganeti: Ganeti, config: Configuration): void {
 /** The daemon has no time limit, and virtual time never reaches this value. */
 const FOREVER_MS = 1e12;
 
+/** While a host has this file, its daemon crashes at each start. */
+export const BROKEN_MAINTD = '/etc/simulator/broken-maintd';
+
 /** Runs the real daemon in the background. */
 function startMaintenanceDaemon(world: World, host: SimHost): Outcome {
+  if (host.disk.stat(BROKEN_MAINTD).kind === 'file' || host.disk.fault === 'run-full')
+    return { kind: 'exited', code: 1, stdout: '', stderr: 'it ended with code 1', durationMs: 0 };
   const run = async (env: Env): Promise<void> => {
     await runMaintenanceDaemon(env, { noVoting: true });
   };

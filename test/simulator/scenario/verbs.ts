@@ -3,8 +3,11 @@
 import { MAINTD_PID_FILE } from '../../../src/env/paths.ts';
 import { prepareShutdown } from '../../../src/maintenance/shutdown.ts';
 import type { SimGaneti } from '../ganeti/administrator.ts';
+import { RAPI_BOUND } from '../ganeti/daemons.ts';
+import { BROKEN_MAINTD } from '../ganeti/ganeti.ts';
 import { DIAGNOSE_DIR } from '../ganeti/ports.ts';
 import { DATA_DIR } from '../ganeti/state.ts';
+import type { SimHost } from '../world/world.ts';
 import {
   checkName,
   durationOf,
@@ -20,6 +23,11 @@ import { faultVerbs } from './faults.ts';
 import { instanceVerbs } from './instance-verbs.ts';
 import { receiverVerbs } from './receiver.ts';
 
+function killMaintd({ disk, pids }: SimHost): void {
+  const owner = disk.read(MAINTD_PID_FILE);
+  if (owner.kind === 'text') pids.get(Number.parseInt(owner.text, 10))?.signal('SIGKILL');
+}
+
 /** Commands for hosts: power, network, disks, clocks and `gnt-ha`. */
 const hostVerbs: Verbs = {
   'power-off': forEachHost('HOST…', 'the power fails', ({ world }, host) => world.powerOff(host)),
@@ -32,7 +40,10 @@ const hostVerbs: Verbs = {
   'disk-read-only': forEachHost('HOST…', 'its disk is read-only', (_, { disk }) => {
     disk.fault = 'read-only';
   }),
-  'disk-well': forEachHost('HOST…', 'its disk can be written again', (_, { disk }) => {
+  'run-full': forEachHost('HOST…', 'its /run is full, in place of a fault of its disk', (_, { disk }) => {
+    disk.fault = 'run-full';
+  }),
+  'disk-well': forEachHost('HOST…', 'its disk and its /run can be written again', (_, { disk }) => {
     disk.fault = undefined;
   }),
   skew: {
@@ -56,10 +67,15 @@ const hostVerbs: Verbs = {
       hostOf(world, name).disk.remove(`/etc/ganeti-ha/simulate.d/${checkName(condition)}`);
     },
   },
-  'kill-maintd': forEachHost('HOST…', 'its maintenance daemon is killed', (_, { disk, pids }) => {
-    const owner = disk.read(MAINTD_PID_FILE);
-    if (owner.kind === 'text') pids.get(Number.parseInt(owner.text, 10))?.signal('SIGKILL');
-  }),
+  'kill-maintd': forEachHost('HOST…', 'its maintenance daemon is killed', (_, host) => killMaintd(host)),
+  'break-maintd': forEachHost(
+    'HOST…',
+    'its maintenance daemon is killed, and from now on crashes at each start',
+    (_, host) => {
+      host.disk.put(BROKEN_MAINTD, '');
+      killMaintd(host);
+    },
+  ),
   report: {
     usage: 'HOST SCRIPT ok|live-repair|evacuate|evacuate-failover|fence',
     description: 'its diagnose script reports this from now on',
@@ -289,6 +305,9 @@ const ganetiVerbs: Verbs = {
   }),
   'remove-master-ip': forEachHost('HOST…', 'the master IP is removed from it', ({ ganeti }, { name }) =>
     ganeti.removeMasterIp(name),
+  ),
+  'bind-rapi': forEachHost('HOST…', 'its rapi can start only while it has the master IP', (_, { disk }) =>
+    disk.put(RAPI_BOUND, ''),
   ),
   'acknowledge-faults': forEachHost(
     'HOST…',

@@ -6,7 +6,7 @@ import type { Files, StatResult } from '../../../src/env/env.ts';
 /** The files of a host. `/run` and `/var/run` are lost when it reboots. */
 export interface Disk extends Files {
   /** Why writing fails. Undefined if it works. */
-  fault: 'full' | 'read-only' | undefined;
+  fault: 'full' | 'read-only' | 'run-full' | undefined;
   /** Called with each text that is appended to a file. */
   appended: ((path: string, text: string) => void) | undefined;
   /** Files whose content is computed at each read, such as /proc/uptime. */
@@ -31,6 +31,7 @@ const LINK_MODE = 0o120777;
 
 const FAULTS = {
   full: { kind: 'failed', message: 'ENOSPC: no space left on device, write' },
+  'run-full': { kind: 'failed', message: 'ENOSPC: no space left on device, write' },
   'read-only': { kind: 'failed', message: 'EROFS: read-only file system, open' },
 } as const;
 
@@ -43,9 +44,9 @@ export function makeDisk(wallClock: () => number): Disk {
   const faultOf = (path: string, isRemoving = false): Attempt | undefined => {
     const { fault } = disk;
     // /run and /proc are not on the disk, so its faults do not matter there. A full disk still allows removing.
-    if (fault === undefined || /^\/(run|proc)\//.test(realPath(path)) || (isRemoving && fault === 'full'))
-      return undefined;
-    return FAULTS[fault];
+    const [, memory] = /^\/(run|proc)\//.exec(realPath(path)) ?? [];
+    const isHit = fault === 'run-full' ? memory === 'run' : memory === undefined;
+    return fault === undefined || !isHit || (isRemoving && fault !== 'read-only') ? undefined : FAULTS[fault];
   };
   const computed = new Map<string, () => string>();
   const disk: Disk = {
@@ -54,6 +55,7 @@ export function makeDisk(wallClock: () => number): Disk {
     computed,
     ...readAccess(tree, computed, wallClock),
     ...writeAccess(tree, faultOf, (path, text) => disk.appended?.(path, text)),
+    checkWritable: (folder) => faultOf(`${folder}/`) ?? DONE,
     put: (path, text, { base64, mode } = {}) => put(path, text, base64, mode),
     link: (path, target) => put(path, target, false, LINK_MODE),
     clearRun: () => {

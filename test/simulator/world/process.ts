@@ -200,7 +200,7 @@ function withinLimit(world: World, timeoutMs: number, outcome: Promise<Outcome>)
 
 /** Each change on the disk is a step at which the process can be made to die. Reading is not a step. */
 function steppingFiles(disk: Disk, life: ProcessLife): Files {
-  const { read, readBase64, stat, lstat, readLink, list } = disk;
+  const { read, readBase64, stat, lstat, readLink, list, checkWritable } = disk;
   const step = <A extends readonly unknown[], R>(change: (...args: A) => R): ((...args: A) => R) => {
     return (...args) => {
       life.step();
@@ -214,6 +214,7 @@ function steppingFiles(disk: Disk, life: ProcessLife): Files {
     lstat,
     readLink,
     list,
+    checkWritable,
     write: step(disk.write),
     create: step(disk.create),
     append: step(disk.append),

@@ -32,6 +32,12 @@ test('a file that does not exist is missing, and one that cannot be read is unre
   assert.equal(files.stat('/etc/none').kind, 'missing');
 });
 
+test('the test of a disk leaves no file, and a missing folder says nothing against the disk', () => {
+  fs.mkdirSync(`${root}/empty`);
+  for (const folder of ['/empty', '/none']) assert.equal(files.checkWritable(folder).kind, 'done');
+  assert.deepEqual(files.list('/empty'), []);
+});
+
 test('a FIFO and a device are unreadable, and reading them does not block', () => {
   execFileSync('mkfifo', [`${root}/etc/fifo`]);
   fs.symlinkSync('/dev/zero', `${root}/etc/zero`);

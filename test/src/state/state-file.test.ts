@@ -70,7 +70,6 @@ const NEVER_REPLACED: readonly string[] = [
   paths.OLD_EVENT_LOG_FILE,
   paths.REHEARSAL_LOG,
   paths.NODE_REPAIRS_DIR,
-  paths.WRITE_PROBE,
 ];
 
 /** What a newer version may make of a file. */

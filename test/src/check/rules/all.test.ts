@@ -843,6 +843,13 @@ describe('the check of a cluster', () => {
       for (const { id, status } of bad) assert.equal(status, expected, id);
     });
 
+  it('does not say that no instance runs while the only one is down with its node', () => {
+    const repairs = known(clusterOf([repairInstance('web')]));
+    const { results } = answerQuestions({ ...HEALTHY, ...master({ repairs }) });
+    const { status, text } = results.find(({ id }) => id === 'instances') ?? {};
+    assert.deepEqual([status, text], ['warning', 'these should run, but were not seen running: web']);
+  });
+
   for (const [title, changes] of CASES.filter(([, , status]) => status === 'failed'))
     it(`leaves the health no good word with ${title}`, () => {
       const facts = { ...HEALTHY, ...changes };

@@ -1,0 +1,110 @@
+// The master is up, but sick: its /run is full, its address vanishes, or a hook of the site is slow.
+
+import assert from 'node:assert/strict';
+import { addInstances, masterOf } from '../instances.ts';
+import { type Lab, NotYet } from '../lab.ts';
+import { clusterAddress, clusterDevice } from '../network.ts';
+import { runsOn } from '../running.ts';
+import { agentLogged, bringBack, drillsOn } from './drill-lab.ts';
+import { putScript } from './faults.ts';
+
+const { drill } = drillsOn({ hosts: 3, hasScenarios: false });
+
+const TIMEOUT_MS = 300_000;
+
+/** The /run of a lab host is a tmpfs of its own. The loop takes each block that becomes free, as a growing log does. */
+const FILL_RUN = `set -e
+  mount -o remount,size=16m /run
+  touch /tmp/filling
+  setsid sh -c 'while [ -e /tmp/filling ]; do head -c 16m /dev/zero >>/run/filler; sleep 0.5; done
+    rm /run/filler' </dev/null >/dev/null 2>&1 &`;
+
+drill(
+  'a master with a full /run hands its role over, and the instance of a dead node runs',
+  async ({ lab, t }) => {
+    const { master, other, victim } = await addInstance(lab, 'web1');
+    await lab.exec(master, FILL_RUN);
+    await waitForStatus(lab, master, /GNH371 .*below \/run/);
+    const killedMs = Date.now();
+    await lab.kill(victim);
+    await waitForRecovery(lab, 'web1', victim);
+    t.diagnostic(`it ran after ${Math.round((Date.now() - killedMs) / 1000)} s`);
+    assert.equal(await lab.ganetiMaster(), other);
+    await waitForStatus(lab, other, new RegExp(`GNH371 ${master}\\S* .*below /run`));
+    await lab.exec(master, ['rm', '/tmp/filling']);
+    await bringBack(lab, victim);
+    assert.equal(await lab.ganetiMaster(), other, 'the role has not moved back');
+    return { fenced: [victim], offlined: [victim] };
+  },
+);
+
+drill('a disk without inodes and a read-only disk are named', async ({ lab }) => {
+  const master = await masterOf(lab);
+  const faults = [
+    ['nr_inodes=1', 'ENOSPC'],
+    ['ro', 'EROFS'],
+  ];
+  const others = lab.hosts.filter((host) => host !== master);
+  await Promise.all(
+    others.map(async (host, index) => {
+      const [option = '', error] = faults[index] ?? [];
+      await lab.exec(host, ['mount', '-t', 'tmpfs', '-o', option, 'tmpfs', '/var/lib/ganeti-ha']);
+      await waitForStatus(lab, master, new RegExp(`GNH371 ${host}\\S* .*below /var/lib \\(${error}`));
+      await lab.exec(host, ['umount', '/var/lib/ganeti-ha']);
+    }),
+  );
+  return undefined;
+});
+
+const DAEMON_UTIL = '/usr/lib/ganeti/daemon-util';
+
+drill('a master IP that vanishes is activated again, and rapi follows it', async ({ lab, mark }) => {
+  const master = await masterOf(lab);
+  await lab.exec(
+    master,
+    `set -e
+    echo 'RAPI_ARGS="-b ${clusterAddress} --require-authentication"' >>/etc/default/ganeti
+    ${DAEMON_UTIL} stop ganeti-rapi
+    ip addr del ${clusterAddress}/32 dev ${clusterDevice}`,
+  );
+  const isListening = async (): Promise<true | NotYet> => {
+    const { stdout } = await lab.exec(master, ['ss', '-Hltn', 'sport', '=', ':5080']);
+    return stdout.includes(clusterAddress) || new NotYet(stdout);
+  };
+  await lab.waitFor('rapi on the master IP', isListening, TIMEOUT_MS, 2_000);
+  assert.ok(await agentLogged(lab, mark, master, 'GNH114'));
+  return undefined;
+});
+
+drill('a slow hook after the offline job is named, and delays no failover', async ({ lab }) => {
+  const { master, victim } = await addInstance(lab, 'web2');
+  const hook = '/etc/ganeti/hooks/node-modify-post.d/slow';
+  await putScript(lab, master, hook, '#!/bin/sh\nsleep 3600\n');
+  await lab.kill(victim);
+  await waitForRecovery(lab, 'web2', victim);
+  await waitForStatus(lab, master, new RegExp(`GNH417 .*${hook}`));
+  await lab.exec(master, ['pgrep', '--full', hook]);
+  return { fenced: [victim], offlined: [victim], offlineNow: [victim] };
+});
+
+/** Adds a protected instance on `victim`. Returns the three hosts. */
+async function addInstance(lab: Lab, name: string) {
+  const master = await masterOf(lab);
+  const [other = '', victim = ''] = lab.hosts.filter((host) => host !== master);
+  await lab.exec(master, ['gnt-cluster', 'add-tags', 'ganeti:watcher:autorepair:failover']);
+  await addInstances(lab, [{ name, template: 'sharedfile', host: victim }]);
+  return { master, other, victim };
+}
+
+async function waitForRecovery(lab: Lab, name: string, victim: string): Promise<void> {
+  const ask = () => runsOn(lab, name).some((host) => host !== victim) || new NotYet('it runs nowhere else');
+  await lab.waitFor(`${name} running on another host than ${victim}`, ask, TIMEOUT_MS, 1_000);
+}
+
+async function waitForStatus(lab: Lab, host: string, pattern: RegExp): Promise<void> {
+  const ask = async (): Promise<true | NotYet> => {
+    const { stdout } = await lab.exec(host, ['gnt-ha', 'status'], { check: false });
+    return pattern.test(stdout) || new NotYet(stdout);
+  };
+  await lab.waitFor(`${pattern} in the status on ${host}`, ask, 120_000, 4_000);
+}

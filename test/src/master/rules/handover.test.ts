@@ -1,0 +1,67 @@
+// Tests when a sick master hands its role over, and to whom.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { decideHandover } from '../../../../src/master/rules/handover.ts';
+import { HANDOVER_ATTRIBUTE, SICK_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
+import { NOW, pacemakerNode, snapshotOf, stateOf } from '../../cluster/rules/small-snapshot.ts';
+
+const mark = (word: string, secondsAgo: number): string => `${NOW / 1_000 - secondsAgo}:${word}`;
+const sick = (part: string, secondsAgo = 60) => ({ [SICK_ATTRIBUTE]: mark(part, secondsAgo) });
+const tried = (secondsAgo: number, word = 'over') => ({ [HANDOVER_ATTRIBUTE]: mark(word, secondsAgo) });
+
+/** `nodes`: the attributes of each node. `a` is the master, and all other living nodes could take the role. */
+function decide(nodes: Readonly<Record<string, Record<string, string> | 'fenced'>>): string {
+  const { cluster, ssconf } = snapshotOf();
+  const states = Object.entries(nodes).map(([name, attributes]) =>
+    attributes === 'fenced'
+      ? stateOf(name, 'fenced fencing-proven')
+      : { ...stateOf(name, 'member online'), pacemaker: pacemakerNode(name, { attributes }) },
+  );
+  const nodeList = Object.keys(nodes);
+  const able = nodeList.filter((name) => name !== 'a' && nodes[name] !== 'fenced');
+  const decision = decideHandover(
+    { nowMs: NOW, cluster: { ...cluster, states }, ssconf: { ...ssconf, nodeList } },
+    { able, unable: [], stopped: null, remedy: null },
+  );
+  if (decision.kind === 'stay') return decision.problem.text;
+  if (decision.kind === 'wait') return 'wait';
+  return `offer ${decision.to.join(' ')}${decision.waitsForJobs ? '' : ' despite jobs'}`;
+}
+
+test('a master keeps its role while it is well, and through a short sickness', () => {
+  assert.equal(decide({ a: {}, b: {} }), 'wait');
+  assert.equal(decide({ a: sick('/run', 34), b: {} }), 'wait');
+  assert.equal(decide({ a: sick('/run', 35), b: {} }), 'offer b');
+});
+
+test('running jobs get ten minutes, and no time if a node is dead', () => {
+  assert.equal(decide({ a: sick('/run', 599), b: {} }), 'offer b');
+  assert.equal(decide({ a: sick('/run', 600), b: {} }), 'offer b despite jobs');
+  assert.equal(decide({ a: sick('/run'), b: {}, c: 'fenced' }), 'offer b despite jobs');
+});
+
+test('no second offer is made while Pacemaker may follow the first', () => {
+  assert.equal(decide({ a: sick('/run'), b: tried(5, 'open'), c: {} }), 'wait');
+});
+
+test('a node that took part in a handover is not offered the role for 15 minutes', () => {
+  assert.equal(decide({ a: sick('/run'), b: tried(899), c: {} }), 'offer c');
+  assert.equal(decide({ a: sick('/run'), b: tried(900), c: {} }), 'offer b c');
+});
+
+test('the role moves at most twice in a row', () => {
+  const a = { ...sick('/run'), ...tried(100) };
+  assert.match(decide({ a, b: tried(100), c: tried(200), d: {} }), /tried lately between a, b, c/);
+});
+
+test('a daemon that has crashed ever since a handover gets no further one, however long ago that was', () => {
+  assert.match(decide({ a: sick('ganeti-maintd', 9_000), b: tried(9_100) }), /tried lately/);
+  assert.equal(decide({ a: sick('/run', 9_000), b: tried(9_100) }), 'offer b despite jobs');
+});
+
+test('the role stays if the nodes that can store a new ssconf are no majority', () => {
+  assert.match(decide({ a: sick('/var/lib'), b: {}, c: 'fenced' }), /would lose Ganeti's vote/);
+  assert.equal(decide({ a: sick('/var/lib'), b: {}, c: {} }), 'offer b c');
+  assert.equal(decide({ a: sick('/run'), b: {}, c: 'fenced' }), 'offer b despite jobs');
+});
