@@ -7,10 +7,11 @@ import { stripElf } from './strip-elf.ts';
 
 /**
  * Node options of the binary. `execArgvExtension: 'none'` blocks all others, because `NODE_OPTIONS=--require x` would
- * run x as root. Without the empty OpenSSL configuration, `OPENSSL_CONF` could load a shared library. Do not add V8
- * options: with many of them V8 rejects the code cache, and each start takes longer.
+ * run x as root. Without the empty OpenSSL configuration, `OPENSSL_CONF` could load a shared library. SIGUSR1 would
+ * open Node's debugger, through which each local user could run code as root. Do not add V8 options: with many of them
+ * V8 rejects the code cache, and each start takes longer.
  */
-const EXEC_ARGV: readonly string[] = ['--openssl-config=/dev/null'];
+const EXEC_ARGV: readonly string[] = ['--openssl-config=/dev/null', '--disable-sigusr1'];
 
 /**
  * Builds the standalone binary from Node's own executable and the bundle. `bundled` must be directly in `work`, a

@@ -1,7 +1,8 @@
 // Tests that the built binary runs alone, for any user and in any environment.
 
 import assert from 'node:assert/strict';
-import { type SpawnSyncOptions, spawnSync } from 'node:child_process';
+import { type SpawnSyncOptions, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import {
   chmodSync,
   copyFileSync,
@@ -9,6 +10,7 @@ import {
   lstatSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   readlinkSync,
   rmSync,
@@ -16,7 +18,9 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { after, before, describe, it } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { buildRoot, ROOT } from '../../packaging/binary/build.ts';
 import { BINARY, PROGRAMS } from '../../packaging/binary/programs.ts';
 
@@ -92,6 +96,21 @@ describe('the standalone binary', () => {
       'the provider is not missed',
     );
     metadataWith(env);
+  });
+
+  it('neither opens a debugger nor ends at SIGUSR1', async () => {
+    // This program waits for its input, and its event loop runs meanwhile.
+    const child = spawn(agent, [], { argv0: 'fence_ganeti', env: {} });
+    const said = Promise.all([text(child.stdout), text(child.stderr)]);
+    const ended = once(child, 'exit');
+    // Node blocks the signal before it starts its threads. Until then the signal would end any program.
+    while (readdirSync(`/proc/${child.pid}/task`).length < 2) await sleep(10);
+    child.kill('SIGUSR1');
+    await sleep(1_000);
+    child.stdin.end('action=metadata\n');
+    const [output, errors] = await said;
+    assert.deepEqual([await ended, errors], [[0, null], '']);
+    assert.match(output, /<resource-agent/);
   });
 
   it('does not pass options such as --eval to Node', () => {
