@@ -4,7 +4,7 @@ import { Command } from 'commander';
 import { hasQuorum, situationOf } from '../cluster/rules/snapshot.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
-import { readSsconf } from '../ganeti/ssconf.ts';
+import { listSsconfLines, readSsconf } from '../ganeti/ssconf.ts';
 import { type ClusterView, viewCluster } from '../health/observe.ts';
 import { NOT_SET_UP } from '../health/rules/health.ts';
 import {
@@ -32,15 +32,22 @@ export const recoverCommand: Subcommand = {
         'bring back the master role and the instances of a node that is off, but not fenced. It takes your word for that, and refuses while the node answers. Run it on a master candidate that is up. Exit code 0: the instances run again, 1: refused, or something is left, 3: not known here',
       )
       .argument('<node...>', "Ganeti's names of the nodes, or the short ones")
+      .option(
+        '--ignore-instance <name>',
+        'another machine answers at the name or address of this instance, so that is no sign of life; can be repeated',
+        (name, names: readonly string[] = []) => [...names, name],
+      )
       .option('-n, --dry-run', 'check, and change nothing')
       .option('-y, --yes', 'do not ask: you have made sure that the node is off'),
-  run: (env, command, io) => recover(env, command.args, command.opts<ChangeFlags>(), io),
+  run: (env, command, io) => recover(env, command.args, command.opts<RecoverFlags>(), io),
 };
+
+type RecoverFlags = ChangeFlags & { readonly ignoreInstance?: readonly string[] };
 
 async function recover(
   env: Env,
   typed: readonly string[],
-  options: ChangeFlags,
+  options: RecoverFlags,
   io: CommandIo,
 ): Promise<number> {
   const refuse = (text: string, code = 1): number => {
@@ -54,8 +61,13 @@ async function recover(
   const stranger = view.snapshot.cluster.notInGaneti.find((name) => name === typed.join());
   if (stranger !== undefined) return await confirmStranger(env, stranger, view, { ...options, ...io });
   const { found: nodes, wrong } = resolveNames(typed, view.snapshot.ssconf.nodeList);
-  if (wrong.length > 0) return refuse(`The node name "${wrong[0]}" is unknown or ambiguous. `, USAGE_ERROR);
-  const recovery = { env, io, nodes };
+  const instances = resolveNames(options.ignoreInstance ?? [], listSsconfLines(env.files, 'instance_list'));
+  const [unknown] = [
+    ...wrong.map((name) => `node name "${name}"`),
+    ...instances.wrong.map((name) => `instance name "${name}"`),
+  ];
+  if (unknown !== undefined) return refuse(`The ${unknown} is unknown or ambiguous. `, USAGE_ERROR);
+  const recovery = { env, io, nodes, ignored: instances.found };
   if (!(await checkRecovery(recovery, view))) return refuse('');
   const unconfirmed = listUnconfirmed(nodes, view).join(', ');
   const isConfirmed = options.dryRun !== true && (unconfirmed === '' || options.yes === true);
@@ -69,7 +81,7 @@ async function recover(
   if (!(await io.confirm(`Have you made sure that ${unconfirmed} is off, and stays off?`)))
     return refuse('To do it without a question, add --yes. ');
   io.print('Your answer may have taken a while, so everything is checked again.\n');
-  return await recover(env, typed, { yes: true }, io);
+  return await recover(env, typed, { ...options, yes: true }, io);
 }
 
 async function printBadCopies({ env, io, nodes }: RecoverContext, view: ClusterView): Promise<void> {
@@ -111,7 +123,7 @@ async function beginAndFollow(recovery: RecoverContext, view: ClusterView): Prom
   const isQuorate = hasQuorum(view.snapshot.cluster);
   const begun = isQuorate ? await beginRecovery(recovery, view) : await gainQuorum(recovery);
   if (begun.kind === 'failed') return failWith(io, `${begun.message}. To try again, run the same command.`);
-  if (!isQuorate) return await recover(env, nodes, { yes: true }, io);
+  if (!isQuorate) return await recover(env, nodes, { yes: true, ignoreInstance: recovery.ignored }, io);
   await printBadCopies(recovery, view);
   io.print('The recovery goes on even if you end this command.\n');
   if (view.snapshot.onMaster && view.snapshot.ganeti === undefined) io.print(NO_LUXID);

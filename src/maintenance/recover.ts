@@ -25,11 +25,12 @@ import { WRITE_TIMEOUT_MS } from '../permissions/stored-overrides.ts';
 import { listRecoveryObstacles } from './rules/recover.ts';
 import { listPeers, listSignsOfLife, type Sign } from './signs-of-life.ts';
 
-/** `nodes`: Ganeti's names. */
+/** `nodes`, `ignored`: Ganeti's names. An answer at the address of an ignored instance is no sign of life. */
 export interface RecoverContext {
   readonly env: Env;
   readonly io: CommandIo;
   readonly nodes: readonly string[];
+  readonly ignored: readonly string[];
 }
 
 /** The nodes for which the word of a person is still needed. After an interruption there may be none. */
@@ -93,12 +94,12 @@ const MIRROR_MS = 30_000;
 const POLL_MS = 2_000;
 
 async function areSilent(
-  { env, io, nodes }: RecoverContext,
+  { env, io, nodes, ignored }: RecoverContext,
   { snapshot, me }: ClusterView,
 ): Promise<boolean> {
   const others = without([...nodesWithState(snapshot.cluster, 'member')], me);
   const look = async (node: string) => {
-    const signs = await listSignsOfLife(env, node, { ssconf: snapshot.ssconf, me, others });
+    const signs = await listSignsOfLife(env, node, { ssconf: snapshot.ssconf, me, others, ignored });
     return signs.map((sign) => ({ ...sign, node }));
   };
   const endMs = env.clock.monotonic() + MIRROR_MS;
@@ -117,17 +118,23 @@ async function areSilent(
 
 function describeSigns(node: string, signs: readonly Sign[]): string {
   const lines = signs.map(({ text }) => `  ${text}\n`).join('');
-  const stranger = `If it is off, and another machine gives these answers, see ${DOCS_DIR}/observe-only.md`;
+  const stranger = signs.every(({ kind }) => kind === 'guest')
+    ? 'If it is off, and another machine answers for an instance, add: --ignore-instance INSTANCE'
+    : `If it is off, and another machine gives these answers, see ${DOCS_DIR}/observe-only.md`;
   return `${node} seems to be on:\n${lines}Cut its power, and run this command again. ${stranger}\n`;
 }
 
 const MASTER_MS = 120_000;
 
 /** Only the master knows luxid, the offline limit and its own pause file. One that cannot be asked objects later. */
-async function askMaster({ env, io, nodes }: RecoverContext, { snapshot }: ClusterView): Promise<boolean> {
+async function askMaster(
+  { env, io, nodes, ignored }: RecoverContext,
+  { snapshot }: ClusterView,
+): Promise<boolean> {
   const { ssconf, cluster, onMaster } = snapshot;
   if (onMaster || findNodeState(cluster, ssconf.masterNode) !== 'member') return true;
-  const words = ['gnt-ha', 'recover', '--dry-run', '--', ...nodes];
+  const options = ignored.map((name) => `--ignore-instance=${name}`);
+  const words = ['gnt-ha', 'recover', '--dry-run', ...options, '--', ...nodes];
   const outcome = await runOnNode(env, ssconf, { node: ssconf.masterNode, words, timeoutMs: MASTER_MS });
   if (outcome.kind !== 'exited' || outcome.code !== 1) return true;
   io.warn(`The master ${ssconf.masterNode} objects:\n${outcome.stderr.replace(NOTHING_DONE, '')}`);

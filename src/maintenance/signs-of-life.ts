@@ -23,6 +23,8 @@ export interface WitnessNodes {
   /** Ganeti's names of this node, and of the other members. */
   readonly me: string;
   readonly others: readonly string[];
+  /** The instances whose names or addresses lead to other machines, as a person says. Their mirrors still count. */
+  readonly ignored: readonly string[];
 }
 
 const AT_ONCE = 32;
@@ -39,7 +41,7 @@ export async function listSignsOfLife(
     findSignOfLife(env, node, ssconf, PROBE_MS),
     mapLimited(others, AT_ONCE, (other) => askWitness(env, other, node, ssconf)),
     config.kind === 'known'
-      ? askInstances(env, config, node, [me, ...others])
+      ? askInstances(env, config, node, witnesses)
       : [{ kind: 'unasked', text: `its mirrors and guests were not asked: ${config.message}` } as const],
   ]);
   const ownSigns = own === undefined ? [] : [{ kind: 'host', text: `seen from ${me}, ${own}` } as const];
@@ -60,9 +62,10 @@ async function askInstances(
   env: Env,
   config: GuestConfig,
   node: string,
-  living: readonly string[],
+  { me, others, ignored }: WitnessNodes,
 ): Promise<Sign[]> {
-  const peers = listPeers(config, node, living);
+  const peers = listPeers(config, node, [me, ...others]);
+  const guests = (config.nodes.get(node)?.primaries ?? []).filter((name) => !ignored.includes(name));
   const askPeer = async (peer: GuestNode): Promise<Sign[]> => {
     const ends = await askMirrors(nodedOf({ env, config }, peer), peer.drbdDisks);
     if (ends.size === 0)
@@ -80,7 +83,7 @@ async function askInstances(
   };
   const found = await Promise.all([
     mapLimited(peers, AT_ONCE, askPeer),
-    mapLimited(config.nodes.get(node)?.primaries ?? [], AT_ONCE, (name) => probeGuest(env, config, name)),
+    mapLimited(guests, AT_ONCE, (name) => probeGuest(env, config, name)),
   ]);
   return found.flat(2);
 }

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { checkArming } from '../../../src/cli/setup.ts';
+import { USAGE_ERROR } from '../../../src/cli/shared.ts';
 import { OBSERVE_ONLY } from '../../../src/permissions/rules/observe-only.ts';
 import { hostOf, parseCluster, type SimCluster } from '../../simulator/scenario/cluster.ts';
 import { startCluster } from '../../simulator/scenario/scenario.ts';
@@ -67,6 +68,14 @@ describe('gnt-ha recover refuses', () => {
     await assertRefused(cluster, /its instance web.lab.test answers on the network/);
   });
 
+  it('a node whose guest answers, although another instance is ignored', async () => {
+    const instances = ['web', 'db'].map((name) => ({ ...CLUSTER.instances[0], name }));
+    const cluster = await afterLoss(powerOff, { instances });
+    hostOf(cluster.world, 'h1').addresses.add('web.lab.test').add('db.lab.test');
+    const why = /on:\n {2}its instance db.lab.test answers on the network\n.*--ignore-instance INSTANCE/;
+    await assertRefused(cluster, why, { words: ['--yes', '--ignore-instance', 'web', 'h3'] });
+  });
+
   it('a node that has booted while the person thought about the question', async () => {
     const cluster = await afterLoss(powerOff);
     const confirm = (): boolean => {
@@ -108,6 +117,25 @@ describe('gnt-ha recover', () => {
     const { code, text } = await recover(cluster, { words: ['--dry-run', 'h3'] });
     assert.match(text, /Nothing speaks against the recovery of h3.lab.test/);
     assert.deepEqual([code, count(cluster, 'confirmed by an administrator')], [0, 0]);
+  });
+
+  it('goes on if the instances are ignored whose names lead to another machine', async () => {
+    const instances = ['web', 'db'].map((name) => ({ ...CLUSTER.instances[0], name }));
+    const cluster = await afterLoss(powerOff, { instances });
+    hostOf(cluster.world, 'h1').addresses.add('web.lab.test').add('db.lab.test');
+    const words = ['--ignore-instance', 'web', '--ignore-instance', 'db', 'h3'];
+    const { code, text } = await recover(cluster, { words, confirm: () => true });
+    assert.deepEqual([code, count(cluster, 'submitted: INSTANCE_FAILOVER')], [0, 2], text);
+  });
+
+  it('does not accept the name of an instance that does not exist', async () => {
+    const { code, text } = await recover(await afterLoss(powerOff), {
+      words: ['--ignore-instance', 'wbe', 'h3'],
+    });
+    assert.deepEqual(
+      [code, text],
+      [USAGE_ERROR, 'The instance name "wbe" is unknown or ambiguous. Nothing was changed.\n'],
+    );
   });
 
   it('takes the word for a node that Ganeti has removed, but not while that node is a member', async () => {
