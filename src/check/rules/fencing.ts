@@ -205,7 +205,7 @@ function assessSecrets({ fencing }: PacemakerSetup): Finding {
       ? assessLoggedSecret(device)
       : warning(
           text,
-          `Remove the option. Put a password into ${BMC_PASSWORD_FILE} on each node, and set ${formatOptions(listPasswordOptions(device.agent))}`,
+          `Remove the option. Put a password into ${BMC_PASSWORD_FILE} on each member, and set ${formatOptions(listPasswordOptions(device.agent))}`,
         );
   });
   return findWorst(exposed) ?? ok('no known secret of a fence device is in an argument list or a log');
@@ -217,7 +217,7 @@ function assessLoggedSecret(device: ConfiguredDevice): Finding | undefined {
     ? undefined
     : warning(
         `${option} of ${device.id} is in Pacemaker's configuration and log`,
-        `A password goes into a file on each node with: gnt-ha setup --password-file FILE. For other secrets see ${DOCS_DIR}/security.md`,
+        `A password goes into a file on each member with: gnt-ha setup --password-file FILE. For other secrets see ${DOCS_DIR}/security.md`,
       );
 }
 

@@ -2,9 +2,9 @@
 
 import { type Failure, failure } from '../../env/attempt.ts';
 import { listSome } from '../../env/format.ts';
-import { BMC_PASSWORD_FILE, SETUP_FILE, SETUP_RECORD } from '../../env/paths.ts';
+import { BMC_PASSWORD_FILE, SETUP_FILE, SETUP_RECORD, WEBHOOK_FILE_PREFIX } from '../../env/paths.ts';
 import type { MembershipStep, SetupFacts, SetupNode, SetupRecord } from './facts.ts';
-import { copyTo, reportOfMaster, runOn } from './remote.ts';
+import { copyTo, isRemoteNow, reportOfMaster, runOn } from './remote.ts';
 
 /** A file that setup keeps equal on all nodes, as it shall be. */
 export interface SharedFile {
@@ -20,16 +20,17 @@ export type Copies = ReadonlyMap<string, SharedFile>;
 /**
  * Returns the node whose files count. That is the master, unless it has no file, or was away during a setup. Its old
  * file would undo that setup. Fails if somebody has edited that old file, because one of two changes would be lost.
+ * Only master candidates count: Ganeti trusts no other node to command the cluster, and a node can claim any time.
  */
 export function chooseNewest(
   facts: SetupFacts,
 ): { readonly kind: 'chosen'; readonly node: SetupNode } | Failure {
-  const timeOf = ({ report }: SetupNode): number => report?.record?.timeMs ?? 0;
   const rank = ({ name, report }: SetupNode): number =>
     (report?.copies[SETUP_FILE] === undefined ? 0 : 2) + Number(name === facts.self);
   const master = reportOfMaster(facts);
   const cluster = master?.record?.cluster ?? facts.clusterName;
   const [node] = facts.nodes
+    .filter(({ name, isCandidate }) => isCandidate || name === facts.self)
     .filter(({ report }) => (report?.record?.cluster ?? cluster) === cluster)
     .toSorted((a, b) => timeOf(b) - timeOf(a) || rank(b) - rank(a));
   if (node === undefined || master === undefined) return failure(`${facts.self} did not answer`);
@@ -73,12 +74,18 @@ export interface CopyPlan {
 /**
  * Gives each node the files before a device needs them. The record comes last, so a run after an interruption finds the
  * same difference. `hasDevices`: the file describes the first fence devices. Otherwise their passwords stay.
+ * `remote`: the nodes that this run makes remote nodes. Remote nodes never fence, so they keep no secret of a fence device.
  */
 export function planCopies(
   facts: SetupFacts,
   { copies, record }: { readonly copies: Copies; readonly record: SetupRecord | undefined },
   hasDevices: boolean,
+  remote: readonly SetupNode[],
 ): CopyPlan {
+  const isWithheld = (node: SetupNode, path: string): boolean =>
+    (remote.includes(node) || isRemoteNow(facts, node)) &&
+    path !== SETUP_FILE &&
+    !path.startsWith(WEBHOOK_FILE_PREFIX);
   const online = facts.nodes.filter(({ report }) => report !== undefined);
   const share = (file: string, content: string, stale: readonly SetupNode[]): readonly MembershipStep[] => {
     const others = stale.filter(({ name }) => name !== facts.self);
@@ -89,11 +96,14 @@ export function planCopies(
     share(
       path,
       content,
-      online.filter(({ report }) => report?.copies[path] !== hash),
+      online.filter((node) => node.report?.copies[path] !== hash && !isWithheld(node, path)),
     ),
   );
   const removals = online.flatMap((node) => {
-    const unused = listUnused(node, copies, hasDevices).map((path) => `"${path}"`);
+    const withheld = Object.keys(node.report?.copies ?? {}).filter((path) => isWithheld(node, path));
+    const unused = [...new Set([...listUnused(node, copies, hasDevices), ...withheld])].map(
+      (path) => `"${path}"`,
+    );
     return runOn(
       'remove secrets that are not used',
       unused.length > 0 ? [node] : [],
@@ -106,20 +116,31 @@ export function planCopies(
     ...removals,
     ...(record ? share(SETUP_RECORD, JSON.stringify(record), behind) : []),
   ];
-  const lost = online.filter(
+  return { steps, outline: steps.length === 0 ? [] : outlineCopies(facts, copies) };
+}
+
+function outlineCopies(facts: SetupFacts, copies: Copies): readonly string[] {
+  const lost = facts.nodes.filter(
     ({ name, report }) =>
       name !== facts.self && isEdited(report) && report?.copies[SETUP_FILE] !== copies.get(SETUP_FILE)?.hash,
   );
   const newest = chooseNewest(facts);
-  const source = newest.kind === 'chosen' ? newest.node.name : facts.self;
-  const outline = [
-    ...(source === facts.self ? [] : [`take the settings of ${source}, because this node has missed them`]),
+  const source = newest.kind === 'chosen' ? newest.node : undefined;
+  const ignored = facts.nodes.filter((node) => !node.isCandidate && source && timeOf(node) > timeOf(source));
+  const replace = (what: string, nodes: readonly SetupNode[]): readonly string[] =>
+    nodes.length === 0 ? [] : [`replace ${what} on ${listSome(nodes.map(({ name }) => name))}`];
+  return [
+    ...(source === undefined || source.name === facts.self
+      ? []
+      : [`take the settings of ${source.name}, because this node has missed them`]),
     `keep the settings in ${SETUP_FILE} on each node, and their secrets beside it, for root only`,
-    ...(lost.length > 0
-      ? [`replace what was edited in that file on ${listSome(lost.map(({ name }) => name))}`]
-      : []),
+    ...replace('what was edited in that file', lost),
+    ...replace('newer settings that no master candidate has,', ignored),
   ];
-  return { steps, outline: steps.length === 0 ? [] : outline };
+}
+
+function timeOf({ report }: SetupNode): number {
+  return report?.record?.timeMs ?? 0;
 }
 
 /** Only files that setup has made. A device that the file no longer describes may still need its password. */

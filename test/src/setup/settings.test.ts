@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { describeSetup } from '../../../src/cli/setup-options.ts';
-import { BMC_PASSWORD_FILE, SETUP_FILE, SETUP_RECORD } from '../../../src/env/paths.ts';
+import { BMC_PASSWORD_FILE, FENCE_OPTIONS_FILE, SETUP_FILE, SETUP_RECORD } from '../../../src/env/paths.ts';
 import { ENTRIES, ENTRY_NAMES, type EntrySpec } from '../../../src/setup/rules/entries.ts';
 import { listTargets } from '../../../src/setup/settings.ts';
 import { FIRST_LINE, Site } from './sites.ts';
@@ -211,6 +211,48 @@ describe('a master that was down during a setup', () => {
     assert.match(await site.refusal(), /^h3.lab.test has missed a setup, and its \S+ was edited/);
     site.write('h1', SETUP_FILE, BY_HAND);
     assert.equal((await site.setUp()).entries.user, 'admin');
+  });
+});
+
+it('a node that is no master candidate supplies no settings, whatever time it claims', async (t) => {
+  const site = new Site(t);
+  const { entries, record } = await site.setUp(FIRST_LINE);
+  site.write('h3', SETUP_FILE, BY_HAND.replace('admin', 'intruder'));
+  site.write('h3', BMC_PASSWORD_FILE, 'forged');
+  site.write('h3', SETUP_RECORD, JSON.stringify({ ...record, timeMs: 9_000 }));
+  const again = await site.setUp();
+  assert.deepEqual(again.entries, entries);
+  assert.match(again.outline.join('\n'), /^replace newer settings .* on h3.lab.test$/m);
+  for (const host of ['h1', 'h3']) assert.equal(site.read(host, BMC_PASSWORD_FILE), 'first-secret\n');
+  assert.deepEqual((await site.setUp()).steps, []);
+});
+
+describe('a remote node', () => {
+  const SECRETS = [BMC_PASSWORD_FILE, `${BMC_PASSWORD_FILE}.b2`, FENCE_OPTIONS_FILE];
+  const listSecrets = (site: Site, host: string) =>
+    SECRETS.filter((path) => site.read(host, path) !== undefined);
+
+  async function setUpWithSecrets(site: Site): Promise<void> {
+    site.write('h1', '/root/own', 'own');
+    site.write('h1', '/root/options', 'token=x');
+    await site.setUp(`${FIRST_LINE} --bmc-password-file h2=/root/own --fence-options-file /root/options`);
+  }
+
+  it('gets the file of setup, but no secret of a fence device', async (t) => {
+    const site = new Site(t);
+    site.remote = ['h3'];
+    await setUpWithSecrets(site);
+    assert.deepEqual([listSecrets(site, 'h2'), listSecrets(site, 'h3')], [SECRETS, []]);
+    assert.equal(site.read('h3', SETUP_FILE), site.read('h1', SETUP_FILE));
+    assert.deepEqual((await site.setUp()).steps, []);
+  });
+
+  it('loses the secrets that it had as a member', async (t) => {
+    const site = new Site(t);
+    await setUpWithSecrets(site);
+    site.remote = ['h3'];
+    await site.setUp();
+    assert.deepEqual([listSecrets(site, 'h2'), listSecrets(site, 'h3')], [SECRETS, []]);
   });
 });
 

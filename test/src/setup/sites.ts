@@ -23,6 +23,8 @@ export class Site {
   down: readonly string[] = [];
   /** Pacemaker still has these nodes, and Ganeti has removed them. */
   removed: readonly string[] = [];
+  /** Setup makes these nodes remote nodes. */
+  remote: readonly string[] = [];
   readonly #folder = mkdtempSync(join(tmpdir(), 'ganeti-ha-site-'));
 
   constructor(t: TestContext) {
@@ -97,7 +99,9 @@ export class Site {
   async setUp(line = ''): Promise<SetupSettings & ReturnType<typeof planCopies>> {
     const settings = await this.#load(line);
     if (settings.kind === 'failed') assert.fail(settings.message);
-    const plan = planCopies(await this.observe(), settings, settings.entries.fence !== undefined);
+    const observed = await this.observe();
+    const remote = observed.nodes.filter(({ report }) => this.remote.includes(report?.hostname ?? ''));
+    const plan = planCopies(observed, settings, settings.entries.fence !== undefined, remote);
     for (const step of plan.steps) this.#carryOut(step);
     return { ...settings, ...plan };
   }
