@@ -60,7 +60,7 @@ const REPAIRS: TagGroup = {
     yours(
       `${PRIORITY}80`,
       NEAREST,
-      'From 0 to 100. Instances with a higher number start first.',
+      'From 0 to 100. Instances with a higher number start first. The number on the cluster is also the highest that counts on an instance.',
       `${DEFAULT_PRIORITY}`,
     ),
     yours(

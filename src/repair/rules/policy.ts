@@ -83,11 +83,12 @@ const MAX_WARNINGS = 20;
  */
 export function tagWarnings(facts: TagFacts): readonly string[] {
   const warnings: string[] = [];
+  const limit = findHighestPriority(facts.clusterTags);
   for (const { on, tags } of listTaggedObjects(facts)) {
     const found = [
       ...tags.flatMap((tag) => findHarepTagWarning(on, tag) ?? findOwnTagWarning(on, tag) ?? []),
       ...(on.object === 'instance' ? checkRecords(on, tags) : []),
-      ...checkPriorities(on, tags),
+      ...checkPriorities(on, tags, on.object === 'instance' ? limit : undefined),
     ];
     warnings.push(...found.slice(0, MAX_WARNINGS));
   }
@@ -115,16 +116,20 @@ function checkRecords(on: PolicySource, tags: readonly string[]): readonly strin
   );
 }
 
-function checkPriorities(on: PolicySource, tags: readonly string[]): readonly string[] {
-  const found = readPriorities(tags);
-  const best = Math.max(...found.flatMap(({ priority }) => priority ?? []));
-  return found
-    .filter(({ priority }) => priority !== best)
-    .map(({ tag, priority }) => {
-      const higher = `, because ${PRIORITY}${best} is higher`;
-      const why = priority === undefined ? ': it needs a whole number from 0 to 100' : higher;
-      return formatWarning(on, tag, `has no effect${why}`);
-    });
+/** `limit`: the highest priority that counts on this object. */
+function checkPriorities(
+  on: PolicySource,
+  tags: readonly string[],
+  limit = Number.POSITIVE_INFINITY,
+): readonly string[] {
+  const best = findHighestPriority(tags, limit);
+  return readPriorities(tags).flatMap(({ tag, priority }) => {
+    if (priority === undefined)
+      return formatWarning(on, tag, 'has no effect: it needs a whole number from 0 to 100');
+    const other =
+      priority > limit ? `the cluster tag ${PRIORITY}${limit} is the limit` : `${PRIORITY}${best} is higher`;
+    return priority === best ? [] : formatWarning(on, tag, `has no effect, because ${other}`);
+  });
 }
 
 /** An unknown tag with our prefix is probably misspelled, and somebody relies on it. */
@@ -264,6 +269,7 @@ export const DEFAULT_PRIORITY = 50;
 
 /**
  * Returns a function that rates an instance. The priority tag of the nearest object counts: instance, group, cluster.
+ * The owner of an instance may be able to tag it. So a tag of an instance has no effect above that of the cluster.
  */
 export function createImportanceLookup(
   facts: Pick<RepairFacts, 'clusterTags' | 'groups' | 'nodes'>,
@@ -271,7 +277,10 @@ export function createImportanceLookup(
   instance: TaggedInstance & Pick<RepairInstance, 'adminState'>,
   sinceSeconds: number | undefined,
 ) => Importance {
-  const priorityOf = createTagLookup(facts, findHighestPriority);
+  const limit = findHighestPriority(facts.clusterTags);
+  const priorityOf = createTagLookup(facts, (tags, on) =>
+    findHighestPriority(tags, on.object === 'instance' ? limit : undefined),
+  );
   return (instance, sinceSeconds = Number.MAX_SAFE_INTEGER) => ({
     priority: priorityOf(instance) ?? DEFAULT_PRIORITY,
     isUp: instance.adminState === 'up',
@@ -290,7 +299,9 @@ export function moreImportantFirst(left: Importance, right: Importance): number 
   );
 }
 
-function findHighestPriority(tags: readonly string[]): number | undefined {
-  const found = readPriorities(tags).flatMap(({ priority }) => priority ?? []);
+function findHighestPriority(tags: readonly string[], limit = Number.POSITIVE_INFINITY): number | undefined {
+  const found = readPriorities(tags)
+    .flatMap(({ priority }) => priority ?? [])
+    .filter((priority) => priority <= limit);
   return found.length === 0 ? undefined : Math.max(...found);
 }

@@ -214,22 +214,27 @@ describe('the order of instances', () => {
   it('uses the priority of the group, then of the cluster, if an instance has none', () => {
     const withPriority = { name: 'own', tags: [`${PRIORITY}20`] };
     const withoutPriority = { name: 'inherits' };
-    assert.deepEqual(order([withoutPriority, withPriority], { cluster: [`${PRIORITY}10`] }), [
+    const both = [withPriority, withoutPriority];
+    assert.deepEqual(order(both, { group: [`${PRIORITY}10`] }), ['own', 'inherits']);
+    assert.deepEqual(order(both, { cluster: [`${PRIORITY}30`] }), ['inherits', 'own']);
+    assert.deepEqual(order(both, { group: [`${PRIORITY}10`], cluster: [`${PRIORITY}30`] }), [
       'own',
       'inherits',
     ]);
-    const inherited = { group: [`${PRIORITY}30`], cluster: [`${PRIORITY}10`] };
-    assert.deepEqual(order([withPriority, withoutPriority], inherited), ['inherits', 'own']);
+  });
+
+  it('lets no instance raise itself above the priority of the cluster, but a group', () => {
+    const instances = [{ name: 'z-greedy', tags: [`${PRIORITY}100`] }, { name: 'plain' }];
+    const cluster = [`${PRIORITY}50`];
+    assert.deepEqual(order(instances, { cluster }), ['plain', 'z-greedy']);
+    const modest = [{ name: 'modest', tags: cluster }, { name: 'plain' }];
+    assert.deepEqual(order(modest, { cluster, group: [`${PRIORITY}80`] }), ['plain', 'modest']);
   });
 
   it('uses the higher of two priorities on one object, and ignores invalid ones', () => {
     const two = { name: 'two', tags: [`${PRIORITY}1`, `${PRIORITY}60`] };
     const wrong = { name: 'wrong', tags: [`${PRIORITY}101`, `${PRIORITY}high`] };
-    assert.deepEqual(order([wrong, { name: 'z' }, two], { cluster: [`${PRIORITY}40`] }), [
-      'two',
-      'wrong',
-      'z',
-    ]);
+    assert.deepEqual(order([wrong, { name: 'z' }, two], { group: [`${PRIORITY}40`] }), ['two', 'wrong', 'z']);
   });
 
   it('puts instances that should run first, then those that wait longest, then sorts by name', () => {
@@ -322,6 +327,14 @@ describe('a warning about a tag', () => {
         `The tag ${web[0]} of instance web has no effect: it needs a whole number from 0 to 100`,
         `The tag ${web[1]} of instance web has no effect, because ${web[2]} is higher`,
       ],
+    );
+  });
+
+  it('is given for a priority of an instance above that of the cluster', () => {
+    const facts = taggedCluster({ cluster: [`${PRIORITY}50`], instances: { web: [`${PRIORITY}51`] } });
+    assert.match(
+      tagWarnings(facts).join(),
+      /51 of instance web has no effect, because the cluster tag \S+:50 is the limit/,
     );
   });
 
