@@ -99,7 +99,7 @@ export const snapshotCommand: Subcommand = {
     const { evidence } = inspected.parameters;
     const observed = await observeRepairs({ env, evidence, trigger: 'snapshot', unattended: true });
     const repairs = observed.kind === 'done' ? observed.facts : undefined;
-    const written = env.files.write(path, formatSnapshot({ ...inspected.inspection, repairs }), 0o600);
+    const written = env.files.write(path, formatSnapshot({ ...inspected.inspection, repairs }));
     if (written.kind === 'failed') return failWith(io, `${path} was not written: ${written.message}`);
     io.print(`Saved: ${path}. To use it on any host: gnt-ha why --from ${path} NODE\n`);
     io.print(

@@ -87,7 +87,8 @@ export type StatResult =
 
 /**
  * Small local files, always read and written as a whole. Synchronous, because each call is short. The message of a
- * failure is the text of the system, such as `ENOSPC: no space left on device, …`.
+ * failure is the text of the system, such as `ENOSPC: no space left on device, …`. Only root can read a new file,
+ * unless the caller gives another mode.
  */
 export interface Files {
   /** Never blocks. Returns `unreadable` for a FIFO or device, and for a file above `maxBytes` (default: 16 MiB). */

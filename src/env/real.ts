@@ -145,14 +145,14 @@ function checkWritable(folder: string): Attempt {
 
 /**
  * Never follows a symbolic link: another user may have placed one under this name, to make root overwrite its target.
- * A requested `mode` is set with chmod, because the umask would change it. Pacemaker's umask is 026.
+ * The `mode` is set with chmod, because the umask would change it. Pacemaker's umask is 026.
  */
-function writeNewFile(path: string, text: string, mode?: number): void {
-  fs.mkdirSync(dirname(path), { recursive: true });
+function writeNewFile(path: string, text: string, mode = 0o600): void {
+  fs.mkdirSync(dirname(path), { recursive: true, mode: 0o755 });
   removeFile(path);
-  const descriptor = fs.openSync(path, 'wx', mode ?? 0o644);
+  const descriptor = fs.openSync(path, 'wx', mode);
   try {
-    if (mode !== undefined) fs.fchmodSync(descriptor, mode);
+    fs.fchmodSync(descriptor, mode);
     fs.writeFileSync(descriptor, text, { flush: true });
   } finally {
     fs.closeSync(descriptor);
@@ -200,8 +200,8 @@ function appendDurably(path: string, text: string): void {
 /** Pacemaker's folder for logs belongs to another user. So the name may be a link, or a FIFO. Throws for those. */
 export function openForAppend(path: string): number {
   const { O_WRONLY, O_APPEND, O_CREAT, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
-  fs.mkdirSync(dirname(path), { recursive: true });
-  const descriptor = fs.openSync(path, O_WRONLY | O_APPEND | O_CREAT | O_NOFOLLOW | O_NONBLOCK, 0o640);
+  fs.mkdirSync(dirname(path), { recursive: true, mode: 0o755 });
+  const descriptor = fs.openSync(path, O_WRONLY | O_APPEND | O_CREAT | O_NOFOLLOW | O_NONBLOCK, 0o600);
   if (fs.fstatSync(descriptor).isFile()) return descriptor;
   fs.closeSync(descriptor);
   throw new Error(`${path} is not a regular file`);

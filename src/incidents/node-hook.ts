@@ -232,7 +232,7 @@ async function startRepair(
   const input = JSON.stringify(report);
   const outcome = await env.run({ ...commandIn(REPAIR_COMMANDS, command, REPAIR_TIMEOUT_MS), input });
   const ended = describeEnd(command, outcome);
-  env.files.write(file, asciiJson(ended), 0o600);
+  env.files.write(file, asciiJson(ended));
   return ended;
 }
 

@@ -27,7 +27,6 @@ export function readStateFile<T extends object>(
  */
 export interface LastingFile {
   readonly path: string;
-  readonly mode?: number;
   /** Returns what this version would write after reading `content`. Must not throw, whatever that is. */
   readonly rewrite: (content: unknown) => unknown;
 }
@@ -43,7 +42,7 @@ export function replaceLastingFile(
 ): Attempt {
   const kept = keepUnknown({ files }, file);
   if (kept.kind === 'failed') return kept;
-  return text === undefined ? files.remove(file.path) : files.write(file.path, text, file.mode);
+  return text === undefined ? files.remove(file.path) : files.write(file.path, text);
 }
 
 /** Makes that copy, if one is needed. By itself it is only for a file that another node replaces. */
@@ -55,7 +54,7 @@ export function keepUnknown({ files }: { readonly files: Files }, { path, rewrit
   for (let number = 1; ; number++) {
     const copy = files.read(`${path}.kept-${number}`);
     if (copy.kind === 'text' && copy.text === read.text) return DONE;
-    if (copy.kind !== 'text') return files.write(`${path}.kept-${number}`, read.text, 0o600);
+    if (copy.kind !== 'text') return files.write(`${path}.kept-${number}`, read.text);
   }
 }
 

@@ -1,7 +1,7 @@
 // Runs the diagnose scripts for what is outside a node: its shared storage, and the uplink of its guests.
 
 import assert from 'node:assert/strict';
-import { readFileSync, rmSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { type Files, type Host, makeHost } from './diagnose-host.ts';
@@ -86,6 +86,24 @@ describe('the diagnose script multipath', () => {
     host.link('dev/vg/web', '../dm-2');
     assert.equal(verdict(host, 'multipath'), 'evacuate-failover, fence');
   });
+});
+
+it('no other user can open the locks of the scripts for storage, and so make it look lost', () => {
+  const host = makeHost(
+    {
+      'var/lib/ganeti/ssconf_shared_file_storage_dir': '/srv/shared\n',
+      'proc/mounts': 'filer:/vm /srv/shared nfs4 rw 0 0\n',
+      'sys/block/dm-0/dm/uuid': 'mpath-36001',
+      'sys/block/dm-0/dm/name': 'lun0',
+    },
+    { stat: '', dd: '' },
+  );
+  assert.deepEqual([verdict(host, 'nfs'), verdict(host, 'multipath')], ['Ok', 'Ok']);
+  const run = join(host.root, 'run/ganeti-ha');
+  assert.deepEqual(
+    readdirSync(run).map((name) => statSync(join(run, name)).mode & 0o777),
+    [0o600, 0o600],
+  );
 });
 
 describe('the diagnose script uplink', () => {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -69,6 +69,13 @@ const waitFor = (root: string, file: string): string =>
   `while [ -d ${root} ] && [ ! -e ${root}${file} ]; do sleep 0.05; done`;
 
 describe("DRBD's handler", { timeout: 240_000 }, () => {
+  test('keeps its lock files from other users, who could otherwise hold them', async () => {
+    const { run, answerWith, calls } = await makeNode();
+    answerWith('allow');
+    await run('fence-peer');
+    assert.equal(statSync(calls).mode & 0o777, 0o700);
+  });
+
   test('lets a device go on only if the binary allows it, and leaves no file of the call', async () => {
     const { run, answerWith, calls } = await makeNode();
     answerWith('allow');

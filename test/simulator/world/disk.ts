@@ -139,7 +139,7 @@ function writeAccess(
   appended: (path: string, text: string) => void,
 ): Pick<Disk, 'write' | 'create' | 'append' | 'remove' | 'rename'> {
   return {
-    write: (path, text, mode = 0o644) => {
+    write: (path, text, mode = 0o600) => {
       const failed = faultOf(path);
       if (failed === undefined) put(path, text, false, mode);
       return failed ?? DONE;

@@ -79,6 +79,19 @@ test('a write creates missing folders, replaces the file atomically and leaves n
   assert.equal(fs.readFileSync(`${root}/var/lib/deep/file`, 'utf8'), 'new');
 });
 
+test('only the owner can read a new file, whatever the umask is, unless the caller gives a mode', (t) => {
+  const umask = process.umask(0);
+  t.after(() => process.umask(umask));
+  files.write('/modes/written', '');
+  files.create('/modes/created', '');
+  files.append('/modes/appended', '');
+  files.write('/modes/public', '', 0o644);
+  const modes = ['written', 'created', 'appended', 'public', '.'].map(
+    (name) => fs.statSync(`${root}/modes/${name}`).mode & 0o777,
+  );
+  assert.deepEqual(modes, [0o600, 0o600, 0o600, 0o644, 0o755]);
+});
+
 test('a failed write changes nothing, returns the reason and leaves no temporary file', () => {
   fs.mkdirSync(`${root}/full/target`, { recursive: true });
   fs.writeFileSync(`${root}/full/target/in-the-way`, '');
