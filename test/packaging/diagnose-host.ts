@@ -31,6 +31,7 @@ const ESSENTIAL = [
   'grep',
   'readlink',
   'rm',
+  'sh',
   'sort',
   'timeout',
   'touch',

@@ -42,6 +42,13 @@ describe('the diagnose script disks', () => {
     assert.deepEqual(host.diagnose('disks'), { status: 'Ok', details: 'sda ok;sdb ok', code: 0 });
   });
 
+  it('takes a failing disk for used if the search for open files exceeds its time', () => {
+    const tools = smartctl({ sda: [24, FAILED] });
+    assert.equal(makeHost(SDA, tools).diagnose('disks').status, 'Ok');
+    const timeout = 'case $* in *fd*) exit 124 ;; esac; exec /usr/bin/timeout "$@"';
+    assert.equal(makeHost(SDA, { ...tools, timeout }).diagnose('disks').status, 'evacuate');
+  });
+
   it('reports evacuate if one of the disks announces its failure', () => {
     const host = makeHost({ ...SDA, ...SDB }, smartctl({ sda: [0, PASSED], sdb: [24, FAILED] }));
     assert.deepEqual(host.diagnose('disks'), { status: 'evacuate', details: 'sda ok;sdb fails', code: 0 });

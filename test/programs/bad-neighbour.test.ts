@@ -61,6 +61,24 @@ describe('attacks by local users and other machines', { concurrency: 3 }, () => 
     assert.deepEqual(world.calls('daemon-util'), []);
   });
 
+  inWorld(
+    'so many sockets that the kernel lists too much make no daemon look dead or hung',
+    {},
+    async (world) => {
+      await healthyNode(world);
+      await unresponsiveServer(world, 'h1');
+      rmSync(`${world.root}/proc/net`, { recursive: true, force: true });
+      for (const protocol of ['tcp', 'udp']) {
+        world.put(
+          `/proc/net/${protocol}`,
+          `${' 0: 0100007F:9C40 00000000:0000 07 0:0'.padEnd(149)}\n`.repeat(20_000),
+        );
+        world.put(`/proc/net/${protocol}6`, 'header\n');
+      }
+      assertExit(await monitor(world, FULL), 190, /^GNH208 ganeti-noded is busy .*too many sockets/);
+    },
+  );
+
   inWorld('another process on the port of a stopped noded is not mistaken for noded', {}, async (world) => {
     await healthyNode(world);
     world.remove('/var/run/ganeti/ganeti-noded.pid');
