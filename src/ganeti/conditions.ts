@@ -2,7 +2,7 @@
 
 import type { Files } from '../env/env.ts';
 import { HOOKS_DIR } from '../env/paths.ts';
-import { reasonTexts } from './job.ts';
+import { isFromRapi, reasonTexts } from './job.ts';
 import { isOwnOpcode } from './jobs.ts';
 import {
   type Destination,
@@ -32,6 +32,14 @@ export const GATE_HOOKS = ['export', 'failover', 'migrate', 'modify', 'move', 'r
 
 /** With this text as its `--reason`, a command of Ganeti is never refused. */
 export const FORCE_REASON = 'ha-force';
+
+/**
+ * Whether an administrator has forced the opcode. A portal may pass on any text of its users, so RAPI forces nothing.
+ * Scenario: `a-caller-of-rapi-cannot-force-a-failover`.
+ */
+export function isForced(op: Opcode): boolean {
+  return !isFromRapi(op) && reasonTexts(op).includes(FORCE_REASON);
+}
 
 /**
  * Starts an instance whose admin state is still `up`, and leaves that state alone. Ganeti's own start would undo a

@@ -151,6 +151,11 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Case>>>> = {
       isUp: false,
       op: { reason: toRapiReason('only-if:instance-up') },
     },
+    'a start that a caller of RAPI has caused, with our source and condition first in its reason': {
+      ...START,
+      isUp: false,
+      op: { reason: [['gnt-ha', 'only-if:instance-up', 0], ...toRapiReason('')] },
+    },
     "a person's start while our start of it waits": {
       ...START,
       isUp: false,
@@ -240,6 +245,17 @@ describe('the hook and its copy in the simulator', () => {
         assert.equal(words[ofCopy], verb);
         assert.ok(!isRefused || ofScript !== 'pass', 'the script has passed what the binary refuses');
       });
+});
+
+it('a luxid that is too slow keeps the gate closed only for callers of RAPI', async () => {
+  const answerTo = async (reason: readonly unknown[]): Promise<string> => {
+    const call = prepare({ ...START, op: { reason } });
+    const real = realEnv({ ...toVariables(call), GANETI_HA_ROOT: root }, () => {});
+    const connectUnix = async () => ({ kind: 'failed', code: 'ETIMEDOUT', message: '' }) as const;
+    return (await runGate({ ...real, net: { ...real.net, connectUnix } }, 'web', true)).kind;
+  };
+  assert.equal(await answerTo(toRapiReason('')), 'refusal');
+  assert.equal(await answerTo([['gnt:watcher', '', 0]]), 'nothing');
 });
 
 describe('the hook', () => {

@@ -1,15 +1,17 @@
 // Tests which jobs the hook refuses before Ganeti marks a cluster member offline.
 
 import assert from 'node:assert/strict';
-import { toJobFiles } from '../packaging/job-files.ts';
+import { toJobFiles, toRapiReason } from '../packaging/job-files.ts';
 import { runAgent } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import type { World } from './world.ts';
 
 const H3 = 'h3.lab.test';
+const RAPI = 'rapi';
 
 function startJob(world: World, id: number, source: string, text: string, status = 'running'): void {
-  const op = { OP_ID: 'OP_NODE_SET_PARAMS', node_name: 'h3', offline: true, reason: [[source, text, 0]] };
+  const reason = source === RAPI ? toRapiReason(text) : [[source, text, 0]];
+  const op = { OP_ID: 'OP_NODE_SET_PARAMS', node_name: 'h3', offline: true, reason };
   for (const [path, content] of Object.entries(toJobFiles(id, op, status))) world.put(path, content);
 }
 
@@ -30,6 +32,7 @@ async function beforeOffline(world: World, source: string, text: string): Promis
 for (const [title, source, text, code] of [
   ['refuses the job of an administrator', 'gnt:user', 'new disk', 65],
   ['allows a forced job', 'gnt:user', 'ha-force', 0],
+  ['refuses a job that a caller of RAPI has forced', RAPI, 'ha-force', 65],
   ['allows the job of an agent', 'ocf:ganeti:ganeti-node', '', 0],
   ['allows the job of an evacuation', 'gnt-ha:incident', '', 0],
 ] as const)

@@ -65,6 +65,13 @@ export const instanceVerbs: Verbs = {
     OP_ID: 'OP_INSTANCE_FAILOVER',
     reason: [['gnt:user', 'ha-force', 0]],
   }),
+  'force-failover-by-rapi': moveVerb('a failover through RAPI, with `?reason=ha-force`', {
+    OP_ID: 'OP_INSTANCE_FAILOVER',
+    reason: [
+      ['gnt:user', 'ha-force', 0],
+      ['gnt:library:rlib2:instances_name_failover', '', 0],
+    ],
+  }),
   'transfers-take': {
     usage: 'DURATION',
     description: 'live migrations that begin from now on need this time to send the memory; at first 5s',
