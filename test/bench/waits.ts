@@ -69,8 +69,9 @@ async function timeScript(
     .replaceAll(/([ =])\/(run|var)\//g, `$1${world.root}/$2/`)
     .replace(BINARY, binary);
   const env = { ...vars, GANETI_HA_ROOT: world.root, PATH: `${world.root}/bench:/usr/bin:/bin` };
+  world.put('/bench/script', text, 0o755);
   const beganMs = performance.now();
-  const { child, output, ended } = startProgram(['/bin/sh', '-c', text], env);
+  const { child, output, ended } = startProgram([`${world.root}/bench/script`], env);
   child.stdin.on('error', () => {}).end(input);
   const code = await ended;
   if (code !== 0 || output.stderr !== '')

@@ -2,9 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { once } from 'node:events';
+import { existsSync, globSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { beforeEach, describe, test } from 'node:test';
+import { beforeEach, describe, type TestContext, test } from 'node:test';
 import {
   DRBD_STATE,
   DRBD_WITNESS,
@@ -18,8 +20,11 @@ import { offlineNode } from '../../src/ganeti/opcodes.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 import { toJobFiles, toRapiReason } from './job-files.ts';
 
-const { root, script } = scriptRoot();
+const { root, script, lines } = scriptRoot();
 const BINARY = '/usr/lib/ganeti-ha/ganeti-ha';
+
+/** A hook starts itself again under `timeout`, so its copy must be a file. */
+const HOOK = '/hook';
 
 /** Returns the exit code of the hook for h3, with the test folder in place of `/`. */
 function hook(phase = 'pre', path = 'node-modify'): number | null {
@@ -31,8 +36,8 @@ function hook(phase = 'pre', path = 'node-modify'): number | null {
     GANETI_OP_CODE: path === 'node-modify' ? 'OP_NODE_SET_PARAMS' : 'OP_NODE_REMOVE',
     GANETI_DATA_DIR: root + GANETI_DATA_DIR,
   };
-  return spawnSync('/bin/sh', ['-c', text.replaceAll(/([ =])\/(run|usr|var)\//g, `$1${root}/$2/`)], { env })
-    .status;
+  script(HOOK, text.replaceAll(/([ =])\/(run|usr|var)\//g, `$1${root}/$2/`));
+  return spawnSync(root + HOOK, { env }).status;
 }
 
 function runJob(node: string, source: string, id = 109, parameters: object = {}): void {
@@ -113,7 +118,8 @@ const COMMANDS = '/etc/ganeti/node-diagnose-commands';
 function nodedHook(task: 'diagnose' | 'repair'): string {
   const file = join(import.meta.dirname, `../../packaging/hooks/maintd-${task}-post.d/ganeti-ha`);
   const text = readFileSync(file, 'utf8').replaceAll(/\/(etc|usr)\//g, `${root}/$1/`);
-  return execFileSync('/bin/sh', ['-c', text], { env: {}, encoding: 'utf8' });
+  script(HOOK, text);
+  return execFileSync(root + HOOK, { env: {}, encoding: 'utf8' });
 }
 
 describe('the hooks for diagnoses and repairs', () => {
@@ -137,11 +143,15 @@ describe('the hooks for diagnoses and repairs', () => {
 });
 
 /** Returns what the hook prints for this request. Throws if it fails. */
-function runGuestsHook(kind: ScriptRequest['kind']): string {
+function runGuestsHook(kind: ScriptRequest['kind'] | 'report-guests', vars: NodeJS.ProcessEnv = {}): string {
   const file = join(import.meta.dirname, '../../packaging/hooks/maintd-guests-post.d/ganeti-ha');
-  const text = readFileSync(file, 'utf8').replaceAll(/ \/(?=var\/|usr\/|run\/|proc\/drbd)/g, ` ${root}/`);
-  return execFileSync('/bin/sh', ['-c', text], {
-    env: toHookVars({ kind }),
+  const text = readFileSync(file, 'utf8').replaceAll(
+    / \/(?=var\/|usr\/|run\/|proc\/(drbd|net))/g,
+    ` ${root}/`,
+  );
+  script(HOOK, text);
+  return execFileSync(root + HOOK, {
+    env: { ...toHookVars({ kind }), ...vars },
     encoding: 'utf8',
     stdio: 'pipe',
   });
@@ -233,5 +243,63 @@ describe('the report of the DRBD devices', () => {
   test('fails if /proc/drbd cannot be read, because no device would mean that the node has booted', () => {
     mkdirSync(`${root}/proc/drbd`, { recursive: true });
     assert.throws(report, { status: 1, stdout: '' });
+  });
+});
+
+describe('the sockets of ganeti-kvmd', () => {
+  const CTRL = '/var/run/ganeti/kvm-hypervisor/ctrl';
+  const toLine = (path: string): string => `0000: 00000002 00000000 00010000 0001 01 4711 ${path}\n`;
+  const [WEB, DB] = [toLine(`${CTRL}/web.kvmd`), toLine(`${CTRL}/db.kvmd`)];
+
+  /** Returns the sockets whose files the hook has made again, and how often it has started `rm`. */
+  async function announce(t: TestContext, table: string): Promise<[readonly string[], number]> {
+    script(BINARY, '');
+    script(`${CTRL}/web.qmp`, '');
+    for (const name of ['web', 'db']) {
+      const server = createServer().listen(`${root}${CTRL}/${name}.kvmd`);
+      t.after(() => server.close());
+      await once(server, 'listening');
+    }
+    script('/proc/net/unix', table);
+    for (const program of ['ln', 'rm']) {
+      rmSync(`${root}/${program}.log`, { force: true });
+      script(`/spies/${program}`, `echo "\${2##*/}" >>${root}/${program}.log; exec /bin/${program} "$@"`);
+    }
+    runGuestsHook('report-guests', { PATH: `${root}/spies:/usr/bin:/bin` });
+    assert.deepEqual(globSync('*', { cwd: root + CTRL }).sort(), ['db.kvmd', 'web.kvmd', 'web.qmp']);
+    return [lines('/ln.log'), lines('/rm.log').length];
+  }
+
+  test('appear once more only if they have no client', async (t) => {
+    assert.deepEqual(await announce(t, WEB + DB + DB), [['web.kvmd'], 1]);
+  });
+
+  test('cause no more work if a local user adds sockets with such names', async (t) => {
+    const forged = Array.from({ length: 2_000 }, (_, index) => toLine(`@ ${CTRL}/x${index}.kvmd`));
+    assert.deepEqual(await announce(t, forged.join('') + WEB + DB + DB), [['web.kvmd'], 1]);
+  });
+
+  test('all appear once more if the list is too long to be read', async (t) => {
+    const table = toLine('@other').repeat(20_000) + WEB + DB + DB;
+    assert.deepEqual(await announce(t, table), [['db.kvmd', 'web.kvmd'], 2]);
+  });
+});
+
+test('each hook puts itself under a time limit before it does anything else', () => {
+  const cwd = join(import.meta.dirname, '../../packaging');
+  const hooks = globSync(['hooks/*/*', '*-hook'], { cwd });
+  assert.ok(hooks.length >= 12);
+  for (const path of hooks) {
+    const first = readFileSync(join(cwd, path), 'utf8').match(/^[^#\n].*/m)?.[0] ?? '';
+    assert.match(first, /^(\[ "\$1" = limited \] \|\| )?exec timeout -s KILL \d+ /, path);
+  }
+});
+
+test('a hook that hangs is killed at its limit, with the programs that it has started', () => {
+  script(BINARY, 'sleep 600');
+  script('/hurry/timeout', 'shift 3; exec /usr/bin/timeout -s KILL 0.5 "$@"');
+  // The call returns only when no process has the output of the hook open any more, as in noded.
+  assert.throws(() => runGuestsHook('report-guests', { PATH: `${root}/hurry:/usr/bin:/bin` }), {
+    signal: 'SIGKILL',
   });
 });

@@ -223,7 +223,8 @@ function prepare({ opcode, files = {}, op = {}, other = startIfUp('web2', WHY), 
 function runScript(call: HookCall): number | null {
   const env = { ...toVariables(call), GANETI_DATA_DIR: root + GANETI_DATA_DIR };
   const text = HOOK.replaceAll(/([ =<])\/(run|usr|var|proc)\//g, `$1${root}/$2/`);
-  return spawnSync('/bin/sh', ['-c', text], { env }).status;
+  script('/hook', text);
+  return spawnSync(`${root}/hook`, { env }).status;
 }
 
 describe('the hook and its copy in the simulator', () => {
