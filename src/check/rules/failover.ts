@@ -152,8 +152,7 @@ function assessInstances(facts: FactsOnMaster): Finding {
   const all = lists.flatMap((list) => list ?? []);
   const down = all.filter((prediction) => prediction.kind === 'stays-down');
   const isAccepted = isRiskAccepted(repairs.value);
-  const problem =
-    describeUnprotected(down.filter((prediction) => !isAccepted(prediction))) ?? findStranded(repairs.value);
+  const problem = describeUnprotected(down.filter((prediction) => !isAccepted(prediction)));
   if (problem !== undefined) return problem;
   const held = facts.schedules.flatMap((failure) => predictRecovery(facts, failure).instances ?? []);
   const exposed = held.filter(({ protection }) => isAtRisk(protection));
@@ -165,20 +164,11 @@ function assessInstances(facts: FactsOnMaster): Finding {
       isConsequence: true,
     };
   }
+  const stranded = findStranded(repairs.value, all);
+  if (stranded !== undefined) return stranded;
   const accepted = down.length === 0 ? '' : `; ${down.length} would not, as you have accepted`;
   if (all.length > 0)
     return ok(`${all.length - down.length} instances would start on another node${accepted}`);
-  const absent = repairs.value.instances.flatMap(({ name, adminState, observed }) =>
-    adminState === 'up' && isAbsent(observed.state) ? [name] : [],
-  );
-  if (absent.length > 0)
-    return {
-      ...warning(
-        `these should run, but were not seen running: ${listSome(absent)}`,
-        'See: gnt-ha repair status',
-      ),
-      isConsequence: true,
-    };
   const isUntagged = lacksTag(readPolicy(repairs.value.clusterTags, CLUSTER, repairs.value.nowMs));
   return ok(
     `no instance runs${isUntagged ? `. A new one would not start on another node without: ${FAILOVER_TAG}` : ''}`,
@@ -186,14 +176,14 @@ function assessInstances(facts: FactsOnMaster): Finding {
 }
 
 /** No failure of an offline node is predicted, so its instances are in no prediction. */
-function findStranded({ instances, nodes }: RepairFacts): Finding | undefined {
-  const stranded = instances.filter(
-    ({ adminState, primary }) =>
-      adminState === 'up' && !['online', 'drained'].includes(nodes.get(primary)?.state ?? ''),
+function findStranded({ instances }: RepairFacts, all: readonly InstancePrediction[]): Finding | undefined {
+  const predicted = new Set(all.map(({ instance }) => instance));
+  const absent = instances.flatMap(({ name, adminState, observed }) =>
+    adminState === 'up' && isAbsent(observed.state) && !predicted.has(name) ? [name] : [],
   );
-  if (stranded.length === 0) return undefined;
-  const text = `these should run, but their node is not in service: ${listSome(stranded.map(({ name }) => name))}`;
-  return warning(text, 'See: gnt-ha status');
+  if (absent.length === 0) return undefined;
+  const text = `these should run, but were not seen running: ${listSome(absent)}`;
+  return { ...warning(text, 'See: gnt-ha repair status'), isConsequence: true };
 }
 
 function describeUnprotected(

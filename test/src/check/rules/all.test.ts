@@ -549,7 +549,6 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'unknown',
     'instances',
   ],
-  ['an instance on a node that is gone', web({ primary: 'gone' }), 'warning', 'instances'],
   [
     'no configuration of Ganeti',
     master({ needs: undefined }),
