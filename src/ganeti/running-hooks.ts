@@ -1,11 +1,10 @@
 // Finds the hooks that noded runs on this host. Ganeti itself does not say that a job waits for a hook.
 
 import type { Env } from '../env/env.ts';
+import { HOOKS_DIR } from '../env/paths.ts';
 import { readText } from '../env/process.ts';
 import { processAgeMs, readDaemonState } from './daemons.ts';
 import type { Opcode } from './opcodes.ts';
-
-const HOOKS_DIR = '/etc/ganeti/hooks';
 
 export interface RunningHook {
   /** The script, or its folder if the script has replaced itself with another program. */

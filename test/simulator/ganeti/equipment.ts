@@ -3,12 +3,7 @@
 import type { Equipment } from '../../../src/ganeti/needs.ts';
 import type { InstanceEntry } from './config.ts';
 import { BRIDGE, ISO, PROVIDER, SHARED_DIR, VOLUME_GROUP } from './config-file.ts';
-import { type Ganeti, type GanetiHost, OpcodeError } from './state.ts';
-
-/** No question shows the last two. `ext-volumes`: the provider is installed, but does not reach the volumes. */
-export const PARTS = ['bridge', 'iso', 'storage', 'volume-group', 'ext-volumes', 'working-lvm'] as const;
-
-export type Part = (typeof PARTS)[number];
+import { type Ganeti, type GanetiHost, OpcodeError, type Part } from './state.ts';
 
 function lacks({ faults }: Ganeti, node: string, part: Part): boolean {
   return faults.lacking?.get(node)?.has(part) === true;

@@ -4,7 +4,6 @@ import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import type { SimHost, Timer, World } from '../world/world.ts';
 import type { Configuration } from './config.ts';
-import type { Part } from './equipment.ts';
 
 export const DATA_DIR = '/var/lib/ganeti';
 
@@ -341,3 +340,8 @@ export interface Operation {
   /** Saves the configuration and waits until the other nodes have it or have timed out. Throws OpcodeError. */
   save(config: Configuration): Promise<void>;
 }
+
+/** What a node can lack. No question shows the last two. `ext-volumes`: the provider does not reach the volumes. */
+export const PARTS = ['bridge', 'iso', 'storage', 'volume-group', 'ext-volumes', 'working-lvm'] as const;
+
+export type Part = (typeof PARTS)[number];

@@ -2,8 +2,8 @@
 
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import type { SimGaneti } from '../ganeti/administrator.ts';
-import { PARTS } from '../ganeti/equipment.ts';
 import { DAMAGE_TEXTS } from '../ganeti/guests.ts';
+import { PARTS } from '../ganeti/state.ts';
 import { durationOf, forEachHost, hostOf, type Verb, VerbError, type Verbs } from './cluster.ts';
 
 const RESULT_TAG_PREFIX = 'ganeti:watcher:autorepair:result:';
