@@ -11,7 +11,7 @@ start and stop do not start or stop the Ganeti daemons. Only in full mode, start
 
 monitor reports the resource as degraded, with a reason, in these cases: the clone has no notify=true; fencing is off, but evidence=fenced needs it; this node is offline in Ganeti.
 
-With the cluster tag ocf:node-offline:use-powercycle or ocf:node-offline:use-poweroff, Ganeti also power-cycles or powers off each node that is marked offline. If this fails, the node is still marked offline.
+With the cluster tag ocf:node-offline:use-poweroff, Ganeti also powers off each node that is marked offline. If this fails, the node is still marked offline. With ocf:node-offline:use-powercycle, a lost node that still answers and cannot be fenced is rebooted through its noded.
 
 monitor checks as the parameter mode says; with OCF_CHECK_LEVEL=10 it checks as in full mode. validate-all checks the parameters; with OCF_CHECK_LEVEL=10 it also checks this machine.
 </longdesc>

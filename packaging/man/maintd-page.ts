@@ -1,10 +1,10 @@
 // The man page of the maintenance daemon.
 
-import { JOB_MARK } from '../../src/balancing/rules.ts';
 import { REPAIR_OFF } from '../../src/cluster/rules/protection.ts';
 import { EXIT_FAILURE, EXIT_NOT_MASTER } from '../../src/daemon/daemon.ts';
 import { describeMaintenanceDaemon } from '../../src/daemon/options.ts';
 import { EVENT_LOG_FILE, MAINTD_LOG } from '../../src/env/paths.ts';
+import { JOB_MARK } from '../../src/ganeti/conditions.ts';
 import type { Edition } from './agent-page.ts';
 import { optionEntry } from './gnt-ha-page.ts';
 import { entry, heading, page, paragraph, title, verbatim } from './roff.ts';

@@ -209,7 +209,7 @@ const NODES: TagGroup = {
     yours(
       'ocf:node-offline:use-powercycle',
       CLUSTER,
-      'A node that is marked offline also gets a `gnt-node powercycle`. This hardly ever acts: it needs a noded that answers, and such a node is [not marked offline](reasons/GNH345.md).',
+      'A node that has left Corosync, still answers and cannot be fenced is [rebooted through its noded](nodes-that-stay-away.md#a-power-cycle-through-ganeti). Its new boot ID counts as its fencing.',
     ),
   ],
 };

@@ -2,6 +2,7 @@
 
 import { describeUnusedTag, type NumberSetting, readNumberTags } from '../cluster/rules/settings.ts';
 import { formatTime } from '../env/format.ts';
+import { JOB_MARK } from '../ganeti/conditions.ts';
 import { isObservedHealthy } from '../instances/rules/health.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import type { RepairFacts, RepairInstance, RepairPlan } from '../repair/facts.ts';
@@ -10,9 +11,6 @@ import { createPolicyLookup } from '../repair/rules/policy.ts';
 import { readRepairTagState } from '../repair/tags.ts';
 import { findEvacuation } from '../state/incident-tags.ts';
 import { findPlannedWork } from '../state/maintenance-tags.ts';
-
-/** Each job of the daemon has this in its reason trail (Ganeti's doc/design-repaird.rst). */
-export const JOB_MARK = 'gnt:daemon:maintd';
 
 export interface BalanceSettings {
   /** hbal moves an instance only if this lowers the score of its node group by more than the threshold. */

@@ -328,6 +328,7 @@ const INSTANCE_EVENT = v.strictObject({
   did: v.picklist([
     'transfer-ended',
     'leftover-ended',
+    'woken',
     'volume-removed',
     'copy-ended',
     'gave-way',

@@ -1,7 +1,6 @@
 // The loop of `ganeti-maintd`: repairs, incidents and balancing, as long as this node is the master.
 
 import { isDeepStrictEqual } from 'node:util';
-import { JOB_MARK } from '../balancing/rules.ts';
 import { askPeers } from '../cluster/peers.ts';
 import { REPAIR_OFF } from '../cluster/rules/protection.ts';
 import { majorityMaster } from '../cluster/rules/votes.ts';
@@ -10,6 +9,7 @@ import type { Env } from '../env/env.ts';
 import { messageOf, stackOf } from '../env/format.ts';
 import { EVENT_LOG_FILE, MAINTD_LOG, MAINTD_PID_FILE } from '../env/paths.ts';
 import { ownerLine } from '../env/process.ts';
+import { JOB_MARK } from '../ganeti/conditions.ts';
 import { listKilledJobs, listRunningOpcodes } from '../ganeti/jobs.ts';
 import { GANETI_CONFIG, readClusterTags, readSsconf, ssconfPath } from '../ganeti/ssconf.ts';
 import { type SharedView, shareClusterView } from '../health/observe.ts';

@@ -33,6 +33,12 @@ export const GATE_HOOKS = ['export', 'failover', 'migrate', 'modify', 'move', 'r
 /** With this text as its `--reason`, a command of Ganeti is never refused. */
 export const FORCE_REASON = 'ha-force';
 
+/** Each job of the daemon has this in its reason trail (Ganeti's doc/design-repaird.rst). */
+export const JOB_MARK = 'gnt:daemon:maintd';
+
+/** In the reason of a migration whose guest was paused already. Any other migration of ganeti-ha moves a guest that runs. */
+export const PAUSED_REASON = 'was-paused';
+
 /**
  * Whether an administrator has forced the opcode. A portal may pass on any text of its users, so RAPI forces nothing.
  * Scenario: `a-caller-of-rapi-cannot-force-a-failover`.

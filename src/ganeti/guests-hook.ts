@@ -33,6 +33,8 @@ export const GUESTS_REQUEST = v.variant('kind', [
     addresses: v.array(v.string()),
     port: v.pipe(v.number(), v.integer(), v.minValue(1)),
   }),
+  // Lets a guest go on whose QEMU has the status `paused`. It does nothing in any other status.
+  v.object({ kind: v.literal('wake-guest'), instance: v.pipe(v.string(), v.regex(/^\w[\w.-]*$/)) }),
   // Ends the transfers that write a backup of the instance to this node.
   v.object({ kind: v.literal('end-backup'), instance: v.string() }),
 ]);
@@ -59,6 +61,8 @@ const GUESTS_ANSWERS = {
     userDown: v.array(v.string()),
     /** Instances that have switched themselves off, for whatever reason. */
     poweredOff: v.array(v.string()),
+    /** Those of `poweredOff` whose QEMU ends in the same way at a reboot of the guest. */
+    exitsAtReboot: v.optional(v.array(v.string())),
   }),
   /** Why that node seems to be on. Null if nothing answers. */
   'probe-node': v.object({ signOfLife: v.nullable(v.string()) }),
@@ -69,6 +73,7 @@ const GUESTS_ANSWERS = {
     v.object({ kind: v.literal('ended'), count: v.number() }),
     v.object({ kind: v.literal('failed'), message: v.string() }),
   ]),
+  'wake-guest': v.object({ isRunning: v.boolean() }),
   'end-backup': v.object({}),
 } satisfies Record<GuestsRequest['kind'], v.GenericSchema>;
 

@@ -127,14 +127,6 @@ export function setNodeFlags(node: string, change: NodeFlagChanges, why: JobReas
 }
 
 /**
- * Asks noded to reboot its node after five seconds. The job needs no lock. It can fail, so it does not replace
- * fencing. `force` is false, so Ganeti refuses this for the master.
- */
-export function powercycleNode(node: string, why: JobReason): Opcode {
-  return nodeOpcode('OP_NODE_POWERCYCLE', node, why, {});
-}
-
-/**
  * Runs the node's out-of-band program with `power-off`. Ganeti refuses this for the master, and for a node that is
  * not offline (`ignore_status` is false, lib/cmdlib/misc.py:117). So use `onlyAfter` with the job that marks the node
  * offline. The job succeeds even if the power-off failed, so check `oobResults`.

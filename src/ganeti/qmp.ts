@@ -1,4 +1,4 @@
-// Asks the QEMU of an instance on this node for its state, through its QMP socket.
+// Talks to the QEMU of an instance on this node, through its QMP socket.
 
 import * as v from 'valibot';
 import type { Env, Stream } from '../env/env.ts';
@@ -30,12 +30,9 @@ const QMP_TIMEOUT_MS = 3_000;
 /** A guest that has broken into its QEMU can write anything to the socket. */
 const MAX_QMP_LENGTH = 100_000;
 
-const COMMANDS = ['qmp_capabilities', 'query-migrate', 'query-status'] as const;
-
 const WORD = v.pipe(v.string(), v.regex(/^[a-z-]{1,40}$/));
 
 const RETURNS = v.tuple([
-  v.unknown(),
   v.object({ status: v.optional(WORD), 'total-time': v.optional(v.number()) }),
   v.object({ status: WORD }),
 ]);
@@ -51,14 +48,9 @@ export async function askQemu(env: Env, name: string): Promise<QemuState | undef
   const pid = readQemuPid(env, name);
   // A stopped process cannot answer. Each pass, and so each recovery on any node, would wait for its timeout.
   if (/\) [Tt] [^)]*$/.test(readText(env, `/proc/${pid ?? 0}/stat`))) return undefined;
-  const endMs = env.clock.monotonic() + QMP_TIMEOUT_MS;
-  const connected = await env.net.connectUnix(`${KVM_DIR}/ctrl/${name}.qmp`, QMP_TIMEOUT_MS);
-  if (connected.kind === 'failed') return undefined;
-  connected.value.write(COMMANDS.map((command) => `{"execute":"${command}"}\n`).join(''));
-  const parsed = v.safeParse(RETURNS, await readReturns(env, connected.value, endMs));
-  connected.value.close();
+  const parsed = v.safeParse(RETURNS, await runCommands(env, name, ['query-migrate', 'query-status']));
   if (!parsed.success) return undefined;
-  const [, { status: migration, 'total-time': transferMs }, { status }] = parsed.output;
+  const [{ status: migration, 'total-time': transferMs }, { status }] = parsed.output;
   return {
     name,
     status,
@@ -69,14 +61,40 @@ export async function askQemu(env: Env, name: string): Promise<QemuState | undef
   };
 }
 
+/**
+ * Lets a guest with the status `paused` go on, and returns whether it runs then. QEMU's `cont` would also wake the old
+ * memory that a migration has left on its source, so no other status is touched.
+ */
+export async function continueQemu(env: Env, name: string): Promise<boolean> {
+  if ((await askQemu(env, name))?.status === 'paused') await runCommands(env, name, ['cont']);
+  return (await askQemu(env, name))?.status === 'running';
+}
+
+/** Returns the results of the commands. There are fewer if one fails, or if QEMU does not answer in time. */
+async function runCommands(env: Env, name: string, commands: readonly string[]): Promise<readonly unknown[]> {
+  const endMs = env.clock.monotonic() + QMP_TIMEOUT_MS;
+  const connected = await env.net.connectUnix(`${KVM_DIR}/ctrl/${name}.qmp`, QMP_TIMEOUT_MS);
+  if (connected.kind === 'failed') return [];
+  const all = ['qmp_capabilities', ...commands];
+  connected.value.write(all.map((command) => `{"execute":"${command}"}\n`).join(''));
+  const returns = await readReturns(env, connected.value, all.length, endMs);
+  connected.value.close();
+  return returns.slice(1);
+}
+
 const RETURN_LINE = v.object({ return: v.record(v.string(), v.unknown()) });
 
-/** Returns the results of the commands, without the greeting and events. Fewer if the time or the length is over. */
-async function readReturns({ clock }: Env, stream: Stream, endMs: number): Promise<readonly unknown[]> {
+/** Returns `count` results, without the greeting and events. Fewer if the time or the length is over. */
+async function readReturns(
+  { clock }: Env,
+  stream: Stream,
+  count: number,
+  endMs: number,
+): Promise<readonly unknown[]> {
   const returns: unknown[] = [];
   let unfinished = '';
   let length = 0;
-  while (returns.length < COMMANDS.length && length < MAX_QMP_LENGTH && clock.monotonic() < endMs) {
+  while (returns.length < count && length < MAX_QMP_LENGTH && clock.monotonic() < endMs) {
     const chunk = await stream.read(endMs - clock.monotonic());
     if (chunk.kind === 'failed') break;
     length += chunk.value.length;

@@ -6,7 +6,7 @@ import type { Witness } from '../drbd/rules/witness.ts';
 /** What the process of an instance does on one node. */
 export type Activity =
   | 'running'
-  /** QEMU has stopped the guest, for example after an error of its disk. */
+  /** QEMU does not run the guest: after an error of its disk, on request, or because it has never begun. */
   | 'paused'
   /** The source of a migration, while the transfer goes on. */
   | 'sending'
@@ -58,6 +58,8 @@ export type NodeAnswer =
       readonly userDown: ReadonlySet<string> | undefined;
       /** Instances whose QEMU has ended in order, without a job of Ganeti. */
       readonly poweredOff?: readonly string[] | undefined;
+      /** Those of `poweredOff` that were started with `reboot_behavior=exit`. */
+      readonly exitsAtReboot?: readonly string[] | undefined;
       /** Key: the data volume of each DRBD disk that the node should have. Empty if the node could not tell. */
       readonly drbd: ReadonlyMap<string, DrbdEnd>;
     }
@@ -66,7 +68,7 @@ export type NodeAnswer =
   /** `isOff`: it has left the cluster cleanly, and its host gives no sign of life. That is no proof. */
   | { readonly kind: 'no-reply'; readonly message: string; readonly isOff?: true };
 
-/** How an interrupted migration is ended. The steps are done in this order. */
+/** How an interrupted migration or start is ended. The steps are done in this order. */
 export interface Remedy {
   /** The guest runs on this node, which is not its primary node yet. */
   readonly adopt: string | undefined;
@@ -84,13 +86,15 @@ export type InstanceState =
   | { readonly kind: 'user-down'; readonly job?: number }
   /**
    * It should run, and runs on no node. Ganeti cannot start it while the node `waitsFor` is online, but does not answer.
-   * `isPoweredOff`: it has not crashed, but switched itself off, as after its power button.
+   * `orderlyEnd`: it has not crashed. It has switched itself off, as after its power button, or it may have asked for a
+   * reboot that ends its QEMU.
    */
-  | { readonly kind: 'down'; readonly waitsFor?: string; readonly isPoweredOff?: true }
-  | { readonly kind: 'paused'; readonly because: string }
+  | { readonly kind: 'down'; readonly waitsFor?: string; readonly orderlyEnd?: 'power-off' | 'reboot' }
+  /** `frozenOn`: it ran before a migration of ganeti-ha, which has left it paused on this node. */
+  | { readonly kind: 'paused'; readonly because: string; readonly frozenOn?: string }
   /** A job works on it, or waits for its turn. `isAbsent`: it should run, and no node runs it meanwhile. */
   | { readonly kind: 'busy'; readonly because: string; readonly job?: number; readonly isAbsent?: boolean }
-  /** A migration has lost its job. Without a remedy, it has to wait for QEMU or for a node. */
+  /** A migration has lost its job, or a failed start has left a process. Without a remedy, it has to wait for QEMU or for a node. */
   | { readonly kind: 'interrupted'; readonly because: string; readonly remedy: Remedy | undefined }
   | { readonly kind: 'twice'; readonly because: string; readonly nodes: readonly string[] }
   /** A node did not answer, or the answers allow no safe conclusion. With `isNodeOff` it counts as down, but nothing acts on that. */

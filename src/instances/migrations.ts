@@ -1,4 +1,4 @@
-// Ends what an interrupted migration has left: transfers to dead nodes, leftover processes, a wrong primary node.
+// Ends what a migration has left: transfers to dead nodes, leftover processes, a wrong primary node, a frozen guest.
 
 import type { Attempt } from '../env/attempt.ts';
 import type { GuestNode } from '../ganeti/guest-config.ts';
@@ -9,6 +9,7 @@ import type { InstanceEvent } from '../state/event-log.ts';
 import { type NodeAccess, nodedOf } from './ask-nodes.ts';
 import type { Guest, Remedy } from './facts.ts';
 import type { Observation } from './observe.ts';
+import { describeState } from './rules/health.ts';
 
 /**
  * Closes the connections of migrations whose targets are dead. QEMU would wait for a quarter of an hour, and its job
@@ -56,6 +57,27 @@ async function endTransfer(
   }
   const text = `its migration from ${node.name} was ended, because the target is dead`;
   return closed.count === 0 ? [] : [{ event: 'instance', instance, did: 'transfer-ended', text }];
+}
+
+/** Wakes the guests that a migration of ganeti-ha has left paused. A failure is logged, and the next pass tries again. */
+export async function wakeFrozenGuests(
+  { instances, access }: Observation,
+  situation: Situation,
+): Promise<readonly InstanceEvent[]> {
+  if (access === undefined || !isAllowed(situation, 'wake-guest')) return [];
+  const woken = [...instances].map(async ([instance, { state }]): Promise<readonly InstanceEvent[]> => {
+    const node = state.kind === 'paused' ? access.config.nodes.get(state.frozenOn ?? '') : undefined;
+    if (node === undefined || node.offline) return [];
+    const ran = await orderGuestsHook(nodedOf(access, node), situation, { kind: 'wake-guest', instance });
+    if (ran.kind === 'ok' && ran.answer.isRunning)
+      return [
+        { event: 'instance', instance, did: 'woken', text: `it was woken, because ${describeState(state)}` },
+      ];
+    const why = ran.kind === 'failed' ? ran.message : 'QEMU does not run it';
+    access.env.log('warning', `GNH433 ${instance}: it was not woken on ${node.name}: ${why}`);
+    return [];
+  });
+  return (await Promise.all(woken)).flat();
 }
 
 /**

@@ -2,10 +2,11 @@
 
 import { acceptOutdated, inspectCopies, markOutdated } from '../drbd/metadata.ts';
 import type { Env } from '../env/env.ts';
+import { readText } from '../env/process.ts';
 import { closeConnections } from '../ganeti/connections.ts';
 import { GUESTS_REQUEST, type GuestsAnswer, type GuestsRequest } from '../ganeti/guests-hook.ts';
 import { readHookRequest } from '../ganeti/noded.ts';
-import { askQemu, KVM_DIR } from '../ganeti/qmp.ts';
+import { askQemu, continueQemu, KVM_DIR } from '../ganeti/qmp.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 
 /** Carries out the request of this call of the hook. Undefined, and nothing is done, if the request is unknown. */
@@ -30,6 +31,8 @@ export async function answerGuestsRequest(
       return await inspectCopies(env, request.copies);
     case 'close-transfers':
       return await closeConnections(env, request.addresses, request.port);
+    case 'wake-guest':
+      return { isRunning: await continueQemu(env, request.instance) };
     case 'end-backup':
       endBackup(env, request.instance);
       return {};
@@ -44,10 +47,15 @@ export async function reportGuests(env: Env): Promise<GuestsAnswer<'report-guest
   const namesWith = (ending: string): string[] =>
     files.filter((file) => file.endsWith(ending)).map((file) => file.slice(0, -ending.length));
   const guests = await Promise.all(namesWith('.qmp').map((name) => askQemu(env, name)));
+  const poweredOff = listPoweredOff(env);
   return {
     guests: guests.filter((guest) => guest !== undefined),
     userDown: namesWith('.shutdown'),
-    poweredOff: listPoweredOff(env),
+    poweredOff,
+    // The runtime file has the command line of that QEMU. `reboot_behavior` may have been changed since its start.
+    exitsAtReboot: poweredOff.filter((name) =>
+      readText(env, `${KVM_DIR}/conf/${name}.runtime`).includes('"-no-reboot"'),
+    ),
   };
 }
 

@@ -21,7 +21,7 @@ import { causedBy, forAnyRecovery, isAllowed, type Situation } from '../permissi
 import type { InstanceEvent } from '../state/event-log.ts';
 import { failDeadJobs } from './dead-jobs.ts';
 import type { Remedy } from './facts.ts';
-import { endTransfersToDeadNodes, killLeftovers } from './migrations.ts';
+import { endTransfersToDeadNodes, killLeftovers, wakeFrozenGuests } from './migrations.ts';
 import { type Observation, type ObserveRequest, observeInstances } from './observe.ts';
 import { findFailedMigration, groupByInstance } from './rules/jobs.ts';
 import {
@@ -64,7 +64,10 @@ export async function reconcileInstances(
   request: ReconcileRequest,
 ): Promise<boolean> {
   const { env, situation } = request;
+  const woken = await wakeFrozenGuests(observation, situation);
+  request.log(woken);
   const hasDoubtfulJobs = await failDeadJobs(call, observation.jobs, env, forAnyRecovery(situation));
+  const isOpen = hasDoubtfulJobs || woken.length > 0;
   const repairable = request.instances.filter(({ name }) => request.isRepairable(name));
   request.log(await endTransfersToDeadNodes(observation, repairable, forAnyRecovery(situation)));
   const jobs = [
@@ -75,7 +78,7 @@ export async function reconcileInstances(
     (instance) =>
       findRemedy(observation, instance.name) && isAllowed(situationFor(instance, request), 'end-guest'),
   );
-  if (jobs.length + interrupted.length === 0) return hasDoubtfulJobs;
+  if (jobs.length + interrupted.length === 0) return isOpen;
   const delayOf = await loadRetryDelays(call, observation, jobs, env.clock.now());
   const dueJobs = (await isFencingAboutToEnd(request))
     ? []
@@ -84,9 +87,7 @@ export async function reconcileInstances(
   const dueInstances = interrupted.filter((instance) => delayOf('cleanup', instance) === 0);
   if (dueInstances.length > 0) await settleMigrations(call, observation, dueInstances, request);
   return (
-    hasDoubtfulJobs ||
-    interrupted.length > 0 ||
-    jobs.some(({ kind, instance }) => delayOf(kind, instance) < SOON_MS)
+    isOpen || interrupted.length > 0 || jobs.some(({ kind, instance }) => delayOf(kind, instance) < SOON_MS)
   );
 }
 

@@ -16,12 +16,24 @@ import {
 } from '../ganeti/opcodes.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { InstanceState } from '../instances/facts.ts';
+import { writeLastSeen } from '../instances/last-seen.ts';
+import { wakeFrozenGuests } from '../instances/migrations.ts';
+import type { Observation } from '../instances/observe.ts';
 import { describeState } from '../instances/rules/health.ts';
 import { observeSituation } from '../permissions/guard.ts';
 import { submitJob } from '../permissions/jobs.ts';
+import { logEvents } from '../repair/pass.ts';
 import type { Move } from './rules/steps.ts';
 import { movedTag, stoppedTag } from './rules/tags.ts';
-import { awaitEndedJobs, findState, observeGuests, purposeOf, reasonOf, type StepSession } from './steps.ts';
+import {
+  awaitEndedJobs,
+  findState,
+  type MaintenanceCall,
+  observeGuests,
+  purposeOf,
+  reasonOf,
+  type StepSession,
+} from './steps.ts';
 
 /** Submits one job for each instance, and waits for all. Returns the result of each instance. Throws LuxiError. */
 export async function moveInstances(
@@ -54,8 +66,7 @@ export async function moveInstances(
   }
   while (open.size > 0) {
     const ended = await awaitEndedJobs(call, env, [...open.keys()]);
-    const cluster = await observeForCommand(env, ssconf.nodeList);
-    const observation = await observeGuests(call, env, ssconf, cluster);
+    const observation = await observeAfterMove(call, maintenance, ssconf);
     for (const [job, move] of open) {
       const result = ended.get(job);
       if (result === undefined) continue;
@@ -67,6 +78,28 @@ export async function moveInstances(
     }
   }
   return attempts;
+}
+
+/**
+ * Observes the guests after a job that may have migrated one, and wakes a guest which that job has left paused. The
+ * daemon would do that only some seconds later. Throws LuxiError.
+ */
+export async function observeAfterMove(
+  call: LuxiCall,
+  maintenance: MaintenanceCall,
+  ssconf: Ssconf,
+): Promise<Observation> {
+  const { env } = maintenance;
+  const cluster = await observeForCommand(env, ssconf.nodeList);
+  let observation = await observeGuests(call, env, ssconf, cluster);
+  if ([...observation.instances.values()].some(({ state }) => state.kind === 'paused')) {
+    const woken = await wakeFrozenGuests(observation, await observeSituation(env, purposeOf(maintenance)));
+    logEvents(env, 'maintenance', woken);
+    observation = await observeGuests(call, env, ssconf, cluster);
+  }
+  // From now on a pause is a person's, and the daemon must know that.
+  if (observation.lastSeen !== undefined) writeLastSeen(env, observation.lastSeen);
+  return observation;
 }
 
 /** Ganeti's job also succeeds if it finds a leftover process, and starts no guest. */

@@ -1,5 +1,6 @@
 // The first half of `gnt-ha recover`: checks the word of a person, and gives it to Pacemaker. The agents do the rest.
 
+import { isOff } from '../cluster/rules/dead.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { findNodeState, nodesWithState, situationOf } from '../cluster/rules/snapshot.ts';
 import { without } from '../cluster/rules/votes.ts';
@@ -35,7 +36,7 @@ export interface RecoverContext {
 
 /** The nodes for which the word of a person is still needed. After an interruption there may be none. */
 export function listUnconfirmed(nodes: readonly string[], { snapshot }: ClusterView): readonly string[] {
-  return nodes.filter((node) => findNodeState(snapshot.cluster, node) !== 'fenced');
+  return nodes.filter((node) => !isOff(findNode(snapshot.cluster, node)));
 }
 
 /** Changes nothing. Prints each objection, and returns whether there is none. */

@@ -86,7 +86,7 @@ export async function cancelJobsOfOldMaster(
   for (const { id, offlines, powers, source } of jobs.toReversed()) {
     if (known.has(id)) continue;
     for (const node of [...offlines, ...powers]) {
-      const what = offlines.includes(node) ? 'offline' : 'powercycle';
+      const what = offlines.includes(node) ? 'offline' : 'poweroff';
       if (members.has(node) && isAgentSource(source))
         await cancelOutdatedJob(call, context, { job: id, what, node });
     }
@@ -160,7 +160,6 @@ export function describeFailedJob(
     case 'offline':
       return failed('GNH307', `to mark ${node} offline`, `; it is tried again${when}. ${see}`);
     case 'poweroff':
-    case 'powercycle':
       return failed(
         'GNH308',
         `(${what} of ${node})`,
@@ -182,7 +181,7 @@ export function describeFailedJob(
 
 /**
  * Finds jobs that luxid accepted although its answer was lost, and adds them to the event log. Without that entry
- * nobody would follow the job or know who marked the node offline. No power cycle or ownership tag follows: the node
+ * nobody would follow the job or know who marked the node offline. No power job or ownership tag follows: the node
  * may be starting again, or its entry may have changed. Throws LuxiError.
  * Scenario: `an-offline-job-whose-answer-is-lost-is-found-and-followed`.
  */

@@ -1,10 +1,10 @@
-// Submits the jobs for a dead node: the offline flag, power off or power cycle, and the ownership tag.
+// Submits the jobs for a dead node: the offline flag, power off, and the ownership tag.
 
 import type { Settings } from '../cluster/rules/settings.ts';
 import type { GanetiFacts } from '../cluster/rules/snapshot.ts';
 import type { LuxiError } from '../ganeti/luxi.ts';
 import { needsAutoPromote, type PoolNode, roleTag } from '../ganeti/node-roles.ts';
-import { offlineNode, onlyAfter, powercycleNode, powerOffNode, setTags } from '../ganeti/opcodes.ts';
+import { offlineNode, onlyAfter, powerOffNode, setTags } from '../ganeti/opcodes.ts';
 import { queryClusterInfo } from '../ganeti/queries.ts';
 import { causedBy } from '../permissions/rules/table.ts';
 import { type Submitter, submitOrReport } from './jobs.ts';
@@ -53,8 +53,8 @@ export async function submitOffline(from: OfflineSubmitter, ganeti: GanetiFacts)
 }
 
 /**
- * Submits power jobs if the cluster has the tag `use-poweroff` or `use-powercycle`. The offline job never depends on
- * them. Returns the nodes that got a job.
+ * Submits power jobs if the cluster has the tag `use-poweroff`. The offline job never depends on them.
+ * Returns the nodes that got a job.
  */
 export async function submitPowerJobs(
   from: OfflineSubmitter,
@@ -62,17 +62,17 @@ export async function submitPowerJobs(
 ): Promise<readonly string[]> {
   const done: string[] = [];
   // No power job with an old snapshot (`isExpired`): the node may be starting again.
-  for (const { node, power, offlineJob: earlier } of actionsOf(from.plan, 'power')) {
+  for (const { node, offlineJob: earlier } of actionsOf(from.plan, 'power')) {
     const offlineJob = offlined.get(node) ?? earlier;
     if (offlineJob === undefined) continue;
     if (from.isExpired()) break;
-    const why = { source: from.source, text: `tag ocf:node-offline:use-${power}`, nowMs: from.nowMs };
+    const why = { source: from.source, text: 'tag ocf:node-offline:use-poweroff', nowMs: from.nowMs };
     // Ganeti refuses to power off a node that is not offline yet. So this job waits for the offline job.
-    const opcode =
-      power === 'poweroff' ? onlyAfter(powerOffNode(node, why), offlineJob) : powercycleNode(node, why);
-    const job = await submitOrReport(from, `${power} of ${node}`, [opcode]);
+    const job = await submitOrReport(from, `poweroff of ${node}`, [
+      onlyAfter(powerOffNode(node, why), offlineJob),
+    ]);
     if (job === undefined) continue;
-    from.eventLog.add({ event: 'power-submitted', node, job, power });
+    from.eventLog.add({ event: 'power-submitted', node, job, power: 'poweroff' });
     done.push(node);
   }
   return done;
@@ -141,15 +141,14 @@ interface SubmittedNodes {
 export function describeExpiredSnapshot(
   wanted: readonly string[],
   { offlined, powered, tagged }: SubmittedNodes,
-  { usePoweroff, usePowercycle, onReturn }: Pick<Settings, 'usePoweroff' | 'usePowercycle' | 'onReturn'>,
+  { usePoweroff, onReturn }: Pick<Settings, 'usePoweroff' | 'onReturn'>,
 ): string | undefined {
   const left = wanted.filter((node) => !offlined.includes(node));
-  const unpowered = usePoweroff || usePowercycle ? offlined.filter((node) => !powered.includes(node)) : [];
+  const unpowered = usePoweroff ? offlined.filter((node) => !powered.includes(node)) : [];
   const untagged = onReturn === 'readmit' ? offlined.filter((node) => !tagged.includes(node)) : [];
-  const power = usePoweroff ? 'the next pass powers off' : 'no power job for';
   const undone = [
     ...(left.length === 0 ? [] : [`the next passes mark ${left.join(', ')} offline`]),
-    ...(unpowered.length === 0 ? [] : [`${power} ${unpowered.join(', ')}`]),
+    ...(unpowered.length === 0 ? [] : [`the next pass powers off ${unpowered.join(', ')}`]),
     ...(untagged.length === 0 ? [] : [`${untagged.join(', ')} is not set online automatically`]),
   ];
   if (undone.length === 0) return undefined;

@@ -37,6 +37,7 @@ import type { ActionContext } from '../ocf/run-agent.ts';
 import { CANDIDATE_ATTRIBUTE, setNodeAttribute } from '../pacemaker/attributes.ts';
 import { queryPlacement } from '../pacemaker/cib.ts';
 import { type ClusterAnswer, hasRemoteNodes } from '../pacemaker/crm-mon.ts';
+import { readCycledBoots } from '../pacemaker/power-cycles.ts';
 import { isForbiddenByMode } from '../permissions/rules/table.ts';
 import { isRoleStarting } from '../state/run-state.ts';
 import type { Sickness } from '../state/sickness.ts';
@@ -249,7 +250,11 @@ async function runMissingNodes(
     await (await import('../report/failure-task.ts')).noteLostMaster(context.env, self, view);
   const isMasterMissing = findNodeState(view, self.ssconf.masterNode) !== 'member';
   if (trigger !== 'monitor' && !(trigger === 'start' && isMasterMissing))
-    return { reasons: [], needsRecheck: view.states.some(({ state }) => state !== 'member') };
+    return {
+      reasons: [],
+      needsRecheck:
+        view.states.some(({ state }) => state !== 'member') || readCycledBoots(context.env).size > 0,
+    };
   const { env } = context;
   const observe = (): Promise<ClusterSnapshot> => observeForAgent(context, self.ssconf);
   return await watchMissingNodes({ env, ...self, trigger, observe }, view);

@@ -54,8 +54,11 @@ export async function listUsableDevices(
 /** Longer than the 120 s that stonith_admin gives a device. */
 const POWER_TIMEOUT_MS = 300_000;
 
-/** Why ganeti-ha asks for a fencing: a rehearsal, a node that stays away or reports a fault, `gnt-ha fence`, or `gnt-ha recover`. */
-const REQUESTERS = ['rehearsal', 'missing', 'fault', 'person', 'recover'] as const;
+/**
+ * Why ganeti-ha asks for a fencing or confirms one: a rehearsal, a node that stays away or reports a fault,
+ * `gnt-ha fence`, `gnt-ha recover`, or a power cycle through noded.
+ */
+const REQUESTERS = ['rehearsal', 'missing', 'fault', 'person', 'recover', 'powercycle'] as const;
 
 type Requester = (typeof REQUESTERS)[number];
 
@@ -82,9 +85,13 @@ export async function switchPower(
 
 const CONFIRM_TIMEOUT_MS = 30_000;
 
-/** Tells Pacemaker that a person has seen this node off. That counts as a fencing, also while fencing is off. */
-export async function confirmPowerOff(env: Env, node: string): Promise<Attempt> {
-  return await askFencer(env, ['--confirm', node], 'recover', CONFIRM_TIMEOUT_MS);
+/** Tells Pacemaker that this node is off, or has been. That counts as a fencing, also while fencing is off. */
+export async function confirmPowerOff(
+  env: Env,
+  node: string,
+  by: 'recover' | 'powercycle',
+): Promise<Attempt> {
+  return await askFencer(env, ['--confirm', node], by, CONFIRM_TIMEOUT_MS);
 }
 
 async function askFencer(env: Env, order: string[], by: Requester, timeoutMs: number): Promise<Attempt> {

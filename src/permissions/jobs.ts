@@ -13,7 +13,6 @@ import type { GuardedAction, Refusal, Situation } from './rules/table.ts';
 import { findRefusal, isAllowed } from './rules/table.ts';
 
 const ACTIONS_BY_OPCODE: Readonly<Record<string, GuardedAction>> = {
-  OP_NODE_POWERCYCLE: 'power-job',
   OP_OOB_COMMAND: 'power-job',
   OP_CLUSTER_REDIST_CONF: 'assert-master',
   OP_CLUSTER_ACTIVATE_MASTER_IP: 'assert-master',

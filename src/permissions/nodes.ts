@@ -72,6 +72,7 @@ const ACTIONS_BY_ORDER = {
   'accept-outdated': 'choose-copy',
   'mark-outdated': 'choose-copy',
   'close-transfers': 'end-guest',
+  'wake-guest': 'wake-guest',
   'end-backup': 'end-job',
 } as const satisfies Record<GuestsOrder['kind'], GuardedAction>;
 

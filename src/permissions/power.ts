@@ -2,6 +2,8 @@
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import type { Hypervisors } from '../ganeti/noded.ts';
+import { type Noded, powerCycleHost } from '../ganeti/noded-guests.ts';
 import { confirmPowerOff, switchPower } from '../pacemaker/fencing.ts';
 import { ifAllowed } from './guard.ts';
 import type { FencingTarget } from './rules/situation.ts';
@@ -33,5 +35,22 @@ export function restorePower(env: Env, situation: Situation, name: string): Prom
 
 /** Tells Pacemaker that a person has seen the node off. If that is wrong, the guests of the node will run twice. */
 export function confirmOff(env: Env, situation: Situation, name: string): Promise<Attempt> {
-  return ifAllowed(situation, 'confirm-off', () => confirmPowerOff(env, name));
+  return ifAllowed(situation, 'confirm-off', () => confirmPowerOff(env, name, 'recover'));
+}
+
+/** Has the noded of a lost node reboot its host. A call that has failed may have done that all the same. */
+export function powerCycle(
+  noded: Noded,
+  situation: Situation,
+  target: FencingTarget,
+  hypervisors: Hypervisors,
+): Promise<Attempt> {
+  return ifAllowed(withTarget(situation, target), 'power-cycle', () => powerCycleHost(noded, hypervisors));
+}
+
+/** Tells Pacemaker that a node has a new boot ID after `powerCycle`. That counts as its fencing. */
+export function confirmPowerCycle(env: Env, situation: Situation, target: FencingTarget): Promise<Attempt> {
+  return ifAllowed(withTarget(situation, target), 'power-cycle', () =>
+    confirmPowerOff(env, target.name, 'powercycle'),
+  );
 }

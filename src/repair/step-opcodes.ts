@@ -1,6 +1,12 @@
 // The opcodes of each step of a repair.
 
-import { failOverIfUnmoved, failOverInSteps, reassignIfUnmoved, startIfUp } from '../ganeti/conditions.ts';
+import {
+  failOverIfUnmoved,
+  failOverInSteps,
+  PAUSED_REASON,
+  reassignIfUnmoved,
+  startIfUp,
+} from '../ganeti/conditions.ts';
 import {
   type Destination,
   delay,
@@ -14,6 +20,7 @@ import {
   OpcodeRefusedError,
   reinstall,
   replaceSecondary,
+  withReasonElement,
 } from '../ganeti/opcodes.ts';
 import { breaksPolicy } from '../placement/rules/broken.ts';
 import type { Action, RepairFacts, RepairInstance, RepairLimits } from './facts.ts';
@@ -97,7 +104,8 @@ function opcodesOf(
     case 'migrate': {
       // Ganeti migrates only running instances. A failover moves one that is down, and starts it if it should run.
       if (adminState !== 'up' || instance.observed.state.kind === 'down') return [failover(name, to, why)];
-      return [migrate(name, to, { allowFailover: permits(pending.type, 'failover') }, why)];
+      const ops = [migrate(name, to, { allowFailover: permits(pending.type, 'failover') }, why)];
+      return instance.observed.state.kind === 'paused' ? withReasonElement(ops, PAUSED_REASON) : ops;
     }
     case 'failover':
       return retry?.isStuck === true && target !== undefined

@@ -30,6 +30,10 @@ export function logEntryText(entry: LogEntry): string {
       return `${entry.node}: job ${entry.job} to mark it offline: ${entry.because}`;
     case 'fencing-requested':
       return `${entry.node}: fencing requested: ${entry.because}`;
+    case 'powercycle-requested':
+      return `${entry.node}: power cycle requested: ${entry.because}`;
+    case 'powercycle-proven':
+      return `${entry.node}: counts as fenced: ${entry.because}`;
     case 'power-submitted':
       return `${entry.node}: job ${entry.job}, ${entry.power}`;
     case 'drain-submitted':

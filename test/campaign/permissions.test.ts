@@ -36,10 +36,11 @@ const SCENARIOS: Readonly<Record<Exclude<GuardedAction, 'shun'>, Partial<Record<
     person: 'maintenance/gnt-ha-fence-cuts-no-power-that-the-quorum-needs',
   },
   'fence-missing': { automatic: 'nodes/a-node-that-is-switched-off-is-fenced-after-the-minutes-of-the-tag' },
+  'power-cycle': { automatic: 'nodes/a-power-cycle-recovers-a-node-whose-fence-device-fails' },
   'confirm-off': { person: 'cluster/a-fenced-node-that-answers-is-not-called-down' },
   'power-on': { rehearsal: REHEARSAL },
   'mark-offline': { automatic: READMIT },
-  'power-job': { automatic: 'nodes/with-use-powercycle-a-node-is-marked-offline-even-if-that-job-fails' },
+  'power-job': { automatic: 'nodes/a-failed-poweroff-job-is-reported-and-the-node-is-marked-offline' },
   drain: { automatic: DRAIN, rehearsal: REHEARSAL, person: MAINTENANCE },
   readmit: {
     automatic: 'nodes/with-on-return-readmit-a-healthy-node-is-set-online-automatically',
@@ -80,6 +81,7 @@ const SCENARIOS: Readonly<Record<Exclude<GuardedAction, 'shun'>, Partial<Record<
   'run-on-node': { person: 'maintenance/a-wrong-tag-of-one-instance-stops-no-rolling-maintenance' },
   'restart-daemon': { automatic: 'ocf-actions/in-full-mode-a-killed-confd-is-restarted' },
   'end-guest': { automatic: 'instances/a-migration-typed-by-hand-is-adopted-without-a-repair-tag' },
+  'wake-guest': { automatic: 'instances/a-guest-that-our-migration-has-frozen-is-woken' },
   'end-second-copy': { person: 'instances/a-second-copy-on-a-node-that-returns-is-the-first-problem' },
   'choose-copy': { automatic: TWO_COPIES, person: TWO_COPIES },
   'remove-volume': { person: 'maintenance/readmit-brings-back-what-a-failure-took-and-removes-old-volumes' },
@@ -96,7 +98,7 @@ const SCENARIOS: Readonly<Record<Exclude<GuardedAction, 'shun'>, Partial<Record<
 /**
  * These would not happen without the table either. Without quorum Pacemaker stops luxid, and a node whose traffic is
  * blocked is always fenced, so that observe-only allows the block. A rehearsal drains right after `gnt-ha check`,
- * and a rolling maintenance begins a node only while the cluster is healthy.
+ * and a rolling maintenance begins a node only while the cluster is healthy. Only our own migration leaves a guest to wake.
  */
 const GUARDED_TWICE = [
   'change-tags automatic',
@@ -104,6 +106,7 @@ const GUARDED_TWICE = [
   'assert-master person',
   'block-dead-node automatic',
   'drain rehearsal',
+  'wake-guest automatic',
   'run-on-node person',
 ];
 

@@ -9,6 +9,8 @@ import { filesOf } from '../runner/files.ts';
 const CALLS: readonly (readonly [RegExp, ...string[]])[] = [
   [/'--(fence|unfence|confirm)', /, 'pacemaker/fencing'],
   [/\bconfirmPowerOff\b/, 'pacemaker/fencing', 'permissions/power'],
+  [/'node_powercycle'/, 'ganeti/noded-guests'],
+  [/\bpowerCycleHost\b/, 'ganeti/noded-guests', 'permissions/power'],
   [/\bswitchPower\b/, 'pacemaker/fencing', 'permissions/power'],
   [/'(Submit\w*Jobs?|CancelJob)'/, 'ganeti/jobs'],
   // The trial job of `gnt-ha check` only sleeps.
@@ -45,6 +47,7 @@ const CALLS: readonly (readonly [RegExp, ...string[]])[] = [
   // DRBD's handler must end a migration that has lost its mirror, in each mode: the guest would have two writers.
   [/'--kill'/, 'ganeti/connections', 'drbd/migration'],
   // The hook on a node carries out an order that has passed `orderGuestsHook` on the master.
+  [/\bcontinueQemu\b/, 'ganeti/qmp', 'instances/node-hook'],
   [/\bcloseConnections\b/, 'ganeti/connections', 'permissions/firewall', 'instances/node-hook'],
   [
     /\bhost\.signal\(/,

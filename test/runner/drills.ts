@@ -14,9 +14,9 @@ import { runFiles } from './run-files.ts';
 
 /** Files with real guests or DRBD, the longest first. Two of their labs need more than two CPU cores. */
 const HEAVY =
-  `drbd-deaths failovers backups keeps-power broken-mirrors watchdog repair drbd-fencing reboots gate crashes
-  drbd-suspension migrations observe-only drbd-setup upgrades maintenance file-server shunning told
-  drift volume-groups ipv6 unfenced uneven intruders`.split(/\s+/);
+  `drbd-deaths power-cycle history failovers backups keeps-power broken-mirrors watchdog repair drbd-fencing
+  reboots gate crashes drbd-suspension migrations observe-only drbd-setup upgrades maintenance file-server
+  shunning told drift volume-groups ipv6 unfenced uneven intruders`.split(/\s+/);
 
 const [LOG_FILE, TIMES_FILE] = ['build/drills.log', 'build/drill-times.tsv'];
 

@@ -1,7 +1,8 @@
 // The one rule that says whether the guests of a node are certainly gone. Pacemaker's `fenced`, `lost` and `left` are
 // evidence. `dead` is the verdict of this rule, and the answers of nodes and the repair table use that same word.
 
-import type { ObservedNodeState } from './node-state.ts';
+import type { BootAnswer } from '../../ganeti/noded-guests.ts';
+import { hasReason, type ObservedNodeState } from './node-state.ts';
 
 /** A node that does not answer. */
 export interface SilentNode {
@@ -21,10 +22,24 @@ export interface SilentNode {
  * Scenario: `an-offline-node-that-was-not-fenced-keeps-its-guests`.
  */
 export function isDead({ state, isOffline, isOfflineSinceProof, needsFencingProof }: SilentNode): boolean {
-  if (state?.state === 'fenced') return true;
+  if (isOff(state)) return true;
   // Scenario: `a-fenced-node-that-stays-offline-stays-dead`.
   if (isOffline && isOfflineSinceProof === true && hasOldProof(state)) return true;
   return isOffline && !needsFencingProof && state?.state !== 'member';
+}
+
+/**
+ * It is fenced, and not just by a power cycle through noded. After a power cycle the node is on, so Ganeti may start a
+ * guest there. Each repair then needs the node's own answer that it runs none.
+ * Scenario: `a-node-that-falls-silent-after-its-power-cycle-is-not-dead`.
+ */
+export function isOff(state: ObservedNodeState | undefined): boolean {
+  return state?.state === 'fenced' && !hasReason(state, 'power-cycled');
+}
+
+/** Whether a node has lost all guests since its power cycle was requested. `before`: its boot ID at that time. */
+export function hasRebootedEmpty(before: string | undefined, now: BootAnswer): boolean {
+  return before !== undefined && now.kind === 'ok' && now.bootId !== before && now.guests.length === 0;
 }
 
 /** It was fenced, but this host cannot rule out that it has booted and left again. */

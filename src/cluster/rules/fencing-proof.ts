@@ -1,6 +1,7 @@
 // Decides whether a fencing proves that a node is off, from what this host has observed.
 
 import { formatTime } from '../../env/format.ts';
+import { findRequesterOf } from '../../pacemaker/fencing.ts';
 import {
   afterUnseenLeave,
   findWatchdogDoubt,
@@ -37,6 +38,9 @@ interface NodeObservations {
   /** Only if Pacemaker relies on a watchdog. */
   readonly watchdog?: WatchdogMemory;
 }
+
+/** The action of an event that confirms a power cycle through noded. Pacemaker's history calls it `off`. */
+export const POWER_CYCLE = 'power cycle';
 
 export interface KnownEvent {
   readonly id: string;
@@ -105,6 +109,7 @@ export interface SeenEvent {
   /** By the clock of the host that did the fencing. */
   readonly completedMs?: number;
   readonly delegate?: string;
+  readonly client?: string;
 }
 
 /** Whether the observations of this host prove that a node was fenced after it was last a member. */
@@ -353,7 +358,7 @@ function toKnownEvent(event: SeenEvent, doubt: string | undefined, nowMs: number
   const { completedMs = nowMs } = event;
   return {
     id: event.id,
-    action: event.action,
+    action: findRequesterOf(event.client ?? '') === 'powercycle' ? POWER_CYCLE : event.action,
     firstSeenMs: nowMs,
     ...(completedMs >= 0 && completedMs < nowMs ? { completedMs: Math.floor(completedMs) } : {}),
     wasObserved: doubt === undefined,

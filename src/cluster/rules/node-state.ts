@@ -7,6 +7,7 @@ import {
   type FencingEvidence,
   findFencingEvidence,
   type Observations,
+  POWER_CYCLE,
   type SeenEvent,
 } from './fencing-proof.ts';
 
@@ -34,6 +35,7 @@ export type StateRule =
   | 'unclean-online'
   | 'membership-not-known'
   | 'fencing-proven'
+  | 'power-cycled'
   | 'fenced-but-unclean'
   | 'fencing-not-observed'
   | 'notified-without-event'
@@ -144,7 +146,7 @@ function determineFenced(
   }
   const notified = facts.notifiedFenced ? '; the notification confirms it' : '';
   const reason: StateReason = {
-    rule: 'fencing-proven',
+    rule: proof.events.every(({ action }) => action === POWER_CYCLE) ? 'power-cycled' : 'fencing-proven',
     text: `${proof.text}${notified}, and it has not come back`,
   };
   return { node, state: 'fenced', reasons: [reason, ...additionalReasons(seen)] };
@@ -293,8 +295,7 @@ interface PacemakerSnapshot extends ClusterOptions {
   readonly fenceEvents: readonly HistoryEvent[];
 }
 
-export type HistoryEvent = SeenEvent &
-  Partial<Pick<FenceEvent, 'exitReason' | 'heldFor' | 'client' | 'origin'>>;
+export type HistoryEvent = SeenEvent & Partial<Pick<FenceEvent, 'exitReason' | 'heldFor' | 'origin'>>;
 
 export interface NodeStateInput {
   readonly ganetiNodes: readonly string[];
@@ -386,8 +387,9 @@ export interface NetworkAnswer {
   /**
    * `stranger`: a program accepts connections at this address, but cannot prove that it is the node. Undefined: there
    * was no time to ask, so nothing is known. `shunned`: it answered until all nodes began to drop its traffic.
+   * `rebooted`: it answers, and `hasRebootedEmpty` holds.
    */
-  readonly answers: boolean | 'stranger' | 'shunned' | undefined;
+  readonly answers: boolean | 'stranger' | 'shunned' | 'rebooted' | undefined;
   /** How this is known, as text for the evidence. */
   readonly what: string;
   /** Milliseconds since the epoch. */
@@ -398,7 +400,7 @@ export interface NetworkAnswer {
  * A node that answers with the cluster's key is up: its fencing did not work, or it has booted since. Its instances
  * may still run, so its state becomes `unknown`. An answer without the key contradicts only `lost`, because it may
  * come from the node itself, which hangs. It does not contradict `fenced`, because another host may use the address
- * now. The same holds for a node that was up when it was shunned.
+ * now. The same holds for a node that was up when it was shunned, and for one that is empty after a power cycle.
  */
 export function applyNetworkAnswers<Node extends ObservedNodeState>(
   states: readonly Node[],

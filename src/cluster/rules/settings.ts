@@ -277,7 +277,6 @@ export interface Settings {
   readonly limit: OfflineLimit | undefined;
   /** How long no further node is marked offline after a mass failure, in milliseconds. */
   readonly cooldownMs: number;
-  readonly usePowercycle: boolean;
   readonly usePoweroff: boolean;
   readonly drainOnLeave: boolean;
   readonly onReturn: 'offline' | 'readmit';
@@ -313,7 +312,6 @@ export function resolveSettings(
     evidence: requiredEvidence(parameters.evidence, tags),
     limit,
     cooldownMs: tagged.cooldown === undefined ? DEFAULT_COOLDOWN_MS : 1000 * tagged.cooldown,
-    usePowercycle: allows('power-job') && tagged.usePowercycle,
     usePoweroff: allows('power-job') && tagged.usePoweroff,
     drainOnLeave: allows('drain') && tagged.drainOnLeave,
     onReturn: allows('readmit') ? (parameters.onReturn ?? tagged.onReturn ?? 'offline') : 'offline',

@@ -1,9 +1,11 @@
 // What the jobs of an instance say about its guest.
 
+import { JOB_MARK } from '../../ganeti/conditions.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
 import { RESYNC_OPCODES } from '../../ganeti/resync-jobs.ts';
 import type { Guest } from '../facts.ts';
-import type { Sighting } from './state.ts';
+import { formatReconcileSource } from './reconnect.ts';
+import type { Sighting, UnfinishedWork } from './state.ts';
 
 /** A guest was seen running at home after this job was submitted, and after this time of the wall clock. */
 export interface LastSeen {
@@ -117,6 +119,44 @@ function mayHaveSwitched(job: InstanceJob): boolean {
   // An export that has failed may never have begun. Then the earlier stop still counts.
   if (restartsForExport === true) return isWaiting !== true && status !== 'failed';
   return status === 'success' && opcodes.some((id) => MOVE_OPCODES.includes(id));
+}
+
+/** A new master does not know what the last one has seen. After this time, a pause is more likely a person's. */
+const WAKE_WITHIN_MS = 600_000;
+
+/**
+ * Returns the job of ganeti-ha that explains why QEMU does not run the guest. `oldestFirst`: the jobs since the guest
+ * was last seen running. `nowMs`: milliseconds since the epoch.
+ * Scenarios: `a-guest-that-a-person-has-paused-stays-paused`, `a-guest-that-a-person-starts-paused-is-left-alone`.
+ */
+export function findUnfinishedWork(
+  oldestFirst: readonly InstanceJob[],
+  nowMs: number,
+): UnfinishedWork | undefined {
+  const last = oldestFirst.findLast(mayHaveReplacedProcess);
+  if (last === undefined || !isOwnJob(last) || last.wantsPause === true) return undefined;
+  const { id: job, opcodes, status, error = '', endedMs = nowMs } = last;
+  // A migration may have become a failover.
+  const isMigration = opcodes.includes('OP_INSTANCE_MIGRATE') && !error.includes('Could not start instance');
+  if (!isMigration) return status === 'failed' ? { kind: 'failed-start', job } : undefined;
+  return status !== 'unfinished' && Math.abs(nowMs - endedMs) < WAKE_WITHIN_MS
+    ? { kind: 'migration', job }
+    : undefined;
+}
+
+const REPLACING_OPCODES = [...MOVE_OPCODES, 'OP_INSTANCE_REBOOT', 'OP_INSTANCE_SHUTDOWN'];
+
+/** Ganeti's start succeeds if it finds any process, so a plain start that has succeeded says nothing. */
+function mayHaveReplacedProcess(job: InstanceJob): boolean {
+  const { opcodes, status, source, untouched, wantsPause } = job;
+  if (status === 'canceled' || untouched || wasRefused(job) || source === formatReconcileSource('cleanup'))
+    return false;
+  if (opcodes.includes('OP_INSTANCE_STARTUP') && status === 'failed' && isOwnJob(job)) return true;
+  return wantsPause === true || opcodes.some((id) => REPLACING_OPCODES.includes(id));
+}
+
+function isOwnJob({ source = '', reasons = [] }: InstanceJob): boolean {
+  return source.startsWith('gnt-ha') || (source === 'hbal' && reasons.includes(JOB_MARK));
 }
 
 /** These also wait for the resync of a new mirror. But they have work left after it, so they are never ended. */

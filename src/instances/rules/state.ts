@@ -23,6 +23,14 @@ export interface Sighting {
   readonly endedByJob?: { readonly stop: number | undefined };
   /** The migrations that have failed since its last move. Without a target, any node may have been one. */
   readonly failedMigration: { readonly job: number; readonly target: string | undefined } | undefined;
+  /** See `findUnfinishedWork`. */
+  readonly unfinished?: UnfinishedWork | undefined;
+}
+
+/** A job of ganeti-ha after which the guest should run, but has not been seen running. */
+export interface UnfinishedWork {
+  readonly kind: 'migration' | 'failed-start';
+  readonly job: number;
 }
 
 const TRANSFER_STATUSES = ['setup', 'active', 'pre-switchover', 'device', 'cancelling', 'wait-unplug'];
@@ -57,13 +65,54 @@ export function decideInstanceState(sighting: Sighting): InstanceState {
   const isAtHome = guests.length === 1 && only?.node === instance.primary;
   if (isAtHome && (only.activity === 'running' || only.activity === 'listed'))
     return findOpenMirror(only, sighting) ?? { kind: 'running', hasRuntime: only.hasRuntime !== false };
-  if (job !== undefined)
+  // A later job, such as a backup or a new mirror, could keep a frozen guest waiting for hours.
+  if (job !== undefined && !(isAtHome && isFrozen(only, sighting)))
     return { kind: 'busy', because: `job ${job} works on it`, job, isAbsent: isMissed(sighting) };
   const stop = sighting.endedByJob?.stop;
   if (stop !== undefined) return { kind: 'user-down', job: stop };
-  if (isAtHome && only.activity === 'paused')
-    return { kind: 'paused', because: `QEMU on ${only.node} has stopped it, with the status ${only.detail}` };
+  if (isAtHome && only.activity === 'paused') return decidePaused(only, sighting);
   return findMissingAnswer(sighting, owners) ?? decideByAnswers(sighting, owners);
+}
+
+/** QEMU's status does not say who has stopped the guest. Only what ganeti-ha has caused itself is undone. */
+function decidePaused(guest: Guest, sighting: Sighting): InstanceState {
+  const { node, detail } = guest;
+  const { kind, job } = sighting.unfinished ?? {};
+  // Scenario: `a-guest-that-our-migration-has-frozen-is-woken`.
+  if (isFrozen(guest, sighting))
+    return {
+      kind: 'paused',
+      because: `the migration of job ${job} has left it paused on ${node}`,
+      frozenOn: node,
+    };
+  // Ganeti starts each QEMU paused, and then sets up its network, passwords and memory. Those steps may be missing, so
+  // this process is not woken. Scenario: `a-process-that-our-failed-start-has-left-is-ended`.
+  if (detail === 'prelaunch' && kind === 'failed-start') {
+    const because = `the failed start of job ${job} has left a process on ${node} that has never run the guest`;
+    return { kind: 'interrupted', because, remedy: { adopt: undefined, kill: [node] } };
+  }
+  return { kind: 'paused', because: `${describePause(guest)} (status ${detail})` };
+}
+
+function describePause({ node, detail }: Guest): string {
+  switch (detail) {
+    case 'io-error':
+      return `QEMU on ${node} has stopped it after an error of its disk`;
+    case 'paused':
+      return `somebody has paused it on ${node}; QEMU reports no disk error`;
+    case 'prelaunch':
+      return `it was started on ${node} with --paused, or its start was not completed`;
+    default:
+      return `QEMU on ${node} has stopped it`;
+  }
+}
+
+/**
+ * The target of a migration gets the command line of the source. So it stays paused if the guest was once started with
+ * `--paused` (Ganeti issue 1234). With `migration_mode=non-live` Ganeti pauses the source, and never wakes the target.
+ */
+function isFrozen({ detail }: Guest, { unfinished }: Sighting): boolean {
+  return detail === 'paused' && unfinished?.kind === 'migration';
 }
 
 /** Whether it should run, and no process runs the guest. A guest that migrates goes on running. */
@@ -183,7 +232,9 @@ function decideByAnswers(sighting: Sighting, owners: readonly Guest[]): Instance
   const [owner, ...others] = owners;
   if (owner === undefined) return { ...interrupted, remedy: { adopt: undefined, kill } };
   const isAtHome = owner.node === sighting.instance.primary;
-  if (others.length > 0 || owner.activity !== 'running' || !(isAtHome || canAdopt(owner.node, sighting)))
+  // Scenario: `a-frozen-guest-whose-migration-lost-its-master-is-adopted-and-woken`.
+  const hasGuest = owner.activity === 'running' || isFrozen(owner, sighting);
+  if (others.length > 0 || !hasGuest || !(isAtHome || canAdopt(owner.node, sighting)))
     return { kind: 'unknown', because: `the nodes report what no safe step can end: ${found}` };
   if (isAtHome) return { ...interrupted, remedy: { adopt: undefined, kill } };
   // Until Ganeti knows the new primary node, only the process on the source keeps ganeti-watcher from a second start.
@@ -215,8 +266,9 @@ function decideWithoutGuest({ instance, answers, missing, endedByJob }: Sighting
       because: `it does not run, and ${primary} cannot tell whether its user shut it down`,
     };
   if (answer.userDown.has(name)) return { kind: 'user-down' };
-  if (answer.poweredOff?.includes(name) && endedByJob === undefined)
-    return { kind: 'down', isPoweredOff: true };
+  const isOrderly = answer.poweredOff?.includes(name) === true && endedByJob === undefined;
+  // Scenario: `a-guest-whose-reboot-ends-its-qemu-is-started-at-once`.
+  const orderlyEnd = answer.exitsAtReboot?.includes(name) ? 'reboot' : 'power-off';
   const waitsFor = secondaries.find((node) => missing.includes(node));
-  return waitsFor === undefined ? { kind: 'down' } : { kind: 'down', waitsFor };
+  return { kind: 'down', ...(isOrderly && { orderlyEnd }), ...(waitsFor !== undefined && { waitsFor }) };
 }

@@ -226,5 +226,5 @@ export function findOfflinesWithoutPowerJob(
 
 /** Whether the job acts against a node that is a member again. */
 export function isOutdated({ what, node }: PendingJob, members: ReadonlySet<string>): boolean {
-  return (what === 'offline' || what === 'powercycle' || what === 'poweroff') && members.has(node);
+  return (what === 'offline' || what === 'poweroff') && members.has(node);
 }

@@ -1,5 +1,6 @@
 // Makes the plan of a pass from a snapshot: one decision for each node, and the actions in order.
 
+import { isOff } from '../../cluster/rules/dead.ts';
 import { isFullMember } from '../../cluster/rules/members.ts';
 import type { ClusterNode } from '../../cluster/rules/node.ts';
 import { applyNetworkAnswers, hasVanished } from '../../cluster/rules/node-state.ts';
@@ -38,12 +39,7 @@ export type PassAction =
       readonly evidence: readonly Evidence[];
     }
   /** `offlineJob`: only if an earlier pass has submitted it. */
-  | {
-      readonly do: 'power';
-      readonly node: string;
-      readonly power: 'poweroff' | 'powercycle';
-      readonly offlineJob?: number;
-    }
+  | { readonly do: 'power'; readonly node: string; readonly offlineJob?: number }
   /** `serial`: of the node, before its offline job. */
   | { readonly do: 'tag-offline'; readonly node: string; readonly serial: number }
   | { readonly do: 'push-config'; readonly nodes: readonly string[]; readonly because: string }
@@ -194,7 +190,7 @@ function planActions(plan: Decisions, snapshot: Snapshot): readonly PassAction[]
   const actions = [...planTrafficBlock(plan, snapshot, ganeti), ...planOfflineJobs(plan, snapshot, ganeti)];
   for (const { node, job } of listLatePowerOffs(plan.states, snapshot))
     if (isOfflineInGaneti(node, snapshot) || nodesBeingMarked(ganeti).includes(node))
-      actions.push({ do: 'power', node, power: 'poweroff', offlineJob: job });
+      actions.push({ do: 'power', node, offlineJob: job });
   const because = outdated.map(({ peer, master }) => `${peer} still names ${master} as master`).join(', ');
   if (outdated.length > 0) actions.push({ do: 'push-config', nodes: candidatesOf(outdated), because });
   if (needsMasterIp(snapshot)) actions.push({ do: 'activate-master-ip' });
@@ -216,13 +212,14 @@ function planTrafficBlock(
       ? [decision.node]
       : [],
   );
-  const states = cluster.states.filter(({ node, state }) => state === 'fenced' && delaying.includes(node));
+  // A node that was power-cycled delays nothing, and the repairs must be able to ask it.
+  const states = cluster.states.filter((seen) => isOff(seen) && delaying.includes(seen.node));
   return states.length === 0 ? [] : [{ do: 'block-traffic', states }];
 }
 
 /** Skips nodes that are already offline, or that any unfinished job marks offline. */
 function planOfflineJobs(plan: Decisions, snapshot: Snapshot, ganeti: GanetiFacts): readonly PassAction[] {
-  const { usePoweroff, usePowercycle, onReturn } = snapshot.settings;
+  const { usePoweroff, onReturn } = snapshot.settings;
   const beingMarked = nodesBeingMarked(ganeti);
   const nodes = toMark(plan)
     .flatMap(({ node, text }) =>
@@ -239,9 +236,7 @@ function planOfflineJobs(plan: Decisions, snapshot: Snapshot, ganeti: GanetiFact
       evidence: evidenceOf(node, snapshot),
     }),
   );
-  // If both tags are set, power off wins, so that a dead node stays off.
-  const power = usePoweroff ? 'poweroff' : 'powercycle';
-  if (usePoweroff || usePowercycle) for (const { node } of nodes) actions.push({ do: 'power', node, power });
+  if (usePoweroff) for (const { node } of nodes) actions.push({ do: 'power', node });
   if (onReturn === 'readmit')
     for (const { node, serial } of nodes) actions.push({ do: 'tag-offline', node, serial });
   return actions;

@@ -62,7 +62,7 @@ export function listNodeProblems(snapshot: Snapshot, plan: Plan): readonly Probl
     if (state === 'member') return isOffline ? describeRejoined(node, decision, snapshot) : [];
     if (isOffline) {
       const found = state === 'fenced' ? 'is down' : 'is not in the cluster';
-      const problem = hasReason(observed, 'gone-but-answers')
+      const problem = hasReason(observed, 'gone-but-answers', 'power-cycled')
         ? `${node} has answered over the network, but is not in the cluster, and is offline in Ganeti. Let it join`
         : `${node} ${found}, and offline in Ganeti. Repair it, switch it on`;
       const text = `${problem}, and run on the master: gnt-ha readmit --bring-back ${node}`;

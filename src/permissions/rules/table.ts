@@ -84,6 +84,19 @@ const TABLE = {
     does: 'cut the power of a node that stays away',
     automatic: [...UNWANTED_FENCING, 'node-in-maintenance', 'node-in-standby', 'pause'],
   },
+  // Also while fencing is off: the tag `use-powercycle` is meant for such clusters, too.
+  'power-cycle': {
+    does: 'have noded reboot a node that has left Corosync, and tell Pacemaker when it has rebooted',
+    automatic: [
+      'no-quorum',
+      'node-unknown',
+      'observe-only',
+      'maintenance-mode',
+      'node-in-maintenance',
+      'node-in-standby',
+      'pause',
+    ],
+  },
   'confirm-off': { does: 'tell Pacemaker that a node is off', person: ['minority'] },
   'power-on': { does: 'switch a node on', rehearsal: [] },
 
@@ -94,7 +107,7 @@ const TABLE = {
     isPartOfRecovery: true,
   },
   'power-job': {
-    does: 'have Ganeti switch a failed node off, or reboot it',
+    does: 'have Ganeti switch a failed node off',
     automatic: [...NOT_MASTER, 'pause', 'observe-only'],
   },
   drain: { does: 'drain or undrain a node', ...NODE_FLAGS },
@@ -171,6 +184,13 @@ const TABLE = {
     automatic: UNATTENDED,
     person: ATTENDED,
     isPartOfRecovery: true,
+  },
+  // A pause does not forbid this, because it only ends an outage that ganeti-ha has caused.
+  'wake-guest': {
+    does: 'wake a guest that our own migration has left paused',
+    automatic: [...NOT_MASTER, 'observe-only'],
+    rehearsal: ['no-quorum'],
+    person: ['no-quorum'],
   },
   'end-second-copy': { does: 'end one of two copies of a guest that both run', person: [] },
   'choose-copy': { does: 'accept an old copy of a disk, or mark a replaced one as outdated', ...REPAIR },

@@ -149,13 +149,13 @@ function diagnoseUserDown(
 function diagnoseDown(
   expected: Diagnosis,
   { name, noStart }: RepairNode,
-  { waitsFor, isPoweredOff }: Extract<InstanceState, { kind: 'down' }>,
+  { waitsFor, orderlyEnd }: Extract<InstanceState, { kind: 'down' }>,
 ): Diagnosis {
   const found = `it should run on ${name}, but runs on no node`;
   if (noStart !== undefined)
     return block('not-running', `${found}; it is not started, because ${noStart.because}`);
   // Scenario: `a-guest-that-got-the-power-button-waits-for-the-reboot-of-its-node`.
-  if (isPoweredOff)
+  if (orderlyEnd === 'power-off')
     return block(
       'not-running',
       `${found}; it was powered off, and has not crashed. So it starts only after a reboot of ${name}, by ganeti-watcher, or by gnt-instance startup`,

@@ -53,7 +53,7 @@ export function followGuests(
     if (kind === 'busy' || kind === 'unknown') seen.set(name, last);
     // ganeti-watcher may be faster than the next round. Scenario: `a-crash-counts-although-the-watcher-was-faster`.
     const isReplaced = kind === 'running' && pid !== undefined && last.pid !== undefined && pid !== last.pid;
-    if ((observed.state.kind === 'down' && observed.state.isPoweredOff !== true) || isReplaced)
+    if ((observed.state.kind === 'down' && observed.state.orderlyEnd === undefined) || isReplaced)
       ended.push({ ...last, instance: name, isReplaced });
   }
   return { seen, ended };

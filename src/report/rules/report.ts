@@ -178,6 +178,8 @@ function describeCause({ node, request, fencedMs }: FailedNode): string | undefi
       return `ganeti-ha asked for the fencing of ${node}, because the node stayed away from the cluster.`;
     case 'fault':
       return `ganeti-ha asked for the fencing of ${node}, because the node reported a fault. See: gnt-ha incidents`;
+    case 'powercycle':
+      return `No fence device has fenced ${node}. ganeti-ha has rebooted it through noded, because of the tag use-powercycle.`;
     case 'recover':
       return `A person confirmed with gnt-ha recover on ${origin} that ${node} is off.`;
     case 'person':

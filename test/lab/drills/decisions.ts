@@ -97,6 +97,8 @@ function decisionOf(entry: EventLine): Decision | undefined {
     // These problems disappear by themselves, or the action is done only if it is still needed.
     case 'traffic-blocked':
     case 'fencing-requested':
+    case 'powercycle-requested':
+    case 'powercycle-proven':
     case 'connections-closed':
     case 'job-blocked':
     case 'redist-submitted':

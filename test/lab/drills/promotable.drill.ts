@@ -1,7 +1,7 @@
 // The promotable form of the master role: switchovers while a job runs, a master that dies, and one that reports a fault.
 
 import assert from 'node:assert/strict';
-import { JOB_MARK } from '../../../src/balancing/rules.ts';
+import { JOB_MARK } from '../../../src/ganeti/conditions.ts';
 import { startedOn } from '../configure.ts';
 import { addInstances, instances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';

@@ -22,8 +22,7 @@ closeAfterTests(() => lab);
 test('without fencing, a guest runs on if only Corosync dies on its node', async (t) => {
   await withGuests(lab, t, { shop: 'third' }, async ({ client, master, third }) => {
     await lab.exec(master, ['pcs', 'property', 'set', 'stonith-enabled=false']);
-    const tags = ['ocf:node-offline:evidence:lost', 'ocf:node-offline:use-powercycle'];
-    await lab.exec(master, ['gnt-cluster', 'add-tags', ...tags]);
+    await lab.exec(master, ['gnt-cluster', 'add-tags', 'ocf:node-offline:evidence:lost']);
     await lab.exec(third, ['pkill', '-KILL', '-x', 'corosync']);
     await waitForStatus(lab, /GNH345|answers/);
     await lab.exec(

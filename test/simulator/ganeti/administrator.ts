@@ -15,7 +15,7 @@ import {
 } from './config.ts';
 import { type ProgramResult, startDaemon, stopDaemon } from './daemons.ts';
 import { masterFailover } from './failover.ts';
-import { killGuest, shutDownFromInside } from './guests.ts';
+import { killGuest, shutDownFromInside, wakeGuest } from './guests.ts';
 import { listAbleNodes, listRealInstances, type RealInstance } from './instances.ts';
 import { answerLuxi } from './luxi.ts';
 import { failDisk, settleMirrors } from './mirrors.ts';
@@ -84,6 +84,7 @@ interface HostActions {
   corruptSsconf(host: string, key: string, text: string): void;
   removeSsconf(host: string, key: string): void;
   removeMasterIp(host: string): void;
+  ignorePowerCycles(host: string): void;
   runWatcher(host: string): void;
 }
 
@@ -95,7 +96,9 @@ interface GuestActions {
   shutDownFromInside(name: string): void;
   pressPowerButton(name: string): void;
   /** QEMU stops the guest, as after an error of its disk. */
-  pauseGuest(name: string): void;
+  pauseGuest(name: string, status: 'io-error' | 'paused'): void;
+  continueGuest(name: string): void;
+  rebootAndExit(name: string): void;
   /** `host`: Pacemaker name. */
   failDisk(name: string, host: string): void;
   /** Cuts the network for DRBD of these hosts, and joins that of all others. */
@@ -205,6 +208,9 @@ function hostActions(ganeti: Ganeti): HostActions {
     corruptSsconf: (name, key, text) =>
       hostOf(ganeti, name).host.disk.put(ssconf(key), text, { mode: 0o444 }),
     removeSsconf: (name, key) => void hostOf(ganeti, name).host.disk.remove(ssconf(key)),
+    ignorePowerCycles: (name) => {
+      hostOf(ganeti, name).ignoresPowerCycle = true;
+    },
     removeMasterIp: (name) => {
       const ganetiHost = hostOf(ganeti, name);
       removeAddress(ganeti, ganetiHost, masterIpOf(ganetiHost) ?? '');
@@ -234,9 +240,18 @@ function guestActions(ganeti: Ganeti): GuestActions {
       killGuest(ganeti, ganetiHost, name, 'is powered off');
       ganetiHost.poweredOff.add(name);
     }),
-    pauseGuest: whereItRuns((_, __, qemu) => {
-      qemu.status = 'io-error';
+    rebootAndExit: whereItRuns((ganetiHost, name) => {
+      killGuest(ganeti, ganetiHost, name, 'reboots, and its QEMU exits');
+      for (const names of [ganetiHost.poweredOff, ganetiHost.exitsAtReboot]) names.add(name);
     }),
+    pauseGuest: (name, status) =>
+      whereItRuns((_, __, qemu) => {
+        qemu.status = status;
+      })(name),
+    continueGuest: (name) => {
+      for (const ganetiHost of ganeti.hosts)
+        if (ganetiHost.guests.has(name)) wakeGuest(ganeti, ganetiHost, name);
+    },
   };
 }
 

@@ -157,6 +157,7 @@ function makeHost(host: SimHost): GanetiHost {
     runtimes: new Set(),
     userDown: new Set(),
     poweredOff: new Set(),
+    exitsAtReboot: new Set(),
     backups: new Set(),
     drbd: new Map(),
     drbdHelper: '/bin/true',

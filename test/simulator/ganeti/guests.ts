@@ -23,20 +23,31 @@ export function startInitialGuests(ganeti: Ganeti, ganetiHost: GanetiHost, confi
   settleMirrors(ganeti);
 }
 
-/** noded's `instance_start`. If it finds any process of the instance, it starts none and reports success. */
-export function startGuest(ganeti: Ganeti, ganetiHost: GanetiHost, name: string, memory: number): void {
+/**
+ * noded's `instance_start`. If it finds any process of the instance, it starts none and reports success. `half`: it
+ * fails before it lets the guest run.
+ */
+export function startGuest(
+  ganeti: Ganeti,
+  ganetiHost: GanetiHost,
+  name: string,
+  memory: number,
+  how: 'run' | 'paused' | 'half' = 'run',
+): void {
   const found = ganetiHost.guests.get(name);
   if (found !== undefined) {
     if (found.status !== 'running')
       ganeti.world.log(ganetiHost.host, `${name} is not started: it has a process here, ${found.status}`);
     return;
   }
-  const qemu: Qemu = { status: 'paused', memory };
+  const qemu: Qemu = { status: 'prelaunch', memory, startsPaused: how === 'paused' };
   ganetiHost.guests.set(name, qemu);
   ganetiHost.runtimes.add(name);
   ganetiHost.userDown.delete(name);
   ganetiHost.poweredOff.delete(name);
-  runGuest(ganeti, ganetiHost, name, qemu);
+  ganetiHost.exitsAtReboot.delete(name);
+  if (how === 'run') runGuest(ganeti, ganetiHost, name, qemu);
+  else ganeti.world.log(ganetiHost.host, `${name} has a process here, prelaunch`);
 }
 
 /** From now on this process writes to the disk, and acknowledges its writes. */
@@ -187,10 +198,14 @@ export function failTransfer({ world }: Ganeti, { host, guests }: GanetiHost, na
 }
 
 function completeTransfer(ganeti: Ganeti, { name, from, to, source }: Transfer, target: Qemu): void {
+  const { status, startsPaused = false } = source;
   source.status = 'postmigrate';
   source.migration = 'completed';
   source.transfer = undefined;
   target.migration = 'completed';
   ganeti.world.log(from.host, `${name} migrates live to ${to.host.name}`);
-  runGuest(ganeti, to, name, target);
+  target.startsPaused = startsPaused;
+  target.status = status === 'running' ? 'paused' : status;
+  if (status === 'running' && !startsPaused) runGuest(ganeti, to, name, target);
+  else ganeti.world.log(to.host, `${name} has arrived, ${target.status}`);
 }

@@ -7,7 +7,7 @@ import { instanceOfDisk, MIGRATION_PORT, VOLUME_GROUP, volumeOf } from './config
 import { forgetDrbd } from './drbd-devices.ts';
 import { formatDevices } from './drbd-tools.ts';
 import { listStorage } from './equipment.ts';
-import { failTransfer, stopGuest } from './guests.ts';
+import { failTransfer, stopGuest, wakeGuest } from './guests.ts';
 import type { Ganeti, GanetiHost, Qemu } from './state.ts';
 
 /** Returns the payload of the answer. Undefined if the call fails, or if it is none of these calls. */
@@ -25,6 +25,10 @@ export function executeGuestCall(
       return listStorage(ganeti, to, 'groups');
     case '/extstorage_diagnose':
       return listStorage(ganeti, to, 'providers');
+    case '/node_info':
+      return [`${to.host.name}-${to.host.boot}`, null, null];
+    case '/node_powercycle':
+      return schedulePowerCycle(ganeti, to);
     case '/lv_list':
       return Object.fromEntries(
         [...to.copies.keys()].map((copy) => [`${VOLUME_GROUP}/${volumeOf(copy)}`, []]),
@@ -49,6 +53,24 @@ export function executeGuestCall(
     default:
       return undefined;
   }
+}
+
+const POWERCYCLE_MS = 5_000;
+
+/** noded answers first. So its success does not prove that the node is ever down. */
+function schedulePowerCycle(ganeti: Ganeti, to: GanetiHost): string {
+  const { boot } = to.host;
+  ganeti.world.log(to.host, 'noded is asked for a power cycle');
+  ganeti.world.clock.after(POWERCYCLE_MS, () => {
+    if (to.host.boot === boot && to.host.on && to.ignoresPowerCycle !== true) powerCycleHost(ganeti, to);
+  });
+  return 'Reboot scheduled in 5 seconds';
+}
+
+export function powerCycleHost({ world, rebootMs }: Ganeti, { host }: GanetiHost): void {
+  world.log(host, 'power-cycled by Ganeti');
+  world.powerOff(host);
+  world.clock.after(rebootMs, () => world.powerOn(host));
 }
 
 /** What the guests hook prints on this host. Undefined if the real program has to answer, from the host's disks. */
@@ -77,6 +99,11 @@ export function answerGuestsHook(
       for (const [name] of closed) failTransfer(ganeti, ganetiHost, name);
       return JSON.stringify({ kind: 'ended', count: closed.length });
     }
+    case 'wake-guest': {
+      const qemu = ganetiHost.guests.get(request.instance);
+      if (qemu?.status === 'paused') wakeGuest(ganeti, ganetiHost, request.instance);
+      return JSON.stringify({ isRunning: qemu?.status === 'running' });
+    }
     case 'end-backup':
       ganetiHost.backups.delete(request.instance);
       return '{}';
@@ -98,6 +125,7 @@ function reportGuests(ganeti: Ganeti, ganetiHost: GanetiHost): GuestsAnswer<'rep
       hasRuntime: ganetiHost.runtimes.has(name),
     })),
     poweredOff: [...ganetiHost.poweredOff],
+    exitsAtReboot: [...ganetiHost.exitsAtReboot],
     userDown: [...ganetiHost.userDown],
   };
 }

@@ -17,6 +17,7 @@ import {
 import { instanceOpcode } from './instance-jobs.ts';
 import { instanceOf } from './instances.ts';
 import { bringUpMasterIp, callNode, commit, LIMIT_MS, takeDownMasterIp, waitForAnswer } from './network.ts';
+import { powerCycleHost } from './noded-guests.ts';
 import { runSiteHook } from './site-hooks.ts';
 import {
   DATA_DIR,
@@ -204,8 +205,6 @@ function findTagged(operation: Operation): Tagged {
 /** Time for Python, hooks on the master and the queue files. Waiting for other nodes is not included. */
 const OPCODE_MS = 600;
 
-const POWERCYCLE_MS = 5_000;
-
 const OOB_MS = 800;
 
 /** Executes one opcode and returns its result. The caller must hold the locks until then. Throws OpcodeError. */
@@ -257,8 +256,6 @@ async function executeOpcode(operation: Operation): Promise<unknown> {
   switch (op.OP_ID) {
     case 'OP_NODE_SET_PARAMS':
       return await setNodeParams(operation);
-    case 'OP_NODE_POWERCYCLE':
-      return await schedulePowerCycle(operation);
     case 'OP_OOB_COMMAND':
       return await runOobCommand(operation);
     case 'OP_CLUSTER_REDIST_CONF': {
@@ -292,35 +289,6 @@ function nodeOf(config: Configuration, name: unknown): NodeEntry {
   if (node === undefined)
     throw new OpcodeError('OpPrereqError', `Node ${String(name)} not found`, 'unknown_entity');
   return node;
-}
-
-/**
- * The node's own noded schedules the reboot. This is best effort: success does not prove that the node was ever down.
- */
-async function schedulePowerCycle({ ganeti, task, op, config }: Operation): Promise<string> {
-  const node = nodeOf(config(), op.node_name);
-  if (node.uuid === masterOf(config())?.uuid && op.force !== true) {
-    throw new OpcodeError(
-      'OpPrereqError',
-      'The node is the master and the force parameter was not set',
-      'wrong_input',
-    );
-  }
-  const nodeAnswer = await callNode(ganeti, task, ganeti.findHost(node.name), (target) => {
-    const { boot } = target.host;
-    ganeti.world.clock.after(POWERCYCLE_MS, () => {
-      if (target.host.boot === boot) powerCycleHost(ganeti, target);
-    });
-  });
-  if (nodeAnswer.kind === 'failed')
-    throw new OpcodeError('OpExecError', `Failed to schedule the reboot: ${nodeAnswer.message}`);
-  return 'Reboot scheduled in 5 seconds';
-}
-
-function powerCycleHost({ world, rebootMs }: Ganeti, { host }: GanetiHost): void {
-  world.log(host, 'power-cycled by Ganeti');
-  world.powerOff(host);
-  world.clock.after(rebootMs, () => world.powerOn(host));
 }
 
 /**

@@ -194,11 +194,14 @@ export async function startOnPrimary(
   if (startMs !== undefined) await operation.task.sleep(startMs);
   const errorText = `Could not start instance ${name} on node ${on}`;
   const hasFailed = await callOrFail(operation, on, errorText, (ganetiHost) => {
-    if (!ganetiHost.guests.has(name) && !canRun(ganeti, ganetiHost, entry)) return true;
+    const isNew = !ganetiHost.guests.has(name);
+    if (isNew && !canRun(ganeti, ganetiHost, entry)) return true;
+    const isHalf = isNew && ganeti.faults.startHalfFails?.(ganetiHost.host) === true;
+    const how = isHalf ? 'half' : operation.op.startup_paused === true ? 'paused' : 'run';
     // hv_base.py, _InstanceStartupMemory.
     const free = Math.min(entry.memory, freeMemory(ganeti, operation.config(), ganetiHost));
-    startGuest(ganeti, ganetiHost, name, Math.max(entry.min_memory ?? entry.memory, free));
-    return false;
+    startGuest(ganeti, ganetiHost, name, Math.max(entry.min_memory ?? entry.memory, free), how);
+    return isHalf;
   });
   if (!hasFailed) return;
   await shutDownDisks(operation, entry);

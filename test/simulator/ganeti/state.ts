@@ -63,7 +63,9 @@ export interface DiskCopy {
 /** The process of an instance on one host. */
 export interface Qemu {
   /** QEMU's `RunState`. `inmigrate`: the target of a transfer. `postmigrate`: the source after the transfer. */
-  status: 'running' | 'inmigrate' | 'postmigrate' | 'paused' | 'io-error';
+  status: 'running' | 'inmigrate' | 'postmigrate' | 'paused' | 'prelaunch' | 'io-error';
+  /** Its command line has `-S`, which the target of a migration inherits. */
+  startsPaused?: boolean;
   /** QEMU's `MigrationStatus`. */
   migration?: 'active' | 'completed' | 'failed';
   /** Only while it sends its memory. */
@@ -141,6 +143,10 @@ export interface GanetiHost {
   readonly userDown: Set<string>;
   /** The instances whose QEMU has ended after the power button. */
   readonly poweredOff: Set<string>;
+  /** Those of them whose QEMU had `-no-reboot`. */
+  readonly exitsAtReboot: Set<string>;
+  /** Its kernel does nothing when noded asks for a reboot. */
+  ignoresPowerCycle?: boolean;
   /** The instances whose backup this host receives now. */
   readonly backups: Set<string>;
   /** The DRBD devices, by instance name. */
@@ -189,6 +195,8 @@ export interface GanetiFaults {
   failover?: (host: SimHost) => 'exit-1-after' | 'dies' | 'refused' | undefined;
   /** If true, no instance starts on this host. */
   startFails?: (host: SimHost) => boolean;
+  /** If true, this start fails, and leaves a process in `prelaunch`. */
+  startHalfFails?: (host: SimHost) => boolean;
   /** What each node lacks. Key: its name in Ganeti. */
   lacking?: Map<string, Set<Part>>;
   hail?: 'works' | 'hangs' | 'refuses';

@@ -52,6 +52,8 @@ interface NodeCommands {
   kill(node: string): void;
   /** Kills corosync, and Pacemaker ends with it. The host continues to run. */
   killWithCorosync(node: string): void;
+  /** Like `killWithCorosync`, and no later boot starts them. */
+  breakCorosync(node: string): void;
   /** Shuts down Pacemaker, then corosync, then the host. */
   shutdownHost(node: string): void;
   /** Runs `stonith_admin --fence` or `--reboot` on the member `requester`. */
@@ -171,6 +173,11 @@ function nodeCommands(
     start: (node) => daemons.start(findMember(cluster, node)),
     kill: (node) => daemons.kill(findMember(cluster, node)),
     killWithCorosync: (node) => daemons.killWithCorosync(findMember(cluster, node)),
+    breakCorosync: (node) => {
+      const member = findMember(cluster, node);
+      member.isCorosyncBroken = true;
+      daemons.killWithCorosync(member);
+    },
     shutdownHost: (node) => {
       const member = findMember(cluster, node);
       daemons.stop(member, () => {

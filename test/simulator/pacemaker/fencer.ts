@@ -200,7 +200,10 @@ export function confirmFenced(
   const { partition } = origin;
   const observers = partition === undefined ? [origin] : runningMembers(partition, cluster.members);
   for (const member of observers) addEvent(member, event);
-  cluster.world.log(origin.host, `fencing: off ${target.name} confirmed by an administrator`);
+  cluster.world.log(
+    origin.host,
+    `fencing: off ${target.name} confirmed by ${client.includes('powercycle') ? 'a new boot ID' : 'an administrator'}`,
+  );
   reportResult(cluster, event, true, observers, watcher);
 }
 

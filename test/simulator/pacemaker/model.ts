@@ -54,6 +54,8 @@ export interface NodeStatus {
 
 /** Pacemaker on one host. */
 export interface Member {
+  /** A boot starts neither Corosync nor Pacemaker. */
+  isCorosyncBroken?: boolean;
   readonly host: SimHost;
   readonly name: string;
   readonly id: number;

@@ -38,7 +38,8 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
   world.hooks.push({
     poweredOff: (host) => daemons.dies(memberOf(cluster, host)),
     booted: (host) => {
-      if (options.startAtBoot !== false) daemons.start(memberOf(cluster, host));
+      const member = memberOf(cluster, host);
+      if (options.startAtBoot !== false && member.isCorosyncBroken !== true) daemons.start(member);
     },
   });
   const pacemaker = {

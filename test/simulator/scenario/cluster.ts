@@ -253,6 +253,7 @@ export interface ScenarioFaults {
   readonly hangingCibadmin: Set<string>;
   /** Hosts on which no instance can start. */
   readonly startsFail: Set<string>;
+  readonly nextStartHalfFails: Set<string>;
   /** What happens to jobs that start from now on. */
   jobs: 'normal' | 'slow' | 'failing' | 'stuck';
   /** What happens to instance jobs that start from now on. Jobs that only change tags succeed. */

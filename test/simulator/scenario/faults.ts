@@ -33,6 +33,7 @@ export function connectFaults(pacemaker: SimPacemaker, ganeti: SimGaneti, fenceM
     hangingPacemaker: new Set(),
     hangingCibadmin: new Set(),
     startsFail: new Set(),
+    nextStartHalfFails: new Set(),
     jobs: 'normal',
     instanceJobs: 'normal',
     failover: 'normal',
@@ -63,6 +64,7 @@ export function connectFaults(pacemaker: SimPacemaker, ganeti: SimGaneti, fenceM
   ganeti.faults.waitsForLock = ({ OP_ID: opId }) =>
     opId.startsWith('OP_INSTANCE_') && scenario.instanceJobs === 'waiting';
   ganeti.faults.startFails = ({ name }) => scenario.startsFail.has(name);
+  ganeti.faults.startHalfFails = ({ name }) => scenario.nextStartHalfFails.delete(name);
   ganeti.faults.failover = () => (scenario.failover === 'normal' ? undefined : scenario.failover);
   return scenario;
 }

@@ -25,6 +25,10 @@ export const instanceVerbs: Verbs = {
     },
   },
   'start-instance': instanceVerb('gnt-instance startup', { OP_ID: 'OP_INSTANCE_STARTUP' }),
+  'start-paused': instanceVerb('gnt-instance startup --paused', {
+    OP_ID: 'OP_INSTANCE_STARTUP',
+    startup_paused: true,
+  }),
   'stop-instance': {
     usage: 'INSTANCE [no-remember]',
     description: 'gnt-instance shutdown --ignore-offline',
@@ -147,7 +151,16 @@ export const instanceVerbs: Verbs = {
     act: ({ ganeti }) => ganeti.killJobs(),
   },
   'pause-guest': guestVerb('QEMU stops the guest, as after an error of its disk', (ganeti, name) =>
-    ganeti.pauseGuest(name),
+    ganeti.pauseGuest(name, 'io-error'),
+  ),
+  'qemu-stop': guestVerb("a person types stop in its QEMU's monitor", (ganeti, name) =>
+    ganeti.pauseGuest(name, 'paused'),
+  ),
+  'qemu-cont': guestVerb("a person types cont in its QEMU's monitor", (ganeti, name) =>
+    ganeti.continueGuest(name),
+  ),
+  'reboot-and-exit': guestVerb('the guest reboots with reboot_behavior=exit', (ganeti, name) =>
+    ganeti.rebootAndExit(name),
   ),
   'user-shutdown': guestVerb('the guest switches itself off', (ganeti, name) =>
     ganeti.shutDownFromInside(name),
@@ -157,6 +170,11 @@ export const instanceVerbs: Verbs = {
   ),
   'starts-fail': forEachHost('HOST…', 'no instance can start there', ({ faults }, { name }) =>
     faults.startsFail.add(name),
+  ),
+  'next-start-half-fails': forEachHost(
+    'HOST…',
+    'the next start there fails, and leaves a QEMU in prelaunch',
+    ({ faults }, { name }) => faults.nextStartHalfFails.add(name),
   ),
   'starts-work': forEachHost('HOST…', 'instances can start there again', ({ faults }, { name }) =>
     faults.startsFail.delete(name),

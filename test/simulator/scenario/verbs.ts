@@ -139,6 +139,11 @@ const pacemakerVerbs: Verbs = {
     'Pacemaker and corosync are killed, and all other programs run on',
     ({ pacemaker }, { name }) => pacemaker.killWithCorosync(name),
   ),
+  'break-cluster': forEachHost(
+    'HOST…',
+    'like kill-cluster, and they do not start at a boot either',
+    ({ pacemaker }, { name }) => pacemaker.breakCorosync(name),
+  ),
   'rings-change': {
     usage: 'DURATION',
     description: 'for this time corosync forms a new ring with the same members every 4 s',
@@ -303,6 +308,11 @@ const ganetiVerbs: Verbs = {
   'remove-pause-file': forEachHost('HOST…', 'the file is removed', (_, { disk }) => {
     disk.remove(PAUSE_FILE);
   }),
+  'ignore-powercycle': forEachHost(
+    'HOST…',
+    'its noded accepts a power cycle, but the host does not reboot',
+    ({ ganeti }, { name }) => ganeti.ignorePowerCycles(name),
+  ),
   'remove-master-ip': forEachHost('HOST…', 'the master IP is removed from it', ({ ganeti }, { name }) =>
     ganeti.removeMasterIp(name),
   ),

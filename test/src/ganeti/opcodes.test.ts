@@ -13,7 +13,6 @@ import {
   type Opcode,
   OpcodeRefusedError,
   offlineNode,
-  powercycleNode,
   powerOffNode,
   reinstall,
   removeTags,
@@ -29,7 +28,6 @@ for (const name of ['', ' ', '\t', 'h3 h2', 'h3\n', '-f', '--force', 'h3;reboot'
   it(`no opcode is built for the invalid node name ${JSON.stringify(name)}`, () => {
     const refused = (error: unknown): boolean => error instanceof OpcodeRefusedError && error.given === name;
     assert.throws(() => offlineNode(name, { autoPromote: false }, WHY), refused);
-    assert.throws(() => powercycleNode(name, WHY), refused);
     assert.throws(() => powerOffNode(name, WHY), refused);
   });
 }

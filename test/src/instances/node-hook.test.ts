@@ -15,7 +15,12 @@ const RUNNING = { name: 'web.lab.test', status: 'running', hasRuntime: false };
 
 describe('the report of the guests of a node', () => {
   it('is empty on a node without KVM', async () => {
-    assert.deepEqual(await reportGuests(scopedMachine().env), { guests: [], userDown: [], poweredOff: [] });
+    assert.deepEqual(await reportGuests(scopedMachine().env), {
+      guests: [],
+      userDown: [],
+      poweredOff: [],
+      exitsAtReboot: [],
+    });
   });
 
   it('has the state of each QEMU, and asks nothing that changes it', async () => {
@@ -66,7 +71,18 @@ describe('the report of the guests of a node', () => {
       guests: [],
       userDown: ['web.lab.test'],
       poweredOff: [],
+      exitsAtReboot: [],
     });
+  });
+
+  it('names the guests whose QEMU may have ended because they rebooted', async () => {
+    const machine = scopedMachine();
+    for (const [name, option] of Object.entries({ web: '-no-reboot', db: '-daemonize' })) {
+      machine.put(`${KVM_DIR}/conf/${name}.runtime`, JSON.stringify([['kvm', option], [], {}]));
+      machine.put(`/var/log/ganeti/kvm/${name}.log`, '');
+    }
+    const { poweredOff, exitsAtReboot } = await reportGuests(machine.env);
+    assert.deepEqual([poweredOff.toSorted(), exitsAtReboot], [['db', 'web'], ['web']]);
   });
 
   /** Returns the report, and the commands that were run. `stored`: what the metadata of minor 3 say. */
@@ -167,6 +183,22 @@ describe('the report of the guests of a node', () => {
     });
     assert.deepEqual((await reportGuests(machine.env)).guests, [RUNNING]);
   });
+});
+
+describe('the order to wake a guest', () => {
+  for (const status of ['paused', 'postmigrate', 'io-error', 'prelaunch']) {
+    const isWoken = status === 'paused';
+    it(`${isWoken ? 'wakes' : 'does not wake'} a QEMU with the status ${status}`, async () => {
+      const machine = scopedMachine();
+      let now = status;
+      await startQmp(machine, 'web.lab.test', (command, socket) => {
+        if (command === 'cont') now = 'running';
+        socket.write(answerQmp(command, now));
+      });
+      const vars = toHookVars({ kind: 'wake-guest', instance: 'web.lab.test' });
+      assert.deepEqual(await answerGuestsRequest({ ...machine.env, vars }), { isRunning: isWoken });
+    });
+  }
 });
 
 /** The hook's three seconds pass this much faster, unless a QEMU sends something. */

@@ -6,6 +6,7 @@ import type { ObservedInstance } from '../../../src/instances/facts.ts';
 import { type ObserveRequest, observeInstances } from '../../../src/instances/observe.ts';
 import { fails } from '../../luxi-cluster/queue.ts';
 import type { World } from '../../programs/world.ts';
+import { stateOf as nodeStateOf } from '../cluster/rules/small-snapshot.ts';
 import { mortal } from '../repair/on-master.ts';
 import { beforeListing, H2, H3, membershipOf, refuse, WEB, withInstance } from './on-cluster.ts';
 
@@ -52,6 +53,19 @@ withInstance(
     }
   },
 );
+
+withInstance('a power-cycled node is asked also if a short probe would miss it', async (luxid, world) => {
+  luxid.cluster.instance('web').running = false;
+  const { env } = mortal(world.root);
+  const probeTcp = async () => ({ kind: 'failed', code: 'ETIMEDOUT', message: 'timed out' }) as const;
+  const { states, ...membership } = membershipOf();
+  const cycled = new Map([...states, [H3, nodeStateOf(H3, 'fenced power-cycled')]]);
+  const given = {
+    env: { ...env, net: { ...env.net, probeTcp } },
+    membership: { ...membership, states: cycled },
+  };
+  assert.equal(await stateOf(world, given), 'down');
+});
 
 withInstance('a fenced node that answers again is believed', async (luxid, world) => {
   Object.assign(luxid.cluster.node(H3), { offline: true, runsOffline: true });

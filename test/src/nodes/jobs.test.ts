@@ -32,7 +32,7 @@ const ENDED: LogEvent = {
   text: '',
 };
 
-const POWERED: LogEvent = { ...ENDED, event: 'job-ended', what: 'powercycle' };
+const POWERED: LogEvent = { ...ENDED, event: 'job-ended', what: 'poweroff' };
 const WAITING: LogEvent = { event: 'decided', node: 'h3', decision: 'offline', text: '' };
 
 for (const [title, nowMs, events, isListed] of [
@@ -130,14 +130,12 @@ test('an unanswered job request may have been accepted, an unanswered query chan
 });
 
 test('the message names what the next pass will do, and what will not be done at all', () => {
-  const none = { usePoweroff: false, usePowercycle: false, onReturn: 'offline' } as const;
+  const none = { usePoweroff: false, onReturn: 'offline' } as const;
   const power = { ...none, usePoweroff: true };
   const readmit = { ...none, onReturn: 'readmit' } as const;
   const done = { offlined: ['h3'], powered: [], tagged: [] };
   assert.match(describeExpiredSnapshot(['h3', 'h4'], done, none) ?? '', /the next passes mark h4 offline\. /);
   assert.match(describeExpiredSnapshot(['h3'], done, power) ?? '', /: the next pass powers off h3\. /);
-  const cycle = { ...none, usePowercycle: true };
-  assert.match(describeExpiredSnapshot(['h3'], done, cycle) ?? '', /: no power job for h3\. /);
   assert.match(
     describeExpiredSnapshot(['h3'], done, readmit) ?? '',
     /: h3 is not set online automatically\. /,

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { isDead } from '../../../../src/cluster/rules/dead.ts';
+import { hasRebootedEmpty, isDead } from '../../../../src/cluster/rules/dead.ts';
 import {
   countTolerableFailures,
   keepsQuorumWithout,
@@ -18,6 +18,7 @@ describe('a silent node', () => {
   const PROVEN = { ...OFFLINE, isOfflineSinceProof: true };
   for (const [title, state, given, expected] of [
     ['is dead after its fencing', 'fenced fencing-proven', {}, true],
+    ['is not dead after a power cycle, because it has been on since', 'fenced power-cycled', OFFLINE, false],
     ['is not dead because it is offline', 'lost gone-unfenced', OFFLINE, false],
     [
       'is dead if it has been offline since an old fencing',
@@ -46,6 +47,15 @@ describe('a silent node', () => {
       };
       assert.equal(isDead(node), expected);
     });
+});
+
+it('only a new boot ID without a guest shows that a power cycle has ended the guests', () => {
+  const empty = { kind: 'ok', bootId: 'new', guests: [] } as const;
+  assert.equal(hasRebootedEmpty('old', empty), true);
+  assert.equal(hasRebootedEmpty('new', empty), false);
+  assert.equal(hasRebootedEmpty(undefined, empty), false);
+  assert.equal(hasRebootedEmpty('old', { ...empty, guests: ['web'] }), false);
+  assert.equal(hasRebootedEmpty('old', { kind: 'failed', message: 'timed out' }), false);
 });
 
 const STATES = [

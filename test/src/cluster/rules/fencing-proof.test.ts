@@ -322,3 +322,13 @@ describe('a fenced node that answers over the network', () => {
     assert.equal(markAnswered(marked, ['h3'], 99), marked);
   });
 });
+
+it('a confirmation after a power cycle is remembered as a power cycle, and any other one as off', () => {
+  const actionOf = (client: string) => {
+    const fenceEvents = [{ ...EVENT, completedMs: T0 + 18_000, client }];
+    const evidence = evidenceAfter(MEMBER, [20, 13, 'offline', [], { fenceEvents }]);
+    return evidence.kind === 'proof' ? evidence.events.map(({ action }) => action) : [];
+  };
+  assert.deepEqual(actionOf('stonith_admin.77.ganeti-ha-powercycle'), ['power cycle']);
+  assert.deepEqual(actionOf('stonith_admin.77.ganeti-ha-recover'), ['off']);
+});

@@ -128,7 +128,18 @@ const FACTS: NodeFacts = {
   notifiedFenced: false,
   simulatedUnproven: false,
 };
-const PROOF: Partial<NodeFacts> = { fencing: { kind: 'proof', events: [], text: 'x was fenced' } };
+function provenBy(...actions: readonly string[]): Partial<NodeFacts> {
+  const events = actions.map((action) => ({
+    id: action,
+    action,
+    firstSeenMs: 0,
+    wasObserved: true,
+    goneSince: true,
+  }));
+  return { fencing: { kind: 'proof', events, text: 'x was fenced' } };
+}
+
+const PROOF = provenBy('off');
 
 type Case = readonly [string, Partial<NodeFacts>, string, Partial<ClusterFacts & { kind: 'ok' }>?];
 
@@ -154,6 +165,8 @@ table('a node with a confirmed fencing', PROOF, [
   ['that Pacemaker does not list', { seen: undefined }, 'unknown not-in-pacemaker'],
   ['that is a guest node', shown({ type: 'guest' }), 'unknown not-a-cluster-node'],
   ['in maintenance', shown({ maintenance: true }), 'fenced fencing-proven'],
+  ['that was a power cycle', provenBy('power cycle'), 'fenced power-cycled'],
+  ['after its power cycle', provenBy('power cycle', 'off'), 'fenced fencing-proven'],
   [
     'that a simulation hides, without quorum,',
     { simulatedUnproven: true },
@@ -341,6 +354,11 @@ describe('an answer over the network', () => {
       String(textsAfter('lost', 'shunned')),
       /^h3 was up when it was shunned, although h3: gone-unfenced/,
     );
+  });
+
+  it('does not contradict a power cycle if the node has rebooted, and runs no guest', () => {
+    const cycled = [stateOf('h3', 'fenced power-cycled')];
+    assert.deepEqual(applyNetworkAnswers(cycled, [{ node: 'h3', answers: 'rebooted' }]), cycled);
   });
 
   it('does not change other nodes', () => {

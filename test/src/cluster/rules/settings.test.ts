@@ -9,7 +9,6 @@ import { readParameters } from '../../../../src/ocf/call.ts';
 const DEFAULTS = {
   evidence: 'fenced',
   limit: undefined,
-  usePowercycle: false,
   usePoweroff: false,
   cooldownMs: 600_000,
   drainOnLeave: false,
@@ -44,7 +43,6 @@ it('the defaults apply without tags, and tags of other programs change nothing',
 
 /** A tag, what it sets, and riskier or invalid tags that have no effect beside it. */
 const TAGS: readonly [string, Partial<Settings>, string[]?][] = [
-  ['use-powercycle', { usePowercycle: true }],
   ['use-poweroff', { usePoweroff: true }],
   ['drain-on-leave', { drainOnLeave: true }],
   ['evidence:lost', { evidence: 'lost' }],

@@ -2,8 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { JOB_MARK } from '../../../../src/ganeti/conditions.ts';
 import type { Activity } from '../../../../src/instances/facts.ts';
-import { isRunningAtHome, listJobsSince } from '../../../../src/instances/rules/jobs.ts';
+import { findUnfinishedWork, isRunningAtHome, listJobsSince } from '../../../../src/instances/rules/jobs.ts';
 import { instanceJob } from '../sightings.ts';
 
 const SEEN = { job: 7, atMs: 1_000_000 };
@@ -37,4 +38,33 @@ for (const [title, guests, haveAllAnswered, isAtHome] of [
   ['a guest that is only listed may be on its way to a silent node', [on('a', 'listed')], false, false],
 ] as const) {
   it(title, () => assert.equal(isRunningAtHome(guests, 'a', haveAllAnswered), isAtHome));
+}
+
+const OURS = { source: 'gnt-ha', endedMs: 990_000 };
+const MIGRATED = { ...OURS, opcodes: ['OP_INSTANCE_MIGRATE'], status: 'success' } as const;
+const NOT_STARTED = { ...OURS, opcodes: ['OP_INSTANCE_STARTUP'], status: 'failed' } as const;
+const BY_HAND = { source: undefined };
+
+for (const [title, jobs, expected] of [
+  ['our migration explains a pause', [MIGRATED], 'migration'],
+  ["a person's migration explains no pause", [{ ...MIGRATED, ...BY_HAND }], undefined],
+  ['our balancing explains a pause', [{ ...MIGRATED, source: 'hbal', reasons: [JOB_MARK] }], 'migration'],
+  ["a person's balancing explains no pause", [{ ...MIGRATED, source: 'hbal' }], undefined],
+  ['our migration of a paused guest explains no pause', [{ ...MIGRATED, wantsPause: true }], undefined],
+  ['a migration that has not ended explains no pause', [{ ...MIGRATED, status: 'unfinished' }], undefined],
+  ['an old migration explains no pause', [{ ...MIGRATED, endedMs: 0 }], undefined],
+  ['our failed start explains a process', [NOT_STARTED], 'failed-start'],
+  ["a person's failed start explains no process", [{ ...NOT_STARTED, ...BY_HAND }], undefined],
+  [
+    "the watcher's start does not hide our failed one",
+    [NOT_STARTED, { ...NOT_STARTED, ...BY_HAND, status: 'success' }],
+    'failed-start',
+  ],
+  [
+    'a start with --paused ends what our failed start explains',
+    [NOT_STARTED, { ...NOT_STARTED, ...BY_HAND, status: 'success', wantsPause: true }],
+    undefined,
+  ],
+] as const) {
+  it(title, () => assert.equal(findUnfinishedWork(jobs.map(instanceJob), 1_000_000)?.kind, expected));
 }

@@ -222,3 +222,10 @@ describe('a QEMU', () => {
       assert.equal(toActivity({ name: 'web', status, migration, hasRuntime: true }), activity);
     });
 });
+
+it('a guest that our migration has frozen is woken although a later job works on it', () => {
+  const sighting = sightingOf({ a: 'paused', job: 8 });
+  assert.equal(decideInstanceState(sighting).kind, 'busy');
+  const state = decideInstanceState({ ...sighting, unfinished: { kind: 'migration', job: 7 } });
+  assert.equal(state.kind === 'paused' && state.frozenOn, 'a');
+});
