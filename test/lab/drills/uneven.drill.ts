@@ -30,7 +30,8 @@ function listAdditions(node: string): readonly string[] {
   const onVlan = '-t diskless --net 0:link=br-vlan';
   return [
     `gnt-cluster modify --enabled-hypervisors=kvm,fake --enabled-disk-templates=${TEMPLATES} --ipolicy-disk-templates=${TEMPLATES}`,
-    'gnt-instance modify -H cdrom_image_path=/srv/install.iso shop',
+    // As a virtio device the image would become the guest's first disk.
+    'gnt-instance modify -H cdrom_image_path=/srv/install.iso,cdrom_disk_type=ide shop',
     add('zfs', '-B memory=128 -t ext --disk 0:size=32M,provider=local'),
     add('vlan', `-B memory=128 ${onVlan}`),
     add('balloon', `-B minmem=128,maxmem=4000000 ${onVlan} --ignore-ipolicy --tags=ocf:repair:priority:90`),
