@@ -54,6 +54,7 @@ const NEEDED = filesOf(
   'src/state/progress.ts',
   'src/state/repair-state.ts',
   'src/state/run-state.ts',
+  'src/state/sickness.ts',
   'src/state/state-file.ts',
 );
 

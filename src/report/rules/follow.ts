@@ -141,6 +141,12 @@ function findRequest(node: string, sinceMs: number, facts: FailureFacts): Failed
     : { client: event.client, origin: event.origin, reason: reasons.get(node) ?? null };
 }
 
+/** A power cycle follows Pacemaker's own request, and replaces it in the report. */
+function findPowerCycle(node: string, sinceMs: number, facts: FailureFacts): FailedNode['request'] {
+  const { client = '', origin = '' } = findFirstFencing(node, sinceMs, facts) ?? {};
+  return findRequesterOf(client) === 'powercycle' ? { client, origin, reason: null } : null;
+}
+
 /** Pacemaker 2.1 gives the time of a fencing without fractions. */
 const WHOLE_SECOND_MS = 1_000;
 
@@ -224,12 +230,13 @@ function followNode(failed: FailedNode, { seenMs }: FailureRecord, facts: Failur
   const jobEndMs = submitted?.event === 'offline-submitted' ? jobEnds.get(submitted.job) : undefined;
   const isOwnJob = jobEndMs !== undefined && jobEndMs >= (fencedMs ?? noticedMs ?? 0);
   const offlineMs = ssconf.offlineNodes.includes(node) ? (isOwnJob ? jobEndMs : nowMs) : null;
+  const sinceMs = (noticedMs ?? seenMs) - WHOLE_SECOND_MS;
   return {
     ...failed,
     ...findHold(node, (noticedMs ?? fencedMs ?? seenMs) - WHOLE_SECOND_MS, facts),
     ...(hasFailedFencing(node, noticedMs ?? seenMs, facts) && { hasFailedFencing: true }),
     fencedMs: fencedMs === null ? null : Math.max(fencedMs, noticedMs ?? 0),
-    request: failed.request ?? findRequest(node, (noticedMs ?? seenMs) - WHOLE_SECOND_MS, facts),
+    request: findPowerCycle(node, sinceMs, facts) ?? failed.request ?? findRequest(node, sinceMs, facts),
     offlineMs: failed.offlineMs ?? offlineMs,
     returnedMs: state === 'member' || !ssconf.nodeList.includes(node) ? nowMs : null,
   };

@@ -256,7 +256,7 @@ describe("harep's table", () => {
     const repaired = { ...HEALTHY, tags: [pending] };
     assert.deepEqual(counted([repaired], { jobs: [job(17, { status: 'success' })] }), ['Healthy: 1']);
     const failed = { tags: [record('pending:failover:ID:15+16+17')] };
-    const jobs = [15, 16, 17].map((id) => job(id, { status: 'failed' }));
+    const jobs = [15, 16, 17].map((id) => job(id, { status: 'failed', endedMs: id * 60_000 }));
     assert.deepEqual(counted([failed], { jobs }), ['Failure: 1']);
     assert.deepEqual(counted([{ tags: [pending] }], { jobs: [job(17, { status: 'unfinished' })] }), [
       'Pending repair: 1',

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { queryUnfinishedInstanceJobs } from '../../../src/ganeti/instances.ts';
+import { queryFailedInstanceJobs } from '../../../src/ganeti/instances.ts';
 import { killIfWaiting } from '../../../src/ganeti/jobs.ts';
 import type { LuxiCall } from '../../../src/ganeti/luxi.ts';
 import { scopedMachine } from './on-machine.ts';
@@ -52,7 +52,7 @@ async function readDeadJob(opId: string, hasBegun: boolean) {
     const names = (args as readonly [string, readonly string[]])[1];
     return { fields: names.map((name) => ({ name })), data: [names.map((name) => [0, cells[name]])] };
   };
-  const [job] = await queryUnfinishedInstanceJobs(call, 0);
+  const [job] = await queryFailedInstanceJobs(call);
   return [job?.status, job?.untouched, job?.failedAtTags];
 }
 

@@ -45,6 +45,8 @@ const ACTIONS: Readonly<
 > = {
   cutPower: [(given) => power.cutPower(env, given, 'fence', TARGET)],
   restorePower: [(given) => power.restorePower(env, given, 'h2'), 'rehearsal'],
+  powerCycle: [(given) => power.powerCycle(NODED, given, TARGET, { enabled: ['kvm'], parameters: {} })],
+  confirmPowerCycle: [(given) => power.confirmPowerCycle(env, given, TARGET)],
   confirmOff: [(given) => power.confirmOff(env, given, 'h2'), 'person'],
   submitJob: [(given) => jobs.submitJob(call, given, [offlineNode('h2', { autoPromote: false }, WHY)])],
   submitJobs: [(situation) => jobs.submitJobs(call, [{ situation, ops: [startup('web', WHY)] }])],
