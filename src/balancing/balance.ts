@@ -85,7 +85,9 @@ async function listDemanding(env: Env, { nodes, instances }: RepairFacts): Promi
   );
   return instances.flatMap(({ name, primary }) => {
     const group = online.get(nodes.get(primary)?.group ?? '') ?? [];
-    return group.every((node) => survey?.answers.has(node) && !findLack(survey, name, node)) ? [] : [name];
+    return group.every((node) => survey?.answers.has(node) && !findLack(survey, name, node, true))
+      ? []
+      : [name];
   });
 }
 

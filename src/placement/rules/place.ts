@@ -121,7 +121,7 @@ export function findObjectionsToReturn(
   for (const instance of instances) {
     const assess = placer.createAssessor(instance, group);
     const [there, here] = [assess(home), assess(facts.layout?.residents.get(instance)?.primary ?? '')];
-    const lack = facts.survey?.mayBePrepared ? undefined : findLack(facts.survey, instance, home);
+    const lack = facts.survey?.mayBePrepared ? undefined : findLack(facts.survey, instance, home, true);
     const objection = lack ?? (compareBroken(there, here) > 0 ? describeBroken(there) : undefined);
     if (objection === undefined) placer.move(instance, home);
     else objections.set(instance, objection);
@@ -219,7 +219,7 @@ class Placer {
     const [first] = chosen;
     const isNamed =
       tried.length > 0 ||
-      this.#rooms.some((room) => room.group === group && findLack(this.#facts.survey, instance, room.name));
+      this.#rooms.some((room) => room.group === group && this.#findLack(request, room.name));
     const node = isNamed || first?.room.free !== undefined ? first?.room.name : undefined;
     if (move !== 'none' && node !== undefined) this.move(instance, node);
     const named = isNamed ? { named: chosen.map(({ room }) => room.name) } : {};
@@ -240,9 +240,9 @@ class Placer {
     );
     if (possible[0] === undefined) return noPlace('its group has too few other online nodes');
     // Scenario: `a-failover-avoids-nodes-that-lack-a-bridge-a-file-or-the-storage`.
-    const able = possible.filter(({ name }) => survey?.mayBePrepared || !findLack(survey, instance, name));
+    const able = possible.filter(({ name }) => survey?.mayBePrepared || !this.#findLack(request, name));
     if (able.length === 0)
-      return { ...noPlace(findLack(survey, instance, possible[0].name) ?? ''), isLacking: true };
+      return { ...noPlace(this.#findLack(request, possible[0].name) ?? ''), isLacking: true };
     const assessed = able.map((room) => ({ room, broken: assess(room.name) }));
     // A live migration against the migration tags would fail, or crash the guest. A guest that boots anew is not
     // affected.
@@ -259,6 +259,11 @@ class Placer {
     return noPlace(describeShortage(demandOn(this.#facts, able[0]?.name ?? '', instance, need)));
   }
 
+  #findLack({ instance, needs }: PlacementRequest, node: string): string | undefined {
+    const getsDisks = needs.some(({ disk }) => disk > 0);
+    return findLack(this.#facts.survey, instance, node, getsDisks);
+  }
+
   /** Ganeti wants `minmem` of ordinary memory to be free, even for a guest on huge pages. */
   #hasRoom({ name, free }: Room, instance: string, need: Need): boolean {
     const demand = demandOn(this.#facts, name, instance, need);
@@ -268,12 +273,13 @@ class Placer {
   }
 
   /** Keeps the nodes on which the job is most likely to succeed, and to do so at once. That outranks all soft rules. */
-  #prefer(choices: readonly Choice[], { instance, move, tried = [] }: PlacementRequest): readonly Choice[] {
+  #prefer(choices: readonly Choice[], request: PlacementRequest): readonly Choice[] {
+    const { move, tried = [] } = request;
     const { survey } = this.#facts;
     const drawbacks: readonly ((room: Room) => number | boolean)[] = [
       // Scenario: `a-guest-that-is-down-tries-each-node-before-it-waits`.
       ({ name }) => tried.indexOf(name),
-      ({ name }) => findLack(survey, instance, name) !== undefined,
+      ({ name }) => this.#findLack(request, name) !== undefined,
       // Scenario: `a-failover-avoids-a-node-with-a-full-run`.
       ({ isSick }) => isSick === true,
       ({ name }) => survey?.answers.has(name) === false,

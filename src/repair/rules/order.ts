@@ -129,7 +129,7 @@ function findFollowers<Step extends UrgentStep>(
       instance.observed.mirror === 'none' &&
       nodes.get(instance.primary)?.state === 'dead' &&
       survey?.answers.has(target) === true &&
-      findLack(survey, instance.name, target) === undefined,
+      findLack(survey, instance.name, target, false) === undefined,
   );
   // An earlier pass has submitted the first one.
   const hasLeader =

@@ -165,6 +165,16 @@ describe('nodes that differ', () => {
     assert.deepEqual(predict(surveyed([guest('web')], { b: LACKS, c: LACKS })), ['web node-lacks']);
   });
 
+  it('a mirror fails over to its secondary node although LVM does not list the volume group there', () => {
+    const db = {
+      ...guest('db', { template: 'drbd', secondary: 'c' }),
+      observed: { ...RUNNING, mirror: 'in-sync' },
+    } as const;
+    const missing = ['the volume group xenvg'];
+    const needs = { ofInstances: new Map([['db', missing]]), preallocating: new Set<string>() };
+    assert.deepEqual(predict(surveyed([db], { b: HAS, c: { missing } }, { needs })), ['db c']);
+  });
+
   it('with hooks of the site, which may provide the file, such a node is the last resort', () => {
     const place = (answers: Record<string, Equipment>) => {
       const facts = assumeFailure(surveyed([guest('web')], answers, { mayBePrepared: true }), ['a']);
