@@ -77,10 +77,15 @@ const RECOVERY_MS = 240_000;
 const ASKED_AGAIN_MS = 280_000;
 
 /** Faults that show only when they strike. No check before could know of them. */
-function hasHiddenFault({ faults, world }: SimCluster): boolean {
+function hasHiddenFault({ faults, world, ganeti }: SimCluster): boolean {
   const { jobs, instanceJobs, failover, startsFail, crash, fencingTakes } = faults;
   const isCut = world.hosts.some(({ on, segment }) => on && segment !== 0);
+  // The site has declared this storage shared, and no question shows that a node does not reach it.
+  const isMisdeclared = [...(ganeti.faults.lacking?.values() ?? [])].some((parts) =>
+    parts.has('ext-volumes'),
+  );
   return (
+    isMisdeclared ||
     [jobs, instanceJobs, failover].some((fault) => fault !== 'normal') ||
     startsFail.size + crash.size + fencingTakes.size > 0 ||
     isCut
