@@ -36,14 +36,17 @@ function formatSnapshot({ snapshot, role, gaps, repairs }: Saved): string {
   return `${JSON.stringify({ format: FORMAT, gaps, snapshot, role: role?.snapshot, repairs }, toJson, 1)}\n`;
 }
 
-/** JSON has no maps and no infinity, which is the free disk space of a node without LVM. */
+/** JSON has no maps, no sets and no infinity, which is the free disk space of a node without LVM. */
 function toJson(_: string, value: unknown): unknown {
   if (value instanceof Map) return { map: [...value] };
+  if (value instanceof Set) return { set: [...value] };
   return typeof value === 'number' && !Number.isFinite(value) ? { number: String(value) } : value;
 }
 
 function fromJson(_: string, value: unknown): unknown {
   if (typeof value !== 'object' || value === null || Object.keys(value).length !== 1) return value;
+  if (Object.keys(value).join() === 'set' && 'set' in value && Array.isArray(value.set))
+    return new Set(value.set);
   if ('map' in value && Array.isArray(value.map)) return new Map(value.map as [unknown, unknown][]);
   return 'number' in value && typeof value.number === 'string' ? Number(value.number) : value;
 }
