@@ -45,8 +45,7 @@ function toJson(_: string, value: unknown): unknown {
 
 function fromJson(_: string, value: unknown): unknown {
   if (typeof value !== 'object' || value === null || Object.keys(value).length !== 1) return value;
-  if (Object.keys(value).join() === 'set' && 'set' in value && Array.isArray(value.set))
-    return new Set(value.set);
+  if ('set' in value && Array.isArray(value.set)) return new Set(value.set);
   if ('map' in value && Array.isArray(value.map)) return new Map(value.map as [unknown, unknown][]);
   return 'number' in value && typeof value.number === 'string' ? Number(value.number) : value;
 }
