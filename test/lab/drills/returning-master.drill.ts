@@ -28,7 +28,7 @@ import {
   type Mark,
   markNow,
 } from './invariants.ts';
-import { assertNotified } from './notified.ts';
+import { assertNotified, waitForNotification } from './notified.ts';
 
 const { drill } = drillsOn({ hosts: 3, update: QUICK_MONITORS });
 
@@ -77,14 +77,14 @@ drill('after a switchover the new master marks a fenced node offline', async (sc
   await lab.exec(old, ['pcs', 'resource', 'move', 'ganeti-master', master], { timeoutMs: 180_000 });
   assert.equal(await lab.ganetiMaster(), master);
   await lab.kill(victim);
-  const { fenced } = await waitForOffline(lab, victim, mark.since, 60_000);
+  await waitForOffline(lab, victim, mark.since, 60_000);
   const entries = loggedSince(lab, mark);
   const submitted = entries.filter(({ event }) => event === 'offline-submitted');
   assert.deepEqual(
     submitted.map(({ node }) => node),
     [fullName(victim)],
   );
-  assertNotified(entries, (fenced ?? 0) * 1_000);
+  assertNotified(entries, await waitForNotification(lab, master));
   return { fenced: [victim], offlined: [victim], offlineNow: [victim] };
 });
 
