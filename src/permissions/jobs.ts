@@ -1,16 +1,12 @@
 // The actions that submit or end jobs of Ganeti. The opcodes of a job determine which rows of the table it needs.
 
-import type { Attempt, Failure } from '../env/attempt.ts';
-import { DONE } from '../env/attempt.ts';
+import { type Attempt, DONE, type Failure } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
-import type { Submission } from '../ganeti/jobs.ts';
-import { cancelJob, killIfWaiting, killJob, sendJob, sendJobs } from '../ganeti/jobs.ts';
-import type { LuxiCall } from '../ganeti/luxi.ts';
-import { LuxiError } from '../ganeti/luxi.ts';
+import { cancelJob, killIfWaiting, killJob, type Submission, sendJob, sendJobs } from '../ganeti/jobs.ts';
+import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import type { Opcode } from '../ganeti/opcodes.ts';
 import { ifAllowed } from './guard.ts';
-import type { GuardedAction, Refusal, Situation } from './rules/table.ts';
-import { findRefusal, isAllowed } from './rules/table.ts';
+import { findRefusal, type GuardedAction, isAllowed, type Refusal, type Situation } from './rules/table.ts';
 
 const ACTIONS_BY_OPCODE: Readonly<Record<string, GuardedAction>> = {
   OP_OOB_COMMAND: 'power-job',

@@ -2,14 +2,11 @@
 
 import type { Attempt, Failure } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
-import type { Daemon, DaemonResult } from '../ganeti/daemons.ts';
-import { restartDaemon } from '../ganeti/daemons.ts';
+import { type Daemon, type DaemonResult, restartDaemon } from '../ganeti/daemons.ts';
 import type { GuestInstance } from '../ganeti/guest-config.ts';
-import type { GuestsOrder, HookResult } from '../ganeti/guests-hook.ts';
-import { runGuestsHook } from '../ganeti/guests-hook.ts';
+import { type GuestsOrder, type HookResult, runGuestsHook } from '../ganeti/guests-hook.ts';
 import { runHookOn, toHookVars } from '../ganeti/noded.ts';
-import type { Noded } from '../ganeti/noded-guests.ts';
-import { killGuestOn, removeVolumeOn } from '../ganeti/noded-guests.ts';
+import { killGuestOn, type Noded, removeVolumeOn } from '../ganeti/noded-guests.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
 import { setAttributeOfAny, setConnection, setStandby } from '../pacemaker/attributes.ts';

@@ -6,8 +6,7 @@ import type { Hypervisors } from '../ganeti/noded.ts';
 import { type Noded, powerCycleHost } from '../ganeti/noded-guests.ts';
 import { confirmPowerOff, switchPower } from '../pacemaker/fencing.ts';
 import { ifAllowed } from './guard.ts';
-import type { FencingTarget } from './rules/situation.ts';
-import { withTarget } from './rules/situation.ts';
+import { type FencingTarget, withTarget } from './rules/situation.ts';
 import type { Situation } from './rules/table.ts';
 
 /**

@@ -2,7 +2,6 @@
 
 import { type NumberSetting, readNumberTags } from '../cluster/rules/settings.ts';
 import { MAX_TAG_LENGTH } from '../ganeti/names.ts';
-import type { Sharing } from './facts.ts';
 import {
   type PendingRepair,
   type PolicySource,
@@ -10,6 +9,7 @@ import {
   type RepairFacts,
   type RepairLimits,
   type RepairType,
+  type Sharing,
   type TagChange,
   type Wait,
 } from './facts.ts';

@@ -14,7 +14,6 @@ import { withConditions } from '../../permissions/rules/situation.ts';
 import { isForbiddenByMode } from '../../permissions/rules/table.ts';
 import { type InstancePrediction, isRiskAccepted, predictInstances } from '../../repair/rules/prediction.ts';
 import { collectFencingFacts, planFencing } from './fencing-plan.ts';
-import type { MasterFacts } from './finding.ts';
 import {
   adviseSilent,
   type CheckFacts,
@@ -24,6 +23,7 @@ import {
   findWorst,
   hasCode,
   MASTER_AGENTS,
+  type MasterFacts,
   type SimulatedFailure,
   unknown,
   warning,
