@@ -1,4 +1,4 @@
-# For each push: a quick job without a lab, and all of .ci/run on a fresh Debian, which also keeps the package.
+# For each push: a quick job without a lab, the campaign, and all of .ci/run on a fresh Debian, which keeps the package.
 name: CI
 
 on:
@@ -30,6 +30,16 @@ jobs:
           sh packaging/with-setup.sh knip
           sh packaging/with-setup.sh knip --production
           npm test -- unit
+
+  campaign:
+    needs: quick
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4.2.2
+        with:
+          persist-credentials: false
+      - run: npm test -- campaign
 
   lab:
     needs: quick
