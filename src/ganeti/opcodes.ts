@@ -187,6 +187,11 @@ export function withDependencies(
   return [depends.length === 0 ? first : { ...first, depends }, ...more];
 }
 
+/** Prepares the opcodes of a job for a second submission, when the jobs that it depended on have been ended. */
+export function withoutDependencies(ops: readonly Opcode[]): readonly Opcode[] {
+  return ops.map((op) => ({ ...op, depends: null }));
+}
+
 /** Adds an element to the reason of each opcode, for example the ID of the incident that caused the job. */
 export function withReasonElement(ops: readonly Opcode[], text: string): readonly Opcode[] {
   return ops.map((op) => {

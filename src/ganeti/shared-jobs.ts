@@ -1,5 +1,5 @@
-// A job costs the master 1.6 s of CPU time before its first opcode, so one job of a large recovery moves several instances.
-// All readers still see one job for each instance. Those parts have the same ID.
+// Each job is a new Python process on the master, so one job of a large recovery moves several instances. All readers
+// still see one job for each instance. Those parts have the same ID.
 
 import { type Job, opcodeSource, timestampMs } from './job.ts';
 import { isOwnOpcode } from './jobs.ts';

@@ -1,6 +1,6 @@
 // The table of all metrics, and their text for Prometheus.
 
-import { isAgentSource } from '../ganeti/jobs.ts';
+import { isOwnSource } from '../ganeti/jobs.ts';
 import type { ClusterView } from '../health/observe.ts';
 import { cooldownEnd } from '../nodes/rules/limits.ts';
 import { slotsOf, takenSlots } from '../nodes/rules/offline.ts';
@@ -106,10 +106,7 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
     help: 'Number of unfinished Ganeti jobs of ganeti-ha.',
     knownBy: 'master',
     samples: ({ snapshot: { ganeti } }) =>
-      toSamples(
-        ganeti?.jobs.filter(({ source }) => isAgentSource(source) || source?.startsWith('gnt-ha:') === true)
-          .length,
-      ),
+      toSamples(ganeti?.jobs.filter(({ source }) => isOwnSource(source)).length),
   },
   {
     name: 'ganeti_ha_last_event_timestamp_seconds',

@@ -4,7 +4,7 @@ import { type Attempt, DONE, type Failure } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
 import { cancelJob, killIfWaiting, killJob, type Submission, sendJob, sendJobs } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
-import type { Opcode } from '../ganeti/opcodes.ts';
+import { type Opcode, withoutDependencies } from '../ganeti/opcodes.ts';
 import { ifAllowed } from './guard.ts';
 import { findRefusal, type GuardedAction, isAllowed, type Refusal, type Situation } from './rules/table.ts';
 
@@ -119,10 +119,7 @@ export async function postponeJob(
   { id, ops }: { readonly id: number; readonly ops: readonly Opcode[] },
 ): Promise<number | undefined> {
   if (!(await endJob(call, env, situation, id, 'unblock')).done) return undefined;
-  return await sendJob(
-    call,
-    ops.map((op) => ({ ...op, depends: null })),
-  );
+  return await sendJob(call, withoutDependencies(ops));
 }
 
 /** Adds a job filter that keeps new jobs with this opcode in the queue. `reason`: Ganeti's reason trail. Throws LuxiError. */

@@ -228,7 +228,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     const waits = recovery.flatMap((job) =>
       listObstacles(job.id, queue)
         .filter(({ id, running }) => running !== undefined && this.#isOther(id, opcodeSource(running)))
-        .map((obstacle) => ({ job, obstacle, instance: this.#recovery.jobs.get(job.id) ?? '' })),
+        .map((obstacle) => ({ job, obstacle, instances: this.#recovery.jobs.get(job.id) ?? [] })),
     );
     this.#obstaclesMs = new Map(
       waits.map(({ obstacle: { id } }) => [id, this.#obstaclesMs.get(id) ?? nowMs]),
@@ -238,7 +238,9 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     for (const { obstacle } of listOlder(HOOKS_MS))
       if (hasOnlyHooksLeft(obstacle, pass.facts, this.#sources)) await this.#leaveHooks(call, obstacle, pass);
     const long = listOlder(LONG_WAIT_MS);
-    for (const { job, obstacle, instance } of long) {
+    for (const { job, obstacle, instances } of long) {
+      // Only a plain failover can have another target, and that job has one instance.
+      const [instance = ''] = instances;
       if (this.#replanned.has(instance) || !canUseOtherTarget(job, obstacle, queue)) continue;
       if (!(await this.#end(call, job.id, 'unblock', pass))) continue;
       this.#replanned.add(instance);
@@ -250,7 +252,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     return [...Map.groupBy(long, ({ obstacle }) => obstacle)].map(([obstacle, held]) =>
       describeBlockingJob(
         obstacle,
-        held.map(({ instance }) => instance),
+        held.flatMap(({ instances }) => instances),
       ),
     );
   }

@@ -4,6 +4,7 @@ import type { Env } from '../env/env.ts';
 import { opcodeSource } from '../ganeti/job.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
+import { withoutDependencies } from '../ganeti/opcodes.ts';
 import { listDependencies, type OpenJob } from '../ganeti/open-jobs.ts';
 import type { RunningHook } from '../ganeti/running-hooks.ts';
 import { endJob, submitJob } from '../permissions/jobs.ts';
@@ -34,15 +35,12 @@ export async function leaveOfflineHooks(
   if (!(await endJob(call, env, forNode, id, 'kill')).done) return false;
   const text = `${node} is offline, but the hook ${hook.path} held up its failovers. Job ${id} was ended, and the hook goes on`;
   const log = (event: LogEvent): void => logEvents(env, 'maintd', [event]);
+  // Ganeti lists the job as failed. Its change is stored, so the pass over the nodes must not report or repeat it.
   log({ event: 'job-ended', node, job: id, what: 'offline', outcome: 'success', text });
   noteProblem(env, { code: 'GNH417', topic: `job-${id}`, job: id, text });
   for (const job of open.filter((other) => listDependencies(other).includes(id))) {
     if (!job.ops.every((op) => isAgentSource(opcodeSource(op)))) continue;
-    const again = await submitJob(
-      call,
-      forNode,
-      job.ops.map((op) => ({ ...op, depends: null })),
-    );
+    const again = await submitJob(call, forNode, withoutDependencies(job.ops));
     if (again.kind !== 'submitted' || job.ops[0]?.OP_ID !== 'OP_OOB_COMMAND') continue;
     log({
       event: 'job-ended',

@@ -2,6 +2,7 @@
 
 import { JOB_MARK } from '../../ganeti/conditions.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
+import { isOwnSource } from '../../ganeti/jobs.ts';
 import { RESYNC_OPCODES } from '../../ganeti/resync-jobs.ts';
 import type { Guest } from '../facts.ts';
 import { formatReconcileSource } from './reconnect.ts';
@@ -87,9 +88,9 @@ const POWER_OPCODES = [...START_OPCODES, 'OP_INSTANCE_SHUTDOWN', 'OP_INSTANCE_RE
  * explain why a guest is down.
  * Scenarios: `a-backup-that-waits-keeps-no-crashed-guest-down`, `a-failover-by-hand-that-waits-keeps-no-crashed-guest-down`.
  */
-export function isStandingBy({ isWaiting, source = '', opcodes, tagsOnly }: InstanceJob): boolean {
+export function isStandingBy({ isWaiting, source, opcodes, tagsOnly }: InstanceJob): boolean {
   const decides = opcodes.some((id) => POWER_OPCODES.includes(id));
-  return isWaiting === true && !tagsOnly && !decides && !source.startsWith('gnt-ha');
+  return isWaiting === true && !tagsOnly && !decides && !isOwnSource(source);
 }
 
 /**
@@ -155,8 +156,9 @@ function mayHaveReplacedProcess(job: InstanceJob): boolean {
   return wantsPause === true || opcodes.some((id) => REPLACING_OPCODES.includes(id));
 }
 
-function isOwnJob({ source = '', reasons = [] }: InstanceJob): boolean {
-  return source.startsWith('gnt-ha') || (source === 'hbal' && reasons.includes(JOB_MARK));
+/** hbal submits the moves of our balancing itself. */
+function isOwnJob({ source, reasons = [] }: InstanceJob): boolean {
+  return isOwnSource(source) || (source === 'hbal' && reasons.includes(JOB_MARK));
 }
 
 /** These also wait for the resync of a new mirror. But they have work left after it, so they are never ended. */

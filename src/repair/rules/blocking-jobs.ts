@@ -172,8 +172,8 @@ export function describeBlockingJob({ id, running }: OpenJob, instances: readonl
 }
 
 export interface Recovery extends Pick<QueueFacts, 'stranded'> {
-  /** The jobs that must end before a guest is back. Value: its instance. */
-  readonly jobs: ReadonlyMap<number, string>;
+  /** The jobs that must end before a guest is back. Value: their instances; a shared job has several. */
+  readonly jobs: ReadonlyMap<number, readonly string[]>;
 }
 
 export const NO_RECOVERY: Recovery = { jobs: new Map(), stranded: [] };
@@ -204,7 +204,7 @@ export function findRecovery(
   ];
   // A start is submitted only after an earlier job has written its tags.
   const jobs = own.flatMap(({ id, step, instances: [name = ''] }) =>
-    (isUrgent(step) ? states.has(name) : states.get(name) === 'down') ? [[id, name] as const] : [],
+    (isUrgent(step) ? states.has(name) : states.get(name) === 'down') ? [{ id, name }] : [],
   );
   // Scenario: `a-guest-that-crashes-during-its-own-backup-is-started`.
   const crashed = new Set(
@@ -223,5 +223,10 @@ export function findRecovery(
       ? [id]
       : [],
   );
-  return { jobs: new Map(jobs), stranded };
+  return { jobs: groupNamesById(jobs), stranded };
+}
+
+function groupNamesById(parts: readonly { readonly id: number; readonly name: string }[]): Recovery['jobs'] {
+  const groups = [...Map.groupBy(parts, ({ id }) => id)];
+  return new Map(groups.map(([id, group]) => [id, group.map(({ name }) => name)]));
 }

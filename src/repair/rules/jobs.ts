@@ -34,6 +34,11 @@ export function isUrgent(step: StepKind | undefined): boolean {
   return step === 'failover' || step === 'start';
 }
 
+/** Whether ganeti-ha has submitted the job to bring back an instance that is down. */
+export function isOwnUrgentJob({ step, repair }: RepairJob): boolean {
+  return repair !== undefined && isUrgent(step);
+}
+
 /** Whether ganeti-ha has submitted the job for a repair, and the job has not ended. */
 export function isOpenRepairJob({ status, repair }: RepairJob): boolean {
   return status === 'unfinished' && repair !== undefined;

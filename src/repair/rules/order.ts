@@ -3,7 +3,7 @@
 import { findLack } from '../../ganeti/needs.ts';
 import type { RepairFacts, RepairInstance, RepairJob, RepairLimits, StepKind } from '../facts.ts';
 import { readRepairTagState } from '../tags.ts';
-import { isOpenRepairJob, isUrgent } from './jobs.ts';
+import { isOpenRepairJob, isOwnUrgentJob } from './jobs.ts';
 import { createImportanceLookup } from './policy.ts';
 
 interface UrgentStep {
@@ -86,7 +86,7 @@ export function isRecovering(facts: RepairFacts): boolean {
 
 /** Whether one of our failovers has succeeded lately, and further guests wait for their jobs. */
 export function isMakingProgress(jobs: readonly RepairJob[], nowMs: number): boolean {
-  const own = jobs.filter(({ step, repair }) => repair !== undefined && isUrgent(step));
+  const own = jobs.filter(isOwnUrgentJob);
   const hasSucceeded = ({ status, step, endedMs = 0 }: RepairJob): boolean =>
     status === 'success' && step === 'failover' && Math.abs(nowMs - endedMs) < MAX_WAIT_MS;
   return own.some(isOpenRepairJob) && own.some(hasSucceeded);
@@ -100,9 +100,8 @@ function listRecentJobs({
 }: RepairFacts): readonly { readonly id: number; readonly instance: RepairInstance }[] {
   const byName = new Map(instances.map((instance) => [instance.name, instance]));
   const isRecent = (atMs: number): boolean => Math.abs(nowMs - atMs) < MAX_WAIT_MS;
-  const own = jobs.filter(({ step, repair }) => repair !== undefined && isUrgent(step));
   const isProgressing = isMakingProgress(jobs, nowMs);
-  return own.flatMap(({ id, status, instances: [name = ''] }) => {
+  return jobs.filter(isOwnUrgentJob).flatMap(({ id, status, instances: [name = ''] }) => {
     const instance = byName.get(name);
     if (status !== 'unfinished' || instance === undefined) return [];
     // A job that still waits has not written its tag.

@@ -916,6 +916,11 @@ describe('the check of a cluster', () => {
     );
   });
 
+  it("does not call two nodes well set up while Pacemaker's configuration cannot be read", () => {
+    const { results } = answerQuestions({ ...HEALTHY, ...corosync(2, true), setup: undefined });
+    assert.equal(results.find(({ id }) => id === 'two-nodes')?.status, 'unknown');
+  });
+
   it('has no good answer about Pacemaker while Pacemaker does not answer', () => {
     const snapshot = snapshotOf();
     const answer = { kind: 'unavailable', message: 'no answer in time' } as const;

@@ -277,14 +277,14 @@ for (const [title, givenJob, given, expected, rest] of RECOVERIES)
     const jobs = [repairJob(7, { status: 'unfinished', ...givenJob })];
     const facts = clusterWith({ tags: [`${P}failover`], ...given }, { jobs, ...rest });
     const found = findRecovery(facts, planned(facts), []);
-    assert.deepEqual([...found.jobs], expected.includes('recovery') ? [[7, 'web1']] : []);
+    assert.deepEqual([...found.jobs], expected.includes('recovery') ? [[7, ['web1']]] : []);
     assert.deepEqual(found.stranded, expected.includes('stranded') ? [7] : []);
   });
 
 test('a job that this pass has submitted is a part of the recovery', () => {
   const facts = clusterWith({});
   const submitted = { job: 8, step: 'failover', on: { name: 'web1' } } as Submitted;
-  assert.deepEqual([...findRecovery(facts, planned(facts), [submitted]).jobs], [[8, 'web1']]);
+  assert.deepEqual([...findRecovery(facts, planned(facts), [submitted]).jobs], [[8, ['web1']]]);
 });
 
 test('a job is not in its own way, and a migration steps aside only for a recovery of its own instance', () => {
