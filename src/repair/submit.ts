@@ -235,7 +235,9 @@ async function submitUrgent(submission: PassSubmission, steps: readonly PlannedS
       return writesTags ? undefined : JSON.stringify([step.instance.primary, situation]);
     });
     // Submitting all would delay the first guest. Scenario: `the-first-failovers-do-not-wait-until-all-are-submitted`.
-    const now = isFollowed && inSteps.some(({ leader }) => leader) ? jobs.slice(0, JOBS_PER_CALL) : jobs;
+    // Shared jobs keep the master so busy that a later pass may get no answers in time, so more of them go at once.
+    const first = JOBS_PER_CALL * (jobs.length < inSteps.length ? 2 : 1);
+    const now = isFollowed && inSteps.some(({ leader }) => leader) ? jobs.slice(0, first) : jobs;
     const followers = now.flatMap((job) => job.map((step) => ({ ...requestFollower(step), shares: job })));
     if (!(await submit(followers)) || now.length < jobs.length || (isFollowed && held.length > 0))
       return false;

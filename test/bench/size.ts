@@ -12,6 +12,7 @@ import { fullName } from '../lab/network.ts';
 import { ranTwice } from '../lab/running.ts';
 import { slowStarts } from '../lab/slow-starts.ts';
 import { failoverTimes, readTimeline } from '../lab/timeline.ts';
+import { type CpuShares, formatCpuShares, readCpuShares } from './cpu-shares.ts';
 import { formatMedian, median } from './measure.ts';
 import { fillWithInstances } from './size-cluster.ts';
 
@@ -62,6 +63,8 @@ const COLUMNS = ['first', 'median', 'last', 'copies'] as const;
 /** Times in seconds since the epoch. */
 interface Failure {
   readonly cut: number;
+  /** Just before the cut. */
+  readonly cpu: CpuShares;
   /**
    * The offline mark is the end of its job, as in `gnt-ha report`. Only then `gnt-node modify` returns, and a person can go
    * on. Call this after the recovery, because it takes CPU time.
@@ -116,8 +119,9 @@ async function recover(cluster: Cluster, way: keyof typeof WAYS): Promise<Recove
     await cluster.fill(lab);
     const hit = [...(await instances(lab)).values()].filter(({ host }) => host === VICTIM);
     const names = hit.map(({ name }) => fullName(name));
-    const { cut, readMark } = await WAYS[way](lab, names);
+    const { cut, cpu, readMark } = await WAYS[way](lab, names);
     const starts = await lab.waitFor('all instances', () => listStarts(lab, names, cut), 900_000, 3_000);
+    console.log(`  seconds of CPU: ${formatCpuShares(cpu, await readCpuShares(lab, listSurvivors(lab)))}`);
     const twice = ranTwice(lab, cut);
     if (twice.length > 0) throw new Error(`instances ran twice: ${twice.join(', ')}`);
     const marked = await readMark();
@@ -136,18 +140,23 @@ async function recover(cluster: Cluster, way: keyof typeof WAYS): Promise<Recove
 /** After a setup the daemon checks the whole cluster once. */
 const SETTLE_MS = 15_000;
 
-/** Cuts the power of the victim. Returns when, in seconds since the epoch. */
-async function cutPower(lab: Lab, way: string, settleMs: number): Promise<number> {
+function listSurvivors({ hosts }: Lab): readonly string[] {
+  return hosts.filter((host) => host !== VICTIM);
+}
+
+/** Cuts the power of the victim. */
+async function cutPower(lab: Lab, way: string, settleMs: number): Promise<Omit<Failure, 'readMark'>> {
   console.log(`  ${way}: the cluster is ready`);
   await sleep(settleMs);
+  const cpu = await readCpuShares(lab, listSurvivors(lab));
   const cut = Date.now() / 1_000;
   await lab.kill(VICTIM);
-  return cut;
+  return { cut, cpu };
 }
 
 async function failWithProduct(lab: Lab): Promise<Failure> {
   await configureBySetup(lab);
-  const cut = await cutPower(lab, 'ganeti-ha', SETTLE_MS);
+  const { cut, cpu } = await cutPower(lab, 'ganeti-ha', SETTLE_MS);
   const isListed = (): boolean => failoverTimes(lab, VICTIM, cut).marked !== undefined;
   await lab.waitFor('the offline mark', isListed, 120_000, 2_000);
   const readMark = async (): Promise<number> => {
@@ -159,7 +168,7 @@ async function failWithProduct(lab: Lab): Promise<Failure> {
     );
     return marked;
   };
-  return { cut, readMark };
+  return { cut, cpu, readMark };
 }
 
 const PRINT_OFFLINE_END = `
@@ -191,11 +200,11 @@ luxid.SubmitManyJobs(jobs)
 async function failByHand(lab: Lab, names: readonly string[]): Promise<Failure> {
   const offline = ['gnt-node', 'modify', '--force', '--auto-promote', '--offline=yes', VICTIM];
   await lab.exec(MASTER, offline, { timeoutMs: 120_000 });
-  const cut = await cutPower(lab, 'plain', 0);
+  const { cut, cpu } = await cutPower(lab, 'plain', 0);
   await sleep(CUT_TO_MARK_MS);
   const options = { input: SUBMIT_FAILOVERS, timeoutMs: 120_000 };
   const marked = Number((await lab.exec(MASTER, ['python3', '-', ...names], options)).stdout);
-  return { cut, readMark: async () => marked };
+  return { cut, cpu, readMark: async () => marked };
 }
 
 /** Returns when each instance first ran on another host, in seconds since the epoch. */
