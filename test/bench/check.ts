@@ -7,6 +7,7 @@ import { configureBySetup } from '../lab/configure.ts';
 import { openOwnLab } from '../lab/drills/open.ts';
 import { check } from '../lab/drills/ready.ts';
 import { closeLab, type Lab } from '../lab/lab.ts';
+import { readCpuSeconds } from './cpu-shares.ts';
 import { formatMedian, median } from './measure.ts';
 import { fillWithInstances } from './size-cluster.ts';
 
@@ -56,12 +57,4 @@ async function measureCheck(lab: Lab): Promise<boolean> {
 async function isVerdictOld(lab: Lab): Promise<boolean> {
   const find = ['find', CHECK_RESULT, '!', '-newermt', `${QUIET_SECONDS} seconds ago`];
   return (await lab.exec('h1', find, { check: false })).stdout !== '';
-}
-
-/** Each host has a cgroup of its own as its root. */
-async function readCpuSeconds(lab: Lab): Promise<number> {
-  const stats = await Promise.all(
-    lab.hosts.map((host) => lab.exec(host, ['cat', '/sys/fs/cgroup/cpu.stat'])),
-  );
-  return stats.reduce((sum, { stdout }) => sum + Number(/^usage_usec (\d+)/.exec(stdout)?.[1]) / 1e6, 0);
 }

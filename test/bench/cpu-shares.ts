@@ -22,7 +22,16 @@ export async function readCpuShares(lab: Lab, hosts: readonly string[]): Promise
       add(`children of ${daemon.name}`, process.ended);
     }
   }
+  const counted = [...shares.values()].reduce((sum, seconds) => sum + seconds);
+  // The time of a job's process, once it has ended, appears in no parent.
+  shares.set("Ganeti's jobs and the rest", (await readCpuSeconds(lab, hosts)) - counted);
   return shares;
+}
+
+/** The CPU time of these hosts so far. Each host has a cgroup of its own as its root. */
+export async function readCpuSeconds(lab: Lab, hosts: readonly string[] = lab.hosts): Promise<number> {
+  const stats = await Promise.all(hosts.map((host) => lab.exec(host, ['cat', '/sys/fs/cgroup/cpu.stat'])));
+  return stats.reduce((sum, { stdout }) => sum + Number(/^usage_usec (\d+)/.exec(stdout)?.[1]) / 1e6, 0);
 }
 
 /** proc(5): pid, comm, ppid; utime and stime; cutime and cstime. */
