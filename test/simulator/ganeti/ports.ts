@@ -118,13 +118,19 @@ function toHookResults(name: string, output: unknown): unknown {
 function runCheckHook(ganeti: Ganeti, to: GanetiHost, vars: unknown): Promise<unknown> {
   const [{ world }, { host }] = [ganeti, to];
   const request = JSON.parse(Object(vars).GANETI_MAINTD_REQUEST);
-  if (request.kind === 'report-equipment') return Promise.resolve(answerEquipment(ganeti, to, request.paths));
+  const isSurvey = request.kind === 'report-equipment';
+  const { surveyMs } = ganeti.faults;
+  if (isSurvey && surveyMs === undefined) return Promise.resolve(answerEquipment(ganeti, to, request.paths));
   return new Promise((resolve) =>
     world.start(host, {
       vars: { GANETI_MAINTD_REQUEST: JSON.stringify(request) },
       timeoutMs: 60_000,
       pid: 1_000_000 + Math.floor(world.clock.now()),
-      run: async (env) => resolve(await answerCheckRequest(env, 'simulated')),
+      run: async (env) => {
+        if (!isSurvey) return resolve(await answerCheckRequest(env, 'simulated'));
+        await env.clock.sleep(surveyMs ?? 0);
+        resolve(answerEquipment(ganeti, to, request.paths));
+      },
     }),
   );
 }

@@ -212,6 +212,8 @@ export interface GanetiFaults {
   postHookMs?: Readonly<Record<string, number>>;
   /** How long noded needs for the start of an instance. Key: its full name. */
   startMs?: Readonly<Record<string, number>>;
+  /** How long each node needs to say which files it has. */
+  surveyMs?: number;
   /** How long the hooks of the site take on the master. Key: their folder, such as `node-modify-post`. */
   siteHookMs?: Readonly<Record<string, number>>;
   /** If false, the out-of-band program fails. */

@@ -99,6 +99,13 @@ export const instanceVerbs: Verbs = {
       ganeti.faults.startMs = { ...ganeti.faults.startMs, [full]: durationOf(duration) };
     },
   },
+  'surveys-take': {
+    usage: 'DURATION',
+    description: 'each node needs this time to say whether it has the files and bridges of instances',
+    act: ({ ganeti: { faults } }, [duration = '']) => {
+      faults.surveyMs = durationOf(duration);
+    },
+  },
   'hook-takes': {
     usage: 'node-modify-pre|node-modify-post|instance-failover-pre DURATION',
     description: 'a hook of the site in this folder needs this time on the master',
