@@ -56,6 +56,8 @@ const STATE_WAITS: Readonly<Partial<Record<HealthState, string>>> = {
 
 /** What the instance waits for, or what is done next. */
 export function describeWait({ state, diagnosis, action }: InstancePlan): string {
+  const needsItsNode = diagnosis.kind === 'broken' && diagnosis.step === 'reinstall';
+  if (needsItsNode && state === 'needs-repair-disallowed') return BLOCKER_TEXTS['last-copy'];
   switch (action.kind) {
     case 'wait':
       return WAIT_TEXTS[action.wait];

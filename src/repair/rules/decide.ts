@@ -272,6 +272,16 @@ function findDoubt(pending: PendingRepair, instanceCase: InstanceCase): string |
   return isStopped ? 'it was up before its reinstallation, but it is down now' : undefined;
 }
 
+/**
+ * Explains a step that no tag allows. `lacking` says which tag would. It is left out for a reinstallation, because an
+ * administrator who followed that advice would lose data that comes back with the node.
+ * Scenario: `a-guest-with-local-disks-waits-for-its-node`.
+ */
+function describeForbidden({ step, because }: BrokenDiagnosis, { primary }: RepairInstance, lacking: string) {
+  if (step !== 'reinstall') return `${because}; ${lacking}`;
+  return `${because}. Boot ${primary}, then run: gnt-ha readmit ${primary}. If that node is lost for good, restore a backup`;
+}
+
 /** Decides about an instance that is not healthy and has no pending repair. */
 function decideNewRepair(instanceCase: InstanceCase, newId: () => string): InstanceDecision {
   const { diagnosis, instance, policy, records, nowMs, stopped } = instanceCase;
@@ -280,10 +290,11 @@ function decideNewRepair(instanceCase: InstanceCase, newId: () => string): Insta
   const { step, type, because } = diagnosis;
   if (allowed === undefined) {
     const why = `that needs the tag ganeti:watcher:autorepair:${type} on the instance, its group or the cluster`;
-    return doNothing('needs-repair-disallowed', `${because}; ${why}`);
+    return doNothing('needs-repair-disallowed', describeForbidden(diagnosis, instance, why));
   }
   if (!permits(allowed, stepType(diagnosis))) {
-    const why = `${because}; that needs the policy ${type}, but its policy is ${allowed}`;
+    const lacking = `that needs the policy ${type}, but its policy is ${allowed}`;
+    const why = describeForbidden(diagnosis, instance, lacking);
     if (records.enoperm.some((result) => result.type === type))
       return doNothing('needs-repair-disallowed', why);
     const endedSeconds = Math.floor(nowMs / 1_000);
@@ -349,12 +360,17 @@ function endTooWeakRepair(
   pending: PendingRepair,
   diagnosis: BrokenDiagnosis,
 ): InstanceDecision {
-  const { records, policy } = instanceCase;
+  const { records, policy, instance } = instanceCase;
   const why = `that needs ${stepType(diagnosis)}, but the repair ${pending.id} only allows ${pending.type}`;
   const state = deriveHealthState({ ...instanceCase, records: { ...records, active: records.later[0] } });
   const change = endRepairs(instanceCase, [pending], 'enoperm');
   const isReplaced = isUrgent(diagnosis.step) && mayStart(policy, diagnosis);
-  return changeTags(state, change, `${diagnosis.because}; ${why}`, isReplaced ? undefined : 'enoperm');
+  return changeTags(
+    state,
+    change,
+    describeForbidden(diagnosis, instance, why),
+    isReplaced ? undefined : 'enoperm',
+  );
 }
 
 /**

@@ -76,11 +76,7 @@ const LAST_COPY = block(
   'its only good copy is on its secondary node, and Ganeti refuses a failover to that node',
 );
 
-const REINSTALL = repair(
-  'reinstall',
-  'reinstall',
-  'no copy of its data can be reached; only a reinstall, on empty disks, would start it',
-);
+const REINSTALL = repair('reinstall', 'reinstall', 'no copy of its data can be reached');
 
 const MIGRATE = repair('migrate', 'migrate', 'none of its data is on that node; it migrates to another node');
 
