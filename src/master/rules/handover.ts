@@ -7,6 +7,7 @@ import { nodesWithState, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, type Successors } from '../../cluster/rules/successors.ts';
 import { canWinVote } from '../../cluster/rules/votes.ts';
 import type { Problem } from '../../ocf/result.ts';
+import { filterVoters } from './no-voting.ts';
 
 /** A disk that a temporary file fills for half a minute does not move the role. */
 const SICK_FOR_MS = 35_000;
@@ -38,7 +39,9 @@ export function decideHandover(facts: HandoverFacts, successors: Successors | nu
   const stay = (why: string): HandoverDecision => ({ kind: 'stay', problem: describeStay(masterNode, why) });
   if (successors === null) return stay('Pacemaker does not manage the role');
   if (successors.able.length === 0) return stay(`no node can take the role (${obstaclesText(successors)})`);
-  if (!canWinVote(ssconf.nodeList.length, countVoters(facts)))
+  // The vote is never skipped while the old master is up. Scenario: `a-sick-master-stays-if-its-successor-would-lose-the-vote`.
+  const voters = filterVoters([...nodesWithState(cluster, 'member')], cluster, ssconf);
+  if (!canWinVote(ssconf.nodeList.length, voters.size))
     return stay("too few nodes are up and can write below /var/lib, so a successor would lose Ganeti's vote");
   // Only the role itself shows whether the daemon works on a node. So these attempts count as long as the sickness lasts.
   // Scenario: `a-daemon-that-crashes-on-every-node-moves-the-role-only-twice`.
@@ -49,17 +52,6 @@ export function decideHandover(facts: HandoverFacts, successors: Successors | nu
   const waitsForJobs = nodesWithState(cluster, 'fenced').size === 0 && nowMs - sick.atMs < WAIT_FOR_JOBS_MS;
   if (to.length > 0 && tried.length < MAX_NODES) return { kind: 'offer', to, waitsForJobs };
   return stay(`a handover was tried lately between ${tried.map(({ node }) => node).join(', ')}`);
-}
-
-/**
- * A node that cannot store the new ssconf goes on voting for the old master. If the successor lost the vote, no node
- * would be master. Scenario: `a-sick-master-stays-if-its-successor-would-lose-the-vote`.
- */
-function countVoters({ cluster, ssconf }: HandoverFacts): number {
-  return [...nodesWithState(cluster, 'member')].filter(
-    (node) =>
-      !ssconf.offlineNodes.includes(node) && findUnwritable(findNode(cluster, node).pacemaker) !== '/var/lib',
-  ).length;
 }
 
 /** The problem of a sick master that keeps its role. */

@@ -1,5 +1,6 @@
 // When luxid and wconfd need to start without Ganeti's vote, and when they may.
 
+import { findUnwritable } from '../../cluster/rules/marks.ts';
 import { findNode } from '../../cluster/rules/node.ts';
 import { type ClusterSnapshot, hasQuorum } from '../../cluster/rules/snapshot.ts';
 import {
@@ -33,11 +34,13 @@ export type NoVotingProposal =
  */
 export function decideNoVoting(view: ClusterSnapshot, ssconf: Ssconf, me: string): NoVotingProposal {
   const members = view.states.filter(({ state }) => state === 'member').map(({ node }) => node);
-  const voters = filterVoters([me, ...members], ssconf, me);
+  const voters = filterVoters([me, ...members], view, ssconf, me);
   const nodeCount = ssconf.nodeList.length;
   if (canWinVote(nodeCount, voters.size)) return { kind: 'not-needed' };
   const offlineMembers = members.filter((node) => !voters.has(node));
-  const offlineText = offlineMembers.length === 0 ? '' : ` (${offlineMembers.join(', ')} offline in Ganeti)`;
+  const isOffline = offlineMembers.every((node) => ssconf.offlineNodes.includes(node));
+  const why = isOffline ? 'offline in Ganeti' : 'unable to store the name of a new master';
+  const offlineText = offlineMembers.length === 0 ? '' : ` (${offlineMembers.join(', ')} ${why})`;
   const counted = `${voters.size} of ${nodeCount} nodes are up${offlineText}, too few for Ganeti's vote`;
   if (!hasQuorum(view)) {
     return refuse(`${counted}, and there is no quorum; luxid and wconfd do not start. Bring nodes back.`);
@@ -65,22 +68,30 @@ function refuse(text: string): Extract<NoVoting, { kind: 'refused' }> {
 }
 
 /**
- * Ganeti sends no updates to offline nodes. They still name the master of the time when they went offline, and an old
- * master names itself. So they count in the total, but not as votes for this node.
+ * Ganeti sends no updates to offline nodes, and a node with a full or read-only /var/lib cannot store them. Such nodes
+ * still name an earlier master, and an old master names itself. So they count in the total, but not as votes for `me`.
+ * Scenario: `the-successor-of-a-master-with-a-read-only-disk-dies`.
  */
-function filterVoters(nodes: readonly string[], { offlineNodes }: Ssconf, me: string): ReadonlySet<string> {
-  return new Set(nodes.filter((node) => node === me || !offlineNodes.includes(node)));
+export function filterVoters(
+  nodes: readonly string[],
+  view: ClusterSnapshot,
+  { offlineNodes }: Ssconf,
+  me?: string,
+): ReadonlySet<string> {
+  const getsUpdates = (node: string): boolean =>
+    !offlineNodes.includes(node) && findUnwritable(findNode(view, node).pacemaker) !== '/var/lib';
+  return new Set(nodes.filter((node) => node === me || getsUpdates(node)));
 }
 
 /** Counts the nodes that can vote for this one, also in standby or maintenance, because noded answers there, too. */
 export function countReachableVoters(view: ClusterSnapshot, ssconf: Ssconf, me: string): number {
   const reachable = ssconf.nodeList.filter((node) => node === me || findNode(view, node).pacemaker?.online);
-  return filterVoters(reachable, ssconf, me).size;
+  return filterVoters(reachable, view, ssconf, me).size;
 }
 
 /** Nodes that have no vote, but may still run Ganeti's master daemons. */
 export interface NodesWithoutVote {
-  /** Members that are offline in this node's ssconf. If this ssconf is old, such a node may be the master now. */
+  /** Members without a vote: see `filterVoters`. If the ssconf here is old, such a node may be the master now. */
   readonly offlineMembers: readonly string[];
   /** Not in the cluster, but not proven dead. After a clean shutdown of Pacemaker, master daemons still run there. */
   readonly nonMembers: readonly string[];

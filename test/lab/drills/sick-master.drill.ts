@@ -38,6 +38,30 @@ drill(
   },
 );
 
+const STATE_FOLDERS = '/var/lib/ganeti /var/lib/ganeti-ha';
+
+drill('a master with a read-only disk hands its role over, and its successor dies', async ({ lab }) => {
+  const sick = await masterOf(lab);
+  await lab.exec(sick, `for dir in ${STATE_FOLDERS}; do mount --bind -o ro $dir $dir || exit; done`);
+  const waitForOtherMaster = (old: readonly string[]): Promise<string> => {
+    const ask = async (): Promise<string | NotYet> => {
+      const master = await lab.ganetiMaster();
+      return master === undefined || old.includes(master) ? new NotYet(`the master is ${master}`) : master;
+    };
+    return lab.waitFor('another master', ask, TIMEOUT_MS, 2_000);
+  };
+  const successor = await waitForOtherMaster([sick]);
+  await waitForStatus(lab, successor, /the role could move to/);
+  await lab.kill(successor);
+  const last = await waitForOtherMaster([sick, successor]);
+  await lab.exec(sick, `umount --lazy ${STATE_FOLDERS}`);
+  await waitForStatus(lab, last, new RegExp(`GNH376 ${successor}`));
+  await bringBack(lab, successor);
+  // The sick node still names itself as master. If Pacemaker tries the role there first, that start is refused.
+  const refusal = { resource: 'ganeti-master', action: 'start', reason: 'GNH109' } as const;
+  return { fenced: [successor], offlined: [successor], failures: [refusal], isLabSpent: true };
+});
+
 drill('a disk without inodes and a read-only disk are named', async ({ lab }) => {
   const master = await masterOf(lab);
   const faults = [
