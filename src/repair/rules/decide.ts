@@ -26,7 +26,7 @@ import {
 } from '../tags.ts';
 import { isUrgent, type JobIndex } from './jobs.ts';
 import { isBlockedByObservation } from './observed.ts';
-import { mayStart, permits, stepType } from './policy.ts';
+import { describeForbidden, mayStart, permits, stepType } from './policy.ts';
 import {
   describeFailures,
   describeJobOutcome,
@@ -270,16 +270,6 @@ function findDoubt(pending: PendingRepair, instanceCase: InstanceCase): string |
   const wasReinstallTried = known.some((job) => mayReinstall(job, pending.type));
   const isStopped = wasReinstallTried && instance.adminState !== 'up' && records.starts.has(pending.id);
   return isStopped ? 'it was up before its reinstallation, but it is down now' : undefined;
-}
-
-/**
- * Explains a step that no tag allows. `lacking` says which tag would. It is left out for a reinstallation, because an
- * administrator who followed that advice would lose data that comes back with the node.
- * Scenario: `a-guest-with-local-disks-waits-for-its-node`.
- */
-function describeForbidden({ step, because }: BrokenDiagnosis, { primary }: RepairInstance, lacking: string) {
-  if (step !== 'reinstall') return `${because}; ${lacking}`;
-  return `${because}. Boot ${primary}, then run: gnt-ha readmit ${primary}. If that node is lost for good, restore a backup`;
 }
 
 /** Decides about an instance that is not healthy and has no pending repair. */
