@@ -164,8 +164,7 @@ async function cutPower(lab: Lab, way: string, settleMs: number): Promise<Omit<F
 }
 
 async function failWithProduct(lab: Lab): Promise<Failure> {
-  // On a slow machine, the check of six nodes that share two cores may get no answers in time.
-  await configureBySetup(lab, { needsGoodCheck: false });
+  await configureBySetup(lab);
   const { cut, cpu } = await cutPower(lab, 'ganeti-ha', SETTLE_MS);
   const isListed = (): boolean => failoverTimes(lab, VICTIM, cut).marked !== undefined;
   await lab.waitFor('the offline mark', isListed, 120_000, 2_000);
