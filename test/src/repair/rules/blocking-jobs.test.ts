@@ -287,6 +287,17 @@ test('a job that this pass has submitted is a part of the recovery', () => {
   assert.deepEqual([...findRecovery(facts, planned(facts), [submitted]).jobs], [[8, ['web1']]]);
 });
 
+test('a shared job is a part of the recovery of all its instances', () => {
+  const one = clusterWith({});
+  const names = ['web1', 'web2'];
+  const facts = {
+    ...one,
+    instances: names.flatMap((name) => one.instances.map((own) => ({ ...own, name }))),
+  };
+  const parts = names.map((name) => ({ job: 8, step: 'failover', on: { name } }) as Submitted);
+  assert.deepEqual([...findRecovery(facts, planned(facts), parts).jobs], [[8, names]]);
+});
+
 test('a job is not in its own way, and a migration steps aside only for a recovery of its own instance', () => {
   const jobs = [
     job(2, 'waiting', { OP_ID: 'OP_INSTANCE_MIGRATE' }),
