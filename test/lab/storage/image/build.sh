@@ -39,5 +39,6 @@ for tool in /usr/sbin/{lvm,drbdsetup,drbdmeta,blockdev} /usr/bin/dd; do
   ln -sf /usr/local/sbin/lab-storage $tool
 done
 
+gcc -shared -fPIC -Os -s -o $lib/whole-xstate.so "$here/whole-xstate.c"
 gcc -shared -fPIC -Os -s -w -o $lib/kernel-files.so "$here/kernel-files.c"
 echo $lib/kernel-files.so >/etc/ld.so.preload

@@ -30,5 +30,5 @@ card() { echo "vec$1:transport=tap,ifname=$2,depth=128,gro=1,mac=02:00:00:01:0$1
 # A system call in that kernel is a switch between two processes. On one core that is several times faster.
 mapfile -t cores < <(python3 -IS -c 'import os; print(*os.sched_getaffinity(0), sep="\n")')
 exec taskset -c "${cores[number % ${#cores[@]}]}" \
-  env TMPDIR=/dev/shm HOME=/run LD_LIBRARY_PATH=$here $here/linux mem=256M "ubda=$disk" \
+  env TMPDIR=/dev/shm HOME=/run LD_LIBRARY_PATH=$here LD_PRELOAD=$here/whole-xstate.so $here/linux mem=256M "ubda=$disk" \
   rootfstype=hostfs rw init=$here/init.sh con=null con0=null,fd:1 "$(card 0 mirror-tap)" "$(card 1 storage0)"
