@@ -7,9 +7,10 @@ import { CANDIDATE_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import { configuredConnections, configuredResources } from '../../pacemaker/cib.ts';
 import type { XmlElement } from '../../pacemaker/tools.ts';
 import { OBSERVE_ONLY } from '../../permissions/rules/observe-only.ts';
-import { findOtherAgents } from '../cib.ts';
+import { findOtherAgents, usesFenceDevices } from '../cib.ts';
 import { type Entries, findEnder } from './entries.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
+import { reportOfMaster } from './remote.ts';
 import { propertyStep } from './services.ts';
 
 /** `isObserving`: before this run. */
@@ -99,6 +100,16 @@ export function planMode(facts: SetupModeFacts, wanted: Entries): ModePlan {
     first: [],
     last: [...(wanted.fencing === false ? [] : [fencing]), REMOVE_TAG, ...admitCandidates(facts)],
   };
+}
+
+/** This step comes before setup copies any file, so that one node with a read-only disk cannot keep the cluster armed. */
+export function planFencingOff(
+  facts: SetupFacts,
+  wanted: Entries,
+  present: XmlElement | undefined,
+): readonly MembershipStep[] {
+  const isDue = wanted.observeOnly && reportOfMaster(facts)?.isRunning && usesFenceDevices(present);
+  return isDue ? [propertyStep('switch fencing off', 'stonith-enabled', '--update', 'false')] : [];
 }
 
 /** Their next monitor would do the same, but only after the check. */

@@ -111,6 +111,19 @@ drill('a slow hook after the offline job is named, and delays no failover', asyn
   return { fenced: [victim], offlined: [victim], offlineNow: [victim] };
 });
 
+const { drill: drillAfterSetup } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
+
+drillAfterSetup('a node with a read-only disk does not keep the cluster armed', async ({ lab }) => {
+  await lab.exec('h3', 'mount --bind -o ro /var/lib/ganeti-ha /var/lib/ganeti-ha');
+  const setup = await lab.exec('h1', 'gnt-ha setup --observe-only --yes', {
+    check: false,
+    timeoutMs: TIMEOUT_MS,
+  });
+  assert.match(setup.stderr, /Read-only file system/);
+  assert.match(await lab.crmMon(), /stonith-enabled="false"/);
+  return { isLabSpent: true };
+});
+
 /** Adds a protected instance on `victim`. Returns the three hosts. */
 async function addInstance(lab: Lab, name: string) {
   const master = await masterOf(lab);
