@@ -4,9 +4,10 @@ import { forgetUnchanged } from '../cluster/changes.ts';
 import { masterReportText } from '../cluster/rules/votes.ts';
 import { ganetiPresence, isOnRemoteNode } from '../cluster/self.ts';
 import { GANETI_DATA_DIR } from '../env/paths.ts';
+import { readConfig } from '../ganeti/config.ts';
 import { isDaemonActive, readDaemonState } from '../ganeti/daemons.ts';
 import { probeMasterIp } from '../ganeti/probes.ts';
-import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
+import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { runNewMasterPass, takeMasterRole } from '../master/failover.ts';
 import { startMaintenanceDaemon } from '../master/maintd.ts';
 import {
@@ -218,7 +219,26 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   return await withStartMarker(env, () => startBeforeDeadline(context, deadline));
 }
 
+/** A second failover begins after a short rest, and only with enough time to end. */
+const RETRY = { afterMs: 5_000, needsMs: 150_000 } as const;
+
+/**
+ * Ganeti refuses its failover if a busy noded misses the vote, and a failed start keeps the role off this node for
+ * minutes. A failover that has changed nothing therefore gets a second attempt, which checks all conditions again.
+ * Scenario: `a-failover-that-misses-a-vote-is-tried-again`.
+ */
 async function startBeforeDeadline(context: ActionContext, deadline: Deadline): Promise<ActionResult> {
+  const { env } = context;
+  const before = readMasterNode(env.files);
+  const first = await attemptStart(context, deadline);
+  if (first.reason?.code !== 'GNH106' || deadline.left() < RETRY.needsMs) return first;
+  await env.clock.sleep(RETRY.afterMs);
+  const config = readConfig(env);
+  const isUnchanged = before.kind === 'ok' && config.kind === 'known' && config.master === before.name;
+  return isUnchanged ? await attemptStart(context, deadline) : first;
+}
+
+async function attemptStart(context: ActionContext, deadline: Deadline): Promise<ActionResult> {
   const { env } = context;
   const plan = await awaitStartPlan(context, deadline);
   const { master } = plan;
