@@ -4,8 +4,9 @@
 import { readHandoverMark, readSickMark } from '../cluster/rules/marks.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { REPAIR_OFF } from '../cluster/rules/protection.ts';
-import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
+import type { ClusterSnapshot, Snapshot } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
+import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import { type ClusterView, viewCluster } from '../health/observe.ts';
 import {
   isSwitchoverUnderWay,
@@ -13,6 +14,7 @@ import {
   preferenceFor,
   withdrawPreference,
 } from '../incidents/pacemaker.ts';
+import { observeInstances, toMembership } from '../instances/observe.ts';
 import { decideHandover, describeStay, type HandoverDecision } from '../master/rules/handover.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import type { Problem } from '../ocf/result.ts';
@@ -29,7 +31,7 @@ import { findRefusal } from '../permissions/rules/table.ts';
 import { appendEvents } from '../state/event-log.ts';
 import type { Sickness } from '../state/sickness.ts';
 import { observeMove } from './move-master.ts';
-import { decideMove } from './rules/switchover-obstacles.ts';
+import { decideMove, type MoveFacts } from './rules/switchover-obstacles.ts';
 
 const TIMEOUT_MS = 5_000;
 
@@ -101,7 +103,7 @@ async function handOver(
   const switchover = await observeSwitchover(env, ssconf);
   if (switchover === undefined || successors === null) return 'Pacemaker does not answer';
   const facts = await observeMove(env, view, { ...successors, able });
-  const jobs = waitsForJobs ? facts.jobs : [];
+  const jobs = waitsForJobs ? await listAwaitedJobs(env, snapshot, facts.jobs) : [];
   const move = decideMove({ ...facts, jobs, wanted: undefined, preferable: switchover.able });
   if (move.kind !== 'move') return move.text;
   const preference = switchover.preferences.get(move.to);
@@ -119,4 +121,27 @@ async function handOver(
   appendEvents(env, 'monitor', [{ event: 'master-handed-over', to: move.to, text }]);
   const preferred = await preferSuccessor(env, situation, preference);
   return preferred.kind === 'failed' ? preferred.message : undefined;
+}
+
+/**
+ * Leaves out the backups while a guest is down, because only the next master can start that guest.
+ * Scenario: `a-sick-master-waits-for-a-backup-only-until-a-guest-is-down`.
+ */
+async function listAwaitedJobs(
+  env: Env,
+  { cluster, settings, ssconf }: Snapshot,
+  jobs: MoveFacts['jobs'],
+): Promise<MoveFacts['jobs']> {
+  if (jobs.length === 0) return jobs;
+  const membership = toMembership(cluster, settings.evidence, ssconf.clusterTags);
+  const seen = await withLuxi(env, luxiOptions(TIMEOUT_MS), (call) =>
+    observeInstances(call, { env, membership }),
+  );
+  if (
+    seen.kind === 'failed' ||
+    ![...seen.value.instances.values()].some(({ state }) => state.kind === 'down')
+  )
+    return jobs;
+  const backups = seen.value.jobs.filter(({ opcodes }) => opcodes.join() === 'OP_BACKUP_EXPORT');
+  return jobs.filter((job) => !backups.some(({ id }) => id === job.id));
 }

@@ -154,7 +154,9 @@ async function runFullPass(
   const role = await reconcileRole(context, { me, ssconf });
   const status = role.master;
   const outcome = await runPassForRole(context, ssconf, role, options);
-  const missing = await runMissingNodes(context, { me, ssconf }, status, outcome.view, options.trigger);
+  // A node that cannot store Ganeti's updates must not cut any power, or judge the fencing, by its outdated tags.
+  const currentView = options.sickness?.part === '/var/lib' ? undefined : outcome.view;
+  const missing = await runMissingNodes(context, { me, ssconf }, status, currentView, options.trigger);
   const offline = status.kind === 'master' ? [] : await checkOwnOffline(context, ssconf, me);
   const isCandidate = ssconf.masterCandidates.includes(me) && status.kind !== 'stale' && offline.length === 0;
   const mayHoldRole =
@@ -175,7 +177,7 @@ async function runFullPass(
     ...missing.reasons,
     ...offline,
     // Reported while the cluster is still healthy: without fencing no node is marked offline, unless `evidence=lost` is set.
-    ...findFencingOff(outcome.view?.answer, evidence, ssconf.clusterTags),
+    ...findFencingOff(currentView?.answer, evidence, ssconf.clusterTags),
     ...confdProblems,
     // Not in a notification: its arrival proves `notify=true`, and every command here delays the jobs.
     ...(options.trigger === 'notify' ? [] : await checkNotifyEnabled(context)),
