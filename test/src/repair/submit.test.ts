@@ -29,7 +29,10 @@ interface Sent {
 }
 
 /** Submits the plan for these facts to a simulated luxid, which numbers the jobs from 101. */
-async function submitted(facts: RepairFacts, { dies = false } = {}): Promise<readonly Sent[]> {
+async function submitted(
+  facts: RepairFacts,
+  { dies = false, isFollowed = false } = {},
+): Promise<readonly Sent[]> {
   const sent: Sent[] = [];
   const call: LuxiCall = async (_, [jobs]) => {
     const asked = jobs as readonly (readonly Record<string, unknown>[])[];
@@ -43,7 +46,7 @@ async function submitted(facts: RepairFacts, { dies = false } = {}): Promise<rea
     });
   };
   const plan = planned(facts, planAhead);
-  const options = { reason: undefined, delaySeconds: 0, failing: new Map() };
+  const options = { reason: undefined, delaySeconds: 0, failing: new Map(), isFollowed };
   await submitPlan(call, { facts, plan, tagging: new Set() }, options);
   return sent;
 }
@@ -72,6 +75,23 @@ describe('the jobs of a pass', () => {
   it('wait until the job that marks the failed node offline has succeeded', async () => {
     const sent = await submitted(offliningBy(clusterOf([down]), 40));
     assert.deepEqual(sent, [{ instance: 'down', ops: FAILOVER, depends: [[40, ['success']]] }]);
+  });
+
+  it('cover forty instances at once if these share jobs, because a later pass finds the master busy', async () => {
+    const names = Array.from({ length: 40 }, (_, index) => `web${index}`);
+    const instances = names.map((name, index) =>
+      instance(name, { ...MIRRORED, secondary: `h${3 + (index % 2)}.lab.test` }),
+    );
+    const limits = { ...clusterOf([]).limits, cluster: 10, node: 5 };
+    const survey = {
+      needs: { ofInstances: new Map(), preallocating: new Set<string>() },
+      answers: new Map(['h3', 'h4'].map((host) => [`${host}.lab.test`, { missing: [] }])),
+    };
+    const sent = await submitted(clusterOf(instances, { canFailOverInSteps: true, limits, survey }), {
+      isFollowed: true,
+    });
+    const starts = sent.flatMap(({ ops }) => ops.filter((op) => /STARTUP|FAILOVER/.test(op)));
+    assert.deepEqual({ jobs: sent.length, starts: starts.length }, { jobs: 11, starts: 40 });
   });
 
   it('are no longer submitted after luxid has failed to answer once', async () => {
