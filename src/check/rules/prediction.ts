@@ -4,9 +4,9 @@ import { assumeState, findNode, ganetiNameOf } from '../../cluster/rules/node.ts
 import { keepsQuorumWithout, listMayBeOff } from '../../cluster/rules/quorum.ts';
 import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, successorsOf } from '../../cluster/rules/successors.ts';
-import { CANNOT_WRITE, explainSilence } from '../../cluster/rules/votes.ts';
+import { explainSilence } from '../../cluster/rules/votes.ts';
 import { ALL_RISKS, type AtRisk, type Protection } from '../../health/rules/instances.ts';
-import { decideNoVoting } from '../../master/rules/no-voting.ts';
+import { decideNoVoting, predictLostVote } from '../../master/rules/no-voting.ts';
 import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
 import { is } from '../../ocf/reasons.ts';
 import type { Schedule } from '../../pacemaker/scheduler.ts';
@@ -220,12 +220,8 @@ function predictMaster(
   const unfit = assessCandidate(facts, next);
   if (unfit?.status === 'failed')
     return none(`Pacemaker would choose ${next}, but ${unfit.text}`, unfit.remedy);
-  const against = [...facts.master.readiness].find(
-    ([node, answer]) =>
-      !failed.includes(node) && answer.kind === 'known' && answer.value.obstacles.includes(CANNOT_WRITE),
-  )?.[0];
-  if (against !== undefined)
-    return none(`${next} may lose Ganeti's vote: ${against} ${CANNOT_WRITE}`, `Make space on ${against}`);
+  const lostVote = predictLostVote(after);
+  if (lostVote !== undefined) return none(lostVote.what, lostVote.remedy);
   return { master: next, problem: unfit };
 }
 

@@ -245,10 +245,3 @@ export function otherOnlineCandidates({
 }: Ssconf): readonly string[] {
   return without(masterCandidates, masterNode, ...offlineNodes);
 }
-
-/** An obstacle of a master candidate that also spoils its vote: it cannot store the name of a new master. */
-export const CANNOT_WRITE = describeUnwritable('/var/lib');
-
-export function describeUnwritable(folder: string): string {
-  return `cannot write below ${folder}, because the disk is full or read-only (see df -h)`;
-}

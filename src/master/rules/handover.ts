@@ -7,7 +7,7 @@ import { nodesWithState, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, type Successors } from '../../cluster/rules/successors.ts';
 import { canWinVote } from '../../cluster/rules/votes.ts';
 import type { Problem } from '../../ocf/result.ts';
-import { filterVoters } from './no-voting.ts';
+import { filterVoters, predictLostVote } from './no-voting.ts';
 
 /** A disk that a temporary file fills for half a minute does not move the role. */
 const SICK_FOR_MS = 35_000;
@@ -26,7 +26,7 @@ export type HandoverDecision =
   | { readonly kind: 'stay'; readonly problem: Problem }
   | { readonly kind: 'offer'; readonly to: readonly string[]; readonly waitsForJobs: boolean };
 
-type HandoverFacts = Pick<Snapshot, 'cluster' | 'ssconf' | 'nowMs'>;
+type HandoverFacts = Pick<Snapshot, 'cluster' | 'ssconf' | 'nowMs' | 'peers'>;
 
 /** `successors`: null if Pacemaker does not manage the role. `wait` also stands for a master that is well. */
 export function decideHandover(facts: HandoverFacts, successors: Successors | null): HandoverDecision {
@@ -69,5 +69,9 @@ export function listSicknesses(facts: HandoverFacts, successors: Successors | nu
     return [{ code: 'GNH371', node, text, isPublic: true }];
   });
   const decision = decideHandover(facts, successors);
-  return decision.kind === 'stay' ? [...disks, decision.problem] : disks;
+  if (decision.kind === 'stay') return [...disks, decision.problem];
+  const lostVote = predictLostVote(facts);
+  if (lostVote === undefined || successors?.able[0] === undefined) return disks;
+  const text = `If the master fails, no other node can take its role: ${lostVote.what}. ${lostVote.remedy}`;
+  return [...disks, { code: 'GNH347', text }];
 }

@@ -2,7 +2,12 @@
 
 import { findUnwritable } from '../../cluster/rules/marks.ts';
 import { findNode } from '../../cluster/rules/node.ts';
-import { type ClusterSnapshot, hasQuorum } from '../../cluster/rules/snapshot.ts';
+import {
+  type ClusterSnapshot,
+  hasQuorum,
+  nodesWithState,
+  type Snapshot,
+} from '../../cluster/rules/snapshot.ts';
 import {
   canWinVote,
   findNewestConfiguration,
@@ -10,6 +15,7 @@ import {
   type PeerAnswer,
   type PeerQuestion,
   type Poll,
+  without,
 } from '../../cluster/rules/votes.ts';
 import type { MasterAnswer } from '../../ganeti/noded.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
@@ -27,6 +33,8 @@ export type NoVotingProposal =
   | Exclude<NoVoting, { kind: 'needed' }>
   | (Extract<NoVoting, { kind: 'needed' }> & NodesWithoutVote);
 
+const CANNOT_STORE = 'cannot store the name of a new master';
+
 /**
  * Ganeti's daemons vote at every start, and offline nodes still count in the total. If half of all nodes are dead,
  * nobody can win that vote (Daemon/Utils.hs:57). It may be skipped only with quorum, and only if no other node can be
@@ -38,9 +46,10 @@ export function decideNoVoting(view: ClusterSnapshot, ssconf: Ssconf, me: string
   const nodeCount = ssconf.nodeList.length;
   if (canWinVote(nodeCount, voters.size)) return { kind: 'not-needed' };
   const offlineMembers = members.filter((node) => !voters.has(node));
-  const isOffline = offlineMembers.every((node) => ssconf.offlineNodes.includes(node));
-  const why = isOffline ? 'offline in Ganeti' : 'unable to store the name of a new master';
-  const offlineText = offlineMembers.length === 0 ? '' : ` (${offlineMembers.join(', ')} ${why})`;
+  const excuses = offlineMembers.map(
+    (node) => `${node} ${ssconf.offlineNodes.includes(node) ? 'offline in Ganeti' : CANNOT_STORE}`,
+  );
+  const offlineText = excuses.length === 0 ? '' : ` (${excuses.join(', ')})`;
   const counted = `${voters.size} of ${nodeCount} nodes are up${offlineText}, too few for Ganeti's vote`;
   if (!hasQuorum(view)) {
     return refuse(`${counted}, and there is no quorum; luxid and wconfd do not start. Bring nodes back.`);
@@ -178,8 +187,10 @@ export function findObjection(
       : BRING_NEWEST;
     if (objection !== undefined) return { code: 'GNH105', what: objection, remedy };
   }
-  const offlineReports = peerReports.filter(({ peer }) => !inService.includes(peer));
-  const rivalText = findPossibleWinner(offlineReports, nodeList.length, me);
+  const votes = peerReports
+    .map((peerReport) => ({ peer: peerReport.peer, master: masterNamedIn(peerReport) }))
+    .filter(({ peer, master }) => !inService.includes(peer) && master !== me);
+  const rivalText = findPossibleWinner(votes, nodeList.length);
   return rivalText === undefined ? undefined : { code: 'GNH105', what: rivalText, remedy: BRING_NEWEST };
 }
 
@@ -230,17 +241,37 @@ function masterNamedIn({ report, noded }: VoterReport): string | undefined {
  * vote for an old master.
  */
 function findPossibleWinner(
-  peerReports: readonly VoterReport[],
+  votes: readonly { readonly peer: string; readonly master: string | undefined }[],
   nodeCount: number,
-  me: string,
 ): string | undefined {
-  for (const rival of new Set(peerReports.map(masterNamedIn))) {
-    if (rival === undefined || rival === me) continue;
-    const voters = peerReports
-      .filter((peerReport) => masterNamedIn(peerReport) === rival && peerReport.peer !== rival)
-      .map(({ peer }) => peer);
+  for (const rival of new Set(votes.flatMap(({ master }) => master ?? []))) {
+    const voters = votes.flatMap(({ peer, master }) => (master === rival && peer !== rival ? [peer] : []));
     if (canWinVote(nodeCount, voters.length + 1))
       return `${rival} would win Ganeti's vote when it boots: ${masterReportText({ by: voters, master: rival })} as master`;
   }
   return undefined;
+}
+
+/**
+ * Predicts the refusal of `findPossibleWinner` after a failure of the master, for status and check. A member that
+ * cannot store a new name keeps the one that its ConfD reports now. Undefined if such members prevent no failover.
+ * Scenario: `a-full-disk-of-a-voter-ends-the-protection-on-the-master`.
+ */
+export function predictLostVote({
+  cluster,
+  ssconf,
+  peers,
+}: Pick<Snapshot, 'cluster' | 'ssconf' | 'peers'>): Omit<NoVotingObjection, 'code'> | undefined {
+  const { masterNode, offlineNodes, nodeList } = ssconf;
+  const members = without([...nodesWithState(cluster, 'member')], masterNode, ...offlineNodes);
+  const stuck = without(members, ...filterVoters(members, cluster, ssconf));
+  const reports = stuck.map((peer) => {
+    const report = peers?.peerAnswers.find((answer) => answer.peer === peer)?.report;
+    return { peer, master: report?.kind === 'answered' ? report.master : masterNode };
+  });
+  if (findPossibleWinner(reports, nodeList.length) === undefined) return undefined;
+  return {
+    what: `${stuck.join(', ')} ${CANNOT_STORE}, and would vote against it`,
+    remedy: `Make /var/lib writable on ${stuck.join(', ')}.`,
+  };
 }
