@@ -91,7 +91,10 @@ function assessTrialJob(outcome: JobOutcome): Finding | undefined {
     case 'success':
       return undefined;
     case 'unfinished':
-      return failed(`a job that does nothing is still ${outcome.status}, although slots are free`, remedy);
+      // A job that luxid has started may only be slow, as beside a backup.
+      return outcome.status === 'queued'
+        ? failed('a job that does nothing is still queued, although slots are free', remedy)
+        : unknown(`a job that does nothing is still ${outcome.status}`, 'See: gnt-job list --running');
     case 'failed':
       return failed(`a job that does nothing has failed: ${outcome.error}`, remedy);
     case 'gone':

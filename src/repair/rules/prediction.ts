@@ -102,6 +102,9 @@ function readPlan(instance: RepairInstance, plan: InstancePlan, facts: RepairFac
   const hasAnswered = freeResources?.has(to ?? '') === true && survey?.answers.has(to ?? '') !== false;
   const risk = findRisk(instance, plan, facts) ?? (hasAnswered ? undefined : 'unknown');
   const broken = describeBroken((action.kind === 'repair' && action.broken) || []);
+  // The planner still tries such a node, but a start fails there. Scenario: `a-full-disk-on-the-secondary-ends-the-protection`.
+  if (risk === undefined && facts.nodes.get(to ?? '')?.isSick === true)
+    return { ...about, kind: 'stays-down', risk: 'no-room', because: `${to} has a full or read-only disk` };
   if (risk === undefined && to !== undefined) return { ...about, kind: 'fails-over', to, broken };
   return {
     ...about,
