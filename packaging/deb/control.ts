@@ -33,6 +33,8 @@ const DEPENDS: readonly string[] = [
   'pacemaker-cli-utils',
   // For /run/resource-agents, ocf-tester and the DTD.
   'resource-agents',
+  // For pkill.
+  'procps',
 ];
 
 const DESCRIPTION = `high availability for Ganeti clusters on Pacemaker

@@ -18,6 +18,7 @@ Requires: (pacemaker or pacemaker-remote)
 Requires: pacemaker-cli
 Requires: resource-agents
 Requires: logrotate
+Requires: procps-ng
 Requires: crontabs
 Recommends: curl, fence-agents-all, ganeti, nftables
 Suggests: pcs

@@ -25,6 +25,7 @@ import {
   setNodeMark,
 } from '../pacemaker/attributes.ts';
 import { queryPlacement } from '../pacemaker/cib.ts';
+import { resumeCibWrites } from '../pacemaker/cleanup.ts';
 import { preferSuccessor } from '../permissions/master.ts';
 import { withConditions } from '../permissions/rules/situation.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
@@ -51,6 +52,7 @@ export async function followSickness(
   const own = findNode(cluster, me).pacemaker;
   const [name = '', before] = [own?.name, readSickMark(own)];
   if (sickness?.part !== before?.word) {
+    if (before?.word === '/var/lib') await resumeCibWrites(env);
     const changed = await (sickness === undefined
       ? deleteAttributeOf(env, name, SICK_ATTRIBUTE, TIMEOUT_MS)
       : setNodeMark(env, name, SICK_ATTRIBUTE, { word: sickness.part }, TIMEOUT_MS));

@@ -68,3 +68,13 @@ export async function enableResource(env: Env, id: string): Promise<boolean> {
   const args = ['--resource', id, '--meta', '--set-parameter', 'target-role', '--parameter-value', 'Started'];
   return (await runTool(env, 'crm_resource', ...args)) !== undefined;
 }
+
+/**
+ * After one failed write, Pacemaker no longer stores its configuration on this node, and all our readers of that file
+ * see an old state. SIGPIPE enables the writes again (daemons/based, cib_enable_writes), and a new epoch causes one.
+ * Scenario: `a-master-whose-disk-was-full-needs-only-one-power-cycle`.
+ */
+export async function resumeCibWrites(env: Env): Promise<void> {
+  await runTool(env, 'pkill', '-PIPE', '--exact', '--euid=hacluster', 'pacemaker-based');
+  await runTool(env, 'cibadmin', '--bump');
+}

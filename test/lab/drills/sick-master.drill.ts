@@ -1,6 +1,7 @@
 // The master is up, but sick: its /run is full, its address vanishes, or a hook of the site is slow.
 
 import assert from 'node:assert/strict';
+import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { addInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress, clusterDevice } from '../network.ts';
@@ -77,6 +78,21 @@ drill('a disk without inodes and a read-only disk are named', async ({ lab }) =>
       await lab.exec(host, ['umount', '/var/lib/ganeti-ha']);
     }),
   );
+  return undefined;
+});
+
+drill('Pacemaker stores its configuration again after a read-only disk is repaired', async ({ lab }) => {
+  const master = await masterOf(lab);
+  const host = lab.hosts.find((other) => other !== master) ?? '';
+  const folders = '/var/lib/ganeti-ha /var/lib/pacemaker';
+  await lab.exec(host, `for dir in ${folders}; do mount --bind -o ro $dir $dir || exit; done`);
+  await lab.exec(master, 'crm_attribute --name written-later --update yes');
+  await waitForStatus(lab, master, /GNH347 If the master fails/);
+  await lab.exec(host, 'grep -q "Disabling CIB disk writes" /var/log/pacemaker/pacemaker.log');
+  await lab.exec(host, `umount --lazy ${folders}`);
+  const isStored = async (): Promise<true | NotYet> =>
+    (await lab.exec(host, ['cat', CIB_FILE])).stdout.includes('written-later') || new NotYet('it is old');
+  await lab.waitFor(`a current ${CIB_FILE}`, isStored, TIMEOUT_MS, 2_000);
   return undefined;
 });
 

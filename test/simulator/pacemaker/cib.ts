@@ -5,15 +5,21 @@ import { MAX_ATTEMPTS } from '../../../src/pacemaker/holds.ts';
 import type { Cluster, Configuration, Member } from './model.ts';
 
 /** Writes the configuration to a member's disk, as Pacemaker does after each change. */
-export function writeCib({ configuration, members }: Cluster, member: Member): void {
-  if (member.isRemote) return;
+export function writeCib(cluster: Cluster, member: Member): void {
+  if (member.isRemote || member.unwrittenRun === member.run) return;
+  const { disk } = member.host;
+  const [before, text] = [disk.read(CIB_FILE), cibXml(cluster, member)];
+  if (before.kind === 'text' && before.text === text) return;
+  if (disk.checkWritable('/var/lib/pacemaker').kind === 'failed') member.unwrittenRun = member.run;
+  else disk.put(CIB_FILE, text, { mode: 0o600 });
+}
+
+export function cibXml({ configuration, members }: Cluster, member: Member): string {
   const nodes = members.map(({ name, id }) => {
     const pairs = [...(configuration.permanent.get(name) ?? [])];
     return `<node id="${id}" uname="${name}"><instance_attributes id="nodes-${id}">${nvpairs(`nodes-${id}`, pairs)}</instance_attributes></node>`;
   });
-  const text = `<cib crm_feature_set="3.16.1" epoch="${configuration.epoch + member.properties.version}" num_updates="0" admin_epoch="${member.properties.adminEpoch}"><configuration>${crmConfigXml(configuration, member)}<nodes>${nodes.join('')}</nodes>${resourcesXml(configuration, members)}${configuration.fencingWaits ? levelsXml(members) : ''}${MOVED_RULE}</configuration></cib>\n`;
-  const before = member.host.disk.read(CIB_FILE);
-  if (before.kind !== 'text' || before.text !== text) member.host.disk.put(CIB_FILE, text, { mode: 0o600 });
+  return `<cib crm_feature_set="3.16.1" epoch="${configuration.epoch + member.properties.version}" num_updates="0" admin_epoch="${member.properties.adminEpoch}"><configuration>${crmConfigXml(configuration, member)}<nodes>${nodes.join('')}</nodes>${resourcesXml(configuration, members)}${configuration.fencingWaits ? levelsXml(members) : ''}${MOVED_RULE}</configuration></cib>\n`;
 }
 
 /** The scheduler has all documented constraints. This one is also read, before a switchover. */

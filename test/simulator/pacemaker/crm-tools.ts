@@ -1,10 +1,9 @@
 // Pacemaker's command line programs, as the agents see them.
 
 import type { Outcome } from '../../../src/env/env.ts';
-import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
 import type { SimHost } from '../world/world.ts';
-import { crmConfigXml, escapeXml, setProperty, writeCib } from './cib.ts';
+import { cibXml, crmConfigXml, escapeXml, setProperty, writeCib } from './cib.ts';
 import { changeCib } from './cib-changes.ts';
 import { simulateFailure } from './crm-simulate.ts';
 import {
@@ -248,6 +247,10 @@ export function addCrmPrograms(
   program('attrd_updater', SMALL_PROGRAM_MS, runAttrdUpdater);
   program('crm_attribute', SMALL_PROGRAM_MS, runCrmAttribute);
   program('cibadmin', SMALL_PROGRAM_MS, runCibadmin);
+  program('pkill', SMALL_PROGRAM_MS, ({ member, args }) => {
+    if (args.includes('-PIPE') && args.includes('pacemaker-based')) member.unwrittenRun = undefined;
+    return exited(0, '');
+  });
   program('crm_simulate', CRM_MON_MS, ({ partition, args }) =>
     exited(0, simulateFailure(cluster, partition, args)),
   );
@@ -340,8 +343,11 @@ function runCibadmin(call: ProgramCall): Outcome | Promise<Outcome> {
   if (args.includes('--modify') || args.includes('--delete-all')) return runChange(call);
   if (args.join() === '--query,--no-children')
     return exited(0, `<cib admin_epoch="${member.properties.adminEpoch}"/>`);
-  const stored = args.join() === '--query' ? member.host.disk.read(CIB_FILE) : undefined;
-  if (stored?.kind === 'text') return exited(0, stored.text);
+  if (args.join() === '--query' && !member.isRemote) return exited(0, cibXml(cluster, member));
+  if (args.join() === '--bump') {
+    writeCib(cluster, member);
+    return exited(0, '');
+  }
   return args.includes('--query')
     ? exited(
         0,

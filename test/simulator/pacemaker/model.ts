@@ -56,6 +56,8 @@ export interface NodeStatus {
 export interface Member {
   /** A boot starts neither Corosync nor Pacemaker. */
   isCorosyncBroken?: boolean;
+  /** The `run` in which a write of the configuration has failed. Pacemaker tries no further one before a SIGPIPE. */
+  unwrittenRun?: number | undefined;
   readonly host: SimHost;
   readonly name: string;
   readonly id: number;
