@@ -26,7 +26,8 @@ export type HandoverDecision =
   | { readonly kind: 'stay'; readonly problem: Problem }
   | { readonly kind: 'offer'; readonly to: readonly string[]; readonly waitsForJobs: boolean };
 
-type HandoverFacts = Pick<Snapshot, 'cluster' | 'ssconf' | 'nowMs' | 'peers'>;
+type HandoverFacts = Pick<Snapshot, 'cluster' | 'ssconf' | 'nowMs' | 'peers'> &
+  Partial<Pick<Snapshot, 'ganeti'>>;
 
 /** `successors`: null if Pacemaker does not manage the role. `wait` also stands for a master that is well. */
 export function decideHandover(facts: HandoverFacts, successors: Successors | null): HandoverDecision {
@@ -70,6 +71,9 @@ export function listSicknesses(facts: HandoverFacts, successors: Successors | nu
   });
   const decision = decideHandover(facts, successors);
   if (decision.kind === 'stay') return [...disks, decision.problem];
+  const job = facts.ganeti?.jobs.find(({ status }) => status !== 'queued');
+  if (decision.kind === 'offer' && decision.waitsForJobs && job !== undefined)
+    return [...disks, describeStay(facts.ssconf.masterNode, `job ${job.id} has to end`)];
   const lostVote = predictLostVote(facts);
   if (lostVote === undefined || successors?.able[0] === undefined) return disks;
   const text = `If the master fails, no other node can take its role: ${lostVote.what}. ${lostVote.remedy}`;
