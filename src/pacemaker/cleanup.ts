@@ -3,6 +3,7 @@
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { escapeXml } from '../ocf/metadata.ts';
+import { deleteProperty, setProperty } from './cib.ts';
 import { attemptCommand } from './tools.ts';
 
 const TIMEOUT_MS = 30_000;
@@ -71,10 +72,12 @@ export async function enableResource(env: Env, id: string): Promise<boolean> {
 
 /**
  * After one failed write, Pacemaker no longer stores its configuration on this node, and all our readers of that file
- * see an old state. SIGPIPE enables the writes again (daemons/based, cib_enable_writes), and a new epoch causes one.
+ * see an old state. SIGPIPE enables the writes again (daemons/based, cib_enable_writes), and a changed property causes
+ * one. `cibadmin --bump` does not (run, 2.1.5).
  * Scenario: `a-master-whose-disk-was-full-needs-only-one-power-cycle`.
  */
 export async function resumeCibWrites(env: Env): Promise<void> {
   await runTool(env, 'pkill', '-PIPE', '--exact', '--euid=hacluster', 'pacemaker-based');
-  await runTool(env, 'cibadmin', '--bump');
+  await setProperty(env, 'ganeti-ha-stored', String(env.clock.now()), TIMEOUT_MS);
+  await deleteProperty(env, 'ganeti-ha-stored', TIMEOUT_MS);
 }

@@ -344,10 +344,6 @@ function runCibadmin(call: ProgramCall): Outcome | Promise<Outcome> {
   if (args.join() === '--query,--no-children')
     return exited(0, `<cib admin_epoch="${member.properties.adminEpoch}"/>`);
   if (args.join() === '--query' && !member.isRemote) return exited(0, cibXml(cluster, member));
-  if (args.join() === '--bump') {
-    writeCib(cluster, member);
-    return exited(0, '');
-  }
   return args.includes('--query')
     ? exited(
         0,
