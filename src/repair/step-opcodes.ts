@@ -108,7 +108,8 @@ function opcodesOf(
       return instance.observed.state.kind === 'paused' ? withReasonElement(ops, PAUSED_REASON) : ops;
     }
     case 'failover':
-      return retry?.isStuck === true && target !== undefined
+      // A reassignment stops nothing, so the nodes must have said that the guest has no process.
+      return retry?.isStuck === true && instance.observed.state.kind === 'down' && target !== undefined
         ? reassignIfUnmoved(name, primary, target, why)
         : failOverIfUnmoved(name, primary, to, why);
     case 'move':

@@ -134,7 +134,9 @@ function findFailingNode(job: RepairJob, primary: string): string | undefined {
 
 /** Ganeti gives these errors before it changes the primary node (instance_migration.py, _ExecFailover). */
 function isStuck({ error = '' }: RepairJob): boolean {
-  return /Cannot close instance disks|Can't shut down the instance's disks/.test(error);
+  return /Cannot close instance disks|Can't shut down the instance's disks|Could not shutdown instance .*\[Errno /.test(
+    error,
+  );
 }
 
 /**
