@@ -37,6 +37,8 @@ export const GUESTS_REQUEST = v.variant('kind', [
   v.object({ kind: v.literal('wake-guest'), instance: v.pipe(v.string(), v.regex(/^\w[\w.-]*$/)) }),
   // Ends the transfers that write a backup of the instance to this node.
   v.object({ kind: v.literal('end-backup'), instance: v.string() }),
+  // Kills the jobs that an old master still runs. It does nothing while luxid runs there.
+  v.object({ kind: v.literal('end-orphaned-jobs') }),
 ]);
 
 export type GuestsRequest = v.InferOutput<typeof GUESTS_REQUEST>;
@@ -75,6 +77,7 @@ const GUESTS_ANSWERS = {
   ]),
   'wake-guest': v.object({ isRunning: v.boolean() }),
   'end-backup': v.object({}),
+  'end-orphaned-jobs': v.object({}),
 } satisfies Record<GuestsRequest['kind'], v.GenericSchema>;
 
 export type GuestsAnswer<K extends GuestsRequest['kind']> = v.InferOutput<(typeof GUESTS_ANSWERS)[K]>;

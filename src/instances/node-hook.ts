@@ -4,7 +4,9 @@ import { acceptOutdated, inspectCopies, markOutdated } from '../drbd/metadata.ts
 import type { Env } from '../env/env.ts';
 import { readText } from '../env/process.ts';
 import { closeConnections } from '../ganeti/connections.ts';
+import { readDaemonState } from '../ganeti/daemons.ts';
 import { GUESTS_REQUEST, type GuestsAnswer, type GuestsRequest } from '../ganeti/guests-hook.ts';
+import { killLocalJobs } from '../ganeti/jobs.ts';
 import { readHookRequest } from '../ganeti/noded.ts';
 import { askQemu, continueQemu, KVM_DIR } from '../ganeti/qmp.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
@@ -35,6 +37,9 @@ export async function answerGuestsRequest(
       return { isRunning: await continueQemu(env, request.instance) };
     case 'end-backup':
       endBackup(env, request.instance);
+      return {};
+    case 'end-orphaned-jobs':
+      if (readDaemonState(env, 'ganeti-luxid').kind !== 'running') killLocalJobs(env);
       return {};
     default:
       return request satisfies never;

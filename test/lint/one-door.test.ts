@@ -47,6 +47,7 @@ const CALLS: readonly (readonly [RegExp, ...string[]])[] = [
   // DRBD's handler must end a migration that has lost its mirror, in each mode: the guest would have two writers.
   [/'--kill'/, 'ganeti/connections', 'drbd/migration'],
   // The hook on a node carries out an order that has passed `orderGuestsHook` on the master.
+  [/\bkillLocalJobs\b/, 'ganeti/jobs', 'instances/node-hook'],
   [/\bcontinueQemu\b/, 'ganeti/qmp', 'instances/node-hook'],
   [/\bcloseConnections\b/, 'ganeti/connections', 'permissions/firewall', 'instances/node-hook'],
   [

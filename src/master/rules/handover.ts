@@ -12,7 +12,7 @@ import { filterVoters, predictLostVote } from './no-voting.ts';
 /** A disk that a temporary file fills for half a minute does not move the role. */
 const SICK_FOR_MS = 35_000;
 
-/** A running job fails when the role moves, so it gets this time. On a read-only disk it may never be seen to end. */
+/** A running job is killed when the role moves, so it gets this time. On a read-only disk it may never be seen to end. */
 const WAIT_FOR_JOBS_MS = 600_000;
 
 /** A node that has given the role up, or was offered it, is not offered it again for this time. */

@@ -26,6 +26,12 @@ async function waitForBackups(lab: Lab, host: string, wanted: readonly string[])
 
 const [ARCHIVE, SHOP] = [fullName('archive'), fullName('shop')];
 
+/** Before its transfer has begun, Ganeti gives an export up by itself. */
+async function waitForBackupData(lab: Lab, host: string): Promise<void> {
+  const findData = () => lab.exec(host, `find ${EXPORTS}/${SHOP}.new -type f -size +0`, { check: false });
+  await lab.waitFor('data in the new backup', async () => (await findData()).stdout !== '', 120_000, 1_000);
+}
+
 drill(
   'a backup holds up neither a crashed guest nor a failover',
   { shop: 'third', archive: ['second', 'master'] },
@@ -65,15 +71,39 @@ drill(
   },
 );
 
+const ROLE_MOVES = {
+  Pacemaker: (to: string) => `crm_resource --resource ganeti-master --move --node ${to}`,
+  'an administrator': () => 'gnt-cluster master-failover',
+};
+
+// Such a job has no locks any more, and would start its guest a second time at its end.
+for (const [who, moveTo] of Object.entries(ROLE_MOVES))
+  drill(
+    `no backup goes on on the old master after ${who} has moved the role`,
+    { shop: 'third' },
+    async ({ lab, client, master, second, third }) => {
+      await setExportSeconds(lab, third, 900);
+      await submitBackup(lab, master, 'shop');
+      await waitForBackupData(lab, master);
+      const findJob = () => lab.exec(master, ['pgrep', '--full', 'jqueue/exec[.]py'], { check: false });
+      assert.equal((await findJob()).code, 0);
+      await lab.exec(second, moveTo(second), { timeoutMs: 120_000 });
+      await lab.waitFor('no job on the old master', async () => (await findJob()).code === 1, 180_000, 1_000);
+      await client.waitUntilHeard('shop', { on: third, timeoutMs: 180_000 });
+      return {
+        failures: [{ resource: 'ganeti-master', action: 'monitor', reason: 'GNH108' }],
+        isLabSpent: true,
+      };
+    },
+  );
+
 drill(
   'a guest whose node dies during its backup fails over',
   { shop: 'third' },
   async ({ lab, client, master, third }) => {
     await setExportSeconds(lab, third, 900);
     await submitBackup(lab, master, 'shop');
-    // Before its transfer has begun, Ganeti gives the export up by itself.
-    const findData = () => lab.exec(master, `find ${EXPORTS}/${SHOP}.new -type f -size +0`, { check: false });
-    await lab.waitFor('data in the new backup', async () => (await findData()).stdout !== '', 120_000, 1_000);
+    await waitForBackupData(lab, master);
     await lab.kill(third);
     assert.notEqual(await client.waitUntilHeard('shop'), third);
     await lab.waitFor(

@@ -104,6 +104,9 @@ export function answerGuestsHook(
       if (qemu?.status === 'paused') wakeGuest(ganeti, ganetiHost, request.instance);
       return JSON.stringify({ isRunning: qemu?.status === 'running' });
     }
+    // Unlike real jobs, simulated ones end with their luxid. The drill `backups` holds this request.
+    case 'end-orphaned-jobs':
+      return '{}';
     case 'end-backup':
       ganetiHost.backups.delete(request.instance);
       return '{}';
