@@ -80,6 +80,12 @@ describe('an instance that does not start', () => {
     assert.equal(nextNode([on(NODE, 2), on(H4, 1, stuck)]), H4);
   });
 
+  it('blames its own node if the shutdown fails there, but not if that node is only silent', () => {
+    const shutdown = (why: string) => ({ error: `Could not shutdown instance web1 on node h3: ${why}` });
+    assert.equal(nextNode([on(NODE, 2), on(H4, 1, shutdown('[Errno 20] Not a directory'))]), H4);
+    assert.equal(nextNode([on(NODE, 2), on(H4, 1, shutdown('Error 7: Failed to connect'))]), H5);
+  });
+
   it('does not return to a node on which it has booted and crashed', () => {
     const crashes = [900, 890, 880].map((age) => on(NODE, age, { status: 'success' }));
     const moved = (node: string, age: number) => on(node, age, { status: 'success' });
