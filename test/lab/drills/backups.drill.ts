@@ -87,7 +87,9 @@ for (const [who, moveTo] of Object.entries(ROLE_MOVES))
       await waitForBackupData(lab, master);
       const findJob = () => lab.exec(master, ['pgrep', '--full', 'jqueue/exec[.]py'], { check: false });
       assert.equal((await findJob()).code, 0);
-      await lab.exec(second, moveTo(second), { timeoutMs: 120_000 });
+      // Ganeti's failover can exit with 1 although the role has moved, so the state decides.
+      await lab.exec(second, moveTo(second), { timeoutMs: 120_000, check: false });
+      await lab.waitFor('the new master', async () => (await lab.ganetiMaster()) === second, 180_000, 1_000);
       await lab.waitFor('no job on the old master', async () => (await findJob()).code === 1, 180_000, 1_000);
       await client.waitUntilHeard('shop', { on: third, timeoutMs: 180_000 });
       return {
