@@ -10,7 +10,6 @@ import type { MasterNetwork } from '../ganeti/noded.ts';
 import { removeMasterIpOn, stopMasterDaemonsOn } from '../ganeti/noded.ts';
 import { setAttributeOf } from '../pacemaker/attributes.ts';
 import { ifAllowed } from './guard.ts';
-import { orderGuestsHook } from './nodes.ts';
 import type { Situation } from './rules/table.ts';
 
 /** Runs Ganeti's own failover on this node. */
@@ -33,7 +32,7 @@ export function startMasterHere(
   return ifAllowed(situation, 'control-master-daemons', () => start(env, options));
 }
 
-/** Stops the master daemons and jobs on the node with this address. With `ip`, the node also gives up the master IP. */
+/** Stops the master daemons on the node with this address. With `ip`, the node also gives up the master IP. */
 export function stopMasterOn(
   env: Env,
   situation: Situation,
@@ -43,9 +42,6 @@ export function stopMasterOn(
   return ifAllowed(situation, 'assert-master', async () => {
     const stopped = await stopMasterDaemonsOn(env, address);
     const removed = ip === undefined ? DONE : await removeMasterIpOn(env, address, ip.address, ip.network);
-    // If this fails, the maintenance daemon tries again: see `failDeadJobs`.
-    if (stopped.kind === 'done')
-      await orderGuestsHook({ env, address }, situation, { kind: 'end-orphaned-jobs' });
     return stopped.kind === 'failed' ? stopped : removed;
   });
 }

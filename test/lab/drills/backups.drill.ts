@@ -6,7 +6,8 @@ import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { listVolumes } from '../storage/volumes.ts';
 import { bringBack } from './drill-lab.ts';
-import { guestDrillsOn, killQemu, waitForStatus, waitUntilSettled } from './guest-drills.ts';
+import { FILL_RUN } from './faults.ts';
+import { type GuestScene, guestDrillsOn, killQemu, waitForStatus, waitUntilSettled } from './guest-drills.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
 
@@ -71,27 +72,40 @@ drill(
   },
 );
 
-const ROLE_MOVES = {
-  Pacemaker: (to: string) => `crm_resource --resource ganeti-master --move --node ${to}`,
-  'an administrator': () => 'gnt-cluster master-failover',
+const ROLE_MOVES: Readonly<Record<string, (scene: GuestScene) => Promise<unknown>>> = {
+  // The handover waits for the backup until another guest crashes.
+  'a full /run': async ({ lab, master, third }) => {
+    await lab.exec(master, FILL_RUN);
+    await waitForStatus(lab, /GNH451 .*job \d+ has to end/);
+    await killQemu(lab, third, 'web');
+  },
+  // Ganeti's failover can exit with 1 although the role has moved.
+  'an administrator': ({ lab, second }) =>
+    lab.exec(second, 'gnt-cluster master-failover', { timeoutMs: 120_000, check: false }),
 };
 
 // Such a job has no locks any more, and would start its guest a second time at its end.
-for (const [who, moveTo] of Object.entries(ROLE_MOVES))
+for (const [who, moveRole] of Object.entries(ROLE_MOVES))
   drill(
     `no backup goes on on the old master after ${who} has moved the role`,
-    { shop: 'third' },
-    async ({ lab, client, master, second, third }) => {
+    { shop: 'third', web: 'third' },
+    async (scene) => {
+      const { lab, client, master, third } = scene;
       await setExportSeconds(lab, third, 900);
       await submitBackup(lab, master, 'shop');
       await waitForBackupData(lab, master);
       const findJob = () => lab.exec(master, ['pgrep', '--full', 'jqueue/exec[.]py'], { check: false });
       assert.equal((await findJob()).code, 0);
-      // Ganeti's failover can exit with 1 although the role has moved, so the state decides.
-      await lab.exec(second, moveTo(second), { timeoutMs: 120_000, check: false });
-      await lab.waitFor('the new master', async () => (await lab.ganetiMaster()) === second, 180_000, 1_000);
+      await moveRole(scene);
+      await lab.waitFor(
+        'another master',
+        async () => ((await lab.ganetiMaster()) ?? master) !== master,
+        180_000,
+        1_000,
+      );
       await lab.waitFor('no job on the old master', async () => (await findJob()).code === 1, 180_000, 1_000);
-      await client.waitUntilHeard('shop', { on: third, timeoutMs: 180_000 });
+      for (const name of ['shop', 'web'])
+        await client.waitUntilHeard(name, { on: third, timeoutMs: 180_000 });
       return {
         failures: [{ resource: 'ganeti-master', action: 'monitor', reason: 'GNH108' }],
         isLabSpent: true,

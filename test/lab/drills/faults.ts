@@ -104,3 +104,10 @@ export async function assertFilterHolds(
   assert.equal(await findQueued(), id, 'the job is still held');
   await lab.exec(master, ['gnt-filter', 'delete', filter]);
 }
+
+/** The /run of a lab host is a tmpfs of its own. The loop takes each block that becomes free, as a growing log does. */
+export const FILL_RUN = `set -e
+  mount -o remount,size=16m /run
+  touch /tmp/filling
+  setsid sh -c 'while [ -e /tmp/filling ]; do head -c 16m /dev/zero >>/run/filler; sleep 0.5; done
+    rm /run/filler' </dev/null >/dev/null 2>&1 &`;

@@ -7,18 +7,11 @@ import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress, clusterDevice } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { agentLogged, bringBack, drillsOn } from './drill-lab.ts';
-import { putScript } from './faults.ts';
+import { FILL_RUN, putScript } from './faults.ts';
 
 const { drill } = drillsOn({ hosts: 3, hasScenarios: false });
 
 const TIMEOUT_MS = 300_000;
-
-/** The /run of a lab host is a tmpfs of its own. The loop takes each block that becomes free, as a growing log does. */
-const FILL_RUN = `set -e
-  mount -o remount,size=16m /run
-  touch /tmp/filling
-  setsid sh -c 'while [ -e /tmp/filling ]; do head -c 16m /dev/zero >>/run/filler; sleep 0.5; done
-    rm /run/filler' </dev/null >/dev/null 2>&1 &`;
 
 drill(
   'a master with a full /run hands its role over, and the instance of a dead node runs',
