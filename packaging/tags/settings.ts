@@ -1,14 +1,13 @@
 // The tags that an administrator sets.
 
 import { ACCEPT_PREFIX } from '../../src/check/rules/finding.ts';
-import { REPAIR_OFF } from '../../src/cluster/rules/protection.ts';
+import { KEEP_EXPORTS, REPAIR_OFF } from '../../src/cluster/rules/protection.ts';
 import { OBSERVE_ONLY } from '../../src/permissions/rules/observe-only.ts';
 import { DEFAULT_PRIORITY } from '../../src/repair/rules/policy.ts';
 import {
   AUTOREPAIR_PREFIX,
   DEFAULT_LIMITS,
   DEFAULT_MIRROR_WAIT_SECONDS,
-  KEEP_EXPORTS,
   LIMIT_TAGS,
   MIRROR_WAIT,
   PREFER_AVAILABILITY,

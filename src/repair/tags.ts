@@ -439,6 +439,3 @@ export function readSharing(clusterTags: readonly string[], providers: readonly 
   const undeclared = providers.find((provider) => !isDeclared(provider, 'shared'));
   return undeclared === undefined ? {} : { undeclared };
 }
-
-/** With this cluster tag a running `gnt-backup export` is never ended for a recovery. */
-export const KEEP_EXPORTS = 'ocf:repair:keep-exports';

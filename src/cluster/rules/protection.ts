@@ -9,6 +9,9 @@ import type { Snapshot } from './snapshot.ts';
 /** With this cluster tag, the maintenance daemon repairs nothing. `gnt-ha repair` still does. */
 export const REPAIR_OFF = 'ocf:repair:off';
 
+/** With this cluster tag a running `gnt-backup export` is never ended for a recovery. */
+export const KEEP_EXPORTS = 'ocf:repair:keep-exports';
+
 /** Status, check and the metrics show these. Only the master knows those about nodes. */
 export function listLoweredProtection(
   { ganeti, ssconf }: Pick<Snapshot, 'ganeti' | 'ssconf'>,

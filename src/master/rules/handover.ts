@@ -3,6 +3,7 @@
 
 import { findUnwritable, readHandoverMark, readSickMark } from '../../cluster/rules/marks.ts';
 import { findNode } from '../../cluster/rules/node.ts';
+import { KEEP_EXPORTS } from '../../cluster/rules/protection.ts';
 import { nodesWithState, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, type Successors } from '../../cluster/rules/successors.ts';
 import { canWinVote } from '../../cluster/rules/votes.ts';
@@ -44,6 +45,12 @@ export function decideHandover(facts: HandoverFacts, successors: Successors | nu
   const voters = filterVoters([...nodesWithState(cluster, 'member')], cluster, ssconf);
   if (!canWinVote(ssconf.nodeList.length, voters.size))
     return stay("too few nodes are up and can write below /var/lib, so a successor would lose Ganeti's vote");
+  // Scenario: `a-sick-master-ends-no-backup-that-a-tag-keeps`.
+  const backup = facts.ganeti?.jobs.find(
+    ({ status, summary }) => status === 'running' && summary.some((text) => text.startsWith('BACKUP_EXPORT')),
+  );
+  if (backup !== undefined && ssconf.clusterTags.includes(KEEP_EXPORTS))
+    return stay(`a handover would end the backup of job ${backup.id}, which the tag ${KEEP_EXPORTS} forbids`);
   // Only the role itself shows whether the daemon works on a node. So these attempts count as long as the sickness lasts.
   // Scenario: `a-daemon-that-crashes-on-every-node-moves-the-role-only-twice`.
   const sinceMs = (sick.word === 'ganeti-maintd' ? sick.atMs : nowMs) - REST_MS;

@@ -1,5 +1,6 @@
 // Which jobs block a recovery, and which of them are ended or postponed.
 
+import { KEEP_EXPORTS } from '../../cluster/rules/protection.ts';
 import { listSome } from '../../env/format.ts';
 import { opcodeSource } from '../../ganeti/job.ts';
 import { isAgentSource } from '../../ganeti/jobs.ts';
@@ -11,7 +12,6 @@ import { isAbsent } from '../../instances/rules/health.ts';
 import type { Problem } from '../../ocf/result.ts';
 import { forAnyRecovery, isAllowed } from '../../permissions/rules/table.ts';
 import type { RepairFacts, RepairPlan, Submitted } from '../facts.ts';
-import { KEEP_EXPORTS } from '../tags.ts';
 import { isUrgent, readRepairId } from './jobs.ts';
 import { mayStart } from './policy.ts';
 

@@ -1,6 +1,6 @@
 // What the tags allow for an instance, how important it is, and which tags have no effect.
 
-import { REPAIR_OFF } from '../../cluster/rules/protection.ts';
+import { KEEP_EXPORTS, REPAIR_OFF } from '../../cluster/rules/protection.ts';
 import { isDepartureTag } from '../../state/departure-tags.ts';
 import { findEvacuation } from '../../state/incident-tags.ts';
 import {
@@ -16,7 +16,6 @@ import {
 } from '../facts.ts';
 import {
   CLUSTER,
-  KEEP_EXPORTS,
   LIMIT_TAGS,
   limitsFromTags,
   listTaggedObjects,

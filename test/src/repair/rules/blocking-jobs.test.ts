@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { KEEP_EXPORTS } from '../../../../src/cluster/rules/protection.ts';
 import type { Opcode } from '../../../../src/ganeti/opcodes.ts';
 import type { OpenJob } from '../../../../src/ganeti/open-jobs.ts';
 import { ONLY_OBSERVES } from '../../../../src/permissions/rules/observe-only.ts';
@@ -20,7 +21,6 @@ import {
   type QueueFacts,
 } from '../../../../src/repair/rules/blocking-jobs.ts';
 import { formatJobSource } from '../../../../src/repair/rules/jobs.ts';
-import { KEEP_EXPORTS } from '../../../../src/repair/tags.ts';
 import { situationWith } from '../../permissions/situations.ts';
 import {
   clusterOf,
