@@ -7,7 +7,7 @@ const HEAD = `# What forbids an action
 Generated from \`src/permissions/rules/table.ts\` by \`npm run generate\`. Do not edit it.
 
 ganeti-ha checks this table immediately before each action that can harm a node, a guest or somebody's job.
-\`gnt-ha why\`, \`gnt-ha repair status\` and \`gnt-ha check\` use the same table.
+\`gnt-ha why\`, \`gnt-ha status --all\` and \`gnt-ha check\` use the same table.
 An action also needs its own reason. For example, a node is only marked offline when it is proven dead.
 
 Each cell lists the conditions that forbid the action:

@@ -61,7 +61,7 @@ export function gntHaPage({ version, date }: Edition): string {
     entry(`${USAGE_ERROR}`, ['The command line was wrong. Nothing was done.']),
     heading('FILES'),
     entry(DOCS_DIR, [
-      'The documentation. Begin with README.md. The folder reasons has the page of each code, which gnt-ha explain prints.',
+      'The documentation. Begin with README.md. The folder reasons has the page of each code, which gnt-ha why prints.',
     ]),
     entry(SETUP_FILE, ['What setup was told, in YAML. Each key is the name of one of its options.']),
     entry(EVENT_LOG_FILE, [

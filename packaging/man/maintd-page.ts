@@ -59,7 +59,7 @@ export function maintdPage({ version, date }: Edition): string {
     ]),
     heading('FILES'),
     entry(MAINTD_LOG, ['The log of the daemon.']),
-    entry(EVENT_LOG_FILE, ['Every repair, and why an instance was not repaired. See: gnt-ha history']),
+    entry(EVENT_LOG_FILE, ['Every repair, and why an instance was not repaired. See: gnt-ha report --log']),
     heading('SEE ALSO'),
     paragraph(
       'gnt-ha(8), ocf_ganeti_ganeti-master(7), ocf_ganeti_ganeti-master-promotable(7), gnt-cluster(8), harep(1)',

@@ -19,7 +19,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} sends old metrics of {{ $labels.cluster }}"
-          description: "Its textfile is no longer written, so other alerts may be wrong. Run there: gnt-ha metrics"
+          description: "Its textfile is no longer written, so other alerts may be wrong. Run there: gnt-ha status -o prometheus"
           page: /usr/share/ganeti-ha/docs/monitoring.md
 
       - alert: GanetiHaFailover
@@ -124,7 +124,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} instances of {{ $labels.cluster }} could not be repaired"
-          description: "They may need you. Run on the master: gnt-ha repair status"
+          description: "They may need you. Run on the master: gnt-ha status --all"
           page: /usr/share/ganeti-ha/docs/reasons/GNH401.md
 
       - alert: GanetiHaInstanceRunsTwice
@@ -145,7 +145,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} instances of {{ $labels.cluster }} should run, but no node says that they do"
-          description: "Run on the master: gnt-ha repair status"
+          description: "Run on the master: gnt-ha status --all"
           page: /usr/share/ganeti-ha/docs/reasons/GNH433.md
 
       - alert: GanetiHaMirrorBehind
@@ -155,7 +155,7 @@ groups:
           severity: warning
         annotations:
           summary: "The DRBD copy of {{ $labels.name }} has been behind for more than 30 minutes"
-          description: "If its primary node fails now, it does not fail over. Run on the master: gnt-ha repair status"
+          description: "If its primary node fails now, it does not fail over. Run on the master: gnt-ha status --all"
           page: /usr/share/ganeti-ha/docs/reasons/GNH435.md
 
       - alert: GanetiHaUnprotected

@@ -98,5 +98,5 @@ async function balanceAndLog(env: Env, input: Omit<BalancingFacts, 'pinned'>): P
   if (failures.length > 0) return undefined;
   return jobs.length === 0
     ? 'The last run found no move that gains enough'
-    : `The last run began ${formatCount(jobs.length, 'move')}. See: gnt-ha history`;
+    : `The last run began ${formatCount(jobs.length, 'move')}. See: gnt-ha report --log`;
 }

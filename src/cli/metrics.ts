@@ -1,4 +1,4 @@
-// `gnt-ha metrics`: prints the metrics for Prometheus, or writes them to a file.
+// `gnt-ha status -o prometheus`: prints the metrics for Prometheus, or writes them to a file.
 
 import { Command } from 'commander';
 import { viewCluster } from '../health/observe.ts';

@@ -16,7 +16,7 @@ export async function forgetFailedRepairs(
   snapshot: RepairSnapshot,
 ): Promise<Attempt> {
   const { facts, plan } = snapshot;
-  const refuse = (why: string): Attempt => failure(`Nothing was done: ${why}. See: gnt-ha repair status`);
+  const refuse = (why: string): Attempt => failure(`Nothing was done: ${why}. See: gnt-ha status --all`);
   const refusal = findRefusal(facts.situation, 'start-instance');
   if (refusal !== undefined) return refuse(refusal.text);
   const held = plan.instances.find(({ policy }) => policy.kind === 'suspended' || policy.kind === 'unclear');

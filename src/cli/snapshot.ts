@@ -1,4 +1,4 @@
-// `gnt-ha snapshot`: saves the facts about nodes and instances, so that any host can repeat the decisions.
+// `gnt-ha report --bug`: saves the facts about nodes and instances, so that any host can repeat the decisions.
 
 import { Command } from 'commander';
 import * as v from 'valibot';
@@ -51,7 +51,7 @@ function fromJson(_: string, value: unknown): unknown {
 }
 
 /**
- * Reads a file of `gnt-ha snapshot`, decides on it, and returns what `use` makes of that. The file may come from
+ * Reads a file of `gnt-ha report --bug`, decides on it, and returns what `use` makes of that. The file may come from
  * another cluster or another version. `unusable`: why it cannot be used.
  */
 export function readSnapshotFile<T>(
@@ -60,7 +60,7 @@ export function readSnapshotFile<T>(
   use: (saved: Saved) => T,
 ): T | { readonly kind: 'unusable'; readonly text: string } {
   const unusable = (why: string) =>
-    ({ kind: 'unusable', text: `${path} ${why}. Write a new one: gnt-ha snapshot FILE` }) as const;
+    ({ kind: 'unusable', text: `${path} ${why}. Write a new one: gnt-ha report --bug FILE` }) as const;
   const read = files.read(path, MAX_BYTES);
   if (read.kind !== 'text')
     return unusable(read.kind === 'missing' ? 'does not exist' : `cannot be read (${read.message})`);
@@ -86,7 +86,7 @@ export const snapshotCommand: Subcommand = {
   describe: () =>
     new Command('snapshot')
       .description(
-        'save all facts about nodes and instances to a file, for a bug report. It contains names, addresses and tags, but no keys or passwords. `gnt-ha why --from FILE NODE` and `gnt-ha repair status --from FILE` repeat the decisions on any host',
+        'save all facts about nodes and instances to a file, for a bug report. It contains names, addresses and tags, but no keys or passwords. `gnt-ha why --from FILE NODE` and `gnt-ha why --from FILE INSTANCE` repeat the decisions on any host',
       )
       .argument('<file>', 'the file to write; an existing one is replaced'),
   run: async (env, command, io) => {
@@ -106,8 +106,8 @@ export const snapshotCommand: Subcommand = {
     io.print(`Saved: ${path}. To use it on any host: gnt-ha why --from ${path} NODE\n`);
     io.print(
       repairs === undefined
-        ? 'It has no instances, because only a working master knows them. See: gnt-ha repair status\n'
-        : `For the instances: gnt-ha repair status --from ${path}\n`,
+        ? 'It has no instances, because only a working master knows them. See: gnt-ha status --all\n'
+        : `For the instances: gnt-ha status --all --from ${path}\n`,
     );
     return 0;
   },

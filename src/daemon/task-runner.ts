@@ -97,7 +97,7 @@ export class TaskRunner<Pass> {
     for (const [subject, reportMs] of running) {
       if (nowMs < reportMs) continue;
       running.set(subject, nowMs + REPORT_INTERVAL_MS);
-      const text = `The task "${task.name}" of ganeti-maintd has not ended within ${(task.limitMs ?? RUN_LIMIT_MS) / 60_000} minutes. See: gnt-ha explain GNH011`;
+      const text = `The task "${task.name}" of ganeti-maintd has not ended within ${(task.limitMs ?? RUN_LIMIT_MS) / 60_000} minutes. See: gnt-ha why GNH011`;
       noteProblem(this.#env, { code: 'GNH011', topic: task.name, isPublic: true, text });
     }
   }

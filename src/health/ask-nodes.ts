@@ -38,7 +38,7 @@ const UNSTABLE_RING: Problem = {
   code: 'GNH382',
   topic: 'ring',
   isPublic: true,
-  text: 'Corosync forms a new membership every few seconds, so a failure may not be handled. A link may work in one direction only. See: gnt-ha explain GNH382',
+  text: 'Corosync forms a new membership every few seconds, so a failure may not be handled. A link may work in one direction only. See: gnt-ha why GNH382',
 };
 
 const MAX = { problems: 20, characters: 600 } as const;
@@ -153,7 +153,7 @@ async function askNode(
   const ran = await runHookOn(env, address, PROBLEMS_HOOK, {}, TIMEOUT_MS);
   if (ran.kind === 'failed') {
     const remedy = ran.isBlockedHere
-      ? 'See: gnt-ha explain GNH201'
+      ? 'See: gnt-ha why GNH201'
       : 'Run there: /usr/lib/ganeti/daemon-util start ganeti-noded';
     const text = `ganeti-noded on ${node} does not answer the master ${inBrackets(ran.message)}, so that node cannot take instances. ${remedy}`;
     return { found: [], silence: { code: 'GNH201', node, text } };
@@ -172,6 +172,6 @@ async function askNode(
     .slice(0, MAX.problems)
     .map((problem) => addOrigin(problem, node));
   if (valid.some(({ source }) => source === NODE_MONITOR)) return { found };
-  const text = `The monitor of ganeti-node has not run lately on ${node}, so the problems of that node are not known. See: gnt-ha explain GNH381`;
+  const text = `The monitor of ganeti-node has not run lately on ${node}, so the problems of that node are not known. See: gnt-ha why GNH381`;
   return { found, silence: { code: 'GNH381', node, text, isPublic: true } };
 }

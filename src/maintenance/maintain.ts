@@ -191,7 +191,7 @@ async function takeStep(
   }
 }
 
-/** So `gnt-ha history` says who has begun a maintenance, and who has ended it. */
+/** So `gnt-ha report --log` says who has begun a maintenance, and who has ended it. */
 function logRequest(
   { env, operator, isRehearsal }: StepSession,
   { node, wanted, flags }: NodeOrder,

@@ -256,7 +256,7 @@ function announceRestarts(logbook: Logbook, facts: NotifyFacts): Logbook {
         `${instance} crashed on ${node} at ${formatTime(atMs)}, and was started again on ${restart.node}.`,
     );
   const more =
-    news.length > lines.length ? [`So did ${news.length - lines.length} more. See: gnt-ha history`] : [];
+    news.length > lines.length ? [`So did ${news.length - lines.length} more. See: gnt-ha report --log`] : [];
   const names = news.map(({ instance }) => instance);
   const draft = {
     id: `${first.atMs}-${first.instance}-restarted`,

@@ -147,7 +147,7 @@ export function collectReasons(
     const [first, ...others] = byCode.get(code) ?? [];
     if (first === undefined) return [];
     const more = others.length === 0 ? '' : ` (and ${others.length} more)`;
-    const see = first.job === undefined ? 'gnt-ha repair status' : `gnt-job info ${first.job}`;
+    const see = first.job === undefined ? 'gnt-ha status --all' : `gnt-job info ${first.job}`;
     const instances = [first, ...others].flatMap((problem) => problem.instances ?? []).slice(0, MAX_LISTED);
     return [{ ...first, instances, text: `${first.text.replace(/\.$/, '')}${more}. See: ${see}` }];
   });

@@ -162,7 +162,7 @@ describe('a repair tag that cannot be written', () => {
       assert.equal(luxid.cluster.instance('web').running, true);
       assert.match(
         repairState(world)?.reasons[0]?.text ?? '',
-        /^web\.lab\.test: .*See: gnt-ha repair status$/,
+        /^web\.lab\.test: .*See: gnt-ha status --all$/,
       );
       assertExit(await world.gntHa('repair'), 1);
       assert.deepEqual(listJobs(), tried);

@@ -71,7 +71,7 @@ describe('gnt-ha repair --watch', { concurrency: 2 }, () => {
     assert.equal(await ended, 1);
     assert.match(
       output.stderr,
-      new RegExp(`^Ganeti continues jobs? .*\\b${job?.id}\\b.*See: gnt-ha repair status`),
+      new RegExp(`^Ganeti continues jobs? .*\\b${job?.id}\\b.*See: gnt-ha status --all`),
     );
     assert.equal(job?.status, 'running');
   });

@@ -1,4 +1,4 @@
-// Runs `gnt-ha repair status`, `repair --dry-run` and `status` as real processes, with a simulated Ganeti cluster.
+// Runs `gnt-ha status --all`, `repair --dry-run` and `status` as real processes, with a simulated Ganeti cluster.
 
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
@@ -11,7 +11,7 @@ import { MAINTD_PID_FILE, TEST_PROCESS } from './world.ts';
 
 const HEALTHY = { ...WEB, name: 'fine.lab.test', pnode: 'h1.lab.test', snode: 'h2.lab.test' };
 
-describe('gnt-ha repair status', { concurrency: 2 }, () => {
+describe('gnt-ha status --all', { concurrency: 2 }, () => {
   withRepairs(
     'prints what an unhealthy instance waits for, and exits with 1',
     { instances: [HEALTHY, WEB] },
@@ -79,10 +79,10 @@ describe('gnt-ha status', { concurrency: 2 }, () => {
   });
 
   withRepairs('lists the problems that the maintenance daemon found', {}, async (world) => {
-    const text = 'web.lab.test: its repair failed. See: gnt-ha repair status';
+    const text = 'web.lab.test: its repair failed. See: gnt-ha status --all';
     world.put(FILE, state({ reasons: [{ code: 'GNH401', text, sinceMs: Date.now() }] }));
     const { stdout } = await world.gntHa('status');
-    assert.match(stdout, /^ {2}GNH401 web\.lab\.test: its repair failed\. See: gnt-ha repair status$/m);
+    assert.match(stdout, /^ {2}GNH401 web\.lab\.test: its repair failed\. See: gnt-ha status --all$/m);
     assert.match(stdout, /^cluster +degraded/m);
   });
 

@@ -1,4 +1,4 @@
-// Runs `gnt-ha snapshot` on a master with instances to repair, and repeats the decisions from its file.
+// Runs `gnt-ha report --bug` on a master with instances to repair, and repeats the decisions from its file.
 
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
@@ -44,7 +44,7 @@ async function decide(world: World, ...words: readonly string[]) {
   return { code, ...v.parse(REPAIR_STATUS_SHAPE, JSON.parse(text)), at: 0 };
 }
 
-describe('gnt-ha snapshot', { concurrency: 2 }, () => {
+describe('gnt-ha report --bug', { concurrency: 2 }, () => {
   withRepairs(
     'lets another host make the same decisions about all instances',
     CLUSTER,

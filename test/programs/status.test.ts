@@ -1,4 +1,4 @@
-// Runs `gnt-ha status`, `gnt-ha snapshot` and `gnt-ha metrics` as real processes.
+// Runs `gnt-ha status`, `gnt-ha report --bug` and `gnt-ha status -o prometheus` as real processes.
 
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
@@ -180,7 +180,7 @@ async function saveSnapshot(world: World): Promise<void> {
   assertExit(await world.gntHa('snapshot', SNAPSHOT), 0);
 }
 
-describe('gnt-ha snapshot', { concurrency: 3 }, () => {
+describe('gnt-ha report --bug', { concurrency: 3 }, () => {
   inWorld('saves what gnt-ha why needs on another host, but no secret', {}, async (world) => {
     await saveSnapshot(world);
     const read = (path: string): string => readFileSync(join(world.root, path), 'utf8');
@@ -221,7 +221,7 @@ describe('gnt-ha snapshot', { concurrency: 3 }, () => {
 const FOLDER = '/var/lib/prometheus/node-exporter';
 const FILE = `${FOLDER}/ganeti-ha.prom`;
 
-describe('gnt-ha metrics', { concurrency: 3 }, () => {
+describe('gnt-ha status -o prometheus', { concurrency: 3 }, () => {
   onMaster('prints the state of the nodes and who is master', {}, async (world) => {
     world.pacemaker({ masterOn: 'h1' });
     const { code, stdout } = await world.gntHa('metrics');

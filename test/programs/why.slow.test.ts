@@ -1,4 +1,4 @@
-// Runs `gnt-ha why` and `gnt-ha history` as real processes.
+// Runs `gnt-ha why` and `gnt-ha report --log` as real processes.
 
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
@@ -51,7 +51,7 @@ describe('gnt-ha why', { concurrency: 3 }, () => {
   });
 });
 
-describe('gnt-ha history', { concurrency: 3 }, () => {
+describe('gnt-ha report --log', { concurrency: 3 }, () => {
   inWorld('skips an incomplete line, and prints an entry of a newer version', {}, async (world) => {
     world.put(EVENTS, '{"at":1,"trigger":"monitor","event":"moonrise","text":"full"}\n{"at":2,"trig');
     const run = await world.gntHa('history');

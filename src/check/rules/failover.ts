@@ -131,10 +131,10 @@ const REMEDIES: Readonly<Record<Risk, string>> = {
   'undeclared-storage': `If all nodes reach the same volumes: gnt-cluster add-tags ${STORAGE_TAG}PROVIDER:shared. If each node has its own, end that tag with :local`,
   'no-tag': `Run: ${FAILOVER_TAG}`,
   suspended: 'Remove the tag ganeti:watcher:autorepair:suspend from the instance, its group or the cluster',
-  'mirror-behind': 'See: gnt-ha repair status',
+  'mirror-behind': 'See: gnt-ha status --all',
   'new-mirror': 'Wait for the copy. See: gnt-job list --running',
-  'no-secondary': 'Set that node online, or let the instance get a new mirror. See: gnt-ha repair status',
-  'repair-failed': 'See: gnt-ha repair status',
+  'no-secondary': 'Set that node online, or let the instance get a new mirror. See: gnt-ha status --all',
+  'repair-failed': 'See: gnt-ha status --all',
   'no-room': 'Free some memory, or balance the cluster: hbal -L -C',
   'repairs-stopped': 'See the lines maintenance-daemon, pause and job-queue',
   'node-lacks': 'See: gnt-ha check --fail NODE',
@@ -145,7 +145,7 @@ const REMEDIES: Readonly<Record<Risk, string>> = {
 
 function assessInstances(facts: FactsOnMaster): Finding {
   const { repairs } = facts.master;
-  if (repairs.kind === 'unknown') return unknown(repairs.message, 'See: gnt-ha repair status');
+  if (repairs.kind === 'unknown') return unknown(repairs.message, 'See: gnt-ha status --all');
   if (facts.snapshot.cluster.answer.kind === 'unavailable') return pacemakerUnavailable(facts);
   const lists = facts.schedules.map(({ failed: nodes }) => predictRepairs(facts, nodes));
   if (lists.includes(undefined)) return GANETI_UNREADABLE;
@@ -183,7 +183,7 @@ function findStranded({ instances }: RepairFacts, all: readonly InstancePredicti
   );
   if (absent.length === 0) return undefined;
   const text = `these should run, but were not seen running: ${listSome(absent)}`;
-  return { ...warning(text, 'See: gnt-ha repair status'), isConsequence: true };
+  return { ...warning(text, 'See: gnt-ha status --all'), isConsequence: true };
 }
 
 function describeUnprotected(

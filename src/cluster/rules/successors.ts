@@ -141,7 +141,7 @@ function remedyFor(unable: readonly SuccessorObstacle[], deadMaster: string | un
   );
   if (isHeldBack) return RUN_CLEANUP;
   const nonCandidate = findFirst('no-candidate');
-  if (nonCandidate === undefined) return 'See: gnt-ha explain GNH347';
+  if (nonCandidate === undefined) return 'See: gnt-ha why GNH347';
   // Only master candidates have Ganeti's configuration, and only a running master can add candidates.
   return deadMaster === undefined
     ? `Run: gnt-node modify -C yes ${nonCandidate.node}`

@@ -216,7 +216,7 @@ function findDoubt(facts: HealthFacts): Problem | undefined {
   if (silent.length > 0)
     return publicProblem(
       'GNH381',
-      `The monitor on ${listSome(silent)} has not reported yet. If this lasts, see: gnt-ha explain GNH381`,
+      `The monitor on ${listSome(silent)} has not reported yet. If this lasts, see: gnt-ha why GNH381`,
     );
   return checked === null
     ? publicProblem(
@@ -293,9 +293,9 @@ function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
     roleHolders?.length === 0 || isMasterLost
       ? publicProblem(
           'GNH378',
-          'Pacemaker runs the master role on no node that is up, so no instance is repaired. See: gnt-ha explain GNH378',
+          'Pacemaker runs the master role on no node that is up, so no instance is repaired. See: gnt-ha why GNH378',
         )
-      : publicProblem('GNH109', 'Pacemaker and Ganeti name different masters. See: gnt-ha explain GNH109');
+      : publicProblem('GNH109', 'Pacemaker and Ganeti name different masters. See: gnt-ha why GNH109');
   const noSuccessor = successors?.able.length === 0 && describeNoSuccessor(successors);
   return [(mastersAgree === false || isMasterLost) && masters, noSuccessor].filter(
     (found) => found !== false,

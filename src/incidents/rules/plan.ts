@@ -169,7 +169,7 @@ function describeTag(
     case 'completed':
       return { ...ended, text: `${describeReaction(tag)}. ${end}` };
     case 'failed':
-      return { ...ended, text: `${describeReaction(tag)}. To see why: gnt-ha history ${node}. ${end}` };
+      return { ...ended, text: `${describeReaction(tag)}. To see why: gnt-ha report --log ${node}. ${end}` };
     case 'canceled': {
       const again = `To react to it again: gnt-ha incidents retry ${node}`;
       return { ...ended, text: `the fault is ignored as long as ${node} reports it. ${again}` };

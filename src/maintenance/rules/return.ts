@@ -67,7 +67,7 @@ export function planReturns(facts: ReturnFacts): readonly ReturnPlan[] {
         {
           instance: name,
           steps: [],
-          wait: 'its repair has to start it. See: gnt-ha repair status',
+          wait: 'its repair has to start it. See: gnt-ha status --all',
           left: [],
         },
       ];
@@ -148,7 +148,7 @@ function findObstacle(
   if (state.kind !== 'running' && !(state.kind === 'stopped' && storage === 'shared'))
     return describeState(state);
   if (instance.givenUp?.node === node)
-    return `${describeGivenUp(instance.givenUp)}. See: gnt-ha repair status`;
+    return `${describeGivenUp(instance.givenUp)}. See: gnt-ha status --all`;
   if (storage === 'shared' || secondary === node) return undefined;
   if (mirror !== 'in-sync') return 'its mirror is not in sync';
   if (oldVolumes?.length === 0) return undefined;

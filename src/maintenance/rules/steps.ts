@@ -210,7 +210,7 @@ function findUnsettledDeparture({ node, instances, settled }: MaintenanceFacts):
       known.has(name) ? [] : [`${name} runs on ${node.name}, but Ganeti does not know it`],
     ),
   ];
-  const refusal = { kind: 'refuse', text: `${doubts.join('; ')}. See: gnt-ha repair status` } as const;
+  const refusal = { kind: 'refuse', text: `${doubts.join('; ')}. See: gnt-ha status --all` } as const;
   return findWait(concerned) ?? (doubts.length === 0 ? undefined : refusal);
 }
 

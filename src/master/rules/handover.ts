@@ -64,7 +64,7 @@ export function decideHandover(facts: HandoverFacts, successors: Successors | nu
 
 /** The problem of a sick master that keeps its role. */
 export function describeStay(master: string, why: string): Problem {
-  const text = `${master} cannot do the work of the master, but keeps the role: ${why}. Repair ${master}. See: gnt-ha explain GNH451`;
+  const text = `${master} cannot do the work of the master, but keeps the role: ${why}. Repair ${master}. See: gnt-ha why GNH451`;
   return { code: 'GNH451', node: master, text };
 }
 

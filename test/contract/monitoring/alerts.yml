@@ -110,7 +110,7 @@ tests:
           - exp_labels: {cluster: c1, instance: h2, severity: warning}
             exp_annotations:
               summary: "h2 sends old metrics of c1"
-              description: "Its textfile is no longer written, so other alerts may be wrong. Run there: gnt-ha metrics"
+              description: "Its textfile is no longer written, so other alerts may be wrong. Run there: gnt-ha status -o prometheus"
               page: "/usr/share/ganeti-ha/docs/monitoring.md"
       - alertname: GanetiHaNoMetrics
         eval_time: 30m
@@ -280,7 +280,7 @@ tests:
           - exp_labels: {cluster: c1, severity: critical}
             exp_annotations:
               summary: "2 instances of c1 could not be repaired"
-              description: "They may need you. Run on the master: gnt-ha repair status"
+              description: "They may need you. Run on the master: gnt-ha status --all"
               page: "/usr/share/ganeti-ha/docs/reasons/GNH401.md"
       - alertname: GanetiHaProblem
         eval_time: 30m
@@ -378,7 +378,7 @@ tests:
           - exp_labels: {cluster: c1, severity: critical}
             exp_annotations:
               summary: "2 instances of c1 should run, but no node says that they do"
-              description: "Run on the master: gnt-ha repair status"
+              description: "Run on the master: gnt-ha status --all"
               page: "/usr/share/ganeti-ha/docs/reasons/GNH433.md"
   - name: a mirror is behind for longer than a reboot takes
     interval: 1m
@@ -395,7 +395,7 @@ tests:
           - exp_labels: {cluster: c1, name: db, severity: warning}
             exp_annotations:
               summary: "The DRBD copy of db has been behind for more than 30 minutes"
-              description: "If its primary node fails now, it does not fail over. Run on the master: gnt-ha repair status"
+              description: "If its primary node fails now, it does not fail over. Run on the master: gnt-ha status --all"
               page: "/usr/share/ganeti-ha/docs/reasons/GNH435.md"
 
   - name: instances without protection, and a forgotten maintenance
@@ -495,7 +495,7 @@ tests:
           - exp_labels: {cluster: c1, severity: critical}
             exp_annotations:
               summary: "1 instances of c1 should run, but no node says that they do"
-              description: "Run on the master: gnt-ha repair status"
+              description: "Run on the master: gnt-ha status --all"
               page: "/usr/share/ganeti-ha/docs/reasons/GNH433.md"
   - name: the node of a rehearsal is away for half an hour, and stays away after its end
     interval: 1m

@@ -96,7 +96,7 @@ drill(
     await lab.kill(third);
     for (const name of ['shop', 'wiki'])
       assert.notEqual(await client.waitUntilHeard(name, { timeoutMs: 120_000 }), third);
-    assert.match(await run('gnt-ha history'), /Its hooks go on/);
+    assert.match(await run('gnt-ha report --log'), /Its hooks go on/);
     await run(`rm ${POST_HOOKS}/slow; pkill -xf 'sleep 600'`);
     return { fenced: [third], offlined: [third], offlineNow: [third] };
   },

@@ -69,7 +69,7 @@ test('a rehearsal fences a node and brings it back, and no hook starts the binar
   assert.deepEqual([runsOn(lab, 'web'), web?.secondary, web?.tags], [['h2'], 'h1', []]);
   assert.match(await run('cat /var/lib/ganeti-ha/rehearsals.log'), /^mark offline +\d+\.\d s$/m);
   await run('test ! -e /root/hook-asked');
-  assert.match(await run('gnt-ha history h2'), /"rehearse" by alice@h1/);
+  assert.match(await run('gnt-ha report --log h2'), /"rehearse" by alice@h1/);
   await run('gnt-ha incidents done h2');
   await waitUntilHealthy(lab);
 });

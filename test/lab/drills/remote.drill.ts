@@ -133,7 +133,7 @@ async function cutWithoutFencing(lab: Lab): Promise<void> {
   await lab.cut('h6');
   await waitForState(lab, 'h6', 'lost');
   const hasReported = async (): Promise<boolean> =>
-    /blocked.*h6|h6.*blocked/.test(await run(lab, 'h1', 'gnt-ha history | tail -n 2'));
+    /blocked.*h6|h6.*blocked/.test(await run(lab, 'h1', 'gnt-ha report --log | tail -n 2'));
   await lab.waitFor('a pass of the master', hasReported, 60_000, 1_000);
   assert.equal(await run(lab, 'h1', 'gnt-node list --no-headers -o offline h6'), 'N\n');
   const mended = Date.now() / 1000;

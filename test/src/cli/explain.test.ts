@@ -1,4 +1,4 @@
-// `gnt-ha explain` on a host that has the documentation, and no cluster.
+// `gnt-ha why` on a host that has the documentation, and no cluster.
 
 import assert from 'node:assert/strict';
 import { cpSync } from 'node:fs';
@@ -20,7 +20,7 @@ it('each page that a message names has its whole path, and exists', () => {
     assert.ok(readText(page.replace(/^\$\{DOCS_DIR\}/, 'docs')).startsWith('# '), page);
 });
 
-describe('gnt-ha explain', () => {
+describe('gnt-ha why', () => {
   const { env, root } = scopedMachine();
   cpSync(join(import.meta.dirname, '../../../docs'), root + DOCS_DIR, { recursive: true });
   const explain = (typed: string) => runCommandLine(env, ['explain', typed]);
@@ -50,7 +50,7 @@ describe('gnt-ha explain', () => {
   it('is named by gnt-ha why, if that gets a code', async () => {
     const { code, stderr } = await runCommandLine(env, ['why', 'gnh330']);
     assert.equal(code, 64);
-    assert.match(stderr, /Run: gnt-ha explain GNH330\n$/);
+    assert.match(stderr, /Run: gnt-ha why GNH330\n$/);
   });
 
   it('names a page that is missing', async () => {

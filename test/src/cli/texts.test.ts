@@ -1,4 +1,4 @@
-// Texts of `gnt-ha history` and `gnt-ha why`.
+// Texts of `gnt-ha report --log` and `gnt-ha why`.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

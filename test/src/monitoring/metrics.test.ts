@@ -50,7 +50,7 @@ function read(shown: HttpView): Readonly<Record<string, number>> {
   return parse(answerRequest('/metrics', shown, NOW_MS).body);
 }
 
-/** What `gnt-ha metrics` prints where no maintenance daemon runs. */
+/** What `gnt-ha status -o prometheus` prints where no maintenance daemon runs. */
 function print(view: ShownCluster): Readonly<Record<string, number>> {
   return parse(metricsText(view));
 }

@@ -69,7 +69,7 @@ describe('the reasons of a pass contain', () => {
     it(title, () => {
       const [only, ...more] = reasonsOf(pass);
       assert.deepEqual(more, []);
-      assert.match(only ?? '', new RegExp(`^${code} (.* )?web1[ :].*\\. See: gnt-ha repair status$`));
+      assert.match(only ?? '', new RegExp(`^${code} (.* )?web1[ :].*\\. See: gnt-ha status --all$`));
     });
 
   it('a job that luxid rejected, before all other problems', () => {
@@ -89,9 +89,9 @@ describe('the reasons of a pass contain', () => {
     const plan = planPass(clusterOf(instances, POLICY, h1Is('offline-running')), () => 'id');
     const [only, ...more] = collectReasons(plan, []);
     assert.deepEqual(more, []);
-    assert.match(only?.text ?? '', /\(and 29 more\)\. See: gnt-ha repair status$/);
+    assert.match(only?.text ?? '', /\(and 29 more\)\. See: gnt-ha status --all$/);
     const line = exitReasonLine(only ?? assert.fail('none'));
-    assert.match(line, /See: gnt-ha repair status$/);
+    assert.match(line, /See: gnt-ha status --all$/);
     assert.ok(Buffer.byteLength(line) <= 'ocf-exit-reason:'.length + MAX_EXIT_REASON_BYTES, line);
   });
 });
