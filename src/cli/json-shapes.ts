@@ -108,7 +108,7 @@ export const REPORT_SHAPE = v.strictObject({
 
 /** Null means unknown. */
 export const STATUS_SHAPE = v.strictObject({
-  health: v.picklist(['healthy', 'degraded', 'acting', 'unknown']),
+  health: v.picklist(['ok', 'warning', 'critical', 'unknown']),
   problems: v.array(v.string()),
   mode: v.nullable(v.picklist(['armed', 'observe-only', 'no-fencing'])),
   quorum: v.nullable(v.boolean()),

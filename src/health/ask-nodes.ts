@@ -52,6 +52,7 @@ const TEXT = v.pipe(
 const PROBLEM = v.object({
   code: v.string(),
   text: TEXT,
+  remedy: v.optional(TEXT),
   node: v.optional(TEXT),
   job: v.optional(v.number()),
   topic: v.optional(TEXT),

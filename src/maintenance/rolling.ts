@@ -155,8 +155,8 @@ async function isClusterHealthy(session: Session): Promise<boolean> {
   const isHealthy = await repeat(session, async () => {
     const view = await viewCluster(env, {});
     const { state, problems } = view.kind === 'seen' ? view.health : { state: 'unknown', problems: [] };
-    if (state === 'healthy') return { end: true };
-    const why = problems.map(formatProblem)[0] ?? `the cluster is ${state}`;
+    if (view.kind === 'seen' && state === 'ok' && !view.health.isActing) return { end: true };
+    const why = problems.map(formatProblem)[0] ?? 'the cluster is busy, or its state is unknown.';
     // The mirrors of the node that has just come back may need much longer to catch up.
     const isSyncing = problems.length > 0 && problems.every(({ code }) => code === 'GNH435');
     if (isSyncing) untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;

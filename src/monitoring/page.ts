@@ -18,9 +18,9 @@ import { wholePage } from './page-frame.ts';
 import { nodeSection } from './page-nodes.ts';
 
 const HEALTH_TONES: Readonly<Record<Health, Tone>> = {
-  healthy: 'good',
-  degraded: 'bad',
-  acting: 'busy',
+  ok: 'good',
+  warning: 'busy',
+  critical: 'bad',
   unknown: 'warn',
 };
 

@@ -91,7 +91,7 @@ export function decideMessages(before: Logbook, times: Times, facts: NotifyFacts
     ({ nodes, notified, seenMs, endedMs }) =>
       notified !== 'recovered' &&
       (endedMs !== null || Math.abs(facts.nowMs - seenMs) < WAIT_MS.recovery) &&
-      health.state === 'acting' &&
+      health.isActing &&
       nodes.every(({ offlineMs }) => offlineMs !== null),
   );
   const closed = closeProblems(logbook, next, seen);
@@ -207,7 +207,7 @@ function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyF
   } as const;
   let logbook = notified === 'nothing' ? addMessage(before, first, facts) : before;
   // The guests may run before the start of the master role has ended. That is nothing for a person to mend.
-  const isBusy = health?.state === 'acting' || health?.problems.some(({ code }) => code === 'GNH378');
+  const isBusy = health?.isActing || health?.problems.some(({ code }) => code === 'GNH378');
   const isCalm = health !== undefined && (!isBusy || Math.abs(nowMs - (endedMs ?? 0)) >= WAIT_MS.calm);
   const isOver = endedMs !== null && (isCalm || receivers.length === 0);
   if (isOver && health !== undefined) {
@@ -328,7 +328,7 @@ function closeProblems(logbook: Logbook, { gone }: Times, facts: FactsWithHealth
   const draft = {
     id: `${first.id}-resolved`,
     event: 'resolved' as const,
-    subject: `${health.state === 'healthy' ? 'healthy again; ' : ''}over: ${earlier[0]}`,
+    subject: `${health.state === 'ok' ? 'healthy again; ' : ''}over: ${earlier[0]}`,
     text: `${describeState(facts)}\n\nover:\n${indent(shorten(earlier))}${rest}`,
     problems,
   };

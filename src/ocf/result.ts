@@ -1,6 +1,7 @@
 // The result of an action: OCF's exit codes, and the exit reason that Pacemaker shows.
 
 import type { ReasonCode } from './reasons.ts';
+import { REMEDIES } from './remedies.ts';
 
 /** Exit codes of the OCF resource agent API 1.1 ("Exit status codes"). The agents return no other codes. */
 export const ExitCode = {
@@ -30,12 +31,15 @@ export const ExitCode = {
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
 
 /**
- * Something that is wrong. The last sentence of `text` says what to do. No code reads that text: it tests the code, and
- * the subject. Without a subject the problem is about the whole cluster, or about the node whose agent has found it.
+ * Something that is wrong. No code reads its texts: it tests the code and the subject.
+ * Without a subject the problem is about the whole cluster, or about the node whose agent has found it.
  */
 export interface Problem {
   readonly code: ReasonCode;
+  /** One line on what is wrong. */
   readonly text: string;
+  /** One line on what to do, with the safe remedy first. Read it with `remedyOf`, which knows the code's default. */
+  readonly remedy?: string | undefined;
   /** Ganeti's name of the node that it is about. */
   readonly node?: string | undefined;
   /** The instances that it is about. The text may name only the first. */
@@ -50,6 +54,12 @@ export interface Problem {
   readonly isPublic?: true;
   /** A simulation file has caused it. */
   readonly isSimulated?: true | undefined;
+}
+
+/** Returns one line on what to do about the problem. */
+export function remedyOf({ code, remedy, node, instances, job }: Omit<Problem, 'text'>): string {
+  const subjects: Record<string, unknown> = { NODE: node, INSTANCE: instances?.[0], JOB: job };
+  return remedy ?? REMEDIES[code].replaceAll(/NODE|INSTANCE|JOB/g, (word) => String(subjects[word] ?? word));
 }
 
 /** The result of an action. Every failure has a reason. */

@@ -85,7 +85,7 @@ function compareWithWorld({ health, instances }: Status, simCluster: SimCluster)
     return state === 'running' ? !isThere : state === 'down' && runsOn.length > 0;
   });
   return [
-    ...(health === 'healthy' ? wrong.map((text) => `the cluster is called healthy, but ${text}`) : []),
+    ...(health === 'ok' ? wrong.map((text) => `the cluster is called healthy, but ${text}`) : []),
     ...misplaced.map(({ instance, state, node }) => `${instance} is called ${state} on ${node}, but is not`),
   ];
 }

@@ -25,16 +25,24 @@ import type { ResourcePlacement } from '../../pacemaker/cib.ts';
 import { keyOf } from '../../state/problems.ts';
 import { isOverdue, type RepairState } from '../../state/repair-state.ts';
 import type { Inspection } from '../inspect.ts';
-import { addProtections, type CheckVerdict, type InstanceHealth, type InstanceList } from './instances.ts';
+import {
+  addProtections,
+  type CheckVerdict,
+  type InstanceHealth,
+  type InstanceList,
+  isDown,
+} from './instances.ts';
 import { dropRepetitions, listPublished, listSilent, type PublishedFacts } from './published.ts';
 
-/** `acting`: a job is unfinished, or ganeti-ha is about to act. */
-export const HEALTH_STATES = ['healthy', 'degraded', 'acting', 'unknown'] as const;
+/** The states of a monitoring plugin, in the order of their exit codes. */
+export const HEALTH_STATES = ['ok', 'warning', 'critical', 'unknown'] as const;
 
 export type Health = (typeof HEALTH_STATES)[number];
 
 export interface ClusterHealth {
   readonly state: Health;
+  /** A job of ganeti-ha is unfinished, or is about to be submitted. That alone is no problem. */
+  readonly isActing: boolean;
   /** The most urgent first. Empty if the cluster is healthy. */
   readonly problems: readonly Problem[];
   /** Null where no maintenance daemon has asked the nodes, so on each node but the master. */
@@ -97,20 +105,33 @@ const NO_VOTES = publicProblem('GNH301', 'Corosync does not name its votes. See:
 /** Returns the health of the cluster, its problems, and the state and the protection of each instance. */
 export function assessHealth(facts: HealthFacts): ClusterHealth {
   const { snapshot, checked, caller, instanceList } = facts;
-  if (!facts.isSetUp) return { state: 'unknown', problems: [NOT_SET_UP], instances: null };
+  if (!facts.isSetUp) return { state: 'unknown', isActing: false, problems: [NOT_SET_UP], instances: null };
   const named = listProblems(facts);
   const instances = instanceList && addProtections(instanceList, checked, describeClusterBasis(facts, named));
   const problems =
     caller === undefined ? [...named, ...(checked?.problems ?? [])] : named.filter(holdsUp(caller));
-  if (snapshot.cluster.answer.kind === 'unavailable') return { state: 'unknown', problems, instances };
-  if (isActing(facts, problems)) return { state: 'acting', problems, instances };
-  if (problems.length > 0) return { state: 'degraded', problems, instances };
-  // The instance is within its time: see `isOverdue`.
-  if (instances?.some(({ isAbsent }) => isAbsent) === true) return { state: 'acting', problems, instances };
+  if (snapshot.cluster.answer.kind === 'unavailable')
+    return {
+      state: problems.some(is('critical')) ? 'critical' : 'unknown',
+      isActing: false,
+      problems,
+      instances,
+    };
+  // An absent instance without a problem is within its time: see `isOverdue`.
+  const isWaiting = problems.length === 0 && instances?.some(({ isAbsent }) => isAbsent) === true;
+  const health = { isActing: isWaiting || isActing(facts, problems), problems, instances };
+  if (problems.some(is('critical')) || instances?.some(isDown)) return { ...health, state: 'critical' };
+  if (problems.length > 0 || isWaiting || facts.plan.nodes.some(isNodeChanging))
+    return { ...health, state: 'warning' };
   const doubt = findDoubt(facts);
   return doubt === undefined
-    ? { state: 'healthy', problems, instances }
-    : { state: 'unknown', problems: [doubt], instances };
+    ? { ...health, state: 'ok' }
+    : { ...health, state: 'unknown', problems: [doubt] };
+}
+
+/** Whether there may be problems that the health does not list. A critical problem can hide that in `state`. */
+export function isIncomplete({ state, problems }: ClusterHealth): boolean {
+  return state === 'unknown' || problems.some(({ code, node }) => code === 'GNH301' && node === undefined);
 }
 
 /** All but those of the last check. Causes come before what follows from them. */
@@ -187,7 +208,7 @@ export function withoutMaster(health: ClusterHealth, master: string): ClusterHea
   const text = `The master ${master} cannot be asked with ssh, so the instances are not known. Run there: gnt-ha status`;
   return {
     ...health,
-    state: health.state === 'healthy' ? 'unknown' : health.state,
+    state: health.state === 'ok' ? 'unknown' : health.state,
     problems: [...health.problems, { code: 'GNH380', text }],
   };
 }

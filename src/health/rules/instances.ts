@@ -69,6 +69,11 @@ export function isUnwell({ state }: Pick<InstanceHealth, 'state'>): boolean {
   return state === 'down' || state === 'paused' || state === 'unknown';
 }
 
+/** It is down, or a repair is still starting it. An administrator's reboot does not count. */
+export function isDown({ state, isAbsent, repair }: InstanceHealth): boolean {
+  return state === 'down' || (isAbsent && repair === 'pending');
+}
+
 export function isAtRisk(protection: Protection): protection is AtRisk {
   return Object.hasOwn(ALL_RISKS, protection);
 }

@@ -5,6 +5,6 @@ import type { Broken } from './replace.ts';
 
 export const assessHealth: Broken<typeof real.assessHealth> = (assessHealth) => (facts) => ({
   ...assessHealth(facts),
-  state: 'healthy',
+  state: 'ok',
   problems: [],
 });

@@ -4,4 +4,4 @@ import type * as real from '../../../src/monitoring/page.ts';
 import type { Broken } from './replace.ts';
 
 export const statusPage: Broken<typeof real.statusPage> = (statusPage) => (view, nowMs) =>
-  statusPage({ ...view, health: { ...view.health, state: 'healthy', problems: [] } }, nowMs);
+  statusPage({ ...view, health: { ...view.health, state: 'ok', problems: [] } }, nowMs);

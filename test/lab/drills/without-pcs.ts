@@ -41,7 +41,7 @@ export async function waitForHealth(lab: Lab, hosts: readonly string[]): Promise
   const master = await masterOf(lab);
   const isHealthy = async (): Promise<true | NotYet> => {
     const { health, problems } = await readStatus(lab, master);
-    return health === 'healthy' || new NotYet(problems.join('\n'));
+    return health === 'ok' || new NotYet(problems.join('\n'));
   };
   await lab.waitFor('gnt-ha status says healthy', isHealthy, 120_000, 2_000);
   assert.deepEqual(await lab.membersOnline(master), hosts);

@@ -9,12 +9,12 @@ import type { Logbook } from '../../../src/report/records.ts';
 import { lineOf } from '../monitoring/views.ts';
 import { failureOf } from '../report/records.ts';
 
-const HEALTHY: ClusterHealth = { state: 'healthy', problems: [], instances: [] };
+const HEALTHY: ClusterHealth = { state: 'ok', isActing: false, problems: [], instances: [] };
 
 function degraded(...problems: readonly (Problem['code'] | Problem)[]): ClusterHealth {
   const toProblem = (given: (typeof problems)[number]) =>
     typeof given === 'string' ? { code: given, text: 'x' } : given;
-  return { state: 'degraded', problems: problems.map(toProblem), instances: [] };
+  return { state: 'warning', isActing: false, problems: problems.map(toProblem), instances: [] };
 }
 
 /** Each phase lasts for so many seconds, and is looked at every 20 s. Returns the messages. */

@@ -27,7 +27,7 @@ describe('the health of a cluster', () => {
     const instances = (['running', 'stopped', 'user-down', 'busy'] as const).map((state) =>
       lineOf(state, { state }),
     );
-    assert.equal(assess({ instances }).state, 'healthy');
+    assert.equal(assess({ instances }).state, 'ok');
   });
 
   it('is unknown while Corosync does not name its votes', () => {
