@@ -78,7 +78,7 @@ groups:
       - alert: GanetiHaNodeWaits
         # Not for a node whose fencing failed: it has an alert of its own.
         expr: >-
-          max by (cluster, node, code, reason) (ganeti_ha_node_blocked{code!~"GNH304|GNH323"}) == 1
+          max by (cluster, node, code, reason) (ganeti_ha_node_blocked{code!~"GNH304"}) == 1
           unless on (cluster, node) max by (cluster, node) (ganeti_ha_node_fencing_failed) == 1
         for: 2m
         labels:
@@ -89,7 +89,7 @@ groups:
           page: "/usr/share/ganeti-ha/docs/reasons/{{ $labels.code }}.md"
 
       - alert: GanetiHaLimitReached
-        expr: max by (cluster, node, code, reason) (ganeti_ha_node_blocked{code=~"GNH304|GNH323"}) == 1
+        expr: max by (cluster, node, code, reason) (ganeti_ha_node_blocked{code=~"GNH304"}) == 1
         for: 1m
         labels:
           severity: critical

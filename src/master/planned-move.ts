@@ -63,7 +63,7 @@ export function forgetSwitchover({ files }: Env): void {
 export function recordSwitchover(env: Env): void {
   if (hasBegunSwitchover(env)) return;
   const written = env.files.write(SWITCHOVER_BEGUN, `${env.clock.now()}\n`);
-  warnIfFailed(env, written, 'GNH357 the start of the switchover could not be recorded: ');
+  warnIfFailed(env, written, 'GNH115 the start of the switchover could not be recorded: ');
 }
 
 /**
@@ -106,13 +106,13 @@ async function undrainCurrentMaster(context: ActionContext): Promise<void> {
   if (done.kind === 'failed') {
     // If the master is dead, every monitor tries this again. Only promote logs a warning.
     const level = call.action === 'promote' ? 'warning' : 'debug';
-    env.log(level, `GNH357 the queue of ${masterNode} may still be drained: ${done.message}`);
+    env.log(level, `GNH115 the queue of ${masterNode} may still be drained: ${done.message}`);
     return;
   }
   forgetSwitchover(env);
   if (done.kind === 'not-ours') return;
   const text = `${masterNode} had drained it for a switchover to this node, which failed`;
-  env.log('info', `GNH357 the job queue is undrained: ${text}`);
+  env.log('info', `GNH115 the job queue is undrained: ${text}`);
   appendEvents(env, call.action, [{ event: 'queue-undrained', text }]);
 }
 
@@ -204,7 +204,7 @@ export async function drainAndAwaitJobs(context: ActionContext, deadline: Deadli
   await publishAdminDrain(context, drained.kind === 'administrators', cluster.state, nodeOf(context));
   if (drained.kind === 'not-drained') {
     noteProblem(env, {
-      code: 'GNH356',
+      code: 'GNH355',
       text: `the job queue was not drained for the switchover: ${drained.message}`,
     });
     return;
@@ -223,7 +223,7 @@ function logJobWait({ env }: ActionContext, awaited: JobWaitResult): void {
     case 'quorum-lost':
       return;
     case 'unknown':
-      noteProblem(env, { code: 'GNH356', text: `could not wait for running jobs: ${awaited.message}` });
+      noteProblem(env, { code: 'GNH355', text: `could not wait for running jobs: ${awaited.message}` });
       return;
     case 'still-running': {
       const jobs = awaited.jobs
@@ -252,7 +252,7 @@ async function renewDrainRecord(context: ActionContext): Promise<void> {
     : undefined;
   const isStillLeaving = cluster?.kind === 'ok' ? isLeaving(context, cluster.state) : drainRecord.leaving;
   const marked = writeDrainRecord(env, { why: 'switchover', leaving: isStillLeaving });
-  warnIfFailed(env, marked, 'GNH357 the time of the drain could not be updated: ');
+  warnIfFailed(env, marked, 'GNH115 the time of the drain could not be updated: ');
 }
 
 /** Whether this node is going to standby or shutting down, and Pacemaker can promote another node. */

@@ -72,7 +72,7 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   ]);
   if (daemons.failed !== undefined) return daemons.failed;
   // Ganeti sends no updates to an offline node, so its ConfD is always outdated. Do not report that.
-  const isOffline = passProblems.some(({ code }) => code === 'GNH206');
+  const isOffline = passProblems.some(({ code }) => code === 'GNH330');
   const optional = daemons.optional.filter(({ code }) => !(isOffline && code === 'GNH366'));
   const refused = simulations.refused.map((text): Problem => ({ code: 'GNH010', text, topic: text }));
   const simulated = listAllSimulations(env).map((text): Problem => ({ code: 'GNH009', text, topic: text }));

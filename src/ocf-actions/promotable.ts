@@ -65,7 +65,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
     // An interrupted switchover may have left the queue drained, for example after a power failure of all hosts.
     const undrained = await undrainQueue(context);
     if (undrained.kind === 'failed')
-      env.log('info', `GNH357 the queue may still be drained, the monitor tries again: ${undrained.message}`);
+      env.log('info', `GNH115 the queue may still be drained, the monitor tries again: ${undrained.message}`);
   }
   // Clean up after a promote that was killed, if no monitor has done so.
   if (hasBegunSwitchover(env)) await undrainIfOverdue(context);
@@ -104,7 +104,7 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
     const boundedContext = { ...context, env: boundedEnv(env, deadline) };
     const undrained = await undrainQueue(boundedContext, STOP_UNDRAIN_TIMEOUT_MS);
     if (undrained.kind === 'failed')
-      env.log('warning', `GNH357 the queue is still drained: ${undrained.message}`);
+      env.log('warning', `GNH115 the queue is still drained: ${undrained.message}`);
   }
   return result;
 }
@@ -127,7 +127,7 @@ export async function promote(context: ActionContext): Promise<ActionResult> {
   if (owner === 'ours') {
     const undrained = await undrainQueue(context, UNDRAIN_TIMEOUT_MS);
     if (undrained.kind === 'failed')
-      env.log('warning', `GNH357 the queue is still drained: ${undrained.message}`);
+      env.log('warning', `GNH115 the queue is still drained: ${undrained.message}`);
   }
   if (result.code !== 0) {
     await afterFailedPromote(context);
@@ -149,7 +149,7 @@ function recordUnfinishedFailover({ env }: ActionContext): void {
   if (env.files.stat(DRAIN_FLAG).kind !== 'file') return;
   if (readDrainRecord(env) !== undefined) return;
   const marked = writeDrainRecord(env, { why: 'failover', leaving: false });
-  warnIfFailed(env, marked, 'GNH357 the start of the failover could not be recorded: ');
+  warnIfFailed(env, marked, 'GNH115 the start of the failover could not be recorded: ');
 }
 
 /** Time kept free for stepping down. Without quorum this includes stopping the master daemons. */

@@ -33,7 +33,7 @@ export function publishAs(resource: 'ganeti-node' | 'ganeti-master') {
 
 export function noteUnrecordedStop(env: Env, message: string): void {
   noteProblem(env, {
-    code: 'GNH116',
+    code: 'GNH008',
     text: `stopped, but not recorded: ${message}. See: ls -la /run/ganeti-ha`,
   });
 }

@@ -78,19 +78,15 @@ const MEANINGS = {
   GNH109: { severity: 'critical', title: 'nodes disagree about the master', origin: 'monitor', is: ['fails-check'] },
   GNH110: { severity: 'warning', title: 'no node confirms the master', origin: 'action' },
   GNH111: { severity: 'critical', title: 'luxid does not answer', origin: 'action' },
-  GNH112: { severity: 'critical', title: 'wconfd does not answer', origin: 'action' },
   GNH113: { severity: 'warning', title: 'rapi does not answer', origin: 'monitor', is: ['harmless'] },
   GNH114: { severity: 'warning', title: 'master IP missing', origin: 'monitor' },
   GNH115: { severity: 'warning', title: 'job queue drained', origin: 'view', is: ['stalls', 'fails-check'] },
-  GNH116: { severity: 'warning', title: 'stopped, but not recorded', origin: 'event' },
   GNH117: { severity: 'critical', title: 'master daemons could not be stopped', origin: 'event' },
 
   GNH201: { severity: 'warning', title: 'noded does not answer', origin: 'monitor', is: ['fails-check'] },
   GNH202: { severity: 'warning', title: 'confd does not answer', origin: 'monitor', is: ['fails-check'] },
-  GNH203: { severity: 'warning', title: 'mond does not answer', origin: 'monitor', is: ['harmless'] },
   GNH204: { severity: 'warning', title: 'clone without notify', origin: 'monitor', is: ['harmless'] },
   GNH205: { severity: 'critical', title: 'fencing is off', origin: 'view', is: ['fails-check'] },
-  GNH206: { severity: 'warning', title: 'this node is offline in Ganeti', origin: 'view' },
   GNH208: { severity: 'warning', title: 'noded or confd is busy', origin: 'monitor' },
   GNH209: { severity: 'warning', title: "another machine has a node's address", origin: 'monitor' },
   GNH210: { severity: 'warning', title: 'fencing is on in spite of observe-only', origin: 'view', is: ['fails-check'] },
@@ -99,7 +95,6 @@ const MEANINGS = {
   GNH302: { severity: 'critical', title: 'luxid does not work', origin: 'monitor', is: ['fails-check'] },
   GNH303: { severity: 'critical', title: 'node lost but not fenced', origin: 'view', is: ['absence', 'fails-check'] },
   GNH304: { severity: 'critical', title: 'too many nodes failed at once', origin: 'view', is: ['absence', 'fails-check'] },
-  GNH305: { severity: 'critical', title: 'failed node, but no quorum', origin: 'view', is: ['absence', 'fails-check'] },
   GNH306: { severity: 'warning', title: 'node name unknown or ambiguous', origin: 'view', is: ['absence', 'fails-check'] },
   GNH307: { severity: 'critical', title: 'offline job failed', origin: 'monitor', is: ['stalls'] },
   GNH308: { severity: 'warning', title: 'power job failed', origin: 'event' },
@@ -112,8 +107,6 @@ const MEANINGS = {
 
   GNH320: { severity: 'warning', title: 'paused', origin: 'view', is: ['planned', 'fails-check'] },
   GNH321: { severity: 'warning', title: 'pauses cannot be read', origin: 'view', is: ['fails-check'] },
-  GNH322: { severity: 'warning', title: "paused by upstream's file", origin: 'view', is: ['planned', 'fails-check'] },
-  GNH323: { severity: 'critical', title: 'cooldown after a mass failure', origin: 'view', is: ['absence', 'fails-check'] },
   GNH324: { severity: 'critical', title: 'one master candidate at a time', origin: 'view', is: ['absence', 'fails-check'] },
 
   GNH330: { severity: 'warning', title: 'node is back, and stays offline', origin: 'view', is: ['fails-check', 'absence', 'follows-plan'] },
@@ -122,7 +115,6 @@ const MEANINGS = {
   GNH333: { severity: 'warning', title: 'node is back, and cannot be set online', origin: 'monitor', is: ['fails-check', 'absence'] },
   GNH334: { severity: 'warning', title: 'job to set a node online failed', origin: 'event' },
   GNH335: { severity: 'warning', title: 'a node is in maintenance', origin: 'view', is: ['planned', 'chosen', 'fails-check'] },
-  GNH336: { severity: 'warning', title: 'a rehearsal has not ended', origin: 'view', is: ['planned', 'chosen', 'fails-check'] },
 
   GNH345: { severity: 'critical', title: 'failed node still answers', origin: 'view', is: ['absence', 'fails-check'] },
   GNH346: { severity: 'critical', title: 'a recovery waits for another job', origin: 'monitor', is: ['stalls'] },
@@ -131,15 +123,11 @@ const MEANINGS = {
   GNH349: { severity: 'critical', title: 'job filter on an offline job', origin: 'monitor', is: ['stalls'] },
 
   GNH355: { severity: 'warning', title: 'jobs still running at the switchover', origin: 'event' },
-  GNH356: { severity: 'warning', title: 'queue not drained for the switchover', origin: 'event' },
-  GNH357: { severity: 'warning', title: 'queue drained by a switchover', origin: 'monitor' },
   GNH358: { severity: 'warning', title: 'promotion score not changed', origin: 'event' },
 
   GNH365: { severity: 'warning', title: "later starts without Ganeti's vote not possible", origin: 'monitor' },
   GNH366: { severity: 'warning', title: 'confd serves an old configuration', origin: 'monitor', is: ['fails-check'] },
-  GNH367: { severity: 'warning', title: 'luxid names another master', origin: 'monitor' },
   GNH368: { severity: 'warning', title: 'kvmd does not run', origin: 'monitor' },
-  GNH369: { severity: 'warning', title: 'metad does not answer', origin: 'monitor', is: ['harmless'] },
   GNH370: { severity: 'warning', title: 'not enough time for all checks', origin: 'monitor' },
   GNH371: { severity: 'warning', title: 'disk full or read-only', origin: 'monitor', is: ['fails-check'] },
 
@@ -170,7 +158,6 @@ const MEANINGS = {
   GNH410: { severity: 'warning', title: 'not the master', origin: 'command' },
   GNH411: { severity: 'warning', title: 'repairs already run', origin: 'daemon', is: ['stops-repairs', 'of-passes'], afterMs: 60_000 },
   GNH412: { severity: 'warning', title: 'instance name unknown or ambiguous', origin: 'command' },
-  GNH413: { severity: 'critical', title: 'maintenance daemon is restarted again and again', origin: 'view', is: ['stops-repairs', 'of-daemon'] },
   GNH414: { severity: 'critical', title: 'a job does not start', origin: 'daemon', is: ['stops-repairs'] },
   GNH415: { severity: 'warning', title: 'repairs are switched off', origin: 'view', is: ['chosen'] },
   GNH416: { severity: 'warning', title: 'a repair does not end', origin: 'daemon' },

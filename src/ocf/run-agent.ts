@@ -128,7 +128,7 @@ async function stopAfterError(
   }
   try {
     const given = (await agent.giveUp())(env);
-    if (given.kind === 'failed') env.log('warning', `GNH116 stopped, but not recorded: ${given.message}`);
+    if (given.kind === 'failed') env.log('warning', `GNH008 stopped, but not recorded: ${given.message}`);
   } catch (error) {
     internalError(env, call, error);
   }

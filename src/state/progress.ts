@@ -64,7 +64,7 @@ export function findRepeatedRestarts(env: Env): Problem | undefined {
   if (length < TOO_MANY_RESTARTS) return undefined;
   const minutes = RESTART_WINDOW_MS / 60_000;
   const text = `ganeti-maintd was restarted ${length} times in ${minutes} minutes. See ${MAINTD_LOG}`;
-  return { code: 'GNH413', text };
+  return { code: 'GNH409', text };
 }
 
 /** What is wrong with the daemon of this master, which should run. Status, check and the metrics show this. */

@@ -51,5 +51,5 @@ export function findSickness(env: Env): Sickness | undefined {
   const state = env.files.stat(REPAIR_STATE);
   if (state.kind === 'file' && Math.abs(env.clock.now() - state.mtimeMs) < NO_PASS_MS) return undefined;
   const text = `ganeti-maintd ends no pass although it is started again and again; no instance is repaired. See ${MAINTD_LOG}`;
-  return { part: 'ganeti-maintd', problem: { code: 'GNH413', text } };
+  return { part: 'ganeti-maintd', problem: { code: 'GNH409', text } };
 }

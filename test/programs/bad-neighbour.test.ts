@@ -124,7 +124,7 @@ describe('attacks by local users and other machines', { concurrency: 3 }, () => 
     });
     await world.listen(mond, 'h1', 1815);
     const run = await monitor(world, FULL);
-    assertExit(run, 190, /^GNH203 ganeti-mond is refusing .*longer than 4194304 bytes/);
+    assertExit(run, 190, /^GNH113 ganeti-mond is refusing .*longer than 4194304 bytes/);
   });
 
   onMaster('nodes named __proto__ or constructor do not break the monitor', {}, async (world, luxid) => {

@@ -55,7 +55,7 @@ inWorld('full mode of ganeti-master only reports a luxid that names another mast
   world.put('/answers/luxid-master', 'h2.lab.test\n');
   await world.luxid();
   const run = await world.run('ganeti-master', 'monitor', { parameters: { mode: 'full' } });
-  assertExit(run, 190, /^GNH367 .*names h2\.lab\.test as master, ssconf h1\.lab\.test/);
+  assertExit(run, 190, /^GNH109 .*names h2\.lab\.test as master, ssconf h1\.lab\.test/);
 });
 
 describe('full mode of ganeti-master', { concurrency: 3 }, () => {

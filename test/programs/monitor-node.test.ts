@@ -42,11 +42,11 @@ describe('the monitor of ganeti-node', { concurrency: 3 }, () => {
     offline(world);
     withoutNotify(world);
   };
-  const BOTH = /^GNH206 .* \(also: GNH204\)\. .*gnt-ha readmit h3\.lab\.test$/;
+  const BOTH = /^GNH330 .* \(also: GNH204\)\. .*gnt-ha readmit h3\.lab\.test$/;
   const DEGRADED: readonly [what: string, me: number, RegExp, Preparation, RunOptions?][] = [
     ['notify is not set on the clone', 1, /^GNH204 /, withoutNotify],
     ['fencing is off', 1, /^GNH205 /, (world) => world.pacemaker({ stonith: false })],
-    ['this node is offline in Ganeti', 3, /^GNH206 /, offline],
+    ['this node is offline in Ganeti', 3, /^GNH330 /, offline],
     ['this node is offline and notify is not set', 3, BOTH, offlineWithoutNotify],
     ['crm_mon fails', 1, /^GNH301 /, (world) => world.behave('crm_mon', 'exits-1')],
     ['crm_mon prints invalid output', 1, /^GNH301 /, (world) => world.behave('crm_mon', 'prints-garbage')],
@@ -96,7 +96,7 @@ describe('full mode of ganeti-node never fails for an optional part', { concurre
     [
       'a metad that runs but does not answer',
       metad,
-      /^GNH369 ganeti-metad is dead .*instances get no metadata\. Run: .*daemon-util stop ganeti-metad$/,
+      /^GNH113 ganeti-metad is dead .*instances get no metadata\. Run: .*daemon-util stop ganeti-metad$/,
     ],
   ];
   for (const [title, prepare, reason] of problems)

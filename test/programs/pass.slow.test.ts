@@ -37,7 +37,7 @@ describe('the pass', { concurrency: 3 }, () => {
 
   onMaster('marks no node offline without quorum, and reports that', {}, async (world, luxid) => {
     world.pacemaker({ nodes: gone('h2', 'h3'), fencings: [{ target: 'h3' }], quorum: false });
-    assertExit(await monitor(world), 190, /^GNH305 /);
+    assertExit(await monitor(world), 190, /^GNH102 /);
     assert.deepEqual(luxid.jobs, []);
   });
 });

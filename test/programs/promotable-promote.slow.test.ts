@@ -228,7 +228,7 @@ describe('a promote that fails', { concurrency: 3 }, () => {
     world.put(FLAG, '');
     assert.match(
       await failedPromote(world),
-      /GNH357 the queue of h1\.lab\.test may still be drained: its noded/,
+      /GNH115 the queue of h1\.lab\.test may still be drained: its noded/,
     );
     assert.notEqual(world.read(ATTEMPT), undefined);
     age(world);

@@ -66,7 +66,7 @@ describe('demote', { concurrency: 3 }, () => {
     world.put(`${DRAIN_RECORD}/in-the-way`, '');
     const run = await world.run(AGENT, 'demote', DEMOTE);
     assert.deepEqual([run.code, hasSteppedDown(world)], [0, true]);
-    assert.match(run.stderr, /GNH356 .*the drain cannot be recorded/);
+    assert.match(run.stderr, /GNH355 .*the drain cannot be recorded/);
     assert.ok(!luxid.methods.includes('SetDrainFlag'));
   });
 
@@ -75,7 +75,7 @@ describe('demote', { concurrency: 3 }, () => {
     luxid.drainFails = true;
     const run = await world.run(AGENT, 'demote', DEMOTE);
     assert.deepEqual([run.code, hasSteppedDown(world)], [0, true]);
-    assert.match(run.stderr, /GNH356 .*no drain today/);
+    assert.match(run.stderr, /GNH355 .*no drain today/);
     assert.equal(world.read(DRAIN_RECORD), undefined);
   });
 });
@@ -117,7 +117,7 @@ describe('a queue that a switchover has drained', { concurrency: 3 }, () => {
       wrapper,
     });
     assertExit(run, 0);
-    assert.match(run.stderr, /GNH357 the queue is still drained: /);
+    assert.match(run.stderr, /GNH115 the queue is still drained: /);
   });
 
   inWorld('stays drained in standby if another node can be promoted', {}, async (world) => {
@@ -179,7 +179,7 @@ describe('a queue that a switchover has drained', { concurrency: 3 }, () => {
     assert.deepEqual(reported, [['--name', ATTRIBUTE, '--update', 'administrator']]);
   });
 
-  for (const [mode, code] of Object.entries({ partial: 'GNH357', full: 'GNH115' }))
+  for (const [mode, code] of Object.entries({ partial: 'GNH115', full: 'GNH115' }))
     inWorld(`is undrained or reported by a promoted node in ${mode} mode`, {}, async (world) => {
       const luxid = await demoted(world);
       promotedHere(world);

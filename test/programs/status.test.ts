@@ -100,7 +100,7 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
     world.put('/var/lib/ganeti/ha_node_role_config', '');
     const { code, shown } = await status(world);
     assert.equal(code, 1);
-    assert.match(shown.problems.join(' '), /^GNH322 Paused by upstream's file.*ha_node_role_config$/);
+    assert.match(shown.problems.join(' '), /^GNH320 Paused by upstream's file.*ha_node_role_config$/);
     assert.deepEqual(
       shown.pauses?.map(({ id }) => id),
       ['ha_node_role_config'],

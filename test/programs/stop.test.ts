@@ -106,7 +106,7 @@ for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable']
   test(`${agent} stop succeeds on a read-only disk, and reports its marker`, needsMounts, async (t) => {
     const { stdout, stderr } = await inNamespace(t, agent, READ_ONLY);
     assert.equal(stdout, 'there\n');
-    assert.match(stderr, /GNH116 .*EROFS/);
+    assert.match(stderr, /GNH008 .*EROFS/);
   });
 }
 

@@ -206,7 +206,7 @@ function assessMaintenance(facts: CheckFacts): Finding {
   if (facts.snapshot.ganeti === undefined)
     return unknown('luxid does not list the nodes', 'See: gnt-cluster master-ping');
   return (
-    selectProblems(facts, hasCode('GNH335', 'GNH336')) ?? ok('no node is in maintenance or in a rehearsal')
+    selectProblems(facts, hasCode('GNH335')) ?? ok('no node is in maintenance or in a rehearsal')
   );
 }
 

@@ -268,6 +268,6 @@ function assessPause(facts: CheckFacts): Finding {
     return failed('the cluster is in maintenance mode, so no node is fenced', 'To end it: gnt-ha cleanup');
   if (overrides.kind === 'unknown') return unknown(overrides.message, 'See: gnt-ha pause --list');
   return (
-    selectProblems(facts, hasCode('GNH320', 'GNH322'), () => true) ?? ok('no pause, no maintenance mode')
+    selectProblems(facts, hasCode('GNH320'), () => true) ?? ok('no pause, no maintenance mode')
   );
 }

@@ -22,7 +22,7 @@ export function listLoweredProtection(
     const remedy = `${ending}: gnt-ha maintenance ${node} off`;
     if (tags.includes(rehearsalTag))
       return {
-        code: 'GNH336',
+        code: 'GNH335',
         node,
         text: `The rehearsal of ${node} has not ended, so its mirrors are not repaired. If gnt-ha rehearse no longer runs, switch the node on, and run: gnt-ha maintenance ${node} off`,
       };

@@ -70,7 +70,7 @@ export function listSilent({ snapshot, publications }: PublishedFacts): readonly
 
 /** The first code only follows from one of the others, unless the two problems are about different nodes. */
 const CAUSES: Readonly<Partial<Record<ReasonCode, readonly ReasonCode[]>>> = {
-  GNH381: ['GNH102', 'GNH335', 'GNH336'],
+  GNH381: ['GNH102', 'GNH335'],
   GNH402: ['GNH303'],
   GNH408: ['GNH102', 'GNH378'],
   GNH421: ['GNH201'],

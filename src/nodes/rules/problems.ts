@@ -38,7 +38,7 @@ export function listPauses(overrides: Overrides, nowMs: number): readonly Proble
     .filter(({ id }) => id === UPSTREAM_PAUSE_FILE)
     .map(
       ({ who }): Problem => ({
-        code: 'GNH322',
+        code: 'GNH320',
         text: `Paused by upstream's file, without an end time; ${nothing}. Use gnt-ha pause instead, and: rm ${who}`,
       }),
     );
@@ -57,7 +57,7 @@ export function listNodeProblems(snapshot: Snapshot, plan: Plan): readonly Probl
     const { node, state, reasons } = observed;
     const decision = plan.nodes.find((entry) => entry.node === node);
     const isOffline = plan.input.offlineInGaneti.includes(node);
-    // The rehearsal brings its node back, and GNH336 tells of it. A person who followed this advice would disturb it.
+    // The rehearsal brings its node back, and GNH335 tells of it. A person who followed this advice would disturb it.
     if (isOffline && tagsOf(node, snapshot).includes(rehearsalTag)) return [];
     if (state === 'member') return isOffline ? describeRejoined(node, decision, snapshot) : [];
     if (isOffline) {
@@ -156,11 +156,11 @@ export function codeOfBlocker(rule: OfflineBlocker): ReasonCode {
     case 'pause-unknown':
       return 'GNH321';
     case 'cooldown':
-      return 'GNH323';
+      return 'GNH304';
     case 'candidates':
       return 'GNH324';
     case 'no-quorum':
-      return 'GNH305';
+      return 'GNH102';
     case 'name':
       return 'GNH306';
     case 'answers':

@@ -500,7 +500,7 @@ tests:
   - name: the node of a rehearsal is away for half an hour, and stays away after its end
     interval: 1m
     input_series:
-      - series: 'ganeti_ha_protection_lowered{cluster="c1",code="GNH336",reason="rehearsal"}'
+      - series: 'ganeti_ha_protection_lowered{cluster="c1",code="GNH335",reason="rehearsal"}'
         values: '1x30 stale'
       - series: 'ganeti_ha_problem{cluster="c1",code="GNH376",reason="node is down"}'
         values: '1x60'

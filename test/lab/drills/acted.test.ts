@@ -104,7 +104,7 @@ describe('what Pacemaker did', () => {
   });
 
   test('tells a degraded state only if it lasts', () => {
-    assert.deepEqual(summarize(actions('h1 node monitor 190 GNH206', 'h2 node monitor 190 GNH371')), [
+    assert.deepEqual(summarize(actions('h1 node monitor 190 GNH330', 'h2 node monitor 190 GNH371')), [
       'ganeti-node: monitor (exit 190, GNH371): node 1',
     ]);
   });

@@ -250,7 +250,7 @@ async function onlyTheMasterHasTheIp(lab: Lab, master: string): Promise<void> {
 
 /** Waits until crm_mon shows that the node is offline in Ganeti. The node's own monitor reports it. */
 async function waitUntilReported(lab: Lab, victim: string): Promise<void> {
-  const pattern = new RegExp(`node="${victim}"[^>]*exitreason="GNH206 `);
+  const pattern = new RegExp(`node="${victim}"[^>]*exitreason="GNH330 `);
   await lab.waitFor(
     `${victim} says in crm_mon that it is offline`,
     async () => pattern.test(await lab.crmMon()),

@@ -108,7 +108,7 @@ const pidOf = (daemon: string) => `"$(cat /var/run/ganeti/ganeti-${daemon}.pid)"
 const damages = [
   { title: 'luxid killed', command: `kill -KILL ${pidOf('luxid')}`, code: 'GNH111' },
   { title: 'luxid stopped', command: `kill -STOP ${pidOf('luxid')}`, code: 'GNH111' },
-  { title: 'wconfd killed', command: `kill -KILL ${pidOf('wconfd')}`, code: 'GNH112' },
+  { title: 'wconfd killed', command: `kill -KILL ${pidOf('wconfd')}`, code: 'GNH111' },
   {
     title: 'master IP deleted',
     command: `ip addr del ${clusterAddress}/32 dev ${clusterDevice}`,

@@ -75,7 +75,7 @@ onMachine('each rule that blocks has its code, and only a wrong name is permanen
   const codes = {
     evidence: 'GNH303',
     limit: 'GNH304',
-    'no-quorum': 'GNH305',
+    'no-quorum': 'GNH102',
     name: 'GNH306',
     master: 'GNH309',
     unknown: 'GNH309',

@@ -50,8 +50,8 @@ test('a remedy with two parts is kept complete', () => {
 test('further codes are inserted before the remedy, so that they are not copied with the command', () => {
   assert.equal(addFurtherCodes('It is bad. Run: crm_mon -1', []), 'It is bad. Run: crm_mon -1');
   assert.equal(
-    addFurtherCodes('It is bad. Run: crm_mon -1', ['GNH204', 'GNH206']),
-    'It is bad (also: GNH204, GNH206). Run: crm_mon -1',
+    addFurtherCodes('It is bad. Run: crm_mon -1', ['GNH204', 'GNH330']),
+    'It is bad (also: GNH204, GNH330). Run: crm_mon -1',
   );
   assert.equal(addFurtherCodes('Run: crm_mon -1', ['GNH204']), '(also: GNH204) Run: crm_mon -1');
 });

@@ -340,7 +340,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['an instance that runs twice', reporting('GNH430'), 'failed', 'maintenance-daemon'],
   ['an instance that is down', reporting('GNH433'), 'warning', 'maintenance-daemon'],
   ['a daemon that is stuck', reporting('GNH409'), 'failed', 'maintenance-daemon'],
-  ['a daemon that restarts often', reporting('GNH413'), 'failed', 'maintenance-daemon'],
+  ['a daemon that restarts often', reporting('GNH409'), 'failed', 'maintenance-daemon'],
   ['a daemon that is switched off', reporting('GNH415'), 'warning', 'maintenance-daemon instances'],
   ['a remote node', REMOTE, 'ok'],
   ['a remote node without a connection', withRemote(false), 'failed', 'failover'],
