@@ -1,6 +1,6 @@
 // Reads the settings of balancing from the cluster tags, and decides when hbal runs and what it may move.
 
-import { describeUnusedTag, type NumberSetting, readNumberTags } from '../cluster/rules/settings.ts';
+import { describeUnusedTag, type NumberSetting, readNumberTags } from '../cluster/rules/pass-settings.ts';
 import { formatTime } from '../env/format.ts';
 import { JOB_MARK } from '../ganeti/conditions.ts';
 import { isObservedHealthy } from '../instances/rules/health.ts';

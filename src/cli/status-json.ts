@@ -1,7 +1,7 @@
 // The data that `gnt-ha status` prints as JSON, and from which it makes its text.
 
 import { findNode } from '../cluster/rules/node.ts';
-import { OFFLINE_LIMIT_WINDOW_MS } from '../cluster/rules/settings.ts';
+import { OFFLINE_LIMIT_WINDOW_MS } from '../cluster/rules/pass-settings.ts';
 import type { GanetiFacts } from '../cluster/rules/snapshot.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
 import type { Inspection } from '../health/inspect.ts';

@@ -28,7 +28,7 @@ import {
   isMissingSinceRestart,
 } from './rules/hold.ts';
 import type { ClusterNode } from './rules/node.ts';
-import { returnWaitMs } from './rules/settings.ts';
+import { returnWaitMs } from './rules/pass-settings.ts';
 
 const TIMEOUT_MS = 4_000;
 

@@ -25,7 +25,7 @@ import {
 import { type ClusterNode, toClusterNodes } from './rules/node.ts';
 import { determineNodeStates } from './rules/node-state.ts';
 import { parseObservations } from './rules/parse-observations.ts';
-import { OFFLINE_LIMIT_WINDOW_MS } from './rules/settings.ts';
+import { OFFLINE_LIMIT_WINDOW_MS } from './rules/pass-settings.ts';
 import type { ClusterSnapshot } from './rules/snapshot.ts';
 
 /** How long to wait for the lock. The work under it takes a few milliseconds. */

@@ -3,7 +3,7 @@
 import { observeForCommand } from '../cluster/observe.ts';
 import { isHealthy } from '../cluster/rules/members.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import { shutdownMigrationMs } from '../cluster/rules/settings.ts';
+import { shutdownMigrationMs } from '../cluster/rules/pass-settings.ts';
 import { hasQuorum } from '../cluster/rules/snapshot.ts';
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';

@@ -2,7 +2,7 @@
 
 import { observeForCommand } from '../cluster/observe.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import { shutdownMigrationMs } from '../cluster/rules/settings.ts';
+import { shutdownMigrationMs } from '../cluster/rules/pass-settings.ts';
 import { successorsOf } from '../cluster/rules/successors.ts';
 import { findOwnName } from '../cluster/self.ts';
 import { readDevices } from '../drbd/devices.ts';

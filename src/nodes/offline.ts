@@ -1,6 +1,6 @@
 // Submits the jobs for a dead node: the offline flag, power off, and the ownership tag.
 
-import type { Settings } from '../cluster/rules/settings.ts';
+import type { Settings } from '../cluster/rules/pass-settings.ts';
 import type { GanetiFacts } from '../cluster/rules/snapshot.ts';
 import type { LuxiError } from '../ganeti/luxi.ts';
 import { needsAutoPromote, type PoolNode, roleTag } from '../ganeti/node-roles.ts';

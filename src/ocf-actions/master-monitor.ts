@@ -1,6 +1,6 @@
 // The monitor of `ganeti-master`. It runs often, so it loads other modules only when needed.
 
-import { resolveMode } from '../cluster/rules/settings.ts';
+import { resolveMode } from '../cluster/rules/pass-settings.ts';
 import { identifyMaster } from '../cluster/self.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
 import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';

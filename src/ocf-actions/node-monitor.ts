@@ -2,7 +2,7 @@
 
 import { unresolvedProblems } from '../cluster/changes.ts';
 import type { DaemonProblems } from '../cluster/own-daemons.ts';
-import { resolveMode } from '../cluster/rules/settings.ts';
+import { resolveMode } from '../cluster/rules/pass-settings.ts';
 import { ganetiPresence, readSelf } from '../cluster/self.ts';
 import { isDaemonActive } from '../ganeti/daemons.ts';
 import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';

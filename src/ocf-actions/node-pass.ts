@@ -4,8 +4,8 @@ import { forgetUnchanged, readChangeMarks, rememberUnchanged } from '../cluster/
 import { observeForAgent } from '../cluster/observe.ts';
 import { findUnwritable, readHandoverMark, readSickMark } from '../cluster/rules/marks.ts';
 import { findNode } from '../cluster/rules/node.ts';
+import { requiredEvidence } from '../cluster/rules/pass-settings.ts';
 import { findFencingOff } from '../cluster/rules/protection.ts';
-import { requiredEvidence } from '../cluster/rules/settings.ts';
 import { type ClusterSnapshot, findNodeState, nodesWithState } from '../cluster/rules/snapshot.ts';
 import { successorsOf } from '../cluster/rules/successors.ts';
 import { findOwnName, isOnRemoteNode } from '../cluster/self.ts';

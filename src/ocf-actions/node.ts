@@ -1,7 +1,7 @@
 // The actions start, stop, notify and validate-all of `ganeti-node`.
 
 import { forgetUnchanged } from '../cluster/changes.ts';
-import { resolveMode } from '../cluster/rules/settings.ts';
+import { resolveMode } from '../cluster/rules/pass-settings.ts';
 import { ganetiPresence, readSelf } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
 import { EVENT_LOG_FILE, GANETI_RUN_DIR, NODE_STARTED } from '../env/paths.ts';

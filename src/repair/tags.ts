@@ -1,6 +1,6 @@
 // Reads and formats the tags for repairs: policies, records of repairs, priorities and limits.
 
-import { type NumberSetting, readNumberTags } from '../cluster/rules/settings.ts';
+import { type NumberSetting, readNumberTags } from '../cluster/rules/pass-settings.ts';
 import { MAX_TAG_LENGTH } from '../ganeti/names.ts';
 import {
   type PendingRepair,

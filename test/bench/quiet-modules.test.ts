@@ -38,7 +38,7 @@ const NEEDED = filesOf(
   'src/ocf-actions/publish.ts',
   'src/cluster/changes.ts',
   'src/permissions/rules/observe-only.ts',
-  'src/cluster/rules/settings.ts',
+  'src/cluster/rules/pass-settings.ts',
   'src/cluster/self.ts',
   'src/ganeti/daemons.ts',
   'src/ganeti/names.ts',

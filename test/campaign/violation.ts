@@ -1,6 +1,6 @@
 // A broken invariant, the numbers of the invariants, and what each check of the campaign is given.
 
-import type { OfflineLimit } from '../../src/cluster/rules/settings.ts';
+import type { OfflineLimit } from '../../src/cluster/rules/pass-settings.ts';
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
 
 export interface Violation {

@@ -1,6 +1,6 @@
 // Checks the invariants while a scenario runs, by the state of the simulated world and not by what the agents report.
 
-import { settingsFromTags } from '../../src/cluster/rules/settings.ts';
+import { settingsFromTags } from '../../src/cluster/rules/pass-settings.ts';
 import type { ScenarioCluster, SimCluster } from '../simulator/scenario/cluster.ts';
 import { type EventLine, watchEventLogs } from './event-lines.ts';
 import { fencingTruth } from './fencing-truth.ts';

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { TAG_GROUPS } from '../../packaging/tags/page.ts';
 import { balanceSettings } from '../../src/balancing/rules.ts';
-import { resolveSettings, settingsFromTags } from '../../src/cluster/rules/settings.ts';
+import { resolveSettings, settingsFromTags } from '../../src/cluster/rules/pass-settings.ts';
 import type { Parameters } from '../../src/ocf/call.ts';
 import { REPAIR_TYPES } from '../../src/repair/facts.ts';
 import { tagWarnings } from '../../src/repair/rules/policy.ts';

@@ -1,344 +1,251 @@
-// The settings of a pass, from resource parameters, cluster tags and defaults.
-
-import type { Parameters } from '../../ocf/call.ts';
-import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
-import { type GuardedAction, isForbiddenByMode } from '../../permissions/rules/table.ts';
-
-/** As long as the window of the offline limit, so that an administrator can look at the mass failure first. */
-const DEFAULT_COOLDOWN_MS = 600_000;
+// The table of all cluster-wide settings that are stored as cluster tags. Monitors read it, so it imports nothing.
 
 /**
- * Reads `2` or `1/3`. Returns undefined for anything else, also for fractions above 1 and numbers with more than four
- * digits.
+ * A flag is stored as `tag` itself, any other value as `tag` followed by the value. Ganeti accepts tags that contradict
+ * each other. The safest of them counts: the first of `values`, or the number that `safer` names.
  */
-function parseLimit(text: string): OfflineLimit | undefined {
-  const match = /^(\d{1,4})(?:\/(\d{1,4}))?$/.exec(text);
-  if (match === null) return undefined;
-  const first = Number(match[1]);
-  if (match[2] === undefined) return { kind: 'count', count: first };
-  const denominator = Number(match[2]);
-  if (denominator === 0 || first > denominator) return undefined;
-  return { kind: 'fraction', numerator: first, denominator };
-}
-
-function allowedNodes(limit: OfflineLimit, nodeCount: number): number {
-  switch (limit.kind) {
-    case 'count':
-      return limit.count;
-    case 'fraction':
-      return (nodeCount * limit.numerator) / limit.denominator;
-  }
-}
-
-/** What the cluster tags set. Undefined: no valid tag sets it, so the parameter or the default counts. */
-interface TagSettings {
-  readonly masterMode: 'partial' | 'full' | undefined;
-  readonly nodeMode: 'partial' | 'full' | undefined;
-  readonly usePowercycle: boolean;
-  readonly usePoweroff: boolean;
-  readonly evidence: 'fenced' | 'lost' | undefined;
-  readonly maxOffline: OfflineLimit | undefined;
-  /** Seconds. */
-  readonly cooldown: number | undefined;
-  readonly drainOnLeave: boolean;
-  readonly onReturn: 'offline' | 'readmit' | undefined;
-  /** Seconds. */
-  readonly readmitAfter: number | undefined;
-  /** After this time without an answer, a node that was shut down cleanly is fenced. */
-  readonly fenceAfterMinutes: number | undefined;
-  /** One sentence for each tag that is ignored. */
-  readonly warnings: readonly string[];
-}
-
-const MASTER_MODE = 'ocf:ganeti-master:mode:';
-
-const NODE_MODE = 'ocf:ganeti-node:mode:';
-
-const EVIDENCE = 'ocf:node-offline:evidence:';
-
-const MAX_OFFLINE = 'ocf:node-offline:max:';
-
-const COOLDOWN = 'ocf:node-offline:cooldown:';
-
-const ON_RETURN = 'ocf:node-offline:on-return:';
-
-const READMIT_AFTER = 'ocf:node-offline:readmit-after:';
-
-const FENCE_AFTER = 'ocf:node-offline:fence-after-minutes:';
-
-const RETURN_WAIT = 'ocf:node-offline:return-wait:';
-
-const MIGRATE_ON_SHUTDOWN = 'ocf:node-offline:migrate-on-shutdown-minutes:';
-
-const DRAIN_ON_LEAVE = 'ocf:node-offline:drain-on-leave';
-
-const POWERCYCLE = 'ocf:node-offline:use-powercycle';
-
-const POWEROFF = 'ocf:node-offline:use-poweroff';
-
-const OWN_PREFIXES = ['ocf:ganeti-master:', 'ocf:ganeti-node:', 'ocf:node-offline:'];
-
-/** One minute to one day. A shorter time does not show that the node is healthy. For a longer one, use `offline`. */
-const READMIT_AFTER_SECONDS = durationSetting(READMIT_AFTER, 60, 86_400, 'seconds');
-
-/** Up to six hours. A pass does not read older entries of the event log, so it would not find the mass failure. */
-const COOLDOWN_SECONDS = durationSetting(COOLDOWN, 0, 21_600, 'seconds');
-
-const FENCE_AFTER_MINUTES = durationSetting(FENCE_AFTER, 1, 1_440, 'minutes');
-
-const RETURN_WAIT_SECONDS = durationSetting(RETURN_WAIT, 0, 900, 'seconds');
-
-const DEFAULT_RETURN_WAIT_SECONDS = 60;
-
-/** How long the fencing of a node that may return is held back. */
-export function returnWaitMs(tags: readonly string[]): number {
-  return 1000 * (readNumberTags(tags, RETURN_WAIT_SECONDS).value ?? DEFAULT_RETURN_WAIT_SECONDS);
-}
-
-/** systemd cuts a shutdown short after 30 minutes (`JobTimeoutSec` of reboot.target). */
-const SHUTDOWN_MINUTES = durationSetting(MIGRATE_ON_SHUTDOWN, 1, 25, 'minutes');
-
-/** How long a node that goes down waits for its instances to migrate. Undefined if they stay on it. */
-export function shutdownMigrationMs(tags: readonly string[]): number | undefined {
-  const { value } = readNumberTags(tags, SHUTDOWN_MINUTES);
-  return value === undefined ? undefined : value * 60_000;
-}
-
-function durationSetting(prefix: string, min: number, max: number, unit: string): NumberSetting {
-  const whyInvalid = () => `; it needs ${min} to ${max} ${unit}`;
-  return { prefix, form: /^\d{1,5}$/, min, max, safer: 'longer', whyInvalid };
-}
-
-/**
- * Reads the settings from the cluster tags; never throws. Ganeti accepts tags that contradict each other. Then the
- * safer value counts (`partial`, `fenced`, the smaller limit), and there is a warning. `nodeCount` is only used to
- * compare a count with a fraction.
- */
-export function settingsFromTags(tags: readonly string[], nodeCount: number): TagSettings {
-  const warnings: string[] = [];
-  const choose = <T extends string>(prefix: string, safer: T, riskier: T): T | undefined =>
-    chooseSafer(tags, prefix, safer, riskier, warnings);
-  const masterMode = choose(MASTER_MODE, 'partial', 'full');
-  const nodeMode = choose(NODE_MODE, 'partial', 'full');
-  const evidence = choose(EVIDENCE, 'fenced', 'lost');
-  const maxOffline = limitFromTags(tags, nodeCount, warnings);
-  const onReturn = choose(ON_RETURN, 'offline', 'readmit');
-  const readmitAfter = readNumberTags(tags.toSorted(), READMIT_AFTER_SECONDS);
-  const cooldown = readNumberTags(tags.toSorted(), COOLDOWN_SECONDS);
-  const fenceAfter = readNumberTags(tags.toSorted(), FENCE_AFTER_MINUTES);
-  warnings.push(
-    ...readNumberTags(tags.toSorted(), RETURN_WAIT_SECONDS).warnings,
-    ...readNumberTags(tags.toSorted(), SHUTDOWN_MINUTES).warnings,
-    ...fenceAfter.warnings,
-    ...readmitAfter.warnings,
-    ...cooldown.warnings,
-    ...tags
-      .filter(isUnknownTag)
-      .map((tag) => `The cluster tag ${tag} is not known and has no effect. ${removalAdvice(tag)}`),
-  );
-  return {
-    masterMode,
-    nodeMode,
-    usePowercycle: tags.includes(POWERCYCLE),
-    usePoweroff: tags.includes(POWEROFF),
-    evidence,
-    maxOffline,
-    cooldown: cooldown.value,
-    drainOnLeave: tags.includes(DRAIN_ON_LEAVE),
-    onReturn,
-    readmitAfter: readmitAfter.value,
-    fenceAfterMinutes: fenceAfter.value,
-    warnings,
-  };
-}
-
-/** A setting whose cluster tags end in a number. */
-export interface NumberSetting {
-  readonly prefix: string;
-  /** How the number must be written. */
-  readonly form: RegExp;
-  readonly min: number;
-  readonly max: number;
-  /** Which of two numbers counts. The warning about the other one uses this word. */
-  readonly safer: 'smaller' | 'larger' | 'longer';
-  /** Continues the sentence of `describeUnusedTag`. `value`: the number that counts instead, if a tag has one. */
-  readonly whyInvalid: (value: number | undefined) => string;
-}
-
-/**
- * Returns the safest number of these tags, or undefined if none is valid. There is one warning for each tag without
- * effect, in the order of `tags`.
- */
-export function readNumberTags(
-  tags: readonly string[],
-  { prefix, form, min, max, safer, whyInvalid }: NumberSetting,
-): { readonly value: number | undefined; readonly warnings: readonly string[] } {
-  const parse = (tag: string): number | undefined => {
-    const text = tag.slice(prefix.length);
-    return form.test(text) && Number(text) >= min && Number(text) <= max ? Number(text) : undefined;
-  };
-  const ownTags = [...new Set(tags.filter((tag) => tag.startsWith(prefix)))];
-  const ascending = ownTags.flatMap((tag) => parse(tag) ?? []).sort((left, right) => left - right);
-  const value = ascending.at(safer === 'smaller' ? 0 : -1);
-  const warnings = ownTags.flatMap((tag) => {
-    const number = parse(tag);
-    if (number === undefined) return [describeUnusedTag(tag, whyInvalid(value))];
-    return number === value ? [] : [describeUnusedTag(tag, `, because ${prefix}${value} is ${safer}`)];
-  });
-  return { value, warnings };
-}
-
-function chooseSafer<T extends string>(
-  tags: readonly string[],
-  prefix: string,
-  safer: T,
-  riskier: T,
-  warnings: string[],
-): T | undefined {
-  const values = valuesOf(tags, prefix);
-  for (const value of values) {
-    if (value === safer || value === riskier) continue;
-    warnings.push(describeUnusedTag(prefix + value, `; only ${safer} and ${riskier} are valid`));
-  }
-  const hasSafer = values.includes(safer);
-  const hasRiskier = values.includes(riskier);
-  if (hasSafer && hasRiskier) {
-    warnings.push(describeUnusedTag(prefix + riskier, `, because ${prefix}${safer} is set`));
-  }
-  return hasSafer ? safer : hasRiskier ? riskier : undefined;
-}
-
-function limitFromTags(
-  tags: readonly string[],
-  nodeCount: number,
-  warnings: string[],
-): OfflineLimit | undefined {
-  const found: { readonly value: string; readonly limit: OfflineLimit }[] = [];
-  for (const value of valuesOf(tags, MAX_OFFLINE)) {
-    const limit = parseLimit(value);
-    if (limit === undefined) {
-      const why = '; it needs a count such as 2 or a fraction such as 1/3';
-      warnings.push(describeUnusedTag(MAX_OFFLINE + value, why));
-    } else {
-      found.push({ value, limit });
+export type Setting = {
+  readonly tag: string;
+  readonly description: string;
+  /** What applies if the setting has no value and no `default`. */
+  readonly unset?: string;
+} & (
+  | { readonly type: 'flag'; readonly default: boolean | string; readonly tagged: boolean | string }
+  | { readonly type: 'choice'; readonly default?: string; readonly values: readonly string[] }
+  | {
+      readonly type: 'number';
+      readonly default?: number;
+      readonly min: number;
+      readonly max: number;
+      readonly isDecimal?: true;
+      readonly safer: 'smaller' | 'larger';
     }
-  }
-  // Of two limits that allow the same number of nodes, the first one counts.
-  const [best] = found.toSorted(
-    (left, right) => allowedNodes(left.limit, nodeCount) - allowedNodes(right.limit, nodeCount),
-  );
-  if (best === undefined) return undefined;
-  for (const { value } of found.filter((candidate) => candidate !== best)) {
-    warnings.push(describeUnusedTag(MAX_OFFLINE + value, `, because ${MAX_OFFLINE}${best.value} is smaller`));
-  }
-  return best.limit;
+  | {
+      readonly type: 'text' | 'list';
+      readonly default?: undefined;
+      readonly pattern: RegExp;
+      /** Describes `pattern`, after "must be". */
+      readonly expected: string;
+    }
+);
+
+const OFF_BY_DEFAULT = { type: 'flag', default: false, tagged: true } as const;
+
+const AGENT_MODE = { type: 'choice', values: ['partial', 'full'], default: 'partial' } as const;
+
+function range(min: number, max: number, safer: 'smaller' | 'larger') {
+  return { type: 'number', min, max, safer } as const;
 }
 
-function valuesOf(tags: readonly string[], prefix: string): readonly string[] {
-  const values = tags.filter((tag) => tag.startsWith(prefix)).map((tag) => tag.slice(prefix.length));
-  return [...new Set(values)].sort();
-}
+/** The warnings of `gnt-ha check` that a site can accept. */
+const ACCEPTABLE = ['bmc-only', 'dns', 'no-fencing-wait', 'no-notifications', 'single-link'];
 
-/** An unknown tag with one of our prefixes is probably misspelled, and the administrator relies on it. */
-function isUnknownTag(tag: string): boolean {
-  const isKnown =
-    [
-      MASTER_MODE,
-      NODE_MODE,
-      EVIDENCE,
-      MAX_OFFLINE,
-      COOLDOWN,
-      ON_RETURN,
-      READMIT_AFTER,
-      FENCE_AFTER,
-      RETURN_WAIT,
-      MIGRATE_ON_SHUTDOWN,
-    ].some((prefix) => tag.startsWith(prefix)) || [POWERCYCLE, POWEROFF, DRAIN_ON_LEAVE].includes(tag);
-  return OWN_PREFIXES.some((prefix) => tag.startsWith(prefix)) && !isKnown;
-}
+/** By key of the configuration file. A dot separates a group from its key. */
+export const SETTINGS = {
+  mode: {
+    tag: 'ocf:observe-only',
+    type: 'flag',
+    default: 'armed',
+    tagged: 'observe',
+    description: 'Whether a failed node waits for `gnt-ha recover` (observe) or is fenced (armed).',
+  },
+  'agents.master-mode': {
+    tag: 'ocf:ganeti-master:mode:',
+    ...AGENT_MODE,
+    description: 'In full mode, Pacemaker restarts luxid and wconfd on the master if they fail.',
+  },
+  'agents.node-mode': {
+    tag: 'ocf:ganeti-node:mode:',
+    ...AGENT_MODE,
+    description: 'In full mode, Pacemaker restarts noded and confd on any node if they fail.',
+  },
+  'nodes.max-offline': {
+    tag: 'ocf:node-offline:max:',
+    type: 'text',
+    pattern: /^\d{1,4}(?:\/[1-9]\d{0,3})?$/,
+    expected: 'a count such as 2 or a fraction such as 1/3',
+    unset: 'fewer than half of the nodes, but at least one',
+    description: 'How many nodes may be marked offline within ten minutes.',
+  },
+  'nodes.cooldown': {
+    tag: 'ocf:node-offline:cooldown:',
+    // A pass reads six hours of the event log, so it would not find an older mass failure.
+    ...range(0, 21_600, 'larger'),
+    default: 600,
+    description: 'Seconds after a mass failure before more nodes are marked offline.',
+  },
+  'nodes.return-wait': {
+    tag: 'ocf:node-offline:return-wait:',
+    ...range(0, 900, 'larger'),
+    default: 60,
+    description: 'Seconds that a lost node which still answers may take to rejoin before it is fenced.',
+  },
+  'nodes.on-return': {
+    tag: 'ocf:node-offline:on-return:',
+    type: 'choice',
+    values: ['offline', 'readmit'],
+    default: 'offline',
+    description: 'Whether a failed node that is back stays offline or is readmitted automatically.',
+  },
+  'nodes.readmit-after': {
+    tag: 'ocf:node-offline:readmit-after:',
+    ...range(60, 86_400, 'larger'),
+    // A machine that fails because of its load or temperature will do so again within this time.
+    default: 600,
+    description: 'Seconds that a node must be healthy before it is readmitted automatically.',
+  },
+  'nodes.on-shutdown': {
+    tag: 'ocf:node-offline:on-shutdown:',
+    type: 'choice',
+    values: ['stay', 'migrate', 'failover'],
+    default: 'stay',
+    description:
+      'What happens to the instances of a node that is shut down or rebooted. stay: they stop with the node. migrate: they migrate first, and return after its boot. failover: the node is fenced if it stays down, and they start elsewhere.',
+  },
+  'nodes.shutdown-timeout': {
+    tag: 'ocf:node-offline:shutdown-timeout:',
+    ...range(60, 86_400, 'larger'),
+    default: 600,
+    description:
+      'Seconds that a shutdown waits for migrations (migrate; at most 1500 are used), or that the node may stay down (failover).',
+  },
+  'nodes.use-poweroff': {
+    tag: 'ocf:node-offline:use-poweroff',
+    ...OFF_BY_DEFAULT,
+    description: "Power off a node with Ganeti's out-of-band program when it is marked offline.",
+  },
+  'nodes.use-powercycle': {
+    tag: 'ocf:node-offline:use-powercycle',
+    ...OFF_BY_DEFAULT,
+    description: 'Reboot a lost node through its noded if it still answers and cannot be fenced.',
+  },
+  'repairs.enabled': {
+    tag: 'ocf:repair:off',
+    type: 'flag',
+    default: true,
+    tagged: false,
+    description: 'Whether the maintenance daemon repairs instances, balances, and reacts to faults.',
+  },
+  'repairs.policy': {
+    tag: 'ganeti:watcher:autorepair:',
+    type: 'choice',
+    values: ['fix-storage', 'migrate', 'failover', 'reinstall'],
+    unset: 'no repairs',
+    description:
+      'Which repairs are allowed. Each value includes those before it. Use failover; reinstall erases the data of an instance.',
+  },
+  'repairs.priority': {
+    tag: 'ocf:repair:priority:',
+    ...range(0, 100, 'larger'),
+    unset: '50, and no limit',
+    description: 'The default priority, and the highest that an instance tag can set. Higher starts first.',
+  },
+  'repairs.max-parallel': {
+    tag: 'ocf:repair:max:',
+    ...range(0, 9_999, 'smaller'),
+    default: 8,
+    description: 'How many failovers run at a time.',
+  },
+  'repairs.max-parallel-per-node': {
+    tag: 'ocf:repair:max-node:',
+    ...range(0, 9_999, 'smaller'),
+    default: 2,
+    description: 'How many failovers to the same node run at a time.',
+  },
+  'repairs.mirror-wait': {
+    tag: 'ocf:repair:mirror-wait:',
+    ...range(0, 86_400, 'smaller'),
+    // Enough for the reboot of a large server.
+    default: 900,
+    description: 'Seconds to wait for an offline node before its DRBD mirrors are rebuilt elsewhere.',
+  },
+  'repairs.prefer-availability': {
+    tag: 'ocf:repair:prefer-availability',
+    ...OFF_BY_DEFAULT,
+    description: 'Fail over to an outdated DRBD copy rather than stay down. The newer writes are lost.',
+  },
+  'repairs.keep-exports': {
+    tag: 'ocf:repair:keep-exports',
+    ...OFF_BY_DEFAULT,
+    description: 'Never abort a backup for a recovery. No instance is protected while a backup runs.',
+  },
+  'repairs.storage': {
+    tag: 'ocf:repair:storage:',
+    type: 'list',
+    pattern: /^[\w.+*/@-]+:(?:shared|local)$/,
+    expected: 'PROVIDER:shared or PROVIDER:local',
+    unset: 'instances on such storage do not count as protected',
+    description: 'Whether all nodes reach the same volumes of an `ext` provider, or of `blockdev`.',
+  },
+  'balance.enabled': {
+    tag: 'ocf:balance:on',
+    ...OFF_BY_DEFAULT,
+    description: 'Balance the cluster with `hbal`.',
+  },
+  'balance.threshold': {
+    tag: 'ocf:balance:threshold:',
+    ...range(0.01, 1_000, 'larger'),
+    isDecimal: true,
+    // The default of Ganeti's former maintenance daemon, ten times that of hbal. Small gains are not worth a move.
+    default: 0.1,
+    description: 'A move must lower the score of `hbal` by more than this.',
+  },
+  'balance.interval': {
+    tag: 'ocf:balance:interval:',
+    // MonD reports the average load of ten minutes. Before that, it does not show what the last moves changed.
+    ...range(600, 86_400, 'larger'),
+    default: 600,
+    description: 'Seconds between two runs of `hbal`.',
+  },
+  'balance.disk-moves': {
+    tag: 'ocf:balance:disk-moves',
+    ...OFF_BY_DEFAULT,
+    description: 'Let DRBD instances get other secondary nodes, which copies their disks.',
+  },
+  'balance.load': {
+    tag: 'ocf:balance:load:',
+    type: 'choice',
+    // Without the data of Xen, hbal would see only the load of its management domain.
+    values: ['mond-xen', 'mond'],
+    unset: 'only memory, disks and virtual CPUs count',
+    description: 'Also compare the CPU load that `ganeti-mond` measures. Use mond-xen with Xen.',
+  },
+  'web.address': {
+    tag: 'ocf:web:address:',
+    type: 'text',
+    pattern: /^(?:\d{1,3}(?:\.\d{1,3}){3}|[\da-fA-F]*:[\da-fA-F:.]+)$/,
+    expected: 'an IP address',
+    unset: 'the master IP',
+    description: 'The address of the status page and the metrics. They need no login.',
+  },
+  'web.port': {
+    tag: 'ocf:web:port:',
+    ...range(0, 65_535, 'smaller'),
+    unset: 'the port of `ganeti-maintd` in `/etc/services`, or 1816',
+    description: 'The TCP port of the status page and the metrics. 0 closes it.',
+  },
+  'web.show-reports': {
+    tag: 'ocf:web:show-reports',
+    ...OFF_BY_DEFAULT,
+    description: 'Show the complete reports of diagnose scripts in `/1/status`.',
+  },
+  accept: {
+    tag: 'ocf:check:accept:',
+    type: 'list',
+    pattern: new RegExp(`^(?:${ACCEPTABLE.join('|')})$`),
+    expected: `one of ${ACCEPTABLE.join(', ')}`,
+    unset: 'none',
+    description: 'Warnings of `gnt-ha check` whose risk you accept.',
+  },
+} as const satisfies Record<string, Setting>;
 
-/** `why` continues the sentence, so it starts with its punctuation. */
-export function describeUnusedTag(tag: string, why: string): string {
-  return `The cluster tag ${tag} has no effect${why}. ${removalAdvice(tag)}`;
-}
+export type SettingKey = keyof typeof SETTINGS;
 
-function removalAdvice(tag: string): string {
-  return `Remove it: gnt-cluster remove-tags ${tag}`;
-}
-
-/** How many nodes may be marked offline within `OFFLINE_LIMIT_WINDOW_MS`: a number, or a fraction of all nodes. */
-export type OfflineLimit =
-  | { readonly kind: 'count'; readonly count: number }
-  | { readonly kind: 'fraction'; readonly numerator: number; readonly denominator: number };
-
-/** The settings of a pass. Parameters override tags, and tags override defaults. */
-export interface Settings {
-  readonly evidence: 'fenced' | 'lost';
-  readonly limit: OfflineLimit | undefined;
-  /** How long no further node is marked offline after a mass failure, in milliseconds. */
-  readonly cooldownMs: number;
-  readonly usePoweroff: boolean;
-  readonly drainOnLeave: boolean;
-  readonly onReturn: 'offline' | 'readmit';
-  /** How long a node that has rejoined must be healthy before it is set online, in milliseconds. */
-  readonly readmitAfterMs: number;
-  /** One sentence for each tag that is ignored. */
-  readonly warnings: readonly string[];
-}
-
-/** A machine that fails because of its load or temperature will do so again within this time. */
-const DEFAULT_READMIT_AFTER_SECONDS = 600;
-
-/**
- * Returns what must be known before a node is marked offline: the parameter, otherwise the tag, otherwise `fenced`.
- */
-export function requiredEvidence(
-  parameter: Settings['evidence'] | undefined,
-  tags: readonly string[],
-): Settings['evidence'] {
-  if (isObserveOnly(tags)) return 'fenced';
-  return parameter ?? settingsFromTags(tags, 1).evidence ?? 'fenced';
-}
-
-export function resolveSettings(
-  parameters: Parameters,
-  tags: readonly string[],
-  nodeCount: number,
-): Settings {
-  const tagged = settingsFromTags(tags, nodeCount);
-  const allows = (action: GuardedAction): boolean => !isForbiddenByMode(tags, action);
-  const limit = parameters.maxOffline === undefined ? tagged.maxOffline : parseLimit(parameters.maxOffline);
-  return {
-    evidence: requiredEvidence(parameters.evidence, tags),
-    limit,
-    cooldownMs: tagged.cooldown === undefined ? DEFAULT_COOLDOWN_MS : 1000 * tagged.cooldown,
-    usePoweroff: allows('power-job') && tagged.usePoweroff,
-    drainOnLeave: allows('drain') && tagged.drainOnLeave,
-    onReturn: allows('readmit') ? (parameters.onReturn ?? tagged.onReturn ?? 'offline') : 'offline',
-    readmitAfterMs: 1000 * (parameters.readmitAfter ?? tagged.readmitAfter ?? DEFAULT_READMIT_AFTER_SECONDS),
-    warnings: tagged.warnings,
-  };
-}
-
-type Mode = 'partial' | 'full';
-
-/**
- * Returns full mode at level 10 of `OCF_CHECK_LEVEL`, otherwise the parameter, the tag, or `partial`. Full mode
- * restarts Ganeti's daemons, so it is never used while ganeti-ha only observes.
- */
-export function resolveMode(
-  role: 'masterMode' | 'nodeMode',
-  parameters: Parameters,
-  checkLevel: number,
-  tags: readonly string[],
-): Mode {
-  if (isForbiddenByMode(tags, 'restart-daemon')) return 'partial';
-  if (checkLevel >= 10) return 'full';
-  return parameters.mode ?? settingsFromTags(tags, 1)[role] ?? 'partial';
-}
-
-/**
- * A sliding window. Failures further apart are separate events, because an administrator had time to look at the
- * first one.
- */
-export const OFFLINE_LIMIT_WINDOW_MS = 600_000;
+/** Only for clusters without fencing, which are configured by hand. The configuration file has no key for it. */
+export const EVIDENCE = {
+  tag: 'ocf:node-offline:evidence:',
+  type: 'choice',
+  values: ['fenced', 'lost'],
+  default: 'fenced',
+  description: 'With lost, a node is marked offline without fencing. Its instances may then run twice.',
+} as const satisfies Setting;

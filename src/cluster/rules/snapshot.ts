@@ -11,7 +11,7 @@ import type { Evidence, LogEntry } from '../../state/event-log.ts';
 import type { ConditionRecord } from './members.ts';
 import { type ClusterNode, findNode } from './node.ts';
 import type { NetworkAnswer, NodeStateName } from './node-state.ts';
-import type { Settings } from './settings.ts';
+import type { Settings } from './pass-settings.ts';
 import type { Configurations } from './votes.ts';
 
 /** The cluster at one moment: Pacemaker's answer, and the resulting state of each Ganeti node. */

@@ -1,6 +1,6 @@
 // The offline limit: how many nodes may be marked offline, and the cooldown after a mass failure.
 
-import { OFFLINE_LIMIT_WINDOW_MS, type OfflineLimit } from '../../cluster/rules/settings.ts';
+import { OFFLINE_LIMIT_WINDOW_MS, type OfflineLimit } from '../../cluster/rules/pass-settings.ts';
 import type { LogEntry, LogEvent } from '../../state/event-log.ts';
 
 /** A node that was marked offline, and when, in milliseconds since the epoch. */

@@ -1,7 +1,7 @@
 // Which failed nodes are marked offline now, and which rule blocks the others.
 
 import { explainNodeState, hasReason, type ObservedNodeState } from '../../cluster/rules/node-state.ts';
-import { OFFLINE_LIMIT_WINDOW_MS, type OfflineLimit } from '../../cluster/rules/settings.ts';
+import { OFFLINE_LIMIT_WINDOW_MS, type OfflineLimit } from '../../cluster/rules/pass-settings.ts';
 import { type Snapshot, situationOf } from '../../cluster/rules/snapshot.ts';
 import { timeOfDay } from '../../env/format.ts';
 import { nodesWithLiftedLimit, type Overrides } from '../../permissions/rules/overrides.ts';

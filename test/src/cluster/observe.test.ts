@@ -9,7 +9,7 @@ import {
   unresolvedProblems,
 } from '../../../src/cluster/changes.ts';
 import { clockSetForward, observeCluster } from '../../../src/cluster/observe.ts';
-import { OFFLINE_LIMIT_WINDOW_MS } from '../../../src/cluster/rules/settings.ts';
+import { OFFLINE_LIMIT_WINDOW_MS } from '../../../src/cluster/rules/pass-settings.ts';
 import type { Env, Files } from '../../../src/env/env.ts';
 import { CLOCK_FILE, OBSERVATIONS_FILE, OBSERVATIONS_LOCK, UNCHANGED_FILE } from '../../../src/env/paths.ts';
 import { ownerLine } from '../../../src/env/process.ts';

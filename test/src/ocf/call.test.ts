@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { resolveMode } from '../../../src/cluster/rules/settings.ts';
+import { resolveMode } from '../../../src/cluster/rules/pass-settings.ts';
 import { fencedByNotification, readCall, readNotification, readParameters } from '../../../src/ocf/call.ts';
 
 const META = 'OCF_RESKEY_CRM_meta_';

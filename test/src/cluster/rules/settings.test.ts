@@ -3,7 +3,11 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import fc from 'fast-check';
-import { resolveSettings, type Settings, settingsFromTags } from '../../../../src/cluster/rules/settings.ts';
+import {
+  resolveSettings,
+  type Settings,
+  settingsFromTags,
+} from '../../../../src/cluster/rules/pass-settings.ts';
 import { readParameters } from '../../../../src/ocf/call.ts';
 
 const DEFAULTS = {

@@ -7,7 +7,7 @@ import type {
   ObservedNodeState,
   StateRule,
 } from '../../../../src/cluster/rules/node-state.ts';
-import { resolveSettings, type Settings } from '../../../../src/cluster/rules/settings.ts';
+import { resolveSettings, type Settings } from '../../../../src/cluster/rules/pass-settings.ts';
 import type { ClusterSnapshot, Snapshot } from '../../../../src/cluster/rules/snapshot.ts';
 import { mapNames } from '../../../../src/ganeti/names.ts';
 import type { GanetiNode } from '../../../../src/ganeti/queries.ts';

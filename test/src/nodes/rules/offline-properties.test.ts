@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import type { OfflineLimit } from '../../../../src/cluster/rules/settings.ts';
-import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/settings.ts';
+import type { OfflineLimit } from '../../../../src/cluster/rules/pass-settings.ts';
+import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/pass-settings.ts';
 import {
   cooldownEnd,
   type MassFailure,

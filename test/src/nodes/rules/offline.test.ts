@@ -7,7 +7,7 @@ import type {
   ObservedNodeState,
   StateRule,
 } from '../../../../src/cluster/rules/node-state.ts';
-import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/settings.ts';
+import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/pass-settings.ts';
 import {
   cooldownEnd,
   findMassFailureEvent,

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/settings.ts';
+import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/pass-settings.ts';
 import type { NodeCheck } from '../../../../src/cluster/rules/snapshot.ts';
 import type { PeerAnswer } from '../../../../src/cluster/rules/votes.ts';
 import { takenSlots } from '../../../../src/nodes/rules/offline.ts';
