@@ -8,7 +8,7 @@ import type { Env } from '../env/env.ts';
 import { findPacemakerMasters } from '../pacemaker/cib.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 import { querySchedule, type Schedule, type ScheduleAnswer } from '../pacemaker/scheduler.ts';
-import { type CheckFacts, listMembers, listPacemakerNodes, type SimulatedFailure } from './rules/finding.ts';
+import { type CheckFacts, listPacemakerNodes, type SimulatedFailure } from './rules/facts.ts';
 
 type CibFacts = Pick<CheckFacts, 'snapshot' | 'votes' | 'placement'>;
 
@@ -106,11 +106,6 @@ async function runScheduler(
 
 /** What one member would do if it lost its network. */
 export function askAboutIsolation(env: Env, snapshot: Snapshot): Promise<ScheduleAnswer> {
-  const others = listMembers(snapshot).slice(1);
-  return querySchedule(
-    env,
-    others.map((name) => ({ name, type: 'member' })),
-    false,
-    [],
-  );
+  const members = listPacemakerNodes(snapshot).filter(({ type, online }) => type === 'member' && online);
+  return querySchedule(env, members.slice(1), false, []);
 }

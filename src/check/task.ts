@@ -16,7 +16,7 @@ import { loadPlaces } from '../repair/load-places.ts';
 import { keyOf } from '../state/problems.ts';
 import type { LastRun, PassOutcome, Task } from '../state/task.ts';
 import { addAdvice, concludeCheck, listKnownProblems, observeForCheck } from './observe.ts';
-import type { CheckFacts } from './rules/finding.ts';
+import type { CheckFacts } from './rules/facts.ts';
 
 /**
  * `settle`: a change often comes with others. `view`: how old a view may be; notifications take one every 20 s. A cluster
@@ -170,11 +170,6 @@ async function loadRepairFacts(
   const isLacking = [...(master?.readiness.values() ?? [])].some(
     (answer) => answer.kind === 'unknown' || answer.value.missing.length > 0,
   );
-  return isLacking
-    ? await addAdvice(
-        env,
-        facts,
-        schedules.map(({ failed }) => failed),
-      )
-    : facts;
+  const failures = schedules.map(({ failed }) => failed);
+  return isLacking ? await addAdvice(env, facts, failures) : facts;
 }

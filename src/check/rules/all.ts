@@ -3,22 +3,14 @@
 import type { CheckVerdict } from '../../health/rules/instances.ts';
 import { is, type ReasonCode } from '../../ocf/reasons.ts';
 import { isForbiddenByMode } from '../../permissions/rules/table.ts';
+import { type CheckFacts, type FactsOnMaster, listMembers } from './facts.ts';
 import { FAILOVER_QUESTIONS } from './failover.ts';
 import { FENCING_QUESTIONS } from './fencing.ts';
-import {
-  type CheckFacts,
-  type CheckStatus,
-  type FactsOnMaster,
-  type Finding,
-  hasCode,
-  listMembers,
-  NO_PACEMAKER,
-  PROBLEMS,
-  type Question,
-} from './finding.ts';
+import { type CheckStatus, type Finding, PROBLEMS } from './finding.ts';
 import { GANETI_QUESTIONS } from './ganeti.ts';
 import { PACEMAKER_QUESTIONS } from './pacemaker.ts';
 import { predictFailure, predictRecovery } from './prediction.ts';
+import { hasCode, NO_PACEMAKER, type Question } from './question.ts';
 
 interface CheckResult extends Finding {
   /** Stable, for monitoring and for the table in the documentation. */
@@ -94,7 +86,7 @@ const INDEPENDENT: Readonly<Record<string, readonly ReasonCode[]>> = {
 
 function toProblem({ id, text, remedy, isDue }: CheckResult): CheckVerdict['problems'][number] {
   const told = isDue
-    ? `A step is missing: ${text}. ${remedy}`
+    ? `The setup is incomplete: ${text}. ${remedy}`
     : `The next failure would not be handled: ${text}. See: gnt-ha check`;
   return { code: 'GNH382', topic: id, text: told };
 }

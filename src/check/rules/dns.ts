@@ -3,62 +3,33 @@
 import { HOSTS_FILE, NSSWITCH_FILE } from '../../cluster/rules/hosts-file.ts';
 import { listSome } from '../../env/format.ts';
 import type { Lookups } from '../lookups.ts';
-import {
-  adviseSilent,
-  type FactsOnMaster,
-  type Finding,
-  ok,
-  unknown,
-  warning,
-  warningUnlessAccepted,
-} from './finding.ts';
+import type { FactsOnMaster } from './facts.ts';
+import { type Finding, needsSetup, ok, unknown, warningUnlessAccepted } from './finding.ts';
+import { nameNodes, splitAnswers } from './question.ts';
+
+const PUT_FILES_FIRST = `Put "files" first in the line "hosts" of ${NSSWITCH_FILE}`;
 
 /** The name server is often a guest of the node that has died. */
 export function assessLookups(facts: FactsOnMaster): Finding {
-  const answers = [...facts.master.readiness].map(([node, answer]) => ({
-    node,
-    lookups: answer.kind === 'known' ? answer.value.lookups : undefined,
-  }));
-  const wrong = answers.flatMap(({ node, lookups }) =>
-    (lookups?.outdated ?? []).map((name) => `${name} on ${node}`),
-  );
-  if (wrong.length > 0) {
-    const text = `${HOSTS_FILE} has another address than Ganeti for ${listSome(wrong)}`;
-    return { ...warning(text, 'Run on the master: gnt-ha setup'), isDue: true };
+  const { known, unresponsive } = splitAnswers(facts.master.readiness);
+  const answers = known.flatMap(({ node, lookups }) => (lookups ? { node, ...lookups } : []));
+  const wrong = answers.flatMap(({ node, outdated = [] }) => outdated.map((name) => `${name} on ${node}`));
+  if (wrong.length > 0) return needsSetup(`${HOSTS_FILE} has an outdated address for ${listSome(wrong)}`);
+  const findNeed = (select: (lookups: Lookups) => readonly string[], remedy: string) => {
+    const lacking = answers.filter((lookups) => select(lookups).length > 0);
+    const names = listSome([...new Set(lacking.flatMap(select))]);
+    return lacking.length === 0 ? [] : [{ text: `for ${names} on ${nameNodes(lacking)}`, remedy }];
+  };
+  const needs = [
+    ...findNeed(({ isServerFirst }) => (isServerFirst ? ['every name'] : []), PUT_FILES_FIRST),
+    ...findNeed(({ names }) => names, `To add the missing names to ${HOSTS_FILE}, run: gnt-ha setup`),
+    ...findNeed(({ devices }) => devices, `Use IP addresses for fence devices, or add them to ${HOSTS_FILE}`),
+  ];
+  if (needs.length > 0) {
+    const text = `a failover may wait for a name server, which is asked ${needs.map((need) => need.text).join('; and ')}`;
+    return warningUnlessAccepted(facts, 'dns', text, needs.map(({ remedy }) => remedy).join('. '));
   }
-  const needs = NEEDS.flatMap(({ select, remedy }) => {
-    const lacking = answers.filter(({ lookups }) => lookups !== undefined && select(lookups).length > 0);
-    const names = new Set(lacking.flatMap(({ lookups }) => (lookups === undefined ? [] : select(lookups))));
-    const text = `for ${listSome([...names])} on ${listSome(lacking.map(({ node }) => node))}`;
-    return lacking.length === 0 ? [] : [{ text, remedy }];
-  });
-  if (needs.length > 0)
-    return warningUnlessAccepted(
-      facts,
-      'dns',
-      `a failover may wait for a name server, which is asked ${needs.map(({ text }) => text).join('; and ')}`,
-      needs.map(({ remedy }) => remedy).join('. '),
-    );
-  const silent = answers.flatMap(({ node, lookups }) => (lookups === undefined ? [node] : []));
-  return silent.length === 0
-    ? ok('each node finds the nodes, the cluster and the fence devices without DNS')
-    : unknown(
-        `it is not known which names need DNS on ${listSome(silent)}`,
-        adviseSilent(facts.master.readiness.values()),
-      );
+  const unread = nameNodes(known.filter(({ lookups }) => lookups === undefined));
+  if (unread !== '') return unknown(`ssconf cannot be read on ${unread}`, 'Run: gnt-cluster redist-conf');
+  return unresponsive ?? ok('each node finds the nodes, the cluster and the fence devices without DNS');
 }
-
-const NEEDS: readonly {
-  readonly select: (lookups: Lookups) => readonly string[];
-  readonly remedy: string;
-}[] = [
-  {
-    select: ({ isServerFirst }) => (isServerFirst ? ['every name'] : []),
-    remedy: `Put "files" first in the line "hosts" of ${NSSWITCH_FILE}`,
-  },
-  { select: ({ names }) => names, remedy: `For the missing lines of ${HOSTS_FILE}, run: gnt-ha setup` },
-  {
-    select: ({ devices }) => devices,
-    remedy: `Give each fence device an address in place of its name, or add the name to ${HOSTS_FILE}`,
-  },
-];

@@ -5,16 +5,10 @@ import { listSome } from '../../env/format.ts';
 import { DRBD_HELPER } from '../../env/paths.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import type { Readiness } from '../node-hook.ts';
-import {
-  adviseSilent,
-  type FactsOnMaster,
-  type Finding,
-  failed,
-  findWorst,
-  ok,
-  unknown,
-  warning,
-} from './finding.ts';
+import { RUN_SETUP, SEE_PACEMAKER } from './advice.ts';
+import type { FactsOnMaster } from './facts.ts';
+import { type Finding, failed, findWorst, ok, unknown, warning } from './finding.ts';
+import { GANETI_UNREADABLE, splitAnswers } from './question.ts';
 
 /**
  * After a split brain, these policies overwrite no copy that has changed (Linux, drbd_receiver.c, drbd_asb_recover_1p).
@@ -25,48 +19,35 @@ const SAFE_POLICIES = ['discard-zero-changes', 'consensus', 'disconnect'];
 
 const RESTART = 'Then restart each DRBD instance: gnt-instance reboot --type=full INSTANCE';
 
-const SETUP = 'Run: gnt-ha setup';
-
 export function assessDrbd({ master, snapshot }: FactsOnMaster): Finding {
   const { drbd, drbdRecords, readiness } = master;
-  if (drbd === undefined) return unknown("Ganeti's configuration cannot be read", 'Run gnt-ha check as root');
+  if (drbd === undefined) return GANETI_UNREADABLE;
   if (!drbd.isEnabled) return ok('DRBD is not used');
-  if (drbdRecords === undefined)
-    return unknown('the records about DRBD cannot be read', 'Start Pacemaker on this node');
+  if (drbdRecords === undefined) return unknown('the DRBD records cannot be read', SEE_PACEMAKER);
   const { guards, exempt } = drbdRecords;
   const isObserving = isObserveOnly(snapshot.ssconf.clusterTags);
-  const ofNodes = [...readiness].flatMap(([node, answer]) =>
-    answer.kind === 'known' && answer.value.drbd !== undefined
-      ? assessNode(node, { ...answer.value.drbd, isGuarded: guards.get(node) === 'guarded' }, isObserving)
-      : [
-          unknown(
-            `${node} has not reported its DRBD devices`,
-            answer.kind === 'known' ? 'Run there: drbdsetup show all' : adviseSilent([answer]),
-          ),
-        ],
+  const { known, unresponsive } = splitAnswers(readiness);
+  const ofNodes = known.flatMap(({ node, drbd: report }) =>
+    report === undefined
+      ? unknown(`${node} has not reported its DRBD devices`, 'Run there: drbdsetup show all')
+      : assessNode(node, { ...report, isGuarded: guards.get(node) === 'guarded' }, isObserving),
   );
   const isLasting = drbd.diskOptions.every(({ options }) => options.includes('--fencing'));
   const ofNewDevices =
-    isLasting || isObserving ? undefined : warning('Ganeti gives new DRBD devices no fencing policy', SETUP);
+    isLasting || isObserving
+      ? undefined
+      : warning('Ganeti gives new DRBD devices no fencing policy', RUN_SETUP);
   const exception = exempt.length === 0 ? '' : ', except for instances that prefer availability';
-  return (
-    findWorst([...ofNodes, ofNewDevices]) ??
-    ok(
-      isObserving
-        ? 'DRBD has no fence-peer handler while ganeti-ha only observes, so a person decides about each failover'
-        : `no DRBD device writes alone before the cluster has recorded it${exception}`,
-    )
-  );
+  const good = isObserving
+    ? 'DRBD has no fence-peer handler while ganeti-ha only observes, so a person decides about each failover'
+    : `no DRBD device writes alone before the cluster has recorded it${exception}`;
+  return findWorst([...ofNodes, ofNewDevices, unresponsive]) ?? ok(good);
 }
 
 /** `isGuarded`: the CIB has the promise of the node. */
 type DrbdReadiness = NonNullable<Readiness['drbd']> & { readonly isGuarded: boolean };
 
-function assessNode(
-  node: string,
-  report: DrbdReadiness,
-  isObserving: boolean,
-): readonly (Finding | undefined)[] {
+function assessNode(node: string, report: DrbdReadiness, isObserving: boolean): readonly Finding[] {
   const risky = listDevices(report, ({ splitBrainPolicies }) =>
     splitBrainPolicies.some((name) => !SAFE_POLICIES.includes(name)),
   );
@@ -75,15 +56,11 @@ function assessNode(
   const change = `Set the disk parameter drbd:protocol to C. ${RESTART}`;
   const findings = [
     assessHandler(node, report, isObserving),
-    risky === ''
-      ? undefined
-      : warning(`after a split brain, ${risky} on ${node} can replace newer data`, removal),
-    early === ''
-      ? undefined
-      : warning(`${early} on ${node} acknowledges writes before its peer has them`, change),
+    risky !== '' && warning(`after a split brain, ${risky} on ${node} can replace newer data`, removal),
+    early !== '' && warning(`${early} on ${node} acknowledges writes before its peer has them`, change),
   ];
-  return findings.map(
-    (finding, index) => finding && { ...finding, cause: { key: `drbd-${index}`, subject: node } },
+  return findings.flatMap((finding, index) =>
+    finding ? { ...finding, cause: { key: `drbd-${index}`, subject: node } } : [],
   );
 }
 
@@ -94,13 +71,13 @@ function assessHandler(node: string, report: DrbdReadiness, isObserving: boolean
   if (helper === NO_HELPER && fencing !== '')
     return failed(
       `${fencing} on ${node} would stay suspended after a broken mirror: DRBD calls ${helper}`,
-      SETUP,
+      RUN_SETUP,
     );
   if (isObserving || helper === undefined) return undefined;
-  const effect = 'so a failover after a broken mirror waits for a person';
+  const effect = 'so a failover after a broken mirror needs manual confirmation';
   if (helper !== DRBD_HELPER)
-    return warning(`DRBD on ${node} does not call the handler of ganeti-ha, ${effect}`, SETUP);
-  if (lacking !== '') return warning(`${lacking} on ${node} has no fencing policy, ${effect}`, SETUP);
+    return warning(`DRBD on ${node} does not call the handler of ganeti-ha, ${effect}`, RUN_SETUP);
+  if (lacking !== '') return warning(`${lacking} on ${node} has no fencing policy, ${effect}`, RUN_SETUP);
   const remedy =
     'That is normal during a pause. Otherwise see on that node: journalctl --grep "DRBD devices"';
   return isGuarded ? undefined : warning(`${node} may write alone without a record, ${effect}`, remedy);

@@ -1,7 +1,7 @@
 // The questions of `gnt-ha check` that the prediction answers, for the failure of each node.
 
 import { successorsOf } from '../../cluster/rules/successors.ts';
-import { listSome } from '../../env/format.ts';
+import { formatCount, listSome } from '../../env/format.ts';
 import { isAtRisk } from '../../health/rules/instances.ts';
 import { isAbsent } from '../../instances/rules/health.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
@@ -13,23 +13,9 @@ import {
   type Risk,
 } from '../../repair/rules/prediction.ts';
 import { CLUSTER, STORAGE_TAG, UNPROTECTED } from '../../repair/tags.ts';
-import {
-  adviseSilent,
-  type CheckFacts,
-  type FactsOnMaster,
-  type Finding,
-  failed,
-  findWorst,
-  GANETI_UNREADABLE,
-  hasCode,
-  ok,
-  onMaster,
-  pacemakerUnavailable,
-  type Question,
-  selectProblems,
-  unknown,
-  warning,
-} from './finding.ts';
+import { SEE_LUXID, SEE_PACEMAKER } from './advice.ts';
+import type { CheckFacts, FactsOnMaster } from './facts.ts';
+import { type Finding, failed, findWorst, ok, unknown, warning } from './finding.ts';
 import {
   assessCandidate,
   type Prediction,
@@ -37,6 +23,15 @@ import {
   predictRecovery,
   predictRepairs,
 } from './prediction.ts';
+import {
+  GANETI_UNREADABLE,
+  hasCode,
+  noPacemaker,
+  onMaster,
+  type Question,
+  selectProblems,
+  splitAnswers,
+} from './question.ts';
 
 /** What would Pacemaker, the agents and the repair planner do? */
 export const FAILOVER_QUESTIONS: Readonly<Record<string, Question>> = {
@@ -51,7 +46,7 @@ export const FAILOVER_QUESTIONS: Readonly<Record<string, Question>> = {
 
 function withPredictions(assess: (predictions: readonly Prediction[]) => Finding): Question {
   return onMaster((facts) => {
-    if (facts.snapshot.cluster.answer.kind === 'unavailable') return pacemakerUnavailable(facts);
+    if (facts.snapshot.cluster.answer.kind === 'unavailable') return noPacemaker(facts);
     return assess(facts.schedules.map((failure) => predictFailure(facts, failure)));
   });
 }
@@ -69,24 +64,18 @@ function assessFailover(predictions: readonly Prediction[]): Finding {
 
 function assessOffline(predictions: readonly Prediction[]): Finding {
   const nodes = predictions.flatMap((prediction) => prediction.nodes);
-  const blocked = nodes.map(({ node, blocked: why }) =>
-    why === undefined
-      ? undefined
-      : {
-          ...failed(why, 'See the lines limit and pause of: gnt-ha status'),
-          cause: { key: 'blocked', subject: node },
-        },
+  const remedy = 'See the offline limit and the pauses in: gnt-ha status';
+  const blocked = nodes.flatMap(({ node, blocked: why }) =>
+    why === undefined ? [] : { ...failed(why, remedy), cause: { key: 'blocked', subject: node } },
   );
-  const doubt = predictions.some(({ problem }) => problem?.status === 'unknown')
-    ? unknown('it is not known whether each failed node would be fenced', 'See the line failover')
-    : undefined;
-  return (
-    findWorst([...blocked, doubt]) ?? ok('no limit and no pause would keep a fenced node online in Ganeti')
-  );
+  const otherwise = predictions.some(({ problem }) => problem?.status === 'unknown')
+    ? unknown('it is not known whether each failed node would be fenced', 'See the check "failover"')
+    : ok('no limit and no pause would keep a fenced node online in Ganeti');
+  return findWorst(blocked) ?? otherwise;
 }
 
 function assessIsolation({ isolated }: CheckFacts): Finding {
-  if (isolated.kind === 'unknown') return unknown(isolated.message, 'See: systemctl status pacemaker');
+  if (isolated.kind === 'unknown') return unknown(isolated.message, SEE_PACEMAKER);
   return isolated.fenced.length === 0
     ? ok('a node without quorum would fence no other node')
     : warning(
@@ -99,7 +88,7 @@ function assessIsolation({ isolated }: CheckFacts): Finding {
 function assessSuccessors(facts: FactsOnMaster): Finding {
   const { snapshot, placement } = facts;
   const { ssconf, cluster } = snapshot;
-  if (cluster.answer.kind === 'unavailable' || placement === undefined) return pacemakerUnavailable(facts);
+  if (cluster.answer.kind === 'unavailable' || placement === undefined) return noPacemaker(facts);
   const able = successorsOf(ssconf, cluster, placement)?.able ?? [];
   const candidates = able.map((node) => assessCandidate(facts, node));
   const worst = findWorst(candidates);
@@ -110,35 +99,32 @@ function assessSuccessors(facts: FactsOnMaster): Finding {
   return (
     findWorst([
       assessCandidate(facts, ssconf.masterNode),
-      able.length === 0
-        ? failed('no other node could take the master role', 'See the line failover')
-        : undefined,
+      able.length === 0 && failed('no other node could take the master role', 'See the check "failover"'),
       worst?.status === 'failed' && isOneFit ? { ...worst, status: 'warning' } : worst,
-      remote.length === 0
-        ? undefined
-        : warning(
-            `remote nodes are master candidates, but never take the role: ${remote.join(', ')}`,
-            'Run for each: gnt-node modify --master-capable=no --auto-promote NODE',
-          ),
+      remote.length > 0 &&
+        warning(
+          `remote nodes are master candidates, but never take the role: ${remote.join(', ')}`,
+          'Run for each: gnt-node modify --master-capable=no --auto-promote NODE',
+        ),
     ]) ?? ok(`the master role could move to ${able.join(', ')}`)
   );
 }
 
-const FAILOVER_TAG = 'gnt-cluster add-tags ganeti:watcher:autorepair:failover';
+const ALLOW_FAILOVER = 'gnt-ha setup --autorepair failover';
 
 const REMEDIES: Readonly<Record<Risk, string>> = {
-  'local-disks': `Use DRBD or shared storage. Or accept that: gnt-instance add-tags INSTANCE ${UNPROTECTED}`,
+  'local-disks': `Use DRBD or shared storage. To accept the risk: gnt-instance add-tags INSTANCE ${UNPROTECTED}`,
   'undeclared-storage': `If all nodes reach the same volumes: gnt-cluster add-tags ${STORAGE_TAG}PROVIDER:shared. If each node has its own, end that tag with :local`,
-  'no-tag': `Run: ${FAILOVER_TAG}`,
+  'no-tag': `Run: ${ALLOW_FAILOVER}`,
   suspended: 'Remove the tag ganeti:watcher:autorepair:suspend from the instance, its group or the cluster',
   'mirror-behind': 'See: gnt-ha status --all',
   'new-mirror': 'Wait for the copy. See: gnt-job list --running',
   'no-secondary': 'Set that node online, or let the instance get a new mirror. See: gnt-ha status --all',
   'repair-failed': 'See: gnt-ha status --all',
   'no-room': 'Free some memory, or balance the cluster: hbal -L -C',
-  'repairs-stopped': 'See the lines maintenance-daemon, pause and job-queue',
+  'repairs-stopped': 'See the checks "maintenance-daemon", "pause" and "job-queue"',
   'node-lacks': 'See: gnt-ha check --fail NODE',
-  'backup-runs': 'Wait for its end. See: gnt-job list --running',
+  'backup-runs': 'Wait for the backup to finish. See: gnt-job list --running',
   blocked: 'See: gnt-ha check --fail NODE',
   unknown: 'See: gnt-node list',
 };
@@ -146,7 +132,7 @@ const REMEDIES: Readonly<Record<Risk, string>> = {
 function assessInstances(facts: FactsOnMaster): Finding {
   const { repairs } = facts.master;
   if (repairs.kind === 'unknown') return unknown(repairs.message, 'See: gnt-ha status --all');
-  if (facts.snapshot.cluster.answer.kind === 'unavailable') return pacemakerUnavailable(facts);
+  if (facts.snapshot.cluster.answer.kind === 'unavailable') return noPacemaker(facts);
   const lists = facts.schedules.map(({ failed: nodes }) => predictRepairs(facts, nodes));
   if (lists.includes(undefined)) return GANETI_UNREADABLE;
   const all = lists.flatMap((list) => list ?? []);
@@ -158,7 +144,7 @@ function assessInstances(facts: FactsOnMaster): Finding {
   const exposed = held.filter(({ protection }) => isAtRisk(protection));
   if (exposed.length > 0) {
     const assess = exposed.every(({ protection }) => protection === 'unknown') ? unknown : warning;
-    const text = `these may not come back: ${listSome(exposed.map(({ instance }) => instance))}`;
+    const text = `instances that may stay down: ${listSome(exposed.map(({ instance }) => instance))}`;
     return {
       ...assess(`${text} (${exposed[0]?.because})`, 'See: gnt-ha check --fail NODE'),
       isConsequence: true,
@@ -168,10 +154,10 @@ function assessInstances(facts: FactsOnMaster): Finding {
   if (stranded !== undefined) return stranded;
   const accepted = down.length === 0 ? '' : `; ${down.length} would not, as you have accepted`;
   if (all.length > 0)
-    return ok(`${all.length - down.length} instances would start on another node${accepted}`);
+    return ok(`${formatCount(all.length - down.length, 'instance')} would start on another node${accepted}`);
   const isUntagged = lacksTag(readPolicy(repairs.value.clusterTags, CLUSTER, repairs.value.nowMs));
   return ok(
-    `no instance runs${isUntagged ? `. A new one would not start on another node without: ${FAILOVER_TAG}` : ''}`,
+    `no instance runs${isUntagged ? `. A new one would not start on another node without: ${ALLOW_FAILOVER}` : ''}`,
   );
 }
 
@@ -182,7 +168,7 @@ function findStranded({ instances }: RepairFacts, all: readonly InstancePredicti
     adminState === 'up' && isAbsent(observed.state) && !predicted.has(name) ? [name] : [],
   );
   if (absent.length === 0) return undefined;
-  const text = `these should run, but were not seen running: ${listSome(absent)}`;
+  const text = `instances that should run, but were not seen running: ${listSome(absent)}`;
   return { ...warning(text, 'See: gnt-ha status --all'), isConsequence: true };
 }
 
@@ -198,23 +184,18 @@ function describeUnprotected(
   );
   const text = listSome(groups, '; ');
   return known.length === 0
-    ? unknown(`these may not come back: ${text}`, REMEDIES.unknown)
-    : warning(`these ${verb} not come back: ${text}`, REMEDIES[first.risk]);
+    ? unknown(`instances that may stay down: ${text}`, REMEDIES.unknown)
+    : warning(`instances that ${verb} stay down: ${text}`, REMEDIES[first.risk]);
 }
 
 function assessMaintenance(facts: CheckFacts): Finding {
-  if (facts.snapshot.ganeti === undefined)
-    return unknown('luxid does not list the nodes', 'See: gnt-cluster master-ping');
-  return (
-    selectProblems(facts, hasCode('GNH335')) ?? ok('no node is in maintenance or in a rehearsal')
-  );
+  if (facts.snapshot.ganeti === undefined) return unknown('luxid does not list the nodes', SEE_LUXID);
+  return selectProblems(facts, hasCode('GNH335')) ?? ok('no node is in maintenance or in a rehearsal');
 }
 
 function assessSimulations({ master: { readiness } }: FactsOnMaster): Finding {
-  const findings = [...readiness].flatMap(([node, answer]) =>
-    answer.kind === 'unknown'
-      ? [unknown(`${node}: ${answer.message}`, adviseSilent([answer]))]
-      : answer.value.simulations.map((text) => failed(`${node}: ${text}`, 'Remove that file')),
-  );
-  return findWorst(findings) ?? ok('no node has a simulation file');
+  const { known, unresponsive } = splitAnswers(readiness);
+  const files = known.flatMap(({ node, simulations }) => simulations.map((text) => `${node}: ${text}`));
+  if (files.length > 0) return failed(listSome(files, '; '), 'Remove the simulation file');
+  return unresponsive ?? ok('no node has a simulation file');
 }

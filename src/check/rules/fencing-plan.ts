@@ -1,6 +1,7 @@
 // How one node would be fenced, by what the fencers and the fence devices have answered.
 
 import { findNode } from '../../cluster/rules/node.ts';
+import { listSome } from '../../env/format.ts';
 import {
   type ConfiguredDevice,
   type FencingLevel,
@@ -11,18 +12,10 @@ import { aimAt, cutsPower, findAmbiguousTarget, findForeignBmc, isInsideNode } f
 import { SBD_SETTINGS, WATCHDOG } from '../../fencing/watchdog.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import type { Readiness } from '../node-hook.ts';
-import {
-  adviseSetting,
-  adviseSilent,
-  type FactsOnMaster,
-  type Finding,
-  failed,
-  findWorst,
-  listMembers,
-  type MasterFacts,
-  unknown,
-  warning,
-} from './finding.ts';
+import { CORRECT_DEVICE } from './advice.ts';
+import { type FactsOnMaster, listMembers, type MasterFacts } from './facts.ts';
+import { type Finding, failed, findWorst, unknown, warning } from './finding.ts';
+import { splitAnswers } from './question.ts';
 
 /** Names are Pacemaker's. */
 export interface FencingPlan {
@@ -48,17 +41,13 @@ export interface FencingFacts {
 }
 
 export function collectFencingFacts({ snapshot, master }: FactsOnMaster, setup: FencingSetup): FencingFacts {
-  const answers = [...master.readiness].flatMap(([node, answer]) =>
-    answer.kind === 'known'
-      ? [[findNode(snapshot.cluster, node).pacemaker?.name ?? node, answer.value] as const]
-      : [],
-  );
+  const { known, unresponsive } = splitAnswers(master.readiness);
+  const nameOf = (node: string): string => findNode(snapshot.cluster, node).pacemaker?.name ?? node;
   return {
     setup,
     members: listMembers(snapshot),
-    readiness: new Map(answers),
-    silenceRemedy:
-      answers.length < master.readiness.size ? adviseSilent(master.readiness.values()) : undefined,
+    readiness: new Map(known.map((answer) => [nameOf(answer.node), answer])),
+    silenceRemedy: unresponsive?.remedy,
     bmcAddresses: master.bmcAddresses,
   };
 }
@@ -120,7 +109,7 @@ function assessSbd({ readiness, silenceRemedy }: FencingFacts, name: string): Fi
   const answer = readiness.get(name);
   if (answer?.sbd.isRunning === undefined)
     return unknown(
-      `${name} does not say whether sbd runs there`,
+      `${name} did not report whether sbd runs`,
       silenceRemedy ?? 'Run there: systemctl status sbd',
     );
   const { isRunning, device, path } = answer.sbd;
@@ -131,7 +120,7 @@ function assessSbd({ readiness, silenceRemedy }: FencingFacts, name: string): Fi
     );
   return device === undefined
     ? failed(
-        `sbd on ${name} uses ${path}, which is no watchdog. If that node hangs, its instances could run twice`,
+        `sbd on ${name} uses ${path}, which is not a watchdog. If that node hangs, its instances could run twice`,
         `Load the driver of its watchdog, and set SBD_WATCHDOG_DEV in ${SBD_SETTINGS}. Then restart Corosync there`,
       )
     : undefined;
@@ -161,14 +150,10 @@ function canSwitchOff(level: readonly ConfiguredDevice[]): boolean {
   return hasSwitch && !level.some(({ agent }) => agent === 'fence_kdump');
 }
 
-function describeMissing(
-  { silenceRemedy }: FencingFacts,
-  name: string,
-  unresponsive: readonly string[],
-): Finding {
-  return unresponsive.length > 0
+function describeMissing({ silenceRemedy }: FencingFacts, name: string, silent: readonly string[]): Finding {
+  return silent.length > 0
     ? unknown(
-        `the fencer of ${unresponsive.join(', ')} does not say whether it could fence ${name}`,
+        `the fencer of ${listSome(silent)} did not report whether it could fence ${name}`,
         silenceRemedy ?? 'Run there: systemctl status pacemaker',
       )
     : failed(
@@ -180,8 +165,6 @@ function describeMissing(
 /** These succeed only if the node is down anyway, or never alone. */
 const HARMLESS_AGENTS = ['fence_kdump', 'fence_watchdog'];
 
-const CORRECT = adviseSetting('Correct the device at once');
-
 /** `level`: devices whose success together counts as a fencing. */
 function findHarm(
   { setup, readiness, bmcAddresses }: FencingFacts,
@@ -191,7 +174,10 @@ function findHarm(
   const devices = listDevices(setup, level).filter(({ agent }) => !HARMLESS_AGENTS.includes(agent));
   const [first] = devices;
   if (first !== undefined && !devices.some(cutsPower))
-    return failed(`${first.id} does not cut the power, so the instances of ${name} could run twice`, CORRECT);
+    return failed(
+      `${first.id} does not cut the power, so the instances of ${name} could run twice`,
+      CORRECT_DEVICE,
+    );
   const trials = [...readiness.values()].flatMap((answer) => answer.trials);
   return findWorst(
     devices.filter(cutsPower).map((configured) => {
@@ -203,7 +189,7 @@ function findHarm(
         ? `${id} says that ${name} is off, but it runs: the device belongs to another machine`
         : (findAmbiguousTarget(configured) ??
           findForeignBmc(name, bmcAddresses.get(id) ?? [], readiness.get(name)?.bmcAddresses ?? []));
-      return text === undefined ? undefined : failed(text, CORRECT);
+      return text === undefined ? undefined : failed(text, CORRECT_DEVICE);
     }),
   );
 }
@@ -225,10 +211,7 @@ function assessTrials(
     ),
   );
   if (trials.length === 0)
-    return unknown(
-      `no remaining member has tried ${id}`,
-      silenceRemedy ?? `Test it: gnt-ha rehearse ${name}`,
-    );
+    return unknown(`no other node has tested ${id}`, silenceRemedy ?? `Test it: gnt-ha rehearse ${name}`);
   const errors = trials.flatMap(({ by, result }) => (result.kind === 'no-answer' ? [{ by, ...result }] : []));
   const [error] = errors;
   if (error !== undefined) {
@@ -240,19 +223,11 @@ function assessTrials(
     };
   }
   if (trials.some(({ result }) => result.kind === 'off') && !cutsPower(device))
-    return unknown(
-      `${id} says that ${name} is cut off already`,
-      adviseSetting('Check its address and its plug'),
-    );
+    return unknown(`${id} says that ${name} is cut off already`, CORRECT_DEVICE);
   const { options } = aimAt(device, name);
-  const waitSeconds = ['delay', 'power_wait'].reduce(
-    (sum, option) => sum + (Number(options[option]) || 0),
-    0,
-  );
+  const waitSeconds = (Number(options.delay) || 0) + (Number(options.power_wait) || 0) + POWER_WAIT_SECONDS;
   const callMs = Math.min(...trials.map(({ result }) => (result.kind === 'on' ? result.durationMs : 0)));
-  const neededSeconds = Math.ceil(
-    waitSeconds + DEFAULT_POWER_WAIT_SECONDS + (CALLS_PER_FENCING * callMs) / 1_000,
-  );
+  const neededSeconds = Math.ceil(waitSeconds + (CALLS_PER_FENCING * callMs) / 1_000);
   return neededSeconds <= device.timeoutSeconds
     ? undefined
     : failed(
@@ -262,7 +237,7 @@ function assessTrials(
 }
 
 /** `fence_ipmilan` waits this long after it has switched. */
-const DEFAULT_POWER_WAIT_SECONDS = 2;
+const POWER_WAIT_SECONDS = 2;
 
 /** Pacemaker tries the next device if one fails. So one that works makes the others a delay. */
 function joinAnswers(answers: readonly (Finding | undefined)[]): Finding | undefined {

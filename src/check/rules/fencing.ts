@@ -1,45 +1,29 @@
 // The questions of `gnt-ha check` about fencing.
 
 import { RUN_CLEANUP } from '../../cluster/rules/successors.ts';
-import { formatMinute, listSome } from '../../env/format.ts';
-import { BMC_PASSWORD_FILE, DOCS_DIR } from '../../env/paths.ts';
-import { type ConfiguredDevice, canHoldFencing } from '../../fencing/devices.ts';
+import { formatCount, formatMinute, listSome } from '../../env/format.ts';
+import { DOCS_DIR } from '../../env/paths.ts';
+import { canHoldFencing } from '../../fencing/devices.ts';
 import {
   aimAt,
   cutsPower,
   findExposedSecret,
   findLoggedSecret,
   findSharedTarget,
-  listPasswordOptions,
 } from '../../fencing/rules.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
 import { adviseFencingByHand, findLastFencing } from '../../pacemaker/fencing.ts';
 import { HOLD_TEXTS, MAX_ATTEMPTS } from '../../pacemaker/holds.ts';
 import { isObserveOnly, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
+import { adviseSetting, CORRECT_DEVICE, SEE_PACEMAKER } from './advice.ts';
+import { type CheckFacts, type FactsOnMaster, listPacemakerNodes } from './facts.ts';
 import { collectFencingFacts, type FencingPlan, planFencing } from './fencing-plan.ts';
-import {
-  adviseSetting,
-  type CheckFacts,
-  CONFIGURATION_UNREADABLE,
-  type FactsOnMaster,
-  type Finding,
-  failed,
-  findWorst,
-  hasCode,
-  listPacemakerNodes,
-  ok,
-  onMaster,
-  pacemakerUnavailable,
-  type Question,
-  selectProblems,
-  unknown,
-  warning,
-  warningUnlessAccepted,
-} from './finding.ts';
+import { type Finding, failed, findWorst, ok, unknown, warning, warningUnlessAccepted } from './finding.ts';
+import { CIB_UNREADABLE, hasCode, noPacemaker, onMaster, type Question, selectProblems } from './question.ts';
 
 const NO_STARTUP_FENCING = warning(
-  'startup-fencing is off. After a start of the cluster, Pacemaker takes a missing node for stopped without fencing it, although that node may still be the master',
+  'startup-fencing is off. After a start of the cluster, Pacemaker assumes without fencing that a missing node is off, although that node may still be the master',
   RUN_CLEANUP,
 );
 
@@ -52,14 +36,14 @@ const NOT_ARMED = warning(
 export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
   'fencing-enabled': (facts) => {
     const { answer } = facts.snapshot.cluster;
-    if (answer.kind === 'unavailable') return pacemakerUnavailable(facts);
+    if (answer.kind === 'unavailable') return noPacemaker(facts);
     if (isObserveOnly(facts.snapshot.ssconf.clusterTags))
       return selectProblems(facts, hasCode('GNH210'), () => true) ?? NOT_ARMED;
     if (answer.state.stonithEnabled)
       return facts.setup?.hasStartupFencing === false ? NO_STARTUP_FENCING : ok('fencing is on');
     const remedy = 'Switch it on: gnt-ha setup --fence AGENT';
     return facts.snapshot.settings.evidence === 'lost'
-      ? warning('fencing is off, and you allow to go on without it: an instance may run twice', remedy)
+      ? warning('fencing is off, and failovers are allowed without it, so an instance may run twice', remedy)
       : failed('fencing is off, so no dead node is marked offline', remedy);
   },
   'fencing-device': withPlans(assessDevices),
@@ -76,9 +60,9 @@ function withFencing(
 ): Finding {
   const { setup, snapshot } = facts;
   const { answer } = snapshot.cluster;
-  if (answer.kind === 'unavailable') return pacemakerUnavailable(facts);
-  if (!answer.state.stonithEnabled) return ok('not asked, because fencing is off');
-  return setup === undefined ? CONFIGURATION_UNREADABLE : assess(answer.state, setup);
+  if (answer.kind === 'unavailable') return noPacemaker(facts);
+  if (!answer.state.stonithEnabled) return ok('skipped, because fencing is off');
+  return setup === undefined ? CIB_UNREADABLE : assess(answer.state, setup);
 }
 
 /** `plans`: by Pacemaker's name. */
@@ -110,45 +94,36 @@ function assessDevices({ plans, setup: { fencing }, master: { bmcAddresses } }: 
   const shared = findSharedTarget(aimed);
   return (
     findWorst([
-      shared === undefined
-        ? undefined
-        : failed(shared, adviseSetting('Correct the address, the plug or pcmk_host_list')),
+      shared !== undefined && failed(shared, CORRECT_DEVICE),
       ...[...plans.values()].map(({ deviceProblem }) => deviceProblem),
     ]) ?? ok('another member could cut the power of each node')
   );
 }
 
 function assessAnswers({ plans, setup: { unmonitored }, fencing }: PlannedFacts): Finding {
-  if (fencing.kind === 'unknown') return unknown(fencing.message, 'See: systemctl status pacemaker');
+  if (fencing.kind === 'unknown') return unknown(fencing.message, SEE_PACEMAKER);
   const used = [...new Set([...plans.values()].flatMap(({ devices }) => devices))];
   const ofMonitors = used.map((id) => {
     const state = fencing.report.devices.get(id);
     if (state === 'failed' || state === 'stopped')
       return warning(
-        `Pacemaker has stopped ${id}, and no longer watches it`,
-        'ganeti-maintd asks the device each minute, and has it started when it answers',
+        `Pacemaker has stopped ${id}, and no longer monitors it`,
+        'Check its network, address and password. It is restarted within a minute after it answers again',
       );
-    return unmonitored.includes(id)
-      ? warning(
-          `Pacemaker never asks ${id} whether it works`,
-          adviseSetting('Add a monitor with interval=60s'),
-        )
-      : undefined;
+    const remedy = adviseSetting('add a monitor with interval=60s');
+    return unmonitored.includes(id) && warning(`Pacemaker does not monitor ${id}`, remedy);
   });
   const ofTrials = [...plans.values()].map(({ answerProblem }) => answerProblem);
   return (
     findWorst([...ofTrials, ...ofMonitors, findUnknownDevices(plans)]) ??
-    ok(`${used.length} fence devices answer`)
+    ok(`${formatCount(used.length, 'fence device')} answered`)
   );
 }
 
 /** A plan has no devices if the members have not said which they could use. Then nothing good is known about them. */
 function findUnknownDevices(plans: PlannedFacts['plans']): Finding | undefined {
-  return findWorst(
-    [...plans.values()]
-      .map(({ deviceProblem }) => deviceProblem)
-      .filter((found) => found?.status === 'unknown'),
-  );
+  const problems = [...plans.values()].map(({ deviceProblem }) => deviceProblem);
+  return findWorst(problems.filter((found) => found?.status === 'unknown'));
 }
 
 function assessPowerLoss(facts: PlannedFacts): Finding {
@@ -158,7 +133,7 @@ function assessPowerLoss(facts: PlannedFacts): Finding {
   return warningUnlessAccepted(
     facts,
     'bmc-only',
-    `only a BMC can fence ${listSome(nodes)}. After a pulled plug that BMC is dead too, and the instances stay down`,
+    `only a BMC can fence ${listSome(nodes)}. If a node loses power, so does its BMC, and its instances stay down`,
     'Add another way: gnt-ha setup --watchdog, or --second-fence',
   );
 }
@@ -169,7 +144,7 @@ function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup,
   if (hasty.length < nodes.length && setup.givesUpFencing)
     return failed(
       'Pacemaker gives up a fencing that a pause holds back, so a dead node would stay unfenced after the pause',
-      adviseSetting(`Set ${MAX_ATTEMPTS.property}=${MAX_ATTEMPTS.value}`),
+      adviseSetting(`set ${MAX_ATTEMPTS.property}=${MAX_ATTEMPTS.value}`),
     );
   const held = fenceEvents.find(({ status, heldFor }) => status === 'pending' && heldFor !== undefined);
   if (held?.heldFor !== undefined)
@@ -183,48 +158,26 @@ function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup,
       `${listSome(hasty)} would be fenced at once, also during a pause`,
     setup.fencesForNodeAgent && 'a failed stop of ganeti-node gets its node fenced',
   ].filter((gap) => gap !== false);
-  if (gaps.length > 0)
-    return warningUnlessAccepted(
-      facts,
-      'no-fencing-wait',
-      gaps.join('; '),
-      `Run gnt-ha setup, or see ${DOCS_DIR}/planned-work.md`,
-    );
+  const remedy = `Run gnt-ha setup, or see ${DOCS_DIR}/planned-work.md`;
+  if (gaps.length > 0) return warningUnlessAccepted(facts, 'no-fencing-wait', gaps.join('; '), remedy);
   return ok(
     fencing.hasWatchdog
-      ? 'not asked, because nothing can hold back a watchdog'
+      ? 'skipped, because nothing can hold back a watchdog'
       : 'a fencing waits during a pause, and for a node that may return',
   );
 }
 
 function assessSecrets({ fencing }: PacemakerSetup): Finding {
-  const exposed = fencing.devices.map((device) => {
-    const option = findExposedSecret(device);
-    const text = `each user of a node can read ${option} of ${device.id} from the arguments of a process`;
-    return option === undefined
-      ? assessLoggedSecret(device)
-      : warning(
-          text,
-          `Remove the option. Put a password into ${BMC_PASSWORD_FILE} on each member, and set ${formatOptions(listPasswordOptions(device.agent))}`,
-        );
+  const findings = fencing.devices.map((device) => {
+    const [exposed, logged] = [findExposedSecret(device), findLoggedSecret(device)];
+    const place = exposed
+      ? 'visible to all users in the process list'
+      : "in Pacemaker's configuration and log";
+    const remedy = `Move a password into a file: gnt-ha setup --password-file FILE. For other secrets, and for devices configured by hand, see ${DOCS_DIR}/security.md`;
+    const option = exposed ?? logged;
+    return option !== undefined && warning(`${option} of ${device.id} is ${place}`, remedy);
   });
-  return findWorst(exposed) ?? ok('no known secret of a fence device is in an argument list or a log');
-}
-
-function assessLoggedSecret(device: ConfiguredDevice): Finding | undefined {
-  const option = findLoggedSecret(device);
-  return option === undefined
-    ? undefined
-    : warning(
-        `${option} of ${device.id} is in Pacemaker's configuration and log`,
-        `A password goes into a file on each member with: gnt-ha setup --password-file FILE. For other secrets see ${DOCS_DIR}/security.md`,
-      );
-}
-
-function formatOptions(options: Readonly<Record<string, string>>): string {
-  return Object.entries(options)
-    .map((pair) => pair.join('='))
-    .join(' ');
+  return findWorst(findings) ?? ok('no known secret of a fence device is in an argument list or a log');
 }
 
 /** Pacemaker forgets its fencing history when the whole cluster stops. So a node without an entry is no problem. */

@@ -5,23 +5,18 @@ import { listSome } from '../../env/format.ts';
 import { addressFamily } from '../../ganeti/connections.ts';
 import { addressesOf } from '../../ganeti/ssconf.ts';
 import { COROSYNC_CONF, listOutdatedLinks } from '../../pacemaker/corosync-conf.ts';
-import {
-  type CheckFacts,
-  type Finding,
-  listPacemakerNodes,
-  ok,
-  unknown,
-  warning,
-  warningUnlessAccepted,
-} from './finding.ts';
+import { SEE_COROSYNC } from './advice.ts';
+import { type CheckFacts, listPacemakerNodes } from './facts.ts';
+import { type Finding, needsSetup, ok, unknown, warning, warningUnlessAccepted } from './finding.ts';
 
 /** If the last link to a healthy member fails, that member is fenced. */
 export function assessLinks(facts: CheckFacts): Finding {
   const { detection } = facts;
   const outdated = findOutdated(facts);
   if (outdated !== undefined) return outdated;
-  if (detection.kind === 'unknown') return unknown(detection.message, 'See: systemctl status corosync');
-  if (detection.peers.length === 0) return unknown('Corosync reaches no other member', 'See the line quorum');
+  if (detection.kind === 'unknown') return unknown(detection.message, SEE_COROSYNC);
+  if (detection.peers.length === 0)
+    return unknown('Corosync reaches no other member', 'See the check "quorum"');
   const broken = detection.peers.flatMap(({ id, links }) =>
     links.includes(false) ? [findName(facts, id)] : [],
   );
@@ -47,11 +42,8 @@ function findName({ snapshot }: CheckFacts, id: string): string {
 }
 
 /** Names what setup has copied, and Ganeti has changed since. The old address may still work, but only for a while. */
-function findOutdated({
-  corosyncNodes,
-  setup,
-  snapshot: { cluster, ssconf },
-}: CheckFacts): Finding | undefined {
+function findOutdated({ corosyncNodes, setup, snapshot }: CheckFacts): Finding | undefined {
+  const { cluster, ssconf } = snapshot;
   const inGaneti = (name: string) => addressesOf(ganetiNameOf(cluster, name) ?? '', ssconf);
   const ofMembers = corosyncNodes.flatMap((entry) =>
     listOutdatedLinks(entry, inGaneti(entry.name)).map(({ from }) => `${from} of ${entry.name}`),
@@ -61,7 +53,7 @@ function findOutdated({
   );
   const all = [...ofMembers, ...ofRemote];
   const text = `the cluster still uses addresses that the nodes no longer have in Ganeti: ${listSome(all)}`;
-  return all.length === 0 ? undefined : { ...warning(text, 'Run on the master: gnt-ha setup'), isDue: true };
+  return all.length === 0 ? undefined : needsSetup(text);
 }
 
 /** Explains a link that is down, also in a file that a person has written. */

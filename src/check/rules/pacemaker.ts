@@ -3,37 +3,32 @@
 import { countTolerableFailures, listMayBeOff } from '../../cluster/rules/quorum.ts';
 import { isInMaintenanceMode } from '../../cluster/rules/snapshot.ts';
 import { areMastersSame, RUN_CLEANUP } from '../../cluster/rules/successors.ts';
-import { listSome } from '../../env/format.ts';
+import { formatCount, listSome } from '../../env/format.ts';
 import { DOCS_DIR } from '../../env/paths.ts';
 import { is } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
 import { COROSYNC_CONF } from '../../pacemaker/corosync-conf.ts';
-import type { AgentSetup } from '../read-cib.ts';
+import type { PacemakerSetup } from '../read-cib.ts';
+import { adviseSetting, RUN_SETUP, SEE_COROSYNC } from './advice.ts';
+import type { CheckFacts } from './facts.ts';
+import { type Finding, failed, findWorst, ok, unknown, warning } from './finding.ts';
+import { assessLinks } from './links.ts';
 import {
-  adviseSetting,
-  type CheckFacts,
-  CONFIGURATION_UNREADABLE,
-  type Finding,
-  failed,
-  findWorst,
+  CIB_UNREADABLE,
   hasCode,
-  ok,
-  pacemakerUnavailable,
+  noPacemaker,
   type Question,
   selectProblems,
-  unknown,
-  warning,
-} from './finding.ts';
-import { assessLinks } from './links.ts';
+  withSetup,
+} from './question.ts';
 
 /** Is Pacemaker configured as documented, and would it have quorum? */
 export const PACEMAKER_QUESTIONS: Readonly<Record<string, Question>> = {
-  agents: (facts) => findUnmanaged(facts) ?? withSetup(facts, findWrongAgents),
-  notify: (facts) => withSetup(facts, facts.setup?.hasRemoteNodes === true ? assessNoNotify : assessNotify),
-  timeouts: (facts) =>
-    findWorst([withSetup(facts, findShortTimeouts), findNeverRetried(facts)]) ?? ENOUGH_TIME,
+  agents: (facts) => findUnmanaged(facts) ?? withSetup(assessAgents)(facts),
+  notify: withSetup(assessNotify),
+  timeouts: withSetup(assessTimeouts),
   monitors: assessMonitors,
-  constraints: assessConstraints,
+  constraints: withSetup(assessConstraints),
   quorum: assessQuorum,
   'two-nodes': assessTwoNodes,
   detection: assessDetection,
@@ -42,12 +37,6 @@ export const PACEMAKER_QUESTIONS: Readonly<Record<string, Question>> = {
   master: assessMaster,
   pause: assessPause,
 };
-
-function withSetup({ setup }: CheckFacts, assess: (agents: readonly AgentSetup[]) => Finding): Finding {
-  return setup === undefined ? CONFIGURATION_UNREADABLE : assess(setup.agents);
-}
-
-const SETUP = 'Run: gnt-ha setup';
 
 /** Pacemaker sends such a resource no notification, and may not monitor it. The line `pause` has the maintenance mode. */
 function findUnmanaged({ placement, snapshot }: CheckFacts): Finding | undefined {
@@ -62,85 +51,45 @@ function findUnmanaged({ placement, snapshot }: CheckFacts): Finding | undefined
   return failed(`Pacemaker does not manage ${[id, ...nodes].join(' on ')}`, RUN_CLEANUP);
 }
 
-function findWrongAgents(agents: readonly AgentSetup[]): Finding {
+function assessAgents({ agents }: PacemakerSetup): Finding {
   const nodes = agents.filter(({ type }) => type === 'ganeti-node');
   const masters = agents.filter(({ type }) => type.startsWith('ganeti-master'));
   const [node] = nodes;
-  if (node === undefined) return failed('there is no resource ganeti-node', SETUP);
-  if (masters.length === 0) return failed('there is no resource ganeti-master, so no new master', SETUP);
-  for (const resources of [nodes, masters])
-    if (resources.length > 1) {
-      const ids = resources.map(({ id }) => id);
-      return failed(
-        `${ids.join(' and ')} do the same, and disturb each other`,
-        'Delete all but one, with the tool that made them',
-      );
-    }
-  if (!node.cloned)
-    return failed(
-      `${node.id} is no clone, so it runs on one node only`,
-      `Make it a clone, with the tool that made it: see ${DOCS_DIR}/configure.md`,
-    );
-  return ok('ganeti-node and the master role are configured');
+  if (node === undefined) return failed('there is no resource ganeti-node', RUN_SETUP);
+  if (masters.length === 0) return failed('there is no resource ganeti-master', RUN_SETUP);
+  const duplicates = [nodes, masters].find(({ length }) => length > 1)?.map(({ id }) => id);
+  if (duplicates !== undefined)
+    return failed(`the resources ${duplicates.join(' and ')} are duplicates`, 'Delete all but one of them');
+  return node.cloned
+    ? ok('ganeti-node and the master role are configured')
+    : failed(`${node.id} runs on one node only`, `Make it a clone: see ${DOCS_DIR}/configure.md`);
 }
 
-function assessNotify(agents: readonly AgentSetup[]): Finding {
+/** A cluster with remote nodes must not use Pacemaker's notifications. `NO_NOTIFY_CONFIGURATION` says why. */
+function assessNotify({ agents, hasRemoteNodes }: PacemakerSetup): Finding {
   const nodes = agents.filter(({ type }) => type === 'ganeti-node');
-  const [first] = nodes;
-  return first === undefined || nodes.some(({ notify }) => notify)
-    ? ok('Pacemaker reports fenced nodes at once')
-    : warning(
-        `${first.id} has no notify=true, so a dead node is marked offline up to 20 s later`,
-        adviseSetting('Set notify=true'),
-      );
-}
-
-/** For a cluster with remote nodes. `NO_NOTIFY_CONFIGURATION` says why. */
-function assessNoNotify(agents: readonly AgentSetup[]): Finding {
-  const notified = agents.find(({ type, notify }) => type === 'ganeti-node' && notify);
-  return notified === undefined
-    ? ok('no failover waits for a notification of a remote node')
-    : warning(
-        `${notified.id} has notify=true. With remote nodes, this can delay a failover by two minutes`,
-        adviseSetting('Set notify=false'),
-      );
-}
-
-const ENOUGH_TIME = ok('all operations have enough time');
-
-function findNeverRetried({ setup }: CheckFacts): Finding | undefined {
-  const ids = setup?.neverRetried ?? [];
-  if (ids.length === 0) return undefined;
-  return warning(
-    `Pacemaker never tries ${listSome(ids)} again after a failed start, because failure-timeout is not set`,
-    adviseSetting('Set failure-timeout=10min'),
-  );
-}
-
-function findShortTimeouts(agents: readonly AgentSetup[]): Finding {
-  const unwatched = agents.find(({ monitored }) => !monitored);
-  if (unwatched !== undefined)
-    return failed(
-      `${unwatched.primitive} has no monitor`,
-      adviseSetting('Add one with interval=20s and timeout=30s'),
+  const agent = nodes.find(({ notify }) => notify) ?? nodes[0];
+  if (agent?.notify !== hasRemoteNodes)
+    return ok(
+      hasRemoteNodes ? 'no failover waits for remote nodes' : 'Pacemaker reports fenced nodes at once',
     );
-  const short = agents.flatMap(({ primitive, short: timeouts }) =>
-    (timeouts ?? []).map((timeout) => ({ primitive, ...timeout })),
-  );
-  if (short.length > 0) {
-    const texts = short.map(
-      ({ primitive, operation, seconds, neededSeconds }) =>
-        `${primitive} ${operation} ${seconds} s instead of ${neededSeconds} s`,
-    );
-    return warning(`too short: ${texts.join(', ')}`, adviseSetting('Raise these timeouts'));
-  }
-  const withoutTimeouts = agents.find(({ short: timeouts }) => timeouts === undefined);
-  return withoutTimeouts === undefined
-    ? ENOUGH_TIME
-    : unknown(
-        `${withoutTimeouts.type} does not say how much time it needs`,
-        'Install the package ganeti-ha again',
-      );
+  const text = hasRemoteNodes
+    ? `${agent.id} has notify=true. With remote nodes, this can delay a failover by two minutes`
+    : `${agent.id} has no notify=true, so a dead node is marked offline up to 20 s later`;
+  return warning(text, adviseSetting(`set notify=${!hasRemoteNodes}`));
+}
+
+function assessTimeouts({ agents, neverRetried }: PacemakerSetup): Finding {
+  const ofAgents = agents.map(({ primitive, type, monitored, short }) => {
+    if (!monitored) return failed(`${primitive} has no monitor`, adviseSetting('add one with interval=20s'));
+    if (!short) return unknown(`the metadata of ${type} cannot be read`, 'Install ganeti-ha again');
+    const texts = short.map((op) => `${op.operation} ${op.seconds} s instead of ${op.neededSeconds} s`);
+    const text = `timeouts of ${primitive} are too short: ${texts.join(', ')}`;
+    return short.length > 0 && warning(text, adviseSetting('raise them'));
+  });
+  const text = `Pacemaker never retries ${listSome(neverRetried)} after a failed start`;
+  const ofRetries = neverRetried.length > 0 && warning(text, adviseSetting('set failure-timeout=10min'));
+  return findWorst([...ofAgents, ofRetries]) ?? ok('all operations have enough time');
 }
 
 /** What the agents have published. Other lines have the codes that are left out here. */
@@ -149,49 +98,35 @@ function assessMonitors(facts: CheckFacts): Finding {
     problem.code === 'GNH381' ||
     (is('monitor', 'action', 'event')(problem) &&
       !hasCode('GNH009', 'GNH011', 'GNH109', 'GNH204', 'GNH301')(problem));
-  if (facts.lostMonitors === null) return pacemakerUnavailable(facts);
+  if (facts.lostMonitors === null) return noPacemaker(facts);
   return (
     selectProblems(facts, isSelected) ?? ok('Pacemaker has lost no monitor, and no monitor reports a problem')
   );
 }
 
 /** The promotable form needs no constraints: its scores do the same. */
-function assessConstraints({ setup }: CheckFacts): Finding {
-  if (setup === undefined) return CONFIGURATION_UNREADABLE;
-  const { colocation, order, candidates, manualFailover } = setup.constraints;
-  const master = setup.agents.find(({ type }) => type === 'ganeti-master');
-  const node = setup.agents.find(({ type }) => type === 'ganeti-node');
-  if (master === undefined || node === undefined) return ok('none are needed');
-  if (!colocation)
-    return warning(`${master.id} may run where ${node.id} does not`, adviseSetting('Add the colocation'));
-  if (!candidates)
-    return warning(
-      'Pacemaker may try the master role on nodes that are no master candidates',
-      adviseSetting('Add the rule on ganeti-master-candidate'),
-    );
-  if (order === 'mandatory')
-    return warning(
-      `the order is mandatory, so a failed monitor of ${node.id} restarts the master role`,
-      adviseSetting('Give the order kind=Optional'),
-    );
-  if (order === 'none')
-    return warning(
-      `${master.id} may start before ${node.id}`,
-      adviseSetting('Add an order with kind=Optional'),
-    );
-  if (!manualFailover)
-    return warning(
-      'Pacemaker does not follow a manual gnt-cluster master-failover',
-      adviseSetting('Add the rule on ganeti-master-moved'),
-    );
-  return ok('order, colocation and rules are as documented');
+function assessConstraints({ agents, constraints }: PacemakerSetup): Finding {
+  const { colocation, order, candidates, manualFailover } = constraints;
+  const master = agents.find(({ type }) => type === 'ganeti-master');
+  const node = agents.find(({ type }) => type === 'ganeti-node');
+  if (master === undefined || node === undefined) return ok('no constraints are needed');
+  const gaps = [
+    !colocation && `without a colocation, ${master.id} may run where ${node.id} does not`,
+    !candidates && 'without the rule on ganeti-master-candidate, any node may be tried as the master',
+    order === 'mandatory' && `the order is mandatory, so a failure of ${node.id} restarts the master role`,
+    order === 'none' && `without an optional order, ${master.id} may start before ${node.id}`,
+    !manualFailover && 'without the rule on ganeti-master-moved, Pacemaker does not follow a manual failover',
+  ].filter((gap) => gap !== false);
+  return gaps.length === 0
+    ? ok('order, colocation and rules are as documented')
+    : warning(gaps.join('; '), adviseSetting('correct the constraints'));
 }
 
 function assessQuorum(facts: CheckFacts): Finding {
   const { answer } = facts.snapshot.cluster;
-  if (answer.kind === 'unavailable') return pacemakerUnavailable(facts);
+  if (answer.kind === 'unavailable') return noPacemaker(facts);
   const { votes, snapshot } = facts;
-  if (votes.kind === 'unknown') return unknown(votes.message, 'See: systemctl status corosync');
+  if (votes.kind === 'unknown') return unknown(votes.message, SEE_COROSYNC);
   const off = listMayBeOff(snapshot);
   const down = answer.state.nodes
     .filter(({ type, online, pending }) => type === 'member' && !online && !pending)
@@ -203,9 +138,10 @@ function assessQuorum(facts: CheckFacts): Finding {
       : `Add a node, set two_node, or start the quorum device: see ${DOCS_DIR}/two-nodes.md`;
   if (!answer.state.quorum) return failed('this partition has no quorum', remedy);
   const mayFail = countTolerableFailures(votes, snapshot.cluster, off);
+  if (mayFail === null) return unknown('Corosync does not report its votes', SEE_COROSYNC);
   return mayFail === 0
     ? failed('if one more node fails, quorum is lost', remedy)
-    : ok(`there is quorum, also after the loss of ${mayFail} more`);
+    : ok(`there is quorum, also after the loss of ${formatCount(mayFail, 'more node')}`);
 }
 
 function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
@@ -216,8 +152,10 @@ function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
   if (nodes > 2 && twoNode)
     return failed(`two_node is set, but there are ${nodes} nodes`, edit('two_node: 0'));
   if (nodes !== 2) return ok('not a cluster of two nodes');
-  if (setup === undefined) return CONFIGURATION_UNREADABLE;
-  if (twoNode && setup.fencing.hasWatchdog && !hasSbdDisk(setup))
+  if (setup === undefined) return CIB_UNREADABLE;
+  // With a shared disk, sbd does not reset a single node.
+  const hasSbdDisk = setup.fencing.devices.some(({ agent }) => agent.endsWith('sbd'));
+  if (twoNode && setup.fencing.hasWatchdog && !hasSbdDisk)
     return failed(
       'with two_node and a watchdog, the second node resets itself when the first one dies',
       'Add a quorum device: gnt-ha setup --qdevice HOST',
@@ -229,18 +167,13 @@ function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
 
 function assessDetection({ detection }: CheckFacts): Finding {
   return detection.kind === 'unknown'
-    ? unknown(detection.message, 'See: systemctl status corosync')
+    ? unknown(detection.message, SEE_COROSYNC)
     : ok(`Corosync notices a dead member after ${(detection.detectionMs / 1000).toFixed(1)} s`);
-}
-
-/** With a shared disk, sbd does not reset a single node. */
-function hasSbdDisk({ fencing }: NonNullable<CheckFacts['setup']>): boolean {
-  return fencing.devices.some(({ agent }) => agent.endsWith('sbd'));
 }
 
 function assessNames(facts: CheckFacts): Finding {
   const { answer, states } = facts.snapshot.cluster;
-  if (answer.kind === 'unavailable') return pacemakerUnavailable(facts);
+  if (answer.kind === 'unavailable') return noPacemaker(facts);
   const wrong = states.flatMap(({ unmapped }) => unmapped ?? []);
   const [first] = wrong;
   return first === undefined
@@ -251,14 +184,15 @@ function assessNames(facts: CheckFacts): Finding {
 function assessMaster(facts: CheckFacts): Finding {
   const { ssconf, cluster } = facts.snapshot;
   const { roleHolders } = facts;
-  if (roleHolders === null) return pacemakerUnavailable(facts);
+  if (roleHolders === null) return noPacemaker(facts);
   const areSame = areMastersSame(ssconf, cluster, roleHolders);
-  if (areSame === null) return unknown(`${ssconf.masterNode} has no name in Pacemaker`, 'See the line names');
+  if (areSame === null)
+    return unknown(`${ssconf.masterNode} has no name in Pacemaker`, 'See the check "names"');
   return (
     selectProblems(facts, hasCode('GNH109', 'GNH378'), () => true) ??
     (areSame
       ? ok(`${ssconf.masterNode} is the master in Ganeti and in Pacemaker`)
-      : unknown('without quorum no node is the master', 'See the line quorum'))
+      : unknown('without quorum no node is the master', 'See the check "quorum"'))
   );
 }
 
@@ -267,7 +201,5 @@ function assessPause(facts: CheckFacts): Finding {
   if (isInMaintenanceMode(cluster))
     return failed('the cluster is in maintenance mode, so no node is fenced', 'To end it: gnt-ha cleanup');
   if (overrides.kind === 'unknown') return unknown(overrides.message, 'See: gnt-ha pause --list');
-  return (
-    selectProblems(facts, hasCode('GNH320'), () => true) ?? ok('no pause, no maintenance mode')
-  );
+  return selectProblems(facts, hasCode('GNH320'), () => true) ?? ok('no pause, no maintenance mode');
 }

@@ -5,6 +5,7 @@ import { keepsQuorumWithout, listMayBeOff } from '../../cluster/rules/quorum.ts'
 import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, successorsOf } from '../../cluster/rules/successors.ts';
 import { explainSilence } from '../../cluster/rules/votes.ts';
+import { listSome } from '../../env/format.ts';
 import { ALL_RISKS, type AtRisk, type Protection } from '../../health/rules/instances.ts';
 import { decideNoVoting, predictLostVote } from '../../master/rules/no-voting.ts';
 import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
@@ -13,21 +14,17 @@ import type { Schedule } from '../../pacemaker/scheduler.ts';
 import { withConditions } from '../../permissions/rules/situation.ts';
 import { isForbiddenByMode } from '../../permissions/rules/table.ts';
 import { type InstancePrediction, isRiskAccepted, predictInstances } from '../../repair/rules/prediction.ts';
-import { collectFencingFacts, planFencing } from './fencing-plan.ts';
+import { adviseSilent } from './advice.ts';
 import {
-  adviseSilent,
   type CheckFacts,
   type FactsOnMaster,
-  type Finding,
-  failed as failure,
-  findWorst,
-  hasCode,
   MASTER_AGENTS,
   type MasterFacts,
   type SimulatedFailure,
-  unknown,
-  warning,
-} from './finding.ts';
+} from './facts.ts';
+import { collectFencingFacts, planFencing } from './fencing-plan.ts';
+import { type Finding, failed as failure, findWorst, unknown, warning } from './finding.ts';
+import { GANETI_UNREADABLE, hasCode, splitAnswers } from './question.ts';
 
 /** Names are Ganeti's. */
 export interface Prediction {
@@ -52,21 +49,17 @@ interface NodePrediction {
   readonly blocked: string | undefined;
 }
 
-const SEE_SETTINGS = 'If something was set by hand in Pacemaker, this names it: gnt-ha cleanup --dry-run';
+const SEE_SETTINGS = 'To list manual changes in Pacemaker, run: gnt-ha cleanup --dry-run';
 
 export function predictFailure(facts: FactsOnMaster, { failed, schedule }: SimulatedFailure): Prediction {
   if (schedule.kind === 'unknown')
     return predictNothing(failed, unknown(schedule.message, SEE_SETTINGS), 'unknown');
   const { snapshot, votes } = facts;
-  if (
-    votes.kind === 'known' &&
-    !keepsQuorumWithout(votes, snapshot.cluster, [...failed, ...listMayBeOff(snapshot)])
-  )
-    return predictNothing(
-      failed,
-      failure(`without ${failed.join(', ')} there is no quorum`, 'See the line quorum'),
-      'no-quorum',
-    );
+  const gone = [...failed, ...listMayBeOff(snapshot)];
+  if (votes.kind === 'known' && !keepsQuorumWithout(votes, snapshot.cluster, gone)) {
+    const problem = failure(`without ${failed.join(', ')} there is no quorum`, 'See the check "quorum"');
+    return predictNothing(failed, problem, 'no-quorum');
+  }
   const fenced = failed.map((node) => predictFencing(facts, { failed, schedule }, node));
   const after = assumeFailed(snapshot, fenced);
   const next = predictMaster(facts, after, schedule, failed);
@@ -148,7 +141,7 @@ function predictFencing(
   if (worst !== undefined && worst.status !== 'warning')
     return unfenced({
       ...worst,
-      text: `the fencing of ${node} would ${worst.status === 'failed' ? 'fail' : 'perhaps fail'}: ${worst.text}`,
+      text: `the fencing of ${node} ${worst.status === 'failed' ? 'would' : 'may'} fail: ${worst.text}`,
     });
   return {
     node,
@@ -229,16 +222,16 @@ function predictMaster(
 export function assessCandidate({ snapshot, master }: FactsOnMaster, node: string): Finding | undefined {
   const { readiness, needs } = master;
   if (!snapshot.ssconf.masterCandidates.includes(node))
-    return failure(`${node} is no master candidate`, 'See the line constraints');
+    return failure(`${node} is not a master candidate`, 'See the check "constraints"');
   const answer = readiness.get(node) ?? { kind: 'unknown', message: 'it was not asked' };
   if (answer.kind === 'unknown') return unknown(`${node}: ${answer.message}`, adviseSilent([answer]));
-  if (needs === undefined) return unknown("Ganeti's configuration cannot be read", 'See: gnt-cluster verify');
+  if (needs === undefined) return GANETI_UNREADABLE;
   const { obstacles, doubts, missing: lacking, serial = needs.serial } = answer.value;
   const missing = lacking.filter((path) => MASTER_AGENTS.includes(path) || needs.ofMaster.includes(path));
   const [obstacle] = [...obstacles, ...missing.map((path) => `has no ${path}`)];
   if (obstacle !== undefined)
     return {
-      ...failure(`${node} ${obstacle}`, 'Correct that. See also: gnt-cluster verify'),
+      ...failure(`${node} ${obstacle}`, `Fix this on ${node}. Then run: gnt-cluster verify`),
       cause: { key: obstacle, subject: node },
     };
   if (serial < needs.serial)
@@ -259,12 +252,9 @@ export function assessCandidate({ snapshot, master }: FactsOnMaster, node: strin
   );
   if (silent.length === 0 || node === snapshot.ssconf.masterNode) return undefined;
   const { cause, remedy } = explainSilence(silent);
-  return failure(
-    cause === undefined
-      ? `${node} would get no answer from ConfD on ${silent.map(({ peer }) => peer).join(', ')}`
-      : `${node} would get no answer from ConfD, because ${cause}`,
-    remedy,
-  );
+  const detail =
+    cause === undefined ? ` on ${listSome(silent.map(({ peer }) => peer))}` : `, because ${cause}`;
+  return failure(`${node} would get no answer from ConfD${detail}`, remedy);
 }
 
 /** Three answers need the plan for each failure, and all plans of 32 nodes take half a second. Inner key: the failure. */
@@ -283,9 +273,7 @@ export function predictRepairs(
   const situation = withConditions(repairs.value.situation, {
     'repairs-off': isOff && 'repairs are switched off',
   });
-  const answers = new Map(
-    [...readiness].flatMap(([node, answer]) => (answer.kind === 'known' ? [[node, answer.value]] : [])),
-  );
+  const answers = new Map(splitAnswers(readiness).known.map((answer) => [answer.node, answer]));
   const predictions = predictInstances({ ...repairs.value, situation, survey: { needs, answers } }, failed);
   planned.set(master, known.set(key, predictions));
   return predictions;

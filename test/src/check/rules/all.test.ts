@@ -6,7 +6,8 @@ import type { Readiness } from '../../../../src/check/node-hook.ts';
 import type { AgentSetup } from '../../../../src/check/read-cib.ts';
 import { answerQuestions, CHECK_QUESTIONS, listCauses, toVerdict } from '../../../../src/check/rules/all.ts';
 import { assessDrbd } from '../../../../src/check/rules/drbd.ts';
-import type { Answer, CheckFacts, CheckStatus, MasterFacts } from '../../../../src/check/rules/finding.ts';
+import type { Answer, CheckFacts, MasterFacts } from '../../../../src/check/rules/facts.ts';
+import type { CheckStatus } from '../../../../src/check/rules/finding.ts';
 import { assessLinks } from '../../../../src/check/rules/links.ts';
 import { predictFailure, predictRecovery } from '../../../../src/check/rules/prediction.ts';
 import { NO_RECORDS } from '../../../../src/drbd/rules/records.ts';
@@ -55,8 +56,8 @@ function known<T>(value: T): Answer<T> {
   return { kind: 'known', value };
 }
 
-function reports(b: Partial<VerifyReport> = {}): MasterFacts['nodes'] {
-  const good = { clockMs: 20, release: '3.0.2', certificate: undefined };
+function reports(b: Partial<VerifyReport & { programSize: number | 'missing' }> = {}): MasterFacts['nodes'] {
+  const good = { clockMs: 20, release: '3.0.2', certificate: undefined, programSize: 100 };
   return new Map(NODES.map((node) => [node, known({ ...good, ...(node === 'b' ? b : {}) })]));
 }
 
@@ -140,7 +141,6 @@ const NEEDS: Needs = {
 
 const MASTER: MasterFacts = {
   nodes: reports(),
-  programs: new Map(NODES.map((node) => [node, known(100)])),
   readiness: answersOf((node) => readinessOf(node)),
   bmcAddresses: new Map([['fence-b', ['192.0.2.2']]]),
   needs: NEEDS,
@@ -252,7 +252,7 @@ const NO_REPLY = { kind: 'unknown', message: 'no answer in time' } as const;
 const pacemaker = (changes: Partial<State>): Changes => ({ snapshot: withState(changes) });
 const nodeAgent = (changes: Partial<AgentSetup>) =>
   setup({ agents: AGENTS.with(0, agent('ganeti-node', changes)) });
-const onB = (report: Partial<VerifyReport>) => master({ nodes: reports(report) });
+const onB = (report: Parameters<typeof reports>[0]) => master({ nodes: reports(report) });
 const certificate = (days: number) => ({
   certificates: [{ file: 'server.pem', endsMs: NOW + days * DAY_MS }],
 });
@@ -623,15 +623,11 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'warning',
     'dns',
   ],
+  ['another build of ganeti-ha', onB({ programSize: 101 }), 'warning', 'versions'],
   ['an older Ganeti', onB({ release: '3.0.1' }), 'warning', 'versions'],
   ['a newer ganeti-ha on b', answering('b', { version: '0.3.0' }), 'warning', 'versions'],
   ['a Ganeti that is too old', onB({ release: '2.16.1' }), 'failed', 'versions'],
-  [
-    'no ganeti-ha on b',
-    master({ programs: new Map([['b', known('missing' as const)]]) }),
-    'failed',
-    'versions',
-  ],
+  ['no ganeti-ha on b', onB({ programSize: 'missing' }), 'failed', 'versions'],
   ['a certificate for 29 days', certificate(29.5), 'warning', 'certificates'],
   ['a certificate for 6 days', certificate(6.5), 'failed', 'certificates'],
   ['no answer of luxid', master({ maxRunningJobs: NO_REPLY }), 'unknown', 'job-queue'],
@@ -846,7 +842,10 @@ describe('the check of a cluster', () => {
     const repairs = known(clusterOf([repairInstance('web')]));
     const { results } = answerQuestions({ ...HEALTHY, ...master({ repairs }) });
     const { status, text } = results.find(({ id }) => id === 'instances') ?? {};
-    assert.deepEqual([status, text], ['warning', 'these should run, but were not seen running: web']);
+    assert.deepEqual(
+      [status, text],
+      ['warning', 'instances that should run, but were not seen running: web'],
+    );
   });
 
   for (const [title, changes] of CASES.filter(([, , status]) => status === 'failed'))
@@ -910,7 +909,7 @@ describe('the check of a cluster', () => {
       [
         [
           'fencing-answer,failover,instances',
-          'fence-a does not answer b: wrong password. The same for fence-b, fence-c',
+          'fence-a does not answer b: wrong password. The same applies to fence-b, fence-c',
         ],
       ],
     );
@@ -1023,7 +1022,7 @@ it('a Pacemaker that does not answer is one cause, however many answers are miss
   const causes = listCauses(answerQuestions({ ...HEALTHY, ...missing, snapshot: { ...snapshot, cluster } }));
   assert.deepEqual(
     causes.map(({ text }) => text),
-    ['Pacemaker does not say: not connected'],
+    ['Pacemaker does not answer: not connected'],
   );
   assert.ok(causes.every(({ ids }) => ids.length > 5));
 });
