@@ -7,7 +7,7 @@ import { majorityMaster } from '../cluster/rules/votes.ts';
 import { identifyMaster } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
 import { messageOf, stackOf } from '../env/format.ts';
-import { EVENT_LOG_FILE, MAINTD_LOG, MAINTD_PID_FILE } from '../env/paths.ts';
+import { EVENT_LOG_FILE, MAINTD_PID_FILE } from '../env/paths.ts';
 import { ownerLine } from '../env/process.ts';
 import { JOB_MARK } from '../ganeti/conditions.ts';
 import { listKilledJobs, listRunningOpcodes } from '../ganeti/jobs.ts';
@@ -18,7 +18,7 @@ import { withdrawOverduePreference } from '../incidents/pacemaker.ts';
 import { type MaintdView, viewOf } from '../monitoring/daemon-view.ts';
 import { pendingJobs } from '../nodes/rules/jobs.ts';
 import { type Parameters, readParameters } from '../ocf/call.ts';
-import type { Problem } from '../ocf/result.ts';
+import { formatProblem, type Problem } from '../ocf/result.ts';
 import { roleConfiguration } from '../pacemaker/cib.ts';
 import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
 import { type PassRefusal, type RepairPassReport, runRepairPass } from '../repair/pass.ts';
@@ -238,15 +238,16 @@ async function repairAndReact(env: Env, { evidence }: Parameters, last: RepairSt
     return { outcome: repairs, faults: await reactToFaults(env, repairs, tasks.faults, last.incidents) };
   } catch (error) {
     env.log('error', `GNH011 the repair pass failed: ${stackOf(error)}`);
-    const text = `The repair pass fails (${messageOf(error)}), so no instance is repaired. See ${MAINTD_LOG}`;
+    const text = `The repair pass fails (${messageOf(error)}), so no instance is repaired.`;
     return { outcome: { kind: 'refused', code: 'GNH011', text } as const, repairs };
   }
 }
 
 function logNewReasons(env: Env, last: RepairState, state: RepairState): void {
   // GNH411 is normal while an administrator runs a repair.
-  for (const { code, text } of state.reasons.filter((reason) => reason.code !== 'GNH411'))
-    if (!last.reasons.some((reason) => reason.text === text)) env.log('warning', `${code} ${text}`);
+  for (const problem of state.reasons.filter((reason) => reason.code !== 'GNH411'))
+    if (!last.reasons.some((reason) => reason.text === problem.text))
+      env.log('warning', formatProblem(problem));
 }
 
 /** Returns the offline jobs of this host that have not ended, by node. */

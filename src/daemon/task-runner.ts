@@ -97,8 +97,14 @@ export class TaskRunner<Pass> {
     for (const [subject, reportMs] of running) {
       if (nowMs < reportMs) continue;
       running.set(subject, nowMs + REPORT_INTERVAL_MS);
-      const text = `The task "${task.name}" of ganeti-maintd has not ended within ${(task.limitMs ?? RUN_LIMIT_MS) / 60_000} minutes. See: gnt-ha why GNH011`;
-      noteProblem(this.#env, { code: 'GNH011', topic: task.name, isPublic: true, text });
+      const text = `The task "${task.name}" of ganeti-maintd has not ended within ${(task.limitMs ?? RUN_LIMIT_MS) / 60_000} minutes.`;
+      noteProblem(this.#env, {
+        code: 'GNH011',
+        topic: task.name,
+        isPublic: true,
+        text,
+        remedy: 'Kill ganeti-maintd, which is then restarted, and report this bug.',
+      });
     }
   }
 

@@ -38,7 +38,8 @@ const UNSTABLE_RING: Problem = {
   code: 'GNH382',
   topic: 'ring',
   isPublic: true,
-  text: 'Corosync forms a new membership every few seconds, so a failure may not be handled. A link may work in one direction only. See: gnt-ha why GNH382',
+  text: 'Corosync forms a new membership every few seconds, so a failure may not be handled.',
+  remedy: 'Look for a network link that loses packets, or works in one direction only.',
 };
 
 const MAX = { problems: 20, characters: 600 } as const;
@@ -154,15 +155,15 @@ async function askNode(
   const ran = await runHookOn(env, address, PROBLEMS_HOOK, {}, TIMEOUT_MS);
   if (ran.kind === 'failed') {
     const remedy = ran.isBlockedHere
-      ? 'See: gnt-ha why GNH201'
+      ? `Check the network to ${node}, and whether its ganeti-noded hangs.`
       : 'Run there: /usr/lib/ganeti/daemon-util start ganeti-noded';
-    const text = `ganeti-noded on ${node} does not answer the master ${inBrackets(ran.message)}, so that node cannot take instances. ${remedy}`;
-    return { found: [], silence: { code: 'GNH201', node, text } };
+    const text = `ganeti-noded on ${node} does not answer the master ${inBrackets(ran.message)}, so that node cannot take instances.`;
+    return { found: [], silence: { code: 'GNH201', node, text, remedy } };
   }
   const read = v.safeParse(ANSWER, parseJson(ran.output ?? ''));
   if (!read.success) {
-    const text = `The hook ${PROBLEMS_HOOK} gives no answer on ${node}, so the problems of that node are not known. ${RESTORE_HOOKS}`;
-    return { found: [], silence: { code: 'GNH381', node, text, isPublic: true } };
+    const text = `The hook ${PROBLEMS_HOOK} gives no answer on ${node}, so the problems of that node are not known.`;
+    return { found: [], silence: { code: 'GNH381', node, text, remedy: RESTORE_HOOKS, isPublic: true } };
   }
   const [uptimeSeconds, ...all] = read.output;
   const valid = all.filter(({ untilMs }) => 1_000 * uptimeSeconds <= untilMs);
@@ -173,6 +174,6 @@ async function askNode(
     .slice(0, MAX.problems)
     .map((problem) => addOrigin(problem, node));
   if (valid.some(({ source }) => source === NODE_MONITOR)) return { found };
-  const text = `The monitor of ganeti-node has not run lately on ${node}, so the problems of that node are not known. See: gnt-ha why GNH381`;
+  const text = `The monitor of ganeti-node has not run lately on ${node}, so the problems of that node are not known.`;
   return { found, silence: { code: 'GNH381', node, text, isPublic: true } };
 }

@@ -5,10 +5,6 @@ import { REASONS } from '../ocf/reasons.ts';
 import type { Problem } from '../ocf/result.ts';
 import { ALL_RISKS, type InstanceHealth, isAtRisk, type Protection } from './rules/instances.ts';
 
-export function formatProblem({ code, text }: Problem): string {
-  return `${code} ${text}`;
-}
-
 /** The title of a problem, and its node. It quotes nobody. */
 export function outlineProblem({ code, node }: Problem): string {
   return node === undefined ? REASONS[code].title : `${node}: ${REASONS[code].title}`;

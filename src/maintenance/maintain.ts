@@ -6,7 +6,7 @@ import type { CommandIo, Env } from '../env/env.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import { formatProblem } from '../health/texts.ts';
+import { formatProblem } from '../ocf/result.ts';
 import { askHail } from '../placement/observe.ts';
 import { logEvents } from '../repair/pass.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';

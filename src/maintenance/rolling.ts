@@ -9,7 +9,7 @@ import { queryNodes } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { describeFailureOn, runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
 import { viewCluster } from '../health/observe.ts';
-import { formatProblem } from '../health/texts.ts';
+import { formatProblem } from '../ocf/result.ts';
 import { observeSituation } from '../permissions/guard.ts';
 import { runRollingCommand } from '../permissions/nodes.ts';
 import {

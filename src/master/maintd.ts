@@ -2,7 +2,7 @@
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { MAINTD_LOG, MAINTD_PID_FILE } from '../env/paths.ts';
+import { MAINTD_PID_FILE } from '../env/paths.ts';
 import type { Parameters } from '../ocf/call.ts';
 import type { Problem } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
@@ -56,11 +56,11 @@ export async function replaceMaintenanceDaemon(
   // Without a pid file the last daemon was stopped on purpose, or has crashed before it wrote that file.
   if (progress.kind !== 'none' || !isMaintenanceDaemonRunning(env)) noteRestart(env);
   if (started.kind === 'failed') {
-    const text = `ganeti-maintd does not start (${started.message}); no instance is repaired. See ${MAINTD_LOG}`;
+    const text = `ganeti-maintd does not start (${started.message}); no instance is repaired.`;
     return { code: 'GNH408', text };
   }
   if (progress.kind !== 'stuck') return undefined;
-  return { code: 'GNH409', text: `ganeti-maintd was restarted: ${progress.because}. See ${MAINTD_LOG}` };
+  return { code: 'GNH409', text: `ganeti-maintd was restarted: ${progress.because}.` };
 }
 
 /**

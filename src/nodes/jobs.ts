@@ -24,8 +24,8 @@ import { findDecisionsWithoutJob, isOutdated, type PendingJob, pendingJobs } fro
 /** Says which filter stops the offline job of this node, and how to delete the filter. */
 export function describeFilter(job: number, node: string, { uuid, action, why }: JobFilter): Problem {
   const reason = why === '' ? '' : ` ("${why}")`;
-  const text = `A job filter${reason} with ${action} keeps job ${job} from marking ${node} offline. To delete it: gnt-filter delete ${uuid}`;
-  return { code: 'GNH349', node, job, text };
+  const text = `A job filter${reason} with ${action} keeps job ${job} from marking ${node} offline.`;
+  return { code: 'GNH349', node, job, text, remedy: `To delete it: gnt-filter delete ${uuid}` };
 }
 
 /**
@@ -124,12 +124,14 @@ async function cancelOutdatedJob(
   { job, node, what }: Omit<PendingJob, 'sinceMs'>,
 ): Promise<void> {
   const { done, message } = await cancelOwnJob(call, env, job);
-  const report = (text: string): void => eventLog.report({ code: 'GNH310', node, job, text });
+  const report = (text: string, remedy: string): void =>
+    eventLog.report({ code: 'GNH310', node, job, text, remedy });
   if (done) {
     const text = 'cancelled: the node is a member again';
     eventLog.add({ event: 'job-ended', node, job, what, outcome: 'gone', text });
     report(
-      `${node} is a member again; its ${what} job ${job} had not started and was cancelled. Nothing to do.`,
+      `${node} is a member again; its ${what} job ${job} had not started and was cancelled.`,
+      'Nothing to do.',
     );
     return;
   }
@@ -138,7 +140,8 @@ async function cancelOutdatedJob(
       ? `When it is healthy, run: gnt-ha readmit ${node}`
       : `It may still lose power. See: gnt-job info ${job}`;
   report(
-    `${node} is a member again, but its ${what} job ${job} could not be cancelled (${message}). ${remedy}`,
+    `${node} is a member again, but its ${what} job ${job} could not be cancelled (${message}).`,
+    remedy,
   );
 }
 
@@ -155,25 +158,20 @@ export function describeFailedJob(
     node,
     job,
   });
-  const see = `See: gnt-job info ${job}`;
   switch (what) {
     case 'offline':
-      return failed('GNH307', `to mark ${node} offline`, `; it is tried again${when}. ${see}`);
+      return failed('GNH307', `to mark ${node} offline`, `; it is tried again${when}.`);
     case 'poweroff':
-      return failed(
-        'GNH308',
-        `(${what} of ${node})`,
-        `; marking it offline does not depend on this job. ${see}`,
-      );
+      return failed('GNH308', `(${what} of ${node})`, `; marking it offline does not depend on this job.`);
     case 'redist':
-      return failed('GNH314', `to refresh ssconf on ${node}`, '. Run: gnt-cluster redist-conf');
+      return failed('GNH314', `to refresh ssconf on ${node}`, '.');
     case 'master-ip':
-      return failed('GNH114', 'to activate the master IP', `; it is tried again. ${see}`);
+      return failed('GNH114', 'to activate the master IP', `; it is tried again.`);
     case 'drain':
     case 'undrain':
-      return failed('GNH331', `to ${what} ${node}`, `; it is tried again in five minutes. ${see}`);
+      return failed('GNH331', `to ${what} ${node}`, `; it is tried again in five minutes.`);
     case 'readmit':
-      return failed('GNH334', `to set ${node} online`, `; it is not tried again. ${see}`);
+      return failed('GNH334', `to set ${node} online`, `; it is not tried again.`);
     default:
       return what satisfies never;
   }
@@ -232,8 +230,8 @@ export async function submitOrReport(
 ): Promise<number | undefined> {
   const answer = await submitJob(call, situation, ops);
   if (answer.kind === 'submitted') return answer.job;
-  const text = `${answer.text}; not done: ${subject}. It is tried again. See: gnt-cluster queue info`;
-  eventLog.report({ code: 'GNH302', text });
+  const text = `${answer.text}; not done: ${subject}. It is tried again.`;
+  eventLog.report({ code: 'GNH302', text, remedy: 'See: gnt-cluster queue info' });
   return undefined;
 }
 

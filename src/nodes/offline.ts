@@ -100,8 +100,6 @@ export async function submitOwnershipTags(
   return done;
 }
 
-const CHECK = 'Check: gnt-cluster master-ping';
-
 /**
  * The text of GNH302 if the connection to luxid failed. `waiting`: nodes without a known offline job. `tried`: nodes
  * for which a job was being submitted. luxid may have accepted it, and the next pass looks for it.
@@ -124,7 +122,7 @@ export function describeLuxidFailure(
   const followed = isMidway ? 'not all jobs were checked' : 'jobs were not checked';
   const nothing = isLost ? 'luxid may still have accepted the job' : followed;
   const problem = isLost ? 'took too long' : 'cannot be used';
-  return `luxid on this master ${problem} (${message}); ${consequences.join('; ') || nothing}. ${CHECK}`;
+  return `luxid on this master ${problem} (${message}); ${consequences.join('; ') || nothing}.`;
 }
 
 /** The nodes for which each kind of job was submitted. */
@@ -152,5 +150,5 @@ export function describeExpiredSnapshot(
     ...(untagged.length === 0 ? [] : [`${untagged.join(', ')} is not set online automatically`]),
   ];
   if (undone.length === 0) return undefined;
-  return `luxid on this master took too long for a job, so this pass submits no more jobs: ${undone.join('; ')}. ${CHECK}`;
+  return `luxid on this master took too long for a job, so this pass submits no more jobs: ${undone.join('; ')}.`;
 }

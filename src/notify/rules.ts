@@ -3,9 +3,9 @@
 import { formatTime, listSome } from '../env/format.ts';
 import type { ClusterHealth } from '../health/rules/health.ts';
 import { isUnwell } from '../health/rules/instances.ts';
-import { formatProblem, outlineProblem, summarizeInstances } from '../health/texts.ts';
+import { outlineProblem, summarizeInstances } from '../health/texts.ts';
 import { is, isReasonCode } from '../ocf/reasons.ts';
-import type { Problem } from '../ocf/result.ts';
+import { formatProblem, type Problem } from '../ocf/result.ts';
 import type { FailedNode, FailureRecord, Logbook, Message } from '../report/records.ts';
 import { describeFailure, formatReport, isUnhandled, makeReport } from '../report/rules/report.ts';
 import { keyOf } from '../state/problems.ts';

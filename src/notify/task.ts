@@ -82,7 +82,7 @@ export class DeliveryTask implements Task {
     const nowMs = this.#env.clock.now();
     return this.#notify.receivers.flatMap((receiver) => {
       const [oldest] = listWaiting(this.#logbook.content, receiver, nowMs);
-      const text = `Notifications are not taken by ${describeReceiver(this.#env, receiver)}. See: gnt-ha check --notify`;
+      const text = `Notifications cannot be delivered to ${describeReceiver(this.#env, receiver)}.`;
       return this.#retries.has(receiver) && oldest !== undefined && nowMs - oldest.atMs > REPORT_AFTER_MS
         ? [{ code: 'GNH470' as const, topic: receiver, text }]
         : [];

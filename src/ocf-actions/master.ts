@@ -58,10 +58,11 @@ import {
 
 const QUORUM_TIMEOUT_MS = 1_500;
 
-const LUXID_LEFT_RUNNING = actionFailure(
-  'GNH110',
-  'This node has stepped down and has no quorum, but luxid still runs; the role does not count as stopped. Bring the other nodes back.',
-);
+const LUXID_LEFT_RUNNING = failureFor({
+  code: 'GNH110',
+  text: 'This node has stepped down and has no quorum, but luxid still runs; the role does not count as stopped.',
+  remedy: 'Bring the other nodes back.',
+});
 
 /**
  * The slow path of the monitor: for a probe, a manual failover, an unreadable ssconf or a rejoined old master. Returns
@@ -96,7 +97,7 @@ export async function examineMasterRole(
       if (state === 'stepped-down') return NOT_RUNNING;
       return actionFailure(
         'GNH110',
-        `No node confirms that this node is master (${role.message}); the role does not count as running. Run on the other candidates: daemon-util start ganeti-confd`,
+        `No node confirms that this node is master (${role.message}); the role does not count as running.`,
       );
     case 'confirmed':
       if (state === 'stepped-down' && !isLeftRunning) return NOT_RUNNING;
@@ -112,17 +113,18 @@ function monitorStaleMaster({ env }: ActionContext, role: Extract<Role, { kind: 
   if (role.luxidWorks) {
     return actionFailure(
       'GNH109',
-      `${masterReportText(role)} as master, but luxid works here, too; a restart of this resource stops it. Run on each candidate: gnt-cluster getmaster`,
+      `${masterReportText(role)} as master, but luxid works here, too; a restart of this resource stops it.`,
     );
   }
   env.log(
     'warning',
     `GNH109 ${role.me}: ssconf here names this node as master, but ${masterReportText(role)}`,
   );
-  return notRunning(
-    'GNH109',
-    `ssconf here names this node, but ${masterReportText(role)} as master; this node is not master. If the problem stays, run on ${role.master}: gnt-cluster redist-conf`,
-  );
+  return notRunning({
+    code: 'GNH109',
+    text: `ssconf here names this node, but ${masterReportText(role)} as master; this node is not master.`,
+    remedy: `If the problem stays, run on ${role.master}: gnt-cluster redist-conf`,
+  });
 }
 
 /**
@@ -170,21 +172,18 @@ async function monitorNonMaster(
   if (state === 'started' && !context.call.probe) {
     recordManualFailover(context.env);
     await setMovedAttribute(context, ssconf);
-    const advice = isForbiddenByMode(ssconf.clusterTags, 'move-master-role')
-      ? ''
-      : '. Next time run: gnt-ha switchover NODE';
-    return notRunning(
-      'GNH108',
-      `A manual failover moved the master role to ${ssconf.masterNode}; this node is no longer master${advice}`,
-    );
+    return notRunning({
+      code: 'GNH108',
+      text: `A manual failover moved the master role to ${ssconf.masterNode}; this node is no longer master.`,
+      ...(isForbiddenByMode(ssconf.clusterTags, 'move-master-role') && { remedy: 'No action is needed.' }),
+    });
   }
   const isCandidate = ssconf.masterCandidates.includes(me);
   const simulated = context.simulations.active('not-candidate');
   if ((!isCandidate || simulated !== undefined) && context.parameters.nonCandidate === 'error') {
     return actionFailure(
       'GNH101',
-      simulated ??
-        'This node is not a master candidate, and non_candidate=error is set. Run on the master: gnt-node modify -C yes NODE',
+      simulated ?? 'This node is not a master candidate, and non_candidate=error is set.',
       ExitCode.installed,
     );
   }
@@ -211,10 +210,11 @@ export async function start(context: ActionContext): Promise<ActionResult> {
     return notInstalled('the master role was not taken');
   }
   if (isOnRemoteNode(env))
-    return actionFailure(
-      'GNH101',
-      'This is a Pacemaker Remote node; the master role was not taken. Run: gnt-ha check',
-    );
+    return failureFor({
+      code: 'GNH101',
+      text: 'This is a Pacemaker Remote node; the master role was not taken.',
+      remedy: 'Run: gnt-ha check',
+    });
   const deadline = deadlineIn(env.clock, call.timeoutMs, 5_000);
   return await withStartMarker(env, () => startBeforeDeadline(context, deadline));
 }

@@ -72,14 +72,14 @@ export async function runNodePass(context: ActionContext, options: PassOptions):
   } catch (error) {
     env.log('error', `GNH011 internal error in the pass of ${options.trigger}: ${stackOf(error)}`);
     forgetUnchanged(env);
-    const text = `Internal error while checking the cluster (${messageOf(error)}); this node makes no decisions. Please report it with the log.`;
+    const text = `Internal error while checking the cluster (${messageOf(error)}); this node makes no decisions.`;
     return [{ code: 'GNH011', text }];
   }
 }
 
 /** Only a warning: nothing is done to nodes in an unknown state, and the next monitor tries again. */
 function describeTimeout(timeoutMs: number): Problem {
-  const text = `The check of the cluster did not end within the ${timeoutMs / 1000} s of this call; the next call does the rest. Check the load: uptime`;
+  const text = `The check of the cluster did not end within the ${timeoutMs / 1000} s of this call; the next call does the rest.`;
   return { code: 'GNH370', text };
 }
 
@@ -95,7 +95,7 @@ async function runBoundedPass(
     return [
       {
         code: read.kind === 'missing' ? 'GNH005' : 'GNH006',
-        text: `${read.file} ${problem}; this node makes no decisions. Run on the master: gnt-cluster redist-conf`,
+        text: `${read.file} ${problem}; this node makes no decisions.`,
       },
     ];
   }

@@ -10,7 +10,14 @@ import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
 import { fencedByNotification, readNotification } from '../ocf/call.ts';
 import { deadlineIn } from '../ocf/deadline.ts';
 import { describeNoCluster, failRunState } from '../ocf/own-node.ts';
-import { type ActionResult, actionFailure, ExitCode, notInstalled, SUCCESS } from '../ocf/result.ts';
+import {
+  type ActionResult,
+  actionFailure,
+  ExitCode,
+  formatProblem,
+  notInstalled,
+  SUCCESS,
+} from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { isNodeStarted, markNodeStarted, markNodeStopped } from '../state/run-state.ts';
 import { noteUnrecordedStop } from './publish.ts';
@@ -102,8 +109,8 @@ export async function notify(context: ActionContext): Promise<ActionResult> {
   const notifiedFenced = fencedByNotification(notification);
   const { runNodePass } = await import('./node-pass.ts');
   const reasons = await runNodePass(context, { trigger: 'notify', notifiedFenced, passWaitMs: PASS_WAIT_MS });
-  for (const { code, text } of reasons)
-    env.log('info', `after ${notification.type}/${notification.operation}: ${code} ${text}`);
+  for (const problem of reasons)
+    env.log('info', `after ${notification.type}/${notification.operation}: ${formatProblem(problem)}`);
   return SUCCESS;
 }
 

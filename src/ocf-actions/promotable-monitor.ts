@@ -93,7 +93,7 @@ async function undrainThenAnswer(context: ActionContext, found: ActionResult): P
     code: ExitCode.degradedPromoted,
     reason: {
       code: 'GNH115',
-      text: `A switchover drained the job queue, and it cannot be undrained (${undrained.message}); Ganeti accepts no jobs. Run: gnt-cluster queue undrain`,
+      text: `A switchover drained the job queue, and it cannot be undrained (${undrained.message}); Ganeti accepts no jobs.`,
     },
   };
 }

@@ -32,8 +32,5 @@ export function publishAs(resource: 'ganeti-node' | 'ganeti-master') {
 }
 
 export function noteUnrecordedStop(env: Env, message: string): void {
-  noteProblem(env, {
-    code: 'GNH008',
-    text: `stopped, but not recorded: ${message}. See: ls -la /run/ganeti-ha`,
-  });
+  noteProblem(env, { code: 'GNH008', text: `stopped, but not recorded: ${message}.` });
 }

@@ -4,22 +4,18 @@ import { GANETI_DATA_DIR } from '../env/paths.ts';
 import { type ActionResult, actionFailure, type Problem } from './result.ts';
 
 export function describeNoCluster(consequence: string): Problem {
-  const text = `No Ganeti cluster below ${GANETI_DATA_DIR}; ${consequence}. Add this node to a cluster.`;
+  const text = `No Ganeti cluster below ${GANETI_DATA_DIR}; ${consequence}.`;
   return { code: 'GNH005', text };
 }
 
-export function describeBadSsconf(
-  found: string,
-  consequence: string,
-  remedy = 'Run on the master: gnt-cluster redist-conf',
-): Problem {
-  return { code: 'GNH006', text: `${found}; ${consequence}. ${remedy}` };
+export function describeBadSsconf(found: string, consequence: string, remedy?: string): Problem {
+  return { code: 'GNH006', text: `${found}; ${consequence}.`, remedy };
 }
 
 export function failRunState(access: 'read' | 'write', message: string): ActionResult {
   const text =
     access === 'read'
-      ? `The run state cannot be read (${message}); it is not known whether the role is started. See: ls -la /run/ganeti-ha`
-      : `The run state could not be written (${message}); the role was not started. Free space under /run.`;
+      ? `The run state cannot be read (${message}); it is not known whether the role is started.`
+      : `The run state could not be written (${message}); the role was not started.`;
   return actionFailure('GNH008', text);
 }

@@ -50,14 +50,15 @@ export interface Problem {
   readonly topic?: string | undefined;
   /** Since when its finder has found it, in milliseconds since the epoch. Missing if it follows from one snapshot. */
   readonly sinceMs?: number | undefined;
-  /** Its text quotes no person and no script. So it may be shown without a login. */
+  /** Its text and its remedy quote no person and no script, so they may be shown without a login. */
   readonly isPublic?: true;
   /** A simulation file has caused it. */
   readonly isSimulated?: true | undefined;
 }
 
 /** Returns one line on what to do about the problem. */
-export function remedyOf({ code, remedy, node, instances, job }: Omit<Problem, 'text'>): string {
+export function remedyOf({ code, remedy, node, instances, job, isSimulated }: Omit<Problem, 'text'>): string {
+  if (isSimulated === true) return remedy ?? REMEDIES.GNH009;
   const subjects: Record<string, unknown> = { NODE: node, INSTANCE: instances?.[0], JOB: job };
   return remedy ?? REMEDIES[code].replaceAll(/NODE|INSTANCE|JOB/g, (word) => String(subjects[word] ?? word));
 }
@@ -76,8 +77,8 @@ export const SUCCESS: ActionResult = { code: ExitCode.success };
 export const NOT_RUNNING: ActionResult = { code: ExitCode.notRunning };
 
 /** Not running, with a message for the administrator. Pacemaker shows it if the resource should be running. */
-export function notRunning(code: ReasonCode, text: string): ActionResult {
-  return { code: ExitCode.notRunning, reason: { code, text } };
+export function notRunning(reason: Problem): ActionResult {
+  return { code: ExitCode.notRunning, reason };
 }
 
 /** A failure. Use another code than `generic` only if Pacemaker must recover in another way. */
@@ -111,61 +112,46 @@ export function isFailure(
 /** Pacemaker keeps only this many bytes of an exit reason (2.1.5, measured). */
 export const MAX_EXIT_REASON_BYTES = 128;
 
-/**
- * Returns the line for standard error that Pacemaker shows as exit reason. A long text is cut before its last
- * sentence, which says what to do. The complete text goes to the log.
- */
-export function exitReasonLine(reason: Problem): string {
-  return `ocf-exit-reason:${shortenReason(formatReason(reason))}`;
+/** Returns what is wrong and what to do, on one line. */
+export function describeProblem(problem: Problem): string {
+  return `${problem.text.trim().replace(/\.?$/, '.')} ${remedyOf(problem)}`.replace(/\s+/g, ' ').trim();
 }
 
-/** Returns code and text on one line. A simulated failure starts with `SIMULATED`. */
-export function formatReason({ code, text, isSimulated }: Problem): string {
-  const line = text.replace(/\s+/g, ' ').trim();
+/** The same after the code, for logs and errors. A simulated failure starts with `SIMULATED`. */
+export function formatProblem(problem: Problem): string {
+  const { code, isSimulated } = problem;
+  const line = describeProblem(problem);
   return isSimulated === true ? `SIMULATED ${code} ${line.replace(/^SIMULATED\s*/, '')}` : `${code} ${line}`;
 }
 
-/** Whether the reason is too long for Pacemaker. */
+/** Whether the reason is too long for Pacemaker. The complete text then goes to the log. */
 export function isReasonTooLong(reason: Problem): boolean {
-  return Buffer.byteLength(formatReason(reason)) > MAX_EXIT_REASON_BYTES;
+  return Buffer.byteLength(formatProblem(reason)) > MAX_EXIT_REASON_BYTES;
 }
 
-/**
- * Adds the codes of further problems in front of the last sentence. That sentence ends with a command. Codes after it
- * would be copied into the shell with the command.
- */
+/** Returns the line for standard error that Pacemaker shows as exit reason. A long text is cut, and the remedy stays. */
+export function exitReasonLine(reason: Problem): string {
+  return `ocf-exit-reason:${isReasonTooLong(reason) ? shortenReason(reason) : formatProblem(reason)}`;
+}
+
+/** Adds the codes of further problems to a text, because Pacemaker shows only one problem. */
 export function addFurtherCodes(text: string, codes: readonly string[]): string {
-  if (codes.length === 0) return text;
-  const also = `(also: ${codes.join(', ')})`;
-  const line = text.trim();
-  const start = findLastSentence(line);
-  if (start === 0) return `${also} ${line}`;
-  return `${line.slice(0, start).replace(/\.\s*$/, '')} ${also}. ${line.slice(start)}`;
+  return codes.length === 0 ? text : `${text.replace(/\.$/, '')} (also: ${codes.join(', ')}).`;
 }
 
-function shortenReason(line: string): string {
-  if (Buffer.byteLength(line) <= MAX_EXIT_REASON_BYTES) return line;
-  const start = findLastSentence(line);
-  const also = / \(also: [A-Z0-9, ]+\)\. $/.exec(line.slice(0, start))?.index ?? start;
-  for (const from of [also, start]) {
+/** If a remedy leaves fewer bytes for what is wrong, the end of the line is cut instead. */
+const MIN_SHOWN_BYTES = 20;
+
+function shortenReason(reason: Problem): string {
+  const head = formatProblem({ ...reason, remedy: '' });
+  const line = formatProblem(reason);
+  for (const from of [/ \(also: [A-Z0-9, ]+\)\.$/.exec(head)?.index ?? head.length, head.length]) {
     const tail = line.slice(from).trim();
     const freeBytes = MAX_EXIT_REASON_BYTES - Buffer.byteLength(tail) - 4;
     if (freeBytes >= MIN_SHOWN_BYTES)
       return `${cut(line.slice(0, from), freeBytes)}... ${tail}`.replace(/\.{4,}/, '...');
   }
   return cut(line, MAX_EXIT_REASON_BYTES);
-}
-
-/**
- * The text before the last sentence keeps at least this many bytes. If less would be left, the end of the line is cut
- * instead.
- */
-const MIN_SHOWN_BYTES = 20;
-
-/** Returns where the last sentence starts. It says what to do, and may itself contain `;`. */
-function findLastSentence(line: string): number {
-  const start = line.lastIndexOf('. ', line.length - 2);
-  return start < 0 ? 0 : start + 2;
 }
 
 function cut(text: string, bytes: number): string {
@@ -178,9 +164,5 @@ function cut(text: string, bytes: number): string {
 
 /** The failure of any action on a node without Ganeti. `consequence`: for example `the role was not started`. */
 export function notInstalled(consequence: string): ActionResult {
-  return actionFailure(
-    'GNH004',
-    `Ganeti is not installed on this node; ${consequence}. Install Ganeti, or keep the resource off this node.`,
-    ExitCode.installed,
-  );
+  return actionFailure('GNH004', `Ganeti is not installed on this node; ${consequence}.`, ExitCode.installed);
 }

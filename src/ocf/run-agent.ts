@@ -9,7 +9,7 @@ import {
   actionFailure,
   ExitCode,
   exitReasonLine,
-  formatReason,
+  formatProblem,
   isFailure,
   isReasonTooLong,
   SUCCESS,
@@ -70,25 +70,20 @@ async function runAction(agent: Agent, env: Env, call: OcfCall): Promise<ActionR
   const load = Object.hasOwn(agent.actions, call.action) ? agent.actions[call.action] : undefined;
   if (load === undefined) {
     const named = call.action === '' ? 'No action was given' : `The action ${call.action} is not implemented`;
-    return actionFailure(
-      'GNH001',
-      `${named}; nothing was done. ${usage(agent).trim()}`,
-      ExitCode.unimplemented,
-    );
+    return {
+      code: ExitCode.unimplemented,
+      reason: { code: 'GNH001', text: `${named}; nothing was done.`, remedy: usage(agent) },
+    };
   }
   const isStop = call.action === 'stop';
   const parsed = readParameters(call.parameters);
   if (parsed.kind === 'invalid') {
-    const text = `${parsed.message}; nothing was done. Correct the parameter of the resource ${call.instance}.`;
+    const text = `${parsed.message}; nothing was done.`;
     if (!isStop) return actionFailure('GNH002', text, ExitCode.configured);
     env.log('warning', `${text} This stop uses the default.`);
   }
   if (env.host.uid !== 0 && env.vars.GANETI_HA_ROOT === undefined && call.action !== 'validate-all') {
-    return actionFailure(
-      'GNH003',
-      `${call.action} needs root; nothing was done. Run it as root.`,
-      ExitCode.permission,
-    );
+    return actionFailure('GNH003', `${call.action} needs root; nothing was done.`, ExitCode.permission);
   }
   const simulations = readSimulations(env, agent.name);
   for (const file of simulations.refused) env.log('warning', `GNH010 simulation file refused: ${file}`);
@@ -139,13 +134,13 @@ function internalError(env: Env, call: OcfCall, error: unknown): ActionResult {
   env.log('error', `GNH011 internal error in ${call.action}: ${stackOf(error)}`);
   return actionFailure(
     'GNH011',
-    `Internal error in ${call.action} (${messageOf(error)}); it was not completed. See the log, then run: gnt-ha cleanup`,
+    `Internal error in ${call.action} (${messageOf(error)}); it was not completed.`,
   );
 }
 
 function toOutput(env: Env, { code, reason }: ActionResult): AgentOutput {
   if (reason === undefined) return { code, stdout: '', stderr: '' };
-  if (isReasonTooLong(reason)) env.log('warning', formatReason(reason));
+  if (isReasonTooLong(reason)) env.log('warning', formatProblem(reason));
   return { code, stdout: '', stderr: `${exitReasonLine(reason)}\n` };
 }
 

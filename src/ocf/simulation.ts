@@ -108,7 +108,7 @@ function readOne(env: Env, agentName: string, name: string, folder: StatResult):
   }
   const untilMs = Math.min(readExpiry(content.text, content.mtimeMs), content.mtimeMs + MAX_LIFETIME_MS);
   if (untilMs <= nowMs) return IGNORED;
-  const text = `SIMULATED by ${path} until ${isoSeconds(untilMs)}. Remove the file to end it.`;
+  const text = `SIMULATED by ${path} until ${isoSeconds(untilMs)}.`;
   return { kind: 'active', condition, text };
 }
 

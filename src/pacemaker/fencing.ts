@@ -108,5 +108,5 @@ export function findLastFencing(fencings: readonly FenceEvent[]): FenceEvent | u
 
 /** For a node whose fencing has failed. A false confirmation lets instances run twice. */
 export function adviseFencingByHand(name: string): string {
-  return `Repair its fence device. Or cut its power by hand, and only then run: gnt-ha recover ${name}`;
+  return `Fix its fence device. Or cut its power, and only then run: gnt-ha recover ${name}`;
 }

@@ -64,8 +64,7 @@ export async function askHail(
   }
   const advice = outcome.kind === 'exited' && outcome.code === 0 ? parseAdvice(outcome.stdout) : undefined;
   if (advice !== undefined) return { advice };
-  const rest =
-    'The nodes are chosen by the same rules without it. To balance the cluster afterwards: hbal -L -C';
+  const rest = 'The nodes are chosen by the same rules without it.';
   return { problem: { code: 'GNH461', text: `hail ${describeFailure(outcome)}. ${rest}` } };
 }
 

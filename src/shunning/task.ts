@@ -68,7 +68,7 @@ function listProblems(env: Env, unconfirmed: readonly Unconfirmed[]): readonly P
     {
       code: 'GNH387',
       node: nodes[0],
-      text: `Shunned, but maybe still running: ${nodes.join(', ')}. To end that: gnt-node power on ${nodes[0]}`,
+      text: `Shunned, but maybe still running: ${nodes.join(', ')}.`,
     },
   ];
 }

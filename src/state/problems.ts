@@ -5,7 +5,7 @@ import { PROBLEMS_DIR } from '../env/paths.ts';
 import { uptimeMs } from '../env/process.ts';
 import { asciiJson } from '../ganeti/json.ts';
 import { is, isReasonCode } from '../ocf/reasons.ts';
-import type { Problem } from '../ocf/result.ts';
+import { formatProblem, type Problem } from '../ocf/result.ts';
 import { hasFields, isNumber, readStateFile } from './state-file.ts';
 
 /**
@@ -65,7 +65,7 @@ const EVENT_MS = 180_000;
 
 /** Logs and publishes a problem that has happened once, and that nobody would find again. */
 export function noteProblem(env: Env, problem: Problem): void {
-  env.log('warning', `${problem.code} ${problem.text}`);
+  env.log('warning', formatProblem(problem));
   publishProblems(env, `own-${keyOf(problem).replaceAll(/[^\w.-]/g, '-')}`, [problem], EVENT_MS);
 }
 

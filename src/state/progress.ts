@@ -1,7 +1,7 @@
 // Whether the maintenance daemon makes progress, and how often it had to be replaced.
 
 import type { Env } from '../env/env.ts';
-import { MAINTD_LOG, MAINTD_PID_FILE, MAINTD_PROGRESS, MAINTD_RESTARTS } from '../env/paths.ts';
+import { MAINTD_PID_FILE, MAINTD_PROGRESS, MAINTD_RESTARTS } from '../env/paths.ts';
 import { isOwnerRunning, uptimeMs } from '../env/process.ts';
 import { isSuspended } from '../ganeti/daemons.ts';
 import type { Problem } from '../ocf/result.ts';
@@ -63,7 +63,7 @@ export function findRepeatedRestarts(env: Env): Problem | undefined {
   const { length } = readRestarts(env);
   if (length < TOO_MANY_RESTARTS) return undefined;
   const minutes = RESTART_WINDOW_MS / 60_000;
-  const text = `ganeti-maintd was restarted ${length} times in ${minutes} minutes. See ${MAINTD_LOG}`;
+  const text = `ganeti-maintd was restarted ${length} times in ${minutes} minutes.`;
   return { code: 'GNH409', text };
 }
 
@@ -74,16 +74,10 @@ export function findDaemonProblem(env: Env): Problem | undefined {
     case 'works':
       return findRepeatedRestarts(env);
     case 'stuck':
-      return {
-        code: 'GNH409',
-        text: `ganeti-maintd repairs no instance: ${progress.because}. The monitor of ganeti-master restarts it.`,
-      };
+      return { code: 'GNH409', text: `ganeti-maintd repairs no instance: ${progress.because}.` };
     case 'none':
     case 'died':
-      return {
-        code: 'GNH408',
-        text: 'ganeti-maintd does not run, so no instance is repaired. The monitor of ganeti-master starts it.',
-      };
+      return { code: 'GNH408', text: 'ganeti-maintd does not run, so no instance is repaired.' };
     default:
       return progress satisfies never;
   }

@@ -1,7 +1,7 @@
 // Finds out whether this host is too sick to be the master: it cannot write its files, or cannot run its daemon.
 
 import type { Env } from '../env/env.ts';
-import { GANETI_DATA_DIR, MAINTD_LOG, OWN_STATE_DIR, REPAIR_STATE } from '../env/paths.ts';
+import { GANETI_DATA_DIR, OWN_STATE_DIR, REPAIR_STATE } from '../env/paths.ts';
 import type { Problem } from '../ocf/result.ts';
 import { findRepeatedRestarts } from './progress.ts';
 import { readRunState } from './run-state.ts';
@@ -32,8 +32,15 @@ export function checkDisks({ files }: Env): Sickness | undefined {
   for (const [part, folder] of FOLDERS) {
     const checked = files.checkWritable(folder);
     if (checked.kind === 'done') continue;
-    const text = `No file can be written below ${part} (${checked.message}); this node cannot work as master. See: df -h ${folder}; df -i ${folder}`;
-    return { part, problem: { code: 'GNH371', text } };
+    const text = `No file can be written below ${part} (${checked.message}); this node cannot work as master.`;
+    return {
+      part,
+      problem: {
+        code: 'GNH371',
+        text,
+        remedy: `Free some space, or remount it read-write. Check: df -h ${folder}`,
+      },
+    };
   }
   return undefined;
 }
@@ -50,6 +57,6 @@ export function findSickness(env: Env): Sickness | undefined {
   if (disk !== undefined || readRunState(env) !== 'started' || !findRepeatedRestarts(env)) return disk;
   const state = env.files.stat(REPAIR_STATE);
   if (state.kind === 'file' && Math.abs(env.clock.now() - state.mtimeMs) < NO_PASS_MS) return undefined;
-  const text = `ganeti-maintd ends no pass although it is started again and again; no instance is repaired. See ${MAINTD_LOG}`;
+  const text = `ganeti-maintd ends no pass although it is started again and again; no instance is repaired.`;
   return { part: 'ganeti-maintd', problem: { code: 'GNH409', text } };
 }

@@ -86,9 +86,9 @@ const INDEPENDENT: Readonly<Record<string, readonly ReasonCode[]>> = {
 
 function toProblem({ id, text, remedy, isDue }: CheckResult): CheckVerdict['problems'][number] {
   const told = isDue
-    ? `The setup is incomplete: ${text}. ${remedy}`
-    : `The next failure would not be handled: ${text}. See: gnt-ha check`;
-  return { code: 'GNH382', topic: id, text: told };
+    ? `The setup is incomplete: ${text}.`
+    : `The next failure would not be handled: ${text}.`;
+  return { code: 'GNH382', topic: id, text: told, remedy: remedy || undefined };
 }
 
 /** What the health takes from a check of the failure of each node. */

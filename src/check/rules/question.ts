@@ -1,9 +1,8 @@
 // What a question of `gnt-ha check` is, and how it answers if a fact is missing.
 
 import { listSome } from '../../env/format.ts';
-import { formatProblem } from '../../health/texts.ts';
 import type { ReasonCode } from '../../ocf/reasons.ts';
-import type { Problem } from '../../ocf/result.ts';
+import { formatProblem, type Problem } from '../../ocf/result.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 import { adviseSilent, SEE_PACEMAKER } from './advice.ts';
 import { type Answer, type CheckFacts, type FactsOnMaster, isOnMaster } from './facts.ts';

@@ -18,19 +18,21 @@ export function listLoweredProtection(
   daemon: 'on' | 'off',
 ): readonly Problem[] {
   const ofNodes = (ganeti?.nodes ?? []).flatMap(({ name: node, tags = [] }): Problem | [] => {
-    const ending = tags.includes(shutdownTag) ? 'That ends when it has booted again. If not' : 'To end it';
-    const remedy = `${ending}: gnt-ha maintenance ${node} off`;
     if (tags.includes(rehearsalTag))
       return {
         code: 'GNH335',
         node,
-        text: `The rehearsal of ${node} has not ended, so its mirrors are not repaired. If gnt-ha rehearse no longer runs, switch the node on, and run: gnt-ha maintenance ${node} off`,
+        text: `The rehearsal of ${node} has not ended, so its mirrors are not repaired.`,
+        remedy: `If gnt-ha rehearse no longer runs, boot the node and run: gnt-ha readmit ${node}`,
       };
     if (!isInMaintenance(tags)) return [];
     return {
       code: 'GNH335',
       node,
-      text: `${node} is in maintenance, so it takes no instance of a failed node. ${remedy}`,
+      text: `${node} is in maintenance, so it takes no instance of a failed node.`,
+      ...(tags.includes(shutdownTag) && {
+        remedy: `Boot it. If the maintenance does not end, run: gnt-ha readmit ${node}`,
+      }),
     };
   });
   const remedies = [
@@ -38,9 +40,9 @@ export function listLoweredProtection(
     ...(daemon === 'off' ? ['gnt-ha cleanup'] : []),
   ];
   const off = remedies.map(
-    (remedy): Problem => ({
+    (): Problem => ({
       code: 'GNH415',
-      text: `Repairs are switched off, so no instance would start on another node. To switch them on: ${remedy}`,
+      text: `Repairs are switched off, so no instance would start on another node.`,
     }),
   );
   return [...ofNodes, ...off];
@@ -48,7 +50,7 @@ export function listLoweredProtection(
 
 const FENCING_ON: Problem = {
   code: 'GNH210',
-  text: `Fencing is on, but the cluster has the tag ${OBSERVE_ONLY}. Run on the master: gnt-ha setup --observe-only`,
+  text: `Fencing is on, but the cluster has the tag ${OBSERVE_ONLY}.`,
 };
 
 /** Fencing must be off while ganeti-ha only observes. It may be off if the administrator asks for no proof of a death. */
@@ -60,13 +62,12 @@ export function findFencingOff(
   if (isObserveOnly(clusterTags))
     return answer?.kind === 'ok' && answer.state.stonithEnabled ? [FENCING_ON] : [];
   if (answer?.kind !== 'ok' || answer.state.stonithEnabled || evidence !== 'fenced') return [];
-  const text =
-    'Fencing is off; no failed node will be marked offline. Switch it on: gnt-ha setup --fence AGENT';
+  const text = 'Fencing is off; no failed node will be marked offline.';
   return [{ code: 'GNH205', text }];
 }
 
 /** `consequence`: a clause. */
 export function describeDrainedQueue(consequence = 'no failure can be handled'): Problem {
-  const text = `The job queue is drained; ${consequence}. Run: gnt-cluster queue undrain`;
+  const text = `The job queue is drained; ${consequence}.`;
   return { code: 'GNH115', text, isPublic: true };
 }

@@ -5,7 +5,6 @@ import { describeDrainedQueue, findFencingOff } from '../../cluster/rules/protec
 import { findNodeState, hasQuorum, isFencingOn, nodesWithState } from '../../cluster/rules/snapshot.ts';
 import type { Successors } from '../../cluster/rules/successors.ts';
 import { listSome } from '../../env/format.ts';
-import { MAINTD_LOG } from '../../env/paths.ts';
 import type { ConfiguredDevice } from '../../fencing/devices.ts';
 import { maySwitchNode } from '../../fencing/rules.ts';
 import { isAgentSource } from '../../ganeti/jobs.ts';
@@ -83,14 +82,11 @@ export interface WaitingCommand {
   readonly node?: string;
 }
 
-function publicProblem(code: ReasonCode, text: string): Problem {
-  return { code, text, isPublic: true };
+function publicProblem(code: ReasonCode, text: string, remedy?: string): Problem {
+  return { code, text, remedy, isPublic: true };
 }
 
-export const NOT_SET_UP = publicProblem(
-  'GNH377',
-  'This cluster is not highly available yet. Run on the Ganeti master: gnt-ha setup',
-);
+export const NOT_SET_UP = publicProblem('GNH377', 'This cluster is not highly available yet.');
 
 /** It follows from another problem, so it is named last. */
 const LAST_VOTE = publicProblem(
@@ -98,9 +94,9 @@ const LAST_VOTE = publicProblem(
   'If one more node fails, quorum is lost, and no failover is possible.',
 );
 
-const NO_LUXID = publicProblem('GNH302', 'luxid does not answer on the master. See: gnt-cluster master-ping');
+const NO_LUXID = publicProblem('GNH302', 'luxid does not answer on the master.');
 
-const NO_VOTES = publicProblem('GNH301', 'Corosync does not name its votes. See: systemctl status corosync');
+const NO_VOTES = publicProblem('GNH301', 'Corosync does not name its votes.');
 
 /** Returns the health of the cluster, its problems, and the state and the protection of each instance. */
 export function assessHealth(facts: HealthFacts): ClusterHealth {
@@ -205,7 +201,7 @@ export function describeClusterBasis(
 
 /** For a node that has asked the master in vain. It sees no instances, so it cannot say that all is well. */
 export function withoutMaster(health: ClusterHealth, master: string): ClusterHealth {
-  const text = `The master ${master} cannot be asked with ssh, so the instances are not known. Run there: gnt-ha status`;
+  const text = `The master ${master} cannot be asked with ssh, so the instances are not known.`;
   return {
     ...health,
     state: health.state === 'ok' ? 'unknown' : health.state,
@@ -222,34 +218,20 @@ function findDoubt(facts: HealthFacts): Problem | undefined {
   if (snapshot.onMaster && snapshot.ganeti === undefined) return NO_LUXID;
   if (mayFail === null && !isRemote) return NO_VOTES;
   if (caller !== undefined) return undefined;
-  if (lostMonitors === null)
-    return publicProblem(
-      'GNH301',
-      'Pacemaker does not say which monitors run. See: systemctl status pacemaker',
-    );
+  if (lostMonitors === null) return publicProblem('GNH301', 'Pacemaker does not say which monitors run.');
   if (!snapshot.onMaster) return undefined;
-  if (instanceList === null)
-    return publicProblem(
-      'GNH400',
-      `ganeti-maintd has not seen the instances yet. If this lasts, see: ${MAINTD_LOG}`,
-    );
+  if (instanceList === null) return publicProblem('GNH400', `ganeti-maintd has not seen the instances yet.`);
   const silent = listSilent(facts);
   if (silent.length > 0)
-    return publicProblem(
-      'GNH381',
-      `The monitor on ${listSome(silent)} has not reported yet. If this lasts, see: gnt-ha why GNH381`,
-    );
+    return publicProblem('GNH381', `The monitor on ${listSome(silent)} has not reported yet.`);
   return checked === null
-    ? publicProblem(
-        'GNH382',
-        'It is not checked yet whether the next failure would be handled. If this lasts, run: gnt-ha check',
-      )
+    ? publicProblem('GNH382', 'It is not checked yet whether the next failure would be handled.')
     : undefined;
 }
 
 function findLostMonitors({ lostMonitors, caller }: HealthFacts): readonly Problem[] {
   if (lostMonitors === null || lostMonitors.length === 0 || caller !== undefined) return [];
-  const text = `Pacemaker no longer monitors ${listSome(lostMonitors)}, so a failure may not be handled. If this lasts for two minutes, run: gnt-ha cleanup`;
+  const text = `Pacemaker no longer monitors ${listSome(lostMonitors)}, so a failure may not be handled.`;
   return [publicProblem('GNH381', text)];
 }
 
@@ -258,7 +240,7 @@ function listBlockedAgents({ placement, snapshot: { cluster } }: HealthFacts): r
   const agents = placement?.instances.filter(({ type, blocked }) => type === 'ganeti-node' && blocked) ?? [];
   return [...nodesWithState(cluster, 'member')].flatMap((node) => {
     const name = findNode(cluster, node).pacemaker?.name ?? node;
-    const text = `The stop of ganeti-node has failed on ${node}, so no monitor runs there. When the cause is mended, run: gnt-ha cleanup`;
+    const text = `The stop of ganeti-node has failed on ${node}, so no monitor runs there.`;
     return agents.some(({ nodes }) => nodes.includes(name))
       ? [{ ...publicProblem('GNH381', text), node }]
       : [];
@@ -269,8 +251,8 @@ function listBlockedAgents({ placement, snapshot: { cluster } }: HealthFacts): r
 function findUnmanaged({ cluster }: Inspection['snapshot'], node: string): Problem | undefined {
   const { state, pacemaker } = findNode(cluster, node);
   if (state !== 'member' || pacemaker?.maintenance !== true) return undefined;
-  const text = `${node} is in the maintenance mode of Pacemaker, so its failure would not be handled. To end it: gnt-ha cleanup`;
-  return { code: 'GNH335', node, text, isPublic: true };
+  const text = `${node} is in the maintenance mode of Pacemaker, so its failure would not be handled.`;
+  return { code: 'GNH335', node, text, remedy: 'When the work is done, run: gnt-ha resume', isPublic: true };
 }
 
 function listBrokenDevices(
@@ -289,7 +271,7 @@ function listFencingProblems(facts: HealthFacts): readonly Problem[] {
     (node) => listBrokenDevices(facts, node).length > 0,
   );
   const devices = [...new Set(nodes.flatMap((node) => listBrokenDevices(facts, node)))];
-  const text = `Pacemaker has stopped ${listSome(devices)}, so the fencing of ${listSome(nodes)} may fail. See: gnt-ha check`;
+  const text = `Pacemaker has stopped ${listSome(devices)}, so the fencing of ${listSome(nodes)} may fail.`;
   const broken = nodes.length === 0 ? [] : [{ code: 'GNH379', text } as const];
   return [...findFencingOff(cluster.answer, settings.evidence, ssconf.clusterTags), ...broken].map(
     (problem) => ({
@@ -306,17 +288,19 @@ function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
   const gone = plan.states.flatMap(({ node, state }) => (state === 'member' ? [] : [node]));
   if (!hasQuorum(snapshot.cluster)) {
     const remedy =
-      gone.length === 0 ? 'See: systemctl status corosync' : `Bring nodes back: ${listSome(gone)}`;
-    return [publicProblem('GNH102', `This partition has no quorum, so no node is marked offline. ${remedy}`)];
+      gone.length === 0
+        ? 'See: systemctl status corosync'
+        : `Boot ${listSome(gone)}, or fix the network between the nodes.`;
+    return [publicProblem('GNH102', 'This partition has no quorum, so no node is marked offline.', remedy)];
   }
   const isMasterLost = findNodeState(snapshot.cluster, masterNode) === 'lost';
   const masters =
     roleHolders?.length === 0 || isMasterLost
       ? publicProblem(
           'GNH378',
-          'Pacemaker runs the master role on no node that is up, so no instance is repaired. See: gnt-ha why GNH378',
+          'Pacemaker runs the master role on no node that is up, so no instance is repaired.',
         )
-      : publicProblem('GNH109', 'Pacemaker and Ganeti name different masters. See: gnt-ha why GNH109');
+      : publicProblem('GNH109', 'Pacemaker and Ganeti name different masters.');
   const noSuccessor = successors?.able.length === 0 && describeNoSuccessor(successors);
   return [(mastersAgree === false || isMasterLost) && masters, noSuccessor].filter(
     (found) => found !== false,

@@ -58,8 +58,8 @@ export function listPublished({
 function explainStandby(problem: Problem, { cluster }: Snapshot): Problem {
   const isStandby = findNode(cluster, problem.node ?? '').pacemaker?.standby === true;
   if (problem.code !== 'GNH381' || !isStandby) return problem;
-  const text = `${problem.node} is in Pacemaker's standby, so no monitor runs there, and its problems are not known. To end that: gnt-ha cleanup`;
-  return { ...problem, text };
+  const text = `${problem.node} is in Pacemaker's standby, so no monitor runs there, and its problems are not known.`;
+  return { ...problem, text, remedy: 'To end the standby, run: gnt-ha resume' };
 }
 
 /** The members that the master has not heard of lately. Nothing says that they are well. */

@@ -8,6 +8,7 @@ import { successorsOf } from '../../cluster/rules/successors.ts';
 import { decideNoVoting } from '../../master/rules/no-voting.ts';
 import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
 import { describeBlocked, describeNoSuccessor, describeSilentPacemaker } from '../../nodes/rules/problems.ts';
+import { describeProblem } from '../../ocf/result.ts';
 import type { ResourcePlacement } from '../../pacemaker/cib.ts';
 import { assessSituation } from '../../permissions/rules/situation.ts';
 import { isAllowed } from '../../permissions/rules/table.ts';
@@ -44,10 +45,10 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
   const paused = situation.conditions.find(({ kind }) => kind === 'pause')?.text;
   const ofCluster = [
     ...(paused === undefined ? [] : [`Nothing may start: ${paused}. To end a pause: gnt-ha resume --all`]),
-    ...(isQueueDrained ? [describeDrainedQueue().text] : []),
-    ...listLoweredProtection(snapshot, daemonSetting).flatMap(({ code, text }) =>
-      code === 'GNH415' ? [text] : [],
-    ),
+    ...(isQueueDrained ? [describeProblem(describeDrainedQueue())] : []),
+    ...listLoweredProtection(snapshot, daemonSetting)
+      .filter(({ code }) => code === 'GNH415')
+      .map(describeProblem),
   ];
   // Without quorum no agent runs, so their rules cannot be asked yet.
   return ofCluster.length > 0 || !answer.state.quorum ? ofCluster : listLaterObstacles(nodes, facts);
@@ -115,5 +116,5 @@ function findNextMaster(
   const [next] = successors.able;
   if (next === undefined) return none(describeNoSuccessor(successors).text);
   const vote = decideNoVoting(cluster, ssconf, next);
-  return vote.kind === 'refused' ? none(vote.reason.text) : { kind: 'found', master: next };
+  return vote.kind === 'refused' ? none(describeProblem(vote.reason)) : { kind: 'found', master: next };
 }

@@ -64,7 +64,7 @@ export function decideHandover(facts: HandoverFacts, successors: Successors | nu
 
 /** The problem of a sick master that keeps its role. */
 export function describeStay(master: string, why: string): Problem {
-  const text = `${master} cannot do the work of the master, but keeps the role: ${why}. Repair ${master}. See: gnt-ha why GNH451`;
+  const text = `${master} cannot do the work of the master, but keeps the role: ${why}.`;
   return { code: 'GNH451', node: master, text };
 }
 
@@ -73,7 +73,7 @@ export function listSicknesses(facts: HandoverFacts, successors: Successors | nu
   const disks = facts.cluster.states.flatMap(({ node, pacemaker }): readonly Problem[] => {
     const part = findUnwritable(pacemaker);
     if (part === undefined) return [];
-    const text = `${node}: No file can be written below ${part}; this node cannot work as master. See there: df -h ${part}; df -i ${part}`;
+    const text = `${node}: No file can be written below ${part}; this node cannot work as master.`;
     return [{ code: 'GNH371', node, text, isPublic: true }];
   });
   const decision = decideHandover(facts, successors);
@@ -83,6 +83,6 @@ export function listSicknesses(facts: HandoverFacts, successors: Successors | nu
     return [...disks, describeStay(facts.ssconf.masterNode, `job ${job.id} has to end`)];
   const lostVote = predictLostVote(facts);
   if (lostVote === undefined || successors?.able[0] === undefined) return disks;
-  const text = `If the master fails, no other node can take its role: ${lostVote.what}. ${lostVote.remedy}`;
-  return [...disks, { code: 'GNH347', text }];
+  const text = `If the master fails, no other node can take its role: ${lostVote.what}.`;
+  return [...disks, { code: 'GNH347', text, remedy: lostVote.remedy }];
 }

@@ -52,7 +52,7 @@ export function decideNoVoting(view: ClusterSnapshot, ssconf: Ssconf, me: string
   const offlineText = excuses.length === 0 ? '' : ` (${excuses.join(', ')})`;
   const counted = `${voters.size} of ${nodeCount} nodes are up${offlineText}, too few for Ganeti's vote`;
   if (!hasQuorum(view)) {
-    return refuse(`${counted}, and there is no quorum; luxid and wconfd do not start. Bring nodes back.`);
+    return refuse(`${counted}, and there is no quorum; luxid and wconfd do not start.`, 'Bring nodes back.');
   }
   // A node that is offline in Ganeti cannot be master. Pacemaker may not know it any more, so nobody could fence it.
   const unproven = view.states.filter(({ node, state }) => {
@@ -63,7 +63,7 @@ export function decideNoVoting(view: ClusterSnapshot, ssconf: Ssconf, me: string
   if (unproven.length > 0) {
     const names = unproven.map(({ node, state }) => `${node} (${state})`).join(', ');
     return refuse(
-      `${names} may still be up, so luxid and wconfd do not start without Ganeti's vote; ${counted}. Bring them back, or run: gnt-ha fence NODE`,
+      `${names} may still be up, so luxid and wconfd do not start without Ganeti's vote; ${counted}.`,
     );
   }
   const nonMembers = view.states.flatMap(({ node, state }) =>
@@ -72,8 +72,8 @@ export function decideNoVoting(view: ClusterSnapshot, ssconf: Ssconf, me: string
   return { kind: 'needed', because: counted, offlineMembers, living: new Set([me, ...members]), nonMembers };
 }
 
-function refuse(text: string): Extract<NoVoting, { kind: 'refused' }> {
-  return { kind: 'refused', reason: { code: 'GNH105', text } };
+function refuse(text: string, remedy?: string): Extract<NoVoting, { kind: 'refused' }> {
+  return { kind: 'refused', reason: { code: 'GNH105', text, remedy } };
 }
 
 /**
@@ -157,8 +157,8 @@ export function checkExcludedVoters(proposal: NoVotingProposal, poll: Poll, { me
   const objection = findObjection(reports, proposal, ssconf, me, poll.mySerial);
   if (objection === undefined) return proposal;
   const { code, what, remedy } = objection;
-  const text = `${what}, so luxid and wconfd do not start without Ganeti's vote; ${proposal.because}. ${remedy}`;
-  return { kind: 'refused', reason: { code, text } };
+  const text = `${what}, so luxid and wconfd do not start without Ganeti's vote; ${proposal.because}.`;
+  return { kind: 'refused', reason: { code, text, remedy } };
 }
 
 /** Undefined if nothing prevents a start without Ganeti's vote. */

@@ -27,7 +27,7 @@ export interface OldMasterFacts {
 /** `wait`: the node is asked again later. */
 export type OldMasterDecision =
   | { readonly kind: 'stop' }
-  | { readonly kind: 'wait'; readonly problem?: string };
+  | { readonly kind: 'wait'; readonly problem?: string; readonly remedy?: string };
 
 type MissingFact =
   | { readonly missing: 'own' }
@@ -60,7 +60,7 @@ export function decideOldMaster(facts: OldMasterFacts): OldMasterDecision | Miss
   if (named === undefined) return decideWithoutNoded(facts, answers);
   const isOlder = hasOlderConfiguration(facts, answers, named);
   if (typeof isOlder !== 'boolean') return isOlder;
-  const problem = `${node} names ${named} as master, and its configuration may be newer than the one here; its master daemons were not stopped. Run on each candidate: gnt-cluster getmaster`;
+  const problem = `${node} names ${named} as master, and its configuration may be newer than the one here; its master daemons were not stopped.`;
   return isOlder ? { kind: 'stop' } : { kind: 'wait', problem };
 }
 
@@ -74,8 +74,8 @@ function decideWithoutNoded(
   if (ownNoded === undefined) return { missing: 'ownNoded', questions: [askNoded([masterNode])] };
   // The problem is on this host: a wrong certificate, or no time left.
   if (masterByNoded(ownNoded, masterNode) === undefined) return { kind: 'wait' };
-  const problem = `${node} is up, but its noded does not answer; master daemons that may still run there could not be stopped. Run on ${node}: /usr/lib/ganeti/daemon-util start ganeti-noded`;
-  return { kind: 'wait', problem };
+  const problem = `${node} is up, but its noded does not answer; master daemons that may still run there could not be stopped.`;
+  return { kind: 'wait', problem, remedy: `Run on ${node}: /usr/lib/ganeti/daemon-util start ganeti-noded` };
 }
 
 /**

@@ -1,6 +1,6 @@
 // When the tag `use-powercycle` reboots a node that has left Corosync, and when that reboot counts as its fencing.
 
-import { adviseProof, hasRebootedEmpty } from '../../cluster/rules/dead.ts';
+import { hasRebootedEmpty } from '../../cluster/rules/dead.ts';
 import { findNode } from '../../cluster/rules/node.ts';
 import { hasReason } from '../../cluster/rules/node-state.ts';
 import { hasMajority } from '../../drbd/rules/authority.ts';
@@ -35,7 +35,7 @@ export function decidePowerCycle(missing: MissingNode, facts: PowerCycleFacts): 
   if (boot.kind === 'failed') {
     // Only `evidence:lost` acts on silence, as it does without this tag.
     // Scenario: `silence-after-a-power-cycle-is-no-proof`.
-    const text = `does not answer after its power cycle, which proves nothing. ${adviseProof(missing.node)}`;
+    const text = `does not answer after its power cycle, which proves nothing`;
     return cycledBootId === undefined ? { kind: 'nothing', record } : { kind: 'wait', text, record };
   }
   // Scenarios: `a-pause-holds-back-the-power-cycle`, `observe-only-power-cycles-no-node`.
@@ -45,7 +45,7 @@ export function decidePowerCycle(missing: MissingNode, facts: PowerCycleFacts): 
   if (!hasRebooted) return decideRequest(missing, facts, boot.bootId);
   // Scenario: `a-node-that-runs-its-guests-again-after-its-power-cycle-keeps-them`.
   if (!hasRebootedEmpty(cycledBootId, boot))
-    return { kind: 'blocked', text: `${undone}: it runs guests again. Start Pacemaker there`, record };
+    return { kind: 'blocked', text: `${undone}: it runs guests again`, record };
   const { poweredMs = upMs } = facts.record;
   return upMs - poweredMs < JOIN_MS
     ? {
@@ -82,7 +82,7 @@ function decideRequest(missing: MissingNode, facts: PowerCycleFacts, bootId: str
   if (requestsMs.length >= MAX_REQUESTS)
     return {
       kind: 'blocked',
-      text: `has not rebooted after ${MAX_REQUESTS} power cycles. ${adviseProof(missing.node)}`,
+      text: `has not rebooted after ${MAX_REQUESTS} power cycles`,
       record,
     };
   // Scenario: `a-slow-fence-device-comes-before-the-power-cycle`.

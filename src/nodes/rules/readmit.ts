@@ -78,7 +78,7 @@ export function decideReadmit(state: ClusterNode, snapshot: Snapshot): ReadmitDe
     return { about: 'readmit', node, kind: 'wait', rule: 'delay', text, untilMs };
   }
   const [objection] = findReadmitObjections(node, snapshot);
-  if (objection !== undefined) return stays('objection', `${objection.text}. ${objection.remedy}`);
+  if (objection !== undefined) return stays('objection', objection.text);
   const text = `${node} is set online: in Pacemaker it has been healthy since ${formatTime(sinceMs)}`;
   return { about: 'readmit', node, kind: 'readmit', rule: 'healthy-long-enough', text };
 }

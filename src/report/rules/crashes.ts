@@ -130,14 +130,9 @@ export function findRepeatedCrashes(
     .toSorted((left, right) => right.atMs - left.atMs);
   if (newest === undefined) return [];
   const { instance, count, node, atMs } = newest;
-  const more = others.length === 0 ? '' : ` So did ${listSome(others.map((record) => record.instance))}.`;
+  const more =
+    others.length === 0 ? '' : ` Also crashing: ${listSome(others.map((record) => record.instance))}.`;
   const found = `${instance} keeps crashing: ${count} times, last on ${node} at ${formatTime(atMs)}.${more}`;
   const names = [newest, ...others].map((record) => record.instance);
-  return [
-    {
-      code: 'GNH437',
-      instances: names,
-      text: `${found} See on ${node}: journalctl -k, and /var/log/ganeti/kvm`,
-    },
-  ];
+  return [{ code: 'GNH437', instances: names, text: found }];
 }

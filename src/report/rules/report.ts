@@ -3,8 +3,8 @@
 import { formatCount, formatTime, listSome } from '../../env/format.ts';
 import type { ClusterHealth } from '../../health/rules/health.ts';
 import { isUnwell } from '../../health/rules/instances.ts';
-import { formatProblem } from '../../health/texts.ts';
 import { describeGivenUp } from '../../instances/rules/mirror.ts';
+import { formatProblem } from '../../ocf/result.ts';
 import { findRequesterOf } from '../../pacemaker/fencing.ts';
 import { HOLD_TEXTS } from '../../pacemaker/holds.ts';
 import { adviseRecovery, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';

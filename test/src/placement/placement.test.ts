@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import type { Env, Outcome } from '../../../src/env/env.ts';
 import type { NodeResources } from '../../../src/ganeti/capacity.ts';
 import type { Equipment, Survey } from '../../../src/ganeti/needs.ts';
-import { formatProblem } from '../../../src/health/texts.ts';
+import { formatProblem } from '../../../src/ocf/result.ts';
 import { SOFT_RULES } from '../../../src/placement/facts.ts';
 import { buildLayout } from '../../../src/placement/rules/layout.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';

@@ -3,8 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { withoutMaster } from '../../../../src/health/rules/health.ts';
-import { formatProblem } from '../../../../src/health/texts.ts';
-import type { Problem } from '../../../../src/ocf/result.ts';
+import { formatProblem, type Problem } from '../../../../src/ocf/result.ts';
 import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
 import type { Publication } from '../../../../src/state/problems.ts';
 import { NO_REPAIRS, type RepairState } from '../../../../src/state/repair-state.ts';
