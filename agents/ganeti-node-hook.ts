@@ -35,8 +35,8 @@ export async function main([task = '']: readonly string[]): Promise<void> {
     case 'shun': {
       const { answerExchange } = await import('../src/shunning/lists.ts');
       const answer = await answerExchange(env);
-      process.stdout.write(`${answer.kind === 'known' ? asciiJson(answer.entries) : answer.message}\n`);
-      process.exitCode = answer.kind === 'known' ? 0 : 1;
+      process.stdout.write(`${answer.kind === 'ok' ? asciiJson(answer.value) : answer.message}\n`);
+      process.exitCode = answer.kind === 'ok' ? 0 : 1;
       return;
     }
     default:

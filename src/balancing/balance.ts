@@ -4,7 +4,7 @@ import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
 import { type InstanceJob, queryMoves } from '../ganeti/instances.ts';
-import { type LuxiResult, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import { type LuxiResult, withLuxi } from '../ganeti/luxi.ts';
 import { findLack, surveyNodes } from '../ganeti/needs.ts';
 import { runHbal } from '../permissions/jobs.ts';
 import type { RepairFacts } from '../repair/facts.ts';
@@ -45,7 +45,7 @@ export async function balance(env: Env, input: Omit<BalancingFacts, 'pinned'>): 
   if (early.kind === 'wait') return early;
   const moves = await loadMoves(env);
   if (moves.kind === 'failed')
-    return { kind: 'ran', jobs: [], failures: [`${moves.error.message} No instance was balanced.`] };
+    return { kind: 'ran', jobs: [], failures: [`${moves.message} No instance was balanced.`] };
   const moved = moves.value.flatMap(({ instances }) => instances);
   const pinned = new Set([...moved, ...(await listDemanding(env, input.facts))]);
   const plan = planBalancing({ ...input, pinned });
@@ -117,7 +117,7 @@ export async function describeMoves(env: Env, jobs: readonly number[], facts: Re
 type BalancedEvent = Extract<LogEvent, { event: 'balanced' }>;
 
 function loadMoves(env: Env): Promise<LuxiResult<readonly InstanceJob[]>> {
-  const options = luxiOptions(30_000, 5_000);
+  const options = { requestMs: 30_000, connectMs: 5_000 };
   return withLuxi(env, options, (call) => queryMoves(call, env.clock.now() - REST_MS));
 }
 

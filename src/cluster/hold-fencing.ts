@@ -149,6 +149,6 @@ async function askIfAnswering(env: Env, address: string | undefined, before?: Ho
   if (!hasAnswered && (await env.net.probeTcp(address, NODED_PORT, ANSWER_MS.connect)).kind !== 'ok')
     return false;
   return isFromNoded(
-    await callNoded(env, address, 'version', [], ANSWER_MS[hasAnswered ? 'again' : 'first']),
+    await callNoded({ env, address, timeoutMs: ANSWER_MS[hasAnswered ? 'again' : 'first'] }, 'version'),
   );
 }

@@ -3,7 +3,7 @@
 import type { Env } from '../env/env.ts';
 import { GANETI_DATA_DIR } from '../env/paths.ts';
 import { queryQueueProgress } from '../ganeti/job-queue.ts';
-import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import { withLuxi } from '../ganeti/luxi.ts';
 import type { Problem } from '../ocf/result.ts';
 import type { LastRun, Task } from '../state/task.ts';
 
@@ -30,8 +30,9 @@ export class QueueTask implements Task {
     const read = files.read(`${GANETI_DATA_DIR}/queue/serial`);
     const serial = read.kind === 'text' ? read.text : '';
     if (serial === this.#settledSerial) return true;
-    const options = luxiOptions(INTERVAL_MS / 2);
-    const answer = await withLuxi(this.#env, options, (call) => queryQueueProgress(call, clock.now()));
+    const answer = await withLuxi(this.#env, INTERVAL_MS / 2, (call) =>
+      queryQueueProgress(call, clock.now()),
+    );
     if (answer.kind === 'failed') return false;
     this.problems = answer.value.kind === 'stalled' ? [answer.value.problem] : [];
     this.#settledSerial = answer.value.kind === 'flowing' ? serial : undefined;

@@ -1,4 +1,4 @@
-// The result of an action that returns nothing, and that may fail in an expected way.
+// The results of actions and queries that may fail in an expected way.
 
 /** `message` says what went wrong, for the administrator. */
 export type Attempt = { readonly kind: 'done' } | Failure;
@@ -12,4 +12,15 @@ export const DONE = { kind: 'done' } as const;
 
 export function failure(message: string): Failure {
   return { kind: 'failed', message };
+}
+
+/** A value, or why there is none. A caller that does not need the reason reads only `value`. */
+export type Result<T, F extends Failure = Failure> =
+  | { readonly kind: 'ok'; readonly value: T }
+  | (F & { readonly value?: undefined });
+
+/** Drops the value. `notDone` begins the message of a failure, for example `the CIB was not changed`. */
+export function toAttempt(result: Result<unknown>, notDone?: string): Attempt {
+  if (result.kind === 'ok') return DONE;
+  return failure(notDone === undefined ? result.message : `${notDone}: ${result.message}`);
 }

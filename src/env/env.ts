@@ -1,6 +1,6 @@
 // The interface `Env`: everything outside the program, such as time, processes, files, sockets and the log.
 
-import type { Attempt } from './attempt.ts';
+import type { Attempt, Failure, Result } from './attempt.ts';
 
 /**
  * The agents use the implementation in `real.ts`, tests and the simulator use their own. No file outside `src/env` may
@@ -116,15 +116,13 @@ export interface Files {
 }
 
 /** `code` is the error code of the system, such as ECONNREFUSED or ENOENT, and ETIMEDOUT after a timeout. */
-export type NetResult<T> =
-  | { readonly kind: 'ok'; readonly value: T }
-  | {
-      readonly kind: 'failed';
-      readonly code: string;
-      readonly message: string;
-      /** Only for `httpsPost`: the server had already proved its certificate when the request failed. */
-      readonly isAuthentic?: boolean;
-    };
+export interface NetFailure extends Failure {
+  readonly code: string;
+  /** Only for `httpsPost`: the server had already proved its certificate when the request failed. */
+  readonly isAuthentic?: boolean;
+}
+
+export type NetResult<T> = Result<T, NetFailure>;
 
 export interface Net {
   connectUnix(path: string, timeoutMs: number): Promise<NetResult<Stream>>;

@@ -1,6 +1,7 @@
 // Queries what nodes can hold, what the node groups allow, and how large instances are.
 
 import * as v from 'valibot';
+import { parseAs } from './json.ts';
 import type { LuxiCall } from './luxi.ts';
 import { queryTable } from './luxi-table.ts';
 
@@ -13,7 +14,7 @@ export interface NodeResources {
    * must not wait for space.
    */
   readonly disk: number;
-  /** Undefined if the hypervisor does not report all of it. */
+  /** Undefined if the hypervisor does not report all of it. No failover waits for such a detail. */
   readonly size?: v.InferOutput<typeof NODE_SIZE> | undefined;
 }
 
@@ -21,8 +22,6 @@ const POSITIVE = v.pipe(v.number(), v.minValue(1));
 
 /** Memory and processors: all that the node has, and what it uses itself. */
 const NODE_SIZE = v.object({ mtotal: POSITIVE, mnode: v.number(), ctotal: POSITIVE, cnos: v.number() });
-
-const SIZE_FIELDS = ['mtotal', 'mnode', 'ctotal', 'cnos'] as const;
 
 /**
  * Returns the reports of these nodes. Nodes that do not answer are left out. Pass only nodes that are online, because
@@ -34,37 +33,18 @@ export async function queryNodeReports(
 ): Promise<ReadonlyMap<string, NodeResources>> {
   // Without a filter luxid would ask every node.
   if (nodes.length === 0) return new Map();
-  const rows = await queryTable(
-    call,
-    'node',
-    ['name', 'mfree', 'dfree', ...SIZE_FIELDS],
-    ['|', ...nodes.map(isNamed)],
-  );
+  const fields = ['name', 'mfree', 'dfree', ...Object.keys(NODE_SIZE.entries)];
   const reports = new Map<string, NodeResources>();
-  for (const row of rows) {
-    const [memory, disk] = [row.value('mfree'), row.value('dfree')];
-    if (typeof memory !== 'number') continue;
-    reports.set(row.text('name'), {
-      memory,
-      disk: typeof disk === 'number' ? disk : Number.POSITIVE_INFINITY,
-      size: parseRow(NODE_SIZE, row, SIZE_FIELDS),
-    });
+  for (const row of await queryTable(call, 'node', fields, ['|', ...nodes.map(isNamed)])) {
+    if (typeof row.mfree !== 'number') continue;
+    const disk = typeof row.dfree === 'number' ? row.dfree : Number.POSITIVE_INFINITY;
+    reports.set(String(row.name), { memory: row.mfree, disk, size: parseAs(NODE_SIZE, row) });
   }
   return reports;
 }
 
 function isNamed(name: string): readonly string[] {
   return ['==', 'name', name];
-}
-
-/** Undefined if a value is missing. No failover waits for such a detail. */
-function parseRow<F extends string, S extends v.GenericSchema>(
-  schema: S,
-  row: { value(field: F): unknown },
-  fields: readonly F[],
-): v.InferOutput<S> | undefined {
-  const parsed = v.safeParse(schema, Object.fromEntries(fields.map((field) => [field, row.value(field)])));
-  return parsed.success ? parsed.output : undefined;
 }
 
 const LIMITS = v.record(v.string(), v.number());
@@ -81,10 +61,8 @@ export type InstancePolicy = v.InferOutput<typeof INSTANCE_POLICY>;
 /** Returns the instance policy of each node group, with the cluster's defaults. Key: UUID. Throws LuxiError. */
 export async function queryInstancePolicies(call: LuxiCall): Promise<ReadonlyMap<string, InstancePolicy>> {
   const policies = new Map<string, InstancePolicy>();
-  for (const row of await queryTable(call, 'group', ['uuid', 'ipolicy'], null)) {
-    const parsed = v.safeParse(INSTANCE_POLICY, row.value('ipolicy'));
-    if (parsed.success) policies.set(row.text('uuid'), parsed.output);
-  }
+  for (const { uuid, ipolicy } of await queryTable(call, 'group', ['uuid', 'ipolicy']))
+    if (v.is(INSTANCE_POLICY, ipolicy)) policies.set(String(uuid), ipolicy);
   return policies;
 }
 
@@ -103,8 +81,6 @@ const INSTANCE_SPEC = v.object({
 
 export type InstanceSpec = v.InferOutput<typeof INSTANCE_SPEC>;
 
-const SPEC_FIELDS = v.keyof(INSTANCE_SPEC).options;
-
 /**
  * Returns what an instance policy limits, for these instances and for all forthcoming ones. Ganeti only reserves
  * resources for those. Throws LuxiError.
@@ -114,6 +90,6 @@ export async function queryInstanceSpecs(
   names: readonly string[],
 ): Promise<readonly InstanceSpec[]> {
   const filter = ['|', ['?', 'forthcoming'], ...names.map(isNamed)];
-  const rows = await queryTable(call, 'instance', SPEC_FIELDS, filter);
-  return rows.flatMap((row) => parseRow(INSTANCE_SPEC, row, SPEC_FIELDS) ?? []);
+  const rows = await queryTable(call, 'instance', Object.keys(INSTANCE_SPEC.entries), filter);
+  return rows.flatMap((row) => parseAs(INSTANCE_SPEC, row) ?? []);
 }

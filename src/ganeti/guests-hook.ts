@@ -1,11 +1,10 @@
 // The requests that the master sends to the guests hook of a node, and their answers. src/instances/node-hook.ts answers them.
 
 import * as v from 'valibot';
-import { type Failure, failure } from '../env/attempt.ts';
-import { RESTORE_HOOKS } from './hooks.ts';
-import { parseJson } from './json.ts';
-import { runHookOn, toHookVars } from './noded.ts';
-import { type Noded, SLOW_CALL_MS } from './noded-guests.ts';
+import type { Result } from '../env/attempt.ts';
+import { askHook } from './hooks.ts';
+import type { Noded } from './noded.ts';
+import { SLOW_CALL_MS } from './noded-guests.ts';
 import { QEMU_STATE } from './qmp.ts';
 
 /** The copies in a request. `metaVolume` is `GROUP/NAME`, and a copy with any other path is left out. */
@@ -82,30 +81,17 @@ const GUESTS_ANSWERS = {
 
 export type GuestsAnswer<K extends GuestsRequest['kind']> = v.InferOutput<(typeof GUESTS_ANSWERS)[K]>;
 
-export type HookResult<K extends GuestsRequest['kind']> =
-  | { readonly kind: 'ok'; readonly answer: GuestsAnswer<K> }
-  | Failure;
+export type HookResult<K extends GuestsRequest['kind']> = Result<GuestsAnswer<K>>;
 
 /** Sends a request to the guests hook of a node, and returns the answer of that kind. */
-export async function runGuestsHook<R extends GuestsRequest>(
-  { env, address }: Noded,
+export function runGuestsHook<R extends GuestsRequest>(
+  noded: Noded,
   request: R,
-  timeoutMs: number = SLOW_CALL_MS,
 ): Promise<HookResult<R['kind']>> {
-  const ran = await runHookOn(env, address, GUESTS_HOOK, toHookVars(request), timeoutMs);
-  if (ran.kind === 'failed') return ran;
-  if (ran.output === undefined) return failure(`the hook ${GUESTS_HOOK} is missing. ${RESTORE_HOOKS}`);
-  const parsed = v.safeParse(GUESTS_ANSWERS[request.kind], parseJson(ran.output));
-  return parsed.success
-    ? { kind: 'ok', answer: parsed.output }
-    : failure(`the hook ${GUESTS_HOOK} gave an unknown answer`);
+  return askHook({ timeoutMs: SLOW_CALL_MS, ...noded }, GUESTS_HOOK, request, GUESTS_ANSWERS[request.kind]);
 }
 
 /** `runGuestsHook` for the requests that change nothing. */
-export function askGuestsHook<Question extends GuestsQuestion>(
-  noded: Noded,
-  question: Question,
-  timeoutMs?: number,
-): Promise<HookResult<Question['kind']>> {
-  return runGuestsHook(noded, question, timeoutMs);
+export function askGuestsHook<Question extends GuestsQuestion>(noded: Noded, question: Question) {
+  return runGuestsHook(noded, question);
 }

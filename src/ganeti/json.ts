@@ -1,7 +1,9 @@
 // Reads JSON without exceptions, and writes it in the ASCII that noded needs.
 
+import type { GenericSchema, InferOutput } from 'valibot';
+
 /** Returns undefined if the text is not JSON. */
-export function parseJson(text: string): unknown {
+export function parseJson(text = ''): unknown {
   // A missing file is read as an empty text. That is frequent, and an exception is slow.
   if (text === '') return undefined;
   try {
@@ -9,6 +11,12 @@ export function parseJson(text: string): unknown {
   } catch {
     return undefined;
   }
+}
+
+/** Undefined if the value does not match. Uses the Standard Schema interface, so that a monitor loads no valibot. */
+export function parseAs<S extends GenericSchema>(schema: S, value: unknown): InferOutput<S> | undefined {
+  const result = schema['~standard'].validate(value);
+  return 'value' in result && result.issues === undefined ? result.value : undefined;
 }
 
 /** Empty for a value that is no list. */

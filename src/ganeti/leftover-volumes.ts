@@ -26,10 +26,9 @@ export async function findLeftoverVolumes(
   if (config.kind === 'failed') return config;
   const owned = listOwnedVolumes(config);
   if (owned.length === 0) return { kind: 'known', leftover: [] };
-  const found = await listVolumesOn(env, address);
+  const found = await listVolumesOn({ env, address });
   if (found.kind === 'failed') return found;
-  const present = new Set(found.volumes);
-  const left = owned.filter(({ volume, nodes }) => present.has(volume) && !nodes.includes(node));
+  const left = owned.filter(({ volume, nodes }) => volume in found.value && !nodes.includes(node));
   const leftover = [...Map.groupBy(left, ({ instance }) => instance)].map(([instance, entries]) => ({
     instance,
     volumes: entries.map(({ volume }) => volume),

@@ -5,9 +5,8 @@ import * as v from 'valibot';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { inBrackets } from '../env/format.ts';
-import { RESTORE_HOOKS } from '../ganeti/hooks.ts';
+import { RESTORE_HOOKS, runHookOn } from '../ganeti/hooks.ts';
 import { parseJson } from '../ganeti/json.ts';
-import { runHookOn } from '../ganeti/noded.ts';
 import { readSsconf, readSsconfLines } from '../ganeti/ssconf.ts';
 import { isReasonCode } from '../ocf/reasons.ts';
 import type { Problem } from '../ocf/result.ts';
@@ -152,7 +151,7 @@ async function askNode(
   node: string,
   address: string,
 ): Promise<{ readonly found: readonly Problem[]; readonly silence?: Problem }> {
-  const ran = await runHookOn(env, address, PROBLEMS_HOOK, {}, TIMEOUT_MS);
+  const ran = await runHookOn({ env, address, timeoutMs: TIMEOUT_MS }, PROBLEMS_HOOK);
   if (ran.kind === 'failed') {
     const remedy = ran.isBlockedHere
       ? `Check the network to ${node}, and whether its ganeti-noded hangs.`
@@ -160,7 +159,7 @@ async function askNode(
     const text = `ganeti-noded on ${node} does not answer the master ${inBrackets(ran.message)}, so that node cannot take instances.`;
     return { found: [], silence: { code: 'GNH201', node, text, remedy } };
   }
-  const read = v.safeParse(ANSWER, parseJson(ran.output ?? ''));
+  const read = v.safeParse(ANSWER, parseJson(ran.value));
   if (!read.success) {
     const text = `The hook ${PROBLEMS_HOOK} gives no answer on ${node}, so the problems of that node are not known.`;
     return { found: [], silence: { code: 'GNH381', node, text, remedy: RESTORE_HOOKS, isPublic: true } };

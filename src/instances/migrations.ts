@@ -49,7 +49,7 @@ async function endTransfer(
     addresses,
     port,
   });
-  const closed = ran.kind === 'ok' ? ran.answer : ran;
+  const closed = ran.kind === 'ok' ? ran.value : ran;
   if (closed.kind === 'failed') {
     const text = `its transfer from ${node.name} was not ended: ${closed.message}`;
     access.env.log('warning', `GNH431 ${instance}: ${text}`);
@@ -69,7 +69,7 @@ export async function wakeFrozenGuests(
     const node = state.kind === 'paused' ? access.config.nodes.get(state.frozenOn ?? '') : undefined;
     if (node === undefined || node.offline) return [];
     const ran = await orderGuestsHook(nodedOf(access, node), situation, { kind: 'wake-guest', instance });
-    if (ran.kind === 'ok' && ran.answer.isRunning)
+    if (ran.kind === 'ok' && ran.value.isRunning)
       return [
         { event: 'instance', instance, did: 'woken', text: `it was woken, because ${describeState(state)}` },
       ];

@@ -6,8 +6,8 @@ import { readText } from '../env/process.ts';
 import { closeConnections } from '../ganeti/connections.ts';
 import { readDaemonState } from '../ganeti/daemons.ts';
 import { GUESTS_REQUEST, type GuestsAnswer, type GuestsRequest } from '../ganeti/guests-hook.ts';
+import { readHookRequest } from '../ganeti/hooks.ts';
 import { killLocalJobs } from '../ganeti/jobs.ts';
-import { readHookRequest } from '../ganeti/noded.ts';
 import { askQemu, continueQemu, KVM_DIR } from '../ganeti/qmp.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 

@@ -43,7 +43,7 @@ export async function giveUpWrites(
     copies: toCopies(disks),
   });
   if (ran.kind === 'failed') return ran;
-  return ran.answer.outdated.length === 0 ? DONE : failure(`DRBD on ${node} still calls its copy outdated`);
+  return ran.value.outdated.length === 0 ? DONE : failure(`DRBD on ${node} still calls its copy outdated`);
 }
 
 /**

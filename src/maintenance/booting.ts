@@ -36,7 +36,7 @@ async function observeBootState(env: Env, ssconf: Ssconf, node: string): Promise
   if (address === undefined) return 'not-ready';
   const [cluster, clock, confd] = await Promise.all([
     observeForCommand(env, ssconf.nodeList),
-    askClock(env, address),
+    askClock({ env, address }),
     pingConfd(env, address),
   ]);
   return toBootState(cluster, node, clock.kind !== 'failed' && confd.kind === 'answered');

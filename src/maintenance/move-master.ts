@@ -9,7 +9,7 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { SWITCHOVERS } from '../env/paths.ts';
 import { queryUnfinishedJobs } from '../ganeti/jobs.ts';
-import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import { withLuxi } from '../ganeti/luxi.ts';
 import { readMasterNode } from '../ganeti/ssconf.ts';
 import { type ClusterView, viewCluster } from '../health/observe.ts';
 import { observeSwitchover, requestSwitchover, withdrawOverduePreference } from '../incidents/pacemaker.ts';
@@ -82,7 +82,7 @@ export async function observeMove(
     { ask: 'confd', nodes: candidates, explainsSilence: true },
     { ask: 'noded', nodes: successors.able },
   ]);
-  const jobs = await withLuxi(env, luxiOptions(TIMEOUT_MS), (call) => queryUnfinishedJobs(call, []));
+  const jobs = await withLuxi(env, TIMEOUT_MS, (call) => queryUnfinishedJobs(call, []));
   return {
     master: ssconf.masterNode,
     isAtRest: mastersAgree === true && (await isPacemakerIdle(env)),

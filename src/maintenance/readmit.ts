@@ -11,7 +11,7 @@ import { operatorName } from '../env/process.ts';
 import { waitForJobs } from '../ganeti/job-wait.ts';
 import { queryJobOutcomes } from '../ganeti/jobs.ts';
 import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
-import { type LuxiCall, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import { type LuxiCall, withLuxi } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
@@ -34,9 +34,7 @@ export interface ReadmitOptions {
   readonly removeOldVolumes?: boolean;
 }
 
-const CONNECT_TIMEOUT_MS = 2_000;
-
-const REQUEST_TIMEOUT_MS = 10_000;
+const LUXI_TIMEOUT = { requestMs: 10_000, connectMs: 2_000 };
 
 const LOCK_WAIT_MS = 15_000;
 
@@ -133,10 +131,9 @@ async function tryReadmit(session: Try): Promise<ReadmitResult> {
   }
   // The master may have set it online by itself, or an earlier call was interrupted.
   if (node.offline || !hasMoreToDo(session)) {
-    const luxi = luxiOptions(REQUEST_TIMEOUT_MS, CONNECT_TIMEOUT_MS);
-    const online = await withLuxi(env, luxi, (call) => checkAndSubmit(call, session, snapshot, node));
+    const online = await withLuxi(env, LUXI_TIMEOUT, (call) => checkAndSubmit(call, session, snapshot, node));
     if (online.kind === 'failed')
-      return refuse(session, `luxid cannot be used here (${online.error.message}). Not set online: ${name}.`);
+      return refuse(session, `luxid cannot be used here (${online.message}). Not set online: ${name}.`);
     if (online.value !== true || !hasMoreToDo(session)) return online.value;
   } else if (session.mayWait) await awaitNode(session, ssconf, name);
   const { bringBack: bringsBack = false, removeOldVolumes: removesVolumes = false } = session;

@@ -6,7 +6,7 @@ import { findNode } from '../cluster/rules/node.ts';
 import { REPAIR_OFF } from '../cluster/rules/protection.ts';
 import type { ClusterSnapshot, Snapshot } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
-import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import { withLuxi } from '../ganeti/luxi.ts';
 import { type ClusterView, viewCluster } from '../health/observe.ts';
 import {
   isSwitchoverUnderWay,
@@ -136,9 +136,7 @@ async function listAwaitedJobs(
 ): Promise<MoveFacts['jobs']> {
   if (jobs.length === 0) return jobs;
   const membership = toMembership(cluster, settings.evidence, ssconf.clusterTags);
-  const seen = await withLuxi(env, luxiOptions(TIMEOUT_MS), (call) =>
-    observeInstances(call, { env, membership }),
-  );
+  const seen = await withLuxi(env, TIMEOUT_MS, (call) => observeInstances(call, { env, membership }));
   if (
     seen.kind === 'failed' ||
     ![...seen.value.instances.values()].some(({ state }) => state.kind === 'down')

@@ -54,7 +54,7 @@ async function askWitness(env: Env, witness: string, node: string, { primaryIps 
   const ran = await askGuestsHook(noded, { kind: 'probe-node', node });
   if (ran.kind === 'failed')
     return [{ kind: 'unasked', text: `${witness} did not say whether it reaches ${node}: ${ran.message}` }];
-  const { signOfLife } = ran.answer;
+  const { signOfLife } = ran.value;
   return signOfLife === null ? [] : [{ kind: 'host', text: `seen from ${witness}, ${signOfLife}` }];
 }
 

@@ -8,7 +8,7 @@ import { inBrackets } from '../env/format.ts';
 import { SWITCHOVER_BEGUN } from '../env/paths.ts';
 import { readText } from '../env/process.ts';
 import { queryUnfinishedJobs, type UnfinishedJob } from '../ganeti/jobs.ts';
-import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import { withLuxi } from '../ganeti/luxi.ts';
 import { isSameNode } from '../ganeti/names.ts';
 import { fileSizeOn, undrainQueueOn } from '../ganeti/noded.ts';
 import { probeWconfd } from '../ganeti/probes.ts';
@@ -125,10 +125,10 @@ async function undrainRemotely(env: Env, { masterNode, primaryIps }: Ssconf): Pr
   if (named === undefined) return { kind: 'failed', message: 'its noded does not report the master' };
   // The role has moved again, and that failover has undrained the queue.
   if (named !== masterNode) return { kind: 'not-ours' };
-  const size = await fileSizeOn(env, address, DRAIN_FLAG, NODED_TIMEOUT_MS);
+  const size = await fileSizeOn({ env, address, timeoutMs: NODED_TIMEOUT_MS }, DRAIN_FLAG);
   if (size === 'missing' || size === 0) return { kind: 'not-ours' };
   if (typeof size !== 'number') return size;
-  const undrained = await undrainQueueOn(env, address, NODED_TIMEOUT_MS);
+  const undrained = await undrainQueueOn({ env, address, timeoutMs: NODED_TIMEOUT_MS });
   return undrained.kind === 'done' ? { kind: 'undrained' } : undrained;
 }
 
@@ -155,12 +155,11 @@ const MAX_JOB_START_MS = 3_000;
  */
 async function awaitRunningJobs(context: ActionContext, deadline: Deadline): Promise<JobWaitResult> {
   const { env } = context;
-  const options = luxiOptions(LUXI_TIMEOUT_MS);
   const ring = ringIdentity(env);
   let idleSinceMs: number | undefined;
   for (;;) {
-    const jobs = await withLuxi(env, options, (call) => queryUnfinishedJobs(call, []));
-    if (jobs.kind === 'failed') return { kind: 'unknown', message: jobs.error.message };
+    const jobs = await withLuxi(env, LUXI_TIMEOUT_MS, (call) => queryUnfinishedJobs(call, []));
+    if (jobs.kind === 'failed') return { kind: 'unknown', message: jobs.message };
     // A dead wconfd may be the reason for this demote.
     const wconfd = await probeWconfd(env, LUXI_TIMEOUT_MS);
     if (wconfd.kind === 'dead')

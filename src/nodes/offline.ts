@@ -105,21 +105,18 @@ export async function submitOwnershipTags(
  * for which a job was being submitted. luxid may have accepted it, and the next pass looks for it.
  */
 export function describeLuxidFailure(
-  { failure, message }: LuxiError,
+  { reason, method, message }: LuxiError,
   waiting: readonly string[],
   tried: readonly string[],
 ): string {
-  const isLost =
-    (failure.kind === 'timeout' || failure.kind === 'closed') &&
-    failure.method?.startsWith('Submit') === true;
+  const isLost = (reason === 'timeout' || reason === 'closed') && method?.startsWith('Submit') === true;
   const lost = isLost ? waiting.filter((node) => tried.includes(node)) : [];
   const rest = waiting.filter((node) => !lost.includes(node));
   const consequences = [
     ...(lost.length === 0 ? [] : [`it is not known yet whether ${lost.join(', ')} is being marked offline`]),
     ...(rest.length === 0 ? [] : [`not marked offline: ${rest.join(', ')}`]),
   ];
-  const isMidway = 'method' in failure && failure.method !== undefined;
-  const followed = isMidway ? 'not all jobs were checked' : 'jobs were not checked';
+  const followed = method !== undefined ? 'not all jobs were checked' : 'jobs were not checked';
   const nothing = isLost ? 'luxid may still have accepted the job' : followed;
   const problem = isLost ? 'took too long' : 'cannot be used';
   return `luxid on this master ${problem} (${message}); ${consequences.join('; ') || nothing}.`;

@@ -63,7 +63,7 @@ export async function submitJob(
   try {
     return refuseJob({ situation, ops }) ?? { kind: 'submitted', job: await sendJob(call, ops) };
   } catch (error) {
-    if (!(error instanceof LuxiError) || error.failure.kind !== 'rejected') throw error;
+    if (!(error instanceof LuxiError) || error.reason !== 'rejected') throw error;
     return { kind: 'refused', text: error.message };
   }
 }

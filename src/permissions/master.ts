@@ -40,8 +40,9 @@ export function stopMasterOn(
   ip?: { readonly address: string; readonly network: MasterNetwork },
 ): Promise<Attempt> {
   return ifAllowed(situation, 'assert-master', async () => {
-    const stopped = await stopMasterDaemonsOn(env, address);
-    const removed = ip === undefined ? DONE : await removeMasterIpOn(env, address, ip.address, ip.network);
+    const stopped = await stopMasterDaemonsOn({ env, address });
+    const removed =
+      ip === undefined ? DONE : await removeMasterIpOn({ env, address }, ip.address, ip.network);
     return stopped.kind === 'failed' ? stopped : removed;
   });
 }

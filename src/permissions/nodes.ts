@@ -5,8 +5,9 @@ import type { Env, Outcome } from '../env/env.ts';
 import { type Daemon, type DaemonResult, restartDaemon } from '../ganeti/daemons.ts';
 import type { GuestInstance } from '../ganeti/guest-config.ts';
 import { type GuestsOrder, type HookResult, runGuestsHook } from '../ganeti/guests-hook.ts';
-import { runHookOn, toHookVars } from '../ganeti/noded.ts';
-import { killGuestOn, type Noded, removeVolumeOn } from '../ganeti/noded-guests.ts';
+import { runHookOn, toHookVars } from '../ganeti/hooks.ts';
+import type { Noded } from '../ganeti/noded.ts';
+import { killGuestOn, removeVolumeOn } from '../ganeti/noded-guests.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
 import { setAttributeOfAny, setConnection, setStandby } from '../pacemaker/attributes.ts';
@@ -85,11 +86,10 @@ export function orderGuestsHook<Order extends GuestsOrder>(
 
 /** Sends a request to the hook that runs the administrator's repair commands. A query needs no permission. */
 export function callRepairHook(
-  { env, address }: Noded,
+  noded: Noded,
   situation: Situation,
   request: { readonly kind: 'query-command' | 'run-command' },
-  timeoutMs: number,
 ): ReturnType<typeof runHookOn> {
-  const send = () => runHookOn(env, address, 'maintd-repair', toHookVars(request), timeoutMs);
+  const send = () => runHookOn(noded, 'maintd-repair', toHookVars(request));
   return request.kind === 'query-command' ? send() : ifAllowed(situation, 'react-to-fault', send);
 }

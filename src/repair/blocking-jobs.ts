@@ -3,7 +3,7 @@
 import type { Env } from '../env/env.ts';
 import { opcodeSource, queryJobs, UNFINISHED } from '../ganeti/job.ts';
 import { isAgentSource, queryJobOutcomes } from '../ganeti/jobs.ts';
-import { type LuxiCall, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import { type LuxiCall, withLuxi } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { removeExportOn } from '../ganeti/noded-guests.ts';
 import type { OpenJob } from '../ganeti/open-jobs.ts';
@@ -121,9 +121,9 @@ export class BlockingJobTask implements Task<RepairPassReport> {
 
   async run(): Promise<boolean> {
     const [env, pass] = [this.#env, this.#pass];
-    const done = pass && (await withLuxi(env, luxiOptions(TIMEOUT_MS), (call) => this.#clear(call, pass)));
+    const done = pass && (await withLuxi(env, TIMEOUT_MS, (call) => this.#clear(call, pass)));
     if (done?.kind === 'failed')
-      env.log('warning', `the jobs before a recovery are not known: ${done.error.message}`);
+      env.log('warning', `the jobs before a recovery are not known: ${done.message}`);
     return done?.kind === 'ok';
   }
 

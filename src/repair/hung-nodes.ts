@@ -91,7 +91,7 @@ export class HungNodeTask implements Task<RepairSnapshot> {
 
 async function findHung(env: Env, addresses: readonly string[]): Promise<readonly string[]> {
   const probes = addresses.map(async (address) => {
-    const answer = await callNoded(env, address, 'version', [], CONNECT_MS);
+    const answer = await callNoded({ env, address, timeoutMs: CONNECT_MS }, 'version');
     return answer.kind === 'failed' && answer.code === 'ETIMEDOUT' && !isFromNoded(answer) ? [address] : [];
   });
   return (await Promise.all(probes)).flat();

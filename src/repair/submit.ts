@@ -79,7 +79,7 @@ async function submitValid(call: LuxiCall, jobs: readonly BuiltJob[]): Promise<r
     });
   } catch (error) {
     if (!(error instanceof LuxiError)) throw error;
-    const isKnown = error.failure.kind === 'rejected';
+    const isKnown = error.reason === 'rejected';
     if (!isKnown || jobs.length === 1)
       return jobs.flatMap(({ subjects }) =>
         subjects.map((of) => ({ ...of, text: error.message, known: isKnown })),

@@ -8,7 +8,7 @@ import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.t
 import type { Env } from '../env/env.ts';
 import { GANETI_RUN_DIR, NODE_STARTED } from '../env/paths.ts';
 import { queryInstanceJobsById } from '../ganeti/instances.ts';
-import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import { withLuxi } from '../ganeti/luxi.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import type { Self } from '../master/rules/role.ts';
 import { readStopRounds } from '../nodes/old-masters.ts';
@@ -131,8 +131,7 @@ export class FailureTask implements Task<RepairSnapshot> {
         : [],
     );
     if (ids.length === 0) return;
-    const options = luxiOptions(LUXI_TIMEOUT_MS);
-    const answer = await withLuxi(this.#env, options, (call) => queryInstanceJobsById(call, ids));
+    const answer = await withLuxi(this.#env, LUXI_TIMEOUT_MS, (call) => queryInstanceJobsById(call, ids));
     for (const { id, status, endedMs } of answer.kind === 'ok' ? answer.value.jobs : [])
       if (status === 'success' && endedMs !== undefined) this.#jobEnds.set(id, endedMs);
   }

@@ -3,7 +3,7 @@
 import { findNode, ganetiNameOf } from '../cluster/rules/node.ts';
 import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
-import { runHookOn } from '../ganeti/noded.ts';
+import { runHookOn } from '../ganeti/hooks.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { findRequesterOf } from '../pacemaker/fencing.ts';
 import { readRingAgeMs } from '../pacemaker/membership.ts';
@@ -38,10 +38,10 @@ export async function askForReasons(
     const [address, name] = [primaryIps.get(origin), findNode(cluster, node).pacemaker?.name];
     if (address === undefined || name === undefined) return;
     const vars = { GANETI_MAINTD_REQUEST: name, GANETI_MAINTD_MAX_AGE: String(maxAgeSeconds) };
-    const answer = await runHookOn(env, address, FENCED_HOOK, vars, TIMEOUT_MS);
+    const answer = await runHookOn({ env, address, timeoutMs: TIMEOUT_MS }, FENCED_HOOK, vars);
     if (answer.kind === 'failed')
       env.log('warning', `${origin} did not say why ${node} is fenced: ${answer.message}`);
-    else if (answer.output) reasons.set(node, answer.output);
+    else if (answer.value) reasons.set(node, answer.value);
   };
   await Promise.all(failed.map(ask));
   return reasons;

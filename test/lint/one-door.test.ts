@@ -60,7 +60,7 @@ const CALLS: readonly (readonly [RegExp, ...string[]])[] = [
     'master/maintd',
     'maintenance/rehearse',
   ],
-  [/\bcallFunction\b/, 'ganeti/needs', 'ganeti/noded', 'ganeti/noded-guests'],
+  [/\bcall(Function|Procedure)\b/, 'ganeti/hooks', 'ganeti/needs', 'ganeti/noded', 'ganeti/noded-guests'],
 ];
 
 const CODE = new Map(

@@ -15,7 +15,7 @@ import {
   UNCHANGED_FILE,
 } from '../../src/env/paths.ts';
 import type { ScriptRequest } from '../../src/ganeti/guests-hook.ts';
-import { toHookVars } from '../../src/ganeti/noded.ts';
+import { toHookVars } from '../../src/ganeti/hooks.ts';
 import { offlineNode } from '../../src/ganeti/opcodes.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 import { toJobFiles, toRapiReason } from './job-files.ts';

@@ -266,7 +266,7 @@ async function runJob(ganeti: Ganeti, task: Task, id: number): Promise<void> {
       setOpcodeStatus(ganeti, ganetiHost, id, index, 'error', encoded);
       failRemainingOpcodes(ganeti, ganetiHost, id, index);
       const job = ganetiHost.jobs.get(id);
-      const text = error instanceof OpcodeError ? describeException(...error.encoded) : String(error);
+      const text = error instanceof OpcodeError ? describeException([...error.encoded]) : String(error);
       if (job !== undefined) finishJob(ganeti, ganetiHost, job, 'error', text);
       return;
     } finally {

@@ -26,11 +26,11 @@ function ask(luxid: ClusterOnWorld, world: World, atLast: 'answers' | 'fails') {
     if (missing.length > 0 && atLast === 'fails') return [false, 'no luck'];
     return [true, [['maintd-check-post.d/ganeti-ha', 2, JSON.stringify({ missing })]]];
   };
-  return askForEquipment({ env: mortal(world.root).env, address: world.address(H2) }, PATHS, 20_000);
+  return askForEquipment({ env: mortal(world.root).env, address: world.address(H2) }, PATHS);
 }
 
 withInstance('a node is asked for the last of 1,200 paths, too', async (luxid, world) => {
-  assert.deepEqual(await ask(luxid, world, 'answers'), { missing: [LAST] });
+  assert.deepEqual(await ask(luxid, world, 'answers'), { kind: 'ok', value: { missing: [LAST] } });
 });
 
 withInstance('the question fails if the node has not looked at all paths', async (luxid, world) => {

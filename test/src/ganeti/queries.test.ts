@@ -58,7 +58,7 @@ test('each cell of a query has its own status', async () => {
   const rows = await replayed('cell-status', (call) =>
     queryTable(call, 'node', ['name', 'nosuch', 'bootid'], null),
   );
-  assert.deepEqual([rows[0]?.value('name'), rows[0]?.value('nosuch')], ['h1.lab.test', undefined]);
+  assert.deepEqual([rows[0]?.name, rows[0]?.nosuch], ['h1.lab.test', undefined]);
 });
 
 /** In the order of the fields that `queryNodes` asks for. */
@@ -83,7 +83,7 @@ for (const [title, data] of [
   test(`${title} makes the query fail`, async () => {
     const error = await queryNodes(async () => ({ data })).catch((thrown) => thrown);
     assert.ok(isProtocolError(error));
-    assert.equal(error.failure.method, 'Query');
+    assert.equal(error.method, 'Query');
   });
 }
 

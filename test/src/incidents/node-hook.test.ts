@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { chmodSync, chownSync, mkdirSync, rmSync, symlinkSync, utimesSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Env } from '../../../src/env/env.ts';
-import { toHookVars } from '../../../src/ganeti/noded.ts';
+import { toHookVars } from '../../../src/ganeti/hooks.ts';
 import {
   type CommandRequest,
   diagnoseNode,

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Env, Outcome } from '../../../src/env/env.ts';
-import { toHookVars } from '../../../src/ganeti/noded.ts';
+import { toHookVars } from '../../../src/ganeti/hooks.ts';
 import { answerGuestsRequest, reportGuests } from '../../../src/instances/node-hook.ts';
 import { formatDevice } from '../drbd/devices.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';

@@ -12,10 +12,10 @@ import { beforeListing, H2, H3, membershipOf, refuse, WEB, withInstance } from '
 
 async function observe(world: World, given: Partial<ObserveRequest> = {}): Promise<ObservedInstance> {
   const { env } = mortal(world.root);
-  const options = { connectTimeoutMs: 2_000, requestTimeoutMs: 5_000 };
+  const options = { connectMs: 2_000, requestMs: 5_000 };
   const request = { env, membership: membershipOf(), ...given };
   const done = await withLuxi(env, options, (call) => observeInstances(call, request));
-  if (done.kind === 'failed') throw done.error;
+  if (done.kind === 'failed') throw done;
   return done.value.instances.get(WEB.name) ?? assert.fail('web was not observed');
 }
 

@@ -124,7 +124,11 @@ test('an unanswered job request may have been accepted, an unanswered query chan
     ['Query', ['h3'], ['h3'], /cannot be used .*; not marked offline: h3\. /],
     ['Query', [], [], /not all jobs were checked/],
   ] as const) {
-    const timeout = new LuxiError({ kind: 'timeout', method, afterMs: 12_000 });
+    const timeout = new LuxiError(
+      'timeout',
+      `ganeti-luxid did not answer ${method} within 12000 ms.`,
+      method,
+    );
     assert.match(describeLuxidFailure(timeout, nodes, submitted), text);
   }
 });

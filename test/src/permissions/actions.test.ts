@@ -69,7 +69,7 @@ const ACTIONS: Readonly<
   endGuest: [(given) => nodes.endGuest(NODED, given, 'end-guest', guest)],
   removeVolume: [(given) => nodes.removeVolume(NODED, given, 'vg/lv'), 'person'],
   orderGuestsHook: [(given) => nodes.orderGuestsHook(NODED, given, { kind: 'end-backup', instance: 'web' })],
-  callRepairHook: [(given) => nodes.callRepairHook(NODED, given, { kind: 'run-command' }, 1)],
+  callRepairHook: [(given) => nodes.callRepairHook(NODED, given, { kind: 'run-command' })],
   loadRuleset: [(given) => firewall.loadRuleset(env, given, 'block-dead-node', '')],
   dropNodedConnections: [(given) => firewall.dropNodedConnections(env, given, [NODED.address])],
 };

@@ -83,7 +83,7 @@ describe('a reinstallation that waits in the job queue', () => {
   it('is reported if luxid rejects the cancellation', async () => {
     const { log } = await cancelled(cluster('online', WAITING), () => {
       const args = ['Job 7 not found'];
-      throw new LuxiError({ kind: 'rejected', method: 'CancelJob', className: 'JobLost', args });
+      throw new LuxiError('rejected', `ganeti-luxid refused CancelJob: JobLost: ${args}`, 'CancelJob');
     });
     assert.match(log, /could not be cancelled \(.*Job 7 not found/);
   });

@@ -120,7 +120,7 @@ function shown(attempts: Awaited<ReturnType<typeof submitAll>>): readonly unknow
 }
 
 const refused = (method: string): LuxiError =>
-  new LuxiError({ kind: 'rejected', method, className: 'GenericError', args: ['no'] });
+  new LuxiError('rejected', `ganeti-luxid refused ${method}: GenericError: no`, method);
 
 describe('several jobs', () => {
   it('are submitted in one call, and a rejected job does not block the others', async () => {
@@ -164,7 +164,7 @@ describe('several jobs', () => {
 
   it('are reported as not confirmed if luxid does not answer', async () => {
     const call: LuxiCall = async (method) => {
-      throw new LuxiError({ kind: 'closed', method, message: 'gone' });
+      throw new LuxiError('closed', 'ganeti-luxid closed the connection', method);
     };
     const attempts = await submitAll(call, ['a', 'b'].map(jobRequest));
     assert.deepEqual(
