@@ -186,7 +186,7 @@ export const STATUS_SHAPE = v.strictObject({
   last: v.array(ENTRY),
 });
 
-const CHECK_STATUS = v.picklist(['ok', 'warning', 'failed', 'unknown']);
+const CHECK_STATUS = v.picklist(['ok', 'warning', 'critical', 'unknown']);
 
 /** `gnt-ha check`. */
 export const CHECK_SHAPE = v.strictObject({

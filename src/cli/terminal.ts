@@ -28,7 +28,7 @@ export function overwriteText(text: string, terminal: Terminal | undefined): str
 
 /** The numbers of the colours red, green and yellow (ECMA-48, 8.3.117), and the words that get them. */
 const COLOURS = [
-  [31, 'down|twice|fenced|lost|unclean|NO|THEY DO NOT AGREE|FAILED|problems:'],
+  [31, 'down|twice|fenced|lost|unclean|NO|THEY DO NOT AGREE|CRITICAL|FAILED|problems:'],
   [32, 'healthy|running|protected|OK'],
   [33, 'degraded|acting|unknown|offline|drained|paused|interrupted|not protected|WARNING|UNKNOWN'],
 ] as const;

@@ -32,7 +32,7 @@ export async function benchCheck(): Promise<number> {
 
 /**
  * Prints the seconds of some checks on h1, which must be the master of a cluster that is set up. Returns whether their
- * median is within the budget. Throws if an answer is FAILED or UNKNOWN, because a check that gives up is fast.
+ * median is within the budget. Throws if an answer is CRITICAL or UNKNOWN, because a check that gives up is fast.
  */
 async function measureCheck(lab: Lab): Promise<boolean> {
   await lab.waitFor('the end of the checks of the daemon', () => isVerdictOld(lab), 120_000, 1_000);
@@ -43,7 +43,7 @@ async function measureCheck(lab: Lab): Promise<boolean> {
     const { results } = await check(lab);
     seconds.push((performance.now() - beganMs) / 1_000);
     cpuSeconds.push((await readCpuSeconds(lab)) - cpuBefore);
-    const bad = results.find(({ status }) => status === 'failed' || status === 'unknown');
+    const bad = results.find(({ status }) => status === 'critical' || status === 'unknown');
     if (bad !== undefined) throw new Error(`something else was measured: ${bad.id}: ${bad.text}`);
     await sleep(1_000);
   }

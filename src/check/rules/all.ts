@@ -59,7 +59,7 @@ export function listCauses({ results }: CheckReport): readonly Cause[] {
     return status === 'unknown' && remedy !== '' ? remedy : `${status} ${cause?.key ?? text}`;
   };
   const root =
-    problems.find(({ status }) => status === 'failed') ?? problems.find(({ id }) => id === 'failover');
+    problems.find(({ status }) => status === 'critical') ?? problems.find(({ id }) => id === 'failover');
   const groups = Map.groupBy(problems, (result) => toKey((result.isConsequence && root) || result));
   return [...groups.values()].flatMap((group) => {
     const first =
@@ -96,7 +96,7 @@ export function toVerdict(
   facts: FactsOnMaster,
   report: CheckReport,
 ): Pick<CheckVerdict, 'problems' | 'isSettled' | 'protections'> {
-  const failed = listCauses(report).filter(({ status }) => status === 'failed');
+  const failed = listCauses(report).filter(({ status }) => status === 'critical');
   // Nobody can fence the last member.
   const isAlone = listMembers(facts.snapshot).length < 2;
   const isUntold = ({ id }: Cause): boolean => {
@@ -112,7 +112,7 @@ export function toVerdict(
   const recoveries = facts.schedules.flatMap((failure) => predictRecovery(facts, failure).instances ?? []);
   const isPredicted = facts.schedules.some((failure) => predictFailure(facts, failure).risk !== undefined);
   const failsAll = report.results.some(
-    ({ id, status }) => status === 'failed' && !(isPredicted && PER_NODE.includes(id)),
+    ({ id, status }) => status === 'critical' && !(isPredicted && PER_NODE.includes(id)),
   );
   const good = isForbiddenByMode(facts.snapshot.ssconf.clusterTags, 'fence') ? 'after-recover' : 'protected';
   const due = report.results.filter(({ isDue }) => isDue);

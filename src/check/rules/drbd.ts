@@ -7,7 +7,7 @@ import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import type { Readiness } from '../node-hook.ts';
 import { RUN_SETUP, SEE_PACEMAKER } from './advice.ts';
 import type { FactsOnMaster } from './facts.ts';
-import { type Finding, failed, findWorst, ok, unknown, warning } from './finding.ts';
+import { critical, type Finding, findWorst, ok, unknown, warning } from './finding.ts';
 import { GANETI_UNREADABLE, splitAnswers } from './question.ts';
 
 /**
@@ -69,7 +69,7 @@ function assessHandler(node: string, report: DrbdReadiness, isObserving: boolean
   const fencing = listDevices(report, ({ hasPolicy }) => hasPolicy);
   const lacking = listDevices(report, ({ hasPolicy }) => !hasPolicy);
   if (helper === NO_HELPER && fencing !== '')
-    return failed(
+    return critical(
       `${fencing} on ${node} would stay suspended after a broken mirror: DRBD calls ${helper}`,
       RUN_SETUP,
     );

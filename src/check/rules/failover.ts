@@ -15,7 +15,7 @@ import {
 import { CLUSTER, STORAGE_TAG, UNPROTECTED } from '../../repair/tags.ts';
 import { SEE_LUXID, SEE_PACEMAKER } from './advice.ts';
 import type { CheckFacts, FactsOnMaster } from './facts.ts';
-import { type Finding, failed, findWorst, ok, unknown, warning } from './finding.ts';
+import { critical, type Finding, findWorst, ok, unknown, warning } from './finding.ts';
 import {
   assessCandidate,
   type Prediction,
@@ -66,7 +66,7 @@ function assessOffline(predictions: readonly Prediction[]): Finding {
   const nodes = predictions.flatMap((prediction) => prediction.nodes);
   const remedy = 'See the offline limit and the pauses in: gnt-ha status';
   const blocked = nodes.flatMap(({ node, blocked: why }) =>
-    why === undefined ? [] : { ...failed(why, remedy), cause: { key: 'blocked', subject: node } },
+    why === undefined ? [] : { ...critical(why, remedy), cause: { key: 'blocked', subject: node } },
   );
   const otherwise = predictions.some(({ problem }) => problem?.status === 'unknown')
     ? unknown('it is not known whether each failed node would be fenced', 'See the check "failover"')
@@ -99,8 +99,8 @@ function assessSuccessors(facts: FactsOnMaster): Finding {
   return (
     findWorst([
       assessCandidate(facts, ssconf.masterNode),
-      able.length === 0 && failed('no other node could take the master role', 'See the check "failover"'),
-      worst?.status === 'failed' && isOneFit ? { ...worst, status: 'warning' } : worst,
+      able.length === 0 && critical('no other node could take the master role', 'See the check "failover"'),
+      worst?.status === 'critical' && isOneFit ? { ...worst, status: 'warning' } : worst,
       remote.length > 0 &&
         warning(
           `remote nodes are master candidates, but never take the role: ${remote.join(', ')}`,
@@ -196,6 +196,6 @@ function assessMaintenance(facts: CheckFacts): Finding {
 function assessSimulations({ master: { readiness } }: FactsOnMaster): Finding {
   const { known, unresponsive } = splitAnswers(readiness);
   const files = known.flatMap(({ node, simulations }) => simulations.map((text) => `${node}: ${text}`));
-  if (files.length > 0) return failed(listSome(files, '; '), 'Remove the simulation file');
+  if (files.length > 0) return critical(listSome(files, '; '), 'Remove the simulation file');
   return unresponsive ?? ok('no node has a simulation file');
 }

@@ -14,7 +14,7 @@ import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import type { Readiness } from '../node-hook.ts';
 import { CORRECT_DEVICE } from './advice.ts';
 import { type FactsOnMaster, listMembers, type MasterFacts } from './facts.ts';
-import { type Finding, failed, findWorst, unknown, warning } from './finding.ts';
+import { critical, type Finding, findWorst, unknown, warning } from './finding.ts';
 import { splitAnswers } from './question.ts';
 
 /** Names are Pacemaker's. */
@@ -114,12 +114,12 @@ function assessSbd({ readiness, silenceRemedy }: FencingFacts, name: string): Fi
     );
   const { isRunning, device, path } = answer.sbd;
   if (!isRunning)
-    return failed(
+    return critical(
       `Pacemaker relies on sbd, which does not run on ${name}, so its instances could run twice`,
       'Run there: systemctl enable sbd. Then restart Corosync on that node',
     );
   return device === undefined
-    ? failed(
+    ? critical(
         `sbd on ${name} uses ${path}, which is not a watchdog. If that node hangs, its instances could run twice`,
         `Load the driver of its watchdog, and set SBD_WATCHDOG_DEV in ${SBD_SETTINGS}. Then restart Corosync there`,
       )
@@ -156,7 +156,7 @@ function describeMissing({ silenceRemedy }: FencingFacts, name: string, silent: 
         `the fencer of ${listSome(silent)} did not report whether it could fence ${name}`,
         silenceRemedy ?? 'Run there: systemctl status pacemaker',
       )
-    : failed(
+    : critical(
         `no other member has a fence device, or a complete level, for ${name}`,
         'If one is disabled or banned: gnt-ha cleanup. To make one: gnt-ha setup --fence AGENT',
       );
@@ -174,7 +174,7 @@ function findHarm(
   const devices = listDevices(setup, level).filter(({ agent }) => !HARMLESS_AGENTS.includes(agent));
   const [first] = devices;
   if (first !== undefined && !devices.some(cutsPower))
-    return failed(
+    return critical(
       `${first.id} does not cut the power, so the instances of ${name} could run twice`,
       CORRECT_DEVICE,
     );
@@ -189,7 +189,7 @@ function findHarm(
         ? `${id} says that ${name} is off, but it runs: the device belongs to another machine`
         : (findAmbiguousTarget(configured) ??
           findForeignBmc(name, bmcAddresses.get(id) ?? [], readiness.get(name)?.bmcAddresses ?? []));
-      return text === undefined ? undefined : failed(text, CORRECT_DEVICE);
+      return text === undefined ? undefined : critical(text, CORRECT_DEVICE);
     }),
   );
 }
@@ -215,7 +215,7 @@ function assessTrials(
   const errors = trials.flatMap(({ by, result }) => (result.kind === 'no-answer' ? [{ by, ...result }] : []));
   const [error] = errors;
   if (error !== undefined) {
-    const assess = errors.length === trials.length ? failed : warning;
+    const assess = errors.length === trials.length ? critical : warning;
     const text = `${id} does not answer ${error.by}: ${error.message}`;
     return {
       ...assess(text, 'Check its network, address and password'),
@@ -230,7 +230,7 @@ function assessTrials(
   const neededSeconds = Math.ceil(waitSeconds + (CALLS_PER_FENCING * callMs) / 1_000);
   return neededSeconds <= device.timeoutSeconds
     ? undefined
-    : failed(
+    : critical(
         `${id} needs about ${neededSeconds} s, but Pacemaker waits only ${device.timeoutSeconds} s`,
         'Raise stonith-timeout (fencing-timeout since Pacemaker 3.0.2), or pcmk_off_timeout of the device',
       );
@@ -243,5 +243,5 @@ const POWER_WAIT_SECONDS = 2;
 function joinAnswers(answers: readonly (Finding | undefined)[]): Finding | undefined {
   const worst = findWorst(answers);
   const isOneWorking = answers.some((answer) => answer === undefined || answer.status === 'warning');
-  return worst?.status === 'failed' && isOneWorking ? { ...worst, status: 'warning' } : worst;
+  return worst?.status === 'critical' && isOneWorking ? { ...worst, status: 'warning' } : worst;
 }

@@ -19,7 +19,7 @@ import type { PacemakerSetup } from '../read-cib.ts';
 import { adviseSetting, CORRECT_DEVICE, SEE_PACEMAKER } from './advice.ts';
 import { type CheckFacts, type FactsOnMaster, listPacemakerNodes } from './facts.ts';
 import { collectFencingFacts, type FencingPlan, planFencing } from './fencing-plan.ts';
-import { type Finding, failed, findWorst, ok, unknown, warning, warningUnlessAccepted } from './finding.ts';
+import { critical, type Finding, findWorst, ok, unknown, warning, warningUnlessAccepted } from './finding.ts';
 import { CIB_UNREADABLE, hasCode, noPacemaker, onMaster, type Question, selectProblems } from './question.ts';
 
 const NO_STARTUP_FENCING = warning(
@@ -44,7 +44,7 @@ export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
     const remedy = 'Switch it on: gnt-ha setup --fence AGENT';
     return facts.snapshot.settings.evidence === 'lost'
       ? warning('fencing is off, and failovers are allowed without it, so an instance may run twice', remedy)
-      : failed('fencing is off, so no dead node is marked offline', remedy);
+      : critical('fencing is off, so no dead node is marked offline', remedy);
   },
   'fencing-device': withPlans(assessDevices),
   'fencing-answer': withPlans(assessAnswers),
@@ -94,7 +94,7 @@ function assessDevices({ plans, setup: { fencing }, master: { bmcAddresses } }: 
   const shared = findSharedTarget(aimed);
   return (
     findWorst([
-      shared !== undefined && failed(shared, CORRECT_DEVICE),
+      shared !== undefined && critical(shared, CORRECT_DEVICE),
       ...[...plans.values()].map(({ deviceProblem }) => deviceProblem),
     ]) ?? ok('another member could cut the power of each node')
   );
@@ -142,7 +142,7 @@ function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup,
   const { fencing } = setup;
   const hasty = nodes.flatMap(({ name }) => (canHoldFencing(fencing, name) ? [] : [name]));
   if (hasty.length < nodes.length && setup.givesUpFencing)
-    return failed(
+    return critical(
       'Pacemaker gives up a fencing that a pause holds back, so a dead node would stay unfenced after the pause',
       adviseSetting(`set ${MAX_ATTEMPTS.property}=${MAX_ATTEMPTS.value}`),
     );
@@ -196,7 +196,7 @@ function assessLastFencing(state: ClusterState, { snapshot }: CheckFacts): Findi
   if (bad !== undefined) {
     const text = `the last fencing of ${bad.target} failed, ${when(bad.completedMs)}${bad.exitReason === undefined ? '' : `: ${bad.exitReason}`}`;
     return isAwaited(bad)
-      ? failed(
+      ? critical(
           `${text}; nothing of that node is recovered without a fencing`,
           adviseFencingByHand(bad.target),
         )

@@ -1,14 +1,15 @@
 // The findings of `gnt-ha check`, and how several are joined into one.
 
 import { listSome } from '../../env/format.ts';
+import type { Health } from '../../health/rules/health.ts';
 import { RUN_SETUP } from './advice.ts';
 import type { CheckFacts } from './facts.ts';
 
 /**
- * `failed`: the next failure would not be handled. `warning`: it would, but later or not completely. `unknown`: it
+ * `critical`: the next failure would not be handled. `warning`: it would, but later or not completely. `unknown`: it
  * could not be found out.
  */
-export type CheckStatus = 'ok' | 'warning' | 'failed' | 'unknown';
+export type CheckStatus = Health;
 
 export interface Finding {
   readonly status: CheckStatus;
@@ -26,7 +27,7 @@ export interface Finding {
 }
 
 /** The worst first, in the order of Nagios plugins. */
-export const PROBLEMS = ['failed', 'warning', 'unknown'] as const;
+export const PROBLEMS = ['critical', 'warning', 'unknown'] as const;
 
 /** Joins the worst of these findings into one, with the first remedy. Undefined if none is a problem. */
 export function findWorst(findings: readonly (Finding | false | undefined)[]): Finding | undefined {
@@ -69,8 +70,8 @@ export function warningUnlessAccepted(
     : warning(text, `${remedy}. To accept it: gnt-cluster add-tags ${tag}`);
 }
 
-export function failed(text: string, remedy: string): Finding {
-  return { status: 'failed', text, remedy };
+export function critical(text: string, remedy: string): Finding {
+  return { status: 'critical', text, remedy };
 }
 
 export function unknown(text: string, remedy: string): Finding {

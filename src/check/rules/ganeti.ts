@@ -12,8 +12,8 @@ import { assessLookups } from './dns.ts';
 import { assessDrbd } from './drbd.ts';
 import type { CheckFacts, FactsOnMaster, FoundFilter } from './facts.ts';
 import {
+  critical,
   type Finding,
-  failed,
   findWorst,
   needsSetup,
   ok,
@@ -65,7 +65,7 @@ function assessQueue(facts: FactsOnMaster): Finding {
     findWorst([
       filter.kind === 'known' && filter.value ? assessFilter(filter.value) : undefined,
       trialJob?.kind === 'known' ? assessTrialJob(trialJob.value) : undefined,
-      stalled && failed(formatProblem(stalled), ''),
+      stalled && critical(formatProblem(stalled), ''),
       ...[trialJob, queue, filter].map(
         (answer) => answer?.kind === 'unknown' && unknown(answer.message, SEE_LUXID),
       ),
@@ -79,7 +79,7 @@ function assessFilter({ uuid, action, isCertain }: FoundFilter): Finding {
     return unknown(`the job filter ${uuid} (${action}) may match the jobs after a failure`, remedy);
   return action === 'RATE_LIMIT'
     ? warning(`the job filter ${uuid} slows down the jobs after a failure`, remedy)
-    : failed(`the job filter ${uuid} (${action}) holds back the jobs after a failure`, remedy);
+    : critical(`the job filter ${uuid} (${action}) holds back the jobs after a failure`, remedy);
 }
 
 function assessTrialJob(outcome: JobOutcome): Finding | undefined {
@@ -90,12 +90,12 @@ function assessTrialJob(outcome: JobOutcome): Finding | undefined {
     case 'unfinished':
       // A job that luxid has started may only be slow, as beside a backup.
       return outcome.status === 'queued'
-        ? failed('a test job is still queued, although slots are free', remedy)
+        ? critical('a test job is still queued, although slots are free', remedy)
         : unknown(`a test job is still ${outcome.status}`, 'See: gnt-job list --running');
     case 'failed':
-      return failed(`a test job failed: ${outcome.error}`, remedy);
+      return critical(`a test job failed: ${outcome.error}`, remedy);
     case 'gone':
-      return failed('luxid has lost a job that it had accepted', remedy);
+      return critical('luxid has lost a job that it had accepted', remedy);
     default:
       return outcome satisfies never;
   }
@@ -123,7 +123,7 @@ function assessClocks({ master: { nodes } }: FactsOnMaster): Finding {
   const skewText = listSome(skewed.map(({ node, clockMs }) => `${node} ${Math.round(clockMs / 1000)} s`));
   const remedy = `Check the time synchronization on ${nameNodes(skewed)}: timedatectl`;
   return skewed.some(({ clockMs }) => Math.abs(clockMs) > MAX_SKEW_MS)
-    ? failed(`clocks differ from the master's by more than Ganeti accepts: ${skewText}`, remedy)
+    ? critical(`clocks differ from the master's by more than Ganeti accepts: ${skewText}`, remedy)
     : warning(`clocks differ from the master's: ${skewText}`, remedy);
 }
 
@@ -140,10 +140,10 @@ function assessCertificates({ certificates, master, snapshot: { nowMs } }: Check
     const days = Math.floor((endsMs - nowMs) / DAY_MS);
     const text = days < 0 ? `${file} has expired` : `${file} expires in ${formatCount(days, 'day')}`;
     const remedy = file.endsWith('rapi.pem') ? RENEW.rapi : RENEW.cluster;
-    return days < WARN_DAYS && (days < FAIL_DAYS ? failed : warning)(text, remedy);
+    return days < WARN_DAYS && (days < FAIL_DAYS ? critical : warning)(text, remedy);
   });
   const ofNodes = known.map(({ node, certificate }) => {
-    const assess = certificate?.level === 'error' ? failed : warning;
+    const assess = certificate?.level === 'error' ? critical : warning;
     return certificate && assess(`${node}: ${certificate.text}`, RENEW.nodes);
   });
   const problem = findWorst([...shared, ...ofNodes, unresponsive]);
@@ -163,9 +163,10 @@ function assessVersions({ master, fencing }: FactsOnMaster): Finding {
   const { known, unresponsive } = splitAnswers(master.nodes);
   const hooks = splitAnswers(master.readiness);
   const old = known.find(({ release }) => Number.parseInt(release, 10) < OLDEST_GANETI);
-  if (old) return failed(`Ganeti ${old.release} on ${old.node} is too old`, 'Upgrade Ganeti to 3.0 or later');
+  if (old)
+    return critical(`Ganeti ${old.release} on ${old.node} is too old`, 'Upgrade Ganeti to 3.0 or later');
   const bare = nameNodes(known.filter(({ programSize }) => programSize === 'missing'));
-  if (bare !== '') return failed(`ganeti-ha is not installed on ${bare}`, 'Install the package there');
+  if (bare !== '') return critical(`ganeti-ha is not installed on ${bare}`, 'Install the package there');
   const featureSets = fencing.kind === 'known' ? [...fencing.report.featureSets] : [];
   const pacemakers = featureSets.map(([node, featureSet]) => ({ node, featureSet }));
   return (
@@ -214,7 +215,7 @@ function findMissedSetup(known: readonly (Readiness & { node: string })[]): Find
 function assessTags(facts: CheckFacts): Finding {
   const notAscii = facts.master?.needs?.notAscii ?? [];
   if (notAscii.length > 0)
-    return failed(
+    return critical(
       `Ganeti's configuration has non-ASCII characters, so jobs and master failovers fail: ${listSome(notAscii)}`,
       'Back up config.data, stop the master role, and remove them from that file on all master candidates',
     );

@@ -11,7 +11,7 @@ import { COROSYNC_CONF } from '../../pacemaker/corosync-conf.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 import { adviseSetting, RUN_SETUP, SEE_COROSYNC } from './advice.ts';
 import type { CheckFacts } from './facts.ts';
-import { type Finding, failed, findWorst, ok, unknown, warning } from './finding.ts';
+import { critical, type Finding, findWorst, ok, unknown, warning } from './finding.ts';
 import { assessLinks } from './links.ts';
 import {
   CIB_UNREADABLE,
@@ -44,25 +44,25 @@ function findUnmanaged({ placement, snapshot }: CheckFacts): Finding | undefined
   if (instance === undefined || isInMaintenanceMode(snapshot.cluster)) return undefined;
   const { id, nodes } = instance;
   if (instance.blocked)
-    return failed(
+    return critical(
       `the stop of ${[id, ...nodes].join(' on ')} has failed`,
       'To try the agent again now: gnt-ha cleanup',
     );
-  return failed(`Pacemaker does not manage ${[id, ...nodes].join(' on ')}`, RUN_CLEANUP);
+  return critical(`Pacemaker does not manage ${[id, ...nodes].join(' on ')}`, RUN_CLEANUP);
 }
 
 function assessAgents({ agents }: PacemakerSetup): Finding {
   const nodes = agents.filter(({ type }) => type === 'ganeti-node');
   const masters = agents.filter(({ type }) => type.startsWith('ganeti-master'));
   const [node] = nodes;
-  if (node === undefined) return failed('there is no resource ganeti-node', RUN_SETUP);
-  if (masters.length === 0) return failed('there is no resource ganeti-master', RUN_SETUP);
+  if (node === undefined) return critical('there is no resource ganeti-node', RUN_SETUP);
+  if (masters.length === 0) return critical('there is no resource ganeti-master', RUN_SETUP);
   const duplicates = [nodes, masters].find(({ length }) => length > 1)?.map(({ id }) => id);
   if (duplicates !== undefined)
-    return failed(`the resources ${duplicates.join(' and ')} are duplicates`, 'Delete all but one of them');
+    return critical(`the resources ${duplicates.join(' and ')} are duplicates`, 'Delete all but one of them');
   return node.cloned
     ? ok('ganeti-node and the master role are configured')
-    : failed(`${node.id} runs on one node only`, `Make it a clone: see ${DOCS_DIR}/configure.md`);
+    : critical(`${node.id} runs on one node only`, `Make it a clone: see ${DOCS_DIR}/configure.md`);
 }
 
 /** A cluster with remote nodes must not use Pacemaker's notifications. `NO_NOTIFY_CONFIGURATION` says why. */
@@ -81,7 +81,8 @@ function assessNotify({ agents, hasRemoteNodes }: PacemakerSetup): Finding {
 
 function assessTimeouts({ agents, neverRetried }: PacemakerSetup): Finding {
   const ofAgents = agents.map(({ primitive, type, monitored, short }) => {
-    if (!monitored) return failed(`${primitive} has no monitor`, adviseSetting('add one with interval=20s'));
+    if (!monitored)
+      return critical(`${primitive} has no monitor`, adviseSetting('add one with interval=20s'));
     if (!short) return unknown(`the metadata of ${type} cannot be read`, 'Install ganeti-ha again');
     const texts = short.map((op) => `${op.operation} ${op.seconds} s instead of ${op.neededSeconds} s`);
     const text = `timeouts of ${primitive} are too short: ${texts.join(', ')}`;
@@ -136,11 +137,11 @@ function assessQuorum(facts: CheckFacts): Finding {
     away.length > 0
       ? `Bring back ${away.join(', ')}`
       : `Add a node, set two_node, or start the quorum device: see ${DOCS_DIR}/two-nodes.md`;
-  if (!answer.state.quorum) return failed('this partition has no quorum', remedy);
+  if (!answer.state.quorum) return critical('this partition has no quorum', remedy);
   const mayFail = countTolerableFailures(votes, snapshot.cluster, off);
   if (mayFail === null) return unknown('Corosync does not report its votes', SEE_COROSYNC);
   return mayFail === 0
-    ? failed('if one more node fails, quorum is lost', remedy)
+    ? critical('if one more node fails, quorum is lost', remedy)
     : ok(`there is quorum, also after the loss of ${formatCount(mayFail, 'more node')}`);
 }
 
@@ -150,13 +151,13 @@ function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
   const edit = (setting: string): string =>
     `Set ${setting} in the section quorum of ${COROSYNC_CONF} on all nodes. Then restart Corosync on one node after the other`;
   if (nodes > 2 && twoNode)
-    return failed(`two_node is set, but there are ${nodes} nodes`, edit('two_node: 0'));
+    return critical(`two_node is set, but there are ${nodes} nodes`, edit('two_node: 0'));
   if (nodes !== 2) return ok('not a cluster of two nodes');
   if (setup === undefined) return CIB_UNREADABLE;
   // With a shared disk, sbd does not reset a single node.
   const hasSbdDisk = setup.fencing.devices.some(({ agent }) => agent.endsWith('sbd'));
   if (twoNode && setup.fencing.hasWatchdog && !hasSbdDisk)
-    return failed(
+    return critical(
       'with two_node and a watchdog, the second node resets itself when the first one dies',
       'Add a quorum device: gnt-ha setup --qdevice HOST',
     );
@@ -178,7 +179,7 @@ function assessNames(facts: CheckFacts): Finding {
   const [first] = wrong;
   return first === undefined
     ? ok('each Ganeti node is one node in Pacemaker')
-    : failed(wrong.map(({ text }) => text).join('; '), first.remedy);
+    : critical(wrong.map(({ text }) => text).join('; '), first.remedy);
 }
 
 function assessMaster(facts: CheckFacts): Finding {
@@ -199,7 +200,7 @@ function assessMaster(facts: CheckFacts): Finding {
 function assessPause(facts: CheckFacts): Finding {
   const { cluster, overrides } = facts.snapshot;
   if (isInMaintenanceMode(cluster))
-    return failed('the cluster is in maintenance mode, so no node is fenced', 'To end it: gnt-ha cleanup');
+    return critical('the cluster is in maintenance mode, so no node is fenced', 'To end it: gnt-ha cleanup');
   if (overrides.kind === 'unknown') return unknown(overrides.message, 'See: gnt-ha pause --list');
   return selectProblems(facts, hasCode('GNH320'), () => true) ?? ok('no pause, no maintenance mode');
 }

@@ -23,7 +23,7 @@ import {
   type SimulatedFailure,
 } from './facts.ts';
 import { collectFencingFacts, planFencing } from './fencing-plan.ts';
-import { type Finding, failed as failure, findWorst, unknown, warning } from './finding.ts';
+import { critical, type Finding, findWorst, unknown, warning } from './finding.ts';
 import { GANETI_UNREADABLE, hasCode, splitAnswers } from './question.ts';
 
 /** Names are Ganeti's. */
@@ -57,7 +57,7 @@ export function predictFailure(facts: FactsOnMaster, { failed, schedule }: Simul
   const { snapshot, votes } = facts;
   const gone = [...failed, ...listMayBeOff(snapshot)];
   if (votes.kind === 'known' && !keepsQuorumWithout(votes, snapshot.cluster, gone)) {
-    const problem = failure(`without ${failed.join(', ')} there is no quorum`, 'See the check "quorum"');
+    const problem = critical(`without ${failed.join(', ')} there is no quorum`, 'See the check "quorum"');
     return predictNothing(failed, problem, 'no-quorum');
   }
   const fenced = failed.map((node) => predictFencing(facts, { failed, schedule }, node));
@@ -117,7 +117,7 @@ function predictFencing(
   const unfenced = (problem: Finding | undefined): Fenced => ({ node, fencedBy: [], devices: [], problem });
   const { state, pacemaker: target } = findNode(cluster, node);
   if (target?.online !== true || target.pending || state !== 'member') {
-    const report = listMayBeOff(snapshot).includes(node) ? warning : failure;
+    const report = listMayBeOff(snapshot).includes(node) ? warning : critical;
     return unfenced(
       report(
         `Pacemaker does not run on ${node}, so it would not notice a failure there`,
@@ -130,7 +130,7 @@ function predictFencing(
   if (answer.kind === 'ok' && !answer.state.stonithEnabled && snapshot.settings.evidence === 'lost')
     return unfenced(undefined);
   if (!schedule.fenced.includes(target.name) || target.maintenance || setup === undefined)
-    return unfenced(failure(`Pacemaker would not fence ${node}`, SEE_SETTINGS));
+    return unfenced(critical(`Pacemaker would not fence ${node}`, SEE_SETTINGS));
   const failing = failed.flatMap((name) => findNode(cluster, name).pacemaker?.name ?? []);
   const { by, devices, deviceProblem, answerProblem } = planFencing(
     collectFencingFacts(facts, setup.fencing),
@@ -141,7 +141,7 @@ function predictFencing(
   if (worst !== undefined && worst.status !== 'warning')
     return unfenced({
       ...worst,
-      text: `the fencing of ${node} ${worst.status === 'failed' ? 'would' : 'may'} fail: ${worst.text}`,
+      text: `the fencing of ${node} ${worst.status === 'critical' ? 'would' : 'may'} fail: ${worst.text}`,
     });
   return {
     node,
@@ -188,7 +188,7 @@ function predictMaster(
   const next = ganetiNameOf(after.cluster, name);
   const none = (why: string, remedy: string) => ({
     master: null,
-    problem: failure(`without ${failed.join(', ')} there would be no master: ${why}`, remedy),
+    problem: critical(`without ${failed.join(', ')} there would be no master: ${why}`, remedy),
   });
   if (next === undefined || failed.includes(next) || more.length > 0) {
     const successors = successorsOf(ssconf, cluster, facts.placement);
@@ -202,7 +202,7 @@ function predictMaster(
   if (!schedule.withNodeRole.includes(name ?? ''))
     return {
       master: next,
-      problem: failure(
+      problem: critical(
         `ganeti-node would not run on the master ${next}, so no node would be marked offline`,
         SEE_SETTINGS,
       ),
@@ -211,7 +211,7 @@ function predictMaster(
   const vote = decideNoVoting(cluster, ssconf, next);
   if (vote.kind === 'refused') return none(vote.reason.text, 'See: gnt-ha status');
   const unfit = assessCandidate(facts, next);
-  if (unfit?.status === 'failed')
+  if (unfit?.status === 'critical')
     return none(`Pacemaker would choose ${next}, but ${unfit.text}`, unfit.remedy);
   const lostVote = predictLostVote(after);
   if (lostVote !== undefined) return none(lostVote.what, lostVote.remedy);
@@ -222,7 +222,7 @@ function predictMaster(
 export function assessCandidate({ snapshot, master }: FactsOnMaster, node: string): Finding | undefined {
   const { readiness, needs } = master;
   if (!snapshot.ssconf.masterCandidates.includes(node))
-    return failure(`${node} is not a master candidate`, 'See the check "constraints"');
+    return critical(`${node} is not a master candidate`, 'See the check "constraints"');
   const answer = readiness.get(node) ?? { kind: 'unknown', message: 'it was not asked' };
   if (answer.kind === 'unknown') return unknown(`${node}: ${answer.message}`, adviseSilent([answer]));
   if (needs === undefined) return GANETI_UNREADABLE;
@@ -231,12 +231,12 @@ export function assessCandidate({ snapshot, master }: FactsOnMaster, node: strin
   const [obstacle] = [...obstacles, ...missing.map((path) => `has no ${path}`)];
   if (obstacle !== undefined)
     return {
-      ...failure(`${node} ${obstacle}`, `Fix this on ${node}. Then run: gnt-cluster verify`),
+      ...critical(`${node} ${obstacle}`, `Fix this on ${node}. Then run: gnt-cluster verify`),
       cause: { key: obstacle, subject: node },
     };
   if (serial < needs.serial)
     return {
-      ...failure(`${node} has an old copy of Ganeti's configuration`, 'Run: gnt-cluster redist-conf'),
+      ...critical(`${node} has an old copy of Ganeti's configuration`, 'Run: gnt-cluster redist-conf'),
       fix: ['gnt-cluster', 'redist-conf'],
     };
   if (doubts.length > 0)
@@ -254,7 +254,7 @@ export function assessCandidate({ snapshot, master }: FactsOnMaster, node: strin
   const { cause, remedy } = explainSilence(silent);
   const detail =
     cause === undefined ? ` on ${listSome(silent.map(({ peer }) => peer))}` : `, because ${cause}`;
-  return failure(`${node} would get no answer from ConfD${detail}`, remedy);
+  return critical(`${node} would get no answer from ConfD${detail}`, remedy);
 }
 
 /** Three answers need the plan for each failure, and all plans of 32 nodes take half a second. Inner key: the failure. */

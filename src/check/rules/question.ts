@@ -6,7 +6,7 @@ import { formatProblem, type Problem } from '../../ocf/result.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 import { adviseSilent, SEE_PACEMAKER } from './advice.ts';
 import { type Answer, type CheckFacts, type FactsOnMaster, isOnMaster } from './facts.ts';
-import { type Finding, failed, findWorst, unknown, warning } from './finding.ts';
+import { critical, type Finding, findWorst, unknown, warning } from './finding.ts';
 
 /** Undefined: only the master can answer. */
 export type Question = (facts: CheckFacts) => Finding | undefined;
@@ -42,7 +42,7 @@ export function selectProblems(
 ): Finding | undefined {
   return findWorst(
     problems.filter(isSelected).map((problem) => ({
-      ...(isFatal(problem) ? failed : warning)(formatProblem(problem), ''),
+      ...(isFatal(problem) ? critical : warning)(formatProblem(problem), ''),
       ...(problem.node !== undefined && { cause: { key: problem.code, subject: problem.node } }),
     })),
   );

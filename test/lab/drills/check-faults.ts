@@ -75,19 +75,19 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     id: 'fencing-enabled',
-    status: 'failed',
+    status: 'critical',
     make: 'pcs property set stonith-enabled=false',
     mend: 'pcs property set stonith-enabled=true',
   },
   {
     id: 'fencing-device',
-    status: 'failed',
+    status: 'critical',
     make: 'pcs constraint location fence-h3 avoids h1 h2',
     mend: 'pcs constraint remove location-fence-h3-h1--INFINITY location-fence-h3-h2--INFINITY',
   },
   {
     id: 'fencing-answer',
-    status: 'failed',
+    status: 'critical',
     make: 'pcs stonith update fence-h3 username=wrong',
     mend: 'pcs stonith update fence-h3 username=u; crm_resource --cleanup',
   },
@@ -100,7 +100,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     id: 'fencing-device',
-    status: 'failed',
+    status: 'critical',
     // The fencers take the deletion of an operation for that of its device, which crm_mon still shows as started.
     title: 'a device that the fencers have forgotten',
     make: `cibadmin --delete --xpath '//primitive[@id="fence-h3"]/operations'`,
@@ -148,7 +148,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     id: 'agents',
-    status: 'failed',
+    status: 'critical',
     make: 'pcs resource create second ocf:ganeti:ganeti-node --disabled',
     mend: 'pcs resource delete second',
   },
@@ -195,44 +195,44 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     id: 'two-nodes',
-    status: 'failed',
+    status: 'critical',
     make: "sed -i.good 's/^quorum {/&\\n  two_node: 1/' /etc/corosync/corosync.conf",
     mend: 'mv /etc/corosync/corosync.conf.good /etc/corosync/corosync.conf',
   },
   {
     id: 'names',
-    status: 'failed',
+    status: 'critical',
     make: 'crm_attribute --node h3 --name ganeti-name --update h2.lab.test',
     mend: 'crm_attribute --node h3 --name ganeti-name --delete',
   },
   {
     id: 'successor',
-    status: 'failed',
+    status: 'critical',
     make: 'pcs resource ban ganeti-master h2; pcs resource ban ganeti-master h3',
     mend: 'pcs resource clear ganeti-master',
   },
   {
     id: 'master',
-    status: 'failed',
+    status: 'critical',
     make: `pcs resource ban ganeti-master h2; pcs resource ban ganeti-master h3
       pcs resource disable ganeti-master; crm_resource --wait`,
     mend: 'pcs resource enable ganeti-master; crm_resource --wait; pcs resource clear ganeti-master',
   },
   {
     id: 'pause',
-    status: 'failed',
+    status: 'critical',
     make: 'gnt-ha pause --reason drill',
     mend: 'gnt-ha resume --all',
   },
   {
     id: 'job-queue',
-    status: 'failed',
+    status: 'critical',
     make: 'gnt-cluster queue drain',
     mend: 'gnt-cluster queue undrain',
   },
   {
     id: 'maintenance-daemon',
-    status: 'failed',
+    status: 'critical',
     make: 'pcs resource unmanage ganeti-master --monitor; kill "$(cut -d" " -f1 /run/ganeti-ha/maintd.pid)"',
     mend: 'pcs resource manage ganeti-master --monitor',
   },
@@ -249,14 +249,14 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     id: 'clocks',
-    status: 'failed',
+    status: 'critical',
     make: runOn(
       'h3',
       `sed -i.good 's/SplitTime(time.time())/SplitTime(time.time() + 200)/' ${BACKEND}; ${restartNoded}`,
     ),
     mend: runOn('h3', `mv ${BACKEND}.good ${BACKEND}; ${restartNoded}`),
   },
-  { id: 'certificates', status: 'failed', make: certificate(5), mend: `cp -p /root/rapi.pem ${RAPI}` },
+  { id: 'certificates', status: 'critical', make: certificate(5), mend: `cp -p /root/rapi.pem ${RAPI}` },
   {
     id: 'versions',
     status: 'warning',
@@ -280,21 +280,21 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     id: 'failover',
-    status: 'failed',
+    status: 'critical',
     title: 'a rule that keeps the role on its node',
     make: `cibadmin -C -o constraints -X '<rsc_location id="stay" rsc="ganeti-master"><rule id="stay-r" score="-INFINITY"><expression id="stay-e" attribute="#uname" operation="ne" value="h1"/></rule></rsc_location>'`,
     mend: `cibadmin -D -X '<rsc_location id="stay"/>'`,
   },
   {
     id: 'fencing-device',
-    status: 'failed',
+    status: 'critical',
     title: "a device with another node's BMC",
     make: setOption('fence-h3', 'ipport', '9622'),
     mend: setOption('fence-h3', 'ipport', '9623'),
   },
   {
     id: 'failover',
-    status: 'failed',
+    status: 'critical',
     title: 'nodes that are too small for the role',
     make: 'crm_attribute -z -N h1 -n cpu -v 2; crm_resource -z -r ganeti-master -p cpu -v 1; crm_attribute -n placement-strategy -v utilization',
     mend: 'crm_attribute -n placement-strategy -D',
@@ -308,7 +308,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     id: 'fencing-device',
-    status: 'failed',
+    status: 'critical',
     title: 'a device of a machine that is off',
     make: async (lab) => {
       await runOn('h1 h2 h3', SPARE_AGENT)(lab);
@@ -318,7 +318,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     id: 'failover',
-    status: 'failed',
+    status: 'critical',
     title: 'candidates with a short host name',
     make: runOn(
       'h2 h3',
@@ -345,7 +345,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     id: 'fencing-answer',
-    status: 'failed',
+    status: 'critical',
     title: 'a password that only the node itself has',
     make: runOn('h1 h2', `mv ${BMC_PASSWORD_FILE} /root/moved`),
     mend: async (lab) => {
@@ -355,7 +355,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     id: 'job-queue',
-    status: 'failed',
+    status: 'critical',
     title: 'a queue in which no job starts',
     make: `mv ${JOB_PROGRAM} /root/moved`,
     mend: `mv /root/moved ${JOB_PROGRAM}`,
@@ -369,13 +369,13 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     id: 'offline',
-    status: 'failed',
+    status: 'critical',
     make: 'gnt-cluster add-tags ocf:node-offline:max:0',
     mend: 'gnt-cluster remove-tags ocf:node-offline:max:0',
   },
   {
     id: 'simulations',
-    status: 'failed',
+    status: 'critical',
     make: runOn('h2 h3', `touch ${SIMULATE_DIR}/ganeti-master.start-fails`),
     mend: runOn('h2 h3', `rm ${SIMULATE_DIR}/*`),
   },
@@ -387,7 +387,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     id: 'quorum',
-    status: 'failed',
+    status: 'critical',
     title: 'more expected votes than there are nodes',
     make: 'corosync-quorumtool -e 5',
     mend: 'corosync-quorumtool -e 3',

@@ -33,7 +33,7 @@ for (const { id, status, title = 'its fault', make, mend } of FAULTS)
     try {
       const { results } = await waitForLine(lab, id, status);
       fine = results.flatMap((result) => (result.status === 'ok' ? [result.id] : []));
-      if (status === 'failed') assert.notEqual((await readStatus(lab)).health, 'ok');
+      if (status === 'critical') assert.notEqual((await readStatus(lab)).health, 'ok');
     } finally {
       await apply(mend);
     }

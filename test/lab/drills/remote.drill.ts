@@ -183,7 +183,7 @@ async function removeAndUndo(lab: Lab): Promise<void> {
   const plan = await run(lab, master, 'gnt-ha setup --dry-run; [ $? = 4 ]');
   assert.match(plan, /crm_node --force --remove h6/);
   assert.doesNotMatch(plan, /--allow-create/, 'nothing is configured again');
-  // With a member offline the check at the end has FAILED.
+  // With a member offline the check at the end is CRITICAL.
   await run(lab, master, 'gnt-ha setup --yes; [ $? = 2 ]');
   assert.doesNotMatch(await lab.crmMon(master), /<node name="h6"|fence-h6/);
   assert.match(await run(lab, master, 'gnt-ha setup --undo --yes'), /^Done/m);

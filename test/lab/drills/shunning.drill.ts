@@ -193,6 +193,6 @@ test('fence_ganeti, setup and check refuse shunning, also behind a script', asyn
   await onMaster('pcs', 'property', 'set', 'stonith-enabled=true');
   assert.match(
     (await run('gnt-ha', 'check')).stdout,
-    /^FAILED +fencing-.*(is no fencing|no other member has)/m,
+    /^CRITICAL +fencing-.*(is no fencing|no other member has)/m,
   );
 });

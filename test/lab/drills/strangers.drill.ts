@@ -107,7 +107,7 @@ drill('a tag that is not ASCII is named, and the documented steps remove it', as
   await waitUntilReady(lab);
   await lab.exec('h1', 'gnt-instance add-tags menu café', { check: false });
   const { status, results } = await check(lab);
-  assert.equal(status, 'failed');
+  assert.equal(status, 'critical');
   assert.match(results.find(({ id }) => id === 'tags')?.text ?? '', /not ASCII.*caf/);
   await lab.exec('h1', 'pcs resource disable ganeti-master --wait', LONG);
   await lab.exec('h1', '/usr/lib/ganeti/daemon-util stop-master', LONG);

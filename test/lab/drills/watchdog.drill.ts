@@ -166,7 +166,7 @@ testInLab(
       await addQuorumDevice(lab);
       await restartSecondNode(lab);
       await lab.exec('h3', 'systemctl stop corosync-qnetd');
-      await waitForLine(lab, 'quorum', 'failed');
+      await waitForLine(lab, 'quorum', 'critical');
       await lab.exec('h3', 'systemctl start corosync-qnetd');
       await waitUntilReady(lab);
       assertNeverAway(client, 'shop');

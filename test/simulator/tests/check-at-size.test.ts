@@ -67,12 +67,12 @@ describe('gnt-ha check with 32 nodes', () => {
 
   it('finds the one member that Pacemaker would not fence', async () => {
     const { output } = await check(NODES, '0s maintenance h12');
-    assert.match(output, /^FAILED +failover.* Pacemaker would not fence h12\.lab\.test$/m);
+    assert.match(output, /^CRITICAL +failover.* Pacemaker would not fence h12\.lab\.test$/m);
   });
 
   it('finds that no node would take the role of the master', async () => {
     const bans = Array.from({ length: 9 }, (_, index) => `0s ban ganeti-master h${index + 2}`);
     const { output } = await check(NODES, bans.join('\n'));
-    assert.match(output, /^FAILED +failover.* without h1\.lab\.test there would be no master/m);
+    assert.match(output, /^CRITICAL +failover.* without h1\.lab\.test there would be no master/m);
   });
 });

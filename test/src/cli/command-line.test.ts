@@ -56,7 +56,9 @@ test('a wrong command line exits with 64, or with 2 for repair and harep', async
 });
 
 test('setup ends with 0 only if its check has found at most warnings', () => {
-  const codes = (['ok', 'warning', 'failed', 'unknown'] as const).map((status) => exitCodeAfter({ status }));
+  const codes = (['ok', 'warning', 'critical', 'unknown'] as const).map((status) =>
+    exitCodeAfter({ status }),
+  );
   assert.deepEqual([...codes, exitCodeAfter(undefined)], [0, 0, 2, 3, 3]);
 });
 

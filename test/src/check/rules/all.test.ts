@@ -337,22 +337,27 @@ const PROMOTABLE = setup({
 /** One change of the healthy cluster, the resulting status, and the only questions that get it in place of OK. */
 const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['no change', {}, 'ok'],
-  ['an instance that runs twice', reporting('GNH430'), 'failed', 'maintenance-daemon'],
+  ['an instance that runs twice', reporting('GNH430'), 'critical', 'maintenance-daemon'],
   ['an instance that is down', reporting('GNH433'), 'warning', 'maintenance-daemon'],
-  ['a daemon that is stuck', reporting('GNH409'), 'failed', 'maintenance-daemon'],
-  ['a daemon that restarts often', reporting('GNH409'), 'failed', 'maintenance-daemon'],
+  ['a daemon that is stuck', reporting('GNH409'), 'critical', 'maintenance-daemon'],
+  ['a daemon that restarts often', reporting('GNH409'), 'critical', 'maintenance-daemon'],
   ['a daemon that is switched off', reporting('GNH415'), 'warning', 'maintenance-daemon instances'],
   ['a remote node', REMOTE, 'ok'],
-  ['a remote node without a connection', withRemote(false), 'failed', 'failover'],
+  ['a remote node without a connection', withRemote(false), 'critical', 'failover'],
   ['a remote node that is a candidate', withRemote(true, NODES), 'warning', 'successor'],
-  ['a remote node as the only other candidate', withRemote(true, ['a', 'c']), 'failed', 'successor failover'],
+  [
+    'a remote node as the only other candidate',
+    withRemote(true, ['a', 'c']),
+    'critical',
+    'successor failover',
+  ],
   [
     'a device that only a remote node may use',
     { ...REMOTE, ...answering('a', { usable: { b: [], c: ['fence-c'] } }) },
-    'failed',
+    'critical',
     NO_FENCING,
   ],
-  ['fencing off', pacemaker({ stonithEnabled: false }), 'failed', 'fencing-enabled'],
+  ['fencing off', pacemaker({ stonithEnabled: false }), 'critical', 'fencing-enabled'],
   ['no answer of crm_mon about devices', { fencing: NO_REPLY }, 'unknown', 'fencing-answer versions'],
   [
     'no answer of the fencers',
@@ -392,13 +397,13 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'dns',
   ],
   ['a node that does not say which names need DNS', answering('b', { lookups: undefined }), 'unknown', 'dns'],
-  ['a node without a device', fencingOfB([]), 'failed', NO_FENCING],
+  ['a node without a device', fencingOfB([]), 'critical', NO_FENCING],
   ['a device that only one other node may use', answering('a', { usable: { b: [], c: ['fence-c'] } }), 'ok'],
-  ['a device with two addresses', deviceOfB({ options: { ip: 'b', ipaddr: 'c' } }), 'failed', NO_FENCING],
+  ['a device with two addresses', deviceOfB({ options: { ip: 'b', ipaddr: 'c' } }), 'critical', NO_FENCING],
   [
     'two names of one BMC',
     { master: { ...MASTER, bmcAddresses: new Map(['fence-b', 'fence-c'].map((id) => [id, ['192.0.2.2']])) } },
-    'failed',
+    'critical',
     'fencing-device',
   ],
   ['BMCs as the only way', BMC_NOT_ACCEPTED, 'warning', 'fencing-power fencing-wait'],
@@ -411,10 +416,10 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['sbd', withSbd({}), 'ok'],
   ['sbd behind a BMC', withSbd({}, ['fence-b'], [['fence-b'], ['watchdog']]), 'ok'],
   ['levels that leave sbd out', withSbd({}, ['fence-b'], [['fence-b']]), 'warning', 'fencing-power'],
-  ['sbd behind a BMC that does not run', withSbd({ isRunning: false }, ['fence-b']), 'failed', NO_FENCING],
-  ['sbd without a watchdog device', withSbd({ device: undefined }), 'failed', NO_FENCING],
-  ['sbd and two_node', { ...withSbd({}), ...corosync(2, true) }, 'failed', 'two-nodes'],
-  ['sbd that does not run on one node', withSbd({ isRunning: false }), 'failed', NO_FENCING],
+  ['sbd behind a BMC that does not run', withSbd({ isRunning: false }, ['fence-b']), 'critical', NO_FENCING],
+  ['sbd without a watchdog device', withSbd({ device: undefined }), 'critical', NO_FENCING],
+  ['sbd and two_node', { ...withSbd({}), ...corosync(2, true) }, 'critical', 'two-nodes'],
+  ['sbd that does not run on one node', withSbd({ isRunning: false }), 'critical', NO_FENCING],
   [
     'a node that does not say whether sbd runs',
     withSbd({ isRunning: undefined }),
@@ -435,20 +440,20 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
         levels: [{ target: { target: 'b' }, devices: ['ganeti-wait-1', 'fence-b'] }],
       },
     }),
-    'failed',
+    'critical',
     'fencing-device fencing-wait failover',
   ],
   ['a token that cibsecret keeps', deviceOfB({ options: { ip: 'b', api_token: 'lrm://' } }), 'ok'],
-  ['a device that says "off"', fencingOfB(['fence-b'], { kind: 'off' }), 'failed', NO_FENCING],
+  ['a device that says "off"', fencingOfB(['fence-b'], { kind: 'off' }), 'critical', NO_FENCING],
   [
     'a device without an answer',
     fencingOfB(['fence-b'], { kind: 'no-answer', message: '' }),
-    'failed',
+    'critical',
     'fencing-answer failover',
   ],
-  ['a device that is too slow', deviceOfB({ timeoutSeconds: 3 }), 'failed', 'fencing-answer failover'],
-  ['one BMC for two nodes', deviceOfB({ options: { ip: 'bmc-c' } }), 'failed', 'fencing-device'],
-  ['a BMC that is not the own one', answering('b', { bmcAddresses: ['192.0.2.3'] }), 'failed', NO_FENCING],
+  ['a device that is too slow', deviceOfB({ timeoutSeconds: 3 }), 'critical', 'fencing-answer failover'],
+  ['one BMC for two nodes', deviceOfB({ options: { ip: 'bmc-c' } }), 'critical', 'fencing-device'],
+  ['a BMC that is not the own one', answering('b', { bmcAddresses: ['192.0.2.3'] }), 'critical', NO_FENCING],
   ['a BMC that is the own one', answering('b', { bmcAddresses: ['192.0.2.2'] }), 'ok'],
   [
     'a password in the arguments of ipmitool',
@@ -456,8 +461,8 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'warning',
     'fencing-secret',
   ],
-  ['a second device that cuts only storage', withScsi(), 'failed', NO_FENCING],
-  ['a first level that cuts only storage', withScsi(['scsi'], ['fence-b']), 'failed', NO_FENCING],
+  ['a second device that cuts only storage', withScsi(), 'critical', NO_FENCING],
+  ['a first level that cuts only storage', withScsi(['scsi'], ['fence-b']), 'critical', NO_FENCING],
   ['a level that cuts storage and power', withScsi(['scsi', 'fence-b']), 'ok'],
   [
     'a stopped device',
@@ -465,17 +470,17 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'warning',
     'fencing-answer',
   ],
-  ['a scheduler that does not fence', { schedules: schedulesWith({ fenced: [] }) }, 'failed', 'failover'],
+  ['a scheduler that does not fence', { schedules: schedulesWith({ fenced: [] }) }, 'critical', 'failover'],
   [
     'a scheduler that leaves the role on the dead node',
     { schedules: schedulesWith({ masters: ['a'] }) },
-    'failed',
+    'critical',
     'failover',
   ],
   [
     'a scheduler that starts the role nowhere',
     { schedules: schedulesWith({ masters: [] }) },
-    'failed',
+    'critical',
     'failover',
   ],
   [
@@ -488,7 +493,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   [
     'candidates that cannot become master',
     answering('bc', { obstacles: ['has another name'] }),
-    'failed',
+    'critical',
     'failover successor',
   ],
   [
@@ -497,7 +502,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'warning',
     'successor',
   ],
-  ['candidates with an old configuration', answering('bc', { serial: 6 }), 'failed', 'failover successor'],
+  ['candidates with an old configuration', answering('bc', { serial: 6 }), 'critical', 'failover successor'],
   [
     'candidates that are too busy to answer',
     answering('bc', { doubts: ['is slow'] }),
@@ -516,11 +521,11 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'unknown',
     'job-queue',
   ],
-  ['a simulation file', answering('c', { simulations: ['SIMULATED'] }), 'failed', 'simulations'],
+  ['a simulation file', answering('c', { simulations: ['SIMULATED'] }), 'critical', 'simulations'],
   [
     'an offline limit of 0',
     withSnapshot({ set: { limit: { kind: 'count', count: 0 } } }),
-    'failed',
+    'critical',
     'offline',
   ],
   ['an instance without a tag', web({ tags: [] }), 'warning', 'instances'],
@@ -560,20 +565,20 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   [
     'a job that does not start',
     master({ trialJob: known({ kind: 'unfinished', status: 'queued' }) }),
-    'failed',
+    'critical',
     'job-queue',
   ],
   [
     'a job filter',
     master({ filter: known({ uuid: 'u', action: 'PAUSE', why: '', isCertain: true }) }),
-    'failed',
+    'critical',
     'job-queue',
   ],
-  ['a tag that is not ASCII', master({ needs: { ...NEEDS, notAscii: ['café'] } }), 'failed', 'tags'],
+  ['a tag that is not ASCII', master({ needs: { ...NEEDS, notAscii: ['café'] } }), 'critical', 'tags'],
   ['a fencing that failed after a good one', fencings('success', 'failed'), 'warning', 'fencing-last'],
   ['a fencing that succeeded after a bad one', fencings('failed', 'success'), 'ok'],
-  ['the node agent twice', setup({ agents: [...AGENTS, agent('ganeti-node')] }), 'failed', 'agents'],
-  ['no resource for the master', setup({ agents: AGENTS.slice(0, 1) }), 'failed', 'agents'],
+  ['the node agent twice', setup({ agents: [...AGENTS, agent('ganeti-node')] }), 'critical', 'agents'],
+  ['no resource for the master', setup({ agents: AGENTS.slice(0, 1) }), 'critical', 'agents'],
   ['no notify', nodeAgent({ notify: false }), 'warning', 'notify'],
   ['notify and remote nodes', setup({ hasRemoteNodes: true }), 'warning', 'notify'],
   [
@@ -586,7 +591,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['startup-fencing=false', setup({ hasStartupFencing: false }), 'warning', 'fencing-enabled'],
   ['a lost monitor', { ...reporting('GNH381'), lostMonitors: ['ganeti-node on a'] }, 'warning', 'monitors'],
   ['a problem that the monitor of another node has found', reporting('GNH371'), 'warning', 'monitors'],
-  ['a drained job queue', reporting('GNH115'), 'failed', 'job-queue'],
+  ['a drained job queue', reporting('GNH115'), 'critical', 'job-queue'],
   [
     'a mandatory order',
     setup({ constraints: { ...SETUP.constraints, order: 'mandatory' } }),
@@ -594,15 +599,15 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'constraints',
   ],
   ['the promotable form without constraints', PROMOTABLE, 'ok'],
-  ['quorum that one more failure ends', { votes: { ...VOTES, needed: 3 } }, 'failed', 'quorum failover'],
+  ['quorum that one more failure ends', { votes: { ...VOTES, needed: 3 } }, 'critical', 'quorum failover'],
   ['a quorum device that votes', { votes: { ...VOTES, total: 4, needed: 3 } }, 'ok'],
   ['a single link', { detection: linksToB(true) }, 'warning', 'links'],
   ['one of two links down', { detection: linksToB(true, false) }, 'warning', 'links'],
   ['timeouts of Corosync that are not known', { detection: NO_REPLY }, 'unknown', 'detection links'],
   ['votes that are not known', { votes: NO_REPLY }, 'unknown', 'quorum'],
   ['two nodes that do not wait for all', corosync(2, true, ['quorum.wait_for_all']), 'warning', 'two-nodes'],
-  ['another master in Pacemaker', { ...reporting('GNH109'), roleHolders: ['b'] }, 'failed', 'master'],
-  ['maintenance mode', pacemaker({ maintenanceMode: true }), 'failed', 'successor pause'],
+  ['another master in Pacemaker', { ...reporting('GNH109'), roleHolders: ['b'] }, 'critical', 'master'],
+  ['maintenance mode', pacemaker({ maintenanceMode: true }), 'critical', 'successor pause'],
   [
     'no answer of noded',
     master({ nodes: new Map([['b', NO_REPLY]]) }),
@@ -610,7 +615,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'clocks certificates versions',
   ],
   ['a clock that is 11 s slow', onB({ clockMs: -11_000 }), 'warning', 'clocks'],
-  ['a clock that Ganeti refuses', onB({ clockMs: 151_000 }), 'failed', 'clocks'],
+  ['a clock that Ganeti refuses', onB({ clockMs: 151_000 }), 'critical', 'clocks'],
   [
     'a node without the gate',
     answering('b', { missingHooks: ['instance-start-pre.d/ganeti-ha'] }),
@@ -626,10 +631,10 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['another build of ganeti-ha', onB({ programSize: 101 }), 'warning', 'versions'],
   ['an older Ganeti', onB({ release: '3.0.1' }), 'warning', 'versions'],
   ['a newer ganeti-ha on b', answering('b', { version: '0.3.0' }), 'warning', 'versions'],
-  ['a Ganeti that is too old', onB({ release: '2.16.1' }), 'failed', 'versions'],
-  ['no ganeti-ha on b', onB({ programSize: 'missing' }), 'failed', 'versions'],
+  ['a Ganeti that is too old', onB({ release: '2.16.1' }), 'critical', 'versions'],
+  ['no ganeti-ha on b', onB({ programSize: 'missing' }), 'critical', 'versions'],
   ['a certificate for 29 days', certificate(29.5), 'warning', 'certificates'],
-  ['a certificate for 6 days', certificate(6.5), 'failed', 'certificates'],
+  ['a certificate for 6 days', certificate(6.5), 'critical', 'certificates'],
   ['no answer of luxid', master({ maxRunningJobs: NO_REPLY }), 'unknown', 'job-queue'],
   ['a configuration of Ganeti that cannot be read', master({ drbd: undefined }), 'unknown', 'drbd'],
 ];
@@ -740,9 +745,9 @@ describe('the line drbd', () => {
     [
       'fails for the policy with a helper that never answers',
       { helper: '/bin/true' },
-      /^failed: drbd4 on b would stay suspended/,
+      /^critical: drbd4 on b would stay suspended/,
     ],
-    ['fails for that in observe-only, too', { helper: '/bin/true', isObserving: true }, /^failed/],
+    ['fails for that in observe-only, too', { helper: '/bin/true', isObserving: true }, /^critical/],
     [
       'warns of another helper',
       { helper: '/usr/local/bin/own' },
@@ -848,7 +853,7 @@ describe('the check of a cluster', () => {
     );
   });
 
-  for (const [title, changes] of CASES.filter(([, , status]) => status === 'failed'))
+  for (const [title, changes] of CASES.filter(([, , status]) => status === 'critical'))
     it(`leaves the health no good word with ${title}`, () => {
       const facts = { ...HEALTHY, ...changes };
       const { problems } = verdictOf(facts);
@@ -943,7 +948,7 @@ describe('the check of a cluster', () => {
     ] as const;
     const snapshot = { ...HEALTHY.snapshot, peers: { peerAnswers, mySerial: undefined } };
     const line = answerQuestions({ ...HEALTHY, snapshot }).results.find(({ id }) => id === 'successor');
-    assert.deepEqual([line?.status, line?.remedy], ['failed', 'Correct the wrong clock: timedatectl']);
+    assert.deepEqual([line?.status, line?.remedy], ['critical', 'Correct the wrong clock: timedatectl']);
     assert.match(line?.text ?? '', /the clock of b is 600 s ahead/);
   });
 
@@ -960,7 +965,7 @@ describe('the check of a cluster', () => {
       ...reporting('GNH335'),
     });
     const statuses = Object.fromEntries(results.map(({ id, status }) => [id, status]));
-    assert.partialDeepStrictEqual(statuses, { maintenance: 'warning', quorum: 'failed' });
+    assert.partialDeepStrictEqual(statuses, { maintenance: 'warning', quorum: 'critical' });
   });
 
   it('predicts who fences, the next master, and the new node of each instance', () => {
