@@ -87,8 +87,7 @@ async function balanceAndLog(env: Env, input: Omit<BalancingFacts, 'pinned'>): P
   const { jobs, failures } = result;
   const events = await describeMoves(env, jobs, input.facts);
   logEvents(env, 'maintd', events);
-  for (const event of events)
-    env.log('info', logEntryText({ at: env.clock.now(), trigger: 'maintd', ...event }));
+  for (const event of events) env.log('info', logEntryText(event));
   for (const job of jobs.filter((id) => !events.some((event) => event.job === id)))
     env.log(
       'warning',

@@ -6,7 +6,7 @@ import type { NotSubmitted, Policy, PolicySource, Submitted } from '../repair/fa
 import type { PassRefusal } from '../repair/pass.ts';
 import type { EndedRepair, RepairEvent } from '../repair/round.ts';
 import type { InstanceEvent, LogEntry } from '../state/event-log.ts';
-import { instanceEventText, logEntryText, OUTCOME_TEXTS, STEP_TEXTS } from '../state/event-texts.ts';
+import { logEntryText, OUTCOME_TEXTS, STEP_TEXTS } from '../state/event-texts.ts';
 import { formatJson } from './json.ts';
 import { failWith } from './shared.ts';
 
@@ -95,7 +95,7 @@ function describeEvent(event: RepairEvent): string | undefined {
       return `${event.job.instances.join(', ')}: job ${id} ${how}`;
     }
     case 'care':
-      return instanceEventText(event.what);
+      return logEntryText(event.what);
     case 'ended':
       return endedText(event);
     default:

@@ -23,10 +23,10 @@ const IN_ORDER_MS = 3_600_000;
 
 /** What a receiver reads on its standard input. */
 function toEventJson(message: Message, failures: readonly FailureRecord[]) {
-  const { id, atMs, event, cluster, subject, text, problems } = message;
-  const record = failures.find((known) => known.id === message.failure);
-  const report = record === undefined ? null : { ...makeReport(record, undefined), left: problems };
-  return { id, atMs, event, cluster, subject, text, problems, report };
+  const { failure: failureId, open: _open, waitsFor: _waitsFor, ...shown } = message;
+  const record = failures.find((known) => known.id === failureId);
+  const report = record === undefined ? null : { ...makeReport(record, undefined), left: message.problems };
+  return { ...shown, report };
 }
 
 /** Runs one receiver. It has taken the message if it ends with 0. */
@@ -41,7 +41,13 @@ export async function sendTo(
     directory: NOTIFY_DIR,
     args: [],
     input: `${JSON.stringify(toEventJson(message, failures))}\n`,
-    env: { GANETI_HA_EVENT: message.event, GANETI_HA_SUBJECT: message.subject, GANETI_HA_TEXT: message.text },
+    env: {
+      GANETI_HA_EVENT: message.event,
+      GANETI_HA_SEVERITY: message.severity,
+      GANETI_HA_REMEDY: message.remedy ?? '',
+      GANETI_HA_SUBJECT: message.subject,
+      GANETI_HA_TEXT: message.text,
+    },
     timeoutMs: TIMEOUT_MS,
     maxOutputBytes: MAX_OUTPUT_BYTES,
   });

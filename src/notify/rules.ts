@@ -1,13 +1,19 @@
 // Decides which notifications are due: a node failed, the recovery is complete, something needs a person, that is over.
 
 import { formatTime, listSome } from '../env/format.ts';
-import type { ClusterHealth } from '../health/rules/health.ts';
+import { type ClusterHealth, isIncomplete } from '../health/rules/health.ts';
 import { isUnwell } from '../health/rules/instances.ts';
 import { outlineProblem, summarizeInstances } from '../health/texts.ts';
-import { is, isReasonCode } from '../ocf/reasons.ts';
-import { formatProblem, type Problem } from '../ocf/result.ts';
+import { is, isReasonCode, REASONS } from '../ocf/reasons.ts';
+import { formatProblem, type Problem, remedyOf } from '../ocf/result.ts';
 import type { FailedNode, FailureRecord, Logbook, Message } from '../report/records.ts';
-import { describeFailure, formatReport, isUnhandled, makeReport } from '../report/rules/report.ts';
+import {
+  describeFailure,
+  formatReport,
+  isUnhandled,
+  makeReport,
+  type Report,
+} from '../report/rules/report.ts';
 import { keyOf } from '../state/problems.ts';
 
 /** Since when each key has been there, or has been gone. In milliseconds of the uptime. */
@@ -52,7 +58,7 @@ const WAIT_MS = {
 } as const;
 
 /** A message must fit into a chat. */
-const MAX = { instances: 12, problems: 8, characters: 400, keys: 500 } as const;
+const MAX = { lines: 8, characters: 400, keys: 500 } as const;
 
 /** While a recovery is young, only its end is awaited. To observe the cluster then would slow it down. */
 export function needsHealth({ failures }: Logbook, nowMs: number): boolean {
@@ -120,22 +126,17 @@ function toKeys(problem: Problem): readonly string[] {
   const isAway = is('absence')(problem);
   if (instances.length > 0) return instances.map((instance) => `${isAway ? 'instance' : code} ${instance}`);
   if (is('planned')(problem)) return [code];
-  return [isAway && node !== undefined ? `node ${node}` : keyOf(problem)];
+  if (!isAway || node === undefined) return [keyOf(problem)];
+  // The second key announces a node again when its warning becomes critical.
+  return is('critical')(problem) ? [`node ${node}`, `critical-node ${node}`] : [`node ${node}`];
 }
 
 /** A problem that cannot be seen now is not over. */
-function canBeOver(
-  key: string,
-  { health: { state, problems, instances }, isMaster }: FactsWithHealth,
-): boolean {
+function canBeOver(key: string, { health, isMaster }: FactsWithHealth): boolean {
   const [code = ''] = key.split(' ');
   const isOfDaemon = code === 'instance' || (isReasonCode(code) && is('daemon')({ code }));
-  return (
-    isMaster &&
-    state !== 'unknown' &&
-    !problems.some(({ code }) => code === 'GNH102') &&
-    (instances !== null || !isOfDaemon)
-  );
+  const isBlind = isIncomplete(health) || health.problems.some(({ code }) => code === 'GNH102');
+  return isMaster && !isBlind && (health.instances !== null || !isOfDaemon);
 }
 
 function listNewKeys({ messages }: Logbook, health: ClusterHealth): readonly (readonly [string, number])[] {
@@ -157,12 +158,15 @@ export function completeMessage(
 ): Message {
   // Names and reasons were written by other users. They must not add a header to a mail.
   const clean = (text: string): string => text.replaceAll(/[^\n -~]/g, '?');
+  const { severity = 'ok' } = draft;
   return {
     id: draft.id,
     atMs: nowMs,
     event: draft.event,
+    severity,
+    remedy: draft.remedy ? clean(draft.remedy) : null,
     cluster,
-    subject: clean(`${cluster}: ${draft.subject}`).replaceAll('\n', ' '),
+    subject: clean(`[${severity.toUpperCase()}] ${cluster}: ${draft.subject}`).replaceAll('\n', ' '),
     text: clean(draft.text),
     problems: draft.problems?.map(clean) ?? [],
     failure: draft.failure ?? null,
@@ -171,11 +175,18 @@ export function completeMessage(
   };
 }
 
-function shorten(texts: readonly string[]): string[] {
-  const cut = (text: string): string =>
-    text.length > MAX.characters ? `${text.slice(0, MAX.characters)}...` : text;
-  const more = texts.length > MAX.problems ? [`${texts.length - MAX.problems} more. See: gnt-ha status`] : [];
-  return [...texts.slice(0, MAX.problems).map(cut), ...more];
+function shorten(texts: readonly string[], command = 'status'): string[] {
+  const more = texts.length > MAX.lines ? [`${texts.length - MAX.lines} more. See: gnt-ha ${command}`] : [];
+  return [...texts.slice(0, MAX.lines), ...more];
+}
+
+/** Puts critical problems first, so that they are not left out. Cuts long texts, but never a remedy. */
+function fitProblems(problems: readonly Problem[]): readonly Problem[] {
+  return [...problems.filter(is('critical')), ...problems.filter(is('warning'))].map((problem) =>
+    problem.text.length > MAX.characters
+      ? { ...problem, text: `${problem.text.slice(0, MAX.characters)}...` }
+      : problem,
+  );
 }
 
 /**
@@ -187,35 +198,44 @@ function isOutdated(failed: FailedNode, health: ClusterHealth | undefined): bool
   return isUnhandled(failed) && failed.withheld?.wasMaster === true && isWaiting !== true;
 }
 
-function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyFacts): Logbook {
-  const { id, notified, endedMs } = failure;
-  const { health, nowMs, receivers } = facts;
-  if (notified === 'recovered' || failure.nodes.some((failed) => isOutdated(failed, health))) return before;
-  const report = makeReport(failure, health);
+function draftFailed(failure: FailureRecord, report: Report, what: string): Draft {
   const { kind, instances, notes } = report;
-  const what = kind === 'rehearsal' ? `rehearsal: ${report.what}` : report.what;
   const hit = instances?.length ? ` It ran ${listSome(instances.map(({ instance }) => instance))}.` : '';
   const undone = failure.nodes.some(isUnhandled) ? [report.result] : [];
-  const outlook = `Another message follows${undone.length === 0 ? '' : ' after that, or when the node is back'}.\n`;
+  const outlook = `Another notification follows${undone.length === 0 ? '' : ' after that, or when the node is back'}.\n`;
   const text = [`${describeFailure(report)}.${hit}`, ...undone, ...notes, outlook].join('\n');
-  const first = {
-    id: `${id}-failed`,
+  return {
+    id: `${failure.id}-failed`,
     event: 'failed',
+    severity: kind === 'failure' ? 'critical' : 'warning',
     subject: [what, ...undone].join('. ').replace(/\.$/, ''),
     text,
-    failure: id,
-  } as const;
-  let logbook = notified === 'nothing' ? addMessage(before, first, facts) : before;
-  // The guests may run before the start of the master role has ended. That is nothing for a person to mend.
+    failure: failure.id,
+  };
+}
+
+function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyFacts): Logbook {
+  const { id, notified, endedMs } = failure;
+  const { nowMs, receivers } = facts;
+  const health = facts.health && { ...facts.health, problems: fitProblems(facts.health.problems) };
+  if (notified === 'recovered' || failure.nodes.some((failed) => isOutdated(failed, health))) return before;
+  const report = makeReport(failure, health);
+  const { kind } = report;
+  const what = kind === 'rehearsal' ? `rehearsal: ${report.what}` : report.what;
+  let logbook =
+    notified === 'nothing' ? addMessage(before, draftFailed(failure, report, what), facts) : before;
+  // The guests may run before the start of the master role has ended. That needs no administrator.
   const isBusy = health?.isActing || health?.problems.some(({ code }) => code === 'GNH378');
   const isCalm = health !== undefined && (!isBusy || Math.abs(nowMs - (endedMs ?? 0)) >= WAIT_MS.calm);
   const isOver = endedMs !== null && (isCalm || receivers.length === 0);
   if (isOver && health !== undefined) {
     const problems = shorten(report.left ?? []);
-    const isLeft = health.problems.some((problem) => report.left?.includes(formatProblem(problem)));
+    const worst = health.problems.find((problem) => report.left?.includes(formatProblem(problem)));
     const second = {
       id: `${id}-recovered`,
       event: 'recovered' as const,
+      severity: health.state,
+      remedy: worst ? remedyOf(worst) : null,
       subject:
         kind === 'rehearsal'
           ? `${what}, and is marked offline`
@@ -223,7 +243,7 @@ function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyF
       text: formatReport({ ...report, left: problems }),
       problems,
       failure: id,
-      open: isLeft ? listNewKeys(logbook, health).map(([key]) => key) : [],
+      open: worst ? listNewKeys(logbook, health).map(([key]) => key) : [],
     };
     logbook = addMessage(logbook, second, facts);
   }
@@ -249,25 +269,17 @@ function announceRestarts(logbook: Logbook, facts: NotifyFacts): Logbook {
     ({ event, atMs }) => event === 'restarted' && ageOf(atMs) < RESTARTS_MS.apart,
   );
   if (isTooSoon || !(isQuiet || isOverdue)) return logbook;
-  const lines = news
-    .slice(0, MAX.instances)
-    .map(
-      ({ instance, node, atMs, restart }) =>
-        `${instance} crashed on ${node} at ${formatTime(atMs)}, and was started again on ${restart.node}.`,
-    );
-  const more =
-    news.length > lines.length ? [`So did ${news.length - lines.length} more. See: gnt-ha report --log`] : [];
+  const lines = news.map(
+    ({ instance, node, atMs, restart }) =>
+      `${instance} crashed on ${node} at ${formatTime(atMs)}, and was started again on ${restart.node}.`,
+  );
   const names = news.map(({ instance }) => instance);
   const draft = {
     id: `${first.atMs}-${first.instance}-restarted`,
     event: 'restarted' as const,
+    severity: 'warning' as const,
     subject: `restarted after a crash: ${listSome(names)}`,
-    text: [
-      ...lines,
-      ...more,
-      'Another crash of the same guest within a day is reported as a problem.',
-      '',
-    ].join('\n'),
+    text: `${shorten(lines, 'report --log').join('\n')}\nAnother crash of the same guest within a day is reported as a problem.\n`,
   };
   const crashes = logbook.crashes.map((crash) =>
     names.includes(crash.instance) ? { ...crash, isTold: true } : crash,
@@ -275,11 +287,17 @@ function announceRestarts(logbook: Logbook, facts: NotifyFacts): Logbook {
   return addMessage({ ...logbook, crashes }, draft, facts);
 }
 
-function describeState({ health: { state, instances }, host, nowMs }: FactsWithHealth): string {
-  return `${host} says at ${formatTime(nowMs)}: the cluster is ${state}. Instances: ${summarizeInstances(instances)}.`;
+/** The state of the cluster, then `news`, then each problem with its remedy. */
+function describeHealth({ health, host, nowMs }: FactsWithHealth, news: readonly string[]) {
+  const state = `Health at ${formatTime(nowMs)}, seen from ${host}: ${health.state}. Instances: ${summarizeInstances(health.instances)}.`;
+  const problems = fitProblems(health.problems);
+  const paragraphs = problems.map(
+    (problem) =>
+      `\n${REASONS[problem.code].severity.toUpperCase()} ${problem.code} ${problem.text}\n  ${remedyOf(problem)}`,
+  );
+  const text = [state, ...shorten(news), ...shorten(paragraphs), ''].join('\n');
+  return { text, problems: shorten(problems.map(formatProblem)) };
 }
-
-const indent = (texts: readonly string[]): string => texts.map((text) => `  ${text}\n`).join('');
 
 /** One message for all that is new, as soon as one of it has lasted. */
 function announceProblems(logbook: Logbook, { present }: Times, facts: FactsWithHealth): Logbook {
@@ -288,7 +306,7 @@ function announceProblems(logbook: Logbook, { present }: Times, facts: FactsWith
   if (!fresh.some(([key, waitMs]) => uptimeMs - (present[key] ?? uptimeMs) >= waitMs)) return logbook;
   const open = fresh.map(([key]) => key);
   const news = health.problems.filter((problem) => toKeys(problem).some((key) => open.includes(key)));
-  const [first] = news;
+  const [first] = fitProblems(news);
   const isNew = (instance: string): boolean => open.some((key) => key.endsWith(` ${instance}`));
   const names = [
     ...(health.instances ?? []).map(({ instance }) => instance),
@@ -296,17 +314,17 @@ function announceProblems(logbook: Logbook, { present }: Times, facts: FactsWith
   ];
   const down = [...new Set(names)].filter(isNew);
   // The message about the end repeats this title, when other instances may be down.
-  const what = first === undefined ? 'more instances are not well' : outlineProblem(first);
-  const title = down.length === 0 ? what : `${what}; affects ${listSome(down)}`;
-  const problems = shorten(health.problems.map(formatProblem));
-  const affected = down.length === 0 ? '' : `Not well: ${listSome(down)}.\n`;
-  const text = `${describeState(facts)}\n${affected}\nproblems:\n${indent(problems)}`;
-  const id = `${nowMs}-${host}-attention`;
-  return addMessage(
-    logbook,
-    { id, event: 'attention', subject: `needs you: ${title}`, text, problems, open },
-    facts,
-  );
+  const what = first === undefined ? 'more instances do not run' : outlineProblem(first);
+  const draft: Draft = {
+    id: `${nowMs}-${host}-attention`,
+    event: 'attention',
+    severity: first ? REASONS[first.code].severity : health.state,
+    remedy: first ? remedyOf(first) : null,
+    subject: down.length === 0 ? what : `${what}; affects ${listSome(down)}`,
+    ...describeHealth(facts, []),
+    open,
+  };
+  return addMessage(logbook, draft, facts);
 }
 
 /** A message is over when the last of its problems is. Each problem that returns after its end is announced again. */
@@ -320,17 +338,13 @@ function closeProblems(logbook: Logbook, { gone }: Times, facts: FactsWithHealth
   }));
   const [first] = ended;
   if (first === undefined) return { ...logbook, messages };
-  const problems = shorten(health.problems.map(formatProblem));
-  const earlier = ended.map(({ subject, cluster }) =>
-    subject.slice(cluster.length + 2).replace('needs you: ', ''),
-  );
-  const rest = problems.length === 0 ? '' : `\nother problems:\n${indent(problems)}`;
-  const draft = {
+  const earlier = ended.map(({ subject }) => subject.replace(/^.*?: /, 'resolved: '));
+  const draft: Draft = {
     id: `${first.id}-resolved`,
-    event: 'resolved' as const,
-    subject: `${health.state === 'ok' ? 'healthy again; ' : ''}over: ${earlier[0]}`,
-    text: `${describeState(facts)}\n\nover:\n${indent(shorten(earlier))}${rest}`,
-    problems,
+    event: 'resolved',
+    severity: health.state,
+    subject: earlier[0] ?? '',
+    ...describeHealth(facts, earlier),
   };
   return addMessage({ ...logbook, messages }, draft, facts);
 }

@@ -1,6 +1,7 @@
 // The types of the logbook: the last failures and crashes, and the notifications about them and about problems.
 
 import * as v from 'valibot';
+import { HEALTH_STATES } from '../health/rules/health.ts';
 
 /** Milliseconds since the epoch. */
 const TIME = v.pipe(v.number(), v.minValue(0), v.maxValue(8.64e15));
@@ -93,6 +94,9 @@ const MESSAGE = v.object({
   id: v.string(),
   atMs: TIME,
   event: v.picklist(MESSAGE_EVENTS),
+  severity: v.picklist(HEALTH_STATES),
+  /** What to do about the most severe problem that it announces. */
+  remedy: v.nullable(v.string()),
   cluster: v.string(),
   subject: v.string(),
   text: v.string(),

@@ -1,6 +1,6 @@
 // The entries of the event log as text, for commands and for the status page.
 
-import type { InstanceEvent, LogEntry } from './event-log.ts';
+import type { EventFields, LogEvent } from './event-log.ts';
 
 /** The steps of a repair. */
 export const STEP_TEXTS = {
@@ -19,63 +19,71 @@ export const OUTCOME_TEXTS = {
   enoperm: 'not allowed',
 } as const;
 
-/** Describes one entry of the event log, without its time. */
-export function logEntryText(entry: LogEntry): string {
-  switch (entry.event) {
-    case 'decided':
-      return `${entry.node}: to be marked ${entry.decision}: ${entry.text}`;
-    case 'blocked':
-      return `${entry.node}: blocked (${entry.rule}): ${entry.text}`;
-    case 'offline-submitted':
-      return `${entry.node}: job ${entry.job} to mark it offline: ${entry.because}`;
-    case 'fencing-requested':
-      return `${entry.node}: fencing requested: ${entry.because}`;
-    case 'powercycle-requested':
-      return `${entry.node}: power cycle requested: ${entry.because}`;
-    case 'powercycle-proven':
-      return `${entry.node}: counts as fenced: ${entry.because}`;
-    case 'power-submitted':
-      return `${entry.node}: job ${entry.job}, ${entry.power}`;
-    case 'drain-submitted':
-    case 'undrain-submitted':
-    case 'readmit-submitted':
-      return `${entry.node}: job ${entry.job}, ${entry.event.replace('-submitted', '')}: ${entry.because}`;
-    case 'job-ended':
-      return `${entry.node}: job ${entry.job} (${entry.what}) ended: ${withText(entry.outcome, entry.text)}`;
-    case 'job-blocked':
-      return `${entry.node}: job ${entry.job} waited for job ${entry.blockingJob}, ${entry.did}: ${entry.text}`;
-    case 'connections-closed':
-      return `${entry.nodes.join(', ')}: connections: ${entry.result}`;
-    case 'traffic-blocked':
-      return `${entry.nodes.join(', ')}: traffic blocked, so that Ganeti does not wait for answers`;
-    case 'redist-submitted':
-      return `${entry.nodes.join(', ')}: job ${entry.job}, redist-conf: ${entry.text}`;
-    case 'master-ip-submitted':
-      return `${entry.node}: job ${entry.job}, master IP: ${entry.text}`;
-    case 'mass-failure':
-      return entry.state === 'on'
-        ? `more nodes failed than the offline limit allows, blocked: ${entry.blocked.join(', ')}`
-        : 'the mass failure is over: the offline limit has enough free slots';
-    case 'problem':
-      return `${entry.code} ${entry.text}`;
-    default:
-      return masterEventText(entry) ?? maintenanceEventText(entry) ?? otherEventText(entry);
-  }
+/** What has happened. The names of the nodes or instances are put in front of it. */
+const EVENT_TEXTS: { readonly [Kind in keyof EventFields]: (fields: EventFields[Kind]) => string } = {
+  decided: ({ decision, text }) => `to be marked ${decision}: ${text}`,
+  blocked: ({ text }) => `blocked: ${text}`,
+  problem: ({ code, text }) => `${code} ${text}`,
+  'mass-failure': ({ state }) =>
+    state === 'on' ? 'more nodes failed than the offline limit allows' : 'the mass failure is over',
+  'offline-submitted': ({ job, because }) => `job ${job} to mark it offline: ${because}`,
+  'power-submitted': ({ job }) => `job ${job} to power it off`,
+  'drain-submitted': ({ job, because }) => `job ${job} to drain it: ${because}`,
+  'undrain-submitted': ({ job, because }) => `job ${job} to undrain it: ${because}`,
+  'readmit-submitted': ({ job, because }) => `job ${job} to set it online: ${because}`,
+  'master-ip-submitted': ({ job, text }) => `job ${job} to activate the master IP: ${text}`,
+  'redist-submitted': ({ job, text }) => `job ${job} to send the configuration: ${text}`,
+  'job-blocked': ({ job, blockingJob, did, text }) =>
+    `job ${job} waited for job ${blockingJob}${did === 'cancelled' ? ', which was cancelled' : ''}: ${text}`,
+  'job-ended': ({ job, what, outcome, text }) =>
+    `job ${job} (${what}) ended: ${outcome}${text && ` (${text})`}`,
+  'fencing-requested': ({ because }) => `fencing requested: ${because}`,
+  'powercycle-requested': ({ because }) => `power cycle requested: ${because}`,
+  'powercycle-proven': ({ because }) => `counts as fenced: ${because}`,
+  'traffic-blocked': () => 'traffic blocked, so that Ganeti does not wait for answers',
+  'connections-closed': ({ result }) => `connections: ${result}`,
+  'master-taken': ({ from, to, text }) => `master role from ${from} to ${to}: ${text}`,
+  'master-stepped-down': ({ text }) => `this node gives up the master role: ${text}`,
+  'master-handed-over': ({ text }) => text,
+  'queue-drained': ({ text }) => `Ganeti's job queue is drained, and takes no new jobs: ${text}`,
+  'queue-undrained': ({ text }) => `Ganeti's job queue takes jobs again: ${text}`,
+  'repair-started': ({ type, text }) => `to be repaired (${type}): ${text}`,
+  'repair-blocked': ({ text }) => `not repaired: ${text}`,
+  'repair-submitted': ({ job, step, broken }) =>
+    `job ${job}: ${stepText(step)}${broken === undefined ? '' : `; GNH460 nothing fits better, although ${broken}`}`,
+  'repair-ended': ({ outcome, text }) => `${OUTCOME_TEXTS[outcome]}: ${text}`,
+  'repair-cancelled': ({ job, done, text }) => `job ${job} ${done ? '' : 'could not be '}cancelled: ${text}`,
+  instance: ({ job, text }) => (job === undefined ? text : `job ${job}: ${text}`),
+  balanced: ({ job, from, to = 'other nodes', step, hasFailed }) =>
+    `job ${job}${hasFailed ? ' failed' : ''}: ${stepText(step)} from ${from} to ${to}, for balancing`,
+  crashed: ({ text }) => text,
+  request: ({ did, by }) => `"${did}" by ${by}`,
+  incident: ({ outcome, job, text }) => `incident ${outcome}, job ${job}: ${text}`,
+};
+
+/** Describes one entry of the event log, without its time. A newer version may have logged other kinds. */
+export function logEntryText(entry: LogEvent): string {
+  if (!Object.hasOwn(EVENT_TEXTS, entry.event)) return JSON.stringify(entry);
+  return addSubject(entry, describeFields(entry.event, entry));
+}
+
+function describeFields<Kind extends keyof EventFields>(kind: Kind, fields: EventFields[Kind]): string {
+  return EVENT_TEXTS[kind](fields);
+}
+
+function addSubject(entry: LogEvent, text: string): string {
+  if ('instance' in entry) return `${entry.instance}: ${text}`;
+  if ('instances' in entry) return `${instancesText(entry)}: ${text}`;
+  if ('node' in entry) return `${entry.node}: ${text}`;
+  const nodes = 'nodes' in entry ? entry.nodes : 'blocked' in entry ? entry.blocked : [];
+  return nodes.length === 0 ? text : `${nodes.join(', ')}: ${text}`;
 }
 
 /** Describes an entry with names, codes and numbers only. Its texts may quote a script or a person. */
-export function outlineEntry(entry: LogEntry): string {
-  const names = [
-    'node' in entry ? entry.node : [],
-    'nodes' in entry ? entry.nodes : [],
-    'instance' in entry ? entry.instance : [],
-    'instances' in entry ? instancesText(entry) : [],
-    'blocked' in entry ? entry.blocked : [],
-  ].flat();
+export function outlineEntry(entry: LogEvent): string {
   const facts = [
     entry.event.replaceAll('-', ' '),
     'code' in entry ? entry.code : [],
-    'rule' in entry ? entry.rule : [],
     'step' in entry ? stepText(entry.step) : [],
     'from' in entry ? `from ${entry.from}` : [],
     'to' in entry && entry.to !== undefined ? `to ${entry.to}` : [],
@@ -83,67 +91,7 @@ export function outlineEntry(entry: LogEntry): string {
     'outcome' in entry ? entry.outcome : [],
     'job' in entry && entry.job !== undefined ? `job ${entry.job}` : [],
   ].flat();
-  return `${names.length === 0 ? '' : `${names.join(', ')}: `}${facts.join(', ')}`;
-}
-
-/** Describes an entry about the master role. Undefined for other entries. */
-function masterEventText(entry: LogEntry): string | undefined {
-  switch (entry.event) {
-    case 'master-taken':
-      return `master role from ${entry.from} to ${entry.to}: ${entry.text}`;
-    case 'master-handed-over':
-      return entry.text;
-    case 'master-stepped-down':
-      return `this node gives up the master role: ${entry.text}`;
-    case 'queue-drained':
-      return `Ganeti's job queue is drained, and takes no new jobs: ${entry.text}`;
-    case 'queue-undrained':
-      return `Ganeti's job queue takes jobs again: ${entry.text}`;
-    default:
-      return undefined;
-  }
-}
-
-/** Describes an entry about repairs, balancing or faults. Undefined for other entries. */
-function maintenanceEventText(entry: LogEntry): string | undefined {
-  switch (entry.event) {
-    case 'repair-started':
-      return `${instancesText(entry)}: to be repaired (${entry.type}): ${entry.text}`;
-    case 'repair-submitted':
-      return `${entry.instance}: job ${entry.job}: ${stepText(entry.step)}${entry.broken === undefined ? '' : `; GNH460 nothing fits better, although ${entry.broken}`}`;
-    case 'repair-ended':
-      return `${entry.instance}: ${OUTCOME_TEXTS[entry.outcome]}: ${entry.text}`;
-    case 'repair-cancelled':
-      return `${entry.instance}: job ${entry.job} ${entry.done ? 'cancelled' : 'could not be cancelled'}: ${entry.text}`;
-    case 'repair-blocked':
-      return `${instancesText(entry)}: not repaired (${entry.rule}): ${entry.text}`;
-    case 'instance':
-      return instanceEventText(entry);
-    case 'crashed':
-      return `${entry.instance}: ${entry.text}`;
-    case 'balanced':
-      return entry.instance === undefined ? undefined : balancedText(entry);
-    case 'request':
-      return `${'node' in entry ? entry.node : entry.instance}: "${entry.did}" by ${entry.by}`;
-    case 'incident':
-      return `${entry.node}: fault ${entry.outcome}, job ${entry.job}: ${entry.text}`;
-    default:
-      return undefined;
-  }
-}
-
-function balancedText({
-  instance,
-  job,
-  from,
-  to,
-  step,
-  hasFailed,
-}: LogEntry & { event: 'balanced' }): string {
-  const verb = step === 'migrate' ? 'migrates' : 'fails over';
-  const move =
-    to === undefined ? `on ${from} gets its disks copied to other nodes` : `${verb} from ${from} to ${to}`;
-  return `${instance} ${move} (balancing): job ${job}${hasFailed === true ? ' has FAILED' : ''}`;
+  return addSubject(entry, facts.join(', '));
 }
 
 /** A newer version may have logged a step that this version does not know. Its name is then printed unchanged. */
@@ -152,23 +100,7 @@ function stepText(step: string): string {
 }
 
 /** If there are many instances, the event log contains only the first names and the total number. */
-function instancesText({ instances, count }: Extract<LogEntry, { count: number }>): string {
+function instancesText({ instances, count }: Extract<LogEvent, { count: number }>): string {
   const more = count - instances.length;
   return `${instances.join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
-}
-
-function withText(word: string, text: string): string {
-  return text === '' ? word : `${word} (${text})`;
-}
-
-/** Also formats events that another version wrote into the same file. */
-function otherEventText({ at: _at, trigger: _trigger, event, ...facts }: LogEntry): string {
-  const parts = Object.entries(facts).map(([key, value]) =>
-    key === 'text' ? String(value) : `${key}=${JSON.stringify(value)}`,
-  );
-  return [event, ...parts].join(' ');
-}
-
-export function instanceEventText({ instance, job, text }: InstanceEvent): string {
-  return job === undefined ? `${instance}: ${text}` : `${instance}: job ${job}: ${text}`;
 }

@@ -42,7 +42,7 @@ export interface ClusterHealth {
   readonly state: Health;
   /** A job of ganeti-ha is unfinished, or is about to be submitted. That alone is no problem. */
   readonly isActing: boolean;
-  /** The most urgent first. Empty if the cluster is healthy. */
+  /** Causes come before what follows from them. Empty if the state is `ok`. */
   readonly problems: readonly Problem[];
   /** Null where no maintenance daemon has asked the nodes, so on each node but the master. */
   readonly instances: readonly InstanceHealth[] | null;
@@ -96,7 +96,7 @@ const LAST_VOTE = publicProblem(
 
 const NO_LUXID = publicProblem('GNH302', 'luxid does not answer on the master.');
 
-const NO_VOTES = publicProblem('GNH301', 'Corosync does not name its votes.');
+const NO_VOTES = publicProblem('GNH301', 'Corosync does not report its votes.');
 
 /** Returns the health of the cluster, its problems, and the state and the protection of each instance. */
 export function assessHealth(facts: HealthFacts): ClusterHealth {
@@ -224,9 +224,7 @@ function findDoubt(facts: HealthFacts): Problem | undefined {
   const silent = listSilent(facts);
   if (silent.length > 0)
     return publicProblem('GNH381', `The monitor on ${listSome(silent)} has not reported yet.`);
-  return checked === null
-    ? publicProblem('GNH382', 'It is not checked yet whether the next failure would be handled.')
-    : undefined;
+  return checked === null ? publicProblem('GNH382', 'The first check has not ended yet.') : undefined;
 }
 
 function findLostMonitors({ lostMonitors, caller }: HealthFacts): readonly Problem[] {
@@ -322,20 +320,7 @@ function isActing(
 }
 
 /** Whether the agents are about to change this node, or wait for its fencing. */
-export function isNodeChanging({ kind, ...decision }: NodeDecision): boolean {
-  switch (kind) {
-    case 'offline':
-    case 'readmit':
-    case 'drain':
-    case 'undrain':
-      return true;
-    case 'nothing':
-      return 'rule' in decision && decision.rule === 'job-pending';
-    case 'blocked':
-      return 'rule' in decision && decision.rule === 'fencing';
-    case 'wait':
-      return false;
-    default:
-      return kind satisfies never;
-  }
+export function isNodeChanging(decision: NodeDecision): boolean {
+  if (decision.kind === 'nothing') return decision.rule === 'job-pending';
+  return decision.kind === 'blocked' ? decision.rule === 'fencing' : decision.kind !== 'wait';
 }

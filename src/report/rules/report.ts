@@ -1,7 +1,7 @@
 // Turns the record of a failure into its report. The command, the page and the notifications show the same one.
 
 import { formatCount, formatTime, listSome } from '../../env/format.ts';
-import type { ClusterHealth } from '../../health/rules/health.ts';
+import { type ClusterHealth, isIncomplete } from '../../health/rules/health.ts';
 import { isUnwell } from '../../health/rules/instances.ts';
 import { describeGivenUp } from '../../instances/rules/mirror.ts';
 import { formatProblem } from '../../ocf/result.ts';
@@ -258,7 +258,7 @@ function listLeft(
     endedMs === null ||
     nodes.some(({ node }) => health.problems.some((problem) => problem.node === node)) ||
     instances.some(({ now }) => now !== null && isUnwell(now));
-  if (isOpen || health.state === 'unknown') return health.problems.map(formatProblem);
+  if (isOpen || isIncomplete(health)) return health.problems.map(formatProblem);
   if (health.instances === null) return null;
   const homes = new Set(
     instances.flatMap(({ from, now }) => (now !== null && now.node !== from ? [from] : [])),

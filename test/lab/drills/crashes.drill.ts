@@ -33,7 +33,7 @@ drill(
     await passOnce(lab, master);
     await killQemu(lab, third, 'shop');
     await lab.waitFor('the message', () => lab.exec(master, ['test', '-s', MESSAGES]), 120_000, 2_000);
-    await waitForStatus(lab, /^cluster +healthy/m);
+    await waitForStatus(lab, /^cluster +ok/m);
     await withoutDaemon(lab, master, async () => {
       await killQemu(lab, third, 'shop');
       await runWatcher(lab, master);

@@ -126,7 +126,7 @@ async function assertAllSayTheSame(page: Page, mail: Received, killedMs: number)
   for (const host of [master, other]) {
     assert.equal((await gntHa(host, 'report')).trim(), mail.text, host);
     const status = await gntHa(host, 'status');
-    assert.match(status, /^cluster +degraded/);
+    assert.match(status, /^cluster +warning/);
     for (const text of [report.result, ...(report.left ?? [])])
       assert.ok(status.includes(text), `${text} in ${status}`);
   }
@@ -190,23 +190,23 @@ step(
 step('the return of the node makes the third and last message', async () => {
   for (const host of ['h2', 'h3']) await lab.exec(host, ['rm', `${NOTIFY_DIR}/hangs`]);
   await bringBack(lab, 'h1');
-  assert.match((await waitForMessages(4)).subject, new RegExp(`^${clusterName}: healthy again; over: \\w`));
+  assert.match((await waitForMessages(4)).subject, new RegExp(`^\\[OK\\] ${clusterName}: resolved: \\w`));
 });
 
 step('a BMC that dies while all is well makes a message', async () => {
   await lab.bmc({ dead: [OUTSIDE] });
   const { subject, text } = await waitForMessages(5);
   // The daemon's own check of the device may be sooner than Pacemaker, which tries it on each node.
-  assert.match(subject, /: needs you: (a fence device is stopped|the next failure may not be handled)$/);
+  assert.match(subject, /^\[WARNING\] \S+: (a fence device is stopped|the next failure may not be handled)$/);
   assert.match(text, new RegExp(`GNH3(79|82) .*fence-${OUTSIDE}`));
   const status = await gntHa('h1', 'status');
   assert.match(status, new RegExp(`GNH3(79|82) .*fence-${OUTSIDE}`));
-  assert.match(status, /^cluster +degraded/);
+  assert.match(status, /^cluster +warning/);
 });
 
 step('the last node says that it has no quorum', async () => {
   await Promise.all(['h1', 'h2'].map((host) => lab.kill(host)));
   const { subject, text } = await waitForMessages(6);
-  assert.equal(subject, `${clusterName}: needs you: no quorum`);
-  assert.match(text, /^h3 says at .* UTC: the cluster is degraded/);
+  assert.equal(subject, `[CRITICAL] ${clusterName}: no quorum`);
+  assert.match(text, /^Health at .* UTC, seen from h3: critical/);
 });

@@ -352,10 +352,10 @@ balancing('each move is told with its instance and its nodes', 'true', async ({ 
   ];
   const events = await describeMoves(env, jobs, facts);
   assert.deepEqual(
-    events.map((event) => logEntryText({ at: 0, trigger: 'maintd', ...event })),
+    events.map((event) => logEntryText(event)),
     [
-      'a.lab.test migrates from h3.lab.test to h4.lab.test (balancing): job 1',
-      'b.lab.test on h3.lab.test gets its disks copied to other nodes (balancing): job 2 has FAILED',
+      'a.lab.test: job 1: a migration from h3.lab.test to h4.lab.test, for balancing',
+      'b.lab.test: job 2 failed: a move with its data from h3.lab.test to other nodes, for balancing',
     ],
   );
 });

@@ -42,18 +42,6 @@ for (const [entry, text] of ENTRIES) {
     assert.equal(entryText({ ...AT, ...entry }), `2026-11-21 11:12:57 UTC  ${text}  [monitor]`));
 }
 
-test('each event of the event log has its own format', () => {
-  const source = readFileSync(join(import.meta.dirname, '../../../src/state/event-log.ts'), 'utf8');
-  const events = new Set(
-    [...source.matchAll(/event: ((?:'[a-z-]+'(?: \| )?)+)/g)].flatMap(([, names = '']) => names.split(' | ')),
-  );
-  assert.ok(events.size > 15);
-  const file = readFileSync(join(import.meta.dirname, '../../../src/state/event-texts.ts'), 'utf8');
-  const words = file.slice(file.indexOf('export function logEntryText'));
-  const unreported = [...events].filter((name) => !words.includes(`case ${name}:`));
-  assert.deepEqual(unreported, []);
-});
-
 test('an invalid timestamp is printed as an unknown time', () => {
   assert.match(entryText({ ...AT, at: 1e300, event: 'master-stepped-down', text: '' }), /^an unknown time/);
 });

@@ -172,5 +172,25 @@ it('the end of a problem names its instance, because another one may be down by 
     [120, degraded('GNH320')],
   ]);
   const subjects = messages.map(({ subject }) => subject);
-  assert.ok(subjects.includes('small: over: an instance does not run; affects web'), subjects.join('\n'));
+  assert.ok(
+    subjects.includes('[OK] small: resolved: an instance does not run; affects web'),
+    subjects.join('\n'),
+  );
+});
+
+it('thirty instances with one cause make one notification, which leads with the critical problem and its remedy', () => {
+  const instances = Array.from({ length: 30 }, (_, index) => `vm${index}`);
+  const problem: Problem = { code: 'GNH433', instances, text: 'x'.repeat(900), remedy: 'Boot b.' };
+  const [message, ...more] = run([[600, { ...withDown(...instances), problems: [DOWN, problem] }]]);
+  assert.deepEqual([message?.severity, message?.remedy, more], ['critical', 'Boot b.', []]);
+  assert.match(message?.subject ?? '', /^\[CRITICAL\] small: an instance does not run/);
+  assert.match(message?.text ?? '', /\nCRITICAL GNH433 x{400}\.{3}\n {2}Boot b\.\n\nWARNING GNH376 /);
+});
+
+it('a node that is away is announced again when its problem becomes critical, but not the other way round', () => {
+  const healths = [degraded(DOWN), degraded({ ...DOWN, code: 'GNH303' })];
+  const listSeverities = (phases: readonly ClusterHealth[]) =>
+    run(phases.map((health) => [300, health])).map(({ severity }) => severity);
+  assert.deepEqual(listSeverities(healths), ['warning', 'critical']);
+  assert.deepEqual(listSeverities(healths.toReversed()), ['critical']);
 });

@@ -40,5 +40,16 @@ export function failureOf(given: Partial<FailureRecord> = {}): FailureRecord {
 
 export function messageOf(id: string, given: Partial<Message> = {}): Message {
   const texts = { cluster: 'small', subject: `small: ${id}`, text: '', problems: [] };
-  return { id, atMs: DIED_MS, event: 'attention', failure: null, open: [], waitsFor: [], ...texts, ...given };
+  return {
+    severity: 'warning',
+    remedy: null,
+    id,
+    atMs: DIED_MS,
+    event: 'attention',
+    failure: null,
+    open: [],
+    waitsFor: [],
+    ...texts,
+    ...given,
+  };
 }

@@ -155,8 +155,10 @@ it('a problem with the code of a newer version counts as not known', () => {
   );
 });
 
-it('an event that another version has logged with other fields is printed with those', () => {
+it('an event of a kind that only a newer version knows is printed as it was logged', () => {
   const env = newHost();
-  env.files.put(paths.EVENT_LOG_FILE, '{"at":1,"trigger":"maintd","event":"balanced","jobs":[68]}\n');
-  assert.deepEqual(readEntriesSince(env, 0).map(logEntryText), ['balanced jobs=[68]']);
+  env.files.put(paths.EVENT_LOG_FILE, '{"at":1,"trigger":"maintd","event":"newer","jobs":[68]}\n');
+  assert.deepEqual(readEntriesSince(env, 0).map(logEntryText), [
+    '{"at":1,"trigger":"maintd","event":"newer","jobs":[68]}',
+  ]);
 });
