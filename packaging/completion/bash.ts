@@ -5,13 +5,17 @@ import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import type { Subcommand } from '../../src/cli/shared.ts';
 import { REASONS } from '../../src/ocf/reasons.ts';
 
+const NAMES = '$(cat /var/lib/ganeti/ssconf_node_list /var/lib/ganeti/ssconf_instance_list 2>/dev/null)';
+
 /** Arguments of `compgen` for each kind of value, named as in the help. They use only local files, no network. */
 const SOURCES: Readonly<Record<string, string>> = {
   node: '-W "$(cat /var/lib/ganeti/ssconf_node_list 2>/dev/null)"',
   // Those of `gnt-ha maintenance`.
   words: '-W "on off $(cat /var/lib/ganeti/ssconf_node_list 2>/dev/null)"',
   instance: '-W "$(cat /var/lib/ganeti/ssconf_instance_list 2>/dev/null)"',
-  code: `-W '${Object.keys(REASONS).join(' ')}'`,
+  // Those of `gnt-ha report` and `gnt-ha why`.
+  name: `-W "${NAMES}"`,
+  subject: `-W "${NAMES} $([[ $cur == G* ]] && echo ${Object.keys(REASONS).join(' ')})"`,
   folder: '-d',
   path: '-f',
   file: '-f',

@@ -15,15 +15,12 @@ const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>> = {
       example: `setup --fence ipmilan --bmc ${BMCS} --user admin --password-file /root/bmc --autorepair failover --notify mailto:ops@example.org`,
     },
     check: { summary: 'would the next failure be handled?', example: 'check --fail node3' },
-    notify: { summary: 'who gets notifications, and a test of that', example: 'notify --test' },
     rehearse: { summary: 'empty a node, fence it, and bring it back', example: 'rehearse node3' },
   },
   'Look:': {
     status: { summary: 'the health of the cluster, its nodes and instances', example: 'status --watch' },
     report: { summary: 'the last failure, from its beginning to its end', example: 'report node3' },
     why: { summary: 'what is decided about a node, and why', example: 'why node3' },
-    explain: { summary: 'what a code means, and what to do', example: 'explain GNH330' },
-    history: { summary: 'each job and decision of this node', example: 'history --since 2h' },
     incidents: { summary: 'faults that nodes have reported, and their end', example: 'incidents done node3' },
   },
   'After a failure:': {
@@ -32,7 +29,7 @@ const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>> = {
       example: 'recover node3',
     },
     readmit: { summary: 'set a repaired node online', example: 'readmit --bring-back node3' },
-    repair: { summary: 'repair instances now, or show how their repairs stand', example: 'repair status' },
+    repair: { summary: 'repair instances now, or show how their repairs stand', example: 'repair --dry-run' },
     release: { summary: 'go on although too many nodes have failed at once', example: 'release node3' },
     fence: { summary: 'cut the power of a node', example: 'fence node3' },
     cleanup: { summary: 'let Pacemaker try again, and end what holds it back', example: 'cleanup' },
@@ -44,8 +41,6 @@ const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>> = {
     resume: { summary: 'end a pause', example: 'resume --all' },
   },
   'For programs:': {
-    metrics: { summary: 'numbers for Prometheus', example: 'metrics' },
-    snapshot: { summary: 'save all facts for a bug report', example: 'snapshot /root/cluster.json' },
     harep: { summary: "in place of Ganeti's harep, for an old cron line", example: 'harep -L' },
   },
 };

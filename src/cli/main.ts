@@ -4,14 +4,11 @@ import { Command, CommanderError } from 'commander';
 import type { CommandIo, Env, LogLevel } from '../env/env.ts';
 import { checkCommand } from './check.ts';
 import { cleanupCommand } from './cleanup.ts';
-import { explainCommand } from './explain.ts';
 import { fenceCommand } from './fence.ts';
 import { harepCommand } from './harep.ts';
 import { findHelp } from './help.ts';
 import { incidentsCommand } from './incidents.ts';
 import { maintenanceCommand } from './maintenance.ts';
-import { metricsCommand } from './metrics.ts';
-import { notifyCommand } from './notify.ts';
 import { pauseCommand, resumeCommand } from './pause.ts';
 import { readmitCommand } from './readmit.ts';
 import { recoverCommand } from './recover.ts';
@@ -21,11 +18,10 @@ import { repairCommand } from './repair.ts';
 import { reportCommand } from './report.ts';
 import { setupCommand } from './setup.ts';
 import { type Subcommand, USAGE_ERROR } from './shared.ts';
-import { snapshotCommand } from './snapshot.ts';
 import { statusCommand } from './status.ts';
 import { switchoverCommand } from './switchover.ts';
 import { overwriteText, type Terminal } from './terminal.ts';
-import { historyCommand, whyCommand } from './why.ts';
+import { whyCommand } from './why.ts';
 
 interface CliAnswer {
   readonly code: number;
@@ -37,13 +33,10 @@ interface CliAnswer {
 export const SUBCOMMANDS: readonly Subcommand[] = [
   setupCommand,
   checkCommand,
-  notifyCommand,
   rehearseCommand,
   statusCommand,
   reportCommand,
   whyCommand,
-  explainCommand,
-  historyCommand,
   incidentsCommand,
   recoverCommand,
   readmitCommand,
@@ -55,8 +48,6 @@ export const SUBCOMMANDS: readonly Subcommand[] = [
   switchoverCommand,
   pauseCommand,
   resumeCommand,
-  metricsCommand,
-  snapshotCommand,
   harepCommand,
 ];
 

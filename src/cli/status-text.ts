@@ -1,45 +1,57 @@
 // The text of `gnt-ha status`. A line that would say nothing is left out.
 
+import { OFFLINE_LIMIT_WINDOW_MS } from '../cluster/rules/pass-settings.ts';
 import { formatAge, formatCount, formatTable, listSome } from '../env/format.ts';
 import { describeProtection, sortByUrgency, summarizeInstances } from '../health/texts.ts';
 import { MODE_TEXTS } from '../permissions/rules/observe-only.ts';
 import { pauseText } from '../permissions/rules/overrides.ts';
+import { countsText, repairStatusText } from './repair-view.ts';
 import { formatSection } from './shared.ts';
 import type { Status } from './status-json.ts';
-import { outlineDecision } from './why.ts';
 
-/** One screen: the cluster, its problems, one line for each node, and the instances that matter most. */
-export function statusText(status: Status, nowMs: number): string {
-  const { problems, repairs, gaps } = status;
+/** More instances than this are shown in groups. */
+const MAX_INSTANCES = 12;
+
+/** More nodes than this are only counted. */
+const MAX_NAMES = 3;
+
+/** One screen: a summary, the problems, the cluster, its nodes and its instances. `isAll`: list every instance. */
+export function statusText(status: Status, nowMs: number, isAll: boolean): string {
+  const { health, summary, problems, incidents, repairPlan, gaps } = status;
   return [
-    ...formatTable(listClusterLines(status, nowMs).filter(([, text]) => text !== '')),
-    ...formatSection('problems', problems),
+    `${health.toUpperCase()}: ${summary}`,
     ...formatSection(
-      'faults that nodes reported',
-      (repairs?.incidents ?? []).map(({ node, status: stage, text }) => `${node}, ${stage}: ${text}`),
+      'problems',
+      problems.flatMap(({ code, text, remedy }) => [`${code} ${text}`, `       ${remedy}`]),
+    ),
+    ...formatSection(
+      'incidents',
+      (incidents ?? []).map(({ node, status: stage, text }) => `${node}, ${stage}: ${text}`),
     ),
     '',
+    ...formatTable(listClusterLines(status, nowMs).filter(([, text]) => text !== '')),
+    '',
     ...listNodes(status),
-    ...listInstances(status.instances ?? []),
-    ...formatSection('not known here', gaps),
+    ...listInstances(sortByUrgency(status.instances ?? []), isAll),
+    ...(repairPlan === undefined ? [] : ['', repairStatusText(repairPlan).trimEnd()]),
+    ...formatSection('not known on this node', gaps),
     '',
   ].join('\n');
 }
 
 function listClusterLines(status: Status, nowMs: number): readonly (readonly [string, string])[] {
-  const { health, quorum, mayFail, instances, limit, pauses, jobs, repairs, failure } = status;
-  const counts = Object.entries(repairs?.counts ?? {}).filter(([, count]) => count > 0);
+  const { quorum, mayFail, instances, limit, pauses, jobs, repairs, failure } = status;
   const failed = failure && `${failure.what} ${formatAge(nowMs - failure.atMs)} ago. ${failure.result}`;
   return [
-    ['cluster', `${health}, quorum: ${quorumText(quorum, mayFail)}`],
-    ['mode', status.mode === null ? '' : MODE_TEXTS[status.mode]],
+    ['mode', MODE_TEXTS[status.mode]],
+    ['quorum', quorumText(quorum, mayFail)],
     ['master', masterText(status)],
     ['instances', summarizeInstances(instances)],
-    ['repairs', counts.map(([name, count]) => `${count} ${name}`).join(', ')],
-    ['jobs', (jobs ?? []).map(({ id, status: stage, summary }) => `${id} ${stage} ${summary}`).join('; ')],
+    ['repairs', countsText(repairs ?? {})],
+    ['jobs', listSome((jobs ?? []).map(({ id, status: stage, summary }) => `${id} ${stage} ${summary}`))],
     ['balancing', status.balancing ?? ''],
     ['pause', pauseText(pauses ?? [])],
-    ['limit', limit === null ? '' : limitText(limit, mayFail)],
+    ['limit', limitText(limit, mayFail)],
     [failure?.kind ?? '', failed === null ? '' : `${failed} See: gnt-ha report`],
   ];
 }
@@ -55,46 +67,46 @@ function quorumText(quorum: boolean | null, mayFail: number | null): string {
 function masterText({ master: { ganeti, pacemaker, agree }, successors }: Status): string {
   if (agree === false)
     return `Ganeti ${ganeti}, Pacemaker ${pacemaker?.join(', ') || 'none'}: THEY DO NOT AGREE`;
-  if (successors === null) return `${ganeti}`;
-  return `${ganeti}; the role could move to ${listSome(successors.able) || 'no node'}`;
+  if (successors === null) return ganeti;
+  const { able } = successors;
+  return `${ganeti}; the role could move to ${able.length > MAX_NAMES ? `${able.length} nodes` : able.join(', ') || 'no node'}`;
 }
 
 /** The offline limit matters only while it would hold up the next failure. One that costs the quorum waits anyway. */
-function limitText(
-  { slots, taken, windowMs, massFailure }: NonNullable<Status['limit']>,
-  mayFail: number | null,
-): string {
+function limitText({ slots, taken, massFailure }: Status['limit'], mayFail: number | null): string {
   if (massFailure !== 'none') return `more nodes failed than the ${slots} that may be marked offline at once`;
   if (taken.length === 0 || taken.length < slots || mayFail === 0) return '';
-  return `after ${listSome(taken)}, one more failed node would wait up to ${windowMs / 60_000} minutes to be marked offline`;
+  return `after ${listSome(taken)}, one more failed node would wait up to ${OFFLINE_LIMIT_WINDOW_MS / 60_000} minutes to be marked offline`;
 }
 
 function listNodes({ nodes, instances }: Status): readonly string[] {
   const byNode = Map.groupBy(instances ?? [], ({ node }) => node);
-  const rows = nodes.map(({ node, pacemaker, ganeti, state, pending }) => {
-    const see = pending.kind === 'blocked' || pending.kind === 'wait' ? `; see: gnt-ha why ${node}` : '';
-    const notes = [
-      state === 'member' ? [] : state,
-      pending.kind === 'nothing' ? [] : outlineDecision(pending) + see,
-    ];
+  const rows = nodes.map(({ node, state, pacemaker, ganeti }) => {
     const count = instances === null ? '?' : String(byNode.get(node)?.length ?? 0);
-    return [node, pacemaker, ganeti, count, notes.flat().join(', ')];
+    return [node, state, pacemaker, ganeti, count];
   });
-  const hasNotes = rows.some((row) => row.at(-1) !== '');
-  return formatTable([['node', 'Pacemaker', 'Ganeti', 'instances', hasNotes ? 'note' : ''], ...rows]);
+  return formatTable([['node', 'state', 'Pacemaker', 'Ganeti', 'instances'], ...rows]);
 }
 
-const MAX_INSTANCES = 20;
-
-function listInstances(instances: NonNullable<Status['instances']>): readonly string[] {
+/** Scenario: `the-output-fits-twelve-nodes-and-a-hundred-instances`. */
+function listInstances(
+  instances: Readonly<NonNullable<Status['instances']>>,
+  isAll: boolean,
+): readonly string[] {
   if (instances.length === 0) return [];
-  const rows = sortByUrgency(instances)
-    .slice(0, MAX_INSTANCES)
-    .map(({ instance, node, state, protection }) => [instance, node, state, describeProtection(protection)]);
-  const more = instances.length - rows.length;
+  const isGrouped = !isAll && instances.length > MAX_INSTANCES;
+  const groups = Map.groupBy(instances, (line) => (isGrouped ? line.state + line.protection : line.instance));
+  const rows = [...groups.values()].flatMap(([first, ...others]) => {
+    if (first === undefined) return [];
+    const { size } = new Set([first, ...others].map(({ node }) => node));
+    const name = others.length === 0 ? first.instance : `${first.instance} and ${others.length} more`;
+    return [
+      [name, size === 1 ? first.node : `${size} nodes`, first.state, describeProtection(first.protection)],
+    ];
+  });
   return [
     '',
     ...formatTable([['instance', 'node', 'state', 'if its node fails'], ...rows]),
-    ...(more === 0 ? [] : [`and ${more} more. All are in: gnt-ha status -o json`]),
+    ...(isGrouped ? ['To list every instance, run: gnt-ha status --all'] : []),
   ];
 }

@@ -28,9 +28,9 @@ export function overwriteText(text: string, terminal: Terminal | undefined): str
 
 /** The numbers of the colours red, green and yellow (ECMA-48, 8.3.117), and the words that get them. */
 const COLOURS = [
-  [31, 'down|twice|fenced|lost|unclean|NO|THEY DO NOT AGREE|CRITICAL|FAILED|problems:'],
-  [32, 'healthy|running|protected|OK'],
-  [33, 'degraded|acting|unknown|offline|drained|paused|interrupted|not protected|WARNING|UNKNOWN'],
+  [31, 'down|twice|fenced|lost|unclean|NO|THEY DO NOT AGREE|CRITICAL|problems:'],
+  [32, 'member|running|protected|OK'],
+  [33, 'left|unknown|offline|drained|paused|interrupted|not protected|WARNING|UNKNOWN'],
 ] as const;
 
 /** Such a word begins a line or a cell of a table, and is no part of a name. */

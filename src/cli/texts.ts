@@ -1,70 +1,16 @@
-// Texts that several commands print: entries of the event log, repair policies, and the events of a repair round.
+// The events of a repair round, as text and as JSON.
 
 import type { CommandIo } from '../env/env.ts';
 import { formatTime } from '../env/format.ts';
-import type { NotSubmitted, Policy, PolicySource, Submitted } from '../repair/facts.ts';
+import type { NotSubmitted, PolicySource, Submitted } from '../repair/facts.ts';
 import type { PassRefusal } from '../repair/pass.ts';
 import type { EndedRepair, RepairEvent } from '../repair/round.ts';
-import type { InstanceEvent, LogEntry } from '../state/event-log.ts';
 import { logEntryText, OUTCOME_TEXTS, STEP_TEXTS } from '../state/event-texts.ts';
-import { formatJson } from './json.ts';
-import { failWith } from './shared.ts';
-
-/** Whether the event log entry concerns this node or this instance. */
-export function isAbout(entry: LogEntry, node: string): boolean {
-  if ('node' in entry) return entry.node === node;
-  if ('nodes' in entry) return entry.nodes.includes(node);
-  switch (entry.event) {
-    case 'mass-failure':
-      return entry.blocked.includes(node);
-    case 'master-taken':
-      return entry.from === node || entry.to === node;
-    case 'master-handed-over':
-      return entry.to === node;
-    case 'balanced':
-      return [entry.instance, entry.from, entry.to].includes(node);
-    case 'repair-started':
-    case 'repair-blocked':
-      return entry.instances.includes(node) || entry.text.includes(node);
-    case 'repair-submitted':
-    case 'request':
-      return entry.instance === node;
-    case 'repair-ended':
-    case 'repair-cancelled':
-    case 'instance':
-      return entry.instance === node || entry.text.includes(node);
-    case 'problem':
-      return entry.about?.includes(node) === true;
-    default:
-      return false;
-  }
-}
-
-export function policyText(policy: Policy): string {
-  switch (policy.kind) {
-    case 'none':
-      return 'none';
-    case 'allowed':
-      return `${policy.type} (${sourceText(policy.from)})`;
-    case 'suspended': {
-      const until = policy.untilMs === undefined ? '' : ` until ${formatTime(policy.untilMs)}`;
-      return `suspended${until} (${sourceText(policy.from)})`;
-    }
-    case 'unclear':
-      return `unclear (${sourceText(policy.from)})`;
-    default:
-      return policy satisfies never;
-  }
-}
+import { failWith, formatJson } from './shared.ts';
 
 /** The instance is already named in the same line, and there is only one cluster. */
 export function sourceText({ object, name }: PolicySource): string {
   return object === 'group' || object === 'node' ? `${object} ${name}` : object;
-}
-
-/** Formats one entry of the event log: time, event, and what triggered the pass. */
-export function entryText(entry: LogEntry): string {
-  return `${formatTime(entry.at)}  ${logEntryText(entry)}  [${entry.trigger}]`;
 }
 
 /** Not 64: cron jobs that were written for harep only know the exit codes 0, 1 and 2. */
@@ -122,31 +68,9 @@ export function endedText({ instance, outcome, because }: EndedRepair): string {
 
 /** The same event as one line of JSON. */
 export function eventJson(event: RepairEvent): string {
-  return formatJson('repair --watch', toEventJson(event), 0);
-}
-
-export function toInstanceEventJson({ instance, did, job, text }: InstanceEvent) {
-  return { instance, did, job, text };
-}
-
-function toEventJson(event: RepairEvent) {
-  const { atMs } = event;
-  switch (event.kind) {
-    case 'submitted':
-      return { event: event.kind, atMs, ...event.what };
-    case 'not-submitted':
-      return { event: event.kind, atMs, ...event.what };
-    case 'job': {
-      const { id, status, instances, error } = event.job;
-      return { event: event.kind, atMs, job: id, status, instances, error };
-    }
-    case 'care':
-      return { event: event.kind, atMs, ...toInstanceEventJson(event.what) };
-    case 'ended': {
-      const { instance, outcome, because } = event;
-      return { event: event.kind, atMs, instance, outcome, because };
-    }
-    default:
-      return event satisfies never;
-  }
+  const { kind, atMs, ...rest } = event;
+  if (event.kind !== 'job')
+    return formatJson({ ...('what' in event ? event.what : rest), event: kind, atMs }, 0);
+  const { id, status, instances, error } = event.job;
+  return formatJson({ event: kind, atMs, job: id, status, instances, error }, 0);
 }

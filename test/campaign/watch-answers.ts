@@ -1,7 +1,6 @@
 // Invariant 10: status, the page, the metrics and the notifications agree with each other, and with the world.
 
 import * as v from 'valibot';
-import { STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
 import { runCommandLine } from '../../src/cli/main.ts';
 import type { Env } from '../../src/env/env.ts';
 import { viewCluster } from '../../src/health/observe.ts';
@@ -10,6 +9,7 @@ import { readLogbook } from '../../src/report/logbook.ts';
 import { isUnfinished } from '../simulator/ganeti/queue.ts';
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
 import { setReceiver } from '../simulator/scenario/receiver.ts';
+import { STATUS_SHAPE } from '../src/cli/json-shapes.ts';
 import { HEALTH, type Watched } from './violation.ts';
 import { findProblem, findWorkingMaster } from './watch-health.ts';
 
@@ -24,7 +24,7 @@ export function watchAnswers({ simCluster, report }: Watched, afterMs: number): 
   const compare = async (env: Env): Promise<void> => {
     const [json, metrics, view] = await Promise.all([
       runCommandLine(env, ['status', '-o', 'json']),
-      runCommandLine(env, ['metrics']),
+      runCommandLine(env, ['status', '-o', 'prometheus']),
       viewCluster(env),
     ]);
     if (view.kind !== 'seen') return;
@@ -53,7 +53,7 @@ function compareAnswers(
     [...new Set([...text.matchAll(pattern)].map(([, code]) => code))].join();
   const running = instances?.filter(({ state }) => state === 'running').length;
   const answers = {
-    status: [health, listCodes(problems.join('\n'), /^(GNH\d+)/gm), running ?? 0],
+    status: [health, listCodes(problems.map(({ code }) => code).join('\n'), /^(GNH\d+)/gm), running ?? 0],
     metrics: [
       /^ganeti_ha_health.*state="(\w+)"\} 1$/m.exec(metrics)?.[1],
       listCodes(metrics, /^ganeti_ha_problem.*code="(\w+)"/gm),

@@ -4,6 +4,13 @@ import assert from 'node:assert/strict';
 import { before, describe, it } from 'node:test';
 import { CHECK_QUESTIONS } from '../../src/check/rules/all.ts';
 import { CHECK_EXIT_CODES } from '../../src/cli/check.ts';
+import { SUBCOMMANDS } from '../../src/cli/main.ts';
+import { HEALTH_STATES } from '../../src/health/rules/health.ts';
+import { REPAIR_HEALTH_STATES } from '../../src/repair/facts.ts';
+import { filesOf } from '../runner/files.ts';
+import { findScenario } from '../scenarios/files.ts';
+import { runScenario } from '../simulator/scenario/scenario.ts';
+import { readScenarioFile } from '../simulator/scenario/scenario-file.ts';
 import {
   CHECK_SHAPE,
   DECISION_SHAPE,
@@ -15,14 +22,7 @@ import {
   REPORT_SHAPE,
   STATUS_SHAPE,
   WHY_SHAPE,
-} from '../../src/cli/json-shapes.ts';
-import { SUBCOMMANDS } from '../../src/cli/main.ts';
-import { EXIT_CODES } from '../../src/cli/status.ts';
-import { REPAIR_HEALTH_STATES } from '../../src/repair/facts.ts';
-import { filesOf } from '../runner/files.ts';
-import { findScenario } from '../scenarios/files.ts';
-import { runScenario } from '../simulator/scenario/scenario.ts';
-import { readScenarioFile } from '../simulator/scenario/scenario-file.ts';
+} from '../src/cli/json-shapes.ts';
 import { membersOf } from '../src/union.ts';
 import { readText } from './project.ts';
 
@@ -42,7 +42,10 @@ describe('docs/gnt-ha.md', () => {
       health,
       Number(code),
     ]);
-    assert.deepEqual(Object.fromEntries(rows), EXIT_CODES);
+    assert.deepEqual(
+      rows,
+      HEALTH_STATES.map((state, code) => [state, code]),
+    );
   });
 });
 
@@ -83,7 +86,7 @@ function rows(line: string): ReadonlyMap<string, string> {
 const DECISION = 'A decision, and `pending` of a node in `status`:';
 const INCIDENTS = 'A list of the [faults that nodes reported](incidents.md):';
 const INSTANCES = 'Each of `instances`:';
-const ROUND = '`repair` prints the fields of `repair status` as they are at its end, and before them:';
+const ROUND = '`repair` prints the fields of `repairPlan` as they are at its end, and before them:';
 
 /** Returns all names in backquotes, in their order. */
 function names(text = ''): readonly string[] {
@@ -97,7 +100,7 @@ describe('docs/json.md', () => {
     ['`check`:', CHECK_SHAPE],
     ['`why`:', WHY_SHAPE],
     [DECISION, DECISION_SHAPE],
-    ['`repair status`:', REPAIR_STATUS_SHAPE],
+    ['`repairPlan`:', REPAIR_STATUS_SHAPE],
     [INSTANCES, INSTANCE_SHAPE],
     [INCIDENTS, INCIDENT_SHAPE],
   ] as const) {
@@ -107,7 +110,7 @@ describe('docs/json.md', () => {
   }
 
   it('documents every field of a repair round in the order of the code', () => {
-    const documented = [...rows(ROUND).keys(), ...rows('`repair status`:').keys()];
+    const documented = [...rows(ROUND).keys(), ...rows('`repairPlan`:').keys()];
     assert.deepEqual(documented, Object.keys(REPAIR_SHAPE.entries));
   });
 
@@ -132,9 +135,9 @@ describe('docs/json.md', () => {
     }
   });
 
-  it('documents every field of problem, policy and next', () => {
+  it('documents every field of policy and next', () => {
     const documented = rows(INSTANCES);
-    for (const name of ['problem', 'policy', 'next'] as const) {
+    for (const name of ['policy', 'next'] as const) {
       const text = documented.get(name) ?? '';
       for (const field of Object.keys(INSTANCE_SHAPE.entries[name].entries))
         assert.ok(text.includes(`\`${field}\``), `${field} of ${name}`);
@@ -151,13 +154,13 @@ describe('docs/json.md', () => {
   });
 
   it('names every state of an instance', () => {
-    const text = rows('`repair status`:').get('counts') ?? '';
+    const text = rows('`repairPlan`:').get('counts') ?? '';
     for (const state of REPAIR_HEALTH_STATES) assert.ok(text.includes(`\`${state}\``), state);
   });
 });
 
 const SCENARIO = findScenario('gnt-ha-shows-the-cluster-before-and-after-a-node-fails');
-const SHOWN = /^ *# (gnt-ha (?:status|report|why|history|repair status).*)\n([\s\S]*)/;
+const SHOWN = /^ *# (gnt-ha (?:status|report|why).*)\n([\s\S]*)/;
 
 interface Run {
   readonly command: string;

@@ -69,14 +69,14 @@ describe('completion for bash', () => {
 
   it('offers commands that start with the typed letters, and the values of an option', () => {
     assert.deepEqual(offered(['gnt-ha', 'sta']), ['status']);
-    assert.deepEqual(offered(['gnt-ha', 'status', '-o', '']), ['text', 'json']);
+    assert.deepEqual(offered(['gnt-ha', 'status', '-o', '']), ['text', 'json', 'prometheus']);
     assert.deepEqual(offered(['gnt-ha', 'status', '--output', '=', 'j']), ['json']);
   });
 
   it('offers only the options of the given command', () => {
     assert.deepEqual(offered(['gnt-ha', 'readmit', '--dry']), ['--dry-run']);
     assert.deepEqual(offered(['gnt-ha', 'why', '--dry']), []);
-    assert.deepEqual(offered(['gnt-ha', 'why', '--h']), ['--help']);
+    assert.deepEqual(offered(['gnt-ha', 'why', '--h']), ['--here', '--help']);
   });
 
   it('offers the Ganeti nodes from ssconf on this host', () => {
@@ -93,7 +93,7 @@ describe('completion for bash', () => {
   });
 
   it('offers the reason codes to explain', () => {
-    assert.deepEqual(offered(['gnt-ha', 'explain', 'GNH47']), ['GNH470']);
+    assert.deepEqual(offered(['gnt-ha', 'why', 'GNH47']), ['GNH470']);
   });
 
   it('offers nothing for free text', () => {

@@ -59,7 +59,7 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
     const { pnode, snode } = luxid.cluster.instance('web');
     assert.deepEqual([pnode, snode, codes(world)], ['h1.lab.test', 'h2.lab.test', []]);
     await untilUnresponsive(luxid);
-    assert.match((await world.gntHa('history')).stdout, /web\.lab\.test.*failover.* {2}\[maintd\]/);
+    assert.match((await world.gntHa('report', '--log')).stdout, /web\.lab\.test.*failover.* {2}\[maintd\]/);
   });
 
   withRepairs(

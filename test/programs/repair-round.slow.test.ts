@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import * as v from 'valibot';
-import { REPAIR_EVENT_SHAPE, REPAIR_SHAPE } from '../../src/cli/json-shapes.ts';
+import { REPAIR_EVENT_SHAPE, REPAIR_SHAPE } from '../src/cli/json-shapes.ts';
 import { assertExit, programCommand, type RunningProgram, startProgram } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import { AUTOREPAIR, steps, stepsTakeLong, WEB, withRepairs } from './repair-world.ts';

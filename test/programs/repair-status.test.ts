@@ -3,9 +3,8 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import * as v from 'valibot';
-import { REPAIR_SHAPE, REPAIR_STATUS_SHAPE, STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
 import { NO_REPAIRS } from '../../src/state/repair-state.ts';
-import { assertExit } from './agent-run.ts';
+import { REPAIR_SHAPE, REPAIR_STATUS_SHAPE, STATUS_SHAPE } from '../src/cli/json-shapes.ts';
 import { WEB, withRepairs } from './repair-world.ts';
 import { MAINTD_PID_FILE, TEST_PROCESS } from './world.ts';
 
@@ -13,12 +12,11 @@ const HEALTHY = { ...WEB, name: 'fine.lab.test', pnode: 'h1.lab.test', snode: 'h
 
 describe('gnt-ha status --all', { concurrency: 2 }, () => {
   withRepairs(
-    'prints what an unhealthy instance waits for, and exits with 1',
+    'prints what an unhealthy instance waits for',
     { instances: [HEALTHY, WEB] },
     async (world, luxid) => {
-      const run = await world.gntHa('repair', 'status', '-o', 'json');
-      assertExit(run, 1);
-      const shown = v.parse(REPAIR_STATUS_SHAPE, JSON.parse(run.stdout));
+      const run = await world.gntHa('status', '--all', '-o', 'json');
+      const shown = v.parse(REPAIR_STATUS_SHAPE, JSON.parse(run.stdout).repairPlan);
       assert.equal(shown.counts.healthy, 1);
       const [first, ...others] = shown.instances;
       assert.deepEqual(
@@ -75,7 +73,7 @@ describe('gnt-ha status', { concurrency: 2 }, () => {
     assert.match(text, /^repairs +2 pending, 1 suspended$/m);
     const run = await world.gntHa('status', '-o', 'json');
     const shown = v.parse(STATUS_SHAPE, JSON.parse(run.stdout));
-    assert.deepEqual([run.code, shown.repairs?.counts], [2, counts]);
+    assert.deepEqual([run.code, shown.repairs], [2, counts]);
   });
 
   withRepairs('lists the problems that the maintenance daemon found', {}, async (world) => {

@@ -5,8 +5,8 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe } from 'node:test';
 import * as v from 'valibot';
-import { REPAIR_STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
 import type { ClusterDescription } from '../luxi-cluster/description.ts';
+import { WHY_SHAPE } from '../src/cli/json-shapes.ts';
 import { assertExit } from './agent-run.ts';
 import { AUTOREPAIR, WEB, withRepairs } from './repair-world.ts';
 import type { World } from './world.ts';
@@ -37,11 +37,15 @@ const CLUSTER: Partial<ClusterDescription> = {
   ],
 };
 
-/** Each run has its own time, and makes its own IDs for new repairs. */
+/** Returns the plan for each instance that has one. Each run has its own time. */
 async function decide(world: World, ...words: readonly string[]) {
-  const { code, stdout } = await world.gntHa('repair', 'status', '-o', 'json', ...words);
-  const text = stdout.replaceAll(/:[\da-f-]{36}:\d+:/g, ':ID:TIME:');
-  return { code, ...v.parse(REPAIR_STATUS_SHAPE, JSON.parse(text)), at: 0 };
+  const runs = await Promise.all(
+    (CLUSTER.instances ?? []).map(({ name }) => world.gntHa('why', name, '-o', 'json', ...words)),
+  );
+  return runs.flatMap(({ stdout }) => {
+    const [answer] = JSON.parse(stdout.replaceAll(/:ID:\d+:/g, ':ID:TIME:'));
+    return v.parse(WHY_SHAPE, answer).repair ?? [];
+  });
 }
 
 describe('gnt-ha report --bug', { concurrency: 2 }, () => {
@@ -51,10 +55,10 @@ describe('gnt-ha report --bug', { concurrency: 2 }, () => {
     async (world, luxid) => {
       luxid.queue.script = () => ({ kind: 'running' });
       luxid.queue.submit([{ OP_ID: 'OP_INSTANCE_STARTUP', instance_name: 'busy.lab.test' }]);
-      assertExit(await world.gntHa('snapshot', FILE), 0);
+      assertExit(await world.gntHa('report', '--bug', FILE), 0);
       const live = await decide(world);
       assert.deepEqual(
-        live.instances
+        live
           .map(({ instance, next }) =>
             `${instance} ${next.wait ?? next.step ?? next.kind} ${next.target ?? ''}`.trim(),
           )
@@ -81,7 +85,7 @@ describe('gnt-ha report --bug', { concurrency: 2 }, () => {
       luxid.queue.script = () => ({ kind: 'running' });
       const osparams = { password: 'the-secret-of-a-job' };
       luxid.queue.submit([{ OP_ID: 'OP_INSTANCE_SET_PARAMS', instance_name: 'fine.lab.test', osparams }]);
-      assertExit(await world.gntHa('snapshot', FILE), 0);
+      assertExit(await world.gntHa('report', '--bug', FILE), 0);
       assert.equal(
         new Set(world.read('/var/lib/ganeti/config.data')?.match(/the-secret-of-[\w-]+/g)).size,
         4,
@@ -93,9 +97,11 @@ describe('gnt-ha report --bug', { concurrency: 2 }, () => {
 
   withRepairs('says so if luxid does not tell the instances', CLUSTER, async (world) => {
     world.remove('/var/run/ganeti/socket/ganeti-query');
-    assert.match((await world.gntHa('snapshot', FILE)).stdout, /^It has no instances/m);
-    const refused = await world.gntHa('repair', 'status', '--from', FILE);
-    assertExit(refused, 1);
-    assert.match(refused.stderr, /^\/root\/cluster\.json has no instances/);
+    assert.match(
+      (await world.gntHa('report', '--bug', FILE)).stdout,
+      /^The file lacks the state of the instances/m,
+    );
+    const { stdout } = await world.gntHa('why', 'web', '--from', FILE);
+    assert.match(stdout, /^The state of web\.lab\.test is unknown/);
   });
 });

@@ -8,13 +8,13 @@ import { join } from 'node:path';
 import { describe } from 'node:test';
 import * as v from 'valibot';
 import project from '../../package.json' with { type: 'json' };
-import { STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
 import { INSTANCE_LIST, MAINTD_PID_FILE } from '../../src/env/paths.ts';
 import { uptimeMs } from '../../src/env/process.ts';
 import { realEnv } from '../../src/env/real.ts';
 import { writeCheckVerdict } from '../../src/health/instances.ts';
 import { shareClusterView } from '../../src/health/observe.ts';
 import { publishProblems } from '../../src/state/problems.ts';
+import { STATUS_SHAPE } from '../src/cli/json-shapes.ts';
 import { assertExit, programCommand, type RunningProgram, startProgram } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import { until } from './until.ts';
@@ -177,7 +177,7 @@ const SNAPSHOT = '/root/cluster.json';
 async function saveSnapshot(world: World): Promise<void> {
   await watchingMaster(world);
   fence(world, 'h3');
-  assertExit(await world.gntHa('snapshot', SNAPSHOT), 0);
+  assertExit(await world.gntHa('report', '--bug', SNAPSHOT), 0);
 }
 
 describe('gnt-ha report --bug', { concurrency: 3 }, () => {
@@ -196,7 +196,7 @@ describe('gnt-ha report --bug', { concurrency: 3 }, () => {
   onMaster('refuses to replace a symbolic link', {}, async (world) => {
     writeFileSync(join(world.root, 'precious'), 'kept');
     symlinkSync(join(world.root, 'precious'), join(world.root, 'link'));
-    const refused = await world.gntHa('snapshot', '/link');
+    const refused = await world.gntHa('report', '--bug', '/link');
     assert.deepEqual([refused.code, readFileSync(join(world.root, 'precious'), 'utf8')], [1, 'kept']);
     assert.match(refused.stderr, /^\/link is no plain file/);
   });
@@ -224,7 +224,7 @@ const FILE = `${FOLDER}/ganeti-ha.prom`;
 describe('gnt-ha status -o prometheus', { concurrency: 3 }, () => {
   onMaster('prints the state of the nodes and who is master', {}, async (world) => {
     world.pacemaker({ masterOn: 'h1' });
-    const { code, stdout } = await world.gntHa('metrics');
+    const { code, stdout } = await world.gntHa('status', '-o', 'prometheus');
     assert.equal(code, 0);
     for (const line of [
       'ganeti_ha_quorum{cluster="gcluster.lab.test"} 1',
@@ -236,7 +236,7 @@ describe('gnt-ha status -o prometheus', { concurrency: 3 }, () => {
   });
 
   onMaster('replaces a file in one step, and everybody may read it', {}, async (world) => {
-    const run = await world.gntHa('metrics', '--write', FILE);
+    const run = await world.gntHa('status', '-o', 'prometheus', '--write', FILE);
     assert.deepEqual([run.code, run.stdout, run.stderr], [0, '', '']);
     assert.match(readFileSync(join(world.root, FILE), 'utf8'), /^# HELP ganeti_ha_/);
     assert.equal(statSync(join(world.root, FILE)).mode & 0o777, 0o644);
@@ -245,14 +245,14 @@ describe('gnt-ha status -o prometheus', { concurrency: 3 }, () => {
 
   onMaster('says so if the file cannot be written', {}, async (world) => {
     mkdirSync(join(world.root, FILE), { recursive: true });
-    const run = await world.gntHa('metrics', '--write', FILE);
+    const run = await world.gntHa('status', '-o', 'prometheus', '--write', FILE);
     assertExit(run, 1);
     assert.match(run.stderr, /ganeti-ha\.prom was not written: it is no plain file/);
   });
 
   inWorld('prints nothing on a host without a cluster', {}, async (world) => {
     rmSync(join(world.root, 'var/lib/ganeti'), { recursive: true });
-    const run = await world.gntHa('metrics');
+    const run = await world.gntHa('status', '-o', 'prometheus');
     assert.deepEqual([run.code, run.stdout], [3, '']);
     assert.match(run.stderr, /^This host is not a node of a Ganeti cluster/);
   });

@@ -9,7 +9,7 @@ import { findRequesterOf } from '../../pacemaker/fencing.ts';
 import { HOLD_TEXTS } from '../../pacemaker/holds.ts';
 import { adviseRecovery, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';
 import type { FailedNode, FailureRecord } from '../records.ts';
-import { listInstanceRows, type ReportInstance } from './instance-rows.ts';
+import { listInstanceRows, type ReportInstance, toRow } from './instance-rows.ts';
 
 /** `fencing`: nobody saw the node fail. It may have run until its power was cut. */
 export type ReportKind = 'failure' | 'fencing' | 'rehearsal';
@@ -290,10 +290,11 @@ export function describeReportStep({ step, node }: ReportStep): string {
   }
 }
 
-export function formatReport(report: Report): string {
+/** `isAll`: one line for each instance, however many there are. */
+export function formatReport(report: Report, isAll = false): string {
   const { steps, left } = report;
   const instances = report.instances ?? [];
-  const rows = listInstanceRows(instances);
+  const rows = isAll ? instances.map((instance) => toRow([instance])) : listInstanceRows(instances);
   const formatRow = (seconds: number | null, text: string): string =>
     `${(seconds === null ? '-' : `${seconds.toFixed(1)} s`).padStart(9)}  ${text}`;
   return [
@@ -302,7 +303,7 @@ export function formatReport(report: Report): string {
     '',
     ...steps.map((step) => formatRow(step.seconds, describeReportStep(step))),
     ...rows.map(({ seconds, text }) => formatRow(seconds, text)),
-    ...(rows.length < instances.length ? ['', 'For each instance, run: gnt-ha report --output=json'] : []),
+    ...(rows.length < instances.length ? ['', 'To list every instance, run: gnt-ha report --all'] : []),
     ...(left === null ? [] : ['', left.length === 0 ? 'Nothing is left for you.' : 'left for you:']),
     ...(left ?? []).map((text) => `  ${text}`),
     '',

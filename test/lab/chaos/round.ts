@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../../src/env/format.ts';
 import { SHUN_PROGRAM, SHUNNED_FILE } from '../../../src/env/paths.ts';
+import { isObservedHealthy } from '../../../src/instances/rules/health.ts';
 import { maintenanceTag } from '../../../src/state/maintenance-tags.ts';
 import { forgetFailures, waitUntilHealthy } from '../drills/drill-lab.ts';
 import {
@@ -12,6 +13,7 @@ import {
   migrateByHand,
   waitUntilSettled,
 } from '../drills/guest-drills.ts';
+import { readStatus } from '../drills/ready.ts';
 import { pullPlug } from '../fencing/hardware.ts';
 import { qemuStates } from '../guests/guests.ts';
 import { instances, masterOf } from '../instances.ts';
@@ -338,8 +340,12 @@ async function allowNewRepairs({ lab, report }: Chaos): Promise<true | NotYet> {
     report(`the tag ${failure} of ${name} is removed`);
     await lab.exec(master, ['gnt-ha', 'repair', '--retry', name], { check: false, timeoutMs: 240_000 });
   }
-  const { code, stdout } = await lab.exec(master, ['gnt-ha', 'repair', 'status'], { check: false });
-  return code === 0 || new NotYet(stdout);
+  const { repairPlan } = await readStatus(lab, master, '--all');
+  const isWell = repairPlan?.instances.every(
+    ({ state, observed, mirror }) =>
+      !['failed', 'unclear', 'not-healthy'].includes(state) && isObservedHealthy(observed, mirror),
+  );
+  return isWell === true || new NotYet(JSON.stringify({ repairPlan }));
 }
 
 /** As GNH436 advises. These guests run, but could not take part in another migration. */

@@ -40,7 +40,7 @@ drill(
     });
     await passOnce(lab, master);
     await waitForStatus(lab, /1 protected.*GNH437 shop\S+ keeps crashing: 2 times/s);
-    const history = await lab.exec(master, ['gnt-ha', 'history']);
+    const history = await lab.exec(master, ['gnt-ha', 'report', '--log', '--all']);
     assert.match(history.stdout, /has crashed on \S+; ganeti-watcher/);
     const messages = await lab.exec(master, `cat ${MESSAGES}; rm ${RECEIVER}`);
     assert.equal(messages.stdout.match(/^restarted .*after a crash: shop/gm)?.length, 1);

@@ -156,8 +156,8 @@ export async function waitUntilSettled(
       if (states !== JSON.stringify({ [primary]: 'running' }))
         return new NotYet(`${name} belongs on ${primary}, and QEMU says ${states}`);
     }
-    const { stdout } = await lab.exec(master, ['gnt-ha', 'repair', 'status'], { check: false });
-    return stdout.startsWith(`instances: ${configured.size} healthy\n`) || new NotYet(stdout);
+    const { stdout } = await lab.exec(master, ['gnt-ha', 'status', '--all'], { check: false });
+    return stdout.includes(`instances by repair state: ${configured.size} healthy\n`) || new NotYet(stdout);
   };
   await lab.waitFor('each guest on its primary node, and healthy', findDifference, timeoutMs, 2_000);
 }

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import * as v from 'valibot';
 import { ACCEPT_PREFIX, type CheckStatus } from '../../../src/check/rules/finding.ts';
 import { CHECK_EXIT_CODES } from '../../../src/cli/check.ts';
-import { CHECK_SHAPE, STATUS_SHAPE } from '../../../src/cli/json-shapes.ts';
+import { CHECK_SHAPE, STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
 import { instances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName, shortName } from '../network.ts';
@@ -112,8 +112,12 @@ export async function killAsPredicted(lab: Lab, victims: readonly string[]): Pro
   assert.deepEqual(left.map(({ name }) => name).sort(), named.sort(), 'the instances that stay down');
 }
 
-export async function readStatus(lab: Lab, host = 'h1'): Promise<v.InferOutput<typeof STATUS_SHAPE>> {
-  const { stdout } = await lab.exec(host, ['gnt-ha', 'status', '-o', 'json'], {
+export async function readStatus(
+  lab: Lab,
+  host = 'h1',
+  ...words: readonly string[]
+): Promise<v.InferOutput<typeof STATUS_SHAPE>> {
+  const { stdout } = await lab.exec(host, ['gnt-ha', 'status', '-o', 'json', ...words], {
     check: false,
     timeoutMs: 90_000,
   });

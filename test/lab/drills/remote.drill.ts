@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as v from 'valibot';
-import { STATUS_SHAPE } from '../../../src/cli/json-shapes.ts';
+import { STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
 import { forgetPacemaker, setupCommand, startedOn } from '../configure.ts';
 import { addInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';

@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { after, before } from 'node:test';
 import type { Browser, Page } from 'playwright-core';
 import * as v from 'valibot';
-import { REPORT_SHAPE } from '../../../src/cli/json-shapes.ts';
 import { NOTIFY_DIR } from '../../../src/env/paths.ts';
 import { statusPage } from '../../../src/monitoring/page.ts';
+import { REPORT_SHAPE } from '../../src/cli/json-shapes.ts';
 import { largeView } from '../../src/monitoring/views.ts';
 import { BROWSER_PACKAGES, openBrowser } from '../browser.ts';
 import { forgetPacemaker, runSetup } from '../configure.ts';
@@ -99,7 +99,7 @@ step('before setup each command says once what to do, and setup ends with the ch
   const [, port = ''] = /UDP ports (\d+) and/.exec(readFileSync(join(projectDir, 'README.md'), 'utf8')) ?? [];
   assert.deepEqual(sockets.match(/(?<=:)\d+(?= )/g), [port]);
   assert.match(
-    (await lab.exec('h2', ['gnt-ha', 'notify', '--test'])).stdout,
+    (await lab.exec('h2', ['gnt-ha', 'check', '--notify'])).stdout,
     /^The message was taken by the mail server for \S+/m,
   );
   assert.match((await waitForMessages(1)).text, /test from h2/);

@@ -4,12 +4,12 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import * as v from 'valibot';
 import { harepTable, notRepairedText } from '../../../src/cli/harep.ts';
-import { REPAIR_EVENT_SHAPE, REPAIR_STATUS_SHAPE } from '../../../src/cli/json-shapes.ts';
-import { isAllWell, type RepairView, repairStatusText, repairView } from '../../../src/cli/repair.ts';
+import { type RepairView, repairStatusText, repairView } from '../../../src/cli/repair-view.ts';
 import { eventJson, eventText } from '../../../src/cli/texts.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
 import type { RepairEvent } from '../../../src/repair/round.ts';
 import { clusterOf, instance, job, NOW, NOW_MS, P, planned, withNode } from '../repair/small-cluster.ts';
+import { REPAIR_EVENT_SHAPE, REPAIR_STATUS_SHAPE } from './json-shapes.ts';
 
 const FAILOVER = `${P}failover`;
 const SINCE = NOW - 600;
@@ -57,7 +57,6 @@ describe('the status of repairs', () => {
     );
     const from = { object: 'cluster', name: 'cluster' };
     assert.deepEqual(allowed?.policy, { kind: 'allowed', type: 'failover', from });
-    assert.equal(allowed?.problem.needs, 'failover');
   });
 
   it('shows since when a repair is pending, and its running jobs', () => {
@@ -94,7 +93,7 @@ describe('the status of repairs', () => {
     );
     assert.match(
       repairStatusText(shown),
-      /^web1 {6}FAILED +failover \(cluster\) +an administrator +17 18 +2023-11-14 22:03:20 UTC$/m,
+      /^ {2}web1: .*repair failed; policy failover \(cluster\); waits for an administrator; since 2023-11-14 22:03:20 UTC; jobs 17, 18$/m,
     );
   });
 
@@ -104,12 +103,12 @@ describe('the status of repairs', () => {
     const shown = view([{}, bad], { clusterTags: [FAILOVER, old] });
     const text = repairStatusText(shown);
     for (const { instance, because } of shown.instances) {
-      const [, below] = new RegExp(`^${instance} .*\n  (.*)$`, 'm').exec(text) ?? [];
+      const [, below] = new RegExp(`^  ${instance}: .*\n    (.*)$`, 'm').exec(text) ?? [];
       assert.equal(below, because);
     }
     assert.match(text, /^warnings:\n {2}.*pending:nonsense/m);
     assert.match(text, new RegExp(`^expired suspensions, .*:\n  cluster: ${old}$`, 'm'));
-    assert.match(text, /^instances: 1 UNCLEAR, 1 needs repair$/m);
+    assert.match(text, /^instances by repair state: 1 unclear, 1 needs-repair$/m);
   });
 });
 
@@ -119,26 +118,10 @@ describe('what the nodes say about an instance', () => {
     state: { kind: 'twice', nodes: ['h1.lab.test', 'h3.lab.test'], because: 'it runs twice' },
     mirror: 'none',
   } as const;
-  const cases: readonly (readonly [string, Partial<RepairInstance>, boolean])[] = [
-    ['runs', online, true],
-    ['runs on a drained node', { primary: 'h2.lab.test' }, true],
-    ['is down, without a tag for its repair', {}, false],
-    ['is down and suspended', { tags: [`${P}suspend`] }, false],
-    ['runs twice', { ...online, observed: twice }, false],
-    [
-      'may run anywhere',
-      { ...online, observed: { state: { kind: 'unknown', because: '' }, mirror: 'none' } },
-      false,
-    ],
-  ];
-  for (const [what, given, expected] of cases)
-    it(`ends repair status with ${expected ? 0 : 1} if it ${what}`, () => {
-      assert.equal(isAllWell(view([given])), expected);
-    });
 
   it('is not hidden by a suspension', () => {
     const text = repairStatusText(view([{ ...online, observed: twice, tags: [`${P}suspend`] }]));
-    assert.match(text, /^ {2}it runs twice\..* gnt-ha repair stop-copy web1 h1\.lab\.test$/m);
+    assert.match(text, /^ {4}it runs twice\..* gnt-ha repair stop-copy web1 h1\.lab\.test$/m);
   });
 });
 

@@ -4,8 +4,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { entryText } from '../../../src/cli/texts.ts';
-import { CHANGES_DRAIN, CHANGES_READMIT, CHANGES_STATE } from '../../../src/cli/why.ts';
+import { entryText, formatLog, isAbout } from '../../../src/cli/report-log.ts';
 import type { LogEvent } from '../../../src/state/event-log.ts';
 import { membersOf } from '../union.ts';
 
@@ -48,29 +47,58 @@ test('an invalid timestamp is printed as an unknown time', () => {
 
 const WHY = readFileSync(join(import.meta.dirname, '../../../docs/why.md'), 'utf8');
 
-test('each rule for the state of a node says what would change the state', () => {
-  const rules = membersOf('StateRule');
-  assert.ok(rules.length > 20);
-  assert.deepEqual(Object.keys(CHANGES_STATE).sort(), [...rules].sort());
+test('each rule for a node that has rejoined is documented', () => {
+  const table = WHY.split('\n## The node is back')[1]?.split('\n## ')[0] ?? '';
+  const rules = membersOf('ReadmitRule');
+  assert.ok(rules.length > 5);
+  for (const rule of rules) assert.ok(table.includes(`| \`${rule}\` | `), rule);
 });
 
-test('each rule for the state of a node says something different, except for "online"', () => {
-  const texts = Object.entries(CHANGES_STATE).filter(([rule]) => rule !== 'online');
-  assert.equal(new Set(texts.map(([, text]) => text)).size, texts.length);
-});
-
-for (const [title, type, changes] of [
-  ['a node that has rejoined', 'ReadmitRule', CHANGES_READMIT],
-  ['a node that was shut down', 'DrainRule', CHANGES_DRAIN],
-] as const) {
-  test(`each rule for ${title} says what would change the decision, and is documented`, () => {
-    const rules = Object.keys(changes);
-    const members = membersOf(type);
-    assert.ok(members.length > 5 && members.every((rule) => rules.includes(rule)), members.join(' '));
-    assert.ok(Object.values(changes).every((text) => text.length > 10));
-    const heading = type === 'ReadmitRule' ? '\n## The node is back' : '\n## The node was shut down';
-    const table = WHY.split(heading)[1]?.split('\n## ')[0] ?? '';
-    const documented = [...table.matchAll(/^\| `([a-z-]+)` \| \S/gm)].map(([, rule]) => rule);
-    assert.deepEqual(documented, rules);
-  });
+function submitted(instance: string, step: string, afterMs = 0) {
+  return {
+    ...AT,
+    at: AT.at + afterMs,
+    event: 'repair-submitted',
+    instance,
+    step,
+    job: 7,
+    repair: '',
+  } as const;
 }
+
+function listTexts(...entries: Parameters<typeof formatLog>[0]): readonly (string | undefined)[] {
+  return formatLog(entries).map((line) => line.split('  ')[1]);
+}
+
+test('instances to which the same happened within a minute share a line', () => {
+  assert.deepEqual(
+    listTexts(
+      submitted('a', 'failover'),
+      submitted('b', 'start'),
+      submitted('c', 'failover'),
+      submitted('d', 'failover', 60_000),
+    ),
+    ['a, c: a failover', 'b: job 7: a start', 'd: job 7: a failover'],
+  );
+});
+
+test('shared lines keep the order of the events of each instance', () => {
+  assert.deepEqual(
+    listTexts(submitted('a', 'failover'), submitted('b', 'start'), submitted('b', 'failover')),
+    ['a: job 7: a failover', 'b: job 7: a start', 'b: job 7: a failover'],
+  );
+});
+
+test('an entry that names h10 is not about h1', () => {
+  const entry = {
+    ...AT,
+    event: 'repair-ended',
+    instance: 'web.lab',
+    outcome: 'success',
+    text: 'it runs on h10.',
+  } as const;
+  assert.deepEqual(
+    ['web', 'h10', 'h1'].map((name) => isAbout(entry, name)),
+    [true, true, false],
+  );
+});

@@ -1,8 +1,8 @@
-// The only definition of the JSON output of `gnt-ha`. Fields may be added, but never renamed or removed.
-// The compiler compares it with what is printed: see `formatJson`. docs/json.md explains the fields.
+// The contract of the JSON output of `gnt-ha`. Fields may be added, but never renamed or removed.
+// json.test.ts compares it with what is printed. docs/json.md explains the fields.
 
 import * as v from 'valibot';
-import { INSTANCE_STATES } from '../instances/rules/health.ts';
+import { INSTANCE_STATES } from '../../../src/instances/rules/health.ts';
 
 const TIMESTAMP = v.pipe(v.number(), v.integer(), v.description('milliseconds since the epoch'));
 
@@ -28,13 +28,26 @@ export const DECISION_SHAPE = v.strictObject({
 
 const NODE_STATE = v.picklist(['member', 'left', 'fenced', 'lost', 'unknown']);
 
+const PROBLEM = v.strictObject({
+  code: v.string(),
+  severity: v.picklist(['warning', 'critical']),
+  text: v.string(),
+  remedy: v.string(),
+  node: v.optional(v.string()),
+  instances: v.optional(v.array(v.string())),
+});
+
+/** One answer of `gnt-ha why`. */
 export const WHY_SHAPE = v.strictObject({
-  node: v.string(),
-  state: NODE_STATE,
-  reasons: v.array(REASON),
-  evidence: v.array(EVIDENCE),
-  decision: DECISION_SHAPE,
-  wouldChange: v.strictObject({ state: v.string(), decision: v.string() }),
+  name: v.string(),
+  answer: v.array(v.string()),
+  problems: v.array(PROBLEM),
+  gaps: v.array(v.string()),
+  kind: v.picklist(['node', 'instance']),
+  state: v.picklist([...NODE_STATE.options, ...INSTANCE_STATES]),
+  reasons: v.optional(v.array(REASON)),
+  evidence: v.optional(v.array(EVIDENCE)),
+  decision: v.optional(DECISION_SHAPE),
   masterRole: v.optional(
     v.strictObject({
       status: v.picklist(['confirmed', 'other', 'stale', 'doubtful']),
@@ -42,9 +55,7 @@ export const WHY_SHAPE = v.strictObject({
       start: v.string(),
     }),
   ),
-  problems: v.optional(v.array(v.string())),
-  gaps: v.array(v.string()),
-  last: v.array(ENTRY),
+  repair: v.optional(v.lazy(() => INSTANCE_SHAPE)),
 });
 
 /** One of `gnt-ha incidents`. */
@@ -109,7 +120,9 @@ export const REPORT_SHAPE = v.strictObject({
 /** Null means unknown. */
 export const STATUS_SHAPE = v.strictObject({
   health: v.picklist(['ok', 'warning', 'critical', 'unknown']),
-  problems: v.array(v.string()),
+  summary: v.string(),
+  isActing: v.boolean(),
+  problems: v.array(PROBLEM),
   mode: v.nullable(v.picklist(['armed', 'observe-only', 'no-fencing'])),
   quorum: v.nullable(v.boolean()),
   mayFail: v.nullable(v.number()),
@@ -138,21 +151,24 @@ export const STATUS_SHAPE = v.strictObject({
       pacemaker: v.string(),
       ganeti: v.picklist(['master', 'candidate', 'regular', 'drained', 'offline', 'online']),
       state: NODE_STATE,
-      reasons: v.array(v.string()),
-      evidence: v.array(EVIDENCE),
       pending: DECISION_SHAPE,
     }),
   ),
   instances: v.nullable(
     v.array(
-      v.strictObject({ instance: v.string(), node: v.string(), state: OBSERVED_STATE, protection: NAME }),
+      v.strictObject({
+        instance: v.string(),
+        node: v.string(),
+        state: OBSERVED_STATE,
+        protection: NAME,
+        repair: v.lazy(() => INSTANCE_STATE),
+      }),
     ),
   ),
   limit: v.nullable(
     v.strictObject({
       slots: v.number(),
       taken: v.array(v.string()),
-      windowMs: v.number(),
       massFailure: v.picklist(['none', 'on', 'over']),
     }),
   ),
@@ -167,23 +183,18 @@ export const STATUS_SHAPE = v.strictObject({
     ),
   ),
   repairs: v.nullable(
-    v.strictObject({
-      atMs: TIMESTAMP,
-      open: v.boolean(),
-      counts: v.strictObject(
-        v.entriesFromList(
-          ['pending', 'failed', 'suspended', 'blocked', 'disallowed', 'unclear', 'unhealthy'],
-          COUNT,
-        ),
+    v.strictObject(
+      v.entriesFromList(
+        ['pending', 'failed', 'suspended', 'blocked', 'disallowed', 'unclear', 'unhealthy'],
+        COUNT,
       ),
-      incidents: v.array(INCIDENT_SHAPE),
-      withoutTag: v.nullable(COUNT),
-    }),
+    ),
   ),
+  repairPlan: v.optional(v.lazy(() => REPAIR_STATUS_SHAPE)),
+  incidents: v.nullable(v.array(INCIDENT_SHAPE)),
   balancing: v.nullable(v.string()),
-  failure: v.nullable(v.pick(REPORT_SHAPE, ['id', 'atMs', 'kind', 'nodes', 'what', 'result'])),
+  failure: v.nullable(REPORT_SHAPE),
   gaps: v.array(v.string()),
-  last: v.array(ENTRY),
 });
 
 const CHECK_STATUS = v.picklist(['ok', 'warning', 'critical', 'unknown']);
@@ -218,6 +229,7 @@ export const CHECK_SHAPE = v.strictObject({
             from: v.string(),
             to: v.nullable(v.string()),
             because: v.string(),
+            protection: NAME,
           }),
         ),
       ),
@@ -265,12 +277,7 @@ export const INSTANCE_SHAPE = v.strictObject({
   because: v.string(),
   observed: OBSERVED_STATE,
   mirror: v.picklist(['none', 'in-sync', 'syncing', 'behind', 'unknown']),
-  problem: v.strictObject({
-    kind: v.picklist(['healthy', 'broken', 'blocked']),
-    text: v.string(),
-    needs: v.optional(REPAIR_TYPE),
-    rule: v.optional(NAME),
-  }),
+  blockedBy: v.nullable(v.string()),
   policy: v.strictObject({
     kind: v.picklist(['allowed', 'suspended', 'unclear', 'none']),
     type: v.optional(REPAIR_TYPE),
@@ -294,7 +301,6 @@ export const INSTANCE_SHAPE = v.strictObject({
 });
 
 const VIEW = {
-  at: TIMESTAMP,
   stopped: v.nullable(v.string()),
   counts: v.strictObject(v.entriesFromList(INSTANCE_STATE.options, COUNT)),
   instances: v.array(INSTANCE_SHAPE),
@@ -367,17 +373,4 @@ export const REPAIR_EVENT_SHAPE = v.variant('event', [
   v.strictObject({ event: v.literal('ended'), atMs: TIMESTAMP, ...ENDED.entries }),
 ]);
 
-/** The shape of each output, by its command. */
-export const JSON_SHAPES = {
-  status: STATUS_SHAPE,
-  check: CHECK_SHAPE,
-  report: REPORT_SHAPE,
-  'report --list': v.array(REPORT_SHAPE),
-  why: WHY_SHAPE,
-  history: v.array(ENTRY),
-  'pause --list': v.array(PAUSE),
-  incidents: v.array(INCIDENT_SHAPE),
-  'repair status': REPAIR_STATUS_SHAPE,
-  repair: REPAIR_SHAPE,
-  'repair --watch': REPAIR_EVENT_SHAPE,
-};
+export const LOG_SHAPE = v.array(ENTRY);

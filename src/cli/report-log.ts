@@ -1,0 +1,52 @@
+// The event log as `gnt-ha report --log` and `gnt-ha why --verbose` print it.
+
+import { formatTime, listSome } from '../env/format.ts';
+import { resolveName } from '../ganeti/names.ts';
+import type { LogEntry } from '../state/event-log.ts';
+import { logEntryText } from '../state/event-texts.ts';
+
+/** The fields of an entry that name its nodes and instances. */
+const SUBJECT_FIELDS = ['node', 'nodes', 'instance', 'instances', 'blocked', 'from', 'to', 'about'];
+
+/** Whether the entry concerns this node or instance. The name may be short, and Ganeti may no longer know it. */
+export function isAbout(entry: LogEntry, typed: string): boolean {
+  const names = Object.entries(entry).flatMap(([field, value]) =>
+    SUBJECT_FIELDS.includes(field) ? value : [],
+  );
+  // An entry about instances names their nodes only in its text.
+  const text = ('instance' in entry || 'instances' in entry) && 'text' in entry ? entry.text : '';
+  const words = text.match(/[\w-]+(?:\.[\w-]+)*/g) ?? [];
+  return [...names, ...words].some((name) => resolveName(typed, [String(name)]) !== undefined);
+}
+
+/** Formats one entry: time, event, and what triggered the pass. */
+export function entryText(entry: LogEntry, text = logEntryText(entry)): string {
+  return `${formatTime(entry.at)}  ${text}  [${entry.trigger}]`;
+}
+
+/** What happened to the instance of an entry, without its name and its job. Undefined for other entries. */
+function findCause(entry: LogEntry): string | undefined {
+  if (!('instance' in entry)) return undefined;
+  if (entry.event === 'repair-ended' && entry.outcome === 'success') return 'repaired';
+  return /^\S+: (?:job \d+: )?(.*)/s
+    .exec(logEntryText(entry))?.[1]
+    ?.replaceAll(` ${entry.instance}`, ' INSTANCE');
+}
+
+const SAME_CAUSE_MS = 60_000;
+
+/** Formats the entries. Instances to which the same happened within a minute share the line of the first one. */
+export function formatLog(entries: readonly LogEntry[]): readonly string[] {
+  const lines: { first: LogEntry; cause: string | undefined; names: string[] }[] = [];
+  for (const entry of entries) {
+    const [cause, name] = [findCause(entry), 'instance' in entry ? entry.instance : ''];
+    // The events of each single instance must stay in their order.
+    const last = lines.findLast((line) => line.cause === cause || line.names.includes(name));
+    const isSame = cause !== undefined && last !== undefined && !last.names.includes(name);
+    if (isSame && entry.at - last.first.at < SAME_CAUSE_MS) last.names.push(name);
+    else lines.push({ first: entry, cause, names: [name] });
+  }
+  return lines.map(({ first, cause, names }) =>
+    entryText(first, names.length > 1 ? `${listSome(names)}: ${cause}` : undefined),
+  );
+}

@@ -1,0 +1,40 @@
+// What status, why, report and check share: asking the master, printing problems, and writing a file.
+
+import type { Command } from 'commander';
+import { findNodeState } from '../cluster/rules/snapshot.ts';
+import { type Attempt, failure } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import type { ClusterView } from '../health/observe.ts';
+import { HEALTH_STATES } from '../health/rules/health.ts';
+import { REASONS } from '../ocf/reasons.ts';
+import { type Problem, remedyOf } from '../ocf/result.ts';
+import { askMaster } from './shared.ts';
+
+/** The exit code of a monitoring plugin that has no answer, also after a usage error. */
+export const EXIT_UNKNOWN = HEALTH_STATES.indexOf('unknown');
+
+/** Only the master knows the instances. A master that is gone is not asked, because ssh would wait for it. */
+export function canAskMaster({ snapshot: { onMaster, cluster, ssconf }, found }: ClusterView): boolean {
+  const isSimulated = found.some(({ code }) => code === 'GNH009');
+  return !onMaster && !isSimulated && findNodeState(cluster, ssconf.masterNode) === 'member';
+}
+
+/** Runs the same command line on the master. Undefined if this node has to answer itself. */
+export async function forwardToMaster(env: Env, view: ClusterView, command: Command) {
+  if (command.opts().here === true || !canAskMaster(view)) return undefined;
+  return await askMaster(env, view.snapshot.ssconf, command.parent?.args ?? []);
+}
+
+/** A problem in the JSON output. */
+export function toProblemJson(problem: Problem) {
+  const { code, text, node, instances } = problem;
+  return { code, severity: REASONS[code].severity, text, remedy: remedyOf(problem), node, instances };
+}
+
+/** Replaces a file atomically. Root must not replace a device or a symbolic link because of a typing mistake. */
+export function writeRegularFile({ files }: Env, path: string, text: string, mode?: number): Attempt {
+  const { kind } = files.lstat(path);
+  return kind === 'missing' || kind === 'file'
+    ? files.write(path, text, mode)
+    : failure('it is not a regular file');
+}

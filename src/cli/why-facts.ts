@@ -1,0 +1,109 @@
+// The facts from which `gnt-ha why` answers. `gnt-ha report --bug` saves them, so that any host can repeat the decisions.
+
+import { type Failure, failure } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { messageOf } from '../env/format.ts';
+import { readConfig } from '../ganeti/config.ts';
+import { resolveName } from '../ganeti/names.ts';
+import { listSsconfLines } from '../ganeti/ssconf.ts';
+import { inspectRole } from '../health/inspect.ts';
+import type { ClusterView } from '../health/observe.ts';
+import type { ClusterHealth } from '../health/rules/health.ts';
+import { decide } from '../nodes/rules/plan.ts';
+import { is } from '../ocf/reasons.ts';
+import type { Problem } from '../ocf/result.ts';
+import { observeRepairs } from '../repair/pass.ts';
+import { readLogbook } from '../report/logbook.ts';
+
+/** The answer about one node or instance. It is printed as `lead`, the problems, `notes`, and the remedies. */
+export interface Explanation {
+  readonly name: string;
+  readonly lead: readonly string[];
+  readonly problems: readonly Problem[];
+  readonly notes: readonly string[];
+  /** The lines that `--verbose` adds, and the same as fields of the JSON output. */
+  readonly evidence: readonly string[];
+  readonly json: object;
+}
+
+export type WhyFacts = Awaited<ReturnType<typeof gatherFacts>>;
+
+/**
+ * Adds to a view what the question about `typed` needs, or without it what any question needs. The result must contain
+ * neither Ganeti's own objects nor the fence devices, because their parameters may be secret.
+ */
+export async function gatherFacts(env: Env, view: ClusterView, typed?: string) {
+  const { snapshot, plan, health, gaps, events } = view;
+  const primaries = readPrimaries(env);
+  const needsInstances = typed === undefined || resolveName(typed, [...primaries.keys()]) !== undefined;
+  const [role, observed] = await Promise.all([
+    inspectRole(env, snapshot, typed),
+    needsInstances && snapshot.onMaster
+      ? observeRepairs({ env, trigger: 'why', unattended: true })
+      : undefined,
+  ]);
+  const repairs = observed?.kind === 'done' ? observed.facts : undefined;
+  const [{ failures }, incidents] = [readLogbook(env), view.repairs?.incidents ?? []];
+  return { snapshot, plan, health, gaps, events, primaries, role, repairs, failures, incidents };
+}
+
+/** The primary node of each instance. A node that is not a master candidate knows only the names of the instances. */
+function readPrimaries(env: Env): ReadonlyMap<string, string | undefined> {
+  const config = readConfig(env);
+  const primaries = new Map<string, string | undefined>();
+  for (const name of listSsconfLines(env.files, 'instance_list')) primaries.set(name, undefined);
+  if (config.kind === 'known')
+    for (const { name, primary_node } of config.instances())
+      primaries.set(name, config.nodes.get(primary_node)?.name);
+  return primaries;
+}
+
+/** Returns the most urgent problem of the whole cluster that holds up a recovery, such as a pause or lost quorum. */
+export function findObstacle({ problems }: ClusterHealth): Problem | undefined {
+  const stopsAll = ['GNH102', 'GNH301', 'GNH302', 'GNH320', 'GNH321', 'GNH377', 'GNH378'];
+  return problems.find(
+    (problem) => stopsAll.includes(problem.code) || is('stops-repairs', 'stalls')(problem),
+  );
+}
+
+/** Changes when the file of an older version can no longer be read. */
+const FORMAT = 'ganeti-ha facts 1';
+
+/** Ten thousand instances need about 10 MiB. */
+const MAX_BYTES = 256 * 1024 * 1024;
+
+/** The content of the file. The decisions are left out, because the reader makes them again. */
+export function formatFactsFile({ plan: _, ...facts }: WhyFacts): string {
+  return `${JSON.stringify({ format: FORMAT, ...facts }, toJson, 1)}\n`;
+}
+
+/** JSON has no maps, no sets and no infinity, which is the free disk space of a node without LVM. */
+function toJson(_: string, value: unknown): unknown {
+  if (value instanceof Map) return { map: [...value] };
+  if (value instanceof Set) return { set: [...value] };
+  return typeof value === 'number' && !Number.isFinite(value) ? { number: String(value) } : value;
+}
+
+function fromJson(_: string, value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || Object.keys(value).length !== 1) return value;
+  if ('set' in value && Array.isArray(value.set)) return new Set(value.set);
+  if ('map' in value && Array.isArray(value.map)) return new Map(value.map as [unknown, unknown][]);
+  return 'number' in value && typeof value.number === 'string' ? Number(value.number) : value;
+}
+
+/** Reads a file of `gnt-ha report --bug`, and returns what `use` makes of it. It may come from another version. */
+export function readFactsFile<T>({ files }: Env, path: string, use: (facts: WhyFacts) => T): T | Failure {
+  const unusable = (why: string) =>
+    failure(`${path} ${why}. To write a new one, run: gnt-ha report --bug FILE`);
+  const read = files.read(path, MAX_BYTES);
+  if (read.kind !== 'text')
+    return unusable(read.kind === 'missing' ? 'does not exist' : `cannot be read (${read.message})`);
+  try {
+    // Nothing acts on these facts. Wrong content can only make `decide` or `use` throw.
+    const saved: WhyFacts & { format: unknown } = JSON.parse(read.text, fromJson);
+    if (saved.format !== FORMAT) throw new Error('unknown format');
+    return use({ ...saved, plan: decide(saved.snapshot) });
+  } catch (error) {
+    return unusable(`cannot be read by this version (${messageOf(error)})`);
+  }
+}

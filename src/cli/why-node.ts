@@ -1,0 +1,180 @@
+// `gnt-ha why NODE`: the state of a node, how it came about, and the evidence.
+
+import { findNode } from '../cluster/rules/node.ts';
+import type { NodeStateName } from '../cluster/rules/node-state.ts';
+import type { GanetiFacts, Snapshot } from '../cluster/rules/snapshot.ts';
+import { masterReportText } from '../cluster/rules/votes.ts';
+import { formatTable, formatTime, listSome } from '../env/format.ts';
+import type { GanetiNode } from '../ganeti/queries.ts';
+import { decideStartNow } from '../health/inspect.ts';
+import { isUnwell } from '../health/rules/instances.ts';
+import { isMissing, type MasterStatus, type Self } from '../master/rules/role.ts';
+import type { StartAction } from '../master/rules/start.ts';
+import type { Plan } from '../nodes/rules/plan.ts';
+import { findLastFencing, findRequesterOf } from '../pacemaker/fencing.ts';
+import type { Evidence } from '../state/event-log.ts';
+import { formatSection } from './shared.ts';
+import { type Explanation, findObstacle, type WhyFacts } from './why-facts.ts';
+
+/** The rest of a sentence that begins with the name of a node. */
+export const NODE_STATE_TEXTS: Readonly<Record<NodeStateName, string>> = {
+  member: 'is a member of the cluster',
+  left: 'has left the cluster with a clean shutdown',
+  fenced: 'is down and has been fenced',
+  lost: 'is lost, and may still be running',
+  unknown: 'is in an unknown state',
+};
+
+/** The advice comes from the problems of the health, so that status and why never disagree. */
+export function explainNode(node: string, facts: WhyFacts): Explanation {
+  const { snapshot, plan, health, incidents } = facts;
+  const { state } = findNode(plan, node);
+  const role = findGanetiRole(node, snapshot);
+  const own = health.problems.filter((problem) => problem.node === node && problem.instances === undefined);
+  const obstacle = state === 'member' ? undefined : findObstacle(health);
+  const unwell = health.instances?.flatMap((line) =>
+    line.node === node && isUnwell(line) ? line.instance : [],
+  );
+  const isStateTold = own.length > 0 && (state !== 'member' || role === 'offline');
+  return {
+    name: node,
+    lead: isStateTold ? [] : [`${node} ${NODE_STATE_TEXTS[state]}. In Ganeti it is ${ROLES[role]}`],
+    problems: own.length === 0 && obstacle !== undefined ? [obstacle] : own,
+    notes: [
+      ...describeFailureOf(node, facts),
+      ...incidents.flatMap((fault) =>
+        fault.node === node ? `Its incident is ${fault.status}: ${fault.text}` : [],
+      ),
+      ...(unwell?.length
+        ? [`Not seen running there: ${listSome(unwell)} (see gnt-ha why ${unwell[0]}).`]
+        : []),
+    ],
+    ...collectDetails(node, facts),
+  };
+}
+
+/** Who fenced the node, and who marked it offline. Without a record nothing is claimed, in either direction. */
+function describeFailureOf(node: string, { plan, events }: WhyFacts): readonly string[] {
+  const { state, fencings } = findNode(plan, node);
+  const fencing = state === 'fenced' ? findLastFencing(fencings) : undefined;
+  if (fencing?.completedMs === undefined) return [];
+  const { client, completedMs } = fencing;
+  const what =
+    findRequesterOf(client) === 'recover' ? 'An administrator confirmed that it is off' : 'It was fenced';
+  const ended = events
+    .filter((entry) => entry.event === 'offline-submitted' || entry.event === 'job-ended')
+    .findLast(
+      (entry) =>
+        entry.node === node && entry.at >= completedMs && (!('what' in entry) || entry.what === 'offline'),
+    );
+  const hasFailed = ended?.event === 'job-ended' && ended.outcome !== 'success';
+  const isMarked = ended !== undefined && !hasFailed && plan.input.offlineInGaneti.includes(node);
+  const marked = isMarked ? `, and ganeti-ha marked it offline (job ${ended.job})` : '';
+  return [`${what} at ${formatTime(completedMs)}${marked}.`];
+}
+
+function collectDetails(node: string, facts: WhyFacts): Pick<Explanation, 'evidence' | 'json'> {
+  const { state, reasons } = findNode(facts.plan, node);
+  const decision = findDecision(facts.plan, node);
+  const evidence = evidenceAbout(node, facts.snapshot);
+  const role = describeRole(node, facts);
+  const rows = evidence.map(({ atMs, source, what }) => [formatTime(atMs), source, what]);
+  const lines = [
+    ...formatSection('evidence, oldest first', formatTable(rows)),
+    '',
+    `state: ${state}`,
+    ...reasons.map(({ rule, text }) => `  ${text} (rule ${rule})`),
+    `next action: ${decision.kind}`,
+    `  ${decision.text}${'rule' in decision ? ` (rule ${decision.rule})` : ''}`,
+    ...(role ? [`master role: ${role.status}`, `  ${role.text}`, `  a start here would ${role.start}`] : []),
+  ];
+  return { evidence: lines, json: { kind: 'node', state, reasons, evidence, decision, masterRole: role } };
+}
+
+/** What the next pass does with a node. Throws for a node that is not in the plan. */
+export function findDecision(plan: Plan, node: string) {
+  const found = plan.nodes.find((entry) => entry.node === node);
+  if (found === undefined) throw new Error(`no decision about ${node}`);
+  const { node: _node, ...decision } = found;
+  return decision;
+}
+
+/** What a start of the master role would do. Undefined for all nodes but the one that was inspected. */
+function describeRole(node: string, { role }: WhyFacts) {
+  const decision = role && decideStartNow(role);
+  if (decision === undefined || isMissing(decision)) return undefined;
+  const { master, actions, refusal, warning } = decision;
+  if (!('me' in master) || master.me !== node) return undefined;
+  const steps = actions.flatMap((action) => START_STEPS[action.do] ?? []).join(', ') || 'change nothing';
+  const start = refusal === undefined ? steps : `fail: ${refusal.code} ${refusal.text}`;
+  return {
+    status: master.kind,
+    text: describeStatus(master),
+    start: warning === undefined ? start : `${start} (${warning})`,
+  };
+}
+
+/** The other actions only prepare a failover. */
+const START_STEPS: { readonly [Kind in StartAction['do']]?: string } = {
+  'skip-vote': "skip Ganeti's vote",
+  'take-master-role': 'take the role',
+  'start-master-daemons': 'start the missing parts of the role',
+};
+
+function describeStatus(master: MasterStatus & Self): string {
+  switch (master.kind) {
+    case 'confirmed':
+      return 'this node is the master';
+    case 'other':
+      return `ssconf here names ${master.ssconf.masterNode} as master`;
+    case 'stale':
+      return `ssconf here names this node, but ${masterReportText(master)} as master`;
+    case 'doubtful':
+      return `ssconf here names this node, but nothing confirms it: ${master.message}`;
+    default:
+      return master satisfies never;
+  }
+}
+
+/** Returns all facts about the node, with those that affect only the decision. */
+function evidenceAbout(node: string, snapshot: Snapshot): readonly Evidence[] {
+  const { cluster, ganeti, network, nowMs } = snapshot;
+  const role = `${node} is ${ROLES[findGanetiRole(node, snapshot)]}`;
+  const texts =
+    ganeti === undefined ? [`${role}, according to this host's ssconf`] : [role, ...listJobs(node, ganeti)];
+  return [
+    ...(cluster.evidence.get(node) ?? []),
+    ...texts.map((what): Evidence => ({ source: 'ganeti', what, atMs: nowMs })),
+    ...network.flatMap(({ node: asked, what, atMs }): Evidence[] =>
+      asked === node ? [{ source: 'network', what, atMs }] : [],
+    ),
+  ];
+}
+
+function listJobs(node: string, { jobs, queueDrained }: GanetiFacts): readonly string[] {
+  const lines = jobs
+    .filter((job) => [...job.about, ...job.offlines, ...job.powers].includes(node))
+    .map(
+      ({ id, status, summary, source }) =>
+        `job ${id} is ${status}: ${summary.join(', ')}${source ? `, by ${source}` : ''}`,
+    );
+  return queueDrained ? [...lines, 'the job queue is drained: it accepts no new jobs'] : lines;
+}
+
+const ROLES: Readonly<Record<GanetiNode['role'] | 'online', string>> = {
+  master: 'the master',
+  candidate: 'a master candidate',
+  regular: 'online, but not a master candidate',
+  drained: 'drained',
+  offline: 'offline',
+  online: 'neither offline nor a master candidate',
+};
+
+/** Without luxid only ssconf is available, and it does not contain the drained flag. */
+export function findGanetiRole(node: string, { ganeti, ssconf }: Snapshot): GanetiNode['role'] | 'online' {
+  const role = ganeti?.nodes.find(({ name }) => name === node)?.role;
+  if (role !== undefined) return role;
+  if (ssconf.offlineNodes.includes(node)) return 'offline';
+  if (ssconf.masterNode === node) return 'master';
+  return ssconf.masterCandidates.includes(node) ? 'candidate' : 'online';
+}
