@@ -3,12 +3,19 @@
 import { spawn } from 'node:child_process';
 import { setFlagsFromString } from 'node:v8';
 import project from '../package.json' with { type: 'json' };
-import { describeMaintenanceDaemon, lookUpPort, type MaintenanceOptions } from '../src/daemon/options.ts';
+import { readSetting } from '../src/cluster/rules/setting-tags.ts';
+import {
+  chooseHttpPlace,
+  describeMaintenanceDaemon,
+  lookUpPort,
+  type MaintenanceOptions,
+} from '../src/daemon/options.ts';
 import type { Env, Log } from '../src/env/env.ts';
 import { HttpChild } from '../src/env/http-child.ts';
 import type { HttpAnswer } from '../src/env/http-server.ts';
 import { MAINTD_LOG, MAINTD_PID_FILE } from '../src/env/paths.ts';
 import { openForAppend, realEnv, realFiles, testRoot } from '../src/env/real.ts';
+import { readClusterTags, readSsconf } from '../src/ganeti/ssconf.ts';
 import type { SharedView } from '../src/health/observe.ts';
 import type { MaintdView } from '../src/monitoring/daemon-view.ts';
 import { HTTP_PATHS, type HttpPath } from '../src/monitoring/http-paths.ts';
@@ -24,7 +31,7 @@ export async function main(args: readonly string[]): Promise<void> {
   const command = describeMaintenanceDaemon().version(`ganeti-ha ${project.version}`);
   command.parse([...args], { from: 'user' });
   const options = command.opts<MaintenanceOptions>();
-  const { foreground, bind, voting, yesDoIt } = options;
+  const { foreground, voting, yesDoIt } = options;
   if (!voting && yesDoIt !== true)
     command.error('error: --no-voting needs --yes-do-it. Nothing was started.');
   if (foreground !== true) {
@@ -38,10 +45,15 @@ export async function main(args: readonly string[]): Promise<void> {
   const { shareClusterView } = await import('../src/health/observe.ts');
   const sharedView = shareClusterView(env);
   let last: MaintdView | undefined;
-  const http = createHttp(env, options, sharedView, () => last);
+  const http = createHttp(env, sharedView, () => last);
   const publish = (view: MaintdView): void => {
     last = view;
-    if (port !== 0) http.listenAt({ host: bind ?? view.masterIp, port });
+    // Tags that cannot be read would count as none, and open a port that a tag has closed.
+    const read = readSsconf(env.files);
+    if (read.kind !== 'ok') return;
+    const place = chooseHttpPlace(read.ssconf.clusterTags, options, { host: view.masterIp, port });
+    if (place === undefined) http.stop();
+    else http.listenAt(place);
   };
   try {
     process.exitCode = await runMaintenanceDaemon(env, { noVoting: !voting, publish, view: sharedView });
@@ -65,12 +77,7 @@ function createLog({ debug, log: file }: MaintenanceOptions): Log {
 /** Anybody can ask the daemon for its page. So all requests within this time get the same view. */
 const HTTP_VIEW_AGE_MS = 5_000;
 
-function createHttp(
-  env: Env,
-  { showReports }: MaintenanceOptions,
-  sharedView: SharedView,
-  getLast: () => MaintdView | undefined,
-): HttpChild {
+function createHttp(env: Env, sharedView: SharedView, getLast: () => MaintdView | undefined): HttpChild {
   // Loaded at the first request, because many daemons are never asked.
   const answer = async (path: HttpPath): Promise<HttpAnswer> => {
     const { answerRequest } = await import('../src/monitoring/http.ts');
@@ -79,7 +86,11 @@ function createHttp(
     const seen = cluster && { ...cluster, failures: readLogbook(env).failures };
     const view = getLast();
     if (view === undefined) throw new Error('there was no pass yet');
-    return answerRequest(path, { ...view, seen, showsReports: showReports === true }, env.clock.now());
+    return answerRequest(
+      path,
+      { ...view, seen, showsReports: readSetting(readClusterTags(env.files), 'web.show-reports') },
+      env.clock.now(),
+    );
   };
   const answers = HTTP_PATHS.map((path) => () => answer(path));
   return new HttpChild({ command: [...SELF, 'ganeti-ha-http'], log: env.log, answers });

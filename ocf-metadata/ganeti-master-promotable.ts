@@ -1,7 +1,7 @@
 // Describes the promotable master agent for Pacemaker and for its man page.
 
 import type { AgentDescription } from '../src/ocf/metadata.ts';
-import { ganetiMaster } from './ganeti-master.ts';
+import { ganetiMaster, MASTER_MODES } from './ganeti-master.ts';
 
 /** A node that is no candidate is unpromoted here, which is no error whatever one thinks of it. */
 const NOT_HERE = ['non_candidate'];
@@ -18,7 +18,7 @@ export const ganetiMasterPromotable: AgentDescription = {
     'stop always succeeds, and removes the score. Without quorum, stop and demote also stop the master daemons. So an isolated master does not run beside the new one.',
     'monitor reports whether this node is promoted, unpromoted or neither. If it does not know, it reports an error with a reason. It also updates the promotion score.',
     'If an administrator runs gnt-cluster master-failover, the scores change, and Pacemaker follows.',
-    'monitor checks as the parameter mode says; with OCF_CHECK_LEVEL=10 it checks as in full mode. validate-all checks the parameters; with OCF_CHECK_LEVEL=10 it also checks this machine.',
+    ...MASTER_MODES,
   ],
   parameters: ganetiMaster.parameters.filter(({ name }) => !NOT_HERE.includes(name)),
   actions: [

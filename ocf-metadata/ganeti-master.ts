@@ -1,8 +1,14 @@
 // Describes the master agent for Pacemaker and for its man page.
 
-import { MAINTD_PORT } from '../src/daemon/options.ts';
 import type { AgentDescription } from '../src/ocf/metadata.ts';
-import { modeParameter, PASS_PARAMETERS } from './parameters.ts';
+import { DEBUG_PARAMETER, describeModes } from './parameters.ts';
+
+/** Both forms of the master role check the same. */
+export const MASTER_MODES = describeModes('master', {
+  partial:
+    'monitor only checks whether this node has the master role. A daemon that failed does not move the role.',
+  full: 'monitor also checks that luxid, wconfd and rapi answer. It checks that this node has the master IP address, and that the job queue is not drained.',
+});
 
 /** `ocf:ganeti:ganeti-master`. */
 export const ganetiMaster: AgentDescription = {
@@ -15,26 +21,9 @@ export const ganetiMaster: AgentDescription = {
     'monitor reports whether this node has the role. If it does not know, it reports an error with a reason, never "running" or "not running".',
     'The agent sets two node attributes for location rules. ganeti-master-candidate is true or false. ganeti-master-moved is true on the node to which an administrator moved the role with gnt-cluster master-failover. So Pacemaker follows.',
     'After a failover, fenced nodes are marked offline in Ganeti.',
-    'monitor checks as the parameter mode says; with OCF_CHECK_LEVEL=10 it checks as in full mode. validate-all checks the parameters; with OCF_CHECK_LEVEL=10 it also checks this machine.',
+    ...MASTER_MODES,
   ],
   parameters: [
-    modeParameter('ganeti-master', {
-      partial:
-        'monitor only checks whether this node has the master role. A daemon that failed does not move the role.',
-      full: 'monitor also checks that luxid, wconfd and rapi answer. It checks that this node has the master IP address, and that the job queue is not drained.',
-    }),
-    {
-      name: 'stop_mode',
-      shortdesc: 'What stop does: auto, release or daemons',
-      longdesc: [
-        'release: this node gives up the role, and stop returns at once. The Ganeti master daemons run until another node takes the role.',
-        'daemons: the Ganeti master daemons are stopped and the master IP address is removed, too.',
-        'auto: release with quorum, daemons without quorum.',
-        'Default: auto.',
-      ],
-      type: 'string',
-      default: 'auto',
-    },
     {
       name: 'non_candidate',
       shortdesc: 'Result of monitor on a node that is not a master candidate: stopped or error',
@@ -46,62 +35,11 @@ export const ganetiMaster: AgentDescription = {
       type: 'string',
       default: 'stopped',
     },
-    {
-      name: 'stale_config',
-      shortdesc: 'Start if the configuration of another running candidate is unknown: refuse or allow',
-      longdesc: [
-        'Before a node takes the role, it compares its configuration with the other candidates. With an older configuration, the latest changes would be lost.',
-        'refuse: start fails if another candidate is up, but does not report the serial number of its configuration.',
-        'allow: start continues in that case.',
-        'If another candidate reports a newer configuration, start fails in both cases.',
-        'Default: refuse.',
-      ],
-      type: 'string',
-      default: 'refuse',
-    },
-    {
-      name: 'maintenance_daemon',
-      shortdesc: 'Whether ganeti-maintd runs on the master: on or off',
-      longdesc: [
-        'on: start, monitor and stop also start, watch and stop the maintenance daemon. It repairs instances, and empties nodes that report a fault.',
-        'off: it does not run. Only gnt-ha repair repairs instances.',
-        'Default: on.',
-      ],
-      type: 'string',
-      default: 'on',
-    },
-    {
-      name: 'http_address',
-      shortdesc: 'The IP address on which ganeti-maintd answers HTTP requests',
-      longdesc: ['0.0.0.0 means all addresses. Default: the master IP.'],
-      type: 'string',
-    },
-    {
-      name: 'http_port',
-      shortdesc: 'The TCP port on which ganeti-maintd answers HTTP requests; 0: none',
-      longdesc: [
-        'The port has no login. With 0 it is closed.',
-        `Default: the port of ganeti-maintd in the services database, or ${MAINTD_PORT}.`,
-      ],
-      type: 'string',
-    },
-    {
-      name: 'http_reports',
-      shortdesc: 'Whether /1/status has the whole reports of diagnose scripts: hide or show',
-      longdesc: [
-        'hide: it has only the status of each report.',
-        'show: everybody who reaches the port can read all that the scripts report.',
-        'Default: hide.',
-      ],
-      type: 'string',
-      default: 'hide',
-    },
-    ...PASS_PARAMETERS,
+    DEBUG_PARAMETER,
   ],
   actions: [
     { name: 'start', timeoutSeconds: 300 },
     { name: 'stop', timeoutSeconds: 60 },
-    // Only depth 0: pcs copies every advertised operation, and one of depth 10 would switch full mode on.
     { name: 'monitor', timeoutSeconds: 30, intervalSeconds: 20, depth: 0 },
     { name: 'meta-data', timeoutSeconds: 10 },
     { name: 'validate-all', timeoutSeconds: 20 },

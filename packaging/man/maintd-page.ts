@@ -1,6 +1,5 @@
 // The man page of the maintenance daemon.
 
-import { REPAIR_OFF } from '../../src/cluster/rules/protection.ts';
 import { EXIT_FAILURE, EXIT_NOT_MASTER } from '../../src/daemon/daemon.ts';
 import { describeMaintenanceDaemon } from '../../src/daemon/options.ts';
 import { EVENT_LOG_FILE, MAINTD_LOG } from '../../src/env/paths.ts';
@@ -36,7 +35,7 @@ export function maintdPage({ version, date }: Edition): string {
     ),
     paragraph(`Each of its jobs has the reason ${JOB_MARK}, for job filters. See gnt-filter(8).`),
     paragraph('To switch everything off, set this tag:'),
-    verbatim(`gnt-cluster add-tags ${REPAIR_OFF}`),
+    verbatim('gnt-ha setup --set repairs.enabled=false'),
     heading('OPTIONS'),
     ...command.options.map(optionEntry),
     entry('--version', ['Prints the version of ganeti-ha.']),

@@ -80,12 +80,6 @@ export const RECORDS: TagGroup = {
       'ganeti-ha has marked this node offline, and not an administrator.',
     ),
     ours(
-      'ocf:node-offline:drained:SERIAL',
-      NODE,
-      AGENTS,
-      'ganeti-ha has drained this node because of `drain-on-leave`. Remove the tag if [GNH332](reasons/GNH332.md) says so.',
-    ),
-    ours(
       'ocf:node-offline:readmitted:TIME',
       NODE,
       AGENTS,

@@ -1,15 +1,10 @@
 // The tags that an administrator sets.
 
 import { ACCEPT_PREFIX } from '../../src/check/rules/finding.ts';
-import { KEEP_EXPORTS, REPAIR_OFF } from '../../src/cluster/rules/protection.ts';
 import { OBSERVE_ONLY } from '../../src/permissions/rules/observe-only.ts';
 import { DEFAULT_PRIORITY } from '../../src/repair/rules/policy.ts';
 import {
   AUTOREPAIR_PREFIX,
-  DEFAULT_LIMITS,
-  DEFAULT_MIRROR_WAIT_SECONDS,
-  LIMIT_TAGS,
-  MIRROR_WAIT,
   PREFER_AVAILABILITY,
   PRIORITY,
   STORAGE_TAG,
@@ -62,23 +57,13 @@ const REPAIRS: TagGroup = {
       'From 0 to 100. Instances with a higher number start first. The number on the cluster is also the highest that counts on an instance.',
       `${DEFAULT_PRIORITY}`,
     ),
+    yours(`ocf:repair:max:12`, CLUSTER, 'How many failovers run at a time.', '8'),
+    yours(`ocf:repair:max-node:4`, CLUSTER, 'How many failovers to the same node run at a time.', '2'),
     yours(
-      `${LIMIT_TAGS.cluster}12`,
-      CLUSTER,
-      'How many failovers run at a time.',
-      `${DEFAULT_LIMITS.cluster}`,
-    ),
-    yours(
-      `${LIMIT_TAGS.node}4`,
-      CLUSTER,
-      'How many failovers to the same node run at a time.',
-      `${DEFAULT_LIMITS.node}`,
-    ),
-    yours(
-      `${MIRROR_WAIT}1800`,
+      `ocf:repair:mirror-wait:1800`,
       CLUSTER,
       'How many seconds a new mirror [waits for an offline node](resyncs.md#a-new-mirror-waits-for-its-node). From 0 to 86400.',
-      `${DEFAULT_MIRROR_WAIT_SECONDS}`,
+      '900',
     ),
     yours(
       PREFER_AVAILABILITY,
@@ -87,7 +72,7 @@ const REPAIRS: TagGroup = {
       'it stays down',
     ),
     yours(
-      KEEP_EXPORTS,
+      'ocf:repair:keep-exports',
       CLUSTER,
       'A running [backup](backups.md) is never ended for a recovery. No instance is protected while one runs.',
       'the recovery goes first',
@@ -110,7 +95,7 @@ const REPAIRS: TagGroup = {
       'Each node has volumes of its own with this provider, so its instances never leave their node.',
     ),
     yours(
-      REPAIR_OFF,
+      'ocf:repair:off',
       CLUSTER,
       'The [maintenance daemon](maintenance-daemon.md) does nothing: no repairs, no balancing, no reaction to faults. `gnt-ha repair` still works.',
     ),
@@ -178,24 +163,19 @@ const NODES: TagGroup = {
       '600',
     ),
     yours(
-      'ocf:node-offline:drain-on-leave',
-      CLUSTER,
-      'A node that is [shut down or in standby](maintenance.md#drain-nodes-that-leave) is drained.',
-    ),
-    yours(
       'ocf:node-offline:return-wait:120',
       CLUSTER,
       'So many seconds a node [may take to return](planned-work.md#when-a-fencing-waits) before it is fenced; 0 to 900.',
       '60',
     ),
     yours(
-      'ocf:node-offline:fence-after-minutes:10',
+      'ocf:node-offline:on-shutdown:failover',
       CLUSTER,
       'A node that was [shut down with its instances](nodes-that-stay-away.md#after-a-clean-shutdown) is fenced after so many minutes; 1 to 1440.',
       'never',
     ),
     yours(
-      'ocf:node-offline:migrate-on-shutdown-minutes:15',
+      'ocf:node-offline:on-shutdown:migrate',
       CLUSTER,
       'After `reboot` or `poweroff` a node waits so long for [its instances to migrate](reboots.md#let-the-instances-migrate-first); 1 to 25. They return after its boot.',
       'they stop with the node',
@@ -223,7 +203,6 @@ const BALANCING: TagGroup = {
       'The maintenance daemon [balances the cluster](balancing.md) with `hbal`.',
       'no balancing',
     ),
-    yours('ocf:balance:off', CLUSTER, 'No balancing, even if `ocf:balance:on` is set.'),
     yours(
       'ocf:balance:threshold:0.5',
       CLUSTER,

@@ -1,6 +1,6 @@
 // Reads the settings of balancing from the cluster tags, and decides when hbal runs and what it may move.
 
-import { describeUnusedTag, type NumberSetting, readNumberTags } from '../cluster/rules/pass-settings.ts';
+import { readSetting } from '../cluster/rules/setting-tags.ts';
 import { formatTime } from '../env/format.ts';
 import { JOB_MARK } from '../ganeti/conditions.ts';
 import { isObservedHealthy } from '../instances/rules/health.ts';
@@ -12,83 +12,17 @@ import { readRepairTagState } from '../repair/tags.ts';
 import { findEvacuation } from '../state/incident-tags.ts';
 import { findPlannedWork } from '../state/maintenance-tags.ts';
 
-export interface BalanceSettings {
-  /** hbal moves an instance only if this lowers the score of its node group by more than the threshold. */
-  readonly threshold: number;
-  /** Seconds from the end of one balancing to the next one. */
-  readonly intervalSeconds: number;
-  /** Whether DRBD instances may get new secondary nodes. This copies their disks. */
-  readonly diskMoves: boolean;
-  /** Where hbal gets the CPU load from. Undefined: it compares only memory, disks and virtual CPUs. */
-  readonly load: 'mond' | 'mond-xen' | undefined;
-}
+export type BalanceSettings = NonNullable<ReturnType<typeof balanceSettings>>;
 
-const PREFIX = 'ocf:balance:';
-
-/** Tags without a number, and the tag that overrides each of them. */
-const FLAGS: ReadonlyMap<string, string | undefined> = new Map([
-  ['on', 'off'],
-  ['off', undefined],
-  ['disk-moves', undefined],
-  // Without the data of Xen, hbal would see only the load of its management domain.
-  ['load:mond', 'load:mond-xen'],
-  ['load:mond-xen', undefined],
-]);
-
-const NUMBERS = {
-  /** The default of Ganeti's former maintenance daemon, ten times that of hbal. Small gains are not worth a move. */
-  threshold: { fallback: 0.1, min: 0.01, max: 1_000 },
-  /** MonD reports the average load of ten minutes. Before that, it does not show what the last moves changed. */
-  interval: { fallback: 600, min: 600, max: 86_400 },
-} as const;
-
-/**
- * Reads the settings from the cluster tags. Undefined: balancing is off, as it is without any tag. If tags contradict
- * each other, the one that moves fewer instances counts. There is one warning for each tag without effect.
- */
-export function balanceSettings(clusterTags: readonly string[]): {
-  readonly settings: BalanceSettings | undefined;
-  readonly warnings: readonly string[];
-} {
-  const words = new Set(
-    clusterTags.filter((tag) => tag.startsWith(PREFIX)).map((tag) => tag.slice(PREFIX.length)),
-  );
-  const threshold = readNumberTags(clusterTags, numberSetting('threshold'));
-  const interval = readNumberTags(clusterTags, numberSetting('interval'));
-  const warnings = [...describeUnusedFlags(words), ...threshold.warnings, ...interval.warnings].sort();
-  if (!words.has('on') || words.has('off')) return { settings: undefined, warnings };
-  const settings: BalanceSettings = {
-    threshold: threshold.value ?? NUMBERS.threshold.fallback,
-    intervalSeconds: interval.value ?? NUMBERS.interval.fallback,
-    diskMoves: words.has('disk-moves'),
-    load: words.has('load:mond-xen') ? 'mond-xen' : words.has('load:mond') ? 'mond' : undefined,
-  };
-  return { settings, warnings };
-}
-
-/** The larger threshold and the longer interval move fewer instances. */
-function numberSetting(name: keyof typeof NUMBERS): NumberSetting {
-  const { min, max } = NUMBERS[name];
-  const whyInvalid = () => `: it needs a number from ${min} to ${max}`;
+/** Reads the settings from the cluster tags. Undefined if balancing is off. */
+export function balanceSettings(clusterTags: readonly string[]) {
+  if (!readSetting(clusterTags, 'balance.enabled')) return undefined;
   return {
-    prefix: `${PREFIX}${name}:`,
-    form: /^\d{1,5}(?:\.\d{1,4})?$/,
-    min,
-    max,
-    safer: 'larger',
-    whyInvalid,
+    threshold: readSetting(clusterTags, 'balance.threshold'),
+    intervalSeconds: readSetting(clusterTags, 'balance.interval'),
+    diskMoves: readSetting(clusterTags, 'balance.disk-moves'),
+    load: readSetting(clusterTags, 'balance.load'),
   };
-}
-
-/** `words`: the tags without their prefix. Returns a warning for each that sets no number and has no effect. */
-function describeUnusedFlags(words: ReadonlySet<string>): readonly string[] {
-  return [...words].flatMap((word) => {
-    if (Object.keys(NUMBERS).some((name) => word.startsWith(`${name}:`))) return [];
-    if (!FLAGS.has(word)) return [describeUnusedTag(PREFIX + word, ': it is not known')];
-    const stronger = FLAGS.get(word);
-    if (stronger === undefined || !words.has(stronger)) return [];
-    return [describeUnusedTag(PREFIX + word, `, because ${PREFIX}${stronger} is set`)];
-  });
 }
 
 /** Everything that the decision depends on. */

@@ -4,7 +4,6 @@ import type { Env } from '../env/env.ts';
 import { formatCount } from '../env/format.ts';
 import { MAINTD_LOG } from '../env/paths.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
-import type { Problem } from '../ocf/result.ts';
 import { logEvents, type RepairPassReport } from '../repair/pass.ts';
 import { logEntryText } from '../state/event-texts.ts';
 import type { PassOutcome, Task } from '../state/task.ts';
@@ -19,7 +18,6 @@ export class BalanceTask implements Task<RepairPassReport> {
   changes = 0;
   /** What balancing does or waits for, by the last pass. Undefined if balancing is off. */
   status: string | undefined;
-  problems: readonly Problem[] = [];
   readonly #env: Env;
   /** When the last run ended, or when the daemon started. Wall clock. */
   #lastMs: number;
@@ -44,10 +42,7 @@ export class BalanceTask implements Task<RepairPassReport> {
 
   follow(outcome: PassOutcome<RepairPassReport>): void {
     const pass = outcome.kind === 'done' ? outcome : undefined;
-    const { settings, warnings } = balanceSettings(
-      pass?.facts.clusterTags ?? readClusterTags(this.#env.files),
-    );
-    this.problems = warnings.map((text) => ({ code: 'GNH405', text }));
+    const settings = balanceSettings(pass?.facts.clusterTags ?? readClusterTags(this.#env.files));
     this.status = settings && this.#plan(settings, pass);
   }
 

@@ -15,13 +15,7 @@ import { withLock } from '../state/lock.ts';
 import { hasFields, isNumber, isObject, isOptional, readStateFile } from '../state/state-file.ts';
 import { collectEvidence } from './rules/evidence.ts';
 import { addObservation, markAnswered, type Observations } from './rules/fencing-proof.ts';
-import {
-  type ConditionRecord,
-  findDeparture,
-  isHealthy,
-  type NodeCondition,
-  updateConditions,
-} from './rules/members.ts';
+import { type ConditionRecord, isHealthy, updateConditions } from './rules/members.ts';
 import { type ClusterNode, toClusterNodes } from './rules/node.ts';
 import { determineNodeStates } from './rules/node-state.ts';
 import { parseObservations } from './rules/parse-observations.ts';
@@ -226,7 +220,7 @@ export function isStillValid(
   return env.clock.monotonic() - observedMs < maxAgeMs && ring !== undefined && ring === ringSequence(env);
 }
 
-/** Updates and stores since when each node has been healthy or stopped. */
+/** Updates and stores since when each node has been healthy. */
 export function recordHealthySince(env: Env, states: readonly ClusterNode[]): ConditionRecord {
   const kept = computeHealthySince(env, states);
   const written = env.files.write(HEALTHY_SINCE_FILE, JSON.stringify(kept));
@@ -236,12 +230,8 @@ export function recordHealthySince(env: Env, states: readonly ClusterNode[]): Co
 
 /** Like `recordHealthySince`, but stores nothing. For commands of administrators. */
 export function computeHealthySince(env: Env, states: readonly ClusterNode[]): ConditionRecord {
-  const conditions = new Map<string, NodeCondition>();
-  for (const state of states) {
-    if (isHealthy(state)) conditions.set(state.node, 'healthy');
-    else if (findDeparture(state, false).kind === 'stopped') conditions.set(state.node, 'stopped');
-  }
-  return updateConditions(readConditions(env), conditions, ringSequence(env), env.clock.now());
+  const healthy = states.filter(isHealthy).map(({ node }) => node);
+  return updateConditions(readConditions(env), healthy, ringSequence(env), env.clock.now());
 }
 
 /** The file may be damaged or written by another version. Then the time starts again. */
@@ -249,11 +239,6 @@ function readConditions(env: Env): ConditionRecord | undefined {
   return readStateFile<ConditionRecord>(env, HEALTHY_SINCE_FILE, {
     atMs: isNumber,
     ring: isOptional(isNumber),
-    nodes: (nodes) => isObject(nodes) && Object.values({ ...(nodes as object) }).every(isConditionEntry),
+    nodes: (nodes) => isObject(nodes) && Object.values({ ...(nodes as object) }).every(isNumber),
   });
-}
-
-function isConditionEntry(entry: unknown): boolean {
-  const isCondition = (value: unknown): boolean => value === 'healthy' || value === 'stopped';
-  return hasFields(entry, { sinceMs: isNumber, condition: isCondition });
 }

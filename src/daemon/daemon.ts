@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { askPeers } from '../cluster/peers.ts';
-import { REPAIR_OFF } from '../cluster/rules/protection.ts';
+import { readSetting } from '../cluster/rules/setting-tags.ts';
 import { majorityMaster } from '../cluster/rules/votes.ts';
 import { identifyMaster } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
@@ -17,10 +17,8 @@ import { reactToFaults } from '../incidents/jobs.ts';
 import { withdrawOverduePreference } from '../incidents/pacemaker.ts';
 import { type MaintdView, viewOf } from '../monitoring/daemon-view.ts';
 import { pendingJobs } from '../nodes/rules/jobs.ts';
-import { type Parameters, readParameters } from '../ocf/call.ts';
 import { formatProblem, type Problem } from '../ocf/result.ts';
-import { roleConfiguration } from '../pacemaker/cib.ts';
-import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
+import { ringIdentity } from '../pacemaker/membership.ts';
 import { type PassRefusal, type RepairPassReport, runRepairPass } from '../repair/pass.ts';
 import { hasLastingExport } from '../repair/rules/blocking-jobs.ts';
 import { hasWaitingFailovers, nextPassIn, summarizePass } from '../repair/summary.ts';
@@ -71,7 +69,6 @@ export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}
   };
   if (isMaintenanceDaemonRunning(env))
     return fail('the maintenance daemon already runs here. Nothing was done.');
-  const parameters = await configuredParameters(env);
   if (!(await isMaster(env))) {
     env.log('info', 'this node is not the Ganeti master, so the maintenance daemon ends');
     return EXIT_NOT_MASTER;
@@ -89,7 +86,7 @@ export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}
   const written = env.files.write(MAINTD_PID_FILE, owner);
   if (written.kind === 'failed')
     return fail(`${written.message}. The maintenance daemon does not start. Free space under /run.`);
-  const code = await workWhileMaster({ ...env, jobMark: JOB_MARK }, owner, parameters, options);
+  const code = await workWhileMaster({ ...env, jobMark: JOB_MARK }, owner, options);
   const why = code === 0 ? 'it was stopped' : 'this node is not master';
   env.log('info', `the maintenance daemon ends: ${why}`);
   return code;
@@ -115,14 +112,11 @@ async function isConfirmed(env: Env): Promise<boolean> {
 async function workWhileMaster(
   env: Env,
   owner: string,
-  configured: Parameters,
   { publish, view = shareClusterView(env) }: DaemonOptions,
 ): Promise<number> {
   const { clock } = env;
-  let parameters = configured;
   let state: RepairState = { ...NO_REPAIRS, atMs: clock.now() };
-  let cib = cibIdentity(env);
-  const tasks = createTasks(env, view, () => parameters);
+  const tasks = createTasks(env, view);
   const { runner } = tasks;
   for (;;) {
     // Read the marks first, so that no change is missed.
@@ -131,7 +125,7 @@ async function workWhileMaster(
     promiseProgress(env, owner, PROGRESS_MS.pass);
     if (!(await isMaster(env))) return EXIT_NOT_MASTER;
     const beganMs = clock.monotonic();
-    const { pass, problems, ...result } = await runMaintdPass(env, parameters, state, tasks);
+    const { pass, problems, ...result } = await runMaintdPass(env, state, tasks);
     logNewReasons(env, state, result.state);
     state = result.state;
     publish?.(viewOf(env, state, pass));
@@ -147,9 +141,6 @@ async function workWhileMaster(
       !hasNews(marks, readMarks(env, tasks), pass);
     const isResting = (): boolean => clock.monotonic() < restEndMs || isUnchanged();
     await runTasksWhile(isResting, { env, owner, state, runner });
-    const newCib = cibIdentity(env);
-    if (newCib !== cib) parameters = await configuredParameters(env);
-    cib = newCib;
   }
 }
 
@@ -180,11 +171,6 @@ function isWanted({ files }: Env, owner: string): boolean {
   return read.kind === 'text' && read.text === owner;
 }
 
-/** The parameters of `ganeti-node` in Pacemaker. No agent passes them to this program. */
-async function configuredParameters(env: Env): Promise<Parameters> {
-  return readParameters((await roleConfiguration(env))?.nodeParameters ?? {}).parameters;
-}
-
 async function isMaster(env: Env): Promise<boolean> {
   return (await identifyMaster({ env, call: { onNode: undefined } })) === 'ours';
 }
@@ -198,14 +184,9 @@ interface PassResult {
 }
 
 /** Runs one pass, and lets the tasks follow it. */
-async function runMaintdPass(
-  env: Env,
-  parameters: Parameters,
-  last: RepairState,
-  tasks: DaemonTasks,
-): Promise<PassResult> {
+async function runMaintdPass(env: Env, last: RepairState, tasks: DaemonTasks): Promise<PassResult> {
   const atMs = env.clock.now();
-  const { outcome, faults, repairs } = await repairAndReact(env, parameters, last, tasks);
+  const { outcome, faults, repairs } = await repairAndReact(env, last, tasks);
   tasks.runner.follow(repairs ?? outcome);
   const problems = tasks.runner.listProblems();
   const pass = outcome.kind === 'done' ? outcome : undefined;
@@ -221,14 +202,14 @@ async function runMaintdPass(
 }
 
 /** Repairs instances, then reacts to faults. An error does not stop the daemon, and the tasks still get `repairs`. */
-async function repairAndReact(env: Env, { evidence }: Parameters, last: RepairState, tasks: DaemonTasks) {
+async function repairAndReact(env: Env, last: RepairState, tasks: DaemonTasks) {
   await withdrawOverduePreference(env);
-  if (readClusterTags(env.files).includes(REPAIR_OFF)) return { outcome: { kind: 'off' } as const };
+  if (!readSetting(readClusterTags(env.files), 'repairs.enabled'))
+    return { outcome: { kind: 'off' } as const };
   let repairs: RepairPassReport | PassRefusal | undefined;
   try {
     repairs = await runRepairPass({
       env,
-      evidence,
       trigger: 'maintd',
       unattended: true,
       offlining: offliningJobs(env),

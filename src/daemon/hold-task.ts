@@ -6,7 +6,6 @@ import type { Env } from '../env/env.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { runMasterPass } from '../nodes/pass.ts';
-import type { Parameters } from '../ocf/call.ts';
 import { readSimulations } from '../ocf/simulation.ts';
 import { CIB_FILE } from '../pacemaker/cib.ts';
 import { DEVICE_MS, readStoredHolds } from '../pacemaker/holds.ts';
@@ -29,17 +28,14 @@ const DRBD_RECORD = /<nvpair [^>]*"ganeti-ha-drbd-[^>]*>/g;
 export class HoldTask implements Task {
   readonly name = 'pass-after-fencing';
   readonly #env: Env;
-  readonly #getParameters: () => Parameters;
   #cib: string | undefined;
   #holds: ReturnType<typeof readStoredHolds> = new Map();
   #drbdRecords: string | undefined;
   /** Until then a fencing may end whose notification was lost to a record about DRBD. Monotonic clock. */
   #watchedUntilMs = 0;
 
-  /** `getParameters` returns those of `ganeti-node`. */
-  constructor(env: Env, getParameters: () => Parameters) {
+  constructor(env: Env) {
     this.#env = env;
-    this.#getParameters = getParameters;
   }
 
   isDue({ sinceEndMs }: LastRun): boolean {
@@ -60,11 +56,7 @@ export class HoldTask implements Task {
     const read = readSsconf(env.files);
     if (read.kind !== 'ok') return false;
     const { ssconf } = read;
-    const context = {
-      env,
-      parameters: this.#getParameters(),
-      simulations: readSimulations(env, 'ganeti-node'),
-    };
+    const context = { env, simulations: readSimulations(env, 'ganeti-node') };
     const { view } = await runMasterPass(context, {
       ssconf,
       source: 'ocf:ganeti:ganeti-node',

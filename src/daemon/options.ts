@@ -1,14 +1,15 @@
 // The command line of `ganeti-maintd`.
 
 import { Command } from 'commander';
+import { listIgnoredTags, readSetting } from '../cluster/rules/setting-tags.ts';
 import type { Env } from '../env/env.ts';
+import type { HttpPlace } from '../env/http-server.ts';
 
 export interface MaintenanceOptions {
   readonly foreground?: true;
   readonly debug?: true;
   readonly port?: number;
   readonly bind?: string;
-  readonly showReports?: true;
   /** `false` with `--no-voting`. */
   readonly voting: boolean;
   readonly yesDoIt?: true;
@@ -28,6 +29,19 @@ export async function lookUpPort({ run }: Pick<Env, 'run'>): Promise<number> {
   return found === undefined ? MAINTD_PORT : Number(found);
 }
 
+/** Returns where HTTP requests are answered. Options override the settings. Undefined if the port is closed. */
+export function chooseHttpPlace(
+  tags: readonly string[],
+  options: Pick<MaintenanceOptions, 'bind' | 'port'>,
+  defaults: HttpPlace,
+): HttpPlace | undefined {
+  const host = options.bind ?? readSetting(tags, 'web.address') ?? defaults.host;
+  const port = options.port ?? readSetting(tags, 'web.port') ?? defaults.port;
+  // A mistake in a tag must not open a port that was meant to be closed, or open it on another address.
+  const isUnclear = listIgnoredTags(tags.filter((tag) => tag.startsWith('ocf:web:'))).length > 0;
+  return port === 0 || isUnclear ? undefined : { host, port };
+}
+
 /** Describes the command line of the maintenance daemon, for its help and its man page. */
 export function describeMaintenanceDaemon(): Command {
   return new Command('ganeti-maintd')
@@ -36,11 +50,13 @@ export function describeMaintenanceDaemon(): Command {
     .option('-d, --debug', 'log each pass')
     .option(
       '-p, --port <port>',
-      `TCP port for HTTP requests; 0: none; default: ganeti-maintd in the services database, or ${MAINTD_PORT}`,
+      `TCP port for HTTP requests; 0: none; default: web.port, ganeti-maintd in the services database, or ${MAINTD_PORT}`,
       Number,
     )
-    .option('-b, --bind <address>', 'address to listen on; default: the master IP; 0.0.0.0: all addresses')
-    .option('--show-reports', 'let everybody read the whole reports of diagnose scripts in /1/status')
+    .option(
+      '-b, --bind <address>',
+      'address to listen on; default: web.address, or the master IP; 0.0.0.0: all addresses',
+    )
     .option('--no-voting', 'start even if the other nodes do not confirm that this node is the master')
     .option('--yes-do-it', 'needed for --no-voting')
     .option('--log <file>', 'with -f: log to this file instead of standard error');

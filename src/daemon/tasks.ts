@@ -10,7 +10,6 @@ import { InstanceTask } from '../instances/task.ts';
 import { ShutdownTask } from '../maintenance/shutdown-task.ts';
 import { needsHealth } from '../notify/rules.ts';
 import { DeliveryTask, NotifyTask } from '../notify/task.ts';
-import type { Parameters } from '../ocf/call.ts';
 import { BlockingJobTask } from '../repair/blocking-jobs.ts';
 import { HungNodeTask } from '../repair/hung-nodes.ts';
 import type { RepairPassReport } from '../repair/pass.ts';
@@ -26,9 +25,9 @@ import { UpgradeTask } from './upgrade-task.ts';
 
 /**
  * Returns the runner of all tasks, and the three tasks whose findings a pass reads. What the tasks remember can be lost:
- * the nodes and luxid report it again. `getParameters` returns the current parameters of `ganeti-node`.
+ * the nodes and luxid report it again.
  */
-export function createTasks(env: Env, view: SharedView, getParameters: () => Parameters) {
+export function createTasks(env: Env, view: SharedView) {
   const logbook = new OwnLogbook(env);
   const faults = new FaultTask(env);
   const blockingJobs = new BlockingJobTask(env);
@@ -41,7 +40,7 @@ export function createTasks(env: Env, view: SharedView, getParameters: () => Par
   const notify = new NotifyTask(env, logbook, view, isRecovering);
   const runner = new TaskRunner<RepairPassReport>(env, [
     new UpgradeTask(env),
-    new HoldTask(env, getParameters),
+    new HoldTask(env),
     faults,
     new HungNodeTask(env, blockingJobs),
     new QueueTask(env),

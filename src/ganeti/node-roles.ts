@@ -1,22 +1,19 @@
 // The roles of nodes in Ganeti: our ownership tags, and the rule for the candidate pool.
 
 /**
- * Ownership tags on a node. They show the next master that ganeti-ha drained the node or marked it offline. Such a
+ * Ownership tags on a node. They show the next master that ganeti-ha marked the node offline. Such a
  * tag contains the serial of the node's entry after that change. If the serial is different now, the node was changed
  * again later.
  */
 export interface OwnershipTags {
-  readonly drainedSerial: number | undefined;
   readonly offlinedSerial: number | undefined;
   /** When the node was last set online again, in milliseconds since the epoch. */
   readonly readmittedMs: number | undefined;
   /** All ownership tags of the node. */
   readonly tags: readonly string[];
-  /** The tags for `drained` and `offlined`. They are no longer valid when the node is in service again. */
-  readonly roleTags: readonly string[];
 }
 
-type TagKind = 'drained' | 'offlined' | 'readmitted';
+type TagKind = 'offlined' | 'readmitted';
 
 const TAG_PREFIX = 'ocf:node-offline:';
 
@@ -31,24 +28,22 @@ export function readOwnershipTags(tags: readonly string[]): OwnershipTags {
     const numbers = tags.flatMap((tag) => readTagNumber(tag, kind) ?? []);
     return numbers.length === 0 ? undefined : Math.max(...numbers);
   };
-  const tagged = (...kinds: readonly TagKind[]): readonly string[] =>
-    tags.filter((tag) => kinds.some((kind) => readTagNumber(tag, kind) !== undefined));
   const seconds = value('readmitted');
   return {
-    drainedSerial: value('drained'),
     offlinedSerial: value('offlined'),
     readmittedMs: seconds === undefined ? undefined : seconds * 1000,
-    tags: tagged('drained', 'offlined', 'readmitted'),
-    roleTags: tagged('drained', 'offlined'),
+    tags: tags.filter(
+      (tag) => (readTagNumber(tag, 'offlined') ?? readTagNumber(tag, 'readmitted')) !== undefined,
+    ),
   };
 }
 
 /**
- * Returns the tag for a node that a job drains or marks offline. `serial` is the node's serial before the job. The
+ * Returns the tag for a node that a job marks offline. `serial` is the node's serial before the job. The
  * tag contains the serial after the job, which includes the change of the tags.
  */
-export function roleTag(kind: 'drained' | 'offlined', serial: number): string {
-  return `${TAG_PREFIX}${kind}:${serial + SERIAL_STEPS_OF_ROLE_CHANGE + SERIAL_STEPS_OF_TAG_CHANGE}`;
+export function offlinedTag(serial: number): string {
+  return `${TAG_PREFIX}offlined:${serial + SERIAL_STEPS_OF_ROLE_CHANGE + SERIAL_STEPS_OF_TAG_CHANGE}`;
 }
 
 export function readmittedTag(nowMs: number): string {

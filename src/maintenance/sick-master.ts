@@ -3,7 +3,7 @@
 
 import { readHandoverMark, readSickMark } from '../cluster/rules/marks.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import { REPAIR_OFF } from '../cluster/rules/protection.ts';
+import { readSetting } from '../cluster/rules/setting-tags.ts';
 import type { ClusterSnapshot, Snapshot } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
@@ -98,7 +98,7 @@ async function handOver(
   const { ssconf, cluster, ganeti } = snapshot;
   const situation = withConditions(plan.situation, {
     'queue-drained': ganeti?.queueDrained === true && "Ganeti's job queue is drained",
-    'repairs-off': ssconf.clusterTags.includes(REPAIR_OFF) && 'repairs are switched off',
+    'repairs-off': !readSetting(ssconf.clusterTags, 'repairs.enabled') && 'repairs are switched off',
   });
   const refusal = findRefusal(situation, 'move-master-role');
   if (refusal !== undefined) return refusal.text;
@@ -131,11 +131,11 @@ async function handOver(
  */
 async function listAwaitedJobs(
   env: Env,
-  { cluster, settings, ssconf }: Snapshot,
+  { cluster, ssconf }: Snapshot,
   jobs: MoveFacts['jobs'],
 ): Promise<MoveFacts['jobs']> {
   if (jobs.length === 0) return jobs;
-  const membership = toMembership(cluster, settings.evidence, ssconf.clusterTags);
+  const membership = toMembership(cluster, ssconf.clusterTags);
   const seen = await withLuxi(env, TIMEOUT_MS, (call) => observeInstances(call, { env, membership }));
   if (
     seen.kind === 'failed' ||

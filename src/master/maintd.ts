@@ -3,7 +3,6 @@
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { MAINTD_PID_FILE } from '../env/paths.ts';
-import type { Parameters } from '../ocf/call.ts';
 import type { Problem } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
@@ -19,25 +18,12 @@ const START_TIMEOUT_MS = 20_000;
 /** The agent has made sure that this node is the master. The other nodes need not be asked again. */
 const NO_VOTING = ['--no-voting', '--yes-do-it'];
 
-function listArguments({ httpAddress, httpPort, httpReports }: Parameters): readonly string[] {
-  return [
-    ...NO_VOTING,
-    ...(httpAddress === undefined ? [] : [`--bind=${httpAddress}`]),
-    ...(httpPort === undefined ? [] : [`--port=${httpPort}`]),
-    ...(httpReports === 'show' ? ['--show-reports'] : []),
-  ];
-}
-
-/** Starts the maintenance daemon if it is wanted and does not run. */
-export async function startMaintenanceDaemon({
-  env,
-  parameters,
-  call,
-}: Pick<ActionContext, 'env' | 'parameters' | 'call'>): Promise<Attempt> {
-  if (parameters.maintenanceDaemon === 'off' || isMaintenanceDaemonRunning(env)) return DONE;
+/** Starts the maintenance daemon if it does not run. */
+export async function startMaintenanceDaemon({ env, call }: ActionContext): Promise<Attempt> {
+  if (isMaintenanceDaemonRunning(env)) return DONE;
   // A full monitor needs the rest of its time for Ganeti's daemons.
   const timeoutMs = Math.min(START_TIMEOUT_MS, call.timeoutMs / 4);
-  const outcome = await env.run({ program: 'ganeti-maintd', args: listArguments(parameters), timeoutMs });
+  const outcome = await env.run({ program: 'ganeti-maintd', args: NO_VOTING, timeoutMs });
   // The daemon exits with 11 if this node is not the master, which means here that the role has just moved.
   const isFine = outcome.kind === 'exited' && (outcome.code === 0 || outcome.code === 11);
   return isFine ? DONE : failure(describeOutcome(outcome));

@@ -1,6 +1,5 @@
 // The metrics about the work of the maintenance daemon.
 
-import { REPAIR_OFF } from '../cluster/rules/protection.ts';
 import { INCIDENT_STATUSES } from '../state/incident-tags.ts';
 import { type RepairMetric, toSamples } from './metric.ts';
 
@@ -19,7 +18,7 @@ export const REPAIR_METRICS: readonly Omit<RepairMetric, 'knownBy'>[] = [
   },
   {
     name: 'ganeti_ha_repairs_off',
-    help: `1 if the cluster tag ${REPAIR_OFF} switches repairs off, otherwise 0.`,
+    help: '1 if the setting repairs.enabled is false, otherwise 0.',
     samples: (repairs) => toSamples(repairs.off === true),
   },
   {

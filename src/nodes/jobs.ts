@@ -167,9 +167,6 @@ export function describeFailedJob(
       return failed('GNH314', `to refresh ssconf on ${node}`, '.');
     case 'master-ip':
       return failed('GNH114', 'to activate the master IP', `; it is tried again.`);
-    case 'drain':
-    case 'undrain':
-      return failed('GNH331', `to ${what} ${node}`, `; it is tried again in five minutes.`);
     case 'readmit':
       return failed('GNH334', `to set ${node} online`, `; it is not tried again.`);
     default:

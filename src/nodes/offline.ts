@@ -3,7 +3,7 @@
 import type { Settings } from '../cluster/rules/pass-settings.ts';
 import type { GanetiFacts } from '../cluster/rules/snapshot.ts';
 import type { LuxiError } from '../ganeti/luxi.ts';
-import { needsAutoPromote, type PoolNode, roleTag } from '../ganeti/node-roles.ts';
+import { needsAutoPromote, offlinedTag, type PoolNode } from '../ganeti/node-roles.ts';
 import { offlineNode, onlyAfter, powerOffNode, setTags } from '../ganeti/opcodes.ts';
 import { queryClusterInfo } from '../ganeti/queries.ts';
 import { causedBy } from '../permissions/rules/table.ts';
@@ -93,7 +93,7 @@ export async function submitOwnershipTags(
     // luxid is slow, maybe because it waits for a dead node. Pacemaker may fence that node only after this call.
     if (from.isExpired()) break;
     const why = { source: from.source, text: `marked offline by job ${job}`, nowMs: from.nowMs };
-    const tag = setTags({ kind: 'node', name: node }, [roleTag('offlined', serial)], why);
+    const tag = setTags({ kind: 'node', name: node }, [offlinedTag(serial)], why);
     if ((await submitOrReport(from, `ownership tag of ${node}`, [onlyAfter(tag, job)])) !== undefined)
       done.push(node);
   }

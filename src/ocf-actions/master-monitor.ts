@@ -1,6 +1,6 @@
 // The monitor of `ganeti-master`. It runs often, so it loads other modules only when needed.
 
-import { resolveMode } from '../cluster/rules/pass-settings.ts';
+import { isFullMode } from '../cluster/rules/pass-settings.ts';
 import { identifyMaster } from '../cluster/self.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
 import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
@@ -18,7 +18,7 @@ const FULL_CHECK_RESERVE_MS = 7_000;
  * never 0 (running) or 7 (not running).
  */
 export async function monitor(context: ActionContext): Promise<ActionResult> {
-  const { env, call, parameters, simulations } = context;
+  const { env, call, simulations } = context;
   const simulated = simulations.active('monitor-fails');
   if (simulated !== undefined) return actionFailure('GNH009', simulated);
   const state = readRunState(env);
@@ -31,10 +31,9 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
     if (found !== 'confirmed') return found;
   }
   if (isNoVoting(env)) await (await import('../master/no-voting.ts')).watchNoVoting(context);
-  const mode = resolveMode('masterMode', parameters, call.checkLevel, readClusterTags(env.files));
   // A probe changes nothing. The next recurring monitor starts the daemon.
   const repairs = call.probe ? SUCCESS : await watchMaintenanceDaemon(context);
-  if (mode === 'partial') return repairs;
+  if (!isFullMode(readClusterTags(env.files), 'master')) return repairs;
   const { checkMasterDaemons } = await import('../cluster/own-daemons.ts');
   const daemons = await checkMasterDaemons(context);
   return daemons === SUCCESS ? repairs : daemons;
@@ -42,8 +41,7 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
 
 /** Without this daemon no instance is repaired. If it cannot run here, `ganeti-node` hands the role over. */
 async function watchMaintenanceDaemon(context: ActionContext): Promise<ActionResult> {
-  const { env, parameters } = context;
-  if (parameters.maintenanceDaemon === 'off') return SUCCESS;
+  const { env } = context;
   const progress = readDaemonProgress(env);
   const failed =
     progress.kind === 'works'

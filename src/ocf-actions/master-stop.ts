@@ -15,13 +15,13 @@ import { noteUnrecordedStop } from './publish.ts';
 
 /** Steps down as master, in every state of the host. The record comes first, because it works on a full disk. */
 export async function stop(context: ActionContext): Promise<ActionResult> {
-  const { env, call, parameters, simulations } = context;
+  const { env, call, simulations } = context;
   const deadline = deadlineIn(env.clock, call.timeoutMs);
   const simulated = simulations.active('stop-fails');
   if (simulated !== undefined) return actionFailure('GNH009', simulated);
   stopMaintenanceDaemon(env);
   const before = readRunState(env);
-  const steppedDown = markSteppedDown(env, parameters.stopMode === 'release');
+  const steppedDown = markSteppedDown(env);
   if (steppedDown.kind === 'failed') noteUnrecordedStop(env, steppedDown.message);
   forgetUnchanged(env);
   const actions = await observeAndDecide(context, (snapshot) => decideStop(snapshot, before));

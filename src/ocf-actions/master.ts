@@ -180,7 +180,7 @@ async function monitorNonMaster(
   }
   const isCandidate = ssconf.masterCandidates.includes(me);
   const simulated = context.simulations.active('not-candidate');
-  if ((!isCandidate || simulated !== undefined) && context.parameters.nonCandidate === 'error') {
+  if ((!isCandidate || simulated !== undefined) && context.call.nonCandidate === 'error') {
     return actionFailure(
       'GNH101',
       simulated ?? 'This node is not a master candidate, and non_candidate=error is set.',

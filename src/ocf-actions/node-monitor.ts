@@ -2,7 +2,7 @@
 
 import { unresolvedProblems } from '../cluster/changes.ts';
 import type { DaemonProblems } from '../cluster/own-daemons.ts';
-import { resolveMode } from '../cluster/rules/pass-settings.ts';
+import { isFullMode } from '../cluster/rules/pass-settings.ts';
 import { ganetiPresence, readSelf } from '../cluster/self.ts';
 import { isDaemonActive } from '../ganeti/daemons.ts';
 import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
@@ -28,9 +28,8 @@ const NO_PROBLEMS: DaemonProblems = { optional: [] };
 
 /** Checks the daemons of this node in full mode. Does nothing in partial mode. */
 async function checkOwnDaemons(context: ActionContext, deadline: Deadline): Promise<DaemonProblems> {
-  const { env, call, parameters } = context;
-  const mode = resolveMode('nodeMode', parameters, call.checkLevel, readClusterTags(env.files));
-  const self = mode === 'full' ? await readSelf(context) : undefined;
+  const { env } = context;
+  const self = isFullMode(readClusterTags(env.files), 'node') ? await readSelf(context) : undefined;
   if (self?.address === undefined) return NO_PROBLEMS;
   const { ssconf, me, address } = self;
   const { checkDaemons, findOptionalProblems } = await import('../cluster/own-daemons.ts');

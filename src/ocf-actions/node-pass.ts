@@ -168,7 +168,7 @@ async function runFullPass(
   );
   const confdProblems = isCandidate ? await checkOwnConfd(context, ssconf.primaryIps.get(me)) : [];
   const sick = await runSicknessPart(context, me, status, outcome.view, options);
-  const evidence = requiredEvidence(context.parameters.evidence, ssconf.clusterTags);
+  const evidence = requiredEvidence(ssconf.clusterTags);
   const reasons = [
     ...describeStaleMaster(status, offline),
     ...(await updateNoVoting(context, ssconf, status, outcome.view)),
@@ -176,7 +176,7 @@ async function runFullPass(
     ...outcome.reasons,
     ...missing.reasons,
     ...offline,
-    // Reported while the cluster is still healthy: without fencing no node is marked offline, unless `evidence=lost` is set.
+    // Reported while the cluster is still healthy: without fencing no node is marked offline, unless `evidence:lost` is set.
     ...findFencingOff(currentView?.answer, evidence, ssconf.clusterTags),
     ...confdProblems,
     // Not in a notification: its arrival proves `notify=true`, and every command here delays the jobs.

@@ -1,7 +1,7 @@
 // The actions start, stop, notify and validate-all of `ganeti-node`.
 
 import { forgetUnchanged } from '../cluster/changes.ts';
-import { resolveMode } from '../cluster/rules/pass-settings.ts';
+import { isFullMode } from '../cluster/rules/pass-settings.ts';
 import { ganetiPresence, readSelf } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
 import { EVENT_LOG_FILE, GANETI_RUN_DIR, NODE_STARTED } from '../env/paths.ts';
@@ -24,14 +24,14 @@ import { noteUnrecordedStop } from './publish.ts';
 
 /** Starts the node role. In full mode it first restarts dead or hung daemons. Then it runs a pass. */
 export async function start(context: ActionContext): Promise<ActionResult> {
-  const { env, call, parameters, simulations } = context;
+  const { env, call, simulations } = context;
   const simulated = simulations.active('start-fails');
   if (simulated !== undefined) return actionFailure('GNH009', simulated);
   if (ganetiPresence(env) === 'not-installed') {
     return notInstalled('the role was not started');
   }
   const deadline = deadlineIn(env.clock, call.timeoutMs);
-  if (resolveMode('nodeMode', parameters, call.checkLevel, readClusterTags(env.files)) === 'full') {
+  if (isFullMode(readClusterTags(env.files), 'node')) {
     const self = await readSelf(context);
     const { restartBrokenDaemons } = await import('../cluster/own-daemons.ts');
     const failed = await restartBrokenDaemons(env, self?.address, deadline);

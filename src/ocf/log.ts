@@ -23,7 +23,7 @@ const LOGGER_BUDGET_MS = 500;
 /**
  * Sends log lines as the shell library of resource-agents does. They go to syslog, but to standard error on a
  * terminal or without `HA_LOGFACILITY`. `HA_LOGFILE` gets a copy. Debug lines are dropped unless `HA_debug` is above
- * 0.
+ * 0, or the resource has `debug=true`.
  */
 export function bufferedLog(stderr: {
   /** Called only if there are lines to write, because Node loads much code for the answer (3 ms). */
@@ -89,6 +89,5 @@ function copyToFile(env: Env, tag: string, lines: readonly BufferedLine[]): void
 }
 
 function isDebugEnabled(env: Env): boolean {
-  const debug = Number(env.vars.HA_debug ?? '0');
-  return Number.isFinite(debug) && debug > 0;
+  return Number(env.vars.HA_debug) > 0 || env.vars.OCF_RESKEY_debug === 'true';
 }

@@ -110,8 +110,6 @@ const MEANINGS = {
   GNH324: { severity: 'critical', title: 'one master candidate at a time', origin: 'view', is: ['absence', 'fails-check'] },
 
   GNH330: { severity: 'warning', title: 'node is back, and stays offline', origin: 'view', is: ['fails-check', 'absence', 'follows-plan'] },
-  GNH331: { severity: 'warning', title: 'drain job failed', origin: 'event' },
-  GNH332: { severity: 'warning', title: 'drained node changed by somebody else', origin: 'monitor' },
   GNH333: { severity: 'warning', title: 'node is back, and cannot be set online', origin: 'monitor', is: ['fails-check', 'absence'] },
   GNH334: { severity: 'warning', title: 'job to set a node online failed', origin: 'event' },
   GNH335: { severity: 'warning', title: 'a node is in maintenance', origin: 'view', is: ['planned', 'chosen', 'fails-check'] },

@@ -57,8 +57,6 @@ export const REMEDIES: Readonly<Record<ReasonCode, string>> = {
   GNH321: 'Check: systemctl status pacemaker',
   GNH324: 'Wait for the previous job, or run: gnt-ha recover NODE',
   GNH330: 'When it is healthy, run on the master: gnt-ha readmit --bring-back NODE',
-  GNH331: 'Find the cause with: gnt-job info JOB',
-  GNH332: 'To use the node again, run: gnt-node modify --drained=no NODE',
   GNH333: 'List what to fix with: gnt-ha readmit --dry-run NODE',
   GNH334: 'Read gnt-job info JOB, then run: gnt-ha readmit NODE',
   GNH335: 'When the work is done, run: gnt-ha readmit NODE',

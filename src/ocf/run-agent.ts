@@ -3,7 +3,7 @@
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { messageOf, stackOf } from '../env/format.ts';
-import { type OcfCall, type Parameters, readCall, readParameters } from './call.ts';
+import { type OcfCall, readCall } from './call.ts';
 import {
   type ActionResult,
   actionFailure,
@@ -20,7 +20,6 @@ import { NO_SIMULATIONS, readSimulations, type Simulations } from './simulation.
 export interface ActionContext {
   readonly env: Env;
   readonly call: OcfCall;
-  readonly parameters: Parameters;
   readonly simulations: Simulations;
 }
 
@@ -76,18 +75,17 @@ async function runAction(agent: Agent, env: Env, call: OcfCall): Promise<ActionR
     };
   }
   const isStop = call.action === 'stop';
-  const parsed = readParameters(call.parameters);
-  if (parsed.kind === 'invalid') {
-    const text = `${parsed.message}; nothing was done.`;
-    if (!isStop) return actionFailure('GNH002', text, ExitCode.configured);
-    env.log('warning', `${text} This stop uses the default.`);
+  // Pacemaker fences a node if `stop` fails.
+  if (!isStop && !['stopped', 'error'].includes(call.nonCandidate)) {
+    const text = `non_candidate=${call.nonCandidate} is neither stopped nor error; nothing was done`;
+    return { code: ExitCode.configured, reason: { code: 'GNH002', text } };
   }
   if (env.host.uid !== 0 && env.vars.GANETI_HA_ROOT === undefined && call.action !== 'validate-all') {
     return actionFailure('GNH003', `${call.action} needs root; nothing was done.`, ExitCode.permission);
   }
   const simulations = readSimulations(env, agent.name);
   for (const file of simulations.refused) env.log('warning', `GNH010 simulation file refused: ${file}`);
-  const context = { env, call, parameters: parsed.parameters, simulations };
+  const context = { env, call, simulations };
   try {
     return await runWithSimulations(await load(), context);
   } catch (error) {

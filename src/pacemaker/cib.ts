@@ -2,7 +2,7 @@
 
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { GANETI_NAME_ATTRIBUTE, isSameNode } from '../ganeti/names.ts';
+import { GANETI_NAME_ATTRIBUTE } from '../ganeti/names.ts';
 import {
   attemptCommand,
   childOf,
@@ -196,28 +196,6 @@ function isMasterInstance({ type, role }: AgentInstance): boolean {
   return type === 'ganeti-master-promotable' && (role === 'Promoted' || role === 'Master');
 }
 
-/**
- * Returns the parameters with which Pacemaker calls an agent of this type, on this host if it runs here. Only
- * Pacemaker can resolve templates, rules and several sets of parameters. Undefined if the agent does not run or
- * Pacemaker does not answer.
- */
-async function effectiveParameters(
-  env: Env,
-  instances: readonly AgentInstance[],
-  isType: (type: string) => boolean,
-): Promise<Readonly<Record<string, string>> | undefined> {
-  const active = instances.filter(({ type, nodes }) => isType(type) && nodes.length > 0);
-  const isHere = (name: string): boolean => isSameNode(name, env.host.nodename);
-  const instance = active.find(({ nodes }) => nodes.some(isHere)) ?? active[0];
-  const node = instance?.nodes.find(isHere) ?? instance?.nodes[0];
-  if (instance === undefined || node === undefined) return undefined;
-  const args = ['--digests', '--resource', instance.id, '--node', node, '--output-as=xml'];
-  const outcome = await env.run({ program: 'crm_resource', args, timeoutMs: TIMEOUT_MS });
-  const digests = childrenOf(childOf(await parseOutput(outcome), 'digests'), 'digest');
-  const all = digests.find(({ attributes }) => attributes.type === 'all');
-  return all && childOf(all, 'parameters')?.attributes;
-}
-
 /** A resource as written in the configuration. */
 export interface ConfiguredResource {
   readonly id: string;
@@ -350,15 +328,13 @@ interface RoleConfiguration {
   readonly notify: boolean;
   readonly hasRemoteNodes: boolean;
   readonly promotable: boolean;
-  readonly nodeParameters: Readonly<Record<string, string>>;
-  readonly masterParameters: Readonly<Record<string, string>>;
 }
 
 const TIMEOUT_MS = 5_000;
 
 /**
- * Reads the configuration on disk. If an agent runs, its parameters come from Pacemaker itself. If several resources
- * use the same agent, the active one counts. Undefined if there is no configuration or no ganeti-node in it.
+ * Reads the configuration on disk. If several resources use the same agent, the active one counts.
+ * Undefined if there is no configuration or no ganeti-node in it.
  */
 export async function roleConfiguration(env: Env): Promise<RoleConfiguration | undefined> {
   const configuration = await readStoredConfiguration(env);
@@ -366,20 +342,15 @@ export async function roleConfiguration(env: Env): Promise<RoleConfiguration | u
   if (!agents.some(({ type }) => isNodeAgent(type))) return undefined;
   const instances = (await queryPlacement(env, TIMEOUT_MS))?.instances ?? [];
   const active = new Set(instances.flatMap(({ id, nodes }) => (nodes.length > 0 ? [id] : [])));
-  const findUsed = async (isType: (type: string) => boolean) => {
+  const findUsed = (isType: (type: string) => boolean) => {
     const ofType = agents.filter(({ type }) => isType(type));
-    const agent = ofType.find(({ id }) => active.has(id)) ?? ofType[0];
-    const effective = await effectiveParameters(env, instances, isType);
-    return { ...agent, parameters: effective ?? pairsOf(agent?.settings, 'instance_attributes') };
+    return ofType.find(({ id }) => active.has(id)) ?? ofType[0];
   };
-  const [node, master] = await Promise.all([findUsed(isNodeAgent), findUsed(isMasterAgent)]);
+  const containers = findUsed(isNodeAgent)?.containers ?? [];
   return {
-    notify:
-      node.containers?.some((container) => isTrue(pairsOf(container, 'meta_attributes').notify)) === true,
+    notify: containers.some((container) => isTrue(pairsOf(container, 'meta_attributes').notify)),
     hasRemoteNodes: configuredConnections(configuration).length > 0,
-    promotable: master.type === 'ganeti-master-promotable',
-    nodeParameters: node.parameters,
-    masterParameters: master.parameters,
+    promotable: findUsed(isMasterAgent)?.type === 'ganeti-master-promotable',
   };
 }
 

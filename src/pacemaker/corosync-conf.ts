@@ -1,7 +1,7 @@
 // Reads from corosync.conf the members, and the settings that decide which partition has quorum.
 
 import type { Env } from '../env/env.ts';
-import { type Item, listSettings, parseConf, readSetting, sectionsIn } from './corosync-syntax.ts';
+import { type Item, listSettings, parseConf, readConfValue, sectionsIn } from './corosync-syntax.ts';
 
 export const COROSYNC_CONF = '/etc/corosync/corosync.conf';
 
@@ -86,8 +86,8 @@ export function listEntries(conf: string): readonly CorosyncNode[] {
   return sectionsIn(parseConf(conf), 'nodelist')
     .flatMap(({ items }) => sectionsIn(items, 'node'))
     .map(({ items }) => ({
-      name: readSetting(items, 'name') ?? '',
-      id: Number(readSetting(items, 'nodeid') ?? 0),
+      name: readConfValue(items, 'name') ?? '',
+      id: Number(readConfValue(items, 'nodeid') ?? 0),
       addresses: listLinks(items).map(([, address]) => address),
       items,
     }));

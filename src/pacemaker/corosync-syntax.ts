@@ -70,7 +70,7 @@ export function listSettings(items: readonly Item[]): readonly (readonly [path: 
 }
 
 /** `path`: such as `totem.token`. Of two equal settings Corosync takes the last one. */
-export function readSetting(items: readonly Item[], path: string): string | undefined {
+export function readConfValue(items: readonly Item[], path: string): string | undefined {
   return listSettings(items).findLast(([found]) => found === path)?.[1];
 }
 

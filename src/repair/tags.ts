@@ -1,6 +1,7 @@
 // Reads and formats the tags for repairs: policies, records of repairs, priorities and limits.
 
-import { type NumberSetting, readNumberTags } from '../cluster/rules/pass-settings.ts';
+import { readSetting } from '../cluster/rules/setting-tags.ts';
+import { SETTINGS } from '../cluster/rules/settings.ts';
 import { MAX_TAG_LENGTH } from '../ganeti/names.ts';
 import {
   type PendingRepair,
@@ -15,53 +16,14 @@ import {
 } from './facts.ts';
 
 /** On an instance, its group or the cluster: better run on a copy that is behind than stay down. */
-export const PREFER_AVAILABILITY = 'ocf:repair:prefer-availability';
+export const PREFER_AVAILABILITY = SETTINGS['repairs.prefer-availability'].tag;
 
-export const LIMIT_TAGS = { cluster: 'ocf:repair:max:', node: 'ocf:repair:max-node:' } as const;
-
-export const DEFAULT_LIMITS: RepairLimits = { cluster: 8, node: 2 };
-
-/**
- * Reads how many repairs may run at once, and returns one sentence for each tag that is not used. 0 is a valid limit.
- */
-export function limitsFromTags(clusterTags: readonly string[]): {
-  readonly limits: RepairLimits;
-  readonly warnings: readonly string[];
-} {
-  const cluster = readNumberTags(clusterTags, limitSetting('cluster'));
-  const node = readNumberTags(clusterTags, limitSetting('node'));
+/** Reads how many repairs may run at once. 0 is a valid limit. */
+export function limitsFromTags(clusterTags: readonly string[]): RepairLimits {
   return {
-    limits: { cluster: cluster.value ?? DEFAULT_LIMITS.cluster, node: node.value ?? DEFAULT_LIMITS.node },
-    warnings: [...cluster.warnings, ...node.warnings],
+    cluster: readSetting(clusterTags, 'repairs.max-parallel'),
+    node: readSetting(clusterTags, 'repairs.max-parallel-per-node'),
   };
-}
-
-function limitSetting(scope: keyof RepairLimits): NumberSetting {
-  const whyInvalid = (limit = DEFAULT_LIMITS[scope]) =>
-    `: it needs a number from 0 to 9999; the limit is ${limit}`;
-  return { prefix: LIMIT_TAGS[scope], form: /^\d{1,4}$/, min: 0, max: 9_999, safer: 'smaller', whyInvalid };
-}
-
-export const MIRROR_WAIT = 'ocf:repair:mirror-wait:';
-
-/** Enough for the reboot of a large server. */
-export const DEFAULT_MIRROR_WAIT_SECONDS = 900;
-
-/** Reads how long a new mirror waits for an offline node, and returns one sentence for each tag that is not used. */
-export function mirrorWaitFromTags(clusterTags: readonly string[]): {
-  readonly waitMs: number;
-  readonly warnings: readonly string[];
-} {
-  const { value = DEFAULT_MIRROR_WAIT_SECONDS, warnings } = readNumberTags(clusterTags, {
-    prefix: MIRROR_WAIT,
-    form: /^\d{1,5}$/,
-    min: 0,
-    max: 86_400,
-    safer: 'smaller',
-    whyInvalid: (seconds = DEFAULT_MIRROR_WAIT_SECONDS) =>
-      `: it needs a number of seconds from 0 to 86400; new mirrors wait ${seconds} s`,
-  });
-  return { waitMs: value * 1_000, warnings };
 }
 
 /**
@@ -79,7 +41,7 @@ export function keepFreeSlots({ cluster, node }: RepairLimits, maxRunningJobs: n
 }
 
 /** The tag prefix and syntax of harep (Ganeti's Tags/Constants.hs:86-100, Program/Harep.hs:114-143). */
-export const AUTOREPAIR_PREFIX = 'ganeti:watcher:autorepair:';
+export const AUTOREPAIR_PREFIX = SETTINGS['repairs.policy'].tag;
 
 export const OUTCOMES = ['success', 'failure', 'enoperm'] as const;
 
@@ -406,30 +368,20 @@ export function listTaggedObjects({ clusterTags, groups, instances }: TagFacts):
   return objects.filter(({ tags }) => tags.length > 0);
 }
 
-export const PRIORITY = 'ocf:repair:priority:';
+export const PRIORITY = SETTINGS['repairs.priority'].tag;
 
-interface PriorityTag {
-  readonly tag: string;
-  /** Undefined if it is not a whole number from 0 to 100. */
-  readonly priority: number | undefined;
-}
-
-export function readPriorities(tags: readonly string[]): readonly PriorityTag[] {
+/** Returns each priority tag with its number, which is undefined if it is invalid. */
+export function readPriorities(tags: readonly string[]) {
   return tags
     .filter((tag) => tag.startsWith(PRIORITY))
-    .map((tag) => ({ tag, priority: parsePriority(tag.slice(PRIORITY.length)) }));
-}
-
-function parsePriority(text: string): number | undefined {
-  const priority = /^\d{1,3}$/.test(text) ? Number(text) : undefined;
-  return priority !== undefined && priority <= 100 ? priority : undefined;
+    .map((tag) => ({ tag, priority: readSetting([tag], 'repairs.priority') }));
 }
 
 /** The administrator knows that this instance would not come back after a failure of its node. */
 export const UNPROTECTED = 'ocf:repair:unprotected';
 
 /** A cluster tag. Then come the name of a storage provider, a colon, and `shared` or `local`. */
-export const STORAGE_TAG = 'ocf:repair:storage:';
+export const STORAGE_TAG = SETTINGS['repairs.storage'].tag;
 
 /** Reads what the site has declared about these providers. If two tags contradict each other, `local` counts. */
 export function readSharing(clusterTags: readonly string[], providers: readonly string[]): Sharing {

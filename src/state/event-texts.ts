@@ -28,8 +28,6 @@ const EVENT_TEXTS: { readonly [Kind in keyof EventFields]: (fields: EventFields[
     state === 'on' ? 'more nodes failed than the offline limit allows' : 'the mass failure is over',
   'offline-submitted': ({ job, because }) => `job ${job} to mark it offline: ${because}`,
   'power-submitted': ({ job }) => `job ${job} to power it off`,
-  'drain-submitted': ({ job, because }) => `job ${job} to drain it: ${because}`,
-  'undrain-submitted': ({ job, because }) => `job ${job} to undrain it: ${because}`,
   'readmit-submitted': ({ job, because }) => `job ${job} to set it online: ${because}`,
   'master-ip-submitted': ({ job, text }) => `job ${job} to activate the master IP: ${text}`,
   'redist-submitted': ({ job, text }) => `job ${job} to send the configuration: ${text}`,

@@ -3,7 +3,6 @@
 import type { Attempt } from '../env/attempt.ts';
 import type { Env, Files } from '../env/env.ts';
 import {
-  DAEMONS_STAY_UP,
   KNOWN_OFFLINE,
   MAINTD_PID_FILE,
   MASTER_IP_MISSING,
@@ -80,17 +79,13 @@ export function isMasterIpMissing(env: Env): boolean {
 
 /**
  * Removes files first, because this works on a full disk. Without `master.started`, the next monitor asks the other
- * nodes. To get the role back, this node must win Ganeti's vote. `keepDaemons`: the administrator wants only the next
- * master to stop the daemons (`stop_mode=release`).
+ * nodes. To get the role back, this node must win Ganeti's vote.
  */
-export function markSteppedDown(env: Env, keepDaemons = false): Attempt {
+export function markSteppedDown(env: Env): Attempt {
   const removed = [env.files.remove(MASTER_STARTED), restoreVoting(env)].find(
     ({ kind }) => kind === 'failed',
   );
-  const written = env.files.write(
-    MASTER_STEPPED_DOWN,
-    `${env.clock.now()}\n${keepDaemons ? DAEMONS_STAY_UP : ''}`,
-  );
+  const written = env.files.write(MASTER_STEPPED_DOWN, `${env.clock.now()}\n`);
   return removed ?? written;
 }
 
@@ -178,7 +173,7 @@ export function forgetOffline({ files }: Env): void {
 /** The consent is for the failure of now, not for a later one. */
 const OLD_CONFIG_ACCEPTED_MS = 600_000;
 
-/** For ten minutes, the master role starts on this node as with `stale_config=allow`. */
+/** For ten minutes, the master role starts on this node even if a newer configuration may exist. */
 export function acceptOldConfiguration({ files }: Env): Attempt {
   return files.write(OLD_CONFIG_ACCEPTED, '');
 }

@@ -2,7 +2,6 @@
 
 import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
-import { REPAIR_OFF } from '../../src/cluster/rules/protection.ts';
 import { configureBySetup } from '../lab/configure.ts';
 import { closeLab, type Lab, openLab } from '../lab/lab.ts';
 import { hostAddress } from '../lab/network.ts';
@@ -29,7 +28,7 @@ export async function benchHandler(): Promise<number> {
   try {
     await configureBySetup(lab);
     // The maintenance daemon would remove the records of disks that Ganeti does not have.
-    await lab.exec('h1', ['gnt-cluster', 'add-tags', REPAIR_OFF]);
+    await lab.exec('h1', ['gnt-cluster', 'add-tags', 'ocf:repair:off']);
     await Promise.all([PRIMARY, SECONDARY].map((host) => createDevices(lab, host)));
     await reconnect(lab, MAX_DISKS);
     await inKernel(

@@ -25,7 +25,7 @@ const REINSTALL = 'repair/no-new-mirror-waits-while-an-instance-needs-a-reinstal
 const MASTER_DIES = 'master/with-stonith-action-reboot-a-failed-master-is-fenced-once-and-rejoins';
 const MAINTENANCE = 'maintenance/an-instance-that-a-second-maintenance-has-stopped-starts-again';
 const READMIT = 'nodes/with-stonith-action-reboot-a-failed-node-is-fenced-once-and-rejoins';
-const DRAIN = 'nodes/drain-on-leave-promotes-another-candidate-if-too-few-would-remain';
+const DRAIN = 'incidents/a-node-that-reports-a-fault-is-emptied-and-marked-offline';
 const TWO_COPIES = 'drbd/a-person-chooses-between-two-copies-with-writes-of-their-own';
 
 /** For each row and purpose, a scenario in which the action happens. Nothing forbids `shun`, and no scenario has it. */
@@ -130,11 +130,11 @@ const TAGS = [
   ...[
     'use-powercycle',
     'use-poweroff',
-    'drain-on-leave',
     'on-return:readmit',
     'readmit-after:1',
     'evidence:lost',
-    'fence-after-minutes:1',
+    'on-shutdown:failover',
+    'shutdown-timeout:60',
   ].map((name) => `ocf:node-offline:${name}`),
   'ocf:ganeti-node:mode:full',
   'ocf:ganeti-master:mode:full',
@@ -143,12 +143,6 @@ const TAGS = [
 
 const DRAWN = fc.record({
   tags: fc.subarray(TAGS),
-  parameters: fc.constantFrom<Record<string, string>>(
-    {},
-    { mode: 'full' },
-    { evidence: 'lost' },
-    { on_return: 'readmit' },
-  ),
   /** How long before the action the condition begins, in seconds. 0: before the first command of the scenario. */
   leadSeconds: fc.oneof(fc.constant(0), fc.integer({ min: 4, max: 60 })),
 });
@@ -166,7 +160,6 @@ function impose(scenario: Scenario, lines: readonly string[], actionMs: number, 
     cluster: {
       ...cluster,
       tags: [...new Set([...cluster.tags, ...drawn.tags])],
-      node_parameters: { ...cluster.node_parameters, ...drawn.parameters },
     },
     commands: [
       ...imposed,
@@ -220,7 +213,7 @@ for (const [action, byPurpose] of Object.entries(SCENARIOS))
           for (const [leadSeconds, lines] of [25, 0, 4].flatMap((lead) =>
             imposable.map((given) => [lead, given] as const),
           )) {
-            const imposed = impose(scenario, lines, actionMs, { tags: [], parameters: {}, leadSeconds });
+            const imposed = impose(scenario, lines, actionMs, { tags: [], leadSeconds });
             const { violations } = await runWatched(imposed, BROKEN);
             if (violations.some((text) => text.startsWith(`${action} (${purpose})`))) return;
           }

@@ -1,6 +1,7 @@
 // Checks the invariants while a scenario runs, by the state of the simulated world and not by what the agents report.
 
-import { settingsFromTags } from '../../src/cluster/rules/pass-settings.ts';
+import { resolveSettings } from '../../src/cluster/rules/pass-settings.ts';
+import { readSetting } from '../../src/cluster/rules/setting-tags.ts';
 import type { ScenarioCluster, SimCluster } from '../simulator/scenario/cluster.ts';
 import { type EventLine, watchEventLogs } from './event-lines.ts';
 import { fencingTruth } from './fencing-truth.ts';
@@ -31,12 +32,9 @@ export function rulesOf(
   cluster: ScenarioCluster,
   { isFaultless = false, promisesRecovery = false }: Partial<Schedule> = {},
 ): Rules {
-  const { max_offline: maxOffline, evidence } = cluster.node_parameters;
-  // A parameter outranks its tag.
-  const tags = maxOffline === undefined ? cluster.tags : [`ocf:node-offline:max:${maxOffline}`];
   return {
-    limit: settingsFromTags(tags, cluster.hosts.length).maxOffline,
-    evidence: (evidence ?? settingsFromTags(cluster.tags, 1).evidence) === 'lost' ? 'lost' : 'fenced',
+    limit: resolveSettings(cluster.tags, cluster.hosts.length).limit,
+    evidence: readSetting(cluster.tags, 'evidence'),
     masterForm: cluster.master_form,
     monitorMs: cluster.monitor_seconds * 1_000,
     isFaultless,

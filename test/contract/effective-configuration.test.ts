@@ -34,11 +34,8 @@ describe("the resource configuration from Pacemaker's own tools", { skip: needsR
   machine.put(CIB_FILE, CIB);
   const envOf = (nodename: string): Env => ({ ...machine.withHost({ nodename }), run: ask });
 
-  it('has the parameters of the active clone for each host', async () => {
-    const h1 = await roleConfiguration(envOf('h1'));
-    assert.deepEqual(h1?.nodeParameters, { max_offline: '1', evidence: 'lost' });
-    const h2 = await roleConfiguration(envOf('h2'));
-    assert.deepEqual(h2?.nodeParameters, { max_offline: '3', evidence: 'lost' }, 'a rule is for h2 alone');
+  it('has the meta attributes of the active clone', async () => {
+    assert.equal((await roleConfiguration(envOf('h1')))?.notify, true);
   });
 
   it('shows the master resource in a group, with its type in a template', async () => {

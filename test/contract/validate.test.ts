@@ -18,14 +18,14 @@ for (const { name } of AGENTS) {
     }
 
     it('accepts valid parameters', async () => {
-      const { code, stdout } = await validate('mode=full', 'max_offline=1/3');
+      const { code, stdout } = await validate('debug=true');
       assert.equal(code, 0, stdout);
     });
 
     it('rejects an invalid parameter as a configuration error, and names it in the reason', async () => {
-      const { code, stdout } = await validate('mode=fulll');
+      const { code, stdout } = await validate('non_candidate=half');
       assert.equal(code, 6, stdout);
-      assert.match(stdout, /reason="GNH002 [^"]*mode=fulll[^"]*"/);
+      assert.match(stdout, /reason="GNH002 [^"]*non_candidate=half[^"]*"/);
     });
   });
 }

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { TAG_GROUPS } from '../../packaging/tags/page.ts';
 import { balanceSettings } from '../../src/balancing/rules.ts';
-import { resolveSettings, settingsFromTags } from '../../src/cluster/rules/pass-settings.ts';
-import type { Parameters } from '../../src/ocf/call.ts';
+import { resolveSettings } from '../../src/cluster/rules/pass-settings.ts';
+import { listIgnoredTags } from '../../src/cluster/rules/setting-tags.ts';
 import { REPAIR_TYPES } from '../../src/repair/facts.ts';
 import { tagWarnings } from '../../src/repair/rules/policy.ts';
 import { AUTOREPAIR_PREFIX, OUTCOMES, readTag } from '../../src/repair/tags.ts';
@@ -24,7 +24,6 @@ const WHOLE_TAG =
 const JOINED_TAGS: readonly (readonly [prefix: string, files: string, word: RegExp])[] = [
   [AUTOREPAIR_PREFIX, 'src/**/*.ts', /\$\{AUTOREPAIR_PREFIX\}([a-z]+)/g],
   ['ocf:node-offline:', 'src/ganeti/node-roles.ts', /\bvalue\('(\w+)'\)/g],
-  ['ocf:balance:', 'src/balancing/*.ts', /(?:words\.has|numberSetting)\('([a-z:-]+)'\)/g],
   ['ocf:check:accept:', 'src/check/**/*.ts', /warningUnlessAccepted\(\s*\w+,\s*'([a-z-]+)'/g],
   ['ocf:maintenance:', 'src/state/maintenance-tags.ts', /\$\{PREFIX\}([a-z-]+)/g],
   ['ocf:maintenance:', 'src/maintenance/**/*.ts', /(?:\$\{PREFIX\}|rollingTag\(')([a-z-]+)/g],
@@ -33,12 +32,7 @@ const JOINED_TAGS: readonly (readonly [prefix: string, files: string, word: RegE
 ];
 
 /** These alone name no tag. */
-const PREFIXES = [
-  ...JOINED_TAGS.map(([prefix]) => prefix),
-  'ocf:ganeti-master:',
-  'ocf:ganeti-node:',
-  'ocf:repair:',
-];
+const PREFIXES = [...JOINED_TAGS.map(([prefix]) => prefix), 'ocf:web:', 'ocf:repair:'];
 
 function findInCode(files: string, pattern: RegExp): readonly string[] {
   return filesOf(files).flatMap((file) => [...readText(file).matchAll(pattern)].map(([, text = '']) => text));
@@ -80,9 +74,8 @@ describe('the table of all tags', () => {
   });
 
   it('has only examples that the agents and the balancing accept', () => {
-    for (const { name } of SETTINGS) {
-      assert.deepEqual(settingsFromTags([name], 3).warnings, []);
-      assert.deepEqual(balanceSettings([name]).warnings, []);
+    for (const { name, on } of SETTINGS) {
+      assert.deepEqual(on.includes('cluster') ? listIgnoredTags([name]) : [], []);
     }
   });
 
@@ -97,7 +90,9 @@ describe('the table of all tags', () => {
         group: taggedCluster({ group: [name] }),
         cluster: taggedCluster({ cluster: [name] }),
       };
-      const accepting = Object.entries(clusters).filter(([, cluster]) => tagWarnings(cluster).length === 0);
+      const accepting = Object.entries(clusters).filter(
+        ([, cluster]) => tagWarnings(cluster).length + listIgnoredTags(cluster.clusterTags).length === 0,
+      );
       assert.deepEqual(
         accepting.map(([object]) => object),
         on,
@@ -117,8 +112,8 @@ describe('the table of all tags', () => {
   });
 
   it('has the same default numbers as the code', () => {
-    const { cooldownMs, readmitAfterMs } = resolveSettings({} as Parameters, [], 3);
-    const { settings } = balanceSettings(['ocf:balance:on']);
+    const { cooldownMs, readmitAfterMs } = resolveSettings([], 3);
+    const settings = balanceSettings(['ocf:balance:on']);
     assert.equal(defaultOf('ocf:node-offline:cooldown:'), cooldownMs / 1000);
     assert.equal(defaultOf('ocf:node-offline:readmit-after:'), readmitAfterMs / 1000);
     assert.equal(defaultOf('ocf:balance:threshold:'), settings?.threshold);

@@ -88,7 +88,7 @@ describe('start of ganeti-master', { concurrency: 3 }, () => {
     world.put('/var/lib/ganeti/ssconf_master_ip', '192.0.2.7\n');
     assertExit(await world.run('ganeti-master', 'start', START), 0);
     assert.equal(world.read('/run/ganeti-ha/master.starting'), undefined);
-    const full = { parameters: { mode: 'full' } };
+    const full = { addTags: ['ocf:ganeti-master:mode:full'] };
     assertExit(await world.run('ganeti-master', 'monitor', full), 190, /^GNH114 /);
     world.put('/var/lib/ganeti/ssconf_master_ip', '127.0.0.1\n');
     assertExit(await world.run('ganeti-master', 'monitor', full), 0);

@@ -7,7 +7,7 @@ import { runMaintenanceDaemon } from '../../src/daemon/daemon.ts';
 import type { Env } from '../../src/env/env.ts';
 import { isOwnerRunning } from '../../src/env/process.ts';
 import { realEnv } from '../../src/env/real.ts';
-import { readCall, readParameters } from '../../src/ocf/call.ts';
+import { readCall } from '../../src/ocf/call.ts';
 import { SUCCESS } from '../../src/ocf/result.ts';
 import { NO_SIMULATIONS } from '../../src/ocf/simulation.ts';
 import { monitor } from '../../src/ocf-actions/master-monitor.ts';
@@ -82,7 +82,6 @@ inWorld(
     const result = await monitor({
       env,
       call: readCall('ganeti-master', ['monitor'], vars),
-      parameters: readParameters({ mode: 'partial' }).parameters,
       simulations: NO_SIMULATIONS,
     });
     assert.equal(result, SUCCESS);

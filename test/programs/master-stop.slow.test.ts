@@ -65,16 +65,13 @@ function living(pids: readonly number[]): readonly number[] {
 
 describe('stop of ganeti-master', { concurrency: 3 }, () => {
   const noQuorum: Preparation = (world) => world.pacemaker({ quorum: false });
-  const RELEASE = { parameters: { stop_mode: 'release' } };
   const CASES: readonly ['leaves' | 'stops', string, Preparation, RunOptions?][] = [
     ['leaves', 'with quorum', () => {}],
-    ['leaves', 'without quorum if stop_mode=release', noQuorum, RELEASE],
     ['stops', 'without quorum', noQuorum],
     ['stops', 'even if its own name is unknown', noQuorum, { meta: { ...STOP.meta, on_node: 'other' } }],
     ['stops', 'if crm_node fails', (world) => world.behave('crm_node', 'exits-1')],
     ['stops', 'if crm_node hangs', (world) => world.behave('crm_node', 'hangs')],
     ['stops', 'if noded is down', (world) => world.remove('/var/run/ganeti/ganeti-noded.pid')],
-    ['stops', 'if stop_mode=daemons', () => {}, { parameters: { stop_mode: 'daemons' } }],
   ];
   for (const [effect, occasion, prepare, options] of CASES)
     inWorld(`${effect} the master daemons ${occasion}`, {}, async (world) => {
@@ -83,9 +80,7 @@ describe('stop of ganeti-master', { concurrency: 3 }, () => {
       assertExit(await world.run('ganeti-master', 'stop', { ...STOP, ...options }), 0, /^$/);
       assert.deepEqual(living(pids), effect === 'stops' ? [] : pids);
       const probe = await world.run('ganeti-master', 'monitor');
-      // A luxid without quorum must not pass as stopped.
-      if (options === RELEASE) assertExit(probe, 1, /^GNH110 /);
-      else assertExit(probe, 7);
+      assertExit(probe, 7);
     });
 
   inWorld('stops suspended master daemons within seconds without quorum', {}, async (world) => {
@@ -124,23 +119,21 @@ describe('stop of ganeti-master', { concurrency: 3 }, () => {
     assert.deepEqual(living(pids), []);
   });
 
-  for (const [title, daemon, hasQuorum, options] of [
-    ['stops a luxid that is still voting, with quorum', 'ganeti-luxid', true, {}],
-    ['stops a wconfd that is still voting, with quorum', 'ganeti-wconfd', true, {}],
-    ['stops a luxid that is still voting, without quorum', 'ganeti-luxid', false, {}],
-    ['leaves a luxid that is still voting if stop_mode=release', 'ganeti-luxid', true, RELEASE],
+  for (const [title, daemon, hasQuorum] of [
+    ['stops a luxid that is still voting, with quorum', 'ganeti-luxid', true],
+    ['stops a wconfd that is still voting, with quorum', 'ganeti-wconfd', true],
+    ['stops a luxid that is still voting, without quorum', 'ganeti-luxid', false],
   ] as const) {
-    const hasEnded = options !== RELEASE;
     inWorld(title, {}, async (world) => {
       world.put('/run/ganeti-ha/master.started', '1\n');
       world.put('/var/lib/ganeti/ssconf_master_ip', '192.0.2.7\n');
       const voting = await startProcess(world, daemon);
       const bystander = await startProcess(world, 'ganeti-noded');
       world.pacemaker({ quorum: hasQuorum });
-      assertExit(await world.run('ganeti-master', 'stop', { ...STOP, ...options }), 0, /^$/);
-      assert.deepEqual(living([voting, bystander]), hasEnded ? [bystander] : [voting, bystander]);
+      assertExit(await world.run('ganeti-master', 'stop', STOP), 0, /^$/);
+      assert.deepEqual(living([voting, bystander]), [bystander]);
       const isReported = eventLog(world).includes(`stopped ${daemon}, which was still starting`);
-      assert.equal(isReported, hasEnded && hasQuorum);
+      assert.equal(isReported, hasQuorum);
     });
   }
 

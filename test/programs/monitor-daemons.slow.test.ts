@@ -44,7 +44,7 @@ inWorld('full mode of ganeti-node ends in time if noded, MonD and ConfD hang', {
   for (const port of [1811, 1815]) await world.listen(createServer(), 'h1', port);
   const confd = createSocket('udp4').bind(1814, world.address('h1'));
   world.atEnd(() => confd.close());
-  const options = { parameters: { mode: 'full' }, meta: { timeout: '10000' } };
+  const options = { addTags: ['ocf:ganeti-node:mode:full'], meta: { timeout: '10000' } };
   const run = await monitor(world, options);
   assertExit(run, 1, /^GNH201 ganeti-noded is hung /);
   assert.ok(run.ms < 10_000, `${run.ms} ms`);
@@ -54,18 +54,18 @@ inWorld('full mode of ganeti-master only reports a luxid that names another mast
   world.put('/run/ganeti-ha/master.started', '1\n');
   world.put('/answers/luxid-master', 'h2.lab.test\n');
   await world.luxid();
-  const run = await world.run('ganeti-master', 'monitor', { parameters: { mode: 'full' } });
+  const run = await world.run('ganeti-master', 'monitor', { addTags: ['ocf:ganeti-master:mode:full'] });
   assertExit(run, 190, /^GNH109 .*names h2\.lab\.test as master, ssconf h1\.lab\.test/);
 });
 
 describe('full mode of ganeti-master', { concurrency: 3 }, () => {
-  inWorld('is set by the check level, and then reports a drained job queue', {}, async (world) => {
-    const level = { vars: { OCF_CHECK_LEVEL: '10' } };
+  inWorld('is set by its tag, and then reports a drained job queue', {}, async (world) => {
+    const full = { addTags: ['ocf:ganeti-master:mode:full'] };
     await markMaster(world);
     const luxid = await world.luxid();
-    assertExit(await world.run('ganeti-master', 'monitor', level), 0, /^$/);
+    assertExit(await world.run('ganeti-master', 'monitor', full), 0, /^$/);
     luxid.drained = true;
-    assertExit(await world.run('ganeti-master', 'monitor', level), 190, /^GNH115 /);
+    assertExit(await world.run('ganeti-master', 'monitor', full), 190, /^GNH115 /);
   });
 
   inWorld('a busy rapi makes neither monitor nor start fail', {}, async (world) => {
@@ -78,7 +78,7 @@ describe('full mode of ganeti-master', { concurrency: 3 }, () => {
     world.put('/proc/4711/stat', '4711 (ganeti-rapi) S 1 4711\n');
     world.put('/proc/4711/cmdline', `/usr/sbin/ganeti-rapi\0-b\0${world.address('h1')}\0`);
     assertExit(await world.run('ganeti-master', 'start', { meta: { timeout: '60000' } }), 0);
-    const run = await world.run('ganeti-master', 'monitor', { parameters: { mode: 'full' } });
+    const run = await world.run('ganeti-master', 'monitor', { addTags: ['ocf:ganeti-master:mode:full'] });
     assertExit(run, 190, /^GNH113 rapi is hung .*the master role stays/);
   });
 });

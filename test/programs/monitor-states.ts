@@ -3,7 +3,7 @@
 import type { RunOptions, World } from './world.ts';
 
 const SSCONF = '/var/lib/ganeti/ssconf_master_node';
-export const FULL: RunOptions = { parameters: { mode: 'full' } };
+export const FULL: RunOptions = { addTags: ['ocf:ganeti-master:mode:full', 'ocf:ganeti-node:mode:full'] };
 export const PROBE: RunOptions = { meta: { interval: '0' } };
 
 export type Preparation = (world: World) => unknown;

@@ -7,7 +7,7 @@ import { inWorld } from './in-world.ts';
 import type { World } from './world.ts';
 
 const MARKER = '/run/ganeti-ha/node.started';
-const FULL = { parameters: { mode: 'full' }, meta: { timeout: '12000' } };
+const FULL = { addTags: ['ocf:ganeti-node:mode:full'], meta: { timeout: '12000' } };
 
 function daemonUtil(world: World): readonly string[] {
   return world.calls('daemon-util').map(({ args }) => args.join(' '));

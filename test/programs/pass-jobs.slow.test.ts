@@ -97,7 +97,7 @@ describe('the jobs for a node that rejoins after fencing', { concurrency: 3 }, (
     await submitOfflineJob(world, luxid);
     luxid.refuses.push('h2.lab.test');
     rejoin(world, 'h2');
-    await monitor(world, { parameters: { max_offline: '3' } });
+    await monitor(world, { addTags: ['ocf:node-offline:max:3'] });
     assert.deepEqual(luxid.cancelled, [1]);
   });
 

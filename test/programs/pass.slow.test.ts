@@ -122,7 +122,7 @@ describe('the offline limit', { concurrency: 3 }, () => {
     fence(world, 'h4', 'h5');
     world.confdNow('h4', { unresponsive: false });
     world.confdNow('h5', { unresponsive: false });
-    await monitor(world, { parameters: { max_offline: '1' } });
+    await monitor(world, { addTags: ['ocf:node-offline:max:1'] });
     assert.deepEqual(offlined(luxid), [], 'both have booted again');
     assert.deepEqual(world.calls('ss'), []);
   });
@@ -170,7 +170,7 @@ describe('a pause', { concurrency: 3 }, () => {
 
 describe('an override of the offline limit', { concurrency: 3 }, () => {
   onMaster('is removed when its offline job has succeeded', { size: 5 }, async (world, luxid) => {
-    const limitOfOne = { parameters: { max_offline: '1' } };
+    const limitOfOne = { addTags: ['ocf:node-offline:max:1'] };
     fence(world, 'h4', 'h5');
     const blockedOne = await monitor(world, limitOfOne);
     assert.match(blockedOne.reported, /^GNH304 .* gnt-ha release h5\.lab\.test$/);

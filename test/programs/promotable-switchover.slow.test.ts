@@ -183,7 +183,7 @@ describe('a queue that a switchover has drained', { concurrency: 3 }, () => {
     inWorld(`is undrained or reported by a promoted node in ${mode} mode`, {}, async (world) => {
       const luxid = await demoted(world);
       promotedHere(world);
-      const options = { ...RECURRING, parameters: { mode } };
+      const options = { ...RECURRING, addTags: [`ocf:ganeti-master:mode:${mode}`] };
       luxid.drainFails = true;
       assertExit(
         await world.run(AGENT, 'monitor', options),

@@ -77,7 +77,7 @@ describe('a simulation file', { concurrency: 3 }, () => {
     await world.run('ganeti-node', 'start');
     fence(world, 'h2', 'h3', 'h4');
     world.simulate('luxi-hangs');
-    const run = await monitor(world, { parameters: { max_offline: '1' } });
+    const run = await monitor(world, { addTags: ['ocf:node-offline:max:1'] });
     assert.match(run.reason, /^SIMULATED GNH302 /);
     assert.match(run.reason, /GNH304/);
   });

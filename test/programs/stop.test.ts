@@ -59,7 +59,7 @@ const STATES: readonly State[] = [
     },
   },
   { name: 'without quorum', prepare: (world) => world.pacemaker({ quorum: false }) },
-  { name: 'with invalid parameters', options: { parameters: { mode: 'half', stop_mode: 'kill' } } },
+  { name: 'with invalid parameters', options: { parameters: { non_candidate: 'half' } } },
   { name: 'without environment variables', options: { bare: true } },
 ];
 
@@ -86,7 +86,7 @@ for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable']
     world.put(STARTED[agent], '1\n');
     // The invalid parameter makes the agent write to the log.
     const stop = await world.run(agent, 'stop', {
-      parameters: { mode: 'half' },
+      parameters: { non_candidate: 'half' },
       wrapper: ['sh', '-c', 'exec "$@" 2>/dev/full', 'sh'],
     });
     assertExit(stop, 0);

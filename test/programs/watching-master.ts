@@ -67,7 +67,7 @@ export function eventLog(world: World): string {
 /** Moves all timestamps in one of our files `ms` into the past. */
 export function agePast(world: World, ms: number, path = EVENTS): void {
   const text = world.read(path) ?? assert.fail(`${path} is missing`);
-  const aged = text.replace(/(?<="(?:at|sinceMs)":)\d+/g, (stamp) => String(Number(stamp) - ms));
+  const aged = text.replace(/(?<="(?:at|h\d\.lab\.test)":)\d+/g, (stamp) => String(Number(stamp) - ms));
   world.put(path, aged);
 }
 

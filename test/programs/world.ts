@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import {
-  chmodSync,
+  appendFileSync, chmodSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -71,6 +71,8 @@ export interface World {
 export type AgentName = 'ganeti-node' | 'ganeti-master' | 'ganeti-master-promotable';
 
 export interface RunOptions {
+  /** Cluster tags that are added to ssconf before the call, and stay. */
+  readonly addTags?: readonly string[];
   /** Resource parameters, without the prefix `OCF_RESKEY_`. */
   readonly parameters?: Readonly<Record<string, string>>;
   /** Meta attributes, without the prefix `OCF_RESKEY_CRM_meta_`. */
@@ -225,6 +227,7 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
     },
     address,
     run: async (agent, action, runOptions = {}) => {
+      for (const tag of runOptions.addTags ?? []) appendFileSync(`${root}/var/lib/ganeti/ssconf_cluster_tags`, `${tag}\n`);
       const run = await runAgent(
         agent,
         [action],

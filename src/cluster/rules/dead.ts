@@ -12,7 +12,7 @@ export interface SilentNode {
   readonly isOffline: boolean;
   /** An agent has marked it offline after its fencing, and nobody has changed it since. So it has got no guest. */
   readonly isOfflineSinceProof?: boolean | undefined;
-  /** False without Pacemaker, without fencing, and with `evidence=lost`. */
+  /** False without Pacemaker, without fencing, and with `evidence:lost`. */
   readonly needsFencingProof: boolean;
 }
 

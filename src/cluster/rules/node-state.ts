@@ -209,7 +209,7 @@ function determineLost(facts: NodeFacts, seen: CrmMonNode, cluster: ClusterOptio
   // Pacemaker cuts long exit reasons, so the problem with the fencing must come early.
   const text = `${seen.name} is gone without a clean shutdown; ${why}`;
   // During maintenance an administrator may switch the node off. So nothing is done to it, not even with
-  // `evidence=lost`.
+  // `evidence:lost`.
   if (isInMaintenance) return unknownState(facts.node, 'maintenance', text);
   if (cluster.quorum) {
     // After a node is lost, it takes about a second until a fencing event exists.

@@ -4,19 +4,20 @@ import type { Problem } from '../../ocf/result.ts';
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
 import { isObserveOnly, OBSERVE_ONLY } from '../../permissions/rules/observe-only.ts';
 import { isInMaintenance, rehearsalTag, shutdownTag } from '../../state/maintenance-tags.ts';
+import { readSetting } from './setting-tags.ts';
 import type { Snapshot } from './snapshot.ts';
 
-/** With this cluster tag, the maintenance daemon repairs nothing. `gnt-ha repair` still does. */
-export const REPAIR_OFF = 'ocf:repair:off';
-
-/** With this cluster tag a running `gnt-backup export` is never ended for a recovery. */
-export const KEEP_EXPORTS = 'ocf:repair:keep-exports';
+const REPAIRS_OFF: Problem = {
+  code: 'GNH415',
+  text: 'Repairs are switched off, so no instance would start on another node',
+  remedy: 'Run: gnt-ha setup --set repairs.enabled=true',
+};
 
 /** Status, check and the metrics show these. Only the master knows those about nodes. */
-export function listLoweredProtection(
-  { ganeti, ssconf }: Pick<Snapshot, 'ganeti' | 'ssconf'>,
-  daemon: 'on' | 'off',
-): readonly Problem[] {
+export function listLoweredProtection({
+  ganeti,
+  ssconf,
+}: Pick<Snapshot, 'ganeti' | 'ssconf'>): readonly Problem[] {
   const ofNodes = (ganeti?.nodes ?? []).flatMap(({ name: node, tags = [] }): Problem | [] => {
     if (tags.includes(rehearsalTag))
       return {
@@ -35,17 +36,7 @@ export function listLoweredProtection(
       }),
     };
   });
-  const remedies = [
-    ...(ssconf.clusterTags.includes(REPAIR_OFF) ? [`gnt-cluster remove-tags ${REPAIR_OFF}`] : []),
-    ...(daemon === 'off' ? ['gnt-ha cleanup'] : []),
-  ];
-  const off = remedies.map(
-    (): Problem => ({
-      code: 'GNH415',
-      text: `Repairs are switched off, so no instance would start on another node.`,
-    }),
-  );
-  return [...ofNodes, ...off];
+  return readSetting(ssconf.clusterTags, 'repairs.enabled') ? ofNodes : [...ofNodes, REPAIRS_OFF];
 }
 
 const FENCING_ON: Problem = {

@@ -1,5 +1,6 @@
 // Converts between the values of settings and the cluster tags that store them.
 
+import type { Problem } from '../../ocf/result.ts';
 import { EVIDENCE, SETTINGS, type Setting, type SettingKey } from './settings.ts';
 
 const ROWS = { ...SETTINGS, evidence: EVIDENCE };
@@ -106,12 +107,13 @@ export function findSettingOfTag(tag: string): RowKey | undefined {
 /** An unknown tag with one of these prefixes is probably misspelled, and the administrator relies on it. */
 const OWN_PREFIX = /^ocf:(?:ganeti-master|ganeti-node|node-offline|repair|balance|web|check):/;
 
-/** Returns one sentence for each of our cluster tags that is unknown, invalid, or overridden by a safer one. */
-export function listTagWarnings(tags: readonly string[], nodeCount = 1): readonly string[] {
+/** Returns one problem for each of our cluster tags that is unknown, invalid, or overridden by a safer one. */
+export function listIgnoredTags(tags: readonly string[], nodeCount = 1): readonly Problem[] {
   return [...new Set(tags.filter((tag) => OWN_PREFIX.test(tag)))].sort().flatMap((tag) => {
     const why = explainIgnoredTag(tags, tag, nodeCount);
     if (why === undefined) return [];
-    return `The cluster tag ${tag} has no effect: ${why}. Remove it: gnt-cluster remove-tags ${tag}`;
+    const text = `The cluster tag ${tag} has no effect: ${why}`;
+    return { code: 'GNH311', text, remedy: `Run: gnt-cluster remove-tags ${tag}`, topic: tag };
   });
 }
 

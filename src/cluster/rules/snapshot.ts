@@ -74,7 +74,7 @@ export interface Snapshot {
   readonly overrides: Overrides;
   /** The event log of this host, as far back as a pass reads it. */
   readonly entries: readonly LogEntry[];
-  /** Since when each node has been healthy or stopped. */
+  /** Since when each node has been healthy. */
   readonly conditions: ConditionRecord | undefined;
   readonly ganeti: GanetiFacts | undefined;
   /** What ConfD on the other candidates answered. Only the master asks them. */

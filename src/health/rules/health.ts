@@ -2,6 +2,7 @@
 
 import { findNode } from '../../cluster/rules/node.ts';
 import { describeDrainedQueue, findFencingOff } from '../../cluster/rules/protection.ts';
+import { listIgnoredTags } from '../../cluster/rules/setting-tags.ts';
 import { findNodeState, hasQuorum, isFencingOn, nodesWithState } from '../../cluster/rules/snapshot.ts';
 import type { Successors } from '../../cluster/rules/successors.ts';
 import { listSome } from '../../env/format.ts';
@@ -16,7 +17,6 @@ import {
   describeSilentPacemaker,
   listNodeProblems,
   listPauses,
-  listWrongTags,
 } from '../../nodes/rules/problems.ts';
 import { is, type ReasonCode } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
@@ -159,7 +159,7 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
     ...(isDrained ? [describeDrainedQueue()] : []),
     ...(quorum ? listNodeProblems(snapshot, plan) : []),
     ...reasons,
-    ...listWrongTags(snapshot.settings),
+    ...listIgnoredTags(snapshot.ssconf.clusterTags, snapshot.ssconf.nodeList.length),
     ...(quorum && facts.mayFail === 0 ? [LAST_VOTE] : []),
   ];
   return dropRepetitions(all, new Set(overdue.map(({ instance }) => instance)));

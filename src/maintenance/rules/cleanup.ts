@@ -103,12 +103,9 @@ function listResourceSettings(facts: CleanupFacts): readonly Hindrance[] {
     const describeUnmanaged: Describe = (name, value) =>
       (name === 'is-managed' ? !isTrue(value) : name === 'maintenance' && isTrue(value)) &&
       `${id} is unmanaged`;
-    const describeParameter: Describe = (name, value) =>
-      name === 'maintenance_daemon' && value === 'off' && `${id} has maintenance_daemon=off`;
     return [
       ...listPairs(element, 'meta_attributes', describeDisabled),
       ...listPairs(element, 'meta_attributes', describeUnmanaged).map((found) => ({ ...found, obstacle })),
-      ...listPairs(element, 'instance_attributes', describeParameter),
     ];
   });
 }

@@ -19,7 +19,6 @@ export interface RecoveryFacts {
   readonly placement: ResourcePlacement | undefined;
   /** Whether Pacemaker runs the master role on Ganeti's master. Null if that is not known. */
   readonly mastersAgree: boolean | null;
-  readonly daemonSetting: 'on' | 'off';
   /** Also known without a master: each candidate has that flag. */
   readonly isQueueDrained: boolean;
   /** Corosync has `two_node`. Then a node lacks the quorum only while it waits for the other one after its start. */
@@ -28,7 +27,7 @@ export interface RecoveryFacts {
 
 /** Returns all that would stop the recovery of these nodes, each with its remedy. `nodes`: Ganeti's names. */
 export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryFacts): readonly string[] {
-  const { snapshot, daemonSetting, isQueueDrained } = facts;
+  const { snapshot, isQueueDrained } = facts;
   const { answer } = snapshot.cluster;
   if (answer.kind === 'unavailable') return [describeSilentPacemaker(answer.message).text];
   const situation = assessSituation('person', {
@@ -46,7 +45,7 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
   const ofCluster = [
     ...(paused === undefined ? [] : [`Nothing may start: ${paused}. To end a pause: gnt-ha resume --all`]),
     ...(isQueueDrained ? [describeProblem(describeDrainedQueue())] : []),
-    ...listLoweredProtection(snapshot, daemonSetting)
+    ...listLoweredProtection(snapshot)
       .filter(({ code }) => code === 'GNH415')
       .map(describeProblem),
   ];

@@ -3,7 +3,7 @@
 
 import { findUnwritable, readHandoverMark, readSickMark } from '../../cluster/rules/marks.ts';
 import { findNode } from '../../cluster/rules/node.ts';
-import { KEEP_EXPORTS } from '../../cluster/rules/protection.ts';
+import { readSetting } from '../../cluster/rules/setting-tags.ts';
 import { nodesWithState, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, type Successors } from '../../cluster/rules/successors.ts';
 import { canWinVote } from '../../cluster/rules/votes.ts';
@@ -49,8 +49,8 @@ export function decideHandover(facts: HandoverFacts, successors: Successors | nu
   const backup = facts.ganeti?.jobs.find(
     ({ status, summary }) => status === 'running' && summary.some((text) => text.startsWith('BACKUP_EXPORT')),
   );
-  if (backup !== undefined && ssconf.clusterTags.includes(KEEP_EXPORTS))
-    return stay(`a handover would end the backup of job ${backup.id}, which the tag ${KEEP_EXPORTS} forbids`);
+  if (backup !== undefined && readSetting(ssconf.clusterTags, 'repairs.keep-exports'))
+    return stay(`a handover would end the backup of job ${backup.id}, which repairs.keep-exports forbids`);
   // Only the role itself shows whether the daemon works on a node. So these attempts count as long as the sickness lasts.
   // Scenario: `a-daemon-that-crashes-on-every-node-moves-the-role-only-twice`.
   const sinceMs = (sick.word === 'ganeti-maintd' ? sick.atMs : nowMs) - REST_MS;

@@ -5,7 +5,6 @@ import type { ClusterSnapshot } from '../../cluster/rules/snapshot.ts';
 import type { PeerQuestion, Poll } from '../../cluster/rules/votes.ts';
 import type { MasterDaemon } from '../../ganeti/daemons.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
-import type { Parameters } from '../../ocf/call.ts';
 import type { QuorumAnswer } from '../../pacemaker/membership.ts';
 import type { MasterParts } from '../../permissions/master-daemons.ts';
 import { assessSituation } from '../../permissions/rules/situation.ts';
@@ -29,7 +28,8 @@ export type Unidentified =
 export interface LocalFacts {
   /** By the monotonic clock. */
   readonly nowMs: number;
-  readonly parameters: Parameters;
+  /** An administrator has used `--accept-old-config` on this node. */
+  readonly acceptsOldConfig: boolean;
   /** The texts of the simulation files that are active. */
   readonly simulated: {
     readonly [Name in 'votesUnreachable' | 'notCandidate' | 'fencingUnproven']?: string | undefined;
@@ -39,8 +39,6 @@ export interface LocalFacts {
   readonly clusterTags: readonly string[];
   /** A start of the master role runs on this host. */
   readonly isStarting: boolean;
-  /** This node stepped down with `stop_mode=release`: only the next master may stop the daemons. */
-  readonly keepsDaemons: boolean;
   /** The master daemons that run here. */
   readonly daemons: readonly MasterDaemon[];
   /** `down`: it is stopped or suspended. */

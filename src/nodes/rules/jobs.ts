@@ -17,8 +17,6 @@ export interface PendingJob {
 const PURPOSES = {
   'offline-submitted': 'offline',
   'master-ip-submitted': 'master-ip',
-  'drain-submitted': 'drain',
-  'undrain-submitted': 'undrain',
   'readmit-submitted': 'readmit',
 } as const;
 
@@ -37,8 +35,6 @@ export function pendingJobs(entries: readonly LogEntry[]): readonly PendingJob[]
         break;
       case 'offline-submitted':
       case 'master-ip-submitted':
-      case 'drain-submitted':
-      case 'undrain-submitted':
       case 'readmit-submitted':
         add(entry, PURPOSES[entry.event], entry.node);
         break;
@@ -54,15 +50,15 @@ export function pendingJobs(entries: readonly LogEntry[]): readonly PendingJob[]
 
 type JobEndEntry = Extract<LogEntry, { event: 'job-ended' }>;
 
-/** Returns how the jobs with these purposes ended for this node, oldest first. */
+/** Returns how the jobs with this purpose ended for this node, oldest first. */
 export function listEndedJobs(
   entries: readonly LogEntry[],
   node: string,
-  ...purposes: JobPurpose[]
+  purpose: JobPurpose,
 ): JobEndEntry[] {
   return entries
     .filter((entry) => entry.event === 'job-ended')
-    .filter((entry) => entry.node === node && purposes.includes(entry.what));
+    .filter((entry) => entry.node === node && entry.what === purpose);
 }
 
 /** Returns when the offline jobs of this host were submitted. The offline limit counts them. */
@@ -116,16 +112,6 @@ export function lastOfflineFailure(entries: readonly LogEntry[], node: string): 
 /** Returns the nodes that unfinished jobs will mark offline, including jobs of administrators. */
 export function nodesBeingMarked(ganeti: GanetiFacts | undefined): readonly string[] {
   return [...new Set(ganeti?.jobs.flatMap(({ offlines }) => offlines))];
-}
-
-/** A failed drain is not urgent. */
-const DRAIN_RETRY_MS = 5 * 60_000;
-
-/** Whether the last job that drained or undrained this node failed a short time ago. */
-export function hasDrainJustFailed(entries: readonly LogEntry[], node: string, nowMs: number): boolean {
-  return listEndedJobs(entries, node, 'drain', 'undrain').some(
-    ({ outcome, at }) => outcome === 'failed' && Math.abs(nowMs - at) < DRAIN_RETRY_MS,
-  );
 }
 
 /**

@@ -212,7 +212,7 @@ function decideNode(node: string, input: OfflineInput): OfflineDecision {
     case 'unknown':
       return blocked(node, blockerOfUnknown(state), because);
     case 'lost':
-      // The proof follows within seconds, so even `evidence=lost` waits for it.
+      // The proof follows within seconds, so even `evidence:lost` waits for it.
       if (hasReason(state, 'fencing-under-way')) {
         return blocked(node, 'fencing', `${because}; it is marked offline once that has succeeded`);
       }

@@ -9,7 +9,6 @@ import { candidatesOf, checkPeerAgreement, type PeerAgreement, without } from '.
 import { withConditions } from '../../permissions/rules/situation.ts';
 import { causedBy, isAllowed, type Situation } from '../../permissions/rules/table.ts';
 import type { Evidence } from '../../state/event-log.ts';
-import { type DrainDecision, decideDrain, isDrainManaged } from './drain.ts';
 import {
   findDecisionsWithoutJob,
   findOfflinesWithoutPowerJob,
@@ -26,8 +25,8 @@ import {
 } from './offline.ts';
 import { decideReadmit, type ReadmitDecision } from './readmit.ts';
 
-/** What happens to a node: it is marked offline, set online again, drained or undrained, or nothing changes. */
-export type NodeDecision = OfflineDecision | ReadmitDecision | DrainDecision;
+/** What happens to a node: it is marked offline, set online again, or nothing changes. */
+export type NodeDecision = OfflineDecision | ReadmitDecision;
 
 /** Something that the master does. All but `block-traffic` are jobs of Ganeti. */
 export type PassAction =
@@ -44,7 +43,7 @@ export type PassAction =
   | { readonly do: 'tag-offline'; readonly node: string; readonly serial: number }
   | { readonly do: 'push-config'; readonly nodes: readonly string[]; readonly because: string }
   | { readonly do: 'activate-master-ip' }
-  | { readonly do: 'drain' | 'undrain' | 'readmit'; readonly node: string; readonly because: string };
+  | { readonly do: 'readmit'; readonly node: string; readonly because: string };
 
 /** What a pass does with this snapshot, and why. The agents carry it out, and the commands print it. */
 export interface Plan {
@@ -104,10 +103,8 @@ function decideNode(
 ): NodeDecision {
   const decision = offline.find(({ node }) => node === state.node);
   if (decision === undefined) throw new Error(`no decision about ${state.node}`);
-  if (state.state !== 'member' && state.state !== 'left') return decision;
-  if (isOfflineInGaneti(state.node, snapshot))
-    return state.state === 'member' ? decideReadmit(state, snapshot) : decision;
-  return decideDrain(state, snapshot) ?? decision;
+  const hasRejoined = state.state === 'member' && isOfflineInGaneti(state.node, snapshot);
+  return hasRejoined ? decideReadmit(state, snapshot) : decision;
 }
 
 /** luxid is more up to date than ssconf. */
@@ -136,14 +133,14 @@ function dependsOnLuxid(decision: OfflineDecision): boolean {
   return decision.kind === 'offline' || (decision.kind === 'blocked' && decision.rule === 'cooldown');
 }
 
-/** Whether luxid must be asked, because a living node may have to be drained, undrained or set online. */
+/** Whether luxid must be asked, because a living node may have to be set online. */
 export function needsLuxidForMembers(snapshot: Snapshot): boolean {
   const { cluster, settings, ssconf } = snapshot;
   if (!hasQuorum(cluster)) return false;
   const hasRejoined = cluster.states.some(
     (state) => ssconf.offlineNodes.includes(state.node) && isFullMember(state),
   );
-  return isDrainManaged(snapshot) || (hasRejoined && settings.onReturn === 'readmit');
+  return hasRejoined && settings.onReturn === 'readmit';
 }
 
 type Decisions = Omit<Plan, 'actions'>;
@@ -183,9 +180,9 @@ function planActions(plan: Decisions, snapshot: Snapshot): readonly PassAction[]
   if (ganeti === undefined || !maySubmit(plan) || !wereAllAsked) return [];
   // After an offline job, Ganeti may make a living node a master candidate. So the next pass handles these nodes.
   const living = (toMark(plan).length > 0 ? [] : plan.nodes).flatMap(({ kind, node, text }) =>
-    kind === 'drain' || kind === 'undrain' || kind === 'readmit' ? [{ do: kind, node, because: text }] : [],
+    kind === 'readmit' ? [{ do: kind, node, because: text }] : [],
   );
-  // No node is drained or undrained then. The check before a readmit reports the drained queue.
+  // The check before a readmit reports the drained queue.
   if (ganeti.queueDrained) return living;
   const actions = [...planTrafficBlock(plan, snapshot, ganeti), ...planOfflineJobs(plan, snapshot, ganeti)];
   for (const { node, job } of listLatePowerOffs(plan.states, snapshot))

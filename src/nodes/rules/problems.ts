@@ -21,10 +21,6 @@ export function describeSilentPacemaker(message: string): Problem {
   return { code: 'GNH301', text };
 }
 
-export function listWrongTags({ warnings }: Snapshot['settings']): readonly Problem[] {
-  return warnings.map((text) => ({ code: 'GNH311', text, topic: text }));
-}
-
 export function listPauses(overrides: Overrides, nowMs: number): readonly Problem[] {
   const nothing = 'failures are not handled';
   if (overrides.kind === 'unknown') {

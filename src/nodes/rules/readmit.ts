@@ -1,6 +1,6 @@
 // When an offline node that has rejoined is set online again, and the objections against it.
 
-import { conditionSinceMs, isFullMember, isHealthy } from '../../cluster/rules/members.ts';
+import { healthySinceMs, isFullMember, isHealthy } from '../../cluster/rules/members.ts';
 import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
 import { explainNodeState } from '../../cluster/rules/node-state.ts';
 import { findNodeState, type NodeCheck, type Snapshot, situationOf } from '../../cluster/rules/snapshot.ts';
@@ -71,7 +71,7 @@ export function decideReadmit(state: ClusterNode, snapshot: Snapshot): ReadmitDe
     );
   if (found !== undefined) return stays(found.rule, found.why);
   const { settings, conditions, nowMs } = snapshot;
-  const sinceMs = conditionSinceMs(conditions, node, 'healthy') ?? nowMs;
+  const sinceMs = healthySinceMs(conditions, node) ?? nowMs;
   const untilMs = sinceMs + settings.readmitAfterMs;
   if (nowMs < untilMs) {
     const text = `${node} is back, but offline in Ganeti; it is set online at ${formatTime(untilMs)} if it stays healthy`;
@@ -90,7 +90,8 @@ function findBlocker(
   const { settings, ganeti, nowMs } = snapshot;
   if (snapshot.onMaster && hasFailedReadmit(snapshot, state.node))
     return { rule: 'job-failed', why: 'the job to set it online has failed' };
-  if (settings.onReturn === 'offline') return { rule: 'on-return', why: 'on_return=offline' };
+  if (settings.onReturn === 'offline')
+    return { rule: 'on-return', why: 'the setting nodes.on-return is offline' };
   const refusal = findRefusal(situationOf(snapshot), 'readmit');
   if (refusal !== undefined)
     return { rule: kindAmong(refusal, 'no-quorum', 'maintenance-mode', 'pause'), why: refusal.text };

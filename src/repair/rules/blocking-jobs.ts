@@ -1,6 +1,6 @@
 // Which jobs block a recovery, and which of them are ended or postponed.
 
-import { KEEP_EXPORTS } from '../../cluster/rules/protection.ts';
+import { readSetting } from '../../cluster/rules/setting-tags.ts';
 import { listSome } from '../../env/format.ts';
 import { opcodeSource } from '../../ganeti/job.ts';
 import { isAgentSource } from '../../ganeti/jobs.ts';
@@ -28,7 +28,7 @@ function isBackup(op: Opcode): boolean {
 }
 
 function mayEnd(op: Opcode, clusterTags: readonly string[]): boolean {
-  return isBackup(op) && !clusterTags.includes(KEEP_EXPORTS);
+  return isBackup(op) && !readSetting(clusterTags, 'repairs.keep-exports');
 }
 
 /** Whether one of these running opcodes would hold up each failover until its end. */
@@ -165,7 +165,7 @@ export function describeBlockingJob({ id, running }: OpenJob, instances: readonl
     .join(' of ');
   const remedy =
     running !== undefined && isBackup(running)
-      ? `To end that backup, remove the cluster tag ${KEEP_EXPORTS} if it is set`
+      ? 'To let a recovery end backups: gnt-ha setup --set repairs.keep-exports=false'
       : `See: gnt-job info ${id}`;
   const text = `The recovery of ${listSome(instances)} waits for the locks of job ${id} (${what}). ${remedy}`;
   return { code: 'GNH346', topic: `job-${id}`, job: id, instances, text };

@@ -1,6 +1,6 @@
 // What the tags allow for an instance, how important it is, and which tags have no effect.
 
-import { KEEP_EXPORTS, REPAIR_OFF } from '../../cluster/rules/protection.ts';
+import { findSettingOfTag } from '../../cluster/rules/setting-tags.ts';
 import { isDepartureTag } from '../../state/departure-tags.ts';
 import { findEvacuation } from '../../state/incident-tags.ts';
 import {
@@ -16,18 +16,13 @@ import {
 } from '../facts.ts';
 import {
   CLUSTER,
-  LIMIT_TAGS,
-  limitsFromTags,
   listTaggedObjects,
-  MIRROR_WAIT,
-  mirrorWaitFromTags,
   PREFER_AVAILABILITY,
   PRIORITY,
   readPriorities,
   readRepairTagState,
   readStartTag,
   readTag,
-  STORAGE_TAG,
   type TagFacts,
   UNPROTECTED,
 } from '../tags.ts';
@@ -83,7 +78,9 @@ const MAX_WARNINGS = 20;
 export function tagWarnings(facts: TagFacts): readonly string[] {
   const warnings: string[] = [];
   const limit = findHighestPriority(facts.clusterTags);
-  for (const { on, tags } of listTaggedObjects(facts)) {
+  // `listIgnoredTags` reports our own tags on the cluster.
+  const clusterTags = facts.clusterTags.filter((tag) => !tag.startsWith(OWN_PREFIX));
+  for (const { on, tags } of listTaggedObjects({ ...facts, clusterTags })) {
     const found = [
       ...tags.flatMap((tag) => findHarepTagWarning(on, tag) ?? findOwnTagWarning(on, tag) ?? []),
       ...(on.object === 'instance' ? checkRecords(on, tags) : []),
@@ -91,11 +88,7 @@ export function tagWarnings(facts: TagFacts): readonly string[] {
     ];
     warnings.push(...found.slice(0, MAX_WARNINGS));
   }
-  return [
-    ...warnings,
-    ...limitsFromTags(facts.clusterTags).warnings,
-    ...mirrorWaitFromTags(facts.clusterTags).warnings,
-  ];
+  return warnings;
 }
 
 function findHarepTagWarning(on: PolicySource, tag: string): string | undefined {
@@ -135,15 +128,11 @@ function checkPriorities(
 function findOwnTagWarning(on: PolicySource, tag: string): string | undefined {
   if (!tag.startsWith(OWN_PREFIX) || tag.startsWith(PRIORITY) || tag === PREFER_AVAILABILITY)
     return undefined;
-  const isClusterTag =
-    tag === REPAIR_OFF ||
-    tag === KEEP_EXPORTS ||
-    (tag.startsWith(STORAGE_TAG) && /^[^:]+:(?:shared|local)$/.test(tag.slice(STORAGE_TAG.length))) ||
-    [...Object.values(LIMIT_TAGS), MIRROR_WAIT].some((prefix) => tag.startsWith(prefix));
+  const isClusterTag = findSettingOfTag(tag) !== undefined;
   const isKnown =
     isClusterTag || tag === UNPROTECTED || isDepartureTag(tag) || readStartTag(tag) !== undefined;
   if (!isKnown) return formatWarning(on, tag, 'is not known and has no effect');
-  return on.object === (isClusterTag ? 'cluster' : 'instance') ? undefined : formatMisplaced(on, tag);
+  return on.object === 'instance' && !isClusterTag ? undefined : formatMisplaced(on, tag);
 }
 
 function formatMisplaced(on: PolicySource, tag: string): string {

@@ -15,7 +15,7 @@ import {
   type Item,
   listSettings,
   parseConf,
-  readSetting,
+  readConfValue,
   type Section,
   section,
   sectionsIn,
@@ -85,7 +85,7 @@ function planEntry({ addresses, report }: SetupNode, old: CorosyncNode): Section
   for (const [link, address] of addresses.entries()) {
     const key = `ring${link}_addr`;
     const isUsed = listLinks(items).some(([, used]) => used === address);
-    if (!isUsed && (isFresh || readSetting(items, key) === undefined))
+    if (!isUsed && (isFresh || readConfValue(items, key) === undefined))
       items = withSetting(items, key, address);
   }
   return section('node', noteCopied(items, addresses));
@@ -99,12 +99,12 @@ export function hasMovedLinks(before: string, after: string): boolean {
   const entries = readEntries(after);
   return readEntries(before).some(({ id, items }) => {
     const entry = entries.find((other) => other.id === id);
-    return entry && listLinks(items).some(([key, address]) => readSetting(entry.items, key) !== address);
+    return entry && listLinks(items).some(([key, address]) => readConfValue(entry.items, key) !== address);
   });
 }
 
 function planTimeouts(totem: readonly Item[], tokenMs: number | undefined): readonly Item[] {
-  const coefficient = readSetting(totem, 'token_coefficient') ?? TOKEN_COEFFICIENT_MS;
+  const coefficient = readConfValue(totem, 'token_coefficient') ?? TOKEN_COEFFICIENT_MS;
   const withToken = tokenMs === undefined ? totem : withSetting(totem, 'token', tokenMs);
   return withSetting(withToken, 'token_coefficient', coefficient);
 }
@@ -128,7 +128,7 @@ function withDevice(quorum: readonly Item[], qdevice: SetupFacts['qdevice']): re
 
 /** Corosync does not start with `two_node` beside a quorum device. A 0 that a person has written stays. */
 function planQuorum(quorum: readonly Item[], members: number): readonly Item[] {
-  if (readSetting(quorum, 'two_node') === '0') return quorum;
+  if (readConfValue(quorum, 'two_node') === '0') return quorum;
   const isNeeded = members === 2 && sectionsIn(quorum, 'device').length === 0;
   return withSetting(quorum, 'two_node', isNeeded ? 1 : undefined);
 }
@@ -143,7 +143,7 @@ export function findConfObstacle(conf: string, tokenMs: number | undefined): str
   if (tokenMs === undefined) return undefined;
   if (tokenMs < DEFAULT_TOKEN_MS && links < 2)
     return `--token below ${DEFAULT_TOKEN_MS} needs two links. With one, a short network failure would fence a healthy node. Give the nodes secondary addresses in Ganeti`;
-  const consensus = readSetting(parseConf(conf), 'totem.consensus');
+  const consensus = readConfValue(parseConf(conf), 'totem.consensus');
   return consensus === undefined
     ? undefined
     : `corosync.conf has consensus: ${consensus}, which would not follow --token. Delete that line on the master`;

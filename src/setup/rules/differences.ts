@@ -1,7 +1,7 @@
 // Compares the entries of setup's file with the cluster: which are fulfilled, which rest, and what becomes of a tag.
 
 import { resolveName } from '../../ganeti/names.ts';
-import { parseConf, readSetting } from '../../pacemaker/corosync-syntax.ts';
+import { parseConf, readConfValue } from '../../pacemaker/corosync-syntax.ts';
 import { AUTOREPAIR_PREFIX } from '../../repair/tags.ts';
 import { readEntries } from './corosync.ts';
 import {
@@ -24,7 +24,7 @@ import { isRemoteNow, reportOfMaster } from './remote.ts';
  */
 export function dropFulfilled(entries: Entries, given: Entries, facts: SetupFacts): Entries {
   const report = reportOfMaster(facts);
-  const host = readSetting(parseConf(report?.corosyncConf ?? ''), 'quorum.device.net.host');
+  const host = readConfValue(parseConf(report?.corosyncConf ?? ''), 'quorum.device.net.host');
   const hasQdevice = !given.qdevice && entries.qdevice === host && !!report?.qdevice.authorityHash;
   const isSbdOff =
     isOwnClusterRunning(facts) &&

@@ -1,6 +1,6 @@
 // Decides the steps that give each member the key for a quorum device, and connect it.
 
-import { parseConf, readSetting, sectionsIn } from '../../pacemaker/corosync-syntax.ts';
+import { parseConf, readConfValue, sectionsIn } from '../../pacemaker/corosync-syntax.ts';
 import type { MembershipStep, ServicePlan, SetupFacts, SetupNode } from './facts.ts';
 import { copyTo, reportOfMaster, runOn } from './remote.ts';
 import { hasQuorumDevice } from './watchdog.ts';
@@ -54,7 +54,7 @@ export function planQdevice(facts: SetupFacts, members: readonly SetupNode[], co
     const used = changed.filter(({ report }) => report?.qdevice.isInstalled);
     return { changed, before: [], stopped: runOn('switch the quorum device off', used, disable) };
   }
-  const cluster = readSetting(parseConf(conf), 'totem.cluster_name') ?? '';
+  const cluster = readConfValue(parseConf(conf), 'totem.cluster_name') ?? '';
   const make: readonly MembershipStep[] =
     qdevice && qdevice.authorityHash !== master?.authorityHash
       ? [{ text: `let ${qdevice.host} sign a key`, ...MAKE_KEY, args: [qdevice.host, cluster] }]

@@ -2,7 +2,7 @@
 
 import { isSoftdog, SBD_SETTINGS } from '../../fencing/watchdog.ts';
 import { isOwnConf } from '../../pacemaker/corosync-conf.ts';
-import { parseConf, readSetting } from '../../pacemaker/corosync-syntax.ts';
+import { parseConf, readConfValue } from '../../pacemaker/corosync-syntax.ts';
 import { DEFAULT_TOKEN_MS } from '../../pacemaker/detection.ts';
 import { readEntries } from './corosync.ts';
 import type { MembershipStep, ServicePlan, SetupFacts, SetupNode } from './facts.ts';
@@ -28,7 +28,7 @@ const SYNC_TIMEOUT_MS = 30_000;
 
 /** The shortest timeout of sbd that is safe with this corosync.conf. */
 function minTimeoutSeconds(conf: string): number {
-  const syncMs = Number(readSetting(parseConf(conf), 'quorum.device.sync_timeout')) || SYNC_TIMEOUT_MS;
+  const syncMs = Number(readConfValue(parseConf(conf), 'quorum.device.sync_timeout')) || SYNC_TIMEOUT_MS;
   return Math.max(
     MIN_TIMEOUT_SECONDS,
     hasQuorumDevice(conf) ? Math.ceil(syncMs / 1_000) + MARGIN_SECONDS : 0,
@@ -42,14 +42,14 @@ const DEFAULT_COEFFICIENT_MS = 650;
 function roundSeconds(conf: string): number {
   const items = parseConf(conf);
   const read = (name: string, otherwise: number): number =>
-    Number(readSetting(items, `totem.${name}`) ?? otherwise);
+    Number(readConfValue(items, `totem.${name}`) ?? otherwise);
   const more = Math.max(0, readEntries(conf).length - 2);
   const tokenMs = read('token', DEFAULT_TOKEN_MS) + more * read('token_coefficient', DEFAULT_COEFFICIENT_MS);
   return Math.ceil((tokenMs + read('consensus', 1.2 * tokenMs)) / 1_000);
 }
 
 export function hasQuorumDevice(conf: string): boolean {
-  return readSetting(parseConf(conf), 'quorum.device') !== undefined;
+  return readConfValue(parseConf(conf), 'quorum.device') !== undefined;
 }
 
 /**

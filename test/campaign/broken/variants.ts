@@ -163,7 +163,7 @@ export const VARIANTS: readonly Variant[] = [
     sentence: 'no node stops an old master that keeps running',
     // The old master boots without noded, so it does not receive the new configuration.
     schedule: {
-      cluster: '{ "hosts": 4, "master_parameters": { "stop_mode": "release" } }\n',
+      cluster: '{ "hosts": 4 }\n',
       commands:
         '10s power-off h1 h4\n100s move ganeti-master h2\n360s power-on h1\n+15s kill-daemon h1 noded\n8m end\n',
     },

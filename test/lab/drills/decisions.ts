@@ -65,8 +65,6 @@ function decisionOf(entry: EventLine): Decision | undefined {
   const event = entry.event as LogEvent['event'];
   switch (event) {
     case 'offline-submitted':
-    case 'drain-submitted':
-    case 'undrain-submitted':
     case 'readmit-submitted':
       return decisionOf(event.replace('-submitted', ''));
     case 'power-submitted':

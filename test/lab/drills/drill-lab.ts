@@ -15,7 +15,7 @@ import { type ClusterKind, openCluster, prepare } from './open.ts';
 import { outcomeSince } from './outcome.ts';
 
 export interface DrillOptions extends ClusterKind {
-  /** Arguments of `pcs resource update NAME`, for example `{ 'ganeti-node': ['mode=full'] }`. */
+  /** Arguments of `pcs resource update NAME`, for example `{ 'ganeti-node': ['debug=true'] }`. */
   readonly update?: Readonly<Record<string, readonly string[]>>;
   /** False: the drills are not compared with scenarios, because they check the data of their instances. */
   readonly hasScenarios?: false;

@@ -11,7 +11,7 @@ import { loggedSince, type Mark } from './invariants.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
 
-const TAG = 'ocf:node-offline:migrate-on-shutdown-minutes:5';
+const TAG = 'ocf:node-offline:on-shutdown:migrate';
 
 /** Returns when the host is down. Another host must have been a working master before. */
 async function reboot(lab: Lab, host: string): Promise<void> {

@@ -2,7 +2,6 @@
 // No data may be lost, unless a tag allows it.
 
 import assert from 'node:assert/strict';
-import { MIRROR_WAIT } from '../../../src/repair/tags.ts';
 import { marksOn, readFromDisk, writeToDisk } from '../disks.ts';
 import { addInstances, instances, type LabInstance, masterOf, type NewInstance } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
@@ -172,7 +171,7 @@ setupDrill(
   async ({ lab }) => {
     const master = await masterOf(lab);
     const [secondary = '', home = ''] = lab.hosts.filter((host) => host !== master);
-    await lab.exec(master, ['gnt-cluster', 'add-tags', `${MIRROR_WAIT}0`]);
+    await lab.exec(master, ['gnt-cluster', 'add-tags', `ocf:repair:mirror-wait:0`]);
     await addInstances(lab, [{ name: 'db', template: 'drbd', host: home, secondary }]);
     await writeToDisk(lab, home, 'db', 'first write');
     await lab.kill(home);

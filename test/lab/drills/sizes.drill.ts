@@ -15,12 +15,13 @@ import { waitUntilMoved } from './ready.ts';
 // The master role then needs only Pacemaker's quorum and confirmed fencing, also when its daemons die later.
 const { drill } = drillsOn({
   hosts: 2,
-  update: { 'ganeti-master': ['mode=full', ...QUICK_MONITORS['ganeti-master']] },
+  update: { 'ganeti-master': QUICK_MONITORS['ganeti-master'] },
 });
 
 drill('the survivor of two nodes takes the master role and keeps it', async (scene) => {
   const { lab, t, mark, check } = scene;
   const victim = await masterOf(lab);
+  await lab.exec(victim, ['gnt-cluster', 'add-tags', 'ocf:ganeti-master:mode:full']);
   const survivor = lab.hosts.find((host) => host !== victim) ?? assert.fail('no other host');
   await lab.kill(victim);
   await waitForOffline(lab, victim, mark.since, 90_000);

@@ -352,17 +352,13 @@ function runCibadmin(call: ProgramCall): Outcome | Promise<Outcome> {
     : exited(EXIT_USAGE, '', 'usage');
 }
 
-function runCrmResource({ cluster, args }: ProgramCall, cleanUp: (resource: ResourceId) => void): Outcome {
+function runCrmResource({ args }: ProgramCall, cleanUp: (resource: ResourceId) => void): Outcome {
   const resource = RESOURCES.find((id) => id === optionsOf(args).get('--resource'));
   if (args.includes('--cleanup') && resource !== undefined) {
     cleanUp(resource);
     return exited(0, '');
   }
-  if (!args.includes('--digests') || resource === undefined) return exited(EXIT_USAGE, '', 'usage');
-  const given = Object.entries(cluster.configuration.parameters[resource]);
-  const parameters = given.map(([name, value]) => ` ${name}="${escapeXml(value)}"`).join('');
-  const digest = `<digest type="all"><parameters${parameters}/></digest>`;
-  return exited(0, `<pacemaker-result><digests>${digest}</digests></pacemaker-result>`);
+  return exited(EXIT_USAGE, '', 'usage');
 }
 
 /** attrd keeps no attributes of a node outside this partition. */

@@ -266,7 +266,6 @@ function callVariables(
       ...(isPromotable ? { promotable: 'true', promoted_max: '1', promoted_node_max: '1' } : {}),
     });
   }
-  const parameters = Object.entries(configuration.parameters[resource]);
   return {
     OCF_ROOT: '/usr/lib/ocf',
     OCF_RA_VERSION_MAJOR: '1',
@@ -277,7 +276,6 @@ function callVariables(
     OCF_RESKEY_crm_feature_set: '3.16.1',
     HA_LOGFACILITY: 'daemon',
     PCMK_service: isRemote ? 'pacemaker-remoted' : 'pacemaker-execd',
-    ...Object.fromEntries(parameters.map(([key, value]) => [`OCF_RESKEY_${key}`, value])),
     ...prefixed('', meta),
   };
 }

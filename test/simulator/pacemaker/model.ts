@@ -153,7 +153,6 @@ export interface Configuration {
   monitorMs: number;
   /** After so many failures, the master role does not run on the node any more. */
   migrationThreshold: number;
-  readonly parameters: Record<ResourceId, Readonly<Record<string, string>>>;
   readonly disabled: Set<ResourceId>;
   rules: readonly Rule[];
   /** Permanent node attributes, including `standby` and `maintenance`. */
@@ -299,11 +298,6 @@ export interface PacemakerOptions {
   readonly monitorMs?: number;
   /** For the master role. The default is 3, as documented. */
   readonly migrationThreshold?: number;
-  /** Resource parameters (`OCF_RESKEY_…`). */
-  readonly parameters?: {
-    readonly node?: Readonly<Record<string, string>>;
-    readonly master?: Readonly<Record<string, string>>;
-  };
   /** The cluster properties of ganeti-ha that exist from the start. */
   readonly properties?: Readonly<Record<string, string>>;
   readonly twoNode?: boolean;
@@ -337,10 +331,6 @@ export function makeConfiguration(options: PacemakerOptions, hosts: readonly Sim
     cloneNotify: options.cloneNotify ?? true,
     monitorMs: options.monitorMs ?? 20_000,
     migrationThreshold: options.migrationThreshold ?? 3,
-    parameters: {
-      'ganeti-node': options.parameters?.node ?? {},
-      'ganeti-master': options.parameters?.master ?? {},
-    },
     disabled: new Set(),
     rules: [],
     permanent: new Map(hosts.map(({ name }) => [name, new Map()])),

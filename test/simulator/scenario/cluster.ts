@@ -68,8 +68,6 @@ export function parseCommands(text: string, file: string): readonly ScenarioComm
   return commands;
 }
 
-const parameters = v.optional(v.record(v.string(), v.string()), {});
-
 const hostName = v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9.-]*$/i, 'a host needs a name such as h1'));
 
 const mebibytes = v.pipe(v.number(), v.integer(), v.minValue(1));
@@ -143,8 +141,6 @@ export const CLUSTER_JSON = v.strictObject({
   drbd_handler: v.optional(v.boolean()),
   /** Whether Ganeti waits for DRBD's handshake, as its master branch does. */
   handshake_wait: v.optional(v.boolean(), false),
-  node_parameters: parameters,
-  master_parameters: parameters,
 });
 
 export type ScenarioCluster = Omit<v.InferOutput<typeof CLUSTER_JSON>, 'hosts' | 'master' | 'candidates'> & {

@@ -194,7 +194,6 @@ function pacemakerOptions(cluster: ScenarioCluster): PacemakerOptions {
     fencingWaits: cluster.fencing_waits,
     watchdogMs: cluster.watchdog_seconds * 1_000 || undefined,
     properties: hasDrbdHandler(cluster) ? { [HANDLER_PROPERTY]: NO_HELPER } : {},
-    parameters: { node: cluster.node_parameters, master: cluster.master_parameters },
   };
 }
 

@@ -12,6 +12,7 @@ import {
   balanceSettings,
   planBalancing,
 } from '../../../src/balancing/rules.ts';
+import { listIgnoredTags } from '../../../src/cluster/rules/setting-tags.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { LUXI_SOCKET } from '../../../src/env/paths.ts';
 import { realEnv } from '../../../src/env/real.ts';
@@ -45,53 +46,52 @@ const SETTINGS: BalanceSettings = {
 describe('the settings of balancing', () => {
   const ON = 'ocf:balance:on';
 
-  for (const tags of [[], ['production'], ['ocf:balance:threshold:1'], [ON, 'ocf:balance:off']])
+  for (const tags of [[], ['production'], ['ocf:balance:threshold:1']])
     it(`are missing with the tags [${tags.join(', ')}], so it is off`, () => {
-      assert.equal(balanceSettings(tags).settings, undefined);
+      assert.equal(balanceSettings(tags), undefined);
     });
 
   it('have defaults', () => {
-    assert.deepEqual(balanceSettings(['production', ON]), { settings: SETTINGS, warnings: [] });
+    assert.deepEqual(balanceSettings(['production', ON]), SETTINGS);
   });
 
   it('come from the cluster tags', () => {
     const tags = ['on', 'threshold:0.25', 'interval:3600', 'disk-moves', 'load:mond'];
     assert.deepEqual(balanceSettings(tags.map((word) => `ocf:balance:${word}`)), {
-      settings: { threshold: 0.25, intervalSeconds: 3600, diskMoves: true, load: 'mond' },
-      warnings: [],
+      threshold: 0.25,
+      intervalSeconds: 3600,
+      diskMoves: true,
+      load: 'mond',
     });
   });
 
   it('move fewer instances if two tags contradict each other', () => {
     const words = ['threshold:0.2', 'threshold:0.5', 'interval:900', 'interval:7200', 'load:mond-xen'];
     const tags = [ON, ...words.map((word) => `ocf:balance:${word}`), 'ocf:balance:load:mond'];
-    const { settings, warnings } = balanceSettings(tags);
+    const settings = balanceSettings(tags);
     const expected = { threshold: 0.5, intervalSeconds: 7200, diskMoves: false, load: 'mond-xen' };
     assert.deepEqual(settings, expected);
-    assert.deepEqual(warnings, [
-      'The cluster tag ocf:balance:interval:900 has no effect, because ocf:balance:interval:7200 is larger. Remove it: gnt-cluster remove-tags ocf:balance:interval:900',
-      'The cluster tag ocf:balance:load:mond has no effect, because ocf:balance:load:mond-xen is set. Remove it: gnt-cluster remove-tags ocf:balance:load:mond',
-      'The cluster tag ocf:balance:threshold:0.2 has no effect, because ocf:balance:threshold:0.5 is larger. Remove it: gnt-cluster remove-tags ocf:balance:threshold:0.2',
-    ]);
+    assert.deepEqual(
+      listIgnoredTags(tags).map(({ topic }) => topic),
+      ['ocf:balance:interval:900', 'ocf:balance:load:mond', 'ocf:balance:threshold:0.2'],
+    );
   });
 
   for (const [word, why] of [
-    ['threshold:', 'it needs a number from 0.01 to 1000'],
-    ['threshold:0', 'it needs a number from 0.01 to 1000'],
-    ['threshold:.5', 'it needs a number from 0.01 to 1000'],
-    ['threshold:1e2', 'it needs a number from 0.01 to 1000'],
-    ['interval:60', 'it needs a number from 600 to 86400'],
-    ['interval:10min', 'it needs a number from 600 to 86400'],
-    ['disk-moves:on', 'it is not known'],
-    ['load:cpu', 'it is not known'],
-    ['', 'it is not known'],
+    ['threshold:', 'its value must be a number from 0.01 to 1000'],
+    ['threshold:0', 'its value must be a number from 0.01 to 1000'],
+    ['threshold:.5', 'its value must be a number from 0.01 to 1000'],
+    ['threshold:1e2', 'its value must be a number from 0.01 to 1000'],
+    ['interval:60', 'its value must be a number from 600 to 86400'],
+    ['interval:10min', 'its value must be a number from 600 to 86400'],
+    ['disk-moves:on', 'there is no such setting'],
+    ['load:cpu', 'its value must be mond-xen or mond'],
+    ['', 'there is no such setting'],
   ] as const)
     it(`ignore the tag ocf:balance:${word}, with a warning`, () => {
       const tag = `ocf:balance:${word}`;
-      assert.deepEqual(balanceSettings([ON, tag]), {
-        settings: SETTINGS,
-        warnings: [`The cluster tag ${tag} has no effect: ${why}. Remove it: gnt-cluster remove-tags ${tag}`],
-      });
+      assert.deepEqual(balanceSettings([ON, tag]), SETTINGS);
+      assert.equal(listIgnoredTags([ON, tag])[0]?.text, `The cluster tag ${tag} has no effect: ${why}`);
     });
 });
 

@@ -19,8 +19,8 @@ const EVIDENCE = v.strictObject({ source: NAME, what: v.string(), atMs: TIMESTAM
 const ENTRY = v.looseObject({ at: TIMESTAMP, trigger: v.string(), event: v.string() });
 
 export const DECISION_SHAPE = v.strictObject({
-  about: v.picklist(['offline', 'readmit', 'drain']),
-  kind: v.picklist(['offline', 'blocked', 'nothing', 'wait', 'readmit', 'drain', 'undrain']),
+  about: v.picklist(['offline', 'readmit']),
+  kind: v.picklist(['offline', 'blocked', 'nothing', 'wait', 'readmit']),
   rule: v.optional(NAME),
   text: v.string(),
   untilMs: v.optional(TIMESTAMP),

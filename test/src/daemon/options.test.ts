@@ -2,8 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { lookUpPort } from '../../../src/daemon/options.ts';
-import { readParameters } from '../../../src/ocf/call.ts';
+import { chooseHttpPlace, lookUpPort } from '../../../src/daemon/options.ts';
 
 function portWith(code: number, stdout: string): Promise<number> {
   return lookUpPort({ run: async () => ({ kind: 'exited', code, stdout, stderr: '', durationMs: 0 }) });
@@ -14,6 +13,23 @@ it('the port comes from the services database, and is 1816 without an entry', as
   assert.equal(await portWith(2, ''), 1816);
 });
 
-it('http_port=1816 is passed on, so it overrides the services database', () => {
-  assert.equal(readParameters({ http_port: '1816' }).parameters.httpPort, '1816');
+const DEFAULTS = { host: '192.0.2.1', port: 1816 };
+
+it('options override the web settings, and these override the defaults', () => {
+  const tags = ['ocf:web:address:127.0.0.1', 'ocf:web:port:1817'];
+  assert.deepEqual(chooseHttpPlace([], {}, DEFAULTS), DEFAULTS);
+  assert.deepEqual(chooseHttpPlace(tags, {}, DEFAULTS), { host: '127.0.0.1', port: 1817 });
+  assert.deepEqual(chooseHttpPlace(tags, { bind: '::1', port: 80 }, DEFAULTS), { host: '::1', port: 80 });
 });
+
+for (const words of [
+  'port:0',
+  'port:0 port:1816',
+  'prot:0',
+  'address:localhost',
+  'address:127.0.0.1 address:0.0.0.0',
+])
+  it(`the port is closed with the web tags ${words}`, () => {
+    const tags = words.split(' ').map((word) => `ocf:web:${word}`);
+    assert.equal(chooseHttpPlace(tags, {}, DEFAULTS), undefined);
+  });

@@ -9,7 +9,6 @@ import { type InstanceHealth, isUnwell, listInstances } from '../../../src/healt
 import type { HttpView } from '../../../src/monitoring/http.ts';
 import type { ShownCluster } from '../../../src/monitoring/metric.ts';
 import { decide } from '../../../src/nodes/rules/plan.ts';
-import { readParameters } from '../../../src/ocf/call.ts';
 import type { ResourcePlacement } from '../../../src/pacemaker/cib.ts';
 import type { RepairFacts } from '../../../src/repair/facts.ts';
 import { summarizePass } from '../../../src/repair/summary.ts';
@@ -109,8 +108,6 @@ export function clusterView(changes: SnapshotChanges = {}, given: Given = {}): S
     publications: ['a', 'b', 'c'].map((node) => ({ source: `node-${node}`, untilMs: 0, problems: [] })),
     instanceList: instances && { basis: '', instances },
     checked: null,
-    parameters: readParameters({}).parameters,
-    daemonSetting: 'on' as const,
     votes: { kind: 'unknown', message: '' } as const,
     gaps: [],
     events: [],

@@ -7,7 +7,7 @@ import { realEnv } from '../../../src/env/real.ts';
 import { CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
 import { reportBlockedNodes } from '../../../src/nodes/report.ts';
 import { isTemporaryBlock } from '../../../src/nodes/rules/offline.ts';
-import { readCall, readParameters } from '../../../src/ocf/call.ts';
+import { readCall } from '../../../src/ocf/call.ts';
 import { runNodePass } from '../../../src/ocf-actions/node-pass.ts';
 import { openEventLog } from '../../../src/state/event-log.ts';
 import { parseCluster, parseCommands } from '../../simulator/scenario/cluster.ts';
@@ -30,7 +30,6 @@ it('an internal error in a pass is returned as a reason and logged, not thrown',
     {
       env,
       call: readCall('ganeti-node', ['monitor'], {}),
-      parameters: readParameters({}).parameters,
       simulations: { active: () => undefined, refused: [] },
     },
     { trigger: 'monitor', notifiedFenced: [], passWaitMs: 0 },

@@ -3,8 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { resolveMode } from '../../../src/cluster/rules/pass-settings.ts';
-import { fencedByNotification, readCall, readNotification, readParameters } from '../../../src/ocf/call.ts';
+import { fencedByNotification, readCall, readNotification } from '../../../src/ocf/call.ts';
 
 const META = 'OCF_RESKEY_CRM_meta_';
 
@@ -16,7 +15,7 @@ test('the variables of a recurring monitor are parsed', () => {
   const call = read({
     OCF_RESOURCE_INSTANCE: 'ganeti-node:1',
     OCF_CHECK_LEVEL: '10',
-    OCF_RESKEY_mode: 'full',
+    OCF_RESKEY_non_candidate: 'error',
     OCF_RESKEY_crm_feature_set: '3.16.1',
     [`${META}timeout`]: '30000',
     [`${META}interval`]: '20000',
@@ -32,7 +31,7 @@ test('the variables of a recurring monitor are parsed', () => {
     checkLevel: 10,
     onNode: 'h1',
     clone: true,
-    parameters: { mode: 'full' },
+    nonCandidate: 'error',
   });
 });
 
@@ -59,7 +58,7 @@ for (const timeout of ['0', '', '-5', 'INFINITY', '1e9']) {
 
 test('further arguments and empty parameters are ignored', () => {
   assert.equal(read({}, ['stop', 'start', '--force']).action, 'stop');
-  assert.deepEqual(read({ OCF_RESKEY_mode: '' }).parameters, {});
+  assert.deepEqual(read({ OCF_RESKEY_non_candidate: '' }).nonCandidate, 'stopped');
 });
 
 test('a node name is trimmed, and a blank one is ignored', () => {
@@ -73,7 +72,7 @@ test('every environment can be parsed, and all numbers are valid', () => {
     `${META}interval`,
     `${META}on_node`,
     'OCF_CHECK_LEVEL',
-    'OCF_RESKEY_mode',
+    'OCF_RESKEY_non_candidate',
     '__proto__',
     'OCF_RESKEY_',
     'OCF_RESKEY___proto__',
@@ -87,76 +86,6 @@ test('every environment can be parsed, and all numbers are valid', () => {
       assert.equal(call.probe, !/^\s*\d*[1-9]\d*\s*$/.test(vars[`${META}interval`] ?? ''));
     }),
   );
-});
-
-const DEFAULTS = {
-  mode: undefined,
-  evidence: undefined,
-  maxOffline: undefined,
-  onReturn: undefined,
-  readmitAfter: undefined,
-  stopMode: 'auto',
-  nonCandidate: 'stopped',
-  staleConfig: 'refuse',
-  maintenanceDaemon: 'on',
-  httpAddress: undefined,
-  httpPort: undefined,
-  httpReports: 'hide',
-};
-
-test('without parameters the defaults apply', () => {
-  assert.deepEqual(readParameters({}), { kind: 'ok', parameters: DEFAULTS });
-});
-
-/** Each parameter with a valid value, what is read from it, and invalid values. */
-const PARAMETERS: readonly [string, string, object, string[]][] = [
-  ['mode', 'full', { mode: 'full' }, ['FULL']],
-  ['evidence', 'lost', { evidence: 'lost' }, ['fenced,lost']],
-  ['max_offline', '1/3', { maxOffline: '1/3' }, ['-1', '2/1', '1/0', '99999', '0.5', '2 ', 'all']],
-  ['on_return', 'readmit', { onReturn: 'readmit' }, ['rejoin']],
-  ['readmit_after', '600', { readmitAfter: 600 }, ['59', '86401', '1h']],
-  ['stop_mode', 'daemons', { stopMode: 'daemons' }, ['kill']],
-  ['non_candidate', 'error', { nonCandidate: 'error' }, ['yes']],
-  ['stale_config', 'allow', { staleConfig: 'allow' }, ['maybe']],
-  ['maintenance_daemon', 'off', { maintenanceDaemon: 'off' }, ['no']],
-];
-
-for (const [name, valid, parsed, invalid] of PARAMETERS) {
-  test(`${name}=${valid} is accepted`, () => {
-    const parameters = { ...DEFAULTS, ...parsed };
-    assert.deepEqual(readParameters({ [name]: valid }), { kind: 'ok', parameters });
-  });
-
-  for (const value of invalid)
-    test(`${name}=${JSON.stringify(value)} is refused, and the default is returned for a stop`, () => {
-      const read = readParameters({ [name]: value });
-      assert.ok(read.kind === 'invalid');
-      assert.ok(read.message.startsWith(`${name}=`));
-      assert.deepEqual(read.parameters, DEFAULTS);
-    });
-}
-
-test('the message names all invalid parameters', () => {
-  const read = readParameters({ mode: 'x', evidence: 'y' });
-  assert.match(read.kind === 'invalid' ? read.message : '', /^mode=x .*; evidence=y /);
-});
-
-test('unknown parameters are ignored, also those that an earlier configuration has left', () => {
-  assert.deepEqual(readParameters({ data_dir: '/srv', run_dir: 'x' }), { kind: 'ok', parameters: DEFAULTS });
-  assert.equal(readParameters({ trace_ra: '1', constructor: 'x' }).kind, 'ok');
-});
-
-test('the mode comes from the check level, then the parameter, then the tag, else it is partial', () => {
-  const modeOf = (level: number, raw: Record<string, string>, tags: readonly string[]) =>
-    resolveMode('masterMode', readParameters(raw).parameters, level, tags);
-  const tag = (mode: string) => [`ocf:ganeti-master:mode:${mode}`];
-  assert.equal(modeOf(10, { mode: 'partial' }, tag('partial')), 'full');
-  assert.equal(modeOf(20, { mode: 'partial' }, []), 'full');
-  assert.equal(modeOf(0, { mode: 'partial' }, tag('full')), 'partial');
-  assert.equal(modeOf(0, {}, tag('full')), 'full');
-  assert.equal(modeOf(5, {}, []), 'partial');
-  assert.equal(modeOf(0, { mode: 'full' }, tag('partial')), 'full');
-  assert.equal(modeOf(10, { mode: 'full' }, ['ocf:observe-only']), 'partial');
 });
 
 const PREFIX = 'OCF_RESKEY_CRM_meta_notify_';

@@ -73,16 +73,16 @@ it('a stop succeeds even if none of its modules can be loaded', async () => {
 });
 
 it('an invalid parameter makes every action fail except stop', async () => {
-  const wrong = { OCF_RESKEY_mode: 'half' };
+  const wrong = { OCF_RESKEY_non_candidate: 'half' };
   const called: string[] = [];
-  const handler: ActionHandler = async ({ call, parameters }) => {
-    called.push(`${call.action} ${parameters.mode}`);
+  const handler: ActionHandler = async ({ call }) => {
+    called.push(call.action);
     return SUCCESS;
   };
   for (const action of ['start', 'monitor', 'validate-all'])
     assert.equal((await run(handler, [action], wrong)).code, 6);
   assert.equal((await run(handler, ['stop'], wrong)).code, 0);
-  assert.deepEqual(called, ['stop undefined']);
+  assert.deepEqual(called, ['stop']);
 });
 
 it('without root a monitor fails, but validate-all and meta-data work', async () => {

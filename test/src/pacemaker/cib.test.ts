@@ -26,7 +26,6 @@ describe('the configuration of the roles', () => {
       notify: true,
       hasRemoteNodes: false,
       promotable: false,
-      nodeParameters: { max_offline: '1', evidence: 'lost' },
     });
     assert.ok(await isMasterConfigured(machine.env));
   });

@@ -1,24 +1,32 @@
-// Tests how parameters, cluster tags and defaults give the settings.
+// Tests how cluster tags and defaults give the settings.
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import fc from 'fast-check';
 import {
+  isFullMode,
   resolveSettings,
   type Settings,
-  settingsFromTags,
+  shutdownFencingMs,
+  shutdownMigrationMs,
 } from '../../../../src/cluster/rules/pass-settings.ts';
-import { readParameters } from '../../../../src/ocf/call.ts';
+import type { SettingValue } from '../../../../src/cluster/rules/setting-tags.ts';
+import {
+  listIgnoredTags,
+  readSetting,
+  tagsForSetting,
+  tagsOfSetting,
+} from '../../../../src/cluster/rules/setting-tags.ts';
+import type { Setting, SettingKey } from '../../../../src/cluster/rules/settings.ts';
+import { SETTINGS } from '../../../../src/cluster/rules/settings.ts';
 
 const DEFAULTS = {
   evidence: 'fenced',
   limit: undefined,
   usePoweroff: false,
   cooldownMs: 600_000,
-  drainOnLeave: false,
   onReturn: 'offline',
   readmitAfterMs: 600_000,
-  warnings: [],
 };
 
 const count = (count: number) => ({ kind: 'count', count }) as const;
@@ -26,29 +34,36 @@ const THIRD = { kind: 'fraction', numerator: 1, denominator: 3 } as const;
 
 const tagOf = (text: string): string => `ocf:node-offline:${text}`;
 
-function resolve(tags: readonly string[], parameters = {}, nodeCount = 5): Settings {
-  return resolveSettings(readParameters(parameters).parameters, tags, nodeCount);
+function resolve(tags: readonly string[], nodeCount = 5): Settings {
+  return resolveSettings(tags, nodeCount);
+}
+
+const KEYS = Object.keys(SETTINGS) as SettingKey[];
+
+function readAll(tags: readonly string[], nodeCount = 5) {
+  return [...KEYS, 'evidence' as const].map((key) => readSetting(tags, key, nodeCount));
 }
 
 /** Asserts that these tags have no effect beside the others, and that a warning names each. */
 function assertUnused(unused: readonly string[], others: readonly string[] = []): void {
   for (const tag of unused) {
-    const settings = settingsFromTags([tag, ...others], 5);
-    assert.deepEqual({ ...settings, warnings: [] }, settingsFromTags(others, 5));
-    assert.ok(settings.warnings.length === 1 && settings.warnings[0]?.includes(`tag ${tag} `), tag);
+    assert.deepEqual(readAll([tag, ...others]), readAll(others));
+    assert.deepEqual(
+      listIgnoredTags([tag, ...others], 5).map(({ topic }) => topic),
+      [tag],
+    );
   }
 }
 
 it('the defaults apply without tags, and tags of other programs change nothing', () => {
   assert.deepEqual(resolve([]), DEFAULTS);
   const foreign = ['production', 'htools:iextags:x', 'ocf:other:mode:full'];
-  assert.deepEqual(settingsFromTags(foreign, 5), settingsFromTags([], 5));
+  assert.deepEqual([readAll(foreign), listIgnoredTags(foreign)], [readAll([]), []]);
 });
 
 /** A tag, what it sets, and riskier or invalid tags that have no effect beside it. */
 const TAGS: readonly [string, Partial<Settings>, string[]?][] = [
   ['use-poweroff', { usePoweroff: true }],
-  ['drain-on-leave', { drainOnLeave: true }],
   ['evidence:lost', { evidence: 'lost' }],
   ['evidence:fenced', { evidence: 'fenced' }, ['evidence:lost']],
   ['max:1/3', { limit: THIRD }, ['max:2']],
@@ -68,9 +83,10 @@ for (const [tag, set, unused = []] of TAGS)
   });
 
 it('each agent has a tag for its mode, and partial wins over full', () => {
-  assert.equal(settingsFromTags(['ocf:ganeti-master:mode:full'], 5).masterMode, 'full');
-  for (const mode of ['full', 'partial'])
-    assert.equal(settingsFromTags([`ocf:ganeti-node:mode:${mode}`], 5).nodeMode, mode);
+  const modesWith = (...tags: string[]) => [isFullMode(tags, 'master'), isFullMode(tags, 'node')];
+  assert.deepEqual(modesWith('ocf:ganeti-master:mode:full'), [true, false]);
+  assert.deepEqual(modesWith('ocf:ganeti-node:mode:full'), [false, true]);
+  assert.deepEqual(modesWith('ocf:ganeti-node:mode:full', 'ocf:observe-only'), [false, false]);
   assertUnused(['ocf:ganeti-node:mode:full'], ['ocf:ganeti-node:mode:partial']);
 });
 
@@ -83,13 +99,50 @@ it('a misspelt or invalid tag changes nothing and causes a warning', () => {
 });
 
 it('a count is smaller than a fraction if there are enough nodes', () => {
-  assert.deepEqual(resolve(['max:2', 'max:1/3'].map(tagOf), {}, 9).limit, count(2));
+  assert.deepEqual(resolve(['max:2', 'max:1/3'].map(tagOf), 9).limit, count(2));
 });
 
-it('parameters override tags', () => {
-  const tags = ['evidence:lost', 'max:1/3', 'on-return:readmit', 'readmit-after:900'].map(tagOf);
-  const parameters = { evidence: 'fenced', max_offline: '2', on_return: 'offline', readmit_after: '60' };
-  assert.deepEqual(resolve(tags, parameters), { ...DEFAULTS, limit: count(2), readmitAfterMs: 60_000 });
+it('on-shutdown selects what its one timeout limits, and the safest of several values counts', () => {
+  const timesWith = (...words: string[]) =>
+    [shutdownMigrationMs, shutdownFencingMs].map((read) => read(words.map(tagOf)));
+  assert.deepEqual(timesWith('shutdown-timeout:120'), [undefined, undefined]);
+  assert.deepEqual(timesWith('on-shutdown:migrate', 'on-shutdown:failover'), [600_000, undefined]);
+  assert.deepEqual(timesWith('on-shutdown:migrate', 'shutdown-timeout:3600'), [1_500_000, undefined]);
+  assert.deepEqual(timesWith('on-shutdown:failover', 'shutdown-timeout:60', 'shutdown-timeout:3600'), [
+    undefined,
+    3_600_000,
+  ]);
+});
+
+const EXAMPLES: Partial<Record<SettingKey, readonly SettingValue[]>> = {
+  'nodes.max-offline': ['0', '1/3'],
+  'repairs.storage': [['lvm:local', 'nas:shared']],
+  'web.address': ['0.0.0.0', 'fd00::1'],
+  accept: [['bmc-only', 'dns']],
+};
+
+function listExamples(key: SettingKey): readonly SettingValue[] {
+  const row: Setting = SETTINGS[key];
+  if (row.type === 'flag') return [row.default, row.tagged];
+  if (row.type === 'number') return [row.min, row.max, row.default];
+  return row.type === 'choice' ? row.values : (EXAMPLES[key] ?? assert.fail(`no example of ${key}`));
+}
+
+for (const key of KEYS)
+  it(`each value of ${key} is read back from its tags, which belong to no other setting`, () => {
+    for (const value of listExamples(key)) {
+      const tags = tagsForSetting(key, value);
+      assert.deepEqual(readSetting(tags, key), value);
+      assert.deepEqual(listIgnoredTags(tags), []);
+      assert.deepEqual(
+        KEYS.flatMap((other) => tagsOfSetting(tags, other)),
+        tags,
+      );
+    }
+  });
+
+it('a suspension of repairs is no tag of the policy', () => {
+  assert.deepEqual(tagsOfSetting(['ganeti:watcher:autorepair:suspend'], 'repairs.policy'), []);
 });
 
 const prefix = fc.constantFrom(tagOf('max:'), tagOf('evidence:'), 'ocf:ganeti-master:mode:', 'ocf:');
@@ -100,12 +153,8 @@ const anyTag = fc.oneof(fc.string(), ownTag);
 it('the order of tags does not matter, and no tag causes an exception', () => {
   fc.assert(
     fc.property(fc.array(anyTag), fc.integer({ min: 0, max: 50 }), (tags, nodeCount) => {
-      const forward = settingsFromTags(tags, nodeCount);
-      const backward = settingsFromTags(tags.toReversed(), nodeCount);
-      assert.deepEqual(
-        { ...forward, warnings: [...forward.warnings].sort() },
-        { ...backward, warnings: [...backward.warnings].sort() },
-      );
+      for (const read of [readAll, listIgnoredTags])
+        assert.deepEqual(read(tags, nodeCount), read(tags.toReversed(), nodeCount));
     }),
   );
 });
@@ -113,13 +162,10 @@ it('the order of tags does not matter, and no tag causes an exception', () => {
 it('no other tag overrides the evidence fenced or a limit of 0', () => {
   fc.assert(
     fc.property(fc.array(anyTag), (tags) => {
-      const { evidence } = settingsFromTags([...tags, 'ocf:node-offline:evidence:fenced'], 5);
+      const { evidence } = resolve([...tags, 'ocf:node-offline:evidence:fenced'], 5);
       assert.equal(evidence, 'fenced');
-      const { maxOffline } = settingsFromTags([...tags, 'ocf:node-offline:max:0'], 5);
-      assert.ok(
-        maxOffline?.kind === 'count' ? maxOffline.count === 0 : maxOffline?.numerator === 0,
-        JSON.stringify(maxOffline),
-      );
+      const { limit } = resolve([...tags, 'ocf:node-offline:max:0'], 5);
+      assert.ok(limit?.kind === 'count' ? limit.count === 0 : limit?.numerator === 0, JSON.stringify(limit));
     }),
   );
 });

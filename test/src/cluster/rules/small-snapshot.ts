@@ -1,6 +1,5 @@
 // Builds the snapshot of a small cluster, for the tests of decisions.
 
-import type { NodeCondition } from '../../../../src/cluster/rules/members.ts';
 import { type ClusterNode, toClusterNodes } from '../../../../src/cluster/rules/node.ts';
 import type {
   NodeStateName,
@@ -11,7 +10,6 @@ import { resolveSettings, type Settings } from '../../../../src/cluster/rules/pa
 import type { ClusterSnapshot, Snapshot } from '../../../../src/cluster/rules/snapshot.ts';
 import { mapNames } from '../../../../src/ganeti/names.ts';
 import type { GanetiNode } from '../../../../src/ganeti/queries.ts';
-import { readParameters } from '../../../../src/ocf/call.ts';
 import { GOING_DOWN_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
 import type { ClusterAnswer, ClusterState, PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import type { Overrides } from '../../../../src/permissions/rules/overrides.ts';
@@ -40,7 +38,7 @@ export interface SnapshotChanges extends Partial<Snapshot> {
   /** Whether these jobs mark `b` offline. */
   readonly areOfflineJobs?: boolean;
   /** Since when `b` has been healthy or stopped. */
-  readonly since?: readonly [NodeCondition, number];
+  readonly since?: number;
   readonly evidence?: readonly Evidence[];
 }
 
@@ -77,11 +75,9 @@ function ganetiNode(name: string, changes: Partial<GanetiNode> = {}): GanetiNode
     serial: 7,
     changedMs: undefined,
     ownershipTags: {
-      drainedSerial: undefined,
       offlinedSerial: undefined,
       readmittedMs: undefined,
       tags: [],
-      roleTags: [],
     },
     ...changes,
   };
@@ -93,7 +89,7 @@ export function snapshotOf(changes: SnapshotChanges = {}): Snapshot {
   const b = ganetiNode('b', node);
   const nodes = [ganetiNode('a'), { ...b, ownershipTags: { ...b.ownershipTags, ...tags } }, ganetiNode('c')];
   const wasAsked = !('node' in changes) || changes.node !== undefined;
-  const [condition, sinceMs] = changes.since ?? ['healthy', NOW];
+  const sinceMs = changes.since ?? NOW;
   return {
     trigger: undefined,
     nowMs: NOW,
@@ -110,7 +106,7 @@ export function snapshotOf(changes: SnapshotChanges = {}): Snapshot {
       secondaryIps: new Map(),
       sshPorts: new Map(),
     },
-    settings: { ...resolveSettings(readParameters({}).parameters, [], 3), ...set },
+    settings: { ...resolveSettings([], 3), ...set },
     cluster: {
       observedMs: 0,
       ring: 8,
@@ -132,7 +128,7 @@ export function snapshotOf(changes: SnapshotChanges = {}): Snapshot {
     },
     overrides: NO_OVERRIDES,
     entries: [],
-    conditions: { atMs: NOW, ring: 8, nodes: { b: { condition, sinceMs } } },
+    conditions: { atMs: NOW, ring: 8, nodes: { b: sinceMs } },
     ganeti: wasAsked
       ? {
           masterNode: 'a',

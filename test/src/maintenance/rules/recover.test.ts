@@ -53,7 +53,7 @@ function listObstacles({
     isQueueDrained: false,
     isTwoNode: false,
   };
-  return listRecoveryObstacles(recovered, { snapshot, daemonSetting: 'on', ...facts, ...given })
+  return listRecoveryObstacles(recovered, { snapshot, ...facts, ...given })
     .map(String)
     .join('\n');
 }
@@ -93,7 +93,6 @@ const CASES: readonly (readonly [string, Given, RegExp])[] = [
     /^Nothing may start/,
   ],
   ['is refused with a drained queue', { isQueueDrained: true }, /queue/],
-  ['is refused while repairs are off', { daemonSetting: 'off' }, /^Repairs are switched off/],
   ['is not refused for a maintenance', { changes: { node: { tags: [maintenanceTag] } } }, NOTHING],
   [
     'obeys the offline limit',

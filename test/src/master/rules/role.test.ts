@@ -25,7 +25,6 @@ import {
 import { decideRole } from '../../../../src/master/rules/status.ts';
 import { decidePassRole, decideStop, decideWithoutQuorum } from '../../../../src/master/rules/stop.ts';
 import { PROMOTED_SCORE } from '../../../../src/master/score.ts';
-import { readParameters } from '../../../../src/ocf/call.ts';
 import { describeBadSsconf, describeNoCluster } from '../../../../src/ocf/own-node.ts';
 import type { ClusterState } from '../../../../src/pacemaker/crm-mon.ts';
 import { OBSERVE_ONLY } from '../../../../src/permissions/rules/observe-only.ts';
@@ -33,7 +32,7 @@ import { clusterOf, type StateText, snapshotOf, stateOf } from '../../cluster/ru
 
 interface Case extends Partial<AskedFacts> {
   readonly local?: Partial<LocalFacts>;
-  readonly set?: Record<string, string>;
+  readonly acceptsOldConfig?: true;
   readonly ssconf?: Partial<Ssconf>;
   /** The other nodes. Default: `b` and `c` are members. */
   readonly nodes?: Record<string, NodeStateName | StateText>;
@@ -92,12 +91,11 @@ function decided<T>(given: Case, decide: (snapshot: RoleSnapshot, self: Self) =>
   };
   let snapshot: RoleSnapshot = {
     nowMs: 1,
-    parameters: readParameters(given.set ?? {}).parameters,
+    acceptsOldConfig: given.acceptsOldConfig ?? false,
     simulated: {},
     runState: 'started',
     clusterTags: [],
     isStarting: false,
-    keepsDaemons: false,
     daemons: ['ganeti-luxid'],
     ownNoded: 'active',
     ...given.local,
@@ -177,7 +175,7 @@ function start(given: Case): string {
 
 const FAILOVER = 'block-traffic stop-master-daemons take-master-role';
 const NO_VOTING = 'block-traffic stop-master-daemons skip-vote take-master-role --no-voting';
-const ALLOW: Case = { set: { stale_config: 'allow' } };
+const ALLOW: Case = { acceptsOldConfig: true };
 const NEWER: Case = { confd: { c: ['b', 11] } };
 const LEFT: Case = { nodes: { b: 'fenced', c: 'left' } };
 const DEAD_MASTER: Case = { ...ELSEWHERE, nodes: { b: 'fenced', c: 'member' }, confd: { c: ['b', 10] } };
@@ -195,7 +193,7 @@ table('a start on another node than the master', start, DEAD_MASTER, [
   ['finds a newer one on a node without Pacemaker', { ...NEWER, ...LEFT }, /^GNH103 c /],
   ['skips the vote if that node has none', LEFT, NO_VOTING],
   ['needs the serial of each member', { confd: {} }, /^GNH104 .* from c,/],
-  ['does without it with stale_config=allow', { confd: {}, ...ALLOW }, FAILOVER],
+  ['does without it with --accept-old-config', { confd: {}, ...ALLOW }, FAILOVER],
   ['is refused on an offline node', { knownOffline: { serial: 11 } }, /^GNH103 a was marked offline/],
   ['skips the vote on two nodes', { nodes: { b: 'fenced' } }, NO_VOTING],
   ['does not skip it beside a lost master', { nodes: { b: 'lost' } }, /^GNH105 b \(lost\)/],
@@ -235,7 +233,7 @@ table('a start on another node than the master', start, DEAD_MASTER, [
   ['names the members without a serial', { confd: {} }, /^GNH104 no configuration serial from c,/],
   ['names both serials on an offline node', { knownOffline: { serial: 11 } }, /serial 11, here 10/],
   [
-    'is allowed on an offline node with stale_config=allow',
+    'is allowed on an offline node with --accept-old-config',
     { knownOffline: { serial: 11 }, ...ALLOW },
     FAILOVER,
   ],
@@ -372,7 +370,7 @@ table('a start on the master without luxid', start, DEAD_LUXID, [
   ['is refused beside a lost node', { nodes: { b: 'lost' } }, /^GNH105 /],
   ['is refused on an offline node', { nodes: { b: 'fenced' }, knownOffline: { serial: 11 } }, /^GNH103 /],
   [
-    'is allowed there with stale_config=allow',
+    'is allowed there with --accept-old-config',
     { nodes: { b: 'fenced' }, knownOffline: { serial: 11 }, ...ALLOW },
     'skip-vote start-master-daemons --no-voting',
   ],
@@ -420,8 +418,6 @@ table('a stop of the master role', stop, {}, [
   ['stops them if another node is master already', REPLACED, 'all'],
   ['stops them without noded', { local: { ownNoded: 'down' } }, 'all'],
   ['stops them if a pid file was replaced', { invalidPidFiles: ['ganeti-rapi'] }, 'all'],
-  ['stops them with stop_mode=daemons', { set: { stop_mode: 'daemons' } }, 'all'],
-  ['stops nothing with stop_mode=release', { set: { stop_mode: 'release' }, hasQuorum: false }, ''],
   ['stops daemons that are still voting', NO_LUXID, 'starting'],
   ['stops leftovers', { local: { runState: 'none' }, owner: { kind: 'another', master: 'b' } }, 'daemons'],
   ['stops nothing in observe-only', { ...observing(), hasQuorum: false }, ''],
@@ -455,7 +451,6 @@ table('the node role', isolated, { hasQuorum: false }, [
   ['stops the master daemons without quorum', {}, 'all'],
   ['leaves them with quorum', { hasQuorum: true }, ''],
   ['leaves them if Pacemaker has no master role', { isConfigured: false }, ''],
-  ['leaves them after stop_mode=release', { local: { keepsDaemons: true } }, ''],
   ['leaves them to a started role if quorum is unknown', UNKNOWN_QUORUM, ''],
   ['stops them then after it stepped down', { ...UNKNOWN_QUORUM, ...STEPPED_DOWN }, 'all'],
   ['leaves them in observe-only', observing(), ''],

@@ -390,7 +390,7 @@ describe('what is known about the node b', () => {
   });
 
   it('has only its jobs that mark it offline, and their failures', () => {
-    const drain = logged(SNAPSHOT_MS, { event: 'drain-submitted', node: 'c', job: 2, because: '' });
+    const readmit = logged(SNAPSHOT_MS, { event: 'readmit-submitted', node: 'c', job: 2, because: '' });
     const ended = logged(0, {
       event: 'job-ended',
       node: 'b',
@@ -400,7 +400,7 @@ describe('what is known about the node b', () => {
       text: '',
     });
     const [running, failed] = [
-      inputOf({ entries: [SUBMITTED, drain] }),
+      inputOf({ entries: [SUBMITTED, readmit] }),
       inputOf({ entries: [SUBMITTED, ended] }),
     ];
     assert.deepEqual(

@@ -35,7 +35,7 @@ function runCases(
 }
 
 /** An event log with one failed job for each of these ages. */
-function jobFailed(purpose: 'readmit' | 'drain' | 'offline', ...agesMs: readonly number[]): SnapshotChanges {
+function jobFailed(purpose: 'readmit' | 'offline', ...agesMs: readonly number[]): SnapshotChanges {
   const entries = agesMs.map(
     (ageMs, job): LogEntry => ({
       at: NOW - ageMs,
@@ -56,14 +56,13 @@ describe('a member that is offline in Ganeti', () => {
     node: { offline: true },
     tags: { offlinedSerial: 7 },
     set: { onReturn: 'readmit', readmitAfterMs: 60_000 },
-    since: ['healthy', NOW - 60_000],
+    since: NOW - 60_000,
   };
   const DAY = MIN_READMIT_INTERVAL_MS;
   const readmitted = (ageMs: number) => ({ tags: { offlinedSerial: 7, readmittedMs: NOW - ageMs } });
   runCases(base, [
     ['is set online when it was healthy long enough', {}, 'readmit readmit healthy-long-enough'],
-    ['waits until it was healthy long enough', { since: ['healthy', NOW - 59_999] }, 'readmit wait delay'],
-    ['waits if it was stopped until now', { since: ['stopped', NOW - 60_000] }, 'readmit wait delay'],
+    ['waits until it was healthy long enough', { since: NOW - 59_999 }, 'readmit wait delay'],
     ['stays offline by default', { set: {} }, 'readmit blocked on-return'],
     ['stays offline without quorum', { quorum: false }, 'readmit blocked no-quorum'],
     ['stays offline in maintenance mode', { maintenanceMode: true }, 'readmit blocked maintenance-mode'],
@@ -151,67 +150,17 @@ describe('an objection against setting a node online', () => {
   }
 });
 
-describe('a node that leaves the cluster', () => {
-  const stoppedFor = (ms: number): SnapshotChanges => ({
-    state: 'member online pending',
-    since: ['stopped', NOW - ms],
-  });
-  runCases({ state: 'member online standby', set: { drainOnLeave: true } }, [
-    ['is drained in standby', {}, 'drain drain left-cleanly'],
-    ['is drained when it was shut down', { state: 'left clean-stop' }, 'drain drain left-cleanly'],
-    ['is not drained without the tag', { set: {} }, 'offline nothing member'],
-    ['is not drained without quorum', { quorum: false }, 'drain blocked no-quorum'],
-    ['is not drained in maintenance mode', { maintenanceMode: true }, 'offline nothing member'],
-    ['is not drained during a pause', PAUSED, 'drain wait pause'],
-    ['is not drained while it has a job', { jobs: ['x(b)'] }, 'drain nothing job-pending'],
-    ['is not drained as the master', { node: { role: 'master' } }, 'drain blocked master'],
-    ['is not drained if the job queue is drained', { queueDrained: true }, 'drain blocked queue-drained'],
-    ['waits after a failed job', jobFailed('drain', 299_999), 'drain wait job-failed'],
-    ['gets a new job later', jobFailed('drain', 300_000), 'drain drain left-cleanly'],
-    ['is skipped in maintenance', { state: 'member online standby maintenance' }, 'offline nothing member'],
-    ['is skipped during its shutdown', { state: 'member online shutting-down' }, 'offline nothing member'],
-    ['is not drained if it is lost', { state: 'lost gone-unfenced' }, 'offline blocked evidence'],
-    ['is not changed by default', { state: 'left clean-stop', set: {} }, 'offline nothing left'],
-    ['is not drained while it may still be joining', stoppedFor(59_999), 'drain wait joining'],
-    ['is drained if its Pacemaker is stopped for a minute', stoppedFor(60_000), 'drain drain left-cleanly'],
-    ['is marked offline if it was fenced', { state: 'fenced fencing-proven' }, 'offline offline -'],
-    ['is not drained if luxid does not answer', { node: undefined }, 'drain blocked ganeti-not-known'],
-    ['is left to the master', { node: undefined, onMaster: false }, 'drain nothing decided-on-master'],
-  ]);
-});
-
-describe('a drained node', () => {
-  const condition = ['healthy', NOW - 30_000] as const;
-  const byUs: LogEntry = {
-    at: NOW,
-    trigger: 'notify',
-    event: 'drain-submitted',
-    node: 'c',
-    job: 1,
-    because: '',
-  };
-  runCases(
-    { node: { drained: true }, tags: { drainedSerial: 7 }, set: { drainOnLeave: true }, since: condition },
+describe('a node that is not offline in Ganeti', () => {
+  runCases({}, [
+    ['is left alone in standby', { state: 'member online standby' }, 'offline nothing member'],
+    ['is left alone after a shutdown', { state: 'left clean-stop' }, 'offline nothing left'],
+    ['needs proof if it is lost', { state: 'lost gone-unfenced' }, 'offline blocked evidence'],
     [
-      ['is undrained when it was healthy for half a minute', {}, 'drain undrain back'],
-      ['waits until then', { since: ['healthy', NOW - 29_999] }, 'drain wait settling'],
-      ['waits during a pause', PAUSED, 'drain wait pause'],
-      ['stays drained without quorum', { quorum: false }, 'drain blocked no-quorum'],
-      ['stays drained in standby', { state: 'member online standby' }, 'drain nothing not-back'],
-      ['stays drained while it is gone', { state: 'left clean-stop' }, 'drain nothing not-back'],
-      ['stays drained in maintenance mode', { maintenanceMode: true }, 'drain blocked maintenance-mode'],
-      ['stays drained if an administrator drained it', { tags: {} }, 'drain nothing drained-by-others'],
-      ['keeps that reason without quorum', { tags: {}, quorum: false }, 'drain nothing drained-by-others'],
-      ['stays drained after a later change', { tags: { drainedSerial: 6 } }, 'drain blocked changed-since'],
-      ['stays drained without the tag', { set: {} }, 'drain nothing tag-gone'],
-      [
-        'is undrained without the tag if this host has drained a node before',
-        { set: {}, entries: [byUs] },
-        'drain undrain back',
-      ],
-      ['is marked offline when it was fenced', { state: 'fenced fencing-proven' }, 'offline offline -'],
+      'is marked offline if it is drained and fenced',
+      { state: 'fenced fencing-proven', node: { drained: true } },
+      'offline offline -',
     ],
-  );
+  ]);
 });
 
 describe('a node to mark offline', () => {
@@ -268,14 +217,14 @@ describe('the actions of a pass', () => {
     ['before luxid has answered', { ...dead, node: undefined }, ''],
     ['with a drained queue', { ...dead, queueDrained: true }, ''],
     ['with use-poweroff', { ...dead, set: { usePoweroff: true } }, `${marked} power`],
-    ['with on_return=readmit', { ...dead, set: { onReturn: 'readmit' } }, `${marked} tag-offline`],
+    ['with on-return:readmit', { ...dead, set: { onReturn: 'readmit' } }, `${marked} tag-offline`],
     ['if a newer configuration names another master', { ...dead, ...otherMaster(11) }, ''],
     ['if it does so against a majority', { ...dead, ...otherMaster(11, names('d', 'a', 10)) }, marked],
     ['if an older one does', { ...dead, ...otherMaster(9) }, `${marked} push-config`],
     ['without quorum', { ...dead, ...otherMaster(9), quorum: false }, ''],
     ['without the master IP', { isMasterIpMissing: true }, 'activate-master-ip'],
     ['while Ganeti may still activate it', { isMasterIpMissing: true, trigger: 'master-start' }, ''],
-    ['for a node that has left', { state: 'left clean-stop', set: { drainOnLeave: true } }, 'drain'],
+    ['for a node that has left', { state: 'left clean-stop' }, ''],
   ];
   for (const [title, changes, expected] of cases)
     it(`${title} are: ${expected || 'none'}`, () => {
@@ -314,7 +263,7 @@ describe('the slots of offline nodes', () => {
     });
 });
 
-it('in all snapshots, only nodes that ganeti-ha drained or marked offline are changed back', () => {
+it('in all snapshots, only nodes that ganeti-ha marked offline are changed back', () => {
   const rules = ['online', 'pending', 'standby', 'maintenance', 'clean-stop', 'unclean-online'];
   const state = fc
     .tuple(
@@ -326,23 +275,19 @@ it('in all snapshots, only nodes that ganeti-ha drained or marked offline are ch
   const drawn = fc.record({
     state,
     node: fc.record({ offline: fc.boolean(), drained: fc.boolean() }),
-    tags: fc.record({ drainedSerial: serial, offlinedSerial: serial }),
+    tags: fc.record({ offlinedSerial: serial }),
     set: fc.record({
-      drainOnLeave: fc.boolean(),
       onReturn: fc.constantFrom('offline' as const, 'readmit' as const),
     }),
     quorum: fc.boolean(),
     maintenanceMode: fc.boolean(),
-    since: fc.constantFrom(['healthy', 0] as const, ['stopped', 0] as const),
+    since: fc.constant(0),
   });
   fc.assert(
     fc.property(drawn, (changes) => {
       const [, kind] = decided(changes).split(' ');
       const { node, tags, state: seen, set, quorum, maintenanceMode } = changes;
-      if (kind === 'drain' || kind === 'undrain' || kind === 'readmit')
-        assert.ok(quorum && !maintenanceMode && /^(member|left) /.test(seen));
-      if (kind === 'drain') assert.ok(set.drainOnLeave && !node.drained && !node.offline);
-      if (kind === 'undrain') assert.ok(node.drained && tags.drainedSerial === 7);
+      if (kind === 'readmit') assert.ok(quorum && !maintenanceMode && /^(member|left) /.test(seen));
       if (kind === 'readmit')
         assert.ok(node.offline && tags.offlinedSerial === 7 && set.onReturn === 'readmit');
     }),

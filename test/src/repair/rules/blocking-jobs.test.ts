@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KEEP_EXPORTS } from '../../../../src/cluster/rules/protection.ts';
 import type { Opcode } from '../../../../src/ganeti/opcodes.ts';
 import type { OpenJob } from '../../../../src/ganeti/open-jobs.ts';
 import { ONLY_OBSERVES } from '../../../../src/permissions/rules/observe-only.ts';
@@ -127,9 +126,9 @@ test('a local export lasts if a tag keeps it, or if it changes data', () => {
   assert.deepEqual(
     [
       lasts({}),
-      lasts({}, KEEP_EXPORTS),
+      lasts({}, 'ocf:repair:keep-exports'),
       lasts({ remove_instance: true }),
-      lasts({ mode: 'remote' }, KEEP_EXPORTS),
+      lasts({ mode: 'remote' }, 'ocf:repair:keep-exports'),
     ],
     [false, true, true, false],
   );

@@ -1,4 +1,4 @@
-// Jobs for living nodes: they are set online again, drained or undrained.
+// Jobs for living nodes: they are set online again.
 
 import assert from 'node:assert/strict';
 import { readFileSync, utimesSync } from 'node:fs';
@@ -185,28 +185,17 @@ describe('gnt-ha readmit', { concurrency: 3 }, () => {
   });
 });
 
-const DRAIN = { tags: ['ocf:node-offline:drain-on-leave'] };
-
-describe('a drained node that has rejoined', { concurrency: 3 }, () => {
-  onMaster('stays drained, and is reported, if it was changed since', DRAIN, async (world, luxid) => {
-    Object.assign(luxid.nodes[2] ?? {}, { drained: true, serial: 11, tags: ['ocf:node-offline:drained:10'] });
-    world.pacemaker({});
-    await monitor(world);
-    agePast(world, 3_600_000, CONDITIONS);
-    world.remove('/run/ganeti-ha/unchanged.json');
-    const run = await monitor(world);
-    assert.deepEqual(luxid.jobs, []);
-    assert.match(run.reported, /^GNH332 .*gnt-node modify -D no h3\.lab\.test$/);
-  });
-});
-
 describe('the second monitor in an unchanged cluster', () => {
-  onMaster('starts no process, also with the tag drain-on-leave', DRAIN, async (world) => {
-    world.put('/var/lib/pacemaker/cib/cib.xml', '<cib><configuration><nodes/></configuration></cib>');
-    ageMembership(world);
-    await monitor(world);
-    const callsBefore = world.calls().length;
-    assertExit(await monitor(world), 0);
-    assert.equal(world.calls().length, callsBefore);
-  });
+  onMaster(
+    'starts no process, also with the tag on-return:readmit',
+    { tags: ['ocf:node-offline:on-return:readmit'] },
+    async (world) => {
+      world.put('/var/lib/pacemaker/cib/cib.xml', '<cib><configuration><nodes/></configuration></cib>');
+      ageMembership(world);
+      await monitor(world);
+      const callsBefore = world.calls().length;
+      assertExit(await monitor(world), 0);
+      assert.equal(world.calls().length, callsBefore);
+    },
+  );
 });
