@@ -28,9 +28,9 @@ function terminal(): { readonly rows: number; readonly columns: number } | undef
   return isTTY ? { rows, columns } : undefined;
 }
 
-/** Asks the administrator on the terminal. Without a terminal the answer is no, and so it is after Ctrl-C or Ctrl-D. */
-export async function confirm(question: string): Promise<boolean> {
-  if (!process.stdin.isTTY) return false;
+/** Asks the administrator on the terminal. See `CommandIo.confirm`. The answer is no after Ctrl-C or Ctrl-D. */
+export async function confirm(question: string, unattended = false): Promise<boolean> {
+  if (!process.stdin.isTTY) return unattended;
   const { createInterface } = await import('node:readline/promises');
   const terminal = createInterface({ input: process.stdin, output: process.stderr });
   const answer = await terminal.question(`${question} [y/N] `).catch(() => void process.stderr.write('\n'));

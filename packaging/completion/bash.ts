@@ -10,8 +10,6 @@ const NAMES = '$(cat /var/lib/ganeti/ssconf_node_list /var/lib/ganeti/ssconf_ins
 /** Arguments of `compgen` for each kind of value, named as in the help. They use only local files, no network. */
 const SOURCES: Readonly<Record<string, string>> = {
   node: '-W "$(cat /var/lib/ganeti/ssconf_node_list 2>/dev/null)"',
-  // Those of `gnt-ha maintenance`.
-  words: '-W "on off $(cat /var/lib/ganeti/ssconf_node_list 2>/dev/null)"',
   instance: '-W "$(cat /var/lib/ganeti/ssconf_instance_list 2>/dev/null)"',
   // Those of `gnt-ha report` and `gnt-ha why`.
   name: `-W "${NAMES}"`,
@@ -19,7 +17,6 @@ const SOURCES: Readonly<Record<string, string>> = {
   folder: '-d',
   path: '-f',
   file: '-f',
-  socket: '-f',
 };
 
 /** Generates the bash completion from the same command descriptions as the help of `gnt-ha`. It needs only bash. */

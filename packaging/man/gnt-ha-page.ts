@@ -3,9 +3,7 @@
 import type { Option } from 'commander';
 import { findHelp } from '../../src/cli/help.ts';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
-import { DIFFERS } from '../../src/cli/setup-options.ts';
 import { type Subcommand, USAGE_ERROR } from '../../src/cli/shared.ts';
-import { REPAIR_USAGE_ERROR } from '../../src/cli/texts.ts';
 import { DOCS_DIR, EVENT_LOG_FILE, SETUP_FILE } from '../../src/env/paths.ts';
 import type { Edition } from './agent-page.ts';
 import { entry, heading, page, paragraph, subheading, title } from './roff.ts';
@@ -34,31 +32,15 @@ export function gntHaPage({ version, date }: Edition): string {
     heading('COMMANDS'),
     ...SUBCOMMANDS.flatMap((verb) => sections(verb, 'gnt-ha')),
     heading('EXIT STATUS'),
-    paragraph('Of status:'),
-    entry('0', ['The cluster is healthy.']),
-    entry('1', ['The cluster is degraded.']),
-    entry('2', ['The agents are repairing the cluster.']),
-    entry('3', ['The state of the cluster is unknown.']),
-    paragraph('Of repair and repair status:'),
-    entry('0', ['There was nothing to do, or everything succeeded.']),
-    entry('1', ['A repair failed, now or earlier, or was not done, or is still running.']),
-    entry(`${REPAIR_USAGE_ERROR}`, ['The command line was wrong. Nothing was done.']),
-    paragraph('Of setup:'),
-    entry('0', ['Everything is set up, and the check at the end has found at most warnings.']),
-    entry('1', ['A step was refused, or has failed.']),
-    entry('2', ['All steps are done, but the check has FAILED.']),
-    entry('3', ['All steps are done, but the result of the check is unknown.']),
-    entry(`${DIFFERS}`, ['Only with --dry-run: setup would change something.']),
-    entry(`${USAGE_ERROR}`, ['An option or a line of the file is wrong. Nothing was changed.']),
-    paragraph('Of harep:'),
-    entry('0', ['The round is complete. Repairs can have failed.']),
-    entry('1', ['Nothing could be done.']),
-    entry(`${REPAIR_USAGE_ERROR}`, ['The command line was wrong. Nothing was done.']),
-    paragraph('Of the other commands:'),
-    entry('0', ['The command succeeded.']),
-    entry('1', ['The command did nothing. Standard error says why, and what to do.']),
-    entry('3', ['The answer is unknown.']),
-    entry(`${USAGE_ERROR}`, ['The command line was wrong. Nothing was done.']),
+    paragraph('status and check exit as monitoring plugins do:'),
+    entry('0', ['OK.']),
+    entry('1', ['Warning.']),
+    entry('2', ['Critical.']),
+    entry('3', ['Unknown, or a usage error.']),
+    paragraph('All other commands:'),
+    entry('0', ['Done.']),
+    entry('1', ['Failed or refused. Standard error says why, and what to do.']),
+    entry(`${USAGE_ERROR}`, ['Usage error. Nothing was done.']),
     heading('FILES'),
     entry(DOCS_DIR, [
       'The documentation. Begin with README.md. The folder reasons has the page of each code, which gnt-ha why prints.',

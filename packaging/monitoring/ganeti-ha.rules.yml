@@ -95,7 +95,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.node }} failed, but is not marked offline: {{ $labels.reason }}"
-          description: "First find out why so many nodes failed. If it is really down, run on the master: gnt-ha release {{ $labels.node }}"
+          description: "First find out why so many nodes failed. If it is really down, run on the master: gnt-ha recover --ignore-limit {{ $labels.node }}"
           page: "/usr/share/ganeti-ha/docs/reasons/{{ $labels.code }}.md"
 
       - alert: GanetiHaFencingFails
@@ -115,7 +115,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.cluster }} has been paused for more than a day"
-          description: "If a node fails, nothing happens. To end the pause: gnt-ha resume --all"
+          description: "If a node fails, nothing happens. To end the pause: gnt-ha resume"
           page: /usr/share/ganeti-ha/docs/reasons/GNH320.md
 
       - alert: GanetiHaRepairFailed

@@ -95,13 +95,13 @@ export const RECORDS: TagGroup = {
       formatFinalTag('repairready', 'ID'),
       NODE,
       DAEMON,
-      'The reaction to the fault is complete. [`gnt-ha incidents done`](incidents.md#end-an-incident) removes the tag.',
+      'The reaction to the fault is complete. [`gnt-ha readmit`](incidents.md#end-an-incident) removes the tag.',
     ),
     ours(
       formatFinalTag('repairfailed', 'ID'),
       NODE,
       DAEMON,
-      'The reaction to the fault has failed. `gnt-ha incidents done` or `retry` removes the tag.',
+      'The reaction to the fault has failed. `gnt-ha readmit` or `retry` removes the tag.',
     ),
     ours(
       formatFinalTag('repaircanceled', 'ID'),

@@ -21,7 +21,7 @@ const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>> = {
     status: { summary: 'the health of the cluster, its nodes and instances', example: 'status --watch' },
     report: { summary: 'the last failure, from its beginning to its end', example: 'report node3' },
     why: { summary: 'what is decided about a node, and why', example: 'why node3' },
-    incidents: { summary: 'faults that nodes have reported, and their end', example: 'incidents done node3' },
+    incidents: { summary: 'faults that nodes have reported, and their end', example: 'incidents' },
   },
   'After a failure:': {
     recover: {
@@ -30,18 +30,13 @@ const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>> = {
     },
     readmit: { summary: 'set a repaired node online', example: 'readmit --bring-back node3' },
     repair: { summary: 'repair instances now, or show how their repairs stand', example: 'repair --dry-run' },
-    release: { summary: 'go on although too many nodes have failed at once', example: 'release node3' },
     fence: { summary: 'cut the power of a node', example: 'fence node3' },
-    cleanup: { summary: 'let Pacemaker try again, and end what holds it back', example: 'cleanup' },
   },
   'Planned work:': {
-    maintenance: { summary: 'empty a node for a reboot, and use it again', example: 'maintenance node3 on' },
+    maintenance: { summary: 'empty a node for a reboot, and use it again', example: 'maintenance node3' },
     switchover: { summary: 'move the master role', example: 'switchover node2' },
     pause: { summary: 'hold back repairs and fencing', example: 'pause --for 2h --reason "new switches"' },
-    resume: { summary: 'end a pause', example: 'resume --all' },
-  },
-  'For programs:': {
-    harep: { summary: "in place of Ganeti's harep, for an old cron line", example: 'harep -L' },
+    resume: { summary: 'end a pause', example: 'resume' },
   },
 };
 

@@ -3,23 +3,18 @@
 import { Command, CommanderError } from 'commander';
 import type { CommandIo, Env, LogLevel } from '../env/env.ts';
 import { checkCommand } from './check.ts';
-import { cleanupCommand } from './cleanup.ts';
 import { fenceCommand } from './fence.ts';
-import { harepCommand } from './harep.ts';
 import { findHelp } from './help.ts';
 import { incidentsCommand } from './incidents.ts';
-import { maintenanceCommand } from './maintenance.ts';
-import { pauseCommand, resumeCommand } from './pause.ts';
-import { readmitCommand } from './readmit.ts';
+import { maintenanceCommand, readmitCommand, rehearseCommand, switchoverCommand } from './maintenance.ts';
+import { pauseCommand } from './pause.ts';
 import { recoverCommand } from './recover.ts';
-import { rehearseCommand } from './rehearse.ts';
-import { releaseCommand } from './release.ts';
 import { repairCommand } from './repair.ts';
 import { reportCommand } from './report.ts';
+import { resumeCommand } from './resume.ts';
 import { setupCommand } from './setup.ts';
-import { type Subcommand, USAGE_ERROR } from './shared.ts';
+import { failWith, type Subcommand, USAGE_ERROR } from './shared.ts';
 import { statusCommand } from './status.ts';
-import { switchoverCommand } from './switchover.ts';
 import { overwriteText, type Terminal } from './terminal.ts';
 import { whyCommand } from './why.ts';
 
@@ -41,14 +36,11 @@ export const SUBCOMMANDS: readonly Subcommand[] = [
   recoverCommand,
   readmitCommand,
   repairCommand,
-  releaseCommand,
   fenceCommand,
-  cleanupCommand,
   maintenanceCommand,
   switchoverCommand,
   pauseCommand,
   resumeCommand,
-  harepCommand,
 ];
 
 /** The user and the terminal. */
@@ -62,14 +54,14 @@ interface Caller extends Pick<CommandIo, 'confirm' | 'interrupted'> {
 const NOBODY: Caller = {
   version: 'unknown',
   terminal: () => undefined,
-  confirm: async () => false,
+  confirm: async (_question, unattended = false) => unattended,
   interrupted: () => new Promise(() => {}),
 };
 
 /**
- * Runs `gnt-ha` and returns its exit code and output. Usage errors return 64, or the subcommand's own code. With
- * `live`, each text is passed on at once and the returned output is empty. Without a caller, the answer to all
- * questions is no.
+ * Runs `gnt-ha` and returns its exit code and output. Usage errors return 2, or the subcommand's own code. With
+ * `live`, each text is passed on at once and the returned output is empty. Without a caller, it behaves as
+ * without a terminal.
  */
 export async function runCommandLine(
   env: Env,
@@ -138,7 +130,9 @@ async function runSubcommand(
         .addHelpText('after', `\nExample:\n  gnt-ha ${help.example}`);
     for (const child of subcommand.subcommands ?? []) add(command, child);
     command.action(async () => {
-      code = await subcommand.run(env, command, io);
+      const result = await subcommand.run(env, command, io);
+      if (typeof result === 'number') code = result;
+      else if (result.kind === 'failed') code = failWith(io, result.message);
     });
     to.addCommand(command);
   };

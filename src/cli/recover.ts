@@ -1,7 +1,8 @@
-// `gnt-ha recover`: takes the word of a person that a node is off, and follows the recovery to its end.
+// `gnt-ha recover`: lets an administrator confirm that a node is off, and follows the recovery to its end.
 
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { hasQuorum, situationOf } from '../cluster/rules/snapshot.ts';
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
 import { listSsconfLines, readSsconf } from '../ganeti/ssconf.ts';
@@ -12,6 +13,7 @@ import {
   checkRecovery,
   describeBadCopies,
   gainQuorum,
+  liftOfflineLimit,
   listUnconfirmed,
   NOTHING_DONE,
   type RecoverContext,
@@ -20,67 +22,78 @@ import { confirmOff } from '../permissions/power.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import { readLogbook } from '../report/logbook.ts';
 import type { FailureRecord } from '../report/records.ts';
-import { type ChangeFlags, failWith, resolveNames, type Subcommand, USAGE_ERROR } from './shared.ts';
-
-/** The node is offline, but this host cannot see what becomes of its instances. */
-const NOT_KNOWN = 3;
+import {
+  type ChangeFlags,
+  failWith,
+  NOT_CONFIRMED,
+  resolveNames,
+  type Subcommand,
+  USAGE_ERROR,
+} from './shared.ts';
 
 export const recoverCommand: Subcommand = {
   describe: () =>
     new Command('recover')
       .description(
-        'bring back the master role and the instances of a node that is off, but not fenced. It takes your word for that, and refuses while the node answers. Run it on a master candidate that is up. Exit code 0: the instances run again, 1: refused, or something is left, 3: not known here',
+        'Restart the instances and the master role of a failed node elsewhere, when that has not happened automatically: in observe mode, or because fencing failed. You confirm that the node is powered off; the command refuses while it answers. This covers one failure, and does not arm the cluster. Run it on a master candidate.',
       )
-      .argument('<node...>', "Ganeti's names of the nodes, or the short ones")
+      .argument('<node...>', 'the failed nodes')
+      .addOption(
+        new Option(
+          '--ignore-limit',
+          'only lift the offline limit for these nodes, after many have failed at once; this does not confirm that they are off',
+        ).conflicts(['yes', 'ignoreInstance']),
+      )
       .option(
-        '--ignore-instance <name>',
-        'another machine answers at the name or address of this instance, so that is no sign of life; can be repeated',
+        '--ignore-instance <instance>',
+        'another machine answers at the name or address of this instance; can be repeated',
         (name, names: readonly string[] = []) => [...names, name],
       )
       .option('-n, --dry-run', 'check, and change nothing')
-      .option('-y, --yes', 'do not ask: you have made sure that the node is off'),
+      .option('-y, --yes', 'confirm without asking that the nodes are powered off'),
   run: (env, command, io) => recover(env, command.args, command.opts<RecoverFlags>(), io),
 };
 
-type RecoverFlags = ChangeFlags & { readonly ignoreInstance?: readonly string[] };
+interface RecoverFlags extends ChangeFlags {
+  readonly ignoreInstance?: readonly string[];
+  readonly ignoreLimit?: boolean;
+}
 
 async function recover(
   env: Env,
   typed: readonly string[],
   options: RecoverFlags,
   io: CommandIo,
-): Promise<number> {
-  const refuse = (text: string, code = 1): number => {
-    io.warn(`${text}${NOTHING_DONE}`);
-    return code;
-  };
-  if (env.host.uid !== 0) return refuse('Run this as root. ');
+): Promise<number | Attempt> {
+  if (env.host.uid !== 0) return failure(`Run this as root. ${NOTHING_DONE}`);
   const view = await viewCluster(env);
   if (view.kind !== 'seen' || !view.isSetUp)
-    return refuse(`${view.kind === 'seen' ? NOT_SET_UP.text : view.text}\n`);
+    return failure(`${view.kind === 'seen' ? NOT_SET_UP.text : view.text}\n${NOTHING_DONE}`);
   const stranger = view.snapshot.cluster.notInGaneti.find((name) => name === typed.join());
-  if (stranger !== undefined) return await confirmStranger(env, stranger, view, { ...options, ...io });
+  if (stranger !== undefined && !options.ignoreLimit)
+    return await confirmStranger(env, stranger, view, { ...options, ...io });
   const { found: nodes, wrong } = resolveNames(typed, view.snapshot.ssconf.nodeList);
   const instances = resolveNames(options.ignoreInstance ?? [], listSsconfLines(env.files, 'instance_list'));
   const [unknown] = [
     ...wrong.map((name) => `node name "${name}"`),
     ...instances.wrong.map((name) => `instance name "${name}"`),
   ];
-  if (unknown !== undefined) return refuse(`The ${unknown} is unknown or ambiguous. `, USAGE_ERROR);
+  if (unknown !== undefined)
+    return failWith(io, `The ${unknown} is unknown or ambiguous. ${NOTHING_DONE}`, USAGE_ERROR);
   const recovery = { env, io, nodes, ignored: instances.found };
-  if (!(await checkRecovery(recovery, view))) return refuse('');
+  if (options.ignoreLimit) return await liftOfflineLimit(recovery, view, options.dryRun === true);
+  if (!(await checkRecovery(recovery, view))) return failure(NOTHING_DONE);
   const unconfirmed = listUnconfirmed(nodes, view).join(', ');
-  const isConfirmed = options.dryRun !== true && (unconfirmed === '' || options.yes === true);
-  if (isConfirmed) return await beginAndFollow(recovery, view);
+  if (!options.dryRun && (unconfirmed === '' || options.yes)) return await beginAndFollow(recovery, view);
   await printBadCopies(recovery, view);
-  if (options.dryRun === true) {
-    io.print(`Nothing speaks against the recovery of ${nodes.join(', ')}. ${NOTHING_DONE}`);
-    return 0;
+  if (options.dryRun) {
+    io.print(`${nodes.join(', ')} can be recovered. ${NOTHING_DONE}\n`);
+    return DONE;
   }
   io.print(`${WARNING}\n`);
   if (!(await io.confirm(`Have you made sure that ${unconfirmed} is off, and stays off?`)))
-    return refuse('To do it without a question, add --yes. ');
-  io.print('Your answer may have taken a while, so everything is checked again.\n');
+    return NOT_CONFIRMED;
+  io.print('Checking again, in case something changed while you answered.\n');
   return await recover(env, typed, { ...options, yes: true }, io);
 }
 
@@ -95,37 +108,34 @@ async function confirmStranger(
   name: string,
   { snapshot }: ClusterView,
   { dryRun, yes, ...io }: ChangeFlags & CommandIo,
-): Promise<number> {
-  const { print, warn } = io;
+): Promise<number | Attempt> {
   const [{ answer }, situation] = [snapshot.cluster, situationOf(snapshot, 'person')];
   const isGone =
     answer.kind === 'ok' &&
     isAllowed(situation, 'confirm-off') &&
     answer.state.nodes.some((node) => node.name === name && !node.online && !node.pending);
-  const question = `${name} is no node of Ganeti, so it is not asked. Have you made sure that it is off?`;
-  if (!isGone || dryRun === true || (yes !== true && !(await io.confirm(question)))) {
-    warn(`${isGone ? '' : `${name} is up, or this node has no quorum. `}${NOTHING_DONE}`);
-    return isGone && dryRun === true ? 0 : 1;
-  }
-  // The answer may have taken minutes.
-  if (yes !== true) return await recover(env, [name], { yes: true }, io);
+  if (!isGone) return failure(`${name} is up, or this node has no quorum. ${NOTHING_DONE}`);
+  if (dryRun) return failWith(io, NOTHING_DONE, 0);
+  const question = `${name} is not a Ganeti node, so it was not probed. Have you made sure that it is off?`;
+  // The answer may take minutes, so everything is checked again.
+  if (!yes)
+    return (await io.confirm(question)) ? await recover(env, [name], { yes: true }, io) : NOT_CONFIRMED;
   const confirmed = await confirmOff(env, situation, name);
-  if (confirmed.kind === 'failed') warn(`${confirmed.message}\n`);
-  else print(`${name} counts as fenced, by your word.\n`);
-  return confirmed.kind === 'done' ? 0 : 1;
+  if (confirmed.kind === 'done') io.print(`${name} now counts as fenced.\n`);
+  return confirmed;
 }
 
-const WARNING = `Nothing answers. That is no proof: a node without a network still runs its guests.
-If it is on, they will run twice, and destroy their data.`;
+const WARNING = `The node does not answer, but a node that has only lost its network still runs its guests.
+If it is on, they will run twice and corrupt their data.`;
 
-async function beginAndFollow(recovery: RecoverContext, view: ClusterView): Promise<number> {
+async function beginAndFollow(recovery: RecoverContext, view: ClusterView): Promise<number | Attempt> {
   const { env, io, nodes } = recovery;
   const isQuorate = hasQuorum(view.snapshot.cluster);
   const begun = isQuorate ? await beginRecovery(recovery, view) : await gainQuorum(recovery);
   if (begun.kind === 'failed') return failWith(io, `${begun.message}. To try again, run the same command.`);
   if (!isQuorate) return await recover(env, nodes, { yes: true, ignoreInstance: recovery.ignored }, io);
   await printBadCopies(recovery, view);
-  io.print('The recovery goes on even if you end this command.\n');
+  io.print('The recovery continues even if you interrupt this command.\n');
   if (view.snapshot.onMaster && view.snapshot.ganeti === undefined) io.print(NO_LUXID);
   const config = readGuestConfig(env);
   const primaries =
@@ -142,8 +152,9 @@ async function beginAndFollow(recovery: RecoverContext, view: ClusterView): Prom
     if (code !== undefined) return code;
     await env.clock.sleep(POLL_MS);
   }
-  io.warn(`Nothing has happened for ${MAX_IDLE_MS / 60_000} minutes. For the reason, see: gnt-ha status\n`);
-  return 1;
+  return failure(
+    `Nothing has happened for ${MAX_IDLE_MS / 60_000} minutes. For the reason, see: gnt-ha status`,
+  );
 }
 
 const NO_LUXID = `luxid may start now. If Pacemaker does not start it, Ganeti's watcher does within five minutes.\n`;
@@ -182,7 +193,7 @@ function observeProgress(env: Env, { nodes, primaries }: Lost, { snapshot, me }:
     .flatMap((failure) => failure.nodes)
     .find(({ node, returnedMs }) => nodes.includes(node) && (returnedMs ?? 0) > snapshot.nowMs)?.node;
   if (back !== undefined)
-    return { done: [...done, `${back} is up again, so your word ends. For its instances, ${see}`], code: 1 };
+    return { done: [...done, `${back} is up again. For its instances, ${see}`], code: 1 };
   if (offline.length < nodes.length) return { done };
   const records = nodes.flatMap((node) => failures.findLast((failure) => isOfRecovery(failure, node)) ?? []);
   // No record is made of a node that a person has marked offline.
@@ -190,7 +201,7 @@ function observeProgress(env: Env, { nodes, primaries }: Lost, { snapshot, me }:
     masterCandidates.includes(me) && nodes.every((node) => !snapshot.ssconf.offlineNodes.includes(node));
   if (records.length < nodes.length && isExpected) return { done };
   if (records.length < nodes.length && primaries?.length !== 0)
-    return { done: [...done, `To see the instances come back, ${see}`], code: NOT_KNOWN };
+    return { done: [...done, `To see the instances come back, ${see}`], code: 1 };
   // A record may also follow the failure of another node. Scenario: `recover-does-not-wait-for-another-dead-node`.
   const hit = [...new Set(records)]
     .flatMap(({ instances }) => instances ?? [])

@@ -3,7 +3,7 @@
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { operatorName } from '../env/process.ts';
 import { removeTags, setTags } from '../ganeti/opcodes.ts';
-import { attemptOnMaster, runJob } from '../maintenance/steps.ts';
+import { runJobOnMaster } from '../maintenance/session.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
 import type { RepairRequest } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
@@ -37,7 +37,7 @@ export async function forgetFailedRepairs(
     ...(set.length === 0 ? [] : [setTags({ kind: 'instance', name }, set, why)]),
     removeTags({ kind: 'instance', name }, remove, why),
   ]);
-  const removed = await attemptOnMaster({ env, operator }, (call) => runJob(call, { env, operator }, ops));
+  const removed = await runJobOnMaster({ env, operator }, ops);
   if (removed.kind === 'failed') return failure(`${removed.message}. To try again, run the same command.`);
   const request = { event: 'request', did: 'repair --retry', by: operator } as const;
   logEvents(

@@ -6,19 +6,16 @@ import type { NotSubmitted, PolicySource, Submitted } from '../repair/facts.ts';
 import type { PassRefusal } from '../repair/pass.ts';
 import type { EndedRepair, RepairEvent } from '../repair/round.ts';
 import { logEntryText, OUTCOME_TEXTS, STEP_TEXTS } from '../state/event-texts.ts';
-import { failWith, formatJson } from './shared.ts';
+import { failWith, formatJson, USAGE_ERROR } from './shared.ts';
 
 /** The instance is already named in the same line, and there is only one cluster. */
 export function sourceText({ object, name }: PolicySource): string {
   return object === 'group' || object === 'node' ? `${object} ${name}` : object;
 }
 
-/** Not 64: cron jobs that were written for harep only know the exit codes 0, 1 and 2. */
-export const REPAIR_USAGE_ERROR = 2;
-
 /** Prints why nothing was done, and returns the exit code. */
 export function printRefusal({ code, text, isUsageError }: PassRefusal, io: CommandIo): number {
-  return failWith(io, `${code} ${text}`, isUsageError === true ? REPAIR_USAGE_ERROR : 1);
+  return failWith(io, `${code} ${text}`, isUsageError === true ? USAGE_ERROR : 1);
 }
 
 /** One line for a user who watches a round. Undefined for jobs that only write tags. */

@@ -88,7 +88,7 @@ async function lookAtFencing(env: Env, node: string): Promise<HoldCheck | undefi
   const isAnswering =
     ganeti.kind === 'ok' && (await askIfAnswering(env, findAddress(node, state, ganeti.ssconf), before));
   const clusterTags = ganeti.kind === 'ok' ? ganeti.ssconf.clusterTags : [];
-  const overrides = toOverrides(env, read.properties);
+  const overrides = toOverrides(read.properties);
   const decision = decideHold({
     node,
     state,

@@ -18,7 +18,7 @@ export interface Env {
   readonly host: Host;
   /** A text that each Ganeti job of this program gets in its reason trail, whichever module submits it. */
   readonly jobMark?: string;
-  /** Replaces the socket of luxid in all connections. Only `gnt-ha harep -L SOCKET` sets it. */
+  /** The socket of luxid, if it is not the usual one. */
   readonly luxiSocket?: string;
   /** Runs a command until it ends or times out. Every failure is returned as an `Outcome`, nothing is thrown. */
   run(command: Command): Promise<Outcome>;
@@ -203,8 +203,8 @@ export interface CommandIo {
   print(text: string, colour?: (text: string) => string): void;
   /** Writes to standard error: what happened, what was not done, and what to do. */
   warn(text: string): void;
-  /** Asks the user. Returns false if nobody can answer. */
-  confirm(question: string): Promise<boolean>;
+  /** Asks the user. Without a terminal the answer is `unattended`, by default no. */
+  confirm(question: string, unattended?: boolean): Promise<boolean>;
   /** Replaces the text that was shown before. Without a terminal, the new text follows the old one. */
   redraw(text: string, colour?: (text: string) => string): void;
   /** After this call the first Ctrl-C only resolves the promise. The second Ctrl-C ends the program. */

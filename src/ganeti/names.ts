@@ -140,7 +140,7 @@ function toNameMatch(name: string, all: ReadonlyMap<string, NameCandidates>): Na
 }
 
 /** If two entries have the same name, an attribute cannot distinguish them: Pacemaker's tools set it for both. */
-const REMOVE_OLD_ENTRY = 'Remove the old entry: gnt-ha cleanup';
+const REMOVE_OLD_ENTRY = 'Remove the old entry: gnt-ha resume';
 
 function ganetiNameAttributeOf(node: NamedNode): string {
   return node.attributes[GANETI_NAME_ATTRIBUTE]?.trim() ?? '';

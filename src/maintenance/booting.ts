@@ -3,7 +3,6 @@
 import { observeForCommand } from '../cluster/observe.ts';
 import { isFullMember } from '../cluster/rules/members.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { pingConfd } from '../ganeti/confd.ts';
 import { askClock } from '../ganeti/noded.ts';
@@ -23,14 +22,6 @@ const SSH_TIMEOUT_MS = 15_000;
 /** `joining`: Corosync runs there, and Pacemaker has not finished joining. */
 export type BootState = 'ready' | 'joining' | 'not-ready';
 
-/** `doDaemonsAnswer`: its noded and its ConfD. */
-export function toBootState(cluster: ClusterSnapshot, node: string, doDaemonsAnswer: boolean): BootState {
-  const state = findNode(cluster, node);
-  if (state.state !== 'member') return 'not-ready';
-  if (!isFullMember(state)) return 'joining';
-  return doDaemonsAnswer ? 'ready' : 'not-ready';
-}
-
 async function observeBootState(env: Env, ssconf: Ssconf, node: string): Promise<BootState> {
   const address = ssconf.primaryIps.get(node);
   if (address === undefined) return 'not-ready';
@@ -39,7 +30,10 @@ async function observeBootState(env: Env, ssconf: Ssconf, node: string): Promise
     askClock({ env, address }),
     pingConfd(env, address),
   ]);
-  return toBootState(cluster, node, clock.kind !== 'failed' && confd.kind === 'answered');
+  const state = findNode(cluster, node);
+  if (state.state !== 'member') return 'not-ready';
+  if (!isFullMember(state)) return 'joining';
+  return clock.kind !== 'failed' && confd.kind === 'answered' ? 'ready' : 'not-ready';
 }
 
 /** Who waits, and prints that. */
@@ -50,16 +44,10 @@ interface BootWatcher {
 
 /**
  * The checks would take a node that still boots for a broken one, and give wrong advice. Returns whether it has waited.
- * `seen`: what the caller has just observed.
  */
-export async function awaitNode(
-  watcher: BootWatcher,
-  ssconf: Ssconf,
-  node: string,
-  seen?: BootState,
-): Promise<boolean> {
+export async function awaitNode(watcher: BootWatcher, ssconf: Ssconf, node: string): Promise<boolean> {
   const observe = (): Promise<BootState> => observeBootState(watcher.env, ssconf, node);
-  return await awaitBoot(watcher, { ssconf, node, first: seen ?? (await observe()) }, observe);
+  return await awaitBoot(watcher, { ssconf, node, first: await observe() }, observe);
 }
 
 interface BootingNode {

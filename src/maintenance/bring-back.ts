@@ -1,20 +1,10 @@
 // The loop of `gnt-ha readmit --bring-back` and `--remove-old-volumes`: observes, takes the next step, and prints it.
 
-import { locateMaster } from '../cluster/self.ts';
-import type { CommandIo } from '../env/env.ts';
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
-import type { Ssconf } from '../ganeti/ssconf.ts';
-import { type Progress, repeat } from './maintain.ts';
 import { observeReturn, takeReturnStep } from './return.ts';
-import { describeReturnStep, planReturns, type ReturnFacts, type ReturnPlan } from './rules/return.ts';
-import { type MaintenanceCall, withMaster } from './steps.ts';
-
-export interface ReturnSession
-  extends MaintenanceCall,
-    Pick<ReturnFacts, 'node' | 'bringsBack' | 'removesVolumes'> {
-  readonly io: CommandIo;
-  readonly dryRun: boolean;
-}
+import { describeReturnStep, planReturns, type ReturnPlan } from './rules/return.ts';
+import { GO_ON, type NodeSession, type Progress, repeat, stepOnMaster, waitingFor } from './session.ts';
 
 /** What this call has done. No step is taken twice, and none after a failure of the same instance. */
 interface TakenSteps {
@@ -24,29 +14,12 @@ interface TakenSteps {
   readonly failures: Map<string, string>;
 }
 
-/**
- * Takes one step after the other. All lasting state is in Ganeti, so the same command goes on after an interruption.
- * Returns whether everything is done.
- */
-export async function bringBack(session: ReturnSession): Promise<boolean> {
+/** Takes one step after the other. All lasting state is in Ganeti, so the same command continues after an interruption. */
+export function bringBack(session: NodeSession): Promise<Attempt> {
   const attempts: TakenSteps = { taken: new Map(), failures: new Map() };
-  const isDone = await repeat<boolean>(session, async () => {
-    const place = await locateMaster(session.env);
-    if (place.kind === 'unknown') return { wait: place.text };
-    if (place.kind === 'other')
-      return refuse(
-        session,
-        `${place.ssconf.masterNode} is the Ganeti master now. Run the same command there`,
-      );
-    const result = await withMaster(session, (call) => takeNextStep(call, session, place.ssconf, attempts));
-    return result.kind === 'failed' ? { wait: result.message } : result.value;
-  });
-  return isDone === true;
-}
-
-function refuse({ io }: ReturnSession, why: string): Progress<boolean> {
-  io.warn(`Nothing more is done: ${why}.\n`);
-  return { end: false };
+  return repeat(session, () =>
+    stepOnMaster(session, (call, ssconf) => takeNextStep(call, { ...session, ssconf }, attempts)),
+  );
 }
 
 /** DRBD connects some seconds after the job. A job that waited for the resync would lock both nodes for hours. */
@@ -54,28 +27,26 @@ const CONNECT_MS = 120_000;
 
 async function takeNextStep(
   call: LuxiCall,
-  session: ReturnSession,
-  ssconf: Ssconf,
+  session: NodeSession,
   { taken, failures }: TakenSteps,
-): Promise<Progress<boolean>> {
-  const { env, io, node, bringsBack, removesVolumes, dryRun } = session;
-  const facts = await observeReturn(call, session, ssconf, node);
-  if (facts.refusal !== undefined) return refuse(session, facts.refusal);
+): Promise<Progress> {
+  const { env, io, node, options } = session;
+  const { bringBack: bringsBack = false, removeOldVolumes: removesVolumes = false, dryRun } = options;
+  const facts = await observeReturn(call, session);
+  if (facts.refusal !== undefined) return failure(`No further instance was moved: ${facts.refusal}.`);
   const instances = facts.instances.filter(({ name }) => !failures.has(name));
   const plans = planReturns({ ...facts, instances, bringsBack, removesVolumes });
-  if (dryRun) return { end: showSteps(session, plans) };
+  if (dryRun) return showSteps(session, plans);
   // luxid may not show yet that the node is online.
-  if (facts.isOffline) return { wait: `${node} is offline in Ganeti` };
+  if (facts.isOffline) return waitingFor(`${node} is offline in Ganeti`);
   const { instance = '', steps: [step] = [] } = plans.find(({ steps }) => steps.length > 0) ?? {};
   if (step === undefined) {
     const waiting = plans.find(({ wait }) => wait !== undefined);
-    return waiting
-      ? { wait: `${waiting.instance}: ${waiting.wait}` }
-      : { end: reportEnd(session, plans, failures) };
+    return waiting ? waitingFor(`${waiting.instance}: ${waiting.wait}`) : reportEnd(session, plans, failures);
   }
   const [key, text] = [JSON.stringify([instance, step]), describeReturnStep(step, node)];
   const agoMs = env.clock.monotonic() - (taken.get(key) ?? Number.NEGATIVE_INFINITY);
-  if (step.kind === 'connect' && agoMs < CONNECT_MS) return { wait: `${instance}: its mirror connects` };
+  if (step.kind === 'connect' && agoMs < CONNECT_MS) return waitingFor(`${instance}: its mirror connects`);
   if (taken.has(key)) failures.set(instance, `the step "${step.kind}" has had no effect`);
   else {
     if (text !== '') io.print(`${instance} ${text}\n`);
@@ -83,7 +54,7 @@ async function takeNextStep(
     const attempt = await takeReturnStep(call, session, facts, instance, step);
     if (attempt.kind === 'failed') failures.set(instance, attempt.message);
   }
-  return { wait: '' };
+  return GO_ON;
 }
 
 function listLeft(plans: readonly ReturnPlan[]): readonly string[] {
@@ -91,21 +62,19 @@ function listLeft(plans: readonly ReturnPlan[]): readonly string[] {
 }
 
 function reportEnd(
-  { io, node, bringsBack, removesVolumes }: ReturnSession,
+  { io, node, options }: NodeSession,
   plans: readonly ReturnPlan[],
   failures: TakenSteps['failures'],
-): boolean {
+): Attempt {
   const left = [...listLeft(plans), ...[...failures].map(([instance, message]) => `${instance}: ${message}`)];
-  if (left.length > 0) {
-    io.warn(`${left.join('\n')}\n${node} is online, but this is left. To try again, run the same command.\n`);
-    return false;
-  }
-  if (removesVolumes) io.print(`${node} has no old volumes of Ganeti's instances.\n`);
-  if (bringsBack) io.print(`${node} has all instances that a failure took from it.\n`);
-  return true;
+  if (left.length > 0)
+    return failure(`${left.join('\n')}\n${node} is online. To retry the above, run the same command.`);
+  if (options.removeOldVolumes) io.print(`${node} has no old volumes of Ganeti's instances.\n`);
+  if (options.bringBack) io.print(`${node} has all instances that a failure took from it.\n`);
+  return DONE;
 }
 
-function showSteps({ io, node }: ReturnSession, plans: readonly ReturnPlan[]): boolean {
+function showSteps({ io, node }: NodeSession, plans: readonly ReturnPlan[]): Attempt {
   const lines = plans.flatMap(({ instance, steps, wait }) =>
     [
       ...(wait === undefined ? [] : [`waits: ${wait}`]),
@@ -115,11 +84,10 @@ function showSteps({ io, node }: ReturnSession, plans: readonly ReturnPlan[]): b
       .map((text) => `${instance} ${text}`),
   );
   const left = listLeft(plans);
-  const all = [...lines, ...left];
   io.print(
-    all.length === 0
+    lines.length === 0
       ? 'No instance would be changed.\n'
-      : `Nothing is done. These would be the steps:\n${all.join('\n')}\n`,
+      : `Nothing is done. These would be the steps:\n${lines.join('\n')}\n`,
   );
-  return left.length === 0;
+  return left.length === 0 ? DONE : failure(left.join('\n'));
 }

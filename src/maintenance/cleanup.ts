@@ -6,13 +6,7 @@ import type { CommandIo, Env } from '../env/env.ts';
 import { readNodeUse } from '../ganeti/guest-config.ts';
 import { noClusterText, readSsconf } from '../ganeti/ssconf.ts';
 import { queryPlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
-import {
-  applyChange,
-  type Change,
-  cleanUpResources,
-  forgetFailCounts,
-  isPacemakerIdle,
-} from '../pacemaker/cleanup.ts';
+import { applyChange, cleanUpResources, forgetFailCounts, isPacemakerIdle } from '../pacemaker/cleanup.ts';
 import { COROSYNC_CONF, listEntries } from '../pacemaker/corosync-conf.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
 import { queryConfiguration } from '../setup/observe.ts';
@@ -44,28 +38,12 @@ export async function findHindrances(env: Env): Promise<Search> {
   return { kind: 'done', found };
 }
 
-/** Asks for each setting, because its author may still need it. Returns false if one could not be ended. */
-export async function endHindrances(env: Env, found: readonly Hindrance[], io: CommandIo): Promise<boolean> {
-  let isDone = true;
-  for (const { text, change, obstacle } of found) {
-    if (obstacle === undefined && !(await io.confirm(`Found: ${text}. End that?`))) {
-      io.warn(`This stays: ${text}.\n`);
-      continue;
-    }
-    const ended = obstacle === undefined ? await endIfStillSafe(env, change) : failure(obstacle);
-    if (ended.kind === 'done') io.print(`Ended: ${text}.\n`);
-    else io.warn(`Not ended: ${text}. ${ended.message}\n`);
-    isDone &&= ended.kind === 'done';
-  }
-  return isDone;
-}
-
-/** Looks again, because the answer of a person may have taken minutes. */
-async function endIfStillSafe(env: Env, change: Change): Promise<Attempt> {
+/** Checks the setting again first, because the confirmation may have taken minutes. */
+export async function endHindrance(env: Env, { change }: Hindrance): Promise<Attempt> {
   const search = await findHindrances(env);
   if (search.kind === 'failed') return search;
   const now = search.found.find((hindrance) => hindrance.change.join() === change.join());
-  if (now === undefined) return failure('Somebody has changed that meanwhile. Run this command again.');
+  if (now === undefined) return failure('The setting has changed in the meantime. Run this command again.');
   return now.obstacle === undefined ? await applyChange(env, change) : failure(now.obstacle);
 }
 
@@ -74,11 +52,12 @@ async function endIfStillSafe(env: Env, change: Change): Promise<Attempt> {
  * starts the monitors that a maintenance mode has stopped.
  */
 export async function forgetFailures(env: Env, io: CommandIo): Promise<Attempt> {
+  const fail = (why: string) => failure(`No failure was cleared: Pacemaker ${why}. See: gnt-ha status`);
   const [placement, answer] = [
     await queryPlacement(env, TIMEOUT_MS),
     await queryClusterState(env, TIMEOUT_MS),
   ];
-  if (placement === undefined || answer.kind !== 'ok') return failure('Pacemaker does not answer');
+  if (placement === undefined || answer.kind !== 'ok') return fail('does not answer');
   const remote = answer.state.nodes.flatMap(({ name, type, online }) =>
     type === 'remote' && !online ? name : [],
   );
@@ -86,9 +65,10 @@ export async function forgetFailures(env: Env, io: CommandIo): Promise<Attempt> 
     ...new Set([...placement.instances.map(({ id }) => id), ...placement.brokenDevices, ...remote]),
   ];
   await liftFailureBans(env, placement, ids);
-  if (!(await awaitIdle(env, io)))
-    return failure(`Pacemaker still acts after ${IDLE_TIMEOUT_MS / 60_000} minutes`);
-  return (await cleanUpResources(env, ids)) ? DONE : failure('Pacemaker has refused that, or acts again');
+  if (!(await awaitIdle(env, io))) return fail(`is still busy after ${IDLE_TIMEOUT_MS / 60_000} minutes`);
+  if (!(await cleanUpResources(env, ids))) return fail('refused, or is busy again');
+  io.print('Pacemaker has cleared its failures and tries again. See: gnt-ha status\n');
+  return DONE;
 }
 
 /** These come first, so that no start meets the cleanup: see `forgetFailedStarts`. */
@@ -108,7 +88,7 @@ async function awaitIdle(env: Env, { print }: CommandIo): Promise<boolean> {
   for (let isFirst = true; env.clock.monotonic() < endMs; isFirst = false) {
     await env.clock.sleep(POLL_MS);
     if (await isPacemakerIdle(env)) return true;
-    if (isFirst) print('waiting: Pacemaker acts\n');
+    if (isFirst) print('waiting: Pacemaker is busy\n');
   }
   return false;
 }

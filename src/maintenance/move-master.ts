@@ -18,19 +18,19 @@ import { isPacemakerIdle } from '../pacemaker/cleanup.ts';
 import { ROLE_STAYS } from '../permissions/rules/observe-only.ts';
 import { adviseOn } from '../permissions/rules/situation.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
-import { type Progress, repeat, type Session } from './maintain.ts';
 import { decideMove, type MoveFacts } from './rules/switchover-obstacles.ts';
+import { type Progress, repeat, type Session, waitingFor } from './session.ts';
 
 const TIMEOUT_MS = 10_000;
 
 /** Run it on the master. `wanted`: Ganeti's name, or undefined for any node. Changes nothing until all checks have passed. */
 export async function moveMasterRole(session: Session, wanted: string | undefined): Promise<Attempt> {
-  return (await repeat(session, () => tryMove(session, wanted))) ?? failure('The role was not moved');
+  return await repeat(session, () => tryMove(session, wanted));
 }
 
-async function tryMove(session: Session, wanted: string | undefined): Promise<Progress<Attempt>> {
+async function tryMove(session: Session, wanted: string | undefined): Promise<Progress> {
   const { env, io, operator, options } = session;
-  const refuse = (why: string) => ({ end: failure(`The role was not moved. ${why}`) });
+  const refuse = (why: string) => failure(`The role was not moved. ${why}`);
   const view = await viewCluster(env);
   if (view.kind !== 'seen' || !view.snapshot.onMaster) return refuse('This node is no longer the master');
   const { ssconf } = view.snapshot;
@@ -48,12 +48,12 @@ async function tryMove(session: Session, wanted: string | undefined): Promise<Pr
   const decision = decideMove({ ...facts, wanted, preferable: switchover.able });
   if (decision.kind !== 'move') {
     const isWaiting = decision.kind === 'wait' && options.dryRun !== true;
-    return isWaiting ? { wait: decision.text } : refuse(decision.text);
+    return isWaiting ? waitingFor(decision.text) : refuse(decision.text);
   }
   const { to } = decision;
   if (options.dryRun === true) {
     io.print(`The master role would move to ${to}. Nothing was done.\n`);
-    return { end: DONE };
+    return DONE;
   }
   const text = `${operator} moves the master role to ${to}`;
   const requested = await requestSwitchover(
@@ -65,7 +65,7 @@ async function tryMove(session: Session, wanted: string | undefined): Promise<Pr
   );
   if (requested.kind === 'failed') return refuse(requested.message);
   io.print(`waiting: the master role moves to ${to}\n`);
-  return { end: await awaitMove(session, view, to) };
+  return await awaitMove(session, view, to);
 }
 
 /** Asks Pacemaker, luxid and the candidates for all that `decideMove` needs. */
@@ -121,7 +121,7 @@ async function awaitMove({ env, io }: Session, { snapshot }: ClusterView, to: st
     if (env.clock.monotonic() - beganMs < MOVE_MS[holders === here ? 'begin' : 'end']) continue;
     await withdrawOverduePreference(env);
     return failure(
-      `The role has not moved to ${to} in time. A rule may tie it to its node. See: gnt-ha cleanup --dry-run`,
+      `The role has not moved to ${to} in time. A rule may tie it to its node. See: gnt-ha resume --dry-run`,
     );
   }
 }

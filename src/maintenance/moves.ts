@@ -14,7 +14,6 @@ import {
   shutdown,
   startup,
 } from '../ganeti/opcodes.ts';
-import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { InstanceState } from '../instances/facts.ts';
 import { writeLastSeen } from '../instances/last-seen.ts';
 import { wakeFrozenGuests } from '../instances/migrations.ts';
@@ -25,28 +24,20 @@ import { submitJob } from '../permissions/jobs.ts';
 import { logEvents } from '../repair/pass.ts';
 import type { Move } from './rules/steps.ts';
 import { movedTag, stoppedTag } from './rules/tags.ts';
-import {
-  awaitEndedJobs,
-  findState,
-  type MaintenanceCall,
-  observeGuests,
-  purposeOf,
-  reasonOf,
-  type StepSession,
-} from './steps.ts';
+import { awaitEndedJobs, type NodeSession, purposeOf, reasonOf } from './session.ts';
+import { findState, observeGuests } from './steps.ts';
 
 /** Submits one job for each instance, and waits for all. Returns the result of each instance. Throws LuxiError. */
 export async function moveInstances(
   call: LuxiCall,
-  maintenance: StepSession,
-  { ssconf, node }: { readonly ssconf: Ssconf; readonly node: string },
+  session: NodeSession,
   moves: readonly Move[],
 ): Promise<ReadonlyMap<string, Attempt>> {
-  const { env, io, options } = maintenance;
-  const why = reasonOf(maintenance, node);
+  const { env, io, node, options } = session;
+  const why = reasonOf(session, node);
   const open = new Map<number, Move>();
   const attempts = new Map<string, Attempt>();
-  const situation = await observeSituation(env, purposeOf(maintenance));
+  const situation = await observeSituation(env, purposeOf(session));
   for (const move of moves) {
     const tags = [movedTag(move.instance), ...(move.kind === 'stop' ? [stoppedTag(move.instance)] : [])];
     const record = move.set.length === 0 ? [] : [setTags({ kind: 'node', name: node }, tags, why)];
@@ -66,7 +57,7 @@ export async function moveInstances(
   }
   while (open.size > 0) {
     const ended = await awaitEndedJobs(call, env, [...open.keys()]);
-    const observation = await observeAfterMove(call, maintenance, ssconf);
+    const observation = await observeAfterMove(call, session);
     for (const [job, move] of open) {
       const result = ended.get(job);
       if (result === undefined) continue;
@@ -84,16 +75,12 @@ export async function moveInstances(
  * Observes the guests after a job that may have migrated one, and wakes a guest which that job has left paused. The
  * daemon would do that only some seconds later. Throws LuxiError.
  */
-export async function observeAfterMove(
-  call: LuxiCall,
-  maintenance: MaintenanceCall,
-  ssconf: Ssconf,
-): Promise<Observation> {
-  const { env } = maintenance;
+export async function observeAfterMove(call: LuxiCall, session: NodeSession): Promise<Observation> {
+  const { env, ssconf } = session;
   const cluster = await observeForCommand(env, ssconf.nodeList);
   let observation = await observeGuests(call, env, ssconf, cluster);
   if ([...observation.instances.values()].some(({ state }) => state.kind === 'paused')) {
-    const woken = await wakeFrozenGuests(observation, await observeSituation(env, purposeOf(maintenance)));
+    const woken = await wakeFrozenGuests(observation, await observeSituation(env, purposeOf(session)));
     logEvents(env, 'maintenance', woken);
     observation = await observeGuests(call, env, ssconf, cluster);
   }

@@ -1,7 +1,8 @@
-// The first half of `gnt-ha recover`: checks the word of a person, and gives it to Pacemaker. The agents do the rest.
+// The first half of `gnt-ha recover`: checks that a node is silent, and tells Pacemaker that it is off. The agents do the rest.
 
 import { isOff } from '../cluster/rules/dead.ts';
 import { findNode } from '../cluster/rules/node.ts';
+import { explainNodeState, hasVanished } from '../cluster/rules/node-state.ts';
 import { findNodeState, nodesWithState, situationOf } from '../cluster/rules/snapshot.ts';
 import { without } from '../cluster/rules/votes.ts';
 import { hasMajority } from '../drbd/rules/authority.ts';
@@ -9,6 +10,7 @@ import { queryRecords } from '../drbd/store.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { DOCS_DIR } from '../env/paths.ts';
+import { operatorName } from '../env/process.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
 import type { ClusterView } from '../health/observe.ts';
@@ -22,7 +24,8 @@ import { hasTwoNode } from '../pacemaker/corosync-conf.ts';
 import { formatHold, holdProperty } from '../pacemaker/holds.ts';
 import { stopWaitingForSecondNode } from '../pacemaker/quorum.ts';
 import { confirmOff } from '../permissions/power.ts';
-import { WRITE_TIMEOUT_MS } from '../permissions/stored-overrides.ts';
+import { LIFTED_LIMIT_MS } from '../permissions/rules/overrides.ts';
+import { WRITE_TIMEOUT_MS, writeLiftedLimit } from '../permissions/stored-overrides.ts';
 import { listRecoveryObstacles } from './rules/recover.ts';
 import { listPeers, listSignsOfLife, type Sign } from './signs-of-life.ts';
 
@@ -34,7 +37,7 @@ export interface RecoverContext {
   readonly ignored: readonly string[];
 }
 
-/** The nodes for which the word of a person is still needed. After an interruption there may be none. */
+/** The nodes that an administrator still has to confirm as off. After an interruption there may be none. */
 export function listUnconfirmed(nodes: readonly string[], { snapshot }: ClusterView): readonly string[] {
   return nodes.filter((node) => !isOff(findNode(snapshot.cluster, node)));
 }
@@ -127,7 +130,7 @@ function describeSigns(node: string, signs: readonly Sign[]): string {
 
 const MASTER_MS = 120_000;
 
-/** Only the master knows luxid, the offline limit and its own pause file. One that cannot be asked objects later. */
+/** Only the master knows luxid and the offline limit. One that cannot be asked objects later. */
 async function askMaster(
   { env, io, nodes, ignored }: RecoverContext,
   { snapshot }: ClusterView,
@@ -138,11 +141,44 @@ async function askMaster(
   const words = ['gnt-ha', 'recover', '--dry-run', ...options, '--', ...nodes];
   const outcome = await runOnNode(env, ssconf, { node: ssconf.masterNode, words, timeoutMs: MASTER_MS });
   if (outcome.kind !== 'exited' || outcome.code !== 1) return true;
-  io.warn(`The master ${ssconf.masterNode} objects:\n${outcome.stderr.replace(NOTHING_DONE, '')}`);
+  io.warn(`The master ${ssconf.masterNode} objects:\n${outcome.stderr.replace(`${NOTHING_DONE}\n`, '')}`);
   return false;
 }
 
-export const NOTHING_DONE = 'Nothing was changed.\n';
+export const NOTHING_DONE = 'Nothing was changed.';
+
+/**
+ * Exempts failed nodes from the offline limit, its cooldown and the protection of master candidates. They still need
+ * the usual proof that they are off. Scenario: `lifting-the-offline-limit-does-not-confirm-that-a-node-is-off`.
+ */
+export async function liftOfflineLimit(
+  { env, io, nodes }: RecoverContext,
+  { snapshot, plan }: ClusterView,
+  isDryRun: boolean,
+): Promise<Attempt> {
+  const states = nodes.map((node) => findNode(plan, node));
+  const doubtful = states.find(({ state }) => !hasVanished(state));
+  if (doubtful !== undefined)
+    return failure(
+      `${doubtful.node} is not known to have failed: ${explainNodeState(doubtful)}. ${NOTHING_DONE}`,
+    );
+  const offline = nodes.find((node) => snapshot.ssconf.offlineNodes.includes(node));
+  if (offline !== undefined) return failure(`${offline} is already offline in Ganeti. ${NOTHING_DONE}`);
+  if (plan.situation.conditions.some(({ kind }) => kind === 'pause'))
+    io.warn('No node is marked offline during a pause. To end it: gnt-ha resume\n');
+  for (const { node, state } of states) {
+    const written = isDryRun ? DONE : await writeLiftedLimit(env, node, operatorName(env));
+    if (written.kind === 'failed')
+      return failure(
+        `The limit still applies to ${node}: ${written.message}. See: systemctl status pacemaker`,
+      );
+    const next =
+      state === 'fenced' ? 'See: gnt-ha status' : `It is not fenced. If it is off: gnt-ha recover ${node}`;
+    const exempt = `${isDryRun ? 'would be' : 'is'} exempt from the offline limit`;
+    io.print(`${node} ${exempt} for ${LIFTED_LIMIT_MS / 60_000} minutes. ${next}\n`);
+  }
+  return DONE;
+}
 
 const AGENT_MS = 90_000;
 
@@ -175,7 +211,7 @@ export async function beginRecovery({ env, io, nodes }: RecoverContext, view: Cl
     const name = findNode(cluster, node).pacemaker?.name ?? node;
     const confirmed = await confirmOff(env, situationOf(view.snapshot, 'person'), name);
     if (confirmed.kind === 'failed') return confirmed;
-    io.print(`${node} counts as fenced, by your word.\n`);
+    io.print(`${node} now counts as fenced.\n`);
     // Without fencing Pacemaker notifies no agent. With this record the master acts at once, not at its next monitor.
     const over = {
       state: 'over',

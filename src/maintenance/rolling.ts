@@ -1,7 +1,6 @@
 // `gnt-ha maintenance --rolling`: empties one node after the other, and runs a command on each.
 
-import { locateMaster } from '../cluster/self.ts';
-import { type Attempt, DONE } from '../env/attempt.ts';
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { LUXI_SOCKET } from '../env/paths.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { removeTags, setTags } from '../ganeti/opcodes.ts';
@@ -12,86 +11,81 @@ import { viewCluster } from '../health/observe.ts';
 import { formatProblem } from '../ocf/result.ts';
 import { observeSituation } from '../permissions/guard.ts';
 import { runRollingCommand } from '../permissions/nodes.ts';
-import {
-  checkEmptyingAhead,
-  type Ending,
-  MAX_COMMAND_MS,
-  maintain,
-  repeat,
-  type Session,
-} from './maintain.ts';
+import { checkEmptyingAhead, maintain } from './maintain.ts';
 import { chooseNext, findDoneTags, isAbandoned, isReboot, type RollingNode } from './rules/rolling.ts';
 import { rollingTag } from './rules/tags.ts';
 import {
-  attemptOnMaster,
-  findNodeProblem,
-  observeResyncs,
+  MAX_COMMAND_MS,
+  type NodeSession,
   queryNode,
   reasonOf,
-  runJob,
-  withMaster,
-} from './steps.ts';
+  repeat,
+  runJobOnMaster,
+  type Session,
+  stepOnMaster,
+  waitingFor,
+} from './session.ts';
+import { findNodeProblem, observeResyncs } from './steps.ts';
+
+/** The turn of one node. `words`: the administrator's command. */
+interface RollingTurn extends NodeSession {
+  readonly words: readonly string[];
+}
 
 /**
- * Runs the command on each node, while the node is empty. Goes on where an earlier call of the same command was
+ * Runs the command on each node, while the node is empty. Continues where an earlier call of the same command was
  * interrupted. Stops at the first problem.
  */
-export async function maintainAll(session: Session): Promise<Ending> {
-  const { env, io, words } = session;
+export async function maintainAll(session: Session, words: readonly string[]): Promise<Attempt> {
+  const { env, io } = session;
   // Ganeti's tags have no blanks, and at most 128 characters.
   const run = env.host.hmacSha1('', JSON.stringify(words)).slice(0, 12);
   let order: readonly string[] | undefined;
   for (;;) {
-    const place = await waitForMaster(session);
-    if (place === undefined) return 'failed';
-    if (place.kind === 'other') return 'not-master';
-    const { ssconf } = place;
-    const nodes = await waitForNodes(session, ssconf);
-    if (nodes === undefined) return 'failed';
+    const listed = await repeat(session, () => stepOnMaster(session, listNodes));
+    if (listed.kind === 'failed') return listed;
+    const { ssconf, nodes } = listed;
     if (isAbandoned(nodes, run, env.clock.now())) {
       io.print('This command was last run more than a week ago. It begins with the first node again.\n');
-      if (!(await forget(session, nodes, run))) return 'failed';
+      const forgotten = await forget(session, nodes, run);
+      if (forgotten.kind === 'failed') return forgotten;
       continue;
     }
-    const isFirst = order === undefined;
+    const open = order === undefined ? nodes.filter(({ tags }) => findDoneTags(tags, run).length === 0) : [];
     order ??= await askHroller(session);
     const choice = chooseNext(nodes, run, order);
-    if (choice.kind === 'refused') {
-      io.warn(`Nothing was done: ${choice.text}\n`);
-      return 'failed';
+    if (choice.kind === 'refused') return failure(`Nothing was done: ${choice.text}`);
+    if (choice.kind === 'all-done') {
+      io.print('All nodes are done.\n');
+      return await forget(session, nodes, run);
     }
-    if (choice.kind === 'all-done') return await finish(session, nodes, run);
-    const open = isFirst ? nodes.filter(({ tags }) => findDoneTags(tags, run).length === 0) : [];
-    const isBegun = choice.node.tags.includes(rollingTag('rolling', run));
-    if (!isBegun && !(await mayBegin(session, ssconf, open))) return 'failed';
-    const ending = await maintainNext(session, ssconf, choice.node, run);
-    if (ending !== 'done') return ending;
+    const { name: node, tags } = choice.node;
+    const turn = { ...session, ssconf, node, run, words };
+    const allowed = tags.includes(rollingTag('rolling', run)) ? DONE : await checkBeginning(turn, open);
+    const ending = allowed.kind === 'failed' ? allowed : await maintainNext(turn, tags);
+    if (ending.kind === 'failed') return ending;
   }
 }
 
 /**
  * `open`: the nodes to check in advance, so that the last node does not stop a run that has rebooted all others.
- * Prints why not. Scenario: `a-rolling-maintenance-checks-all-nodes-before-the-first`.
+ * Scenario: `a-rolling-maintenance-checks-all-nodes-before-the-first`.
  */
-async function mayBegin(session: Session, ssconf: Ssconf, open: readonly RollingNode[]): Promise<boolean> {
-  if (!(await isClusterHealthy(session))) return false;
+async function checkBeginning(turn: RollingTurn, open: readonly RollingNode[]): Promise<Attempt> {
+  const healthy = await awaitHealthyCluster(turn);
+  if (healthy.kind === 'failed') return healthy;
   const obstacles: string[] = [];
   for (const { name } of open) {
-    const emptied = await checkEmptyingAhead(session, ssconf, name);
-    const obstacle =
-      emptied.kind === 'failed' ? emptied.message : await findCommandObstacle(session, ssconf, name);
+    const later = { ...turn, node: name };
+    const emptied = await checkEmptyingAhead(later);
+    const obstacle = emptied.kind === 'failed' ? emptied.message : await findCommandObstacle(later);
     if (obstacle !== undefined) obstacles.push(obstacle);
   }
-  if (obstacles.length > 0) session.io.warn(`Nothing was done.\n${obstacles.join('\n')}\n`);
-  return obstacles.length === 0;
+  return obstacles.length === 0 ? DONE : failure(`Nothing was done.\n${obstacles.join('\n')}`);
 }
 
 /** Returns why the command could not be started on the node. */
-async function findCommandObstacle(
-  { env, words }: Session,
-  ssconf: Ssconf,
-  node: string,
-): Promise<string | undefined> {
+async function findCommandObstacle({ env, ssconf, node, words }: RollingTurn): Promise<string | undefined> {
   // The shell of the node reads the first words as variables, if they have this form.
   const program = words.find((word) => !/^\w+=/.test(word)) ?? 'true';
   const search = { node, words: ['command', '-v', program], timeoutMs: SSH_TIMEOUT_MS };
@@ -100,20 +94,11 @@ async function findCommandObstacle(
   return isMissing ? `${node} has no command "${program}".` : describeFailureOn(node, outcome);
 }
 
-function waitForMaster(session: Session) {
-  return repeat(session, async () => {
-    const located = await locateMaster(session.env);
-    return located.kind === 'unknown' ? { wait: located.text } : { end: located };
-  });
-}
-
 /** Returns the nodes that a rolling maintenance visits, in Ganeti's order. */
-async function waitForNodes(session: Session, { masterNode }: Ssconf): Promise<RollingNode[] | undefined> {
-  const nodes = await repeat(session, async () => {
-    const answer = await withMaster(session, queryNodes);
-    return answer.kind === 'failed' ? { wait: answer.message } : { end: answer.value };
-  });
-  return nodes?.map(({ name, tags = [] }) => ({ name, tags, isMaster: name === masterNode }));
+async function listNodes(call: LuxiCall, ssconf: Ssconf) {
+  const entries = await queryNodes(call);
+  const nodes = entries.map(({ name, tags = [] }) => ({ name, tags, isMaster: name === ssconf.masterNode }));
+  return { ...DONE, ssconf, nodes };
 }
 
 /** hroller prints groups of nodes, one in each line. Empty without an answer: any order is safe for single nodes. */
@@ -124,77 +109,59 @@ async function askHroller({ env }: Session): Promise<readonly string[]> {
 }
 
 /** Removes the tags of the finished nodes. The next rolling maintenance begins with the first node again. */
-async function forget(session: Session, nodes: readonly RollingNode[], run: string): Promise<boolean> {
-  const forgotten = await attemptOnMaster(session, async (call) => {
-    const why = reasonOf(session, 'all nodes');
-    const ops = nodes.flatMap(({ name, tags }) => {
-      const done = findDoneTags(tags, run);
-      return done.length === 0 ? [] : [removeTags({ kind: 'node', name }, done, why)];
-    });
-    return ops.length === 0 ? DONE : await runJob(call, session, ops);
+async function forget(session: Session, nodes: readonly RollingNode[], run: string): Promise<Attempt> {
+  const ops = nodes.flatMap(({ name, tags }) => {
+    const done = findDoneTags(tags, run);
+    return done.length === 0
+      ? []
+      : [removeTags({ kind: 'node', name }, done, reasonOf(session, 'all nodes'))];
   });
-  if (forgotten.kind === 'failed')
-    session.io.warn(
-      `The tags of the finished nodes stay: ${forgotten.message}. Run the same command again.\n`,
-    );
-  return forgotten.kind === 'done';
-}
-
-async function finish(session: Session, nodes: readonly RollingNode[], run: string): Promise<Ending> {
-  if (!(await forget(session, nodes, run))) return 'failed';
-  session.io.print('All nodes are done.\n');
-  return 'done';
+  const removed = await runJobOnMaster(session, ops);
+  if (removed.kind === 'done') return DONE;
+  return failure(`The progress tags were not removed: ${removed.message}. Run the same command again.`);
 }
 
 /** After a node has come back, Pacemaker and the agents need some time until nothing is reported any more. */
 const HEALTHY_WITHIN_MS = 180_000;
 
-async function isClusterHealthy(session: Session): Promise<boolean> {
-  const { env, io } = session;
+async function awaitHealthyCluster(session: NodeSession): Promise<Attempt> {
+  const { env } = session;
   let untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
-  const isHealthy = await repeat(session, async () => {
+  return await repeat(session, async () => {
     const view = await viewCluster(env, {});
     const { state, problems } = view.kind === 'seen' ? view.health : { state: 'unknown', problems: [] };
-    if (view.kind === 'seen' && state === 'ok' && !view.health.isActing) return { end: true };
+    if (view.kind === 'seen' && state === 'ok' && !view.health.isActing) return DONE;
     const why = problems.map(formatProblem)[0] ?? 'the cluster is busy, or its state is unknown.';
     // The mirrors of the node that has just come back may need much longer to catch up.
     const isSyncing = problems.length > 0 && problems.every(({ code }) => code === 'GNH435');
     if (isSyncing) untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
     if (env.clock.monotonic() < untilMs)
-      return { wait: (isSyncing && (await observeResyncs(session))) || why };
-    io.warn(`No further node was begun, because the cluster is not healthy: ${why} See: gnt-ha status\n`);
-    return { end: false };
+      return waitingFor((isSyncing && (await observeResyncs(session))) || why);
+    return failure(`Stopped before ${session.node}, because the cluster is not healthy: ${why}`);
   });
-  return isHealthy === true;
 }
 
-async function maintainNext(
-  session: Session,
-  ssconf: Ssconf,
-  { name, tags }: RollingNode,
-  run: string,
-): Promise<Ending> {
+async function maintainNext(turn: RollingTurn, tags: readonly string[]): Promise<Attempt> {
   // The command was begun before an interruption. If the node has booted since, it need not run again.
   const bootTag = tags.find((tag) => tag.startsWith(rollingTag('boot', '')));
-  const currentBoot = bootTag === undefined ? undefined : await waitUntilBack(session, ssconf, name);
-  if (bootTag === undefined || (currentBoot !== undefined && rollingTag('boot', currentBoot) === bootTag)) {
-    const emptied = await maintain(session, name, 'on', run);
-    if (emptied !== 'done') return emptied;
-    if (!(await runCommand(session, ssconf, name))) return 'failed';
-  } else if (currentBoot === undefined) return 'failed';
-  return await maintain(session, name, 'off', run);
+  const back = bootTag === undefined ? undefined : await waitUntilBack(turn);
+  if (back?.kind === 'failed') return back;
+  if (back === undefined || rollingTag('boot', back.boot) === bootTag) {
+    const emptied = await maintain(turn, 'on');
+    const ran = emptied.kind === 'failed' ? emptied : await runCommand(turn);
+    if (ran.kind === 'failed') return ran;
+  }
+  return await maintain(turn, 'off');
 }
 
-/** Runs the command on the empty node, and waits until the node works again. Returns whether there is no doubt. */
-async function runCommand(session: Session, ssconf: Ssconf, node: string): Promise<boolean> {
-  const { env, io, words } = session;
-  const stop = (why: string): false => {
-    io.warn(`${node}: ${why}. It stays in maintenance. When it is healthy, run the same command again.\n`);
-    return false;
-  };
-  const bootBefore = await readBoot(session, ssconf, node);
-  if (bootBefore === undefined) return stop('this master has no connection to it by ssh');
-  const remembered = await attemptOnMaster(session, (call) => rememberBoot(call, session, node, bootBefore));
+/** Runs the command on the empty node, and waits until the node works again. Fails if there is any doubt. */
+async function runCommand(turn: RollingTurn): Promise<Attempt> {
+  const { env, io, ssconf, node, words, options } = turn;
+  const stop = (why: string) =>
+    failure(`${node}: ${why}. It stays in maintenance. When it is healthy, run the same command again.`);
+  const bootBefore = await readBoot(turn);
+  if (bootBefore === undefined) return stop('the master cannot reach it by ssh');
+  const remembered = await rememberBoot(turn, bootBefore);
   if (remembered.kind === 'failed') return stop(remembered.message);
   io.print(`${node}: runs ${words.join(' ')}\n`);
   const outcome = await runRollingCommand(env, await observeSituation(env, 'person'), ssconf, {
@@ -207,22 +174,22 @@ async function runCommand(session: Session, ssconf: Ssconf, node: string): Promi
   if (outcome.kind !== 'exited') return stop('the command did not end');
   if (outcome.code !== 0 && outcome.code !== SSH_FAILED)
     return stop(`the command failed with exit code ${outcome.code}`);
-  const reboots = session.options.reboot === true || isReboot(words);
-  const bootAfter = await waitUntilBack(session, ssconf, node, reboots ? bootBefore : undefined);
-  if (bootAfter === undefined) return stop('it did not come back');
+  const back = await waitUntilBack(turn, options.reboot || isReboot(words) ? bootBefore : undefined);
+  if (back.kind === 'failed') return stop('it did not come back in time');
   // If the connection broke and the node has not rebooted, the command may still run there.
-  return (
-    outcome.code === 0 || bootAfter !== bootBefore || stop('the connection broke, but it did not reboot')
-  );
+  const hasEnded = outcome.code === 0 || back.boot !== bootBefore;
+  return hasEnded ? DONE : stop('the connection broke, but it did not reboot');
 }
 
-/** Remembers that the command begins on the node. Throws LuxiError. */
-async function rememberBoot(call: LuxiCall, session: Session, node: string, boot: string): Promise<Attempt> {
-  const why = reasonOf(session, node);
-  const subject = { kind: 'node', name: node } as const;
-  const { tags = [] } = (await queryNode(call, node)) ?? {};
+/** Remembers that the command begins on the node. */
+async function rememberBoot(session: NodeSession, boot: string): Promise<Attempt> {
+  const why = reasonOf(session, session.node);
+  const subject = { kind: 'node', name: session.node } as const;
+  const found = await queryNode(session);
+  if (found.kind === 'failed') return found;
+  const { tags = [] } = found.entry;
   const old = tags.filter((tag) => tag.startsWith(rollingTag('boot', '')));
-  return await runJob(call, session, [
+  return await runJobOnMaster(session, [
     ...(old.length === 0 ? [] : [removeTags(subject, old, why)]),
     setTags(subject, [rollingTag('boot', boot)], why),
   ]);
@@ -232,39 +199,35 @@ async function rememberBoot(call: LuxiCall, session: Session, node: string, boot
 const HEALTHY_MS = 30_000;
 
 /**
- * Waits until the node has worked for half a minute, and announces no shutdown. Returns its boot, or undefined if this
+ * Waits until the node has worked for half a minute, and announces no shutdown. Returns its boot, or fails if this
  * takes too long. `oldBoot`: the node must have booted since.
  */
-async function waitUntilBack(
-  session: Session,
-  ssconf: Ssconf,
-  node: string,
-  oldBoot?: string,
-): Promise<string | undefined> {
+async function waitUntilBack(session: NodeSession, oldBoot?: string) {
+  const { node } = session;
   const { clock } = session.env;
   let healthy: { readonly boot: string; readonly sinceMs: number } | undefined;
   return await repeat(session, async () => {
-    const problem = await findNodeProblem(session, ssconf, node);
-    const boot = problem === undefined ? await readBoot(session, ssconf, node) : undefined;
+    const problem = await findNodeProblem(session);
+    const boot = problem === undefined ? await readBoot(session) : undefined;
     if (boot === undefined) {
       healthy = undefined;
-      return { wait: `${node} has to be back` };
+      return waitingFor(`${node} has to be back`);
     }
-    if (boot === oldBoot || (await mayShutDown(session, ssconf, node))) {
+    if (boot === oldBoot || (await mayShutDown(session))) {
       healthy = undefined;
-      return { wait: `${node} has to reboot` };
+      return waitingFor(`${node} has to reboot`);
     }
     if (healthy?.boot !== boot) healthy = { boot, sinceMs: clock.monotonic() };
     return clock.monotonic() - healthy.sinceMs < HEALTHY_MS
-      ? { wait: `${node} has to work for ${HEALTHY_MS / 1_000} s` }
-      : { end: boot };
+      ? waitingFor(`${node} has to work for ${HEALTHY_MS / 1_000} s`)
+      : { ...DONE, boot };
   });
 }
 
 const SSH_TIMEOUT_MS = 20_000;
 
 /** Where systemd and sysvinit announce a shutdown. Without an answer one may have begun. */
-async function mayShutDown({ env }: Session, ssconf: Ssconf, node: string): Promise<boolean> {
+async function mayShutDown({ env, ssconf, node }: NodeSession): Promise<boolean> {
   const words = ['test', '!', '-e', '/run/systemd/shutdown/scheduled', '-a', '!', '-e', '/run/shutdown.pid'];
   const outcome = await runOnNode(env, ssconf, { node, words, timeoutMs: SSH_TIMEOUT_MS });
   return outcome.kind !== 'exited' || outcome.code !== 0;
@@ -273,8 +236,7 @@ async function mayShutDown({ env }: Session, ssconf: Ssconf, node: string): Prom
 /**
  * Returns a text that changes with every boot. Containers share the kernel's ID, so the start of process 1 counts, too.
  */
-async function readBoot(session: Session, ssconf: Ssconf, node: string): Promise<string | undefined> {
-  const { env } = session;
+async function readBoot({ env, ssconf, node }: NodeSession): Promise<string | undefined> {
   const words = ['cat', '/proc/sys/kernel/random/boot_id', '/proc/1/stat'];
   const outcome = await runOnNode(env, ssconf, { node, words, timeoutMs: SSH_TIMEOUT_MS });
   if (outcome.kind !== 'exited' || outcome.code !== 0) return undefined;

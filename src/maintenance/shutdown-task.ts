@@ -20,14 +20,14 @@ import { isInMaintenance, shutdownTag } from '../state/maintenance-tags.ts';
 import type { LastRun, PassOutcome, Task } from '../state/task.ts';
 import { maintainOnce } from './maintain.ts';
 import { listDuties, type ShutdownDuty, type ShutdownNode } from './rules/shutdown.ts';
-import { type StepSession, withMaster } from './steps.ts';
+import { ROLE_MOVED, type Session, waitingFor, withMaster } from './session.ts';
 
 /** No file changes when a node sets an attribute, so Pacemaker has to be asked. */
 const INTERVAL_MS = 5_000;
 
 const TIMEOUT_MS = 10_000;
 
-/** After a return that has failed. The node may still be mounting its storage, or a person may be mending it. */
+/** After a return that has failed. The node may still be mounting its storage, or a person may be fixing it. */
 const RETRY_MS = 5 * 60_000;
 
 /** A maintenance that is under way. It can be lost: all lasting state is in Ganeti and Pacemaker. */
@@ -46,7 +46,7 @@ export class ShutdownTask implements Task<RepairSnapshot> {
   /** A run waits for the migrations of a whole node. */
   readonly limitMs = 2 * 3_600_000;
   readonly #env: Env;
-  readonly #session: StepSession;
+  readonly #session: Session;
   /** Key of both: the name of the node. */
   readonly #work = new Map<string, OpenMaintenance>();
   readonly #retryMs = new Map<string, number>();
@@ -131,21 +131,18 @@ export class ShutdownTask implements Task<RepairSnapshot> {
     const env = this.#env;
     const work = this.#work.get(node) ?? { kind, settled: new Map(), waitsFor: '' };
     this.#work.set(node, work);
-    const order = {
-      typed: node,
-      wanted: kind === 'on' ? 'on' : 'off',
-      run: undefined,
-      settled: work.settled,
-    } as const;
-    const step = () => maintainOnce(this.#session, order);
-    const progress = (await withLock(env, MAINTENANCE_LOCK, 0, step, true)) ?? {
-      wait: 'another gnt-ha maintenance runs on this host',
-    };
-    if ('end' in progress) return progress.end === 'not-master' ? undefined : progress.end;
-    if (progress.wait !== '' && progress.wait !== work.waitsFor)
-      env.log('info', `${node} waits: ${progress.wait}`);
-    work.waitsFor = progress.wait;
-    if (progress.wait !== '') await env.clock.sleep(INTERVAL_MS);
+    const wanted = kind === 'on' ? 'on' : 'off';
+    const step = () => maintainOnce({ ...this.#session, node, wanted, settled: work.settled });
+    const progress =
+      (await withLock(env, MAINTENANCE_LOCK, 0, step, true)) ??
+      waitingFor('another gnt-ha maintenance runs this host');
+    if (progress === ROLE_MOVED) return undefined;
+    if (progress.kind === 'failed') env.log('warning', progress.message);
+    if (progress.kind !== 'wait') return progress.kind;
+    if (progress.text !== '' && progress.text !== work.waitsFor)
+      env.log('info', `${node} waits: ${progress.text}`);
+    work.waitsFor = progress.text;
+    if (progress.text !== '') await env.clock.sleep(INTERVAL_MS);
     return undefined;
   }
 

@@ -30,7 +30,7 @@ const TIMEOUT_MS = 10_000;
 export async function observeSituation(env: Env, purpose: Purpose): Promise<Situation> {
   const [answer, overrides] = isInPacemaker(env)
     ? await Promise.all([queryClusterState(env, TIMEOUT_MS), readOverrides(env)])
-    : [undefined, toOverrides(env, {})];
+    : [undefined, toOverrides({})];
   const cluster = answer === undefined ? 'no-pacemaker' : { answer };
   return assessSituation(purpose, {
     clusterTags: readClusterTags(env.files),

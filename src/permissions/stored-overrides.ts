@@ -2,12 +2,12 @@
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { GANETI_DATA_DIR } from '../env/paths.ts';
 import { deleteProperty, readProperties, setProperty } from '../pacemaker/cib.ts';
 import {
   formatOverride,
   LIFTED_LIMIT_MS,
   liftedLimitProperty,
+  type Override,
   type Overrides,
   type Pause,
   parseLiftedLimit,
@@ -17,9 +17,6 @@ import {
 
 const READ_TIMEOUT_MS = 5_000;
 
-/** This file in Ganeti's data directory pauses upstream's node agent. */
-export const UPSTREAM_PAUSE_FILE = 'ha_node_role_config';
-
 /**
  * Reads all pauses and lifted limits, with one process. Never throws. If they cannot be read, the result is
  * `unknown`, because there may be a pause.
@@ -28,38 +25,23 @@ export async function readOverrides(env: Env): Promise<Overrides> {
   const read = await readProperties(env, READ_TIMEOUT_MS);
   return read.kind === 'unavailable'
     ? { kind: 'unknown', message: read.message }
-    : toOverrides(env, read.properties);
+    : toOverrides(read.properties);
 }
 
 /** `properties`: the cluster properties of Pacemaker. */
-export function toOverrides(env: Env, properties: Readonly<Record<string, string>>): Overrides {
+export function toOverrides(properties: Readonly<Record<string, string>>): Overrides {
   const entries = Object.entries(properties);
   return {
     kind: 'known',
-    pauses: [...entries.flatMap(([name, value]) => parsePause(name, value) ?? []), ...readUpstreamPause(env)],
+    pauses: entries.flatMap(([name, value]) => parsePause(name, value) ?? []),
     releases: entries.flatMap(([name, value]) => parseLiftedLimit(name, value) ?? []),
   };
 }
 
-/** The file has no user, no reason and no end time. It counts only on the master, as it does for upstream's agent. */
-function readUpstreamPause(env: Env): readonly Pause[] {
-  const file = `${GANETI_DATA_DIR}/${UPSTREAM_PAUSE_FILE}`;
-  if (env.files.stat(file).kind === 'missing') return [];
-  return [{ id: UPSTREAM_PAUSE_FILE, who: file, why: '', untilMs: undefined }];
-}
-
 export const WRITE_TIMEOUT_MS = 10_000;
 
-interface PauseRequest {
-  readonly id: string;
-  readonly who: string;
-  readonly why: string;
-  /** Both times are by the master's clock, because the master checks whether the pause is active. */
-  readonly sinceMs: number;
-  readonly untilMs: number;
-}
-
-export async function writePause(env: Env, { id, ...order }: PauseRequest): Promise<Attempt> {
+/** Both times are by the master's clock, because the master checks whether the pause is active. */
+export async function writePause(env: Env, { id, ...order }: Override & Pick<Pause, 'id'>): Promise<Attempt> {
   return await setProperty(env, pauseProperty(id), formatOverride(order), WRITE_TIMEOUT_MS);
 }
 

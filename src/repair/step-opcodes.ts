@@ -9,7 +9,6 @@ import {
 } from '../ganeti/conditions.ts';
 import {
   type Destination,
-  delay,
   failover,
   ignoringInstancePolicy,
   type JobReason,
@@ -34,8 +33,6 @@ export type RepairAction = Extract<Action, { kind: 'repair' }>;
 interface StepContext extends Pick<RepairFacts, 'nowMs' | 'iallocator' | 'limits'> {
   /** The text for Ganeti's reason trail. */
   readonly because: string;
-  /** How long the job waits before its first step. */
-  readonly delaySeconds: number;
   /** A failover that lets others run beside it. */
   readonly isInSteps?: boolean;
 }
@@ -59,7 +56,6 @@ export function buildStepOpcodes(
       ? failOverInSteps(instance.name, to, why)
       : opcodesOf(action, instance, context.iallocator, why);
   return [
-    ...(context.delaySeconds > 0 ? [delay(context.delaySeconds, why)] : []),
     ...(breaksPolicy(action.broken) ? ignoringInstancePolicy(strict) : strict),
     ...(memoryLimit === undefined ? [] : [limitMemory(instance.name, memoryLimit, why)]),
   ];

@@ -141,7 +141,6 @@ export type PassAttempt = Submitted | NotSubmitted;
 interface ExecuteOptions {
   /** The operator's text for the reason trail. */
   readonly reason: string | undefined;
-  readonly delaySeconds: number;
   /** More passes will follow. So everything that starts no guest can wait for them. */
   readonly isFollowed?: boolean;
   /** Objects whose tags cannot be written now, and why. Key: `taggedKey`. */
@@ -313,12 +312,12 @@ function addOperatorReason(reason: string | undefined, text: string): string {
 
 /** `after`: the jobs that must have ended before. */
 function requestStepJob(
-  { facts, reason, delaySeconds }: PassSubmission,
+  { facts, reason }: PassSubmission,
   { instance, action, tags, deferred, because, isInSteps = false }: PlannedStep,
   after: readonly number[],
 ): PassJobRequest {
   const on = { object: 'instance', name: instance.name } as const;
-  const context = { ...facts, because: addOperatorReason(reason, because), delaySeconds, isInSteps };
+  const context = { ...facts, because: addOperatorReason(reason, because), isInSteps };
   const nodes = [instance.primary, instance.secondary ?? ''].flatMap((name) => facts.nodes.get(name) ?? []);
   // Ganeti refuses a failover from a node that is online but does not answer. So the step waits for its offline job.
   const needs = nodes.flatMap(({ offlineBy }) => offlineBy ?? []);

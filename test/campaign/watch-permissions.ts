@@ -143,9 +143,9 @@ export function watchPermissions(
   return { seen, violations };
 }
 
-/** Two rows end a QEMU in the same way. Only `gnt-ha repair stop-copy` may use the second one. */
+/** Two rows end a QEMU in the same way. Only `gnt-ha repair --stop-copy` may use the second one. */
 function findActions(text: string, command: Effect['command']): readonly GuardedAction[] {
-  const other = command?.includes('stop-copy') ? 'end-guest' : 'end-second-copy';
+  const other = command?.includes('--stop-copy') ? 'end-guest' : 'end-second-copy';
   return (Object.keys(EFFECTS) as GuardedAction[]).filter(
     (action) => action !== other && EFFECTS[action].test(text),
   );

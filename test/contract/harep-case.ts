@@ -1,10 +1,10 @@
-// The type of one comparison between harep and gnt-ha harep.
+// The type of one comparison between harep and gnt-ha repair.
 
 import type { ClusterDescription } from '../luxi-cluster/description.ts';
 import type { LuxiCluster } from '../luxi-cluster/server.ts';
 import type { Outcome } from './harep-outcome.ts';
 
-/** A cluster on which harep and `gnt-ha harep` are compared. Each program runs several times on its own copy. */
+/** A cluster on which harep and `gnt-ha repair` are compared. Each program runs several times on its own copy. */
 export interface HarepCase {
   /** What harep does, as a sentence without its subject. */
   readonly title: string;

@@ -1,4 +1,4 @@
-// Runs gnt-ha harep on each case of the comparison with harep.
+// Runs gnt-ha repair on each case of the comparison with harep.
 
 import { before, describe, it } from 'node:test';
 import { clusterOnWorld } from '../luxi-cluster/on-world.ts';
@@ -6,7 +6,7 @@ import { masterOf, ourHarep, useBinary } from './harep-ours.ts';
 import { assertOutcome, CASES, runCase } from './harep-run.ts';
 
 /** harep.slow.test.ts runs the same cases with the real harep. */
-describe('gnt-ha harep, compared with the real harep', { concurrency: 2 }, () => {
+describe('gnt-ha repair, compared with the real harep', { concurrency: 2 }, () => {
   before(useBinary);
 
   for (const harepCase of CASES) {

@@ -1,8 +1,7 @@
-// Runs the built gnt-ha harep on the master of a simulated cluster.
+// Runs the built gnt-ha repair on the master of a simulated cluster.
 
 import { makePackage } from '../../packaging/deb/package.ts';
 import { CIB_FILE } from '../../src/pacemaker/cib.ts';
-import { LUXI_SOCKET } from '../luxi-cluster/on-world.ts';
 import type { AgentRun } from '../programs/agent-run.ts';
 import { rememberMembers } from '../programs/repair-world.ts';
 import { makeWorld, type World } from '../programs/world.ts';
@@ -35,6 +34,8 @@ export async function masterOf(nodes = NODES, alive: readonly string[] = []): Pr
   return world;
 }
 
-export function ourHarep(world: World): Promise<AgentRun> {
-  return world.gntHa('harep', `-L${LUXI_SOCKET}`);
+/** harep exits with 0 after each complete round, also if a repair has failed. The result has that meaning, too. */
+export async function ourHarep(world: World): Promise<AgentRun> {
+  const run = await world.gntHa('repair');
+  return run.code === 1 && /^instances: /m.test(run.stdout) ? { ...run, code: 0 } : run;
 }

@@ -30,7 +30,7 @@ interface Faults {
   readonly fails: number;
 }
 
-describe('gnt-ha harep on random clusters of all disk templates', () => {
+describe('gnt-ha repair on random clusters of all disk templates', () => {
   let world: World;
   before(async () => {
     await useBinary();
@@ -39,7 +39,7 @@ describe('gnt-ha harep on random clusters of all disk templates', () => {
   after(() => world.close());
 
   /**
-   * Runs `gnt-ha harep` several times. Connections and jobs fail in the first rounds, but not in the last ones.
+   * Runs `gnt-ha repair` several times. Connections and jobs fail in the first rounds, but not in the last ones.
    * Returns all objections to the submitted opcodes.
    */
   async function live(luxid: LuxiCluster, seed: number, faults: Faults): Promise<readonly string[]> {

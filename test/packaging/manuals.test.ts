@@ -87,7 +87,7 @@ describe('completion for bash', () => {
 
   it('offers subcommands together with instances, and then only the options that fit', () => {
     const lists = { instance_list: 'web.lab.test\nstore.lab.test' };
-    assert.deepEqual(offered(['gnt-ha', 'repair', 's'], lists), ['store.lab.test', 'status', 'stop-copy']);
+    assert.deepEqual(offered(['gnt-ha', 'repair', 's'], lists), ['store.lab.test', 'status']);
     assert.deepEqual(offered(['gnt-ha', 'repair', 'status', '--dry'], lists), []);
     assert.deepEqual(offered(['gnt-ha', 'repair', 'web.lab.test', '--dry'], lists), ['--dry-run']);
   });

@@ -13,6 +13,7 @@ import {
   monitor,
   offlined,
   onMaster,
+  setOverrides,
   submitOfflineJob,
   watchingMaster,
 } from './watching-master.ts';
@@ -117,7 +118,11 @@ describe('an offline job that waits for the lock of another job', { concurrency:
   });
 
   const FORBIDDEN: readonly [string, (world: World) => void, RegExp?][] = [
-    ['during a pause', (world) => world.put('/var/lib/ganeti/ha_node_role_config', ''), /GNH346 Job 2 /],
+    [
+      'during a pause',
+      (world) => setOverrides(world, { 'ganeti-ha-pause-1a2b3c': 'cabling' }),
+      /GNH346 Job 2 /,
+    ],
     ['if the node answers again', (world) => world.confdNow('h3', { unresponsive: false }), /GNH346 Job 2 /],
     [
       'without quorum',

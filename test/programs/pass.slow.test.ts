@@ -173,7 +173,7 @@ describe('an override of the offline limit', { concurrency: 3 }, () => {
     const limitOfOne = { addTags: ['ocf:node-offline:max:1'] };
     fence(world, 'h4', 'h5');
     const blockedOne = await monitor(world, limitOfOne);
-    assert.match(blockedOne.reported, /^GNH304 .* gnt-ha release h5\.lab\.test$/);
+    assert.match(blockedOne.reported, /^GNH304 .* gnt-ha recover --ignore-limit h5\.lab\.test$/);
     setOverrides(world, { 'ganeti-ha-release-h5.lab.test': endingAt(Date.now() + 600_000) });
     await monitor(world, limitOfOne);
     assert.deepEqual(offlined(luxid), ['h4.lab.test', 'h5.lab.test']);

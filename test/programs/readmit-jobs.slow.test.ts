@@ -94,7 +94,7 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
     agePast(world, 60_000, CONDITIONS);
     const run = await monitor(world);
     assert.deepEqual(luxid.jobs, []);
-    assert.match(run.reported, /^GNH333 .*db .*gnt-ha repair stop-copy db h3\.lab\.test/);
+    assert.match(run.reported, /^GNH333 .*db .*gnt-ha repair --stop-copy h3\.lab\.test db/);
   });
 
   inWorld('gets its ownership tag from a second job when it is marked offline', AUTOMATIC, async (world) => {
@@ -173,7 +173,7 @@ describe('gnt-ha readmit', { concurrency: 3 }, () => {
 
   inWorld('needs one known node name, and works only on the master', {}, async (world) => {
     await rejoined(world);
-    assertExit(await world.gntHa('readmit'), 64);
+    assertExit(await world.gntHa('readmit'), 2);
     for (const name of ['', 'h', 'h9', 'h3.lab']) {
       const run = await world.gntHa('readmit', name);
       assert.deepEqual([run.code, /is unknown or ambiguous/.test(run.stderr)], [1, true], name);

@@ -1,11 +1,10 @@
-// Runs `gnt-ha repair` and `gnt-ha harep` as real processes, with a simulated Ganeti cluster.
+// Runs `gnt-ha repair` as a real process, with a simulated Ganeti cluster.
 
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import * as v from 'valibot';
 import { REPAIR_EVENT_SHAPE, REPAIR_SHAPE } from '../src/cli/json-shapes.ts';
 import { assertExit, programCommand, type RunningProgram, startProgram } from './agent-run.ts';
-import { inWorld } from './in-world.ts';
 import { AUTOREPAIR, steps, stepsTakeLong, WEB, withRepairs } from './repair-world.ts';
 import { until } from './until.ts';
 import type { World } from './world.ts';
@@ -150,54 +149,12 @@ describe('the next gnt-ha repair', { concurrency: 2 }, () => {
     });
 });
 
-const FINE = { ...WEB, name: 'fine.lab.test', pnode: 'h1.lab.test', snode: 'h2.lab.test' };
-
-describe('gnt-ha harep', { concurrency: 2 }, () => {
-  withRepairs('submits a repair and prints the table', { instances: [WEB, FINE] }, async (world, luxid) => {
-    stepsTakeLong(luxid);
-    const run = await world.gntHa('harep', '-L');
-    assertExit(run, 0);
-    assert.match(run.stdout, /^Executing repair on web\.lab\.test: job \d+: a failover$/m);
-    assert.match(
-      run.stdout,
-      /\n---------------------\nInstance status count\n---------------------\nHealthy: 1\nPending repair: 1\n$/,
-    );
-  });
-
-  withRepairs('adds the job delay before the repair step, without locks', {}, async (world, luxid) => {
-    await world.gntHa('harep', '--job-delay=2.5', '--reason=night shift');
-    const job = luxid.queue.jobs.find(({ ops }) => ops.some(({ OP_ID }) => OP_ID === 'OP_INSTANCE_FAILOVER'));
-    assert.deepEqual(
-      job?.ops.map(({ OP_ID, duration, no_locks: free }) => [OP_ID, duration, free]),
-      [
-        ['OP_TAGS_SET', undefined, undefined],
-        ['OP_TEST_DELAY', 2.5, true],
-        ['OP_INSTANCE_FAILOVER', undefined, undefined],
-      ],
-    );
-    assert.match(JSON.stringify(job?.ops[2]?.reason), /night shift/);
-  });
-
-  withRepairs('adds no delay with --job-delay=0', {}, async (world, luxid) => {
-    await world.gntHa('harep', '--job-delay=0');
-    const opcodes = luxid.queue.jobs.flatMap(({ ops }) => ops.map(({ OP_ID }) => OP_ID));
-    assert.ok(opcodes.includes('OP_INSTANCE_FAILOVER'));
-    assert.ok(!opcodes.includes('OP_TEST_DELAY'));
-  });
-
-  inWorld('prints help, version and usage errors without Ganeti', { ganeti: 'absent' }, async (world) => {
-    for (const [words, code, printed, reported] of [
-      [['harep', '-h'], 0, /^Usage: gnt-ha harep .*\n[\s\S]*\n {2}-L, --luxi \[socket\]/, /^$/],
-      [['harep', '--dry-run', '--help'], 0, /^Usage: gnt-ha harep /, /^$/],
-      [['help', 'harep'], 0, /^Usage: gnt-ha harep /, /^$/],
-      [['harep', '-V'], 0, /ganeti-ha/, /^$/],
-      [['harep', 'web'], 2, /^$/, /^error: too many arguments/],
-      [['harep', '--bogus'], 2, /^$/, /^error: unknown option '--bogus'/],
-    ] as const) {
-      const run = await world.gntHa(...words);
-      assert.equal(run.code, code);
-      assert.match(run.stdout, printed);
-      assert.match(run.stderr, reported);
-    }
+describe('gnt-ha repair --reason', () => {
+  withRepairs('passes the text on to the job', {}, async (world, luxid) => {
+    await world.gntHa('repair', '--reason=night shift');
+    const failover = luxid.queue.jobs
+      .flatMap(({ ops }) => ops)
+      .find(({ OP_ID }) => OP_ID === 'OP_INSTANCE_FAILOVER');
+    assert.match(JSON.stringify(failover?.reason), /night shift/);
   });
 });

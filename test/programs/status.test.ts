@@ -18,7 +18,7 @@ import { STATUS_SHAPE } from '../src/cli/json-shapes.ts';
 import { assertExit, programCommand, type RunningProgram, startProgram } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import { until } from './until.ts';
-import { fence, monitor, onMaster, watchingMaster } from './watching-master.ts';
+import { fence, monitor, onMaster, setOverrides, watchingMaster } from './watching-master.ts';
 import type { World } from './world.ts';
 
 type Shown = v.InferOutput<typeof STATUS_SHAPE>;
@@ -97,13 +97,13 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
   });
 
   onMaster('exits with 1 during a pause, and prints what caused it', {}, async (world) => {
-    world.put('/var/lib/ganeti/ha_node_role_config', '');
+    setOverrides(world, { 'ganeti-ha-pause-1a2b3c': 'cabling' });
     const { code, shown } = await status(world);
     assert.equal(code, 1);
-    assert.match(shown.problems.join(' '), /^GNH320 Paused by upstream's file.*ha_node_role_config$/);
+    assert.match(shown.problems.join(' '), /^GNH320 Paused \(1a2b3c .*cabling\)/);
     assert.deepEqual(
       shown.pauses?.map(({ id }) => id),
-      ['ha_node_role_config'],
+      ['1a2b3c'],
     );
   });
 

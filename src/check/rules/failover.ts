@@ -80,7 +80,7 @@ function assessIsolation({ isolated }: CheckFacts): Finding {
     ? ok('a node without quorum would fence no other node')
     : warning(
         'a node that loses its network would try to fence the healthy nodes',
-        'To set no-quorum-policy=stop again: gnt-ha cleanup',
+        'To set no-quorum-policy=stop again: gnt-ha resume',
       );
 }
 

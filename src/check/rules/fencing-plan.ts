@@ -158,7 +158,7 @@ function describeMissing({ silenceRemedy }: FencingFacts, name: string, silent: 
       )
     : critical(
         `no other member has a fence device, or a complete level, for ${name}`,
-        'If one is disabled or banned: gnt-ha cleanup. To make one: gnt-ha setup --fence AGENT',
+        'If one is disabled or banned: gnt-ha resume. To make one: gnt-ha setup --fence AGENT',
       );
 }
 

@@ -46,7 +46,7 @@ function findUnmanaged({ placement, snapshot }: CheckFacts): Finding | undefined
   if (instance.blocked)
     return critical(
       `the stop of ${[id, ...nodes].join(' on ')} has failed`,
-      'To try the agent again now: gnt-ha cleanup',
+      'To try the agent again now: gnt-ha resume',
     );
   return critical(`Pacemaker does not manage ${[id, ...nodes].join(' on ')}`, RUN_CLEANUP);
 }
@@ -200,7 +200,7 @@ function assessMaster(facts: CheckFacts): Finding {
 function assessPause(facts: CheckFacts): Finding {
   const { cluster, overrides } = facts.snapshot;
   if (isInMaintenanceMode(cluster))
-    return critical('the cluster is in maintenance mode, so no node is fenced', 'To end it: gnt-ha cleanup');
-  if (overrides.kind === 'unknown') return unknown(overrides.message, 'See: gnt-ha pause --list');
+    return critical('the cluster is in maintenance mode, so no node is fenced', 'To end it: gnt-ha resume');
+  if (overrides.kind === 'unknown') return unknown(overrides.message, 'See: gnt-ha resume --dry-run');
   return selectProblems(facts, hasCode('GNH320'), () => true) ?? ok('no pause, no maintenance mode');
 }

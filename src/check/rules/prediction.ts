@@ -49,7 +49,7 @@ interface NodePrediction {
   readonly blocked: string | undefined;
 }
 
-const SEE_SETTINGS = 'To list manual changes in Pacemaker, run: gnt-ha cleanup --dry-run';
+const SEE_SETTINGS = 'To list manual changes in Pacemaker, run: gnt-ha resume --dry-run';
 
 export function predictFailure(facts: FactsOnMaster, { failed, schedule }: SimulatedFailure): Prediction {
   if (schedule.kind === 'unknown')

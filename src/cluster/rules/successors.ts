@@ -33,7 +33,7 @@ type SsconfFacts = Pick<Ssconf, 'nodeList' | 'masterNode' | 'masterCandidates' |
 const CANDIDATE_RULE = / (?:location-ganeti-master|master-on-candidates)-rule$/;
 
 /** The remedy for failures that Pacemaker remembers, and for all that a person has set to hold it back. */
-export const RUN_CLEANUP = 'Run: gnt-ha cleanup';
+export const RUN_CLEANUP = 'Run: gnt-ha resume';
 
 /** Returns undefined if Pacemaker did not answer, or has no resource for the master role. */
 export function successorsOf(

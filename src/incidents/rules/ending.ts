@@ -23,7 +23,7 @@ export interface IncidentEnding {
 
 type Node = Pick<GanetiNode, 'name' | 'tags' | 'offline' | 'drained'>;
 
-/** `gnt-ha incidents retry`: without its tag, a fault that the node still reports is handled again. */
+/** `gnt-ha readmit --retry`: without its tag, a fault that the node still reports is handled again. */
 export function planRetry({ name, tags, offline }: Node): IncidentEnding | Failure {
   const incidents = readIncidentTags(tags);
   if (incidents.length === 0) return failure(`${name} has no incident to end. See: gnt-ha incidents`);
@@ -42,7 +42,7 @@ export function planRetry({ name, tags, offline }: Node): IncidentEnding | Failu
 }
 
 /**
- * `gnt-ha incidents done`. `answer`: what the scripts of the node say now. Only they can call it repaired: with its fault
+ * `gnt-ha readmit`. `answer`: what the scripts of the node say now. Only they can call it repaired: with its fault
  * it would get instances, and be emptied again. A fault that an administrator has cancelled stays ignored.
  * Scenario: `an-incident-ends-only-when-its-node-no-longer-reports-the-fault`.
  */
@@ -57,7 +57,7 @@ export function planDone(node: Node, answer: ReportedFaults | Failure): Incident
   );
   const fault = answer.reports.find((report) => !ignored.some(({ uuid }) => uuid === report.uuid));
   if (fault !== undefined) {
-    const again = offline ? '' : ` To react to it again: gnt-ha incidents retry ${name}.`;
+    const again = offline ? '' : ` To react to it again: gnt-ha readmit --retry ${name}.`;
     return failure(
       `${name} still reports a fault (${describeFault(fault)}). Repair it first.${again} To ignore it: gnt-ha incidents cancel ${fault.uuid.slice(0, 8)}`,
     );

@@ -162,7 +162,7 @@ function describeTag(
   text: string,
 ): Pick<Incident, 'action' | 'tag' | 'text'> {
   const ended = { action: undefined, tag: tag.tag };
-  const end = `When ${node} is healthy, run: gnt-ha incidents done ${node}`;
+  const end = `When ${node} is healthy, run: gnt-ha readmit ${node}`;
   switch (tag.status) {
     case 'pending':
       return { action: tag.action, tag: formatFinalTag('repairready', tag.uuid), text };
@@ -171,7 +171,7 @@ function describeTag(
     case 'failed':
       return { ...ended, text: `${describeReaction(tag)}. To see why: gnt-ha report --log ${node}. ${end}` };
     case 'canceled': {
-      const again = `To react to it again: gnt-ha incidents retry ${node}`;
+      const again = `To react to it again: gnt-ha readmit --retry ${node}`;
       return { ...ended, text: `the fault is ignored as long as ${node} reports it. ${again}` };
     }
     default:

@@ -57,5 +57,5 @@ export function isObservedHealthy(state: InstanceState['kind'], mirror: Observed
 
 /** Returns the command that ends the copy on this node. */
 export function formatStopCopy(instance: string, node: string): string {
-  return `gnt-ha repair stop-copy ${instance} ${node}`;
+  return `gnt-ha repair --stop-copy ${node} ${instance}`;
 }

@@ -43,7 +43,7 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
   if (ofNodes.length > 0) return ofNodes;
   const paused = situation.conditions.find(({ kind }) => kind === 'pause')?.text;
   const ofCluster = [
-    ...(paused === undefined ? [] : [`Nothing may start: ${paused}. To end a pause: gnt-ha resume --all`]),
+    ...(paused === undefined ? [] : [`Nothing may start: ${paused}. To end a pause: gnt-ha resume`]),
     ...(isQueueDrained ? [describeProblem(describeDrainedQueue())] : []),
     ...listLoweredProtection(snapshot)
       .filter(({ code }) => code === 'GNH415')

@@ -158,7 +158,7 @@ export type OfflineBlocker =
   | 'cooldown'
   | 'candidates';
 
-/** Whether the node is blocked only because other nodes failed at the same time. `gnt-ha release` lifts this. */
+/** Whether the node is blocked only because other nodes failed at the same time. `gnt-ha recover --ignore-limit` lifts this. */
 export function waitsForSlot(rule: string): boolean {
   return rule === 'limit' || rule === 'cooldown' || rule === 'candidates';
 }

@@ -10,7 +10,6 @@ import type { Problem } from '../../ocf/result.ts';
 import { adviseFencingByHand } from '../../pacemaker/fencing.ts';
 import { adviseRecovery, isObserveOnly, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';
 import { activePauses, type Overrides, pauseText } from '../../permissions/rules/overrides.ts';
-import { UPSTREAM_PAUSE_FILE } from '../../permissions/stored-overrides.ts';
 import { findUnmendedFaults } from '../../state/incident-tags.ts';
 import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
 import type { OfflineBlocker, OfflineDecision } from './offline.ts';
@@ -28,18 +27,7 @@ export function listPauses(overrides: Overrides, nowMs: number): readonly Proble
     return [{ code: 'GNH321', text }];
   }
   const active = activePauses(overrides.pauses, nowMs);
-  const own = active.filter(({ id }) => id !== UPSTREAM_PAUSE_FILE);
-  const paused = `Paused (${pauseText(own)}); ${nothing}.`;
-  const ofFiles = active
-    .filter(({ id }) => id === UPSTREAM_PAUSE_FILE)
-    .map(
-      ({ who }): Problem => ({
-        code: 'GNH320',
-        text: `Paused by upstream's file, without an end time; ${nothing}.`,
-        remedy: `To end the pause, run: rm ${who}`,
-      }),
-    );
-  return own.length === 0 ? ofFiles : [{ code: 'GNH320', text: paused }, ...ofFiles];
+  return active.length === 0 ? [] : [{ code: 'GNH320', text: `Paused (${pauseText(active)}); ${nothing}.` }];
 }
 
 export function describeNoSuccessor(successors: Successors): Problem {

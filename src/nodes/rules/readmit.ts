@@ -166,7 +166,7 @@ function ganetiObjections(node: string, { ganeti }: Snapshot): readonly ReadmitO
   if (findUnmendedFaults(entry?.tags).length > 0)
     found.push({
       text: `${node} has reported a fault`,
-      remedy: `When it is repaired: gnt-ha incidents done ${node}`,
+      remedy: `When it is repaired: gnt-ha readmit ${node}`,
     });
   if (nodesBeingMarked(ganeti).includes(node))
     found.push({ text: `a job is about to mark ${node} offline`, remedy: 'See: gnt-job list' });
@@ -190,7 +190,7 @@ function nodeObjections({ node, daemons, confd, primaries }: NodeCheck): readonl
     const where = twice.map((name) => `${name} (its primary is ${primaries.get(name)})`).join(', ');
     found.push({
       text: `${node} runs instances that belong to other nodes: ${where}`,
-      remedy: `Reboot ${node}, or end each second copy: gnt-ha repair stop-copy ${twice[0]} ${node}`,
+      remedy: `Reboot ${node}, or end each second copy: gnt-ha repair --stop-copy ${node} ${twice[0]}`,
     });
   }
   if (!(Math.abs(daemons.clockMs) <= MAX_CLOCK_SKEW_MS)) {

@@ -71,13 +71,7 @@ export function liftedLimitProperty(node: string): string {
   return LIFTED_LIMIT_PREFIX + node;
 }
 
-export function formatOverride(order: {
-  readonly untilMs: number;
-  readonly sinceMs: number;
-  readonly who: string;
-  readonly why: string;
-}): string {
-  const { untilMs, sinceMs, who, why } = order;
+export function formatOverride({ untilMs, sinceMs, who, why }: Override): string {
   return [isoSeconds(untilMs), isoSeconds(sinceMs), who, toAscii(why)].join(' ').trim();
 }
 
@@ -104,7 +98,7 @@ export function parseLiftedLimit(name: string, value: string): LiftedLimit | und
   return { node: name.slice(LIFTED_LIMIT_PREFIX.length), who, untilMs };
 }
 
-interface Override {
+export interface Override {
   readonly untilMs: number;
   readonly sinceMs: number;
   readonly who: string;

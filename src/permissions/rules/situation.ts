@@ -10,7 +10,7 @@ export interface SituationFacts {
   readonly clusterTags: readonly string[];
   /** Milliseconds since the epoch. */
   readonly nowMs: number;
-  /** `no-pacemaker`: this host has none, so Ganeti alone decides. That is the case where cron runs harep. */
+  /** `no-pacemaker`: this host has none, so Ganeti alone decides. `gnt-ha repair` works there, too. */
   readonly cluster?: PacemakerFacts | 'no-pacemaker' | undefined;
   readonly overrides?: Overrides | undefined;
   /** Corosync has `two_node`. Then a node lacks the quorum only while it waits for the other one after its start. */

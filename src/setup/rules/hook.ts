@@ -34,7 +34,7 @@ export function findChangeRefusal(node: string, change: NodeChange, facts: HookF
   if (role === 'candidate' && !hasSuccessorWithout(node, facts))
     return `Not done: only ${node} could take the master role. First make another candidate: gnt-node modify -C yes NODE. ${FORCE}`;
   if (change === 'offline')
-    return `Not done: ${node} is up. If it is offline, a failover starts its instances a second time. To switch it off: gnt-ha maintenance ${node} on. ${FORCE}`;
+    return `Not done: ${node} is up. If it is offline, a failover starts its instances a second time. To switch it off: gnt-ha maintenance ${node}. ${FORCE}`;
   return undefined;
 }
 

@@ -241,7 +241,7 @@ tests:
           - exp_labels: {cluster: c1, node: h3, code: GNH304, reason: too many nodes failed at once, severity: critical}
             exp_annotations:
               summary: "h3 failed, but is not marked offline: too many nodes failed at once"
-              description: "First find out why so many nodes failed. If it is really down, run on the master: gnt-ha release h3"
+              description: "First find out why so many nodes failed. If it is really down, run on the master: gnt-ha recover --ignore-limit h3"
               page: "/usr/share/ganeti-ha/docs/reasons/GNH304.md"
       - alertname: GanetiHaNodeWaits
         eval_time: 5m
@@ -261,7 +261,7 @@ tests:
           - exp_labels: {cluster: c1, severity: warning}
             exp_annotations:
               summary: "c1 has been paused for more than a day"
-              description: "If a node fails, nothing happens. To end the pause: gnt-ha resume --all"
+              description: "If a node fails, nothing happens. To end the pause: gnt-ha resume"
               page: "/usr/share/ganeti-ha/docs/reasons/GNH320.md"
   - name: repairs failed
     interval: 1m

@@ -128,7 +128,7 @@ async function beginActivity(
   const command =
     activity === 'drain'
       ? ['gnt-node', 'modify', '-f', '--drained=yes', source]
-      : ['gnt-ha', 'maintenance', source, 'on'];
+      : ['gnt-ha', 'maintenance', source];
   return { ended: lab.exec(master, command, { check: false, timeoutMs: 240_000 }).catch(() => undefined) };
 }
 
@@ -292,7 +292,7 @@ async function restartDaemons(lab: Lab): Promise<void> {
 async function bringNodesIntoService({ lab, report }: Chaos): Promise<true | NotYet> {
   const hostsOn = await lab.hostsOn();
   // A pause holds back the fencing. It may have been stored by a minority, and come back with it.
-  await lab.exec(await lab.reachableHost(), ['gnt-ha', 'resume', '--all'], { check: false });
+  await lab.exec(await lab.reachableHost(), ['gnt-ha', 'resume', '--yes'], { check: false });
   // A lab host boots in seconds. If it then hears of its own fencing, Pacemaker there stops and stays down.
   if (hostsOn.length < lab.hosts.length && /<fence_event [^>]*status="pending"/.test(await lab.crmMon()))
     return new NotYet('a fencing is under way');
@@ -326,7 +326,7 @@ async function bringNodesIntoService({ lab, report }: Chaos): Promise<true | Not
 
 function findRemedy(host: string, role: string, isInMaintenance: boolean): readonly string[] | undefined {
   if (role === 'offline') return ['gnt-ha', 'readmit', host];
-  if (isInMaintenance) return ['gnt-ha', 'maintenance', host, 'off'];
+  if (isInMaintenance) return ['gnt-ha', 'readmit', host];
   if (role === 'drained') return ['gnt-node', 'modify', '-f', '--drained=no', host];
   return role === 'regular' ? ['gnt-node', 'modify', '-f', '--master-candidate=yes', host] : undefined;
 }

@@ -185,7 +185,7 @@ export const FAULTS: readonly Fault[] = [
       const { stdout } = await lab.exec('h2', 'gnt-ha status', { check: false });
       assert.match(stdout, /GNH381 Pacemaker no longer monitors ganeti-node on h1/);
     },
-    mend: `kill -CONT ${MAINTD_PID}; gnt-ha resume --all; pcs resource cleanup; ${SETTLE}`,
+    mend: `kill -CONT ${MAINTD_PID}; gnt-ha resume --yes; pcs resource cleanup; ${SETTLE}`,
   },
   {
     id: 'constraints',
@@ -222,7 +222,7 @@ export const FAULTS: readonly Fault[] = [
     id: 'pause',
     status: 'critical',
     make: 'gnt-ha pause --reason drill',
-    mend: 'gnt-ha resume --all',
+    mend: 'gnt-ha resume --yes',
   },
   {
     id: 'job-queue',
@@ -382,8 +382,8 @@ export const FAULTS: readonly Fault[] = [
   {
     id: 'maintenance',
     status: 'warning',
-    make: 'gnt-ha maintenance h2 on',
-    mend: 'gnt-ha maintenance h2 off',
+    make: 'gnt-ha maintenance h2',
+    mend: 'gnt-ha readmit h2',
   },
   {
     id: 'quorum',

@@ -80,7 +80,7 @@ drill('a guest does not fail over if one of its two disks was written alone', as
   await lab.exec(secondary, ['drbdsetup', 'disconnect', local ?? '', remote ?? '', '--force']);
   await Promise.all([waitUntilWritesAlone(scene), waitForDrbd(lab, primary, /cs:Connected/)]);
   await lab.kill(primary);
-  await runOnMaster(lab, 'gnt-ha', 'resume', '--all');
+  await runOnMaster(lab, 'gnt-ha', 'resume', '--yes');
   await assertWaitsForPrimary(scene, RegExp(OLD_COPY));
   return { fenced: [primary], offlined: [primary], isLabSpent: true };
 });

@@ -42,7 +42,7 @@ drill('a primary that has written alone during a pause is not failed over', asyn
   await cutCorosync(lab, primary);
   await cutMirrors(lab, primary);
   await waitUntilWritesAlone(scene);
-  await runOnMaster(lab, 'gnt-ha', 'resume', '--all');
+  await runOnMaster(lab, 'gnt-ha', 'resume', '--yes');
   await assertWaitsForPrimary(scene, /may lack the writes since \d/);
   return { fenced: [primary], offlined: [primary] };
 });
@@ -139,7 +139,7 @@ async function losePrimaryWithOldCopy(lab: Lab, data: string): Promise<void> {
   await lab.exec(master, ['gnt-ha', 'pause', '--for', '10m', '--reason', 'a drill']);
   await bootAndWait(lab, secondary);
   await lab.kill(primary);
-  await lab.exec(master, ['gnt-ha', 'resume', '--all']);
+  await lab.exec(master, ['gnt-ha', 'resume', '--yes']);
   await waitForStatus(lab, RegExp(`GNH434 .*${OLD_COPY}.*--accept-old-copy`));
   assert.deepEqual(runsOn(lab, 'db'), []);
   assert.equal((await instances(lab)).get('db')?.host, primary);

@@ -152,7 +152,7 @@ drill('a mirror that a dead migration has left with two primary ends is cleaned 
   await killJobs(lab, master);
   await killQemu(lab, secondary, 'db');
   await waitForStatus(lab, /both ends of its mirror are primary/);
-  await runOnMaster(lab, 'gnt-ha', 'resume', '--all');
+  await runOnMaster(lab, 'gnt-ha', 'resume', '--yes');
   await waitForDrbd(lab, primary, IN_SYNC, 120_000);
   assertNeverRestarted(client, 'db');
   return {};

@@ -42,7 +42,7 @@ drill(
     await killQemu(lab, master, 'shop');
     await lab.exec(master, 'sleep 15; gnt-instance startup shop', SLOW);
     await client.waitUntilHeard('shop', { on: master });
-    await lab.exec(master, 'gnt-ha resume --all');
+    await lab.exec(master, 'gnt-ha resume --yes');
     await bootAndWait(lab, third);
     return {};
   },
@@ -97,7 +97,7 @@ drill(
     await lab.exec(master, 'gnt-instance startup --dry-run --reason=ha-force shop');
     await lab.exec(master, 'ganeti-watcher --wait-children', { check: false, timeoutMs: 90_000 });
     assert.deepEqual(await qemuStates(lab, 'shop'), { [second]: 'running' });
-    await lab.exec(master, 'gnt-ha resume --all');
+    await lab.exec(master, 'gnt-ha resume --yes');
     await waitUntilSettled(lab, client, ['shop']);
     assertNeverAway(client, 'shop');
     return {};

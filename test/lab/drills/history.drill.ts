@@ -63,9 +63,9 @@ drill(
     for (const name of ['db', 'shop']) await tellQemu(lab, third, name, 'cont');
     await Promise.all(['db', 'shop'].map((name) => client.waitUntilHeard(name)));
 
-    await run(`gnt-ha maintenance ${third} on`);
+    await run(`gnt-ha maintenance ${third}`);
     await client.waitUntilHeard('db', { on: second });
-    await run(`gnt-ha maintenance ${third} off`);
+    await run(`gnt-ha readmit ${third}`);
     await waitForEvents(lab, mark, /"woken"/, 4);
 
     await run(`gnt-node modify --drained=yes ${third}`);

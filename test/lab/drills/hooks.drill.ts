@@ -70,7 +70,7 @@ test('a rehearsal fences a node and brings it back, and no hook starts the binar
   assert.match(await run('cat /var/lib/ganeti-ha/rehearsals.log'), /^mark offline +\d+\.\d s$/m);
   await run('test ! -e /root/hook-asked');
   assert.match(await run('gnt-ha report --log h2'), /"rehearse" by alice@h1/);
-  await run('gnt-ha incidents done h2');
+  await run('gnt-ha readmit h2');
   await waitUntilHealthy(lab);
 });
 

@@ -46,7 +46,7 @@ drill(
     await waitForHold(lab, master, third, 'pause');
     await lab.heal(third);
     await waitUntilHealthy(lab);
-    await lab.exec(master, 'gnt-ha resume');
+    await lab.exec(master, 'gnt-ha resume --yes');
     await client.waitUntilHeard('shop', { on: third });
     assertNeverRestarted(client, 'shop');
     return {};
@@ -143,7 +143,7 @@ drill(
     await assertPartIsNamed(lab, last, master);
 
     await lab.exec(master, 'ip link set guest0 up');
-    await lab.exec(last, ['gnt-ha', 'incidents', 'done', master], { timeoutMs: 180_000 });
+    await lab.exec(last, ['gnt-ha', 'readmit', master], { timeoutMs: 180_000 });
     await readmit(lab);
     return { emptied: [master], isLabSpent: true };
   },

@@ -56,7 +56,7 @@ drill('a node repairs itself once when it reports live-repair', async ({ lab }) 
 
 /** One command ends the incident and uses the node again, but only when the node no longer reports its fault. */
 async function endIncident(lab: Lab, master: string, host: string): Promise<void> {
-  const done = ['gnt-ha', 'incidents', 'done', host];
+  const done = ['gnt-ha', 'readmit', host];
   const early = await lab.exec(master, done, { check: false, timeoutMs: 120_000 });
   assert.match(early.stderr, /^Nothing was done\. \S+ still reports a fault/);
   assert.equal((await tagsOf(lab, master, host)).length, 1);

@@ -79,7 +79,7 @@ drill(
     await killJobs(lab, master);
     await waitForArrival(scene, third, second);
     await lab.kill(third);
-    await lab.exec(master, ['gnt-ha', 'resume', '--all']);
+    await lab.exec(master, ['gnt-ha', 'resume', '--yes']);
     const expected = await recover(scene, third);
     assertNeverAway(client, 'shop');
     await waitForStatus(lab, /GNH436 .*gnt-instance reboot shop/);

@@ -66,7 +66,7 @@ drill(
     await Promise.all(lab.hosts.map((host) => lab.shutdown(host)));
     await Promise.all(lab.hosts.map((host) => lab.boot(host)));
     await waitUntilHealthy(lab, 180_000);
-    await run(await masterOf(lab), 'gnt-ha resume && gnt-instance startup --all --force-multiple');
+    await run(await masterOf(lab), 'gnt-ha resume --yes && gnt-instance startup --all --force-multiple');
     await client.waitUntilHeard('shop');
     return {};
   },

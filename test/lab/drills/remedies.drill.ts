@@ -28,7 +28,7 @@ step(
   async () => {
     await onMaster('gnt-cluster add-tags ocf:ganeti-master:mode:full ocf:ganeti-node:mode:full');
     // Ganeti makes its backup while all daemons are stopped.
-    await onMaster(`printf '#!/bin/sh\\nsleep 30; gnt-ha pause --list >/root/pauses\\nexec /bin/tar "$@"\\n' >/usr/local/bin/tar
+    await onMaster(`printf '#!/bin/sh\\nsleep 30; gnt-ha resume --dry-run >/root/pauses\\nexec /bin/tar "$@"\\n' >/usr/local/bin/tar
     chmod +x /usr/local/bin/tar`);
     const upgrade =
       'PATH=/usr/local/bin:$PATH gnt-cluster upgrade --to "$(basename "$(readlink /etc/ganeti/lib)")"';
@@ -40,27 +40,23 @@ step(
   },
 );
 
-step('gnt-ha cleanup ends a ban, a standby and the maintenance mode, but only with consent', async () => {
+step('gnt-ha resume ends a ban, a standby and the maintenance mode, but only with consent', async () => {
   await onMaster(
     'crm_resource --ban --resource ganeti-master --node h2 && crm_standby --node h3 --update on',
   );
-  assert.match(
-    await onMaster('gnt-ha switchover', 1),
-    /No other node can take the role.*Run: gnt-ha cleanup/,
-  );
+  assert.match(await onMaster('gnt-ha switchover', 1), /No other node can take the role.*Run: gnt-ha resume/);
   await onMaster('crm_resource --wait && gnt-ha pause --maintenance-mode');
-  assert.equal((await onMaster('gnt-ha cleanup </dev/null')).match(/^This stays/gm)?.length, 3);
-  assert.equal((await run(lab, 'h2', 'gnt-ha cleanup --yes')).match(/^Ended/gm)?.length, 3);
-  await onMaster('gnt-ha resume');
+  assert.equal((await onMaster('gnt-ha resume </dev/null')).match(/^Kept/gm)?.length, 3);
+  assert.equal((await run(lab, 'h2', 'gnt-ha resume --yes')).match(/^Ended/gm)?.length, 3);
   await waitForHealth(lab, lab.hosts);
 });
 
-step('a switchover that fails says so, and gnt-ha cleanup lets that node try again', async (t) => {
+step('a switchover that fails says so, and gnt-ha resume lets that node try again', async (t) => {
   const simulation = '/etc/ganeti-ha/simulate.d/ganeti-master.start-fails';
   await run(lab, 'h2', `touch ${simulation}`);
   assert.match(await onMaster('gnt-ha switchover h2', 1), /has not moved to h2\.lab\.test \(failed there/);
   await run(lab, 'h2', `rm ${simulation}`);
-  t.diagnostic(await run(lab, 'h3', 'gnt-ha cleanup'));
+  t.diagnostic(await run(lab, 'h3', 'gnt-ha resume'));
   // Pacemaker deletes the failed start, and probes that node, after the command has ended.
   const hasSuccessors = async (): Promise<true | NotYet> => {
     const { successors } = await readStatus(lab, await masterOf(lab));

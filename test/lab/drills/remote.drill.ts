@@ -101,12 +101,12 @@ async function makeCandidate(lab: Lab): Promise<void> {
 
 /** Pacemaker 2.1.5 fences a connected node when its daemon stops, as it does in each reboot. */
 async function maintain(lab: Lab): Promise<void> {
-  assert.match(await run(lab, 'h1', 'gnt-ha maintenance h4 on'), /You may switch it off/);
+  assert.match(await run(lab, 'h1', 'gnt-ha maintenance h4'), /You may switch it off/);
   await run(lab, 'h4', 'systemctl stop pacemaker_remote');
   assert.match(await findingOf(lab, 'failover'), /"warning".*Pacemaker does not run on h4/);
-  assert.match(await run(lab, 'h1', 'gnt-ha maintenance --dry-run h4 off'), /waiting: pacemaker_remote/);
+  assert.match(await run(lab, 'h1', 'gnt-ha readmit --dry-run h4'), /waiting: pacemaker_remote/);
   await run(lab, 'h4', 'systemctl start pacemaker_remote');
-  assert.match(await run(lab, 'h1', 'gnt-ha maintenance h4 off'), /in service again/);
+  assert.match(await run(lab, 'h1', 'gnt-ha readmit h4'), /in service again/);
   await waitUntilReady(lab);
   assert.deepEqual(await lab.hostsOn(), lab.hosts);
 }

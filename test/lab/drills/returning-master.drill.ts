@@ -54,7 +54,7 @@ drill('an old master with stale files is updated and can take the role again', a
 
   const bootMark = markNow(lab);
   await bootAndWait(lab, old);
-  await lab.exec(master, ['gnt-ha', 'resume', '--all']);
+  await lab.exec(master, ['gnt-ha', 'resume', '--yes']);
   await waitUntilHealed(lab, bootMark, old, master);
   await checkInvariants(lab, bootMark);
   await lab.waitFor('no rapi on the old master', async () => !(await hasRapi(lab, old)), 20_000);

@@ -53,7 +53,7 @@ test('without fencing, a second copy on a node that returns is the first problem
     await lab.heal(third);
     const status = await waitForStatus(lab, /GNH430/, 30_000);
     const [, first = ''] = /^problems:?\n(.*)$/m.exec(status) ?? [];
-    const command = `gnt-ha repair stop-copy ${fullName('shop')} ${fullName(third)}`;
+    const command = `gnt-ha repair --stop-copy ${fullName(third)} ${fullName('shop')}`;
     assert.ok(first.includes('GNH430') && first.includes(command), status);
     assert.ok(
       (client.verdict().guests.get('shop')?.twoWritersSeconds ?? 0) > 0,

@@ -102,7 +102,7 @@ step('a newer ganeti-ha is installed on one node after the other, and its daemon
 step('Ganeti, Corosync and Pacemaker are installed again on one node after the other', async () => {
   await onMaster('gnt-ha pause');
   await install(...DEBIANS);
-  await onMaster('gnt-ha resume');
+  await onMaster('gnt-ha resume --yes');
 });
 
 step('the cluster is stopped on all nodes at once, as documented', async () => {
@@ -115,7 +115,7 @@ step('the cluster is stopped on all nodes at once, as documented', async () => {
   await runOnAll('systemctl start corosync pacemaker');
   const isWhole = async () => (await lab.membersOnline()).length === lab.hosts.length;
   await lab.waitFor('all nodes online', isWhole, 90_000, 1_000);
-  await run(master, 'gnt-ha cleanup --yes && gnt-ha resume');
+  await run(master, 'gnt-ha resume --yes');
   await settle();
   assert.equal(await masterOf(lab), master);
 });

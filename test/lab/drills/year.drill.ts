@@ -96,7 +96,7 @@ step('gnt-ha switchover moves the master role to the new machine', async () => {
 });
 
 step('gnt-node remove takes the first master out of Pacemaker, and out of the file of setup', async () => {
-  await run(lab, 'h3', 'gnt-ha maintenance h1 on');
+  await run(lab, 'h3', 'gnt-ha maintenance h1');
   await changeNodes(lab, 'h3', 'gnt-node remove h1');
   await run(lab, 'h1', '! pidof corosync pacemakerd');
   await run(lab, 'h2', `! cibadmin --query --scope configuration | cat - ${SETUP_FILE} | grep -w h1`);

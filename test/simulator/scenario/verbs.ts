@@ -6,7 +6,6 @@ import type { SimGaneti } from '../ganeti/administrator.ts';
 import { RAPI_BOUND } from '../ganeti/daemons.ts';
 import { BROKEN_MAINTD } from '../ganeti/ganeti.ts';
 import { DIAGNOSE_DIR } from '../ganeti/ports.ts';
-import { DATA_DIR } from '../ganeti/state.ts';
 import type { SimHost } from '../world/world.ts';
 import {
   checkName,
@@ -228,8 +227,6 @@ function resourceOf(name: string | undefined): 'ganeti-node' | 'ganeti-master' {
   return name;
 }
 
-const PAUSE_FILE = `${DATA_DIR}/ha_node_role_config`;
-
 /** Commands for Ganeti, its daemons and its files. */
 const ganetiVerbs: Verbs = {
   'master-failover': {
@@ -300,14 +297,6 @@ const ganetiVerbs: Verbs = {
     description: 'this ssconf file is removed',
     act: ({ world, ganeti }, [name, key = '']) => ganeti.removeSsconf(hostOf(world, name).name, key),
   },
-  'put-pause-file': forEachHost(
-    'HOST…',
-    "creates ha_node_role_config in Ganeti's data folder, which is a pause",
-    (_, { disk }) => disk.put(PAUSE_FILE, ''),
-  ),
-  'remove-pause-file': forEachHost('HOST…', 'the file is removed', (_, { disk }) => {
-    disk.remove(PAUSE_FILE);
-  }),
   'ignore-powercycle': forEachHost(
     'HOST…',
     'its noded accepts a power cycle, but the host does not reboot',

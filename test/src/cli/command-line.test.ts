@@ -1,9 +1,7 @@
-// How `gnt-ha` reads its command line: usage errors, durations, timestamps, and the options of harep.
+// How `gnt-ha` reads its command line: usage errors, durations, and timestamps.
 
 import assert from 'node:assert/strict';
-import { after, describe, it, test } from 'node:test';
-import { CommanderError } from 'commander';
-import { harepCommand } from '../../../src/cli/harep.ts';
+import { after, test } from 'node:test';
 import { runCommandLine, SUBCOMMANDS } from '../../../src/cli/main.ts';
 import { exitCodeAfter } from '../../../src/cli/setup-run.ts';
 import { parseDuration, parseTimestamp } from '../../../src/cli/shared.ts';
@@ -14,7 +12,7 @@ after(() => machine.close());
 
 test('status rejects an unknown output format and prints no status', async () => {
   const answer = await runCommandLine(machine.env, ['status', '--output', 'jason']);
-  assert.deepEqual([answer.code, answer.stdout], [64, '']);
+  assert.deepEqual([answer.code, answer.stdout], [2, '']);
   assert.match(answer.stderr, /'jason' is invalid\. Allowed choices are text, json/);
 });
 
@@ -40,14 +38,18 @@ test('--help has one short line for each command, and its own help has an exampl
   }
 });
 
-test('a wrong command line exits with 64, or with 2 for repair and harep', async () => {
+test('a wrong command line exits with 2', async () => {
   for (const [words, code] of [
-    ['status --bogus', 64],
-    ['bogus', 64],
+    ['status --bogus', 2],
+    ['bogus', 2],
     ['repair --bogus', 2],
     ['repair status --bogus', 2],
     ['repair --output jason', 2],
-    ['harep --bogus', 2],
+    ['maintenance h1 off', 2],
+    ['maintenance --rolling', 2],
+    ['recover --ignore-limit --yes h1', 2],
+    ['repair --stop-copy h1', 2],
+    ['pause --for 25h', 2],
   ] as const) {
     const answer = await runCommandLine(machine.env, words.split(' '));
     assert.deepEqual([words, answer.code, answer.stdout], [words, code, '']);
@@ -74,10 +76,10 @@ test('error messages contain no control characters from the command line', async
   assert.doesNotMatch(answer.stderr + answer.stdout, /[\x1b\x07]/);
 });
 
-test('a duration consists of days, hours and minutes, in this order', () => {
+test('a duration consists of days, hours, minutes and seconds, in this order', () => {
   assert.deepEqual(
-    ['90m', '2h', '1h30m', '1d'].map(parseDuration),
-    [5_400_000, 7_200_000, 5_400_000, 86_400_000],
+    ['30s', '90m', '2h', '1h30m', '1d'].map(parseDuration),
+    [30_000, 5_400_000, 7_200_000, 5_400_000, 86_400_000],
   );
 });
 
@@ -94,39 +96,3 @@ test('a timestamp has a time zone', () => {
 for (const text of ['2030-01-31T12:00', '12:00', 'tomorrow', '2030-13-31T12:00Z', '2030-01-31']) {
   test(`"${text}" is not a valid timestamp`, () => assert.equal(parseTimestamp(text), undefined));
 }
-
-/** Command lines as in a cron line for harep, and the options in them. */
-const ACCEPTED: readonly (readonly [words: string, options: object])[] = [
-  ['', {}],
-  ['-L', { luxi: true }],
-  ['--luxi --dry-run', { luxi: true, dryRun: true }],
-  ['-L/run/x', { luxi: '/run/x' }],
-  ['--luxi=/run/x', { luxi: '/run/x' }],
-  ['--job-delay=2.5', { jobDelay: 2.5 }],
-  ['--job-delay 3', { jobDelay: 3 }],
-  ['--job-delay=0', { jobDelay: 0 }],
-  ['--job-delay=-1', { jobDelay: 0 }],
-  ['--reason=a=b', { reason: 'a=b' }],
-];
-
-function parse(words: string): object {
-  const command = harepCommand
-    .describe()
-    .exitOverride()
-    .configureOutput({ writeErr: () => {} });
-  command.action(() => {});
-  command.parse(words === '' ? [] : words.split(' '), { from: 'user' });
-  return command.opts();
-}
-
-describe('the command line of harep', () => {
-  for (const [words, options] of ACCEPTED)
-    it(`accepts "${words}"`, () => {
-      assert.deepEqual(parse(words), { jobDelay: 10, ...options });
-    });
-
-  for (const words of ['foo', '--bogus', '--job-delay=x', '--job-delay', '--job-delay=', '--reason'])
-    it(`rejects "${words}"`, () => {
-      assert.throws(() => parse(words), CommanderError);
-    });
-});

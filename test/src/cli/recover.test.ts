@@ -97,7 +97,7 @@ describe('gnt-ha recover refuses', () => {
 
   it('a node that the offline limit would keep online, and names the command that lifts it', async () => {
     const cluster = await afterLoss(powerOff, { tags: [...CLUSTER.tags, 'ocf:node-offline:max:0'] });
-    await assertRefused(cluster, /gnt-ha release h3.lab.test/);
+    await assertRefused(cluster, /gnt-ha recover --ignore-limit h3.lab.test/);
   });
 
   it('while repairs are switched off', async () => {
@@ -115,7 +115,7 @@ describe('gnt-ha recover', () => {
   it('changes nothing with --dry-run', async () => {
     const cluster = await afterLoss(powerOff);
     const { code, text } = await recover(cluster, { words: ['--dry-run', 'h3'] });
-    assert.match(text, /Nothing speaks against the recovery of h3.lab.test/);
+    assert.match(text, /h3.lab.test can be recovered/);
     assert.deepEqual([code, count(cluster, 'confirmed by an administrator')], [0, 0]);
   });
 
@@ -143,7 +143,7 @@ describe('gnt-ha recover', () => {
     const cluster = await afterLoss(powerOff);
     forget(cluster);
     const { code, text } = await recover(cluster);
-    assert.deepEqual([code, text], [0, 'h3 counts as fenced, by your word.\n']);
+    assert.deepEqual([code, text], [0, 'h3 now counts as fenced.\n']);
   });
 
   it('does not call it a success on a node that cannot see the instances', async () => {
@@ -153,7 +153,7 @@ describe('gnt-ha recover', () => {
       text,
       /h3.lab.test is offline in Ganeti.\nTo see the instances come back, run on h1.lab.test/,
     );
-    assert.equal(code, 3);
+    assert.equal(code, 1);
   });
 
   it('can be killed at any moment, and the same command then starts the guest once', async () => {

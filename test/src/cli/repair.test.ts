@@ -1,9 +1,8 @@
-// What `gnt-ha repair` and `gnt-ha harep` print.
+// What `gnt-ha repair` prints.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import * as v from 'valibot';
-import { harepTable, notRepairedText } from '../../../src/cli/harep.ts';
 import { type RepairView, repairStatusText, repairView } from '../../../src/cli/repair-view.ts';
 import { eventJson, eventText } from '../../../src/cli/texts.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
@@ -121,7 +120,7 @@ describe('what the nodes say about an instance', () => {
 
   it('is not hidden by a suspension', () => {
     const text = repairStatusText(view([{ ...online, observed: twice, tags: [`${P}suspend`] }]));
-    assert.match(text, /^ {4}it runs twice\..* gnt-ha repair stop-copy web1 h1\.lab\.test$/m);
+    assert.match(text, /^ {4}it runs twice\..* gnt-ha repair --stop-copy h1\.lab\.test web1$/m);
   });
 });
 
@@ -205,70 +204,4 @@ describe('the output during a repair round', () => {
       assert.deepEqual([read.event, read.atMs], [event.kind, NOW_MS]);
     });
   }
-});
-
-const HEALTHY = { primary: 'h3.lab.test' };
-const ALLOWED = { clusterTags: [`${P}failover`] };
-
-/** Returns the lines of the table below its title. */
-function counted(...given: Parameters<typeof facts>): readonly string[] {
-  const [, title, , ...rows] = harepTable(planned(facts(...given))).split('\n');
-  assert.equal(title, 'Instance status count');
-  return rows.slice(0, -1);
-}
-
-function record(words: string): string {
-  return `${P}${words.replace('ID', `id-1:${SINCE}`)}`;
-}
-
-describe("harep's table", () => {
-  it('has no line for a state without instances', () => {
-    assert.deepEqual(counted([]), []);
-  });
-
-  it('counts an instance as "Needs repair" if its repair is not allowed, blocked or suspended', () => {
-    const { nodes } = withNode(facts([]), 'h1.lab.test', { state: 'unknown' });
-    assert.deepEqual(counted([{}]), ['Needs repair: 1']);
-    assert.deepEqual(counted([{ tags: [`${P}fix-storage`] }]), ['Needs repair: 1']);
-    assert.deepEqual(counted([{}], { ...ALLOWED, nodes }), ['Needs repair: 1']);
-    assert.deepEqual(counted([{ tags: [`${P}suspend`] }], ALLOWED), ['Needs repair: 1']);
-  });
-
-  it('counts a repair that has just ended by its result', () => {
-    const pending = record('pending:failover:ID:17');
-    const repaired = { ...HEALTHY, tags: [pending] };
-    assert.deepEqual(counted([repaired], { jobs: [job(17, { status: 'success' })] }), ['Healthy: 1']);
-    const failed = { tags: [record('pending:failover:ID:15+16+17')] };
-    const jobs = [15, 16, 17].map((id) => job(id, { status: 'failed', endedMs: id * 60_000 }));
-    assert.deepEqual(counted([failed], { jobs }), ['Failure: 1']);
-    assert.deepEqual(counted([{ tags: [pending] }], { jobs: [job(17, { status: 'unfinished' })] }), [
-      'Pending repair: 1',
-    ]);
-  });
-
-  it('is sorted alphabetically, as in harep', () => {
-    const instances = [
-      { name: 'a.lab.test' },
-      { name: 'b.lab.test', tags: [record('result:failover:ID:failure:17')] },
-      { name: 'c.lab.test', tags: [`${P}fix-storage`] },
-      { ...HEALTHY, name: 'd.lab.test' },
-    ];
-    assert.deepEqual(counted(instances, ALLOWED), [
-      'Failure: 1',
-      'Healthy: 1',
-      'Needs repair: 1',
-      'Pending repair: 1',
-    ]);
-  });
-});
-
-describe("harep's message about instances that it does not repair", () => {
-  it('has the name and the reason', () => {
-    const text = notRepairedText(planned(facts([{}])));
-    assert.match(text, /^Not repairing web1: its primary node h1\.lab\.test is offline/);
-  });
-
-  it('is empty if all instances are healthy or will be repaired', () => {
-    assert.equal(notRepairedText(planned(facts([{}, { ...HEALTHY, name: 'b' }], ALLOWED))), '');
-  });
 });

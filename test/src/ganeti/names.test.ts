@@ -61,14 +61,14 @@ describe('two Pacemaker entries for one node whose id has changed', () => {
       assert.deepEqual(found, {
         kind: 'ambiguous',
         text: `several Pacemaker nodes could be h3.example.com: ${name === 'h3.example.com' ? `${name} (id 33), h3 (id 3)` : `h3 (id 3), ${name} (id 33)`}`,
-        remedy: 'Remove the old entry: gnt-ha cleanup',
+        remedy: 'Remove the old entry: gnt-ha resume',
       });
     });
 
   it('both offline: the remedy is the same, because corosync.conf tells which entry is old', () => {
     const found = match([entry('h3', '3', false), entry('h3', '33', false)], ['h3'], 'h3');
     assert.partialDeepStrictEqual(found, {
-      remedy: 'Remove the old entry: gnt-ha cleanup',
+      remedy: 'Remove the old entry: gnt-ha resume',
     });
   });
 

@@ -47,7 +47,7 @@ it('a handler that throws returns 1 with a reason, and the error is in the log',
 it('the reason of an internal error ends with the cleanup command, also for a clone instance', async () => {
   const vars = { OCF_RESOURCE_INSTANCE: 'ganeti-node:1' };
   const answer = await run(() => Promise.reject(new Error('x'.repeat(200))), ['monitor'], vars);
-  assert.match(answer.stderr, /\.\.\. See the log, then run: gnt-ha cleanup\n$/);
+  assert.match(answer.stderr, /\.\.\. See the log, then run: gnt-ha resume\n$/);
 });
 
 it('a stop that throws is repeated without simulations, then gives up the role and succeeds', async () => {

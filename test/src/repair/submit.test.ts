@@ -46,7 +46,7 @@ async function submitted(
     });
   };
   const plan = planned(facts, planAhead);
-  const options = { reason: undefined, delaySeconds: 0, failing: new Map(), isFollowed };
+  const options = { reason: undefined, failing: new Map(), isFollowed };
   await submitPlan(call, { facts, plan, tagging: new Set() }, options);
   return sent;
 }
@@ -236,7 +236,6 @@ const CONTEXT = {
   nowMs: 1,
   iallocator: 'hail',
   because: 'its node is dead',
-  delaySeconds: 0,
   limits: { cluster: 8, node: 2 },
 };
 const DRBD = { template: 'drbd', secondary: 'h3.lab.test' } as const;
@@ -245,15 +244,14 @@ function ops(
   step: StepKind,
   given: Partial<RepairInstance> = {},
   type: RepairType = 'failover',
-  rest: { start?: boolean; target?: string; delaySeconds?: number } = {},
+  rest: { start?: boolean; target?: string } = {},
 ): readonly Readonly<Record<string, unknown>>[] {
   const pending = { type, id: 'x', since: 1, jobs: [], tag: 'p' };
-  const { start = false, target, delaySeconds = 0 } = rest;
+  const { start = false, target } = rest;
   // Instances migrate from the drained h2.
   const web1 = instance('web1', step === 'migrate' ? { primary: 'h2.lab.test', ...given } : given);
   return buildStepOpcodes({ kind: 'repair', step, pending, start, target }, web1, {
     ...CONTEXT,
-    delaySeconds,
   });
 }
 
@@ -274,9 +272,9 @@ describe('a repair step', () => {
     const stepOf = (opcodes: readonly unknown[]) =>
       toRepairJob({ ...TAG_JOB, tagsOnly: false, opcodes: opcodes.map(String) }).step;
     for (const step of ['replace-secondary', 'migrate', 'failover', 'move', 'reinstall', 'start'] as const)
-      for (const delaySeconds of [0, 60]) {
-        const made = ops(step, {}, 'reinstall', { start: true, target: 'h3.lab.test', delaySeconds });
-        assert.equal(stepOf(ids(made)), step);
+      for (const before of [[], ['OP_TEST_DELAY']]) {
+        const made = ops(step, {}, 'reinstall', { start: true, target: 'h3.lab.test' });
+        assert.equal(stepOf([...before, ...ids(made)]), step);
       }
     assert.equal(stepOf(['OP_TEST_DELAY']), undefined);
   });
@@ -306,13 +304,5 @@ describe('a repair step', () => {
     const [op] = ops('move', { template: 'file' }, 'failover', { target: 'h3.lab.test' });
     assert.deepEqual([op?.OP_ID, op?.target_node], ['OP_INSTANCE_MOVE', 'h3.lab.test']);
     assert.throws(() => ops('move', { template: 'file' }), /Nothing was sent to Ganeti/);
-  });
-
-  it('starts with a delay without locks if one is requested, as in harep', () => {
-    const [first, second] = ops('failover', {}, 'failover', { delaySeconds: 10 });
-    assert.deepEqual(
-      [first?.OP_ID, first?.duration, first?.no_locks, second?.OP_ID],
-      ['OP_TEST_DELAY', 10, true, 'OP_INSTANCE_FAILOVER'],
-    );
   });
 });

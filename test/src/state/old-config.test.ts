@@ -1,4 +1,4 @@
-// For how long `gnt-ha cleanup --accept-old-config` counts.
+// For how long `gnt-ha resume --accept-old-config` counts.
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';

@@ -49,7 +49,7 @@ describe('the nodes to which the master role can move', () => {
     it(`are none if one is banned and the other ${title}`, async () => {
       assert.deepEqual(await targets(BANNED, h3, candidates), [
         `no node (h2 banned by cli-ban-ganeti-master-on-h2; ${why})`,
-        'Run: gnt-ha cleanup',
+        'Run: gnt-ha resume',
       ]);
     });
 
@@ -60,7 +60,7 @@ describe('the nodes to which the master role can move', () => {
     );
     assert.deepEqual(await targets(failed, { online: false }), [
       'no node (h2 failed there 3 times; h3 down)',
-      'Run: gnt-ha cleanup',
+      'Run: gnt-ha resume',
     ]);
     const never = failed.replace('threshold="3"', 'threshold="0"');
     assert.deepEqual(await targets(never), ['h2, h3', null], 'a threshold of 0 moves nothing away');
@@ -71,7 +71,7 @@ describe('the nodes to which the master role can move', () => {
       'ocf:ganeti:ganeti-master"',
       'ocf:ganeti:ganeti-master" target_role="Stopped"',
     );
-    assert.deepEqual(await targets(disabled), ['no node (the role is disabled)', 'Run: gnt-ha cleanup']);
+    assert.deepEqual(await targets(disabled), ['no node (the role is disabled)', 'Run: gnt-ha resume']);
   });
 
   it('are none while the node of the role is in maintenance mode, and the remedy ends that mode', async () => {
@@ -81,9 +81,9 @@ describe('the nodes to which the master role can move', () => {
     );
     assert.deepEqual(await targets(unmanaged, { maintenance: true }), [
       "no node (h3 is in Pacemaker's maintenance mode)",
-      'Run: gnt-ha cleanup',
+      'Run: gnt-ha resume',
     ]);
-    assert.equal((await targets(unmanaged))?.[1], 'Run: gnt-ha cleanup');
+    assert.equal((await targets(unmanaged))?.[1], 'Run: gnt-ha resume');
   });
 
   it('are unknown if Pacemaker does not manage the role or does not answer', async () => {

@@ -1,4 +1,4 @@
-// What `gnt-ha incidents done` changes, and when it refuses.
+// What `gnt-ha readmit` changes, and when it refuses.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';

@@ -11,11 +11,11 @@ const TWICE: CopyFacts = {
   offline: new Set(['h2']),
 };
 
-describe('gnt-ha repair stop-copy', () => {
+describe('gnt-ha repair --stop-copy', () => {
   const cases: readonly (readonly [string, Partial<CopyFacts>, node: string, expected: RegExp])[] = [
     ['ends the copy on an offline node', {}, 'h2', /^done$/],
     ['ends the copy on the primary node if the other node is online', { offline: new Set() }, 'h1', /^done$/],
-    ['keeps the copy on the primary node if the other node is offline', {}, 'h1', /stop-copy web h2$/],
+    ['keeps the copy on the primary node if the other node is offline', {}, 'h1', /--stop-copy h2 web$/],
     ['refuses a node without a copy', {}, 'h3', /^web has no copy on h3/],
     [
       'never ends the only copy',

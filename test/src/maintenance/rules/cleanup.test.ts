@@ -1,4 +1,4 @@
-// Which settings in Pacemaker `gnt-ha cleanup` offers to end, and when it refuses.
+// Which settings in Pacemaker `gnt-ha resume` offers to end, and when it refuses.
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';

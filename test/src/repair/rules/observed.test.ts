@@ -95,7 +95,7 @@ describe('the diagnosis of an observed instance', () => {
   it('names the command that ends the copy which Ganeti does not expect', () => {
     assert.match(
       apply('healthy', 'twice', { primary: 'h8.lab.test' }).because,
-      /gnt-ha repair stop-copy web1 h9\.lab\.test$/,
+      /gnt-ha repair --stop-copy h9\.lab\.test web1$/,
     );
   });
 });

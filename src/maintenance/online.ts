@@ -1,0 +1,105 @@
+// Checks a node that has rejoined, and sets it online in Ganeti.
+
+import { forgetUnchanged } from '../cluster/changes.ts';
+import { checkNode } from '../cluster/luxid.ts';
+import { askMasterOf } from '../cluster/peers.ts';
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
+import type { GanetiNode } from '../ganeti/queries.ts';
+import { inspect } from '../health/inspect.ts';
+import { submitReadmit } from '../nodes/members.ts';
+import { findReadmitObjections } from '../nodes/rules/readmit.ts';
+import { observeSituation } from '../permissions/guard.ts';
+import { openEventLog } from '../state/event-log.ts';
+import { withPassLock } from '../state/lock.ts';
+import { attemptOnMaster, awaitEndedJobs, type NodeSession, withMaster } from './session.ts';
+
+/** What the earlier steps of a command will have done to the node. */
+type EarlierChange = Partial<Pick<GanetiNode, 'offline' | 'tags'>>;
+
+/** Fails with all objections against setting the node online, each with its remedy. Changes and prints nothing. */
+export async function checkReadmitAhead(session: NodeSession, change: EarlierChange = {}) {
+  const { env, node } = session;
+  const refuse = (why: string) => failure(`${node} cannot be set online: ${why}`);
+  const inspected = await inspect(env);
+  if (inspected.kind === 'no-cluster') return refuse(inspected.text);
+  const { snapshot, gaps } = inspected.inspection;
+  const { ssconf, ganeti } = snapshot;
+  const entry = ganeti?.nodes.find(({ name }) => name === node);
+  if (ganeti === undefined || entry === undefined)
+    return refuse(gaps[0] ?? 'luxid does not know it. Run: gnt-cluster redist-conf');
+  const check = await withMaster(session, (call) => checkNode(call, env, ssconf, node));
+  if (check.kind === 'failed') return refuse(check.message);
+  const nodes = ganeti.nodes.map((other) => (other === entry ? { ...entry, ...change } : other));
+  const changed = { ...snapshot, ganeti: { ...ganeti, nodes }, checks: [check.value] };
+  const objections = findReadmitObjections(node, changed).map(({ text, remedy }) => `${text}. ${remedy}`);
+  return objections.length > 0 ? refuse(objections.join('\n')) : { ...DONE, entry, check: check.value };
+}
+
+/** Sets the node online if there is no objection, and waits for the job. */
+export async function setOnline(session: NodeSession): Promise<Attempt> {
+  const { io, node, options } = session;
+  // A dry run has left the tags of the incidents in place.
+  const checked = await checkReadmitAhead(session, options.dryRun ? { tags: [] } : {});
+  if (checked.kind === 'failed') return checked;
+  const { daemons, primaries } = checked.check;
+  const unknown = daemons.kind === 'answered' ? daemons.running.filter((name) => !primaries.has(name)) : [];
+  if (unknown.length > 0) io.warn(`${node} also runs ${unknown.join(', ')}, which Ganeti does not know.\n`);
+  io.print(
+    `${node} is a member, its daemons answer, its clock is right, and it runs no instance of another node.\n`,
+  );
+  if (!options.removeOldVolumes) await reportLeftoverVolumes(session);
+  if (!options.dryRun)
+    return await attemptOnMaster(session, (call) => submitAndWait(call, session, checked.entry));
+  io.print(`It would be set online, and the configuration would be sent to all nodes. Nothing was done.\n`);
+  return DONE;
+}
+
+/** Only reports old volumes, and the node is set online anyway. A person must decide whether to delete them. */
+async function reportLeftoverVolumes({ env, io, ssconf, node }: NodeSession): Promise<void> {
+  const search = await findLeftoverVolumes(env, node, ssconf.primaryIps.get(node) ?? '');
+  if (search.kind === 'failed') {
+    io.warn(`Whether instances left volumes on ${node} is not known: ${search.message}\n`);
+    return;
+  }
+  if (search.leftover.length === 0) return;
+  const instances = search.leftover.map(({ instance }) => instance).join(', ');
+  const volumes = search.leftover.flatMap((entry) => entry.volumes).join(' ');
+  io.warn(
+    `${node} still has volumes of instances that moved away: ${instances}. Until they are removed, ${node} cannot get new mirrors of these instances. To remove those whose data has two other copies: gnt-ha readmit --remove-old-volumes ${node}. If you need none of this old data, run: ssh ${node} lvremove -f ${volumes}\n`,
+  );
+}
+
+const LOCK_WAIT_MS = 15_000;
+
+/** The job takes some seconds, or longer if it waits for the lock of another job. */
+const JOB_TIMEOUT_MS = 180_000;
+
+async function submitAndWait(call: LuxiCall, session: NodeSession, entry: GanetiNode): Promise<Attempt> {
+  const { env, io, operator, ssconf, node } = session;
+  const eventLog = openEventLog(env, 'readmit');
+  const answer = await withPassLock(env, LOCK_WAIT_MS, async () => {
+    const situation = await observeSituation(env, 'person');
+    const from = { call, situation, eventLog, source: 'gnt-ha', nowMs: env.clock.now() };
+    return await submitReadmit(from, entry, `requested by ${operator}`);
+  });
+  if (answer?.kind !== 'submitted')
+    return failure(`${node} was not set online: ${answer?.text ?? 'the agents are busy'}. Try again.`);
+  const { job } = answer;
+  io.print(`Job ${job} sets it online...\n`);
+  const ended = (await awaitEndedJobs(call, env, [job], JOB_TIMEOUT_MS)).get(job);
+  forgetUnchanged(env);
+  const see = `See: gnt-job info ${job}`;
+  if (ended === undefined)
+    return failure(`The job has not ended after ${JOB_TIMEOUT_MS / 1000} s, and still runs. ${see}`);
+  if (ended.kind === 'failed')
+    return failure(
+      `The job failed: ${ended.message}. ${see}. If only the certificates do not match: gnt-node add --readd ${node}`,
+    );
+  const named = (await askMasterOf(env, ssconf, { node })) ?? 'no node';
+  if (named !== ssconf.masterNode)
+    return failure(`${node} is online, but still names ${named} as master. Run: gnt-cluster redist-conf`);
+  io.print(`${node} is online again.\n`);
+  return DONE;
+}

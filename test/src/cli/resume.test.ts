@@ -1,0 +1,48 @@
+// Tests `gnt-ha pause` and `gnt-ha resume` where no scenario can: with a person who answers, and with a watchdog.
+
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
+import { hostOf, parseCluster } from '../../simulator/scenario/cluster.ts';
+import { startCluster } from '../../simulator/scenario/scenario.ts';
+import { runOnH2 } from './person.ts';
+
+it('gnt-ha resume keeps the maintenance mode if Pacemaker has stopped on the master during its question', async () => {
+  const cluster = await startCluster(parseCluster('{"hosts": 3}', 'cluster.json'));
+  const { pacemaker, world } = cluster;
+  pacemaker.setMaintenanceMode(true);
+  await world.runUntil(world.clock.now() + 10_000);
+  const confirm = (): boolean => {
+    pacemaker.stop('h1', { corosync: false });
+    return true;
+  };
+  const { code, text } = await runOnH2(cluster, ['resume'], { confirm, answerMs: 60_000 });
+  assert.match(text, /^Not ended: the cluster is in maintenance mode\..* a second master could start/m);
+  assert.equal(code, 1);
+});
+
+it('gnt-ha resume asks for each pause and setting, and ends only those that are confirmed', async () => {
+  const cluster = await startCluster(parseCluster('{"hosts": 3}', 'cluster.json'));
+  await runOnH2(cluster, ['pause', '--maintenance-mode'], {});
+  const answers = [true, false];
+  const { code } = await runOnH2(cluster, ['resume'], { confirm: () => answers.shift() === true });
+  assert.deepEqual([code, answers], [1, []]);
+  assert.match((await runOnH2(cluster, ['resume', '--dry-run'], {})).text, /^Found: pause .*\n$/);
+});
+
+it('gnt-ha pause refuses in a cluster with a watchdog, unless only the repairs are to pause', async () => {
+  const cluster = await startCluster(parseCluster('{"hosts": 3}', 'cluster.json'));
+  const pause = (...words: readonly string[]) => {
+    const pairs =
+      '<nvpair name="have-watchdog" value="true"/><nvpair name="stonith-watchdog-timeout" value="30"/>';
+    const properties = `<crm_config><cluster_property_set>${pairs}</cluster_property_set></crm_config>`;
+    hostOf(cluster.world, 'h2').disk.put(CIB_FILE, `<cib><configuration>${properties}</configuration></cib>`);
+    return runOnH2(cluster, ['pause', ...words], {});
+  };
+  const refused = await pause('--maintenance-mode');
+  assert.match(refused.text, /^Not paused: .*watchdog.*\n.*gnt-ha setup --mode observe/);
+  assert.match((await runOnH2(cluster, ['resume', '--dry-run'], {})).text, /^Found nothing/);
+  const accepted = await pause('--keep-watchdog');
+  assert.match(accepted.text, /^Paused: .*\nThe watchdog stays active/);
+  assert.deepEqual([refused.code, accepted.code], [1, 0]);
+});
