@@ -3,7 +3,7 @@
 import type { Env, Outcome } from '../env/env.ts';
 import { TRIED_PROGRAM } from '../env/paths.ts';
 import { uptimeMs } from '../env/process.ts';
-import { describeOutcome } from '../pacemaker/tools.ts';
+import { describeOutcome } from '../env/tools.ts';
 import { isNumber, isText, readStateFile } from '../state/state-file.ts';
 
 /** A clause that follows the name of the node. A doubt may be an obstacle, or only a busy node. */

@@ -82,13 +82,13 @@ async function lookAtFencing(env: Env, node: string): Promise<HoldCheck | undefi
   if (answer.kind !== 'ok' || !answer.state.fenceHistoryKnown || read.kind !== 'ok') return undefined;
   const { state } = answer;
   const [nowMs, ring, ganeti] = [env.clock.now(), ringSequence(env) ?? 0, readSsconf(env.files)];
-  const stored = parseHold(read.properties[holdProperty(node)]);
+  const stored = parseHold(read.value[holdProperty(node)]);
   const waitedMs = findWaitedMs(stored, ring, nowMs);
   const before = waitedMs === undefined ? undefined : stored;
   const isAnswering =
     ganeti.kind === 'ok' && (await askIfAnswering(env, findAddress(node, state, ganeti.ssconf), before));
   const clusterTags = ganeti.kind === 'ok' ? ganeti.ssconf.clusterTags : [];
-  const overrides = toOverrides(read.properties);
+  const overrides = toOverrides(read.value);
   const decision = decideHold({
     node,
     state,

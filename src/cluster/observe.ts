@@ -70,7 +70,7 @@ async function recordAnswer(
   const listed = nodes.map(({ name }) => name);
   const toListed = (nodeNames: readonly string[]): readonly string[] =>
     nodeNames.map((name) => toListedSpelling(listed, name));
-  const corosync = members?.kind === 'ok' ? toListed(members.members) : undefined;
+  const corosync = members?.kind === 'ok' ? toListed(members.value) : undefined;
   const notifiedFenced = toListed(request.notifiedFenced);
   const watchdogSeconds = readWatchdogSeconds(await readStoredConfiguration(env, '-watchdog-timeout"'));
   const observeNow = (): Observations =>

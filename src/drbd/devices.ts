@@ -4,7 +4,7 @@ import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { DRBD_WITNESS, PACEMAKER_STOPPING } from '../env/paths.ts';
-import { describeOutcome } from '../pacemaker/tools.ts';
+import { describeOutcome } from '../env/tools.ts';
 import { isObject, readStateFile } from '../state/state-file.ts';
 import {
   type Device,

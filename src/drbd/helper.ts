@@ -1,10 +1,10 @@
 // Puts our handler in front of the site's usermode helper, and switches the fencing policy of the running devices.
 
-import { type Attempt, DONE } from '../env/attempt.ts';
+import { type Attempt, DONE, toAttempt } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { DRBD_HELPER } from '../env/paths.ts';
-import { attemptCommand } from '../pacemaker/tools.ts';
+import { runTool } from '../env/tools.ts';
 import { type ConfiguredDrbdDevice, DEVICES_AT_ONCE, runDrbdsetup } from './devices.ts';
 import { FENCING_POLICY } from './rules/device.ts';
 
@@ -53,8 +53,8 @@ export function readSiteHelper({ files }: Pick<Env, 'files'>): string | undefine
 /** A file of sysfs cannot be replaced, and the kernel would take a line break for a part of the path. */
 async function setKernelHelper(env: Env, path: string): Promise<Attempt> {
   if ([undefined, path].includes(readKernelHelper(env))) return DONE;
-  const command = { program: 'sh', args: ['-c', 'printf %s "$1" >"$0"', PARAMETER, path], timeoutMs: 5_000 };
-  return await attemptCommand(env, command, `${PARAMETER} was not changed: `);
+  const written = await runTool(env, ['sh', '-c', 'printf %s "$1" >"$0"', PARAMETER, path], 5_000);
+  return toAttempt(written, `${PARAMETER} was not changed`);
 }
 
 /** Changes only what differs. The helper comes first: with the policy and another helper, I/O would stay suspended. */

@@ -1,9 +1,9 @@
 // During a live migration both ends are primary, so both call their handlers when the mirror breaks.
 
 import type { Env } from '../env/env.ts';
+import { describeOutcome } from '../env/tools.ts';
 import { askQemu, readQemuPid } from '../ganeti/qmp.ts';
 import { readSsconfLines } from '../ganeti/ssconf.ts';
-import { describeOutcome } from '../pacemaker/tools.ts';
 import { type Call, findInstance } from './calls.ts';
 import type { OwnDevice } from './rules/node.ts';
 

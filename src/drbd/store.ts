@@ -17,7 +17,7 @@ export const CIB_TIMEOUT_MS = 5_000;
 /** Reads this node's copy of the CIB, also without quorum. */
 export async function queryRecords(env: Env): Promise<DrbdRecords | undefined> {
   const read = await readProperties(env, CIB_TIMEOUT_MS);
-  return read.kind === 'ok' ? parseRecords(read.properties) : undefined;
+  return read.kind === 'ok' ? parseRecords(read.value) : undefined;
 }
 
 export type Authority = { readonly kind: 'ok'; readonly state: ClusterState } | Failure;
@@ -32,7 +32,7 @@ export async function checkAuthority(env: Env): Promise<Authority> {
   if (quorum.kind !== 'ok' || members.kind !== 'ok' || answer.kind !== 'ok')
     return failure('Pacemaker does not answer on this node');
   const { state } = answer;
-  const why = findWhyNoAuthority({ state, hasQuorum: quorum.quorum, members: members.members });
+  const why = findWhyNoAuthority({ state, hasQuorum: quorum.quorum, members: members.value });
   return why === undefined ? { kind: 'ok', state } : failure(why);
 }
 
@@ -55,9 +55,9 @@ export async function commit(
   const [authority, read] = await Promise.all([checkAuthority(env), readProperties(env, CIB_TIMEOUT_MS)]);
   if (authority.kind === 'failed') return authority;
   if (read.kind !== 'ok') return failure(read.message);
-  if (properties.some(([name, value]) => read.properties[name] !== value))
+  if (properties.some(([name, value]) => read.value[name] !== value))
     return failure('the CIB of another node has replaced the record');
-  const records = parseRecords(read.properties);
+  const records = parseRecords(read.value);
   const distrusted = await distrustAbsentNodes(env, authority.state, records);
   const raised = distrusted.kind === 'failed' ? distrusted : await raiseAdminEpoch(env, ring, CIB_TIMEOUT_MS);
   return raised.kind === 'failed' ? raised : { kind: 'done', records };

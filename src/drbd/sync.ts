@@ -89,9 +89,9 @@ async function look(env: Env): Promise<SyncFacts | string> {
   );
   const records =
     cib.kind === 'ok'
-      ? parseRecords(cib.properties)
+      ? parseRecords(cib.value)
       : { ...NO_RECORDS, ahead: listLastingRivals(me, devices, memory.rivals) };
-  const properties = cib.kind === 'ok' ? Object.entries(cib.properties) : [];
+  const properties = cib.kind === 'ok' ? Object.entries(cib.value) : [];
   const pauses = properties.flatMap((property) => parsePause(...property) ?? []);
   const duty = cib.kind === 'ok' ? readDuty(records, me) : memory.duty;
   const facts = { me, nowMs, devices, records, unrecorded: recallUnrecorded(memory, records, duty, me) };

@@ -8,6 +8,12 @@ export interface Failure {
   readonly message: string;
 }
 
+/** A question that got no usable answer. */
+export interface Unknown {
+  readonly kind: 'unknown';
+  readonly message: string;
+}
+
 export const DONE = { kind: 'done' } as const;
 
 export function failure(message: string): Failure {
@@ -23,4 +29,13 @@ export type Result<T, F extends Failure = Failure> =
 export function toAttempt(result: Result<unknown>, notDone?: string): Attempt {
   if (result.kind === 'ok') return DONE;
   return failure(notDone === undefined ? result.message : `${notDone}: ${result.message}`);
+}
+
+/** For a call of the system whose error does not matter. Undefined if it throws. */
+export function unlessThrown<T>(call: () => T): T | undefined {
+  try {
+    return call();
+  } catch {
+    return undefined;
+  }
 }

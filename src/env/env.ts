@@ -36,7 +36,7 @@ export interface Command {
   /** A bare name such as `crm_mon`. It is looked up in trusted directories only, and no shell runs it. */
   readonly program: string;
   /** Look up the program in this directory instead. The caller has checked that only root can change the program. */
-  readonly directory?: string;
+  readonly directory?: string | undefined;
   readonly args: readonly string[];
   /** After this time the command and its child processes are killed. */
   readonly timeoutMs: number;
@@ -69,8 +69,8 @@ export type Outcome =
 /** `missing` only if the file certainly does not exist (ENOENT, ENOTDIR). All other errors are `unreadable`. */
 export type ReadResult =
   | { readonly kind: 'text'; readonly text: string; readonly mtimeMs: number }
-  | { readonly kind: 'missing' }
-  | { readonly kind: 'unreadable'; readonly message: string };
+  | { readonly kind: 'missing'; readonly text?: undefined }
+  | { readonly kind: 'unreadable'; readonly message: string; readonly text?: undefined };
 
 export type StatResult =
   | {

@@ -133,7 +133,7 @@ async function respond(socket: Socket, line: string, answerFor: AnswerFor): Prom
   const [, method, path = ''] = /^(\S+) ([^\s?]*)(?:\?\S*)? HTTP\/1\.[01]\r?$/.exec(line) ?? [];
   const refusal =
     method === undefined
-      ? encodeText(400, 'This is no HTTP request, or it is too long.')
+      ? encodeText(400, 'The request is not valid HTTP, or it is too long.')
       : encodeText(405, 'Only GET and HEAD are answered. Nothing was changed.');
   const { head, body } = method === 'GET' || method === 'HEAD' ? await answerFor(path) : refusal;
   socket.write(head);

@@ -2,7 +2,7 @@
 
 import type { ChildProcess } from 'node:child_process';
 import { accessSync, constants, readdirSync, readFileSync, statSync } from 'node:fs';
-import { type Attempt, DONE, failure } from './attempt.ts';
+import { type Attempt, DONE, failure, unlessThrown } from './attempt.ts';
 import type { Command, Env, Outcome, UdpQuestion } from './env.ts';
 
 /** Returns `PID START` for a process, by default this one. In a file, it lets others check whether it still runs. */
@@ -145,33 +145,15 @@ function killTree(pid: number): readonly number[] {
 /** Returns false if that fails, for example because the process has ended. It never signals init or a process group. */
 export function trySignal(pid: number, signal: NodeJS.Signals): boolean {
   if (!Number.isInteger(pid) || pid <= 1) return false;
-  try {
-    process.kill(pid, signal);
-    return true;
-  } catch {
-    return false;
-  }
+  return unlessThrown(() => process.kill(pid, signal)) ?? false;
 }
 
 /** The kernel lists child processes by thread (proc(5)), and Ganeti's Python tools have several threads. */
 function childrenOf(pid: number): readonly number[] {
-  try {
-    return readdirSync(`/proc/${pid}/task`).flatMap((thread) => childrenOfThread(pid, thread));
-  } catch {
-    return [];
-  }
-}
-
-function childrenOfThread(pid: number, thread: string): readonly number[] {
-  try {
-    const text = readFileSync(`/proc/${pid}/task/${thread}/children`, 'utf8');
-    return text
-      .split(' ')
-      .map(Number)
-      .filter((child) => child > 0);
-  } catch {
-    return [];
-  }
+  return (unlessThrown(() => readdirSync(`/proc/${pid}/task`)) ?? []).flatMap((thread) => {
+    const text = unlessThrown(() => readFileSync(`/proc/${pid}/task/${thread}/children`, 'utf8'));
+    return text?.match(/\d+/g)?.map(Number) ?? [];
+  });
 }
 
 const MAX_OUTPUT_BYTES = 16 * 1024 * 1024;
@@ -208,8 +190,8 @@ export async function runCommand(root: string, command: Command): Promise<Outcom
     for (const pipe of [child.stdout, child.stderr]) pipe?.setEncoding('utf8').on('data', onOutput);
   const { result, killed } = await awaitEnd(child, child.nodeChildProcess, command.timeoutMs);
   const output = {
-    stdout: textOf(result?.stdout),
-    stderr: textOf(result?.stderr),
+    stdout: result?.stdout ?? '',
+    stderr: result?.stderr ?? '',
     durationMs: performance.now() - started,
   };
   // Otherwise this process could not end before the killed program.
@@ -271,10 +253,6 @@ function childEnvironment(
     ...(root === '' ? {} : { GANETI_HA_ROOT: root }),
     ...extra,
   };
-}
-
-function textOf(value: unknown): string {
-  return typeof value === 'string' ? value : '';
 }
 
 /** Returns `user@host` for messages, with the user who called `sudo`. The name can be forged and proves nothing. */

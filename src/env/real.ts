@@ -3,7 +3,7 @@
 import * as fs from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { dirname } from 'node:path';
-import { type Attempt, DONE } from './attempt.ts';
+import { type Attempt, DONE, unlessThrown } from './attempt.ts';
 import type { Clock, Env, Files, Host, Log, ReadResult, StatResult } from './env.ts';
 import { messageOf } from './format.ts';
 import { realNet } from './net.ts';
@@ -45,12 +45,15 @@ export function realFiles(root: string): Files {
     readBase64: (path) => readAs(belowRoot(path), 'base64'),
     stat: (path) => statWith(fs.statSync, belowRoot(path)),
     lstat: (path) => statWith(fs.lstatSync, belowRoot(path)),
-    readLink: (path) => readLinkBelow(root, path),
-    list: (path) => listNames(belowRoot(path)),
+    readLink: (path) => {
+      const target = unlessThrown(() => fs.readlinkSync(belowRoot(path)));
+      return target?.startsWith(`${root}/`) ? target.slice(root.length) : target;
+    },
+    list: (path) => unlessThrown(() => fs.readdirSync(belowRoot(path)).sort()) ?? [],
     checkWritable: (folder) => checkWritable(belowRoot(folder)),
     write: (path, text, mode) => attempt(() => replaceFile(belowRoot(path), text, mode)),
     create: (path, text) => createFile(belowRoot(path), text),
-    append: (path, text) => attempt(() => appendDurably(belowRoot(path), text)),
+    append: (path, text) => attempt(() => writeAndClose(openForAppend(belowRoot(path)), text)),
     remove: (path) => attempt(() => removeFile(belowRoot(path))),
     rename: (from, to) => attempt(() => fs.renameSync(belowRoot(from), belowRoot(to))),
   };
@@ -107,23 +110,6 @@ function statWith(stat: (path: string) => fs.Stats, path: string): StatResult {
   }
 }
 
-function readLinkBelow(root: string, path: string): string | undefined {
-  try {
-    const target = fs.readlinkSync(root + path);
-    return target.startsWith(`${root}/`) ? target.slice(root.length) : target;
-  } catch {
-    return undefined;
-  }
-}
-
-function listNames(path: string): readonly string[] {
-  try {
-    return fs.readdirSync(path).sort();
-  } catch {
-    return [];
-  }
-}
-
 /** Opens a file without a name, which vanishes when it is closed: open(2). Node has no constant for it. */
 const O_TMPFILE = 0o20000000 | fs.constants.O_DIRECTORY;
 
@@ -150,9 +136,12 @@ function checkWritable(folder: string): Attempt {
 function writeNewFile(path: string, text: string, mode = 0o600): void {
   fs.mkdirSync(dirname(path), { recursive: true, mode: 0o755 });
   removeFile(path);
-  const descriptor = fs.openSync(path, 'wx', mode);
+  writeAndClose(fs.openSync(path, 'wx', mode), text, mode);
+}
+
+function writeAndClose(descriptor: number, text: string, mode?: number): void {
   try {
-    fs.fchmodSync(descriptor, mode);
+    if (mode !== undefined) fs.fchmodSync(descriptor, mode);
     fs.writeFileSync(descriptor, text, { flush: true });
   } finally {
     fs.closeSync(descriptor);
@@ -185,15 +174,6 @@ function createFile(path: string, text: string): Attempt | { readonly kind: 'exi
     return exists ? { kind: 'exists' } : { kind: 'failed', message: messageOf(error) };
   } finally {
     attempt(() => removeFile(temporary));
-  }
-}
-
-function appendDurably(path: string, text: string): void {
-  const descriptor = openForAppend(path);
-  try {
-    fs.writeFileSync(descriptor, text, { flush: true });
-  } finally {
-    fs.closeSync(descriptor);
   }
 }
 

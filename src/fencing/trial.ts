@@ -1,9 +1,9 @@
 // Asks a fence device for its power status, and a node for the address of its own BMC.
 
 import type { Env, Outcome } from '../env/env.ts';
+import { describeOutcome } from '../env/tools.ts';
 import { readStoredConfiguration } from '../pacemaker/cib.ts';
 import { listUsableDevices } from '../pacemaker/fencing.ts';
-import { describeOutcome } from '../pacemaker/tools.ts';
 import { type ConfiguredDevice, type FencingSetup, readFencingSetup } from './devices.ts';
 import {
   aimAt,

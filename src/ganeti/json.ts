@@ -1,16 +1,12 @@
 // Reads JSON without exceptions, and writes it in the ASCII that noded needs.
 
 import type { GenericSchema, InferOutput } from 'valibot';
+import { unlessThrown } from '../env/attempt.ts';
 
 /** Returns undefined if the text is not JSON. */
 export function parseJson(text = ''): unknown {
   // A missing file is read as an empty text. That is frequent, and an exception is slow.
-  if (text === '') return undefined;
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
+  return text === '' ? undefined : unlessThrown(() => JSON.parse(text));
 }
 
 /** Undefined if the value does not match. Uses the Standard Schema interface, so that a monitor loads no valibot. */

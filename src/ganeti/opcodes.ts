@@ -1,5 +1,7 @@
 // Builds the opcodes of all jobs that ganeti-ha submits.
 
+import { asList } from './json.ts';
+
 /** Why a job exists. Ganeti stores this with the job, and copies it to the jobs that this job submits. */
 export interface JobReason {
   /**
@@ -32,17 +34,15 @@ export class OpcodeRefusedError extends Error {
   /** The text that was given as a name. */
   readonly given: string;
 
-  constructor(opId: string, given: string, kind: string) {
-    super(
-      `${opId} needs the full name of one ${kind}, but got ${JSON.stringify(given)}. Nothing was sent to Ganeti.`,
-    );
+  constructor(opId: string, given: string) {
+    super(`${opId} needs one full name, but got ${JSON.stringify(given)}. Nothing was sent to Ganeti.`);
     this.name = 'OpcodeRefusedError';
     this.given = given;
   }
 }
 
 /** luxid accepts these priorities for a new job. Jobs with -10 run before normal jobs. */
-const PRIORITY = { high: -10, normal: 0 } as const;
+const PRIORITY = { high: -10, normal: 0 };
 
 /**
  * luxid rejects an opcode without `reason` ("key 'reason' not found", run), and an opcode with an unknown key
@@ -52,28 +52,21 @@ function opcode(
   opId: string,
   parameters: OpcodeParameters,
   why: JobReason,
-  priority: keyof typeof PRIORITY = 'high',
+  priority = PRIORITY.high,
 ): Opcode {
+  checkNames(opId, parameters);
+  const limits = Object.entries(why.limits ?? {}).map(([name, count]) => `rate-limit:${count}:${name}`);
+  const texts = [why.text, ...limits, why.condition].filter((text) => text !== undefined);
   return {
     OP_ID: opId,
     ...parameters,
     debug_level: 0,
-    priority: PRIORITY[priority],
+    priority,
     depends: null,
     comment: null,
-    reason: [why.text, ...limitsOf(why), ...(why.condition === undefined ? [] : [why.condition])].map(
-      (text) => [
-        why.source,
-        toAscii(text),
-        // A double cannot store nanoseconds exactly. The error is below a microsecond.
-        Math.round(why.nowMs) * 1_000_000,
-      ],
-    ),
+    // A double cannot store nanoseconds exactly. The error is below a microsecond.
+    reason: texts.map((text) => [why.source, toAscii(text), Math.round(why.nowMs) * 1_000_000]),
   };
-}
-
-function limitsOf({ limits = {} }: JobReason): readonly string[] {
-  return Object.entries(limits).map(([name, count]) => `rate-limit:${count}:${name}`);
 }
 
 /**
@@ -85,13 +78,14 @@ function toAscii(text: string): string {
   return text.replace(/[^\x20-\x7e]/gu, '?');
 }
 
-/**
- * Returns the name if it is valid. With an empty name OP_OOB_COMMAND would act on every node. A text with spaces
- * could be several names.
- */
-function checkName(opId: string, name: string, kind: 'node' | 'instance' | 'group'): string {
-  if (!/^[A-Za-z0-9_][A-Za-z0-9._-]*$/.test(name)) throw new OpcodeRefusedError(opId, name, kind);
-  return name;
+/** The parameters that name nodes, instances or node groups. */
+const NAME_PARAMETER = /^(name|instance_name|node_names?|nodes|pnode|remote_node|target_node)$/;
+
+/** With an empty name OP_OOB_COMMAND would act on every node. A text with spaces could be several names. */
+function checkNames(opId: string, parameters: OpcodeParameters): void {
+  const names = Object.entries(parameters).flatMap(([key, value]) => (NAME_PARAMETER.test(key) ? value : []));
+  for (const name of names.map(String))
+    if (!/^\w[\w.-]*$/.test(name)) throw new OpcodeRefusedError(opId, name);
 }
 
 /**
@@ -99,12 +93,9 @@ function checkName(opId: string, name: string, kind: 'node' | 'instance' | 'grou
  * nodes (lib/cmdlib/node.py:533). Ganeti refuses this for the master. For a node that is already offline it changes
  * nothing.
  */
-export function offlineNode(
-  node: string,
-  { autoPromote }: { readonly autoPromote: boolean },
-  why: JobReason,
-): Opcode {
-  return nodeOpcode('OP_NODE_SET_PARAMS', node, why, { offline: true, auto_promote: autoPromote });
+export function offlineNode(node: string, { autoPromote }: { autoPromote: boolean }, why: JobReason): Opcode {
+  const parameters = { node_name: node, force: false, offline: true, auto_promote: autoPromote };
+  return opcode('OP_NODE_SET_PARAMS', parameters, why);
 }
 
 /** Changes of a node's flags. At most one of `offline`, `drained` and `master_candidate` can be true. */
@@ -123,7 +114,7 @@ interface NodeFlagChanges {
  * `offlineNode`. Ganeti does not set a node online if its noded does not answer (lib/cmdlib/node.py:712).
  */
 export function setNodeFlags(node: string, change: NodeFlagChanges, why: JobReason): Opcode {
-  return nodeOpcode('OP_NODE_SET_PARAMS', node, why, { auto_promote: false, ...change });
+  return opcode('OP_NODE_SET_PARAMS', { node_name: node, force: false, auto_promote: false, ...change }, why);
 }
 
 /**
@@ -132,17 +123,8 @@ export function setNodeFlags(node: string, change: NodeFlagChanges, why: JobReas
  * offline. The job succeeds even if the power-off failed, so check `oobResults`.
  */
 export function powerOffNode(node: string, why: JobReason): Opcode {
-  return opcode(
-    'OP_OOB_COMMAND',
-    {
-      node_names: [checkName('OP_OOB_COMMAND', node, 'node')],
-      command: 'power-off',
-      timeout: 60,
-      ignore_status: false,
-      power_delay: 2.0,
-    },
-    why,
-  );
+  const command = { command: 'power-off', timeout: 60, ignore_status: false, power_delay: 2.0 };
+  return opcode('OP_OOB_COMMAND', { node_names: [node], ...command }, why);
 }
 
 /** Sends the configuration and ssconf to all nodes that are not offline. */
@@ -195,14 +177,10 @@ export function withoutDependencies(ops: readonly Opcode[]): readonly Opcode[] {
 /** Adds an element to the reason of each opcode, for example the ID of the incident that caused the job. */
 export function withReasonElement(ops: readonly Opcode[], text: string): readonly Opcode[] {
   return ops.map((op) => {
-    const trail: readonly unknown[] = Array.isArray(op.reason) ? op.reason : [];
-    const [source, , nanoseconds]: readonly unknown[] = Array.isArray(trail[0]) ? trail[0] : [];
+    const trail = asList(op.reason);
+    const [source, , nanoseconds] = asList(trail[0]);
     return { ...op, reason: [...trail, [source, text, nanoseconds]] };
   });
-}
-
-function nodeOpcode(opId: string, node: string, why: JobReason, parameters: OpcodeParameters): Opcode {
-  return opcode(opId, { node_name: checkName(opId, node, 'node'), force: false, ...parameters }, why);
 }
 
 /** An object that can have tags of ganeti-ha. */
@@ -212,7 +190,7 @@ export type TagTarget =
 
 /** Adds tags. A tag that already exists is no error. The serial of a node rises by one. */
 export function setTags(target: TagTarget, tags: readonly string[], why: JobReason): Opcode {
-  return opcode('OP_TAGS_SET', { ...tagTargetFields('OP_TAGS_SET', target), tags }, why);
+  return opcode('OP_TAGS_SET', { kind: target.kind, ...nameOf(target), tags }, why);
 }
 
 /**
@@ -220,13 +198,11 @@ export function setTags(target: TagTarget, tags: readonly string[], why: JobReas
  * rises by one.
  */
 export function removeTags(target: TagTarget, tags: readonly string[], why: JobReason): Opcode {
-  return opcode('OP_TAGS_DEL', { ...tagTargetFields('OP_TAGS_DEL', target), tags }, why);
+  return opcode('OP_TAGS_DEL', { kind: target.kind, ...nameOf(target), tags }, why);
 }
 
-function tagTargetFields(opId: string, target: TagTarget): Readonly<Record<string, string>> {
-  if (target.kind === 'cluster') return { kind: target.kind };
-  const { kind, name } = target;
-  return { kind, name: checkName(opId, name, kind === 'nodegroup' ? 'group' : kind) };
+function nameOf(target: TagTarget): OpcodeParameters {
+  return target.kind === 'cluster' ? {} : { name: target.name };
 }
 
 /** How long an instance may take to shut down. This is Ganeti's default (Constants.hs, DEFAULT_SHUTDOWN_TIMEOUT). */
@@ -244,9 +220,7 @@ export function replaceSecondary(
   return instanceOpcode('OP_INSTANCE_REPLACE_DISKS', instance, why, {
     mode: 'replace_new_secondary',
     disks: [],
-    ...(to.kind === 'node'
-      ? { remote_node: checkName('OP_INSTANCE_REPLACE_DISKS', to.name, 'node') }
-      : { iallocator: to.by }),
+    ...(to.kind === 'node' ? { remote_node: to.name } : { iallocator: to.by }),
     early_release: false,
     ignore_ipolicy: false,
   });
@@ -278,7 +252,7 @@ export function migrate(
     cleanup: false,
     allow_failover: allowFailover,
     ignore_hvversions: false,
-    ...destination('OP_INSTANCE_MIGRATE', to),
+    ...destination(to),
   });
 }
 
@@ -298,7 +272,7 @@ export function failover(instance: string, to: Destination, why: JobReason): Opc
     ignore_consistency: false,
     ignore_ipolicy: false,
     cleanup: false,
-    ...destination('OP_INSTANCE_FAILOVER', to),
+    ...destination(to),
   });
 }
 
@@ -310,7 +284,7 @@ export function ignoringInstancePolicy(ops: readonly Opcode[]): readonly Opcode[
 /** Changes only the configuration, as `gnt-instance modify --new-primary`. Ganeti checks nothing about the new node. */
 export function setPrimaryNode(instance: string, node: string, why: JobReason): Opcode {
   return instanceOpcode('OP_INSTANCE_SET_PARAMS', instance, why, {
-    pnode: checkName('OP_INSTANCE_SET_PARAMS', node, 'node'),
+    pnode: node,
     force: false,
     hotplug: false,
     ignore_ipolicy: true,
@@ -326,7 +300,7 @@ export function limitMemory(instance: string, memory: number, why: JobReason): O
 /** Shuts the instance down, copies its disks and starts it on the target node. */
 export function move(instance: string, target: string, why: JobReason): Opcode {
   return instanceOpcode('OP_INSTANCE_MOVE', instance, why, {
-    target_node: checkName('OP_INSTANCE_MOVE', target, 'node'),
+    target_node: target,
     shutdown_timeout: SHUTDOWN_SECONDS,
     ignore_ipolicy: false,
     ignore_consistency: false,
@@ -350,7 +324,7 @@ export function reinstall(
   why: JobReason,
 ): readonly Opcode[] {
   const opId = 'OP_INSTANCE_RECREATE_DISKS';
-  const nodes = typeof on === 'string' ? [] : on.map((node) => checkName(opId, node, 'node'));
+  const nodes = typeof on === 'string' ? [] : on;
   const allocator = typeof on === 'string' ? { iallocator: on } : {};
   const recreate = instanceOpcode(opId, instance, why, { disks: [], nodes, ...allocator });
   return [
@@ -412,7 +386,7 @@ export function delay(seconds: number, why: JobReason): Opcode {
     'OP_TEST_DELAY',
     { duration: seconds, on_master: true, on_nodes: [], repeat: 0, interruptible: false, no_locks: true },
     why,
-    'normal',
+    PRIORITY.normal,
   );
 }
 
@@ -422,18 +396,10 @@ function instanceOpcode(
   why: JobReason,
   parameters: OpcodeParameters,
 ): Opcode {
-  return opcode(opId, { instance_name: checkName(opId, instance, 'instance'), ...parameters }, why, 'normal');
+  return opcode(opId, { instance_name: instance, ...parameters }, why, PRIORITY.normal);
 }
 
-function destination(opId: string, to: Destination): Readonly<Record<string, string>> {
-  switch (to.kind) {
-    case 'secondary':
-      return {};
-    case 'node':
-      return { target_node: checkName(opId, to.name, 'node') };
-    case 'allocated':
-      return { iallocator: to.by };
-    default:
-      return to satisfies never;
-  }
+function destination(to: Destination): OpcodeParameters {
+  if (to.kind === 'secondary') return {};
+  return to.kind === 'node' ? { target_node: to.name } : { iallocator: to.by };
 }

@@ -1,9 +1,9 @@
 // Talks to the QEMU of an instance on this node, through its QMP socket.
 
 import * as v from 'valibot';
-import type { Env, Stream } from '../env/env.ts';
+import type { Env } from '../env/env.ts';
 import { readText } from '../env/process.ts';
-import { parseJson } from './json.ts';
+import { parseAs, parseJson } from './json.ts';
 
 /** The files of Ganeti's KVM hypervisor (lib/hypervisor/hv_kvm, _ROOT_DIR). */
 export const KVM_DIR = '/var/run/ganeti/kvm-hypervisor';
@@ -70,6 +70,9 @@ export async function continueQemu(env: Env, name: string): Promise<boolean> {
   return (await askQemu(env, name))?.status === 'running';
 }
 
+/** The greeting and events do not match. */
+const RETURN_LINE = v.object({ return: v.record(v.string(), v.unknown()) });
+
 /** Returns the results of the commands. There are fewer if one fails, or if QEMU does not answer in time. */
 async function runCommands(env: Env, name: string, commands: readonly string[]): Promise<readonly unknown[]> {
   const endMs = env.clock.monotonic() + QMP_TIMEOUT_MS;
@@ -77,33 +80,17 @@ async function runCommands(env: Env, name: string, commands: readonly string[]):
   if (connected.kind === 'failed') return [];
   const all = ['qmp_capabilities', ...commands];
   connected.value.write(all.map((command) => `{"execute":"${command}"}\n`).join(''));
-  const returns = await readReturns(env, connected.value, all.length, endMs);
-  connected.value.close();
-  return returns.slice(1);
-}
-
-const RETURN_LINE = v.object({ return: v.record(v.string(), v.unknown()) });
-
-/** Returns `count` results, without the greeting and events. Fewer if the time or the length is over. */
-async function readReturns(
-  { clock }: Env,
-  stream: Stream,
-  count: number,
-  endMs: number,
-): Promise<readonly unknown[]> {
   const returns: unknown[] = [];
   let unfinished = '';
   let length = 0;
-  while (returns.length < count && length < MAX_QMP_LENGTH && clock.monotonic() < endMs) {
-    const chunk = await stream.read(endMs - clock.monotonic());
+  while (returns.length < all.length && length < MAX_QMP_LENGTH && env.clock.monotonic() < endMs) {
+    const chunk = await connected.value.read(endMs - env.clock.monotonic());
     if (chunk.kind === 'failed') break;
     length += chunk.value.length;
     const lines = (unfinished + chunk.value).split('\n');
     unfinished = lines.pop() ?? '';
-    for (const line of lines) {
-      const answer = v.safeParse(RETURN_LINE, parseJson(line));
-      if (answer.success) returns.push(answer.output.return);
-    }
+    returns.push(...lines.flatMap((line) => parseAs(RETURN_LINE, parseJson(line))?.return ?? []));
   }
-  return returns;
+  connected.value.close();
+  return returns.slice(1);
 }

@@ -3,26 +3,11 @@
 import * as v from 'valibot';
 import { asList } from './json.ts';
 import { type LuxiCall, parseAnswer } from './luxi.ts';
-import { queryRows } from './luxi-table.ts';
+import { NAME, queryRows, TEXTS } from './luxi-table.ts';
 import { type OwnershipTags, readOwnershipTags } from './node-roles.ts';
-import type { Hypervisors, MasterNetwork } from './noded.ts';
-
-/** The settings of the whole cluster. */
-export interface ClusterInfo {
-  readonly tags: readonly string[];
-  /** The default allocator. Undefined if the cluster has none. */
-  readonly iallocator: string | undefined;
-  /** The first enabled one is the default. */
-  readonly hypervisors: Hypervisors;
-  /** How many jobs run at the same time. Jobs that wait for a lock also use a slot, and a high priority does not help. */
-  readonly maxRunningJobs: number;
-  /** How many master candidates Ganeti wants to have. */
-  readonly poolSize: number;
-  readonly masterNetwork: MasterNetwork;
-}
 
 const CLUSTER_INFO = v.object({
-  tags: v.array(v.string()),
+  tags: TEXTS,
   default_iallocator: v.string(),
   enabled_hypervisors: v.array(v.string()),
   hvparams: v.record(v.string(), v.record(v.string(), v.unknown())),
@@ -37,13 +22,17 @@ const CLUSTER_INFO = v.object({
 const FAMILIES = { 4: 2, 6: 10 } as const;
 
 /** Returns what `gnt-cluster info` shows. luxid asks no node for it. Throws LuxiError. */
-export async function queryClusterInfo(call: LuxiCall): Promise<ClusterInfo> {
+export async function queryClusterInfo(call: LuxiCall) {
   const info = parseAnswer('QueryClusterInfo', CLUSTER_INFO, await call('QueryClusterInfo', []));
   return {
     tags: info.tags,
+    /** The default allocator. Undefined if the cluster has none. */
     iallocator: info.default_iallocator || undefined,
+    /** The first enabled one is the default. */
     hypervisors: { enabled: info.enabled_hypervisors, parameters: info.hvparams },
+    /** How many jobs run at once. Jobs that wait for a lock also use a slot, and a high priority does not help. */
     maxRunningJobs: info.max_running_jobs,
+    /** How many master candidates Ganeti wants to have. */
     poolSize: info.candidate_pool_size,
     masterNetwork: {
       netdev: info.master_netdev,
@@ -53,6 +42,8 @@ export async function queryClusterInfo(call: LuxiCall): Promise<ClusterInfo> {
     },
   };
 }
+
+export type ClusterInfo = Readonly<Awaited<ReturnType<typeof queryClusterInfo>>>;
 
 /** A job filter that an administrator created with `gnt-filter`. */
 export interface JobFilter {
@@ -79,8 +70,6 @@ const FILTER = v.object({
   reason_trail: v.array(v.unknown()),
 });
 
-type Filter = v.InferOutput<typeof FILTER>;
-
 /**
  * Returns the filter that prevents a job from running. Neither the job nor `gnt-job info` shows this filter. A filter
  * with an unknown condition is ignored, so that no administrator deletes the wrong filter. With `inDoubt: 'blocks'` it
@@ -94,42 +83,25 @@ export async function findBlockingFilter(
   const sortedFilters = (await queryRows(call, 'filter', FILTER)).sort(
     (first, second) => first.priority - second.priority || first.watermark - second.watermark,
   );
-  for (const filter of sortedFilters) {
-    const isTrueInDoubt = inDoubt === 'blocks' && filter.action !== 'ACCEPT';
-    const isMatch = filter.predicates.every(
-      (predicate) => isPredicateTrue(job, predicate, filter.watermark) ?? isTrueInDoubt,
-    );
+  // A predicate is, for example, `["opcode", ["==", "OP_ID", "OP_NODE_SET_PARAMS"]]`.
+  const subjects = new Map(
+    Object.entries({ jobid: { id: job.id }, opcode: { OP_ID: job.opcode }, reason: { source: job.source } }),
+  );
+  for (const { uuid, action, predicates, watermark, reason_trail: trail } of sortedFilters) {
+    const isTrueInDoubt = inDoubt === 'blocks' && action !== 'ACCEPT';
+    const isMatch = predicates.map(asList).every(([subject, condition]) => {
+      const fields = subjects.get(String(subject));
+      return (fields && isConditionTrue(condition, fields, watermark)) ?? isTrueInDoubt;
+    });
     // The first filter that matches decides. Only CONTINUE passes the job to the next filter.
-    if (!isMatch || filter.action === 'CONTINUE') continue;
-    return filter.action === 'ACCEPT' ? undefined : toJobFilter(filter);
+    if (!isMatch || action === 'CONTINUE') continue;
+    if (action === 'ACCEPT') return undefined;
+    return { uuid, action: String(asList(action)[0] ?? action), why: String(asList(trail[0])[1] ?? '') };
   }
   return undefined;
 }
 
-function toJobFilter({ uuid, action, reason_trail: trail }: Filter): JobFilter {
-  const [first]: readonly unknown[] = trail;
-  const why: unknown = Array.isArray(first) ? first[1] : '';
-  return { uuid, action: Array.isArray(action) ? String(action[0]) : String(action), why: String(why) };
-}
-
-/**
- * A predicate is, for example, `["opcode", ["==", "OP_ID", "OP_NODE_SET_PARAMS"]]`. Undefined if the predicate is
- * unknown.
- */
-function isPredicateTrue(job: FilteredJob, predicate: unknown, watermark: number): boolean | undefined {
-  const [about, condition] = asList(predicate);
-  switch (about) {
-    case 'jobid':
-      return isConditionTrue(condition, { id: job.id }, watermark);
-    case 'opcode':
-      return isConditionTrue(condition, { OP_ID: job.opcode }, watermark);
-    case 'reason':
-      return isConditionTrue(condition, { source: job.source }, watermark);
-    default:
-      return undefined;
-  }
-}
-
+/** Undefined for an unknown condition. */
 function isConditionTrue(
   condition: unknown,
   fields: Readonly<Record<string, string | number | undefined>>,
@@ -188,8 +160,8 @@ const ROLES = { M: 'master', C: 'candidate', R: 'regular', D: 'drained', O: 'off
 
 /** All these fields are in the configuration (Query/Node.hs:186), so luxid does not wait for nodes that are down. */
 const NODE_ROW = v.object({
-  name: v.pipe(v.string(), v.nonEmpty()),
-  uuid: v.pipe(v.string(), v.nonEmpty()),
+  name: NAME,
+  uuid: NAME,
   role: v.picklist(['M', 'C', 'R', 'D', 'O']),
   offline: v.boolean(),
   drained: v.boolean(),
@@ -198,7 +170,7 @@ const NODE_ROW = v.object({
   powered: v.optional(v.boolean()),
   serial_no: v.pipe(v.number(), v.integer()),
   mtime: v.optional(v.nullable(v.number())),
-  tags: v.array(v.string()),
+  tags: TEXTS,
 });
 
 /** Returns every node of the cluster. A new master has the same answer. Throws LuxiError. */
@@ -219,7 +191,7 @@ export async function queryNodes(call: LuxiCall): Promise<readonly GanetiNode[]>
   }));
 }
 
-const CONFIG_VALUES = v.tuple([v.pipe(v.string(), v.nonEmpty()), v.boolean()]);
+const CONFIG_VALUES = v.tuple([NAME, v.boolean()]);
 
 /** The cheapest query that proves that luxid works. Throws LuxiError. */
 export async function queryConfigValues(call: LuxiCall): Promise<ConfigValues> {
@@ -257,10 +229,7 @@ function jobsOf(clients: v.InferOutput<typeof CLIENTS>): readonly number[] {
   return (clients ?? []).map(Number).filter((id) => Number.isInteger(id) && id > 0);
 }
 
-const INSTANCE_ROW = v.object({
-  name: v.pipe(v.string(), v.nonEmpty()),
-  pnode: v.pipe(v.string(), v.nonEmpty()),
-});
+const INSTANCE_ROW = v.object({ name: NAME, pnode: NAME });
 
 /** Returns the primary node of each instance, by the instance's name. Throws LuxiError. */
 export async function queryPrimaries(call: LuxiCall): Promise<ReadonlyMap<string, string>> {

@@ -3,9 +3,9 @@
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { MAINTD_PID_FILE } from '../env/paths.ts';
+import { describeOutcome } from '../env/tools.ts';
 import type { Problem } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
-import { describeOutcome } from '../pacemaker/tools.ts';
 import { type DaemonProgress, noteRestart } from '../state/progress.ts';
 import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
 

@@ -4,7 +4,7 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { NOTIFY_DIR, NOTIFY_TIMES } from '../env/paths.ts';
 import { uptimeMs } from '../env/process.ts';
-import { describeOutcome } from '../pacemaker/tools.ts';
+import { describeOutcome } from '../env/tools.ts';
 import type { OwnLogbook } from '../report/logbook.ts';
 import type { FailureRecord, Logbook, Message } from '../report/records.ts';
 import { makeReport } from '../report/rules/report.ts';

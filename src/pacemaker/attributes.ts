@@ -1,8 +1,8 @@
 // Changes node attributes, promotion scores, standby and the connections to remote nodes in Pacemaker.
 
-import { type Attempt, failure } from '../env/attempt.ts';
+import { type Attempt, failure, toAttempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { attemptCommand } from './tools.ts';
+import { type CommandLine, runTool } from '../env/tools.ts';
 
 /** A location rule on this node attribute keeps the master role away from nodes that are no candidates. */
 export const CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
@@ -34,13 +34,8 @@ export function setNodeMark(
  * Sets a transient attribute of this node. The attribute manager answers at once, without waiting for the CIB or a
  * transition. Call it only for a real change: each write can abort a transition.
  */
-export async function setNodeAttribute(
-  env: Env,
-  name: string,
-  value: string,
-  timeoutMs: number,
-): Promise<Attempt> {
-  return await updateAttribute(env, name, ['--update', value], timeoutMs);
+export function setNodeAttribute(env: Env, name: string, value: string, timeoutMs: number): Promise<Attempt> {
+  return updateAttribute(env, name, ['--update', value], timeoutMs);
 }
 
 /** Sets a transient attribute of another node. `node`: its name in Pacemaker. */
@@ -51,8 +46,6 @@ export async function setAttributeOf(
   value: string,
   timeoutMs: number,
 ): Promise<Attempt> {
-  if (node.trim() === '')
-    return failure(`the node attribute ${name} was not set: the name of the node is not known`);
   return await updateAttribute(env, name, ['--update', value, '--node', node], timeoutMs);
 }
 
@@ -67,33 +60,25 @@ export async function setAttributeOfAny(
   value: string,
   timeoutMs: number,
 ): Promise<Attempt> {
-  const notSet = `the node attribute ${name} was not set: `;
-  if (node.trim() === '') return failure(`${notSet}the name of the node is not known`);
   const args = [`--node=${node}`, '--lifetime=reboot', `--name=${name}`, `--update=${value}`];
-  return await attemptCommand(env, { program: 'crm_attribute', args, timeoutMs }, `${notSet}crm_attribute: `);
+  return await change(env, `the node attribute ${name}`, ['crm_attribute', ...args], timeoutMs);
 }
 
 /** Deletes a transient attribute of a node. Succeeds also if it is not set. `node`: its name in Pacemaker. */
-export async function deleteAttributeOf(
-  env: Env,
-  node: string,
-  name: string,
-  timeoutMs: number,
-): Promise<Attempt> {
-  if (node.trim() === '')
-    return failure(`the node attribute ${name} was not deleted: the name of the node is not known`);
-  return await updateAttribute(env, name, ['--delete', '--node', node], timeoutMs);
+export function deleteAttributeOf(env: Env, node: string, name: string, timeoutMs: number): Promise<Attempt> {
+  return updateAttribute(env, name, ['--delete', '--node', node], timeoutMs);
 }
 
-async function updateAttribute(
-  env: Env,
-  name: string,
-  change: readonly string[],
-  timeoutMs: number,
-): Promise<Attempt> {
-  const args = ['--name', name, ...change];
-  const prefix = `the node attribute ${name} was not changed: attrd_updater: `;
-  return await attemptCommand(env, { program: 'attrd_updater', args, timeoutMs }, prefix);
+function updateAttribute(env: Env, name: string, args: string[], timeoutMs: number): Promise<Attempt> {
+  return change(env, `the node attribute ${name}`, ['attrd_updater', '--name', name, ...args], timeoutMs);
+}
+
+/** Refuses an empty name or value. Without a node name, crm_attribute would change an option of the whole cluster. */
+async function change(env: Env, subject: string, words: CommandLine, timeoutMs: number): Promise<Attempt> {
+  const notDone = `${subject} was not changed`;
+  if (words.some((word) => /^(--\w+=)?\s*$/.test(word)))
+    return failure(`${notDone}: the name of the node or resource is not known`);
+  return toAttempt(await runTool(env, words, timeoutMs), notDone);
 }
 
 /**
@@ -108,51 +93,38 @@ export async function setPromotionScore(
   score: number | undefined,
   timeoutMs: number,
 ): Promise<Attempt> {
-  // Without a node name, crm_attribute would change an option of the whole cluster.
-  if (resource.trim() === '' || node.trim() === '')
-    return failure('the promotion score was not changed: the name of the resource or node is not known');
-  const change = score === undefined ? '--delete' : `--update=${score}`;
-  const args = [`--promotion=${resource}`, `--node=${node}`, change];
-  const prefix = `the promotion score of ${resource} was not changed: crm_attribute: `;
-  return await attemptCommand(env, { program: 'crm_attribute', args, timeoutMs }, prefix);
+  const update = score === undefined ? '--delete' : `--update=${score}`;
+  const args = [`--promotion=${resource}`, `--node=${node}`, update];
+  return await change(env, `the promotion score of ${resource}`, ['crm_attribute', ...args], timeoutMs);
 }
 
 /**
  * Puts a node into standby, or ends that. Standby is a permanent attribute, as `pcs node standby` sets it. `node`: its
  * name in Pacemaker.
  */
-export async function setStandby(
-  env: Env,
-  node: string,
-  isStandby: boolean,
-  timeoutMs: number,
-): Promise<Attempt> {
-  // Without a node name, crm_attribute would change an option of the whole cluster.
-  if (node.trim() === '') return failure('standby was not changed: the name of the node is not known');
+export function setStandby(env: Env, node: string, isStandby: boolean, timeoutMs: number): Promise<Attempt> {
   const args = [`--node=${node}`, '--name=standby', ...(isStandby ? ['--update=on'] : ['--delete'])];
-  const prefix = `the standby of ${node} was not changed: crm_attribute: `;
-  return await attemptCommand(env, { program: 'crm_attribute', args, timeoutMs }, prefix);
+  return change(env, `the standby of ${node}`, ['crm_attribute', ...args], timeoutMs);
 }
 
 /** Tells Pacemaker to connect to a remote node, or to end the connection. The connection has the name of its node. */
-export async function setConnection(
+export function setConnection(
   env: Env,
   node: string,
   isWanted: boolean,
   timeoutMs: number,
 ): Promise<Attempt> {
-  if (node.trim() === '') return failure('the name of the remote node is not known');
-  const change = isWanted ? ['-d', 'target-role'] : ['-p', 'target-role', '-v', 'Stopped'];
-  const command = { program: 'crm_resource', args: ['-r', node, '--meta', ...change], timeoutMs };
-  return await attemptCommand(env, command, `the connection to ${node} was not changed: crm_resource: `);
+  const args = isWanted ? ['-d', 'target-role'] : ['-p', 'target-role', '-v', 'Stopped'];
+  const words = ['crm_resource', '-r', node, '--meta', ...args] as const;
+  return change(env, `the connection to ${node}`, words, timeoutMs);
 }
 
 /** False also if Pacemaker does not answer. */
 export async function isConnectionDisabled(env: Env, node: string, timeoutMs: number): Promise<boolean> {
-  const outcome = await env.run({
-    program: 'crm_resource',
-    args: ['-r', node, '--meta', '-g', 'target-role'],
+  const { value = '' } = await runTool(
+    env,
+    ['crm_resource', '-r', node, '--meta', '-g', 'target-role'],
     timeoutMs,
-  });
-  return outcome.kind === 'exited' && /^stopped$/im.test(outcome.stdout);
+  );
+  return /^stopped$/im.test(value);
 }

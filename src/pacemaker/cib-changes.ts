@@ -1,9 +1,9 @@
 // Changes the CIB with cibadmin: several of our properties at once, and its admin_epoch.
 
-import { type Attempt, DONE, failure } from '../env/attempt.ts';
-import type { Env, Outcome } from '../env/env.ts';
+import { type Attempt, DONE, failure, toAttempt } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { runTool } from '../env/tools.ts';
 import { PROPERTY_PREFIX, PROPERTY_SET_ID } from './cib.ts';
-import { describeOutcome } from './tools.ts';
 
 /** Sets several properties in one change. Names and values must have no character that XML escapes. */
 export async function setProperties(
@@ -19,7 +19,7 @@ export async function setProperties(
   );
   const input = `<crm_config><cluster_property_set id="${PROPERTY_SET_ID}">${pairs.join('')}</cluster_property_set></crm_config>`;
   const args = ['--modify', '--scope', 'crm_config', '--xml-pipe'];
-  return toChange(await env.run({ program: 'cibadmin', args, input, timeoutMs }));
+  return await changeCib(env, args, timeoutMs, input);
 }
 
 /** Deletes several properties in one change. Succeeds also if they are not set. */
@@ -32,7 +32,7 @@ export async function deleteProperties(
   if (tests.length === 0) return DONE;
   const xpath = `//cluster_property_set[@id='${PROPERTY_SET_ID}']/nvpair[${tests.join(' or ')}]`;
   const args = ['--delete-all', '--force', '--xpath', xpath];
-  return toChange(await env.run({ program: 'cibadmin', args, timeoutMs }));
+  return await changeCib(env, args, timeoutMs);
 }
 
 /**
@@ -45,20 +45,22 @@ export async function raiseAdminEpoch(
   ring: number | undefined,
   timeoutMs: number,
 ): Promise<Attempt> {
-  const read = await env.run({ program: 'cibadmin', args: ['--query', '--no-children'], timeoutMs });
-  const found = read.kind === 'exited' ? / admin_epoch="(\d+)"/.exec(read.stdout)?.[1] : undefined;
-  if (found === undefined) return failure(`cibadmin: ${describeOutcome(read)}`);
+  const read = await runTool(env, ['cibadmin', '--query', '--no-children'], timeoutMs);
+  if (read.kind === 'failed') return read;
+  const found = / admin_epoch="(\d+)"/.exec(read.value)?.[1];
+  if (found === undefined) return failure('cibadmin printed no admin_epoch');
   if (Number(found) === ring) return DONE;
   const args = ['--modify', '--xml-text', `<cib admin_epoch="${Math.max(Number(found) + 1, ring ?? 0)}"/>`];
-  return toChange(await env.run({ program: 'cibadmin', args, timeoutMs }));
+  return await changeCib(env, args, timeoutMs);
 }
 
 function isOwnName(name: string): boolean {
   return name.startsWith(PROPERTY_PREFIX) && /^[\w.-]+$/.test(name);
 }
 
-function toChange(outcome: Outcome): Attempt {
-  return outcome.kind === 'exited' && outcome.code === 0
-    ? DONE
-    : failure(`the CIB was not changed (cibadmin: ${describeOutcome(outcome)})`);
+async function changeCib(env: Env, args: string[], timeoutMs: number, input?: string): Promise<Attempt> {
+  return toAttempt(
+    await runTool(env, ['cibadmin', ...args], timeoutMs, { input }),
+    'the CIB was not changed',
+  );
 }

@@ -1,17 +1,10 @@
 // Pacemaker's configuration: our resources and where they run, and our cluster properties.
 
-import { type Attempt, failure } from '../env/attempt.ts';
+import { type Attempt, failure, type Result, toAttempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { runTool } from '../env/tools.ts';
 import { GANETI_NAME_ATTRIBUTE } from '../ganeti/names.ts';
-import {
-  attemptCommand,
-  childOf,
-  childrenOf,
-  describeOutcome,
-  parseOutput,
-  parseXml,
-  type XmlElement,
-} from './tools.ts';
+import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './tools.ts';
 
 /** The configuration, stored on every cluster node. Pacemaker writes the file again on each change. */
 export const CIB_FILE = '/var/lib/pacemaker/cib/cib.xml';
@@ -58,12 +51,8 @@ function ganetiNameOf(node: XmlElement): [string, string][] {
   return name === '' || value === '' ? [] : [[name, value]];
 }
 
-const RESOURCE_ARGS = [
-  '--one-shot',
-  '--output-as=xml',
-  '--exclude=all',
-  '--include=resources,bans,failcounts,failures',
-] as const;
+/** Prints only the sections that a further argument includes. */
+export const CRM_MON = ['crm_mon', '--one-shot', '--output-as=xml', '--exclude=all'] as const;
 
 /** Where the resources of our agents run, and on which nodes they must not run. */
 export interface ResourcePlacement {
@@ -112,8 +101,8 @@ export function scoreOf(text = ''): number {
 
 /** Asks Pacemaker for the state of our resources. Undefined if it does not answer. */
 export async function queryPlacement(env: Env, timeoutMs: number): Promise<ResourcePlacement | undefined> {
-  const outcome = await env.run({ program: 'crm_mon', args: RESOURCE_ARGS, timeoutMs, env: { TZ: 'UTC' } });
-  const root = await parseOutput(outcome);
+  const sections = '--include=resources,bans,failcounts,failures';
+  const { value: root } = await queryXml(env, [...CRM_MON, sections], timeoutMs);
   const resources = childOf(root, 'resources');
   if (resources === undefined) return undefined;
   const bans = childrenOf(childOf(root, 'bans'), 'ban').flatMap(({ attributes }): readonly ResourceBan[] => {
@@ -265,61 +254,37 @@ export const PROPERTY_SET_ID = 'ganeti-ha-orders';
 /** All our property names start with this, because Pacemaker does not separate the names of different sets. */
 export const PROPERTY_PREFIX = 'ganeti-ha-';
 
-type PropertiesAnswer =
-  | { readonly kind: 'ok'; readonly properties: Readonly<Record<string, string>> }
-  | { readonly kind: 'unavailable'; readonly message: string };
-
 /**
  * Returns all properties of our set from Pacemaker on this node. The file on disk is not used, because it is outdated
  * if the disk is full.
  */
-export async function readProperties(env: Env, timeoutMs: number): Promise<PropertiesAnswer> {
-  const args = ['--query', '--local', '--scope', 'crm_config'];
-  const outcome = await env.run({ program: 'cibadmin', args, timeoutMs });
-  if (outcome.kind !== 'exited' || outcome.code !== 0) {
-    return { kind: 'unavailable', message: `cibadmin: ${describeOutcome(outcome)}` };
-  }
-  const root = await parseXml(outcome.stdout);
-  if (root?.name !== 'crm_config') {
-    return { kind: 'unavailable', message: 'cibadmin printed no crm_config' };
-  }
-  const pairs = childrenOf(root, 'cluster_property_set')
+export async function readProperties(env: Env, timeoutMs: number): Promise<Result<Record<string, string>>> {
+  const read = await queryXml(env, ['cibadmin', '--query', '--local', '--scope', 'crm_config'], timeoutMs);
+  if (read.kind === 'failed') return read;
+  if (read.value.name !== 'crm_config') return failure('cibadmin printed no crm_config');
+  const pairs = childrenOf(read.value, 'cluster_property_set')
     .filter(({ attributes }) => attributes.id === PROPERTY_SET_ID)
-    .flatMap((set) => childrenOf(set, 'nvpair'));
-  return {
-    kind: 'ok',
-    properties: Object.fromEntries(
-      pairs.map(({ attributes }) => [attributes.name ?? '', attributes.value ?? '']),
-    ),
-  };
+    .flatMap((set) => childrenOf(set, 'nvpair'))
+    .map(({ attributes: { name = '', value = '' } }) => [name, value]);
+  return { kind: 'ok', value: Object.fromEntries(pairs) };
 }
 
 /** `value` must be printable ASCII: in the C locale Pacemaker's tools reject other characters. */
-export async function setProperty(
-  env: Env,
-  name: string,
-  value: string,
-  timeoutMs: number,
-): Promise<Attempt> {
-  return await changeProperty(env, name, ['--update', value], timeoutMs);
+export function setProperty(env: Env, name: string, value: string, timeoutMs: number): Promise<Attempt> {
+  return changeProperty(env, name, ['--update', value], timeoutMs);
 }
 
 /** Succeeds also if the property is not set. */
-export async function deleteProperty(env: Env, name: string, timeoutMs: number): Promise<Attempt> {
-  return await changeProperty(env, name, ['--delete'], timeoutMs);
+export function deleteProperty(env: Env, name: string, timeoutMs: number): Promise<Attempt> {
+  return changeProperty(env, name, ['--delete'], timeoutMs);
 }
 
-async function changeProperty(
-  env: Env,
-  name: string,
-  change: readonly string[],
-  timeoutMs: number,
-): Promise<Attempt> {
+async function changeProperty(env: Env, name: string, change: string[], timeoutMs: number): Promise<Attempt> {
   if (!name.startsWith(PROPERTY_PREFIX))
     return failure(`the cluster property "${name}" does not belong to ganeti-ha and was not changed`);
   const args = ['--type', 'crm_config', '--set-name', PROPERTY_SET_ID, '--name', name, ...change];
-  const prefix = `the cluster property ${name} was not changed: crm_attribute: `;
-  return await attemptCommand(env, { program: 'crm_attribute', args, timeoutMs }, prefix);
+  const changed = await runTool(env, ['crm_attribute', ...args], timeoutMs);
+  return toAttempt(changed, `the cluster property ${name} was not changed`);
 }
 
 /** How our two agents are configured in Pacemaker. */

@@ -1,23 +1,22 @@
 // Makes Pacemaker forget failures whose cause has passed, and ends settings that hold it back.
 
-import type { Attempt } from '../env/attempt.ts';
+import { type Attempt, toAttempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { type CommandLine, runTool } from '../env/tools.ts';
 import { escapeXml } from '../ocf/metadata.ts';
 import { deleteProperty, setProperty } from './cib.ts';
-import { attemptCommand } from './tools.ts';
 
 const TIMEOUT_MS = 30_000;
 
 /** Returns what the program prints. Undefined if it has failed. */
-async function runTool(env: Env, program: string, ...args: string[]): Promise<string | undefined> {
-  const outcome = await env.run({ program, args, timeoutMs: TIMEOUT_MS });
-  return outcome.kind === 'exited' && outcome.code === 0 ? outcome.stdout : undefined;
+async function outputOf(env: Env, ...words: CommandLine): Promise<string | undefined> {
+  return (await runTool(env, words, TIMEOUT_MS)).value;
 }
 
 /** Whether Pacemaker starts, stops and fences nothing now. False also if it does not answer. */
 export async function isPacemakerIdle(env: Env): Promise<boolean> {
-  const dc = (await runTool(env, 'crmadmin', '--quiet', '--dc_lookup'))?.trim();
-  return !!dc && (await runTool(env, 'crmadmin', '--status', dc))?.includes('S_IDLE') === true;
+  const dc = (await outputOf(env, 'crmadmin', '--quiet', '--dc_lookup'))?.trim();
+  return !!dc && (await outputOf(env, 'crmadmin', '--status', dc))?.includes('S_IDLE') === true;
 }
 
 /**
@@ -28,7 +27,7 @@ export async function cleanUpResources(env: Env, ids: readonly string[], node?: 
   const where = node === undefined ? [] : ['--node', node];
   if (!(await isPacemakerIdle(env))) return false;
   const outputs = await Promise.all(
-    ids.map((id) => runTool(env, 'crm_resource', '--cleanup', ...where, '--resource', id)),
+    ids.map((id) => outputOf(env, 'crm_resource', '--cleanup', ...where, '--resource', id)),
   );
   return !outputs.includes(undefined);
 }
@@ -41,7 +40,7 @@ export async function cleanUpResources(env: Env, ids: readonly string[], node?: 
 export async function forgetFailedStarts(env: Env, id: string, nodes: readonly string[]): Promise<boolean> {
   const outputs = await Promise.all(
     nodes.map((node) =>
-      runTool(env, 'attrd_updater', '--node', node, '--name', `fail-count-${id}#start_0`, '--delete'),
+      outputOf(env, 'attrd_updater', '--node', node, '--name', `fail-count-${id}#start_0`, '--delete'),
     ),
   );
   return outputs.some((output) => output !== undefined);
@@ -50,24 +49,21 @@ export async function forgetFailedStarts(env: Env, id: string, nodes: readonly s
 /** Like `forgetFailedStarts`, for the failures of all actions on one node. */
 export async function forgetFailCounts(env: Env, id: string, node: string): Promise<void> {
   const pattern = `--pattern=^fail-count-${id}#`;
-  await runTool(env, 'crm_attribute', `--node=${node}`, '--lifetime=reboot', pattern, '--delete');
+  await outputOf(env, 'crm_attribute', `--node=${node}`, '--lifetime=reboot', pattern, '--delete');
 }
 
-/** A command that changes Pacemaker's configuration. */
-export type Change = readonly [program: string, ...args: string[]];
-
 /** `name`: of the XML element, such as `nvpair`. */
-export function deleteElement(name: string, id: string): Change {
+export function deleteElement(name: string, id: string): CommandLine {
   return ['cibadmin', '--delete', '--xml-text', `<${name} id="${escapeXml(id)}"/>`];
 }
 
-export async function applyChange(env: Env, [program, ...args]: Change): Promise<Attempt> {
-  return await attemptCommand(env, { program, args, timeoutMs: TIMEOUT_MS }, `${program}: `);
+export async function applyChange(env: Env, change: CommandLine): Promise<Attempt> {
+  return toAttempt(await runTool(env, change, TIMEOUT_MS));
 }
 
 export async function enableResource(env: Env, id: string): Promise<boolean> {
   const args = ['--resource', id, '--meta', '--set-parameter', 'target-role', '--parameter-value', 'Started'];
-  return (await runTool(env, 'crm_resource', ...args)) !== undefined;
+  return (await outputOf(env, 'crm_resource', ...args)) !== undefined;
 }
 
 /**
@@ -77,7 +73,7 @@ export async function enableResource(env: Env, id: string): Promise<boolean> {
  * Scenario: `a-master-whose-disk-was-full-needs-only-one-power-cycle`.
  */
 export async function resumeCibWrites(env: Env): Promise<void> {
-  await runTool(env, 'pkill', '-PIPE', '--exact', '--euid=hacluster', 'pacemaker-based');
+  await outputOf(env, 'pkill', '-PIPE', '--exact', '--euid=hacluster', 'pacemaker-based');
   await setProperty(env, 'ganeti-ha-stored', String(env.clock.now()), TIMEOUT_MS);
   await deleteProperty(env, 'ganeti-ha-stored', TIMEOUT_MS);
 }

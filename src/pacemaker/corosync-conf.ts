@@ -1,5 +1,6 @@
 // Reads from corosync.conf the members, and the settings that decide which partition has quorum.
 
+import type { Unknown } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { type Item, listSettings, parseConf, readConfValue, sectionsIn } from './corosync-syntax.ts';
 
@@ -21,9 +22,7 @@ export interface CorosyncConf {
   readonly others: readonly string[];
 }
 
-export type CorosyncConfAnswer =
-  | { readonly kind: 'known'; readonly conf: CorosyncConf }
-  | { readonly kind: 'unknown'; readonly message: string };
+export type CorosyncConfAnswer = { readonly kind: 'known'; readonly conf: CorosyncConf } | Unknown;
 
 const OTHER_SETTINGS = [
   'quorum.device',
@@ -51,18 +50,12 @@ export function readCorosyncConf({ files }: Pick<Env, 'files'>): CorosyncConfAns
   const settings = listSettings(parseConf(file.text));
   const twoNode = settings.find(([path]) => path === 'quorum.two_node')?.[1];
   const nodes = settings.filter(([path]) => path === 'nodelist.node').length;
-  return {
-    kind: 'known',
-    conf: {
-      twoNode: Number(twoNode) === 1,
-      nodes,
-      others: [
-        ...OTHER_SETTINGS.filter((name) => settings.some(([path, value]) => path === name && value !== '0')),
-        // `two_node` enables `wait_for_all` by itself, so only a disabled `wait_for_all` is listed.
-        ...settings.flatMap(([path, value]) => (path === WAIT_FOR_ALL && value === '0' ? [path] : [])),
-      ],
-    },
-  };
+  const others = [
+    ...OTHER_SETTINGS.filter((name) => settings.some(([path, value]) => path === name && value !== '0')),
+    // `two_node` enables `wait_for_all` by itself, so only a disabled `wait_for_all` is listed.
+    ...settings.flatMap(([path, value]) => (path === WAIT_FOR_ALL && value === '0' ? [path] : [])),
+  ];
+  return { kind: 'known', conf: { twoNode: Number(twoNode) === 1, nodes, others } };
 }
 
 /** A section `node` of corosync.conf. */
@@ -77,8 +70,7 @@ export interface CorosyncNode {
 
 /** Reads the members from the file on disk. Empty if it cannot be read. */
 export function readCorosyncNodes({ files }: Pick<Env, 'files'>): readonly CorosyncNode[] {
-  const file = files.read(COROSYNC_CONF);
-  return file.kind === 'text' ? listEntries(file.text) : [];
+  return listEntries(files.read(COROSYNC_CONF).text ?? '');
 }
 
 /** `conf`: the text of corosync.conf. */

@@ -1,10 +1,11 @@
 // Reads the state of the cluster from crm_mon: quorum, nodes and the fencing history.
 
 import type { Env } from '../env/env.ts';
+import { describeOutcome } from '../env/tools.ts';
 import { GANETI_NAME_ATTRIBUTE, toListedSpelling } from '../ganeti/names.ts';
-import { permanentGanetiNames } from './cib.ts';
+import { CRM_MON, permanentGanetiNames } from './cib.ts';
 import { applyHold, type HoldReason, readStoredHolds } from './holds.ts';
-import { childOf, childrenOf, describeOutcome, parseOutput, parseXml, type XmlElement } from './tools.ts';
+import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './tools.ts';
 
 /** The state of the whole cluster, from one call of `crm_mon` on this node. */
 export interface ClusterState {
@@ -123,13 +124,7 @@ function isStatus(status: string | undefined): status is FenceEvent['status'] {
  * Asks only for the sections that we read. After `--exclude=all` the section `fencing` must be included by name. With
  * `--fence-history` alone nothing is printed, as if no node was ever fenced (2.1.5).
  */
-const ARGS = [
-  '--one-shot',
-  '--output-as=xml',
-  '--exclude=all',
-  '--include=dc,options,nodes,attributes,fencing',
-  '--fence-history=3',
-] as const;
+const ARGS = [...CRM_MON.slice(1), '--include=dc,options,nodes,attributes,fencing', '--fence-history=3'];
 
 /**
  * Asks Pacemaker on this node for the state of the cluster. Returns `unavailable` after a timeout,
@@ -138,25 +133,22 @@ const ARGS = [
 export async function queryClusterState(env: Env, timeoutMs: number): Promise<ClusterAnswer> {
   // UTC, because the id of a fencing event contains the printed time.
   const outcome = await env.run({ program: 'crm_mon', args: ARGS, timeoutMs, env: { TZ: 'UTC' } });
-  if (outcome.kind === 'exited' && outcome.code === 0) {
-    const answer = await parseClusterState(outcome.stdout, await permanentGanetiNames(env));
-    if (answer.kind !== 'ok') return answer;
-    const state = applyHolds(env, answer.state);
-    return hasRemoteNodes(answer) ? await addRemoteStatus(env, state, timeoutMs) : { kind: 'ok', state };
-  }
-  return {
-    kind: 'unavailable',
-    message: `crm_mon did not report the state of the cluster: ${describeOutcome(outcome)}`,
-  };
+  if (outcome.kind !== 'exited' || outcome.code !== 0)
+    return unavailable(`crm_mon did not report the state of the cluster: ${describeOutcome(outcome)}`);
+  const answer = await parseClusterState(outcome.stdout, await permanentGanetiNames(env));
+  if (answer.kind !== 'ok') return answer;
+  const state = { ...answer.state, fenceEvents: applyHolds(env, answer.state.fenceEvents) };
+  return hasRemoteNodes(answer) ? await addRemoteStatus(env, state, timeoutMs) : { kind: 'ok', state };
 }
 
-function applyHolds(env: Env, state: ClusterState): ClusterState {
-  if (state.fenceEvents.length === 0) return state;
+function unavailable(message: string): ClusterAnswer {
+  return { kind: 'unavailable', message };
+}
+
+function applyHolds(env: Env, events: readonly FenceEvent[]): readonly FenceEvent[] {
+  if (events.length === 0) return events;
   const [holds, nowMs] = [readStoredHolds(env), env.clock.now()];
-  return {
-    ...state,
-    fenceEvents: state.fenceEvents.flatMap((event) => applyHold(event, holds.get(event.target), nowMs)),
-  };
+  return events.flatMap((event) => applyHold(event, holds.get(event.target), nowMs));
 }
 
 /** Remote nodes come and go without a change of Corosync's ring. An unchanged ring then proves nothing. */
@@ -172,12 +164,10 @@ const STATUS_ARGS = ['--query', '--xpath', '/cib/status/node_state', '--no-child
  * as online while a member tries to connect.
  */
 async function addRemoteStatus(env: Env, state: ClusterState, timeoutMs: number): Promise<ClusterAnswer> {
-  const outcome = await env.run({ program: 'cibadmin', args: STATUS_ARGS, timeoutMs });
-  const root = await parseOutput(outcome);
-  if (root === undefined) {
-    const message = `cibadmin did not report the state of the remote nodes: ${describeOutcome(outcome)}`;
-    return { kind: 'unavailable', message };
-  }
+  const read = await queryXml(env, ['cibadmin', ...STATUS_ARGS], timeoutMs);
+  if (read.kind === 'failed')
+    return unavailable(`the state of the remote nodes is not known: ${read.message}`);
+  const root = read.value;
   const entries = new Map([root, ...root.children].map(({ attributes }) => [attributes.uname, attributes]));
   const nodes = state.nodes.map((node) => {
     if (node.type !== 'remote') return node;
@@ -199,30 +189,35 @@ export async function parseClusterState(
   ganetiNames: ReadonlyMap<string, string> = new Map(),
 ): Promise<ClusterAnswer> {
   const root = await parseXml(xml);
-  try {
-    if (root?.name !== 'pacemaker-result') throw new UnexpectedOutputError('no pacemaker-result element');
-    const status = childOf(root, 'status')?.attributes;
-    if (status?.code !== '0') {
-      throw new UnexpectedOutputError(`status ${status?.code}: ${status?.message}`);
-    }
-    return { kind: 'ok', state: readState(root, ganetiNames) };
-  } catch (error) {
-    if (!(error instanceof UnexpectedOutputError)) throw error;
-    return { kind: 'unavailable', message: `crm_mon's output could not be used: ${error.message}` };
-  }
+  const defect = findDefect(root);
+  if (defect !== undefined) return unavailable(`crm_mon's output could not be used: ${defect}`);
+  return { kind: 'ok', state: readState(root, ganetiNames) };
 }
 
-/** The output has an unknown form. No part of it was used. */
-class UnexpectedOutputError extends Error {}
+/** These four flags decide the node state, so a missing one must not count as false. */
+const STATE_FLAGS = ['online', 'pending', 'unclean', 'expected_up'];
 
-function readState(root: XmlElement, ganetiNames: ReadonlyMap<string, string>): ClusterState {
+/** Says why no part of the output may be used. */
+function findDefect(root: XmlElement | undefined): string | undefined {
+  if (root?.name !== 'pacemaker-result') return 'no pacemaker-result element';
+  const status = childOf(root, 'status')?.attributes;
+  if (status?.code !== '0') return `status ${status?.code}: ${status?.message}`;
+  const nodes = childOf(root, 'nodes');
+  if (nodes === undefined || childOf(childOf(root, 'summary'), 'cluster_options') === undefined)
+    return 'the list of nodes or the cluster options are missing';
+  for (const { attributes } of childrenOf(nodes, 'node')) {
+    if (!attributes.name) return 'a node without a name';
+    const flag = STATE_FLAGS.find((name) => attributes[name] !== 'true' && attributes[name] !== 'false');
+    if (flag !== undefined) return `node ${attributes.name}: ${flag} is ${attributes[flag] ?? 'missing'}`;
+  }
+  return undefined;
+}
+
+function readState(root: XmlElement | undefined, ganetiNames: ReadonlyMap<string, string>): ClusterState {
   const summary = childOf(root, 'summary');
   const dc = childOf(summary, 'current_dc')?.attributes;
-  const options = childOf(summary, 'cluster_options')?.attributes;
+  const options = childOf(summary, 'cluster_options')?.attributes ?? {};
   const nodes = childOf(root, 'nodes');
-  if (nodes === undefined || options === undefined) {
-    throw new UnexpectedOutputError('the list of nodes or the cluster options are missing');
-  }
   const attributes = childrenOf(childOf(root, 'node_attributes'), 'node');
   const hasDc = dc?.present === 'true';
   const known = childrenOf(nodes, 'node').map((node) => readNode(node, attributes, ganetiNames));
@@ -248,8 +243,7 @@ function readNode(
   attributes: readonly XmlElement[],
   ganetiNames: ReadonlyMap<string, string>,
 ): PacemakerNode {
-  const { name, id, type, standby, maintenance, shutdown } = node.attributes;
-  if (name === undefined || name === '') throw new UnexpectedOutputError('a node without a name');
+  const { name = '', id, type, ...flags } = node.attributes;
   const ganetiName = ganetiNames.get(name);
   const own = attributes.find((element) => element.attributes.name === name);
   return {
@@ -257,13 +251,13 @@ function readNode(
     id: id ?? '',
     // crm_mon also calls virtual machines and containers remote. No fence device switches them off.
     type: node.attributes.id_as_resource === undefined ? (type ?? '') : 'guest',
-    online: readFlag(node, 'online'),
-    pending: readFlag(node, 'pending'),
-    unclean: readFlag(node, 'unclean'),
-    expectedUp: readFlag(node, 'expected_up'),
-    standby: standby === 'true',
-    maintenance: maintenance === 'true',
-    shutdown: shutdown === 'true',
+    online: flags.online === 'true',
+    pending: flags.pending === 'true',
+    unclean: flags.unclean === 'true',
+    expectedUp: flags.expected_up === 'true',
+    standby: flags.standby === 'true',
+    maintenance: flags.maintenance === 'true',
+    shutdown: flags.shutdown === 'true',
     attributes: {
       ...(ganetiName === undefined ? {} : { [GANETI_NAME_ATTRIBUTE]: ganetiName }),
       ...Object.fromEntries(
@@ -271,15 +265,4 @@ function readNode(
       ),
     },
   };
-}
-
-/**
- * Reads one of the four flags that decide the node state. Throws if it is missing, because a missing flag must not
- * count as false.
- */
-function readFlag(node: XmlElement, name: string): boolean {
-  const value = node.attributes[name];
-  if (value === 'true') return true;
-  if (value === 'false') return false;
-  throw new UnexpectedOutputError(`node ${node.attributes.name}: ${name} is ${value ?? 'missing'}`);
 }

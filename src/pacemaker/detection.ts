@@ -1,7 +1,8 @@
 // Asks the running Corosync how soon it notices a dead node, and over how many links it reaches the others.
 
+import type { Unknown } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { describeOutcome } from './tools.ts';
+import { runTool } from '../env/tools.ts';
 
 /** Corosync's default for `totem.token`, since 3.1.0. */
 export const DEFAULT_TOKEN_MS = 3_000;
@@ -23,33 +24,30 @@ export type DetectionAnswer =
       /** The other members that this node reaches. */
       readonly peers: readonly Peer[];
     }
-  | { readonly kind: 'unknown'; readonly message: string };
+  | Unknown;
 
 const TIMEOUT_MS = 5_000;
 
 /** The values of `runtime.config.totem` are those in use, with `token_coefficient`: cmap_keys(7). */
 export async function queryDetectionTime(env: Env) {
-  const args = ['runtime.config.totem.'];
-  const timeouts = await env.run({ program: 'corosync-cmapctl', args, timeoutMs: TIMEOUT_MS });
+  const asked = await runTool(env, ['corosync-cmapctl', 'runtime.config.totem.'], TIMEOUT_MS);
+  if (asked.kind === 'failed') return { kind: 'unknown', message: asked.message } as const;
   const read = (name: string): number =>
-    timeouts.kind === 'exited'
-      ? Number(new RegExp(`\\.${name} \\(u32\\) = (\\d+)$`, 'm').exec(timeouts.stdout)?.[1])
-      : Number.NaN;
+    Number(new RegExp(`\\.${name} \\(u32\\) = (\\d+)$`, 'm').exec(asked.value)?.[1]);
   const detectionMs = read('token') + read('consensus');
   return Number.isNaN(detectionMs)
-    ? ({ kind: 'unknown', message: `corosync-cmapctl: ${describeOutcome(timeouts)}` } as const)
+    ? ({ kind: 'unknown', message: 'corosync-cmapctl printed no timeouts' } as const)
     : ({ kind: 'known', detectionMs } as const);
 }
 
 export async function queryDetection(env: Env): Promise<DetectionAnswer> {
   const [time, links] = await Promise.all([
     queryDetectionTime(env),
-    env.run({ program: 'corosync-cfgtool', args: ['-n'], timeoutMs: TIMEOUT_MS }),
+    runTool(env, ['corosync-cfgtool', '-n'], TIMEOUT_MS),
   ]);
   if (time.kind === 'unknown') return time;
-  if (links.kind !== 'exited' || links.code !== 0)
-    return { kind: 'unknown', message: `corosync-cfgtool: ${describeOutcome(links)}` };
-  return { ...time, peers: parsePeers(links.stdout) };
+  if (links.kind === 'failed') return { kind: 'unknown', message: links.message };
+  return { ...time, peers: parsePeers(links.value) };
 }
 
 /** Each peer has a line `nodeid: 2 reachable`, and then lines such as `LINK: 0 udp (A->B) enabled connected`. */

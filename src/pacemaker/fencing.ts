@@ -1,10 +1,11 @@
 // Asks Pacemaker about its fence devices, and lets it switch a node off or on.
 
-import type { Attempt } from '../env/attempt.ts';
+import { type Attempt, toAttempt, type Unknown } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { type DeviceState, devicesIn } from './cib.ts';
+import { runTool } from '../env/tools.ts';
+import { CRM_MON, type DeviceState, devicesIn } from './cib.ts';
 import type { FenceEvent } from './crm-mon.ts';
-import { attemptCommand, childOf, childrenOf, describeOutcome, parseOutput } from './tools.ts';
+import { childOf, childrenOf, queryXml } from './tools.ts';
 
 /** What Pacemaker reports about fencing and about versions now. Names are Pacemaker's. */
 interface FencingReport {
@@ -14,22 +15,18 @@ interface FencingReport {
   readonly featureSets: ReadonlyMap<string, string>;
 }
 
-export type FencingAnswer =
-  | { readonly kind: 'known'; readonly report: FencingReport }
-  | { readonly kind: 'unknown'; readonly message: string };
-
-const REPORT_ARGS = ['--one-shot', '--output-as=xml', '--exclude=all', '--include=nodes,resources'] as const;
+export type FencingAnswer = { readonly kind: 'known'; readonly report: FencingReport } | Unknown;
 
 /**
  * Asks Pacemaker for its fence devices. `stonith_admin --query DEVICE` is not used: if the device runs on another
  * node, it always reports success (2.1.5, execute_agent_action).
  */
 export async function queryFencing(env: Env, timeoutMs: number): Promise<FencingAnswer> {
-  const outcome = await env.run({ program: 'crm_mon', args: REPORT_ARGS, timeoutMs });
-  const root = await parseOutput(outcome);
-  const resources = childOf(root, 'resources');
-  if (resources === undefined) return { kind: 'unknown', message: `crm_mon: ${describeOutcome(outcome)}` };
-  const featureSets = childrenOf(childOf(root, 'nodes'), 'node').flatMap(
+  const read = await queryXml(env, [...CRM_MON, '--include=nodes,resources'], timeoutMs);
+  if (read.kind === 'failed') return { kind: 'unknown', message: read.message };
+  const resources = childOf(read.value, 'resources');
+  if (resources === undefined) return { kind: 'unknown', message: 'crm_mon printed no resources' };
+  const featureSets = childrenOf(childOf(read.value, 'nodes'), 'node').flatMap(
     ({ attributes: { name = '', online, feature_set: set } }) =>
       online === 'true' && set !== undefined && /^\d/.test(set) ? [[name, set] as const] : [],
   );
@@ -45,10 +42,8 @@ export async function listUsableDevices(
   node: string,
   timeoutMs: number,
 ): Promise<string[] | undefined> {
-  const args = ['--list', node, '--output-as=xml'];
-  const outcome = await env.run({ program: 'stonith_admin', args, timeoutMs });
-  if (outcome.kind !== 'exited' || outcome.code !== 0) return undefined;
-  return [...outcome.stdout.matchAll(/<item name="device">([^<]*)<\/item>/g)].flatMap(([, id = '']) => id);
+  const { value } = await runTool(env, ['stonith_admin', '--list', node, '--output-as=xml'], timeoutMs);
+  return value === undefined ? undefined : (value.match(/(?<=<item name="device">)[^<]*/g) ?? []);
 }
 
 /** Longer than the 120 s that stonith_admin gives a device. */
@@ -86,18 +81,12 @@ export async function switchPower(
 const CONFIRM_TIMEOUT_MS = 30_000;
 
 /** Tells Pacemaker that this node is off, or has been. That counts as a fencing, also while fencing is off. */
-export async function confirmPowerOff(
-  env: Env,
-  node: string,
-  by: 'recover' | 'powercycle',
-): Promise<Attempt> {
-  return await askFencer(env, ['--confirm', node], by, CONFIRM_TIMEOUT_MS);
+export function confirmPowerOff(env: Env, node: string, by: 'recover' | 'powercycle'): Promise<Attempt> {
+  return askFencer(env, ['--confirm', node], by, CONFIRM_TIMEOUT_MS);
 }
 
 async function askFencer(env: Env, order: string[], by: Requester, timeoutMs: number): Promise<Attempt> {
-  const args = [...order, '--tag', TAG_PREFIX + by];
-  const prefix = `stonith_admin ${args.join(' ')}: `;
-  return await attemptCommand(env, { program: 'stonith_admin', args, timeoutMs }, prefix);
+  return toAttempt(await runTool(env, ['stonith_admin', ...order, '--tag', TAG_PREFIX + by], timeoutMs));
 }
 
 /** Returns the last of these fencings that has ended. */

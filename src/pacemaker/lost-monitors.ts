@@ -1,7 +1,7 @@
 // Finds the monitors that Pacemaker believes to run, but has cancelled.
 
 import type { Env } from '../env/env.ts';
-import { childrenOf, parseOutput, type XmlElement } from './tools.ts';
+import { childrenOf, parseXml, type XmlElement } from './tools.ts';
 
 const HISTORY_ARGS = ['--query', '--xpath', '/cib/status//lrm_resource[@provider="ganeti"]'] as const;
 
@@ -32,7 +32,7 @@ export interface MonitorHistory {
 export async function queryMonitorHistory(env: Env, timeoutMs: number): Promise<MonitorHistory | undefined> {
   const outcome = await env.run({ program: 'cibadmin', args: HISTORY_ARGS, timeoutMs });
   if (outcome.kind === 'exited' && outcome.code === NO_SUCH_OBJECT) return readHistory([]);
-  const root = await parseOutput(outcome);
+  const root = outcome.kind === 'exited' && outcome.code === 0 ? await parseXml(outcome.stdout) : undefined;
   return root && readHistory([root, ...root.children]);
 }
 

@@ -1,8 +1,9 @@
 // What Corosync knows: members, quorum and the ring number.
 
+import { failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { runTool } from '../env/tools.ts';
 import { CIB_FILE } from './cib.ts';
-import { describeOutcome } from './tools.ts';
 
 /** Corosync's state directory (`system.state_dir`): the default on Debian, RHEL and SUSE. */
 const COROSYNC_STATE_DIR = '/var/lib/corosync';
@@ -53,13 +54,7 @@ export function cibIdentity(env: Env): string | undefined {
   return stat.kind === 'file' ? `${stat.size}:${stat.mtimeMs}` : undefined;
 }
 
-interface RingFile {
-  readonly name: string;
-  readonly base64: string;
-  readonly mtimeMs: number;
-}
-
-function ringFiles(env: Env): readonly RingFile[] {
+function ringFiles(env: Env) {
   return env.files
     .list(COROSYNC_STATE_DIR)
     .filter((name) => name.startsWith('ringid_'))
@@ -69,24 +64,16 @@ function ringFiles(env: Env): readonly RingFile[] {
     });
 }
 
-type MembersAnswer =
-  | { readonly kind: 'ok'; readonly members: readonly string[] }
-  | { readonly kind: 'unavailable'; readonly message: string };
-
 /**
  * Returns the current members of Corosync's membership by Pacemaker name, from `crm_node --list`. A node with running
  * Corosync is a member even if its Pacemaker is stopped: the host is up.
  */
-export async function corosyncMembers(env: Env, timeoutMs: number): Promise<MembersAnswer> {
-  const outcome = await env.run({ program: 'crm_node', args: ['--list'], timeoutMs });
-  if (outcome.kind !== 'exited' || outcome.code !== 0) {
-    return { kind: 'unavailable', message: `crm_node --list: ${describeOutcome(outcome)}` };
-  }
-  const members = parseNodeList(outcome.stdout);
+export async function corosyncMembers(env: Env, timeoutMs: number): Promise<Result<readonly string[]>> {
+  const listed = await runTool(env, ['crm_node', '--list'], timeoutMs);
+  if (listed.kind === 'failed') return listed;
+  const value = parseNodeList(listed.value) ?? [];
   // crm_node has answered, so at least this node is a member. A list without members is invalid.
-  return members === undefined || members.length === 0
-    ? { kind: 'unavailable', message: 'crm_node --list printed no list of nodes' }
-    : { kind: 'ok', members };
+  return value.length === 0 ? failure('crm_node --list printed no list of nodes') : { kind: 'ok', value };
 }
 
 /** Reads lines of the form `ID NAME STATE`, with the states `member` and `lost`. Undefined for any other form. */

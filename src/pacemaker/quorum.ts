@@ -1,9 +1,9 @@
 // Asks the running Corosync for its votes. Its file does not say whether a quorum device votes.
 
-import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { type Attempt, DONE, failure, type Unknown } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { describeOutcome, runTool } from '../env/tools.ts';
 import { hasTwoNode } from './corosync-conf.ts';
-import { describeOutcome } from './tools.ts';
 
 export interface QuorumVotes {
   readonly kind: 'known';
@@ -15,7 +15,7 @@ export interface QuorumVotes {
   readonly byNode: ReadonlyMap<string, number>;
 }
 
-export type VotesAnswer = QuorumVotes | { readonly kind: 'unknown'; readonly message: string };
+export type VotesAnswer = QuorumVotes | Unknown;
 
 const TIMEOUT_MS = 5_000;
 
@@ -49,8 +49,7 @@ export async function queryVotes(env: Env): Promise<VotesAnswer> {
 export async function stopWaitingForSecondNode(env: Env): Promise<Attempt> {
   if (!hasTwoNode(env)) return DONE;
   const args = ['-s', 'quorum.cancel_wait_for_all', 'u8', '1'];
-  const outcome = await env.run({ program: 'corosync-cmapctl', args, timeoutMs: TIMEOUT_MS });
-  return outcome.kind === 'exited' && outcome.code === 0
-    ? DONE
-    : failure(`Corosync may still wait for it: ${describeOutcome(outcome)}. Run the same command again`);
+  const set = await runTool(env, ['corosync-cmapctl', ...args], TIMEOUT_MS);
+  if (set.kind === 'ok') return DONE;
+  return failure(`Corosync may still wait for the other node: ${set.message}. Run the same command again`);
 }

@@ -1,10 +1,11 @@
 // Asks Pacemaker's own scheduler what it would do after a failure.
 
+import type { Unknown } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
+import { runTool } from '../env/tools.ts';
 import { type AgentInstance, findPacemakerMasters } from './cib.ts';
 import type { PacemakerNode } from './crm-mon.ts';
-import { describeOutcome } from './tools.ts';
 
 /** The cluster after all actions of the scheduler have succeeded. Names are Pacemaker's. */
 export interface Schedule {
@@ -16,7 +17,7 @@ export interface Schedule {
   readonly withNodeRole: readonly string[];
 }
 
-export type ScheduleAnswer = Schedule | { readonly kind: 'unknown'; readonly message: string };
+export type ScheduleAnswer = Schedule | Unknown;
 
 const TIMEOUT_MS = 10_000;
 
@@ -35,10 +36,9 @@ export async function querySchedule(
 ): Promise<ScheduleAnswer> {
   const failures = await mapLimited(failed, LOCATE_AT_ONCE, (node) => formatFailure(env, node));
   const args = ['--live-check', '--simulate', `--quorum=${hasQuorum}`, ...failures];
-  const outcome = await env.run({ program: 'crm_simulate', args, timeoutMs: TIMEOUT_MS });
-  const schedule =
-    outcome.kind === 'exited' && outcome.code === 0 ? parseSchedule(outcome.stdout, agents) : undefined;
-  return schedule ?? { kind: 'unknown', message: `crm_simulate: ${describeOutcome(outcome)}` };
+  const ran = await runTool(env, ['crm_simulate', ...args], TIMEOUT_MS);
+  if (ran.kind === 'failed') return { kind: 'unknown', message: ran.message };
+  return parseSchedule(ran.value, agents) ?? { kind: 'unknown', message: 'crm_simulate printed no result' };
 }
 
 /** Reads the text, because the XML of Pacemaker 3.0.0 ends after the first failure. Undefined for another form. */
@@ -57,17 +57,12 @@ export function parseSchedule(text: string, agents: readonly AgentInstance[]): S
     for (const agent of list === undefined ? agents.filter((known) => known.type === type) : inClone)
       instances.push({ ...agent, role, nodes });
   }
+  const started = instances.filter(({ type, role }) => type === 'ganeti-node' && role === 'Started');
   return {
     kind: 'known',
     fenced: [...plan.matchAll(/\* Fence \((?:off|reboot|poweroff)\) (\S+)/g)].map(([, node = '']) => node),
     masters: findPacemakerMasters({ instances }),
-    withNodeRole: [
-      ...new Set(
-        instances.flatMap(({ type, role, nodes }) =>
-          type === 'ganeti-node' && role === 'Started' ? nodes : [],
-        ),
-      ),
-    ],
+    withNodeRole: [...new Set(started.flatMap(({ nodes }) => nodes))],
   };
 }
 

@@ -1,7 +1,8 @@
-// Runs Pacemaker's tools, and reads what they print: their XML and their errors.
+// Reads the XML that Pacemaker's tools print.
 
-import { type Attempt, DONE, failure } from '../env/attempt.ts';
-import type { Command, Env, Outcome } from '../env/env.ts';
+import { failure, type Result } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { type CommandLine, runTool } from '../env/tools.ts';
 
 /** An XML element with all fields present. In the objects of xml2js they can be missing. */
 export interface XmlElement {
@@ -59,32 +60,10 @@ function elementOf({ '#name': name, $: attributes, $$: children = [] }: ParsedEl
   return { name, attributes: { ...attributes }, children: children.map(elementOf) };
 }
 
-/** Returns the root element of what a tool has printed. Undefined if the tool has failed, or has printed no XML. */
-export async function parseOutput(outcome: Outcome): Promise<XmlElement | undefined> {
-  return outcome.kind === 'exited' && outcome.code === 0 ? await parseXml(outcome.stdout) : undefined;
-}
-
-/** Runs a command that changes something. The message of a failure is `prefix`, followed by the reason. */
-export async function attemptCommand(env: Env, command: Command, prefix = ''): Promise<Attempt> {
-  const outcome = await env.run(command);
-  return outcome.kind === 'exited' && outcome.code === 0 ? DONE : failure(prefix + describeOutcome(outcome));
-}
-
-/** Returns the reason why a Pacemaker tool gave no answer, for messages. */
-export function describeOutcome(outcome: Outcome): string {
-  switch (outcome.kind) {
-    case 'exited': {
-      // With --output-as=xml the tools print their error messages as XML on standard output.
-      const errorText = outcome.stderr.trim() || /message="([^"]*)"/.exec(outcome.stdout)?.[1] || '';
-      return `exit code ${outcome.code}${errorText === '' ? '' : ` (${errorText.replaceAll(/\s+/g, ' ')})`}`;
-    }
-    case 'killed':
-      return `it was killed by ${outcome.signal}`;
-    case 'timed-out':
-      return 'no answer in time';
-    case 'not-found':
-      return `${outcome.program} is not installed (package pacemaker-cli-utils)`;
-    case 'not-started':
-      return outcome.message;
-  }
+/** Runs a tool, and returns the root element of its output. */
+export async function queryXml(env: Env, words: CommandLine, timeoutMs: number): Promise<Result<XmlElement>> {
+  const ran = await runTool(env, words, timeoutMs);
+  if (ran.kind === 'failed') return ran;
+  const value = await parseXml(ran.value);
+  return value === undefined ? failure(`${words[0]} printed no XML`) : { kind: 'ok', value };
 }

@@ -23,9 +23,7 @@ const READ_TIMEOUT_MS = 5_000;
  */
 export async function readOverrides(env: Env): Promise<Overrides> {
   const read = await readProperties(env, READ_TIMEOUT_MS);
-  return read.kind === 'unavailable'
-    ? { kind: 'unknown', message: read.message }
-    : toOverrides(read.properties);
+  return read.kind === 'failed' ? { kind: 'unknown', message: read.message } : toOverrides(read.value);
 }
 
 /** `properties`: the cluster properties of Pacemaker. */

@@ -109,7 +109,7 @@ function opcodesOf(
         ? reassignIfUnmoved(name, primary, target, why)
         : failOverIfUnmoved(name, primary, to, why);
     case 'move':
-      if (target === undefined) throw new OpcodeRefusedError('OP_INSTANCE_MOVE', '', 'node');
+      if (target === undefined) throw new OpcodeRefusedError('OP_INSTANCE_MOVE', '');
       return [move(name, target, why)];
     case 'reinstall': {
       const on = target === undefined ? iallocator : [target, mirror ?? []].flat();

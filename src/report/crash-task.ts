@@ -2,7 +2,7 @@
 
 import type { Env } from '../env/env.ts';
 import { SEEN_GUESTS } from '../env/paths.ts';
-import { queryAllInstanceJobs } from '../ganeti/instances.ts';
+import { queryInstanceJobs } from '../ganeti/instances.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
 import { createNameExpander } from '../instances/observe.ts';
 import type { Problem } from '../ocf/result.ts';
@@ -80,7 +80,7 @@ export class CrashTask implements Task<RepairSnapshot> {
     ended: readonly EndedGuest[],
     { observation, facts }: RepairSnapshot,
   ): Promise<readonly Crash[]> {
-    const answer = await withLuxi(this.#env, LUXI_TIMEOUT_MS, queryAllInstanceJobs);
+    const answer = await withLuxi(this.#env, LUXI_TIMEOUT_MS, queryInstanceJobs);
     // Without the jobs nobody knows whether an administrator has restarted these guests.
     if (answer.kind !== 'ok') return [];
     const jobs = answer.value.map(createNameExpander(observation.cluster));

@@ -16,7 +16,7 @@ const CALLS: readonly (readonly [RegExp, ...string[]])[] = [
   // The trial job of `gnt-ha check` only sleeps.
   [/\b(sendJobs?|cancelJob)\b/, 'ganeti/jobs', 'ganeti/job-queue', 'permissions/jobs'],
   [/\b(killJob|killIfWaiting)\b/, 'ganeti/jobs', 'permissions/jobs'],
-  [/'ReplaceFilter'|program: 'hbal'/, 'permissions/jobs'],
+  [/'ReplaceFilter'|(program: |\[)'hbal'/, 'permissions/jobs'],
   [/'master-failover'/, 'ganeti/master-start'],
   [/\b(masterFailover|start(Missing)?MasterDaemons)\b/, 'ganeti/master-start', 'permissions/master'],
   [/\b(stopMasterDaemonsOn|removeMasterIpOn)\b/, 'ganeti/noded', 'permissions/master'],
@@ -43,7 +43,7 @@ const CALLS: readonly (readonly [RegExp, ...string[]])[] = [
   [/\brunGuestsHook\b/, 'ganeti/guests-hook', 'permissions/nodes'],
   [/'maintd-repair'/, 'permissions/nodes'],
   // The fence agent is Pacemaker's tool. Its rules confine only the out-of-band program.
-  [/program: 'nft'/, 'permissions/firewall', 'fencing/oob-program'],
+  [/(program: |\[)'nft'/, 'permissions/firewall', 'fencing/oob-program'],
   // DRBD's handler must end a migration that has lost its mirror, in each mode: the guest would have two writers.
   [/'--kill'/, 'ganeti/connections', 'drbd/migration'],
   // The hook on a node carries out an order that has passed `orderGuestsHook` on the master.

@@ -89,7 +89,7 @@ function describeHistoryEvent(event: HistoryEvent, nowMs: number): [Evidence['so
   const onHost = origin === undefined || origin === '' || askedBy === '' ? '' : ` on ${origin}`;
   const why = exitReason === undefined ? '' : `: ${exitReason}`;
   const clockNote = completedMs === undefined ? '' : " (time of the fencer's clock)";
-  const fact = `${action} of ${target} ${ended}${doneBy}${askedBy}${onHost}${why}${clockNote}`;
+  const fact = `${/^(on|off)$/.test(action) ? 'power-' : ''}${action} of ${target} ${ended}${doneBy}${askedBy}${onHost}${why}${clockNote}`;
   return ['fencing-history', fact, completedMs ?? nowMs];
 }
 

@@ -2,9 +2,10 @@
 
 import { findNode } from '../../cluster/rules/node.ts';
 import type { ClusterSnapshot } from '../../cluster/rules/snapshot.ts';
+import type { CommandLine } from '../../env/tools.ts';
 import { isWaitDevice } from '../../fencing/devices.ts';
 import { configuredAgents, configuredResources, INFINITY, isTrue, scoreOf } from '../../pacemaker/cib.ts';
-import { type Change, deleteElement } from '../../pacemaker/cleanup.ts';
+import { deleteElement } from '../../pacemaker/cleanup.ts';
 import { childOf, childrenOf, type XmlElement } from '../../pacemaker/tools.ts';
 
 export interface CleanupFacts {
@@ -21,7 +22,7 @@ export interface CleanupFacts {
 /** One setting. `text` says what it is, and `change` ends it. With an `obstacle` that would do harm now. */
 export interface Hindrance {
   readonly text: string;
-  readonly change: Change;
+  readonly change: CommandLine;
   readonly obstacle?: string | undefined;
 }
 

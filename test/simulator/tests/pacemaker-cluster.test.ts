@@ -99,7 +99,7 @@ describe('the simulated CIB', () => {
     const cluster = await scriptedCluster(3);
     const read = async (name: string): Promise<unknown> => {
       const answer = await cluster.on(name, (env) => readProperties(env, 5_000));
-      return answer.kind === 'ok' ? answer.properties : answer;
+      return answer.kind === 'ok' ? answer.value : answer;
     };
     assert.deepEqual(await cluster.on('h2', (env) => setProperty(env, NAME, 'a "quoted" word', 5_000)), {
       kind: 'done',

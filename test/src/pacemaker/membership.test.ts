@@ -32,10 +32,10 @@ describe("corosync's membership", () => {
 });
 
 describe('the query with crm_node', () => {
-  it('reports an empty list as unavailable, not as an empty cluster', async () => {
+  it('reports an empty list as a failure, not as an empty cluster', async () => {
     machine.program('crm_node', 'crm-node');
     machine.put('/answers/members', '');
-    assert.equal((await corosyncMembers(machine.env, 5_000)).kind, 'unavailable');
+    assert.equal((await corosyncMembers(machine.env, 5_000)).kind, 'failed');
   });
 
   it('returns the quorum, although Pacemaker 2.1.5 exits with 106 if there is none', async () => {
@@ -48,7 +48,7 @@ describe('the query with crm_node', () => {
   for (const behaviour of ['exits-1', 'hangs', 'prints-garbage']) {
     it(`returns neither members nor quorum from a crm_node that ${behaviour}`, async () => {
       machine.program('crm_node', behaviour);
-      assert.equal((await corosyncMembers(machine.env, 500)).kind, 'unavailable');
+      assert.equal((await corosyncMembers(machine.env, 500)).kind, 'failed');
       assert.equal((await queryQuorum(machine.env, 500)).kind, 'unavailable');
     });
   }

@@ -1,0 +1,52 @@
+// Tests what a failed tool is reported as.
+
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import type { Outcome } from '../../../src/env/env.ts';
+import { realEnv } from '../../../src/env/real.ts';
+import { runTool } from '../../../src/env/tools.ts';
+import {
+  deleteAttributeOf,
+  setConnection,
+  setPromotionScore,
+  setStandby,
+} from '../../../src/pacemaker/attributes.ts';
+
+const endingWith = (outcome: Outcome) => ({ ...realEnv({}, () => {}), run: async () => outcome });
+
+const EXITED = { kind: 'exited', code: 0, stdout: 'half', stderr: 'no luck', durationMs: 0 } as const;
+
+for (const [program, message] of [
+  ['crm_mon', 'crm_mon is not installed (package pacemaker-cli-utils)'],
+  ['corosync-cfgtool', 'corosync-cfgtool is not installed (package corosync)'],
+  ['sync', 'sync is not installed'],
+] as const)
+  it(`a missing ${program} is not blamed on the package of another tool`, async () => {
+    assert.deepEqual(await runTool(endingWith({ kind: 'not-found', program }), [program], 1), {
+      kind: 'failed',
+      message,
+    });
+  });
+
+it('the output of a tool that has failed is not returned', async () => {
+  assert.deepEqual(await runTool(endingWith({ ...EXITED, code: 1 }), ['ip'], 1), {
+    kind: 'failed',
+    message: 'ip: exit code 1 (no luck)',
+  });
+});
+
+for (const [name, kind] of [
+  ['h1', 'done'],
+  ['', 'failed'],
+  [' ', 'failed'],
+] as const)
+  it(`a change in Pacemaker for the name "${name}" is reported as ${kind}`, async () => {
+    const env = endingWith(EXITED);
+    const attempts = await Promise.all([
+      setStandby(env, name, true, 1),
+      setConnection(env, name, true, 1),
+      setPromotionScore(env, name, 'h1', 1, 1),
+      deleteAttributeOf(env, name, 'standby', 1),
+    ]);
+    for (const attempt of attempts) assert.equal(attempt.kind, kind);
+  });
