@@ -39,6 +39,8 @@ const NEEDED = filesOf(
   'src/cluster/changes.ts',
   'src/permissions/rules/observe-only.ts',
   'src/cluster/rules/pass-settings.ts',
+  'src/cluster/rules/setting-tags.ts',
+  'src/cluster/rules/settings.ts',
   'src/cluster/self.ts',
   'src/ganeti/daemons.ts',
   'src/ganeti/names.ts',

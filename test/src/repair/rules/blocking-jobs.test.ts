@@ -199,7 +199,7 @@ test('the problem of a slow hook names the hook, its job and the instances that 
 
 test('the problem names the job in the way, and the remedy for a backup', () => {
   const describe = (obstacle: OpenJob) => describeBlockingJob(obstacle, ['web1']).text;
-  assert.match(describe(job(1, 'running')), /job 1 \(OP_BACKUP_EXPORT\)\. To end that backup/);
+  assert.match(describe(job(1, 'running')), /job 1 \(OP_BACKUP_EXPORT\)\. To let a recovery end backups/);
   assert.match(
     describe(job(1, 'running', FAILOVER)),
     /\(OP_INSTANCE_FAILOVER of web1\)\. See: gnt-job info 1$/,

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
+import { listIgnoredTags } from '../../../../src/cluster/rules/setting-tags.ts';
 import { type Policy, REPAIR_TYPES, type RepairInstance } from '../../../../src/repair/facts.ts';
 import {
   createImportanceLookup,
@@ -296,7 +297,7 @@ describe('a warning about a tag', () => {
     const pending = `${P}pending:failover:a:1:`;
     const warnings = tagWarnings(
       taggedCluster({
-        cluster: [pending, 'ocf:repair:start:a'],
+        cluster: [pending],
         group: [`${P}pending:x`, 'ocf:repair:max:3'],
         instances: { web: ['ocf:repair:off'] },
       }),
@@ -305,7 +306,6 @@ describe('a warning about a tag', () => {
       warnings.map((text) => text.replace(/\. Remove it.*/, '')),
       [
         `The cluster tag ${pending} has no effect on a cluster`,
-        'The cluster tag ocf:repair:start:a has no effect on a cluster',
         `The tag ${P}pending:x of group red has no effect on a group`,
         'The tag ocf:repair:max:3 of group red has no effect on a group',
         'The tag ocf:repair:off of instance web has no effect on an instance',
@@ -314,8 +314,8 @@ describe('a warning about a tag', () => {
   });
 
   it('is given for an unknown tag with the prefix of ganeti-ha', () => {
-    const [text, ...more] = tagWarnings(taggedCluster({ cluster: ['ocf:repair:maximum:3'] }));
-    assert.match(text ?? '', /ocf:repair:maximum:3 is not known and has no effect\. Remove it/);
+    const [text, ...more] = tagWarnings(taggedCluster({ group: ['ocf:repair:maximum:3'] }));
+    assert.match(text ?? '', /ocf:repair:maximum:3 of group red is not known and has no effect\. Remove it/);
     assert.deepEqual(more, []);
   });
 
@@ -338,9 +338,13 @@ describe('a warning about a tag', () => {
     );
   });
 
-  it('is given for an invalid limit', () => {
-    const [text] = tagWarnings(taggedCluster({ cluster: ['ocf:repair:max:no'] }));
-    assert.match(text ?? '', /ocf:repair:max:no has no effect: it needs a number/);
+  it('is left to the settings for our own tags on the cluster, so that it is shown only once', () => {
+    const cluster = ['ocf:repair:max:no', 'ocf:repair:maximum:3', 'ocf:repair:start:a'];
+    assert.deepEqual(tagWarnings(taggedCluster({ cluster })), []);
+    assert.deepEqual(
+      listIgnoredTags(cluster).map(({ topic }) => topic),
+      cluster,
+    );
   });
 
   it('does not depend on the tags of other instances', () => {
