@@ -49,9 +49,9 @@ export async function main(args: readonly string[]): Promise<void> {
   const publish = (view: MaintdView): void => {
     last = view;
     // Tags that cannot be read would count as none, and open a port that a tag has closed.
-    const read = readSsconf(env.files);
-    if (read.kind !== 'ok') return;
-    const place = chooseHttpPlace(read.ssconf.clusterTags, options, { host: view.masterIp, port });
+    const { ssconf } = readSsconf(env.files);
+    if (ssconf === undefined) return;
+    const place = chooseHttpPlace(ssconf.clusterTags, options, { host: view.masterIp, port });
     if (place === undefined) http.stop();
     else http.listenAt(place);
   };
@@ -131,8 +131,7 @@ async function startInBackground(args: readonly string[], timeoutMs: number): Pr
     code = exitCode ?? 1;
   });
   const isReady = (): boolean => {
-    const owner = env.files.read(MAINTD_PID_FILE);
-    return owner.kind === 'text' && owner.text.startsWith(`${child.pid} `);
+    return env.files.read(MAINTD_PID_FILE).text?.startsWith(`${child.pid} `) === true;
   };
   while (code === undefined && !isReady() && performance.now() < timeoutMs) await env.clock.sleep(POLL_MS);
   child.unref();

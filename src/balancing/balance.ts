@@ -152,7 +152,5 @@ function toAttempt(outcome: Outcome | Failure): Attempt {
     case 'not-started':
     case 'failed':
       return failure(outcome.message);
-    default:
-      return outcome satisfies never;
   }
 }

@@ -31,16 +31,15 @@ export function reportLookups(
   { files, host }: Pick<Env, 'files' | 'host'>,
   devices: readonly ConfiguredDevice[],
 ): Lookups | undefined {
-  const read = readSsconf(files);
-  if (read.kind !== 'ok') return undefined;
+  const { ssconf } = readSsconf(files);
+  if (ssconf === undefined) return undefined;
   const readText = (path: string): string => {
-    const file = files.read(path);
-    return file.kind === 'text' ? file.text : '';
+    return files.read(path).text ?? '';
   };
   const entries = parseHosts(readText(HOSTS_FILE));
   const findMissing = (names: readonly string[], like?: string): string[] =>
     [...new Set(names)].filter((name) => isHostName(name) && !isListed(entries, name, like));
-  const { nodeList, masterIp, primaryIps } = read.ssconf;
+  const { nodeList, masterIp, primaryIps } = ssconf;
   const cluster = readClusterName(files) ?? '';
   const inGaneti = new Map([...primaryIps, [cluster, masterIp]]);
   return {

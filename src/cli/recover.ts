@@ -179,9 +179,9 @@ interface Lost {
 
 /** Reads only files of this host: ssconf, and the record of the failure that the master sends to each candidate. */
 function observeProgress(env: Env, { nodes, primaries }: Lost, { snapshot, me }: ClusterView): StepLog {
-  const read = readSsconf(env.files);
-  if (read.kind !== 'ok') return { done: [] };
-  const { masterNode, masterCandidates, offlineNodes } = read.ssconf;
+  const { ssconf } = readSsconf(env.files);
+  if (ssconf === undefined) return { done: [] };
+  const { masterNode, masterCandidates, offlineNodes } = ssconf;
   const offline = nodes.filter((node) => offlineNodes.includes(node));
   const done = [
     ...(masterNode === snapshot.ssconf.masterNode ? [] : [`${masterNode} is the master now.`]),

@@ -41,8 +41,6 @@ function describeEvent(event: RepairEvent): string | undefined {
       return logEntryText(event.what);
     case 'ended':
       return endedText(event);
-    default:
-      return event satisfies never;
   }
 }
 

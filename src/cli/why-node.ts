@@ -131,8 +131,6 @@ function describeStatus(master: MasterStatus & Self): string {
       return `ssconf here names this node, but ${masterReportText(master)} as master`;
     case 'doubtful':
       return `ssconf here names this node, but nothing confirms it: ${master.message}`;
-    default:
-      return master satisfies never;
   }
 }
 

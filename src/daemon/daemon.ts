@@ -99,10 +99,10 @@ const VOTES = { rounds: 6, pauseMs: 10_000 } as const;
 async function isConfirmed(env: Env): Promise<boolean> {
   for (let round = 0; round < VOTES.rounds; round++) {
     if (round > 0) await env.clock.sleep(VOTES.pauseMs);
-    const read = readSsconf(env.files);
-    if (read.kind !== 'ok') continue;
-    const { masterNode, nodeList } = read.ssconf;
-    const peers = await askPeers(env, read.ssconf, [{ ask: 'noded', nodes: nodeList }]);
+    const { ssconf } = readSsconf(env.files);
+    if (ssconf === undefined) continue;
+    const { masterNode, nodeList } = ssconf;
+    const peers = await askPeers(env, ssconf, [{ ask: 'noded', nodes: nodeList }]);
     if (majorityMaster(peers, nodeList) === masterNode) return true;
   }
   return false;
@@ -167,8 +167,7 @@ async function runTasksWhile(isResting: () => boolean, { env, owner, state, runn
 
 /** The agent deletes the file to stop the daemon. */
 function isWanted({ files }: Env, owner: string): boolean {
-  const read = files.read(MAINTD_PID_FILE);
-  return read.kind === 'text' && read.text === owner;
+  return files.read(MAINTD_PID_FILE).text === owner;
 }
 
 async function isMaster(env: Env): Promise<boolean> {

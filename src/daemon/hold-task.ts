@@ -53,9 +53,8 @@ export class HoldTask implements Task {
 
   async run(): Promise<boolean> {
     const env = this.#env;
-    const read = readSsconf(env.files);
-    if (read.kind !== 'ok') return false;
-    const { ssconf } = read;
+    const { ssconf } = readSsconf(env.files);
+    if (ssconf === undefined) return false;
     const context = { env, simulations: readSimulations(env, 'ganeti-node') };
     const { view } = await runMasterPass(context, {
       ssconf,
@@ -81,6 +80,6 @@ export class HoldTask implements Task {
 }
 
 function isOffline({ files }: Env, node: string): boolean {
-  const read = readSsconf(files);
-  return read.kind === 'ok' && resolveName(node, read.ssconf.offlineNodes) !== undefined;
+  const { ssconf } = readSsconf(files);
+  return ssconf !== undefined && resolveName(node, ssconf.offlineNodes) !== undefined;
 }

@@ -27,8 +27,7 @@ export class QueueTask implements Task {
 
   async run(): Promise<boolean> {
     const { clock, files } = this.#env;
-    const read = files.read(`${GANETI_DATA_DIR}/queue/serial`);
-    const serial = read.kind === 'text' ? read.text : '';
+    const serial = files.read(`${GANETI_DATA_DIR}/queue/serial`).text ?? '';
     if (serial === this.#settledSerial) return true;
     const answer = await withLuxi(this.#env, INTERVAL_MS / 2, (call) =>
       queryQueueProgress(call, clock.now()),

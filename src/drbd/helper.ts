@@ -40,14 +40,12 @@ exit $code
 
 /** The helper that the kernel calls now. Undefined if the module is not loaded. */
 export function readKernelHelper({ files }: Pick<Env, 'files'>): string | undefined {
-  const read = files.read(PARAMETER);
-  return read.kind === 'text' ? read.text.trim() : undefined;
+  return files.read(PARAMETER).text?.trim();
 }
 
 /** The helper that ours passes each event on to. Undefined if ours is not installed. */
 export function readSiteHelper({ files }: Pick<Env, 'files'>): string | undefined {
-  const read = files.read(DRBD_HELPER);
-  return read.kind === 'text' ? /^site=(.+)$/m.exec(read.text)?.[1] : undefined;
+  return /^site=(.+)$/m.exec(files.read(DRBD_HELPER).text ?? '')?.[1];
 }
 
 /** A file of sysfs cannot be replaced, and the kernel would take a line break for a part of the path. */
@@ -68,8 +66,7 @@ export async function enableHandler(
     [MODPROBE_FILE, `options drbd usermode_helper=${DRBD_HELPER}\n`, 0o644],
   ] as const;
   for (const [path, text, mode] of files) {
-    const read = env.files.read(path);
-    const written = read.kind === 'text' && read.text === text ? DONE : env.files.write(path, text, mode);
+    const written = env.files.read(path).text === text ? DONE : env.files.write(path, text, mode);
     if (written.kind === 'failed') return written;
   }
   const set = await setKernelHelper(env, DRBD_HELPER);

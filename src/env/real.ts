@@ -3,7 +3,7 @@
 import * as fs from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { dirname } from 'node:path';
-import { type Attempt, DONE, unlessThrown } from './attempt.ts';
+import { type Attempt, DONE, failure, unlessThrown } from './attempt.ts';
 import type { Clock, Env, Files, Host, Log, ReadResult, StatResult } from './env.ts';
 import { messageOf } from './format.ts';
 import { realNet } from './net.ts';
@@ -171,7 +171,7 @@ function createFile(path: string, text: string): Attempt | { readonly kind: 'exi
     return written;
   } catch (error) {
     const exists = error instanceof Error && 'code' in error && error.code === 'EEXIST';
-    return exists ? { kind: 'exists' } : { kind: 'failed', message: messageOf(error) };
+    return exists ? { kind: 'exists' } : failure(messageOf(error));
   } finally {
     attempt(() => removeFile(temporary));
   }
@@ -205,7 +205,7 @@ function attempt(action: () => void): Attempt {
     action();
     return { kind: 'done' };
   } catch (error) {
-    return { kind: 'failed', message: messageOf(error) };
+    return failure(messageOf(error));
   }
 }
 

@@ -100,8 +100,6 @@ export async function callOob(
       return fail('was not started: setpriv is missing');
     case 'not-started':
       return fail(`was not started: ${outcome.message}`);
-    default:
-      return outcome satisfies never;
   }
 }
 

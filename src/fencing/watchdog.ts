@@ -35,8 +35,7 @@ const TIMEOUT_MS = 8_000;
 export async function reportSbd(env: Env): Promise<SbdReport> {
   const { files } = env;
   const textOf = (path: string): string => {
-    const read = files.read(path);
-    return read.kind === 'text' ? read.text.trim() : '';
+    return files.read(path).text?.trim() ?? '';
   };
   const settings = textOf(SBD_SETTINGS);
   const settingOf = (name: string): string | undefined =>

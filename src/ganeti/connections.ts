@@ -1,5 +1,6 @@
 // Closes the TCP connections in which Ganeti or QEMU waits for a dead node.
 
+import { failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { NODED_PORT } from './noded.ts';
 
@@ -40,7 +41,7 @@ export async function closeConnections(
       args: ['--kill', '--tcp', '--numeric', '--no-header', 'dst', address, 'dport', '=', `${port}`],
       timeoutMs: SS_TIMEOUT_MS,
     });
-    if (outcome.kind !== 'exited') return { kind: 'failed', message: `ss: ${outcome.kind}` };
+    if (outcome.kind !== 'exited') return failure(`ss: ${outcome.kind}`);
     // If the kernel does not support this, ss prints an error but exits with 0.
     if (outcome.code !== 0 || outcome.stderr.trim() !== '') {
       return { kind: 'failed', message: `ss: ${outcome.stderr.trim() || `exit ${outcome.code}`}` };

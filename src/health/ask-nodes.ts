@@ -120,9 +120,9 @@ export class ProblemTask implements Task {
   async run(): Promise<boolean> {
     const env = this.#env;
     this.#dueMs = env.clock.monotonic() + ASK_MS.normal;
-    const read = readSsconf(env.files);
-    if (read.kind !== 'ok') return false;
-    const { primaryIps, offlineNodes, masterNode } = read.ssconf;
+    const { ssconf } = readSsconf(env.files);
+    if (ssconf === undefined) return false;
+    const { primaryIps, offlineNodes, masterNode } = ssconf;
     const online = [...primaryIps].filter(([node]) => !offlineNodes.includes(node));
     await mapLimited(online, AT_ONCE, async ([node, address]) => {
       const { found, silence } = await askNode(env, node, address);

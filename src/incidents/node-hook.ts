@@ -264,7 +264,5 @@ function describeFailure(outcome: Exclude<Outcome, { readonly kind: 'exited' }>)
       return 'has just been removed';
     case 'not-started':
       return `could not be started (${outcome.message})`;
-    default:
-      return outcome satisfies never;
   }
 }

@@ -32,7 +32,7 @@ export async function listSilentNodes(
 }
 
 async function canListGuests({ env, config }: NodeAccess, node: string): Promise<boolean> {
-  const read = readSsconf(env.files);
-  const address = read.kind === 'ok' ? read.ssconf.primaryIps.get(node) : undefined;
+  const { ssconf } = readSsconf(env.files);
+  const address = ssconf?.primaryIps.get(node);
   return address !== undefined && (await listGuestsOn({ env, address }, config.hypervisors)).kind === 'ok';
 }

@@ -41,8 +41,6 @@ export async function answerGuestsRequest(
     case 'end-orphaned-jobs':
       if (readDaemonState(env, 'ganeti-luxid').kind !== 'running') killLocalJobs(env);
       return {};
-    default:
-      return request satisfies never;
   }
 }
 
@@ -68,10 +66,10 @@ export async function reportGuests(env: Env): Promise<GuestsAnswer<'report-guest
 export const PROBE_MS = 2_000;
 
 async function probeNode(env: Env, node: string): Promise<string | null> {
-  const read = readSsconf(env.files);
-  if (read.kind !== 'ok') return 'its addresses cannot be read';
+  const { ssconf } = readSsconf(env.files);
+  if (ssconf === undefined) return 'its addresses cannot be read';
   const { findSignOfLife } = await import('../cluster/peers.ts');
-  return (await findSignOfLife(env, node, read.ssconf, PROBE_MS)) ?? null;
+  return (await findSignOfLife(env, node, ssconf, PROBE_MS)) ?? null;
 }
 
 /**
@@ -97,8 +95,7 @@ function endBackup({ files, host }: Env, instance: string): void {
   for (const transfer of files.list(TRANSFERS_DIR)) {
     const pidFile = files.read(`${TRANSFERS_DIR}/${transfer}/pid`);
     const pid = pidFile.kind === 'text' ? Number(pidFile.text) : 0;
-    const command = files.read(`/proc/${pid}/cmdline`);
-    const words = command.kind === 'text' ? command.text.split('\0') : [];
+    const words = files.read(`/proc/${pid}/cmdline`).text?.split('\0') ?? [];
     if (words.some((word) => word.startsWith('--cmd-suffix=>') && word.includes(`/${instance}.new/`)))
       host.signal(pid, 'SIGTERM');
   }

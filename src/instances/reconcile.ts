@@ -269,8 +269,6 @@ function describeJob({ kind, instance: { primary, secondaries }, adopt }: Reconc
       return adopt === undefined
         ? `it stays on ${primary}, and its migration is cleaned up`
         : `it has arrived on ${adopt}, which becomes its primary node`;
-    default:
-      return kind satisfies never;
   }
 }
 
@@ -286,7 +284,5 @@ function buildOpcode({ kind, instance: { name, template }, adopt }: ReconcileJob
         template === 'drbd' || adopt === undefined ? { kind: 'secondary' } : { kind: 'node', name: adopt },
         why,
       );
-    default:
-      return kind satisfies never;
   }
 }

@@ -26,8 +26,7 @@ export async function findHindrances(env: Env): Promise<Search> {
   const configuration = await queryConfiguration(env);
   if (cluster.answer.kind !== 'ok' || configuration === undefined)
     return failure('Pacemaker does not answer here. See: systemctl status pacemaker');
-  const conf = env.files.read(COROSYNC_CONF);
-  const ids = listEntries(conf.kind === 'text' ? conf.text : '').map(({ id }) => id);
+  const ids = listEntries(env.files.read(COROSYNC_CONF).text ?? '').map(({ id }) => id);
   const found = listHindrances({
     configuration,
     cluster,

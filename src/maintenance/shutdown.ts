@@ -48,9 +48,8 @@ interface Shutdown {
  * the administrator wants the node down.
  */
 export async function prepareShutdown(env: Env): Promise<void> {
-  const read = readSsconf(env.files);
-  if (read.kind !== 'ok') return;
-  const { ssconf } = read;
+  const { ssconf } = readSsconf(env.files);
+  if (ssconf === undefined) return;
   const refusal = findRefusal(assessMode(env), 'standby');
   if (refusal !== undefined) return env.log('info', `this node goes down as it is: ${refusal.text}`);
   const me = await findOwnName(env, { onNode: undefined }, ssconf.nodeList);

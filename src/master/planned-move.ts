@@ -98,11 +98,11 @@ async function isLastCandidate(context: ActionContext): Promise<boolean> {
  */
 async function undrainCurrentMaster(context: ActionContext): Promise<void> {
   const { env, call } = context;
-  const read = readSsconf(env.files);
-  if (read.kind !== 'ok') return;
-  const { masterNode } = read.ssconf;
+  const { ssconf } = readSsconf(env.files);
+  if (ssconf === undefined) return;
+  const { masterNode } = ssconf;
   if ((await identifyNode(context, masterNode)) === 'ours') return forgetSwitchover(env);
-  const done = await undrainRemotely(env, read.ssconf);
+  const done = await undrainRemotely(env, ssconf);
   if (done.kind === 'failed') {
     // If the master is dead, every monitor tries this again. Only promote logs a warning.
     const level = call.action === 'promote' ? 'warning' : 'debug';

@@ -47,8 +47,6 @@ export function answerRequest(path: HttpPath, view: HttpView, nowMs: number): Ht
       return seen
         ? { status: 200, type: 'text/html; charset=utf-8', body: statusPage(seen, nowMs) }
         : NOT_SEEN;
-    default:
-      return path satisfies never;
   }
 }
 

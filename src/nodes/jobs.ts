@@ -110,8 +110,6 @@ function readJobEnd(job: PendingJob, outcome: EndedOutcome): JobEnd {
       if (bad.length === 0) return { outcome: 'success', text: '' };
       return { outcome: 'failed', text: bad.map(({ node, status }) => `${node}: ${status}`).join(', ') };
     }
-    default:
-      return outcome satisfies never;
   }
 }
 
@@ -169,8 +167,6 @@ export function describeFailedJob(
       return failed('GNH114', 'to activate the master IP', `; it is tried again.`);
     case 'readmit':
       return failed('GNH334', `to set ${node} online`, `; it is not tried again.`);
-    default:
-      return what satisfies never;
   }
 }
 

@@ -103,8 +103,6 @@ export async function examineMasterRole(
       if (state === 'stepped-down' && !isLeftRunning) return NOT_RUNNING;
       recordRunningRole(context, role.ssconf);
       return 'confirmed';
-    default:
-      return role satisfies never;
   }
 }
 
@@ -273,9 +271,9 @@ async function attemptStart(context: ActionContext, deadline: Deadline): Promise
 async function recheckLuxid(context: ActionContext, me: string, deadline: Deadline): Promise<ActionResult> {
   const { env } = context;
   if (isDaemonActive(env, 'ganeti-luxid') || deadline.left() < MIN_RESTART_MS) return SUCCESS;
-  const read = readSsconf(env.files);
-  if (read.kind !== 'ok' || read.ssconf.masterNode !== me) return SUCCESS;
-  const self = { me, ssconf: read.ssconf };
+  const { ssconf } = readSsconf(env.files);
+  if (ssconf === undefined || ssconf.masterNode !== me) return SUCCESS;
+  const self = { me, ssconf };
   const steps = await observeAndDecide(context, (snapshot) => decideDaemonRestart(snapshot, self));
   return await applyStart(context, self, steps, deadline);
 }

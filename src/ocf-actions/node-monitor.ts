@@ -111,8 +111,6 @@ function findSsconfProblems({ env }: ActionContext): readonly Problem[] {
     case 'unreadable':
     case 'garbage':
       return [describeBadSsconf(master.message, 'this node makes no decisions')];
-    default:
-      return master satisfies never;
   }
 }
 

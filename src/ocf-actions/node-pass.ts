@@ -216,11 +216,11 @@ const PRE_NOTIFY_MS = 3_000;
  */
 export async function disconnectFencedMaster(context: ActionContext): Promise<void> {
   const env = boundedEnv(context.env, deadlineIn(context.env.clock, PRE_NOTIFY_MS, 0));
-  const read = readSsconf(env.files);
+  const { ssconf } = readSsconf(env.files);
   const { readDevices } = await import('../drbd/devices.ts');
-  if (read.kind !== 'ok' || readDevices(env)?.some(isConnected) !== true) return;
-  const view = await observeForAgent({ ...context, env }, read.ssconf);
-  await disconnectMirrors(env, read.ssconf, [...nodesWithState(view, 'fenced')]);
+  if (ssconf === undefined || readDevices(env)?.some(isConnected) !== true) return;
+  const view = await observeForAgent({ ...context, env }, ssconf);
+  await disconnectMirrors(env, ssconf, [...nodesWithState(view, 'fenced')]);
 }
 
 /** `fenced`: Ganeti's names. Observe-only leaves DRBD alone. */

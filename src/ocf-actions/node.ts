@@ -128,7 +128,5 @@ export async function validateAll({ env, call }: ActionContext): Promise<ActionR
       return { code: ExitCode.args, reason: describeNoCluster('the role cannot run here') };
     case 'not-installed':
       return notInstalled('the role cannot run here');
-    default:
-      return presence satisfies never;
   }
 }

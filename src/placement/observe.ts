@@ -80,7 +80,5 @@ function describeFailure(outcome: Outcome): string {
       return `was ended by ${outcome.signal}`;
     case 'exited':
       return `has refused (${(outcome.stdout || outcome.stderr).trim().replaceAll(/\s+/g, ' ').slice(-200)})`;
-    default:
-      return outcome satisfies never;
   }
 }

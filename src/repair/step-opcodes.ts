@@ -115,7 +115,5 @@ function opcodesOf(
       const on = target === undefined ? iallocator : [target, mirror ?? []].flat();
       return reinstall(name, { on, isUp: adminState === 'up', start }, why);
     }
-    default:
-      return step satisfies never;
   }
 }

@@ -72,8 +72,6 @@ export function describeWait({ state, diagnosis, action }: InstancePlan): string
       if (STATE_WAITS[state] !== undefined) return STATE_WAITS[state];
       if (diagnosis.kind === 'blocked') return BLOCKER_TEXTS[diagnosis.rule];
       return state === 'needs-repair-disallowed' ? 'permission' : 'nothing';
-    default:
-      return action satisfies never;
   }
 }
 

@@ -36,9 +36,8 @@ export class ShunTask implements Task {
   /** Asks no node in a cluster that does not use shunning. */
   async run(): Promise<boolean> {
     const env = this.#env;
-    const read = readSsconf(env.files);
-    if (read.kind !== 'ok') return false;
-    const { ssconf } = read;
+    const { ssconf } = readSsconf(env.files);
+    if (ssconf === undefined) return false;
     const entries = readShunEntries(env);
     const marks = [ssconf.nodeList, ssconf.offlineNodes, ringIdentity(env), entries];
     if (isDeepStrictEqual(marks, this.#settled)) return true;

@@ -78,7 +78,5 @@ export function findDaemonProblem(env: Env): Problem | undefined {
     case 'none':
     case 'died':
       return { code: 'GNH408', text: 'ganeti-maintd does not run, so no instance is repaired.' };
-    default:
-      return progress satisfies never;
   }
 }

@@ -96,8 +96,6 @@ function assessTrialJob(outcome: JobOutcome): Finding | undefined {
       return critical(`a test job failed: ${outcome.error}`, remedy);
     case 'gone':
       return critical('luxid has lost a job that it had accepted', remedy);
-    default:
-      return outcome satisfies never;
   }
 }
 

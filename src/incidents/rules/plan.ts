@@ -174,8 +174,6 @@ function describeTag(
       const again = `To react to it again: gnt-ha readmit --retry ${node}`;
       return { ...ended, text: `the fault is ignored as long as ${node} reports it. ${again}` };
     }
-    default:
-      return tag satisfies never;
   }
 }
 

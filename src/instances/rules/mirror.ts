@@ -169,8 +169,6 @@ export function describeBadCopy({ node, kind, sinceMs }: BadCopy): string {
       return `its copy on ${node} lacks the writes since ${since}`;
     case 'doubtful':
       return `its copy on ${node} may lack the writes since ${since}`;
-    default:
-      return kind satisfies never;
   }
 }
 

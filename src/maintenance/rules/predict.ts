@@ -84,8 +84,6 @@ export function predictStep(facts: MaintenanceFacts, step: MaintenanceStep): Mai
     case 'refuse':
     case 'done':
       return facts;
-    default:
-      return step satisfies never;
   }
 }
 

@@ -172,7 +172,5 @@ export function describeReturnStep(step: ReturnStep, node: string): string {
       return `moves back to ${node}, and stays stopped`;
     case 'untag':
       return '';
-    default:
-      return step satisfies never;
   }
 }

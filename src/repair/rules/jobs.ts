@@ -107,8 +107,6 @@ function isObsolete({ reinstalls }: RepairJob, diagnosis: Diagnosis): boolean {
       if (['node-running', 'runs-twice', 'busy', 'mirror-behind'].includes(diagnosis.rule)) return true;
       if (diagnosis.rule === 'resync' || diagnosis.rule === 'bad-copy') return true;
       return reinstalls === true && diagnosis.rule === 'last-copy';
-    default:
-      return diagnosis satisfies never;
   }
 }
 

@@ -78,8 +78,6 @@ function diagnoseByState(
     case 'stopped':
     case 'running':
       return expected.kind === 'broken' ? checkCopy(expected, instance, primary) : checkMirror(instance);
-    default:
-      return state satisfies never;
   }
 }
 

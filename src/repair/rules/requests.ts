@@ -72,8 +72,6 @@ function listNeeds(step: StepKind, instance: RepairInstance, willRun: boolean): 
       const first: Need = { memory, disk, on: undefined, not: own };
       return template === 'drbd' ? [first, { ...first, memory: 0 }] : [first];
     }
-    default:
-      return step satisfies never;
   }
 }
 

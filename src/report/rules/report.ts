@@ -186,8 +186,6 @@ function describeCause({ node, request, fencedMs }: FailedNode): string | undefi
       return `The fencing of ${node} was not Pacemaker's decision: somebody used gnt-ha fence on ${origin}.`;
     case 'other':
       return `The fencing of ${node} was not Pacemaker's decision: somebody used ${client.replace(/\.\d+$/, '')} on ${origin}.`;
-    default:
-      return requester satisfies never;
   }
 }
 
@@ -285,8 +283,6 @@ export function describeReportStep({ step, node }: ReportStep): string {
       return `${node} has the master role`;
     case 'offline':
       return `${node} is offline in Ganeti`;
-    default:
-      return step satisfies never;
   }
 }
 
