@@ -2,7 +2,12 @@
 
 import { OFFLINE_LIMIT_WINDOW_MS } from '../cluster/rules/pass-settings.ts';
 import { formatAge, formatCount, formatTable, listSome } from '../env/format.ts';
-import { describeProtection, sortByUrgency, summarizeInstances } from '../health/texts.ts';
+import {
+  describeProtection,
+  formatProblemLines,
+  sortByUrgency,
+  summarizeInstances,
+} from '../health/texts.ts';
 import { MODE_TEXTS } from '../permissions/rules/observe-only.ts';
 import { pauseText } from '../permissions/rules/overrides.ts';
 import { countsText, repairStatusText } from './repair-view.ts';
@@ -20,10 +25,7 @@ export function statusText(status: Status, nowMs: number, isAll: boolean): strin
   const { health, summary, problems, incidents, repairPlan, gaps } = status;
   return [
     `${health.toUpperCase()}: ${summary}`,
-    ...formatSection(
-      'problems',
-      problems.flatMap(({ code, text, remedy }) => [`${code} ${text}`, `       ${remedy}`]),
-    ),
+    ...formatSection('problems', problems.flatMap(formatProblemLines)),
     ...formatSection(
       'incidents',
       (incidents ?? []).map(({ node, status: stage, text }) => `${node}, ${stage}: ${text}`),

@@ -2,8 +2,13 @@
 
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import { REASONS } from '../ocf/reasons.ts';
-import type { Problem } from '../ocf/result.ts';
+import { type Problem, remedyOf } from '../ocf/result.ts';
 import { ALL_RISKS, type InstanceHealth, isAtRisk, type Protection } from './rules/instances.ts';
+
+/** One line on what is wrong, and below it one on what to do. */
+export function formatProblemLines(problem: Problem): readonly string[] {
+  return [`${problem.code} ${problem.text}`, `       ${remedyOf(problem)}`];
+}
 
 /** The title of a problem, and its node. It quotes nobody. */
 export function outlineProblem({ code, node }: Problem): string {

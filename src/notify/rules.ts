@@ -240,7 +240,7 @@ function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyF
         kind === 'rehearsal'
           ? `${what}, and is marked offline`
           : `${what}. ${report.result.replace(/\.$/, '')}`,
-      text: formatReport({ ...report, left: problems }),
+      text: formatReport({ ...report, left: problems }, health),
       problems,
       failure: id,
       open: worst ? listNewKeys(logbook, health).map(([key]) => key) : [],

@@ -69,7 +69,7 @@ describe('gnt-ha status', { concurrency: 2 }, () => {
     const counts = { ...NO_REPAIRS.counts, pending: 2, suspended: 1 };
     world.put(FILE, state({ open: true, counts }));
     const text = (await world.gntHa('status')).stdout;
-    assert.match(text, /^cluster +acting/m);
+    assert.match(text, /work in progress$/m);
     assert.match(text, /^repairs +2 pending, 1 suspended$/m);
     const run = await world.gntHa('status', '-o', 'json');
     const shown = v.parse(STATUS_SHAPE, JSON.parse(run.stdout));
@@ -81,14 +81,14 @@ describe('gnt-ha status', { concurrency: 2 }, () => {
     world.put(FILE, state({ reasons: [{ code: 'GNH401', text, sinceMs: Date.now() }] }));
     const { stdout } = await world.gntHa('status');
     assert.match(stdout, /^ {2}GNH401 web\.lab\.test: its repair failed\. See: gnt-ha status --all$/m);
-    assert.match(stdout, /^cluster +degraded/m);
+    assert.match(stdout, /^CRITICAL: /);
   });
 
   withRepairs('prints no state of repairs from a dead maintenance daemon', {}, async (world) => {
     world.put(FILE, state({ open: true, owner: '4194305 1\n' }));
     const { stdout } = await world.gntHa('status');
     assert.match(stdout, /^instances +unknown$/m);
-    assert.doesNotMatch(stdout, /^cluster +acting|^repairs/m);
+    assert.doesNotMatch(stdout, /work in progress|^repairs/m);
   });
 
   withRepairs('reports a maintenance daemon that runs, but reports no progress', {}, async (world) => {

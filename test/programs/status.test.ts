@@ -117,20 +117,22 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
 
   inWorld('prints one line with the remedy on a host that is not a Ganeti node', {}, async (world) => {
     world.remove('/var/lib/ganeti');
-    for (const words of [['status'], ['status', '--watch'], ['why', 'h1']]) {
+    const { code, stderr } = await world.gntHa('why', 'h1');
+    assert.equal(code, 1);
+    assert.match(
+      stderr,
+      /^This host is not a node of a Ganeti cluster [^\n]*\. Run gnt-ha on a Ganeti node, [^\n]*\.\n$/,
+    );
+    for (const words of [['status'], ['status', '--watch'], ['check']]) {
       const run = await world.gntHa(...words);
-      assert.deepEqual([run.code, run.stdout], [3, '']);
-      assert.match(
-        run.stderr,
-        /^This host is not a node of a Ganeti cluster [^\n]*\. Run gnt-ha on a Ganeti node, [^\n]*\.\n$/,
-      );
+      assert.deepEqual([run.code, run.stdout], [3, `UNKNOWN: ${stderr}`]);
     }
   });
 
   onMaster('--watch prints plain text into a pipe until it is closed', {}, async (world) => {
     const { child, output, ended } = watch(world);
     await once(child.stdout, 'data');
-    assert.match(output.stdout, /^cluster /);
+    assert.match(output.stdout, /^[A-Z]+: /);
     child.stdout.destroy();
     assert.deepEqual([await ended, output.stderr], [141, '']);
   });
@@ -150,7 +152,7 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
       child.stdin.write('\x03');
     }
     const [, first = ''] = shown.split('\x1b[H');
-    assert.match(first, /^cluster +\x1b\[3\dm\w+\x1b\[0m.*\x1b\[K\r\n.*\x1b\[J$/s);
+    assert.match(first, /^\x1b\[3\dm\w+\x1b\[0m.*\x1b\[K\r\n.*\x1b\[J$/s);
     assert.equal(first.split('\n').length, 6, 'five lines and the one of the cursor: nothing scrolls');
   });
 
@@ -160,7 +162,7 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
       env: { ...process.env, GANETI_HA_ROOT: world.root, TERM: 'xterm', NO_COLOR: '1' },
     });
     for (const shown of [(await child.stdout.toArray()).join(''), (await world.gntHa('status')).stdout])
-      assert.match(shown, /^cluster [ -~\r\n]*$/);
+      assert.match(shown, /^[A-Z]+: [ -~\r\n]*$/);
   });
 
   onMaster('--watch with -o json prints one line for each update', {}, async (world) => {
@@ -186,10 +188,10 @@ describe('gnt-ha report --bug', { concurrency: 3 }, () => {
     const read = (path: string): string => readFileSync(join(world.root, path), 'utf8');
     for (const secret of [read('var/lib/ganeti/hmac.key').trim(), 'BEGIN'])
       assert.ok(!read(SNAPSHOT).includes(secret), 'the snapshot has a secret');
-    const fromSnapshot = await world.gntHa('why', 'h3', '--from', SNAPSHOT);
+    const fromSnapshot = await world.gntHa('why', '-v', 'h3', '--from', SNAPSHOT);
     rmSync(join(world.root, 'var/lib/ganeti'), { recursive: true });
-    const elsewhere = await world.gntHa('why', 'h3', '--from', SNAPSHOT);
-    assert.match(elsewhere.stdout, /^h3\.lab\.test: fenced, to be marked offline\n/);
+    const elsewhere = await world.gntHa('why', '-v', 'h3', '--from', SNAPSHOT);
+    assert.match(elsewhere.stdout, /^state: fenced$.*^next action: offline$/ms);
     assert.deepEqual([elsewhere.code, elsewhere.stdout], [0, fromSnapshot.stdout]);
   });
 
@@ -198,12 +200,12 @@ describe('gnt-ha report --bug', { concurrency: 3 }, () => {
     symlinkSync(join(world.root, 'precious'), join(world.root, 'link'));
     const refused = await world.gntHa('report', '--bug', '/link');
     assert.deepEqual([refused.code, readFileSync(join(world.root, 'precious'), 'utf8')], [1, 'kept']);
-    assert.match(refused.stderr, /^\/link is no plain file/);
+    assert.match(refused.stderr, /^\/link was not written: it is not a regular file/);
   });
 
   for (const [title, damage] of [
     ['is truncated', (text: string) => text.slice(0, 1000)],
-    ['contains an unknown state', (text: string) => text.replaceAll('fencing-proven', 'nonsense')],
+    ['has another format', (text: string) => text.replace('facts 1', 'facts 0')],
     ['has no evidence', (text: string) => text.replace('"evidence"', '"nothing"')],
     ['is empty', () => ''],
   ] as const) {
@@ -212,8 +214,8 @@ describe('gnt-ha report --bug', { concurrency: 3 }, () => {
       const path = join(world.root, SNAPSHOT);
       writeFileSync(path, damage(readFileSync(path, 'utf8')));
       const refused = await world.gntHa('why', 'h3', '--from', SNAPSHOT);
-      assertExit(refused, 3);
-      assert.match(refused.stderr, /^\/root\/cluster\.json is not a snapshot that this version can read \(/);
+      assertExit(refused, 1);
+      assert.match(refused.stderr, /^\/root\/cluster\.json cannot be read by this version \(/);
     });
   }
 });
@@ -246,8 +248,8 @@ describe('gnt-ha status -o prometheus', { concurrency: 3 }, () => {
   onMaster('says so if the file cannot be written', {}, async (world) => {
     mkdirSync(join(world.root, FILE), { recursive: true });
     const run = await world.gntHa('status', '-o', 'prometheus', '--write', FILE);
-    assertExit(run, 1);
-    assert.match(run.stderr, /ganeti-ha\.prom was not written: it is no plain file/);
+    assertExit(run, 3);
+    assert.match(run.stderr, /ganeti-ha\.prom was not written: it is not a regular file/);
   });
 
   inWorld('prints nothing on a host without a cluster', {}, async (world) => {

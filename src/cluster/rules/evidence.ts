@@ -55,7 +55,7 @@ function evidenceAbout(node: string, input: EvidenceInput): readonly Evidence[] 
     if (!cluster.state.fenceHistoryKnown) addFact('fencing-history', 'no answer from the fencer');
     addFact('pacemaker', describePacemakerState(name, facts.seen));
   }
-  if (facts.notifiedFenced) addFact('notification', `this transition has fenced ${name}`);
+  if (facts.notifiedFenced) addFact('notification', `Pacemaker has just reported the fencing of ${name}`);
   const corosync = describeMembership(name, facts);
   if (corosync !== undefined) addFact('corosync', corosync);
   if (facts.simulatedUnproven) addFact('simulation', 'SIMULATED fencing-unproven: no proof counts');
@@ -83,13 +83,14 @@ function relevantEvents(
 
 function describeHistoryEvent(event: HistoryEvent, nowMs: number): [Evidence['source'], string, number] {
   const { action, target, status, client, origin, delegate, exitReason, completedMs } = event;
-  const ended = { success: 'succeeded', failed: 'failed', pending: 'is under way' }[status] ?? status;
-  const doneBy = delegate === undefined ? '' : `, done by ${delegate}`;
-  const askedBy = client === undefined || client === '' ? '' : `, asked for by ${client}`;
-  const onHost = origin === undefined || origin === '' || askedBy === '' ? '' : ` on ${origin}`;
-  const why = exitReason === undefined ? '' : `: ${exitReason}`;
-  const clockNote = completedMs === undefined ? '' : " (time of the fencer's clock)";
-  const fact = `${/^(on|off)$/.test(action) ? 'power-' : ''}${action} of ${target} ${ended}${doneBy}${askedBy}${onHost}${why}${clockNote}`;
+  const ended = { success: 'succeeded', failed: 'failed', pending: 'is in progress' }[status] ?? status;
+  const parts = [
+    `the request to ${action === 'reboot' ? 'reboot' : `power ${action}`} ${target} ${ended}`,
+    delegate && `executed by ${delegate}`,
+    client && `requested by ${client}${origin ? ` on ${origin}` : ''}`,
+    exitReason,
+  ];
+  const fact = parts.filter(Boolean).join('; ');
   return ['fencing-history', fact, completedMs ?? nowMs];
 }
 
@@ -110,9 +111,9 @@ function describePacemakerState(name: string, seen: CrmMonNode | undefined): str
     seen.online ? 'online' : 'offline',
     ...(seen.type === 'member' ? [] : [`a ${seen.type} node`]),
     ...(seen.pending ? ['joining'] : []),
-    seen.unclean ? 'unclean' : 'not unclean',
+    ...(seen.unclean ? ['in need of fencing (unclean)'] : []),
     ...(seen.fencedSinceConnected === true ? ['fenced since its last connection'] : []),
-    seen.expectedUp ? 'expected up' : 'not expected up',
+    ...(seen.expectedUp && !seen.online ? ['expected to be running'] : []),
     ...(seen.standby ? ['standby'] : []),
     ...(seen.maintenance ? ['maintenance'] : []),
     ...(seen.shutdown ? ['shutting down'] : []),
@@ -123,7 +124,7 @@ function describePacemakerState(name: string, seen: CrmMonNode | undefined): str
 function describeMembership(name: string, { corosyncMember, seen }: NodeFacts): string | undefined {
   if (seen?.type === 'remote') return undefined;
   if (corosyncMember === undefined) {
-    return seen === undefined || seen.online ? undefined : 'its membership could not be read';
+    return seen === undefined || seen.online ? undefined : 'the list of members could not be read';
   }
-  return corosyncMember ? `${name} is in its membership` : `${name} is not in its membership`;
+  return corosyncMember ? `${name} is a member` : `${name} is not a member`;
 }

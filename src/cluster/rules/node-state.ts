@@ -137,7 +137,7 @@ function determineFenced(
     return unknownState(
       node,
       'fenced-but-unclean',
-      `${proof.text}, but Pacemaker still reports ${seen.name} as ${seen.unclean ? 'unclean' : 'expected up'}`,
+      `${proof.text}, but Pacemaker still reports ${seen.name} as ${seen.unclean ? 'unclean' : 'expected to be running'}`,
     );
   }
   if (facts.simulatedUnproven) {
@@ -193,7 +193,7 @@ function determineLeft(node: string, seen: CrmMonNode, cluster: ClusterOptions):
   }
   const reason: StateReason = {
     rule: 'clean-stop',
-    text: `${seen.name} left the cluster with a clean shutdown: offline, not unclean, not expected up, and not fenced since it was last a member`,
+    text: `${seen.name} left the cluster with a clean shutdown, and has not been fenced since`,
   };
   return { node, state: 'left', reasons: [reason, ...additionalReasons(seen)] };
 }

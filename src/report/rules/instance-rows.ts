@@ -22,17 +22,13 @@ export interface InstanceRow extends Pick<ReportInstance, 'sinceSeconds' | 'seco
 /** With the steps of a failure, this many lines fill a terminal. */
 const MAX_ROWS = 12;
 
-/**
- * Joins many instances by what became of them, and by their nodes as long as the lines are few. `instances` and the
- * result are sorted by their seconds, and those without any come last.
- */
+/** Groups many instances by what became of them. Input and result are sorted by their seconds, with null last. */
 export function listInstanceRows(instances: readonly ReportInstance[]): readonly InstanceRow[] {
   if (instances.length <= MAX_ROWS) return instances.map((instance) => toRow([instance]));
-  const byNode = Map.groupBy(instances, (instance) => describeFate([instance]));
   const byState = Map.groupBy(instances, (instance) =>
     [instance.to === null, isAsStarted(instance) || instance.now?.state].join(),
   );
-  return [...(byNode.size <= MAX_ROWS ? byNode : byState).values()]
+  return [...byState.values()]
     .map(toRow)
     .sort((left, right) => (left.seconds ?? 1e9) - (right.seconds ?? 1e9));
 }
@@ -72,7 +68,7 @@ function describeFate(group: readonly ReportInstance[]): string {
   }
   // The record is older than `now`. So only `now` can say that an instance does not run.
   if (state === 'unknown') return `${was} not seen running again`;
-  if (state === 'down') return `${is} not started`;
+  if (state === 'down') return `${is} down`;
   if (state === 'busy') return `${is} on ${place}, and a job of Ganeti works on ${them}`;
   return `${is} ${state} on ${place} now`;
 }

@@ -13,26 +13,23 @@ const SAME_FAILURE_MS = 300_000;
  */
 export function mergeLogbooks(own: Logbook, other: Logbook): Logbook {
   const onlyOwn = own.failures.filter(({ id }) => !other.failures.some((copy) => copy.id === id));
-  const hasRival = (failure: FailureRecord): boolean =>
-    onlyOwn.some((known) => isSameFailure(known, failure));
-  const failures = [
-    ...own.failures.map((failure) => {
-      const copy = other.failures.find(({ id }) => id === failure.id);
-      return copy !== undefined && copy.serial > failure.serial ? copy : failure;
-    }),
-    ...other.failures.filter(
-      (failure) => !own.failures.some(({ id }) => id === failure.id) && !hasRival(failure),
-    ),
-  ];
-  const messages = [
-    ...own.messages.map((message) => mergeMessage(message, other.messages)),
-    ...other.messages.filter(({ id }) => !own.messages.some((known) => known.id === id)),
-  ];
+  const withoutRivals = other.failures.filter(
+    (copy) =>
+      own.failures.some(({ id }) => id === copy.id) || !onlyOwn.some((known) => isSameFailure(known, copy)),
+  );
+  const failures = mergeById([...own.failures, ...withoutRivals], (known, copy) =>
+    copy.serial > known.serial ? copy : known,
+  );
+  const messages = mergeById([...own.messages, ...other.messages], mergeMessage);
   return shrink({
     failures: failures.sort((left, right) => left.seenMs - right.seenMs).slice(-MAX.failures),
     crashes: mergeCrashes([...own.crashes, ...other.crashes]).slice(-MAX.crashes),
     messages: messages.sort((left, right) => left.atMs - right.atMs),
   });
+}
+
+function mergeById<T extends { id: string }>(entries: readonly T[], merge: (own: T, copy: T) => T): T[] {
+  return [...Map.groupBy(entries, ({ id }) => id).values()].map((copies) => copies.reduce(merge));
 }
 
 function isSameFailure(left: FailureRecord, right: FailureRecord): boolean {
@@ -57,8 +54,7 @@ function mergeCrashes(records: readonly CrashRecord[]): CrashRecord[] {
   return oldestFirst.filter(({ instance }, index) => newest.get(instance) === index);
 }
 
-function mergeMessage(message: Message, others: readonly Message[]): Message {
-  const { open, waitsFor } = others.find(({ id }) => id === message.id) ?? message;
+function mergeMessage(message: Message, { open, waitsFor }: Message): Message {
   return {
     ...message,
     open: message.open.filter((key) => open.includes(key)),

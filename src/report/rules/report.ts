@@ -3,6 +3,7 @@
 import { formatCount, formatTime, listSome } from '../../env/format.ts';
 import { type ClusterHealth, isIncomplete } from '../../health/rules/health.ts';
 import { isUnwell } from '../../health/rules/instances.ts';
+import { formatProblemLines } from '../../health/texts.ts';
 import { describeGivenUp } from '../../instances/rules/mirror.ts';
 import { formatProblem } from '../../ocf/result.ts';
 import { findRequesterOf } from '../../pacemaker/fencing.ts';
@@ -14,42 +15,24 @@ import { listInstanceRows, type ReportInstance, toRow } from './instance-rows.ts
 /** `fencing`: nobody saw the node fail. It may have run until its power was cut. */
 export type ReportKind = 'failure' | 'fencing' | 'rehearsal';
 
-type ReportStepKind = 'died' | 'noticed' | 'fenced' | 'master' | 'offline';
+const STEP_TEXTS = {
+  died: 'NODE stops answering',
+  noticed: 'Corosync notices that NODE is gone',
+  fenced: 'NODE is fenced',
+  master: 'NODE has the master role',
+  offline: 'NODE is offline in Ganeti',
+} as const;
 
-/** All seconds count from `atMs` of the report. A step or an instance has waited since `sinceSeconds`. */
-interface ReportStep {
-  readonly step: ReportStepKind;
-  /** For `master`: the new master. */
-  readonly node: string;
-  readonly sinceSeconds: number;
-  readonly seconds: number;
-}
+type ReportStepKind = keyof typeof STEP_TEXTS;
 
-export interface Report {
-  readonly id: string;
-  /** The first known moment of the failure, in milliseconds since the epoch. */
-  readonly atMs: number;
-  readonly kind: ReportKind;
-  readonly nodes: readonly string[];
-  /** What happened to the nodes, for example `h3 failed`. */
-  readonly what: string;
-  /** One sentence for the cause of each fencing, and for each guest that had left its node in time. */
-  readonly notes: readonly string[];
-  /** The nodes that would have been fenced if ganeti-ha had been armed, and when. */
-  readonly wouldFence: readonly { readonly node: string; readonly atMs: number }[];
-  /** False while ganeti-ha still works on it. */
-  readonly isOver: boolean;
-  /** How the recovery stands, in one sentence. */
-  readonly result: string;
-  readonly steps: readonly ReportStep[];
-  /** Null if they are not known. */
-  readonly instances: readonly ReportInstance[] | null;
-  /** What a person has to do now. Null if that is not known here. */
-  readonly left: readonly string[] | null;
-}
+/**
+ * All seconds count from `atMs`, the first known moment of the failure. A step or an instance has waited since
+ * `sinceSeconds`. Null means unknown. docs/json.md describes each field.
+ */
+export type Report = ReturnType<typeof makeReport>;
 
 /** `health`: undefined if only the record is known. */
-export function makeReport(record: FailureRecord, health: ClusterHealth | undefined): Report {
+export function makeReport(record: FailureRecord, health: ClusterHealth | undefined) {
   const times = listTimes(record);
   const atMs = Math.round(Math.min(record.seenMs, ...times.map(({ endMs }) => endMs)));
   const toSeconds = (ms: number): number => Math.max(0, Math.round((ms - atMs) / 100) / 10);
@@ -127,17 +110,13 @@ function listNotes({ nodes, instances }: FailureRecord): readonly string[] {
 }
 
 /** A node that has returned while its fencing would have been held back is no false alarm. */
-function findWouldFence({
-  node,
-  withheld,
-  returnedMs,
-}: FailedNode): Report['wouldFence'][number] | undefined {
+function findWouldFence({ node, withheld, returnedMs }: FailedNode) {
   if (withheld === undefined) return undefined;
   const isInTime = withheld.heldFor !== undefined && returnedMs !== null && returnedMs < withheld.atMs;
   return isInTime ? undefined : { node, atMs: withheld.atMs };
 }
 
-/** Whether the node is gone, and waits for the word of a person. */
+/** Whether the node is gone, and waits for `gnt-ha recover`. */
 export function isUnhandled({ withheld, fencedMs, offlineMs, returnedMs }: FailedNode): boolean {
   return withheld !== undefined && fencedMs === null && offlineMs === null && returnedMs === null;
 }
@@ -166,27 +145,21 @@ function describeWithheld(failed: FailedNode): readonly string[] {
 function describeCause({ node, request, fencedMs }: FailedNode): string | undefined {
   if (request === null) return fencedMs === null ? undefined : `It is not known why ${node} was fenced.`;
   const { client, origin, reason } = request;
-  const requester = findRequesterOf(client);
-  switch (requester) {
-    case 'pacemaker':
-      return reason === null
+  const requested = `The fencing of ${node} was requested`;
+  const byRequester = {
+    pacemaker:
+      reason === null
         ? `Pacemaker's reason to fence ${node} is not known. Search Pacemaker's log on ${origin} for "Fence".`
-        : `Pacemaker's reason to fence ${node}: "${reason}".${explainReason(reason)}`;
-    case 'rehearsal':
-      return `gnt-ha rehearse asked for the fencing of ${node}.`;
-    case 'missing':
-      return `ganeti-ha asked for the fencing of ${node}, because the node stayed away from the cluster.`;
-    case 'fault':
-      return `ganeti-ha asked for the fencing of ${node}, because the node reported a fault. See: gnt-ha incidents`;
-    case 'powercycle':
-      return `No fence device has fenced ${node}. ganeti-ha has rebooted it through noded, because of the tag use-powercycle.`;
-    case 'recover':
-      return `A person confirmed with gnt-ha recover on ${origin} that ${node} is off.`;
-    case 'person':
-      return `The fencing of ${node} was not Pacemaker's decision: somebody used gnt-ha fence on ${origin}.`;
-    case 'other':
-      return `The fencing of ${node} was not Pacemaker's decision: somebody used ${client.replace(/\.\d+$/, '')} on ${origin}.`;
-  }
+        : `Pacemaker's reason to fence ${node}: "${reason}".${explainReason(reason)}`,
+    rehearsal: `${requested} by gnt-ha rehearse.`,
+    missing: `${requested} by ganeti-ha, because the node stayed away from the cluster.`,
+    fault: `${requested} by ganeti-ha, because the node reported a fault. See: gnt-ha incidents`,
+    powercycle: `No fence device fenced ${node}. ganeti-ha rebooted it through noded, because nodes.use-powercycle is set.`,
+    recover: `An administrator confirmed with gnt-ha recover on ${origin} that ${node} is off.`,
+    person: `${requested} manually, with gnt-ha fence on ${origin}.`,
+    other: `${requested} manually, with ${client.replace(/\.\d+$/, '')} on ${origin}.`,
+  };
+  return byRequester[findRequesterOf(client)];
 }
 
 /** Two of Pacemaker's reasons say nothing to somebody who does not know Pacemaker. */
@@ -220,7 +193,7 @@ function listTimes({ nodes, masters }: FailureRecord) {
 /** If nobody knows when the node died, the seconds are not those of the whole outage. */
 function describeResult(
   record: FailureRecord,
-  instances: Report['instances'],
+  instances: readonly ReportInstance[] | null,
   first: ReportStepKind | undefined,
 ): string {
   const { endedMs, nodes } = record;
@@ -251,7 +224,7 @@ function listLeft(
   { nodes, endedMs }: FailureRecord,
   instances: readonly ReportInstance[],
   health: ClusterHealth,
-) {
+): readonly string[] | null {
   const isOpen =
     endedMs === null ||
     nodes.some(({ node }) => health.problems.some((problem) => problem.node === node)) ||
@@ -271,23 +244,15 @@ export function describeFailure({ kind, what, atMs, steps }: Report): string {
   return `${what} ${isExact ? 'at' : 'no later than'} ${formatTime(atMs)}`;
 }
 
-export function describeReportStep({ step, node }: ReportStep): string {
-  switch (step) {
-    case 'died':
-      return `${node} stops answering`;
-    case 'noticed':
-      return `Corosync notices that ${node} is gone`;
-    case 'fenced':
-      return `${node} is fenced`;
-    case 'master':
-      return `${node} has the master role`;
-    case 'offline':
-      return `${node} is offline in Ganeti`;
-  }
+export function describeReportStep({ step, node }: Report['steps'][number]): string {
+  return STEP_TEXTS[step].replace('NODE', node);
 }
 
-/** `isAll`: one line for each instance, however many there are. */
-export function formatReport(report: Report, isAll = false): string {
+/** `health`: the one that the report was made with. `isAll`: one line for each instance, however many there are. */
+export function formatReport(report: Report, health?: ClusterHealth, isAll = false): string {
+  const problems = new Map(
+    health?.problems.map((found) => [formatProblem(found), formatProblemLines(found)]),
+  );
   const { steps, left } = report;
   const instances = report.instances ?? [];
   const rows = isAll ? instances.map((instance) => toRow([instance])) : listInstanceRows(instances);
@@ -300,8 +265,8 @@ export function formatReport(report: Report, isAll = false): string {
     ...steps.map((step) => formatRow(step.seconds, describeReportStep(step))),
     ...rows.map(({ seconds, text }) => formatRow(seconds, text)),
     ...(rows.length < instances.length ? ['', 'To list every instance, run: gnt-ha report --all'] : []),
-    ...(left === null ? [] : ['', left.length === 0 ? 'Nothing is left for you.' : 'left for you:']),
-    ...(left ?? []).map((text) => `  ${text}`),
+    ...(left === null ? [] : ['', left.length === 0 ? 'No action is needed.' : 'action needed:']),
+    ...(left ?? []).flatMap((text) => problems.get(text) ?? text).map((text) => `  ${text}`),
     '',
   ].join('\n');
 }

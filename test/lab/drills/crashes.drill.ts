@@ -33,13 +33,13 @@ drill(
     await passOnce(lab, master);
     await killQemu(lab, third, 'shop');
     await lab.waitFor('the message', () => lab.exec(master, ['test', '-s', MESSAGES]), 120_000, 2_000);
-    await waitForStatus(lab, /^cluster +ok/m);
+    await waitForStatus(lab, /^OK: (?!.*in progress)/);
     await withoutDaemon(lab, master, async () => {
       await killQemu(lab, third, 'shop');
       await runWatcher(lab, master);
     });
     await passOnce(lab, master);
-    await waitForStatus(lab, /1 protected.*GNH437 shop\S+ keeps crashing: 2 times/s);
+    await waitForStatus(lab, /(?=.*1 protected)GNH437 shop\S+ keeps crashing: 2 times/s);
     const history = await lab.exec(master, ['gnt-ha', 'report', '--log', '--all']);
     assert.match(history.stdout, /has crashed on \S+; ganeti-watcher/);
     const messages = await lab.exec(master, `cat ${MESSAGES}; rm ${RECEIVER}`);

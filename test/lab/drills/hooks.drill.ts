@@ -22,7 +22,9 @@ before(async () => {
   // No rehearsal begins before the maintenance daemon has seen the new instance run.
   const hasSeenIt = async (): Promise<true | NotYet> => {
     const { stdout } = await lab.exec('h1', 'gnt-ha status', { check: false, timeoutMs: 60_000 });
-    return (/^instances +1 running/m.test(stdout) && !/^cluster +acting/m.test(stdout)) || new NotYet(stdout);
+    return (
+      (/^instances +1 running/m.test(stdout) && !/work in progress$/m.test(stdout)) || new NotYet(stdout)
+    );
   };
   await lab.waitFor('a cluster at rest', hasSeenIt, 60_000, 1_000);
 });

@@ -93,9 +93,9 @@ async function waitForReason(lab: Lab, host: string, victim: string): Promise<vo
 
 async function assertStatusSaysWhy(lab: Lab, host: string, victim: string, role: string): Promise<void> {
   const { code, stdout } = await lab.exec(host, ['gnt-ha', 'status'], { check: false });
-  assert.equal(code, 1, 'the exit code of `gnt-ha status` says that something is wrong');
+  assert.equal(code, 2, 'the exit code of `gnt-ha status` says that something is wrong');
   const lines = stdout.split('\n').filter((text) => text.includes(fullName(victim)));
-  assert.match(lines.join('\n'), new RegExp(`${role} +\\S+ +lost, blocked; see: gnt-ha why ${victim}`));
+  assert.match(lines.join('\n'), new RegExp(` lost +offline.* ${role} `));
   assert.match(stdout, new RegExp(`${victim} is gone .*its fencing has failed`));
 }
 

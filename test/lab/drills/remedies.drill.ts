@@ -74,7 +74,7 @@ step('gnt-ha fence cuts the power of one node, and keeps the one that the quorum
   await waitForOffline(lab, first, sinceSeconds, 90_000);
   assert.match(await run(lab, master, `gnt-ha fence --yes ${second}`, 1), /may have no quorum/);
   const hasReport = async () =>
-    /somebody used gnt-ha fence/.test(await run(lab, master, 'gnt-ha report; true'));
+    /manually, with gnt-ha fence/.test(await run(lab, master, 'gnt-ha report; true'));
   await lab.waitFor('the report', hasReport, 30_000, 1_000);
   return { fenced: [first], offlined: [first] };
 });

@@ -100,7 +100,7 @@ step('before setup each command says once what to do, and setup ends with the ch
   assert.deepEqual(sockets.match(/(?<=:)\d+(?= )/g), [port]);
   assert.match(
     (await lab.exec('h2', ['gnt-ha', 'check', '--notify'])).stdout,
-    /^The message was taken by the mail server for \S+/m,
+    /^the mail server for \S+: accepted/m,
   );
   assert.match((await waitForMessages(1)).text, /test from h2/);
 });
@@ -126,9 +126,9 @@ async function assertAllSayTheSame(page: Page, mail: Received, killedMs: number)
   for (const host of [master, other]) {
     assert.equal((await gntHa(host, 'report')).trim(), mail.text, host);
     const status = await gntHa(host, 'status');
-    assert.match(status, /^cluster +warning/);
+    assert.match(status, /^WARNING: /);
     for (const text of [report.result, ...(report.left ?? [])])
-      assert.ok(status.includes(text), `${text} in ${status}`);
+      assert.ok(status.replaceAll(/\.?\n {9}/g, '. ').includes(text), `${text} in ${status}`);
   }
   await page.getByRole('heading', { name: 'The cluster is degraded: 2 problems.' }).waitFor();
   await page.getByText(report.result).waitFor();
@@ -201,7 +201,7 @@ step('a BMC that dies while all is well makes a message', async () => {
   assert.match(text, new RegExp(`GNH3(79|82) .*fence-${OUTSIDE}`));
   const status = await gntHa('h1', 'status');
   assert.match(status, new RegExp(`GNH3(79|82) .*fence-${OUTSIDE}`));
-  assert.match(status, /^cluster +warning/);
+  assert.match(status, /^WARNING: /);
 });
 
 step('the last node says that it has no quorum', async () => {

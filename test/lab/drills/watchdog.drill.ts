@@ -120,7 +120,7 @@ testInLab(
     await lab.cut('h2');
     await lab.exec('h1', 'stonith_admin --fence h2', { timeoutMs: 180_000 });
     await waitForStatus(lab, /GNH309/);
-    assert.match((await lab.exec('h1', 'gnt-ha why h2 || true')).stdout, /waited for a watchdog/);
+    assert.match((await lab.exec('h1', 'gnt-ha why --verbose h2 || true')).stdout, /waited for a watchdog/);
     checkHistory(lab, mark);
   },
 );

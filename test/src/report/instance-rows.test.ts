@@ -42,18 +42,11 @@ describe('the report of a failure', () => {
     assert.deepEqual([lines.length, lines[11]], [12, '   41.0 s  vm11 runs on n1']);
   });
 
-  it('has a line for each new node of forty instances, and says where the rest is', () => {
+  it('has one line for forty instances that run again, and says where the rest is', () => {
     assert.deepEqual(listLines(started(40, 2)), [
-      '   68.0 s  20 instances run on n0; the first ran after 30.0 s',
-      '   69.0 s  20 instances run on n1; the first ran after 31.0 s',
+      '   69.0 s  40 instances run on 2 nodes; the first ran after 30.0 s',
     ]);
-    assert.match(formatReport(makeReport(...observe(started(40, 2)))), /run: gnt-ha report --output=json/);
-  });
-
-  it('counts the new nodes if they are many, too', () => {
-    assert.deepEqual(listLines(started(40, 31)), [
-      '   69.0 s  40 instances run on 31 nodes; the first ran after 30.0 s',
-    ]);
+    assert.match(formatReport(makeReport(...observe(started(40, 2)))), /run: gnt-ha report --all/);
   });
 
   for (const nodes of [1, 31])
@@ -67,7 +60,7 @@ describe('the report of a failure', () => {
       );
       assert.match(running ?? '', / 38 instances run on /);
       assert.deepEqual(others, [
-        '        -  2 instances are not started: db, mail',
+        '        -  2 instances are down: db, mail',
         '        -  web was not seen running again',
       ]);
     });
@@ -80,8 +73,8 @@ describe('the timeline of the page', () => {
   it('has a bar for each group, and folds the bars of the single instances', () => {
     const [open = '', folded = ''] = draw([...started(40, 2), lost('db')]);
     const count = (text: string, pattern: RegExp): number => text.match(pattern)?.length ?? 0;
-    assert.deepEqual([count(open, /20 instances run on/g), count(open, /vm\d/g)], [2, 0]);
-    assert.match(open, /<li class="bad"><span>db is not started/);
+    assert.deepEqual([count(open, /40 instances run on/g), count(open, /vm\d/g)], [1, 0]);
+    assert.match(open, /<li class="bad"><span>db is down/);
     assert.equal(count(folded, /<li /g), 41);
   });
 

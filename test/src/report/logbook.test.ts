@@ -98,7 +98,7 @@ Pacemaker's reason to fence b: "peer is no longer part of the cluster".
    20.0 s  b is offline in Ganeti
    30.0 s  web runs on a
 
-left for you:
+action needed:
   To return the instances of b: gnt-ha readmit --bring-back b
 `,
     );
@@ -126,14 +126,14 @@ left for you:
     );
   });
 
-  it('says that an instance is not started only while it is seen down', () => {
+  it('says that an instance is down only while it is seen down', () => {
     const instances = [{ instance: 'web', from: 'b', to: null, runningMs: null }];
     const lines = (['down', 'busy', 'running', 'unknown'] as const).map((state) => {
       const { health } = clusterView({}, { instances: [lineOf('web', { node: 'a', state })] });
       return /- {2}(web .*)/.exec(formatReport(makeReport(failureOf({ instances }), health)))?.[1];
     });
     assert.deepEqual(lines, [
-      'web is not started',
+      'web is down',
       'web is on a, and a job of Ganeti works on it',
       'web is running on a now',
       'web was not seen running again',
@@ -142,13 +142,13 @@ left for you:
 
   it('says where an instance runs now, if it has moved since', () => {
     const text = formatReport(makeReport(failureOf(), healthWith('b')));
-    assert.match(text, /web runs on a; now it is running on b\n\nNothing is left for you\.\n$/);
+    assert.match(text, /web runs on a; now it is running on b\n\nNo action is needed\.\n$/);
   });
 
   it('does not say that nothing is left where the instances are not known', () => {
     assert.doesNotMatch(
       formatReport(makeReport(failureOf(), clusterView({}, { instances: null }).health)),
-      /Nothing is left/,
+      /No action/,
     );
   });
 });
