@@ -1,19 +1,9 @@
-// The line "Given by" of each reason's page, from the table of codes.
+// The heading and the summary of each reason's page, from the tables of codes and remedies.
 
-import { isReasonCode, type Origin, REASONS } from '../src/ocf/reasons.ts';
+import { isReasonCode, REASONS } from '../src/ocf/reasons.ts';
+import { REMEDIES } from '../src/ocf/remedies.ts';
 
-const SHOWN = '`gnt-ha status`, the page, the metrics and the notifications';
-
-const GIVEN_BY: Readonly<Record<Origin, string>> = {
-  view: `${SHOWN}, for as long as it holds`,
-  monitor: `${SHOWN}, for as long as the monitor of a node finds it`,
-  daemon: `${SHOWN}, for as long as the maintenance daemon finds it`,
-  action: `${SHOWN}, for some minutes after an action of an agent has failed with it`,
-  event: `${SHOWN}, for three minutes after it has happened`,
-  command: 'the answer to a command that somebody has typed',
-};
-
-/** `read` returns the page as it is now. Its third line is replaced. */
+/** `read` returns the page as it is now. All before its first section is replaced. */
 export function reasonPages(
   read: (path: string) => string | undefined,
 ): readonly { path: string; text: string }[] {
@@ -21,7 +11,8 @@ export function reasonPages(
     .filter(isReasonCode)
     .map((code) => {
       const path = `docs/reasons/${code}.md`;
-      const lines = (read(path) ?? '\n\n\n').split('\n');
-      return { path, text: lines.with(2, `Given by: ${GIVEN_BY[REASONS[code].origin]}.`).join('\n') };
+      const { title, severity } = REASONS[code];
+      const sections = /^## .*/ms.exec(read(path) ?? '')?.[0] ?? '';
+      return { path, text: `# ${code}: ${title}\n\nSeverity: ${severity}. ${REMEDIES[code]}\n\n${sections}` };
     });
 }

@@ -2,7 +2,7 @@
 
 import { formatTime, listSome } from '../env/format.ts';
 import { type ClusterHealth, isIncomplete } from '../health/rules/health.ts';
-import { isUnwell } from '../health/rules/instances.ts';
+import { isDown, isUnwell } from '../health/rules/instances.ts';
 import { outlineProblem, summarizeInstances } from '../health/texts.ts';
 import { is, isReasonCode, REASONS } from '../ocf/reasons.ts';
 import { formatProblem, type Problem, remedyOf } from '../ocf/result.ts';
@@ -315,10 +315,12 @@ function announceProblems(logbook: Logbook, { present }: Times, facts: FactsWith
   const down = [...new Set(names)].filter(isNew);
   // The message about the end repeats this title, when other instances may be down.
   const what = first === undefined ? 'more instances do not run' : outlineProblem(first);
+  const isCritical =
+    news.some(is('critical')) || health.instances?.some((line) => isDown(line) && isNew(line.instance));
   const draft: Draft = {
     id: `${nowMs}-${host}-attention`,
     event: 'attention',
-    severity: first ? REASONS[first.code].severity : health.state,
+    severity: isCritical ? 'critical' : 'warning',
     remedy: first ? remedyOf(first) : null,
     subject: down.length === 0 ? what : `${what}; affects ${listSome(down)}`,
     ...describeHealth(facts, []),

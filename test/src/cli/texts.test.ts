@@ -20,7 +20,7 @@ const ENTRIES: readonly (readonly [LogEvent, string])[] = [
       did: 'cancelled',
       text: 'TAGS_SET: canceled',
     },
-    'h3: job 7 waited for job 5, cancelled: TAGS_SET: canceled',
+    'h3: job 7 waited for job 5, which was cancelled: TAGS_SET: canceled',
   ],
   [
     { event: 'repair-started', instances: ['web', 'db'], count: 22, type: 'failover', text: 'h3 is dead' },
@@ -32,7 +32,7 @@ const ENTRIES: readonly (readonly [LogEvent, string])[] = [
   ],
   [
     { event: 'repair-blocked', rule: 'no-resources', instances: ['web'], count: 1, text: 'no node has room' },
-    'web: not repaired (no-resources): no node has room',
+    'web: not repaired: no node has room',
   ],
 ];
 

@@ -90,10 +90,9 @@ it('each code that no monitor publishes is made by the health itself', () => {
   const made = filesOf(...VIEW_FILES)
     .map(read)
     .join();
-  // GNH330 is the word of an offline node for itself. The master says GNH330 of it.
   assert.deepEqual(
     codesOf('view').filter((code) => !made.includes(`'${code}'`)),
-    ['GNH330'],
+    [],
   );
 });
 

@@ -113,15 +113,15 @@ onMachine(
 
 test('an unanswered job request may have been accepted, an unanswered query changed nothing', () => {
   for (const [method, nodes, submitted, text] of [
-    ['SubmitJob', ['h3'], ['h3'], /not known yet whether h3 is being marked offline\. /],
+    ['SubmitJob', ['h3'], ['h3'], /not known yet whether h3 is being marked offline\.$/],
     [
       'SubmitJob',
       ['h3', 'h4'],
       ['h3'],
-      /took too long .* whether h3 is being marked offline; not marked offline: h4\. /,
+      /took too long .* whether h3 is being marked offline; not marked offline: h4\.$/,
     ],
     ['SubmitJob', [], ['h3'], /luxid may still have accepted the job/],
-    ['Query', ['h3'], ['h3'], /cannot be used .*; not marked offline: h3\. /],
+    ['Query', ['h3'], ['h3'], /cannot be used .*; not marked offline: h3\.$/],
     ['Query', [], [], /not all jobs were checked/],
   ] as const) {
     const timeout = new LuxiError(
@@ -138,11 +138,11 @@ test('the message names what the next pass will do, and what will not be done at
   const power = { ...none, usePoweroff: true };
   const readmit = { ...none, onReturn: 'readmit' } as const;
   const done = { offlined: ['h3'], powered: [], tagged: [] };
-  assert.match(describeExpiredSnapshot(['h3', 'h4'], done, none) ?? '', /the next passes mark h4 offline\. /);
-  assert.match(describeExpiredSnapshot(['h3'], done, power) ?? '', /: the next pass powers off h3\. /);
+  assert.match(describeExpiredSnapshot(['h3', 'h4'], done, none) ?? '', /the next passes mark h4 offline\.$/);
+  assert.match(describeExpiredSnapshot(['h3'], done, power) ?? '', /: the next pass powers off h3\.$/);
   assert.match(
     describeExpiredSnapshot(['h3'], done, readmit) ?? '',
-    /: h3 is not set online automatically\. /,
+    /: h3 is not set online automatically\.$/,
   );
   assert.equal(describeExpiredSnapshot(['h3'], { ...done, powered: ['h3'] }, power), undefined);
   assert.equal(describeExpiredSnapshot(['h3'], { ...done, tagged: ['h3'] }, readmit), undefined);

@@ -173,7 +173,7 @@ it('the end of a problem names its instance, because another one may be down by 
   ]);
   const subjects = messages.map(({ subject }) => subject);
   assert.ok(
-    subjects.includes('[OK] small: resolved: an instance does not run; affects web'),
+    subjects.includes('[WARNING] small: resolved: an instance does not run; affects web'),
     subjects.join('\n'),
   );
 });
@@ -193,4 +193,12 @@ it('a node that is away is announced again when its problem becomes critical, bu
     run(phases.map((health) => [300, health])).map(({ severity }) => severity);
   assert.deepEqual(listSeverities(healths), ['warning', 'critical']);
   assert.deepEqual(listSeverities(healths.toReversed()), ['critical']);
+});
+
+it('a failed repair is critical only if its instance is down', () => {
+  const { problems } = degraded({ code: 'GNH401', text: 'x', instances: ['web'] });
+  const severities = [withDown(), withDown('web')].map(
+    (health) => run([[100, { ...health, problems }]])[0]?.severity,
+  );
+  assert.deepEqual(severities, ['warning', 'critical']);
 });

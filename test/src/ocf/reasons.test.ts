@@ -55,12 +55,12 @@ describe('the catalogue of reasons', () => {
   });
 });
 
-it('the page of each code says which program reports it, what happened, what was not done and what to do', () => {
+it('the page of each code has its severity and its remedy, and says what happened, what was not done and what to do', () => {
   for (const code of CODES) {
     const text = readFileSync(join(PAGES, `${code}.md`), 'utf8');
     const lines = text.trimEnd().split('\n');
     assert.equal(lines[0], `# ${code}: ${CATALOGUE[code]}`);
-    assert.match(lines[2] ?? '', /^Given by: .+\.$/, code);
+    assert.match(lines[2] ?? '', /^Severity: (warning|critical)\. [A-Z].+$/, code);
     assert.deepEqual(
       lines.filter((line) => line.startsWith('## ')),
       ['## What happened', '## What was not done', '## What to do'],

@@ -31,7 +31,11 @@ function run(handler: ActionHandler, args: readonly string[], vars: Env['vars'] 
 for (const [result, code, stderr] of [
   [SUCCESS, 0, ''],
   [NOT_RUNNING, 7, ''],
-  [degraded({ code: 'GNH204', text: 'No notify.' }), 190, 'ocf-exit-reason:GNH204 No notify.\n'],
+  [
+    degraded({ code: 'GNH204', text: 'No notify.', remedy: 'Set it.' }),
+    190,
+    'ocf-exit-reason:GNH204 No notify. Set it.\n',
+  ],
 ] as const)
   it(`a handler sets the exit code ${code} and its reason, and standard output stays empty`, async () => {
     assert.deepEqual(await run(async () => result, ['monitor']), { code, stdout: '', stderr });
@@ -44,10 +48,10 @@ it('a handler that throws returns 1 with a reason, and the error is in the log',
   assert.ok(logged.some((line) => /GNH011 .*RangeError: out of order/.test(line)));
 });
 
-it('the reason of an internal error ends with the cleanup command, also for a clone instance', async () => {
+it('the reason of an internal error ends with its remedy, also for a clone instance', async () => {
   const vars = { OCF_RESOURCE_INSTANCE: 'ganeti-node:1' };
   const answer = await run(() => Promise.reject(new Error('x'.repeat(200))), ['monitor'], vars);
-  assert.match(answer.stderr, /\.\.\. See the log, then run: gnt-ha resume\n$/);
+  assert.match(answer.stderr, /\.\.\. Please report this bug, with: gnt-ha report --bug FILE\n$/);
 });
 
 it('a stop that throws is repeated without simulations, then gives up the role and succeeds', async () => {

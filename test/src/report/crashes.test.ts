@@ -121,7 +121,7 @@ describe('restarts are told', () => {
   it('once for a guest that crashes every 15 s', () => {
     assert.deepEqual(
       listSubjects((second) => (second % 15 === 0 ? ['web'] : [])),
-      ['c: restarted after a crash: web'],
+      ['[WARNING] c: restarted after a crash: web'],
     );
   });
 

@@ -15,6 +15,8 @@ function assess(given: Given, changes: SnapshotChanges = {}) {
   return { state, problems: problems.map(formatProblem) };
 }
 
+const isActing = (given: Given, changes: SnapshotChanges = {}) => clusterView(changes, given).health.isActing;
+
 const repairsOf = (given: Partial<RepairState>): RepairState => ({ ...NO_REPAIRS, atMs: NOW, ...given });
 
 function said(source: string, ...problems: readonly Problem[]): Publication {
@@ -41,7 +43,10 @@ describe('the health of a cluster', () => {
 
   for (const state of ['down', 'unknown', 'paused', 'busy'] as const)
     it(`is not good while an instance is ${state} and not seen running, even before that is a problem`, () => {
-      assert.equal(assess({ instances: [lineOf('web', { state, isAbsent: true })] }).state, 'acting');
+      assert.equal(
+        assess({ instances: [lineOf('web', { state, isAbsent: true })] }).state,
+        state === 'down' ? 'critical' : 'warning',
+      );
     });
 
   const unanswered: readonly (readonly [string, Given, RegExp])[] = [
@@ -64,17 +69,19 @@ describe('the health of a cluster', () => {
   it('has one problem for a node that was shut down for its maintenance', () => {
     const found = [{ code: 'GNH335', node: 'b', text: 'x' }] as const;
     const left = { state: 'left clean-stop' } as const;
-    assert.deepEqual(assess({ found }, { ...left, node: { tags: [maintenanceTag] } }).problems, ['GNH335 x']);
+    assert.deepEqual(assess({ found }, { ...left, node: { tags: [maintenanceTag] } }).problems, [
+      'GNH335 x. When the work is done, run: gnt-ha readmit b',
+    ]);
     assert.match(assess({}, left).problems.join(), /GNH376 b was shut down/);
   });
 
   it('has what the monitor of a member has found, but not the last words of a node that is gone', () => {
     const publications = [
       said('node-a'),
-      said('node-b', { code: 'GNH371', node: 'b', text: 'full' }),
+      said('node-b', { code: 'GNH371', node: 'b', text: 'full', remedy: 'Free it.' }),
       said('node-c'),
     ];
-    assert.deepEqual(assess({ publications }), { state: 'degraded', problems: ['GNH371 full'] });
+    assert.deepEqual(assess({ publications }), { state: 'warning', problems: ['GNH371 full. Free it.'] });
     assert.doesNotMatch(
       assess({ publications }, { state: 'fenced fencing-proven' }).problems.join(),
       /GNH371/,
@@ -136,9 +143,9 @@ describe('a fence device that Pacemaker has stopped', () => {
   for (const [title, options, nodes] of cases)
     it(`${title} is a problem of its nodes`, () => {
       assert.deepEqual(assess(stopped(options)), {
-        state: 'degraded',
+        state: 'warning',
         problems: [
-          `GNH379 Pacemaker has stopped bmc, so the fencing of ${nodes} may fail. See: gnt-ha check`,
+          `GNH379 Pacemaker has stopped bmc, so the fencing of ${nodes} may fail. Fix its network, address or password, and test it with: gnt-ha check`,
         ],
       });
     });
@@ -151,8 +158,8 @@ describe('a fence device that Pacemaker has stopped', () => {
 
 it('a node that waits for a lost monitor to mark it offline is no sign of work', () => {
   const fenced = { state: 'fenced fencing-proven' } as const;
-  assert.equal(assess({}, fenced).state, 'acting');
-  assert.equal(assess({ lostMonitors: ['ganeti-node on a'] }, fenced).state, 'degraded');
+  assert.equal(isActing({}, fenced), true);
+  assert.equal(isActing({ lostMonitors: ['ganeti-node on a'] }, fenced), false);
 });
 
 it('a node in the maintenance mode of Pacemaker is a problem', () => {
@@ -169,24 +176,35 @@ it('a node that has asked the master in vain does not say "healthy"', () => {
 
 it('a node whose offline job waits for another job is no sign of work', () => {
   const publications = [said('own-ganeti-node', { code: 'GNH346', node: 'b', job: 7, text: 'waits' })];
-  assert.equal(assess({ publications }, { state: 'fenced fencing-proven' }).state, 'degraded');
+  assert.equal(isActing({ publications }, { state: 'fenced fencing-proven' }), false);
 });
 
 it('repairs are under way only until their waits have passed their limits', () => {
-  const stateAfter = (ms: number, isAbsent: boolean) => {
+  const isActingAfter = (ms: number, isAbsent: boolean) => {
     const waits = [{ instance: 'web', sinceMs: NOW - ms, isAbsent }];
-    return assess({ repairs: repairsOf({ open: true, waits, reasons: [{ code: 'GNH433', text: '' }] }) })
-      .state;
+    return isActing({ repairs: repairsOf({ open: true, waits, reasons: [{ code: 'GNH433', text: '' }] }) });
   };
-  assert.deepEqual([stateAfter(119_000, true), stateAfter(120_000, true)], ['acting', 'degraded']);
-  assert.deepEqual([stateAfter(3_599_000, false), stateAfter(3_600_000, false)], ['acting', 'degraded']);
+  assert.deepEqual([isActingAfter(119_000, true), isActingAfter(120_000, true)], [true, false]);
+  assert.deepEqual([isActingAfter(3_599_000, false), isActingAfter(3_600_000, false)], [true, false]);
 });
 
 it('repairs are not under way while the daemon is stuck', () => {
   const repairs = repairsOf({ open: true });
-  assert.equal(assess({ repairs }).state, 'acting');
-  assert.deepEqual(assess({ repairs, found: [{ code: 'GNH409', text: 'stuck' }] }), {
-    state: 'degraded',
-    problems: ['GNH409 stuck'],
-  });
+  assert.equal(isActing({ repairs }), true);
+  assert.equal(isActing({ repairs, found: [{ code: 'GNH409', text: 'stuck' }] }), false);
+});
+
+describe('the state is', () => {
+  const twice = { code: 'GNH430', text: 'web runs twice' } as const;
+  const repairs = repairsOf({ open: true });
+  const starting = lineOf('web', { state: 'busy', isAbsent: true, repair: 'pending' });
+  const cases: readonly (readonly [string, string, Given])[] = [
+    ['ok', 'a repair runs and all instances are up', { repairs }],
+    ['unknown', 'a repair runs and the instances are not known', { repairs, instances: null }],
+    ['warning', 'only redundancy is lost', { mayFail: 0 }],
+    ['critical', 'an instance runs twice, also during a repair', { repairs, mayFail: 0, found: [twice] }],
+    ['critical', 'a failover has not started its instance yet', { repairs, instances: [starting] }],
+  ];
+  for (const [state, title, given] of cases)
+    it(`${state} while ${title}`, () => assert.equal(assess(given).state, state));
 });

@@ -26,6 +26,7 @@ import { decideRole } from '../../../../src/master/rules/status.ts';
 import { decidePassRole, decideStop, decideWithoutQuorum } from '../../../../src/master/rules/stop.ts';
 import { PROMOTED_SCORE } from '../../../../src/master/score.ts';
 import { describeBadSsconf, describeNoCluster } from '../../../../src/ocf/own-node.ts';
+import { formatProblem } from '../../../../src/ocf/result.ts';
 import type { ClusterState } from '../../../../src/pacemaker/crm-mon.ts';
 import { OBSERVE_ONLY } from '../../../../src/permissions/rules/observe-only.ts';
 import { clusterOf, type StateText, snapshotOf, stateOf } from '../../cluster/rules/small-snapshot.ts';
@@ -168,7 +169,7 @@ function start(given: Case): string {
   const steps = actions.map((action) =>
     'noVoting' in action && action.noVoting ? `${action.do} --no-voting` : String(action.do),
   );
-  if (refusal !== undefined) steps.push(refusal.code, refusal.text);
+  if (refusal !== undefined) steps.push(formatProblem(refusal));
   if (wait !== undefined) steps.push('wait', wait.for);
   return steps.join(' ');
 }
