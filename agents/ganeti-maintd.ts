@@ -78,9 +78,14 @@ function createLog({ debug, log: file }: MaintenanceOptions): Log {
 const HTTP_VIEW_AGE_MS = 5_000;
 
 function createHttp(env: Env, sharedView: SharedView, getLast: () => MaintdView | undefined): HttpChild {
+  let explanations: HttpAnswer | undefined;
   // Loaded at the first request, because many daemons are never asked.
   const answer = async (path: HttpPath): Promise<HttpAnswer> => {
-    const { answerRequest } = await import('../src/monitoring/http.ts');
+    const { answerRequest, answerWhy } = await import('../src/monitoring/http.ts');
+    if (path === '/why') {
+      explanations ??= answerWhy(env.files);
+      return explanations;
+    }
     const { readLogbook } = await import('../src/report/logbook.ts');
     const cluster = path === '/metrics' || path === '/ui' ? await sharedView(HTTP_VIEW_AGE_MS) : undefined;
     const seen = cluster && { ...cluster, failures: readLogbook(env).failures };

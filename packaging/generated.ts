@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { AGENTS } from '../ocf-metadata/agents.ts';
 import { metadataXml } from '../src/ocf/metadata.ts';
+import { DASHBOARD_FILE, dashboardJson } from './dashboard.ts';
 import { MONITORING_PAGE, monitoringPage } from './metrics-table.ts';
 import { permissionsPage } from './permissions-page.ts';
 import { reasonPages } from './reason-pages.ts';
@@ -34,6 +35,7 @@ export function generatedFiles(): GeneratedFile[] {
     { path: 'docs/repair-decisions.md', text: repairPage() },
     { path: 'docs/permissions.md', text: permissionsPage() },
     { path: 'docs/tags.md', text: tagsPage() },
+    { path: DASHBOARD_FILE, text: dashboardJson() },
     { path: MONITORING_PAGE, text: monitoringPage() },
   ];
 }

@@ -1,39 +1,31 @@
 // The health of the cluster and its last failure as metrics. They count, and decide nothing.
 
 import { HEALTH_STATES } from '../health/rules/health.ts';
-import { ALL_RISKS, type InstanceHealth, isAtRisk } from '../health/rules/instances.ts';
+import { isAtRisk } from '../health/rules/instances.ts';
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
-import { is } from '../ocf/reasons.ts';
-import type { Problem } from '../ocf/result.ts';
+import { is, REASONS } from '../ocf/reasons.ts';
+import { remedyOf } from '../ocf/result.ts';
 import { findKind, makeReport } from '../report/rules/report.ts';
-import { type ClusterMetric, reasonLabels, type Sample, type ShownCluster } from './metric.ts';
+import { countBy, type Metric, type Sample, type ShownCluster, toSamples, UNPROTECTED } from './metric.ts';
 
 /** Each name is one more time series in Prometheus. */
 const MAX_NAMED = 200;
 
-/** Two problems may have the same code, but Prometheus refuses all metrics if one appears twice. */
-function listProblems(
-  { health }: ShownCluster,
-  only: (problem: Problem) => boolean = () => true,
-): readonly Sample[] {
-  const codes = new Set(health.problems.filter(only).map(({ code }) => code));
-  return [...codes].map((code) => ({ labels: reasonLabels(code), value: 1 }));
-}
-
-function countInstances(
-  { health: { instances } }: ShownCluster,
-  label: string,
-  values: readonly string[],
-  toValue: (line: InstanceHealth) => string,
-): readonly Sample[] {
-  if (instances === null) return [];
-  const groups = Map.groupBy(instances, toValue);
-  return values.map((value) => ({ labels: { [label]: value }, value: groups.get(value)?.length ?? 0 }));
-}
-
-/** Prometheus uses the label `instance` for the host that it asks. So an instance has the label `name`. */
-function nameInstances({ health }: ShownCluster, isNamed: (line: InstanceHealth) => boolean) {
-  return (health.instances ?? []).filter(isNamed).slice(0, MAX_NAMED);
+/**
+ * Prometheus refuses all metrics if one series appears twice, so equal problems are joined. It uses the label `instance`
+ * for the host that it asks, so a Ganeti instance has the label `name`. Like the page, the labels quote nobody.
+ */
+function listProblems({ health: { problems } }: ShownCluster): readonly Sample[] {
+  const hasPlannedWork = problems.some(is('planned'));
+  const samples = problems.map(({ code, node, instances }, index) => {
+    const { title: reason, severity } = REASONS[code];
+    const subject = index < MAX_NAMED ? { node, instances: instances?.length === 1 ? instances : [] } : {};
+    const names = { node: subject.node ?? '', name: subject.instances?.[0] ?? '' };
+    const planned = String(hasPlannedWork && is('planned', 'follows-plan')({ code }));
+    const labels = { code, severity, planned, ...names, reason, remedy: remedyOf({ code, ...subject }) };
+    return [JSON.stringify(labels), { labels, value: 1 }] as const;
+  });
+  return [...new Map(samples).values()];
 }
 
 /** A rehearsal is no failure, and must not hide the failure before it. */
@@ -41,79 +33,50 @@ function listLastFailure({ failures }: ShownCluster) {
   return failures.filter(({ nodes }) => findKind(nodes) !== 'rehearsal').slice(-1);
 }
 
-/** Only the master knows them. */
-export const HEALTH_METRICS: readonly Omit<ClusterMetric, 'knownBy'>[] = [
+export const HEALTH_METRICS: readonly Metric[] = [
   {
     name: 'ganeti_ha_health',
-    help: '1 for the health that gnt-ha status shows: healthy, degraded, acting or unknown. 0 for the others.',
+    help: '1 for the health that gnt-ha status shows: ok, warning, critical or unknown. 0 for the others. Other nodes than the master see only a part of the cluster, and report it only if it is critical.',
     labels: ['state'],
-    samples: ({ health }) =>
-      HEALTH_STATES.map((state) => ({ labels: { state }, value: Number(state === health.state) })),
+    samples: ({ health: { state }, snapshot }) =>
+      snapshot.onMaster || state === 'critical' ? countBy([state], 'state', HEALTH_STATES, String) : [],
   },
   {
     name: 'ganeti_ha_problem',
-    help: 'Always 1: a problem that gnt-ha status shows, with its reason code.',
-    labels: ['code', 'reason'],
-    samples: (view) => listProblems(view),
+    help: 'Always 1: a problem that gnt-ha status shows, with its node or the name of its instance. It is planned if a pause or a maintenance explains it.',
+    labels: ['code', 'severity', 'planned', 'node', 'name', 'reason', 'remedy'],
+    samples: listProblems,
   },
+];
+
+/** Only the master knows them. */
+export const INSTANCE_METRICS: readonly Metric[] = [
   {
-    name: 'ganeti_ha_protection_lowered',
-    help: 'Always 1: a maintenance, a rehearsal or switched off repairs, with the reason code.',
-    labels: ['code', 'reason'],
-    samples: (view) => listProblems(view, is('chosen')),
-  },
-  {
-    name: 'ganeti_ha_daemon_problem',
-    help: 'Always 1: the maintenance daemon is missing, is stuck or restarts often, with the reason code.',
-    labels: ['code', 'reason'],
-    samples: (view) => listProblems(view, is('of-daemon')),
-  },
-  {
-    name: 'ganeti_ha_instances',
-    help: 'Number of instances that are healthy, and of those with a problem.',
-    labels: ['state'],
-    samples: (view) =>
-      countInstances(view, 'state', ['healthy', 'problem'], ({ repair }) =>
-        repair === 'healthy' ? repair : 'problem',
-      ),
+    name: 'ganeti_ha_down_instances',
+    help: 'Number of instances that should run, but are not seen running.',
+    samples: ({ health }) => toSamples(health.instances?.filter(({ isAbsent }) => isAbsent).length),
   },
   {
     name: 'ganeti_ha_observed_instances',
     help: 'Number of instances by the state that the nodes report, such as running, down or unknown.',
     labels: ['state'],
-    samples: (view) => countInstances(view, 'state', INSTANCE_STATES, ({ state }) => state),
-  },
-  {
-    name: 'ganeti_ha_instance_runs_twice',
-    help: 'Always 1: an instance that runs on two nodes.',
-    labels: ['name'],
-    samples: (view) =>
-      nameInstances(view, ({ state }) => state === 'twice').map(({ instance }) => ({
-        labels: { name: instance },
-        value: 1,
-      })),
+    samples: ({ health }) => countBy(health.instances, 'state', INSTANCE_STATES, ({ state }) => state),
   },
   {
     name: 'ganeti_ha_unprotected_instances',
-    help: 'Number of instances that would not come back after a failure of their node, by the reason.',
+    help: 'Number of instances that would not restart by themselves after a failure of their node, by the reason.',
     labels: ['reason'],
-    samples: (view) =>
-      countInstances(
-        view,
-        'reason',
-        [...Object.keys(ALL_RISKS), 'not-checked'],
-        ({ protection }) => protection,
-      ),
+    samples: ({ health }) => countBy(health.instances, 'reason', UNPROTECTED, ({ protection }) => protection),
   },
   {
     name: 'ganeti_ha_instance_unprotected',
     help: `Always 1: one of the first ${MAX_NAMED} instances that would not come back, with the reason.`,
     labels: ['name', 'reason'],
-    samples: (view) =>
-      nameInstances(view, ({ protection }) => isAtRisk(protection)).map(({ instance, protection }) => ({
-        labels: { name: instance, reason: protection },
-        value: 1,
-      })),
+    samples: ({ health }) =>
+      (health.instances ?? [])
+        .filter(({ protection }) => isAtRisk(protection))
+        .slice(0, MAX_NAMED)
+        .map(({ instance, protection }) => ({ labels: { name: instance, reason: protection }, value: 1 })),
   },
   {
     name: 'ganeti_ha_last_failure_timestamp_seconds',

@@ -1,5 +1,6 @@
 // The answers of the maintenance daemon to HTTP requests.
 
+import type { Env } from '../env/env.ts';
 import type { HttpAnswer } from '../env/http-server.ts';
 import type { Incident } from '../state/incident-tags.ts';
 import type { MaintdView } from './daemon-view.ts';
@@ -7,6 +8,7 @@ import type { HttpPath } from './http-paths.ts';
 import type { ShownCluster } from './metric.ts';
 import { metricsText } from './metrics.ts';
 import { statusPage } from './page.ts';
+import { explanationPage } from './page-why.ts';
 
 /** The protocol versions below `/`, as in ganeti-maintd(8). */
 const VERSIONS = [1];
@@ -19,6 +21,8 @@ export interface HttpView extends MaintdView {
   readonly showsReports?: boolean;
 }
 
+const HTML = 'text/html; charset=utf-8';
+
 const NOT_SEEN: HttpAnswer = {
   status: 503,
   type: 'text/plain; charset=utf-8',
@@ -26,7 +30,7 @@ const NOT_SEEN: HttpAnswer = {
 };
 
 /** Returns the answer for a path. It has no login, so it shows no text of a script or of a person. */
-export function answerRequest(path: HttpPath, view: HttpView, nowMs: number): HttpAnswer {
+export function answerRequest(path: Exclude<HttpPath, '/why'>, view: HttpView, nowMs: number): HttpAnswer {
   const { seen } = view;
   switch (path) {
     case '/':
@@ -44,10 +48,13 @@ export function answerRequest(path: HttpPath, view: HttpView, nowMs: number): Ht
         ? { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body: metricsText(seen) }
         : NOT_SEEN;
     case '/ui':
-      return seen
-        ? { status: 200, type: 'text/html; charset=utf-8', body: statusPage(seen, nowMs) }
-        : NOT_SEEN;
+      return seen ? { status: 200, type: HTML, body: statusPage(seen, nowMs) } : NOT_SEEN;
   }
+}
+
+/** The answer for `/why`. It does not depend on the cluster, so the caller can keep it. */
+export function answerWhy(files: Env['files']): HttpAnswer {
+  return { status: 200, type: HTML, body: explanationPage(files) };
 }
 
 /** The keys of ganeti-maintd(8), `node-name` and `action`. */

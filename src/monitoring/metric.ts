@@ -1,9 +1,8 @@
 // What a metric is, and what its tables share.
 
 import type { ClusterView } from '../health/observe.ts';
-import { REASONS, type ReasonCode } from '../ocf/reasons.ts';
+import { ALL_RISKS } from '../health/rules/instances.ts';
 import type { FailureRecord } from '../report/records.ts';
-import type { RepairState } from '../state/repair-state.ts';
 
 /** One number of a metric. All numbers also get the label `cluster`. */
 export interface Sample {
@@ -18,33 +17,32 @@ export interface ShownCluster extends ClusterView {
 }
 
 /** All metrics are gauges. */
-interface MetricHead {
+export interface Metric {
   readonly name: string;
   /** One sentence, without backslashes and line breaks: it is not escaped. */
   readonly help: string;
   /** In addition to `cluster`. */
   readonly labels?: readonly string[];
-}
-
-/** `samples` returns nothing if the numbers are not known. Zero would look healthy. */
-export interface ClusterMetric extends MetricHead {
-  /** `node`: every node knows it. `master`: only the Ganeti master. */
-  readonly knownBy: 'node' | 'master';
+  /** Returns nothing if the numbers are not known. Zero would look healthy. */
   samples(view: ShownCluster): readonly Sample[];
 }
-
-export interface RepairMetric extends MetricHead {
-  readonly knownBy: 'daemon';
-  samples(repairs: RepairState): readonly Sample[];
-}
-
-export type Metric = ClusterMetric | RepairMetric;
 
 /** Nothing for an unknown number. */
 export function toSamples(value: number | boolean | null | undefined): readonly Sample[] {
   return value === null || value === undefined ? [] : [{ value: Number(value) }];
 }
 
-export function reasonLabels(code: ReasonCode): Readonly<Record<string, string>> {
-  return { code, reason: REASONS[code].title };
+/** One sample for each value of the label, with the number of items that have it. Nothing for an unknown list. */
+export function countBy<T>(
+  items: readonly T[] | null | undefined,
+  label: string,
+  values: readonly string[],
+  toValue: (item: T) => string,
+): readonly Sample[] {
+  if (!items) return [];
+  const groups = Map.groupBy(items, toValue);
+  return values.map((value) => ({ labels: { [label]: value }, value: groups.get(value)?.length ?? 0 }));
 }
+
+/** Nothing shows that such an instance would restart by itself after a failure of its node, and nobody has accepted that. */
+export const UNPROTECTED: readonly string[] = [...Object.keys(ALL_RISKS), 'after-recover', 'not-checked'];

@@ -1,11 +1,10 @@
-// The last failure as a picture: a timeline with a bar for each step, and for each instance or group of them.
+// The recent failures, each as a timeline with a bar for each step, and for each instance or group of them.
 
 import { formatAge } from '../env/format.ts';
-import type { ClusterHealth } from '../health/rules/health.ts';
-import type { FailureRecord } from '../report/records.ts';
 import { type InstanceRow, listInstanceRows, toRow } from '../report/rules/instance-rows.ts';
-import { describeFailure, describeReportStep, makeReport } from '../report/rules/report.ts';
-import { type Html, html, type Tone } from './html.ts';
+import { describeFailure, describeReportStep, makeReport, type Report } from '../report/rules/report.ts';
+import { type Html, html, type Shorten, type Tone } from './html.ts';
+import type { ShownCluster } from './metric.ts';
 
 interface Bar {
   readonly text: string;
@@ -15,32 +14,46 @@ interface Bar {
   readonly seconds: number | null;
 }
 
-export function failureSection(
-  failure: FailureRecord,
-  health: ClusterHealth,
-  shorten: (text: string) => string,
-  nowMs: number,
-): Html {
-  const report = makeReport(failure, health);
+/** `gnt-ha report` has the older ones. */
+const MAX_EARLIER = 10;
+
+export function failureSection({ failures, health }: ShownCluster, shorten: Shorten, nowMs: number): Html {
+  const last = failures.at(-1);
+  if (last === undefined)
+    return html`<section><h2>Failures</h2><small>No failure is recorded.</small></section>`;
+  const report = makeReport(last, health);
+  // The present state of an instance says nothing about an earlier failure.
+  const earlier = failures.slice(-1 - MAX_EARLIER, -1).map((failure) => makeReport(failure, undefined));
+  const outline = (shown: Report): Html => html`${shorten(describeFailure(shown))}. <b>${shown.result}</b>`;
+  const fold = (shown: Report): Html =>
+    html`<details id="failure-${shown.atMs}"><summary>${outline(shown)}</summary>${timeline(shown, shorten, false)}</details>`;
+  return html`<section id="failure">
+<h2>Last ${report.kind} <small>${formatAge(nowMs - report.atMs)} ago</small></h2>
+<p>${outline(report)}</p>
+${timeline(report, shorten, true)}
+</section>
+${earlier.length > 0 && html`<section id="earlier"><h2>Earlier failures</h2>${earlier.toReversed().map(fold)}</section>`}`;
+}
+
+function timeline(report: Report, shorten: Shorten, isLast: boolean): Html {
   const steps = report.steps.map(
-    (step): Bar => ({ ...step, text: describeReportStep(step), tone: step.step === 'died' ? 'bad' : 'busy' }),
+    (step): Bar => ({
+      ...step,
+      text: describeReportStep(step),
+      tone: step.step === 'died' ? 'critical' : 'busy',
+    }),
   );
-  const waiting = report.isOver ? 'bad' : 'warn';
-  const toBar = (row: InstanceRow): Bar => ({ ...row, tone: row.seconds === null ? waiting : 'good' });
+  const waiting = report.isOver ? 'critical' : 'warning';
+  const toBar = (row: InstanceRow): Bar => ({ ...row, tone: row.seconds === null ? waiting : 'ok' });
   const instances = (report.instances ?? []).map((instance) => toBar(toRow([instance])));
   const groups = listInstanceRows(report.instances ?? []).map(toBar);
   const ends = [...steps, ...instances].map(({ seconds, sinceSeconds }) => seconds ?? 1.2 * sinceSeconds);
   const total = Math.max(1, ...ends);
   const draw = (bars: readonly Bar[]): Html =>
     html`<ol class="timeline">${bars.map((bar) => barHtml({ ...bar, text: shorten(bar.text) }, total))}</ol>`;
-  return html`<section id="failure">
-<h2>Last ${report.kind}, ${formatAge(nowMs - report.atMs)} ago</h2>
-<p>${shorten(describeFailure(report))}. <b>${report.result}</b></p>
-${report.notes.map((note) => html`<p>${shorten(note)}</p>`)}
-${draw(steps)}
-${draw(groups)}
-${groups.length === instances.length ? [] : html`<details id="each-instance"><summary>Each of the ${instances.length} instances</summary>${draw(instances)}</details>`}
-</section>`;
+  return html`${report.notes.map((note) => html`<p><small>${shorten(note)}</small></p>`)}
+${draw([...steps, ...groups])}
+${isLast && groups.length < instances.length && html`<details id="each-instance"><summary>Each of the ${instances.length} instances</summary>${draw(instances)}</details>`}`;
 }
 
 function barHtml({ text, tone, sinceSeconds, seconds }: Bar, total: number): Html {

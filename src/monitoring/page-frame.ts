@@ -1,4 +1,4 @@
-// What is around the content of the page: its policy, its style sheet, and the script that refreshes it.
+// What is around the content of the page: its policy, its style sheet, and the script that refreshes and filters it.
 
 import { createHash } from 'node:crypto';
 import { type Html, html } from './html.ts';
@@ -12,34 +12,55 @@ const REFRESH_SECONDS = 5;
 const SCRIPT: Html = {
   html: `
 let freshMs = Date.now();
+const filter = document.getElementById('filter');
+function applyFilter() {
+  // The page shows names without their domain.
+  const words = filter.value.toLowerCase().split(' ').map((word) => word.split('.')[0]).filter(Boolean);
+  for (const card of document.querySelectorAll('article')) {
+    for (const row of card.querySelectorAll('li')) {
+      const text = (card.querySelector('b').textContent + ' ' + row.textContent).toLowerCase();
+      row.hidden = !words.every((word) => text.includes(word));
+    }
+    card.hidden = words.length > 0 && !card.querySelector('li:not([hidden])');
+    card.querySelector('details')?.toggleAttribute('open', words.length > 0);
+    card.querySelector('summary')?.toggleAttribute('hidden', words.length > 0);
+  }
+  document.getElementById('no-match').hidden = document.querySelector('article:not([hidden])') !== null;
+}
 async function refresh() {
   try {
     const answer = await fetch(location.href, { cache: 'no-store', signal: AbortSignal.timeout(10000) });
     const page = new DOMParser().parseFromString(await answer.text(), 'text/html');
-    const main = page.querySelector('main');
     for (const { id } of document.querySelectorAll('details[open]')) page.getElementById(id)?.setAttribute('open', '');
-    if (answer.ok && main !== null) {
-      if (getSelection().isCollapsed) document.querySelector('main').replaceWith(main), (freshMs = Date.now());
+    if (answer.ok && page.getElementById('health') && getSelection().isCollapsed) {
+      for (const part of page.querySelectorAll('[data-live]')) document.getElementById(part.id).replaceWith(part);
+      if (filter.value) applyFilter();
       document.title = page.title;
+      freshMs = Date.now();
     }
   } catch {}
   setTimeout(refresh, ${REFRESH_SECONDS * 1_000});
 }
-setTimeout(refresh, ${REFRESH_SECONDS * 1_000});
-setInterval(() => {
+function showAge() {
   const seconds = Math.round((Date.now() - freshMs) / 1000);
   const note = document.getElementById('old');
   note.hidden = seconds <= ${3 * REFRESH_SECONDS};
-  note.textContent = 'These data are ' + seconds + ' s old. This page keeps asking the master.';
-  if (!note.hidden) document.title = 'no new data';
-}, 1000);
+  note.textContent = 'This page is ' + seconds + ' s old. It keeps trying to reach the master.';
+  if (!note.hidden) document.title = 'No new data - ganeti-ha';
+}
+if (filter) {
+  filter.hidden = false;
+  filter.addEventListener('input', applyFilter);
+  setTimeout(refresh, ${REFRESH_SECONDS * 1_000});
+  setInterval(showAge, 1000);
+}
 `,
 };
 
 const SCRIPT_HASH = createHash('sha256').update(SCRIPT.html).digest('base64');
 
 /** The policy forbids each other script and all external content, in case something is not escaped after all. */
-export function wholePage(title: string, body: Html): string {
+export function wholePage(title: string, navigation: Html, body: Html | readonly Html[]): string {
   const page = html`<!doctype html>
 <html lang="en">
 <head>
@@ -47,10 +68,14 @@ export function wholePage(title: string, body: Html): string {
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta http-equiv="Content-Security-Policy" content="default-src 'none'; connect-src 'self'; style-src 'unsafe-inline'; script-src 'sha256-${SCRIPT_HASH}'">
 <noscript><meta http-equiv="refresh" content="${2 * REFRESH_SECONDS}"></noscript>
-<title>${title}</title>
+<title>${title} - ganeti-ha</title>
 <style>${STYLE}</style>
 </head>
 <body>
+<nav>
+<svg viewBox="0 0 24 24" aria-hidden="true"><path d="M12 5 4.5 18h15z"/><circle cx="12" cy="5" r="3"/><circle cx="4.5" cy="18" r="3"/><circle cx="19.5" cy="18" r="3"/></svg>
+<b>ganeti-ha</b> ${navigation}
+</nav>
 <p id="old" class="old" role="alert" hidden></p>
 <main>
 ${body}
@@ -68,53 +93,66 @@ const STYLE: Html = {
 :root {
   color-scheme: light dark;
   --page: #f3f4f6; --card: #fff; --text: #16191d; --quiet: #434a54; --line: #dde1e6;
-  --idle: #434a54; --good: #0f5c26; --busy: #0a4a9e; --warn: #6f4400; --bad: #9f0d24;
+  --ok: #0f5c26; --busy: #0a4a9e; --warning: #7d4500; --critical: #9f0d24;
 }
 @media (prefers-color-scheme: dark) {
   :root {
     --page: #0e1116; --card: #171b21; --text: #e8ecf0; --quiet: #a9b2bc; --line: #2c323a;
-    --idle: #a9b2bc; --good: #7fdc98; --busy: #8cc4ff; --warn: #edc55c; --bad: #ffa6a6;
+    --ok: #7fdc98; --busy: #8cc4ff; --warning: #edc55c; --critical: #ffa6a6;
   }
 }
-.idle { --tone: var(--idle); } .good { --tone: var(--good); } .busy { --tone: var(--busy); }
-.warn { --tone: var(--warn); } .bad { --tone: var(--bad); }
+.idle, .unknown { --tone: var(--quiet); --fill: #8b949e; }
+.ok { --tone: var(--ok); --fill: #2da44e; } .busy { --tone: var(--busy); --fill: #3b82f6; }
+.warning { --tone: var(--warning); --fill: #f0a30a; } .critical { --tone: var(--critical); --fill: #e5384b; }
 * { box-sizing: border-box; margin: 0; padding: 0; }
-body {
-  max-width: 80rem; margin: auto; padding: .75rem;
-  background: var(--page); color: var(--text);
-  font: 1rem/1.45 Inter, system-ui, sans-serif; overflow-wrap: anywhere;
-}
-main { display: grid; grid-template-columns: minmax(0, 1fr); gap: .75rem; }
+[hidden], main:has(.why:target) > :not(:target) { display: none !important; }
+body { max-width: 78rem; margin: auto; padding: 0 .75rem 1.5rem; background: var(--page); color: var(--text); }
+body, input { font: .9375rem/1.5 Inter, system-ui, sans-serif; overflow-wrap: anywhere; }
+main, #health, #history { display: grid; grid-template-columns: minmax(0, 1fr); gap: .75rem; }
+nav, header, h2, h3, footer, .bar, .problems li { display: flex; flex-wrap: wrap; align-items: center; gap: .25rem .75rem; }
+nav { padding: 1rem .25rem; } nav b { font-size: 1.2rem; }
+nav svg { width: 1.6rem; fill: var(--busy); stroke: var(--busy); stroke-width: 1.5; } nav path { fill: none; }
 .old { position: sticky; top: 0; z-index: 1; margin-bottom: .75rem; padding: .75rem 1rem; border-radius: .5rem; }
-.old { background: var(--bad); color: var(--card); font-weight: 600; }
+.old { background: var(--critical); color: var(--card); font-weight: 600; }
 #old:not([hidden]) + main { filter: grayscale(1); opacity: .7; }
-header, section, article { padding: .75rem 1rem; background: var(--card); border: 1px solid var(--line); border-radius: .5rem; }
-header { border-left: .4rem solid var(--tone); background: color-mix(in srgb, var(--tone) 7%, var(--card)); }
-h1 { margin: .25rem 0; color: var(--tone); font-size: 1.6rem; line-height: 1.25; }
-h2, h3 { font-size: 1rem; }
-header > p:first-child, small, summary, footer { color: var(--quiet); font-size: .875rem; }
-summary { cursor: pointer; padding: .25rem 0; }
+header, section, article, .tiles li, input { padding: .75rem 1rem; background: var(--card); border: 1px solid var(--line); border-radius: .6rem; }
+header { padding: 1rem; border-color: var(--fill); background: color-mix(in srgb, var(--fill) 8%, var(--card)); }
+h1 { font-size: 1.45rem; line-height: 1.25; } h2, h3 { font-size: 1rem; } b, h1, h2 { font-weight: 600; }
+section h2, h3 { justify-content: space-between; margin-bottom: .5rem; }
+small, summary, footer, ::placeholder { color: var(--quiet); font-size: .85rem; font-weight: 400; }
+summary { margin-left: 1rem; list-style-position: outside; cursor: pointer; padding: .25rem 0; }
 ul, ol { list-style: none; }
-code { display: inline-block; padding: 0 .25rem; border-radius: .25rem; background: var(--page); font-size: .875em; }
-strong { flex: none; padding: 0 .5rem; border: 1px solid; border-radius: 1rem; color: var(--tone); font-size: .8rem; }
+code, pre { padding: .1rem .3rem; border-radius: .25rem; background: var(--page); font-size: .9em; }
+strong { padding: .1rem .6rem; border-radius: 1rem; background: color-mix(in srgb, var(--fill) 18%, var(--card)); }
+strong { color: var(--tone); font-size: .75rem; font-weight: 600; text-align: center; }
 a { color: var(--busy); }
-.problems li { display: flex; gap: .5rem; align-items: baseline; margin-top: .5rem; }
-#failure > p { margin-bottom: .5rem; }
-.timeline li { display: grid; grid-template-columns: 1fr auto; gap: 0 .75rem; align-items: center; padding: .15rem 0; font-size: .9rem; }
+.tiles, .areas { display: grid; gap: .75rem; } .tiles { grid-template-columns: 1fr 1fr; }
+.tiles :first-child, .areas small { display: block; } .tiles b { color: var(--tone); font-size: 1.5rem; }
+.problems li, .risk { margin-top: .6rem; padding-top: .6rem; border-top: 1px solid var(--line); }
+.problems a { margin-left: auto; font-size: .85rem; } .problems div { flex: 1 100%; } .problems strong { width: 5.25rem; }
+.bar { margin-top: .5rem; padding-left: .25rem; } input { width: 100%; padding: .4rem .75rem; color: inherit; }
+.timeline { margin: .5rem 0; }
+.timeline li { display: grid; grid-template-columns: 1fr auto; gap: 0 .75rem; align-items: center; padding: .15rem 0; font-size: .875rem; }
 .timeline time { text-align: right; white-space: nowrap; font-variant-numeric: tabular-nums; }
-.timeline div { grid-column: 1 / -1; position: relative; height: .7rem; background: var(--page); border-radius: .2rem; }
-.timeline i { position: absolute; height: 100%; min-width: .25rem; border-radius: .2rem; background: var(--tone); }
-.cards { display: grid; grid-template-columns: repeat(auto-fill, minmax(min(100%, 17rem), 1fr)); gap: .75rem; align-items: start; }
-article { border-top: .25rem solid var(--tone); }
-article h3 { display: flex; justify-content: space-between; align-items: center; gap: .5rem; margin-bottom: .25rem; }
+.timeline div { grid-column: 1 / -1; position: relative; height: .6rem; background: var(--page); border-radius: .2rem; }
+.timeline i { position: absolute; height: 100%; min-width: .25rem; border-radius: .2rem; background: var(--fill); }
+.cards { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(100%, 17rem), 1fr)); gap: .75rem; }
+article { max-width: 40rem; } article:not(.ok) { border-color: var(--fill); }
 article li { display: flex; flex-wrap: wrap; gap: 0 .5rem; align-items: baseline; padding: .25rem 0; border-top: 1px solid var(--line); }
-article li b { margin-right: auto; font-weight: 500; }
-article li small.warn { color: var(--tone); }
-article li span { color: var(--tone); font-size: .875rem; font-weight: 600; }
+article li b { margin-right: auto; font-weight: 400; } article li span { order: 1; }
+article li span, article li small.warning { color: var(--tone); font-size: .85rem; font-weight: 500; }
+body:has(.why) { max-width: 58rem; }
+.why { scroll-margin-top: 10rem; } .why > * { margin: .75rem 0; } .why h2 { margin-top: 1.5rem; }
+.why p, .why pre { white-space: pre-wrap; } .why pre { padding: .5rem .75rem; } .why ul { padding-left: 1.25rem; list-style: disc; }
+table { display: block; overflow-x: auto; overflow-wrap: normal; border-collapse: collapse; } tr:first-child { font-weight: 600; }
+td { padding: .35rem .75rem .35rem 0; border-bottom: 1px solid var(--line); vertical-align: top; }
 @media (min-width: 48rem) {
-  body { padding: 1.25rem; }
-  .timeline li { grid-template-columns: minmax(0, 2fr) 4.5rem minmax(0, 4fr); }
-  .timeline div { grid-column: auto; height: .9rem; }
+  body { padding-inline: 1.25rem; }
+  nav > :last-child, input { margin-left: auto; } input { width: 21rem; }
+  .tiles, .areas { grid-template-columns: repeat(4, 1fr); } .areas { gap: 2.75rem; }
+  .problems li { align-items: baseline; } .problems div { flex: 1; } .problems a { order: 1; }
+  .timeline li { grid-template-columns: minmax(0, 1fr) 4.5rem minmax(0, 2fr); }
+  .timeline div { grid-column: auto; }
 }
 `,
 };

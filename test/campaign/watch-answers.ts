@@ -50,7 +50,7 @@ function compareAnswers(
   page: string,
 ): readonly string[] {
   const listCodes = (text: string, pattern: RegExp): string =>
-    [...new Set([...text.matchAll(pattern)].map(([, code]) => code))].join();
+    [...new Set([...text.matchAll(pattern)].map(([, code]) => code))].sort().join();
   const running = instances?.filter(({ state }) => state === 'running').length;
   const answers = {
     status: [health, listCodes(problems.map(({ code }) => code).join('\n'), /^(GNH\d+)/gm), running ?? 0],
@@ -60,8 +60,8 @@ function compareAnswers(
       /^ganeti_ha_observed_instances.*state="running"\} (\d+)$/m.exec(metrics)?.[1] ?? 0,
     ],
     page: [
-      /<h1>[^<]*The cluster is (\w+)/.exec(page)?.[1],
-      listCodes(page, /<strong>(GNH\d+)</g),
+      /<header class="(\w+)"/.exec(page)?.[1],
+      listCodes(page, /href="why#(GNH\d+)"/g),
       page.split('<span>running</span>').length - 1,
     ],
   };

@@ -1,13 +1,11 @@
 // Debian's Prometheus reads the metrics and the alert rules.
 
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, it } from 'node:test';
+import { metricsText } from '../../src/monitoring/metrics.ts';
 import { inLayer } from '../lab/layer/in-layer.ts';
+import { CLUSTERS } from './monitoring/clusters.ts';
 import { needsRoot } from './needs-root.ts';
-
-const PROJECT = join(import.meta.dirname, '../..');
 
 describe("Debian's promtool", { skip: needsRoot }, () => {
   const promtool = (script: string, input = '') =>
@@ -19,10 +17,10 @@ describe("Debian's promtool", { skip: needsRoot }, () => {
       input,
     });
 
-  for (const name of ['master', 'other-node'])
-    it(`finds nothing wrong with the metrics of the ${name}`, async () => {
-      const recorded = readFileSync(join(PROJECT, `test/fixtures/metrics/${name}.prom`), 'utf8');
-      const { code, stdout, stderr } = await promtool('promtool check metrics', recorded);
+  for (const name of ['guest-down', 'no-quorum'] as const)
+    it(`finds nothing wrong with the metrics of the cluster ${name}`, async () => {
+      const metrics = metricsText(await CLUSTERS[name]());
+      const { code, stdout, stderr } = await promtool('promtool check metrics', metrics);
       assert.deepEqual([code, stdout, stderr], [0, '', '']);
     });
 
@@ -33,7 +31,7 @@ describe("Debian's promtool", { skip: needsRoot }, () => {
     assert.equal(code, 0, stderr);
   });
 
-  it('sees each alert when it is needed, and no alert for a healthy cluster', async () => {
+  it('sees each alert when it is needed, and not earlier', async () => {
     const { code, stdout, stderr } = await promtool(
       'promtool test rules test/contract/monitoring/alerts.yml',
     );

@@ -41,6 +41,7 @@ function publishAllWell(world: World): void {
     problems: [],
     isSettled: true,
     protections: [],
+    results: [],
   });
 }
 
@@ -231,7 +232,7 @@ describe('gnt-ha status -o prometheus', { concurrency: 3 }, () => {
     for (const line of [
       'ganeti_ha_quorum{cluster="gcluster.lab.test"} 1',
       'ganeti_ha_master{cluster="gcluster.lab.test",node="h1.lab.test"} 1',
-      'ganeti_ha_masters_agree{cluster="gcluster.lab.test"} 1',
+      'ganeti_ha_mode{cluster="gcluster.lab.test",mode="armed"} 1',
       'ganeti_ha_node_state{cluster="gcluster.lab.test",node="h3.lab.test",state="member"} 1',
     ])
       assert.ok(stdout.includes(`\n${line}\n`), `${line} is not in\n${stdout}`);

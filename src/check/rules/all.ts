@@ -24,12 +24,17 @@ export interface CheckReport {
   readonly onlyOnMaster: readonly string[];
 }
 
-export const CHECK_QUESTIONS: Readonly<Record<string, Question>> = {
-  ...FENCING_QUESTIONS,
-  ...FAILOVER_QUESTIONS,
-  ...PACEMAKER_QUESTIONS,
-  ...GANETI_QUESTIONS,
-};
+/** The questions by their subject. */
+export const CHECK_AREAS = {
+  Fencing: FENCING_QUESTIONS,
+  Failover: FAILOVER_QUESTIONS,
+  Pacemaker: PACEMAKER_QUESTIONS,
+  Ganeti: GANETI_QUESTIONS,
+} as const;
+
+export const CHECK_QUESTIONS: Readonly<Record<string, Question>> = Object.fromEntries(
+  Object.values(CHECK_AREAS).flatMap((questions) => Object.entries(questions)),
+);
 
 /** Answers every question. The worst answer is the overall status, in the order of Nagios plugins. */
 export function answerQuestions(facts: CheckFacts): CheckReport {
@@ -95,7 +100,7 @@ function toProblem({ id, text, remedy, isDue }: CheckResult): CheckVerdict['prob
 export function toVerdict(
   facts: FactsOnMaster,
   report: CheckReport,
-): Pick<CheckVerdict, 'problems' | 'isSettled' | 'protections'> {
+): Omit<CheckVerdict, 'basis' | 'askedMs'> {
   const failed = listCauses(report).filter(({ status }) => status === 'critical');
   // Nobody can fence the last member.
   const isAlone = listMembers(facts.snapshot).length < 2;
@@ -118,6 +123,7 @@ export function toVerdict(
   const due = report.results.filter(({ isDue }) => isDue);
   return {
     problems: [...(isExplained ? own : failed.slice(0, 1)), ...due].map(toProblem),
+    results: report.results.map(({ id, status }) => ({ id, status })),
     isSettled:
       failed.length + due.length === 0 && recoveries.every(({ protection }) => protection !== 'unknown'),
     protections: recoveries.map(({ instance, protection }) => [

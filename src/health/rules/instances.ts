@@ -7,6 +7,7 @@ import { findRefusal } from '../../permissions/rules/table.ts';
 import type { HealthState, RepairFacts } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { createRiskLookup, RISKS } from '../../repair/rules/prediction.ts';
+import type { Health } from './health.ts';
 
 /** Why an instance would not come back after a failure of its node. The names are labels of a metric. */
 export const ALL_RISKS = {
@@ -62,6 +63,8 @@ export interface CheckVerdict {
   readonly isSettled: boolean;
   /** Name and protection of each instance that should run. */
   readonly protections: readonly (readonly [string, Protection])[];
+  /** The result of each check, for the status page. */
+  readonly results: readonly { readonly id: string; readonly status: Health }[];
 }
 
 /** It should run, and no node says that it does so. An instance that a job works on is not counted. */

@@ -108,7 +108,7 @@ drill('a tag that is not ASCII is named, and the documented steps remove it', as
   await lab.exec('h1', 'gnt-instance add-tags menu café', { check: false });
   const { status, results } = await check(lab);
   assert.equal(status, 'critical');
-  assert.match(results.find(({ id }) => id === 'tags')?.text ?? '', /not ASCII.*caf/);
+  assert.match(results.find(({ id }) => id === 'tags')?.text ?? '', /non-ASCII.*caf/);
   await lab.exec('h1', 'pcs resource disable ganeti-master --wait', LONG);
   await lab.exec('h1', '/usr/lib/ganeti/daemon-util stop-master', LONG);
   await Promise.all(lab.hosts.map((host) => lab.exec(host, CORRECT)));

@@ -130,7 +130,7 @@ async function assertAllSayTheSame(page: Page, mail: Received, killedMs: number)
     for (const text of [report.result, ...(report.left ?? [])])
       assert.ok(status.replaceAll(/\.?\n {9}/g, '. ').includes(text), `${text} in ${status}`);
   }
-  await page.getByRole('heading', { name: 'The cluster is degraded: 2 problems.' }).waitFor();
+  await page.getByRole('heading', { name: 'The cluster has 2 problems' }).waitFor();
   await page.getByText(report.result).waitFor();
   await page.getByText('Instances: 3 running; 3 not protected').waitFor();
   const parts = [...report.steps, ...(report.instances ?? [])];
@@ -138,7 +138,12 @@ async function assertAllSayTheSame(page: Page, mail: Received, killedMs: number)
     await page.locator('.timeline time').allTextContents(),
     parts.map(({ seconds }) => `${seconds?.toFixed(1)} s`),
   );
-  assert.deepEqual(await page.locator('.problems li').allTextContents(), report.left);
+  const remedies = await page.locator('.problems p').allTextContents();
+  assert.equal(remedies.length, report.left?.length);
+  for (const remedy of remedies) assert.ok(mail.text.includes(remedy), remedy);
+  await page.getByRole('link', { name: 'Explain GNH376' }).click();
+  await page.getByRole('heading', { name: /^GNH376/ }).waitFor();
+  await page.goBack();
 }
 
 step(
@@ -153,12 +158,12 @@ step(
       page.setDefaultTimeout(90_000);
       await page.goto(`http://${clusterName}:1816/ui`);
       await page.getByText('Instances: 3 running; 3 protected').waitFor();
-      assert.equal(await page.locator('h1').textContent(), 'The cluster is healthy.');
+      assert.equal(await page.locator('h1').textContent(), 'The cluster has no problems');
       await takePictures(page, 'before');
       await receivers.stopWebhook();
       const killedMs = Date.now();
       await lab.kill('h1');
-      await page.getByText(/These data are \d+ s old/).waitFor();
+      await page.getByText(/This page is \d+ s old/).waitFor();
       await takePictures(page, 'old');
       await waitUntilSettled(lab, client, ['shop', 'mail']);
       await receivers.startWebhook();
@@ -183,6 +188,8 @@ step(
       [await page.locator('article li').count(), await page.locator('article li:visible').count()],
       [2_000, 8],
     );
+    await page.getByRole('searchbox').fill('web1999.example.org');
+    assert.deepEqual(await page.locator('article li:visible b').allTextContents(), ['web1999']);
     await browser?.close();
   },
 );

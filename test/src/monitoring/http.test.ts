@@ -5,13 +5,15 @@ import { createHash } from 'node:crypto';
 import { describe, it } from 'node:test';
 import type { HttpAnswer } from '../../../src/env/http-server.ts';
 import { answerRequest, type HttpView } from '../../../src/monitoring/http.ts';
-import type { HttpPath } from '../../../src/monitoring/http-paths.ts';
 import type { ShownCluster } from '../../../src/monitoring/metric.ts';
 import { statusPage } from '../../../src/monitoring/page.ts';
+import { remedyOf } from '../../../src/ocf/result.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
 import { NOW_MS } from '../repair/small-cluster.ts';
 import { failureOf } from '../report/records.ts';
 import { clusterView, INCIDENT, largeView, lineOf, viewOf } from './views.ts';
+
+type HttpPath = Parameters<typeof answerRequest>[0];
 
 function get(path: HttpPath, view: HttpView = viewOf()): HttpAnswer {
   return answerRequest(path, view, NOW_MS);
@@ -69,7 +71,7 @@ it('the page shows no text of a script or of a person', () => {
     { at: NOW_MS, trigger: 'notify', event: 'master-stepped-down', text: 'by SECRET' },
   ] as const;
   const incident = { ...INCIDENT, original: { status: 'evacuate', details: 'SECRET' } };
-  const found = [{ code: 'GNH320', text: 'Paused: SECRET' }] as const;
+  const found = [{ code: 'GNH320', text: 'Paused: SECRET', remedy: 'Ask SECRET' }] as const;
   assert.doesNotMatch(get('/ui', viewOf({ events, found, incidents: [incident] })).body, /SECRET/);
 });
 
@@ -89,27 +91,52 @@ describe('the page shows', () => {
   it('a healthy cluster with the protection of each instance', () => {
     const instances = [lineOf('web'), lineOf('db', { protection: 'local-disks' })];
     const text = textOf(clusterView({}, { instances }));
-    assert.match(
-      text,
-      /\nThe cluster is healthy\.\nMode: armed\nInstances: 2 running; 1 not protected, 1 protected\n/,
-    );
-    assert.match(text, /\ndb: not protected: its disks are only on its node\n/);
+    assert.match(text, /^\nOK\nThe cluster has no problems\nMode\narmed\nInstances down\n0\n/);
+    assert.match(text, /\nNot protected\n1\nof 2\n/);
+    assert.match(text, /\ndb\n&ndash; not protected: its disks are only on its node\n/);
     assert.match(text, /\na\nmaster\ndb\nrunning\nnot protected\nweb\nrunning\nprotected\n/);
   });
 
-  it('that the cluster is degraded after a failure, although all instances run', () => {
-    const changes = { state: 'fenced fencing-proven', node: { offline: true } } as const;
-    const text = textOf(
-      clusterView(changes, { mayFail: 0, instances: [lineOf('web', { protection: 'no-quorum' })] }),
-    );
+  it('a warning after a failure, with its remedy and a link to its explanation', () => {
+    const view = clusterView({ state: 'fenced fencing-proven', node: { offline: true } }, { mayFail: 0 });
+    assert.match(textOf(view), /^\nWARNING\nThe cluster has 2 problems\n/);
+    assert.match(textOf(view), /\nWARNING\nExplain GNH376\nb is down.*\n.*gnt-ha readmit .*b\n/);
+    assert.match(statusPage(view, NOW_MS), /<a href="why#GNH376">/);
+  });
+
+  it('a critical problem before the warnings', () => {
+    const found = (['GNH202', 'GNH409'] as const).map((code) => ({ code, text: '' }));
+    assert.match(textOf(clusterView({}, { found })), /\nCRITICAL\nExplain GNH409\n.*GNH202/s);
+  });
+
+  it('no good number for instances that are not known', () => {
+    assert.match(textOf(clusterView({}, { instances: null })), /down\nunknown\nNot protected\nunknown\n/);
+  });
+
+  it('the result of the check, without the name of a weakness', () => {
+    const view = clusterView();
+    const results = [
+      { id: 'fencing-secret', status: 'warning' },
+      { id: 'clocks', status: 'critical' },
+    ] as const;
+    const text = textOf({ ...view, checked: view.checked && { ...view.checked, results } });
     assert.match(
       text,
-      /\nThe cluster is degraded: 2 problems\.\nMode: armed\nInstances: 1 running; 1 not protected\n/,
+      /\nFencing\nWARNING\n.*\nGaneti\nCRITICAL\n0 of 1 checks passed\. Critical: clocks\n/s,
     );
-    assert.match(
-      text,
-      /\nGNH376\nb is down, and offline in Ganeti\. Repair it, switch it on, and run on the master: gnt-ha readmit --bring-back b\n/,
-    );
+    assert.doesNotMatch(text, /secret/);
+  });
+
+  it('no result of a check from before the last change', () => {
+    const { checked } = clusterView();
+    assert.match(textOf(clusterView({}, { checked })), /checks passed/);
+    assert.doesNotMatch(textOf(clusterView({ state: 'lost unfenced' }, { checked })), /checks passed/);
+  });
+
+  it('ten earlier failures, the newest first', () => {
+    const failures = Array.from({ length: 20 }, (_, seenMs) => failureOf({ seenMs }));
+    const ids = statusPage(clusterView({}, { failures }), NOW_MS).match(/(?<=id="failure-)\d+/g);
+    assert.equal(ids?.join(), '18,17,16,15,14,13,12,11,10,9');
   });
 
   it('a few nodes always in the same order, and of many nodes the failed one first', () => {
@@ -118,14 +145,15 @@ describe('the page shows', () => {
     assert.match(textOf(largeView()), /\nnode77\nfenced, offline\n.*\nnode1\n/s);
   });
 
-  it('only the title of a problem that may quote somebody', () => {
-    assert.match(textOf(seenOf()), /\nGNH401\nweb1: repair failed\. See: gnt-ha status\n/);
+  it('only the title and the general remedy of a problem that may quote somebody', () => {
+    const remedy = remedyOf({ code: 'GNH401', instances: ['web1'] });
+    assert.ok(textOf(seenOf()).includes(`GNH401\nweb1: repair failed.\n${remedy}\n`));
   });
 
   it('instances that are down as its headline, in red, also while the cluster acts', () => {
     const instances = [lineOf('web', { state: 'down' }), lineOf('db', { state: 'busy', isAbsent: true })];
     const page = statusPage(clusterView({ state: 'fenced fencing-proven' }, { instances }), 0);
-    assert.match(page, /<header class="bad">\n.*\n<h1>2 instances are down\. The cluster is acting/);
+    assert.match(page, /<header class="critical">.*<h1>2 instances are down<.*\n.*ganeti-ha is working/);
   });
 
   it('one cause once, however many nodes or instances have it', () => {
@@ -134,7 +162,7 @@ describe('the page shows', () => {
     const text = textOf(clusterView({}, { found, instances }));
     assert.match(
       text,
-      /: 1 problem\.\nMode: armed\n.*\ndb, web: not protected: no other node would become the master\nGNH202\nb, c: confd/,
+      /has 1 problem\n.*GNH202\nb, c: confd.*\ndb, web\n&ndash; not protected: no other node would become/s,
     );
     assert.equal(text.split('would become').length, 2);
   });
@@ -163,9 +191,9 @@ describe('the page shows', () => {
     // A healthy cluster is checked every five minutes, and a check may take a while.
     const quiet = seenOf({ repairs: { ...NO_REPAIRS, atMs: NOW_MS } });
     assert.doesNotMatch(textOf(quiet, NOW_MS + 360_000), / old\./);
-    assert.match(textOf(quiet, NOW_MS + 840_000), /instances are 14 min old/);
+    assert.match(textOf(quiet, NOW_MS + 840_000), /states are 14 min old/);
     // While repairs run, there is a check every few seconds.
-    assert.match(textOf(seenOf(), NOW_MS + 180_000), /instances are 3 min old/);
+    assert.match(textOf(seenOf(), NOW_MS + 180_000), /states are 3 min old/);
   });
 });
 
@@ -175,7 +203,7 @@ function viewWith(text: string): ShownCluster {
   return seenOf({
     cluster: text,
     found: [
-      { code: 'GNH335', text, isPublic: true },
+      { code: 'GNH335', text, remedy: text, isPublic: true },
       { code: 'GNH376', text, node: text },
     ],
     instances: [lineOf(text)],

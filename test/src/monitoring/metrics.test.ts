@@ -6,6 +6,7 @@ import { answerRequest, type HttpView } from '../../../src/monitoring/http.ts';
 import type { ShownCluster } from '../../../src/monitoring/metric.ts';
 import { METRICS, metricsText } from '../../../src/monitoring/metrics.ts';
 import { REASONS } from '../../../src/ocf/reasons.ts';
+import { remedyOf } from '../../../src/ocf/result.ts';
 import type { FailureRecord } from '../../../src/report/records.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
 import { NOW } from '../cluster/rules/small-snapshot.ts';
@@ -64,17 +65,15 @@ function assertHas(
 }
 
 describe('the metrics of the cluster', () => {
-  it('name what lowers the protection, and the instances that would not come back', () => {
+  it('have the health, and the instances that would not come back', () => {
     const found = [
       { code: 'GNH335', text: '', node: 'b' },
       { code: 'GNH409', text: '' },
     ] as const;
     const instances = [lineOf('web', { protection: 'no-tag' })];
     assertHas(print(clusterView({}, { found, instances })), {
-      'ganeti_ha_health state="degraded"': 1,
-      'ganeti_ha_health state="healthy"': 0,
-      [`ganeti_ha_protection_lowered code="GNH335",reason="${REASONS.GNH335.title}"`]: 1,
-      [`ganeti_ha_daemon_problem code="GNH409",reason="${REASONS.GNH409.title}"`]: 1,
+      'ganeti_ha_health state="critical"': 1,
+      'ganeti_ha_health state="ok"': 0,
       'ganeti_ha_instance_unprotected name="web",reason="no-tag"': 1,
       'ganeti_ha_unprotected_instances reason="no-tag"': 1,
       'ganeti_ha_unprotected_instances reason="no-room"': 0,
@@ -89,25 +88,19 @@ describe('the metrics of the cluster', () => {
       ganeti_ha_observed_timestamp_seconds: NOW / 1_000,
       ganeti_ha_quorum: 1,
       ganeti_ha_tolerable_failures: 1,
-      ganeti_ha_master_role_nodes: 1,
-      ganeti_ha_masters_agree: 1,
       'ganeti_ha_master node="a"': 1,
       ganeti_ha_successors: 2,
       ganeti_ha_pauses: 0,
       'ganeti_ha_node_state node="b",state="member"': 1,
       'ganeti_ha_node_offline node="b"': 0,
-      // The last fencing of b failed, but b is up again.
-      'ganeti_ha_node_fencing_failed node="b"': 0,
       ganeti_ha_offline_remaining: 1,
     });
   });
 
-  it('say which node waits to be marked offline, and why', () => {
+  it('say which node is lost', () => {
     assertHas(print(clusterView({ state: 'lost unfenced' })), {
       'ganeti_ha_node_state node="b",state="lost"': 1,
       'ganeti_ha_node_state node="b",state="member"': undefined,
-      'ganeti_ha_node_blocked node="b",code="GNH303",reason="node lost but not fenced"': 1,
-      'ganeti_ha_node_fencing_failed node="b"': 1,
       ganeti_ha_successors: 1,
     });
   });
@@ -136,14 +129,18 @@ describe('the metrics of the cluster', () => {
     });
   });
 
-  it('have the newest event of each kind', () => {
-    const event = { trigger: 'monitor', event: 'problem', code: 'GNH303', text: '' } as const;
-    const taken = { trigger: 'start', event: 'master-taken', from: 'b', to: 'a', text: '', at: NOW } as const;
-    const events = [...[5_000, 1_000].map((ago) => ({ ...event, at: NOW - ago })), taken];
-    assertHas(print(clusterView({}, { events })), {
-      'ganeti_ha_last_event_timestamp_seconds event="problem",code="GNH303"': NOW / 1_000 - 1,
-      'ganeti_ha_last_event_timestamp_seconds event="master-taken",node="a"': NOW / 1_000,
+  it('give each problem its severity, its subject and a remedy that quotes nobody', () => {
+    const problem = { code: 'GNH430', instances: ['db'] } as const;
+    const labels = `code="GNH430",severity="critical",planned="false",node="",name="db",reason="${REASONS.GNH430.title}"`;
+    assertHas(print(clusterView({}, { found: [{ ...problem, text: 'SECRET', remedy: 'SECRET' }] })), {
+      [`ganeti_ha_problem ${labels},remedy="${remedyOf(problem)}"`]: 1,
     });
+  });
+
+  it('call a lost reserve planned only during planned work', () => {
+    const found = [{ code: 'GNH335', text: '', node: 'b' }] as const;
+    assert.match(metricsText(clusterView({}, { mayFail: 0 })), /GNH375.*planned="false"/);
+    assert.match(metricsText(clusterView({}, { mayFail: 0, found })), /GNH375.*planned="true"/);
   });
 
   it('are missing on other nodes if only the master knows them', () => {
@@ -176,8 +173,8 @@ describe('the metrics of the cluster', () => {
         'health',
         'problem',
         'observed_timestamp_seconds',
+        'mode',
         'master',
-        'armed',
         'unfinished_jobs',
         'node_offline',
         'node_drained',
@@ -192,10 +189,6 @@ describe('the metrics of the maintenance daemon', () => {
   it('contain what an alert needs', () => {
     assertHas(read(viewOf()), {
       ganeti_ha_last_pass_timestamp_seconds: NOW_MS / 1_000,
-      ganeti_ha_repairs_off: 0,
-      'ganeti_ha_problem code="GNH401",reason="repair failed"': 1,
-      'ganeti_ha_instances state="healthy"': 1,
-      'ganeti_ha_instances state="problem"': 2,
       'ganeti_ha_repairs state="failed"': 1,
       'ganeti_ha_repairs state="pending"': 1,
       'ganeti_ha_repairs state="suspended"': 0,
@@ -208,9 +201,9 @@ describe('the metrics of the maintenance daemon', () => {
     const names = Object.keys(
       read(viewOf({ repairs: { ...NO_REPAIRS, atMs: NOW_MS, off: true }, instances: null })),
     );
-    assert.ok(names.includes('ganeti_ha_repairs_off'));
+    assert.ok(names.includes('ganeti_ha_last_pass_timestamp_seconds'));
     assert.deepEqual(
-      names.filter((name) => /^ganeti_ha_(instances|repairs) /.test(name)),
+      names.filter((name) => /^ganeti_ha_(observed_instances|repairs) /.test(name)),
       [],
     );
   });
@@ -218,15 +211,12 @@ describe('the metrics of the maintenance daemon', () => {
   it('have one series for two problems with the same code', () => {
     const reasons = ['one', 'two'].map((text) => ({ code: 'GNH406', text, sinceMs: NOW_MS }) as const);
     const repairs = { ...NO_REPAIRS, atMs: NOW_MS, reasons };
-    assert.equal(
-      read(viewOf({ repairs }))['ganeti_ha_problem code="GNH406",reason="repair not submitted"'],
-      1,
-    );
+    assert.equal(Object.keys(read(viewOf({ repairs }))).filter((key) => key.includes('GNH406')).length, 1);
   });
 
   it('escape the names of clusters and nodes', () => {
     const { body: text } = answerRequest('/metrics', viewOf({ cluster: 'a"b\\c\nd' }), NOW_MS);
-    assert.ok(text.includes('ganeti_ha_repairs_off{cluster="a\\"b\\\\c\\nd"} 0\n'), text);
+    assert.ok(text.includes('ganeti_ha_pauses{cluster="a\\"b\\\\c\\nd"} 0\n'), text);
     read(viewOf({ cluster: 'a"b\\c\nd' }));
   });
 });
@@ -259,8 +249,8 @@ it('the metrics say what the nodes report about instances', () => {
     'ganeti_ha_observed_instances state="down"': 1,
     'ganeti_ha_observed_instances state="running"': 1,
     'ganeti_ha_observed_instances state="unknown"': 0,
-    'ganeti_ha_instance_runs_twice name="double"': 1,
-    'ganeti_ha_instance_runs_twice name="db"': undefined,
+    'ganeti_ha_observed_instances state="twice"': 1,
+    ganeti_ha_down_instances: 1,
     'ganeti_ha_mirror_behind_timestamp_seconds name="db"': 1_699_999_000,
   });
 });

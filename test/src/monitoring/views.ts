@@ -1,6 +1,7 @@
 // Views of a cluster for the tests of the page and the metrics.
 
 import assert from 'node:assert/strict';
+import { CHECK_QUESTIONS } from '../../../src/check/rules/all.ts';
 import { findNode } from '../../../src/cluster/rules/node.ts';
 import type { Snapshot } from '../../../src/cluster/rules/snapshot.ts';
 import { areMastersSame, successorsOf } from '../../../src/cluster/rules/successors.ts';
@@ -119,6 +120,7 @@ export function clusterView(changes: SnapshotChanges = {}, given: Given = {}): S
     askedMs: 0,
     problems: [],
     isSettled: true,
+    results: Object.keys(CHECK_QUESTIONS).map((id) => ({ id, status: 'ok' as const })),
     protections: (instances ?? []).map(({ instance, protection }) => [instance, protection] as const),
   };
   const checked = { ...facts, checked: given.checked === undefined ? verdict : given.checked };

@@ -67,14 +67,18 @@ describe('the report of a failure', () => {
 });
 
 describe('the timeline of the page', () => {
-  const draw = (instances: readonly HitInstance[]): readonly string[] =>
-    failureSection(...observe(instances), String, DIED_MS).html.split('<details');
+  const draw = (instances: readonly HitInstance[]): readonly string[] => {
+    const [failure, health] = observe(instances);
+    return failureSection({ ...clusterView(), failures: [failure], health }, String, DIED_MS).html.split(
+      '<details',
+    );
+  };
 
   it('has a bar for each group, and folds the bars of the single instances', () => {
     const [open = '', folded = ''] = draw([...started(40, 2), lost('db')]);
     const count = (text: string, pattern: RegExp): number => text.match(pattern)?.length ?? 0;
     assert.deepEqual([count(open, /40 instances run on/g), count(open, /vm\d/g)], [1, 0]);
-    assert.match(open, /<li class="bad"><span>db is down/);
+    assert.match(open, /<li class="critical"><span>db is down/);
     assert.equal(count(folded, /<li /g), 41);
   });
 

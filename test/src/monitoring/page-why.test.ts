@@ -1,0 +1,38 @@
+// The page with the explanations of the reason codes.
+
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, it } from 'node:test';
+import { DOCS_DIR } from '../../../src/env/paths.ts';
+import { explanationPage } from '../../../src/monitoring/page-why.ts';
+import { REASONS } from '../../../src/ocf/reasons.ts';
+
+const DOCS = join(import.meta.dirname, '../../../docs');
+
+function render(read: (path: string) => string): string {
+  return explanationPage({ read: (path) => ({ kind: 'text', text: read(path), mtimeMs: 0 }) });
+}
+
+describe('the page of explanations', () => {
+  it('has each word of the documentation of each code, and no Markdown', () => {
+    const page = render((path) => readFileSync(path.replace(DOCS_DIR, DOCS), 'utf8'));
+    for (const code of Object.keys(REASONS)) {
+      const section = page.split(`id="${code}">`)[1]?.split('</section>')[0] ?? '';
+      const shown = section.replaceAll(/<small>.*?<\/small>|<[^>]+>|&#?\w+;/g, ' ');
+      const written = readFileSync(join(DOCS, `reasons/${code}.md`), 'utf8').replaceAll(/\]\(.*?\)/g, ' ');
+      assert.deepEqual(shown.match(/\w+/g), written.match(/\w+/g), code);
+      assert.doesNotMatch(shown, /`|\]\(|\*\*|##|\| ---/, code);
+    }
+  });
+
+  it('escapes the text, and links only to other codes', () => {
+    const page = render(() => '<img> `<img>` [a](javascript:x) [b](GNH102.md)\n\n    <img>\n');
+    assert.doesNotMatch(page, /<img/);
+    assert.deepEqual(new Set(page.match(/href="[^"]*"/g)), new Set(['href="ui"', 'href="#GNH102"']));
+  });
+
+  it('says what to do if the documentation is missing', () => {
+    assert.match(explanationPage({ read: () => ({ kind: 'missing' }) }), /Install ganeti-ha again/);
+  });
+});
