@@ -8,7 +8,7 @@ import { identifyMaster } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
 import { messageOf, stackOf } from '../env/format.ts';
 import { EVENT_LOG_FILE, MAINTD_PID_FILE } from '../env/paths.ts';
-import { ownerLine } from '../env/process.ts';
+import { ownerLine, readText } from '../env/process.ts';
 import { JOB_MARK } from '../ganeti/conditions.ts';
 import { listKilledJobs, listRunningOpcodes } from '../ganeti/jobs.ts';
 import { GANETI_CONFIG, readClusterTags, readSsconf, ssconfPath } from '../ganeti/ssconf.ts';
@@ -17,7 +17,7 @@ import { reactToFaults } from '../incidents/jobs.ts';
 import { withdrawOverduePreference } from '../incidents/pacemaker.ts';
 import { type MaintdView, viewOf } from '../monitoring/daemon-view.ts';
 import { pendingJobs } from '../nodes/rules/jobs.ts';
-import { formatProblem, type Problem } from '../ocf/result.ts';
+import { formatProblem } from '../ocf/result.ts';
 import { ringIdentity } from '../pacemaker/membership.ts';
 import { type PassRefusal, type RepairPassReport, runRepairPass } from '../repair/pass.ts';
 import { hasLastingExport } from '../repair/rules/blocking-jobs.ts';
@@ -76,7 +76,10 @@ export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}
   if (options.noVoting !== true && !(await isConfirmed(env))) {
     const text =
       'most nodes do not confirm that this node is the master. The maintenance daemon does not start';
-    env.log('error', `${text}. If you are sure, add: --no-voting --yes-do-it`);
+    env.log(
+      'error',
+      `${text}. Compare gnt-cluster getmaster on all nodes. Only if no other master can run, add: --no-voting --yes-do-it`,
+    );
     return EXIT_NOT_MASTER;
   }
   const owner = ownerLine(env);
@@ -144,11 +147,7 @@ async function workWhileMaster(
   }
 }
 
-interface Rest extends Pick<DaemonTasks, 'runner'> {
-  readonly env: Env;
-  readonly owner: string;
-  readonly state: RepairState;
-}
+type Rest = Pick<DaemonTasks, 'runner'> & Readonly<{ env: Env; owner: string; state: RepairState }>;
 
 /** The time between two passes. It begins with writing `state`, and the tasks get at least one turn. */
 async function runTasksWhile(isResting: () => boolean, { env, owner, state, runner }: Rest): Promise<void> {
@@ -166,24 +165,16 @@ async function runTasksWhile(isResting: () => boolean, { env, owner, state, runn
 }
 
 /** The agent deletes the file to stop the daemon. */
-function isWanted({ files }: Env, owner: string): boolean {
-  return files.read(MAINTD_PID_FILE).text === owner;
+function isWanted(env: Env, owner: string): boolean {
+  return readText(env, MAINTD_PID_FILE) === owner;
 }
 
 async function isMaster(env: Env): Promise<boolean> {
   return (await identifyMaster({ env, call: { onNode: undefined } })) === 'ours';
 }
 
-interface PassResult {
-  readonly state: RepairState;
-  /** Undefined if the pass has learned nothing. */
-  readonly pass: RepairPassReport | undefined;
-  /** The problems of the tasks at the end of the pass. */
-  readonly problems: readonly Problem[];
-}
-
-/** Runs one pass, and lets the tasks follow it. */
-async function runMaintdPass(env: Env, last: RepairState, tasks: DaemonTasks): Promise<PassResult> {
+/** Runs one pass, and lets the tasks follow it. `pass` is undefined if it has learned nothing. */
+async function runMaintdPass(env: Env, last: RepairState, tasks: DaemonTasks) {
   const atMs = env.clock.now();
   const { outcome, faults, repairs } = await repairAndReact(env, last, tasks);
   tasks.runner.follow(repairs ?? outcome);

@@ -2,6 +2,7 @@
 
 import type { Env } from '../env/env.ts';
 import { GANETI_DATA_DIR } from '../env/paths.ts';
+import { readText } from '../env/process.ts';
 import { isInPacemaker } from '../pacemaker/cib.ts';
 import { endPause, writePause } from '../permissions/stored-overrides.ts';
 import type { Task } from '../state/task.ts';
@@ -42,7 +43,7 @@ export class UpgradeTask implements Task {
       ? writePause(env, { ...PAUSE, sinceMs, untilMs: sinceMs + PAUSE_MS })
       : endPause(env, PAUSE.id));
     if (written.kind === 'failed')
-      env.log('warning', `the pause for the upgrade of Ganeti: ${written.message}`);
+      env.log('warning', `the pause for the upgrade of Ganeti could not be changed: ${written.message}`);
     // A pause that was not ended ends by its time.
     if (!isUpgrading) this.#renewMs = undefined;
     else if (written.kind === 'done') this.#renewMs = env.clock.monotonic() + RENEW_MS;
@@ -51,9 +52,7 @@ export class UpgradeTask implements Task {
 }
 
 /** The file stays after an upgrade that was killed, and its process id may then be that of another program. */
-function isUpgradeRunning({ files }: Env): boolean {
-  const intent = files.read(INTENT_FILE);
-  const pid = intent.kind === 'text' ? /,(\d+)$/.exec(intent.text.trim())?.[1] : undefined;
-  const command = pid === undefined ? undefined : files.read(`/proc/${pid}/cmdline`);
-  return command?.kind === 'text' && command.text.includes('gnt-cluster');
+function isUpgradeRunning(env: Env): boolean {
+  const pid = /,(\d+)$/.exec(readText(env, INTENT_FILE).trim())?.[1];
+  return pid !== undefined && readText(env, `/proc/${pid}/cmdline`).includes('gnt-cluster');
 }

@@ -24,7 +24,7 @@ export async function checkReadmitAhead(session: NodeSession, change: EarlierCha
   const refuse = (why: string) => failure(`${node} cannot be set online: ${why}`);
   const inspected = await inspect(env);
   if (inspected.kind === 'no-cluster') return refuse(inspected.text);
-  const { snapshot, gaps } = inspected.inspection;
+  const { snapshot, gaps } = inspected;
   const { ssconf, ganeti } = snapshot;
   const entry = ganeti?.nodes.find(({ name }) => name === node);
   if (ganeti === undefined || entry === undefined)

@@ -187,7 +187,7 @@ export function isEmptied(tags?: readonly string[]): boolean {
  * The incidents that keep an offline node offline. A repair command that has succeeded does not, and neither does a fault
  * that an administrator has chosen to ignore.
  */
-export function findUnmendedFaults(tags?: readonly string[]): readonly IncidentTag[] {
+export function findUnfixedFaults(tags?: readonly string[]): readonly IncidentTag[] {
   return readIncidentTags(tags).filter(
     ({ status, uuid }) => status !== 'canceled' && !(status === 'completed' && isLiveRepairId(uuid)),
   );

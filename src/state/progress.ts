@@ -70,13 +70,8 @@ export function findRepeatedRestarts(env: Env): Problem | undefined {
 /** What is wrong with the daemon of this master, which should run. Status, check and the metrics show this. */
 export function findDaemonProblem(env: Env): Problem | undefined {
   const progress = readDaemonProgress(env);
-  switch (progress.kind) {
-    case 'works':
-      return findRepeatedRestarts(env);
-    case 'stuck':
-      return { code: 'GNH409', text: `ganeti-maintd repairs no instance: ${progress.because}.` };
-    case 'none':
-    case 'died':
-      return { code: 'GNH408', text: 'ganeti-maintd does not run, so no instance is repaired.' };
-  }
+  if (progress.kind === 'works') return findRepeatedRestarts(env);
+  return progress.kind === 'stuck'
+    ? { code: 'GNH409', text: `ganeti-maintd repairs no instance: ${progress.because}.` }
+    : { code: 'GNH408', text: 'ganeti-maintd does not run, so no instance is repaired.' };
 }

@@ -57,6 +57,6 @@ export function findSickness(env: Env): Sickness | undefined {
   if (disk !== undefined || readRunState(env) !== 'started' || !findRepeatedRestarts(env)) return disk;
   const state = env.files.stat(REPAIR_STATE);
   if (state.kind === 'file' && Math.abs(env.clock.now() - state.mtimeMs) < NO_PASS_MS) return undefined;
-  const text = `ganeti-maintd ends no pass although it is started again and again; no instance is repaired.`;
+  const text = `ganeti-maintd keeps restarting without finishing a pass; no instance is repaired.`;
   return { part: 'ganeti-maintd', problem: { code: 'GNH409', text } };
 }

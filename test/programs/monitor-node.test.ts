@@ -42,7 +42,7 @@ describe('the monitor of ganeti-node', { concurrency: 3 }, () => {
     offline(world);
     withoutNotify(world);
   };
-  const BOTH = /^GNH330 .* \(also: GNH204\)\. .*gnt-ha readmit h3\.lab\.test$/;
+  const BOTH = /^GNH330 .* \(also: GNH204\)\. .*gnt-ha readmit --bring-back h3\.lab\.test$/;
   const DEGRADED: readonly [what: string, me: number, RegExp, Preparation, RunOptions?][] = [
     ['notify is not set on the clone', 1, /^GNH204 /, withoutNotify],
     ['fencing is off', 1, /^GNH205 /, (world) => world.pacemaker({ stonith: false })],

@@ -201,7 +201,7 @@ export function describeClusterBasis(
 
 /** For a node that has asked the master in vain. It sees no instances, so it cannot say that all is well. */
 export function withoutMaster(health: ClusterHealth, master: string): ClusterHealth {
-  const text = `The master ${master} cannot be asked with ssh, so the instances are not known.`;
+  const text = `The master ${master} cannot be reached with ssh, so the instances are not known.`;
   return {
     ...health,
     state: health.state === 'ok' ? 'unknown' : health.state,
@@ -270,13 +270,11 @@ function listFencingProblems(facts: HealthFacts): readonly Problem[] {
   );
   const devices = [...new Set(nodes.flatMap((node) => listBrokenDevices(facts, node)))];
   const text = `Pacemaker has stopped ${listSome(devices)}, so the fencing of ${listSome(nodes)} may fail.`;
-  const broken = nodes.length === 0 ? [] : [{ code: 'GNH379', text } as const];
-  return [...findFencingOff(cluster.answer, settings.evidence, ssconf.clusterTags), ...broken].map(
-    (problem) => ({
-      ...problem,
-      isPublic: true,
-    }),
-  );
+  const off = findFencingOff(cluster.answer, settings.evidence, ssconf.clusterTags).map((problem) => ({
+    ...problem,
+    isPublic: true as const,
+  }));
+  return nodes.length === 0 ? off : [...off, publicProblem('GNH379', text)];
 }
 
 /** Without quorum that is the one cause of all these problems. */

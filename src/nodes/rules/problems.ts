@@ -10,7 +10,7 @@ import type { Problem } from '../../ocf/result.ts';
 import { adviseFencingByHand } from '../../pacemaker/fencing.ts';
 import { adviseRecovery, isObserveOnly, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';
 import { activePauses, type Overrides, pauseText } from '../../permissions/rules/overrides.ts';
-import { findUnmendedFaults } from '../../state/incident-tags.ts';
+import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
 import type { OfflineBlocker, OfflineDecision } from './offline.ts';
 import type { NodeDecision, Plan } from './plan.ts';
@@ -79,7 +79,7 @@ function tagsOf(node: string, { ganeti }: Snapshot): readonly string[] {
 
 /** A node that was emptied because of its fault has not failed, and must not be set online before it is mended. */
 function findReportedFault(node: string, snapshot: Snapshot): Problem | undefined {
-  if (findUnmendedFaults(tagsOf(node, snapshot)).length === 0) return undefined;
+  if (findUnfixedFaults(tagsOf(node, snapshot)).length === 0) return undefined;
   const text = `${node} has reported a fault, and is offline in Ganeti.`;
   return { code: 'GNH420', node, text, isPublic: true };
 }
@@ -93,7 +93,7 @@ export function describeRejoined(
   const fault = findReportedFault(node, snapshot);
   if (fault !== undefined) return fault;
   const own = decision?.about === 'readmit' ? decision : undefined;
-  if (own?.rule === 'objection') return { code: 'GNH333', node, text: own.text };
+  if (own?.rule === 'objection') return { code: 'GNH333', node, text: own.text, remedy: own.remedy };
   if (own?.kind === 'wait') return { code: 'GNH330', node, text: own.text, isPublic: true };
   // The default needs no explanation. Other reasons may quote a person.
   const isExplained = own?.kind === 'blocked' && own.rule !== 'on-return';

@@ -9,7 +9,7 @@ import { isSkewTooLargeForConfd } from '../../ganeti/confd.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
 import { adviseOn } from '../../permissions/rules/situation.ts';
 import { findRefusal, kindAmong } from '../../permissions/rules/table.ts';
-import { findUnmendedFaults } from '../../state/incident-tags.ts';
+import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import { hasUnfinishedJob, listEndedJobs, nodesBeingMarked } from './jobs.ts';
 
 /** The rule that decides whether a node that has rejoined stays offline in Ganeti. */
@@ -38,6 +38,7 @@ export type ReadmitDecision = {
   readonly node: string;
   readonly rule: ReadmitRule;
   readonly text: string;
+  readonly remedy?: string;
 } & (
   | { readonly kind: 'blocked' | 'nothing' | 'readmit' }
   | { readonly kind: 'wait'; readonly untilMs: number }
@@ -78,7 +79,7 @@ export function decideReadmit(state: ClusterNode, snapshot: Snapshot): ReadmitDe
     return { about: 'readmit', node, kind: 'wait', rule: 'delay', text, untilMs };
   }
   const [objection] = findReadmitObjections(node, snapshot);
-  if (objection !== undefined) return stays('objection', objection.text);
+  if (objection !== undefined) return { ...stays('objection', objection.text), remedy: objection.remedy };
   const text = `${node} is set online: in Pacemaker it has been healthy since ${formatTime(sinceMs)}`;
   return { about: 'readmit', node, kind: 'readmit', rule: 'healthy-long-enough', text };
 }
@@ -163,7 +164,7 @@ function ganetiObjections(node: string, { ganeti }: Snapshot): readonly ReadmitO
   const entry = ganeti?.nodes.find(({ name }) => name === node);
   if (entry?.offline !== true)
     found.push({ text: `${node} is not offline in Ganeti`, remedy: 'Nothing to do' });
-  if (findUnmendedFaults(entry?.tags).length > 0)
+  if (findUnfixedFaults(entry?.tags).length > 0)
     found.push({
       text: `${node} has reported a fault`,
       remedy: `When it is repaired: gnt-ha readmit ${node}`,

@@ -77,7 +77,7 @@ drill('an isolated master has the role again if it returns before its fencing', 
  */
 async function waitForReason(lab: Lab, host: string, victim: string): Promise<void> {
   const shown = new RegExp(
-    `op_key="ganeti-node_monitor_5000" node="${host}" [^>]*exitreason="(GNH303 ${victim} is gone without a clean shutdown; its fencing[^"]*Check its fencing: gnt-ha why ${victim}[.a-z]*)"`,
+    `op_key="ganeti-node_monitor_5000" node="${host}" [^>]*exitreason="(GNH303 ${victim} is gone[^"]*Fix its fence device[^"]*gnt-ha recover ${victim}[.a-z]*)"`,
   );
   await lab.waitFor(
     `crm_mon shows why nothing is done about ${victim} on ${host}`,

@@ -83,6 +83,7 @@ const VIEW_FILES = [
   'src/health/**/*.ts',
   'src/nodes/rules/problems.ts',
   'src/cluster/rules/protection.ts',
+  'src/cluster/rules/setting-tags.ts',
   'src/state/progress.ts',
 ];
 

@@ -6,7 +6,7 @@ import { type Failure, failure } from '../../../../src/env/attempt.ts';
 import type { ReportedFaults } from '../../../../src/incidents/rules/common.ts';
 import { planDone } from '../../../../src/incidents/rules/ending.ts';
 import {
-  findUnmendedFaults,
+  findUnfixedFaults,
   formatFinalTag,
   formatIncidentId,
   formatOpenTag,
@@ -65,7 +65,7 @@ describe('the end of the incidents of a node', () => {
 
 it('neither a repair command that has succeeded nor an ignored fault keeps a node offline', () => {
   assert.deepEqual(
-    [MENDED, CANCELED, FAILED, RUNNING].map((tag) => findUnmendedFaults([tag]).length),
+    [MENDED, CANCELED, FAILED, RUNNING].map((tag) => findUnfixedFaults([tag]).length),
     [0, 0, 1, 1],
   );
 });

@@ -220,7 +220,11 @@ table('a start on another node than the master', start, DEAD_MASTER, [
     { nodes: { b: 'lost', c: 'member' }, pacemaker: { stonithEnabled: false } },
     FAILOVER,
   ],
-  ['obeys the simulation of no candidate', { local: { simulated: { notCandidate: 'no' } } }, 'GNH101 no'],
+  [
+    'obeys the simulation of no candidate',
+    { local: { simulated: { notCandidate: 'no' } } },
+    /^GNH101 no\. To make it a candidate/,
+  ],
   [
     'does not wait for a fencing that a simulation hides',
     {
