@@ -112,7 +112,7 @@ const SEVERITIES: Looks<Health> = {
 
 const MODES: Looks<keyof typeof MODE_TEXTS> = {
   armed: ['armed', 'green'],
-  'observe-only': ['observe', 'orange'],
+  observe: ['observe', 'orange'],
   'no-fencing': ['not armed', 'orange'],
 };
 

@@ -9,6 +9,7 @@ import { MONITORING_PAGE, monitoringPage } from './metrics-table.ts';
 import { permissionsPage } from './permissions-page.ts';
 import { reasonPages } from './reason-pages.ts';
 import { repairPage } from './repair-page.ts';
+import { settingsPage } from './settings/page.ts';
 import { tagsPage } from './tags/page.ts';
 
 const PROJECT = join(import.meta.dirname, '..');
@@ -34,6 +35,7 @@ export function generatedFiles(): GeneratedFile[] {
     ...reasonPages(current),
     { path: 'docs/repair-decisions.md', text: repairPage() },
     { path: 'docs/permissions.md', text: permissionsPage() },
+    { path: 'docs/settings.md', text: settingsPage() },
     { path: 'docs/tags.md', text: tagsPage() },
     { path: DASHBOARD_FILE, text: dashboardJson() },
     { path: MONITORING_PAGE, text: monitoringPage() },

@@ -7,6 +7,7 @@ import { AGENTS } from '../../ocf-metadata/agents.ts';
 import {
   DOCS_DIR,
   EVENT_LOG_FILE,
+  EXAMPLE_FILE,
   HOOKS_DIR,
   NOTIFY_DIR,
   OWN_LOG_DIR,
@@ -19,6 +20,8 @@ import { agentPage, type Edition } from '../man/agent-page.ts';
 import { fencePage, fenceWaitPage } from '../man/fence-page.ts';
 import { gntHaPage } from '../man/gnt-ha-page.ts';
 import { maintdPage } from '../man/maintd-page.ts';
+import { exampleFile } from '../settings/example.ts';
+import { jsonSchema, SCHEMA_FILE } from '../settings/json-schema.ts';
 import { debianChangelog, type Release } from './release.ts';
 import { thirdPartyLicences } from './third-party.ts';
 
@@ -125,6 +128,8 @@ export function stageContents(
     ['usr/share/bash-completion/completions/gnt-ha', bashCompletion()],
     ['usr/share/fish/vendor_completions.d/gnt-ha.fish', source('../completion/gnt-ha.fish')],
     ['usr/share/zsh/vendor-completions/_gnt-ha', source('../completion/_gnt-ha')],
+    [EXAMPLE_FILE, exampleFile()],
+    [SCHEMA_FILE, jsonSchema()],
     ['etc/cron.d/ganeti-ha-notify', source('cron')],
     ['etc/logrotate.d/ganeti-ha', source('logrotate')],
     ['usr/lib/tmpfiles.d/ganeti-ha.conf', source('tmpfiles.conf')],

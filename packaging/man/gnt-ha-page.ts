@@ -4,7 +4,7 @@ import type { Option } from 'commander';
 import { findHelp } from '../../src/cli/help.ts';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import { type Subcommand, USAGE_ERROR } from '../../src/cli/shared.ts';
-import { DOCS_DIR, EVENT_LOG_FILE, SETUP_FILE } from '../../src/env/paths.ts';
+import { DOCS_DIR, EVENT_LOG_FILE, EXAMPLE_FILE, SETUP_FILE } from '../../src/env/paths.ts';
 import type { Edition } from './agent-page.ts';
 import { entry, heading, page, paragraph, subheading, title } from './roff.ts';
 
@@ -45,7 +45,7 @@ export function gntHaPage({ version, date }: Edition): string {
     entry(DOCS_DIR, [
       'The documentation. Begin with README.md. The folder reasons has the page of each code, which gnt-ha why prints.',
     ]),
-    entry(SETUP_FILE, ['What setup was told, in YAML. Each key is the name of one of its options.']),
+    entry(SETUP_FILE, [`The configuration file. ${EXAMPLE_FILE} explains each key.`]),
     entry(EVENT_LOG_FILE, [
       'What the agents observed, decided and did, and what they did not do and why. One JSON object per line.',
     ]),

@@ -1,10 +1,10 @@
 // Generates docs/tags.md: the table of all tags.
 
 import { RECORDS } from './records.ts';
-import { SETTINGS } from './settings.ts';
+import { SETTING_TAGS } from './settings.ts';
 import type { TagGroup } from './tag.ts';
 
-export const TAG_GROUPS: readonly TagGroup[] = [...SETTINGS, RECORDS];
+export const TAG_GROUPS: readonly TagGroup[] = [...SETTING_TAGS, RECORDS];
 
 const HEAD = `# All tags
 

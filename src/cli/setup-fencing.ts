@@ -1,32 +1,62 @@
 // Which fence devices `gnt-ha setup` configures, and how it tries them.
 
+import { type Failure, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
-import { formatCount } from '../env/format.ts';
+import { formatCount, formatTable } from '../env/format.ts';
 import { type FenceDevice, findForeignBmc, findUnsafeDevice, type ResolvedDevice } from '../fencing/rules.ts';
 import { resolveBmc, type Trial, tryConfiguredDevice } from '../fencing/trial.ts';
 import { isOwnConf } from '../pacemaker/corosync-conf.ts';
 import type { XmlElement } from '../pacemaker/tools.ts';
 import { deviceId, hasFenceDevices, readOwnDevices } from '../setup/cib.ts';
+import { type BmcProposal, findCommonNetwork } from '../setup/rules/bmc.ts';
 import {
   compareDevice,
   type DevicePlan,
   deriveDevices,
-  findPlace,
+  findDeviceKey,
   listFilesOf,
   NO_DEVICES,
   planDevices,
-  planSecondDevices,
 } from '../setup/rules/devices.ts';
-import type { Mistake } from '../setup/rules/entries.ts';
+import { type Edits, type Mistake, mistake } from '../setup/rules/entries.ts';
 import type { MembershipStep, SetupFacts } from '../setup/rules/facts.ts';
 import { isRemoteNow } from '../setup/rules/remote.ts';
+import { deviceKey } from '../setup/rules/schema.ts';
 import type { SetupSettings } from '../setup/settings.ts';
-import { failWith, USAGE_ERROR } from './shared.ts';
+import type { SetupFlags } from './setup-options.ts';
 
-export interface FencingOptions {
-  readonly nodesOnly?: boolean;
-  /** False: the administrator agreed to work without fencing. Then the entries about devices rest. */
-  readonly fencing: boolean;
+/**
+ * Shows the BMC addresses that the nodes report, and returns the edits that add them. `--yes` confirms none, because
+ * nobody has seen them. A dry run needs no confirmation, and must then contact no device.
+ */
+export async function confirmBmcs(
+  proposals: readonly BmcProposal[],
+  { yes, dryRun, hasNetwork }: SetupFlags & { readonly hasNetwork: boolean },
+  io: CommandIo,
+): Promise<{ readonly kind: 'confirmed'; readonly edits: Edits } | Failure> {
+  const table = formatTable(proposals.map(({ node, address }) => ['', node, address]));
+  io.print(`The nodes report these BMC addresses:\n${table.join('\n')}\n`);
+  const edits = Object.fromEntries(
+    proposals.map(({ node, address }) => [deviceKey(0, 'nodes', node), address]),
+  );
+  if (dryRun || proposals.every(({ isAccepted }) => isAccepted)) return { kind: 'confirmed', edits };
+  const network = hasNetwork ? undefined : findCommonNetwork(proposals);
+  if (yes || !(await io.confirm('Are they correct? Setup will log in there with the BMC password.'))) {
+    const list = network ?? proposals.map(({ node, address }) => `${node}=${address}`).join();
+    return failure(
+      `The addresses were not confirmed. If they are correct, run setup again with: --bmc ${list}`,
+    );
+  }
+  if (network && (await io.confirm(`Accept BMC addresses in ${network} for nodes that you add later?`)))
+    edits[deviceKey(0, 'network')] = network;
+  return { kind: 'confirmed', edits };
+}
+
+export interface FencingOptions extends SetupFlags {
+  /** In observe mode the devices of the file are neither configured nor tried. */
+  readonly isArmed: boolean;
+  /** The file has BMC addresses that nobody has confirmed. Only in a dry run. */
+  readonly isUnconfirmed: boolean;
   readonly settings: SetupSettings;
 }
 
@@ -38,46 +68,43 @@ interface ClusterToFence extends FencingOptions {
   readonly hasWatchdog: boolean;
 }
 
-type WorkingDevices =
-  /** `removals`: they take options out of the devices. */
-  | {
-      readonly kind: 'working';
-      readonly devices: readonly FenceDevice[];
-      readonly removals: readonly MembershipStep[];
-    }
-  | { readonly kind: 'failed'; readonly exitCode: number };
+export interface WorkingDevices {
+  readonly kind: 'working';
+  readonly devices: readonly FenceDevice[];
+  /** They take options out of the devices. */
+  readonly removals: readonly MembershipStep[];
+}
 
 /**
  * Plans the fence devices, and tries those that are new or change. A BMC that is broken must not hold up another
- * change, and the check at the end asks all. After a failure, prints why and returns the exit code.
+ * change, and the check at the end asks all.
  */
 export async function findWorkingDevices(
   env: Env,
   cluster: ClusterToFence,
   io: CommandIo,
-): Promise<WorkingDevices> {
+): Promise<WorkingDevices | Mistake> {
   const { present, settings, nodesOnly } = cluster;
-  const refuse = (text: string, code = USAGE_ERROR) =>
-    ({ kind: 'failed', exitCode: failWith(io, text, code) }) as const;
+  if (!cluster.isArmed) return { kind: 'working', devices: [], removals: [] };
   const [first, second] = [planFirst(cluster), planSecond(cluster)];
-  if (first.kind === 'failed') return refuse(`${settings.explain(first)}. ${SEE_HELP}`);
-  if (second.kind === 'failed') return refuse(`${settings.explain(second)}. ${SEE_HELP}`);
+  if (first.kind === 'failed') return first;
+  if (second.kind === 'failed') return second;
   const devices = [...first.devices, ...second.devices];
   const resolved = await Promise.all(
     devices.map(async (device) => ({ ...device, addresses: await resolveBmc(env, device) })),
   );
   const unsafe = findUnsafe(resolved, cluster);
-  if (unsafe !== undefined) return refuse(`${unsafe}. Nothing was changed, and no device was asked.`);
+  if (unsafe !== undefined) return unsafe;
   const missing = first.devices.length === 0 ? findMissingFencing(cluster) : undefined;
-  if (missing !== undefined) return refuse(`${missing}\nNothing was changed.`);
+  if (missing !== undefined) return failure(missing);
   const changes = resolved.map((device) =>
     compareDevice(device, present, settings.record?.optionNames ?? []),
   );
   const untried = changes.flatMap(({ device, isChanged }) =>
     isChanged || listFilesOf(device).some((path) => settings.changed.includes(path)) ? [device] : [],
   );
-  const isWorking = await tryDevices(env, untried, cluster, io);
-  if (!isWorking) return refuse('Nothing was changed. Correct the options of the fence devices.', 1);
+  if (!cluster.isUnconfirmed && !(await tryDevices(env, untried, cluster, io)))
+    return failure('The test of the fence devices failed. Check their addresses, login and options');
   const removals = nodesOnly === true ? [] : changes.flatMap((change) => change.removals);
   return { kind: 'working', devices, removals };
 }
@@ -86,18 +113,16 @@ export async function findWorkingDevices(
 function findUnsafe(
   devices: readonly ResolvedDevice[],
   { settings, facts }: ClusterToFence,
-): string | undefined {
+): Mistake | undefined {
   const message = findUnsafeDevice(devices);
   if (message === undefined) return undefined;
   const device = devices.find((_, index) => findUnsafeDevice(devices.slice(0, index + 1)) !== undefined);
-  return settings.explain({ message, place: device && findPlace(settings.entries, facts, device) });
+  return mistake(message, device && findDeviceKey(settings.entries, facts, device));
 }
 
-const SEE_HELP = 'Nothing was changed. See: gnt-ha setup --help';
-
 function findMissingFencing(cluster: ClusterToFence): string | undefined {
-  const { nodesOnly, fencing, facts, present, steps, hasWatchdog } = cluster;
-  if (nodesOnly === true || !fencing) return undefined;
+  const { nodesOnly, facts, present, steps, hasWatchdog } = cluster;
+  if (nodesOnly === true) return undefined;
   if (!hasFenceDevices(present)) return hasWatchdog ? undefined : WITHOUT_FENCING;
   const hasNewNode = facts.nodes.some(
     (node) => node.report !== undefined && !isOwnConf(node.report.corosyncConf) && !isRemoteNow(facts, node),
@@ -105,21 +130,20 @@ function findMissingFencing(cluster: ClusterToFence): string | undefined {
   return steps.length > 0 && hasNewNode && readOwnDevices(present).length === 0 ? NODES_CHANGED : undefined;
 }
 
-/** For a hook, and without the entry `fence`, the devices stay. A new node gets a copy if that is safe. */
-function planFirst({ nodesOnly, fencing, settings, facts, present, steps }: ClusterToFence): DevicePlan {
-  if (!fencing) return NO_DEVICES;
+/** For a hook, and if the file lists none, the devices stay. A new node gets a copy if that is safe. */
+function planFirst({ nodesOnly, settings, facts, present, steps }: ClusterToFence): DevicePlan {
   const described = planDevices(settings, facts, present);
   const hasOwn = readOwnDevices(present).length > 0;
   if (nodesOnly === true)
     return deriveDevices(facts, present, described.kind === 'planned' && hasOwn ? described.devices : []);
-  return settings.entries.fence === undefined && steps.length > 0 && hasOwn
+  return settings.entries.devices.length === 0 && steps.length > 0 && hasOwn
     ? deriveDevices(facts, present)
     : described;
 }
 
 /** A hook only adds the devices of a new node, if the file has its plugs. */
-function planSecond({ nodesOnly, fencing, settings, facts, present }: ClusterToFence): DevicePlan {
-  const described = fencing ? planSecondDevices(settings, facts) : NO_DEVICES;
+function planSecond({ nodesOnly, settings, facts, present }: ClusterToFence): DevicePlan {
+  const described = planDevices(settings, facts, present, 1);
   if (nodesOnly !== true) return described;
   const known = readOwnDevices(present, 'second').map(({ node }) => node);
   if (described.kind === 'failed' || known.length === 0) return NO_DEVICES;
@@ -127,13 +151,12 @@ function planSecond({ nodesOnly, fencing, settings, facts, present }: ClusterToF
 }
 
 const NODES_CHANGED =
-  'The nodes have changed, and each needs a fence device. Name the devices of all nodes: --fence AGENT --bmc NODE=ADDRESS,...';
+  'A new node needs a fence device. Configure the devices of all nodes with: --fence AGENT';
 
-const WITHOUT_FENCING = `Pacemaker has no fence devices. Without them no dead node is marked offline, and no instance fails over.
-Give a fence agent: --fence ipmilan --bmc NODE=ADDRESS,... --user NAME --password-file FILE
-Or let each node reset itself: --watchdog
-Or let ganeti-ha only observe at first: --observe-only
-Or agree to work without: --no-fencing`;
+const WITHOUT_FENCING = `An armed cluster needs fencing, but no fence device is configured. Choose one:
+  only observe for now:  gnt-ha setup --mode observe
+  fence with the BMCs:   gnt-ha setup --fence ipmilan --user NAME --password-file FILE
+  fence with watchdogs:  gnt-ha setup --mode armed --set fencing.watchdog=true`;
 
 /** An answer that takes longer delays each failover. */
 const SLOW_DEVICE_MS = 5_000;
@@ -159,14 +182,17 @@ async function tryDevices(
     const problem = findProblem(device, trial, cluster);
     if (problem !== undefined) problems.add(settings.explain(problem));
     if (trial.kind === 'on') slowestMs = Math.max(slowestMs, trial.durationMs);
-    if (trial.kind === 'no-answer' && settings.changed.includes(path) && settings.isCopied(source))
+    const wasCopied = source !== path && settings.previous?.copies[path]?.source === source;
+    if (trial.kind === 'no-answer' && settings.changed.includes(path) && wasCopied)
       problems.add(`${source} has another password than the last setup. If that file is outdated, delete it`);
   }
   for (const problem of problems) warn(`${problem}\n`);
   if (problems.size === 0 && devices.length > 0)
     print(`All answer, the slowest after ${(slowestMs / 1_000).toFixed(1)} s.\n`);
   if (slowestMs > SLOW_DEVICE_MS)
-    warn(`That is slow, and delays each failover. With fence_ipmilan try: --fence-option cipher=3\n`);
+    warn(
+      `That is slow, and delays each failover. With fence_ipmilan try: --set ${deviceKey(0, 'options', 'cipher')}=3\n`,
+    );
   return problems.size === 0;
 }
 
@@ -174,25 +200,25 @@ function findProblem(
   device: ResolvedDevice,
   trial: Trial,
   { settings: { entries, record }, facts }: ClusterToFence,
-): Pick<Mistake, 'message' | 'place'> | undefined {
+): Mistake | undefined {
   const { node, agent, cord, options, addresses = [] } = device;
   const name =
     cord === undefined ? `The fence device of ${node}` : `Plug ${options.plug} of ${options.ip} for ${node}`;
   const own = facts.nodes.find(({ report }) => report?.hostname === node)?.report?.bmcAddresses ?? [];
-  const [foreign, place] = [findForeignBmc(node, addresses, own), findPlace(entries, facts, device)];
-  if (foreign !== undefined) return { message: foreign, place };
+  const [foreign, key] = [findForeignBmc(node, addresses, own), findDeviceKey(entries, facts, device)];
+  if (foreign !== undefined) return mistake(foreign, key);
   switch (trial.kind) {
     case 'off':
-      return { message: `${name} says "off", but that node runs. It belongs to another machine`, place };
+      return mistake(`${name} says "off", but that node runs. It belongs to another machine`, key);
     case 'no-answer':
-      return { message: `${name} does not answer: ${trial.message}`, place };
+      return mistake(`${name} does not answer: ${trial.message}`, key);
     case 'on': {
       const unknown = trial.ignored?.find(
         (option) => record?.optionNames.includes(option) && option in options && !option.startsWith('pcmk_'),
       );
       if (unknown === undefined) return undefined;
       const message = `${agent} does not know the option ${unknown}. Remove it`;
-      return { message, place: findPlace(entries, facts, device, unknown) };
+      return mistake(message, findDeviceKey(entries, facts, device, unknown));
     }
   }
 }

@@ -1,87 +1,98 @@
-// The command line of `gnt-ha setup`: one option for each entry of its file, and those that choose what a run does.
+// The command line of `gnt-ha setup`. Each option that takes a value edits the configuration file.
 
 import { Command, InvalidArgumentError, Option } from 'commander';
 import type { Env } from '../env/env.ts';
-import { SETUP_FILE } from '../env/paths.ts';
-import {
-  ENTRIES,
-  ENTRY_NAMES,
-  type Entries,
-  type EntrySpec,
-  type Pairs,
-  toOptionName,
-} from '../setup/rules/entries.ts';
+import { EXAMPLE_FILE, SETUP_FILE } from '../env/paths.ts';
+import type { Edits } from '../setup/rules/entries.ts';
+import { deviceKey, explainUnknownKey, KEY_RULES, KEYS } from '../setup/rules/schema.ts';
 import type { ChangeFlags } from './shared.ts';
 
-/** Of a dry run. 2 and 3 are results of the check. */
-export const DIFFERS = 4;
-
-/** The options that are no entries of the file. */
 export interface SetupFlags extends ChangeFlags {
+  readonly mode?: string;
+  readonly fence?: string;
+  readonly bmc?: Edits;
+  readonly user?: string;
+  readonly passwordFile?: string;
+  readonly autorepair?: string;
+  readonly notify?: readonly string[];
+  readonly set?: Edits;
   readonly undo?: boolean;
   readonly report?: boolean;
   readonly nodesOnly?: boolean;
 }
 
+const DESCRIPTION = `apply the configuration file ${SETUP_FILE} to all nodes, and check the result. Run it on the Ganeti master. It shows its plan and asks first. The options edit that file, so you need each of them only once. All settings are listed in ${EXAMPLE_FILE}`;
+
+const BMC_HELP =
+  'BMC addresses as NODE=ADDRESS[:PORT],... or the network in which to accept those that the nodes report, such as 10.0.9.0/24 (default: propose them, and ask)';
+
 export function describeSetup(): Command {
   const command = new Command('setup')
-    .description(
-      `make this Ganeti cluster highly available: form the Pacemaker cluster, configure it, and check it. Applies ${SETUP_FILE}. An option changes its entry in that file, and an empty value removes it. Exit code 0: done, 1: not done, 2: done, but the check has FAILED, 3: done, but the check has no answer`,
+    .description(DESCRIPTION)
+    .addOption(
+      new Option('--mode <mode>', 'only report failures, or also fence and recover').choices([
+        'observe',
+        'armed',
+      ]),
+    )
+    .option('--fence <agent>', 'fence agent, such as ipmilan or redfish; implies --mode armed')
+    .option('--user <name>', 'user name for the BMCs')
+    .option('--password-file <file>', 'file with the password for the BMCs')
+    .option('--bmc <list>', BMC_HELP, addBmcs)
+    .addOption(
+      new Option(
+        '--autorepair <policy>',
+        'allowed repairs; failover restarts instances on other nodes',
+      ).choices(KEYS['repairs.policy'].values),
     )
     .option(
-      '-n, --dry-run',
-      `show every file and command, and change nothing. Exit code 0: nothing differs, ${DIFFERS}: setup would change something`,
+      '--notify <target>',
+      'send notifications to mailto:ADDRESS or to the URL of a webhook, in place of the earlier targets (repeatable)',
+      (target, before: readonly string[] = []) => (target === '' ? before : [...before, target]),
     )
-    .option('-y, --yes', 'do not ask');
-  for (const name of ENTRY_NAMES)
-    for (const option of describeEntry(toOptionName(name), ENTRIES[name])) command.addOption(option);
-  const alone = (flag: string, help: string, ...others: readonly string[]): Option =>
-    new Option(flag, help).conflicts([...ENTRY_NAMES, ...others]);
+    .option(
+      '--set <key=value>',
+      'change any setting; an empty value removes it, and += extends a list (repeatable)',
+      addSetting,
+    );
+  const editing = command.options.map((option) => option.attributeName());
   return command
-    .addOption(alone('--nodes-only', 'only add and remove nodes; the hooks of Ganeti run this', 'undo'))
-    .addOption(alone('--undo', 'remove what this command has made'))
-    .addOption(alone('--report', 'only print what setup must know about this host', 'undo', 'nodesOnly'));
+    .option('-n, --dry-run', 'show drift and every planned command, and change nothing')
+    .option('-y, --yes', 'apply the plan without asking; does not confirm proposed BMC addresses')
+    .addOption(
+      new Option('--undo', 'remove ganeti-ha from Pacemaker; instances keep running').conflicts(editing),
+    )
+    .addOption(new Option('--nodes-only', "for Ganeti's hooks").conflicts([...editing, 'undo']).hideHelp())
+    .addOption(new Option('--report', 'for setup on the master').conflicts([...editing, 'undo']).hideHelp());
 }
 
-function describeEntry(key: string, { kind, value, help, end, choices }: EntrySpec): readonly Option[] {
-  const negative = end === undefined ? [] : [new Option(`--no-${key}`, end)];
-  if (help === undefined) return negative;
-  const option = new Option(value === undefined ? `--${key}` : `--${key} <${value}>`, help);
-  // For the help and the completion. `findValueMistake` checks the value.
-  if (choices !== undefined) option.argChoices = [...choices];
-  if (kind === 'list') option.argParser(addItem);
-  if (kind === 'pairs' || kind === 'nodes')
-    option.argParser((text, before: Pairs | '' | undefined) => {
-      if (before !== undefined && (before === '') !== (text === ''))
-        throw new InvalidArgumentError('An empty value removes all pairs, so it must be the only one.');
-      return text && { ...(before || {}), ...readPairs(kind === 'nodes' ? text.split(',') : [text]) };
-    });
-  return [option, ...negative];
+function addSetting(text: string, before: Edits = {}): Edits {
+  const [, key, value = ''] = /^([\w.-]+\+?)=(.*)$/s.exec(text) ?? [];
+  if (key === undefined) throw new InvalidArgumentError('Expected NAME=VALUE.');
+  const isList = KEY_RULES.get(key.replace('+', ''))?.type === 'list';
+  if (key.endsWith('+') && !isList) throw new InvalidArgumentError('Only a list can be extended with +=.');
+  const unknown = isList ? undefined : explainUnknownKey(key);
+  if (unknown !== undefined) throw new InvalidArgumentError(`${key}: ${unknown}`);
+  const earlier = key.endsWith('+') ? (before[key] ?? []) : [];
+  return { ...before, [key]: isList ? [...earlier, ...value.split(',').filter(Boolean)] : value };
 }
 
-function addItem(text: string, before: readonly string[] | false | '' | undefined): readonly string[] | '' {
-  return text === '' ? '' : [...(before || []), text];
+function addBmcs(list: string, before: Edits = {}): Edits {
+  const toSetting = (item: string): string =>
+    /^[\d.]+\/\d+$/.test(item) ? `${deviceKey(0, 'network')}=${item}` : deviceKey(0, 'nodes', item);
+  return list.split(',').reduce((edits, item) => addSetting(toSetting(item), edits), before);
 }
 
-function readPairs(texts: readonly string[]): Pairs {
-  const pairs = texts.map((text) => {
-    const [, name, value] = /^([\w.-]+)=(.*)$/s.exec(text) ?? [];
-    if (name === undefined) throw new InvalidArgumentError('It needs the form NAME=VALUE.');
-    return [name, value];
-  });
-  return Object.fromEntries(pairs);
-}
-
-/** Returns only the options that were typed. Paths become absolute, because a later run has another directory. */
-export function readGiven({ files }: Env, command: Command): Entries {
-  const toAbsolute = (path: string): string =>
-    /^(?:\/|$)/.test(path) ? path : `${files.readLink('/proc/self/cwd') ?? '.'}/${path}`;
-  const given = ENTRY_NAMES.filter((name) => command.getOptionValueSource(name) === 'cli').map((name) => {
-    const entry: EntrySpec = ENTRIES[name];
-    const value: string | Pairs = command.getOptionValue(name);
-    if (entry.value !== 'file') return [name, value];
-    if (typeof value === 'string') return [name, toAbsolute(value)];
-    return [name, Object.fromEntries(Object.entries(value).map(([key, path]) => [key, toAbsolute(path)]))];
-  });
-  return Object.fromEntries(given);
+/** Returns what the options change in the file. The path becomes absolute, because a later run has another directory. */
+export function readEdits({ files }: Env, flags: SetupFlags): Edits {
+  const directory = files.readLink('/proc/self/cwd') ?? '.';
+  const named = Object.entries({
+    mode: flags.mode ?? (flags.fence ? 'armed' : undefined),
+    [deviceKey(0, 'agent')]: flags.fence,
+    [deviceKey(0, 'user')]: flags.user,
+    [deviceKey(0, 'password-file')]: flags.passwordFile?.replace(/^(?=[^/])/, () => `${directory}/`),
+    'repairs.policy': flags.autorepair,
+    'notifications.receivers': flags.notify,
+  }).flatMap(([key, value]) => (value === undefined ? [] : [[key, value]]));
+  return { ...Object.fromEntries(named), ...flags.bmc, ...flags.set };
 }

@@ -81,6 +81,10 @@ const WITH_IPMITOOL = /^fence_(?:ipmilan(?:plus)?|idrac|imm|ilo[345])$/;
 const FOR_ONE_MACHINE =
   /^fence_(?:ipmilan(?:plus)?|idrac|imm|ilo\d?(?:_ssh|_mp)?|redfish|amt(?:_ws)?|rsa|rsb|alom)$/;
 
+export function talksToBmc(agent: string): boolean {
+  return FOR_ONE_MACHINE.test(agent);
+}
+
 /** Whether the device loses its power together with the node. The program of `fence_ganeti` asks a BMC, as a rule. */
 export function isInsideNode({ agent }: Pick<FenceDevice, 'agent'>): boolean {
   return FOR_ONE_MACHINE.test(agent) || agent === 'fence_ganeti';

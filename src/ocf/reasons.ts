@@ -89,7 +89,7 @@ const MEANINGS = {
   GNH205: { severity: 'critical', title: 'fencing is off', origin: 'view', is: ['fails-check'] },
   GNH208: { severity: 'warning', title: 'noded or confd is busy', origin: 'monitor' },
   GNH209: { severity: 'warning', title: "another machine has a node's address", origin: 'monitor' },
-  GNH210: { severity: 'warning', title: 'fencing is on in spite of observe-only', origin: 'view', is: ['fails-check'] },
+  GNH210: { severity: 'warning', title: 'fencing is on in observe mode', origin: 'view', is: ['fails-check'] },
 
   GNH301: { severity: 'warning', title: 'cluster state unknown', origin: 'monitor', is: ['fails-check'] },
   GNH302: { severity: 'critical', title: 'luxid does not work', origin: 'monitor', is: ['fails-check'] },

@@ -160,10 +160,12 @@ export function hasFenceDevices(configuration: XmlElement | undefined): boolean 
   return listFenceResources(configuration).length > 0;
 }
 
-/** False also while the devices rest, because fencing is off. */
+export function isFencingEnabled(configuration: XmlElement | undefined): boolean {
+  return isTrue(readClusterProperties(configuration)['stonith-enabled'] ?? 'true');
+}
+
 export function usesFenceDevices(configuration: XmlElement | undefined): boolean {
-  const isOn = isTrue(readClusterProperties(configuration)['stonith-enabled'] ?? 'true');
-  return isOn && hasFenceDevices(configuration);
+  return isFencingEnabled(configuration) && hasFenceDevices(configuration);
 }
 
 /** Setup puts no device into a group or a clone. So those are not its own, and it copies none of them. */
@@ -220,6 +222,11 @@ function optionsXml(id: string, options: FenceDevice['options']): string {
   return `      <instance_attributes id="${id}-instance_attributes">
 ${formatPairs(`${id}-instance_attributes`, options, '        ')}      </instance_attributes>
 `;
+}
+
+/** Sets parameters of a resource that exists. */
+export function parameterConfiguration(id: string, parameters: FenceDevice['options']): string {
+  return `<configuration>\n  <resources>\n    <primitive id="${id}">\n${optionsXml(id, parameters)}    </primitive>\n  </resources>\n</configuration>\n`;
 }
 
 /** The configuration of these fence devices. Without any, and without a watchdog, fencing is switched off. */

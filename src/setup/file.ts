@@ -1,141 +1,154 @@
-// Reads and edits the text of setup's file, which is YAML. Import it with `await import()`: the library is large.
+// Reads and edits the text of the configuration file. Import it with `await import()`: the YAML library is large.
 
+import { type Document, isCollection, isMap, isNode, isScalar, isSeq, parseDocument } from 'yaml';
+import { describeValues, isValidValue } from '../cluster/rules/setting-tags.ts';
+import { type Edits, type Entries, type Mistake, mistake } from './rules/entries.ts';
 import {
-  type Document,
-  isMap,
-  isNode,
-  isScalar,
-  isSeq,
-  LineCounter,
-  type Pair,
-  parseDocument,
-  type YAMLMap,
-} from 'yaml';
-import {
-  type Edit,
-  ENTRIES,
-  ENTRY_NAMES,
-  type Entries,
-  type EntrySpec,
-  type EntryValue,
-  type Place,
-  toOptionName,
-} from './rules/entries.ts';
+  DEVICES,
+  explainUnknownKey,
+  KEY_RULES,
+  type KeyRule,
+  MAX_DEVICES,
+  splitKey,
+} from './rules/schema.ts';
 
 /** Each value is a text. Otherwise the plug 010 would become 10, and the user `null` nothing. */
 const AS_TEXT = { schema: 'failsafe', prettyErrors: false } as const;
 
-export interface ParsedFile {
-  readonly kind: 'parsed';
+interface ParsedFile {
+  /** Incomplete if there are mistakes. */
   readonly entries: Entries;
-  /** The line of an entry, or of one of its pairs or items, from 1. Undefined if the file does not have it. */
-  findLine(place: Place): number | undefined;
+  /** No message repeats a value, which might be a secret. */
+  readonly mistakes: readonly Mistake[];
+  /** The line of each full key, from 1. The empty key stands for the file as a whole, or for its syntax error. */
+  readonly lines: ReadonlyMap<string, number>;
 }
 
-interface WrongLine {
-  readonly kind: 'wrong';
-  readonly line: number;
-  readonly message: string;
-}
-
-/** Checks the syntax, the keys and the form of each value. No message repeats a value, which might be a secret. */
-export function parseFile(text: string): ParsedFile | WrongLine {
-  const lineCounter = new LineCounter();
-  const document = parseDocument(text, { ...AS_TEXT, lineCounter });
-  const lineOf = (node: unknown): number => lineCounter.linePos((isNode(node) && node.range?.[0]) || 0).line;
+/** Checks the syntax, the keys and each value against the schema. */
+export function parseFile(text: string): ParsedFile {
+  const document = parseDocument(text, AS_TEXT);
+  const reader = new FileReader(text);
   const [error] = [...document.errors, ...document.warnings];
-  if (error !== undefined)
-    return { kind: 'wrong', line: lineCounter.linePos(error.pos[0]).line, message: error.message };
-  const top = document.contents;
-  if (!isMap(top) && !isEmpty(top))
-    return { kind: 'wrong', line: lineOf(top), message: 'Each entry needs the form KEY: VALUE' };
-  const entries: Record<string, EntryValue> = {};
-  for (const { key, value } of isMap(top) ? top.items : []) {
-    const name = ENTRY_NAMES.find((known) => toOptionName(known) === String(key));
-    if (name === undefined)
-      return { kind: 'wrong', line: lineOf(key), message: `The key ${key} is unknown. ${KEYS}` };
-    const read = readValue(ENTRIES[name], value);
-    if (read === undefined) {
-      const wrong = isMap(value) ? value.items.find((pair) => readText(pair.value) === undefined)?.key : key;
-      return { kind: 'wrong', line: lineOf(wrong ?? key), message: `${key} ${FORMS[ENTRIES[name].kind]}` };
-    }
-    entries[name] = read;
+  reader.noteLine('', error?.pos[0]);
+  if (error === undefined) reader.readGroup('', document.contents);
+  else reader.mistakes.push(mistake(error.message, ''));
+  return reader;
+}
+
+class FileReader implements ParsedFile {
+  readonly entries: { devices: object[] } = { devices: [] };
+  readonly mistakes: Mistake[] = [];
+  readonly lines = new Map<string, number>();
+  readonly #text: string;
+
+  constructor(text: string) {
+    this.#text = text;
   }
-  const findLine = ({ entry, key }: Place): number | undefined => {
-    const pair = findPair(top, toOptionName(entry));
-    const inner = isSeq(pair?.value) ? pair.value.items[Number(key)] : findPair(pair?.value, key)?.key;
-    return pair && lineOf(inner ?? pair.key);
-  };
-  return { kind: 'parsed', entries, findLine };
-}
 
-const KEYS = 'The keys are the options of gnt-ha setup --help';
+  noteLine(key: string, offset = 0): void {
+    this.lines.set(key, this.#text.slice(0, offset).split('\n').length);
+  }
 
-const FORMS: Readonly<Record<EntrySpec['kind'], string>> = {
-  flag: 'must be true or false',
-  text: 'needs one value',
-  list: 'needs lines of the form "- VALUE" below it',
-  pairs: 'needs indented lines of the form "NAME: VALUE" below it',
-  nodes: 'needs indented lines of the form "NODE: VALUE" below it',
-};
-
-function isEmpty(node: unknown): boolean {
-  return node === null || (isScalar(node) && !node.value);
-}
-
-function findPair(map: unknown, key: string | undefined): Pair | undefined {
-  return isMap(map) ? map.items.find((pair) => String(pair.key) === key) : undefined;
-}
-
-function readText(node: unknown): string | undefined {
-  return isScalar(node) && !isEmpty(node) ? String(node.value) : undefined;
-}
-
-/** Undefined if the value has another form. Ansible's templates write True and False. */
-function readValue({ kind, end }: EntrySpec, node: unknown): EntryValue | undefined {
-  const text = readText(node);
-  if (/^(?:false|no)$/i.test(text ?? '') && (kind === 'flag' || end !== undefined)) return false;
-  switch (kind) {
-    case 'flag':
-      return /^(?:true|yes)$/i.test(text ?? '') || undefined;
-    case 'text':
-      return text;
-    case 'list': {
-      const items = isSeq(node) ? node.items.map(readText) : [text];
-      return items.every((item) => item !== undefined) ? items : undefined;
-    }
-    case 'pairs':
-    case 'nodes': {
-      if (!isMap(node)) return undefined;
-      const pairs = node.items.map(({ key, value }) => [String(key), readText(value)]);
-      return pairs.every(([, value]) => value !== undefined) ? Object.fromEntries(pairs) : undefined;
+  /** `device`: takes the values, if the group is a fence device. */
+  readGroup(group: string, map: unknown, device?: object): void {
+    for (const { name, key, node } of this.#listChildren(group, map, 'KEY: VALUE')) {
+      const rule = KEY_RULES.get(key);
+      const unknown = name.includes('.') ? 'must be indented below its group' : explainUnknownKey(key);
+      if (unknown !== undefined) this.mistakes.push(mistake(unknown, key));
+      else if (key === DEVICES) this.#readDevices(node);
+      else if (rule === undefined) this.readGroup(key, node);
+      else Object.assign(device ?? this.entries, { [device ? name : key]: this.#readValue(key, rule, node) });
     }
   }
+
+  #readDevices(list: unknown): void {
+    const items = this.#listChildren(DEVICES, list, '- agent: AGENT');
+    if (items.length > MAX_DEVICES)
+      this.mistakes.push(mistake(`can list at most ${MAX_DEVICES} devices`, DEVICES));
+    for (const { key, node } of items) {
+      this.entries.devices.push({});
+      this.readGroup(key, node, this.entries.devices.at(-1));
+    }
+  }
+
+  #readValue(key: string, rule: KeyRule, node: unknown): unknown {
+    if (rule.mapOf !== undefined) {
+      const pairs = this.#listChildren(key, node, `${rule.mapOf}: VALUE`);
+      return Object.fromEntries(pairs.map((pair) => [pair.name, this.#readText(pair.key, rule, pair.node)]));
+    }
+    return rule.type === 'list'
+      ? this.#listChildren(key, node, '- VALUE').map((item) => this.#readText(item.key, rule, item.node))
+      : this.#readText(key, rule, node);
+  }
+
+  #readText(key: string, rule: KeyRule, node: unknown): string {
+    const written = isScalar(node) ? String(node.value ?? '') : '';
+    // Ansible's templates write True and False, and its users yes and no.
+    const text =
+      'pattern' in rule
+        ? written
+        : written.replace(/^(?:true|yes)$/i, 'true').replace(/^(?:false|no)$/i, 'false');
+    if (/\p{Cc}/u.test(text) || !isValidValue(rule, text))
+      this.mistakes.push(mistake(`must be ${describeValues(rule)}`, key));
+    return text;
+  }
+
+  /** `form`: of each line. It begins with a dash for a list. A key with only comments below it has no children. */
+  #listChildren(parent: string, collection: unknown, form: string) {
+    const toChild = (name: string, start: unknown, node: unknown) => {
+      const key = parent === '' ? name : `${parent}.${name}`;
+      this.noteLine(key, isNode(start) ? start.range?.[0] : 0);
+      return { name, key, node };
+    };
+    const isList = form.startsWith('-');
+    if (isList && isSeq(collection))
+      return collection.items.map((item, index) => toChild(`${index}`, item, item));
+    if (!isList && isMap(collection))
+      return collection.items.map(({ key, value }) => toChild(`${key}`, key, value));
+    if (collection !== null && !(isScalar(collection) && !collection.value))
+      this.mistakes.push(mistake(`must contain lines of the form "${form}"`, parent));
+    return [];
+  }
 }
 
-/** Keeps the comments and the order. Without edits each byte stays. `text`: one that `parseFile` accepts. */
-export function editFile(text: string, edits: readonly Edit[]): string {
-  if (edits.length === 0) return text;
+/** Keeps the comments and the order. If no value changes, each byte stays. `text`: a file without mistakes. */
+export function editFile(text: string, edits: Edits): string {
   const document: Document = parseDocument(text, AS_TEXT);
-  const top = isMap(document.contents) ? document.contents : (document.createNode({}) as YAMLMap);
-  document.contents = top;
-  // A file that has lost its last entry is written as `{}`.
-  if (top.items.length === 0) top.flow = false;
-  for (const { entry, key, value } of edits) {
-    const name = toOptionName(entry);
-    if (key !== undefined && !top.has(name)) top.set(name, document.createNode({}));
-    const map = key === undefined ? top : (top.get(name) as YAMLMap);
-    if (value !== undefined) map.set(key ?? name, typeof value === 'boolean' ? String(value) : value);
-    else if (key !== undefined && map.items.length > 1) map.delete(key);
-    else removeEntry(document, top, name);
+  const before = JSON.stringify(document);
+  for (const [key, value] of Object.entries(edits)) {
+    if (key.endsWith('+')) extendList(document, splitKey(key.slice(0, -1)), [value].flat());
+    else if (value.length === 0) removeKey(document, splitKey(key));
+    else setKey(document, splitKey(key), value);
   }
-  return document.toString({ lineWidth: 0 });
+  return JSON.stringify(document) === before ? text : document.toString({ lineWidth: 0 });
 }
 
-/** The comment above an entry goes with it. But that above the first one may be about the whole file. */
-function removeEntry(document: Document, top: YAMLMap, name: string): void {
-  const first = top.items[0]?.key;
-  if (isScalar(first) && first.value === name && first.commentBefore)
+function extendList(document: Document, path: readonly string[], items: readonly string[]): void {
+  const list = document.getIn(path);
+  if (isSeq(list)) list.items.push(...items.filter((item) => !list.toJSON().includes(item)));
+  else setKey(document, path, items);
+}
+
+function setKey(document: Document, path: readonly string[], value: Edits[string]): void {
+  for (const group of path.map((_, length) => path.slice(0, length))) {
+    const old = document.getIn(group, true);
+    if (isCollection(old) && old.items.length > 0) continue;
+    const created = document.createNode(group.join('.') === DEVICES ? [{}] : {});
+    // The comments below a group without keys belong to its empty value.
+    if (isNode(old)) created.commentBefore = [old.commentBefore ?? [], old.comment ?? []].flat().join('\n');
+    document.setIn(group, created);
+  }
+  // Only a plain value keeps the comment of the one that it replaces.
+  document.setIn(path, typeof value === 'string' ? value : document.createNode(value));
+}
+
+/** Also removes a group that becomes empty. The comment above a key goes with it, unless it is the first of the file. */
+function removeKey(document: Document, path: readonly string[]): void {
+  const parent = document.getIn(path.slice(0, -1), true);
+  if (path.length === 0 || !isCollection(parent) || !document.hasIn(path)) return;
+  const first = path.length === 1 && isMap(parent) ? parent.items[0]?.key : undefined;
+  if (isScalar(first) && first.value === path[0] && first.commentBefore)
     document.commentBefore = [document.commentBefore ?? [], first.commentBefore].flat().join('\n');
-  top.delete(name);
+  document.deleteIn(path);
+  if (parent.items.length === 0) removeKey(document, path.slice(0, -1));
 }

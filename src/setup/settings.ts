@@ -1,36 +1,25 @@
-// Joins the file of setup with the options of one run, and reads the secrets that they name. Changes nothing.
+// Loads the configuration file, applies the edits of one run, and reads the secrets that it names. Writes nothing.
 
-import type { Failure } from '../env/attempt.ts';
+import { type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import {
-  BMC_PASSWORD_FILE,
-  FENCE_OPTIONS_FILE,
-  SECOND_OPTIONS_FILE,
-  SECOND_PASSWORD_FILE,
-  SETUP_FILE,
-  WEBHOOK_FILE_PREFIX,
-} from '../env/paths.ts';
+import { EXAMPLE_FILE, SETUP_FILE, WEBHOOK_FILE_PREFIX } from '../env/paths.ts';
 import { hashContent, hashText, readCopiesOf } from './observe.ts';
 import { type Copies, chooseNewest, isEdited, planRecord, type SharedFile } from './rules/copies.ts';
-import { listPasswordFiles, readOptionsFile } from './rules/devices.ts';
+import { DEVICE_FILES, listPasswordFiles, readOptionsFile } from './rules/devices.ts';
 import { planForgetting } from './rules/differences.ts';
 import {
-  ENTRIES,
+  type Edits,
   type Entries,
-  findContradiction,
+  findDeviceMistake,
   findKey,
-  findUnusedEntry,
-  findValueMistake,
-  IN_FILE,
-  listTexts,
   type Mistake,
   mistake,
-  type Place,
-  planEdits,
-  toOptionName,
+  respellKey,
 } from './rules/entries.ts';
 import { COPY_PATH, type SetupFacts, type SetupRecord } from './rules/facts.ts';
 import { isTarget } from './rules/receivers.ts';
+import { deviceKey } from './rules/schema.ts';
+import { listWantedTags, planAdoption } from './rules/tags.ts';
 
 export interface SetupSettings {
   readonly kind: 'settings';
@@ -42,10 +31,12 @@ export interface SetupSettings {
   readonly record: SetupRecord | undefined;
   /** The paths of the copies whose content is new in this run. */
   readonly changed: readonly string[];
-  /** Whether an earlier setup has copied this file, so that it may be deleted. */
-  isCopied(source: string | undefined): boolean;
-  /** Returns the message, after the option or the line that it is about. */
-  explain(found: Pick<Mistake, 'message' | 'place'>): string;
+  /** The record of the last setup. */
+  readonly previous: SetupRecord | undefined;
+  /** The keys that a first setup has taken from cluster tags. */
+  readonly adopted: readonly string[];
+  /** Returns the message, after the line and the key that it is about. */
+  explain(found: Mistake): string;
 }
 
 /** The files of the last setup, by path, and its record. */
@@ -54,90 +45,86 @@ interface StoredSetup {
   readonly record: SetupRecord | undefined;
 }
 
-const NEW_FILE = `# The settings of gnt-ha setup. Each key is one of its options. Never write a secret here.
-# Edit this file on the Ganeti master, then run: gnt-ha setup
+const NEW_FILE = `# The configuration file of ganeti-ha. All settings: ${EXAMPLE_FILE}
+# Edit it on the Ganeti master, then run: gnt-ha setup
 `;
 
 /**
- * Returns what this run has to apply. A failure names the line or the option. `isForHook`: nobody reads the plan, so
- * it only takes a removed node out of the file, and a file that was edited since the last setup counts as empty.
+ * Returns what this run has to apply. `isForHook`: nobody reads the plan, so only the lines of nodes change, and a file
+ * that was edited since the last setup is neither used nor copied. `isUsageError`: the mistake is in `options`.
  */
 export async function loadSettings(
   env: Env,
   facts: SetupFacts,
-  options: Entries,
+  options: Edits,
   isForHook: boolean,
-): Promise<SetupSettings | (Failure & { readonly isMistake?: true })> {
+): Promise<SetupSettings | (Failure & { readonly isUsageError?: boolean })> {
+  const stored = await readStored(env, facts, isForHook);
+  if (stored.kind === 'failed') return stored;
+  const { parseFile, editFile } = await import('./file.ts');
+  const [text, previous] = [stored.texts.get(SETUP_FILE) ?? NEW_FILE, stored.record];
+  const before = parseFile(text);
+  if (before.mistakes.length > 0)
+    return failure(before.mistakes.map(explainWith(before.lines, {})).join('\n'));
+  const nodes = facts.nodes.map(({ name }) => name);
+  const { given, urls } = prepareEdits(options, before.entries, nodes);
+  const adoption = isForHook || previous !== undefined ? {} : planAdoption(before.entries, facts.tags);
+  const edited = editFile(text, {
+    ...(isForHook ? planForgetting(before.entries, facts) : adoption),
+    ...given,
+  });
+  const { entries, mistakes } = parseFile(edited);
+  const explain = explainWith(before.lines, given);
+  const wrong = mistakes[0] ?? findDeviceMistake(entries, nodes);
+  if (wrong !== undefined) return { ...failure(explain(wrong)), isUsageError: isGiven(given, wrong.key) };
+  const adopted = Object.keys(adoption).filter((key) => !(key in given));
+  const common = { kind: 'settings', entries, explain, previous, adopted } as const;
+  const run = { nowMs: env.clock.now(), cluster: facts.clusterName };
+  if (isForHook) return { ...common, ...keepCopies(stored, edited === text ? undefined : edited, run) };
+  const secrets = readSecrets(env, { entries, given, nodes }, { ...stored, urls });
+  if (secrets.kind === 'failed') return failure(explain(secrets));
+  const copies = new Map([[SETUP_FILE, toCopy(SETUP_FILE, edited)], ...secrets.copies]);
+  const optionNames = listOptionNames(copies, [before.entries, entries]);
+  const record = planRecord(
+    previous,
+    copies,
+    { optionNames, tags: listWantedTags(entries, facts.tags) },
+    run,
+  );
+  return { ...common, copies, record, changed: listChanged(stored, copies) };
+}
+
+async function readStored(env: Env, facts: SetupFacts, isForHook: boolean) {
   const newest = chooseNewest(facts);
   if (newest.kind === 'failed') return newest;
   const read = await readCopiesOf(env, facts, newest.node);
   if (read.kind === 'failed') return read;
-  const { report } = newest.node;
-  const { given, urls } = hideWebhooks(options);
-  const stored = { texts: read.texts, record: report?.record };
-  const { parseFile, editFile } = await import('./file.ts');
-  const nodes = facts.nodes.map(({ name }) => name);
-  const old = isForHook && isEdited(report) ? '' : stored.texts.get(SETUP_FILE);
-  const text = old ?? NEW_FILE;
-  const before = parseFile(text);
-  if (before.kind === 'wrong') return refuse(`${SETUP_FILE}, line ${before.line}: ${before.message}`);
-  const explainLine = explainWith({}, old === undefined ? () => undefined : before.findLine);
-  const explain = explainWith(given, old === undefined ? () => undefined : before.findLine);
-  const [inFile, inOptions] = [findValueMistake(before.entries), findValueMistake(given)];
-  if (inFile !== undefined) return refuse(explainLine(inFile));
-  const wrong = inOptions ?? findContradiction(given);
-  if (wrong !== undefined) return refuse(explain(wrong));
-  const edits = isForHook ? planForgetting(before.entries, facts) : planEdits(before.entries, given, nodes);
-  const edited = editFile(text, edits);
-  const after = parseFile(edited);
-  if (after.kind === 'wrong') return refuse(after.message);
-  const { entries } = after;
-  const unused = findUnusedEntry(entries, nodes);
-  if (unused !== undefined) return refuse(explain(unused));
-  const isCopied: SetupSettings['isCopied'] = (source) => hasCopyOf(stored, source);
-  const common = { kind: 'settings', entries, explain, isCopied } as const;
-  const run = { nowMs: env.clock.now(), cluster: facts.clusterName };
-  if (isForHook) return { ...common, ...keepCopies(stored, edited === text ? undefined : edited, run) };
-  const secrets = readSecrets(env, { entries, given, nodes }, { ...stored, urls });
-  if (secrets.kind === 'failed') return refuse(explain(secrets));
-  const copies = new Map([[SETUP_FILE, toCopy(SETUP_FILE, edited)], ...secrets.copies]);
-  const record = planRecord(stored.record, copies, listOptionNames(copies, [before.entries, entries]), run);
-  return { ...common, copies, record, changed: listChanged(stored, copies) };
+  const texts = new Map(read.texts);
+  if (isForHook && isEdited(newest.node.report)) texts.delete(SETUP_FILE);
+  return { ...read, texts, record: newest.node.report?.record };
 }
 
-function hasCopyOf({ record }: StoredSetup, source: string | undefined): boolean {
-  return Object.entries(record?.copies ?? {}).some(
-    ([path, copy]) => copy.source === source && path !== source,
+/** An item of a list counts as given with its list. */
+function isGiven(given: Edits, key = ''): boolean {
+  return Object.keys(given).some((edited) =>
+    [key, key.replace(/\.\d+$/, '')].includes(edited.replace('+', '')),
   );
 }
 
-function refuse(message: string): Failure & { readonly isMistake: true } {
-  return { kind: 'failed', message, isMistake: true };
-}
-
-function isGiven(given: Entries, { entry, key }: Place): boolean {
-  const value = given[entry];
-  if (value === undefined) return false;
-  // The file may have the full name of a node, and the option its short one.
-  const isSameKey = (other = ''): boolean => other.split('.')[0] === key?.split('.')[0];
-  return key === undefined || listTexts(value).some(([other]) => isSameKey(other));
-}
-
-function explainWith(
-  given: Entries,
-  findLine: (place: Place) => number | undefined,
-): SetupSettings['explain'] {
-  return ({ message, place }) => {
-    if (place === undefined) return message;
-    if (isGiven(given, place))
-      return `--${given[place.entry] === false ? 'no-' : ''}${toOptionName(place.entry)}: ${message}`;
-    const line = findLine(place);
-    return line === undefined ? message : `${SETUP_FILE}, line ${line}: ${message}`;
+function explainWith(lines: ReadonlyMap<string, number>, given: Edits): SetupSettings['explain'] {
+  return ({ message, key }) => {
+    const line = key === undefined || isGiven(given, key) ? undefined : lines.get(key);
+    return [line && `${SETUP_FILE}, line ${line}`, key, message].filter(Boolean).join(': ');
   };
 }
 
-/** Gives each URL of `--notify` a file of its own. `urls`: by the path of that file. */
-function hideWebhooks(options: Entries): { given: Entries; urls: ReadonlyMap<string, string> } {
+const RECEIVERS = 'notifications.receivers';
+
+/** Begins a receiver whose URL is the content of a file. */
+const IN_FILE = 'file:';
+
+/** Spells nodes as the file does, and moves each URL of a webhook to a file of its own. `urls`: by the path of that file. */
+function prepareEdits(options: Edits, entries: Entries, nodes: readonly string[]) {
   const urls = new Map<string, string>();
   const hide = (target: string): string => {
     if (!isTarget(target) || target.startsWith('mailto:')) return target;
@@ -146,8 +133,13 @@ function hideWebhooks(options: Entries): { given: Entries; urls: ReadonlyMap<str
     urls.set(path, target);
     return `${IN_FILE}${path}`;
   };
-  const { notify } = options;
-  return { given: Array.isArray(notify) ? { ...options, notify: notify.map(hide) } : options, urls };
+  const given: Edits = Object.fromEntries(
+    Object.entries(options).map(([key, value]) => [
+      respellKey(key, entries, nodes),
+      key.startsWith(RECEIVERS) && typeof value === 'object' ? value.map(hide) : value,
+    ]),
+  );
+  return { given, urls };
 }
 
 /** Where each node has the URL that a target `file:PATH` names. */
@@ -156,12 +148,11 @@ function findWebhookCopy(source: string): string {
   return isOwn ? source : `${WEBHOOK_FILE_PREFIX}${hashText(source).slice(0, 8)}`;
 }
 
-/** The mail addresses and URLs. Undefined if the file says nothing about them. */
-export function listTargets({ entries: { notify }, copies }: SetupSettings): readonly string[] | undefined {
+/** The mail addresses and URLs that get notifications. */
+export function listTargets({ entries, copies }: SetupSettings): readonly string[] {
   const read = (target: string): string =>
     copies.get(findWebhookCopy(target.slice(IN_FILE.length)))?.content.trim() ?? '';
-  if (notify === undefined) return undefined;
-  return (notify || []).map((target) => (target.startsWith(IN_FILE) ? read(target) : target));
+  return (entries[RECEIVERS] ?? []).map((target) => (target.startsWith(IN_FILE) ? read(target) : target));
 }
 
 function toCopy(source: string, content: string): SharedFile {
@@ -181,40 +172,33 @@ function keepCopies(
   const described = Object.entries({ ...record.copies, [SETUP_FILE]: file });
   return {
     copies: copies.set(SETUP_FILE, file),
-    record: planRecord(record, described, [], run),
+    record: planRecord(record, described, record, run),
     changed: [],
   };
 }
 
 interface SetupInput {
   readonly entries: Entries;
-  readonly given: Entries;
+  readonly given: Edits;
   /** Ganeti's names. */
   readonly nodes: readonly string[];
 }
 
-const FIXED_COPIES = [
-  ['passwordFile', BMC_PASSWORD_FILE],
-  ['fenceOptionsFile', FENCE_OPTIONS_FILE],
-  ['secondPasswordFile', SECOND_PASSWORD_FILE],
-  ['secondOptionsFile', SECOND_OPTIONS_FILE],
-] as const;
-
 /** The files with secrets that the entries name. `path`: of the copy on each node. */
-function listSources({ entries, nodes }: SetupInput): readonly (Place & { source: string; path: string })[] {
-  const { bmc = {}, bmcPasswordFile = {}, notify } = entries;
+function listSources({ entries: { devices, [RECEIVERS]: receivers = [] }, nodes }: SetupInput) {
+  const { nodes: addresses = {}, 'node-password-files': ownFiles = {} } = devices[0] ?? {};
   return [
-    ...FIXED_COPIES.flatMap(([entry, path]) =>
-      listTexts(entries[entry]).map(([, source]) => ({ entry, source, path })),
-    ),
-    ...Object.entries(bmcPasswordFile).map(([key, source]) => {
-      const [path = ''] = listPasswordFiles(bmc[findKey(bmc, key, nodes) ?? '']);
-      return { entry: 'bmcPasswordFile', key, source, path } as const;
+    ...DEVICE_FILES.flatMap(({ password, options }, index) => [
+      { key: deviceKey(index, 'password-file'), source: devices[index]?.['password-file'], path: password },
+      { key: deviceKey(index, 'options-file'), source: devices[index]?.['options-file'], path: options },
+    ]),
+    ...Object.entries(ownFiles).map(([node, source]) => {
+      const [path] = listPasswordFiles(addresses[findKey(addresses, node, nodes) ?? '']);
+      return { key: deviceKey(0, 'node-password-files', node), source, path };
     }),
-    ...listTexts(notify).flatMap(([key, target]) => {
-      const source = target.slice(IN_FILE.length);
-      const path = findWebhookCopy(source);
-      return target.startsWith(IN_FILE) ? [{ entry: 'notify', key, source, path } as const] : [];
+    ...receivers.flatMap((target, index) => {
+      const [key, source] = [`${RECEIVERS}.${index}`, target.slice(IN_FILE.length)];
+      return target.startsWith(IN_FILE) ? [{ key, source, path: findWebhookCopy(source) }] : [];
     }),
   ];
 }
@@ -225,24 +209,25 @@ function listSources({ entries, nodes }: SetupInput): readonly (Place & { source
  */
 function readSecrets(
   { files }: Env,
-  told: SetupInput,
+  input: SetupInput,
   { texts, record, urls }: StoredSetup & { readonly urls: ReadonlyMap<string, string> },
 ): { readonly kind: 'read'; readonly copies: Copies } | Mistake {
   const earlier = Object.entries(record?.copies ?? {});
   // A device may use a password that no entry names: one from before the file, or one that a person has put there.
-  const unnamed = [SECOND_PASSWORD_FILE, BMC_PASSWORD_FILE]
-    .concat(Object.values(told.entries.bmc ?? {}).flatMap(listPasswordFiles))
+  const unnamed = DEVICE_FILES.map(({ password }): string => password)
+    .concat(Object.values(input.entries.devices[0]?.nodes ?? {}).flatMap(listPasswordFiles))
     .filter((path) => path.endsWith('-password') || (record?.copies[path]?.source ?? path) === path);
   const kept = [...texts].filter(([path]) => unnamed.includes(path));
   const copies = new Map<string, SharedFile>();
-  for (const { source, path, ...place } of listSources(told)) {
-    const fail = (message: string): Mistake => mistake(message, place.entry, place.key);
+  for (const { source, path, key } of listSources(input)) {
+    if (source === undefined || path === undefined) continue;
+    const fail = (message: string): Mistake => mistake(message, key);
     const read = files.read(source);
     const [copied = ''] = earlier.find(([, copy]) => copy.source === source) ?? [];
-    const fallback = isGiven(told.given, place) ? undefined : texts.get(copied);
+    const fallback = isGiven(input.given, key) ? undefined : texts.get(copied);
     const text = urls.get(source) ?? texts.get(source) ?? (read.kind === 'text' ? read.text : fallback);
     if (text === undefined) return fail(`${source} cannot be read`);
-    const message = findContentMistake(place, text.trim());
+    const message = findContentMistake(key, text.trim());
     if (message !== undefined) return fail(`${source} ${message}`);
     if ((copies.get(path)?.source ?? source) !== source) return fail('One address has two password files');
     copies.set(path, toCopy(source, `${text.trim()}\n`));
@@ -253,10 +238,9 @@ function readSecrets(
   };
 }
 
-function findContentMistake({ entry }: Place, text: string): string | undefined {
-  if (ENTRIES[entry] === ENTRIES.notify)
-    return isTarget(text) ? undefined : 'must have one URL, without quotes';
-  if (entry === 'fenceOptionsFile' || entry === 'secondOptionsFile')
+function findContentMistake(key: string, text: string): string | undefined {
+  if (key.startsWith(RECEIVERS)) return isTarget(text) ? undefined : 'must have one URL, without quotes';
+  if (key.endsWith('.options-file'))
     return readOptionsFile(text) === undefined ? 'must have lines of the form NAME=VALUE' : undefined;
   return /\p{Cc}/u.test(text) ? 'has a line break or a control character' : undefined;
 }
@@ -264,8 +248,8 @@ function findContentMistake({ entry }: Place, text: string): string | undefined 
 /** `versions`: the entries before and after this run. An option that leaves the file must leave the devices, too. */
 function listOptionNames(copies: Copies, versions: readonly Entries[]): readonly string[] {
   const options = [
-    ...versions.flatMap(({ fenceOption, secondOption }) => [fenceOption, secondOption]),
-    ...[FENCE_OPTIONS_FILE, SECOND_OPTIONS_FILE].map((path) => readOptionsFile(copies.get(path)?.content)),
+    ...versions.flatMap(({ devices }) => devices.map((device) => device.options)),
+    ...DEVICE_FILES.map(({ options: path }) => readOptionsFile(copies.get(path)?.content)),
   ];
   return options.flatMap((pairs) => Object.keys(pairs ?? {}));
 }

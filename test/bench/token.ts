@@ -16,7 +16,12 @@ import { formatMedian, median } from './measure.ts';
 const SETTINGS = [
   { title: "Corosync's defaults", coefficient: 650, options: [], noticedS: 8 },
   { title: 'gnt-ha setup', coefficient: undefined, options: [], noticedS: 6.9 },
-  { title: 'gnt-ha setup --token 1000', coefficient: undefined, options: ['--token', '1000'], noticedS: 2.5 },
+  {
+    title: 'gnt-ha setup --set corosync.token=1000',
+    coefficient: undefined,
+    options: ['--set', 'corosync.token=1000'],
+    noticedS: 2.5,
+  },
 ] as const;
 
 /** The last setting may take this part of the time of the first one. */

@@ -13,8 +13,14 @@ import { filesOf } from '../runner/files.ts';
 import { taggedCluster } from '../src/repair/small-cluster.ts';
 import { readText } from './project.ts';
 
-const TAGS = TAG_GROUPS.flatMap(({ tags }) => tags);
-const SETTINGS = TAGS.filter(({ setBy }) => setBy === 'you');
+/** For the placeholder VALUE, by the word before it. */
+const VALUES: Readonly<Record<string, string>> = { max: '1/3', storage: 'blockdev:shared', address: '127.0.0.1', accept: 'dns' };
+
+const TAGS = TAG_GROUPS.flatMap(({ tags }) => tags).map((tag) => ({
+  ...tag,
+  name: tag.name.replace(/(\w+):VALUE$/, (_, word: string) => `${word}:${VALUES[word]}`),
+}));
+const SETTINGS = TAGS.filter(({ setBy }) => setBy === 'you' || setBy === 'setup, or you');
 
 /** A tag that is written out, up to its value. `ocf:ganeti:` begins the name of an agent, and is no tag. */
 const WHOLE_TAG =
@@ -24,7 +30,6 @@ const WHOLE_TAG =
 const JOINED_TAGS: readonly (readonly [prefix: string, files: string, word: RegExp])[] = [
   [AUTOREPAIR_PREFIX, 'src/**/*.ts', /\$\{AUTOREPAIR_PREFIX\}([a-z]+)/g],
   ['ocf:node-offline:', 'src/ganeti/node-roles.ts', /\bvalue\('(\w+)'\)/g],
-  ['ocf:check:accept:', 'src/check/**/*.ts', /warningUnlessAccepted\(\s*\w+,\s*'([a-z-]+)'/g],
   ['ocf:maintenance:', 'src/state/maintenance-tags.ts', /\$\{PREFIX\}([a-z-]+)/g],
   ['ocf:maintenance:', 'src/maintenance/**/*.ts', /(?:\$\{PREFIX\}|rollingTag\(')([a-z-]+)/g],
   ['maintd:', 'src/state/incident-tags.ts', /(?:\$\{PREFIX\}|^ {2}(?=repair))([a-z]+)/gm],

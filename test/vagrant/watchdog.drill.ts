@@ -15,7 +15,7 @@ before(async () => {
   await openMachines(3, 'empty');
   await forgetPacemaker(lab);
   // Emulated machines may need longer for their agents than setup waits. The first test waits for them.
-  await runSetup(lab, '--watchdog').catch((error: unknown) => {
+  await runSetup(lab, '--set fencing.watchdog=true').catch((error: unknown) => {
     assert.match(String(error), /Not all agents started/);
   });
 });

@@ -12,7 +12,7 @@ import {
   isUncertain,
   type Risk,
 } from '../../repair/rules/prediction.ts';
-import { CLUSTER, STORAGE_TAG, UNPROTECTED } from '../../repair/tags.ts';
+import { CLUSTER, UNPROTECTED } from '../../repair/tags.ts';
 import { SEE_LUXID, SEE_PACEMAKER } from './advice.ts';
 import type { CheckFacts, FactsOnMaster } from './facts.ts';
 import { critical, type Finding, findWorst, ok, unknown, warning } from './finding.ts';
@@ -114,7 +114,8 @@ const ALLOW_FAILOVER = 'gnt-ha setup --autorepair failover';
 
 const REMEDIES: Readonly<Record<Risk, string>> = {
   'local-disks': `Use DRBD or shared storage. To accept the risk: gnt-instance add-tags INSTANCE ${UNPROTECTED}`,
-  'undeclared-storage': `If all nodes reach the same volumes: gnt-cluster add-tags ${STORAGE_TAG}PROVIDER:shared. If each node has its own, end that tag with :local`,
+  'undeclared-storage':
+    'If all nodes reach the same volumes: gnt-ha setup --set repairs.storage+=PROVIDER:shared. If each node has its own, use PROVIDER:local',
   'no-tag': `Run: ${ALLOW_FAILOVER}`,
   suspended: 'Remove the tag ganeti:watcher:autorepair:suspend from the instance, its group or the cluster',
   'mirror-behind': 'See: gnt-ha status --all',

@@ -134,7 +134,7 @@ function assessPowerLoss(facts: PlannedFacts): Finding {
     facts,
     'bmc-only',
     `only a BMC can fence ${listSome(nodes)}. If a node loses power, so does its BMC, and its instances stay down`,
-    'Add another way: gnt-ha setup --watchdog, or --second-fence',
+    'Add another way: gnt-ha setup --set fencing.watchdog=true, or a second device in fencing.devices',
   );
 }
 

@@ -1,5 +1,6 @@
 // The questions of `gnt-ha check` about Ganeti: job queue, maintenance daemon, clocks, certificates and versions.
 
+import { findDrift } from '../../cluster/rules/setting-tags.ts';
 import { formatCount, listSome } from '../../env/format.ts';
 import { NOTIFY_DIR } from '../../env/paths.ts';
 import { RESTORE_HOOKS } from '../../ganeti/hooks.ts';
@@ -210,6 +211,16 @@ function findMissedSetup(known: readonly (Readiness & { node: string })[]): Find
   return behind !== '' && needsSetup(text);
 }
 
+/** Compares with the newest setup, because the master may have missed one. A cluster configured by hand has none. */
+function assessDrift({ master, snapshot }: CheckFacts): Finding | undefined {
+  const answers = splitAnswers(master?.readiness).known;
+  const newest = answers
+    .toSorted((a, b) => (b.setupMs ?? 0) - (a.setupMs ?? 0))
+    .find(({ setupTags }) => setupTags);
+  const drift = newest?.setupTags && findDrift(newest.setupTags, snapshot.ssconf.clusterTags);
+  return drift && warning(drift.text, `${drift.remedy}. To revert it: gnt-ha setup`);
+}
+
 function assessTags(facts: CheckFacts): Finding {
   const notAscii = facts.master?.needs?.notAscii ?? [];
   if (notAscii.length > 0)
@@ -219,7 +230,7 @@ function assessTags(facts: CheckFacts): Finding {
     );
   const isUnread = facts.master !== undefined && facts.master.needs === undefined;
   return (
-    selectProblems(facts, hasCode('GNH311', 'GNH405')) ??
+    findWorst([assessDrift(facts), selectProblems(facts, hasCode('GNH311', 'GNH405'))]) ??
     (isUnread ? GANETI_UNREADABLE : ok('all tags are valid'))
   );
 }

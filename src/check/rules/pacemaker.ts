@@ -159,7 +159,7 @@ function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
   if (twoNode && setup.fencing.hasWatchdog && !hasSbdDisk)
     return critical(
       'with two_node and a watchdog, the second node resets itself when the first one dies',
-      'Add a quorum device: gnt-ha setup --qdevice HOST',
+      'Add a quorum device: gnt-ha setup --set corosync.qdevice=HOST',
     );
   return twoNode && others.includes('quorum.wait_for_all')
     ? warning('after a start, both nodes may fence each other', edit('wait_for_all: 1'))

@@ -1,7 +1,9 @@
 // Converts between the values of settings and the cluster tags that store them.
 
+
 import type { Problem } from '../../ocf/result.ts';
-import { EVIDENCE, SETTINGS, type Setting, type SettingKey } from './settings.ts';
+import { EVIDENCE, SETTINGS, type Setting, type SettingKey, type SettingRule } from './settings.ts';
+
 
 const ROWS = { ...SETTINGS, evidence: EVIDENCE };
 
@@ -49,8 +51,25 @@ export function tagsOfSetting(tags: readonly string[], key: RowKey): readonly st
   return key === 'repairs.policy' ? own.filter((tag) => isValidValue(row, tag.slice(row.tag.length))) : own;
 }
 
+export const SETTING_KEYS = Object.keys(SETTINGS) as readonly SettingKey[];
+
+/** Says which settings were changed with a tag, and what to do. `applied`: the tags that the last setup wrote. */
+export function findDrift(applied: readonly string[], present: readonly string[]) {
+  const show = (tags: readonly string[], key: SettingKey): string => String(readSetting(tags, key) ?? '');
+  const keys = SETTING_KEYS.filter((key) => show(applied, key) !== show(present, key));
+  if (keys.length === 0) return undefined;
+  const changes = keys.map(
+    (key) => `${key} is ${show(present, key) || 'unset'} instead of ${show(applied, key) || 'unset'}`,
+  );
+  const options = keys.map((key) => `--set ${key}=${show(present, key)}`);
+  return {
+    text: `cluster tags differ from the configuration file: ${changes.join('; ')}`,
+    remedy: `To keep the change: gnt-ha setup ${options.join(' ')}`,
+  };
+}
+
 /** Checks one value, or one item of a list. */
-export function isValidValue(row: Setting, text: string): boolean {
+export function isValidValue(row: SettingRule, text: string): boolean {
   switch (row.type) {
     case 'flag':
       return text === String(row.default) || text === String(row.tagged);
@@ -66,7 +85,7 @@ export function isValidValue(row: Setting, text: string): boolean {
 }
 
 /** Describes the valid values, after "must be". */
-export function describeValues(row: Setting): string {
+export function describeValues(row: SettingRule): string {
   switch (row.type) {
     case 'flag':
       return `${row.tagged} or ${row.default}`;

@@ -4,8 +4,10 @@
  * A flag is stored as `tag` itself, any other value as `tag` followed by the value. Ganeti accepts tags that contradict
  * each other. The safest of them counts: the first of `values`, or the number that `safer` names.
  */
-export type Setting = {
-  readonly tag: string;
+export type Setting = SettingRule & { readonly tag: string };
+
+/** What a setting means, and which values it takes. */
+export type SettingRule = {
   readonly description: string;
   /** What applies if the setting has no value and no `default`. */
   readonly unset?: string;
@@ -18,7 +20,7 @@ export type Setting = {
       readonly min: number;
       readonly max: number;
       readonly isDecimal?: true;
-      readonly safer: 'smaller' | 'larger';
+      readonly safer?: 'smaller' | 'larger';
     }
   | {
       readonly type: 'text' | 'list';

@@ -1,4 +1,4 @@
-// Observe-only: ganeti-ha acts on nothing but the failure of a node that a person has confirmed to be off.
+// Observe mode: ganeti-ha acts on nothing but the failure of a node that a person has confirmed to be off.
 
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
 
@@ -19,7 +19,7 @@ interface ModeFacts {
 
 /** Without an answer of Pacemaker the tag decides alone. */
 export function findMode({ ssconf, cluster: { answer } }: ModeFacts): keyof typeof MODE_TEXTS {
-  if (isObserveOnly(ssconf.clusterTags)) return 'observe-only';
+  if (isObserveOnly(ssconf.clusterTags)) return 'observe';
   return answer.kind === 'ok' && !answer.state.stonithEnabled ? 'no-fencing' : 'armed';
 }
 
@@ -27,7 +27,7 @@ export function findMode({ ssconf, cluster: { answer } }: ModeFacts): keyof type
 export const MODE_TEXTS = {
   armed: 'armed',
   'no-fencing': 'not armed: fencing is off',
-  'observe-only': 'observe-only: a failed node waits for gnt-ha recover',
+  observe: 'observe: a failed node waits for gnt-ha recover',
 } as const;
 
 /** `node`: Ganeti's name. */

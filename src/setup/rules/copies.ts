@@ -1,4 +1,4 @@
-// Decides how the file of setup and the secrets that it names get to each node, and whose copies are the newest.
+// Decides how the configuration file and the secrets that it names get to each node, and whose copies are the newest.
 
 import { type Failure, failure } from '../../env/attempt.ts';
 import { listSome } from '../../env/format.ts';
@@ -51,7 +51,7 @@ export function isEdited(report: SetupNode['report']): boolean {
 export function planRecord(
   before: SetupRecord | undefined,
   copies: Iterable<readonly [path: string, copy: Omit<SharedFile, 'content'>]>,
-  optionNames: readonly string[],
+  { optionNames, tags }: Pick<SetupRecord, 'optionNames' | 'tags'>,
   { nowMs, cluster }: { readonly nowMs: number; readonly cluster: string },
 ): SetupRecord {
   const described = [...copies].map(([path, { source, hash }]) => [path, { source, hash }] as const);
@@ -60,6 +60,7 @@ export function planRecord(
     timeMs: before?.timeMs ?? 0,
     copies: Object.fromEntries(described.toSorted(([a], [b]) => a.localeCompare(b))),
     optionNames: [...new Set([...(before?.optionNames ?? []), ...optionNames])].toSorted(),
+    tags,
   };
   return JSON.stringify(record) === JSON.stringify(before)
     ? record
@@ -133,7 +134,7 @@ function outlineCopies(facts: SetupFacts, copies: Copies): readonly string[] {
     ...(source === undefined || source.name === facts.self
       ? []
       : [`take the settings of ${source.name}, because this node has missed them`]),
-    `keep the settings in ${SETUP_FILE} on each node, and their secrets beside it, for root only`,
+    `save ${SETUP_FILE} on all nodes, with its secrets in files that only root can read`,
     ...replace('what was edited in that file', lost),
     ...replace('newer settings that no master candidate has,', ignored),
   ];

@@ -133,7 +133,7 @@ function planQuorum(quorum: readonly Item[], members: number): readonly Item[] {
   return withSetting(quorum, 'two_node', isNeeded ? 1 : undefined);
 }
 
-/** Returns why this new file must not be used, and what to do. `tokenMs`: the value of `--token`. */
+/** Returns why this new file must not be used, and what to do. `tokenMs`: the value of `corosync.token`. */
 export function findConfObstacle(conf: string, tokenMs: number | undefined): string | undefined {
   const entries = readEntries(conf);
   const links = Math.max(...entries.map(({ addresses }) => addresses.length));
@@ -142,11 +142,11 @@ export function findConfObstacle(conf: string, tokenMs: number | undefined): str
     return `Corosync needs ${links} addresses of each member, and ${short.join(', ')} has fewer. Give it a secondary address in Ganeti. Or add its section to corosync.conf on the master`;
   if (tokenMs === undefined) return undefined;
   if (tokenMs < DEFAULT_TOKEN_MS && links < 2)
-    return `--token below ${DEFAULT_TOKEN_MS} needs two links. With one, a short network failure would fence a healthy node. Give the nodes secondary addresses in Ganeti`;
+    return `A token timeout below ${DEFAULT_TOKEN_MS} needs two links. With one, a short network failure would fence a healthy node. Give the nodes secondary addresses in Ganeti`;
   const consensus = readConfValue(parseConf(conf), 'totem.consensus');
   return consensus === undefined
     ? undefined
-    : `corosync.conf has consensus: ${consensus}, which would not follow --token. Delete that line on the master`;
+    : `corosync.conf has consensus: ${consensus}, which would not follow corosync.token. Delete that line on the master`;
 }
 
 /** Whether two files differ in more than their members. Setup would then replace a setting of one of them. */

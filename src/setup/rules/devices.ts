@@ -1,4 +1,4 @@
-// Decides which fence device each node gets: from the entries of setup's file, or from the devices that exist.
+// Decides which fence device each node gets: from the entries of the configuration file, or from the devices that exist.
 
 import { failure } from '../../env/attempt.ts';
 import {
@@ -21,40 +21,32 @@ import type { XmlElement } from '../../pacemaker/tools.ts';
 import { deviceId, readOwnDevices, usesFenceDevices } from '../cib.ts';
 import type { Copies } from './copies.ts';
 import { planConf } from './corosync.ts';
-import { type Entries, findKey, type Mistake, mistake, type Pairs, type Place } from './entries.ts';
+import { type DeviceEntry, type Entries, findKey, type Mistake, mistake, type Pairs } from './entries.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
 import { isCalled, isRemoteNow } from './remote.ts';
+import { deviceKey } from './schema.ts';
 import { hasQuorumDevice } from './watchdog.ts';
 
 export type DevicePlan = { readonly kind: 'planned'; readonly devices: readonly FenceDevice[] } | Mistake;
 
 export const NO_DEVICES = { kind: 'planned', devices: [] } as const;
 
-/** What setup was told, and the secrets that it has read. */
+/** The configuration file, and the secrets that it names. */
 interface DeviceInput {
   readonly entries: Entries;
   readonly copies: Copies;
 }
 
-/** The entries of each level, and the copy of its file with options. */
-const LEVELS = {
-  first: {
-    agent: 'fence',
-    addresses: 'bmc',
-    user: 'user',
-    options: 'fenceOption',
-    optionsFile: 'fenceOptionsFile',
-    copy: FENCE_OPTIONS_FILE,
-  },
-  second: {
-    agent: 'secondFence',
-    addresses: 'secondPlugs',
-    user: 'secondUser',
-    options: 'secondOption',
-    optionsFile: 'secondOptionsFile',
-    copy: SECOND_OPTIONS_FILE,
-  },
-} as const;
+/** Where each member has the secrets of the first and of the second device. `script` prints the password. */
+export const DEVICE_FILES = [
+  { password: BMC_PASSWORD_FILE, script: BMC_PASSWORD_SCRIPT, options: FENCE_OPTIONS_FILE },
+  { password: SECOND_PASSWORD_FILE, script: SECOND_PASSWORD_SCRIPT, options: SECOND_OPTIONS_FILE },
+] as const;
+
+/** The program of a device, such as `fence_ipmilan`. */
+export function toAgentName({ agent = '' }: DeviceEntry): string {
+  return agent === 'ganeti-oob' ? 'fence_ganeti' : agent.replace(/^(?!fence_)/, 'fence_');
+}
 
 /** Reads ADDRESS or ADDRESS:PORT. An IPv6 address has several colons, and no port. */
 function bmcOptions(address: string): Pairs {
@@ -87,32 +79,28 @@ export function readOptionsFile(text = ''): Pairs | undefined {
   return pairs.every((pair) => pair !== undefined) ? Object.fromEntries(pairs) : undefined;
 }
 
-/** The agent, and the options that all nodes have in common. No entry may hide another one. */
-function planAgent({ entries, copies }: DeviceInput, level: keyof typeof LEVELS) {
-  const names = LEVELS[level];
-  const [fence, user, open = {}] = [entries[names.agent] || '', entries[names.user], entries[names.options]];
-  const agent = fence === 'ganeti-oob' ? 'fence_ganeti' : fence.replace(/^(?!fence_)/, 'fence_');
+/** `hidden`: the options in its `options-file`. No key may override another one. */
+function findAgentMistake(entry: DeviceEntry, index: number, hidden: Pairs): Mistake | undefined {
+  const agent = toAgentName(entry);
   const unsafe = findUnsafeDevice([{ node: '', agent, options: {} }]);
-  if (unsafe !== undefined) return mistake(unsafe, names.agent);
-  const hidden = readOptionsFile(copies.get(names.copy)?.content) ?? {};
+  if (unsafe !== undefined) return mistake(unsafe, deviceKey(index, 'agent'));
+  if (index > 0 && isInsideNode({ agent }))
+    return mistake(`${agent} talks to a BMC, which loses its power with the node`, deviceKey(index, 'agent'));
+  const login = (['nodes', 'user', 'password-file'] as const).find((key) => key in entry);
+  if (agent === 'fence_ganeti' && login !== undefined)
+    return mistake('ganeti-oob needs no address and no login. Remove this key', deviceKey(index, login));
   const taken = [
-    ...(entries[names.addresses] === undefined ? [] : ['ip', ...(level === 'second' ? ['plug'] : [])]),
-    ...((user ?? (level === 'first' ? entries.bmcUser : undefined)) ? ['username', 'login'] : []),
+    ...(entry.nodes === undefined ? [] : ['ip', ...(index > 0 ? ['plug'] : [])]),
+    ...((entry.user ?? entry['node-users']) ? ['username', 'login'] : []),
   ];
-  const twice = Object.keys(open).find((name) => taken.includes(name) || name in hidden);
-  if (twice !== undefined) return mistake(`Another entry sets ${twice}, too`, names.options, twice);
+  const twice = Object.keys(entry.options ?? {}).find((name) => taken.includes(name) || name in hidden);
+  if (twice !== undefined)
+    return mistake(`another key also sets ${twice}`, deviceKey(index, 'options', twice));
   const name = [...taken, 'password', 'passwd'].find((known) => known in hidden);
-  if (name !== undefined)
-    return mistake(`Leave ${name} out there: it has an option of its own`, names.optionsFile);
-  const wrong = findUnsafeDevice([{ node: '', agent, options: hidden }]);
-  if (wrong !== undefined) return mistake(wrong, names.optionsFile);
-  const shared: Pairs = {
-    ...(agent === 'fence_ipmilan' ? { lanplus: '1' } : {}),
-    ...(user === undefined ? {} : { username: user }),
-    ...hidden,
-    ...open,
-  };
-  return { kind: 'planned', agent, shared } as const;
+  const wrong = name
+    ? `remove ${name} from that file, because it has a key of its own`
+    : findUnsafeDevice([{ node: '', agent, options: hidden }]);
+  return wrong === undefined ? undefined : mistake(wrong, deviceKey(index, 'options-file'));
 }
 
 /** The name of a node that is offline is not known. If it was set up before, it keeps its devices. */
@@ -128,75 +116,67 @@ function findValue(pairs: Pairs | undefined, node: string, { nodes }: SetupFacts
   return pairs?.[findKey(pairs, node, names) ?? ''];
 }
 
-/** Plans one fence device for each node. `present`: undefined if the cluster does not exist yet. */
+/** The option of setup that gives a node its address in the first or the second device. */
+function adviseAddress(index: number, node: string, address = 'ADDRESS'): string {
+  return index === 0 ? `--bmc ${node}=${address}` : `--set ${deviceKey(index, 'nodes', node)}=ADDRESS/PLUG`;
+}
+
+/**
+ * Plans the resources for one item of `fencing.devices`: one for each node, and in the second item one for each plug.
+ * `present`: undefined if the cluster does not exist yet.
+ */
 export function planDevices(
-  told: DeviceInput,
+  { entries, copies }: DeviceInput,
   facts: SetupFacts,
   present: XmlElement | undefined,
+  index: 0 | 1 = 0,
 ): DevicePlan {
-  const { entries, copies } = told;
-  if (entries.fence === undefined) return NO_DEVICES;
-  const plan = planAgent(told, 'first');
-  if (plan.kind === 'failed') return plan;
-  const { agent, shared } = plan;
-  const login = (['bmc', 'user', 'passwordFile'] as const).find((entry) => entries[entry] !== undefined);
-  if (agent === 'fence_ganeti' && login !== undefined)
-    return mistake("Ganeti's out-of-band program needs no address and no login. Remove this entry", login);
-  const without = listOnline(facts).filter(({ name }) => entries.bmc && !findValue(entries.bmc, name, facts));
-  const missing = without.map(({ name }) => `${name}=ADDRESS`).join();
-  if (missing !== '') return mistake(`Each node needs an address. Add: --bmc ${missing}`, 'bmc');
-  const devices = listOnline(facts).map(({ name, hostname }) => {
-    const [address, username] = [entries.bmc, entries.bmcUser].map((pairs) => findValue(pairs, name, facts));
-    const hasOwnPassword = listPasswordFiles(address).some((path) => copies.has(path));
-    const script = hasOwnPassword ? `${BMC_PASSWORD_SCRIPT} ${address}` : BMC_PASSWORD_SCRIPT;
-    const options = {
-      ...headStart(facts, name, present),
-      ...shared,
-      ...(address === undefined ? {} : bmcOptions(address)),
-      ...(username === undefined ? {} : { username }),
-      ...(hasOwnPassword || entries.passwordFile !== undefined ? listPasswordOptions(agent, script) : {}),
-    };
-    return { node: hostname, agent, options };
-  });
+  const [entry, files] = [entries.devices[index], DEVICE_FILES[index]];
+  if (entry === undefined) return NO_DEVICES;
+  const [agent, hidden = {}] = [toAgentName(entry), readOptionsFile(copies.get(files.options)?.content)];
+  const wrong = findAgentMistake(entry, index, hidden);
+  if (wrong !== undefined) return wrong;
+  const without = listOnline(facts).filter(({ name }) => !findValue(entry.nodes, name, facts));
+  const advice = without.map(({ name }) => adviseAddress(index, name)).join(' ');
+  if (without.length > 0 && (index > 0 || entry.nodes || entry['node-password-files']))
+    return mistake(`each node needs an address. Add: ${advice}`, deviceKey(index, 'nodes'));
+  const devices = listOnline(facts).flatMap(({ name, hostname: node }) =>
+    (findValue(entry.nodes, name, facts) ?? '').split('+').map((target, cord) => {
+      const [, address, plug] = /^([^/]+)(?:\/(.+))?$/.exec(target) ?? [];
+      const username = findValue(entry['node-users'], name, facts) ?? entry.user;
+      const hasOwnPassword = index === 0 && listPasswordFiles(address).some((path) => copies.has(path));
+      const script = hasOwnPassword ? `${files.script} ${address}` : files.script;
+      const options = {
+        ...(index === 0 && headStart(facts, name, present)),
+        ...(agent === 'fence_ipmilan' && { lanplus: '1' }),
+        ...(username && { username }),
+        ...hidden,
+        ...entry.options,
+        ...(address && bmcOptions(address)),
+        ...(plug && { plug }),
+        ...((hasOwnPassword || entry['password-file']) && listPasswordOptions(agent, script)),
+      };
+      return { node, agent, options, ...(index > 0 && { cord: cord + 1 }) };
+    }),
+  );
   return { kind: 'planned', devices };
 }
 
-/** Plans one device for each power cord. */
-export function planSecondDevices(told: DeviceInput, facts: SetupFacts): DevicePlan {
-  const { secondFence, secondPlugs, secondPasswordFile } = told.entries;
-  if (!secondFence) return NO_DEVICES;
-  const plan = planAgent(told, 'second');
-  if (plan.kind === 'failed') return plan;
-  const { agent, shared } = plan;
-  if (isInsideNode(plan))
-    return mistake(`${agent} talks to a BMC, which loses its power with the node`, 'secondFence');
-  const password = secondPasswordFile === undefined ? {} : listPasswordOptions(agent, SECOND_PASSWORD_SCRIPT);
-  const devices: FenceDevice[] = [];
-  for (const { name, hostname: node } of listOnline(facts))
-    for (const [index, text] of (findValue(secondPlugs, name, facts) ?? '').split('+').entries()) {
-      const [, address, plug] = /^([^/]+)\/(.+)$/.exec(text) ?? [];
-      if (address === undefined || plug === undefined)
-        return mistake(
-          `--second-plugs has no ADDRESS/PLUG for ${name}`,
-          secondPlugs === undefined ? 'secondFence' : 'secondPlugs',
-        );
-      const options = { ...shared, ...bmcOptions(address), plug, ...password };
-      devices.push({ node, agent, cord: index + 1, options });
-    }
-  return { kind: 'planned', devices };
-}
-
-/** The entry to which a message about this device points. `option`: the name of the option that it is about. */
-export function findPlace(entries: Entries, facts: SetupFacts, device: FenceDevice, option?: string): Place {
-  const { agent, addresses, options, optionsFile } = LEVELS[device.cord === undefined ? 'first' : 'second'];
+/** The key to which a message about this device points. `option`: the name of the option that it is about. */
+export function findDeviceKey(
+  entries: Entries,
+  facts: SetupFacts,
+  device: FenceDevice,
+  option?: string,
+): string {
+  const index = device.cord === undefined ? 0 : 1;
+  const { options = {}, nodes } = entries.devices[index] ?? {};
   if (option !== undefined)
-    return entries[options]?.[option] === undefined
-      ? { entry: optionsFile }
-      : { entry: options, key: option };
+    return option in options ? deviceKey(index, 'options', option) : deviceKey(index, 'options-file');
   const names = facts.nodes.map(({ name }) => name);
   const node = listOnline(facts).find(({ hostname }) => hostname === device.node)?.name ?? '';
-  const key = findKey(entries[addresses], node, names);
-  return key === undefined ? { entry: agent } : { entry: addresses, key };
+  const key = findKey(nodes, node, names);
+  return key === undefined ? deviceKey(index, 'agent') : deviceKey(index, 'nodes', key);
 }
 
 /** What a planned device means for the one that Pacemaker has. */
@@ -257,7 +237,7 @@ function headStart(facts: SetupFacts, name: string, present: XmlElement | undefi
 }
 
 /**
- * For a hook, or without the entry `fence`: plans only the devices of new nodes, and a head start. `described`: the
+ * For a hook, or if the file lists no device: plans only the devices of new nodes, and a head start. `described`: the
  * devices that the file asks for.
  */
 export function deriveDevices(
@@ -284,22 +264,24 @@ export function deriveDevices(
 }
 
 /**
- * Returns the options of setup without which a hook could not give this node its fence devices. `entries`: those that
- * setup has applied. `node`: Pacemaker's name, or Ganeti's for a new node.
+ * Returns the options of setup without which a hook could not give this node its fence devices. The entries are those
+ * that setup has applied. `node`: Pacemaker's name, or Ganeti's for a new node. `bmc`: what the node reports.
  */
 export function listMissingOptions(
-  { bmc, secondFence, secondPlugs }: Entries,
+  [firstEntry, secondEntry]: Entries['devices'],
   present: XmlElement | undefined,
   node: string,
+  bmc?: { readonly address?: string; readonly isAccepted: boolean },
 ): readonly string[] {
   if (!usesFenceDevices(present)) return [];
   const [first, second] = [readOwnDevices(present), readOwnDevices(present, 'second')];
   const isIn = (pairs: Pairs | undefined): boolean => findKey(pairs, node, [node]) !== undefined;
-  const hasFirst = deviceFor(first, node) !== undefined || (first.length > 0 && isIn(bmc));
-  const hasSecond = !secondFence || second.length === 0 || isIn(secondPlugs);
+  const hasAddress = isIn(firstEntry?.nodes) || bmc?.isAccepted === true;
+  const hasFirst = deviceFor(first, node) !== undefined || (first.length > 0 && hasAddress);
+  const hasSecond = secondEntry === undefined || second.length === 0 || isIn(secondEntry.nodes);
   return [
-    ...(hasFirst ? [] : [`--bmc ${node}=ADDRESS`]),
-    ...(hasSecond ? [] : [`--second-plugs ${node}=ADDRESS/PLUG`]),
+    ...(hasFirst ? [] : [adviseAddress(0, node, bmc?.address)]),
+    ...(hasSecond ? [] : [adviseAddress(1, node)]),
   ];
 }
 

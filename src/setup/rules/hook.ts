@@ -17,7 +17,7 @@ export function readNodeChange(vars: Readonly<Record<string, string | undefined>
   return isDemoted || vars.GANETI_DRAINED === 'True' ? 'demote' : undefined;
 }
 
-const FORCE = `To do it all the same, add: --reason=${FORCE_REASON}`;
+const FORCE = `To do it anyway, add: --reason=${FORCE_REASON}`;
 
 interface HookFacts {
   readonly nodes: readonly Pick<GanetiNode, 'name' | 'role' | 'masterCapable'>[];
@@ -58,7 +58,7 @@ interface RemovalFacts {
 /** For a member of a cluster from `gnt-ha setup`. After its removal the master has no ssh to it, and could not stop it. */
 export function findRemovalRefusal(node: string, facts: RemovalFacts): string | undefined {
   if (facts.isNeededForWatchdog)
-    return `Not done: the watchdog needs three votes. First add another node, or run: gnt-ha setup --qdevice HOST. ${FORCE}`;
+    return `Not done: the watchdog needs three votes. First add another node, or run: gnt-ha setup --set corosync.qdevice=HOST. ${FORCE}`;
   return facts.mayLeave
     ? undefined
     : `Not done: Pacemaker on ${node} stops by itself only while all nodes are up and online, without maintenance mode. See: gnt-ha status. If the quorum allows it, first run there: systemctl disable --now pacemaker corosync. ${FORCE}`;
@@ -83,7 +83,7 @@ export function findAdditionRefusal(node: string, facts: AdditionFacts): string 
   const options = missingOptions.join(' ');
   const steps = [
     ...(lacksVersion ? [`install the package ganeti-ha ${version} there`] : []),
-    ...(options === '' ? [] : [`give its fence device: gnt-ha setup ${options}`]),
+    ...(options === '' ? [] : [`confirm the address of its fence device: gnt-ha setup ${options}`]),
   ];
   return steps.length === 0
     ? undefined

@@ -40,7 +40,7 @@ interface LevelFacts {
   readonly present: XmlElement | undefined;
   /** Undefined without a watchdog. */
   readonly waitSeconds: number | undefined;
-  /** `--no-second-fence`. */
+  /** The configuration file lists only one device. */
   readonly dropsSecond?: boolean;
 }
 

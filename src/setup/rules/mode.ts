@@ -6,41 +6,32 @@ import { listSome } from '../../env/format.ts';
 import { CANDIDATE_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import { configuredConnections, configuredResources } from '../../pacemaker/cib.ts';
 import type { XmlElement } from '../../pacemaker/tools.ts';
-import { OBSERVE_ONLY } from '../../permissions/rules/observe-only.ts';
-import { findOtherAgents, usesFenceDevices } from '../cib.ts';
-import { type Entries, findEnder } from './entries.ts';
+import { isObserveOnly, OBSERVE_ONLY } from '../../permissions/rules/observe-only.ts';
+import { findOtherAgents, hasFenceDevices, isFencingEnabled, usesFenceDevices } from '../cib.ts';
+import type { Entries } from './entries.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
 import { reportOfMaster } from './remote.ts';
 import { propertyStep } from './services.ts';
 
-/** `isObserving`: before this run. */
-export type SetupModeFacts = SetupFacts & { readonly isObserving: boolean };
-
-/**
- * While ganeti-ha only observes, the devices and the watchdog rest. A file without the entry leaves the mode as it is:
- * a configuration tool must not arm a cluster that a person has disarmed. `given`: the options of this run.
- */
-export function applyMode(entries: Entries, given: Entries, { nodes, isObserving }: SetupModeFacts): Entries {
-  const observeOnly = entries.observeOnly ?? (isObserving && findEnder('observeOnly', given) === undefined);
-  if (!observeOnly) return entries;
-  const hasWatchdog = nodes.some(({ report }) => report?.sbd.isRunning || report?.watchdogSeconds);
-  return { ...entries, observeOnly, fencing: false, watchdog: hasWatchdog ? false : undefined };
+/** A file without `mode` leaves the mode as it is. */
+export function wantsArmed({ mode }: Pick<Entries, 'mode'>, { tags }: SetupFacts): boolean {
+  return mode === undefined ? !isObserveOnly(tags) : mode === 'armed';
 }
 
-/** Returns why ganeti-ha cannot only observe in this Pacemaker cluster. `entries`: as the file has them. */
-export function findModeObstacle(entries: Entries, present: XmlElement | undefined): string | undefined {
+/** Returns why this Pacemaker cluster cannot be put into observe mode. */
+export function findModeObstacle(present: XmlElement | undefined): string | undefined {
   if (present === undefined) return undefined;
   const agents = findOtherAgents(present);
   if (agents.length > 0)
-    return `This needs the agents as setup configures them. First delete these resources: ${listSome(agents)}`;
+    return `Observe mode needs the agents as setup configures them. First delete these resources: ${listSome(agents)}`;
   const connections = configuredConnections(present).map(({ id }) => id);
   const others = configuredResources(present)
     .filter(
       ({ settings: { attributes } }) => attributes.class !== 'stonith' && attributes.provider !== 'ganeti',
     )
     .flatMap(({ id }) => (connections.includes(id) ? [] : [id]));
-  return others.length > 0 && entries.fencing !== false
-    ? `This ends the fencing also for ${listSome(others)}. If you want that, add --no-fencing`
+  return others.length > 0 && isFencingEnabled(present)
+    ? `Observe mode would disable fencing also for ${listSome(others)}. If that is safe, first set Pacemaker's property stonith-enabled to false`
     : undefined;
 }
 
@@ -71,46 +62,35 @@ interface ModePlan {
   readonly outline: readonly string[];
   /** Before all other steps. */
   readonly first: readonly MembershipStep[];
+  /** Disables fencing, once DRBD no longer relies on it. */
+  readonly disable: readonly MembershipStep[];
   /** After all other steps. */
   readonly last: readonly MembershipStep[];
 }
 
-const SAME_MODE: ModePlan = { outline: [], first: [], last: [] };
-
 /**
- * The tag comes before the fencing ends, and goes after the fencing has begun. Without both, the master role would move
- * without a proof. So an interrupted setup is safe, too.  `wanted`: after `applyMode`.
+ * The tag is added before fencing is disabled, and removed after fencing is enabled. With neither, the master role would
+ * move without proof, so this order makes an interrupted setup safe. Disarming comes before setup copies any file, so
+ * that one node with a read-only disk cannot keep the cluster armed.
  */
-export function planMode(facts: SetupModeFacts, wanted: Entries): ModePlan {
-  if ((wanted.observeOnly === true) === facts.isObserving) return SAME_MODE;
-  if (!facts.isObserving) {
-    const args = ['add-tags', OBSERVE_ONLY];
-    return {
-      outline: [
-        'let ganeti-ha only observe: it fences, moves and starts nothing until you run gnt-ha recover',
-      ],
-      first: [{ text: `add the tag ${OBSERVE_ONLY}`, program: 'gnt-cluster', args }],
-      last: [],
-    };
+export function planMode(facts: SetupFacts, entries: Pick<Entries, 'mode'>, present?: XmlElement): ModePlan {
+  const isObserving = isObserveOnly(facts.tags);
+  if (!wantsArmed(entries, facts)) {
+    const addTag = { text: OBSERVE, program: 'gnt-cluster', args: ['add-tags', OBSERVE_ONLY] };
+    const off = propertyStep('switch fencing off', 'stonith-enabled', '--update', 'false');
+    const disable = reportOfMaster(facts)?.isRunning && usesFenceDevices(present) ? [off] : [];
+    return { outline: isObserving ? [] : [OBSERVE], first: isObserving ? [] : [addTag], disable, last: [] };
   }
-  // Devices that an administrator has made are in no part of the plan.
-  const fencing = propertyStep('switch fencing on', 'stonith-enabled', '--update', 'true');
-  return {
-    outline: ['ARM the cluster: from then on ganeti-ha handles a failure without asking'],
-    first: [],
-    last: [...(wanted.fencing === false ? [] : [fencing]), REMOVE_TAG, ...admitCandidates(facts)],
-  };
+  // Devices that an administrator has made are in no other part of the plan.
+  const enable = propertyStep('switch fencing on', 'stonith-enabled', '--update', 'true');
+  const isDisabled = entries.mode === 'armed' && hasFenceDevices(present) && !isFencingEnabled(present);
+  const last = isObserving ? [enable, REMOVE_TAG, ...admitCandidates(facts)] : isDisabled ? [enable] : [];
+  return { outline: last.length > 0 ? [ARM] : [], first: [], disable: [], last };
 }
 
-/** This step comes before setup copies any file, so that one node with a read-only disk cannot keep the cluster armed. */
-export function planFencingOff(
-  facts: SetupFacts,
-  wanted: Entries,
-  present: XmlElement | undefined,
-): readonly MembershipStep[] {
-  const isDue = wanted.observeOnly && reportOfMaster(facts)?.isRunning && usesFenceDevices(present);
-  return isDue ? [propertyStep('switch fencing off', 'stonith-enabled', '--update', 'false')] : [];
-}
+const OBSERVE = 'switch to observe mode: nothing is fenced, moved or started until you run gnt-ha recover';
+
+const ARM = 'ARM the cluster: ganeti-ha then handles failures without asking';
 
 /** Their next monitor would do the same, but only after the check. */
 function admitCandidates({ nodes, self }: SetupFacts): readonly MembershipStep[] {

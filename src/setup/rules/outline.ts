@@ -7,20 +7,21 @@ import type { MembershipStep, SetupFacts } from './facts.ts';
 import { reportOfMaster } from './remote.ts';
 
 interface Pieces {
-  /** What happens to the file of setup, and to the secrets. */
+  /** What happens to the configuration file, and to the secrets. */
   readonly copies: readonly string[];
   /** The steps that restore hooks, or change /etc/hosts. */
   readonly upkeep: readonly MembershipStep[];
+  readonly tags: readonly MembershipStep[];
   readonly steps: readonly MembershipStep[];
   readonly notify: readonly string[];
   readonly parts: readonly ConfigurationPart[];
   readonly last: readonly MembershipStep[];
 }
 
-/** At most ten lines. Each begins with a verb. */
+/** Each line begins with a verb. */
 export function outlinePlan(
   facts: SetupFacts,
-  { copies, upkeep, steps, notify, parts, last }: Pieces,
+  { copies, upkeep, tags, steps, notify, parts, last }: Pieces,
 ): readonly string[] {
   const join = (pieces: readonly { readonly text: string }[]): readonly string[] =>
     pieces.length === 0 ? [] : [listSome([...new Set(pieces.map(({ text }) => text))], '; ')];
@@ -31,6 +32,7 @@ export function outlinePlan(
       ? [`form a new Pacemaker cluster of ${listSome(nodes)}, which starts at each boot`]
       : join(steps)),
     ...copies,
+    ...new Set(tags.map(({ text }) => text)),
     ...parts.map(({ text }) => text),
     ...notify,
     ...join([...upkeep, ...last]),

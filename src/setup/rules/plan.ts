@@ -108,13 +108,13 @@ export function planMembership(facts: SetupFacts): MembershipPlan {
   const conf = planConf({ ...facts, nodes: facts.nodes.filter((node) => !remote.includes(node)) });
   const obstacles = [
     [undefined, findConfObstacle(conf, undefined)],
-    ['token', findConfObstacle(conf, facts.tokenMs)],
-    ['watchdog', findWatchdogObstacle(facts, members, conf)],
-    ['qdevice', findQdeviceObstacle(members, conf)],
-    ['watchdog', wantsWatchdog(facts) && remote.length > 0 ? ONLY_MEMBERS : undefined],
+    ['corosync.token', findConfObstacle(conf, facts.tokenMs)],
+    ['fencing.watchdog', findWatchdogObstacle(facts, members, conf)],
+    ['corosync.qdevice', findQdeviceObstacle(members, conf)],
+    ['fencing.watchdog', wantsWatchdog(facts) && remote.length > 0 ? ONLY_MEMBERS : undefined],
   ] as const;
-  const [entry, unusable] = obstacles.find(([, text]) => text !== undefined) ?? [];
-  if (unusable !== undefined) return { kind: 'refused', text: unusable, entry };
+  const [key, unusable] = obstacles.find(([, text]) => text !== undefined) ?? [];
+  if (unusable !== undefined) return { kind: 'refused', text: unusable, key };
   const { steps, last, isRestart } = planMembers(facts, members, conf);
   const risk = isRestart ? findRestartObstacle(facts, remote) : findQuorumRisk(members, oldMembers, conf);
   if (risk !== undefined) return { kind: 'refused', text: risk };
@@ -132,17 +132,18 @@ export function planMembership(facts: SetupFacts): MembershipPlan {
 /** Setup changes nothing below Pacemaker in a cluster that an administrator has made. */
 function planForeignCluster({ tokenMs, watchdog, qdevice, maxMembers }: SetupFacts): MembershipPlan {
   const options = [
-    [tokenMs, 'token'],
-    [watchdog, 'watchdog'],
-    [qdevice, 'qdevice'],
-    [maxMembers === DEFAULT_MEMBERS ? undefined : maxMembers, 'members'],
+    [tokenMs, 'corosync.token'],
+    [watchdog, 'fencing.watchdog'],
+    [qdevice, 'corosync.qdevice'],
+    [maxMembers === DEFAULT_MEMBERS ? undefined : maxMembers, 'corosync.members'],
   ] as const;
-  const [, entry] = options.find(([value]) => value !== undefined) ?? [];
-  const text = `gnt-ha setup has not made this cluster, so --${entry} cannot be used. Set that with the tool that made the cluster`;
-  return entry === undefined ? { kind: 'planned', steps: [], remote: [] } : { kind: 'refused', text, entry };
+  const [, key] = options.find(([value]) => value !== undefined) ?? [];
+  const text =
+    'not available, because gnt-ha setup did not create this Pacemaker cluster. Use the tool that created it';
+  return key === undefined ? { kind: 'planned', steps: [], remote: [] } : { kind: 'refused', text, key };
 }
 
-const ONLY_MEMBERS = 'A watchdog is set up only if all nodes are full members. Raise --members';
+const ONLY_MEMBERS = 'A watchdog is set up only if all nodes are full members. Raise corosync.members';
 
 /** A node that is away would come back with other rules for the quorum, with old links, or without sbd. */
 function findRestartObstacle({ offline }: SetupFacts, remote: readonly SetupNode[]): string | undefined {

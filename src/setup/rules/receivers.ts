@@ -30,7 +30,7 @@ function toReceiver({ target, hash }: ReceiverTarget) {
   return {
     name: `setup-${kind}-${hash.slice(0, 8)}`,
     shown: address ?? `the webhook at ${WEBHOOK.exec(target)?.[1]}`,
-    content: `#!/bin/sh\n# Written by gnt-ha setup --notify.\n${setting} exec ${SHIPPED}/${kind}\n`,
+    content: `#!/bin/sh\n# Written by gnt-ha setup.\n${setting} exec ${SHIPPED}/${kind}\n`,
   };
 }
 

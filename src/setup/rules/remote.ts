@@ -61,7 +61,7 @@ export function findRemoteObstacle(
     `The package ${name} is missing on ${names(nodes)}. Run: gnt-cluster command ${onNodes(nodes).join(' ')} 'apt-get install -y ${name}'`;
   const candidates = remote.filter(({ isCandidate }) => isCandidate);
   if (candidates.length > 0)
-    return `A master candidate cannot be a remote node: ${names(candidates)}. Raise --members. Or lower Ganeti's --candidate-pool-size, and run: gnt-node modify -C no NODE`;
+    return `A master candidate cannot be a remote node: ${names(candidates)}. Raise corosync.members. Or lower Ganeti's --candidate-pool-size, and run: gnt-node modify -C no NODE`;
   const noMembers = members.filter(({ report }) => report?.canBeMember !== true);
   if (noMembers.length > 0) return install(noMembers, 'pacemaker');
   const noRemotes = remote.filter(({ report }) => report?.canBeRemote !== true);

@@ -73,7 +73,8 @@ export function findWatchdogObstacle(
   conf: string,
 ): string | undefined {
   if (!wantsWatchdog(facts)) return undefined;
-  if (readEntries(conf).length < 3 && !hasQuorumDevice(conf)) return `${TWO_NODES}. Add: --qdevice HOST`;
+  if (readEntries(conf).length < 3 && !hasQuorumDevice(conf))
+    return `${TWO_NODES}. Add: --set corosync.qdevice=HOST`;
   const { watchdogSeconds, isRunning } = reportOfMaster(facts) ?? {};
   // Pacemaker does not start if its wait is shorter than the timeout of sbd.
   if (watchdogSeconds && !isRunning && watchdogSeconds < planWaitSeconds(facts, conf))
@@ -142,7 +143,7 @@ export function keepSbdOff(facts: SetupFacts, started: readonly SetupNode[]): re
   return runOn('keep sbd off', unused, 'systemctl disable sbd');
 }
 
-/** What an administrator must know before a yes to `--watchdog`. */
+/** What an administrator must know before a yes to the watchdog. */
 export function describeWatchdog({ nodes }: SetupFacts): string {
   const devices = nodes.flatMap(({ name, report }) => {
     if (report?.sbd.device === undefined) return [];

@@ -112,13 +112,13 @@ step('disarming ends a suspension that has outlasted an upgrade of the package',
   packNewer(join(lab.paths.shared, 'h3'));
   await run('h3', 'dpkg --install /lab/newer.deb');
   await waitForDrbd(lab, 'h3', SUSPENDED, 5_000);
-  await run('h1', 'gnt-ha setup --observe-only --yes');
+  await run('h1', 'gnt-ha setup --mode observe --yes');
   await assertHandler(false);
   await assertWritesOn();
 });
 
 step('undo ends a suspension', async () => {
-  await run('h1', 'gnt-ha setup --no-observe-only --yes');
+  await run('h1', 'gnt-ha setup --mode armed --yes');
   await assertHandler(true);
   await suspend();
   await run('h1', 'gnt-ha setup --undo --yes');

@@ -94,7 +94,7 @@ drill(
   async ({ lab, t }) => {
     await t.test('with one link check warns, and a short token timeout is refused', async () => {
       await waitForLines(lab, /^ok: .* after 6\.9 s\. warning: Corosync has a single link/);
-      const refused = await lab.exec('h1', `${setupCommand(lab.hosts)} --yes --token 1000`, {
+      const refused = await lab.exec('h1', `${setupCommand(lab.hosts)} --yes --set corosync.token=1000`, {
         check: false,
         timeoutMs: 120_000,
       });
@@ -102,7 +102,7 @@ drill(
     });
     await t.test('a running cluster gets a second link and a short token timeout', async () => {
       await addSecondNetwork(lab);
-      await runSetup(lab, '--token', '1000');
+      await runSetup(lab, '--set', 'corosync.token=1000');
       await waitForLines(lab, /^ok: .* after 2\.5 s\. ok: .* over 2 links$/);
     });
     await t.test('a value that a person has set reaches all nodes, and stays', async () => {

@@ -104,12 +104,12 @@ async function waitForMembers(host: string, members: string): Promise<void> {
 
 step('setup needs no BMC to observe, and a second run changes nothing', async (t) => {
   await Promise.all([
-    run(t, 'h1', 'gnt-ha setup --observe-only --autorepair failover --yes', /Done\. .*\nexit 0\n$/),
+    run(t, 'h1', 'gnt-ha setup --mode observe --autorepair failover --yes', /Done\. .*\nexit 0\n$/),
     placeGuests(lab, { db: ['third', 'second'], shop: 'master' }),
   ]);
   client = listenToGuests(lab);
   await run(t, 'h1', 'gnt-ha setup --dry-run', /Everything is set up.*\nexit 0\n$/);
-  assert.match(await waitForStatus(lab, READY, 150_000), /^mode +observe-only/m);
+  assert.match(await waitForStatus(lab, READY, 150_000), /^mode +observe:/m);
 });
 
 step(
@@ -181,7 +181,7 @@ step('a dead master waits for recover, too, and another node sends the message',
   await client.waitUntilHeard('shop');
   await bootAndWait(lab, 'h1');
   await setOnline(lab, await masterOf(lab), 'h1');
-  await waitForStatus(lab, /^mode +observe-only/m);
+  await waitForStatus(lab, /^mode +observe:/m);
 });
 
 step('armed by a second setup, the cluster needs no person for a failover', async (t) => {
@@ -197,7 +197,7 @@ step('armed by a second setup, the cluster needs no person for a failover', asyn
 
 step('one more setup disarms it', async (t) => {
   const master = await masterOf(lab);
-  await run(t, master, 'gnt-ha setup --observe-only --yes', /^(?!.*devices rest).*Done/s);
-  assert.doesNotMatch(await waitForStatus(lab, /^mode +observe-only/m), /GNH210/);
+  await run(t, master, 'gnt-ha setup --mode observe --yes', /^Done/m);
+  assert.doesNotMatch(await waitForStatus(lab, /^mode +observe:/m), /GNH210/);
   await run(t, master, 'crm_attribute --quiet --name stonith-enabled', /^false/);
 });

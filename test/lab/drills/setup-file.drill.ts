@@ -1,9 +1,15 @@
-// The examples about setup's file, as the pages have them: the firewall, Ansible, passwords and Redfish.
+// The examples about the configuration file, as the pages have them: the firewall, Ansible, passwords and Redfish.
 
 import assert from 'node:assert/strict';
 import { SETUP_FILE, SETUP_RECORD } from '../../../src/env/paths.ts';
 import { forgetPacemaker, startedOn } from '../configure.ts';
-import { addPowerStrips, addRedfish, REDFISH_PACKAGE, redfishAddress } from '../fencing/hardware.ts';
+import {
+  addBmcInterfaces,
+  addPowerStrips,
+  addRedfish,
+  REDFISH_PACKAGE,
+  redfishAddress,
+} from '../fencing/hardware.ts';
 import type { Lab } from '../lab.ts';
 import { bmcAddress, bmcLogin, bmcPort, fullName } from '../network.ts';
 import { documentedSnippet, type SnippetName } from '../snippet.ts';
@@ -11,7 +17,8 @@ import { readTimeline, waitForOffline } from '../timeline.ts';
 import { bringBack } from './drill-lab.ts';
 import { openOwnLab } from './open.ts';
 import { testInLab } from './own-lab.ts';
-import { MAY_FAIL_OVER } from './ready.ts';
+import { IS_SET_UP, MAY_FAIL_OVER } from './ready.ts';
+import { changeNodes } from './without-pcs.ts';
 
 const ipmiAddress = (host: string): string => `${bmcAddress}:${bmcPort(host)}`;
 
@@ -54,11 +61,11 @@ async function runPlay(lab: Lab): Promise<void> {
 async function makeMistakes(lab: Lab): Promise<void> {
   const before = await run(lab, CONFIGURATION);
   for (const [right, wrong, message] of [
-    ['user:', 'usr:', /setup.yaml, line 6: The key usr is unknown/],
-    [ipmiAddress('h3'), ipmiAddress('h2'), /setup.yaml, line 5: h2 and h3 have the same fence device/],
+    ['user:', 'usr:', /setup.yaml, line 5: .*usr: unknown key \(did you mean .*user/],
+    [ipmiAddress('h3'), ipmiAddress('h2'), /setup.yaml, line 10: .* h2 and h3 have the same fence device/],
   ] as const) {
     await write(lab, SETUP_FILE, example('setup-file').replace(right, wrong));
-    assert.match(await run(lab, 'gnt-ha setup --yes', 64), message);
+    assert.match(await run(lab, 'gnt-ha setup --yes', 1), message);
     await run(lab, `cmp ${SETUP_FILE} -  <<END\n${example('setup-file')}\nEND`, 0, 'h2');
   }
   await write(lab, SETUP_FILE, example('setup-file'));
@@ -96,32 +103,29 @@ async function giveOwnLogin(lab: Lab): Promise<void> {
 async function addAndEnd(lab: Lab): Promise<void> {
   await run(lab, `gnt-ha setup --yes ${await addPowerStrips(lab)} --autorepair reinstall`);
   assert.match(await run(lab, CONFIGURATION), /fence2-h3-2/);
-  await run(lab, 'gnt-ha setup --dry-run');
-  await run(lab, 'gnt-ha setup --yes --no-second-fence --autorepair failover');
+  assert.match(await run(lab, 'gnt-ha setup --dry-run'), IS_SET_UP);
+  await run(lab, 'gnt-ha setup --yes --set fencing.devices.1= --autorepair failover');
   assert.doesNotMatch(await run(lab, CONFIGURATION), /fence2-/);
   assert.equal(await run(lab, 'gnt-cluster list-tags | grep autorepair'), `${MAY_FAIL_OVER}\n`);
 }
 
 async function loseFile(lab: Lab): Promise<void> {
   const before = await run(lab, CONFIGURATION);
-  for (const host of lab.hosts) await run(lab, `rm ${SETUP_FILE} ${SETUP_RECORD}`, 0, host);
-  await run(lab, 'gnt-ha setup --dry-run', 4);
-  await run(lab, 'gnt-ha setup --yes');
+  const file = await run(lab, `cat ${SETUP_FILE}; rm ${SETUP_FILE} ${SETUP_RECORD}`);
+  assert.match(await run(lab, 'gnt-ha setup --yes'), /take the settings of h2/);
   assert.equal(await run(lab, CONFIGURATION), before);
-  assert.match(
-    await run(lab, `cat ${SETUP_FILE}`, 0, 'h3'),
-    /^fence: ipmilan$.*^bmc-user:.*^ {2}cipher: 3$/ms,
-  );
-  await run(lab, 'gnt-ha setup --dry-run');
+  assert.equal(await run(lab, `cat ${SETUP_FILE}`), file);
+  assert.match(await run(lab, 'gnt-ha setup --dry-run'), IS_SET_UP);
 }
 
 async function useRedfish(lab: Lab): Promise<void> {
   await run(lab, 'nft insert rule inet node input tcp dport 8441-8443 accept');
   await addRedfish(lab, { h1: 'u:new-secret', h2: 'u:new-secret', h3: 'u:own-secret' });
-  const logins = "--bmc-user '' --bmc-password-file h3=/root/bmc-h2";
+  const logins =
+    '--set fencing.devices.0.node-users= --set fencing.devices.0.node-password-files.h2= --set fencing.devices.0.node-password-files.h3=/root/bmc-h2';
   const line = `${example('redfish', redfishAddress)} ${logins} --yes`;
-  assert.match(await run(lab, line, 1), /line \d+: fence_redfish does not know the option cipher/);
-  await run(lab, `${line} --fence-option cipher=`);
+  assert.match(await run(lab, line, 1), /line \d+: \S+ fence_redfish does not know the option cipher/);
+  await run(lab, `${line} --set fencing.devices.0.options.cipher=`);
   assert.doesNotMatch(await run(lab, CONFIGURATION), /ipmi|lanplus|cipher/);
   const cutSeconds = Date.now() / 1_000;
   await lab.cut('h3');
@@ -132,7 +136,7 @@ async function useRedfish(lab: Lab): Promise<void> {
 async function missSetup(lab: Lab): Promise<void> {
   await run(lab, 'echo u:last-secret | tee /root/redfish-h1 >/root/redfish-h2; echo last-secret >/root/bmc');
   // With a member offline the check at the end is CRITICAL.
-  assert.match(await run(lab, 'gnt-ha setup --yes --no-notify', 2), /Offline nodes get no change: h3/);
+  assert.match(await run(lab, 'gnt-ha setup --yes --notify=', 1), /Offline nodes get no change: h3/);
   const file = await run(lab, `cat ${SETUP_FILE}`);
   await bringBack(lab, 'h3');
   await run(lab, 'gnt-cluster master-failover || true', 0, 'h3');
@@ -159,19 +163,68 @@ const STEPS = [
   ['a new password alone is used, and the stopped device starts again', changePassword],
   ['one BMC gets a user and a password of its own', giveOwnLogin],
   ['second devices come and go, and autorepair replaces its tag', addAndEnd],
-  ['a cluster without the file gets one, and stays as it is', loseFile],
+  ['a master that has lost the file gets it back', loseFile],
   ['fence_redfish takes over, and fences a node that is cut off', useRedfish],
   ['a master that has missed a setup does not undo it', missSetup],
   ['after an undo the file alone makes the cluster again', undoAndRepeat],
 ] as const;
 
 testInLab(
-  'the examples about the file of setup work as they are written',
+  'the examples about the configuration file work as they are written',
   () => openOwnLab(3, { packages: ['ansible-core', REDFISH_PACKAGE] }),
   async (lab, t) => {
     await forgetPacemaker(lab);
     for (const [title, step] of STEPS) await t.test(title, () => step(lab));
     const switched = readTimeline(lab).filter(({ event }) => event === 'bmc-done');
     assert.deepEqual([...new Set(switched.map(({ host }) => host))], ['h3']);
+  },
+);
+
+async function observeAndAdopt(lab: Lab): Promise<void> {
+  await run(lab, 'gnt-node remove h3 && gnt-cluster add-tags ocf:node-offline:cooldown:900');
+  const output = await run(lab, 'gnt-ha setup --mode observe --set agents.non-candidate=stopped --yes');
+  assert.match(output, /adopted from the cluster's tags: nodes.cooldown$/m);
+  assert.match(await run(lab, `cat ${SETUP_FILE}`, 0, 'h2'), /^nodes:\n {2}cooldown: 900$/m);
+  assert.equal(await run(lab, 'crm_resource -r ganeti-master -g non_candidate'), 'stopped\n');
+}
+
+async function armWithoutAddresses(lab: Lab): Promise<void> {
+  await write(lab, '/root/bmc', bmcLogin.password);
+  const arm = `gnt-ha setup --fence ipmilan --user ${bmcLogin.user} --password-file /root/bmc`;
+  assert.match(await run(lab, `${arm} --dry-run`), /h2.lab.test +10.0.9.2\n.*ARM the cluster/s);
+  assert.match(await run(lab, `${arm} --yes`, 1), /not confirmed.* --bmc 10.0.9.0\/24/);
+  await run(lab, 'test ! -e /run/lab-bmc-logins');
+  const onTerminal = `while echo y; do sleep 2; done | script --quiet --return --command '${arm}' /dev/null`;
+  assert.match(await run(lab, onTerminal), /Are they correct\?.*Trying 2 fence devices/s);
+  await run(lab, 'test -e /run/lab-bmc-logins');
+  assert.match(await run(lab, 'gnt-ha setup --dry-run'), IS_SET_UP);
+}
+
+async function addNodeBesideDrift(lab: Lab): Promise<void> {
+  await run(lab, 'gnt-cluster add-tags ocf:repair:keep-exports');
+  await lab.exec('h3', 'cat >>/root/.ssh/authorized_keys', {
+    input: await run(lab, 'cat /root/.ssh/id_rsa.pub'),
+  });
+  await changeNodes(lab, 'h1', 'gnt-node add --no-ssh-key-check h3.lab.test');
+  assert.equal(await run(lab, 'crm_resource -r fence-h3 -g ip'), '10.0.9.3\n');
+  for (const command of ['gnt-ha check || true', 'gnt-ha setup --dry-run'])
+    assert.match(await run(lab, command), /repairs.keep-exports is true instead of false/);
+  await run(lab, 'gnt-ha setup --yes');
+  assert.equal(await run(lab, 'gnt-cluster list-tags | grep ^ocf:'), 'ocf:node-offline:cooldown:900\n');
+}
+
+testInLab(
+  'setup proposes the BMC addresses, so that arming and adding a node are one command each',
+  () => openOwnLab(3),
+  async (lab) => {
+    await forgetPacemaker(lab);
+    await addBmcInterfaces(lab);
+    await observeAndAdopt(lab);
+    await armWithoutAddresses(lab);
+    await addNodeBesideDrift(lab);
+    const cutSeconds = Date.now() / 1_000;
+    await lab.cut('h3');
+    await waitForOffline(lab, 'h3', cutSeconds, 120_000);
+    assert.deepEqual(await lab.hostsOn(), ['h1', 'h2']);
   },
 );

@@ -13,13 +13,13 @@ import { waitUntilReady } from './ready.ts';
 const SPARE_AGENT = "printf '#!/bin/sh\\nexit 2\\n' >/usr/sbin/fence_spare; chmod +x /usr/sbin/fence_spare";
 
 const REFUSED = [
-  ['--fence-option action=off', /action could switch a healthy node off/],
-  ["--fence-option 'cipher=3 chassis power off'", /cipher has a blank/],
+  ['--set fencing.devices.0.options.action=off', /action could switch a healthy node off/],
+  ["--set 'fencing.devices.0.options.cipher=3 chassis power off'", /cipher has a blank/],
   ['--bmc h2=192.0.2.1:9621', /h1 and h2 have the same fence device/],
-  ['--fence-option community=Secret1', /community may be a secret/],
-  ['--fence-option ssl_insecure=1', /fence_ipmilan does not know the option ssl_insecure/],
-  ['--fence-option ipaddr=192.0.2.11', /ip and ipaddr differ/],
-  ["--fence-option 'pcmk_host_list=h1 h2 h3'", /would be used for another/],
+  ['--set fencing.devices.0.options.community=Secret1', /community may be a secret/],
+  ['--set fencing.devices.0.options.ssl_insecure=1', /fence_ipmilan does not know the option ssl_insecure/],
+  ['--set fencing.devices.0.options.ipaddr=192.0.2.11', /ip and ipaddr differ/],
+  ["--set 'fencing.devices.0.options.pcmk_host_list=h1 h2 h3'", /would be used for another/],
   ['--fence scsi', /does not cut the power/],
   ['--fence spare', /of h3 says "off", but that node runs/],
 ] as const;
@@ -41,8 +41,10 @@ testInLab(
       assert.notEqual(code, 0, options);
     }
     await lab.exec('h1', 'echo verbose_level=0 >/root/options');
-    const { code, stdout } = await dryRun('--fence-options-file /root/options --notify https://h2/Secret1');
-    assert.equal(code, 4, stdout);
+    const { code, stdout } = await dryRun(
+      '--set fencing.devices.0.options-file=/root/options --notify https://h2/Secret1',
+    );
+    assert.equal(code, 0, stdout);
     assert.match(stdout, /name="verbose_level" value="\*\*\*"/);
     assert.doesNotMatch(stdout, /Secret1|verbose_level=0/);
     await lab.exec('h3', 'rm /etc/ssh/ssh_host_*; ssh-keygen -A; pkill -HUP -o sshd; sleep 1');

@@ -124,7 +124,7 @@ const { drill: drillAfterSetup } = drillsOn({ hosts: 3, snippet: 'setup', hasSce
 
 drillAfterSetup('a node with a read-only disk does not keep the cluster armed', async ({ lab }) => {
   await lab.exec('h3', 'mount --bind -o ro /var/lib/ganeti-ha /var/lib/ganeti-ha');
-  const setup = await lab.exec('h1', 'gnt-ha setup --observe-only --yes', {
+  const setup = await lab.exec('h1', 'gnt-ha setup --mode observe --yes', {
     check: false,
     timeoutMs: TIMEOUT_MS,
   });

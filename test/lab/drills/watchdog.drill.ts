@@ -41,12 +41,18 @@ drill(
 async function addWatchdog(lab: Lab, master: string): Promise<void> {
   const powerLine = async () => (await check(lab)).results.find(({ id }) => id === 'fencing-power');
   assert.equal((await powerLine())?.status, 'warning');
-  assert.match(await setUp(lab, '--watchdog'), /has no watchdog device .*Nothing was changed/);
+  assert.match(
+    await setUp(lab, '--set fencing.watchdog=true'),
+    /has no watchdog device .*Nothing was changed/,
+  );
   await addWatchdogs(lab);
   const before = await lab.exec(master, SETTINGS);
-  assert.match(await setUp(lab, '--watchdog --dry-run'), /without quorum resets itself, with all its guests/);
+  assert.match(
+    await setUp(lab, '--set fencing.watchdog=true --dry-run'),
+    /without quorum resets itself, with all its guests/,
+  );
   assert.equal((await lab.exec(master, SETTINGS)).stdout, before.stdout);
-  assert.match(await setUp(lab, '--watchdog'), /^Done/m);
+  assert.match(await setUp(lab, '--set fencing.watchdog=true'), /^Done/m);
   await waitForResources(lab);
   assert.match(await setUp(lab, ''), IS_SET_UP);
   await waitUntilReady(lab);
@@ -64,7 +70,7 @@ layoutDrill(
       addWatchdogs(lab),
       addInstances(lab, [{ name: 'web', template: 'sharedfile', host: 'h2' }]),
     ]);
-    assert.match(await runSetup(lab, '--watchdog', await addPowerStrips(lab)), /^Done/m);
+    assert.match(await runSetup(lab, '--set fencing.watchdog=true', await addPowerStrips(lab)), /^Done/m);
     assert.match(await runSetup(lab), IS_SET_UP);
     assert.doesNotMatch(await ask('cibadmin --query'), /strip-secret/);
     await waitUntilReady(lab);
@@ -93,12 +99,12 @@ async function failWithWeb(lab: Lab, fail: () => Promise<unknown>): Promise<void
   await lab.bmc({ dead: [] });
 }
 
-/** Of three nodes with a watchdog none leaves by a hook, but `setup --no-watchdog` removes its levels. */
+/** Of three nodes with a watchdog none leaves by a hook, but `setup --set fencing.watchdog=false` removes its levels. */
 async function removeThirdNode(lab: Lab): Promise<void> {
   const { stdout, stderr } = await lab.exec('h1', 'gnt-node remove h2', { timeoutMs: 120_000 });
   assert.match(stdout + stderr, /Pacemaker still has it/);
   assert.match(await setUp(lab, ''), /two nodes need a quorum device/);
-  assert.match(await setUp(lab, '--no-watchdog'), /^Done/m);
+  assert.match(await setUp(lab, '--set fencing.watchdog=false'), /^Done/m);
   const { stdout: configuration } = await lab.exec('h1', 'cibadmin --query --scope configuration');
   assert.doesNotMatch(configuration, /h2|watchdog-timeout|devices="watchdog"/);
   assert.match(configuration, /devices="ganeti-wait-2,fence2-h3-1,fence2-h3-2"/);
@@ -111,7 +117,7 @@ testInLab(
   async (lab) => {
     await Promise.all([forgetPacemaker(lab), addWatchdogs(lab)]);
     await addInstances(lab, [{ name: 'web', template: 'sharedfile', host: 'h2' }]);
-    assert.match(await setUp(lab, '--watchdog --autorepair failover'), /^Done/m);
+    assert.match(await setUp(lab, '--set fencing.watchdog=true --autorepair failover'), /^Done/m);
     await waitUntilReady(lab);
     await killAsPredicted(lab, ['h2']);
     await bringBack(lab, 'h2');
@@ -126,12 +132,13 @@ testInLab(
 );
 
 async function addQuorumDevice(lab: Lab): Promise<void> {
-  assert.match(await setUp(lab, '--watchdog'), /two nodes need a quorum device/);
-  assert.match(await setUp(lab, '--qdevice h2'), /is a part of this cluster/);
-  assert.match(await setUp(lab, '--qdevice h3.lab.test --dry-run'), /tls: required/);
+  assert.match(await setUp(lab, '--set fencing.watchdog=true'), /two nodes need a quorum device/);
+  assert.match(await setUp(lab, '--set corosync.qdevice=h2'), /is a part of this cluster/);
+  assert.match(await setUp(lab, '--set corosync.qdevice=h3.lab.test --dry-run'), /tls: required/);
   await lab.exec('h1', 'test ! -e /etc/corosync/qdevice/net/nssdb');
-  assert.match(await setUp(lab, '--qdevice h3.lab.test --watchdog'), /^Done/m);
-  for (const options of ['--qdevice h3.lab.test', '']) assert.match(await setUp(lab, options), IS_SET_UP);
+  assert.match(await setUp(lab, '--set corosync.qdevice=h3.lab.test --set fencing.watchdog=true'), /^Done/m);
+  for (const options of ['--set corosync.qdevice=h3.lab.test', ''])
+    assert.match(await setUp(lab, options), IS_SET_UP);
   const { stdout } = await lab.exec('h3', 'corosync-qnetd-tool -l -v');
   assert.equal(stdout.match(/TLS active:\s+Yes \(client certificate verified\)/g)?.length, 2, stdout);
 }

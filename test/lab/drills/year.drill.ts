@@ -10,7 +10,7 @@ import { bmcAddress, bmcPort } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { waitForOffline } from '../timeline.ts';
 import { closeAfterTests } from './own-lab.ts';
-import { waitUntilMoved } from './ready.ts';
+import { IS_SET_UP, waitUntilMoved } from './ready.ts';
 import { changeNodes, openLabWithoutPcs, run, stepsOn, waitForHealth } from './without-pcs.ts';
 
 const THREE = ['h1', 'h2', 'h3'];
@@ -95,11 +95,14 @@ step('gnt-ha switchover moves the master role to the new machine', async () => {
   await waitForHealth(lab, FOUR);
 });
 
-step('gnt-node remove takes the first master out of Pacemaker, and out of the file of setup', async () => {
-  await run(lab, 'h3', 'gnt-ha maintenance h1');
-  await changeNodes(lab, 'h3', 'gnt-node remove h1');
-  await run(lab, 'h1', '! pidof corosync pacemakerd');
-  await run(lab, 'h2', `! cibadmin --query --scope configuration | cat - ${SETUP_FILE} | grep -w h1`);
-  await run(lab, 'h3', 'gnt-ha setup --dry-run');
-  await waitForHealth(lab, ['h2', 'h3', 'h4']);
-});
+step(
+  'gnt-node remove takes the first master out of Pacemaker, and out of the configuration file',
+  async () => {
+    await run(lab, 'h3', 'gnt-ha maintenance h1');
+    await changeNodes(lab, 'h3', 'gnt-node remove h1');
+    await run(lab, 'h1', '! pidof corosync pacemakerd');
+    await run(lab, 'h2', `! cibadmin --query --scope configuration | cat - ${SETUP_FILE} | grep -w h1`);
+    assert.match(await run(lab, 'h3', 'gnt-ha setup --dry-run'), IS_SET_UP);
+    await waitForHealth(lab, ['h2', 'h3', 'h4']);
+  },
+);

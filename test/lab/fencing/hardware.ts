@@ -17,12 +17,19 @@ export async function addWatchdogs(lab: Lab): Promise<void> {
   if (!isVagrant) await runWithFile(lab, 'bash', 'add-watchdog.sh');
 }
 
+/** Each host hN then reports the BMC address 10.0.9.N, so setup refuses the addresses of `setupCommand`. */
+export async function addBmcInterfaces(lab: Lab): Promise<void> {
+  await runWithFile(lab, 'bash', 'add-bmc-interface.sh');
+}
+
 /** Returns the options of `gnt-ha setup` for two power strips. Each host has a cord in each. */
 export async function addPowerStrips(lab: Lab): Promise<string> {
   await runWithFile(lab, 'cd /usr/sbin && cat >fence_strip && chmod 755 fence_strip', 'fence_strip');
   await lab.exec('h1', 'echo strip-secret >/root/strip');
-  const plugs = lab.hosts.map((host) => `${host}=192.0.2.201/${host}.1+192.0.2.202/${host}.2`);
-  return `--second-fence strip --second-plugs ${plugs.join()} --second-password-file /root/strip`;
+  const plugs = lab.hosts.map((host) => `nodes.${host}=192.0.2.201/${host}.1+192.0.2.202/${host}.2`);
+  return ['agent=strip', 'password-file=/root/strip', ...plugs]
+    .map((pair) => `--set fencing.devices.1.${pair}`)
+    .join(' ');
 }
 
 /** Debian 12 has all fence agents in one package, Debian 13 has a package for each. */

@@ -61,7 +61,7 @@ test('setup ends with 0 only if its check has found at most warnings', () => {
   const codes = (['ok', 'warning', 'critical', 'unknown'] as const).map((status) =>
     exitCodeAfter({ status }),
   );
-  assert.deepEqual([...codes, exitCodeAfter(undefined)], [0, 0, 2, 3, 3]);
+  assert.deepEqual([...codes, exitCodeAfter(undefined)], [0, 0, 1, 1, 1]);
 });
 
 test('an option after a subcommand belongs to that subcommand', async () => {

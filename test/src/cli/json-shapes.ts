@@ -123,7 +123,7 @@ export const STATUS_SHAPE = v.strictObject({
   summary: v.string(),
   isActing: v.boolean(),
   problems: v.array(PROBLEM),
-  mode: v.nullable(v.picklist(['armed', 'observe-only', 'no-fencing'])),
+  mode: v.nullable(v.picklist(['armed', 'observe', 'no-fencing'])),
   quorum: v.nullable(v.boolean()),
   mayFail: v.nullable(v.number()),
   master: v.strictObject({

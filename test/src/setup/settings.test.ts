@@ -1,32 +1,48 @@
-// The file of setup: what options change in it, its mistakes, its secrets, and which node has the newest one.
+// The configuration file: what options change in it, its mistakes, its secrets, and which node has the newest one.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { describeSetup } from '../../../src/cli/setup-options.ts';
 import { BMC_PASSWORD_FILE, FENCE_OPTIONS_FILE, SETUP_FILE, SETUP_RECORD } from '../../../src/env/paths.ts';
-import { ENTRIES, ENTRY_NAMES, type EntrySpec } from '../../../src/setup/rules/entries.ts';
 import { listTargets } from '../../../src/setup/settings.ts';
 import { FIRST_LINE, Site } from './sites.ts';
 
 const BY_HAND = `# Managed by the team
-user: admin # ticket 7
-fence: ipmilan
-
-# rack 4
-bmc:
-  h1.lab.test: b1
-  h2: b2 # the old one
-  h3: b3
+fencing:
+  devices:
+    - user: admin # ticket 7
+      agent: ipmilan
+      nodes:
+        h1.lab.test: b1
+        h2: b2 # the old one
+        h3: b3
 `;
 
-describe('the file of setup', () => {
+describe('the configuration file', () => {
   it('has the options of the first run on all nodes, and a second run changes nothing', async (t) => {
     const site = new Site(t);
-    await site.setUp(`${FIRST_LINE} --fence-option cipher=3 --no-watchdog --notify mailto:ops@example.org`);
+    await site.setUp(
+      `${FIRST_LINE} --set fencing.devices.0.options.cipher=3 --set fencing.watchdog=false --notify mailto:ops@example.org`,
+    );
     assert.equal(
       site.read('h3', SETUP_FILE)?.replaceAll(/^#.*\n+/gm, ''),
-      'fence: ipmilan\nbmc:\n  h1: b1\n  h2: b2\n  h3: b3\nuser: admin\npassword-file: /root/bmc\n' +
-        'fence-option:\n  cipher: 3\nwatchdog: false\nnotify:\n  - mailto:ops@example.org\n',
+      `mode: armed
+fencing:
+  devices:
+    - agent: ipmilan
+      user: admin
+      password-file: /root/bmc
+      nodes:
+        h1: b1
+        h2: b2
+        h3: b3
+      options:
+        cipher: 3
+  watchdog: false
+notifications:
+  receivers:
+    - mailto:ops@example.org
+`,
     );
     for (const line of ['', FIRST_LINE, '--nodes-only']) assert.deepEqual((await site.setUp(line)).steps, []);
   });
@@ -34,16 +50,16 @@ describe('the file of setup', () => {
   it('keeps its comments, its order and all other entries when an option changes one', async (t) => {
     const site = new Site(t);
     site.write('h1', SETUP_FILE, BY_HAND);
-    await site.setUp('--user root --bmc h1=c1,h2=c2 --token 4000');
+    await site.setUp('--user root --bmc h1=c1,h2=c2 --set corosync.token=4000');
     const wanted = BY_HAND.replace('admin', 'root').replace('b1', 'c1').replace('b2', 'c2');
-    assert.equal(site.read('h2', SETUP_FILE), `${wanted}token: 4000\n`);
+    assert.equal(site.read('h2', SETUP_FILE), `${wanted}corosync:\n  token: 4000\n`);
   });
 
   it('loses an entry or a pair by an empty value', async (t) => {
     const site = new Site(t);
-    site.write('h1', SETUP_FILE, `${BY_HAND}fence-option: {cipher: 3}\n`);
-    const { entries } = await site.setUp("--user '' --bmc h3= --fence-option cipher=");
-    assert.deepEqual(entries, { fence: 'ipmilan', bmc: { 'h1.lab.test': 'b1', h2: 'b2' } });
+    site.write('h1', SETUP_FILE, `${BY_HAND}      options: {cipher: 3}\n`);
+    const { entries } = await site.setUp("--user '' --bmc h3= --set fencing.devices.0.options.cipher=");
+    assert.deepEqual(entries.devices, [{ agent: 'ipmilan', nodes: { 'h1.lab.test': 'b1', h2: 'b2' } }]);
     assert.match(site.read('h1', SETUP_FILE) ?? '', /^# Managed by the team\n/);
   });
 
@@ -51,59 +67,66 @@ describe('the file of setup', () => {
     const site = new Site(t);
     const { entries } = await site.setUp(FIRST_LINE);
     await site.setUp('--bmc h4=b4');
-    assert.deepEqual((await site.setUp('--bmc h4.lab.test=c4')).entries.bmc, { ...entries.bmc, h4: 'c4' });
+    assert.deepEqual((await site.setUp('--bmc h4.lab.test=c4')).entries.devices[0]?.nodes, {
+      ...entries.devices[0]?.nodes,
+      h4: 'c4',
+    });
     assert.deepEqual((await site.setUp('--bmc h4.lab.test=')).entries, entries);
   });
 
   it('keeps each byte that a tool has written, and only goes to nodes that have another one', async (t) => {
     const site = new Site(t);
-    const text = '---\nwatchdog:    False\nnotify: [ "mailto:root" ]';
+    const text = '---\nfencing:\n    watchdog:    false\nbalance: {enabled: True}';
     for (const host of ['h1', 'h2']) site.write(host, SETUP_FILE, text);
-    const { steps, entries } = await site.setUp('--no-watchdog');
-    assert.deepEqual(entries, { watchdog: false, notify: ['mailto:root'] });
+    const { steps, entries } = await site.setUp('--set fencing.watchdog=false');
+    assert.deepEqual(entries, { devices: [], 'fencing.watchdog': 'false', 'balance.enabled': 'true' });
     assert.deepEqual(steps[0], { text: `copy ${SETUP_FILE}`, nodes: ['h3.lab.test'], copy: SETUP_FILE });
     assert.equal(site.read('h3', SETUP_FILE), text);
   });
 
-  it('keeps the devices while fencing is off, and --fence alone ends that', async (t) => {
+  it('keeps the items of a list that is extended, also adopted ones', async (t) => {
     const site = new Site(t);
-    const { entries } = await site.setUp(FIRST_LINE);
-    assert.deepEqual((await site.setUp('--no-fencing')).entries, { ...entries, fencing: false });
-    assert.equal((await site.setUp('--user admin')).entries.fencing, false);
-    assert.deepEqual((await site.setUp('--fence ipmilan')).entries, entries);
+    site.tags = ['ocf:check:accept:dns'];
+    const line = '--set accept+=bmc-only --set accept+=single-link';
+    assert.deepEqual((await site.setUp(line)).entries.accept, ['dns', 'bmc-only', 'single-link']);
+    assert.deepEqual((await site.setUp(line)).steps, []);
   });
 
-  it('has an entry for each option that is not about the run itself', () => {
-    const names = new Set(describeSetup().options.map((option) => option.attributeName()));
-    assert.deepEqual([...names], ['dryRun', 'yes', ...ENTRY_NAMES, 'nodesOnly', 'undo', 'report']);
-    for (const { needs = [], endedBy = [] } of Object.values<EntrySpec>(ENTRIES))
-      for (const name of [needs, endedBy].flat()) assert.ok(name in ENTRIES, name);
+  it('gets a second device, and loses it as a whole', async (t) => {
+    const site = new Site(t);
+    const { entries } = await site.setUp(FIRST_LINE);
+    const added = await site.setUp(
+      '--set fencing.devices.1.agent=apc --set fencing.devices.1.nodes.h1=a/010',
+    );
+    assert.deepEqual(added.entries.devices[1], { agent: 'apc', nodes: { h1: 'a/010' } });
+    assert.deepEqual((await site.setUp('--set fencing.devices.1=')).entries, entries);
   });
 });
 
 describe('a mistake names its line:', () => {
   for (const [title, more, message] of [
-    ['a broken syntax', 'token: [4000\n', /line 1[01]: /],
-    ['an unknown key', 'tokn: 4000\n', /line 10: The key tokn is unknown/],
-    ['a key that comes twice', 'user: root\n', /line 10: .*unique/],
-    ['a key without a value', 'token:\n', /line 10: token needs one value/],
-    ['a number out of range', 'members: 2\n', /line 10: It must be a number from 3 to 32/],
-    ['a word in place of true', 'watchdog: perhaps\n', /line 10: watchdog must be true or false/],
-    ['an unknown repair', 'autorepair: all\n', /line 10: It must be one of /],
-    ['an address with a command', '  h4: b4;reboot\n', /line 10: It must be ADDRESS/],
-    ['one node under two names', '  h1: b4\n', /line 10: h1 and h1.lab.test are the same node/],
-    ['a login without a BMC', 'bmc-user:\n  h2: a\n  h4: b\n', /line 12: bmc has no address for h4/],
-    ['an entry that needs another one', 'second-user: a\n', /line 10: second-user needs a fence agent/],
-    ['an option that switches', 'fence-option:\n  cipher: 3\n  action: off\n', /line 12: .*could switch/],
-    ['a password', 'fence-option:\n  password: SECRET\n', /line 11: password may be a secret/],
-    [
-      'a webhook',
-      'notify:\n  - mailto:a\n  - https://a/SECRET\n',
-      /line 12: The URL of a webhook is a secret/,
-    ],
-    ['a value for Ansible alone', 'token: !vault SECRET\n', /line 10: /],
-    ['a relative path', 'password-file: bmc\n', /line 10: The path must begin with \//],
-    ['a file that was never read', 'password-file: /root/bnc\n', /line 10: \/root\/bnc cannot be read/],
+    ['a broken syntax', 'accept: [dns\n', /line 1[01]: /],
+    ['a misspelled key', 'corosync:\n  tokn: 4000\n', /line 11: corosync.tokn: .*mean corosync.token\?/],
+    ['a key outside its group', 'watchdog: true\n', /line 10: watchdog: .*mean fencing.watchdog\?/],
+    ['a key like no other', 'constructor: a\n', /line 10: constructor: unknown key \(see /],
+    ['a key with its group in one word', 'web.port: 0\n', /line 10: web.port: must be indented/],
+    ['a key that comes twice', '      user: root\n', /line 10: .*unique/],
+    ['a key without a value', 'mode:\n', /line 10: mode: must be observe or armed/],
+    ['a value in place of a group', 'repairs: false\n', /line 10: repairs: must contain lines/],
+    ['a number out of range', 'corosync: {members: 2}\n', /line 10: .* a number from 3 to 32/],
+    ['a word in place of true', '  watchdog: perhaps\n', /line 10: .* must be true or false/],
+    ['each of two mistakes', 'repairs: {policy: all}\nmode: on\n', /line 10: .*failover.*\n.*line 11: mode/],
+    ['an address with a command', '        h4: b4;reboot\n', /line 10: .* must be ADDRESS/],
+    ['one node under two names', '        h1: b4\n', /line 10: .* h1 and h1.lab.test are the same node/],
+    ['a login without a BMC', '      node-users: {h2: a, h4: b}\n', /line 10: .* h4 is not a node/],
+    ['a second device without a plug', '    - {agent: apc, nodes: {h1: a}}\n', /line 10: .*\/PLUG$/],
+    ['a third device', '    - agent: a\n    - agent: b\n', /line 3: .* at most 2 devices/],
+    ['an option that switches', '      options: {action: off}\n', /line 10: .*could switch/],
+    ['a password', '      options: {password: SECRET}\n', /line 10: .* password may be a secret/],
+    ['a webhook', 'notifications:\n  receivers:\n    - https://a/SECRET\n', /line 12: .*secret URL/],
+    ['a value for Ansible alone', 'mode: !vault SECRET\n', /line 10: /],
+    ['a relative path', '      password-file: bmc\n', /line 10: .* an absolute path/],
+    ['a file that was never read', '      password-file: /root/bnc\n', /line 10: .*bnc cannot be read/],
   ] as const)
     it(title, async (t) => {
       const site = new Site(t);
@@ -117,8 +140,9 @@ describe('a mistake names its line:', () => {
 
 describe('setup refuses an option that could have no effect:', () => {
   for (const [line, message] of [
-    ['--password-file /root/bmc', /^--password-file: password-file needs a fence agent/],
-    [`${FIRST_LINE} --no-fencing`, /^--no-fencing: It contradicts --fence/],
+    ['--password-file /root/bmc', /agent: is required. Add: --fence AGENT$/],
+    ['--set fencing.devices.1.agent=apc', /^fencing.devices.0/],
+    ['--set web.port=http', /^web.port: must be a number/],
   ] as const)
     it(line, async (t) => assert.match(await new Site(t).refusal(line), message));
 
@@ -129,13 +153,12 @@ describe('setup refuses an option that could have no effect:', () => {
       .parse(words, { from: 'user' });
 
   it('beside --undo', () => {
-    for (const { long = '', required } of describeSetup().options.slice(2, -3))
-      assert.throws(() => parse('--undo', long, ...(required ? [''] : [])), /cannot be used with/, long);
+    for (const option of ['--mode=armed', '--user=a', '--bmc=h1=a', '--set=web.port=0'])
+      assert.throws(() => parse('--undo', option), /cannot be used with/, option);
   });
 
-  it('an empty value beside a pair', () => {
-    assert.throws(() => parse('--bmc', '', '--bmc', 'h1=a'), /must be the only one/);
-    assert.throws(() => parse('--bmc', 'h1=a', '--bmc', ''), /must be the only one/);
+  it('an unknown key, also to remove it', () => {
+    assert.throws(() => parse('--set', 'web.prot='), /did you mean web.port/);
   });
 });
 
@@ -144,7 +167,9 @@ describe('a secret', () => {
     const site = new Site(t);
     site.write('h1', '/root/options', 'api_key=second-secret\n');
     const url = 'https://chat.example.org/third-secret';
-    const { copies } = await site.setUp(`${FIRST_LINE} --fence-options-file /root/options --notify ${url}`);
+    const { copies } = await site.setUp(
+      `${FIRST_LINE} --set fencing.devices.0.options-file=/root/options --notify ${url}`,
+    );
     for (const path of [SETUP_FILE, SETUP_RECORD])
       assert.doesNotMatch(site.read('h2', path) ?? '-secret', /-secret/);
     assert.deepEqual(
@@ -153,7 +178,7 @@ describe('a secret', () => {
     );
     site.master = 'h2';
     assert.deepEqual(listTargets(await site.setUp()), [url]);
-    await site.setUp('--no-notify');
+    await site.setUp('--notify=');
     assert.equal(site.read('h3', [...copies.keys()].at(-1) ?? ''), undefined);
   });
 
@@ -170,16 +195,23 @@ describe('a secret', () => {
     await site.setUp(FIRST_LINE);
     site.master = 'h2';
     assert.deepEqual((await site.setUp()).steps, []);
-    assert.match(await site.refusal('--password-file /root/bmc'), /^--password-file: \S+ cannot be read/);
+    assert.match(
+      await site.refusal('--password-file /root/bmc'),
+      /^fencing.devices.0.password-file: \S+ cannot be read/,
+    );
   });
 
   it('of one BMC goes with its entry, and one that a person has put there stays', async (t) => {
     const site = new Site(t);
     site.write('h1', '/root/own', 'own');
     site.write('h1', `${BMC_PASSWORD_FILE}.b3`, 'by hand');
-    await site.setUp(`${FIRST_LINE} --bmc-password-file h2=/root/own`);
+    await site.setUp(`${FIRST_LINE} --set fencing.devices.0.node-password-files.h2=/root/own`);
     assert.equal(site.read('h3', `${BMC_PASSWORD_FILE}.b2`), 'own\n');
-    assert.ok((await site.setUp('--bmc-password-file h2=')).changed.includes(`${BMC_PASSWORD_FILE}.b2`));
+    assert.ok(
+      (await site.setUp('--set fencing.devices.0.node-password-files.h2=')).changed.includes(
+        `${BMC_PASSWORD_FILE}.b2`,
+      ),
+    );
     assert.equal(site.read('h3', `${BMC_PASSWORD_FILE}.b2`), undefined);
     assert.equal(site.read('h3', `${BMC_PASSWORD_FILE}.b3`), 'by hand');
   });
@@ -198,7 +230,7 @@ describe('a master that was down during a setup', () => {
     const site = new Site(t);
     await missSetup(site);
     const { entries, outline } = await site.setUp();
-    assert.equal(entries.user, 'root');
+    assert.equal(entries.devices[0]?.user, 'root');
     assert.match(outline[0] ?? '', /^take the settings of h1/);
     assert.equal(site.read('h3', BMC_PASSWORD_FILE), 'new\n');
     assert.deepEqual((await site.setUp()).steps, []);
@@ -210,7 +242,7 @@ describe('a master that was down during a setup', () => {
     site.write('h3', SETUP_FILE, BY_HAND);
     assert.match(await site.refusal(), /^h3.lab.test has missed a setup, and its \S+ was edited/);
     site.write('h1', SETUP_FILE, BY_HAND);
-    assert.equal((await site.setUp()).entries.user, 'admin');
+    assert.equal((await site.setUp()).entries.devices[0]?.user, 'admin');
   });
 });
 
@@ -235,10 +267,12 @@ describe('a remote node', () => {
   async function setUpWithSecrets(site: Site): Promise<void> {
     site.write('h1', '/root/own', 'own');
     site.write('h1', '/root/options', 'token=x');
-    await site.setUp(`${FIRST_LINE} --bmc-password-file h2=/root/own --fence-options-file /root/options`);
+    await site.setUp(
+      `${FIRST_LINE} --set fencing.devices.0.node-password-files.h2=/root/own --set fencing.devices.0.options-file=/root/options`,
+    );
   }
 
-  it('gets the file of setup, but no secret of a fence device', async (t) => {
+  it('gets the configuration file, but no secret of a fence device', async (t) => {
     const site = new Site(t);
     site.remote = ['h3'];
     await setUpWithSecrets(site);
@@ -293,20 +327,23 @@ describe('the setup of a hook', () => {
 
   it('takes a removed node out of the file, but not one that is still to come', async (t) => {
     const site = new Site(t);
-    await site.setUp(`${FIRST_LINE} --bmc h4=b4 --bmc-user h3.lab.test=root`);
+    await site.setUp(`${FIRST_LINE} --bmc h4=b4 --set fencing.devices.0.node-users.h3.lab.test=root`);
     site.removed = ['h3'];
     assert.deepEqual((await site.setUp()).steps, [], 'a run by hand keeps the file of a tool');
     await site.setUp('--nodes-only');
     assert.doesNotMatch(site.read('h2', SETUP_FILE) ?? 'h3', /h3/);
     site.master = 'h2';
     const { entries, steps } = await site.setUp();
-    assert.deepEqual([entries.bmc, steps], [{ h1: 'b1', h2: 'b2', h4: 'b4' }, []]);
+    assert.deepEqual([entries.devices[0]?.nodes, steps], [{ h1: 'b1', h2: 'b2', h4: 'b4' }, []]);
   });
 
-  it('applies no edit that nobody has confirmed', async (t) => {
+  it('neither applies nor copies an edit that nobody has confirmed', async (t) => {
     const site = new Site(t);
     await site.setUp(FIRST_LINE);
-    site.write('h1', SETUP_FILE, BY_HAND);
-    assert.deepEqual((await site.setUp('--nodes-only')).entries, {});
+    for (const text of [BY_HAND, 'fencing: [']) {
+      site.write('h1', SETUP_FILE, text);
+      const { entries, steps } = await site.setUp('--nodes-only');
+      assert.deepEqual([entries, steps], [{ devices: [] }, []]);
+    }
   });
 });

@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { describeSetup, readGiven } from '../../../src/cli/setup-options.ts';
+import { describeSetup, readEdits } from '../../../src/cli/setup-options.ts';
 import type { Command, Env, Files, Outcome } from '../../../src/env/env.ts';
 import { realFiles } from '../../../src/env/real.ts';
 import { reportHost } from '../../../src/setup/observe.ts';
@@ -25,6 +25,7 @@ export class Site {
   removed: readonly string[] = [];
   /** Setup makes these nodes remote nodes. */
   remote: readonly string[] = [];
+  tags: readonly string[] = [];
   readonly #folder = mkdtempSync(join(tmpdir(), 'ganeti-ha-site-'));
 
   constructor(t: TestContext) {
@@ -80,14 +81,23 @@ export class Site {
         host,
         this.down.includes(host) ? undefined : { ...(await reportHost(this.#envOf(host), '1')), members },
       ]);
-    return { ...facts(Object.fromEntries(await Promise.all(reports))), self: `${this.master}.lab.test` };
+    return {
+      ...facts(Object.fromEntries(await Promise.all(reports))),
+      tags: this.tags,
+      self: `${this.master}.lab.test`,
+    };
   }
 
   async #load(line: string): ReturnType<typeof loadSettings> {
     const words = line === '' ? [] : line.split(' ').map((word) => (word === "''" ? '' : word));
     const command = describeSetup().exitOverride().parse(words, { from: 'user' });
     const env = this.#envOf(this.master);
-    return await loadSettings(env, await this.observe(), readGiven(env, command), line === '--nodes-only');
+    return await loadSettings(
+      env,
+      await this.observe(),
+      readEdits(env, command.opts()),
+      line === '--nodes-only',
+    );
   }
 
   async refusal(line = ''): Promise<string> {
@@ -101,7 +111,7 @@ export class Site {
     if (settings.kind === 'failed') assert.fail(settings.message);
     const observed = await this.observe();
     const remote = observed.nodes.filter(({ report }) => this.remote.includes(report?.hostname ?? ''));
-    const plan = planCopies(observed, settings, settings.entries.fence !== undefined, remote);
+    const plan = planCopies(observed, settings, settings.entries.devices.length > 0, remote);
     for (const step of plan.steps) this.#carryOut(step);
     return { ...settings, ...plan };
   }

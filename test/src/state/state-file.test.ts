@@ -54,7 +54,7 @@ const WRITERS: Readonly<Record<string, Writer>> = {
     write: (env, timeMs) => {
       readRecord(env);
       const copies = { [paths.SETUP_FILE]: { source: paths.SETUP_FILE, hash: 'a' } };
-      const record: SetupRecord = { cluster: 'gnt', timeMs, copies, optionNames: [] };
+      const record: SetupRecord = { cluster: 'gnt', timeMs, copies, optionNames: [], tags: [] };
       env.files.write(paths.SETUP_RECORD, JSON.stringify(record));
     },
   },

@@ -37,7 +37,7 @@ if [ -e /dev/kvm ] && [ "$(systemd-detect-virt)" != qemu ]; then
   /etc/lab/tiny-guest.sh
 fi
 
-# Debian enables sbd with its package. Only `gnt-ha setup --watchdog` shall do that.
+# Debian enables sbd with its package. Only `gnt-ha setup --set fencing.watchdog=true` shall do that.
 if command -v sbd >/dev/null; then systemctl disable --quiet sbd; fi
 systemctl reload ssh
 systemctl enable --quiet lab corosync pacemaker

@@ -867,6 +867,23 @@ describe('the check of a cluster', () => {
       if (!isOfMaster) assert.notEqual(protectionWith(changes), 'protected');
     });
 
+  it('warns of a tag that differs from the newest setup, and not from one that a node has kept', () => {
+    const answerWith = (newest: string[], older: string[]) => {
+      const readiness = answersOf((node) => ({
+        ...readinessOf(node),
+        ...(node === 'b' ? { setupMs: 2, setupTags: newest } : { setupMs: 1, setupTags: older }),
+      }));
+      return answerQuestions({ ...HEALTHY, ...master({ readiness }) }).results.find(
+        ({ id }) => id === 'tags',
+      );
+    };
+    const same = [...HEALTHY.snapshot.ssconf.clusterTags];
+    const other = [...same, 'ocf:balance:on'];
+    assert.equal(answerWith(same, other)?.status, 'ok');
+    assert.equal(answerWith(other, same)?.status, 'warning');
+    assert.match(answerWith(other, same)?.remedy ?? '', /--set balance.enabled=false\. To revert it/);
+  });
+
   it('tells the health that a setup is missing on a node that was offline', () => {
     const textWith = (...times: readonly (number | undefined)[]): string => {
       const readiness = answersOf((node) => ({ ...readinessOf(node), setupMs: times[NODES.indexOf(node)] }));

@@ -70,7 +70,7 @@ it('the mode follows from the tag, and otherwise from what Pacemaker says about 
     findMode({ ssconf: ARMED, cluster: clusterOf(STATES, given) }),
   );
   assert.deepEqual(modes, ['armed', 'no-fencing', 'armed']);
-  assert.equal(findMode({ ssconf: OBSERVING, cluster: clusterOf(STATES) }), 'observe-only');
+  assert.equal(findMode({ ssconf: OBSERVING, cluster: clusterOf(STATES) }), 'observe');
 });
 
 describe('the quorum', () => {

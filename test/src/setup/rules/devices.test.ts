@@ -12,23 +12,23 @@ import {
   listMissingOptions,
   planDevices,
 } from '../../../../src/setup/rules/devices.ts';
-import type { Entries, Pairs } from '../../../../src/setup/rules/entries.ts';
+import type { DeviceEntry, Pairs } from '../../../../src/setup/rules/entries.ts';
 import { facts, planned } from './hosts.ts';
 
 const TWO = facts({ h1: {}, h2: {} });
 
 const REDFISH = {
-  fence: 'redfish',
-  bmc: { h1: 'b1', h2: 'b2:8443' },
+  agent: 'redfish',
+  nodes: { h1: 'b1', h2: 'b2:8443' },
   user: 'admin',
-  passwordFile: '/root/bmc',
+  'password-file': '/root/bmc',
 };
 
-function told(entries: Entries, contents: Pairs = {}) {
+function told(device: DeviceEntry, contents: Pairs = {}) {
   const copies = Object.entries(contents).map(
     ([path, content]) => [path, { source: path, content, hash: '' }] as const,
   );
-  return { entries, copies: new Map(copies) };
+  return { entries: { devices: [device] }, copies: new Map(copies) };
 }
 
 function devicesOf(plan: ReturnType<typeof planDevices>): readonly FenceDevice[] {
@@ -37,7 +37,7 @@ function devicesOf(plan: ReturnType<typeof planDevices>): readonly FenceDevice[]
 
 it('a BMC with a login of its own gets that, and the others the common one', () => {
   const given = told(
-    { ...REDFISH, bmcUser: { 'h2.lab.test': 'root' } },
+    { ...REDFISH, 'node-users': { 'h2.lab.test': 'root' } },
     { [`${BMC_PASSWORD_FILE}.b2:8443`]: 'own' },
   );
   const devices = devicesOf(planDevices(given, TWO, undefined));
@@ -57,21 +57,21 @@ it('the program for the password takes an address, and no command', () => {
 });
 
 describe('an entry that would be ignored is refused:', () => {
-  for (const [title, entries, options, entry] of [
-    ['a second user', { ...REDFISH, fenceOption: { username: 'a' } }, '', 'fenceOption'],
-    ['a second address', { ...REDFISH, fenceOption: { ip: 'a' } }, '', 'fenceOption'],
+  for (const [title, entries, options, key] of [
+    ['a second user', { ...REDFISH, options: { username: 'a' } }, '', 'options.username'],
+    ['a second address', { ...REDFISH, options: { ip: 'a' } }, '', 'options.ip'],
     [
       'an option that is also in the file',
-      { ...REDFISH, fenceOption: { delay: '1' } },
+      { ...REDFISH, options: { delay: '1' } },
       'delay=2',
-      'fenceOption',
+      'options.delay',
     ],
-    ['a password among the options', REDFISH, 'password=a', 'fenceOptionsFile'],
-    ["a BMC for Ganeti's own program", { ...REDFISH, fence: 'ganeti-oob' }, '', 'bmc'],
+    ['a password among the options', REDFISH, 'password=a', 'options-file'],
+    ["a BMC for Ganeti's own program", { ...REDFISH, agent: 'ganeti-oob' }, '', 'nodes'],
   ] as const)
     it(title, () => {
       const plan = planDevices(told(entries, { [FENCE_OPTIONS_FILE]: options }), TWO, undefined);
-      assert.equal(plan.kind === 'failed' && plan.place?.entry, entry);
+      assert.equal(plan.kind === 'failed' && plan.key, `fencing.devices.0.${key}`);
     });
 });
 
@@ -93,7 +93,7 @@ it('a hook takes the device of a new node from the file, and changes no other', 
   const present = await parseXml(fencingConfiguration(devicesOf(planDevices(told(REDFISH), TWO, undefined))));
   const three = facts({ h1: {}, h2: {}, h3: {} });
   const described = devicesOf(
-    planDevices(told({ ...REDFISH, bmc: { ...REDFISH.bmc, h3: 'b3' } }), three, present),
+    planDevices(told({ ...REDFISH, nodes: { ...REDFISH.nodes, h3: 'b3' } }), three, present),
   );
   assert.deepEqual(devicesOf(deriveDevices(three, present, described)), described.slice(2));
   assert.equal(deriveDevices(three, present).kind, 'failed');
@@ -103,7 +103,7 @@ it('a hook gives a new machine under an old name the address from the file, but 
   const present = await parseXml(fencingConfiguration(devicesOf(planDevices(told(REDFISH), TWO, undefined))));
   const replaced = facts({ h1: { corosyncConf: planned(TWO).conf }, h2: {} });
   const described = devicesOf(
-    planDevices(told({ ...REDFISH, bmc: { h1: 'new1', h2: 'new2' } }), replaced, present),
+    planDevices(told({ ...REDFISH, nodes: { h1: 'new1', h2: 'new2' } }), replaced, present),
   );
   assert.deepEqual(
     devicesOf(deriveDevices(replaced, present, described)).map(({ options }) => options.ip),
@@ -114,14 +114,21 @@ it('a hook gives a new machine under an old name the address from the file, but 
 describe('a new node', () => {
   const first = devicesOf(planDevices(told(REDFISH), TWO, undefined));
   const xml = fencingConfiguration([...first, { node: 'h1', agent: 'fence_apc', cord: 1, options: {} }]);
-  const entries = { ...REDFISH, secondFence: 'apc', secondPlugs: { h1: 'a/1' } };
+  const entries = [REDFISH, { agent: 'apc', nodes: { h1: 'a/1' } }];
 
   it('is told each option that it lacks, for one command', async () => {
     const present = await parseXml(xml);
-    const options = ['--bmc h3.test=ADDRESS', '--second-plugs h3.test=ADDRESS/PLUG'];
+    const options = ['--bmc h3.test=ADDRESS', '--set fencing.devices.1.nodes.h3.test=ADDRESS/PLUG'];
     assert.deepEqual(listMissingOptions(entries, present, 'h3.test'), options);
-    const given = { ...entries, bmc: { h3: 'b3' }, secondPlugs: { 'h3.test': 'a/3' } };
+    const given = [{ nodes: { h3: 'b3' } }, { nodes: { 'h3.test': 'a/3' } }];
     assert.deepEqual(listMissingOptions(given, present, 'h3.test'), []);
+  });
+
+  it('needs no option if its BMC is accepted, and otherwise one with the address that it reports', async () => {
+    const present = await parseXml(xml);
+    const listFor = (isAccepted: boolean) =>
+      listMissingOptions([REDFISH], present, 'h3', { address: '10.0.9.3', isAccepted });
+    assert.deepEqual([listFor(true), listFor(false)], [[], ['--bmc h3=10.0.9.3']]);
   });
 
   it('needs no device while the devices rest', async () => {

@@ -1,56 +1,51 @@
-// What becomes of entries that the cluster fulfils already, that rest, or that differ from its tags.
+// What becomes of entries that the cluster fulfils already, or that have no effect yet.
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { dropFulfilled, listResting, planAutorepair } from '../../../../src/setup/rules/differences.ts';
-import { describeMembershipStep } from '../../../../src/setup/rules/plan.ts';
-import { facts, IDLE_SBD, planned } from './hosts.ts';
+import { chooseQdevice, chooseWatchdog, listPendingKeys } from '../../../../src/setup/rules/differences.ts';
+import { facts, IDLE_SBD, planned, SBD } from './hosts.ts';
 
 const FRESH = facts({ h1: {}, h2: {} });
-
-it('autorepair replaces another tag of the cluster, and the new one comes first', () => {
-  const [old, wanted] = ['ganeti:watcher:autorepair:migrate', 'ganeti:watcher:autorepair:failover'];
-  assert.deepEqual(planAutorepair([old], 'failover').map(describeMembershipStep), [
-    `gnt-cluster add-tags ${wanted}`,
-    `gnt-cluster remove-tags ${old}`,
-  ]);
-  assert.deepEqual(planAutorepair([wanted], 'failover'), []);
-  assert.deepEqual(planAutorepair([old], undefined), []);
-  assert.deepEqual(planAutorepair([old], false).map(describeMembershipStep), [
-    `gnt-cluster remove-tags ${old}`,
-  ]);
-});
 
 it('the host of a quorum device that is set up is asked again only for an option, or for another host', () => {
   const { conf } = planned({ ...FRESH, qdevice: { host: 'q', authorityHash: 'a' } });
   const qdevice = { isInstalled: true, isConnected: true, authorityHash: 'a', keyHash: 'k' };
   const running = facts({ h1: { corosyncConf: conf, qdevice }, h2: {} });
-  assert.equal(dropFulfilled({ qdevice: 'q' }, {}, running).qdevice, undefined);
-  assert.equal(dropFulfilled({ qdevice: 'q' }, { qdevice: 'q' }, running).qdevice, 'q');
-  assert.equal(dropFulfilled({ qdevice: 'r' }, {}, running).qdevice, 'r');
+  const choose = (host: string, given = {}) =>
+    chooseQdevice({ devices: [], 'corosync.qdevice': host }, given, running);
+  assert.equal(choose('q'), undefined);
+  assert.equal(choose('q', { 'corosync.qdevice': 'q' }), 'q');
+  assert.deepEqual([choose('r'), choose('none')], ['r', false]);
 });
 
 it('with watchdog: false in the file, sbd is kept off on a new node', () => {
   const member = { corosyncConf: planned(FRESH).conf };
   const grown = facts({ h1: member, h2: member, h3: { sbd: IDLE_SBD } });
-  const { watchdog } = dropFulfilled({ watchdog: false }, {}, grown);
+  const watchdog = chooseWatchdog({ devices: [], 'fencing.watchdog': 'false' }, true, grown);
   assert.match(planned({ ...grown, watchdog }).commands.join(), /-n h3.lab.test systemctl disable sbd/);
 });
 
-it('an entry that has no effect now gets a note', () => {
-  const notes = listResting({ fence: 'ipmilan', bmc: { h1: 'a', h22: 'b' } }, FRESH, false);
+it('observe mode switches a watchdog off, whatever the file says', () => {
+  const entries = { devices: [], 'fencing.watchdog': 'true' };
+  assert.equal(chooseWatchdog(entries, true, FRESH), true);
+  assert.equal(chooseWatchdog(entries, false, FRESH), undefined);
+  assert.equal(chooseWatchdog(entries, false, facts({ h1: {}, h2: { sbd: SBD } })), false);
+  assert.equal(chooseWatchdog(entries, false, facts({ h1: { watchdogSeconds: 30 } })), false);
+});
+
+it('the address of a node that is not in Ganeti gets a note', () => {
+  const notes = listPendingKeys({ devices: [{ nodes: { h1: 'a', h22: 'b' } }] }, FRESH);
   assert.deepEqual(
-    notes.map(({ place }) => place),
-    [
-      { entry: 'bmc', key: 'h22' },
-      { entry: 'fence', key: undefined },
-    ],
+    notes.map(({ key }) => key),
+    ['fencing.devices.0.nodes.h22'],
   );
 });
 
-it('a watchdog that rests gets a note, and so do remote nodes that --members cannot make members', () => {
-  assert.match(listResting({ watchdog: true }, FRESH, false)[0]?.message ?? '', /: --watchdog$/);
+it('remote nodes that corosync.members cannot make members get a note', () => {
   const master = { corosyncConf: planned(FRESH).conf, connections: [{ name: 'h3', isOwn: true }] };
-  const [note] = listResting({ members: '3' }, facts({ h1: master, h2: {}, h3: {} }), true);
-  assert.match(note?.message ?? '', /^The remote nodes stay/);
+  const [note] = listPendingKeys(
+    { devices: [], 'corosync.members': '3' },
+    facts({ h1: master, h2: {}, h3: {} }),
+  );
+  assert.match(note?.message ?? '', /^the remote nodes stay/);
 });

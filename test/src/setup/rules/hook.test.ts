@@ -75,8 +75,18 @@ for (const [title, missingOptions, answer, expected] of [
   ['is added if ssh fails', [], exited(255), ALLOWED],
   ['is not added without the package', [], exited(127), /First install the package ganeti-ha 1.2 there\. /],
   ['is not added with another version', [], exited(0, 'ganeti-ha 11.2\n'), /ganeti-ha 1.2 there/],
-  ['is not added without a fence device', BMC, SAME, /First give its fence device: gnt-ha setup --bmc h4=/],
-  ['is told all that it lacks at once', BMC, exited(127), /install the package.*, and give its fence device/],
+  [
+    'is not added without a fence device',
+    BMC,
+    SAME,
+    /First confirm the address of its fence device: gnt-ha setup --bmc h4=/,
+  ],
+  [
+    'is told all that it lacks at once',
+    BMC,
+    exited(127),
+    /install the package.*, and confirm the address of its fence device/,
+  ],
 ] as const)
   it(`a new node ${title}`, () =>
     assert.match(

@@ -65,6 +65,7 @@ export function facts(
     self: 'h1.lab.test',
     nodes,
     offline,
+    tags: [],
     hasSystemd: true,
     maxMembers: 16,
     ssh: { sshPorts: new Map(), primaryIps: new Map() },

@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import { type FenceDevice, findUnsafeDevice } from '../../../../src/fencing/rules.ts';
 import { parseXml, type XmlElement } from '../../../../src/pacemaker/tools.ts';
 import { fencingConfiguration } from '../../../../src/setup/cib.ts';
-import { planSecondDevices } from '../../../../src/setup/rules/devices.ts';
+import { planDevices } from '../../../../src/setup/rules/devices.ts';
 import { planLevels, planWaitRemoval } from '../../../../src/setup/rules/levels.ts';
 import { describeMembershipStep } from '../../../../src/setup/rules/plan.ts';
 import { facts } from './hosts.ts';
@@ -17,10 +17,10 @@ const BMCS: readonly FenceDevice[] = ['h1', 'h2'].map((node) => ({
   options: { ip: `${node}-bmc` },
 }));
 
-function planStrips(plugs: string, secondFence = 'apc') {
-  const secondPlugs = Object.fromEntries(plugs.split(',').map((pair) => pair.split('=')));
-  const entries = { secondFence, secondPlugs, secondPasswordFile: '/root/strip' };
-  return planSecondDevices({ entries, copies: new Map() }, TWO);
+function planStrips(plugs: string, agent = 'apc') {
+  const nodes = Object.fromEntries(plugs.split(',').map((pair) => pair.split('=')));
+  const entries = { devices: [{}, { agent, nodes, 'password-file': '/root/strip' }] };
+  return planDevices({ entries, copies: new Map() }, TWO, undefined, 1);
 }
 
 function strips(plugs: string): readonly FenceDevice[] {
@@ -41,7 +41,7 @@ const levelsIn = (xml = ''): readonly string[] =>
   );
 
 describe('the fencing levels', () => {
-  it('lose the second devices with --no-second-fence', async () => {
+  it('lose the second devices when the file lists only one', async () => {
     const level = '<fencing-level id="gnt-ha-level-h2-2" target="h2" index="2" devices="fence2-h2-1"/>';
     const present = await configured([...BMCS, ...STRIPS], level);
     const { removals } = planLevels({
@@ -57,7 +57,7 @@ describe('the fencing levels', () => {
     );
   });
 
-  it('stay when a cluster is armed again, and --no-second-fence works before that', async () => {
+  it('stay when a cluster is armed again, and the second device can be removed before that', async () => {
     const off = (devices: readonly FenceDevice[]) =>
       parseXml(fencingConfiguration(devices).replace('"true"', '"false"'));
     const given = { facts: TWO, waitSeconds: undefined };
@@ -169,7 +169,7 @@ describe('second devices are refused', () => {
   });
 
   it('if a node has no plug, or if they are BMCs', () => {
-    assert.match(JSON.stringify(planStrips('h1=a/1,h2=a')), /no ADDRESS\/PLUG for h2/);
+    assert.match(JSON.stringify(planStrips('h1=a/1')), /h2.lab.test=ADDRESS\/PLUG/);
     assert.match(JSON.stringify(planStrips('h1=a/1,h2=a/2', 'redfish')), /loses its power with the node/);
   });
 });

@@ -6,72 +6,56 @@ import type { NodeStateName } from '../../../../src/cluster/rules/node-state.ts'
 import { parseXml } from '../../../../src/pacemaker/tools.ts';
 import { fencingConfiguration, ROLE_CONFIGURATION, remoteConfiguration } from '../../../../src/setup/cib.ts';
 import {
-  applyMode,
   findArmingObstacle,
   findModeObstacle,
   planMode,
+  wantsArmed,
 } from '../../../../src/setup/rules/mode.ts';
 import { describeMembershipStep } from '../../../../src/setup/rules/plan.ts';
 import { clusterStateOf, joinAnswer, pacemakerNode } from '../../cluster/rules/small-snapshot.ts';
 import { FIRST_LINE, Site } from '../sites.ts';
-import { facts, SBD } from './hosts.ts';
+import { facts } from './hosts.ts';
 
-const ARMED = { ...facts({ h1: {}, h2: {}, h3: {} }), isObserving: false };
+const ARMED = facts({ h1: {}, h2: {}, h3: {} });
 
-const OBSERVING = { ...ARMED, isObserving: true };
+const OBSERVING = { ...ARMED, tags: ['ocf:observe-only'] };
 
-describe('observe-only in the file of setup', () => {
+describe('observe mode in the configuration file', () => {
   it('stays in later runs, and keeps the devices for the day on which --fence ends it', async (t) => {
     const site = new Site(t);
     const { entries } = await site.setUp(FIRST_LINE);
-    await site.setUp('--observe-only');
-    assert.deepEqual((await site.setUp('--user admin')).entries, { ...entries, observeOnly: true });
+    await site.setUp('--mode observe');
+    assert.deepEqual((await site.setUp('--user admin')).entries, { ...entries, mode: 'observe' });
     assert.deepEqual((await site.setUp('--fence ipmilan')).entries, entries);
   });
 
-  it('contradicts a fence agent on the same line, but its end does not', async (t) => {
-    const site = new Site(t);
-    assert.match(
-      await site.refusal(`--observe-only ${FIRST_LINE}`),
-      /^--observe-only: It contradicts --fence/,
-    );
-    assert.equal((await site.setUp(`--no-observe-only ${FIRST_LINE}`)).entries.observeOnly, undefined);
+  it('wins over a fence agent on the same line', async (t) => {
+    assert.equal((await new Site(t).setUp(`--mode observe ${FIRST_LINE}`)).entries.mode, 'observe');
   });
 
-  it('switches off the fencing, and a watchdog that runs, whatever the other entries say', () => {
-    const entries = { observeOnly: true, fence: 'ipmilan', watchdog: true };
-    assert.deepEqual(applyMode(entries, {}, ARMED), { ...entries, fencing: false, watchdog: undefined });
-    assert.equal(
-      applyMode(entries, {}, { ...ARMED, ...facts({ h1: {}, h2: { sbd: SBD } }) }).watchdog,
-      false,
-    );
-    assert.equal(
-      applyMode({}, {}, { ...OBSERVING, ...facts({ h1: { watchdogSeconds: 30 } }) }).watchdog,
-      false,
-    );
-  });
-
-  it('ends only by false or by an option, and not by a file that lacks it', () => {
-    const devices = { fence: 'ipmilan' };
-    assert.equal(applyMode(devices, {}, OBSERVING).observeOnly, true);
-    assert.deepEqual(applyMode(devices, {}, ARMED), devices);
-    assert.deepEqual(applyMode(devices, devices, OBSERVING), devices);
-    assert.equal(applyMode({ ...devices, observeOnly: false }, {}, OBSERVING).fencing, undefined);
+  it('is not ended by a file without the key', () => {
+    assert.deepEqual([wantsArmed({}, OBSERVING), wantsArmed({}, ARMED)], [false, true]);
+    assert.equal(wantsArmed({ mode: 'armed' }, OBSERVING), true);
   });
 });
 
 describe('the change of the mode', () => {
   it('sets the tag before anything else, and only once', () => {
-    const { first, last } = planMode(ARMED, { observeOnly: true });
+    const { first, last } = planMode(ARMED, { mode: 'observe' });
     assert.deepEqual(
       [first.map(describeMembershipStep), last],
       [['gnt-cluster add-tags ocf:observe-only'], []],
     );
-    assert.deepEqual(planMode(OBSERVING, { observeOnly: true }), { outline: [], first: [], last: [] });
+    assert.deepEqual(planMode(OBSERVING, { mode: 'observe' }), {
+      outline: [],
+      first: [],
+      disable: [],
+      last: [],
+    });
   });
 
   it('removes the tag only when the fencing is on, and then admits the other candidates', () => {
-    const { first, last } = planMode(OBSERVING, {});
+    const { first, last } = planMode(OBSERVING, { mode: 'armed' });
     assert.deepEqual(first, []);
     assert.deepEqual(last.map(describeMembershipStep), [
       'crm_attribute --name stonith-enabled --update true',
@@ -80,17 +64,19 @@ describe('the change of the mode', () => {
     ]);
   });
 
-  it('leaves the fencing off after --no-fencing', () => {
-    assert.doesNotMatch(
-      planMode(OBSERVING, { fencing: false }).last.map(describeMembershipStep).join(),
-      /stonith/,
+  it('corrects a fencing that was switched by hand against the mode of the file', async () => {
+    const xml = fencingConfiguration([{ node: 'h1', agent: 'fence_ipmilan', options: {} }]);
+    const { disable } = planMode(OBSERVING, { mode: 'observe' }, await parseXml(xml));
+    const { last } = planMode(ARMED, { mode: 'armed' }, await parseXml(xml.replace('"true"', '"false"')));
+    assert.deepEqual(
+      [...disable, ...last].map(({ text }) => text),
+      ['switch fencing off', 'switch fencing on'],
     );
   });
 });
 
-describe('observe-only in a Pacemaker cluster that exists', () => {
-  const find = async (xml: string, entries = {}): Promise<string> =>
-    findModeObstacle(entries, await parseXml(xml)) ?? '';
+describe('observe mode in a Pacemaker cluster that exists', () => {
+  const find = async (xml: string): Promise<string> => findModeObstacle(await parseXml(xml)) ?? '';
   const beside = (primitive: string): string =>
     ROLE_CONFIGURATION.replace('<resources>', `<resources><primitive class="ocf" ${primitive}/>`);
 
@@ -100,10 +86,13 @@ describe('observe-only in a Pacemaker cluster that exists', () => {
     for (const xml of [ROLE_CONFIGURATION, devices, remote]) assert.equal(await find(xml), '');
   });
 
-  it('takes the fencing from other resources only with --no-fencing', async () => {
+  it('does not take the fencing from other resources', async () => {
     const xml = beside('id="nfs" provider="heartbeat" type="nfsserver"');
     assert.match(await find(xml), /also for nfs/);
-    assert.equal(await find(xml, { fencing: false }), '');
+    assert.equal(
+      await find(xml.replace('"stonith-action" value="off"', '"stonith-enabled" value="false"')),
+      '',
+    );
   });
 
   it('refuses the promotable form', async () => {

@@ -298,7 +298,7 @@ describe('corosync.conf', () => {
     assert.deepEqual(up.corosyncConf.match(/token.*/g), ['token_coefficient: 125']);
   });
 
-  it('gets the token timeout of --token, and Corosync reads it at once', () => {
+  it('gets the token timeout of corosync.token, and Corosync reads it at once', () => {
     const { conf, commands } = planned({ ...running(byHand), tokenMs: 1_000 });
     assert.equal(conf, byHand.replace('9000', '1000'));
     assert.equal(commands.at(-1), 'corosync-cfgtool -R');
@@ -390,9 +390,12 @@ describe('corosync.conf', () => {
     assert.match(refusal({ ...running(fixed), tokenMs: 5_000 }), /has consensus: 4000/);
   });
 
-  it('of a cluster that a person has made is not changed by --token', () => {
+  it('of a cluster that a person has made is not changed by corosync.token', () => {
     const report = { corosyncConf: DEBIAN_DEFAULT, resources: 3, members: ['h1', 'h2'] };
-    assert.match(refusal({ ...facts({ h1: report, h2: report }), tokenMs: 5_000 }), /--token cannot be used/);
+    assert.match(
+      refusal({ ...facts({ h1: report, h2: report }), tokenMs: 5_000 }),
+      /not available, because gnt-ha setup did not create/,
+    );
   });
 });
 

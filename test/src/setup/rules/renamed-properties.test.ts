@@ -61,7 +61,7 @@ describe('setup', () => {
     ]);
   });
 
-  const arming = planMode({ ...NEW, isObserving: true }, {}).last;
+  const arming = planMode({ ...NEW, tags: ['ocf:observe-only'] }, { mode: 'armed' }).last;
 
   it('switches the fencing on under both names before it ends observe-only', () => {
     assert.deepEqual(addRenamedSteps(NEW, arming).slice(0, 3).map(describeMembershipStep), [

@@ -41,7 +41,7 @@ function waitSeconds(given: SetupFacts): number | undefined {
   return plan.kind === 'planned' ? plan.waitSeconds : assert.fail(plan.text);
 }
 
-describe('setup --watchdog', () => {
+describe('setup --set fencing.watchdog=true', () => {
   it('stops Pacemaker on all nodes before Corosync, in maintenance mode, so that no node is reset', () => {
     assertInOrder({ ...three(UP), watchdog: true }, [
       /maintenance-mode --update true/,
@@ -78,8 +78,8 @@ describe('setup --watchdog', () => {
   });
 
   it('refuses two nodes without a quorum device, also when the third one is removed', () => {
-    assert.match(refusal({ ...two(OF_TWO), watchdog: true }), /--qdevice HOST/);
-    assert.match(refusal(two(ARMED)), /--qdevice HOST/);
+    assert.match(refusal({ ...two(OF_TWO), watchdog: true }), /--set corosync.qdevice=HOST/);
+    assert.match(refusal(two(ARMED)), /--set corosync.qdevice=HOST/);
   });
 
   it('lets Pacemaker wait longer than sbd and Corosync need', () => {

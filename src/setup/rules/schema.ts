@@ -1,0 +1,149 @@
+// All keys of the configuration file: the settings that are stored as cluster tags, and those that only setup needs.
+// The validation, docs/settings.md, the example file and the JSON Schema are derived from these tables.
+
+import { SETTINGS, type SettingRule } from '../../cluster/rules/settings.ts';
+import { EXAMPLE_FILE } from '../../env/paths.ts';
+import { MIN_TOKEN_MS } from '../../pacemaker/detection.ts';
+import { DEFAULT_MEMBERS } from './remote.ts';
+
+/** With `mapOf`, the key holds pairs of such a name and a value. */
+export type KeyRule = SettingRule & { readonly mapOf?: 'NODE' | 'OPTION' };
+
+function text(pattern: RegExp, expected: string) {
+  return { type: 'text', pattern, expected } as const;
+}
+
+const ANY_TEXT = text(/^.+$/, 'one line of text');
+
+const PATH = text(/^\/.+$/, 'an absolute path');
+
+/** By key. A dot separates a group from its key. */
+export const KEYS = {
+  ...SETTINGS,
+  // A configuration tool whose file lacks this key must not arm a cluster that a person has disarmed.
+  mode: { ...SETTINGS.mode, unset: 'unchanged; armed in a new cluster' },
+  'fencing.watchdog': {
+    type: 'choice',
+    values: ['true', 'false'],
+    unset: 'unchanged; false in a new cluster',
+    description: 'A node without quorum resets itself. This fences it if there is no device, or all fail.',
+  },
+  'notifications.receivers': {
+    type: 'list',
+    pattern: /^(?:mailto:\w[\w.+-]*(?:@[\w.-]+)?|file:\/.+)$/,
+    expected: 'mailto:ADDRESS, or file:/PATH of a file with the secret URL of a webhook',
+    description: 'Who is notified of failures.',
+  },
+  'corosync.qdevice': {
+    // The name becomes a part of corosync.conf.
+    ...text(/^[A-Za-z0-9:][\w.:-]*$/, 'a host name, an address, or none'),
+    unset: 'unchanged; none in a new cluster',
+    description: 'A third machine with corosync-qnetd, which gives a cluster of two nodes a third vote.',
+  },
+  'corosync.members': {
+    type: 'number',
+    // Fewer than three members have no quorum after a failure. Pacemaker supports up to 32.
+    min: 3,
+    max: 32,
+    default: DEFAULT_MEMBERS,
+    description: 'How many nodes become full members. Further nodes become remote nodes.',
+  },
+  'corosync.token': {
+    type: 'number',
+    min: MIN_TOKEN_MS,
+    max: 30_000,
+    unset: 'unchanged; 3000 in a new cluster',
+    description: 'The token timeout in milliseconds. A value below 3000 requires two networks.',
+  },
+  'agents.non-candidate': {
+    type: 'choice',
+    values: ['stopped', 'error'],
+    unset: 'unchanged; stopped in a new cluster',
+    description: 'What the master agent reports on a node that is not a master candidate.',
+  },
+} as const satisfies Record<string, KeyRule>;
+
+/** The key of the list of fence devices. The second device is used if the first one fails. */
+export const DEVICES = 'fencing.devices';
+
+export const MAX_DEVICES = 2;
+
+/** The keys of each item of that list. */
+export const DEVICE_KEYS = {
+  agent: {
+    ...text(/^(?:\w+|ganeti-oob)$/, 'the name of a fence agent, such as ipmilan'),
+    unset: 'required',
+    description: "The fence agent. ganeti-oob uses Ganeti's out-of-band program.",
+  },
+  nodes: {
+    // An address becomes a part of a file name, and of a command.
+    ...text(/^[\w[][\w.:%[\]-]*(?:\/.+)?$/, 'ADDRESS[:PORT], followed by /PLUG in the second device'),
+    mapOf: 'NODE',
+    unset: 'setup proposes the BMC addresses that the nodes report',
+    description: 'The BMC of each node, or its plug in the second device. Join several plugs with +.',
+  },
+  network: {
+    ...text(/^\d{1,3}(?:\.\d{1,3}){3}\/(?:[89]|[12]\d|30)$/, 'an IPv4 network, such as 10.0.9.0/24'),
+    unset: 'you confirm each address',
+    description:
+      'Accept the BMC address that a new node reports if it is in this network. First device only.',
+  },
+  user: { ...ANY_TEXT, description: 'The user name for the device.' },
+  'password-file': { ...PATH, description: 'The file with the password. Setup copies it to each member.' },
+  'node-users': { ...ANY_TEXT, mapOf: 'NODE', description: 'User names that differ from `user`.' },
+  'node-password-files': {
+    ...PATH,
+    mapOf: 'NODE',
+    description: 'Password files that differ from `password-file`. First device only.',
+  },
+  options: { ...ANY_TEXT, mapOf: 'OPTION', description: 'Further options of the fence agent.' },
+  'options-file': { ...PATH, description: 'A file with lines NAME=VALUE, for options that are secret.' },
+} as const satisfies Record<string, KeyRule>;
+
+/** For example `fencing.devices.0.nodes.node1`. `name`: of one pair in a map. */
+export function deviceKey(index: number, key: keyof typeof DEVICE_KEYS, name?: string): string {
+  return [DEVICES, index, key, name ?? []].flat().join('.');
+}
+
+/** The rule of each full key. */
+export const KEY_RULES: ReadonlyMap<string, KeyRule> = new Map<string, KeyRule>([
+  ...Object.entries(KEYS),
+  ...Array.from({ length: MAX_DEVICES }).flatMap((_, index) =>
+    Object.entries(DEVICE_KEYS).map(([key, rule]) => [`${DEVICES}.${index}.${key}`, rule] as const),
+  ),
+]);
+
+/** Splits a full key at its dots. The name of a pair stays whole, because the name of a node may have dots. */
+export function splitKey(key: string): readonly string[] {
+  const [map] = [...KEY_RULES].find(([known, { mapOf }]) => mapOf && key.startsWith(`${known}.`)) ?? [];
+  return map === undefined ? key.split('.') : [...map.split('.'), key.slice(map.length + 1)];
+}
+
+/** Each key, and each group above it. */
+const KNOWN = [...KEY_RULES.keys()].flatMap((key) =>
+  key.split('.').map((_, index, words) => words.slice(0, index + 1).join('.')),
+);
+
+/** Undefined if the file may have this key. Otherwise suggests the key that was probably meant. */
+export function explainUnknownKey(key: string): string | undefined {
+  if (KNOWN.includes(key) || KEY_RULES.get(splitKey(key).slice(0, -1).join('.'))?.mapOf) return undefined;
+  // A correct name in the wrong group counts as one typing mistake.
+  const distanceTo = (known: string): number =>
+    Math.min(countEdits(key, known), 1 + countEdits(key.replace(/.*\./, ''), known.replace(/.*\./, '')));
+  const [nearest = ''] = KNOWN.toSorted((left, right) => distanceTo(left) - distanceTo(right));
+  return `unknown key (${distanceTo(nearest) <= 2 ? `did you mean ${nearest}?` : `see ${EXAMPLE_FILE}`})`;
+}
+
+/** The Levenshtein distance. */
+function countEdits(from: string, to: string): number {
+  let row = Array.from({ length: to.length + 1 }, (_, index) => index);
+  for (const letter of from) {
+    let left = Infinity;
+    row = row.map((above, index, previous) => {
+      const diagonal = (previous[index - 1] ?? Infinity) + Number(letter !== to[index - 1]);
+      left = Math.min(above + 1, left + 1, diagonal);
+      return left;
+    });
+  }
+  return row.at(-1) ?? 0;
+}

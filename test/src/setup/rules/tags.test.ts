@@ -1,0 +1,61 @@
+// How setup stores settings as cluster tags, adopts tags that were set by hand, and finds drift.
+
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { findDrift } from '../../../../src/cluster/rules/setting-tags.ts';
+import { describeMembershipStep } from '../../../../src/setup/rules/plan.ts';
+import { listWantedTags, planTags } from '../../../../src/setup/rules/tags.ts';
+import { Site } from '../sites.ts';
+
+const [MIGRATE, FAILOVER] = ['ganeti:watcher:autorepair:migrate', 'ganeti:watcher:autorepair:failover'];
+
+const WITHOUT_KEY = [
+  'ganeti:watcher:autorepair:suspend',
+  'ocf:node-offline:evidence:lost',
+  'htools:iextags:a',
+];
+
+it('a setting gets a tag only if it differs from its default', () => {
+  const values = {
+    'repairs.enabled': 'false',
+    'balance.enabled': 'false',
+    'nodes.cooldown': '600',
+    'web.port': '0',
+  };
+  assert.deepEqual(listWantedTags({ ...values, devices: [] }, []), ['ocf:repair:off', 'ocf:web:port:0']);
+});
+
+it('a new tag is added before the old one is removed', () => {
+  assert.deepEqual(planTags([FAILOVER], [MIGRATE]).map(describeMembershipStep), [
+    `gnt-cluster add-tags ${FAILOVER}`,
+    `gnt-cluster remove-tags ${MIGRATE}`,
+  ]);
+  assert.deepEqual(planTags([FAILOVER], [FAILOVER]), []);
+});
+
+it('tags that are no setting stay and are no drift, and the mode has steps of its own', () => {
+  assert.deepEqual(planTags([], [...WITHOUT_KEY, 'ocf:observe-only']), []);
+  assert.equal(findDrift([], WITHOUT_KEY), undefined);
+});
+
+it('the first setup adopts the tags of keys that it is not given, and a later one does not', async (t) => {
+  const site = new Site(t);
+  site.tags = [MIGRATE, 'ocf:balance:on', 'ocf:check:accept:dns', ...WITHOUT_KEY];
+  const { adopted, record } = await site.setUp('--autorepair failover');
+  assert.deepEqual(adopted, ['balance.enabled', 'accept']);
+  assert.deepEqual(record?.tags, [FAILOVER, 'ocf:balance:on', 'ocf:check:accept:dns']);
+  [site.tags, site.master] = [['ocf:repair:off'], 'h2'];
+  for (const line of ['--nodes-only', '']) assert.deepEqual((await site.setUp(line)).record, record);
+});
+
+it('a changed, an added and a removed tag are drift, and the advised command keeps them', async (t) => {
+  const site = new Site(t);
+  const { record } = await site.setUp('--autorepair failover --set web.port=0');
+  site.tags = [MIGRATE, 'ocf:balance:on'];
+  const { text, remedy } = findDrift(record?.tags ?? [], site.tags) ?? assert.fail();
+  assert.match(
+    text,
+    /policy is migrate instead of failover; .*true instead of false; web.port is unset instead of 0$/,
+  );
+  assert.deepEqual((await site.setUp(remedy.replace(/.*gnt-ha setup /, ''))).record?.tags, site.tags);
+});
