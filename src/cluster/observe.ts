@@ -64,7 +64,7 @@ async function recordAnswer(
   ring: number | undefined,
   request: ClusterRequest,
 ) {
-  const { nodes, fenceEvents, fenceHistoryKnown } = state;
+  const { nodes } = state;
   const areAllOnline = nodes.every(({ online, pending }) => online && !pending);
   const members = areAllOnline ? undefined : await corosyncMembers(env, CRM_MON_TIMEOUT_MS);
   const listed = nodes.map(({ name }) => name);
@@ -73,21 +73,11 @@ async function recordAnswer(
   const corosync = members?.kind === 'ok' ? toListed(members.value) : undefined;
   const notifiedFenced = toListed(request.notifiedFenced);
   const watchdogSeconds = readWatchdogSeconds(await readStoredConfiguration(env, '-watchdog-timeout"'));
-  const observeNow = (): Observations =>
-    addObservation(
-      storedObservations(env),
-      {
-        nodes,
-        fenceEvents,
-        fenceHistoryKnown,
-        ring,
-        corosyncMembers: corosync,
-        notifiedFenced,
-        watchdogSeconds,
-        ringAgeMs: watchdogSeconds === undefined ? undefined : readRingAgeMs(env),
-      },
-      env.clock.now(),
-    );
+  const facts = { ...state, ring, corosyncMembers: corosync, notifiedFenced, watchdogSeconds };
+  const observeNow = (): Observations => {
+    const ringAgeMs = watchdogSeconds === undefined ? undefined : readRingAgeMs(env);
+    return addObservation(storedObservations(env), { ...facts, ringAgeMs }, env.clock.now());
+  };
   const observations = request.remember ? await updateObservations(env, observeNow) : observeNow();
   return { corosyncMembers: corosync, observations, notifiedFenced };
 }

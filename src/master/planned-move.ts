@@ -2,7 +2,8 @@
 
 import { askMasterOf } from '../cluster/peers.ts';
 import { identifyMaster, identifyNode } from '../cluster/self.ts';
-import type { Failure } from '../env/attempt.ts';
+import type { Attempt } from '../env/attempt.ts';
+import { DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { inBrackets } from '../env/format.ts';
 import { SWITCHOVER_BEGUN } from '../env/paths.ts';
@@ -21,6 +22,7 @@ import { queryQuorum, ringIdentity } from '../pacemaker/membership.ts';
 import { appendEvents } from '../state/event-log.ts';
 import { noteProblem } from '../state/problems.ts';
 import { readRunState } from '../state/run-state.ts';
+import type { UndrainResult } from './queue-drain.ts';
 import {
   DRAIN_FLAG,
   drainQueue,
@@ -110,35 +112,26 @@ async function undrainCurrentMaster(context: ActionContext): Promise<void> {
     return;
   }
   forgetSwitchover(env);
-  if (done.kind === 'not-ours') return;
+  if (done.kind === 'nothing') return;
   const text = `${masterNode} had drained it for a switchover to this node, which failed`;
   env.log('info', `GNH115 the job queue is undrained: ${text}`);
   appendEvents(env, call.action, [{ event: 'queue-undrained', text }]);
 }
 
-type RemoteUndrainResult = { readonly kind: 'undrained' | 'not-ours' } | Failure;
-
-async function undrainRemotely(env: Env, { masterNode, primaryIps }: Ssconf): Promise<RemoteUndrainResult> {
+async function undrainRemotely(env: Env, { masterNode, primaryIps }: Ssconf): Promise<UndrainResult> {
   const address = primaryIps.get(masterNode);
   if (address === undefined) return { kind: 'failed', message: 'ssconf has no address of it' };
+  const noded = { env, address, timeoutMs: NODED_TIMEOUT_MS };
   const named = await askMasterOf(env, { primaryIps }, { node: masterNode, timeoutMs: NODED_TIMEOUT_MS });
-  if (named === undefined) return { kind: 'failed', message: 'its noded does not report the master' };
+  if (named === undefined) return failure('its noded does not report the master');
   // The role has moved again, and that failover has undrained the queue.
-  if (named !== masterNode) return { kind: 'not-ours' };
-  const size = await fileSizeOn({ env, address, timeoutMs: NODED_TIMEOUT_MS }, DRAIN_FLAG);
-  if (size === 'missing' || size === 0) return { kind: 'not-ours' };
+  if (named !== masterNode) return { kind: 'nothing' };
+  const size = await fileSizeOn(noded, DRAIN_FLAG);
+  if (size === 'missing' || size === 0) return { kind: 'nothing' };
   if (typeof size !== 'number') return size;
-  const undrained = await undrainQueueOn({ env, address, timeoutMs: NODED_TIMEOUT_MS });
+  const undrained = await undrainQueueOn(noded);
   return undrained.kind === 'done' ? { kind: 'undrained' } : undrained;
 }
-
-/** How the wait for running jobs ended. */
-type JobWaitResult =
-  | { readonly kind: 'none-running' }
-  | { readonly kind: 'still-running'; readonly jobs: readonly UnfinishedJob[] }
-  /** Without quorum the master daemons must stop now, even if jobs still run. */
-  | { readonly kind: 'quorum-lost' }
-  | { readonly kind: 'unknown'; readonly message: string };
 
 const POLL_MS = 500;
 
@@ -153,32 +146,38 @@ const MAX_JOB_START_MS = 3_000;
  * Waits until no job runs any more. A job that waits for locks counts as running. Queued jobs are not waited for,
  * unless luxid is about to start them. Every candidate has a copy of them, and luxid on the next master runs them.
  */
-async function awaitRunningJobs(context: ActionContext, deadline: Deadline): Promise<JobWaitResult> {
-  const { env } = context;
+async function awaitRunningJobs(env: Env, deadline: Deadline): Promise<Attempt | 'quorum-lost'> {
   const ring = ringIdentity(env);
   let idleSinceMs: number | undefined;
   for (;;) {
     const jobs = await withLuxi(env, LUXI_TIMEOUT_MS, (call) => queryUnfinishedJobs(call, []));
-    if (jobs.kind === 'failed') return { kind: 'unknown', message: jobs.message };
+    if (jobs.kind === 'failed') return jobs;
     // A dead wconfd may be the reason for this demote.
     const wconfd = await probeWconfd(env, LUXI_TIMEOUT_MS);
-    if (wconfd.kind === 'dead')
-      return { kind: 'unknown', message: `${wconfd.message}; no job ends without wconfd` };
+    if (wconfd.kind === 'dead') return failure(`${wconfd.message}; no job ends without wconfd`);
     const begun = jobs.value.filter(({ status }) => status !== 'queued');
     const nowMs = env.clock.monotonic();
     idleSinceMs = begun.length > 0 ? undefined : (idleSinceMs ?? nowMs);
     const isSettled =
       jobs.value.length === 0 || (idleSinceMs !== undefined && nowMs - idleSinceMs >= MAX_JOB_START_MS);
-    if (isSettled) return { kind: 'none-running' };
-    if (deadline.left() <= 0)
-      return begun.length === 0 ? { kind: 'none-running' } : { kind: 'still-running', jobs: begun };
+    if (isSettled || deadline.left() <= 0) {
+      if (begun.length > 0) reportRunningJobs(env, begun);
+      return DONE;
+    }
     // A loss of quorum changes the Corosync ring. While the ring is unchanged, start no process to check quorum.
     if (ringIdentity(env) !== ring) {
       const quorum = await queryQuorum(env, QUORUM_TIMEOUT_MS);
-      if (quorum.kind !== 'ok' || !quorum.quorum) return { kind: 'quorum-lost' };
+      if (quorum.kind !== 'ok' || !quorum.quorum) return 'quorum-lost';
     }
     await env.clock.sleep(deadline.cap(POLL_MS));
   }
+}
+
+function reportRunningJobs(env: Env, running: readonly UnfinishedJob[]): void {
+  const jobs = running.map(({ id, summary }) => `${id} ${inBrackets(summary.join(', '))}`).join(', ');
+  const text = `jobs still running at the deadline of the switchover: ${jobs}; they fail when they next need the daemons of this node`;
+  noteProblem(env, { code: 'GNH355', text });
+  appendEvents(env, 'demote', [{ event: 'problem', code: 'GNH355', text }]);
 }
 
 const SWITCHOVER_CRM_MON_TIMEOUT_MS = 5_000;
@@ -200,42 +199,16 @@ export async function drainAndAwaitJobs(context: ActionContext, deadline: Deadli
   // If quorum is lost or unknown, the master daemons must stop at once, without waiting for jobs.
   if (cluster.kind === 'unavailable' || !cluster.state.quorum) return;
   const drained = await drainQueue(context, isLeaving(context, cluster.state));
-  await publishAdminDrain(context, drained.kind === 'administrators', cluster.state, nodeOf(context));
-  if (drained.kind === 'not-drained') {
-    noteProblem(env, {
-      code: 'GNH355',
-      text: `the job queue was not drained for the switchover: ${drained.message}`,
-    });
-    return;
-  }
+  await publishAdminDrain(context, drained.kind === 'administrators', cluster.state);
+  const report = (text: string): void => noteProblem(env, { code: 'GNH355', text });
+  if (drained.kind === 'failed')
+    return report(`the job queue was not drained for the switchover: ${drained.message}`);
   const beganMs = env.clock.monotonic();
-  const awaited = await awaitRunningJobs(context, deadline);
-  logJobWait(context, awaited);
+  const awaited = await awaitRunningJobs(env, deadline);
+  if (awaited === 'quorum-lost') return;
+  if (awaited.kind === 'failed') report(`could not wait for running jobs: ${awaited.message}`);
   const wasLongWait = env.clock.monotonic() - beganMs >= LONG_WAIT_MS;
-  if (wasLongWait && drained.kind === 'ours' && awaited.kind !== 'quorum-lost')
-    await renewDrainRecord(context);
-}
-
-function logJobWait({ env }: ActionContext, awaited: JobWaitResult): void {
-  switch (awaited.kind) {
-    case 'none-running':
-    case 'quorum-lost':
-      return;
-    case 'unknown':
-      noteProblem(env, { code: 'GNH355', text: `could not wait for running jobs: ${awaited.message}` });
-      return;
-    case 'still-running': {
-      const jobs = awaited.jobs
-        .map(({ id, summary }) => `${id} ${inBrackets(summary.join(', '))}`)
-        .join(', ');
-      const text = `jobs still running at the deadline of the switchover: ${jobs}; they fail when they next need the daemons of this node`;
-      noteProblem(env, { code: 'GNH355', text });
-      appendEvents(env, 'demote', [{ event: 'problem', code: 'GNH355', text }]);
-      return;
-    }
-    default:
-      awaited satisfies never;
-  }
+  if (wasLongWait && drained.kind === 'ours') await renewDrainRecord(context);
 }
 
 /**

@@ -96,21 +96,13 @@ export async function cancelJobsOfOldMaster(
 type JobEnd = { readonly outcome: 'success' | 'failed' | 'gone'; readonly text: string };
 
 function readJobEnd(job: PendingJob, outcome: EndedOutcome): JobEnd {
-  switch (outcome.kind) {
-    case 'gone':
-      return { outcome: 'gone', text: 'the job is no longer known to Ganeti' };
-    case 'failed':
-      return { outcome: 'failed', text: outcome.error };
-    case 'success': {
-      if (job.what !== 'poweroff') return { outcome: 'success', text: '' };
-      // The job of OP_OOB_COMMAND succeeds even if its result for the node is "no data" or "unavailable".
-      const bad = outcome.results
-        .flatMap((result) => oobResults(result) ?? [])
-        .filter(({ status }) => status !== 'ok');
-      if (bad.length === 0) return { outcome: 'success', text: '' };
-      return { outcome: 'failed', text: bad.map(({ node, status }) => `${node}: ${status}`).join(', ') };
-    }
-  }
+  if (outcome.kind === 'gone') return { outcome: 'gone', text: 'the job is no longer known to Ganeti' };
+  if (outcome.kind === 'failed') return { outcome: 'failed', text: outcome.error };
+  // The job of OP_OOB_COMMAND succeeds even if its result for the node is "no data" or "unavailable".
+  const results =
+    job.what === 'poweroff' ? outcome.results.flatMap((result) => oobResults(result) ?? []) : [];
+  const bad = results.flatMap(({ node, status }) => (status === 'ok' ? [] : `${node}: ${status}`));
+  return { outcome: bad.length === 0 ? 'success' : 'failed', text: bad.join(', ') };
 }
 
 /**
@@ -150,24 +142,15 @@ export function describeFailedJob(
   againMs?: number,
 ): Problem {
   const when = againMs === undefined ? '' : ` at ${timeOfDay(againMs)}`;
-  const failed = (code: Problem['code'], purpose: string, rest: string): Problem => ({
-    code,
-    text: `Job ${job} ${purpose} failed (${text})${rest}`,
-    node,
-    job,
-  });
-  switch (what) {
-    case 'offline':
-      return failed('GNH307', `to mark ${node} offline`, `; it is tried again${when}.`);
-    case 'poweroff':
-      return failed('GNH308', `(${what} of ${node})`, `; marking it offline does not depend on this job.`);
-    case 'redist':
-      return failed('GNH314', `to refresh ssconf on ${node}`, '.');
-    case 'master-ip':
-      return failed('GNH114', 'to activate the master IP', `; it is tried again.`);
-    case 'readmit':
-      return failed('GNH334', `to set ${node} online`, `; it is not tried again.`);
-  }
+  const byPurpose = {
+    offline: ['GNH307', `to mark ${node} offline`, `; it is tried again${when}`],
+    poweroff: ['GNH308', `(${what} of ${node})`, '; marking it offline does not depend on this job'],
+    redist: ['GNH314', `to refresh ssconf on ${node}`, ''],
+    'master-ip': ['GNH114', 'to activate the master IP', '; it is tried again'],
+    readmit: ['GNH334', `to set ${node} online`, '; it is not tried again'],
+  } as const;
+  const [code, purpose, consequence] = byPurpose[what];
+  return { code, node, job, text: `Job ${job} ${purpose} failed (${text})${consequence}.` };
 }
 
 /**
@@ -191,14 +174,7 @@ export async function findUnacknowledgedJobs(
   for (const { node, at, text: because, evidence } of open) {
     const ownJobs = jobs.filter((job) => job.node === node && job.receivedMs >= at);
     for (const { id, autoPromote } of ownJobs)
-      eventLog.add({
-        event: 'offline-submitted',
-        node,
-        job: id,
-        because,
-        autoPromote,
-        ...(evidence === undefined ? {} : { evidence }),
-      });
+      eventLog.add({ event: 'offline-submitted', node, job: id, because, autoPromote, evidence });
   }
 }
 

@@ -103,15 +103,9 @@ function answerNotStarted({ env }: ActionContext): ActionResult {
 /** Problems with this node's copy of ssconf. Reads only one file, because every monitor calls it. */
 function findSsconfProblems({ env }: ActionContext): readonly Problem[] {
   const master = readMasterNode(env.files);
-  switch (master.kind) {
-    case 'ok':
-      return [];
-    case 'missing':
-      return [describeNoCluster('this node makes no decisions')];
-    case 'unreadable':
-    case 'garbage':
-      return [describeBadSsconf(master.message, 'this node makes no decisions')];
-  }
+  if (master.kind === 'ok') return [];
+  const result = 'this node makes no decisions';
+  return [master.kind === 'missing' ? describeNoCluster(result) : describeBadSsconf(master.message, result)];
 }
 
 /** Pacemaker keeps one line: the first problem, with the codes of the others. */

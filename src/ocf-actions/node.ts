@@ -121,12 +121,7 @@ export async function notify(context: ActionContext): Promise<ActionResult> {
 export async function validateAll({ env, call }: ActionContext): Promise<ActionResult> {
   if (call.checkLevel < 10) return SUCCESS;
   const presence = ganetiPresence(env);
-  switch (presence) {
-    case 'cluster':
-      return SUCCESS;
-    case 'no-cluster':
-      return { code: ExitCode.args, reason: describeNoCluster('the role cannot run here') };
-    case 'not-installed':
-      return notInstalled('the role cannot run here');
-  }
+  if (presence === 'cluster') return SUCCESS;
+  if (presence === 'not-installed') return notInstalled('the role cannot run here');
+  return { code: ExitCode.args, reason: describeNoCluster('the role cannot run here') };
 }

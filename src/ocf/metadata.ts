@@ -23,7 +23,6 @@ export interface ParameterDescription {
    */
   readonly longdesc: readonly string[];
   readonly type: 'string' | 'boolean' | 'integer';
-  /** Undefined if the default comes from a cluster tag. */
   readonly default?: string;
 }
 

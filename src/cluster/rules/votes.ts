@@ -11,11 +11,11 @@ export interface PeerAnswer {
   readonly report: CandidateReport;
 }
 
-/** A question to several nodes. Without `timeoutMs`, ConfD has 1 s and noded has 4 s. */
-export type PeerQuestion = {
-  readonly nodes: readonly string[];
-  readonly timeoutMs?: number;
-} /** `confd`: the master and the serial in their configuration. `noded`: the master in their ssconf. */ & (
+/**
+ * A question to several nodes: noded names the master in their ssconf, ConfD the master and the serial in their
+ * configuration. Without `timeoutMs`, ConfD has 1 s and noded has 4 s.
+ */
+export type PeerQuestion = { readonly nodes: readonly string[]; readonly timeoutMs?: number } & (
   | { readonly ask: 'noded' }
   /** `explainsSilence`: see `addClocks`. */
   | { readonly ask: 'confd'; readonly explainsSilence?: true }
@@ -88,15 +88,14 @@ interface MasterVotes {
 export type PeerAgreement = MasterVotes &
   (
     | { readonly kind: 'confirmed' | 'undecided' }
-    | {
-        readonly kind: 'contradicted';
-        readonly why: 'majority' | 'newer-configuration';
-        /** The candidates that led to this result. */
-        readonly by: readonly string[];
-        /** The master in the newest configuration that contradicts. */
-        readonly master: string;
-      }
+    | (Contradiction & { readonly kind: 'contradicted'; readonly why: 'majority' | 'newer-configuration' })
   );
+
+/** The nodes that name another master, and the master in the newest of their configurations. */
+export interface Contradiction {
+  readonly by: readonly string[];
+  readonly master: string;
+}
 
 interface MasterReport {
   readonly peer: string;
@@ -227,13 +226,7 @@ export function candidatesOf(answers: readonly MasterReport[]): readonly string[
 }
 
 /** For example: "h1, h2 name h3". */
-export function masterReportText({
-  by,
-  master,
-}: {
-  readonly by: readonly string[];
-  readonly master: string;
-}): string {
+export function masterReportText({ by, master }: Contradiction): string {
   return `${by.join(', ')} ${by.length === 1 ? 'names' : 'name'} ${master}`;
 }
 

@@ -2,7 +2,7 @@
 
 import type { MissingParts } from '../../cluster/own-daemons.ts';
 import type { ClusterSnapshot } from '../../cluster/rules/snapshot.ts';
-import type { PeerQuestion, Poll } from '../../cluster/rules/votes.ts';
+import type { Contradiction, PeerQuestion, Poll } from '../../cluster/rules/votes.ts';
 import type { MasterDaemon } from '../../ganeti/daemons.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { QuorumAnswer } from '../../pacemaker/membership.ts';
@@ -82,24 +82,12 @@ export type RoleSnapshot = LocalFacts & Partial<AskedFacts>;
 
 /** A decision needs this fact first. */
 export type Missing =
-  | {
-      readonly missing:
-        | 'identity'
-        | 'owner'
-        | 'luxid'
-        | 'luxidAgeMs'
-        | 'knownOffline'
-        | 'invalidPidFiles'
-        | 'isConfigured'
-        | 'addresses';
-    }
+  | { readonly missing: Exclude<keyof AskedFacts, 'quorum' | 'cluster' | 'parts' | PollName> }
   | { readonly missing: 'quorum'; readonly timeoutMs: number }
   | { readonly missing: 'cluster' | 'parts'; readonly ssconf: Ssconf }
-  | {
-      readonly missing: 'candidates' | 'recentCandidates' | 'allNodes' | 'objectors';
-      readonly ssconf: Ssconf;
-      readonly questions: readonly PeerQuestion[];
-    };
+  | { readonly missing: PollName; readonly ssconf: Ssconf; readonly questions: readonly PeerQuestion[] };
+
+type PollName = 'candidates' | 'recentCandidates' | 'allNodes' | 'objectors';
 
 export function isMissing(decision: unknown): decision is Missing {
   return typeof decision === 'object' && decision !== null && 'missing' in decision;
@@ -114,10 +102,8 @@ export type MasterStatus =
   | { readonly kind: 'doubtful'; readonly message: string };
 
 /** Other nodes name another master. */
-export interface StaleMaster {
+export interface StaleMaster extends Contradiction {
   readonly kind: 'stale';
-  readonly by: readonly string[];
-  readonly master: string;
   /** True if luxid works on this node. It has won Ganeti's vote, so there is a split brain. */
   readonly luxidWorks: boolean;
   /** Only the other master itself contradicts this node. */

@@ -1,5 +1,6 @@
 // Whether this node is really the master, by ssconf, luxid and the answers of other nodes.
 
+import type { Contradiction } from '../../cluster/rules/votes.ts';
 import {
   candidatesOf,
   checkPeerAgreement,
@@ -207,7 +208,7 @@ function findOtherMajority(
   { unresponsive, confirming, contradicting }: PeerAgreement,
   allNodes: Poll,
   masterNode: string,
-): { readonly by: readonly string[]; readonly master: string } | undefined {
+): Contradiction | undefined {
   const against = unresponsive.flatMap((node) => {
     const master = masterByNoded(allNodes, node);
     return master === undefined || master === masterNode ? [] : [{ node, master }];

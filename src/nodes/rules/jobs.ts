@@ -2,7 +2,7 @@
 
 import type { GanetiFacts, Snapshot } from '../../cluster/rules/snapshot.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
-import type { JobPurpose, LogEntry } from '../../state/event-log.ts';
+import type { Evidence, JobPurpose, LogEntry } from '../../state/event-log.ts';
 import type { OfflineEvent } from './limits.ts';
 
 /** A job of ganeti-ha that has not ended according to the event log. */
@@ -14,36 +14,18 @@ export interface PendingJob {
   readonly sinceMs: number;
 }
 
-const PURPOSES = {
-  'offline-submitted': 'offline',
-  'master-ip-submitted': 'master-ip',
-  'readmit-submitted': 'readmit',
-} as const;
-
 /** Returns the jobs that were submitted and have not ended according to the event log, oldest first. */
 export function pendingJobs(entries: readonly LogEntry[]): readonly PendingJob[] {
   const pending = new Map<number, PendingJob>();
   const add = ({ job, at }: { readonly job: number; readonly at: number }, what: JobPurpose, node: string) =>
     pending.set(job, { job, what, node, sinceMs: at });
   for (const entry of entries) {
-    switch (entry.event) {
-      case 'power-submitted':
-        add(entry, entry.power, entry.node);
-        break;
-      case 'redist-submitted':
-        add(entry, 'redist', entry.nodes.join(','));
-        break;
-      case 'offline-submitted':
-      case 'master-ip-submitted':
-      case 'readmit-submitted':
-        add(entry, PURPOSES[entry.event], entry.node);
-        break;
-      case 'job-ended':
-        pending.delete(entry.job);
-        break;
-      default:
-        break;
-    }
+    if (entry.event === 'offline-submitted') add(entry, 'offline', entry.node);
+    if (entry.event === 'power-submitted') add(entry, entry.power, entry.node);
+    if (entry.event === 'redist-submitted') add(entry, 'redist', entry.nodes.join(','));
+    if (entry.event === 'master-ip-submitted') add(entry, 'master-ip', entry.node);
+    if (entry.event === 'readmit-submitted') add(entry, 'readmit', entry.node);
+    if (entry.event === 'job-ended') pending.delete(entry.job);
   }
   return [...pending.values()];
 }
@@ -167,7 +149,7 @@ export function overdueJobs(
  */
 const SEARCH_WINDOW_MS = 10 * 60 * 1000;
 
-type DecidedEntry = Extract<LogEntry, { event: 'decided' }>;
+type DecidedEntry = Extract<LogEntry, { event: 'decided' }> & { readonly evidence: readonly Evidence[] };
 
 /**
  * Returns decisions to mark a node offline that have no job in the event log. Either the agent was killed before it
@@ -188,7 +170,7 @@ export function findDecisionsWithoutJob(
       last.set(entry.node, entry);
   return [...last.values()].flatMap((entry) => {
     if (entry.event !== 'decided' || entry.evidence === undefined) return [];
-    return Math.abs(nowMs - entry.at) < SEARCH_WINDOW_MS ? [entry] : [];
+    return Math.abs(nowMs - entry.at) < SEARCH_WINDOW_MS ? [{ ...entry, evidence: entry.evidence }] : [];
   });
 }
 

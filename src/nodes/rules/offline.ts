@@ -39,51 +39,50 @@ type Wanted = Extract<OfflineDecision, { kind: 'offline' }>;
 function selectWithinLimits(wanted: readonly Wanted[], input: OfflineInput): readonly OfflineDecision[] {
   const exempt = nodesWithLiftedLimit(input.overrides, input.nowMs);
   const rank = ({ node }: Wanted): number => (exempt.has(node) ? 0 : input.retries.includes(node) ? 1 : 2);
-  const taken = takenSlots(input);
-  const slots = slotsOf(input);
   const unfinished = [...input.beingMarked];
   return wanted
     .toSorted((first, second) => rank(first) - rank(second))
     .map((request, index) => {
-      const decision =
-        rank(request) === 0
-          ? { ...request, text: `${request.text}; an administrator overrode the offline limit for it` }
-          : taken.length + index >= slots
-            ? overLimit(request, slots, taken)
-            : (blockedByCooldown(request, rank(request) === 1, input) ??
-              blockedByCandidates(request, unfinished, input) ??
-              request);
-      if (decision.kind === 'offline') unfinished.push(request.node);
-      return decision;
+      const { node, text } = request;
+      const isExempt = rank(request) === 0;
+      const block =
+        findLimitBlock(index, input) ??
+        findCooldownBlock(node, input) ??
+        findCandidateBlock(node, unfinished, input);
+      if (block !== undefined && !isExempt) return blocked(node, block.rule, `${text}; but ${block.why}`);
+      unfinished.push(node);
+      return isExempt
+        ? { ...request, text: `${text}; an administrator overrode the offline limit for it` }
+        : request;
     });
 }
 
-function overLimit(request: Wanted, slots: number, taken: readonly string[]): OfflineDecision {
+type SlotBlock = { readonly rule: OfflineBlocker; readonly why: string } | undefined;
+
+/** `ahead`: how many nodes get a slot before this one. */
+function findLimitBlock(ahead: number, input: OfflineInput): SlotBlock {
+  const [taken, slots] = [takenSlots(input), slotsOf(input)];
+  if (taken.length + ahead < slots) return undefined;
   const used = taken.length === 0 ? '' : ` (${taken.join(', ')})`;
   const minutes = OFFLINE_LIMIT_WINDOW_MS / 60_000;
-  return blockOffline(
-    request,
-    'limit',
-    `but no more than ${slots} may be marked offline within ${minutes} minutes${used}`,
-  );
+  return {
+    rule: 'limit',
+    why: `no more than ${slots} may be marked offline within ${minutes} minutes${used}`,
+  };
 }
 
-function blockedByCooldown(
-  request: Wanted,
-  isRetry: boolean,
-  { massFailure, cooldownMs, nowMs }: OfflineInput,
-): OfflineDecision | undefined {
-  const untilMs = isRetry ? undefined : cooldownEnd(massFailure, cooldownMs, nowMs);
+function findCooldownBlock(
+  node: string,
+  { retries, massFailure, cooldownMs, nowMs }: OfflineInput,
+): SlotBlock {
+  const untilMs = retries.includes(node) ? undefined : cooldownEnd(massFailure, cooldownMs, nowMs);
   if (untilMs === undefined) return undefined;
   const endText =
     untilMs === 'unknown'
       ? `until all failed nodes have a slot, and ${Math.round(cooldownMs / 1000)} s after that`
       : `before ${timeOfDay(untilMs)}`;
-  return blockOffline(
-    request,
-    'cooldown',
-    `but more nodes failed than the offline limit allows; no more are marked offline ${endText}`,
-  );
+  const why = `more nodes failed than the offline limit allows; no more are marked offline ${endText}`;
+  return { rule: 'cooldown', why };
 }
 
 /**
@@ -92,24 +91,14 @@ function blockedByCooldown(
  * the node is never blocked, because it is dead anyway.
  * Scenario: `two-of-three-candidates-that-fail-are-marked-offline-one-after-the-other`.
  */
-function blockedByCandidates(
-  request: Wanted,
-  unfinished: readonly string[],
-  { candidates }: OfflineInput,
-): OfflineDecision | undefined {
-  if (!candidates.includes(request.node)) return undefined;
-  const others = candidates.filter((node) => unfinished.includes(node) && node !== request.node);
+function findCandidateBlock(node: string, unfinished: readonly string[], input: OfflineInput): SlotBlock {
+  const { candidates } = input;
+  if (!candidates.includes(node)) return undefined;
+  const others = candidates.filter((other) => unfinished.includes(other) && other !== node);
   if (others.length === 0 || 2 * (candidates.length - others.length - 1) > candidates.length)
     return undefined;
-  return blockOffline(
-    request,
-    'candidates',
-    `but a majority of the ${candidates.length} master candidates must stay; it is marked offline after the job for ${others.join(', ')} has ended`,
-  );
-}
-
-function blockOffline({ node, text: why }: Wanted, rule: OfflineBlocker, text: string): OfflineDecision {
-  return blocked(node, rule, `${why}; ${text}`);
+  const why = `a majority of the ${candidates.length} master candidates must stay; it is marked offline after the job for ${others.join(', ')} has ended`;
+  return { rule: 'candidates', why };
 }
 
 export interface OfflineInput {

@@ -145,13 +145,8 @@ export function needsLuxidForMembers(snapshot: Snapshot): boolean {
 
 type Decisions = Omit<Plan, 'actions'>;
 
-export function actionsOf<Kind extends PassAction['do']>(
-  { actions }: Plan,
-  ...kinds: readonly Kind[]
-): readonly (PassAction & { readonly do: Kind })[] {
-  return actions.filter((action): action is PassAction & { readonly do: Kind } =>
-    kinds.some((kind) => kind === action.do),
-  );
+export function actionsOf<Kind extends PassAction['do']>({ actions }: Plan, kind: Kind) {
+  return actions.filter((action): action is PassAction & { readonly do: Kind } => action.do === kind);
 }
 
 export function nodesOf(items: readonly { readonly node: string }[]): readonly string[] {

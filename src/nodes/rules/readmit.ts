@@ -84,12 +84,12 @@ export function decideReadmit(state: ClusterNode, snapshot: Snapshot): ReadmitDe
   return { about: 'readmit', node, kind: 'readmit', rule: 'healthy-long-enough', text };
 }
 
-function findBlocker(
-  state: ClusterNode,
-  snapshot: Snapshot,
-): { readonly rule: ReadmitRule; readonly why: string } | undefined {
+type ReadmitBlock = { readonly rule: ReadmitRule; readonly why: string } | undefined;
+
+function findBlocker(state: ClusterNode, snapshot: Snapshot): ReadmitBlock {
   const { settings, ganeti, nowMs } = snapshot;
-  if (snapshot.onMaster && hasFailedReadmit(snapshot, state.node))
+  const jobs = listEndedJobs(snapshot.entries, state.node, 'readmit');
+  if (snapshot.onMaster && jobs.some(({ outcome }) => outcome === 'failed'))
     return { rule: 'job-failed', why: 'the job to set it online has failed' };
   if (settings.onReturn === 'offline')
     return { rule: 'on-return', why: 'the setting nodes.on-return is offline' };
@@ -104,10 +104,7 @@ function findBlocker(
   );
 }
 
-function findNodeBlocker(
-  { serial, ownershipTags }: GanetiNode,
-  nowMs: number,
-): { readonly rule: ReadmitRule; readonly why: string } | undefined {
+function findNodeBlocker({ serial, ownershipTags }: GanetiNode, nowMs: number): ReadmitBlock {
   const { offlinedSerial, readmittedMs } = ownershipTags;
   if (offlinedSerial === undefined)
     return { rule: 'not-ours', why: 'no tag says that ganeti-ha marked it offline' };
@@ -115,11 +112,6 @@ function findNodeBlocker(
     return { rule: 'changed-since', why: 'it was changed in Ganeti since it was marked offline' };
   if (readmittedMs === undefined || nowMs - readmittedMs >= MIN_READMIT_INTERVAL_MS) return undefined;
   return { rule: 'readmitted-before', why: `it was set online before, at ${formatTime(readmittedMs)}` };
-}
-
-/** Whether a job to set this node online has failed, as far back as the event log is read. */
-function hasFailedReadmit({ entries }: Snapshot, node: string): boolean {
-  return listEndedJobs(entries, node, 'readmit').some(({ outcome }) => outcome === 'failed');
 }
 
 /** Why the node cannot be set online now, and what to do about it. */
