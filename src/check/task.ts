@@ -115,7 +115,7 @@ export class CheckTask implements Task<RepairSnapshot> {
       return false;
     this.#seen = view;
     if (isRecent && last.basis.instances === this.#instanceBasis) return true;
-    const { facts, atMs } = await this.#ask(view, pass, { basis, last, isRecent });
+    const { facts, atMs } = await this.#ask(view, { basis, last, isRecent });
     if (facts.master === undefined) return false;
     const repairs = { kind: 'known', value: await loadRepairFacts(env, pass, facts) } as const;
     const master = { ...facts.master, repairs };
@@ -144,7 +144,7 @@ export class CheckTask implements Task<RepairSnapshot> {
   }
 
   /** After a change of instances alone, the last answers of Pacemaker, the nodes and the fence devices still hold. */
-  async #ask(view: ClusterView, pass: RepairSnapshot, { basis, last, isRecent }: Occasion): Promise<Asked> {
+  async #ask(view: ClusterView, { basis, last, isRecent }: Occasion): Promise<Asked> {
     const env = this.#env;
     const read = readNeeds(env);
     const needs = JSON.stringify(read.kind === 'known' && [...read.ofInstances]);
@@ -154,7 +154,8 @@ export class CheckTask implements Task<RepairSnapshot> {
     const known = before?.facts.schedules.every(({ schedule }) => schedule.kind === 'known');
     const schedules = known ? before?.facts.schedules : undefined;
     const atMs = uptimeMs(env) ?? 0;
-    this.#asked = { facts: await observeForCheck(env, view, { pass, schedules }), basis, needs, atMs };
+    const facts = await observeForCheck(env, view, { isDaemon: true, schedules });
+    this.#asked = { facts, basis, needs, atMs };
     return this.#asked;
   }
 }

@@ -118,16 +118,16 @@ const REMEDIES: Readonly<Record<Risk, string>> = {
     'If all nodes reach the same volumes: gnt-ha setup --set repairs.storage+=PROVIDER:shared. If each node has its own, use PROVIDER:local',
   'no-tag': `Run: ${ALLOW_FAILOVER}`,
   suspended: 'Remove the tag ganeti:watcher:autorepair:suspend from the instance, its group or the cluster',
-  'mirror-behind': 'See: gnt-ha status --all',
+  'mirror-behind': 'Wait for the resync. If there is none, run: gnt-ha why INSTANCE',
   'new-mirror': 'Wait for the copy. See: gnt-job list --running',
-  'no-secondary': 'Set that node online, or let the instance get a new mirror. See: gnt-ha status --all',
-  'repair-failed': 'See: gnt-ha status --all',
+  'no-secondary': 'Boot the secondary node, then run: gnt-ha readmit NODE',
+  'repair-failed': 'For the error and its remedy, run: gnt-ha why INSTANCE',
   'no-room': 'Free some memory, or balance the cluster: hbal -L -C',
   'repairs-stopped': 'See the checks "maintenance-daemon", "pause" and "job-queue"',
-  'node-lacks': 'See: gnt-ha check --fail NODE',
+  'node-lacks': 'Add what is missing on the other nodes. See: gnt-ha check --fail NODE',
   'backup-runs': 'Wait for the backup to finish. See: gnt-job list --running',
   blocked: 'See: gnt-ha check --fail NODE',
-  unknown: 'See: gnt-node list',
+  unknown: 'Check that all nodes answer: gnt-node list',
 };
 
 function assessInstances(facts: FactsOnMaster): Finding {
@@ -170,7 +170,7 @@ function findStranded({ instances }: RepairFacts, all: readonly InstancePredicti
   );
   if (absent.length === 0) return undefined;
   const text = `instances that should run, but were not seen running: ${listSome(absent)}`;
-  return { ...warning(text, 'See: gnt-ha status --all'), isConsequence: true };
+  return { ...warning(text, 'Run: gnt-ha why INSTANCE'), isConsequence: true };
 }
 
 function describeUnprotected(

@@ -11,9 +11,8 @@ import {
 import { aimAt, cutsPower, findAmbiguousTarget, findForeignBmc, isInsideNode } from '../../fencing/rules.ts';
 import { SBD_SETTINGS, WATCHDOG } from '../../fencing/watchdog.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
-import type { Readiness } from '../node-hook.ts';
 import { CORRECT_DEVICE } from './advice.ts';
-import { type FactsOnMaster, listMembers, type MasterFacts } from './facts.ts';
+import { type FactsOnMaster, listMembers } from './facts.ts';
 import { critical, type Finding, findWorst, unknown, warning } from './finding.ts';
 import { splitAnswers } from './question.ts';
 
@@ -30,17 +29,10 @@ export interface FencingPlan {
   readonly needsPower: boolean;
 }
 
-export interface FencingFacts {
-  readonly setup: FencingSetup;
-  readonly members: readonly string[];
-  /** By Pacemaker's name. A node that did not answer is missing. */
-  readonly readiness: ReadonlyMap<string, Readiness>;
-  /** What to do about such nodes. Undefined if all have answered. */
-  readonly silenceRemedy: string | undefined;
-  readonly bmcAddresses: MasterFacts['bmcAddresses'];
-}
+type FencingFacts = ReturnType<typeof collectFencingFacts>;
 
-export function collectFencingFacts({ snapshot, master }: FactsOnMaster, setup: FencingSetup): FencingFacts {
+/** `readiness` has the nodes that answered, by Pacemaker's name. `silenceRemedy` says what to do about the others. */
+export function collectFencingFacts({ snapshot, master }: FactsOnMaster, setup: FencingSetup) {
   const { known, unresponsive } = splitAnswers(master.readiness);
   const nameOf = (node: string): string => findNode(snapshot.cluster, node).pacemaker?.name ?? node;
   return {
@@ -158,7 +150,7 @@ function describeMissing({ silenceRemedy }: FencingFacts, name: string, silent: 
       )
     : critical(
         `no other member has a fence device, or a complete level, for ${name}`,
-        'If one is disabled or banned: gnt-ha resume. To make one: gnt-ha setup --fence AGENT',
+        'If one is disabled or banned: gnt-ha resume. To add one: gnt-ha setup --fence AGENT',
       );
 }
 

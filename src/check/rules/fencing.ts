@@ -29,7 +29,7 @@ const NO_STARTUP_FENCING = warning(
 
 const NOT_ARMED = warning(
   `${ONLY_OBSERVES}, so a failure is handled only after gnt-ha recover`,
-  `To arm it, run gnt-ha setup with --fence. See ${DOCS_DIR}/observe-only.md`,
+  `To arm it: gnt-ha setup --mode armed --fence AGENT. See ${DOCS_DIR}/observe-only.md`,
 );
 
 /** Can each node be fenced? Without fencing no dead node is marked offline. */
@@ -41,7 +41,7 @@ export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
       return selectProblems(facts, hasCode('GNH210'), () => true) ?? NOT_ARMED;
     if (answer.state.stonithEnabled)
       return facts.setup?.hasStartupFencing === false ? NO_STARTUP_FENCING : ok('fencing is on');
-    const remedy = 'Switch it on: gnt-ha setup --fence AGENT';
+    const remedy = 'To enable it: gnt-ha setup --mode armed';
     return facts.snapshot.settings.evidence === 'lost'
       ? warning('fencing is off, and failovers are allowed without it, so an instance may run twice', remedy)
       : critical('fencing is off, so no dead node is marked offline', remedy);

@@ -6,7 +6,7 @@ import { NOTIFY_DIR } from '../../env/paths.ts';
 import { RESTORE_HOOKS } from '../../ganeti/hooks.ts';
 import type { JobOutcome } from '../../ganeti/jobs.ts';
 import { is } from '../../ocf/reasons.ts';
-import { formatProblem, type Problem } from '../../ocf/result.ts';
+import { type Problem, remedyOf } from '../../ocf/result.ts';
 import type { Readiness } from '../node-hook.ts';
 import { SEE_LUXID, SEE_PACEMAKER } from './advice.ts';
 import { assessLookups } from './dns.ts';
@@ -66,7 +66,7 @@ function assessQueue(facts: FactsOnMaster): Finding {
     findWorst([
       filter.kind === 'known' && filter.value ? assessFilter(filter.value) : undefined,
       trialJob?.kind === 'known' ? assessTrialJob(trialJob.value) : undefined,
-      stalled && critical(formatProblem(stalled), ''),
+      stalled && critical(`${stalled.code} ${stalled.text}`, remedyOf(stalled)),
       ...[trialJob, queue, filter].map(
         (answer) => answer?.kind === 'unknown' && unknown(answer.message, SEE_LUXID),
       ),

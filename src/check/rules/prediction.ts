@@ -58,7 +58,8 @@ export function predictFailure(facts: FactsOnMaster, { failed, schedule }: Simul
   const gone = [...failed, ...listMayBeOff(snapshot)];
   if (votes.kind === 'known' && !keepsQuorumWithout(votes, snapshot.cluster, gone)) {
     const problem = critical(`without ${failed.join(', ')} there is no quorum`, 'See the check "quorum"');
-    return predictNothing(failed, problem, 'no-quorum');
+    const cause = { key: 'no-quorum', subject: failed.join(', ') };
+    return predictNothing(failed, { ...problem, cause }, 'no-quorum');
   }
   const fenced = failed.map((node) => predictFencing(facts, { failed, schedule }, node));
   const after = assumeFailed(snapshot, fenced);

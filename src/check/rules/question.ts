@@ -2,7 +2,7 @@
 
 import { listSome } from '../../env/format.ts';
 import type { ReasonCode } from '../../ocf/reasons.ts';
-import { formatProblem, type Problem } from '../../ocf/result.ts';
+import { type Problem, remedyOf } from '../../ocf/result.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 import { adviseSilent, SEE_PACEMAKER } from './advice.ts';
 import { type Answer, type CheckFacts, type FactsOnMaster, isOnMaster } from './facts.ts';
@@ -34,7 +34,7 @@ export function nameNodes(answers: readonly { readonly node: string }[]): string
   return listSome(answers.map(({ node }) => node));
 }
 
-/** Selects from the problems of the health. Their texts have their remedies. Undefined if none is selected. */
+/** Selects from the problems of the health. Undefined if none is selected. */
 export function selectProblems(
   { problems }: Pick<CheckFacts, 'problems'>,
   isSelected: (problem: Problem) => boolean,
@@ -42,7 +42,10 @@ export function selectProblems(
 ): Finding | undefined {
   return findWorst(
     problems.filter(isSelected).map((problem) => ({
-      ...(isFatal(problem) ? critical : warning)(formatProblem(problem), ''),
+      ...(isFatal(problem) ? critical : warning)(
+        `${problem.code} ${problem.text.replace(/\.$/, '')}`,
+        remedyOf(problem),
+      ),
       ...(problem.node !== undefined && { cause: { key: problem.code, subject: problem.node } }),
     })),
   );
