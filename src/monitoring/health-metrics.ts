@@ -6,7 +6,14 @@ import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import { is, REASONS } from '../ocf/reasons.ts';
 import { remedyOf } from '../ocf/result.ts';
 import { findKind, makeReport } from '../report/rules/report.ts';
-import { countBy, type Metric, type Sample, type ShownCluster, toSamples, UNPROTECTED } from './metric.ts';
+import {
+  countBy,
+  type Metric,
+  type Sample,
+  type ShownCluster,
+  toSamples,
+  UNPROTECTED_REASONS,
+} from './metric.ts';
 
 /** Each name is one more time series in Prometheus. */
 const MAX_NAMED = 200;
@@ -66,7 +73,8 @@ export const INSTANCE_METRICS: readonly Metric[] = [
     name: 'ganeti_ha_unprotected_instances',
     help: 'Number of instances that would not restart by themselves after a failure of their node, by the reason.',
     labels: ['reason'],
-    samples: ({ health }) => countBy(health.instances, 'reason', UNPROTECTED, ({ protection }) => protection),
+    samples: ({ health }) =>
+      countBy(health.instances, 'reason', UNPROTECTED_REASONS, ({ protection }) => protection),
   },
   {
     name: 'ganeti_ha_instance_unprotected',

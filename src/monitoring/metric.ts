@@ -45,4 +45,8 @@ export function countBy<T>(
 }
 
 /** Nothing shows that such an instance would restart by itself after a failure of its node, and nobody has accepted that. */
-export const UNPROTECTED: readonly string[] = [...Object.keys(ALL_RISKS), 'after-recover', 'not-checked'];
+export const UNPROTECTED_REASONS: readonly string[] = [
+  ...Object.keys(ALL_RISKS),
+  'after-recover',
+  'not-checked',
+];

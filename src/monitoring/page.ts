@@ -15,7 +15,7 @@ import { nextPassIn } from '../repair/summary.ts';
 import { outlineEntry } from '../state/event-texts.ts';
 import { describeReaction } from '../state/incident-tags.ts';
 import { badge, type Html, html, messageHtml, type Shorten, shortenNames, type Tone } from './html.ts';
-import { type ShownCluster, UNPROTECTED } from './metric.ts';
+import { type ShownCluster, UNPROTECTED_REASONS } from './metric.ts';
 import { failureSection } from './page-failure.ts';
 import { wholePage } from './page-frame.ts';
 import { nodeSection } from './page-nodes.ts';
@@ -75,7 +75,7 @@ function tileList({ snapshot, plan, health: { instances } }: ShownCluster): Html
   return html`<ul class="tiles">
 ${tile('Mode', findMode(snapshot) === 'armed' ? 'ok' : 'warning', mode, meaning)}
 ${count('Instances down', 'critical', instances, ({ isAbsent }) => isAbsent)}
-${count('Not protected', 'warning', instances, ({ protection }) => UNPROTECTED.includes(protection))}
+${count('Not protected', 'warning', instances, ({ protection }) => UNPROTECTED_REASONS.includes(protection))}
 ${count('Nodes down', 'warning', nodes, ({ state }) => state !== 'member')}
 </ul>`;
 }

@@ -2,12 +2,12 @@
 
 import type { InstanceState } from '../../instances/facts.ts';
 import { isAbsent, toShownState } from '../../instances/rules/health.ts';
+import type { Severity } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
 import { findRefusal } from '../../permissions/rules/table.ts';
 import type { HealthState, RepairFacts } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { createRiskLookup, RISKS } from '../../repair/rules/prediction.ts';
-import type { Health } from './health.ts';
 
 /** Why an instance would not come back after a failure of its node. The names are labels of a metric. */
 export const ALL_RISKS = {
@@ -64,7 +64,7 @@ export interface CheckVerdict {
   /** Name and protection of each instance that should run. */
   readonly protections: readonly (readonly [string, Protection])[];
   /** The result of each check, for the status page. */
-  readonly results: readonly { readonly id: string; readonly status: Health }[];
+  readonly results: readonly { readonly id: string; readonly status: Severity | 'ok' | 'unknown' }[];
 }
 
 /** It should run, and no node says that it does so. An instance that a job works on is not counted. */

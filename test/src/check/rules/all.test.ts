@@ -888,7 +888,7 @@ describe('the check of a cluster', () => {
     const textWith = (...times: readonly (number | undefined)[]): string => {
       const readiness = answersOf((node) => ({ ...readinessOf(node), setupMs: times[NODES.indexOf(node)] }));
       return verdictOf({ ...HEALTHY, ...master({ readiness }) })
-        .problems.map(({ text }) => text)
+        .problems.map(({ text, remedy }) => `${text} ${remedy}`)
         .join();
     };
     assert.match(textWith(1, 2, 2), /has not reached a, .*: gnt-ha setup$/);
