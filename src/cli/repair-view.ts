@@ -10,8 +10,10 @@ import {
   type RepairFacts,
   type RepairPlan,
 } from '../repair/facts.ts';
+import { adviseOn } from '../repair/rules/advice.ts';
+import { describeCause } from '../repair/rules/problems.ts';
 import { readRepairTagState } from '../repair/tags.ts';
-import { describeWait } from '../repair/texts.ts';
+import { STEP_TEXTS } from '../state/event-texts.ts';
 import { formatSection } from './shared.ts';
 import { sourceText } from './texts.ts';
 
@@ -35,21 +37,21 @@ export function repairView(plan: RepairPlan, facts: RepairFacts) {
 }
 
 /** The state of the repair of one instance, and its next step. */
-export function toInstanceView(line: InstancePlan, { instances, jobs }: RepairFacts) {
-  const { instance, state, because, policy, diagnosis } = line;
-  const { observed, tags = [] } = instances.find(({ name }) => name === instance) ?? {};
+export function toInstanceView(line: InstancePlan, { instances, jobs, nodes }: RepairFacts) {
+  const { instance, state, policy } = line;
+  const found = instances.find(({ name }) => name === instance);
+  const { observed, tags = [] } = found ?? {};
   const { failures, active } = readRepairTagState(tags);
   const sinceSeconds = failures[0]?.at ?? active?.since;
   return {
     instance,
     state,
-    because,
+    because: describeCause(line),
+    remedy: found === undefined || state === 'healthy' ? null : adviseOn(line, found, nodes),
     observed: observed === undefined ? 'unknown' : toShownState(observed.state),
     mirror: observed?.mirror ?? 'unknown',
-    blockedBy: diagnosis.kind === 'blocked' ? diagnosis.because : null,
     policy,
     next: nextOf(line),
-    waitsFor: describeWait(line),
     sinceMs: sinceSeconds === undefined ? null : sinceSeconds * 1_000,
     jobs: (failures[0] ?? active)?.jobs ?? [],
     unfinished: jobs
@@ -105,14 +107,14 @@ export function formatRepairs(group: readonly InstanceView[]): readonly string[]
   ];
 }
 
-function describeRepair({ observed, mirror, state, policy, waitsFor }: InstanceView): string {
+function describeRepair({ observed, mirror, state, policy, next }: InstanceView): string {
   const found = mirror === 'none' ? observed : `${observed}, mirror ${mirror}`;
-  return `${found}; repair ${state}; policy ${policyText(policy)}; waits for ${waitsFor}`;
+  const step = next.kind === 'repair' ? `; next step: ${STEP_TEXTS[next.step]}` : '';
+  return `${found}; repair ${state}; policy ${policyText(policy)}${step}`;
 }
 
-/** A suspension or a failed repair explains the state. It must not hide that the instance runs twice, for example. */
-function listReasons({ instance, because, blockedBy }: InstanceView, name: string): readonly string[] {
-  const reasons = blockedBy === null || because.includes(blockedBy) ? [because] : [because, blockedBy];
+function listReasons({ instance, because, remedy, next }: InstanceView, name: string): readonly string[] {
+  const reasons = remedy === null || next.kind === 'repair' ? [because] : [because, remedy];
   return reasons.map((text) => text.replaceAll(` ${instance}`, ` ${name}`));
 }
 

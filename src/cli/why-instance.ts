@@ -3,10 +3,11 @@
 import { findNode } from '../cluster/rules/node.ts';
 import { formatTime } from '../env/format.ts';
 import { describeProtection } from '../health/texts.ts';
-import { describeState, toShownState } from '../instances/rules/health.ts';
+import { describeState, isAbsent, toShownState } from '../instances/rules/health.ts';
 import type { Problem } from '../ocf/result.ts';
 import type { InstancePlan, RepairInstance } from '../repair/facts.ts';
 import { planAhead } from '../repair/rules/plan.ts';
+import { listInstanceProblems } from '../repair/rules/problems.ts';
 import { isRepairProgressing } from '../repair/summary.ts';
 import { formatRepairs, toInstanceView } from './repair-view.ts';
 import { formatSection } from './shared.ts';
@@ -45,13 +46,23 @@ function describeInstance({ name, primary, observed: { state } }: RepairInstance
   return `${name}: ${describeState(state)}`;
 }
 
-/** If the repair only waits for a node or for the cluster, then their problem is the one to fix. */
+/** The health groups instances by cause, and shows some causes only after a while. So the plan is asked first. */
 function findCauses(
-  { name }: RepairInstance,
-  _line: InstancePlan | undefined,
-  { health }: WhyFacts,
+  instance: RepairInstance,
+  line: InstancePlan | undefined,
+  { health, repairs }: WhyFacts,
 ): readonly Problem[] {
-  return health.problems.filter(({ instances }) => instances?.includes(name));
+  const listed = health.problems.filter(({ instances }) => instances?.includes(instance.name));
+  if (line === undefined || repairs === undefined || (listed.length === 0 && isRepairProgressing(line)))
+    return listed;
+  const isDown = instance.adminState === 'up' && isAbsent(instance.observed.state);
+  const own = listInstanceProblems(
+    line,
+    instance,
+    repairs,
+    isDown ? (listed[0]?.sinceMs ?? repairs.nowMs) : undefined,
+  );
+  return [...own, ...listed.filter(({ code }) => !own.some((problem) => problem.code === code))];
 }
 
 /** For an instance without a problem: what has happened to it, and what would happen next. */

@@ -31,7 +31,7 @@ export const REPAIR_METRICS: readonly Metric[] = [
   },
   {
     name: 'ganeti_ha_repairs',
-    help: 'Number of instances by the state of their repair. A blocked instance may also be suspended or disallowed.',
+    help: 'Number of instances by the state of their repair. A blocked instance may also be suspended or not-allowed.',
     labels: ['state'],
     samples: ({ repairs }) =>
       repairs === undefined || repairs.off === true

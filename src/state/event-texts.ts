@@ -16,7 +16,7 @@ export const STEP_TEXTS = {
 export const OUTCOME_TEXTS = {
   success: 'repaired',
   failure: 'FAILED',
-  enoperm: 'not allowed',
+  'not-allowed': 'not-allowed',
 } as const;
 
 /** What has happened. The names of the nodes or instances are put in front of it. */

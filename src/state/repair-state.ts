@@ -73,15 +73,15 @@ export interface RepairCounts {
   readonly failed: number;
   readonly suspended: number;
   readonly blocked: number;
-  readonly disallowed: number;
+  readonly 'not-allowed': number;
   readonly unclear: number;
   /** What the nodes say about them is not healthy, and no repair step mends that. */
-  readonly unhealthy: number;
+  readonly 'not-healthy': number;
 }
 
 export const NO_REPAIRS: Omit<RepairState, 'atMs'> = {
   open: false,
-  counts: { pending: 0, failed: 0, suspended: 0, blocked: 0, disallowed: 0, unclear: 0, unhealthy: 0 },
+  counts: { pending: 0, failed: 0, suspended: 0, blocked: 0, 'not-allowed': 0, unclear: 0, 'not-healthy': 0 },
   reasons: [],
   waits: [],
   incidents: [],

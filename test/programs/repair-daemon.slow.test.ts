@@ -81,7 +81,7 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
     await maintain(world);
     const { counts, open } = await nextPass(world);
     // An open repair causes a pass every five seconds, which `untilUnresponsive` would miss.
-    assert.deepEqual([counts.disallowed, open], [1, false]);
+    assert.deepEqual([counts['not-allowed'], open], [1, false]);
     await untilUnresponsive(luxid);
     assert.deepEqual(luxid.queue.jobs, []);
   });

@@ -21,7 +21,7 @@ describe('gnt-ha status --all', { concurrency: 2 }, () => {
       const [first, ...others] = shown.instances;
       assert.deepEqual(
         [first?.instance, first?.state, first?.policy.type, first?.waitsFor, others],
-        ['web.lab.test', 'needs-repair-allowed', 'failover', 'the next pass: a failover', []],
+        ['web.lab.test', 'needs-repair', 'failover', 'the next pass: a failover', []],
       );
       assert.deepEqual(luxid.queue.jobs, []);
       assert.equal(world.read('/var/lib/ganeti-ha/events.jsonl'), undefined);

@@ -149,11 +149,11 @@ function wait(text: string): NoStep {
 }
 
 /** Returns why nothing can be done now for the node. */
-function findWait({ node: { name, state, because }, snapshot }: NodeCase): NoStep | undefined {
+function findWait({ node: { name, state }, snapshot }: NodeCase): NoStep | undefined {
   const refusal = findRefusal(snapshot.facts.situation, 'react-to-fault');
   if (refusal !== undefined) return wait(`nothing new starts: ${refusal.text}`);
   if (snapshot.tagging.has(`node ${name}`)) return wait(`a job changes ${name}`);
-  return state === 'unknown' ? wait(`the state of ${name} is not known: ${because}`) : undefined;
+  return state === 'unknown' ? wait(`the state of ${name} is not known`) : undefined;
 }
 
 function describeTag(
@@ -356,7 +356,7 @@ const PASSING_BLOCKS: readonly BlockReason[] = [
 function isBlocked({ state, diagnosis, policy }: InstancePlan): boolean {
   if (policy.kind === 'suspended') return policy.untilMs === undefined;
   if (diagnosis.kind === 'blocked') return !PASSING_BLOCKS.includes(diagnosis.rule);
-  return state === 'failed' || state === 'unclear' || state === 'needs-repair-disallowed';
+  return state === 'failed' || state === 'unclear' || state === 'not-allowed';
 }
 
 function continueLiveRepair(

@@ -171,11 +171,7 @@ function findMissingAnswer(sighting: Sighting, owners: readonly Guest[]): Instan
     const answer = answers.get(node);
     if (answer?.kind !== 'no-reply') continue;
     if (answer.isOff === true && guests.length === 0 && failedMigration === undefined)
-      return {
-        kind: 'unknown',
-        because: `it is down, because its node ${node} is switched off`,
-        isNodeOff: true,
-      };
+      return { kind: 'unknown', because: `its node ${node} is powered off`, isNodeOff: true };
     const migration =
       failedMigration === undefined ? '' : ` after the migration of job ${failedMigration.job}`;
     const because = `it may run on ${node}${migration}, and that node does not answer: ${answer.message}`;
@@ -235,7 +231,7 @@ function decideByAnswers(sighting: Sighting, owners: readonly Guest[]): Instance
   // Scenario: `a-frozen-guest-whose-migration-lost-its-master-is-adopted-and-woken`.
   const hasGuest = owner.activity === 'running' || isFrozen(owner, sighting);
   if (others.length > 0 || !hasGuest || !(isAtHome || canAdopt(owner.node, sighting)))
-    return { kind: 'unknown', because: `the nodes report what no safe step can end: ${found}` };
+    return { kind: 'unknown', because: `its processes are in an unexpected state: ${found}` };
   if (isAtHome) return { ...interrupted, remedy: { adopt: undefined, kill } };
   // Until Ganeti knows the new primary node, only the process on the source keeps ganeti-watcher from a second start.
   return planCleanup(interrupted.because, { adopt: owner.node, kill }, sighting.missing);

@@ -26,7 +26,7 @@ import {
 } from '../tags.ts';
 import { isUrgent, type JobIndex } from './jobs.ts';
 import { isBlockedByObservation } from './observed.ts';
-import { describeForbidden, mayStart, permits, stepType } from './policy.ts';
+import { mayStart, permits, stepType } from './policy.ts';
 import {
   describeFailures,
   describeJobOutcome,
@@ -64,22 +64,22 @@ function deriveHealthState({ records, diagnosis, policy }: InstanceCase): Health
   if (records.active !== undefined) return 'pending';
   if (diagnosis.kind === 'healthy') return 'healthy';
   if (isBlockedByObservation(diagnosis)) return 'not-healthy';
-  return mayStart(policy, diagnosis) ? 'needs-repair-allowed' : 'needs-repair-disallowed';
+  return mayStart(policy, diagnosis) ? 'needs-repair' : 'not-allowed';
 }
 
 function doNothing(state: HealthState, because: string): InstanceDecision {
-  return { state, action: { kind: 'none' }, because, ended: undefined };
+  return { state, action: { kind: 'none' }, because };
 }
 
 export function waitFor(state: HealthState, { wait, because }: Wait): InstanceDecision {
-  return { state, action: { kind: 'wait', wait }, because, ended: undefined };
+  return { state, action: { kind: 'wait', wait }, because };
 }
 
 function changeTags(
   state: HealthState,
   { set, remove }: TagChange,
   because: string,
-  ended?: RepairOutcome,
+  ended?: InstancePlan['ended'],
 ): InstanceDecision {
   return { state, action: { kind: 'tag', set, remove }, because, ended };
 }
@@ -98,26 +98,22 @@ function isFailureOver(type: RepairType, { diagnosis, policy }: InstanceCase): b
 
 /** An instance with a `failure` tag is skipped, as Ganeti's design wants it, until that failure is over. */
 function decideFailed(instanceCase: InstanceCase): InstanceDecision | undefined {
-  const { instance, diagnosis, records } = instanceCase;
+  const { diagnosis, records } = instanceCase;
   const [failure] = records.failures;
   if (failure === undefined) return undefined;
   const tags = records.failures.map(({ tag }) => tag);
   const isOver = records.failures.every(({ type }) => isFailureOver(type, instanceCase));
   if (!isOver || decideSkipped(instanceCase) !== undefined) {
-    const remedy = `gnt-ha repair --retry ${instance.name}`;
-    const check = records.failures.some(({ type }) => type === 'reinstall') ? ' Its disks may be empty.' : '';
-    return doNothing(
-      'failed',
-      `its repair has failed; no new repair starts.${check} To allow one: ${remedy}`,
-    );
+    const mayBeEmpty = records.failures.some(({ type }) => type === 'reinstall');
+    return doNothing('failed', `its repair has failed${mayBeEmpty ? ', and its disks may be empty' : ''}`);
   }
   const busy = findRunningWork(instanceCase);
   if (busy !== undefined) return waitFor('failed', busy);
   // Without its result, a `pending` tag that was left over would count again.
   const change = records.tidy ?? { set: [], remove: tags };
   const because = `${diagnosis.because}; the failure of its repair ${failure.id} no longer counts`;
-  const isMended = diagnosis.kind === 'healthy' && records.tidy === undefined;
-  return changeTags(deriveHealthState(instanceCase), change, because, isMended ? 'success' : undefined);
+  const isFixed = diagnosis.kind === 'healthy' && records.tidy === undefined;
+  return changeTags(deriveHealthState(instanceCase), change, because, isFixed ? 'success' : undefined);
 }
 
 /** Instances that are skipped completely. Even their repairs get no result. */
@@ -227,20 +223,10 @@ export function endRepairs(
   return { set, remove: [...over, ...records.finished].filter((tag) => instance.tags.includes(tag)) };
 }
 
-/** `type`: of the step that has failed. The result names it, because `isFailureOver` depends on it. */
-function failRepair(
-  instanceCase: InstanceCase,
-  pending: PendingRepair,
-  type: RepairType,
-  why: string,
-): InstanceDecision {
-  const because = `its repair has failed: ${why}. To try it again: gnt-ha repair --retry ${instanceCase.instance.name}`;
-  return changeTags(
-    'failed',
-    endRepairs(instanceCase, [{ ...pending, type }], 'failure'),
-    because,
-    'failure',
-  );
+/** The result names the `type` of the step that has failed, because `isFailureOver` depends on it. */
+function failRepair(instanceCase: InstanceCase, failed: PendingRepair, why: string): InstanceDecision {
+  const change = endRepairs(instanceCase, [failed], 'failure');
+  return changeTags('failed', change, `its repair has failed: ${why}`, 'failure');
 }
 
 /** The instance is healthy and no job works on it. Its pending repairs are over, no matter who repaired it. @replaceable */
@@ -250,7 +236,7 @@ export function decideHealthy(instanceCase: InstanceCase): InstanceDecision {
   if (pendings.length === 0) return doNothing('healthy', diagnosis.because);
   for (const pending of pendings) {
     const doubt = findDoubt(pending, instanceCase);
-    if (doubt !== undefined) return failRepair(instanceCase, pending, 'reinstall', doubt);
+    if (doubt !== undefined) return failRepair(instanceCase, { ...pending, type: 'reinstall' }, doubt);
   }
   const because = `${diagnosis.because}; ${pendings.length === 1 ? 'its repair is' : 'its repairs are'} done`;
   return changeTags('healthy', endRepairs(instanceCase, pendings, 'success'), because, 'success');
@@ -278,20 +264,16 @@ function decideNewRepair(instanceCase: InstanceCase, newId: () => string): Insta
   const allowed = policy.kind === 'allowed' ? policy.type : undefined;
   if (diagnosis.kind !== 'broken') return doNothing(deriveHealthState(instanceCase), diagnosis.because);
   const { step, type, because } = diagnosis;
-  if (allowed === undefined) {
-    const why = `that needs the tag ganeti:watcher:autorepair:${type} on the instance, its group or the cluster`;
-    return doNothing('needs-repair-disallowed', describeForbidden(diagnosis, instance, why));
-  }
+  if (allowed === undefined)
+    return doNothing('not-allowed', describeForbidden(diagnosis, 'no repair policy is set'));
   if (!permits(allowed, stepType(diagnosis))) {
-    const lacking = `that needs the policy ${type}, but its policy is ${allowed}`;
-    const why = describeForbidden(diagnosis, instance, lacking);
-    if (records.enoperm.some((result) => result.type === type))
-      return doNothing('needs-repair-disallowed', why);
+    const why = describeForbidden(diagnosis, `its repair policy only allows ${allowed}`);
+    if (records.enoperm.some((result) => result.type === type)) return doNothing('not-allowed', why);
     const endedSeconds = Math.floor(nowMs / 1_000);
     const result = formatResult({ type, id: newId(), at: endedSeconds, outcome: 'enoperm', jobs: [] });
-    return changeTags('needs-repair-disallowed', { set: [result], remove: records.finished }, why, 'enoperm');
+    return changeTags('not-allowed', { set: [result], remove: records.finished }, why, 'not-allowed');
   }
-  if (stopped !== undefined) return waitUntilAllowed('needs-repair-allowed', because, stopped);
+  if (stopped !== undefined) return waitUntilAllowed('needs-repair', because, stopped);
   const id = (step === 'start' ? findRecentStart(records, nowMs) : undefined) ?? newId();
   // Policy may allow the first step but not the last. Then the repair ends early, but the data is safer than before.
   const highest = permits(allowed, type) ? type : allowed;
@@ -300,7 +282,12 @@ function decideNewRepair(instanceCase: InstanceCase, newId: () => string): Insta
   const mark = step === 'reinstall' && instance.adminState === 'up' ? [formatStartTag(id)] : [];
   const rest = highest === type ? '' : `; its policy does not allow the step after that (${type})`;
   const change = { set: [pending, ...mark], remove: records.finished };
-  return changeTags('needs-repair-allowed', change, because + rest);
+  return changeTags('needs-repair', change, because + rest);
+}
+
+/** A reinstallation is never shown as merely lacking a permission, because the data comes back with the node. */
+function describeForbidden({ step, because }: BrokenDiagnosis, limit: string): string {
+  return step === 'reinstall' ? because : `${because}, and ${limit}`;
 }
 
 function waitUntilAllowed(state: HealthState, because: string, stopped: string): InstanceDecision {
@@ -314,13 +301,8 @@ function decidePendingRepair(instanceCase: InstanceCase, pending: PendingRepair)
   const { known } = findRepairJobs(pending, instanceCase);
   const next = decideNextAttempt(known, pending, diagnosis, instanceCase);
   const wasReinstallTried = known.some((job) => mayReinstall(job, pending.type));
-  if (next.kind === 'failure')
-    return failRepair(
-      instanceCase,
-      pending,
-      wasReinstallTried ? 'reinstall' : stepType(diagnosis),
-      next.because,
-    );
+  const type = wasReinstallTried ? 'reinstall' : stepType(diagnosis);
+  if (next.kind === 'failure') return failRepair(instanceCase, { ...pending, type }, next.because);
   if (!permits(pending.type, stepType(diagnosis))) return endTooWeakRepair(instanceCase, pending, diagnosis);
   if (next.kind === 'wait') return waitFor('pending', next);
   const { step, because } = next.instead ?? diagnosis;
@@ -337,7 +319,7 @@ function decidePendingRepair(instanceCase: InstanceCase, pending: PendingRepair)
     return saveAdminState(pending, isUp, because);
   const action = { kind: 'repair', step, pending, start: isUp || hasStartTag, target: undefined } as const;
   const retry = next.retry && { retry: next.retry };
-  return { state: 'pending', action: { ...action, ...retry }, because, ended: undefined };
+  return { state: 'pending', action: { ...action, ...retry }, because };
 }
 
 /**
@@ -350,17 +332,12 @@ function endTooWeakRepair(
   pending: PendingRepair,
   diagnosis: BrokenDiagnosis,
 ): InstanceDecision {
-  const { records, policy, instance } = instanceCase;
-  const why = `that needs ${stepType(diagnosis)}, but the repair ${pending.id} only allows ${pending.type}`;
+  const { records, policy } = instanceCase;
+  const why = describeForbidden(diagnosis, `its pending repair only allows ${pending.type}`);
   const state = deriveHealthState({ ...instanceCase, records: { ...records, active: records.later[0] } });
   const change = endRepairs(instanceCase, [pending], 'enoperm');
   const isReplaced = isUrgent(diagnosis.step) && mayStart(policy, diagnosis);
-  return changeTags(
-    state,
-    change,
-    describeForbidden(diagnosis, instance, why),
-    isReplaced ? undefined : 'enoperm',
-  );
+  return changeTags(state, change, why, isReplaced ? undefined : 'not-allowed');
 }
 
 /**

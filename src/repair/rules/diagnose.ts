@@ -1,6 +1,6 @@
 // What is wrong with an instance, and which step repairs it.
 
-import { inBrackets } from '../../env/format.ts';
+import { adviseProof } from '../../cluster/rules/dead.ts';
 import { isDisplaced } from '../../state/departure-tags.ts';
 import { findEvacuation, findFencing } from '../../state/incident-tags.ts';
 import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
@@ -15,8 +15,7 @@ import type {
   StepKind,
   Template,
 } from '../facts.ts';
-import { STORAGE_TAG } from '../tags.ts';
-import { applyObservation } from './observed.ts';
+import { adviseReturn, applyObservation, block } from './observed.ts';
 import {
   MIRRORED,
   ON_ONE_NODE,
@@ -24,7 +23,6 @@ import {
   type TableOutcome,
   type TableState,
   toTableState,
-  UNKNOWN_TEMPLATE,
 } from './table.ts';
 
 /** Nodes that can take instances: the sorted names of the online nodes. Key: UUID of the node group. */
@@ -76,7 +74,7 @@ const STATE_TEXTS: Readonly<Record<RepairNodeState, string>> = {
   dead: 'offline',
   'not-vm-capable': 'not vm_capable',
   'offline-running': 'marked offline, but still up',
-  unknown: 'in an unknown state',
+  unknown: 'in an unknown state and not fenced',
 };
 
 /** Finds out what is wrong with an instance and how to repair it. Policy is not considered here. */
@@ -94,22 +92,18 @@ export function diagnose(instance: RepairInstance, given: InstanceNodes): Diagno
   return findNodeOff(diagnosis, nodes) ?? diagnosis;
 }
 
-function block(rule: BlockReason, because: string): Diagnosis {
-  return { kind: 'blocked', rule, because };
-}
-
 /** No guest runs on a secondary node. So while the primary node is up, a start or a new mirror needs no proof of a death. */
 function giveUpRetiredSecondary(nodes: InstanceNodes): InstanceNodes {
   const { primary, secondary } = nodes;
   if (secondary?.isRetired !== true || (primary?.state !== 'online' && primary?.state !== 'drained'))
     return nodes;
-  return { ...nodes, secondary: { ...secondary, state: 'dead', because: 'it does not answer' } };
+  return { ...nodes, secondary: { ...secondary, state: 'dead' } };
 }
 
 const NOT_COPYABLE = 'its disks are only on that node, and Ganeti cannot copy them';
 
 export function describeUndeclared(provider: string): string {
-  return `no tag ${STORAGE_TAG}${provider}:shared says that other nodes reach its disks`;
+  return `the setting repairs.storage does not declare ${provider} as shared`;
 }
 
 /** How an instance that is down can leave a primary node that runs. */
@@ -142,9 +136,13 @@ function findNodeOff(diagnosis: Diagnosis, { primary, secondary }: InstanceNodes
   if (diagnosis.kind !== 'broken') return undefined;
   const isToSecondary = diagnosis.step === 'migrate' || diagnosis.step === 'failover';
   if (isToSecondary && secondary?.isGoingDown)
-    return block('node-off', `it is not moved, because ${secondary.name} goes down`);
+    return block(
+      'node-off',
+      `it is not moved, because ${secondary.name} is shutting down`,
+      `Wait until ${secondary.name} is back.`,
+    );
   const off = [primary, isToSecondary ? secondary : undefined].find((node) => node?.isOff === true);
-  return off && block('node-off', `it is not moved, because ${off.name} is switched off`);
+  return off && block('node-off', `it is not moved, because ${off.name} is powered off`, `Boot ${off.name}.`);
 }
 
 /** The diagnosis if the instance runs where Ganeti expects it. */
@@ -154,38 +152,29 @@ function diagnoseByNodes(instance: RepairInstance, primary: RepairNode, nodes: I
   if (outcome.kind === 'healthy') return { kind: 'healthy', because: 'all its nodes are online' };
   const rehearsed = findRehearsal(instance, nodes);
   if (rehearsed !== undefined) return rehearsed;
-  const parts = [describeNode('primary', primary)];
-  // Other disk templates do not use a secondary.
-  if (instance.template === 'drbd' || instance.template === 'unknown')
-    parts.push(describeNode('secondary', secondary));
-  const found = parts.filter((part) => part !== '').join(', ');
-  if (outcome.kind === 'blocked') {
-    const unknown = [primary, secondary].filter((node) => node?.state === 'unknown');
-    const isFenced = outcome.rule === 'node-unknown' && unknown.every((node) => node?.isFenced === true);
-    const sentence = isFenced ? 'its repair begins when that node is marked offline' : outcome.sentence;
-    const because = `${found}: ${sentence}${describeRemedy(outcome.rule, primary, secondary)}`;
-    return block(outcome.rule, because);
-  }
+  const found = describeNodes(instance, nodes);
+  const isRepairable = outcome.kind === 'broken' || outcome.rule === 'last-copy';
+  if (storageOf(instance) === undefined && isRepairable)
+    return block('unknown-template', `${found}, and its disk template is not supported`, 'Move it by hand.');
+  if (outcome.kind === 'blocked') return blockByNodes(outcome.rule, found, primary, secondary ?? primary);
   if (instance.adminState === 'offline') {
-    const why =
-      'its admin state is offline, so it is not repaired. To allow repairs: gnt-instance modify --online INSTANCE';
-    return block('admin-offline', `${found}: ${why}`);
+    const remedy = `To allow its repair, run: gnt-instance modify --online ${instance.name}`;
+    return block('admin-offline', `${found}, and its admin state is offline`, remedy);
   }
-  const obstacle = findMoveObstacle(instance, outcome.step, nodes);
-  if (obstacle !== undefined) return block('no-target', `${found}: ${obstacle}`);
+  const { step, type } = outcome;
+  const obstacle = findMoveObstacle(instance, step, nodes);
+  if (obstacle !== undefined)
+    return block('no-target', `${found}; ${obstacle}`, `Put ${primary.name} back into service.`);
   // Scenario: `a-drained-node-that-has-lost-its-storage-is-fenced-before-a-failover`.
   if (primary.state === 'drained' && findFencing(primary.tags) !== undefined)
-    return block('node-unknown', `${found}: it waits until that node is fenced`);
-  const { step, type, sentence } = outcome;
+    return block('node-unknown', `${found}, and has to be fenced first`, 'See: gnt-ha incidents');
   const isMigrationUnsafe = findEvacuation(primary.tags) === 'evacuate-failover';
-  if (isMigrationUnsafe && step === 'migrate') {
-    const why = 'that node reports a fault, so it is shut down and started on another node';
-    return { kind: 'broken', step: 'failover', type: 'failover', because: `${found}: ${why}` };
-  }
+  if (isMigrationUnsafe && step === 'migrate')
+    return { kind: 'broken', step: 'failover', type: 'failover', because: `${found}, and reports a fault` };
   // Moving the disks stops an instance that runs. One that is down is not affected, so `migrate` is enough.
   const isMovedWhileDown = step === 'move' && instance.adminState === 'down';
   const needed = isMovedWhileDown ? 'migrate' : isMigrationUnsafe && type === 'migrate' ? 'failover' : type;
-  return { kind: 'broken', step, type: needed, because: `${found}: ${sentence}` };
+  return { kind: 'broken', step, type: needed, because: found };
 }
 
 function findMoveObstacle(instance: RepairInstance, step: StepKind, { hasOtherNode }: InstanceNodes) {
@@ -210,23 +199,15 @@ function findRehearsal(
     (host) => host?.tags?.includes(rehearsalTag) === true && findTableState(host) !== 'online',
   );
   if (node === undefined) return undefined;
-  const because = `${node.name} was fenced for a rehearsal. If it does not come back: gnt-node remove-tags ${node.name} ${rehearsalTag}`;
-  return block('rehearsal', because);
+  const remedy = `Wait for ${node.name}. If it does not come back, run: gnt-node remove-tags ${node.name} ${rehearsalTag}`;
+  return block('rehearsal', `${node.name} was fenced for a rehearsal`, remedy);
 }
 
-function findOutcome(
-  instance: RepairInstance,
-  primary: RepairNode,
-  secondary: RepairNode | undefined,
-): TableOutcome {
+function findOutcome(instance: RepairInstance, primary: RepairNode, secondary?: RepairNode): TableOutcome {
   const first = findTableState(primary);
   const second = secondary === undefined ? 'online' : findTableState(secondary);
   const storage = storageOf(instance);
-  if (storage === 'shared' || storage === 'local') return ON_ONE_NODE[storage][first];
-  const outcome = MIRRORED[first][second];
-  const isRepairable =
-    outcome.kind === 'broken' || (outcome.kind === 'blocked' && outcome.rule === 'last-copy');
-  return storage === undefined && isRepairable ? UNKNOWN_TEMPLATE : outcome;
+  return storage === 'shared' || storage === 'local' ? ON_ONE_NODE[storage][first] : MIRRORED[first][second];
 }
 
 /**
@@ -238,27 +219,34 @@ function findTableState({ state, tags }: RepairNode): TableState {
   return isKept ? 'online' : toTableState(state);
 }
 
-function describeNode(role: 'primary' | 'secondary', node: RepairNode | undefined): string {
-  if (node === undefined || node.state === 'online') return '';
-  const state = node.isFenced === true ? 'fenced' : STATE_TEXTS[node.state];
-  return `its ${role} node ${node.name} is ${state} ${inBrackets(node.because)}`;
+function describeNodes(instance: RepairInstance, { primary, secondary }: InstanceNodes): string {
+  const parts = Object.entries({ primary, secondary }).flatMap(([role, node]) => {
+    if (node === undefined || node.state === 'online') return [];
+    const state = node.isFenced ? 'fenced, but not marked offline yet' : STATE_TEXTS[node.state];
+    return storageOf(instance) === 'local'
+      ? `its only disks are on ${node.name}, which is ${state}`
+      : `its ${role} node ${node.name} is ${state}`;
+  });
+  return parts.join(', and ');
 }
 
 function blockUnlistedNode(role: 'primary' | 'secondary', name: string): Diagnosis {
   const detail = name === '' ? 'Ganeti names none' : `Ganeti does not list ${name}`;
-  const because = `its ${role} node is unknown (${detail}): it is not repaired`;
-  return block('node-unknown', because);
+  return block('node-unknown', `its ${role} node is unknown (${detail})`, 'Run: gnt-cluster verify');
 }
 
-/** What an administrator can do about a blocked repair. Empty if only waiting helps. */
-function describeRemedy(rule: BlockReason, primary: RepairNode, secondary: RepairNode | undefined): string {
-  if (rule === 'node-running') {
-    const name = primary.state === 'offline-running' ? primary.name : (secondary?.name ?? primary.name);
-    return `. Fence ${name}, or set it online: gnt-ha readmit ${name}`;
-  }
-  if (rule === 'last-copy' && secondary !== undefined) {
+function blockByNodes(rule: BlockReason, found: string, primary: RepairNode, secondary: RepairNode) {
+  if (rule === 'last-copy') {
     const flag = secondary.state === 'drained' ? '--drained=no' : '--vm-capable=yes';
-    return `. To start it there: gnt-node modify ${flag} ${secondary.name}`;
+    const remedy = `To start it on ${secondary.name} instead, run: gnt-node modify ${flag} ${secondary.name}`;
+    return block(rule, found, `${adviseReturn(primary.name)}. ${remedy}`);
   }
-  return '';
+  const isRunning = rule === 'node-running';
+  const { name, isFenced } =
+    primary.state === (isRunning ? 'offline-running' : 'unknown') ? primary : secondary;
+  if (isFenced) return block(rule, found, `If this lasts, run: gnt-ha why ${name}`);
+  const remedy = isRunning
+    ? `If ${name} is healthy, run: gnt-ha readmit ${name}. Otherwise run: gnt-ha fence ${name}`
+    : `Bring ${name} back if you can. ${adviseProof(name)}`;
+  return block(rule, found, remedy);
 }

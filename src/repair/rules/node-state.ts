@@ -1,6 +1,6 @@
 // The state of a node for repairs, from Ganeti's flags, Pacemaker and its answer on the network.
 
-import { adviseProof, isDead } from '../../cluster/rules/dead.ts';
+import { isDead } from '../../cluster/rules/dead.ts';
 import { findUnwritable } from '../../cluster/rules/marks.ts';
 import { isGoingDown } from '../../cluster/rules/members.ts';
 import type { ClusterNode } from '../../cluster/rules/node.ts';
@@ -23,7 +23,7 @@ interface NodeEvidence {
 /** Combines Ganeti's flags, the node state by Pacemaker, and the node's answer on the network. */
 export function toRepairNode(node: ConfiguredNode, evidence: NodeEvidence): RepairNode {
   const { name, group, tags } = node;
-  const judged = node.offline ? judgeOffline(name, evidence) : judgeOnline(node, evidence);
+  const judged = node.offline ? judgeOffline(evidence) : judgeOnline(node, evidence);
   return {
     name,
     group,
@@ -34,34 +34,26 @@ export function toRepairNode(node: ConfiguredNode, evidence: NodeEvidence): Repa
   };
 }
 
-type Judged = Pick<RepairNode, 'state' | 'because' | 'isFenced' | 'isRetired'>;
+type Judged = Pick<RepairNode, 'state' | 'isFenced' | 'isRetired'>;
 
 /** Without the offline flag, a node that is not running is `unknown`: it may still be marked offline. */
 function judgeOnline({ drained, vmCapable }: ConfiguredNode, { state }: NodeEvidence): Judged {
-  const because = findDecisiveText(state);
-  if (state?.state === 'fenced') return { state: 'unknown', because, isFenced: true };
-  if (isMemberMissing(state)) return { state: 'unknown', because };
-  return { state: drained ? 'drained' : vmCapable ? 'online' : 'not-vm-capable', because };
+  if (state?.state === 'fenced') return { state: 'unknown', isFenced: true };
+  if (isMemberMissing(state)) return { state: 'unknown' };
+  return { state: drained ? 'drained' : vmCapable ? 'online' : 'not-vm-capable' };
 }
 
 /** The offline flag alone does not prove that a node is down. It counts only if `isDead` says so. */
-function judgeOffline(name: string, { answer, ...proof }: NodeEvidence): Judged {
+function judgeOffline({ answer, ...proof }: NodeEvidence): Judged {
   const { state } = proof;
-  if (state?.state === 'member') return { state: 'offline-running', because: findDecisiveText(state) };
-  if (state?.state === 'fenced' && answer?.answers !== true)
-    return { state: 'dead', because: findDecisiveText(state) };
-  if (answer === undefined) return { state: 'unknown', because: 'it was not asked over the network' };
-  if (answer.answers === undefined) return { state: 'unknown', because: answer.what };
+  if (state?.state === 'member') return { state: 'offline-running' };
+  if (state?.state === 'fenced' && answer?.answers !== true) return { state: 'dead' };
+  if (answer?.answers === undefined) return { state: 'unknown' };
   // An answer without the cluster's certificate counts too. Without proof that the node is down, it may be the node
   // itself, which hangs.
-  if (answer.answers !== false) return { state: 'offline-running', because: answer.what };
-  if (isDead({ ...proof, isOffline: true })) return { state: 'dead', because: answer.what };
-  const because = `it is offline in Ganeti, but not fenced, so its guests may still run. ${adviseProof(name)}`;
-  return { state: 'unknown', because, ...(state !== undefined && !isUnproven(state) && { isRetired: true }) };
-}
-
-function findDecisiveText(state: ClusterNode | undefined): string {
-  return state?.reasons[0]?.text ?? 'Pacemaker reports nothing about it';
+  if (answer.answers !== false) return { state: 'offline-running' };
+  if (isDead({ ...proof, isOffline: true })) return { state: 'dead' };
+  return { state: 'unknown', ...(state !== undefined && !isUnproven(state) && { isRetired: true }) };
 }
 
 /**

@@ -1,5 +1,6 @@
 // Corrects the diagnosis by node states with what the nodes say about the instance itself.
 
+import { adviseProof } from '../../cluster/rules/dead.ts';
 import { DOCS_DIR } from '../../env/paths.ts';
 import type { BadCopy, InstanceState } from '../../instances/facts.ts';
 import { describeState, formatStopCopy, isObservedHealthy } from '../../instances/rules/health.ts';
@@ -16,11 +17,24 @@ export function isBlockedByObservation(diagnosis: Diagnosis): boolean {
   return diagnosis.kind === 'blocked' && OBSERVED_BLOCK_REASONS.some((rule) => rule === diagnosis.rule);
 }
 
-function block(rule: BlockReason, because: string): Diagnosis {
-  return { kind: 'blocked', rule, because };
+/** `because` says what is wrong, and `remedy` what to do about it. */
+export function block(rule: BlockReason, because: string, remedy: string): Diagnosis {
+  return { kind: 'blocked', rule, because, remedy };
 }
 
-const WAITS_FOR_MIRROR = block('resync', 'it moves when its mirror is in sync');
+export function adviseReturn(node: string): string {
+  return `Boot ${node}, then run: gnt-ha readmit ${node}`;
+}
+
+function adviseOldCopy(instance: string): string {
+  return `If that node is lost for good, this gives up the newer writes: gnt-ha repair --accept-old-copy ${instance}`;
+}
+
+const AWAIT_RESYNC = 'Wait for the resync to finish.';
+
+const CHECK_NODED = 'Check that its nodes are up, and that ganeti-noded runs there.';
+
+const WAITS_FOR_MIRROR = block('resync', 'it moves when its mirror is in sync', AWAIT_RESYNC);
 
 /**
  * `expected`: the diagnosis if the instance ran where Ganeti expects it. Nothing is healthy, and no step is planned,
@@ -34,15 +48,16 @@ export function applyObservation(
   const { state } = instance.observed;
   if (state.kind === 'twice') {
     const copy = state.nodes.find((node) => node !== instance.primary) ?? instance.primary;
-    const remedy = `Ganeti expects it on ${instance.primary}. To end the other copy: ${formatStopCopy(instance.name, copy)}`;
-    return block('runs-twice', `${state.because}. ${remedy}`);
+    const remedy = `Ganeti expects it on ${instance.primary}. Kill the other copy at once, and then check its data: ${formatStopCopy(instance.name, copy)}`;
+    return block('runs-twice', state.because, remedy);
   }
-  if (state.kind === 'interrupted') return block('migration', state.because);
+  if (state.kind === 'interrupted')
+    return block('migration', state.because, 'Do not migrate or start it by hand: ganeti-ha cleans this up.');
   if (expected.kind === 'blocked') return expected;
   // Ganeti stops nothing on an offline node. So a step would start the instance a second time.
   if ((state.kind === 'running' || state.kind === 'paused') && primary.state === 'dead') {
-    const remedy = `If that node is well, run: gnt-ha readmit ${primary.name}`;
-    return block('node-running', `it still runs on ${primary.name}, which is marked offline. ${remedy}`);
+    const remedy = `If that node is healthy, run: gnt-ha readmit ${primary.name}`;
+    return block('node-running', `it still runs on ${primary.name}, which is marked offline`, remedy);
   }
   const diagnosis = diagnoseByState(expected, instance, primary, state);
   return state.kind === 'unknown' ? diagnosis : checkPrimaryCopy(diagnosis, instance);
@@ -56,14 +71,18 @@ function diagnoseByState(
 ): Diagnosis {
   switch (state.kind) {
     case 'unknown':
-      return block(state.isNodeOff === true ? 'node-off' : 'not-observed', state.because);
+      return state.isNodeOff
+        ? block('node-off', state.because, `Boot ${primary.name}. ${adviseProof(primary.name)}`)
+        : block('not-observed', state.because, CHECK_NODED);
     case 'busy':
       // A broken instance waits for the job anyway, and keeps its free resources meanwhile.
-      return expected.kind === 'broken' ? expected : block('busy', state.because);
+      return expected.kind === 'broken'
+        ? expected
+        : block('busy', state.because, `Wait for that job. To follow it, run: gnt-job watch ${state.job}`);
     case 'paused':
       return expected.kind === 'broken'
         ? checkCopy(expected, instance, primary)
-        : block('not-running', state.because);
+        : block('not-running', state.because, 'Check its storage, then resume it. See: gnt-ha why GNH433');
     case 'user-down':
       return diagnoseUserDown(expected, instance, state);
     case 'down': {
@@ -73,7 +92,7 @@ function diagnoseByState(
       const isHeld = primary.noStart?.kind === 'watcher-paused' || instance.observed.mirror === 'syncing';
       return isMove(expected) && (primary.state === 'dead' || !isHeld)
         ? checkCopy(expected, instance, primary)
-        : diagnoseDown(expected, primary, state);
+        : diagnoseDown(expected, instance, primary, state);
     }
     case 'stopped':
     case 'running':
@@ -97,13 +116,12 @@ function checkPrimaryCopy(diagnosis: Diagnosis, instance: RepairInstance): Diagn
   if (mayUseOldCopy === true && diagnosis.kind === 'broken' && (isSplit || observed.apart === undefined))
     return diagnosis;
   // Scenario: `a-person-chooses-between-two-copies-with-writes-of-their-own`.
-  if (isSplit)
-    return block(
-      'old-copy',
-      `each of its copies has writes that the other lacks, so it is not started or moved. Save both, and then choose one: see "A split brain" in ${DOCS_DIR}/resyncs.md`,
-    );
-  const remedy = `When ${secondary} is online, run: gnt-instance failover ${name}. Or give up these writes: gnt-ha repair --accept-old-copy ${name}`;
-  return block('old-copy', `${describeBadCopy(bad)}: it is not started, and gets no new mirror. ${remedy}`);
+  if (isSplit) {
+    const remedy = `Save both copies, then choose one: see "A split brain" in ${DOCS_DIR}/resyncs.md`;
+    return block('old-copy', 'each of its copies has writes that the other lacks', remedy);
+  }
+  const remedy = `When ${secondary} is online, run: gnt-instance failover ${name}. ${adviseOldCopy(name)}`;
+  return block('old-copy', describeBadCopy(bad), remedy);
 }
 
 /** The guest can run as long as DRBD reaches the other copy. But Ganeti makes a new mirror only from the primary node. */
@@ -116,9 +134,9 @@ function checkBadPrimaryCopy(
   if (observed.mirror === 'syncing')
     return diagnosis.step === 'start'
       ? diagnosis
-      : block('resync', `${describeBadCopy(bad)}; it gets a new mirror when that copy has caught up`);
+      : block('resync', `${describeBadCopy(bad)}, and is catching up`, AWAIT_RESYNC);
   const remedy = `When ${secondary} is online, run: gnt-instance failover ${name}`;
-  return block('bad-copy', `${describeBadCopy(bad)}: it is not started, and gets no new mirror. ${remedy}`);
+  return block('bad-copy', describeBadCopy(bad), remedy);
 }
 
 function isToSecondary(diagnosis: Diagnosis): boolean {
@@ -136,31 +154,35 @@ function diagnoseUserDown(
   state: Extract<InstanceState, { kind: 'user-down' }>,
 ): Diagnosis {
   if (expected.kind === 'healthy') return { kind: 'healthy', because: describeState(state) };
-  const why =
-    state.job === undefined
-      ? 'first ganeti-watcher must record that its user shut it down'
-      : `it is not moved, because ${describeState(state)}. To have it moved: gnt-instance shutdown --ignore-offline ${name}`;
-  return isMove(expected) ? block('user-down', `${expected.because}; ${why}`) : expected;
+  const remedy = `To have it moved while it stays stopped, run: gnt-instance shutdown --ignore-offline ${name}`;
+  return isMove(expected)
+    ? block('user-down', `${expected.because}; ${describeState(state)}`, remedy)
+    : expected;
 }
 
 /** It is started before it gets a new secondary, because copying its disks may take hours. */
 function diagnoseDown(
   expected: Diagnosis,
+  instance: RepairInstance,
   { name, noStart }: RepairNode,
   { waitsFor, orderlyEnd }: Extract<InstanceState, { kind: 'down' }>,
 ): Diagnosis {
-  const found = `it should run on ${name}, but runs on no node`;
-  if (noStart !== undefined)
-    return block('not-running', `${found}; it is not started, because ${noStart.because}`);
+  const found = `it has stopped running on ${name}`;
+  const start = `To start it now, run: gnt-instance startup ${instance.name}`;
+  if (noStart !== undefined) {
+    const remedy = noStart.kind === 'watcher-paused' ? start : `Put ${name} back into service.`;
+    return block('not-running', `it is not started, because ${noStart.because}`, remedy);
+  }
   // Scenario: `a-guest-that-got-the-power-button-waits-for-the-reboot-of-its-node`.
   if (orderlyEnd === 'power-off')
-    return block(
-      'not-running',
-      `${found}; it was powered off, and has not crashed. So it starts only after a reboot of ${name}, by ganeti-watcher, or by gnt-instance startup`,
-    );
+    return block('not-running', 'it was powered off, and has not crashed', start);
   // Three starts would fail, and end the repair. Scenario: `a-killed-guest-waits-for-its-secondary-node`.
   if (waitsFor !== undefined)
-    return block('not-running', `${found}; first its secondary node ${waitsFor} must answer, or be offline`);
+    return block(
+      'not-running',
+      `it cannot start while its secondary node ${waitsFor} does not answer`,
+      CHECK_NODED,
+    );
   const type = expected.kind === 'broken' ? expected.type : 'fix-storage';
   return { kind: 'broken', step: 'start', type, because: found };
 }
@@ -178,63 +200,58 @@ function checkCopy(expected: Diagnosis, instance: RepairInstance, primary: Repai
     // Ganeti would refuse three times, and that would end the repair. Scenario: `a-drained-node-waits-for-a-long-resync`.
     if (observed.mirror === 'syncing') return WAITS_FOR_MIRROR;
     if (bad === undefined) return expected;
-    if (!isOnlyOld(bad)) return block('mirror-behind', `${describeBadCopy(bad)}, so it is not moved`);
     // The good copy is at hand, so nobody is asked.
-    const remedy = `To update that copy, run: gnt-instance activate-disks ${name}`;
-    return observed.state.kind === 'running'
+    return isOnlyOld(bad) && observed.state.kind === 'running'
       ? WAITS_FOR_MIRROR
-      : block('mirror-behind', `it does not run, and ${describeBadCopy(bad)}: it is not moved. ${remedy}`);
+      : blockByMirror(instance, bad);
   }
   const offline = `its primary node ${primary.name} is offline`;
   if (bad === undefined)
     return observed.mirror === 'unknown'
-      ? block('not-observed', `${offline}, and the state of its copy on ${secondary} is not known`)
+      ? block(
+          'not-observed',
+          `${offline}, and the state of its copy on ${secondary} is not known`,
+          CHECK_NODED,
+        )
       : expected;
   const found = `${offline}, and ${describeBadCopy(bad)}`;
   // Ganeti would make that copy the primary one, and then fail to start the guest.
-  if (!isOnlyOld(bad))
-    return block(
-      'bad-copy',
-      `${found}: no guest can run on that copy. Bring ${primary.name} back, or restore a backup`,
-    );
+  if (!isOnlyOld(bad)) return block('bad-copy', found, adviseReturn(primary.name));
   if (mayUseOldCopy === true)
-    return { ...expected, because: `${found}; it fails over all the same, as allowed` };
-  const remedy = `Bring ${primary.name} back, or give up these writes: gnt-ha repair --accept-old-copy ${name}`;
-  return block('old-copy', `${found}: it does not fail over. ${remedy}`);
+    return { ...expected, because: `${found}; a failover to that copy is accepted` };
+  return block('old-copy', found, `${adviseReturn(primary.name)}. ${adviseOldCopy(name)}`);
 }
 
-function checkMirror({ name, primary, secondary, observed }: RepairInstance): Diagnosis {
-  const { state, mirror, badCopies = [], givenUp, apart } = observed;
+function checkMirror(instance: RepairInstance): Diagnosis {
+  const { name, primary, secondary, observed } = instance;
+  const { state, mirror, badCopies = [], givenUp } = observed;
   if (isObservedHealthy(state.kind, mirror)) {
     const runs = `it runs on ${primary}${mirror === 'in-sync' ? ', and its mirror is in sync' : ''}`;
     return { kind: 'healthy', because: state.kind === 'stopped' ? 'it is stopped, as it should be' : runs };
   }
   if (givenUp?.node === secondary && givenUp !== undefined && mirror !== 'syncing') {
     const remedy = `Save what you need from that copy. This then overwrites it: gnt-instance replace-disks -s ${name}`;
-    return block('mirror-behind', `${describeGivenUp(givenUp)}. ${remedy}`);
+    return block('mirror-behind', describeGivenUp(givenUp), remedy);
   }
   const bad = badCopies.find(({ kind }) => kind === 'failed') ?? badCopies[0];
-  if (bad === undefined)
-    return mirror === 'syncing'
-      ? block('mirror-behind', 'its mirror is catching up')
-      : block('not-observed', `it runs, but ${primary} and ${secondary} do not both report a working mirror`);
-  const found = describeBadCopy(bad);
-  if (bad.kind === 'failed') {
-    const remedy = `When that disk works again, run: gnt-instance replace-disks --auto ${name}`;
-    return block('mirror-behind', `${found}, so it has only one copy. ${remedy}`);
-  }
-  if (bad.node === primary)
-    return block('mirror-behind', `${found}, so it depends on the copy on ${secondary}`);
-  if (mirror === 'syncing')
-    return block('mirror-behind', `its copy on ${secondary} is catching up; it could not fail over now`);
-  if (state.kind === 'stopped')
-    return block(
-      'mirror-behind',
-      `it is stopped, and ${found}. To update that copy, run: gnt-instance activate-disks ${name}`,
-    );
-  const refusal = `. DRBD has stopped connecting. For the reason, run on both nodes: dmesg | grep drbd`;
-  return block(
-    'mirror-behind',
-    `${found}; it could not fail over now${apart === 'stand-alone' ? refusal : ''}`,
-  );
+  if (bad !== undefined) return blockByMirror(instance, bad);
+  return mirror === 'syncing'
+    ? block('mirror-behind', 'its mirror is catching up', AWAIT_RESYNC)
+    : block('not-observed', `${primary} and ${secondary} do not both report a working mirror`, CHECK_NODED);
+}
+
+function blockByMirror(
+  { name, observed: { state, mirror, apart } }: RepairInstance,
+  bad: BadCopy,
+): Diagnosis {
+  const advise = (remedy: string) =>
+    block('mirror-behind', `${describeBadCopy(bad)}, so it has only one good copy`, remedy);
+  if (bad.kind === 'failed')
+    return advise(`When that disk works again, run: gnt-instance replace-disks --auto ${name}`);
+  if (mirror === 'syncing') return advise(AWAIT_RESYNC);
+  if (state.kind !== 'running')
+    return advise(`To update that copy, run: gnt-instance activate-disks ${name}`);
+  return apart === 'stand-alone'
+    ? advise('DRBD has stopped connecting. For the reason, run on both nodes: dmesg | grep drbd')
+    : advise(`Check that ${bad.node} is up, and that the replication network works.`);
 }

@@ -119,7 +119,7 @@ function createCleanupLookup({ instances }: RepairFacts): (nodes: readonly strin
 
 /** This pass only announces the repair. */
 function isAnnounced({ state, action }: Pick<InstanceDecision, 'state' | 'action'>): boolean {
-  return state === 'needs-repair-allowed' && action.kind === 'tag';
+  return state === 'needs-repair' && action.kind === 'tag';
 }
 
 /**
@@ -167,7 +167,7 @@ function listChosenNodes(step: StepKind, instance: RepairInstance, { node, named
 function isReservationNeeded(instanceCase: InstanceCase, { state, action }: InstanceDecision): boolean {
   if (action.kind === 'wait' && action.wait === 'no-resources' && countRefusals(instanceCase) >= MAX_REFUSALS)
     return false;
-  return (state === 'pending' || state === 'needs-repair-allowed') && action.kind !== 'none';
+  return (state === 'pending' || state === 'needs-repair') && action.kind !== 'none';
 }
 
 /**

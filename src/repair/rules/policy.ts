@@ -294,16 +294,7 @@ function findHighestPriority(tags: readonly string[], limit = Number.POSITIVE_IN
   return found.length === 0 ? undefined : Math.max(...found);
 }
 
-/**
- * Explains a step that no tag allows. `lacking` says which tag would. It is left out for a reinstallation, because an
- * administrator who followed that advice would lose data that comes back with the node.
- * Scenario: `a-guest-with-local-disks-waits-for-its-node`.
- */
-export function describeForbidden(
-  { step, because }: BrokenDiagnosis,
-  { primary }: RepairInstance,
-  lacking: string,
-) {
-  if (step !== 'reinstall') return `${because}; ${lacking}`;
-  return `${because}. Boot ${primary}, then run: gnt-ha readmit ${primary}. If that node is lost for good, restore a backup`;
+/** Returns the command that removes the tag from this object. */
+export function formatTagRemoval({ object, name }: PolicySource, tag: string): string {
+  return `gnt-${object} remove-tags ${object === 'cluster' ? '' : `${name} `}${tag}`;
 }

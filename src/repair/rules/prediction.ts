@@ -5,10 +5,10 @@ import { isOnlyOld } from '../../instances/rules/mirror.ts';
 import { describeBroken } from '../../placement/rules/broken.ts';
 import type { InstancePlan, Policy, RepairFacts, RepairInstance, RepairNode } from '../facts.ts';
 import { UNPROTECTED } from '../tags.ts';
-import { selectReason } from '../texts.ts';
 import { describeUndeclared, storageOf } from './diagnose.ts';
 import { planAhead } from './plan.ts';
 import { createPolicyLookup, lacksTag } from './policy.ts';
+import { describeCause } from './problems.ts';
 
 /** Why an instance would not come back. The values are labels of a metric, so they never change. */
 export const RISKS = {
@@ -58,7 +58,7 @@ function listHit({ instances }: RepairFacts, failed: readonly string[]): readonl
 /** The facts of the first pass after these nodes have failed. They count as fenced and offline. */
 export function assumeFailure(facts: RepairFacts, failed: readonly string[]): RepairFacts {
   const toOffline = (node: RepairNode): RepairNode =>
-    failed.includes(node.name) ? { ...node, state: 'dead', because: 'it has failed' } : node;
+    failed.includes(node.name) ? { ...node, state: 'dead' } : node;
   return {
     ...facts,
     nodes: new Map([...facts.nodes].map(([name, node]) => [name, toOffline(node)])),
@@ -117,7 +117,7 @@ function readPlan(instance: RepairInstance, plan: InstancePlan, facts: RepairFac
 function explainRisk(risk: Risk, { undeclared = '' }: RepairInstance, plan: InstancePlan): string {
   if (risk === 'undeclared-storage') return describeUndeclared(undeclared);
   if (risk === 'node-lacks') return plan.lack ?? RISKS[risk];
-  return risk === 'blocked' ? selectReason(plan) : RISKS[risk];
+  return risk === 'blocked' ? describeCause(plan) : RISKS[risk];
 }
 
 function findRisk(
@@ -132,7 +132,7 @@ function findRisk(
   if (diagnosis.kind === 'blocked' && diagnosis.rule === 'old-copy') return 'mirror-behind';
   if (action.kind === 'wait' && action.wait === 'stopped') return 'repairs-stopped';
   if (lack !== undefined) return 'node-lacks';
-  if (action.kind === 'tag' && state === 'needs-repair-allowed') return 'no-room';
+  if (action.kind === 'tag' && state === 'needs-repair') return 'no-room';
   if (action.kind === 'wait' && action.wait === 'no-resources') return 'no-room';
   if (action.kind !== 'repair' || action.step !== 'failover') return 'blocked';
   if (facts.hasLastingExport === true) return 'backup-runs';

@@ -188,7 +188,7 @@ export function explainNoMove({ escape: move }: BrokenDiagnosis, type: RepairTyp
   if (move === undefined) return undefined;
   const isAllowed =
     permits(type, 'failover') || (policy.kind === 'allowed' && permits(policy.type, 'failover'));
-  if (!isAllowed) return 'no tag allows a failover';
+  if (!isAllowed) return 'its repair policy allows no failover';
   return move.kind === 'impossible' ? move.because : noMove;
 }
 
@@ -204,7 +204,7 @@ export function describeFailures(failures: readonly RepairJob[], whyNoMove: stri
   const failed = [`${counted.length} attempts did not keep it running`, whyNoMove ?? []]
     .flat()
     .join(', and ');
-  return `${failed}; ${describeLastAttempt(last)}. ganeti-ha keeps trying`;
+  return `${failed}; ${describeLastAttempt(last)}`;
 }
 
 function describeLastAttempt(job: RepairJob): string {

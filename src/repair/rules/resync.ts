@@ -13,7 +13,7 @@ import { mayStart } from './policy.ts';
  * Scenarios: `a-node-that-only-reboots-keeps-its-mirrors`, `a-new-mirror-is-made-when-its-node-stays-away`.
  */
 export function findMirrorWait(
-  { name, primary, secondary = '', observed }: RepairInstance,
+  { primary, secondary = '', observed }: RepairInstance,
   { nodes, nowMs, mirrorWaitMs = 0 }: Pick<RepairFacts, 'nodes' | 'nowMs' | 'mirrorWaitMs'>,
 ): Wait | undefined {
   const { state, changedMs, tags: nodeTags } = nodes.get(secondary) ?? {};
@@ -23,11 +23,7 @@ export function findMirrorWait(
   if (nodes.get(primary)?.state !== 'online' || isUseless) return undefined;
   // The distance is used: a clock that was set back must not make the wait longer.
   if (Math.abs(nowMs - changedMs) >= mirrorWaitMs) return undefined;
-  const until = `until ${timeOfDay(changedMs + mirrorWaitMs)}`;
-  const because =
-    state === 'dead'
-      ? `it has only one copy; a new mirror waits ${until}, because ${secondary} may come back. To make it now: gnt-ha repair ${name}`
-      : `it has only one copy; a new mirror waits ${until}. ${secondary} is up again. To keep its copy: gnt-ha readmit --bring-back ${secondary}`;
+  const because = `it has only one copy, and a new mirror waits until ${timeOfDay(changedMs + mirrorWaitMs)} for that node to return`;
   return { wait: 'node-return', because };
 }
 

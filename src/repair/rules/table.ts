@@ -1,6 +1,6 @@
 // The decision table: from the storage of an instance and the states of its nodes to a repair step.
 
-import type { BlockReason, RepairNodeState, RepairType, StepKind } from '../facts.ts';
+import type { RepairNodeState, RepairType, StepKind } from '../facts.ts';
 
 /** Where the data of an instance is. This decides how the instance can be repaired. */
 export type Storage =
@@ -19,78 +19,36 @@ export function toTableState(state: RepairNodeState): TableState {
   return state === 'not-vm-capable' ? 'drained' : state;
 }
 
-/** A cell of the decision table. The sentence is printed after the node states and names the consequence. */
+/** A cell of the decision table. `type`: the riskiest kind of repair that is needed until the instance is healthy. */
 export type TableOutcome =
   | { readonly kind: 'healthy' }
-  | {
-      readonly kind: 'broken';
-      readonly step: StepKind;
-      readonly type: RepairType;
-      readonly sentence: string;
-    }
-  | { readonly kind: 'blocked'; readonly rule: BlockReason; readonly sentence: string };
-
-function repair(step: StepKind, type: RepairType, sentence: string): TableOutcome {
-  return { kind: 'broken', step, type, sentence };
-}
-
-function block(rule: BlockReason, sentence: string): TableOutcome {
-  return { kind: 'blocked', rule, sentence };
-}
+  | { readonly kind: 'broken'; readonly step: StepKind; readonly type: RepairType }
+  | { readonly kind: 'blocked'; readonly rule: 'node-unknown' | 'node-running' | 'last-copy' };
 
 const HEALTHY: TableOutcome = { kind: 'healthy' };
 
-const UNKNOWN = block('node-unknown', 'it is not repaired until it is known whether that node is up');
+const UNKNOWN: TableOutcome = { kind: 'blocked', rule: 'node-unknown' };
 
-const RUNS = block(
-  'node-running',
-  'it may still run on a node that is up, or its newest data may be there; it is not repaired',
-);
+/** The instance may still run on a node that is up, or its newest data may be there. */
+const RUNS: TableOutcome = { kind: 'blocked', rule: 'node-running' };
 
-const REPLACE = repair(
-  'replace-secondary',
-  'fix-storage',
-  'its primary node has a good copy; a new secondary is created from that copy',
-);
+/** The only good copy is on the secondary node, and Ganeti refuses a failover to that node. */
+const LAST_COPY: TableOutcome = { kind: 'blocked', rule: 'last-copy' };
 
-const REPLACE_THEN_MIGRATE = repair(
-  'replace-secondary',
-  'migrate',
-  'it cannot move to its secondary node; first a new secondary is created from the good copy on its primary node',
-);
+const REPLACE: TableOutcome = { kind: 'broken', step: 'replace-secondary', type: 'fix-storage' };
 
-const MIGRATE_TO_SECONDARY = repair(
-  'migrate',
-  'migrate',
-  'it migrates to its secondary node; after that it needs a new secondary',
-);
+/** The instance cannot move to its secondary node, so it first gets a new one. */
+const REPLACE_THEN_MIGRATE: TableOutcome = { kind: 'broken', step: 'replace-secondary', type: 'migrate' };
 
-const FAILOVER_TO_SECONDARY = repair(
-  'failover',
-  'failover',
-  'it fails over to its secondary node, which has a good copy; after that it needs a new secondary',
-);
+const MIGRATE: TableOutcome = { kind: 'broken', step: 'migrate', type: 'migrate' };
 
-const LAST_COPY = block(
-  'last-copy',
-  'its only good copy is on its secondary node, and Ganeti refuses a failover to that node',
-);
+const FAILOVER: TableOutcome = { kind: 'broken', step: 'failover', type: 'failover' };
 
-const REINSTALL = repair('reinstall', 'reinstall', 'no copy of its data can be reached');
+/** The instance is stopped while its disks are copied. */
+const MOVE: TableOutcome = { kind: 'broken', step: 'move', type: 'failover' };
 
-const MIGRATE = repair('migrate', 'migrate', 'none of its data is on that node; it migrates to another node');
-
-const FAILOVER = repair(
-  'failover',
-  'failover',
-  'none of its data is on that node; it fails over to another node',
-);
-
-const MOVE = repair(
-  'move',
-  'failover',
-  'its only good copy is on that node; the instance is stopped and copied to another node',
-);
+/** No copy of the data can be reached. */
+const REINSTALL: TableOutcome = { kind: 'broken', step: 'reinstall', type: 'reinstall' };
 
 /** By the state of the primary. For instances with their data on one node, or on shared storage. */
 export const ON_ONE_NODE: Readonly<
@@ -104,24 +62,13 @@ export const ON_ONE_NODE: Readonly<
 export const MIRRORED: Readonly<Record<TableState, Readonly<Record<TableState, TableOutcome>>>> = {
   online: { online: HEALTHY, drained: REPLACE, dead: REPLACE, 'offline-running': REPLACE, unknown: UNKNOWN },
   drained: {
-    online: MIGRATE_TO_SECONDARY,
+    online: MIGRATE,
     drained: REPLACE_THEN_MIGRATE,
     dead: REPLACE_THEN_MIGRATE,
     'offline-running': RUNS,
     unknown: UNKNOWN,
   },
-  dead: {
-    online: FAILOVER_TO_SECONDARY,
-    drained: LAST_COPY,
-    dead: REINSTALL,
-    'offline-running': RUNS,
-    unknown: UNKNOWN,
-  },
+  dead: { online: FAILOVER, drained: LAST_COPY, dead: REINSTALL, 'offline-running': RUNS, unknown: UNKNOWN },
   'offline-running': { online: RUNS, drained: RUNS, dead: RUNS, 'offline-running': RUNS, unknown: UNKNOWN },
   unknown: { online: UNKNOWN, drained: UNKNOWN, dead: UNKNOWN, 'offline-running': UNKNOWN, unknown: UNKNOWN },
 };
-
-export const UNKNOWN_TEMPLATE = block(
-  'unknown-template',
-  'this version of ganeti-ha does not know its disk template; it is not repaired',
-);

@@ -185,7 +185,7 @@ export const STATUS_SHAPE = v.strictObject({
   repairs: v.nullable(
     v.strictObject(
       v.entriesFromList(
-        ['pending', 'failed', 'suspended', 'blocked', 'disallowed', 'unclear', 'unhealthy'],
+        ['pending', 'failed', 'suspended', 'blocked', 'not-allowed', 'unclear', 'not-healthy'],
         COUNT,
       ),
     ),
@@ -243,8 +243,8 @@ const INSTANCE_STATE = v.picklist([
   'unclear',
   'not-healthy',
   'pending',
-  'needs-repair-allowed',
-  'needs-repair-disallowed',
+  'needs-repair',
+  'not-allowed',
   'suspended',
   'healthy',
 ]);
@@ -269,7 +269,7 @@ const SOURCE = v.strictObject({
   name: v.string(),
 });
 
-const OUTCOME = v.picklist(['success', 'failure', 'enoperm']);
+const OUTCOME = v.picklist(['success', 'failure', 'not-allowed']);
 
 export const INSTANCE_SHAPE = v.strictObject({
   instance: v.string(),
@@ -277,7 +277,6 @@ export const INSTANCE_SHAPE = v.strictObject({
   because: v.string(),
   observed: OBSERVED_STATE,
   mirror: v.picklist(['none', 'in-sync', 'syncing', 'behind', 'unknown']),
-  blockedBy: v.nullable(v.string()),
   policy: v.strictObject({
     kind: v.picklist(['allowed', 'suspended', 'unclear', 'none']),
     type: v.optional(REPAIR_TYPE),
@@ -294,7 +293,7 @@ export const INSTANCE_SHAPE = v.strictObject({
     remove: v.optional(v.array(v.string())),
     outcome: v.optional(OUTCOME),
   }),
-  waitsFor: v.string(),
+  remedy: v.nullable(v.string()),
   sinceMs: v.nullable(TIMESTAMP),
   jobs: v.array(v.number()),
   unfinished: v.array(v.number()),

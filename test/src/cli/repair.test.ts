@@ -41,18 +41,18 @@ describe('the status of repairs', () => {
     const [refused] = view([{}]).instances;
     assert.deepEqual(
       [refused?.state, refused?.policy, refused?.waitsFor],
-      ['needs-repair-disallowed', { kind: 'none' }, 'permission'],
+      ['not-allowed', { kind: 'none' }, 'permission'],
     );
     const [allowed] = view([{}], { clusterTags: [FAILOVER] }).instances;
     assert.deepEqual(
       [allowed?.state, allowed?.next.kind, allowed?.waitsFor],
-      ['needs-repair-allowed', 'tag', 'the next pass: a failover'],
+      ['needs-repair', 'tag', 'the next pass: a failover'],
     );
     assert.deepEqual(tagStepOf(allowed).set, [`${P}pending:failover:id-1:${NOW}:`]);
     const [tooLittle] = view([{ tags: [`${P}fix-storage`] }]).instances;
     assert.deepEqual(
       [tooLittle?.state, tagStepOf(tooLittle).outcome, tooLittle?.waitsFor],
-      ['needs-repair-disallowed', 'enoperm', 'permission'],
+      ['not-allowed', 'enoperm', 'permission'],
     );
     const from = { object: 'cluster', name: 'cluster' };
     assert.deepEqual(allowed?.policy, { kind: 'allowed', type: 'failover', from });

@@ -54,7 +54,7 @@ function situations(): readonly Situation[] {
     const key = JSON.stringify(tagged);
     const situation = found.get(key) ?? { base: baseName(diagnosis), placed: [], admins: new Set(), tagged };
     found.set(key, situation);
-    situation.placed.push({ cells: placedCells(placed), outcome: withoutNodes(diagnosis.because) });
+    situation.placed.push({ cells: placedCells(placed), outcome: withoutNodes(diagnosis) });
     situation.admins.add(placed.admin);
   }
   const groups = [...found.values()];
@@ -65,9 +65,12 @@ function situations(): readonly Situation[] {
 }
 
 /** Removes what the sentence says about the nodes, because the columns show that already. */
-function withoutNodes(because: string): string {
-  return because
-    .replace(/^its primary node .*?\): |^its secondary node .*?\): /, '')
+function withoutNodes(diagnosis: InstancePlan['diagnosis']): string {
+  return `${diagnosis.kind === 'blocked' ? `${diagnosis.rule}: ` : ''}${diagnosis.because}`
+    .replace(
+      /((, and )?its (\w+ary node \S+|only disks are on \S+ which) is [^,;]+(, but still up)?)+/,
+      'NODES',
+    )
     .replaceAll(/[PS]-[a-z-]+/g, 'NODE')
     .replaceAll(/\bi\d+\b/g, 'NAME')
     .replace(/ since \d[^:]*(?::\d[^:;]*)*/, ' since WHEN');
@@ -134,7 +137,6 @@ function reasonWords({ because, diagnosis }: InstancePlan): string {
     .replaceAll(/\b[Jj]ob \d+(, \d+)*/g, 'job JOB')
     .replaceAll('ganeti:watcher:autorepair:', '')
     .replace(/ by suspend\S* on NAME, until .*$/, ' by TAG on NAME, until WHEN')
-    .replace(new RegExp(`\\bbut its policy is (${TYPES})$`), 'but its policy is POLICY')
     .replace(new RegExp(`\\bonly allows (${TYPES})$`), 'only allows TYPE');
 }
 

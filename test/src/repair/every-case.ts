@@ -5,6 +5,7 @@ import {
   type InstancePlan,
   REPAIR_NODE_STATES,
   REPAIR_TYPES,
+  type RepairFacts,
   type RepairInstance,
   type RepairJob,
   type RepairNodeState,
@@ -129,6 +130,8 @@ export interface Case {
   readonly tagged: Tagged;
   /** Undefined for a healthy instance that the plan does not list. */
   readonly plan: InstancePlan | undefined;
+  readonly instance: RepairInstance;
+  readonly nodes: RepairFacts['nodes'];
 }
 
 const ADMIN_STATES = ['up', 'down', 'offline'] as const;
@@ -197,15 +200,16 @@ export function* everyCase(): Generator<{ readonly placed: Placed; readonly case
 
 function casesAt(placed: Placed): readonly Case[] {
   const instances = TAGGED.map((tagged, index) => instanceOf(`i${index}`, placed, tagged));
-  const plans = new Map(planOf(instances, SIGHTINGS[placed.nodesSay]).map((plan) => [plan.instance, plan]));
-  return TAGGED.map((tagged, index) => ({ placed, tagged, plan: plans.get(`i${index}`) }));
+  const facts = factsOf(instances, SIGHTINGS[placed.nodesSay]);
+  const plans = new Map(planPass(facts, () => 'ID').instances.map((plan) => [plan.instance, plan]));
+  return TAGGED.flatMap((tagged, index) => {
+    const found = facts.instances[index];
+    return found ? { placed, tagged, instance: found, nodes: facts.nodes, plan: plans.get(found.name) } : [];
+  });
 }
 
 /** Free resources and limits are unlimited here. So each instance is planned as if it were the only one. */
-function planOf(
-  instances: readonly RepairInstance[],
-  sighting: Sighting | undefined,
-): readonly InstancePlan[] {
+function factsOf(instances: readonly RepairInstance[], sighting: Sighting | undefined): RepairFacts {
   const states = (['primary', 'secondary'] as const).flatMap((role) =>
     REPAIR_NODE_STATES.map((state) => [nodeName(role, state), state] as const),
   );
@@ -213,8 +217,7 @@ function planOf(
   const freeResources = new Map(Object.keys(nodeStates).map((name) => [name, { memory: 1e12, disk: 1e12 }]));
   const limits = { cluster: Number.POSITIVE_INFINITY, node: Number.POSITIVE_INFINITY };
   const facts = clusterOf(instances, { nowMs: NOW_S * 1_000, jobs: JOBS, freeResources, limits }, nodeStates);
-  return planPass(sighting === undefined ? facts : withObserved(facts, sighting.observed), () => 'ID')
-    .instances;
+  return sighting === undefined ? facts : withObserved(facts, sighting.observed);
 }
 
 function instanceOf(name: string, placed: Placed, { suspend, tags, policy }: Tagged): RepairInstance {

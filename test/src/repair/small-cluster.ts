@@ -38,7 +38,6 @@ export function clusterOf(
     name,
     group: 'uuid',
     state,
-    because: 'so reported',
   }));
   return {
     nowMs: NOW_MS,

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { exitReasonLine, MAX_EXIT_REASON_BYTES } from '../../../src/ocf/result.ts';
+import { formatProblem } from '../../../src/ocf/result.ts';
 import type {
   NotSubmitted,
   RepairFacts,
@@ -11,13 +11,7 @@ import type {
   Submitted,
 } from '../../../src/repair/facts.ts';
 import type { PassRefusal, RepairPassReport } from '../../../src/repair/pass.ts';
-import { planPass } from '../../../src/repair/rules/plan.ts';
-import {
-  collectReasons,
-  findUnconfirmedJob,
-  nextPassIn,
-  summarizePass,
-} from '../../../src/repair/summary.ts';
+import { nextPassIn, summarizePass } from '../../../src/repair/summary.ts';
 import { NO_REPAIRS, type RepairState } from '../../../src/state/repair-state.ts';
 import { situationWith } from '../permissions/situations.ts';
 import { clusterOf, instance, job, NOW_MS, P, passOf, STATES } from './small-cluster.ts';
@@ -48,7 +42,7 @@ function passOver(
 }
 
 function reasonsOf(pass: RepairPassReport, failures: readonly NotSubmitted[] = []): readonly string[] {
-  return collectReasons(pass.plan, failures).map(({ code, text }) => `${code} ${text}`);
+  return summarizePass({ ...NO_REPAIRS, atMs: 0 }, { ...pass, failures }, NOW_MS).reasons.map(formatProblem);
 }
 
 describe('the reasons of a pass contain', () => {
@@ -69,7 +63,7 @@ describe('the reasons of a pass contain', () => {
     it(title, () => {
       const [only, ...more] = reasonsOf(pass);
       assert.deepEqual(more, []);
-      assert.match(only ?? '', new RegExp(`^${code} (.* )?web1[ :].*\\. See: gnt-ha status --all$`));
+      assert.match(only ?? '', new RegExp(`^${code} (.* )?web1[ :].*\\. [A-Z]`));
     });
 
   it('a job that luxid rejected, before all other problems', () => {
@@ -78,30 +72,34 @@ describe('the reasons of a pass contain', () => {
     assert.match(second ?? '', /^GNH405 /);
   });
 
-  it('no healthy instance, no repair that can start, and no instance without a repair policy', () => {
+  it('no healthy instance, and no repair that can start', () => {
     assert.deepEqual(reasonsOf(passOver()), []);
     assert.deepEqual(reasonsOf(passOver({})), []);
-    assert.deepEqual(reasonsOf(passOver({}, {}, h1Is('unknown'))), []);
   });
 
-  it('many equal problems only once, short enough for Pacemaker to show the command', () => {
-    const instances = Array.from({ length: 30 }, (_, index) => instance(`web${index}.rack7.example.org`));
-    const plan = planPass(clusterOf(instances, POLICY, h1Is('offline-running')), () => 'id');
-    const [only, ...more] = collectReasons(plan, []);
+  it('the advice to boot the node of an instance with local disks, with every policy that keeps them', () => {
+    for (const clusterTags of [[], [`${P}fix-storage`], [`${P}migrate`], [`${P}failover`]])
+      assert.deepEqual(reasonsOf(passOver({ template: 'plain' }, { clusterTags })), [
+        'GNH433 web1 is down: its only disks are on h1.lab.test, which is offline. Boot h1.lab.test, then run: gnt-ha readmit h1.lab.test. If h1.lab.test is lost for good, restore a backup.',
+      ]);
+  });
+
+  it('one line for each cause, however many instances have it', () => {
+    const instances = Array.from({ length: 30 }, (_, index) =>
+      instance(`web${index}`, { template: index < 2 ? 'plain' : 'rbd' }),
+    );
+    const [local = '', shared = '', ...more] = reasonsOf(passOf(clusterOf(instances)));
     assert.deepEqual(more, []);
-    assert.match(only?.text ?? '', /\(and 29 more\)\. See: gnt-ha status --all$/);
-    const line = exitReasonLine(only ?? assert.fail('none'));
-    assert.match(line, /See: gnt-ha status --all$/);
-    assert.ok(Buffer.byteLength(line) <= 'ocf-exit-reason:'.length + MAX_EXIT_REASON_BYTES, line);
+    assert.match(local, /^GNH433 web0 is down: its only disks .* Also affected: web1\. Boot /);
+    assert.match(shared, /^GNH433 .* no repair policy is set.* and 17 more\. .*repairs.policy=failover$/);
   });
-});
 
-it('a job that luxid did not confirm is a problem of its own, because it may exist', () => {
-  assert.deepEqual(reasonsOf(passOver(), [UNCONFIRMED]), []);
-  assert.equal(findUnconfirmedJob([REJECTED]), undefined);
-  const found = findUnconfirmedJob([REJECTED, UNCONFIRMED]);
-  assert.equal(found?.code, 'GNH406');
-  assert.match(found?.text ?? '', /^web1: .*See: gnt-cluster queue info$/);
+  it('a job that luxid did not confirm, because it may exist', () => {
+    assert.match(
+      reasonsOf(passOver(), [UNCONFIRMED]).join(),
+      /^GNH406 web1: luxid did not confirm .*queue info$/,
+    );
+  });
 });
 
 const BEFORE_MS = NOW_MS - 20_000;
@@ -200,7 +198,7 @@ describe('after a complete pass', () => {
     assert.deepEqual(count(passOver()), {});
     assert.deepEqual(count(passOver({})), { pending: 1 });
     assert.deepEqual(count(passOver(PENDING)), { pending: 1 });
-    assert.deepEqual(count(passOver({}, {})), { disallowed: 1 });
+    assert.deepEqual(count(passOver({}, {})), { 'not-allowed': 1 });
     assert.deepEqual(count(passOver(FAILED)), { failed: 1 });
     assert.deepEqual(count(passOver({ tags: [`${P}suspend`] })), { suspended: 1 });
     assert.deepEqual(count(passOver({ tags: [`${P}sometimes`] })), { unclear: 1 });

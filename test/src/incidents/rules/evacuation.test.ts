@@ -28,9 +28,7 @@ interface Given extends Partial<Pick<IncidentFacts, 'master' | 'switchover'>> {
 function decide({ reports, nodes, instances = [], failing = [], healthy = ['n2'], ...rest }: Given): unknown {
   const names = ['n1', 'n2', 'n3', 'n4', 'n5'];
   const byNode = <Value>(of: (name: string) => Value) => new Map(names.map((name) => [name, of(name)]));
-  const all = byNode(
-    (name): RepairNode => ({ name, group: 'a', state: 'online', because: '', ...nodes?.[name] }),
-  );
+  const all = byNode((name): RepairNode => ({ name, group: 'a', state: 'online', ...nodes?.[name] }));
   const pass = passOf(clusterOf([]));
   const step = decideIncidents(
     { ...pass, facts: { ...pass.facts, nodes: all, instances }, living: names },

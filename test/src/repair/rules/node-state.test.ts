@@ -87,7 +87,7 @@ describe('a node without the offline flag', () => {
         needsFencingProof: true,
         answer: undefined,
       });
-      assert.deepEqual([node.state, node.because], ['unknown', `Pacemaker reports: ${rule}`]);
+      assert.equal(node.state, 'unknown');
       assert.equal(stateOf(DRAINED, observed(state, rule)), 'unknown');
     });
 
@@ -140,13 +140,12 @@ describe('a node with the offline flag', () => {
       observed('unknown', 'gone-but-answers'),
       observed('unknown', 'not-in-pacemaker'),
     ]) {
-      const { state, because } = toRepairNode(OFFLINE, {
+      const { state } = toRepairNode(OFFLINE, {
         state: lost,
         needsFencingProof: true,
         answer: answer(false),
       });
       assert.equal(state, 'unknown');
-      assert.match(because, /not fenced.*gnt-ha recover h2\.lab\.test$/);
       assert.equal(stateOf(OFFLINE, lost, answer(true), true), 'offline-running');
     }
   });

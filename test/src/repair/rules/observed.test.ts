@@ -16,7 +16,7 @@ const EXPECTED = {
   migrate: ['drained', { kind: 'broken', step: 'migrate', type: 'migrate', because }],
   failover: ['dead', { kind: 'broken', step: 'failover', type: 'failover', because }],
   reinstall: ['dead', { kind: 'broken', step: 'reinstall', type: 'reinstall', because }],
-  blocked: ['unknown', { kind: 'blocked', rule: 'node-unknown', because }],
+  blocked: ['unknown', { kind: 'blocked', rule: 'node-unknown', remedy: 'Wait.', because }],
 } as const satisfies Readonly<Record<string, readonly [RepairNode['state'], Diagnosis]>>;
 
 type Kind = keyof typeof INSTANCE_STATES;

@@ -141,7 +141,7 @@ table('a repair that is not allowed', {
       { tags: [MIGRATION, pending('b', '', 'failover', NOW)] },
       {
         state: 'pending',
-        ended: 'enoperm',
+        ended: 'not-allowed',
         action: retag([result('a', 'enoperm', '', 'migrate')], [MIGRATION]),
       },
     ],
@@ -424,13 +424,13 @@ table('a new repair', {
     [{ jobs: [job(7, RUNNING)] }, { action: NOTHING }],
     [
       { tags: [MAY], jobs: [job(7, RUNNING)] },
-      { state: 'needs-repair-allowed', action: wait('other-job') },
+      { state: 'needs-repair', action: wait('other-job') },
     ],
   ],
   'cleans up outdated tags when no job works on the instance': [
     [
       { tags: [MAY, pending('a'), result('a', 'success')] },
-      { state: 'needs-repair-allowed', action: retag([], [pending('a')]) },
+      { state: 'needs-repair', action: retag([], [pending('a')]) },
     ],
     [
       { tags: [MAY, pending('a'), result('a', 'success')], jobs: [job(7, RUNNING)] },

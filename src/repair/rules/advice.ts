@@ -1,0 +1,81 @@
+// What an administrator should do about an instance that is not healthy. The safe remedy comes first.
+
+import { findBadCopy } from '../../instances/rules/mirror.ts';
+import type { BrokenDiagnosis, InstancePlan, Policy, RepairFacts, RepairInstance } from '../facts.ts';
+import { AUTOREPAIR_PREFIX } from '../tags.ts';
+import { storageOf } from './diagnose.ts';
+import { adviseReturn } from './observed.ts';
+import { formatTagRemoval } from './policy.ts';
+
+type Nodes = RepairFacts['nodes'];
+
+/** Returns one line on what to do. `advice.slow.test.ts` checks it for each row of the decision table. */
+export function adviseOn(line: InstancePlan, instance: RepairInstance, nodes: Nodes): string {
+  const { diagnosis } = line;
+  const ofBlock = diagnosis.kind === 'blocked' ? diagnosis.remedy : undefined;
+  return adviseOnUnreachableData(line, instance, nodes) ?? ofBlock ?? adviseOnRepair(line, instance, nodes);
+}
+
+/**
+ * While no node in service has the current data, the only advice is to get that node back. Whatever else lets the repair
+ * continue could end in a reinstallation: a fencing, a retry, a resume, or the removal of a tag.
+ * Scenario: `a-guest-with-local-disks-waits-for-its-node`.
+ */
+function adviseOnUnreachableData(
+  { policy, diagnosis }: InstancePlan,
+  instance: RepairInstance,
+  nodes: Nodes,
+) {
+  const { name, primary, secondary = primary, observed, tags } = instance;
+  const isAway = (node: string): boolean => {
+    const { state = 'unknown', isOff = false } = nodes.get(node) ?? {};
+    return isOff || state === 'dead' || state === 'unknown' || state === 'offline-running';
+  };
+  // The remedies of these rules deal with the copies themselves.
+  if (diagnosis.kind === 'blocked' && ['runs-twice', 'old-copy'].includes(diagnosis.rule)) return undefined;
+  const hasOtherCopy = !isAway(secondary) && findBadCopy(observed, secondary) === undefined;
+  if (storageOf(instance) === 'shared' || !isAway(primary) || hasOtherCopy) return undefined;
+  const mayErase =
+    (policy.kind === 'allowed' && policy.type === 'reinstall') ||
+    (policy.kind !== 'suspended' &&
+      tags.some((tag) => tag.startsWith(`${AUTOREPAIR_PREFIX}pending:reinstall:`)));
+  const suspend = `A repair may erase its disks. To prevent that, run: gnt-instance add-tags ${name} ${AUTOREPAIR_PREFIX}suspend. `;
+  const advice =
+    nodes.get(primary)?.state === 'offline-running'
+      ? `Run: gnt-ha readmit ${primary}`
+      : `${adviseReturn(primary)}. If ${primary} is lost for good, restore a backup.`;
+  return mayErase ? suspend + advice : advice;
+}
+
+function adviseOnRepair(line: InstancePlan, instance: RepairInstance, nodes: Nodes): string {
+  const { state, policy, diagnosis, action, lack } = line;
+  const { name, primary, secondary = '' } = instance;
+  const wait = action.kind === 'wait' ? action.wait : undefined;
+  if (policy.kind === 'suspended')
+    return `If the suspension is no longer needed, run: ${formatTagRemoval(policy.from, policy.tag)}`;
+  if (state === 'unclear') return 'Correct that tag.';
+  if (state === 'failed' && (action.kind === 'none' || line.ended === 'failure'))
+    return `Fix the cause, which gnt-ha report --log shows. Then run: gnt-ha repair --retry ${name}`;
+  if (state === 'not-allowed' && diagnosis.kind === 'broken') {
+    const away = [primary, secondary].find((node) => nodes.get(node)?.state === 'dead');
+    const byHand =
+      diagnosis.step === 'start' ? `Run: gnt-instance startup ${name}` : away && adviseReturn(away);
+    return [byHand ?? [], advisePolicy(policy, diagnosis)].flat().join('. ');
+  }
+  if (lack !== undefined) return 'Provide what is missing on that node. The repair then continues.';
+  if (wait === 'no-resources') return 'Bring a node back, or stop instances that you do not need.';
+  if (wait === 'stopped') return 'Fix what stops the repairs. To end a pause, run: gnt-ha resume';
+  if (wait === 'node-return')
+    return `When ${secondary} is up, run: gnt-ha readmit --bring-back ${secondary}. To create a new mirror now, run: gnt-ha repair ${name}`;
+  return state === 'failed' || wait === 'retry-later'
+    ? 'ganeti-ha keeps trying. Find the cause in its jobs (gnt-job list --error), or in /var/log/ganeti/kvm on its node.'
+    : 'Wait for the jobs to end. To see them, run: gnt-job list --running';
+}
+
+/** The most specific tag wins, so the configuration file does not help against the tag of an instance or a group. */
+function advisePolicy(policy: Policy, { type }: BrokenDiagnosis): string {
+  const from = policy.kind === 'none' ? undefined : policy.from;
+  return from?.object === 'instance' || from?.object === 'group'
+    ? `To allow this repair, change the policy tag of ${from.object} ${from.name} to ${AUTOREPAIR_PREFIX}${type}`
+    : `To allow such repairs, run: gnt-ha setup --set repairs.policy=${type}`;
+}
