@@ -20,8 +20,8 @@ describe('gnt-ha status --all', { concurrency: 2 }, () => {
       assert.equal(shown.counts.healthy, 1);
       const [first, ...others] = shown.instances;
       assert.deepEqual(
-        [first?.instance, first?.state, first?.policy.type, first?.waitsFor, others],
-        ['web.lab.test', 'needs-repair', 'failover', 'the next pass: a failover', []],
+        [first?.instance, first?.state, first?.policy.type, first?.next.kind, others],
+        ['web.lab.test', 'needs-repair', 'failover', 'repair', []],
       );
       assert.deepEqual(luxid.queue.jobs, []);
       assert.equal(world.read('/var/lib/ganeti-ha/events.jsonl'), undefined);

@@ -65,10 +65,10 @@ const repaired = (at: number, instance: string, outcome = 'success'): EventLine 
 describe('repairs', () => {
   test('come after all else, in whatever order they have ended', () => {
     const offline = line(5, 'offline-submitted', 'h3');
-    const entries = [repaired(6, 'web'), offline, repaired(7, 'db', 'enoperm')];
-    const wanted = ['offline: node 1', 'repair: db (enoperm)', 'repair: web (success)'];
+    const entries = [repaired(6, 'web'), offline, repaired(7, 'db', 'not-allowed')];
+    const wanted = ['offline: node 1', 'repair: db (not-allowed)', 'repair: web (success)'];
     assert.deepEqual(summarize(...entries), wanted);
-    assert.deepEqual(summarize(repaired(6, 'db', 'enoperm'), offline, repaired(7, 'web')), wanted);
+    assert.deepEqual(summarize(repaired(6, 'db', 'not-allowed'), offline, repaired(7, 'web')), wanted);
   });
 
   test('of several instances of a kind are listed once for each outcome', () => {

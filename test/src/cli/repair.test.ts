@@ -40,20 +40,19 @@ describe('the status of repairs', () => {
   it('shows whether the policy allows the repair of an instance', () => {
     const [refused] = view([{}]).instances;
     assert.deepEqual(
-      [refused?.state, refused?.policy, refused?.waitsFor],
-      ['not-allowed', { kind: 'none' }, 'permission'],
+      [refused?.state, refused?.policy, refused?.because],
+      [
+        'not-allowed',
+        { kind: 'none' },
+        'its primary node h1.lab.test is offline, and no repair policy is set',
+      ],
     );
     const [allowed] = view([{}], { clusterTags: [FAILOVER] }).instances;
-    assert.deepEqual(
-      [allowed?.state, allowed?.next.kind, allowed?.waitsFor],
-      ['needs-repair', 'tag', 'the next pass: a failover'],
-    );
+    assert.deepEqual([allowed?.state, allowed?.next.kind], ['needs-repair', 'tag']);
     assert.deepEqual(tagStepOf(allowed).set, [`${P}pending:failover:id-1:${NOW}:`]);
     const [tooLittle] = view([{ tags: [`${P}fix-storage`] }]).instances;
-    assert.deepEqual(
-      [tooLittle?.state, tagStepOf(tooLittle).outcome, tooLittle?.waitsFor],
-      ['not-allowed', 'enoperm', 'permission'],
-    );
+    assert.deepEqual([tooLittle?.state, tagStepOf(tooLittle).outcome], ['not-allowed', 'not-allowed']);
+    assert.match(tooLittle?.remedy ?? '', /change the policy tag of instance web1 to \S+:failover$/);
     const from = { object: 'cluster', name: 'cluster' };
     assert.deepEqual(allowed?.policy, { kind: 'allowed', type: 'failover', from });
   });
@@ -61,15 +60,18 @@ describe('the status of repairs', () => {
   it('shows since when a repair is pending, and its running jobs', () => {
     const [listed] = view([{ tags: [PENDING] }], { jobs: [job(17, { status: 'unfinished' })] }).instances;
     assert.deepEqual(
-      [listed?.state, listed?.sinceMs, listed?.jobs, listed?.unfinished, listed?.waitsFor],
-      ['pending', SINCE * 1_000, [17], [17], 'its own job'],
+      [listed?.state, listed?.sinceMs, listed?.jobs, listed?.unfinished, listed?.next],
+      ['pending', SINCE * 1_000, [17], [17], { kind: 'wait', wait: 'jobs-running' }],
     );
   });
 
   it('shows the job of another program that a repair waits for', () => {
     const tag = `${P}pending:failover:id-1:${SINCE}:`;
     const [listed] = view([{ tags: [tag] }], { jobs: [job(9, { status: 'unfinished' })] }).instances;
-    assert.deepEqual([listed?.jobs, listed?.unfinished, listed?.waitsFor], [[], [9], 'another job']);
+    assert.deepEqual(
+      [listed?.jobs, listed?.unfinished, listed?.next],
+      [[], [9], { kind: 'wait', wait: 'other-job' }],
+    );
   });
 
   it('shows until when an instance is suspended, and on which object the tag is', () => {
@@ -87,12 +89,12 @@ describe('the status of repairs', () => {
     const shown = view([{ tags: [tag] }], { clusterTags: [FAILOVER] });
     const [listed] = shown.instances;
     assert.deepEqual(
-      [listed?.state, listed?.sinceMs, listed?.jobs, listed?.waitsFor],
-      ['failed', SINCE * 1_000, [17, 18], 'an administrator'],
+      [listed?.state, listed?.sinceMs, listed?.jobs, listed?.remedy?.split(': ')[1]],
+      ['failed', SINCE * 1_000, [17, 18], 'gnt-ha repair --retry web1'],
     );
     assert.match(
       repairStatusText(shown),
-      /^ {2}web1: .*repair failed; policy failover \(cluster\); waits for an administrator; since 2023-11-14 22:03:20 UTC; jobs 17, 18$/m,
+      /^ {2}web1: .*repair failed; policy failover \(cluster\); since 2023-11-14 22:03:20 UTC; jobs 17, 18$/m,
     );
   });
 
@@ -120,17 +122,14 @@ describe('what the nodes say about an instance', () => {
 
   it('is not hidden by a suspension', () => {
     const text = repairStatusText(view([{ ...online, observed: twice, tags: [`${P}suspend`] }]));
-    assert.match(text, /^ {4}it runs twice\..* gnt-ha repair --stop-copy h1\.lab\.test web1$/m);
+    assert.match(text, /^ {4}it runs twice\n.* gnt-ha repair --stop-copy h1\.lab\.test web1$/m);
   });
 });
 
 it('a node that is fenced, but not yet offline, is not called unknown', () => {
   const { nodes } = withNode(facts([]), 'h1.lab.test', { state: 'unknown', isFenced: true });
   const [listed] = view([{}], { nodes }).instances;
-  assert.match(
-    listed?.because ?? '',
-    /h1\.lab\.test is fenced \(.*\): its repair begins when that node is marked offline/,
-  );
+  assert.match(listed?.because ?? '', /h1\.lab\.test is fenced, but not marked offline yet/);
 });
 
 const WEB = { object: 'instance', name: 'web.lab.test' } as const;

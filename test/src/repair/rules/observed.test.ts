@@ -37,7 +37,7 @@ function apply(expected: keyof typeof EXPECTED, kind: Kind, given: Given = {}): 
     ...(apart && { apart }),
   };
   const web1 = instance('web1', { template: 'drbd', secondary: 'h3.lab.test', observed, ...rest });
-  return applyObservation(diagnosis, web1, { name: web1.primary, group: 'uuid', state, because, noStart });
+  return applyObservation(diagnosis, web1, { name: web1.primary, group: 'uuid', state, noStart });
 }
 
 function nameOf(diagnosis: Diagnosis): string {
