@@ -1,7 +1,7 @@
 // Which fence devices `gnt-ha setup` configures, and how it tries them.
 
 import { type Failure, failure } from '../env/attempt.ts';
-import type { CommandIo, Env } from '../env/env.ts';
+import type { CommandIo } from '../env/env.ts';
 import { formatCount, formatTable } from '../env/format.ts';
 import { type FenceDevice, findForeignBmc, findUnsafeDevice, type ResolvedDevice } from '../fencing/rules.ts';
 import { resolveBmc, type Trial, tryConfiguredDevice } from '../fencing/trial.ts';
@@ -19,11 +19,10 @@ import {
   planDevices,
 } from '../setup/rules/devices.ts';
 import { type Edits, type Mistake, mistake } from '../setup/rules/entries.ts';
-import type { MembershipStep, SetupFacts } from '../setup/rules/facts.ts';
+import type { MembershipPlan, SetupStep } from '../setup/rules/facts.ts';
 import { isRemoteNow } from '../setup/rules/remote.ts';
 import { deviceKey } from '../setup/rules/schema.ts';
-import type { SetupSettings } from '../setup/settings.ts';
-import type { SetupFlags } from './setup-options.ts';
+import type { SetupFlags, SetupRun } from './setup-options.ts';
 
 /**
  * Shows the BMC addresses that the nodes report, and returns the edits that add them. `--yes` confirms none, because
@@ -52,39 +51,25 @@ export async function confirmBmcs(
   return { kind: 'confirmed', edits };
 }
 
-export interface FencingOptions extends SetupFlags {
-  /** In observe mode the devices of the file are neither configured nor tried. */
-  readonly isArmed: boolean;
-  /** The file has BMC addresses that nobody has confirmed. Only in a dry run. */
-  readonly isUnconfirmed: boolean;
-  readonly settings: SetupSettings;
-}
-
-interface ClusterToFence extends FencingOptions {
-  readonly facts: SetupFacts;
+/** A run whose members are planned. */
+export interface ClusterToFence extends SetupRun, Extract<MembershipPlan, { kind: 'planned' }> {
   /** Pacemaker's configuration. Undefined if the cluster does not exist yet. */
   readonly present: XmlElement | undefined;
-  readonly steps: readonly MembershipStep[];
-  readonly hasWatchdog: boolean;
 }
 
 export interface WorkingDevices {
   readonly kind: 'working';
   readonly devices: readonly FenceDevice[];
   /** They take options out of the devices. */
-  readonly removals: readonly MembershipStep[];
+  readonly removals: readonly SetupStep[];
 }
 
 /**
  * Plans the fence devices, and tries those that are new or change. A BMC that is broken must not hold up another
  * change, and the check at the end asks all.
  */
-export async function findWorkingDevices(
-  env: Env,
-  cluster: ClusterToFence,
-  io: CommandIo,
-): Promise<WorkingDevices | Mistake> {
-  const { present, settings, nodesOnly } = cluster;
+export async function findWorkingDevices(cluster: ClusterToFence): Promise<WorkingDevices | Mistake> {
+  const { env, present, settings, nodesOnly } = cluster;
   if (!cluster.isArmed) return { kind: 'working', devices: [], removals: [] };
   const [first, second] = [planFirst(cluster), planSecond(cluster)];
   if (first.kind === 'failed') return first;
@@ -103,7 +88,7 @@ export async function findWorkingDevices(
   const untried = changes.flatMap(({ device, isChanged }) =>
     isChanged || listFilesOf(device).some((path) => settings.changed.includes(path)) ? [device] : [],
   );
-  if (!cluster.isUnconfirmed && !(await tryDevices(env, untried, cluster, io)))
+  if (!cluster.isUnconfirmed && !(await tryDevices(untried, cluster)))
     return failure('The test of the fence devices failed. Check their addresses, login and options');
   const removals = nodesOnly === true ? [] : changes.flatMap((change) => change.removals);
   return { kind: 'working', devices, removals };
@@ -121,9 +106,9 @@ function findUnsafe(
 }
 
 function findMissingFencing(cluster: ClusterToFence): string | undefined {
-  const { nodesOnly, facts, present, steps, hasWatchdog } = cluster;
+  const { nodesOnly, facts, present, steps, waitSeconds } = cluster;
   if (nodesOnly === true) return undefined;
-  if (!hasFenceDevices(present)) return hasWatchdog ? undefined : WITHOUT_FENCING;
+  if (!hasFenceDevices(present)) return waitSeconds === undefined ? WITHOUT_FENCING : undefined;
   const hasNewNode = facts.nodes.some(
     (node) => node.report !== undefined && !isOwnConf(node.report.corosyncConf) && !isRemoteNow(facts, node),
   );
@@ -164,13 +149,9 @@ const SLOW_DEVICE_MS = 5_000;
 const DEVICE_TIMEOUT_MS = 60_000;
 
 /** Asks each device for the power status of its node. Returns whether all belong to their nodes, and say "on". */
-async function tryDevices(
-  env: Env,
-  devices: readonly ResolvedDevice[],
-  cluster: ClusterToFence,
-  { print, warn }: CommandIo,
-): Promise<boolean> {
-  const { settings } = cluster;
+async function tryDevices(devices: readonly ResolvedDevice[], cluster: ClusterToFence): Promise<boolean> {
+  const { env, settings } = cluster;
+  const { print, warn } = cluster.io;
   const problems = new Set<string>();
   let slowestMs = 0;
   if (devices.length > 0) print(`Trying ${formatCount(devices.length, 'fence device')} ...\n`);

@@ -1,10 +1,13 @@
 // The command line of `gnt-ha setup`. Each option that takes a value edits the configuration file.
 
 import { Command, InvalidArgumentError, Option } from 'commander';
-import type { Env } from '../env/env.ts';
+import type { CommandIo, Env } from '../env/env.ts';
 import { EXAMPLE_FILE, SETUP_FILE } from '../env/paths.ts';
+import type { DrbdFacts } from '../setup/rules/drbd.ts';
 import type { Edits } from '../setup/rules/entries.ts';
+import type { SetupFacts } from '../setup/rules/facts.ts';
 import { deviceKey, explainUnknownKey, KEY_RULES, KEYS } from '../setup/rules/schema.ts';
+import type { SetupSettings } from '../setup/settings.ts';
 import type { ChangeFlags } from './shared.ts';
 
 export interface SetupFlags extends ChangeFlags {
@@ -21,7 +24,22 @@ export interface SetupFlags extends ChangeFlags {
   readonly nodesOnly?: boolean;
 }
 
-const DESCRIPTION = `apply the configuration file ${SETUP_FILE} to all nodes, and check the result. Run it on the Ganeti master. It shows its plan and asks first. The options edit that file, so you need each of them only once. All settings are listed in ${EXAMPLE_FILE}`;
+export interface SetupContext extends SetupFlags {
+  readonly env: Env;
+  readonly io: CommandIo;
+  readonly facts: SetupFacts & { readonly drbd: DrbdFacts };
+}
+
+/** A run that applies the configuration file. */
+export interface SetupRun extends SetupContext {
+  readonly settings: SetupSettings;
+  /** In observe mode the devices of the file are neither configured nor tried. */
+  readonly isArmed: boolean;
+  /** The file has BMC addresses that nobody has confirmed. Only in a dry run. */
+  readonly isUnconfirmed: boolean;
+}
+
+const DESCRIPTION = `apply the configuration file ${SETUP_FILE} to all nodes, and check the result. Run it on the Ganeti master. It shows its plan and asks first. The options edit that file, so you need each of them only once. To add a node later, run gnt-node add. All settings are listed in ${EXAMPLE_FILE}`;
 
 const BMC_HELP =
   'BMC addresses as NODE=ADDRESS[:PORT],... or the network in which to accept those that the nodes report, such as 10.0.9.0/24 (default: propose them, and ask)';

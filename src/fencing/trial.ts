@@ -1,7 +1,7 @@
 // Asks a fence device for its power status, and a node for the address of its own BMC.
 
 import type { Env, Outcome } from '../env/env.ts';
-import { describeOutcome } from '../env/tools.ts';
+import { describeOutcome, runTool } from '../env/tools.ts';
 import { readStoredConfiguration } from '../pacemaker/cib.ts';
 import { listUsableDevices } from '../pacemaker/fencing.ts';
 import { type ConfiguredDevice, type FencingSetup, readFencingSetup } from './devices.ts';
@@ -151,10 +151,6 @@ export async function resolveBmc(env: Env, device: FenceDevice): Promise<readonl
 export async function resolveHost(env: Env, address: string): Promise<readonly string[]> {
   if (address.includes(':')) return [];
   if (/^[\d.]+$/.test(address)) return [address];
-  const outcome = await env.run({
-    program: 'getent',
-    args: ['ahostsv4', '--', address],
-    timeoutMs: LOCAL_TIMEOUT_MS,
-  });
-  return outcome.kind === 'exited' ? [...new Set(outcome.stdout.match(/^[\d.]+/gm))] : [];
+  const { value } = await runTool(env, ['getent', 'ahostsv4', '--', address], LOCAL_TIMEOUT_MS);
+  return [...new Set(value?.match(/^[\d.]+/gm))];
 }

@@ -34,9 +34,7 @@ const TIMEOUT_MS = 8_000;
 /** Changes nothing. The watchdog is read from sysfs (Linux, ABI/testing/sysfs-class-watchdog). */
 export async function reportSbd(env: Env): Promise<SbdReport> {
   const { files } = env;
-  const textOf = (path: string): string => {
-    return files.read(path).text?.trim() ?? '';
-  };
+  const textOf = (path: string): string => files.read(path).text?.trim() ?? '';
   const settings = textOf(SBD_SETTINGS);
   const settingOf = (name: string): string | undefined =>
     [...settings.matchAll(new RegExp(`^\\s*${name}=["']?([^"'\\s]*)`, 'gm'))].at(-1)?.[1] || undefined;

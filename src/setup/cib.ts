@@ -3,7 +3,7 @@
 import { isWaitDevice, listFenceResources, WAIT_AGENT, waitDeviceId } from '../fencing/devices.ts';
 import type { FenceDevice } from '../fencing/rules.ts';
 import { escapeXml } from '../ocf/metadata.ts';
-import { isTrue, OWN_CONNECTION, pairsOf } from '../pacemaker/cib.ts';
+import { configuredAgents, isTrue, OWN_CONNECTION, pairsOf } from '../pacemaker/cib.ts';
 import { readClusterProperties } from '../pacemaker/cluster-properties.ts';
 import { childOf, childrenOf, type XmlElement } from '../pacemaker/tools.ts';
 
@@ -108,16 +108,9 @@ export const MEMBERS_ONLY_CONFIGURATION = `<configuration>
  * for that remote node through it (`pcmk__connection_host_for_action`, 2.1.5 and 3.0.0). It starts no master until
  * the timeout of `notify` and `cluster-delay` have passed: two minutes. The next monitor is faster.
  */
-export const NO_NOTIFY_CONFIGURATION = `<configuration>
-  <resources>
-    <clone id="ganeti-node-clone">
-      <meta_attributes id="ganeti-node-clone-meta_attributes">
-        <nvpair id="ganeti-node-clone-meta_attributes-notify" name="notify" value="false"/>
-      </meta_attributes>
-    </clone>
-  </resources>
-</configuration>
-`;
+export const NO_NOTIFY_CONFIGURATION = resourcesXml(
+  `    <clone id="ganeti-node-clone">\n${attributesXml('ganeti-node-clone', { notify: 'false' }, 'meta')}    </clone>\n`,
+);
 
 /**
  * The connections to these remote nodes. While Pacemaker tries to connect to a dead node, the master role cannot start.
@@ -126,34 +119,22 @@ export const NO_NOTIFY_CONFIGURATION = `<configuration>
 export function remoteConfiguration(
   nodes: readonly { readonly name: string; readonly address: string }[],
 ): string {
-  const connections = nodes.map(
-    ({
-      name,
-      address,
-    }) => `    <primitive id="${name}" class="ocf" provider="pacemaker" type="remote" description="${OWN_CONNECTION}">
-      <instance_attributes id="${name}-instance_attributes">
-        <nvpair id="${name}-instance_attributes-server" name="server" value="${escapeXml(address)}"/>
-        <nvpair id="${name}-instance_attributes-reconnect_interval" name="reconnect_interval" value="120s"/>
-      </instance_attributes>
-      <meta_attributes id="${name}-meta_attributes">
-        <nvpair id="${name}-meta_attributes-resource-stickiness" name="resource-stickiness" value="1"/>
-      </meta_attributes>
-      <operations>
+  const connections = nodes.map(({ name, address }) => {
+    const options = attributesXml(name, { server: address, reconnect_interval: '120s' });
+    return `    <primitive id="${name}" class="ocf" provider="pacemaker" type="remote" description="${OWN_CONNECTION}">
+${options}${attributesXml(name, { 'resource-stickiness': '1' }, 'meta')}      <operations>
         <op id="${name}-monitor-interval-10s" name="monitor" interval="10s" timeout="20s"/>
         <op id="${name}-start-interval-0s" name="start" interval="0s" timeout="15s" on-fail="stop"/>
       </operations>
     </primitive>
-`,
-  );
-  return `<configuration>\n  <resources>\n${connections.join('')}  </resources>\n</configuration>\n`;
+`;
+  });
+  return resourcesXml(connections.join(''));
 }
 
 /** Returns the ids of our agents that are configured under another name. A second one of them would do harm. */
-export function findOtherAgents({ name, attributes, children }: XmlElement): readonly string[] {
-  const { id = '', provider } = attributes;
-  const isOther =
-    name === 'primitive' && provider === 'ganeti' && !['ganeti-node', 'ganeti-master'].includes(id);
-  return [...(isOther ? [id] : []), ...children.flatMap(findOtherAgents)];
+export function findOtherAgents(configuration: XmlElement | undefined): readonly string[] {
+  return configuredAgents(configuration).flatMap(({ id }) => (/^ganeti-(?:node|master)$/.test(id) ? [] : id));
 }
 
 export function hasFenceDevices(configuration: XmlElement | undefined): boolean {
@@ -218,31 +199,31 @@ ${formatPairs('cib-bootstrap-options', properties, '      ')}    </cluster_prope
 `;
 }
 
-function optionsXml(id: string, options: FenceDevice['options']): string {
-  return `      <instance_attributes id="${id}-instance_attributes">
-${formatPairs(`${id}-instance_attributes`, options, '        ')}      </instance_attributes>
-`;
+function attributesXml(id: string, pairs: FenceDevice['options'], kind = 'instance'): string {
+  const tag = `${kind}_attributes`;
+  return `      <${tag} id="${id}-${tag}">\n${formatPairs(`${id}-${tag}`, pairs, '        ')}      </${tag}>\n`;
+}
+
+function resourcesXml(resources: string, properties = ''): string {
+  return `<configuration>\n${properties}  <resources>\n${resources}  </resources>\n</configuration>\n`;
 }
 
 /** Sets parameters of a resource that exists. */
 export function parameterConfiguration(id: string, parameters: FenceDevice['options']): string {
-  return `<configuration>\n  <resources>\n    <primitive id="${id}">\n${optionsXml(id, parameters)}    </primitive>\n  </resources>\n</configuration>\n`;
+  return resourcesXml(`    <primitive id="${id}">\n${attributesXml(id, parameters)}    </primitive>\n`);
 }
 
 /** The configuration of these fence devices. Without any, and without a watchdog, fencing is switched off. */
 export function fencingConfiguration(devices: readonly FenceDevice[], hasWatchdog = false): string {
-  return `<configuration>
-${propertiesXml({ 'stonith-enabled': String(hasWatchdog || devices.length > 0) })}  <resources>
-${devices.map(deviceXml).join('')}  </resources>
-</configuration>
-`;
+  const properties = propertiesXml({ 'stonith-enabled': String(hasWatchdog || devices.length > 0) });
+  return resourcesXml(devices.map(deviceXml).join(''), properties);
 }
 
 function deviceXml(device: FenceDevice): string {
   const { node, agent, options } = device;
   const id = deviceId(device);
   return `    <primitive id="${id}" class="stonith" type="${escapeXml(agent)}">
-${optionsXml(id, { pcmk_host_list: node, ...options })}${retryXml(id)}      <operations>
+${attributesXml(id, { pcmk_host_list: node, ...options })}${retryXml(id)}      <operations>
         <op id="${id}-monitor-interval-60s" name="monitor" interval="60s"/>
       </operations>
     </primitive>
@@ -254,10 +235,7 @@ ${optionsXml(id, { pcmk_host_list: node, ...options })}${retryXml(id)}      <ope
  * would then return, every ten minutes, to a node that cannot reach the BMC.
  */
 function retryXml(id: string): string {
-  const pairs = { 'failure-timeout': '10min', 'resource-stickiness': '1' };
-  return `      <meta_attributes id="${id}-meta_attributes">
-${formatPairs(`${id}-meta_attributes`, pairs, '        ')}      </meta_attributes>
-`;
+  return attributesXml(id, { 'failure-timeout': '10min', 'resource-stickiness': '1' }, 'meta');
 }
 
 /** Pacemaker tries the levels of a node by their index. `devices`: ids. */
@@ -287,7 +265,7 @@ function waitDeviceXml(index: number): string {
     pcmk_off_retries: '1',
     pcmk_off_timeout: '60s',
   };
-  return `    <primitive id="${id}" class="stonith" type="${WAIT_AGENT}">\n${optionsXml(id, options)}${retryXml(id)}    </primitive>\n`;
+  return `    <primitive id="${id}" class="stonith" type="${WAIT_AGENT}">\n${attributesXml(id, options)}${retryXml(id)}    </primitive>\n`;
 }
 
 export function levelsConfiguration(
@@ -297,7 +275,7 @@ export function levelsConfiguration(
 ): string {
   const devices = added
     .filter(({ options }) => Object.keys(options).length > 0)
-    .map(({ id, options }) => `    <primitive id="${id}">\n${optionsXml(id, options)}    </primitive>\n`);
+    .map(({ id, options }) => `    <primitive id="${id}">\n${attributesXml(id, options)}    </primitive>\n`);
   const waiting = levels.filter((level) => level.devices.some(isWaitDevice)).map(({ index }) => index);
   devices.push(...[...new Set(waiting)].map(waitDeviceXml));
   const lines = levels.map(

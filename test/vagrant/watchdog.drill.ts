@@ -16,7 +16,7 @@ before(async () => {
   await forgetPacemaker(lab);
   // Emulated machines may need longer for their agents than setup waits. The first test waits for them.
   await runSetup(lab, '--set fencing.watchdog=true').catch((error: unknown) => {
-    assert.match(String(error), /Not all agents started/);
+    assert.match(String(error), /not all agents started/);
   });
 });
 

@@ -12,7 +12,7 @@ import {
   NO_NOTIFY_CONFIGURATION,
   remoteConfiguration,
 } from '../cib.ts';
-import type { MembershipPlan } from './facts.ts';
+import type { MembershipPlan, SetupStep } from './facts.ts';
 
 /** A part of Pacemaker's configuration. */
 export interface ConfigurationPart {
@@ -20,7 +20,7 @@ export interface ConfigurationPart {
   readonly text: string;
   readonly xml: string;
   /** It is added only when all remote nodes are connected. */
-  readonly needsConnections: boolean;
+  readonly needsConnections?: boolean;
 }
 
 /**
@@ -65,13 +65,30 @@ export function planConfiguration(
   return { wanted, remote };
 }
 
+/** Surrounds the parts with the waits that they need. `remote`: Pacemaker's names of the remote nodes. */
+export function addWaits(
+  parts: readonly ConfigurationPart[],
+  remote: readonly string[],
+): readonly SetupStep[] {
+  const connect = {
+    text: 'wait until the remote nodes are connected',
+    until: 'joined',
+    names: remote,
+  } as const;
+  return [
+    { text: 'wait until all nodes are members', until: 'formed', names: remote },
+    ...parts.flatMap((part) => (part.needsConnections ? [connect, part] : [part])),
+    { text: 'wait until the agents run', until: 'started', names: remote },
+  ];
+}
+
 /** Agents that the administrator has configured under other names stay as they are. */
 function planAgents(
   present: XmlElement | undefined,
   getsRemoteNodes: boolean,
   isNodesOnly: boolean,
 ): readonly Pick<ConfigurationPart, 'text' | 'xml'>[] {
-  if (present !== undefined && findOtherAgents(present).length > 0) return [];
+  if (findOtherAgents(present).length > 0) return [];
   const hasRemoteNodes = getsRemoteNodes || configuredConnections(present).length > 0;
   const roles = keepProperties(present).xml.replace(
     '"notify" value="true"',
@@ -92,7 +109,7 @@ const NO_NOTIFY = 'let no failover wait for a notification of a remote node';
 
 function describeFencing(devices: readonly FenceDevice[], hasWatchdog: boolean): string {
   if (devices.length === 0)
-    return hasWatchdog ? 'rely on the watchdog for fencing' : 'keep fencing OFF: no node loses its power';
+    return hasWatchdog ? 'rely on the watchdog for fencing' : 'keep fencing OFF: no node is powered off';
   const agents = [...new Set(devices.map(({ agent }) => agent))].join(' and ');
   return `let Pacemaker switch off a node that fails, with ${formatCount(devices.length, 'device')} of ${agents}`;
 }

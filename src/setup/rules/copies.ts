@@ -3,7 +3,7 @@
 import { type Failure, failure } from '../../env/attempt.ts';
 import { listSome } from '../../env/format.ts';
 import { BMC_PASSWORD_FILE, SETUP_FILE, SETUP_RECORD, WEBHOOK_FILE_PREFIX } from '../../env/paths.ts';
-import type { MembershipStep, SetupFacts, SetupNode, SetupRecord } from './facts.ts';
+import type { SetupFacts, SetupNode, SetupRecord, SetupStep } from './facts.ts';
 import { copyTo, isRemoteNow, reportOfMaster, runOn } from './remote.ts';
 
 /** A file that setup keeps equal on all nodes, as it shall be. */
@@ -68,7 +68,7 @@ export function planRecord(
 }
 
 export interface CopyPlan {
-  readonly steps: readonly MembershipStep[];
+  readonly steps: readonly SetupStep[];
   readonly outline: readonly string[];
 }
 
@@ -88,7 +88,7 @@ export function planCopies(
     path !== SETUP_FILE &&
     !path.startsWith(WEBHOOK_FILE_PREFIX);
   const online = facts.nodes.filter(({ report }) => report !== undefined);
-  const share = (file: string, content: string, stale: readonly SetupNode[]): readonly MembershipStep[] => {
+  const share = (file: string, content: string, stale: readonly SetupNode[]): readonly SetupStep[] => {
     const others = stale.filter(({ name }) => name !== facts.self);
     const write = { text: `write ${file}`, file, content, ...(file !== SETUP_FILE && { isSecret: true }) };
     return [...(stale.length > others.length ? [write] : []), ...copyTo(others, file)];

@@ -22,7 +22,7 @@ import { deviceId, readOwnDevices, usesFenceDevices } from '../cib.ts';
 import type { Copies } from './copies.ts';
 import { planConf } from './corosync.ts';
 import { type DeviceEntry, type Entries, findKey, type Mistake, mistake, type Pairs } from './entries.ts';
-import type { MembershipStep, SetupFacts } from './facts.ts';
+import type { SetupFacts, SetupStep } from './facts.ts';
 import { isCalled, isRemoteNow } from './remote.ts';
 import { deviceKey } from './schema.ts';
 import { hasQuorumDevice } from './watchdog.ts';
@@ -185,7 +185,7 @@ export interface DeviceChange {
   readonly device: FenceDevice;
   readonly isChanged: boolean;
   /** `cibadmin --modify` removes no option. */
-  readonly removals: readonly MembershipStep[];
+  readonly removals: readonly SetupStep[];
 }
 
 /** `optionNames`: see `SetupRecord`. Another agent keeps only the options of Pacemaker. */

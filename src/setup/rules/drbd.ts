@@ -5,7 +5,7 @@ import { HANDLER_PROPERTY } from '../../drbd/rules/records.ts';
 import { DRBD_HELPER } from '../../env/paths.ts';
 import type { DrbdParameters } from '../../ganeti/guest-config.ts';
 import { PROPERTY_SET_ID } from '../../pacemaker/cib.ts';
-import type { MembershipStep, SetupFacts } from './facts.ts';
+import type { SetupFacts, SetupStep } from './facts.ts';
 import { listOnlineNodes, runOn } from './remote.ts';
 
 export interface DrbdFacts {
@@ -31,7 +31,7 @@ export function hasOwnFencing({ helper, diskOptions }: DrbdParameters): boolean 
 }
 
 /** The nodes get the helper before Ganeti gives a device the policy. With another helper, I/O would stay suspended. */
-export function planHandlerOn(facts: SetupFacts, drbd: DrbdFacts): readonly MembershipStep[] {
+export function planHandlerOn(facts: SetupFacts, drbd: DrbdFacts): readonly SetupStep[] {
   const { parameters, siteHelper, hasProperty } = drbd;
   if (parameters?.isEnabled !== true || hasOwnFencing(parameters)) return [];
   const text = 'let DRBD record each broken mirror before a guest writes alone';
@@ -47,7 +47,7 @@ export function planHandlerOn(facts: SetupFacts, drbd: DrbdFacts): readonly Memb
 }
 
 /** The reverse order: no new device gets the policy, nobody relies on the handler, and then the nodes remove it. */
-export function planHandlerOff(facts: SetupFacts, drbd: DrbdFacts): readonly MembershipStep[] {
+export function planHandlerOff(facts: SetupFacts, drbd: DrbdFacts): readonly SetupStep[] {
   const { parameters, siteHelper, hasProperty } = drbd;
   const isOurs = parameters?.helper === DRBD_HELPER;
   if (!isOurs && !hasProperty) return [];
@@ -67,12 +67,12 @@ function removePolicy(options: string): string {
   return options.replace(new RegExp(` ?${POLICY_OPTION}`), '').trim();
 }
 
-function setHelper(text: string, path: string): MembershipStep {
+function setHelper(text: string, path: string): SetupStep {
   return { text, program: 'gnt-cluster', args: ['modify', `--drbd-usermode-helper=${path}`] };
 }
 
 /** Ganeti splits the option at each comma without a backslash (lib/cli_opts.py, _SplitKeyVal). */
-function setOptions(text: string, group: string | undefined, options: string): MembershipStep {
+function setOptions(text: string, group: string | undefined, options: string): SetupStep {
   const option = `--disk-parameters=drbd:disk-custom=${options.replaceAll(/[\\,]/g, '\\$&')}`;
   return group === undefined
     ? { text, program: 'gnt-cluster', args: ['modify', option] }

@@ -8,13 +8,13 @@ import {
   OWN_MARK,
 } from '../../cluster/rules/hosts-file.ts';
 import { listSome } from '../../env/format.ts';
-import type { MembershipStep, SetupFacts, SetupNode } from './facts.ts';
+import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
 import { runOn } from './remote.ts';
 
 type HostsLine = Pick<HostsEntry, 'address' | 'names'>;
 
 interface HostsPlan {
-  readonly steps: readonly MembershipStep[];
+  readonly steps: readonly SetupStep[];
   /** The lines that these steps write on any node. */
   readonly lines: readonly string[];
   /** For the files that setup leaves alone: what the administrator has to do. Empty if they lack nothing. */
@@ -65,7 +65,7 @@ export function planHostsFiles(facts: SetupFacts): HostsPlan {
 }
 
 /** Removes the lines of setup. */
-export function planHostsUndo({ nodes }: SetupFacts): readonly MembershipStep[] {
+export function planHostsUndo({ nodes }: SetupFacts): readonly SetupStep[] {
   const changed = nodes.filter((node) => listOwn(node).length > 0);
   return runOn(`remove the lines of setup from ${HOSTS_FILE}`, changed, toCommand([]));
 }

@@ -15,7 +15,7 @@ import {
   levelsConfiguration,
   readOwnDevices,
 } from '../cib.ts';
-import type { MembershipStep, SetupFacts } from './facts.ts';
+import type { SetupFacts, SetupStep } from './facts.ts';
 import { isCalled } from './remote.ts';
 import { deletionStep, propertyStep } from './services.ts';
 import { WAIT_PROPERTY } from './watchdog.ts';
@@ -50,7 +50,7 @@ export interface LevelPlan {
   /** Undefined if no node needs a level, and there is no watchdog. */
   readonly xml: string | undefined;
   /** They delete our levels and second devices that are not needed any more. */
-  readonly removals: readonly MembershipStep[];
+  readonly removals: readonly SetupStep[];
   /** Nodes that would need our levels, but have those of a person. They stay as they are. */
   readonly foreign: readonly string[];
 }
@@ -117,21 +117,18 @@ function hasOtherDevice(node: string, own: readonly FenceDevice[], present: XmlE
 export function planWaitRemoval(
   present: XmlElement | undefined,
   rewritten: readonly string[] = [],
-): readonly MembershipStep[] {
+): readonly SetupStep[] {
   const { levels } = readFencingSetup(present);
-  const changes = levels.flatMap(
-    ({ target: { id = '', target: node = '' }, devices }): MembershipStep | [] => {
-      const kept = devices.filter((device) => !isWaitDevice(device));
-      if (kept.length === devices.length || rewritten.includes(id)) return [];
-      const isOnlyMethod =
-        id === levelId({ node, index: INDEX.first }) &&
-        levels.filter(({ target }) => target.target === node).length === 1;
-      if (isOnlyMethod || kept.length === 0)
-        return deletionStep(`delete the level ${id}`, 'fencing-level', id);
-      const args = ['--modify', '--xml-text', `<fencing-level id="${id}" devices="${kept.join()}"/>`];
-      return { text: `let the level ${id} fence at once`, program: 'cibadmin', args };
-    },
-  );
+  const changes = levels.flatMap(({ target: { id = '', target: node = '' }, devices }): SetupStep | [] => {
+    const kept = devices.filter((device) => !isWaitDevice(device));
+    if (kept.length === devices.length || rewritten.includes(id)) return [];
+    const isOnlyMethod =
+      id === levelId({ node, index: INDEX.first }) &&
+      levels.filter(({ target }) => target.target === node).length === 1;
+    if (isOnlyMethod || kept.length === 0) return deletionStep(`delete the level ${id}`, 'fencing-level', id);
+    const args = ['--modify', '--xml-text', `<fencing-level id="${id}" devices="${kept.join()}"/>`];
+    return { text: `let the level ${id} fence at once`, program: 'cibadmin', args };
+  });
   const devices = configuredResources(present).filter(({ id }) => isWaitDevice(id));
   if (devices.length === 0) return changes;
   return [

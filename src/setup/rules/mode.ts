@@ -9,7 +9,7 @@ import type { XmlElement } from '../../pacemaker/tools.ts';
 import { isObserveOnly, OBSERVE_ONLY } from '../../permissions/rules/observe-only.ts';
 import { findOtherAgents, hasFenceDevices, isFencingEnabled, usesFenceDevices } from '../cib.ts';
 import type { Entries } from './entries.ts';
-import type { MembershipStep, SetupFacts } from './facts.ts';
+import type { SetupFacts, SetupStep } from './facts.ts';
 import { reportOfMaster } from './remote.ts';
 import { propertyStep } from './services.ts';
 
@@ -20,7 +20,6 @@ export function wantsArmed({ mode }: Pick<Entries, 'mode'>, { tags }: SetupFacts
 
 /** Returns why this Pacemaker cluster cannot be put into observe mode. */
 export function findModeObstacle(present: XmlElement | undefined): string | undefined {
-  if (present === undefined) return undefined;
   const agents = findOtherAgents(present);
   if (agents.length > 0)
     return `Observe mode needs the agents as setup configures them. First delete these resources: ${listSome(agents)}`;
@@ -52,7 +51,7 @@ export function findArmingObstacle(
     : `With fencing, Pacemaker may at once cut the power of ${listSome(away)}. First bring each node back, or make sure that it is off, and run: gnt-ha recover ${away.join(' ')}`;
 }
 
-export const REMOVE_TAG: MembershipStep = {
+export const REMOVE_TAG: SetupStep = {
   text: `remove the tag ${OBSERVE_ONLY}`,
   program: 'gnt-cluster',
   args: ['remove-tags', OBSERVE_ONLY],
@@ -61,11 +60,11 @@ export const REMOVE_TAG: MembershipStep = {
 interface ModePlan {
   readonly outline: readonly string[];
   /** Before all other steps. */
-  readonly first: readonly MembershipStep[];
+  readonly first: readonly SetupStep[];
   /** Disables fencing, once DRBD no longer relies on it. */
-  readonly disable: readonly MembershipStep[];
+  readonly disable: readonly SetupStep[];
   /** After all other steps. */
-  readonly last: readonly MembershipStep[];
+  readonly last: readonly SetupStep[];
 }
 
 /**
@@ -93,7 +92,7 @@ const OBSERVE = 'switch to observe mode: nothing is fenced, moved or started unt
 const ARM = 'ARM the cluster: ganeti-ha then handles failures without asking';
 
 /** Their next monitor would do the same, but only after the check. */
-function admitCandidates({ nodes, self }: SetupFacts): readonly MembershipStep[] {
+function admitCandidates({ nodes, self }: SetupFacts): readonly SetupStep[] {
   return nodes.flatMap(({ name, isCandidate, report }) => {
     if (!isCandidate || name === self || report === undefined) return [];
     const args = ['--name', CANDIDATE_ATTRIBUTE, '--update', 'true', '--node', report.hostname];

@@ -3,7 +3,7 @@
 import { GANETI_NAME_ATTRIBUTE, isSameNode, mapNames, pacemakerNameOf } from '../../ganeti/names.ts';
 import { pairsOf } from '../../pacemaker/cib.ts';
 import { childOf, childrenOf, type XmlElement } from '../../pacemaker/tools.ts';
-import type { MembershipStep, SetupFacts, SetupNode } from './facts.ts';
+import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
 import { isCalled } from './remote.ts';
 
 /**
@@ -14,7 +14,7 @@ export function planNames(
   facts: SetupFacts,
   nodes: readonly SetupNode[],
   present: XmlElement | undefined,
-): readonly MembershipStep[] {
+): readonly SetupStep[] {
   const known = childrenOf(childOf(present, 'nodes'), 'node').map((entry) => ({
     name: entry.attributes.uname ?? '',
     attributes: pairsOf(entry, 'instance_attributes'),
@@ -36,7 +36,7 @@ export function planNames(
       return [];
     const args = [`--node=${entry.name}`, `--name=${GANETI_NAME_ATTRIBUTE}`, `--update=${node}`];
     return [
-      { text: `wait until ${entry.name} has joined`, joining: [entry.name] },
+      { text: `wait until ${entry.name} has joined`, until: 'joined', names: [entry.name] },
       { text: `tell Pacemaker that ${entry.name} is ${node}`, program: 'crm_attribute', args },
     ];
   });

@@ -1,10 +1,11 @@
 // Plans the steps that make one Pacemaker cluster of Ganeti's nodes.
 
 import { DOCS_DIR } from '../../env/paths.ts';
+import { hideSecrets } from '../../fencing/rules.ts';
 import { isSameNode } from '../../ganeti/names.ts';
 import { COROSYNC_CONF, isOwnConf } from '../../pacemaker/corosync-conf.ts';
 import { findConfObstacle, hasMovedLinks, haveOtherSettings, planConf, readEntries } from './corosync.ts';
-import type { HostReport, MembershipPlan, MembershipStep, SetupFacts, SetupNode } from './facts.ts';
+import type { HostReport, MembershipPlan, SetupFacts, SetupNode, SetupStep } from './facts.ts';
 import {
   findQdeviceObstacle,
   OWN_AUTHORITY,
@@ -40,8 +41,9 @@ import {
 } from './watchdog.ts';
 
 /** Returns the step as an administrator would do it. */
-export function describeMembershipStep(step: MembershipStep): string {
-  if ('leaving' in step || 'joining' in step) return `read -p '${step.text}, then press Enter'`;
+export function describeSetupStep(step: SetupStep): string {
+  if ('xml' in step) return `cibadmin --modify --allow-create --xml-pipe <<END\n${hideSecrets(step.xml)}END`;
+  if ('until' in step) return `read -p '${step.text}, then press Enter'`;
   if ('file' in step)
     return `${step.file}:\n${(step.isSecret ? '***' : step.content).trimEnd().replace(/^/gm, '  ')}`;
   if ('program' in step)
@@ -184,7 +186,7 @@ function listFailures({ nodes, offline }: SetupFacts): readonly string[] {
 }
 
 export const NO_JOBS =
-  'This needs a job of Ganeti, but luxid does not answer, or its queue is drained. See: gnt-cluster queue info';
+  'Setup must submit a Ganeti job, but luxid does not answer, or its queue is drained. See: gnt-cluster queue info';
 
 /** Returns why `--undo` could not be finished. `needsJob`: it has to change a tag or a parameter of Ganeti. */
 export function findUndoObstacle(facts: SetupFacts, needsJob: boolean): string | undefined {
@@ -281,7 +283,7 @@ function planMembers(facts: SetupFacts, online: readonly SetupNode[], conf: stri
   const own = online.filter(({ report }) => isOwnCluster(report));
   const whileStopped = services.flatMap(({ stopped }) => stopped);
   const isResumed = isRestart || mode === 'own';
-  const steps: readonly MembershipStep[] = [
+  const steps: readonly SetupStep[] = [
     ...removed.map(waitUntilStopped),
     ...services.flatMap(({ before }) => before),
     ...(isRestart ? planStop(facts, own, mode) : []),
@@ -299,8 +301,8 @@ function planMembers(facts: SetupFacts, online: readonly SetupNode[], conf: stri
 const RELOAD = { text: 'let Corosync read the new file', program: 'corosync-cfgtool', args: ['-R'] };
 
 /** A running member that is dropped from the list looks like a failed one, and is fenced. */
-function waitUntilStopped(name: string): MembershipStep {
-  return { text: `wait until Pacemaker and Corosync are stopped on ${name}`, leaving: [name] };
+function waitUntilStopped(name: string): SetupStep {
+  return { text: `wait until Pacemaker and Corosync are stopped on ${name}`, until: 'left', names: [name] };
 }
 
 /**
@@ -311,8 +313,8 @@ function planFiles(
   { self, hasSystemd }: SetupFacts,
   online: readonly SetupNode[],
   conf: string,
-  ofServices: readonly MembershipStep[],
-): readonly MembershipStep[] {
+  ofServices: readonly SetupStep[],
+): readonly SetupStep[] {
   const stale = online.filter(({ report }) => report?.corosyncConf !== conf);
   const alone = stale.filter(({ report }) => !isOwnCluster(report));
   const others = stale.filter(({ name }) => name !== self);
@@ -332,12 +334,12 @@ function planFiles(
 /** Ends the maintenance mode of a restart. Before that all nodes must be back, or Pacemaker would fence them. */
 function planResume(
   online: readonly SetupNode[],
-  forget: readonly MembershipStep[],
+  forget: readonly SetupStep[],
   mode: HostReport['maintenanceMode'],
-): readonly MembershipStep[] {
+): readonly SetupStep[] {
   const joining = online.map(({ name, report }) => report?.hostname ?? name);
   const end = mode === 'foreign' ? [] : [deletionStep('end maintenance mode', 'nvpair', OWN_MAINTENANCE)];
-  return [{ text: 'wait until all nodes are back', joining }, ...forget, ...end];
+  return [{ text: 'wait until all nodes are back', until: 'joined', names: joining }, ...forget, ...end];
 }
 
 /** Compares with Pacemaker's nodes, too. After an interruption only they show what is left to do. */

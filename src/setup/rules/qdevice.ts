@@ -1,7 +1,7 @@
 // Decides the steps that give each member the key for a quorum device, and connect it.
 
 import { parseConf, readConfValue, sectionsIn } from '../../pacemaker/corosync-syntax.ts';
-import type { MembershipStep, ServicePlan, SetupFacts, SetupNode } from './facts.ts';
+import type { ServicePlan, SetupFacts, SetupNode, SetupStep } from './facts.ts';
 import { copyTo, reportOfMaster, runOn } from './remote.ts';
 import { hasQuorumDevice } from './watchdog.ts';
 
@@ -55,7 +55,7 @@ export function planQdevice(facts: SetupFacts, members: readonly SetupNode[], co
     return { changed, before: [], stopped: runOn('switch the quorum device off', used, disable) };
   }
   const cluster = readConfValue(parseConf(conf), 'totem.cluster_name') ?? '';
-  const make: readonly MembershipStep[] =
+  const make: readonly SetupStep[] =
     qdevice && qdevice.authorityHash !== master?.authorityHash
       ? [{ text: `let ${qdevice.host} sign a key`, ...MAKE_KEY, args: [qdevice.host, cluster] }]
       : [];
@@ -76,17 +76,14 @@ export function planQdevice(facts: SetupFacts, members: readonly SetupNode[], co
  * systemd stops it with Corosync. Without `add-wants` it would not start again with it. Without systemd the daemon
  * fails if it starts right after Corosync, and nothing makes its folder.
  */
-export function startQdevice(
-  { hasSystemd }: SetupFacts,
-  nodes: readonly SetupNode[],
-): readonly MembershipStep[] {
+export function startQdevice({ hasSystemd }: SetupFacts, nodes: readonly SetupNode[]): readonly SetupStep[] {
   const start = hasSystemd
     ? 'systemctl enable --now corosync-qdevice && systemctl add-wants corosync.service corosync-qdevice'
     : 'sleep 2; mkdir -p /run/corosync-qdevice; update-rc.d corosync-qdevice enable; service corosync-qdevice start';
   return runOn('start the client of the quorum device', nodes, start);
 }
 
-export function waitForQdevice(nodes: readonly SetupNode[]): readonly MembershipStep[] {
+export function waitForQdevice(nodes: readonly SetupNode[]): readonly SetupStep[] {
   const isConnected = 'corosync-qdevice-tool -s | grep -q "^State:.*Connected"';
   const wait = `for i in $(seq 60); do ${isConnected} && exit; sleep 1; done; corosync-qdevice-tool -s; exit 1`;
   return runOn('wait until the quorum device is connected', nodes, wait);

@@ -2,7 +2,7 @@
 
 import { formatCount } from '../../env/format.ts';
 import { NOTIFY_DIR } from '../../env/paths.ts';
-import type { MembershipStep, SetupFacts } from './facts.ts';
+import type { SetupFacts, SetupStep } from './facts.ts';
 import { copyTo, reportOfMaster, runOn } from './remote.ts';
 
 const SHIPPED = '/usr/share/ganeti-ha/notify';
@@ -38,7 +38,7 @@ function toReceiver({ target, hash }: ReceiverTarget) {
 export function planReceivers(
   facts: SetupFacts,
   targets: readonly ReceiverTarget[] | undefined,
-): { readonly steps: readonly MembershipStep[]; readonly outline: readonly string[] } {
+): { readonly steps: readonly SetupStep[]; readonly outline: readonly string[] } {
   const present = reportOfMaster(facts)?.receivers ?? [];
   const given = [...new Map(targets?.map(toReceiver).map((receiver) => [receiver.name, receiver])).values()];
   const wanted = targets === undefined ? present : given.map(({ name }) => name);
@@ -49,7 +49,7 @@ export function planReceivers(
   const steps = [
     ...given
       .filter(({ name }) => !present.includes(name))
-      .map(({ name, shown, content }): MembershipStep => {
+      .map(({ name, shown, content }): SetupStep => {
         const file = `${NOTIFY_DIR}/${name}`;
         return { text: `write the receiver for ${shown}`, file, content, isSecret: true, isProgram: true };
       }),

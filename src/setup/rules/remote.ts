@@ -1,7 +1,7 @@
 // Decides which nodes become Pacemaker Remote nodes, and plans the steps that add and remove them.
 
 import { isSameNode, resolveName } from '../../ganeti/names.ts';
-import type { MembershipStep, SetupFacts, SetupNode } from './facts.ts';
+import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
 
 /** Corosync needs longer to notice a failure with each member. Further nodes become Pacemaker Remote nodes. */
 export const DEFAULT_MEMBERS = 16;
@@ -87,19 +87,19 @@ function onNodes(nodes: readonly SetupNode[]): readonly string[] {
   return nodes.flatMap(({ name }) => ['-n', name]);
 }
 
-export function runOn(text: string, nodes: readonly SetupNode[], command: string): readonly MembershipStep[] {
+export function runOn(text: string, nodes: readonly SetupNode[], command: string): readonly SetupStep[] {
   if (nodes.length === 0) return [];
   return [{ text, nodes: nodes.map(({ name }) => name), command }];
 }
 
-export function copyTo(nodes: readonly SetupNode[], path: string): readonly MembershipStep[] {
+export function copyTo(nodes: readonly SetupNode[], path: string): readonly SetupStep[] {
   return nodes.length === 0
     ? []
     : [{ text: `copy ${path}`, nodes: nodes.map(({ name }) => name), copy: path }];
 }
 
 /** Makes the remote nodes ready for the connection from a member. */
-export function planRemoteNodes(facts: SetupFacts, remote: readonly SetupNode[]): readonly MembershipStep[] {
+export function planRemoteNodes(facts: SetupFacts, remote: readonly SetupNode[]): readonly SetupStep[] {
   if (remote.length === 0) return [];
   const key = reportOfMaster(facts)?.remoteKeyHash;
   const keyless = facts.nodes.filter(
@@ -126,7 +126,7 @@ export function planRemoteNodes(facts: SetupFacts, remote: readonly SetupNode[])
 }
 
 /** Ganeti replaces a dead candidate by any master capable node. In the end no member would be a candidate. */
-function forbidCandidacy({ name }: SetupNode): readonly MembershipStep[] {
+function forbidCandidacy({ name }: SetupNode): readonly SetupStep[] {
   const program = 'gnt-node';
   return [
     { text: `note that ${name} was master capable`, program, args: ['add-tags', name, WAS_CAPABLE_TAG] },
@@ -135,25 +135,25 @@ function forbidCandidacy({ name }: SetupNode): readonly MembershipStep[] {
 }
 
 /** The file is made before the copy, so that it has the group that Pacemaker's controller needs. */
-function shareKey(keyless: readonly SetupNode[], self: string): readonly MembershipStep[] {
+function shareKey(keyless: readonly SetupNode[], self: string): readonly SetupStep[] {
   const others = keyless.filter(({ name }) => name !== self);
   const make = `head -c 4096 /dev/urandom | install -D -m 640 -g haclient /dev/stdin ${REMOTE_KEY}`;
   return [...runOn(`make ${REMOTE_KEY}`, keyless, make), ...copyTo(others, REMOTE_KEY)];
 }
 
 /** Ends connections cleanly. Pacemaker 2.1.5 fences a connected node even if its daemon is stopped in the normal way. */
-function disconnect(names: readonly string[]): readonly MembershipStep[] {
+function disconnect(names: readonly string[]): readonly SetupStep[] {
   if (names.length === 0) return [];
   const program = 'crm_resource';
   const stopped = ['--meta', '-p', 'target-role', '-v', 'Stopped'];
   return [
     ...names.map((name) => ({ text: `disconnect ${name}`, program, args: ['-r', name, ...stopped] })),
-    { text: 'wait until the connections have ended', leaving: names },
+    { text: 'wait until the connections have ended', until: 'left', names: names },
   ];
 }
 
 /** Forgets our remote nodes that were removed from Ganeti. */
-export function planRemoteRemovals(facts: SetupFacts): readonly MembershipStep[] {
+export function planRemoteRemovals(facts: SetupFacts): readonly SetupStep[] {
   const removed = (reportOfMaster(facts)?.connections ?? []).filter(
     ({ name, isOwn }) => isOwn && !facts.nodes.some((node) => isCalled(name, node)),
   );
@@ -167,24 +167,24 @@ export function planRemoteRemovals(facts: SetupFacts): readonly MembershipStep[]
 }
 
 /** The fence device goes, too. It would fail for ever, or switch off a machine that has another use now. */
-export function deleteDevice(name: string): MembershipStep {
+export function deleteDevice(name: string): SetupStep {
   const args = ['--delete', '--xml-text', `<primitive id="fence-${name}"/>`];
   return { text: `delete the fence device of ${name}`, program: 'cibadmin', args };
 }
 
-export function forgetNode(name: string): MembershipStep {
+export function forgetNode(name: string): SetupStep {
   return { text: `forget ${name}`, program: 'crm_node', args: ['--force', '--remove', name] };
 }
 
 /** Undoes `planRemoteNodes`. Offline nodes are left out: Ganeti might make them candidates, and so set them online. */
-export function planRemoteUndo(facts: SetupFacts): readonly MembershipStep[] {
+export function planRemoteUndo(facts: SetupFacts): readonly SetupStep[] {
   const online = listOnlineNodes(facts);
   const remote = online.filter((node) => isRemoteNow(facts, node));
   const stop = facts.hasSystemd
     ? 'systemctl disable --now pacemaker_remote'
     : 'service pacemaker_remote stop';
   const program = 'gnt-node';
-  const restore = ({ name }: SetupNode): readonly MembershipStep[] => [
+  const restore = ({ name }: SetupNode): readonly SetupStep[] => [
     { text: `make ${name} master capable`, program, args: ['modify', '--master-capable=yes', name] },
     { text: `remove the tag of ${name}`, program, args: ['remove-tags', name, WAS_CAPABLE_TAG] },
   ];

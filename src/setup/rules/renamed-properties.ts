@@ -3,7 +3,7 @@
 
 import { NEW_PROPERTY_NAMES } from '../../pacemaker/cluster-properties.ts';
 import { childOf, childrenOf, type XmlElement } from '../../pacemaker/tools.ts';
-import type { MembershipStep, SetupFacts } from './facts.ts';
+import type { SetupFacts, SetupStep } from './facts.ts';
 
 /** An older Pacemaker gets no new name, because its tools complain about unknown properties. */
 function needsNewNames({ nodes }: SetupFacts): boolean {
@@ -11,10 +11,7 @@ function needsNewNames({ nodes }: SetupFacts): boolean {
 }
 
 /** Repeats each `crm_attribute` for a renamed property with its new name. */
-export function addRenamedSteps(
-  facts: SetupFacts,
-  steps: readonly MembershipStep[],
-): readonly MembershipStep[] {
+export function addRenamedSteps(facts: SetupFacts, steps: readonly SetupStep[]): readonly SetupStep[] {
   if (!needsNewNames(facts)) return steps;
   return steps.flatMap((step) => {
     if (!('program' in step) || step.program !== 'crm_attribute') return [step];

@@ -8,7 +8,7 @@ import {
 } from '../../cluster/rules/setting-tags.ts';
 import { SETTINGS, type Setting, type SettingKey } from '../../cluster/rules/settings.ts';
 import type { Edits, Entries } from './entries.ts';
-import type { MembershipStep } from './facts.ts';
+import type { SetupStep } from './facts.ts';
 
 /** The tag of the mode must change in step with the fencing: see `planMode`. */
 const WITHOUT_MODE = SETTING_KEYS.filter((key) => key !== 'mode');
@@ -33,7 +33,7 @@ export function planAdoption(entries: Entries, present: readonly string[]): Edit
 }
 
 /** New tags come first. While a setting has two tags the safer one counts, so its default never applies in between. */
-export function planTags(wanted: readonly string[], present: readonly string[]): readonly MembershipStep[] {
+export function planTags(wanted: readonly string[], present: readonly string[]): readonly SetupStep[] {
   const change = (key: SettingKey, verb: string, from: readonly string[], without: readonly string[]) => {
     const tags = tagsOfSetting(from, key).filter((tag) => !without.includes(tag));
     const text = `set ${key} to ${String(readSetting(wanted, key) ?? '') || 'its default'}`;

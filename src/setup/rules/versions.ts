@@ -8,9 +8,7 @@ import type { SetupFacts } from './facts.ts';
  * line of `gnt-ha --version`, such as `ganeti-ha 0.2.0`.
  */
 export function findOtherVersions({ nodes, self }: SetupFacts): string | undefined {
-  const known = nodes.flatMap(({ name, report, version = report?.version }) =>
-    version === undefined ? [] : [{ name, version }],
-  );
+  const known = nodes.flatMap(({ name, report }) => (report ? [{ name, version: report.version }] : []));
   const own = known.find(({ name }) => name === self)?.version;
   const others = known.filter(({ version }) => version !== own);
   if (own === undefined || others.length === 0) return undefined;

@@ -5,7 +5,7 @@ import { isOwnConf } from '../../pacemaker/corosync-conf.ts';
 import { parseConf, readConfValue } from '../../pacemaker/corosync-syntax.ts';
 import { DEFAULT_TOKEN_MS } from '../../pacemaker/detection.ts';
 import { readEntries } from './corosync.ts';
-import type { MembershipStep, ServicePlan, SetupFacts, SetupNode } from './facts.ts';
+import type { ServicePlan, SetupFacts, SetupNode, SetupStep } from './facts.ts';
 import { reportOfMaster, runOn } from './remote.ts';
 import { propertyStep } from './services.ts';
 
@@ -117,7 +117,7 @@ export function planSbd(facts: SetupFacts, members: readonly SetupNode[], conf: 
   const short = members.filter(({ report }) => (report?.sbd.timeoutSeconds ?? 0) < timeout);
   const line = 'SBD_WATCHDOG_TIMEOUT=';
   const write = `sed -i "/^\\s*${line}/d" ${SBD_SETTINGS} && echo ${line}${timeout} >>${SBD_SETTINGS}`;
-  const raise: MembershipStep = propertyStep('wait longer for sbd', WAIT_PROPERTY, '--update', `${wait}s`);
+  const raise: SetupStep = propertyStep('wait longer for sbd', WAIT_PROPERTY, '--update', `${wait}s`);
   return {
     changed: [...short, ...idle],
     before: presentSeconds !== undefined && presentSeconds < wait ? [raise] : [],
@@ -132,7 +132,7 @@ export function planSbd(facts: SetupFacts, members: readonly SetupNode[], conf: 
  * Debian enables sbd when its package is installed. Then Corosync does not start without a watchdog device, and with one
  * the node resets itself unasked. `started`: the nodes on which setup starts the cluster.
  */
-export function keepSbdOff(facts: SetupFacts, started: readonly SetupNode[]): readonly MembershipStep[] {
+export function keepSbdOff(facts: SetupFacts, started: readonly SetupNode[]): readonly SetupStep[] {
   if (!facts.hasSystemd || facts.watchdog !== undefined || wantsWatchdog(facts)) return [];
   const unused = started.filter(
     ({ report }) =>

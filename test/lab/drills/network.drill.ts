@@ -98,7 +98,7 @@ drill(
         check: false,
         timeoutMs: 120_000,
       });
-      assert.match(refused.stderr, /needs two links.*Nothing was changed/);
+      assert.match(refused.stderr, /needs two links.*Nothing was changed/s);
     });
     await t.test('a running cluster gets a second link and a short token timeout', async () => {
       await addSecondNetwork(lab);

@@ -136,7 +136,7 @@ async function useRedfish(lab: Lab): Promise<void> {
 async function missSetup(lab: Lab): Promise<void> {
   await run(lab, 'echo u:last-secret | tee /root/redfish-h1 >/root/redfish-h2; echo last-secret >/root/bmc');
   // With a member offline the check at the end is CRITICAL.
-  assert.match(await run(lab, 'gnt-ha setup --yes --notify=', 1), /Offline nodes get no change: h3/);
+  assert.match(await run(lab, 'gnt-ha setup --yes --notify=', 1), /Offline nodes were not updated: h3/);
   const file = await run(lab, `cat ${SETUP_FILE}`);
   await bringBack(lab, 'h3');
   await run(lab, 'gnt-cluster master-failover || true', 0, 'h3');

@@ -43,7 +43,7 @@ async function addWatchdog(lab: Lab, master: string): Promise<void> {
   assert.equal((await powerLine())?.status, 'warning');
   assert.match(
     await setUp(lab, '--set fencing.watchdog=true'),
-    /has no watchdog device .*Nothing was changed/,
+    /has no watchdog device .*Nothing was changed/s,
   );
   await addWatchdogs(lab);
   const before = await lab.exec(master, SETTINGS);

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { runCommandLine, SUBCOMMANDS } from '../../../src/cli/main.ts';
-import { exitCodeAfter } from '../../../src/cli/setup-run.ts';
+import { hasPassedCheck } from '../../../src/cli/setup-run.ts';
 import { parseDuration, parseTimestamp } from '../../../src/cli/shared.ts';
 import { makeMachine } from '../ganeti/machine.ts';
 
@@ -59,9 +59,9 @@ test('a wrong command line exits with 2', async () => {
 
 test('setup ends with 0 only if its check has found at most warnings', () => {
   const codes = (['ok', 'warning', 'critical', 'unknown'] as const).map((status) =>
-    exitCodeAfter({ status }),
+    hasPassedCheck({ status }),
   );
-  assert.deepEqual([...codes, exitCodeAfter(undefined)], [0, 0, 1, 1, 1]);
+  assert.deepEqual([...codes, hasPassedCheck(undefined)], [true, true, false, false, false]);
 });
 
 test('an option after a subcommand belongs to that subcommand', async () => {

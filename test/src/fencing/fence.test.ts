@@ -200,7 +200,7 @@ onMachine('a host without the configuration fences only with a program of its ow
   machine.put(`${DATA}/config.data`, '{');
   assert.match((await fence(env, settings({ action: 'list' }))).text, /config\.data has an unknown format/);
   rmSync(`${machine.root}${DATA}/config.data`);
-  assert.match((await fence(env, settings({ action: 'list' }))).text, /^This host is no master candidate/);
+  assert.match((await fence(env, settings({ action: 'list' }))).text, /^This host is not a master candidate/);
   const explicit = settings({ action: 'off', plug: 'h2', oob_program: PROGRAM });
   assert.equal((await fence(env, explicit)).code, 0);
 });
@@ -219,7 +219,7 @@ onMachine('the program is not run if other users can change it or if nft fails',
 
 onMachine('an unknown or missing node is an error', async (machine) => {
   const env = cluster(machine);
-  assert.match((await fence(env, settings({ action: 'off', plug: 'h9' }))).text, /^h9 is no Ganeti node/);
+  assert.match((await fence(env, settings({ action: 'off', plug: 'h9' }))).text, /^h9 is not a Ganeti node/);
   assert.match((await fence(env, settings({ action: 'off' }))).text, /^No node was given/);
   assert.equal(machine.read('/orders'), undefined);
 });

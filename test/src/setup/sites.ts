@@ -11,7 +11,7 @@ import type { Command, Env, Files, Outcome } from '../../../src/env/env.ts';
 import { realFiles } from '../../../src/env/real.ts';
 import { reportHost } from '../../../src/setup/observe.ts';
 import { planCopies } from '../../../src/setup/rules/copies.ts';
-import type { MembershipStep, SetupFacts } from '../../../src/setup/rules/facts.ts';
+import type { SetupFacts, SetupStep } from '../../../src/setup/rules/facts.ts';
 import { loadSettings, type SetupSettings } from '../../../src/setup/settings.ts';
 import { facts } from './rules/hosts.ts';
 
@@ -116,7 +116,7 @@ export class Site {
     return { ...settings, ...plan };
   }
 
-  #carryOut(step: MembershipStep): void {
+  #carryOut(step: SetupStep): void {
     const { master } = this;
     if ('file' in step) this.#filesOf(master).write(step.file, step.content, step.isSecret ? 0o600 : 0o644);
     for (const node of 'nodes' in step ? step.nodes : []) {

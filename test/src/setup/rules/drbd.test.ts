@@ -9,7 +9,7 @@ import {
   planHandlerOff,
   planHandlerOn,
 } from '../../../../src/setup/rules/drbd.ts';
-import type { MembershipStep } from '../../../../src/setup/rules/facts.ts';
+import type { SetupStep } from '../../../../src/setup/rules/facts.ts';
 import { facts } from './hosts.ts';
 
 const ALL = facts({ h1: {}, h2: {}, h3: {} });
@@ -38,7 +38,7 @@ function drbdOf({ helper = '/bin/true', options = '', groupOptions, isEnabled, .
   };
 }
 
-function formatStep(step: MembershipStep): string {
+function formatStep(step: SetupStep): string {
   if ('command' in step) return `${step.nodes.join()}: ${step.command}`;
   return 'program' in step ? [step.program, ...step.args].join(' ') : assert.fail(step.text);
 }

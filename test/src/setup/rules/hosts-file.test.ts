@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, it } from 'node:test';
 import { HOSTS_FILE, isWrittenByTool, parseHosts } from '../../../../src/cluster/rules/hosts-file.ts';
-import type { MembershipStep, SetupFacts } from '../../../../src/setup/rules/facts.ts';
+import type { SetupFacts, SetupStep } from '../../../../src/setup/rules/facts.ts';
 import { hasOwnLines, planHostsFiles, planHostsUndo } from '../../../../src/setup/rules/hosts-file.ts';
 import { facts } from './hosts.ts';
 
@@ -25,7 +25,7 @@ function factsOf(texts: Texts): SetupFacts {
   return facts(Object.fromEntries(reports));
 }
 
-function carryOut(texts: Texts, steps: readonly MembershipStep[]): Texts {
+function carryOut(texts: Texts, steps: readonly SetupStep[]): Texts {
   const file = join(folder, 'hosts');
   const edit = (host: string, text: string): string => {
     writeFileSync(file, text, { mode: 0o644 });

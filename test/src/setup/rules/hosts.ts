@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import type { SbdReport } from '../../../../src/fencing/watchdog.ts';
 import type { HostReport, SetupFacts } from '../../../../src/setup/rules/facts.ts';
-import { describeMembershipStep, planMembership } from '../../../../src/setup/rules/plan.ts';
+import { describeSetupStep, planMembership } from '../../../../src/setup/rules/plan.ts';
 
 /** sbd runs, as setup leaves it. */
 export const SBD: SbdReport = {
@@ -78,7 +78,7 @@ export function planned(given: SetupFacts): { readonly conf: string; readonly co
   if (plan.kind !== 'planned') return assert.fail(plan.text);
   const conf = plan.steps.map((step) => ('file' in step ? step.content : '')).join('');
   const commands = plan.steps.map((step) =>
-    'file' in step ? `write ${step.file}` : describeMembershipStep(step).replaceAll("'", ''),
+    'file' in step ? `write ${step.file}` : describeSetupStep(step).replaceAll("'", ''),
   );
   return { conf, commands };
 }

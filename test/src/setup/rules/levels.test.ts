@@ -7,7 +7,7 @@ import { parseXml, type XmlElement } from '../../../../src/pacemaker/tools.ts';
 import { fencingConfiguration } from '../../../../src/setup/cib.ts';
 import { planDevices } from '../../../../src/setup/rules/devices.ts';
 import { planLevels, planWaitRemoval } from '../../../../src/setup/rules/levels.ts';
-import { describeMembershipStep } from '../../../../src/setup/rules/plan.ts';
+import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
 import { facts } from './hosts.ts';
 
 const TWO = facts({ h1: {}, h2: {} });
@@ -117,7 +117,7 @@ describe('the fencing levels', () => {
     });
     assert.deepEqual(
       planWaitRemoval(await parseXml(xml))
-        .map(describeMembershipStep)
+        .map(describeSetupStep)
         .slice(0, 4),
       [
         `cibadmin --delete --xml-text '<fencing-level id="gnt-ha-level-h1-1"/>'`,
@@ -149,7 +149,7 @@ describe('the fencing levels', () => {
       present,
       waitSeconds: undefined,
     });
-    const ids = removals.map((step) => /id="(.*)"/.exec(describeMembershipStep(step))?.[1]);
+    const ids = removals.map((step) => /id="(.*)"/.exec(describeSetupStep(step))?.[1]);
     assert.deepEqual(ids, ['gnt-ha-level-h2-2', 'fence2-h2-1']);
   });
 

@@ -11,7 +11,7 @@ import {
   planMode,
   wantsArmed,
 } from '../../../../src/setup/rules/mode.ts';
-import { describeMembershipStep } from '../../../../src/setup/rules/plan.ts';
+import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
 import { clusterStateOf, joinAnswer, pacemakerNode } from '../../cluster/rules/small-snapshot.ts';
 import { FIRST_LINE, Site } from '../sites.ts';
 import { facts } from './hosts.ts';
@@ -42,10 +42,7 @@ describe('observe mode in the configuration file', () => {
 describe('the change of the mode', () => {
   it('sets the tag before anything else, and only once', () => {
     const { first, last } = planMode(ARMED, { mode: 'observe' });
-    assert.deepEqual(
-      [first.map(describeMembershipStep), last],
-      [['gnt-cluster add-tags ocf:observe-only'], []],
-    );
+    assert.deepEqual([first.map(describeSetupStep), last], [['gnt-cluster add-tags ocf:observe-only'], []]);
     assert.deepEqual(planMode(OBSERVING, { mode: 'observe' }), {
       outline: [],
       first: [],
@@ -57,7 +54,7 @@ describe('the change of the mode', () => {
   it('removes the tag only when the fencing is on, and then admits the other candidates', () => {
     const { first, last } = planMode(OBSERVING, { mode: 'armed' });
     assert.deepEqual(first, []);
-    assert.deepEqual(last.map(describeMembershipStep), [
+    assert.deepEqual(last.map(describeSetupStep), [
       'crm_attribute --name stonith-enabled --update true',
       'gnt-cluster remove-tags ocf:observe-only',
       'attrd_updater --name ganeti-master-candidate --update true --node h2',

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { parseXml } from '../../../../src/pacemaker/tools.ts';
 import { planNames } from '../../../../src/setup/rules/names.ts';
-import { describeMembershipStep } from '../../../../src/setup/rules/plan.ts';
+import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
 import { facts } from './hosts.ts';
 
 const CLUSTER = facts({ h1: {}, h2: { hostname: 'blade7' } });
@@ -14,7 +14,7 @@ async function listCommands(nodes?: string): Promise<readonly string[]> {
   const present =
     nodes && (await parseXml(`<configuration><nodes><node uname="h1"/>${nodes}</nodes></configuration>`));
   const steps = planNames(CLUSTER, CLUSTER.nodes, present || undefined);
-  return steps.flatMap((step) => ('program' in step ? describeMembershipStep(step).replaceAll("'", '') : []));
+  return steps.flatMap((step) => ('program' in step ? describeSetupStep(step).replaceAll("'", '') : []));
 }
 
 it('a host whose name is not that of its Ganeti node gets the attribute, and no other host', async () => {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { SetupFacts } from '../../../../src/setup/rules/facts.ts';
-import { describeMembershipStep } from '../../../../src/setup/rules/plan.ts';
+import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
 import { isTarget, planReceivers } from '../../../../src/setup/rules/receivers.ts';
 
 function factsWith(...lists: readonly (readonly string[])[]): SetupFacts {
@@ -20,7 +20,7 @@ it('a new target replaces those of earlier runs on all nodes, and its secret is 
   assert.deepEqual(outline, [
     'notify the webhook at chat.example.org of failures, in place of 1 earlier receiver',
   ]);
-  const shown = steps.map(describeMembershipStep).join('\n');
+  const shown = steps.map(describeSetupStep).join('\n');
   assert.doesNotMatch(shown, /SECRET/);
   assert.match(
     shown,
@@ -30,7 +30,7 @@ it('a new target replaces those of earlier runs on all nodes, and its secret is 
 
 it('without --notify a new node gets the receivers of the master, and nothing is removed', () => {
   const { steps } = planReceivers(factsWith([OLD], [OLD, 'setup-mail-11111111'], []), undefined);
-  assert.deepEqual(steps.map(describeMembershipStep), [
+  assert.deepEqual(steps.map(describeSetupStep), [
     `gnt-cluster copyfile -n h3 /etc/ganeti-ha/notify.d/${OLD}`,
   ]);
 });

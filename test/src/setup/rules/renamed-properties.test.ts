@@ -7,7 +7,7 @@ import { readClusterProperties, readWatchdogSeconds } from '../../../../src/pace
 import { parseXml } from '../../../../src/pacemaker/tools.ts';
 import { fencingConfiguration, keepProperties, usesFenceDevices } from '../../../../src/setup/cib.ts';
 import { planMode } from '../../../../src/setup/rules/mode.ts';
-import { describeMembershipStep } from '../../../../src/setup/rules/plan.ts';
+import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
 import { addRenamedPairs, addRenamedSteps } from '../../../../src/setup/rules/renamed-properties.ts';
 import { facts } from './hosts.ts';
 
@@ -64,7 +64,7 @@ describe('setup', () => {
   const arming = planMode({ ...NEW, tags: ['ocf:observe-only'] }, { mode: 'armed' }).last;
 
   it('switches the fencing on under both names before it ends observe-only', () => {
-    assert.deepEqual(addRenamedSteps(NEW, arming).slice(0, 3).map(describeMembershipStep), [
+    assert.deepEqual(addRenamedSteps(NEW, arming).slice(0, 3).map(describeSetupStep), [
       'crm_attribute --name stonith-enabled --update true',
       'crm_attribute --name fencing-enabled --update true',
       'gnt-cluster remove-tags ocf:observe-only',

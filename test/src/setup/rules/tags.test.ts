@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { findDrift } from '../../../../src/cluster/rules/setting-tags.ts';
-import { describeMembershipStep } from '../../../../src/setup/rules/plan.ts';
+import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
 import { listWantedTags, planTags } from '../../../../src/setup/rules/tags.ts';
 import { Site } from '../sites.ts';
 
@@ -26,7 +26,7 @@ it('a setting gets a tag only if it differs from its default', () => {
 });
 
 it('a new tag is added before the old one is removed', () => {
-  assert.deepEqual(planTags([FAILOVER], [MIGRATE]).map(describeMembershipStep), [
+  assert.deepEqual(planTags([FAILOVER], [MIGRATE]).map(describeSetupStep), [
     `gnt-cluster add-tags ${FAILOVER}`,
     `gnt-cluster remove-tags ${MIGRATE}`,
   ]);

@@ -14,12 +14,6 @@ describe('setup', () => {
     );
   });
 
-  it('names the version of a node whose report it cannot read', () => {
-    const given = facts({ h1: {}, h2: undefined });
-    const nodes = given.nodes.map((node) => (node.report ? node : { ...node, version: 'ganeti-ha 2' }));
-    assert.match(findOtherVersions({ ...given, nodes }) ?? '', /^h2\.lab\.test has ganeti-ha 2/);
-  });
-
   it('works beside an offline node, whose version is not known', () => {
     assert.equal(findOtherVersions(facts({ h1: {}, h2: {}, h3: undefined }, ['h3.lab.test'])), undefined);
   });
