@@ -24,7 +24,7 @@ export const REPAIR_METRICS: readonly Metric[] = [
     help: 'Since when the DRBD copy of an instance misses writes, in seconds since 1970.',
     labels: ['name'],
     samples: ({ repairs }) =>
-      (repairs?.observed?.behind ?? []).map(({ instance, sinceMs }) => ({
+      (repairs?.behind ?? []).map(({ instance, sinceMs }) => ({
         labels: { name: instance },
         value: sinceMs / 1_000,
       })),

@@ -16,13 +16,11 @@ export type Trait =
   | 'stops-repairs'
   /** Passes of the daemon do not end, or cannot submit their jobs. The next pass that ends replaces it. */
   | 'of-passes'
-  /** The maintenance daemon is missing, is stuck or restarts often. */
-  | 'of-daemon'
   /** What ganeti-ha has begun does not go on, so the cluster is not called `acting`. */
   | 'stalls'
   /** It comes from what the nodes say about an instance. The health shows it at once, in spite of `afterMs`. */
   | 'of-guests'
-  /** One stage of a node or an instance that is away. A person is told once, not at each stage. */
+  /** One stage of a node or an instance that is away. It is announced once, not at each stage. */
   | 'absence'
   /** An administrator has begun planned work, and knows of it. */
   | 'planned'
@@ -30,7 +28,7 @@ export type Trait =
   | 'follows-plan'
   /** An administrator has lowered the protection. */
   | 'chosen'
-  /** It makes lines of `gnt-ha check` fail, so these lines are not told as a second problem. */
+  /** It makes lines of `gnt-ha check` fail, so these lines are not shown as a second problem. */
   | 'fails-check'
   /** It holds up no rehearsal and no rolling maintenance. Neither does any `event`. */
   | 'harmless';
@@ -151,8 +149,8 @@ const MEANINGS = {
   GNH405: { severity: 'warning', title: 'repair tag not understood', origin: 'daemon', is: ['harmless'] },
   GNH406: { severity: 'critical', title: 'repair not submitted', origin: 'daemon', is: ['stops-repairs', 'of-passes'], afterMs: 60_000 },
   GNH407: { severity: 'warning', title: 'repairs stopped', origin: 'daemon' },
-  GNH408: { severity: 'critical', title: 'maintenance daemon does not run', origin: 'view', is: ['stops-repairs', 'of-daemon'] },
-  GNH409: { severity: 'critical', title: 'maintenance daemon is stuck or keeps restarting', origin: 'view', is: ['stops-repairs', 'of-daemon'] },
+  GNH408: { severity: 'critical', title: 'maintenance daemon does not run', origin: 'view', is: ['stops-repairs'] },
+  GNH409: { severity: 'critical', title: 'maintenance daemon is stuck or keeps restarting', origin: 'view', is: ['stops-repairs'] },
   GNH410: { severity: 'warning', title: 'not the master', origin: 'command' },
   GNH411: { severity: 'warning', title: 'repairs already run', origin: 'daemon', is: ['stops-repairs', 'of-passes'], afterMs: 60_000 },
   GNH412: { severity: 'warning', title: 'instance name unknown or ambiguous', origin: 'command' },

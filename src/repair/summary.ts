@@ -1,13 +1,12 @@
 // Sums up a repair pass for the monitor and the daemon: counts, problems, and the next pass.
 
-import { INSTANCE_STATES, isAbsent, toShownState } from '../instances/rules/health.ts';
+import { isAbsent } from '../instances/rules/health.ts';
 import { is } from '../ocf/reasons.ts';
 import type { Problem } from '../ocf/result.ts';
 import { addTimes } from '../state/problems.ts';
 import {
   isOverdue,
   limitOf,
-  type ObservedSummary,
   type RepairCounts,
   type RepairState,
   type WaitingInstance,
@@ -16,7 +15,6 @@ import type { InstancePlan, NotSubmitted, RepairFacts, RepairInstance, RepairPla
 import type { PassRefusal, RepairPassReport } from './pass.ts';
 import { isOpenRepairJob, isUrgent } from './rules/jobs.ts';
 import { isBlockedByObservation } from './rules/observed.ts';
-import { createPolicyLookup, lacksTag } from './rules/policy.ts';
 import {
   CODES,
   findHoldup,
@@ -50,23 +48,12 @@ function isPending({ state, diagnosis }: InstancePlan): boolean {
   return (state === 'pending' || state === 'needs-repair') && diagnosis.kind !== 'blocked';
 }
 
-function summarizeObserved(facts: RepairFacts): ObservedSummary {
-  const { instances } = facts;
-  const policyOf = createPolicyLookup(facts);
-  const untagged = instances.filter(
-    (instance) => instance.adminState === 'up' && lacksTag(policyOf(instance)),
-  );
-  const byState = Map.groupBy(instances, ({ observed }) => toShownState(observed.state));
+function listOldCopies({ instances }: RepairFacts): RepairState['behind'] {
   const behind = instances.flatMap(({ name, observed }) => {
     const sinceMs = observed.badCopies?.find((copy) => copy.sinceMs !== undefined)?.sinceMs;
     return sinceMs === undefined ? [] : [{ instance: name, sinceMs }];
   });
-  return {
-    counts: Object.fromEntries(INSTANCE_STATES.map((state) => [state, byState.get(state)?.length ?? 0])),
-    withoutTag: untagged.length,
-    twice: (byState.get('twice') ?? []).slice(0, MAX_LISTED).map(({ name }) => name),
-    behind: behind.toSorted((left, right) => left.sinceMs - right.sinceMs).slice(0, MAX_LISTED),
-  };
+  return behind.toSorted((left, right) => left.sinceMs - right.sinceMs).slice(0, MAX_LISTED);
 }
 
 /** Most urgent first. */
@@ -228,20 +215,20 @@ function readResults(last: RepairState, pass: RepairPassReport, nowMs: number) {
   return {
     open: plan.instances.some(isWaitShort) || reconciled.isOpen || submitted.length + failures.length > 0,
     counts: countProblems(plan),
-    observed: summarizeObserved(facts),
+    behind: listOldCopies(facts),
     reasons: collectReasons(pass, waits, nowMs),
     waits,
   };
 }
 
 function keepResults(
-  { counts, observed, waits, reasons }: RepairState,
+  { counts, behind, waits, reasons }: RepairState,
   { kind: _, ...refusal }: PassRefusal,
 ) {
   const text = 'luxid does not serve this master, so no instance is repaired';
   const problem: Problem = refusal.code === 'GNH410' ? { code: 'GNH400', text } : refusal;
   const kept = reasons.filter((reason) => !is('of-passes')(reason));
-  return { open: true, counts, ...(observed && { observed }), waits, reasons: [problem, ...kept] };
+  return { open: true, counts, ...(behind && { behind }), waits, reasons: [problem, ...kept] };
 }
 
 /** Whether the repair of this instance goes on without a person. */

@@ -20,8 +20,8 @@ export interface RepairState {
   readonly open: boolean;
   /** Number of instances with each kind of problem. */
   readonly counts: RepairCounts;
-  /** Missing until a pass has asked the nodes. */
-  readonly observed?: ObservedSummary | undefined;
+  /** Instances whose copy on the secondary node is behind, the oldest copy first. */
+  readonly behind?: readonly { readonly instance: string; readonly sinceMs: number }[] | undefined;
   /** The nodes that are proven to be down, and that do not answer the daemon's rounds. */
   readonly dead?: readonly string[];
   /** Unresolved problems, most urgent first. */
@@ -34,18 +34,6 @@ export interface RepairState {
   readonly balancing?: string | undefined;
   /** When each task of the daemon last succeeded, by its name. This field is also updated between passes. */
   readonly taskSuccesses?: Readonly<Record<string, number>>;
-}
-
-/** What the nodes said about the instances. */
-export interface ObservedSummary {
-  /** Number of instances in each state of `src/instances`, the worst state first. */
-  readonly counts: Readonly<Record<string, number>>;
-  /** Number of instances that should run, and that no tag allows a failover. */
-  readonly withoutTag: number;
-  /** Instances that run on two nodes. */
-  readonly twice: readonly string[];
-  /** Instances whose copy on the secondary node is behind, the oldest copy first. */
-  readonly behind: readonly { readonly instance: string; readonly sinceMs: number }[];
 }
 
 /** An instance that is not well, since the first pass that found it so. */
@@ -106,7 +94,7 @@ export function readRepairState(
     atMs: isNumber,
     open: isFlag,
     counts: isObject,
-    observed: isOptional(isObject),
+    behind: isOptional(Array.isArray),
     dead: isOptional(Array.isArray),
     reasons: areKnownProblems,
     waits: Array.isArray,

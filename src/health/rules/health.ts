@@ -135,7 +135,7 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
   const { snapshot, plan, repairs, found } = facts;
   const { answer } = snapshot.cluster;
   const blocked = listBlockedAgents(facts);
-  const reasons = [...found, ...(repairs?.reasons ?? []), ...listPublished(facts)].filter(
+  const reasons = [...found, ...listPublished(facts), ...(repairs?.reasons ?? [])].filter(
     ({ code, node }) => !blocked.some((cause) => cause.code === code && cause.node === node),
   );
   // Each second of it may damage data.
