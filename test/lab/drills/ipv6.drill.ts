@@ -57,7 +57,9 @@ testInLab(
   async (lab) => {
     await formWithIpv6(lab);
     await configureBySetup(lab);
-    await lab.exec('h1', 'gnt-cluster add-tags ocf:ganeti-master:mode:full ocf:ganeti-node:mode:full');
+    await lab.exec('h1', 'gnt-ha setup --yes --set agents.master-mode=full --set agents.node-mode=full', {
+      timeoutMs: 240_000,
+    });
     await addGuests(lab, [{ name: 'shop', host: 'h1' }]);
     await waitUntilReady(lab);
     await waitForPage(lab, 'h2');

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import * as v from 'valibot';
 import { ACCEPT_PREFIX, type CheckStatus } from '../../../src/check/rules/finding.ts';
 import { CHECK_EXIT_CODES } from '../../../src/cli/check.ts';
+import { SETUP_RECORD } from '../../../src/env/paths.ts';
 import { CHECK_SHAPE, STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
 import { instances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
@@ -25,15 +26,19 @@ export async function check(
 }
 
 /** The lab has one network, and most labs have no mail server. The snippets make no fencing levels. */
-const ACCEPTED = ['single-link', 'bmc-only', 'no-notifications', 'no-fencing-wait'].map(
-  (weakness) => ACCEPT_PREFIX + weakness,
-);
+const WEAKNESSES = ['single-link', 'bmc-only', 'no-notifications', 'no-fencing-wait'];
+
+const ACCEPTED = WEAKNESSES.map((weakness) => ACCEPT_PREFIX + weakness);
 
 /** Accepts the weaknesses of the lab's hardware, and waits until nothing else is found. */
 export async function waitUntilReady(lab: Lab): Promise<void> {
   const tags = (await lab.exec('h1', 'cat /var/lib/ganeti/ssconf_cluster_tags')).stdout.split('\n');
-  if (ACCEPTED.some((tag) => !tags.includes(tag)))
-    await lab.exec(await masterOf(lab), ['gnt-cluster', 'add-tags', ...ACCEPTED], { timeoutMs: 60_000 });
+  if (ACCEPTED.some((tag) => !tags.includes(tag))) {
+    // After a setup, a tag that is added by hand would be drift. Setup's own check may come too early to pass.
+    const bySetup = `gnt-ha setup --yes --set accept+=${WEAKNESSES.join()} | grep ^Done`;
+    const script = `if [ -e ${SETUP_RECORD} ]; then ${bySetup}; else gnt-cluster add-tags ${ACCEPTED.join(' ')}; fi`;
+    await lab.exec(await masterOf(lab), script, { timeoutMs: 240_000 });
+  }
   await lab.waitFor(
     'gnt-ha check finds no problem',
     async () => {

@@ -180,7 +180,7 @@ async function removeAndUndo(lab: Lab): Promise<void> {
   await run(lab, master, 'gnt-node remove h6');
   const refusal = 'grep "h1.lab.test is offline" /var/log/ganeti-ha/setup.log';
   await lab.waitFor('the refusal of the hook', () => lab.exec(master, refusal), 60_000);
-  const plan = await run(lab, master, 'gnt-ha setup --dry-run; [ $? = 4 ]');
+  const plan = await run(lab, master, 'gnt-ha setup --dry-run');
   assert.match(plan, /crm_node --force --remove h6/);
   assert.doesNotMatch(plan, /--allow-create/, 'nothing is configured again');
   // With a member offline the check at the end is CRITICAL.

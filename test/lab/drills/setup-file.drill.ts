@@ -17,7 +17,7 @@ import { readTimeline, waitForOffline } from '../timeline.ts';
 import { bringBack } from './drill-lab.ts';
 import { openOwnLab } from './open.ts';
 import { testInLab } from './own-lab.ts';
-import { IS_SET_UP, MAY_FAIL_OVER } from './ready.ts';
+import { IS_SET_UP, MAY_FAIL_OVER, waitUntilReady } from './ready.ts';
 import { changeNodes } from './without-pcs.ts';
 
 const ipmiAddress = (host: string): string => `${bmcAddress}:${bmcPort(host)}`;
@@ -222,6 +222,7 @@ testInLab(
     await observeAndAdopt(lab);
     await armWithoutAddresses(lab);
     await addNodeBesideDrift(lab);
+    await waitUntilReady(lab);
     const cutSeconds = Date.now() / 1_000;
     await lab.cut('h3');
     await waitForOffline(lab, 'h3', cutSeconds, 120_000);

@@ -27,7 +27,7 @@ async function loseBmc(lab: Lab): Promise<void> {
   await waitForOutput(lab, 'crm_mon -1 -f', /(fence-h2: migration-threshold.*){3}/s);
   const { code, stdout } = await run(lab, 'gnt-ha setup --yes');
   assert.match(stdout, /Nothing was changed.*CRITICAL/s);
-  assert.equal(code, 2, 'setup does not end with 0 after a check that is CRITICAL');
+  assert.equal(code, 1, 'setup does not end with 0 after a check that is CRITICAL');
   // The daemon has looked at least once by now. It must leave the device alone while the BMC is dead.
   await waitForOutput(lab, 'sleep 65; crm_mon -1 -f', /(fence-h2: migration-threshold.*){3}/s);
   const starts = await run(

@@ -276,7 +276,7 @@ describe('an undo', () => {
     assert.match(findUndoObstacle(silent, false) ?? '', /^h2.lab.test did not answer/);
     const drained = { ...silent, offline: ['h2.lab.test'], refusesJobs: true };
     assert.equal(findUndoObstacle(drained, false), undefined);
-    assert.match(findUndoObstacle(drained, true) ?? '', /needs a job/);
+    assert.match(findUndoObstacle(drained, true) ?? '', /must submit a Ganeti job/);
   });
 });
 
