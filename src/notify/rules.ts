@@ -2,7 +2,7 @@
 
 import { formatTime, listSome } from '../env/format.ts';
 import { type ClusterHealth, isIncomplete } from '../health/rules/health.ts';
-import { isDown, isUnwell } from '../health/rules/instances.ts';
+import { isInstanceDown, isUnwell } from '../health/rules/instances.ts';
 import { outlineProblem, summarizeInstances } from '../health/texts.ts';
 import { is, isReasonCode, REASONS } from '../ocf/reasons.ts';
 import { formatProblem, type Problem, remedyOf } from '../ocf/result.ts';
@@ -316,7 +316,8 @@ function announceProblems(logbook: Logbook, { present }: Times, facts: FactsWith
   // The message about the end repeats this title, when other instances may be down.
   const what = first === undefined ? 'more instances do not run' : outlineProblem(first);
   const isCritical =
-    news.some(is('critical')) || health.instances?.some((line) => isDown(line) && isNew(line.instance));
+    news.some(is('critical')) ||
+    health.instances?.some((line) => isInstanceDown(line) && isNew(line.instance));
   const draft: Draft = {
     id: `${nowMs}-${host}-attention`,
     event: 'attention',

@@ -29,7 +29,7 @@ import {
   type CheckVerdict,
   type InstanceHealth,
   type InstanceList,
-  isDown,
+  isInstanceDown,
 } from './instances.ts';
 import { dropRepetitions, listPublished, listSilent, type PublishedFacts } from './published.ts';
 
@@ -116,7 +116,8 @@ export function assessHealth(facts: HealthFacts): ClusterHealth {
   // An absent instance without a problem is within its time: see `isOverdue`.
   const isWaiting = problems.length === 0 && instances?.some(({ isAbsent }) => isAbsent) === true;
   const health = { isActing: isWaiting || isActing(facts, problems), problems, instances };
-  if (problems.some(is('critical')) || instances?.some(isDown)) return { ...health, state: 'critical' };
+  if (problems.some(is('critical')) || instances?.some(isInstanceDown))
+    return { ...health, state: 'critical' };
   if (problems.length > 0 || isWaiting || facts.plan.nodes.some(isNodeChanging))
     return { ...health, state: 'warning' };
   const doubt = findDoubt(facts);

@@ -73,7 +73,7 @@ export function isUnwell({ state }: Pick<InstanceHealth, 'state'>): boolean {
 }
 
 /** It is down, or a repair is still starting it. An administrator's reboot does not count. */
-export function isDown({ state, isAbsent, repair }: InstanceHealth): boolean {
+export function isInstanceDown({ state, isAbsent, repair }: InstanceHealth): boolean {
   return state === 'down' || (isAbsent && repair === 'pending');
 }
 
