@@ -10,6 +10,7 @@ import {
   parseHosts,
 } from '../cluster/rules/hosts-file.ts';
 import type { Env } from '../env/env.ts';
+import { readText } from '../env/process.ts';
 import type { ConfiguredDevice } from '../fencing/devices.ts';
 import { readClusterName, readSsconf } from '../ganeti/ssconf.ts';
 
@@ -33,10 +34,7 @@ export function reportLookups(
 ): Lookups | undefined {
   const { ssconf } = readSsconf(files);
   if (ssconf === undefined) return undefined;
-  const readText = (path: string): string => {
-    return files.read(path).text ?? '';
-  };
-  const entries = parseHosts(readText(HOSTS_FILE));
+  const entries = parseHosts(readText({ files }, HOSTS_FILE));
   const findMissing = (names: readonly string[], like?: string): string[] =>
     [...new Set(names)].filter((name) => isHostName(name) && !isListed(entries, name, like));
   const { nodeList, masterIp, primaryIps } = ssconf;
@@ -49,6 +47,6 @@ export function reportLookups(
       isOwn && address !== (inGaneti.get(name) ?? address) ? [name] : [],
     ),
     devices: findMissing(devices.map(({ options }) => options.ip ?? options.ipaddr ?? '')),
-    isServerFirst: asksServerFirst(readText(NSSWITCH_FILE)),
+    isServerFirst: asksServerFirst(readText({ files }, NSSWITCH_FILE)),
   };
 }

@@ -21,7 +21,7 @@ import {
 } from '../pacemaker/cib.ts';
 import { readClusterProperties } from '../pacemaker/cluster-properties.ts';
 import { MAX_ATTEMPTS } from '../pacemaker/holds.ts';
-import { childOf, childrenOf, parseXml, type XmlElement } from '../pacemaker/tools.ts';
+import { childOf, childrenOf, queryXml, type XmlElement } from '../pacemaker/tools.ts';
 
 /** The parts of Pacemaker's configuration that `gnt-ha check` compares with the documentation. */
 export interface PacemakerSetup {
@@ -165,9 +165,8 @@ async function advertisedTimeouts(
   timeoutMs: number,
 ): Promise<ReadonlyMap<string, number> | undefined> {
   const args = ['--show-metadata', `ocf:ganeti:${type}`];
-  const outcome = await env.run({ program: 'crm_resource', args, timeoutMs });
-  if (outcome.kind !== 'exited' || outcome.code !== 0) return undefined;
-  const actions = childrenOf(childOf(await parseXml(outcome.stdout), 'actions'), 'action');
+  const { value: root } = await queryXml(env, ['crm_resource', ...args], timeoutMs);
+  const actions = childrenOf(childOf(root, 'actions'), 'action');
   if (actions.length === 0) return undefined;
   return new Map(
     actions.flatMap(({ attributes: { name = '', timeout } }) => {

@@ -5,7 +5,7 @@ import type { Command, Env, Outcome } from './env.ts';
 
 export type CommandLine = readonly [program: string, ...args: string[]];
 
-/** Returns what the tool has printed. The message of a failure begins with the name of the tool. */
+/** Returns what the tool has printed. The message of a failure begins with the tool and its subcommand. */
 export async function runTool(
   env: Env,
   [program, ...args]: CommandLine,
@@ -14,7 +14,8 @@ export async function runTool(
 ): Promise<Result<string>> {
   const outcome = await env.run({ program, args, timeoutMs, ...options });
   if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'ok', value: outcome.stdout };
-  return failure(`${outcome.kind === 'not-found' ? '' : `${program}: `}${describeOutcome(outcome)}`);
+  const name = /^[a-z][a-z-]*$/.test(args[0] ?? '') ? `${program} ${args[0]}` : program;
+  return failure(`${outcome.kind === 'not-found' ? '' : `${name}: `}${describeOutcome(outcome)}`);
 }
 
 /** The Debian packages of the tools that a node may lack. */

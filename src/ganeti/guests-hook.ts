@@ -3,8 +3,7 @@
 import * as v from 'valibot';
 import type { Result } from '../env/attempt.ts';
 import { askHook } from './hooks.ts';
-import type { Noded } from './noded.ts';
-import { SLOW_CALL_MS } from './noded-guests.ts';
+import { type Noded, SLOW_CALL_MS } from './noded.ts';
 import { QEMU_STATE } from './qmp.ts';
 
 /** The copies in a request. `metaVolume` is `GROUP/NAME`, and a copy with any other path is left out. */

@@ -1,18 +1,5 @@
 // The roles of nodes in Ganeti: our ownership tags, and the rule for the candidate pool.
 
-/**
- * Ownership tags on a node. They show the next master that ganeti-ha marked the node offline. Such a
- * tag contains the serial of the node's entry after that change. If the serial is different now, the node was changed
- * again later.
- */
-export interface OwnershipTags {
-  readonly offlinedSerial: number | undefined;
-  /** When the node was last set online again, in milliseconds since the epoch. */
-  readonly readmittedMs: number | undefined;
-  /** All ownership tags of the node. */
-  readonly tags: readonly string[];
-}
-
 type TagKind = 'offlined' | 'readmitted';
 
 const TAG_PREFIX = 'ocf:node-offline:';
@@ -22,8 +9,15 @@ const SERIAL_STEPS_OF_ROLE_CHANGE = 2;
 
 const SERIAL_STEPS_OF_TAG_CHANGE = 1;
 
+/**
+ * Ownership tags on a node. They show the next master that ganeti-ha marked the node offline. Such a
+ * tag contains the serial of the node's entry after that change. If the serial is different now, the node was changed
+ * again later.
+ */
+export type OwnershipTags = Readonly<ReturnType<typeof readOwnershipTags>>;
+
 /** Reads the ownership tags. If there are several tags of one kind, the one with the highest number is the newest. */
-export function readOwnershipTags(tags: readonly string[]): OwnershipTags {
+export function readOwnershipTags(tags: readonly string[]) {
   const value = (kind: TagKind): number | undefined => {
     const numbers = tags.flatMap((tag) => readTagNumber(tag, kind) ?? []);
     return numbers.length === 0 ? undefined : Math.max(...numbers);
@@ -31,7 +25,9 @@ export function readOwnershipTags(tags: readonly string[]): OwnershipTags {
   const seconds = value('readmitted');
   return {
     offlinedSerial: value('offlined'),
+    /** When the node was last set online again, in milliseconds since the epoch. */
     readmittedMs: seconds === undefined ? undefined : seconds * 1000,
+    /** All ownership tags of the node. */
     tags: tags.filter(
       (tag) => (readTagNumber(tag, 'offlined') ?? readTagNumber(tag, 'readmitted')) !== undefined,
     ),

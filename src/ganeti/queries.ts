@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { asList } from './json.ts';
 import { type LuxiCall, parseAnswer } from './luxi.ts';
 import { NAME, queryRows, TEXTS } from './luxi-table.ts';
-import { type OwnershipTags, readOwnershipTags } from './node-roles.ts';
+import { readOwnershipTags } from './node-roles.ts';
 
 const CLUSTER_INFO = v.object({
   tags: TEXTS,
@@ -124,32 +124,6 @@ function isConditionTrue(
   return operator === '<' ? Number(value) < Number(wanted) : undefined;
 }
 
-/** A node in the configuration of the master. The node itself was not asked. */
-export interface GanetiNode {
-  readonly name: string;
-  /** Part of the names of the node's locks. */
-  readonly uuid: string;
-  readonly role: 'master' | 'candidate' | 'regular' | 'drained' | 'offline';
-  readonly offline: boolean;
-  readonly drained: boolean;
-  readonly masterCandidate: boolean;
-  readonly masterCapable: boolean;
-  /**
-   * The power state that Ganeti remembers from the last out-of-band command. Undefined if the node has no out-of-band
-   * program.
-   */
-  readonly powered: boolean | undefined;
-  /** Rises with every change of the node's entry. */
-  readonly serial: number;
-  /**
-   * The last change of the node's entry, in milliseconds since the epoch. It uses the clock of the node that was
-   * master then. Undefined if Ganeti has no time.
-   */
-  readonly changedMs: number | undefined;
-  readonly ownershipTags: OwnershipTags;
-  readonly tags?: readonly string[];
-}
-
 export interface ConfigValues {
   readonly masterNode: string;
   /** If true, Ganeti refuses new jobs with GenericError "Queue drained". */
@@ -173,18 +147,31 @@ const NODE_ROW = v.object({
   tags: TEXTS,
 });
 
+/** A node in the configuration of the master. The node itself was not asked. */
+export type GanetiNode = Readonly<Awaited<ReturnType<typeof queryNodes>>[number]>;
+
 /** Returns every node of the cluster. A new master has the same answer. Throws LuxiError. */
-export async function queryNodes(call: LuxiCall): Promise<readonly GanetiNode[]> {
+export async function queryNodes(call: LuxiCall) {
   return (await queryRows(call, 'node', NODE_ROW)).map(({ mtime, ...node }) => ({
     name: node.name,
+    /** Part of the names of the node's locks. */
     uuid: node.uuid,
     role: ROLES[node.role],
     offline: node.offline,
     drained: node.drained,
     masterCandidate: node.master_candidate,
     masterCapable: node.master_capable,
+    /**
+     * The power state that Ganeti remembers from the last out-of-band command. Undefined if the node has no out-of-band
+     * program.
+     */
     powered: node.powered,
+    /** Rises with every change of the node's entry. */
     serial: node.serial_no,
+    /**
+     * The last change of the node's entry, in milliseconds since the epoch. It uses the clock of the node that was
+     * master then. Undefined if Ganeti has no time.
+     */
     changedMs: typeof mtime === 'number' ? Math.round(mtime * 1000) : undefined,
     ownershipTags: readOwnershipTags(node.tags),
     tags: node.tags,

@@ -2,7 +2,7 @@
 
 import type { Attempt } from '../env/attempt.ts';
 import type { GuestNode } from '../ganeti/guest-config.ts';
-import { finalizeTarget } from '../ganeti/noded-guests.ts';
+import { finalizeTarget } from '../ganeti/noded.ts';
 import { endGuest, orderGuestsHook } from '../permissions/nodes.ts';
 import { isAllowed, type Situation } from '../permissions/rules/table.ts';
 import type { InstanceEvent } from '../state/event-log.ts';

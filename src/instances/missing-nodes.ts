@@ -1,6 +1,6 @@
 // Finds the nodes for which Ganeti's cleanup of a migration would fail.
 
-import { listGuestsOn } from '../ganeti/noded-guests.ts';
+import { listGuestsOn } from '../ganeti/noded.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import type { AskedCluster, NodeAccess } from './ask-nodes.ts';
 import type { Guest } from './facts.ts';

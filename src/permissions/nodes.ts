@@ -6,8 +6,7 @@ import { type Daemon, type DaemonResult, restartDaemon } from '../ganeti/daemons
 import type { GuestInstance } from '../ganeti/guest-config.ts';
 import { type GuestsOrder, type HookResult, runGuestsHook } from '../ganeti/guests-hook.ts';
 import { runHookOn, toHookVars } from '../ganeti/hooks.ts';
-import type { Noded } from '../ganeti/noded.ts';
-import { killGuestOn, removeVolumeOn } from '../ganeti/noded-guests.ts';
+import { killGuestOn, type Noded, removeVolumeOn } from '../ganeti/noded.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
 import { setAttributeOfAny, setConnection, setStandby } from '../pacemaker/attributes.ts';

@@ -2,8 +2,8 @@
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import type { Hypervisors, Noded } from '../ganeti/noded.ts';
-import { powerCycleHost } from '../ganeti/noded-guests.ts';
+import type { Hypervisors } from '../ganeti/guest-config.ts';
+import { type Noded, powerCycleHost } from '../ganeti/noded.ts';
 import { confirmPowerOff, switchPower } from '../pacemaker/fencing.ts';
 import { ifAllowed } from './guard.ts';
 import { type FencingTarget, withTarget } from './rules/situation.ts';

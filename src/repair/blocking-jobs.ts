@@ -5,7 +5,7 @@ import { opcodeSource, queryJobs, UNFINISHED } from '../ganeti/job.ts';
 import { isAgentSource, queryJobOutcomes } from '../ganeti/jobs.ts';
 import { type LuxiCall, withLuxi } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
-import { removeExportOn } from '../ganeti/noded-guests.ts';
+import { removeExportOn } from '../ganeti/noded.ts';
 import type { OpenJob } from '../ganeti/open-jobs.ts';
 import { queryLocks } from '../ganeti/queries.ts';
 import { findHookOf, listRunningHooks } from '../ganeti/running-hooks.ts';

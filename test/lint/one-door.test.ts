@@ -9,8 +9,8 @@ import { filesOf } from '../runner/files.ts';
 const CALLS: readonly (readonly [RegExp, ...string[]])[] = [
   [/'--(fence|unfence|confirm)', /, 'pacemaker/fencing'],
   [/\bconfirmPowerOff\b/, 'pacemaker/fencing', 'permissions/power'],
-  [/'node_powercycle'/, 'ganeti/noded-guests'],
-  [/\bpowerCycleHost\b/, 'ganeti/noded-guests', 'permissions/power'],
+  [/'node_powercycle'/, 'ganeti/noded'],
+  [/\bpowerCycleHost\b/, 'ganeti/noded', 'permissions/power'],
   [/\bswitchPower\b/, 'pacemaker/fencing', 'permissions/power'],
   [/'(Submit\w*Jobs?|CancelJob)'/, 'ganeti/jobs'],
   // The trial job of `gnt-ha check` only sleeps.
@@ -38,8 +38,8 @@ const CALLS: readonly (readonly [RegExp, ...string[]])[] = [
   ],
   [/\brestartDaemon\b/, 'ganeti/daemons', 'permissions/nodes'],
   [/\b(setStandby|setConnection)\b|, 'standby', 'on'/, 'pacemaker/attributes', 'permissions/nodes'],
-  [/'(instance_shutdown|blockdev_remove)'/, 'ganeti/noded-guests'],
-  [/\b(killGuestOn|removeVolumeOn)\b/, 'ganeti/noded-guests', 'permissions/nodes'],
+  [/'(instance_shutdown|blockdev_remove)'/, 'ganeti/noded'],
+  [/\b(killGuestOn|removeVolumeOn)\b/, 'ganeti/noded', 'permissions/nodes'],
   [/\brunGuestsHook\b/, 'ganeti/guests-hook', 'permissions/nodes'],
   [/'maintd-repair'/, 'permissions/nodes'],
   // The fence agent is Pacemaker's tool. Its rules confine only the out-of-band program.
@@ -60,7 +60,7 @@ const CALLS: readonly (readonly [RegExp, ...string[]])[] = [
     'master/maintd',
     'maintenance/rehearse',
   ],
-  [/\bcall(Function|Procedure)\b/, 'ganeti/hooks', 'ganeti/needs', 'ganeti/noded', 'ganeti/noded-guests'],
+  [/\bcall(Function|Procedure)\b/, 'ganeti/hooks', 'ganeti/needs', 'ganeti/noded'],
 ];
 
 const CODE = new Map(

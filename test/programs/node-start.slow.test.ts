@@ -56,7 +56,7 @@ describe('start of ganeti-node', { concurrency: 3 }, () => {
     world.remove('/var/run/ganeti/ganeti-noded.pid');
     world.behave('daemon-util', 'exits-1');
     const run = await world.run('ganeti-node', 'start', FULL);
-    assertExit(run, 1, /^GNH201 .*daemon-util start ganeti-noded ended with 1: failed by the test/);
+    assertExit(run, 1, /^GNH201 .*daemon-util start ganeti-noded: exit code 1 \(failed by the test/);
   });
 
   inWorld('in full mode restarts a ConfD that does not answer', {}, async (world) => {

@@ -1,7 +1,7 @@
 // The one rule that says whether the guests of a node are certainly gone. Pacemaker's `fenced`, `lost` and `left` are
 // evidence. `dead` is the verdict of this rule, and the answers of nodes and the repair table use that same word.
 
-import type { BootAnswer } from '../../ganeti/noded-guests.ts';
+import type { BootAnswer } from '../../ganeti/noded.ts';
 import { hasReason, type ObservedNodeState } from './node-state.ts';
 
 /** A node that does not answer. */

@@ -4,7 +4,7 @@ import { hasRebootedEmpty } from '../../cluster/rules/dead.ts';
 import { findNode } from '../../cluster/rules/node.ts';
 import { hasReason } from '../../cluster/rules/node-state.ts';
 import { hasMajority } from '../../drbd/rules/authority.ts';
-import type { BootAnswer } from '../../ganeti/noded-guests.ts';
+import type { BootAnswer } from '../../ganeti/noded.ts';
 import {
   findPowerObstacle,
   MAX_REQUESTS,

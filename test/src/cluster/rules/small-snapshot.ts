@@ -64,6 +64,7 @@ export function stateOf(node: string, text: StateText): ClusterNode {
 
 function ganetiNode(name: string, changes: Partial<GanetiNode> = {}): GanetiNode {
   return {
+    tags: [],
     name,
     uuid: `uuid-${name}`,
     role: name === 'a' ? 'master' : 'candidate',
