@@ -58,9 +58,14 @@ function readPrimaries(env: Env): ReadonlyMap<string, string | undefined> {
   return primaries;
 }
 
+/** Returns the problems of the node itself, without those of its instances. */
+export function listProblemsOf(node: string | undefined, { problems }: ClusterHealth): readonly Problem[] {
+  return problems.filter((problem) => node !== undefined && problem.node === node && !problem.instances);
+}
+
 /** Returns the most urgent problem of the whole cluster that holds up a recovery, such as a pause or lost quorum. */
 export function findObstacle({ problems }: ClusterHealth): Problem | undefined {
-  const stopsAll = ['GNH102', 'GNH301', 'GNH302', 'GNH320', 'GNH321', 'GNH377', 'GNH378'];
+  const stopsAll = ['GNH102', 'GNH301', 'GNH302', 'GNH320', 'GNH321', 'GNH377', 'GNH378', 'GNH415'];
   return problems.find(
     (problem) => stopsAll.includes(problem.code) || is('stops-repairs', 'stalls')(problem),
   );

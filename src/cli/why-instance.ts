@@ -7,11 +7,11 @@ import { describeState, isAbsent, toShownState } from '../instances/rules/health
 import type { Problem } from '../ocf/result.ts';
 import type { InstancePlan, RepairInstance } from '../repair/facts.ts';
 import { planAhead } from '../repair/rules/plan.ts';
-import { listInstanceProblems } from '../repair/rules/problems.ts';
+import { describeCause, findHoldup, listInstanceProblems } from '../repair/rules/problems.ts';
 import { isRepairProgressing } from '../repair/summary.ts';
 import { formatRepairs, toInstanceView } from './repair-view.ts';
 import { formatSection } from './shared.ts';
-import { type Explanation, findObstacle, type WhyFacts } from './why-facts.ts';
+import { type Explanation, findObstacle, listProblemsOf, type WhyFacts } from './why-facts.ts';
 import { NODE_STATE_TEXTS } from './why-node.ts';
 
 /** Scenario: `why-answers-for-an-instance-in-each-state`. */
@@ -21,11 +21,14 @@ export function explainInstance(name: string, facts: WhyFacts): Explanation {
   if (repairs === undefined || instance === undefined) return explainWithoutMaster(name, facts);
   const line = planAhead(repairs, () => 'ID').instances.find((found) => found.instance === name);
   const repair = line && toInstanceView(line, repairs);
-  const problems = findCauses(instance, line, facts);
+  const outer = line && findOuterCause(instance, line, facts);
+  const problems = outer === undefined ? findCauses(instance, line, facts) : [outer];
   const { template, primary, secondary = 'none', adminState, observed } = instance;
   return {
     name,
-    lead: [describeInstance(instance)],
+    // The instance's own problem already says that it is down or paused.
+    lead:
+      isAbsent(observed.state) && problems[0]?.instances?.[0] === name ? [] : [describeInstance(instance)],
     problems,
     notes: problems.length > 0 ? [] : describeOutlook(instance, line, facts),
     evidence: formatSection('evidence', [
@@ -41,9 +44,22 @@ function describeInstance({ name, primary, observed: { state } }: RepairInstance
   const shown = toShownState(state);
   if (shown === 'running' || shown === 'paused') return `${name} is ${shown} on ${primary}`;
   if (shown === 'stopped') return `${name} is stopped, because an administrator has shut it down in Ganeti`;
+  if (shown === 'busy') return `${name} is ${isAbsent(state) ? 'not running at the moment' : 'busy'}`;
   if (shown === 'down') return `${name} is down; it should be running on ${primary}`;
   if (shown === 'unknown') return `It is unknown whether ${name} is running on ${primary}`;
   return `${name}: ${describeState(state)}`;
+}
+
+/**
+ * If a repair only waits for a node or for the whole cluster, then their problem is the one to fix.
+ * Scenario: `why-follows-an-instance-from-a-failed-fencing-to-a-failed-repair`.
+ */
+function findOuterCause({ primary, secondary }: RepairInstance, line: InstancePlan, { health }: WhyFacts) {
+  const holdup = findHoldup(line);
+  if (holdup === 'node-unknown')
+    return listProblemsOf(primary, health)[0] ?? listProblemsOf(secondary, health)[0] ?? findObstacle(health);
+  const isDue = holdup === undefined && isRepairProgressing(line);
+  return holdup === 'stopped' || isDue ? findObstacle(health) : undefined;
 }
 
 /** The health groups instances by cause, and shows some causes only after a while. So the plan is asked first. */
@@ -75,8 +91,8 @@ function describeOutlook(
     return [`ganeti-ha does not start it. To start it, run: gnt-instance startup ${name}`];
   if (line !== undefined && line.state !== 'healthy')
     return isRepairProgressing(line)
-      ? [`Work on it is in progress: ${line.because}.`, 'To follow it, run: gnt-ha status --watch']
-      : [`It is not being repaired: ${line.because}`];
+      ? [`Work is in progress: ${line.because}.`, 'To follow it, run: gnt-ha status --watch']
+      : [`It is not being repaired: ${describeCause(line)}.`];
   const hit = failures
     .flatMap(({ instances }) => instances ?? [])
     .findLast(({ instance }) => instance === name);
@@ -84,7 +100,9 @@ function describeOutlook(
   const protection = health.instances?.find(({ instance }) => instance === name)?.protection ?? 'not-checked';
   return [
     restartMs ? `It was restarted at ${formatTime(restartMs)}, after ${hit?.from} went down.` : [],
-    protection === 'not-needed' ? [] : `If its node fails: ${describeProtection(protection)}.`,
+    protection === 'not-needed'
+      ? []
+      : `In case its node fails, it ${protection === 'after-recover' ? '' : 'is '}${describeProtection(protection)}.`,
   ].flat();
 }
 
@@ -92,9 +110,9 @@ function describeOutlook(
 function explainWithoutMaster(name: string, { primaries, plan, health, snapshot }: WhyFacts): Explanation {
   const { masterNode } = snapshot.ssconf;
   const primary = primaries.get(name);
-  const ofNode = (node: string | undefined) => health.problems.find((problem) => problem.node === node);
-  const cause = ofNode(primary ?? masterNode) ?? ofNode(masterNode) ?? findObstacle(health);
-  const place = primary && `Its node ${primary} ${NODE_STATE_TEXTS[findNode(plan, primary).state]}`;
+  const cause =
+    listProblemsOf(primary, health)[0] ?? listProblemsOf(masterNode, health)[0] ?? findObstacle(health);
+  const place = primary && `Its node is ${primary}, which ${NODE_STATE_TEXTS[findNode(plan, primary).state]}`;
   const next = snapshot.onMaster
     ? 'Run: gnt-cluster master-ping'
     : `Run on ${masterNode}: gnt-ha why ${name}`;

@@ -7,7 +7,7 @@ import { ALL_RISKS, type InstanceHealth, isAtRisk, type Protection } from './rul
 
 /** One line on what is wrong, and below it one on what to do. */
 export function formatProblemLines(problem: Problem): readonly string[] {
-  return [`${problem.code} ${problem.text}`, `       ${remedyOf(problem)}`];
+  return [`${problem.code} ${problem.text.replace(/\.?$/, '.')}`, `       ${remedyOf(problem)}`];
 }
 
 /** The title of a problem, and its node. It quotes nobody. */

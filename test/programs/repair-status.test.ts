@@ -73,15 +73,15 @@ describe('gnt-ha status', { concurrency: 2 }, () => {
     assert.match(text, /^repairs +2 pending, 1 suspended$/m);
     const run = await world.gntHa('status', '-o', 'json');
     const shown = v.parse(STATUS_SHAPE, JSON.parse(run.stdout));
-    assert.deepEqual([run.code, shown.repairs], [2, counts]);
+    assert.deepEqual([run.code, shown.repairs], [1, counts]);
   });
 
   withRepairs('lists the problems that the maintenance daemon found', {}, async (world) => {
-    const text = 'web.lab.test: its repair failed. See: gnt-ha status --all';
+    const text = 'web.lab.test: its repair failed';
     world.put(FILE, state({ reasons: [{ code: 'GNH401', text, sinceMs: Date.now() }] }));
     const { stdout } = await world.gntHa('status');
-    assert.match(stdout, /^ {2}GNH401 web\.lab\.test: its repair failed\. See: gnt-ha status --all$/m);
-    assert.match(stdout, /^CRITICAL: /);
+    assert.match(stdout, /^ {2}GNH401 web\.lab\.test: its repair failed\.\n {9}\S/m);
+    assert.match(stdout, /^WARNING: /);
   });
 
   withRepairs('prints no state of repairs from a dead maintenance daemon', {}, async (world) => {

@@ -65,7 +65,7 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
     assert.equal((await status(world)).code, 3, 'the maintenance daemon has said nothing yet');
     publishAllWell(world);
     const { code, shown } = await status(world);
-    assert.deepEqual([code, shown.health, shown.problems], [0, 'healthy', []]);
+    assert.deepEqual([code, shown.health, shown.problems], [0, 'ok', []]);
     assert.deepEqual(shown.master, { ganeti: 'h1.lab.test', pacemaker: ['h1'], agree: true });
     assert.deepEqual(
       shown.nodes.map(({ node, pacemaker, ganeti, state }) => [node, pacemaker, ganeti, state]),
@@ -78,30 +78,33 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
     assert.deepEqual([shown.limit?.slots, shown.limit?.taken, shown.jobs], [1, [], []]);
   });
 
-  onMaster('exits with 1 if Ganeti and Pacemaker do not agree on the master', {}, async (world) => {
+  onMaster('exits with 2 if Ganeti and Pacemaker do not agree on the master', {}, async (world) => {
     world.pacemaker({ masterOn: 'h2' });
     const { code, shown } = await status(world);
-    assert.deepEqual([code, shown.master.agree], [1, false]);
+    assert.deepEqual([code, shown.master.agree], [2, false]);
     assert.match((await world.gntHa('status')).stdout, /Pacemaker h2: THEY DO NOT AGREE/);
   });
 
-  onMaster('exits with 2 while a job marks a node offline, and prints the job', {}, async (world) => {
+  onMaster('exits with 1 while a job marks a node offline, and prints the job', {}, async (world) => {
     fence(world, 'h3');
     await monitor(world);
     const { code, shown } = await status(world);
-    assert.deepEqual([code, shown.health], [2, 'acting']);
+    assert.deepEqual([code, shown.health, shown.isActing], [1, 'warning', true]);
     assert.deepEqual(shown.jobs, [{ id: 1, status: 'queued', summary: 'NODE_SET_PARAMS(h3.lab.test)' }]);
     assert.deepEqual(shown.limit?.taken, ['h3.lab.test']);
     const text = (await world.gntHa('status')).stdout;
-    assert.match(text, /^cluster +acting, quorum: yes, but not after the next failure$/m);
-    assert.match(text, /^h3\.lab\.test {2}offline {4}\S+ +\S+ +fenced$/m);
+    assert.match(text, /^WARNING: .*; 2 of 3 nodes in the cluster; work in progress\n/);
+    assert.match(text, /^h3\.lab\.test {2}fenced {2}offline /m);
   });
 
   onMaster('exits with 1 during a pause, and prints what caused it', {}, async (world) => {
     setOverrides(world, { 'ganeti-ha-pause-1a2b3c': 'cabling' });
     const { code, shown } = await status(world);
     assert.equal(code, 1);
-    assert.match(shown.problems.join(' '), /^GNH320 Paused \(1a2b3c .*cabling\)/);
+    assert.match(
+      shown.problems.map(({ code, text }) => `${code} ${text}`).join(),
+      /^GNH320 Paused \(1a2b3c .*cabling\)/,
+    );
     assert.deepEqual(
       shown.pauses?.map(({ id }) => id),
       ['1a2b3c'],
@@ -113,7 +116,7 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
     const { code, shown } = await status(world);
     assert.deepEqual([code, shown.health, shown.quorum], [3, 'unknown', null]);
     world.remove('/var/lib/ganeti');
-    assert.equal((await status(world)).code, 3);
+    assertExit(await world.gntHa('status', '-o', 'json'), 3);
   });
 
   inWorld('prints one line with the remedy on a host that is not a Ganeti node', {}, async (world) => {

@@ -54,6 +54,9 @@ describe('gnt-ha report --log', { concurrency: 3 }, () => {
   inWorld('skips an incomplete line, and prints an entry of a newer version', {}, async (world) => {
     world.put(EVENTS, '{"at":1,"trigger":"monitor","event":"moonrise","text":"full"}\n{"at":2,"trig');
     const run = await world.gntHa('report', '--log');
-    assert.equal(run.stdout, '1970-01-01 00:00:00 UTC  moonrise full  [monitor]\n');
+    assert.equal(
+      run.stdout,
+      '1970-01-01 00:00:00 UTC  {"at":1,"trigger":"monitor","event":"moonrise","text":"full"}  [monitor]\n',
+    );
   });
 });

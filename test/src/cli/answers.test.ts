@@ -1,0 +1,108 @@
+// What status, why and report tell an administrator. The stored log of a scenario holds only a part of the words.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { runCommandLine } from '../../../src/cli/main.ts';
+import type { Env } from '../../../src/env/env.ts';
+import { findScenario } from '../../scenarios/files.ts';
+import { runScenario } from '../../simulator/scenario/scenario.ts';
+import { readScenarioFile } from '../../simulator/scenario/scenario-file.ts';
+import { runPrinting } from './printed.ts';
+
+/** By scenario: a command, and its answer at each run. */
+const ANSWERS: Readonly<Record<string, Readonly<Record<string, readonly RegExp[]>>>> = {
+  'why-answers-for-an-instance-in-each-state': {
+    'h1 why web': [/^web is not running.*in progress: job \d/s, /^web is running on h1.*after h4 went down/s],
+    'h1 why idle': [/^idle is stopped, because an administrator.*gnt-instance startup idle$/s],
+    'h1 why local': [/^local is down: its only disks are on h4.*\nBoot h4/],
+    'h1 why untagged': [/^untagged is down: .*no repair policy.*\n.*repairs\.policy/],
+    'h1 why frozen': [/^frozen.* paused .*\n.*resume/],
+    'h1 why huge': [/^huge is down: .*30000 MiB.*GNH404/],
+    'h1 why stale': [/^stale is down: .*lacks the writes.*\nBoot h4.*--accept-old-copy stale$/],
+    'h1 why half': [/^half is running on h2.*only one copy/s],
+    'h1 why resting': [/^resting is down: .*suspended.*\n.*remove-tags resting/],
+    'h1 why h4': [/^h4 is down.*fenced at .*ganeti-ha marked it offline \(job 1\).*\nBoot h4/s],
+    'h1 why h3': [/^h3 is a member.*\n\nh3\.guests is running on h2/],
+    'h2 why local': [/^The state of local is unknown.*Its node is h4.*\nBoot h4/s],
+  },
+  'why-follows-an-instance-from-a-failed-fencing-to-a-failed-repair': {
+    'h1 why web': [
+      /^It is unknown whether web is running on h3.*GNH303.*fence device/s,
+      /^web is down.*GNH320.*gnt-ha resume/s,
+      /^web is down.*Hypervisor error.*GNH401/s,
+    ],
+  },
+  'why-answers-for-an-instance-while-the-master-is-dead': {
+    'h1 why web': [/observe.*gnt-ha recover h5$/s],
+    'h2 why db': [/Its node is h1, which is lost.*gnt-ha recover h1$/s],
+    'h2 why mail': [/Its node is h3, which is a member/],
+  },
+  'with-repair-off-instances-are-repaired-only-by-gnt-ha-repair': {
+    'master why web1': [/^web1 is down.*GNH415/s],
+  },
+};
+
+function countLines(text: string, pattern = /^/): number {
+  return text.split('\n').filter((line) => pattern.test(line)).length;
+}
+
+describe('gnt-ha why answers in at most four lines', () => {
+  for (const [scenario, commands] of Object.entries(ANSWERS))
+    it(`in the scenario ${scenario}`, async () => {
+      const { outputOf } = await runPrinting(scenario);
+      for (const [command, answers] of Object.entries(commands))
+        for (const [run, answer] of answers.entries()) {
+          assert.match(outputOf(command, run), answer);
+          assert.ok(countLines(outputOf(command, run)) <= 4, outputOf(command, run));
+        }
+    });
+});
+
+it('all advise booting the node of a guest with local disks, and none names a reinstallation', async () => {
+  const { log, outputOf } = await runPrinting('a-guest-with-local-disks-waits-for-its-node');
+  const commands = ['status', 'status --all', 'why db', 'why db --verbose', 'report'];
+  const notifications = log.match(/ {2}(?:\||message) .*/g)?.join('\n') ?? '';
+  for (const text of [...commands.map((command) => outputOf(`h1 ${command}`)), notifications]) {
+    assert.match(text, /db is down: its only disks are on h3.*\n[ |]*Boot h3/);
+    assert.doesNotMatch(text, /reinstall/i);
+  }
+  assert.doesNotMatch(outputOf('h1 report --log'), /reinstall/i);
+});
+
+it('the output for twelve nodes and a hundred instances has one line for each cause', async () => {
+  const { outputOf } = await runPrinting('the-output-fits-twelve-nodes-and-a-hundred-instances');
+  assert.match(outputOf('h1 status'), /^CRITICAL: .*94 of 100 instances running\n/);
+  for (const [command, maxLines] of Object.entries({ status: 36, report: 20, 'report --log': 12 })) {
+    const text = outputOf(`h1 ${command}`);
+    assert.ok(countLines(text) <= maxLines, text);
+    assert.equal(countLines(text, /only disks are on h12/), 1, text);
+  }
+  assert.equal(countLines(outputOf('h1 status --all'), /^vm\d\d /), 100);
+  assert.equal(countLines(outputOf('h1 report --all'), /^ .{8} {2}vm\d\d /), 23);
+  assert.match(outputOf('h1 why vm04'), /^vm04 is down: its only disks are on h12/);
+});
+
+it('another node passes each question on to the master, and prints its answer', async () => {
+  const questions = ['status --all', 'why web --verbose', 'report --log --since 2h h3', 'check --fail h3'];
+  const answers: string[] = [];
+  await runScenario({
+    ...readScenarioFile(findScenario('check-sends-a-test-notification')).scenario,
+    gntHa: async (env) => {
+      const run: Env['run'] = async (command) =>
+        command.program === 'ssh'
+          ? { kind: 'exited', code: 1, stdout: command.args.slice(-3).join(' '), stderr: '', durationMs: 0 }
+          : await env.run(command);
+      for (const question of questions.splice(0)) {
+        const { code, stdout } = await runCommandLine({ ...env, run }, question.split(' '));
+        answers.push(`${code} ${stdout}`);
+      }
+      return { code: 0, output: '' };
+    },
+  });
+  assert.deepEqual(answers, [
+    '1 root@h1.lab.test -- gnt-ha status --here --output=text --all',
+    '1 root@h1.lab.test -- gnt-ha why --here web --verbose',
+    '1 root@h1.lab.test -- gnt-ha report --here --log --since 2h h3',
+    '1 root@h1.lab.test -- gnt-ha check --here --fail h3',
+  ]);
+});
