@@ -4,10 +4,11 @@ import { HEALTH_STATES } from '../health/rules/health.ts';
 import { isAtRisk } from '../health/rules/instances.ts';
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import { is, REASONS } from '../ocf/reasons.ts';
-import { remedyOf } from '../ocf/result.ts';
+import { type Problem, remedyOf } from '../ocf/result.ts';
 import { findKind, makeReport } from '../report/rules/report.ts';
 import {
   countBy,
+  findPublicRemedy,
   type Metric,
   type Sample,
   type ShownCluster,
@@ -24,12 +25,14 @@ const MAX_NAMED = 200;
  */
 function listProblems({ health: { problems } }: ShownCluster): readonly Sample[] {
   const hasPlannedWork = problems.some(is('planned'));
-  const samples = problems.map(({ code, node, instances }, index) => {
+  const samples = problems.map((full, index) => {
+    const problem: Problem = index < MAX_NAMED ? full : { code: full.code, text: '' };
+    const { code, node = '', instances = [] } = problem;
     const { title: reason, severity } = REASONS[code];
-    const subject = index < MAX_NAMED ? { node, instances: instances?.length === 1 ? instances : [] } : {};
-    const names = { node: subject.node ?? '', name: subject.instances?.[0] ?? '' };
-    const planned = String(hasPlannedWork && is('planned', 'follows-plan')({ code }));
-    const labels = { code, severity, planned, ...names, reason, remedy: remedyOf({ code, ...subject }) };
+    const name = instances.length === 1 ? instances.join() : '';
+    const planned = String(hasPlannedWork && is('planned', 'follows-plan')(problem));
+    const remedy = remedyOf({ ...problem, remedy: findPublicRemedy(problem) });
+    const labels = { code, severity, planned, node, name, reason, remedy };
     return [JSON.stringify(labels), { labels, value: 1 }] as const;
   });
   return [...new Map(samples).values()];

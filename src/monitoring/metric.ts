@@ -2,6 +2,8 @@
 
 import type { ClusterView } from '../health/observe.ts';
 import { ALL_RISKS } from '../health/rules/instances.ts';
+import { is } from '../ocf/reasons.ts';
+import type { Problem } from '../ocf/result.ts';
 import type { FailureRecord } from '../report/records.ts';
 
 /** One number of a metric. All numbers also get the label `cluster`. */
@@ -50,3 +52,11 @@ export const UNPROTECTED_REASONS: readonly string[] = [
   'after-recover',
   'not-checked',
 ];
+
+/**
+ * Returns the problem's own remedy if it may be shown without a login. That of an instance has only names and commands,
+ * and must not give way to the general one: where the data is on a dead node, a retry could erase it.
+ */
+export function findPublicRemedy({ code, remedy, isPublic, instances }: Problem): string | undefined {
+  return isPublic || (instances !== undefined && !is('harmless')({ code })) ? remedy : undefined;
+}

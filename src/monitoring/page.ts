@@ -15,7 +15,7 @@ import { nextPassIn } from '../repair/summary.ts';
 import { outlineEntry } from '../state/event-texts.ts';
 import { describeReaction } from '../state/incident-tags.ts';
 import { badge, type Html, html, messageHtml, type Shorten, shortenNames, type Tone } from './html.ts';
-import { type ShownCluster, UNPROTECTED_REASONS } from './metric.ts';
+import { findPublicRemedy, type ShownCluster, UNPROTECTED_REASONS } from './metric.ts';
 import { failureSection } from './page-failure.ts';
 import { wholePage } from './page-frame.ts';
 import { nodeSection } from './page-nodes.ts';
@@ -91,9 +91,10 @@ function warnOfOldPass({ repairs, snapshot }: ShownCluster, nowMs: number): read
   ];
 }
 
-/** A text that is not public is replaced by the title of its code. All of these with one code make one line. */
+/** A text that is not public is replaced by the title of its code. Those with one code and remedy make one line. */
 function groupByCause(problems: readonly Problem[]): readonly (readonly Problem[])[] {
-  return [...Map.groupBy(problems, (problem) => (problem.isPublic ? problem : problem.code)).values()];
+  const toKey = (problem: Problem) => (problem.isPublic ? problem : problem.code + findPublicRemedy(problem));
+  return [...Map.groupBy(problems, toKey).values()];
 }
 
 const MAX_PROBLEMS = 20;
@@ -105,7 +106,7 @@ function problemSection(problems: readonly Problem[], shorten: Shorten): Html | 
     const { title, severity } = REASONS[first.code];
     const subjects = [...new Set([first, ...same].flatMap(({ node, instances }) => instances ?? node ?? []))];
     const outline = `${listSome(subjects) || 'Cluster'}: ${title}.`;
-    const shown = first.isPublic ? first : { ...first, text: outline, remedy: undefined };
+    const shown = first.isPublic ? first : { ...first, text: outline, remedy: findPublicRemedy(first) };
     // The remedy keeps the full names, because a command may be copied from it.
     return html`<li>${badge(severity)} <a href="why#${first.code}">Explain ${first.code}</a>
 <div><b>${shorten(shown.text)}</b><p>${messageHtml(remedyOf(shown))}</p></div></li>`;

@@ -40,11 +40,14 @@ export function selectProblems(
   isSelected: (problem: Problem) => boolean,
   isFatal: (problem: Problem) => boolean = () => false,
 ): Finding | undefined {
+  const selected = problems.filter(isSelected);
+  // The remedy for one instance may be wrong for another.
+  const remedy = selected.length > 1 ? 'For the remedy of each problem, run: gnt-ha status' : undefined;
   return findWorst(
-    problems.filter(isSelected).map((problem) => ({
+    selected.map((problem) => ({
       ...(isFatal(problem) ? critical : warning)(
         `${problem.code} ${problem.text.replace(/\.$/, '')}`,
-        remedyOf(problem),
+        remedy ?? remedyOf(problem),
       ),
       ...(problem.node !== undefined && { cause: { key: problem.code, subject: problem.node } }),
     })),

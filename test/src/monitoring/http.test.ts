@@ -7,7 +7,6 @@ import type { HttpAnswer } from '../../../src/env/http-server.ts';
 import { answerRequest, type HttpView } from '../../../src/monitoring/http.ts';
 import type { ShownCluster } from '../../../src/monitoring/metric.ts';
 import { statusPage } from '../../../src/monitoring/page.ts';
-import { remedyOf } from '../../../src/ocf/result.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
 import { NOW_MS } from '../repair/small-cluster.ts';
 import { failureOf } from '../report/records.ts';
@@ -145,9 +144,15 @@ describe('the page shows', () => {
     assert.match(textOf(largeView()), /\nnode77\nfenced, offline\n.*\nnode1\n/s);
   });
 
-  it('only the title and the general remedy of a problem that may quote somebody', () => {
-    const remedy = remedyOf({ code: 'GNH401', instances: ['web1'] });
-    assert.ok(textOf(seenOf()).includes(`GNH401\nweb1: repair failed.\n${remedy}\n`));
+  it('only the title of a problem that may quote somebody, but the remedy of each instance', () => {
+    const found = [
+      { code: 'GNH401', instances: ['web'], text: 'SECRET', remedy: 'Retry' },
+      { code: 'GNH401', instances: ['db'], text: 'SECRET', remedy: 'Boot b' },
+    ] as const;
+    assert.match(
+      textOf(clusterView({}, { found })),
+      /\nweb: repair failed\.\nRetry\n.*\ndb: repair failed\.\nBoot b\n/s,
+    );
   });
 
   it('instances that are down as its headline, in red, also while the cluster acts', () => {
