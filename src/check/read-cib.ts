@@ -1,12 +1,7 @@
 // Reads what `gnt-ha check` needs from the CIB: agents, timeouts, constraints and fence devices.
 
 import type { Env } from '../env/env.ts';
-import {
-  type FencingSetup,
-  listFenceResources,
-  listNeverRetried,
-  readFencingSetup,
-} from '../fencing/devices.ts';
+import { listFenceResources, listNeverRetried, readFencingSetup } from '../fencing/devices.ts';
 import {
   type ConfiguredResource,
   configuredAgents,
@@ -24,57 +19,13 @@ import { MAX_ATTEMPTS } from '../pacemaker/holds.ts';
 import { childOf, childrenOf, queryXml, type XmlElement } from '../pacemaker/tools.ts';
 
 /** The parts of Pacemaker's configuration that `gnt-ha check` compares with the documentation. */
-export interface PacemakerSetup {
-  readonly agents: readonly AgentSetup[];
-  readonly hasRemoteNodes: boolean;
-  /** The remote nodes that setup has added, each with the address that it has copied from Ganeti. */
-  readonly ownConnections: readonly { readonly name: string; readonly address: string }[];
-  readonly hasStartupFencing: boolean;
-  /** Pacemaker gives up a fencing before the longest pause has ended. */
-  readonly givesUpFencing: boolean;
-  /** A failed stop of ganeti-node gets its node fenced. */
-  readonly fencesForNodeAgent: boolean;
-  readonly constraints: ConstraintSetup;
-  readonly fencing: FencingSetup;
-  /** Fence devices that Pacemaker never asks whether they answer. */
-  readonly unmonitored: readonly string[];
-  /** Fence devices and agents without `failure-timeout`. */
-  readonly neverRetried: readonly string[];
-}
+export type PacemakerSetup = Readonly<NonNullable<Awaited<ReturnType<typeof readSetup>>>>;
 
 /** A resource of one of our agents. */
-export interface AgentSetup {
-  /** The name for constraints: the id of the clone, if there is one. */
-  readonly id: string;
-  /** The id of the resource itself. */
-  readonly primitive: string;
-  /** `ganeti-node`, `ganeti-master` or `ganeti-master-promotable`. */
-  readonly type: string;
-  readonly cloned: boolean;
-  readonly notify: boolean;
-  /** Operations that have less time than the agent asks for. Undefined if the agent does not say what it needs. */
-  readonly short: readonly ShortTimeout[] | undefined;
-  readonly monitored: boolean;
-}
-
-interface ShortTimeout {
-  readonly operation: string;
-  readonly seconds: number;
-  readonly neededSeconds: number;
-}
-
-/** Whether the constraints between the master role and the node role are there. */
-interface ConstraintSetup {
-  readonly colocation: boolean;
-  readonly order: 'optional' | 'mandatory' | 'none';
-  /** The rule that keeps the role off nodes that are no master candidates. */
-  readonly candidates: boolean;
-  /** The rule that makes Pacemaker follow a manual failover. */
-  readonly manualFailover: boolean;
-}
+export type AgentSetup = Readonly<ReturnType<typeof agentSetup>>;
 
 /** Reads the configuration on disk, and asks the agents how much time they need. Undefined if it cannot be read. */
-export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerSetup | undefined> {
+export async function readSetup(env: Env, timeoutMs: number) {
   const configuration = await readStoredConfiguration(env);
   if (configuration === undefined) return undefined;
   const defaults = pairsOf(childOf(configuration, 'op_defaults'), 'meta_attributes');
@@ -88,6 +39,7 @@ export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerS
       ),
     ),
     hasRemoteNodes: configuredConnections(configuration).length > 0,
+    /** The remote nodes that setup has added, each with the address that it has copied from Ganeti. */
     ownConnections: configuredConnections(configuration)
       .filter(({ settings }) => settings.attributes.description === OWN_CONNECTION)
       .map(({ id, settings }) => ({
@@ -95,13 +47,17 @@ export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerS
         address: pairsOf(settings, 'instance_attributes').server ?? id,
       })),
     hasStartupFencing: isTrue(properties['startup-fencing'] ?? 'true'),
+    /** Pacemaker gives up a fencing before the longest pause has ended. */
     givesUpFencing: !(scoreOf(properties[MAX_ATTEMPTS.property]) >= MAX_ATTEMPTS.value),
+    /** A failed stop of ganeti-node gets its node fenced. */
     fencesForNodeAgent: agents.some((agent) => agent.type === 'ganeti-node' && isFencedAfterStop(agent)),
     constraints: constraintSetup(childOf(configuration, 'constraints'), agents),
     fencing: readFencingSetup(configuration),
+    /** Fence devices that Pacemaker never asks whether they answer. */
     unmonitored: listFenceResources(configuration).flatMap((device) =>
       hasMonitor(device) ? [] : [device.id],
     ),
+    /** Fence devices and agents without `failure-timeout`. */
     neverRetried: listNeverRetried(configuration),
   };
 }
@@ -113,7 +69,7 @@ function agentSetup(
   agent: ConfiguredResource,
   needed: ReadonlyMap<string, number> | undefined,
   fallbackSeconds: number,
-): AgentSetup {
+) {
   const clone = agent.containers.find(({ name }) => name === 'clone' || name === 'master');
   const hasNotify = agent.containers.some((container) =>
     isTrue(pairsOf(container, 'meta_attributes').notify),
@@ -129,11 +85,13 @@ function agentSetup(
     .map(([operation, neededSeconds]) => ({ operation, seconds: shortestOf(operation), neededSeconds }))
     .filter(({ seconds, neededSeconds }) => seconds < neededSeconds);
   return {
+    /** The name for constraints. */
     id: clone?.attributes.id ?? agent.id,
     primitive: agent.id,
     type: agent.type,
     cloned: clone !== undefined,
     notify: hasNotify,
+    /** Operations that have less time than the agent asks for. Undefined if its metadata cannot be read. */
     short: needed === undefined ? undefined : short,
     monitored: hasMonitor(agent),
   };
@@ -176,10 +134,8 @@ async function advertisedTimeouts(
   );
 }
 
-function constraintSetup(
-  constraints: XmlElement | undefined,
-  agents: readonly ConfiguredResource[],
-): ConstraintSetup {
+/** Whether the constraints between the master role and the node role are there. */
+function constraintSetup(constraints: XmlElement | undefined, agents: readonly ConfiguredResource[]) {
   const namesOf = (isType: (type: string) => boolean): readonly string[] =>
     agents
       .filter(({ type }) => isType(type))
@@ -199,12 +155,14 @@ function constraintSetup(
       .filter(joins)
       .some(({ attributes }) => scoreOf(attributes.score) >= INFINITY),
     order: order.length === 0 ? 'none' : order.some(isMandatory) ? 'mandatory' : 'optional',
+    /** The rule that keeps the role off nodes that are not master candidates. */
     candidates: rules.some(
       (rule) =>
         scoreOf(rule.attributes.score) <= -INFINITY && tests(rule, 'ganeti-master-candidate', 'false'),
     ),
+    /** The rule that makes Pacemaker follow a manual failover. */
     manualFailover: rules.some((rule) => tests(rule, 'ganeti-master-moved', 'true')),
-  };
+  } as const;
 }
 
 /** Constraints name two resources, or have sets of references. */

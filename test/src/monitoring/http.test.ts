@@ -147,7 +147,7 @@ describe('the page shows', () => {
   it('only the title of a problem that may quote somebody, but the remedy of each instance', () => {
     const found = [
       { code: 'GNH401', instances: ['web'], text: 'SECRET', remedy: 'Retry' },
-      { code: 'GNH401', instances: ['db'], text: 'SECRET', remedy: 'Boot b' },
+      { code: 'GNH401', instances: ['db'], text: 'db: SECRET', remedy: 'Boot b' },
     ] as const;
     assert.match(
       textOf(clusterView({}, { found })),
