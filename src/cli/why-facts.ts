@@ -64,7 +64,7 @@ export function listProblemsOf(node: string | undefined, { problems }: ClusterHe
 }
 
 /** Returns the most urgent problem of the whole cluster that holds up a recovery, such as a pause or lost quorum. */
-export function findObstacle({ problems }: ClusterHealth): Problem | undefined {
+export function findClusterObstacle({ problems }: ClusterHealth): Problem | undefined {
   const stopsAll = ['GNH102', 'GNH301', 'GNH302', 'GNH320', 'GNH321', 'GNH377', 'GNH378', 'GNH415'];
   return problems.find(
     (problem) => stopsAll.includes(problem.code) || is('stops-repairs', 'stalls')(problem),

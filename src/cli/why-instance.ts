@@ -11,7 +11,7 @@ import { describeCause, findHoldup, listInstanceProblems } from '../repair/rules
 import { isRepairProgressing } from '../repair/summary.ts';
 import { formatRepairs, toInstanceView } from './repair-view.ts';
 import { formatSection } from './shared.ts';
-import { type Explanation, findObstacle, listProblemsOf, type WhyFacts } from './why-facts.ts';
+import { type Explanation, findClusterObstacle, listProblemsOf, type WhyFacts } from './why-facts.ts';
 import { NODE_STATE_TEXTS } from './why-node.ts';
 
 /** Scenario: `why-answers-for-an-instance-in-each-state`. */
@@ -57,9 +57,13 @@ function describeInstance({ name, primary, observed: { state } }: RepairInstance
 function findOuterCause({ primary, secondary }: RepairInstance, line: InstancePlan, { health }: WhyFacts) {
   const holdup = findHoldup(line);
   if (holdup === 'node-unknown')
-    return listProblemsOf(primary, health)[0] ?? listProblemsOf(secondary, health)[0] ?? findObstacle(health);
+    return (
+      listProblemsOf(primary, health)[0] ??
+      listProblemsOf(secondary, health)[0] ??
+      findClusterObstacle(health)
+    );
   const isDue = holdup === undefined && isRepairProgressing(line);
-  return holdup === 'stopped' || isDue ? findObstacle(health) : undefined;
+  return holdup === 'stopped' || isDue ? findClusterObstacle(health) : undefined;
 }
 
 /** The health groups instances by cause, and shows some causes only after a while. So the plan is asked first. */
@@ -111,7 +115,9 @@ function explainWithoutMaster(name: string, { primaries, plan, health, snapshot 
   const { masterNode } = snapshot.ssconf;
   const primary = primaries.get(name);
   const cause =
-    listProblemsOf(primary, health)[0] ?? listProblemsOf(masterNode, health)[0] ?? findObstacle(health);
+    listProblemsOf(primary, health)[0] ??
+    listProblemsOf(masterNode, health)[0] ??
+    findClusterObstacle(health);
   const place = primary && `Its node is ${primary}, which ${NODE_STATE_TEXTS[findNode(plan, primary).state]}`;
   const next = snapshot.onMaster
     ? 'Run: gnt-cluster master-ping'

@@ -14,7 +14,7 @@ import type { Plan } from '../nodes/rules/plan.ts';
 import { findLastFencing, findRequesterOf } from '../pacemaker/fencing.ts';
 import type { Evidence } from '../state/event-log.ts';
 import { formatSection } from './shared.ts';
-import { type Explanation, findObstacle, listProblemsOf, type WhyFacts } from './why-facts.ts';
+import { type Explanation, findClusterObstacle, listProblemsOf, type WhyFacts } from './why-facts.ts';
 
 /** The rest of a sentence that begins with the name of a node. */
 export const NODE_STATE_TEXTS: Readonly<Record<NodeStateName, string>> = {
@@ -31,7 +31,7 @@ export function explainNode(node: string, facts: WhyFacts): Explanation {
   const { state } = findNode(plan, node);
   const role = findGanetiRole(node, snapshot);
   const own = listProblemsOf(node, health);
-  const obstacle = state === 'member' ? undefined : findObstacle(health);
+  const obstacle = state === 'member' ? undefined : findClusterObstacle(health);
   const unwell = health.instances?.flatMap((line) =>
     line.node === node && isUnwell(line) ? line.instance : [],
   );
@@ -83,7 +83,7 @@ function collectDetails(node: string, facts: WhyFacts): Pick<Explanation, 'evide
     ...formatSection('evidence, oldest first', formatTable(rows)),
     '',
     `state: ${state}`,
-    ...reasons.map(({ rule, text }) => `  ${text} (rule ${rule})`),
+    ...reasons.map(({ text }) => `  ${text}`),
     `next action: ${decision.kind}`,
     `  ${decision.text}${'rule' in decision ? ` (rule ${decision.rule})` : ''}`,
     ...(role ? [`master role: ${role.status}`, `  ${role.text}`, `  a start here would ${role.start}`] : []),

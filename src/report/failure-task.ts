@@ -94,18 +94,8 @@ export class FailureTask implements Task<RepairSnapshot> {
     const entries = readEntriesSince(env, nowMs - RECENT_MS).filter(({ at }) => at <= observedMs);
     const ringMs = readRingTime(env);
     await this.#loadJobEnds(entries, ssconf);
-    const facts: FailureFacts = {
-      nowMs,
-      ssconf,
-      cluster,
-      entries,
-      ringMs,
-      taken: readTakenRole(env, ssconf),
-      detectionMs: undefined,
-      reasons: new Map(),
-      jobEnds: this.#jobEnds,
-      pass,
-    };
+    const taken = readTakenRole(env, ssconf);
+    const facts = { nowMs, ssconf, cluster, entries, ringMs, taken, jobEnds: this.#jobEnds, pass };
     const before = this.#logbook.content.failures;
     let failures = followFailures(before, facts);
     const news = listNews(before, failures);

@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict';
 import { before, describe, it } from 'node:test';
 import { CHECK_QUESTIONS } from '../../src/check/rules/all.ts';
-import { CHECK_EXIT_CODES } from '../../src/cli/check.ts';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import { HEALTH_STATES } from '../../src/health/rules/health.ts';
 import { REPAIR_HEALTH_STATES } from '../../src/repair/facts.ts';
@@ -70,7 +69,10 @@ describe('docs/check.md', () => {
   it('lists the real exit codes', () => {
     const rows = [...CHECK.matchAll(/^\| (\d) \| ([A-Z]+) \|/gm)];
     const documented = rows.map(([, code, answer = '']) => [answer.toLowerCase(), Number(code)]);
-    assert.deepEqual(Object.fromEntries(documented), CHECK_EXIT_CODES);
+    assert.deepEqual(
+      documented,
+      HEALTH_STATES.map((state, code) => [state, code]),
+    );
   });
 });
 

@@ -23,9 +23,9 @@ export interface FailureFacts {
   /** From which node this master has taken its role, and when its luxid started. */
   readonly taken: FailureRecord['masters'][number] | undefined;
   /** How long Corosync needs to notice a death. */
-  readonly detectionMs: number | undefined;
+  readonly detectionMs?: number | undefined;
   /** Why Pacemaker fences a node, in its own words. Key: Ganeti's name of the node. */
-  readonly reasons: ReadonlyMap<string, string>;
+  readonly reasons?: ReadonlyMap<string, string>;
   /** For lost nodes, while ganeti-ha only observes. Key: Ganeti's name of the node. */
   readonly withheld?: ReadonlyMap<string, Withheld>;
   /** When the jobs ended that marked nodes offline. Key: id of the job. */
@@ -138,13 +138,7 @@ function findRequest(node: string, sinceMs: number, facts: FailureFacts): Failed
   const event = tried ?? findFirstFencing(node, sinceMs, facts) ?? pending ?? (isRecent ? last : undefined);
   return event === undefined
     ? null
-    : { client: event.client, origin: event.origin, reason: reasons.get(node) ?? null };
-}
-
-/** A power cycle follows Pacemaker's own request, and replaces it in the report. */
-function findPowerCycle(node: string, sinceMs: number, facts: FailureFacts): FailedNode['request'] {
-  const { client = '', origin = '' } = findFirstFencing(node, sinceMs, facts) ?? {};
-  return findRequesterOf(client) === 'powercycle' ? { client, origin, reason: null } : null;
+    : { client: event.client, origin: event.origin, reason: reasons?.get(node) ?? null };
 }
 
 /** Pacemaker 2.1 gives the time of a fencing without fractions. */
@@ -161,23 +155,6 @@ function findFirstFencing(node: string, sinceMs: number, { cluster, nowMs }: Fai
     ({ status, completedMs = 0 }) => status === 'success' && completedMs > sinceMs && completedMs <= nowMs,
   );
   return fencings.toSorted((left, right) => (left.completedMs ?? 0) - (right.completedMs ?? 0))[0];
-}
-
-function hasFailedFencing(node: string, sinceMs: number, { cluster }: FailureFacts): boolean {
-  return listFencings(cluster, node).some(
-    ({ status, completedMs = 0 }) => status === 'failed' && completedMs >= sinceMs - WHOLE_SECOND_MS,
-  );
-}
-
-function findHold(
-  node: string,
-  sinceMs: number,
-  { cluster, nowMs }: FailureFacts,
-): Pick<FailedNode, 'heldFor'> {
-  const held = findNode(cluster, node).fencings.find(
-    ({ heldFor, completedMs = nowMs }) => heldFor && completedMs >= sinceMs,
-  );
-  return held === undefined ? {} : { heldFor: held.heldFor };
 }
 
 function followRecord(record: FailureRecord, facts: FailureFacts): FailureRecord {
@@ -220,23 +197,28 @@ function followNode(failed: FailedNode, { seenMs }: FailureRecord, facts: Failur
   if (failed.returnedMs !== null) return failed;
   const { node, noticedMs } = failed;
   const { nowMs, ssconf, cluster, entries, jobEnds } = facts;
-  const state = findNodeState(cluster, node);
+  const { state, fencings } = findNode(cluster, node);
+  const sinceMs = (noticedMs ?? seenMs) - WHOLE_SECOND_MS;
+  const { client = '', origin = '', completedMs: firstMs } = findFirstFencing(node, sinceMs, facts) ?? {};
   // The clock of the node that did the fencing may be wrong.
-  const fencedMs =
-    failed.fencedMs ??
-    findFirstFencing(node, (noticedMs ?? seenMs) - WHOLE_SECOND_MS, facts)?.completedMs ??
-    (state === 'fenced' ? nowMs : null);
+  const fencedMs = failed.fencedMs ?? firstMs ?? (state === 'fenced' ? nowMs : null);
   const submitted = entries.findLast((entry) => entry.event === 'offline-submitted' && entry.node === node);
   const jobEndMs = submitted?.event === 'offline-submitted' ? jobEnds.get(submitted.job) : undefined;
   const isOwnJob = jobEndMs !== undefined && jobEndMs >= (fencedMs ?? noticedMs ?? 0);
   const offlineMs = ssconf.offlineNodes.includes(node) ? (isOwnJob ? jobEndMs : nowMs) : null;
-  const sinceMs = (noticedMs ?? seenMs) - WHOLE_SECOND_MS;
+  const heldSinceMs = (noticedMs ?? fencedMs ?? seenMs) - WHOLE_SECOND_MS;
+  const held = fencings.find(({ heldFor, completedMs = nowMs }) => heldFor && completedMs >= heldSinceMs);
+  const hasFailedFencing = listFencings(cluster, node).some(
+    ({ status, completedMs = 0 }) => status === 'failed' && completedMs >= sinceMs,
+  );
+  // A power cycle follows Pacemaker's own request, and replaces it in the report.
+  const powerCycle = findRequesterOf(client) === 'powercycle' ? { client, origin, reason: null } : null;
   return {
     ...failed,
-    ...findHold(node, (noticedMs ?? fencedMs ?? seenMs) - WHOLE_SECOND_MS, facts),
-    ...(hasFailedFencing(node, noticedMs ?? seenMs, facts) && { hasFailedFencing: true }),
+    ...(held && { heldFor: held.heldFor }),
+    ...(hasFailedFencing && { hasFailedFencing }),
     fencedMs: fencedMs === null ? null : Math.max(fencedMs, noticedMs ?? 0),
-    request: findPowerCycle(node, sinceMs, facts) ?? failed.request ?? findRequest(node, sinceMs, facts),
+    request: powerCycle ?? failed.request ?? findRequest(node, sinceMs, facts),
     offlineMs: failed.offlineMs ?? offlineMs,
     returnedMs: state === 'member' || !ssconf.nodeList.includes(node) ? nowMs : null,
   };
@@ -256,10 +238,7 @@ function followInstances(
     const shouldRun = adminState === 'up' && observed.state.kind !== 'user-down';
     // It is hit a second time if its new node fails, too.
     if (shouldRun && gone.includes(primary) && (hit !== undefined || known.size < MAX_INSTANCES))
-      known.set(
-        name,
-        beginHit(name, hit?.from ?? primary, findOtherHost(name, gone, pass.observation), nowMs),
-      );
+      known.set(name, beginHit(name, hit?.from ?? primary, gone, pass.observation, nowMs));
     else if (hit?.runningMs === null && observed.state.kind === 'down')
       known.set(name, { ...hit, wasDown: true });
     const open = known.get(name);
@@ -271,13 +250,6 @@ function followInstances(
   }
   const isComplete = pass.observation.cluster.unreadable.length === 0;
   return isComplete ? dropUnwanted([...known.values()], pass.facts) : [...known.values()];
-}
-
-/** `host`: another node on which the guest still runs. */
-function beginHit(instance: string, from: string, host: string | undefined, nowMs: number): HitInstance {
-  return host === undefined
-    ? { instance, from, to: null, runningMs: null }
-    : { instance, from, to: host, runningMs: nowMs, hasKeptRunning: true };
 }
 
 /** For an instance that runs again on `to`. Undefined if it has run all the time, on a node that was only cut off. */
@@ -314,19 +286,24 @@ function dropUnwanted(
 }
 
 /**
- * Returns the node on which a guest runs, although Ganeti has it on a node that is gone, and no job has started it.
+ * A guest had no outage if it runs on another node, although no job has started it there.
  * Scenario: `a-guest-that-was-never-away-has-no-outage-in-the-report`.
  */
-function findOtherHost(
-  name: string,
+function beginHit(
+  instance: string,
+  from: string,
   gone: readonly string[],
   { instances, jobs }: RepairSnapshot['observation'],
-): string | undefined {
+  nowMs: number,
+): HitInstance {
   const isStarted = jobs.some(
-    (job) => job.instances.includes(name) && job.opcodes.includes('OP_INSTANCE_FAILOVER'),
+    (job) => job.instances.includes(instance) && job.opcodes.includes('OP_INSTANCE_FAILOVER'),
   );
-  const guests = isStarted ? [] : (instances.get(name)?.guests ?? []);
-  return guests.find(({ node, activity }) => activity === 'running' && !gone.includes(node))?.node;
+  const guests = isStarted ? [] : (instances.get(instance)?.guests ?? []);
+  const to = guests.find(({ node, activity }) => activity === 'running' && !gone.includes(node))?.node;
+  return to === undefined
+    ? { instance, from, to: null, runningMs: null }
+    : { instance, from, to, runningMs: nowMs, hasKeptRunning: true };
 }
 
 const STARTS: readonly (string | undefined)[] = ['start', 'failover', 'reinstall'];

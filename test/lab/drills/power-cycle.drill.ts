@@ -46,7 +46,7 @@ async function recoverFrom(scene: GuestScene & { readonly mark: Mark }, victim: 
     ['powercycle-requested', 'powercycle-proven', 'offline-submitted'],
   );
   const report = await lab.exec(await masterOf(lab), ['gnt-ha', 'report'], { check: false });
-  assert.match(report.stdout, /because\s+of\s+the\s+tag\s+use-powercycle/);
+  assert.match(report.stdout, /because nodes\.use-powercycle is set/);
 
   await lab.bmc({ fail: false });
   await lab.exec(victim, 'systemctl unmask corosync && systemctl start corosync pacemaker');

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import * as v from 'valibot';
 import { ACCEPT_PREFIX, type CheckStatus } from '../../../src/check/rules/finding.ts';
-import { CHECK_EXIT_CODES } from '../../../src/cli/check.ts';
 import { SETUP_RECORD } from '../../../src/env/paths.ts';
+import { HEALTH_STATES } from '../../../src/health/rules/health.ts';
 import { CHECK_SHAPE, STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
 import { instances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
@@ -21,7 +21,7 @@ export async function check(
     timeoutMs: 90_000,
   });
   const report = v.parse(CHECK_SHAPE, JSON.parse(stdout));
-  assert.equal(code, CHECK_EXIT_CODES[report.status]);
+  assert.equal(code, HEALTH_STATES.indexOf(report.status));
   return report;
 }
 
