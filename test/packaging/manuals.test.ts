@@ -85,10 +85,11 @@ describe('completion for bash', () => {
     assert.deepEqual(offered(['gnt-ha', 'readmit', ''], lists), ['h1.lab.test', 'h2.lab.test']);
   });
 
-  it('offers subcommands together with instances, and then only the options that fit', () => {
+  it('offers instances or subcommands, and then only the options that fit', () => {
     const lists = { instance_list: 'web.lab.test\nstore.lab.test' };
-    assert.deepEqual(offered(['gnt-ha', 'repair', 's'], lists), ['store.lab.test', 'status']);
-    assert.deepEqual(offered(['gnt-ha', 'repair', 'status', '--dry'], lists), []);
+    assert.deepEqual(offered(['gnt-ha', 'repair', 's'], lists), ['store.lab.test']);
+    assert.deepEqual(offered(['gnt-ha', 'incidents', 'c'], lists), ['cancel']);
+    assert.deepEqual(offered(['gnt-ha', 'incidents', 'cancel', '--out'], lists), []);
     assert.deepEqual(offered(['gnt-ha', 'repair', 'web.lab.test', '--dry'], lists), ['--dry-run']);
   });
 

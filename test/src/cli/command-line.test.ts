@@ -12,7 +12,7 @@ after(() => machine.close());
 
 test('status rejects an unknown output format and prints no status', async () => {
   const answer = await runCommandLine(machine.env, ['status', '--output', 'jason']);
-  assert.deepEqual([answer.code, answer.stdout], [2, '']);
+  assert.deepEqual([answer.code, answer.stdout], [3, '']);
   assert.match(answer.stderr, /'jason' is invalid\. Allowed choices are text, json/);
 });
 
@@ -38,12 +38,13 @@ test('--help has one short line for each command, and its own help has an exampl
   }
 });
 
-test('a wrong command line exits with 2', async () => {
+test('a wrong command line exits with 2, or with 3 for status and check', async () => {
   for (const [words, code] of [
-    ['status --bogus', 2],
+    ['status --bogus', 3],
+    ['check --bogus', 3],
     ['bogus', 2],
     ['repair --bogus', 2],
-    ['repair status --bogus', 2],
+    ['report --log --list', 2],
     ['repair --output jason', 2],
     ['maintenance h1 off', 2],
     ['maintenance --rolling', 2],
@@ -65,9 +66,9 @@ test('setup ends with 0 only if its check has found at most warnings', () => {
 });
 
 test('an option after a subcommand belongs to that subcommand', async () => {
-  const answer = await runCommandLine(machine.env, ['repair', 'status', '--watch']);
+  const answer = await runCommandLine(machine.env, ['incidents', 'cancel', 'id', '--output=json']);
   assert.equal(answer.code, 2);
-  assert.match(answer.stderr, /unknown option '--watch'/);
+  assert.match(answer.stderr, /unknown option '--output=json'/);
 });
 
 test('error messages contain no control characters from the command line', async () => {
