@@ -99,7 +99,7 @@ function storageSection(storage: Storage): string {
 }
 
 function cell(template: Template, primary: Shown, secondary: Shown | undefined): string {
-  const node = (name: string, state: RepairNodeState) => ({ name, group: 'uuid', state, because: '' });
+  const node = (name: string, state: RepairNodeState) => ({ name, group: 'uuid', state });
   const instance: RepairInstance = {
     name: 'web1',
     template,

@@ -1,7 +1,8 @@
 // Balances the cluster: runs hbal as planned, and finds out which jobs it submitted.
 
-import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
+import type { Failure } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
+import { describeOutcome } from '../env/tools.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
 import { type InstanceJob, queryMoves } from '../ganeti/instances.ts';
 import { type LuxiResult, withLuxi } from '../ganeti/luxi.ts';
@@ -40,9 +41,6 @@ const HBAL_TIMEOUT_MS = 120_000;
  * so a loop must not wait for it. Never start it twice at the same time.
  */
 export async function balance(env: Env, input: Omit<BalancingFacts, 'pinned'>): Promise<BalancingResult> {
-  // luxid is asked only if nothing else forbids balancing.
-  const early = planBalancing({ ...input, pinned: new Set() });
-  if (early.kind === 'wait') return early;
   const moves = await loadMoves(env);
   if (moves.kind === 'failed')
     return { kind: 'ran', jobs: [], failures: [`${moves.message} No instance was balanced.`] };
@@ -60,12 +58,10 @@ export async function balance(env: Env, input: Omit<BalancingFacts, 'pinned'>): 
   const unprinted = isKilled ? await findNewJobs(env, moves.value) : [];
   const jobs = new Set([...ended.flatMap(({ outcome }) => readJobIds(outcome)), ...unprinted]);
   const failures = ended.flatMap(({ group, outcome }) => {
-    const attempt = outcome.kind === 'timed-out' && unprinted.length > 0 ? DONE : toAttempt(outcome);
-    return attempt.kind === 'done'
-      ? []
-      : [
-          `hbal did not balance the node group ${group}: ${attempt.message}. Try it by hand: hbal -L -G ${group}`,
-        ];
+    const why = outcome.kind === 'timed-out' && unprinted.length > 0 ? undefined : findFailure(outcome);
+    return why
+      ? `hbal did not balance the node group ${group}: ${why}. Try it by hand: hbal -L -G ${group}`
+      : [];
   });
   return { kind: 'ran', jobs: [...jobs], failures };
 }
@@ -94,23 +90,15 @@ async function listDemanding(env: Env, { nodes, instances }: RepairFacts): Promi
 /** Says which instance each of these jobs moves, and where. `facts`: from before the jobs. Leaves out unknown jobs. */
 export async function describeMoves(env: Env, jobs: readonly number[], facts: RepairFacts) {
   const moves = jobs.length === 0 ? undefined : await loadMoves(env);
-  return (moves?.kind === 'ok' ? moves.value : []).flatMap((job): readonly BalancedEvent[] => {
+  return (moves?.kind === 'ok' ? moves.value : []).flatMap((job): BalancedEvent | [] => {
     const moved = facts.instances.find(({ name }) => job.instances.includes(name));
     if (!jobs.includes(job.id) || moved === undefined) return [];
     const { opcodes, status } = job;
     const to = opcodes.includes('OP_INSTANCE_REPLACE_DISKS') ? undefined : (job.target ?? moved.secondary);
     const step = to === undefined ? 'move' : opcodes.includes('OP_INSTANCE_MIGRATE') ? 'migrate' : 'failover';
-    return [
-      {
-        event: 'balanced',
-        instance: moved.name,
-        job: job.id,
-        from: moved.primary,
-        ...(to !== undefined && { to }),
-        step,
-        ...((status === 'failed' || status === 'canceled') && { hasFailed: true }),
-      },
-    ];
+    const move = { instance: moved.name, job: job.id, from: moved.primary, ...(to !== undefined && { to }) };
+    const hasFailed = status === 'failed' || status === 'canceled';
+    return { event: 'balanced', ...move, step, ...(hasFailed && { hasFailed }) };
   });
 }
 
@@ -135,22 +123,10 @@ function readJobIds(outcome: Outcome | Failure): readonly number[] {
 }
 
 /** hbal has also succeeded if it moved nothing. */
-function toAttempt(outcome: Outcome | Failure): Attempt {
-  switch (outcome.kind) {
-    case 'exited': {
-      if (outcome.code === 0) return DONE;
-      // Warnings about the data of the cluster may come before the error.
-      const error = /^Error: (.+)$/m.exec(outcome.stderr)?.[1] ?? outcome.stderr.trim().split('\n')[0];
-      return failure(`exit code ${outcome.code} (${error})`);
-    }
-    case 'killed':
-      return failure(`it was killed by ${outcome.signal}`);
-    case 'timed-out':
-      return failure(`it was killed after ${HBAL_TIMEOUT_MS / 1_000} s, and no job of it is known`);
-    case 'not-found':
-      return failure('it is not installed');
-    case 'not-started':
-    case 'failed':
-      return failure(outcome.message);
-  }
+function findFailure(outcome: Outcome | Failure): string | undefined {
+  if (outcome.kind === 'failed') return outcome.message;
+  if (outcome.kind !== 'exited') return describeOutcome(outcome);
+  // Warnings about the data of the cluster may come before the error.
+  const stderr = /^Error: (.+)$/m.exec(outcome.stderr)?.[1] ?? outcome.stderr;
+  return outcome.code === 0 ? undefined : describeOutcome({ ...outcome, stderr });
 }

@@ -2,7 +2,7 @@
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { operatorName } from '../env/process.ts';
-import { removeTags, setTags } from '../ganeti/opcodes.ts';
+import { changeTags } from '../ganeti/opcodes.ts';
 import { runJobOnMaster } from '../maintenance/session.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
 import type { RepairRequest } from '../repair/facts.ts';
@@ -33,10 +33,7 @@ export async function forgetFailedRepairs(
   if (busy !== undefined) return refuse(`job ${busy.id} has to end first`);
   const operator = operatorName(env);
   const why = { source: 'gnt-ha', text: `repair --retry by ${operator}`, nowMs: env.clock.now() };
-  const ops = changes.flatMap(({ name, set, remove }) => [
-    ...(set.length === 0 ? [] : [setTags({ kind: 'instance', name }, set, why)]),
-    removeTags({ kind: 'instance', name }, remove, why),
-  ]);
+  const ops = changes.flatMap((change) => changeTags({ kind: 'instance', name: change.name }, change, why));
   const removed = await runJobOnMaster({ env, operator }, ops);
   if (removed.kind === 'failed') return failure(`${removed.message}. To try again, run the same command.`);
   const request = { event: 'request', did: 'repair --retry', by: operator } as const;

@@ -2,6 +2,7 @@
 
 import { formatTime, listSome } from '../env/format.ts';
 import { toShownState } from '../instances/rules/health.ts';
+import { describeProblem } from '../ocf/result.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
 import {
   type InstancePlan,
@@ -32,24 +33,23 @@ export function repairView(plan: RepairPlan, facts: RepairFacts) {
       .filter(({ state, action }) => state !== 'healthy' || action.kind !== 'none')
       .map((line) => toInstanceView(line, facts)),
     expired: plan.expired,
-    warnings: plan.warnings,
+    warnings: plan.warnings.map(describeProblem),
   };
 }
 
 /** The state of the repair of one instance, and its next step. */
-export function toInstanceView(line: InstancePlan, { instances, jobs, nodes }: RepairFacts) {
+export function toInstanceView(line: InstancePlan, { jobs, nodes }: RepairFacts) {
   const { instance, state, policy } = line;
-  const found = instances.find(({ name }) => name === instance);
-  const { observed, tags = [] } = found ?? {};
+  const { observed, tags } = line.subject;
   const { failures, active } = readRepairTagState(tags);
   const sinceSeconds = failures[0]?.at ?? active?.since;
   return {
     instance,
     state,
     because: describeCause(line),
-    remedy: found === undefined || state === 'healthy' ? null : adviseOn(line, found, nodes),
-    observed: observed === undefined ? 'unknown' : toShownState(observed.state),
-    mirror: observed?.mirror ?? 'unknown',
+    remedy: state === 'healthy' ? null : adviseOn(line, nodes),
+    observed: toShownState(observed.state),
+    mirror: observed.mirror,
     policy,
     next: nextOf(line),
     sinceMs: sinceSeconds === undefined ? null : sinceSeconds * 1_000,

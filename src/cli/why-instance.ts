@@ -76,12 +76,7 @@ function findCauses(
   if (line === undefined || repairs === undefined || (listed.length === 0 && isRepairProgressing(line)))
     return listed;
   const isDown = instance.adminState === 'up' && isAbsent(instance.observed.state);
-  const own = listInstanceProblems(
-    line,
-    instance,
-    repairs,
-    isDown ? (listed[0]?.sinceMs ?? repairs.nowMs) : undefined,
-  );
+  const own = listInstanceProblems(line, repairs, isDown ? (listed[0]?.sinceMs ?? repairs.nowMs) : undefined);
   return [...own, ...listed.filter(({ code }) => !own.some((problem) => problem.code === code))];
 }
 

@@ -55,11 +55,12 @@ export function publishSuspended(env: Env, verdicts: ReadonlyMap<Pick<OwnDevice,
     const commands = group.map(({ minor }) => `drbdsetup resume-io ${minor}`).join('; ');
     const remedy = group.some(({ isOutdated }) => isOutdated)
       ? `Do not resume it on this old copy. To fail it over, move the other guests away, and run: gnt-ha fence ${env.host.nodename}`
-      : `It goes on when the mirror or the cluster is back. To go on now, with writes that a failover may lose: ${commands}`;
+      : `Fix the network, or start Pacemaker: the I/O then resumes. To resume it now, with writes that a failover may lose: ${commands}`;
     return {
       code: 'GNH438',
       topic: because,
-      text: `DRBD has suspended the I/O of ${listSome([...instances])}: the mirror is broken, and ${because}. ${remedy}`,
+      text: `DRBD has suspended the I/O of ${listSome([...instances])}: the mirror is broken, and ${because}`,
+      remedy,
     };
   });
   if (problems.length === 0) withdrawProblems(env, 'own-drbd');

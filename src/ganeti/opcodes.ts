@@ -201,6 +201,18 @@ export function removeTags(target: TagTarget, tags: readonly string[], why: JobR
   return opcode('OP_TAGS_DEL', { kind: target.kind, ...nameOf(target), tags }, why);
 }
 
+/** Sets tags before it removes others, so that no state is lost if the job ends in between. */
+export function changeTags(
+  target: TagTarget,
+  { set, remove }: Readonly<Record<'set' | 'remove', readonly string[]>>,
+  why: JobReason,
+): readonly Opcode[] {
+  return [
+    ...(set.length > 0 ? [setTags(target, set, why)] : []),
+    ...(remove.length > 0 ? [removeTags(target, remove, why)] : []),
+  ];
+}
+
 function nameOf(target: TagTarget): OpcodeParameters {
   return target.kind === 'cluster' ? {} : { name: target.name };
 }

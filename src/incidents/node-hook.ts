@@ -5,6 +5,7 @@ import { type Failure, failure } from '../env/attempt.ts';
 import type { Command, Env, Log, Outcome } from '../env/env.ts';
 import { NODE_DIAGNOSE_LOCK, NODE_REPAIR_LOCK, NODE_REPAIRS_DIR, UNKILLABLE_DIR } from '../env/paths.ts';
 import { checkSafeToRun, isOwnerRunning, ownerLine } from '../env/process.ts';
+import { describeOutcome } from '../env/tools.ts';
 import { readHookRequest } from '../ganeti/hooks.ts';
 import { asciiJson, parseJson } from '../ganeti/json.ts';
 import { FAULT_STATUSES } from '../state/incident-tags.ts';
@@ -141,7 +142,7 @@ function isAnyRunning(env: Env, file: string): boolean {
 
 /** Everything but a complete and valid report is a problem. It never makes Ganeti move instances. */
 function readReport(outcome: Outcome): ScriptResult {
-  if (outcome.kind !== 'exited') return failure(describeFailure(outcome));
+  if (outcome.kind !== 'exited') return failure(`failed: ${describeOutcome(outcome)}`);
   if (outcome.code !== 0) return failure(`ended with code ${outcome.code}`);
   const report = parseJson(outcome.stdout);
   if (!hasFields<{ status: string }>(report, { status: isText }))
@@ -239,7 +240,7 @@ async function startRepair(
 function describeEnd(command: string, outcome: Outcome): EndedCommand {
   const output = 'stdout' in outcome ? (outcome.stdout + outcome.stderr).slice(-MAX_OUTPUT_LENGTH) : '';
   if (outcome.kind === 'exited') return { state: 'ended', code: outcome.code, output };
-  const problem = `${command} ${describeFailure(outcome)}. It does not run again for this incident. Check that node.`;
+  const problem = `${command} failed: ${describeOutcome(outcome)}. It does not run again for this incident. Check that node.`;
   return { state: 'ended', output, problem };
 }
 
@@ -252,17 +253,4 @@ function removeOldRepairs({ files, clock }: Env): void {
 
 function commandIn(directory: string, program: string, timeoutMs: number): Command {
   return { directory, program, args: [], timeoutMs, env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' } };
-}
-
-function describeFailure(outcome: Exclude<Outcome, { readonly kind: 'exited' }>): string {
-  switch (outcome.kind) {
-    case 'timed-out':
-      return `was stopped after ${Math.round(outcome.durationMs / 1000)} s`;
-    case 'killed':
-      return `was killed by ${outcome.signal}`;
-    case 'not-found':
-      return 'has just been removed';
-    case 'not-started':
-      return `could not be started (${outcome.message})`;
-  }
 }

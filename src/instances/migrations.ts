@@ -1,7 +1,6 @@
 // Ends what a migration has left: transfers to dead nodes, leftover processes, a wrong primary node, a frozen guest.
 
 import type { Attempt } from '../env/attempt.ts';
-import type { GuestNode } from '../ganeti/guest-config.ts';
 import { finalizeTarget } from '../ganeti/noded.ts';
 import { endGuest, orderGuestsHook } from '../permissions/nodes.ts';
 import { isAllowed, type Situation } from '../permissions/rules/table.ts';
@@ -25,38 +24,25 @@ export async function endTransfersToDeadNodes(
     ({ name }) => answers.get(name)?.kind === 'dead',
   );
   if (access === undefined || dead.length === 0 || !isAllowed(situation, 'end-guest')) return [];
-  const ended = selected.flatMap(({ name }) => {
-    const [source, ...others] = instances.get(name)?.guests ?? [];
-    const isStuck = source?.activity === 'sending' && others.length === 0;
-    return isStuck ? [endTransfer(access, situation, name, source, dead)] : [];
+  const addresses = dead.map(({ secondaryIp }) => secondaryIp);
+  const ended = selected.map(async ({ name: instance }): Promise<readonly InstanceEvent[]> => {
+    const [source, ...others] = instances.get(instance)?.guests ?? [];
+    if (source?.activity !== 'sending' || others.length > 0) return [];
+    const node = access.config.nodes.get(source.node);
+    const port = access.config.instance(instance)?.migrationPort;
+    if (node === undefined || port === undefined) return [];
+    const request = { kind: 'close-transfers', addresses, port } as const;
+    const ran = await orderGuestsHook(nodedOf(access, node), situation, request);
+    const closed = ran.kind === 'ok' ? ran.value : ran;
+    if (closed.kind === 'failed') {
+      const text = `its transfer from ${node.name} was not ended: ${closed.message}`;
+      access.env.log('warning', `GNH431 ${instance}: ${text}`);
+      return [];
+    }
+    const text = `its migration from ${node.name} was ended, because the target is dead`;
+    return closed.count === 0 ? [] : [{ event: 'instance', instance, did: 'transfer-ended', text }];
   });
   return (await Promise.all(ended)).flat();
-}
-
-async function endTransfer(
-  access: NodeAccess,
-  situation: Situation,
-  instance: string,
-  source: Guest,
-  dead: readonly GuestNode[],
-): Promise<readonly InstanceEvent[]> {
-  const node = access.config.nodes.get(source.node);
-  const port = access.config.instance(instance)?.migrationPort;
-  if (node === undefined || port === undefined) return [];
-  const addresses = dead.map(({ secondaryIp }) => secondaryIp);
-  const ran = await orderGuestsHook(nodedOf(access, node), situation, {
-    kind: 'close-transfers',
-    addresses,
-    port,
-  });
-  const closed = ran.kind === 'ok' ? ran.value : ran;
-  if (closed.kind === 'failed') {
-    const text = `its transfer from ${node.name} was not ended: ${closed.message}`;
-    access.env.log('warning', `GNH431 ${instance}: ${text}`);
-    return [];
-  }
-  const text = `its migration from ${node.name} was ended, because the target is dead`;
-  return closed.count === 0 ? [] : [{ event: 'instance', instance, did: 'transfer-ended', text }];
 }
 
 /** Wakes the guests that a migration of ganeti-ha has left paused. A failure is logged, and the next pass tries again. */

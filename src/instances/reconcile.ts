@@ -8,13 +8,7 @@ import {
   queryJobsOnInstances,
 } from '../ganeti/instances.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
-import {
-  activateDisks,
-  cleanUpMigration,
-  type JobReason,
-  type Opcode,
-  recordUserShutdown,
-} from '../ganeti/opcodes.ts';
+import { activateDisks, cleanUpMigration, type Destination, recordUserShutdown } from '../ganeti/opcodes.ts';
 import { hasRingChangedWithin } from '../pacemaker/membership.ts';
 import { submitJobs } from '../permissions/jobs.ts';
 import { causedBy, forAnyRecovery, isAllowed, type Situation } from '../permissions/rules/table.ts';
@@ -35,8 +29,8 @@ export interface ReconcileRequest extends Omit<ObserveRequest, 'reachability'> {
   /** The instances to look after. */
   readonly instances: readonly ConfiguredInstance[];
   readonly situation: Situation;
-  /** False while a tag suspends the repairs of the instance. */
-  isRepairable(instance: string): boolean;
+  /** Their names, unless a tag suspends their repairs. */
+  readonly repairable: ReadonlySet<string>;
   /** Gets each event at once, so that none is lost if luxid fails later. */
   log(events: readonly InstanceEvent[]): void;
 }
@@ -68,7 +62,7 @@ export async function reconcileInstances(
   request.log(woken);
   const hasDoubtfulJobs = await failDeadJobs(call, observation.jobs, env, forAnyRecovery(situation));
   const isOpen = hasDoubtfulJobs || woken.length > 0;
-  const repairable = request.instances.filter(({ name }) => request.isRepairable(name));
+  const repairable = request.instances.filter(({ name }) => request.repairable.has(name));
   request.log(await endTransfersToDeadNodes(observation, repairable, forAnyRecovery(situation)));
   const jobs = [
     ...(await planMirrorJobs(call, observation, request)),
@@ -144,7 +138,8 @@ async function planMirrorJobs(
         hasHandler: records?.siteHelper !== undefined,
         hasFailedMigration: findFailedMigration(moves.get(name) ?? []) !== undefined,
       });
-    const mayAct = request.isRepairable(name) && isAllowed(situationFor(instance, request), 'connect-mirror');
+    const mayAct =
+      request.repairable.has(name) && isAllowed(situationFor(instance, request), 'connect-mirror');
     return kind === undefined || !mayAct ? [] : [{ kind, instance }];
   });
 }
@@ -218,13 +213,8 @@ async function settleMigrations(
     if (remedy === undefined || JSON.stringify(remedy) !== JSON.stringify(findRemedy(first, instance.name)))
       return;
     const guests = second.instances.get(instance.name)?.guests ?? [];
-    const { events, isDone } = await killLeftovers(
-      access,
-      situationFor(instance, request),
-      instance.name,
-      guests,
-      remedy,
-    );
+    const situation = situationFor(instance, request);
+    const { events, isDone } = await killLeftovers(access, situation, instance.name, guests, remedy);
     request.log(events);
     // During a migration both ends of a mirror are primary. The cleanup ends that.
     const isMirrorOpen =
@@ -242,11 +232,11 @@ async function submitAndLog(
 ): Promise<void> {
   const { env, log } = request;
   const nowMs = env.clock.now();
-  const built = jobs.map((job) => {
-    const text = describeJob(job);
-    const opcode = buildOpcode(job, { source: formatReconcileSource(job.kind), text, nowMs });
-    return { job, text, situation: situationFor(job.instance, request), ops: [opcode] };
-  });
+  const built = jobs.map((job) => ({
+    job,
+    situation: situationFor(job.instance, request),
+    ...buildJob(job, nowMs),
+  }));
   const answers = await submitJobs(call, built);
   const events = built.flatMap(({ job: { kind, instance }, text }, index): readonly InstanceEvent[] => {
     const answer = answers[index];
@@ -258,31 +248,19 @@ async function submitAndLog(
   log(events);
 }
 
-function describeJob({ kind, instance: { primary, secondaries }, adopt }: ReconcileJob): string {
-  const secondary = secondaries[0] ?? 'its secondary node';
-  switch (kind) {
-    case 'reconnect':
-      return `its mirror to ${secondary} is reconnected`;
-    case 'user-down':
-      return 'its user has shut it down, so it is marked as down';
-    case 'cleanup':
-      return adopt === undefined
-        ? `it stays on ${primary}, and its migration is cleaned up`
-        : `it has arrived on ${adopt}, which becomes its primary node`;
-  }
-}
-
-function buildOpcode({ kind, instance: { name, template }, adopt }: ReconcileJob, why: JobReason): Opcode {
-  switch (kind) {
-    case 'reconnect':
-      return activateDisks(name, why);
-    case 'user-down':
-      return recordUserShutdown(name, why);
-    case 'cleanup':
-      return cleanUpMigration(
-        name,
-        template === 'drbd' || adopt === undefined ? { kind: 'secondary' } : { kind: 'node', name: adopt },
-        why,
-      );
-  }
+function buildJob({ kind, instance, adopt }: ReconcileJob, nowMs: number) {
+  const { name, template, primary, secondaries } = instance;
+  const text = {
+    reconnect: `its mirror to ${secondaries[0]} is reconnected`,
+    'user-down': 'its user has shut it down, so it is marked as down',
+    cleanup: adopt
+      ? `it has arrived on ${adopt}, which becomes its primary node`
+      : `it stays on ${primary}, and its migration is cleaned up`,
+  }[kind];
+  const why = { source: formatReconcileSource(kind), text, nowMs };
+  if (kind === 'reconnect') return { text, ops: [activateDisks(name, why)] };
+  if (kind === 'user-down') return { text, ops: [recordUserShutdown(name, why)] };
+  const to: Destination =
+    template === 'drbd' || !adopt ? { kind: 'secondary' } : { kind: 'node', name: adopt };
+  return { text, ops: [cleanUpMigration(name, to, why)] };
 }

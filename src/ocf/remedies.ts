@@ -103,7 +103,7 @@ export const REMEDIES: Readonly<Record<ReasonCode, string>> = {
   GNH416: 'Wait if its job makes progress: gnt-job list --running',
   GNH417: 'After the recovery, read what to repeat: gnt-ha why GNH417',
   GNH420: 'Fix the fault, then run: gnt-ha readmit NODE',
-  GNH421: 'Run the scripts in /etc/ganeti/node-diagnose-commands there, and fix the one that fails.',
+  GNH421: 'Check ganeti-noded on NODE, and the scripts in its /etc/ganeti/node-diagnose-commands.',
   GNH430: 'Stop one copy at once. To see which, run: gnt-ha why INSTANCE',
   GNH431: 'Do not run gnt-instance migrate. If this lasts, run: gnt-ha repair INSTANCE',
   GNH432: 'Check that its nodes are up, and that ganeti-noded runs there.',

@@ -1,6 +1,7 @@
 // Asks luxid what is on the nodes, and `hail` where instances should go.
 
 import type { Env, Outcome } from '../env/env.ts';
+import { describeOutcome } from '../env/tools.ts';
 import {
   type NodeResources,
   queryInstancePolicies,
@@ -64,21 +65,9 @@ export async function askHail(
   }
   const advice = outcome.kind === 'exited' && outcome.code === 0 ? parseAdvice(outcome.stdout) : undefined;
   if (advice !== undefined) return { advice };
+  const refusal = outcome.kind === 'exited' && outcome.stdout.trim().replaceAll(/\s+/g, ' ').slice(-200);
   const rest = 'The nodes are chosen by the same rules without it.';
-  return { problem: { code: 'GNH461', text: `hail ${describeFailure(outcome)}. ${rest}` } };
-}
-
-function describeFailure(outcome: Outcome): string {
-  switch (outcome.kind) {
-    case 'not-found':
-      return `is not in ${HAIL_DIRS[0]}`;
-    case 'not-started':
-      return `cannot be started (${outcome.message})`;
-    case 'timed-out':
-      return `has not answered within ${HAIL_TIMEOUT_MS / 1_000} s`;
-    case 'killed':
-      return `was ended by ${outcome.signal}`;
-    case 'exited':
-      return `has refused (${(outcome.stdout || outcome.stderr).trim().replaceAll(/\s+/g, ' ').slice(-200)})`;
-  }
+  return {
+    problem: { code: 'GNH461', text: `hail gave no advice: ${refusal || describeOutcome(outcome)}. ${rest}` },
+  };
 }

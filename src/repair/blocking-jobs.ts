@@ -52,6 +52,14 @@ const MAX_HOLD_MS = 900_000;
 /** A backup begins with a shutdown, which a guest ignores while it boots. */
 const BOOT_MS = 60_000;
 
+/** One look at the job queue, with what the last pass has found. */
+interface Look extends RepairPassReport {
+  readonly call: LuxiCall;
+  readonly situation: Situation;
+  readonly queue: QueueFacts;
+  readonly recovery: readonly OpenJob[];
+}
+
 export class BlockingJobTask implements Task<RepairPassReport> {
   readonly name = 'blocking-jobs';
   /** One for each job that holds up a recovery, and stays. */
@@ -97,11 +105,8 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     this.#pass = pass;
     if (this.#recovery.jobs.size === 0)
       for (const memory of [this.#replanned, this.#sources, this.#killed]) memory.clear();
-    const primaries = new Map(
-      submitted.length === 0 ? [] : facts.instances.map(({ name, primary }) => [name, primary]),
-    );
     for (const { job, on } of submitted) {
-      const primary = primaries.get(on.name);
+      const primary = plan.instances.find(({ instance }) => instance === on.name)?.subject.primary;
       if (primary !== undefined) this.#sources.set(job, primary);
     }
   }
@@ -137,14 +142,15 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     const { maxRunningJobs: slots, tags: clusterTags } = pass.observation.cluster;
     const queue = { jobs, locks, slots, clusterTags, stranded: this.#recovery.stranded };
     const recovery = jobs.filter(({ id }) => this.#recovery.jobs.has(id));
+    const look = { ...pass, call, queue, recovery, situation: forAnyRecovery(pass.facts.situation) };
     const { end, cancel } = planUnblocking(recovery, queue);
     if ([...end, ...cancel].some(({ ops }) => ops.some(({ OP_ID }) => OP_ID === EXPORT)))
-      await this.#holdBackups(call, pass);
-    for (const job of cancel) await this.#postpone(call, job, pass);
-    for (const job of end) await this.#endBackup(call, job, pass);
-    await this.#tidyUp(call, jobs, pass);
-    const ofJobs = await this.#followObstacles(call, recovery, queue, pass);
-    const ofHooks = await this.#followHooks(call, recovery, queue, pass);
+      await this.#holdBackups(look);
+    for (const job of cancel) await this.#postpone(job, look);
+    for (const job of end) await this.#endBackup(job, look);
+    await this.#tidyUp(jobs, look);
+    const ofJobs = await this.#followObstacles(look);
+    const ofHooks = await this.#followHooks(look);
     this.problems = [...ofHooks, ...ofJobs.filter(({ job }) => !ofHooks.some((hook) => hook.job === job))];
     const [heldMs, nowMs] = [this.#heldMs, this.#env.clock.monotonic()];
     if (recovery.length + queue.stranded.length > 0) this.#recoveringMs = nowMs;
@@ -156,53 +162,52 @@ export class BlockingJobTask implements Task<RepairPassReport> {
   }
 
   /** A script submits its next backup as soon as one has ended. That one waits in the queue, and keeps its job id. */
-  async #holdBackups(call: LuxiCall, pass: RepairPassReport): Promise<void> {
+  async #holdBackups(look: Look): Promise<void> {
     if (this.#heldMs !== undefined) return;
     const { clock } = this.#env;
     const reason = [
       ['gnt-ha', 'backups wait for the end of a recovery', Math.round(clock.now()) * 1_000_000],
     ];
-    const held = await holdJobs(call, recoveryOf(pass), { id: FILTER_ID, opId: EXPORT, reason });
+    const held = await holdJobs(look.call, look.situation, { id: FILTER_ID, opId: EXPORT, reason });
     if (held.kind === 'done') this.#heldMs = clock.monotonic();
   }
 
   /** A job that has begun meanwhile is left alone. If it is a backup, the next look ends its transfer. */
-  async #postpone(call: LuxiCall, job: OpenJob, pass: RepairPassReport): Promise<void> {
+  async #postpone(job: OpenJob, look: Look): Promise<void> {
     const { id, ops } = job;
     const isBackup = ops[0]?.OP_ID === EXPORT;
-    const again = isBackup ? await postponeJob(call, this.#env, recoveryOf(pass), job) : undefined;
-    if (isBackup ? again === undefined : !(await this.#end(call, id, 'unblock', pass))) return;
+    const again = isBackup ? await postponeJob(look.call, this.#env, look.situation, job) : undefined;
+    if (isBackup ? again === undefined : !(await this.#end(id, 'unblock', look))) return;
     const text =
       again === undefined
         ? 'its migration had not begun, and was cancelled so that the guest can start'
         : `its backup had not begun. It follows the recovery, as job ${again}`;
-    this.#logGaveWay(locate(job, pass).instance, id, text);
+    this.#logGaveWay(locate(job, look).instance, id, text);
   }
 
   /**
    * Ends the transfer, not the job. Ganeti then removes its snapshots, starts a guest that it had stopped, and keeps the
    * older backup. On a dead node it can do none of that, and would only wait. Then the job is killed.
    */
-  async #endBackup(call: LuxiCall, job: OpenJob, pass: RepairPassReport): Promise<void> {
-    const { instance, target, isSourceDead } = locate(job, pass);
+  async #endBackup(job: OpenJob, look: Look): Promise<void> {
+    const { instance, target, isSourceDead } = locate(job, look);
     this.#ending.set(job.id, job);
-    if (target !== undefined)
-      await orderGuestsHook(target, recoveryOf(pass), { kind: 'end-backup', instance });
-    if (isSourceDead) await this.#end(call, job.id, 'kill', pass);
+    if (target !== undefined) await orderGuestsHook(target, look.situation, { kind: 'end-backup', instance });
+    if (isSourceDead) await this.#end(job.id, 'kill', look);
   }
 
-  async #end(call: LuxiCall, id: number, how: 'unblock' | 'kill', pass: RepairPassReport): Promise<boolean> {
-    return (await endJob(call, this.#env, recoveryOf(pass), id, how)).done;
+  async #end(id: number, how: 'unblock' | 'kill', look: Look): Promise<boolean> {
+    return (await endJob(look.call, this.#env, look.situation, id, how)).done;
   }
 
   /** Ganeti leaves the incomplete backup behind. It is removed only while no export can be about to use it. */
-  async #tidyUp(call: LuxiCall, open: readonly OpenJob[], pass: RepairPassReport): Promise<void> {
-    for (const [id, { kind }] of await queryJobOutcomes(call, [...this.#ending.keys()])) {
+  async #tidyUp(open: readonly OpenJob[], look: Look): Promise<void> {
+    for (const [id, { kind }] of await queryJobOutcomes(look.call, [...this.#ending.keys()])) {
       const job = this.#ending.get(id);
       if (job === undefined || kind === 'unfinished') continue;
       this.#ending.delete(id);
       if (kind !== 'failed') continue;
-      const { instance, target } = locate(job, pass);
+      const { instance, target } = locate(job, look);
       const isInUse = open.some((other) => other.id !== id && other.running?.OP_ID === EXPORT);
       if (target !== undefined && !isInUse) await removeExportOn(target, `${instance}.new`);
       const text = 'its backup was ended, because it held up a recovery. The older backup is kept';
@@ -212,18 +217,15 @@ export class BlockingJobTask implements Task<RepairPassReport> {
         code: 'GNH417',
         topic: instance,
         job: id,
-        text: `${instance}: ${text}. ${remedy}`,
+        text: `${instance}: ${text}`,
+        remedy,
       });
     }
   }
 
   /** Returns a problem for each job that keeps blocking. Scenario: `a-failover-that-waits-for-a-lock-is-planned-again`. */
-  async #followObstacles(
-    call: LuxiCall,
-    recovery: readonly OpenJob[],
-    queue: QueueFacts,
-    pass: RepairPassReport,
-  ): Promise<readonly Problem[]> {
+  async #followObstacles(look: Look): Promise<readonly Problem[]> {
+    const { queue, recovery, facts } = look;
     const nowMs = this.#env.clock.monotonic();
     const waits = recovery.flatMap((job) =>
       listObstacles(job.id, queue)
@@ -236,13 +238,13 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     const listOlder = (ms: number): typeof waits =>
       waits.filter(({ obstacle }) => nowMs - (this.#obstaclesMs.get(obstacle.id) ?? nowMs) >= ms);
     for (const { obstacle } of listOlder(HOOKS_MS))
-      if (hasOnlyHooksLeft(obstacle, pass.facts, this.#sources)) await this.#leaveHooks(call, obstacle, pass);
+      if (hasOnlyHooksLeft(obstacle, facts, this.#sources)) await this.#leaveHooks(obstacle, look);
     const long = listOlder(LONG_WAIT_MS);
     for (const { job, obstacle, instances } of long) {
       // Only a plain failover can have another target, and that job has one instance.
       const [instance = ''] = instances;
       if (this.#replanned.has(instance) || !canUseOtherTarget(job, obstacle, queue)) continue;
-      if (!(await this.#end(call, job.id, 'unblock', pass))) continue;
+      if (!(await this.#end(job.id, 'unblock', look))) continue;
       this.#replanned.add(instance);
       const text = `job ${obstacle.id} has locked one of its nodes, so its failover is planned again`;
       logEvents(this.#env, 'maintd', [
@@ -261,12 +263,8 @@ export class BlockingJobTask implements Task<RepairPassReport> {
    * Returns a problem for each slow hook on this master that a job of the recovery waits for, in itself or in a job
    * before it. Scenario: `a-slow-hook-before-a-job-is-named-and-not-skipped`.
    */
-  async #followHooks(
-    call: LuxiCall,
-    recovery: readonly OpenJob[],
-    queue: QueueFacts,
-    { facts }: RepairPassReport,
-  ): Promise<readonly Problem[]> {
+  async #followHooks(look: Look): Promise<readonly Problem[]> {
+    const { queue, recovery, facts } = look;
     const hooks = listRunningHooks(this.#env);
     const waits = recovery.flatMap((job) =>
       [job, ...listObstacles(job.id, queue)].map((cause) => ({ cause, job })),
@@ -277,19 +275,22 @@ export class BlockingJobTask implements Task<RepairPassReport> {
       if (hook === undefined || hook.ageMs < HOOKS_MS || this.#killed.has(cause.id)) continue;
       const [{ id }, node] = [cause, findOfflinedNode(cause, hook, facts)];
       const instances = held.flatMap(({ job }) => this.#recovery.jobs.get(job.id) ?? []);
-      if (node && (await leaveOfflineHooks(call, this.#env, facts.situation, { id, node, hook }, queue.jobs)))
+      if (
+        node &&
+        (await leaveOfflineHooks(look.call, this.#env, facts.situation, { id, node, hook }, queue.jobs))
+      )
         this.#killed.add(id);
       else if (hook.ageMs >= LONG_WAIT_MS) problems.push(describeSlowHook(cause, hook, instances));
     }
     return problems;
   }
 
-  async #leaveHooks(call: LuxiCall, job: OpenJob, pass: RepairPassReport): Promise<void> {
-    if (this.#killed.has(job.id) || !(await this.#end(call, job.id, 'kill', pass))) return;
+  async #leaveHooks(job: OpenJob, look: Look): Promise<void> {
+    if (this.#killed.has(job.id) || !(await this.#end(job.id, 'kill', look))) return;
     this.#killed.add(job.id);
     const hook = findHookOf(listRunningHooks(this.#env), job.running);
     const text = `it runs again, so the job of its failover was ended to let the next one begin. Its hooks go on${hook ? `: ${hook.path}` : ''}`;
-    this.#logGaveWay(locate(job, pass).instance, job.id, text);
+    this.#logGaveWay(locate(job, look).instance, job.id, text);
   }
 
   #logGaveWay(instance: string, job: number, text: string): void {
@@ -297,35 +298,18 @@ export class BlockingJobTask implements Task<RepairPassReport> {
   }
 }
 
-function recoveryOf({ facts }: RepairPassReport): Situation {
-  return forAnyRecovery(facts.situation);
-}
-
 /** The instance of a job, and for a backup the noded of its target, unless that node is dead. */
-function locate(
-  { ops, running = ops[0] }: OpenJob,
-  { observation: { cluster, access, answers } }: RepairPassReport,
-) {
-  const find = <Named extends { readonly name: string }>(
-    all: readonly Named[],
-    typed: unknown,
-  ): Named | undefined => {
-    const full = resolveName(
-      String(typed),
-      all.map(({ name }) => name),
-    );
-    return all.find(({ name }) => name === full);
-  };
-  const instance = find(cluster.instances, running?.instance_name);
-  const target = find(cluster.nodes, running?.target_node)?.name ?? '';
-  const read = access && readSsconf(access.env.files);
-  const address =
-    read?.kind === 'ok' && answers.get(target)?.kind !== 'dead'
-      ? read.ssconf.primaryIps.get(target)
-      : undefined;
+function locate({ ops, running = ops[0] }: OpenJob, { observation }: Look) {
+  const { cluster, instances, access, answers } = observation;
+  const typed = String(running?.instance_name);
+  const instance = resolveName(typed, [...instances.keys()]) ?? typed;
+  const primary = cluster.instances.find(({ name }) => name === instance)?.primary ?? '';
+  const addresses = access && readSsconf(access.env.files).ssconf?.primaryIps;
+  const target = resolveName(String(running?.target_node), [...(addresses?.keys() ?? [])]) ?? '';
+  const address = answers.get(target)?.kind === 'dead' ? undefined : addresses?.get(target);
   return {
-    instance: instance?.name ?? String(running?.instance_name),
+    instance,
     target: access && address !== undefined ? { env: access.env, address } : undefined,
-    isSourceDead: answers.get(instance?.primary ?? '')?.kind === 'dead',
+    isSourceDead: answers.get(primary)?.kind === 'dead',
   };
 }

@@ -19,15 +19,14 @@ import { findRecentStart } from './rules/restart.ts';
 import { applyTagChange, readRepairTagState } from './tags.ts';
 
 export function toRepairJob(job: InstanceJob): RepairJob {
-  const { source, opcodes, others: _, failedAtTags: __, ...rest } = job;
-  const step = opcodes.flatMap((id) => STEP_BY_OPCODE[id] ?? [])[0];
+  const { source, opcodes } = job;
   return {
-    ...rest,
+    ...job,
     repair: readRepairId(source),
     node: readChosenNode(job.reasons),
     isReconciling: isReconcileSource(source),
-    step,
-    ...(isStandingBy(job) && { isStandingBy: true }),
+    step: opcodes.flatMap((id) => STEP_BY_OPCODE[id] ?? [])[0],
+    isStandingBy: isStandingBy(job),
   };
 }
 
@@ -43,8 +42,7 @@ const STEP_BY_OPCODE: Readonly<Record<string, StepKind>> = {
 
 /** Ganeti has deleted the file of this job, or lost it. */
 function createGoneJob(id: number): RepairJob {
-  const unknown = { repair: undefined, endedMs: undefined, error: undefined };
-  return { id, status: 'gone', instances: [], tagsOnly: false, noResources: false, ...unknown };
+  return { id, status: 'gone', instances: [], repair: undefined };
 }
 
 export interface LoadedJobs {

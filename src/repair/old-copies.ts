@@ -9,6 +9,7 @@ import { noteProblem } from '../state/problems.ts';
 import type { InstancePlan } from './facts.ts';
 import type { RepairSnapshot } from './load.ts';
 import { findAcceptedCopy } from './rules/departure.ts';
+import { adviseReturn } from './rules/observed.ts';
 
 /** Gives up the writes that planned steps would lose. A step is left out if that fails, or has no consent. */
 export async function acceptOldCopies(
@@ -17,29 +18,18 @@ export async function acceptOldCopies(
   log: (event: InstanceEvent) => void,
 ): Promise<RepairSnapshot> {
   const { facts, plan, observation } = snapshot;
-  const byName = new Map(facts.instances.map((instance) => [instance.name, instance]));
   const kept: InstancePlan[] = [];
   for (const line of plan.instances) {
-    const instance = byName.get(line.instance);
-    const old =
-      instance && line.action.kind === 'repair' ? findAcceptedCopy(line.action.step, instance) : undefined;
-    if (instance !== undefined && old !== undefined) {
-      const { name, primary, secondary = '', mayUseOldCopy } = instance;
+    const { name, primary, secondary = '', mayUseOldCopy } = line.subject;
+    const old = line.action.kind === 'repair' ? findAcceptedCopy(line.action.step, line.subject) : undefined;
+    if (old !== undefined) {
       if (mayUseOldCopy !== true) continue;
       const situation = causedBy(facts.situation, primary, secondary);
-      const attempt = await giveUpWrites(
-        observation,
-        situation,
-        name,
-        old,
-        old.node === primary ? secondary : primary,
-      );
+      const other = old.node === primary ? secondary : primary;
+      const attempt = await giveUpWrites(observation, situation, name, old, other);
       if (attempt.kind === 'failed') {
-        noteProblem(env, {
-          code: 'GNH406',
-          topic: name,
-          text: `${name}: its old copy was not accepted: ${attempt.message}`,
-        });
+        const text = `${name}: its old copy was not accepted: ${attempt.message}`;
+        noteProblem(env, { code: 'GNH406', topic: name, text, remedy: adviseReturn(other) });
         continue;
       }
       const text = `${describeBadCopy(old)}; these writes are given up`;

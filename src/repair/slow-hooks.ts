@@ -37,7 +37,7 @@ export async function leaveOfflineHooks(
   const log = (event: LogEvent): void => logEvents(env, 'maintd', [event]);
   // Ganeti lists the job as failed. Its change is stored, so the pass over the nodes must not report or repeat it.
   log({ event: 'job-ended', node, job: id, what: 'offline', outcome: 'success', text });
-  noteProblem(env, { code: 'GNH417', topic: `job-${id}`, job: id, text });
+  noteProblem(env, { code: 'GNH417', topic: `job-${id}`, job: id, text, remedy: 'Make that hook faster.' });
   for (const job of open.filter((other) => listDependencies(other).includes(id))) {
     if (!job.ops.every((op) => isAgentSource(opcodeSource(op)))) continue;
     const again = await submitJob(call, forNode, withoutDependencies(job.ops));

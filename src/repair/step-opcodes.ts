@@ -24,15 +24,14 @@ import {
 import { breaksPolicy } from '../placement/rules/broken.ts';
 import type { Action, RepairFacts, RepairInstance, RepairLimits } from './facts.ts';
 import { storageOf } from './rules/diagnose.ts';
-import { formatJobSource, isUrgent } from './rules/jobs.ts';
+import { isUrgent } from './rules/jobs.ts';
 import { permits } from './rules/policy.ts';
 
 export type RepairAction = Extract<Action, { kind: 'repair' }>;
 
 /** Ganeti enforces the limits for failovers, because all failovers are submitted at once. */
-interface StepContext extends Pick<RepairFacts, 'nowMs' | 'iallocator' | 'limits'> {
-  /** The text for Ganeti's reason trail. */
-  readonly because: string;
+interface StepContext extends Pick<RepairFacts, 'iallocator' | 'limits'> {
+  readonly why: JobReason;
   /** A failover that lets others run beside it. */
   readonly isInSteps?: boolean;
 }
@@ -43,11 +42,10 @@ export function buildStepOpcodes(
   instance: RepairInstance,
   context: StepContext,
 ): readonly Opcode[] {
-  const { step, pending, target, memoryLimit } = action;
+  const { step, target, memoryLimit } = action;
   const why: JobReason = {
-    source: formatJobSource(pending.id),
-    text: `${step} of ${instance.name}: ${context.because}`,
-    nowMs: context.nowMs,
+    ...context.why,
+    text: `${step} of ${instance.name}: ${context.why.text}`,
     ...(isUrgent(step) ? { limits: failoverLimits(findChosenNode(action, instance), context.limits) } : {}),
   };
   const to = target ?? instance.secondary;

@@ -2,11 +2,10 @@
 
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import {
+  changeTags,
   type JobReason,
   type Opcode,
   OpcodeRefusedError,
-  removeTags,
-  setTags,
   type TagTarget,
   withDependencies,
   withReasonElement,
@@ -38,6 +37,7 @@ export interface JobRequest {
   readonly situation: Situation;
   /** Requests with the same value share one job. Their situations must be equal. */
   readonly shares?: object;
+  readonly writesTags?: boolean;
   /** May throw OpcodeRefusedError. */
   ops(): readonly Opcode[];
 }
@@ -49,13 +49,16 @@ export interface JobRequest {
 export async function submitAll(
   call: LuxiCall,
   requests: readonly JobRequest[],
+  failing?: ExecuteOptions['failing'],
 ): Promise<readonly PassAttempt[]> {
   const valid = new Map<object, BuiltJob>();
   const refused: PassAttempt[] = [];
-  for (const { of, situation, ops, shares = of } of requests) {
+  for (const { of, situation, ops, writesTags, shares = of } of requests) {
+    const text = writesTags ? failing?.get(taggedKey(of.on)) : undefined;
     try {
       const { subjects = [], ops: earlier = [] } = valid.get(shares) ?? {};
-      valid.set(shares, { subjects: [...subjects, of], situation, ops: [...earlier, ...ops()] });
+      if (text !== undefined) refused.push({ ...of, text, known: true });
+      else valid.set(shares, { subjects: [...subjects, of], situation, ops: [...earlier, ...ops()] });
     } catch (error) {
       if (!(error instanceof OpcodeRefusedError)) throw error;
       refused.push({ ...of, text: error.message, known: true });
@@ -91,32 +94,8 @@ async function submitValid(call: LuxiCall, jobs: readonly BuiltJob[]): Promise<r
   return attempts;
 }
 
-interface TagJob extends TagChange {
-  /** The repair of the job. Default: the one that its tags name. */
-  readonly repair?: string;
-  readonly on: PolicySource;
-}
-
 /** Used in place of a repair ID, for tag changes that belong to no repair. */
 const NO_REPAIR = 'tags';
-
-/**
- * Opcodes of one job. It sets tags before it removes others, so the instance never loses its repair state. Throws
- * OpcodeRefusedError.
- */
-function buildTagOpcodes(
-  { on, set, remove, repair }: TagJob,
-  because: string,
-  nowMs: number,
-): readonly Opcode[] {
-  const id = repair ?? [...set, ...remove].map(findRepairId).find((found) => found !== undefined);
-  const why: JobReason = { source: formatJobSource(id ?? NO_REPAIR), text: because, nowMs };
-  const object = toTagTarget(on);
-  return [
-    ...(set.length > 0 ? [setTags(object, set, why)] : []),
-    ...(remove.length > 0 ? [removeTags(object, remove, why)] : []),
-  ];
-}
 
 /** Names an object in the same form as `instances` and `others` of `InstanceJob`. */
 function taggedKey(on: PolicySource): string {
@@ -164,10 +143,10 @@ export async function submitPlan(
 ): Promise<readonly PassAttempt[]> {
   const { failing, isFollowed = false } = options;
   const attempts: PassAttempt[] = [];
-  const submit = async (requests: readonly PassJobRequest[]): Promise<boolean> => {
+  const submit = async (requests: readonly JobRequest[]): Promise<boolean> => {
     const jobs = [...Map.groupBy(requests, ({ of, shares = of }) => shares).values()];
     for (let first = 0; first < jobs.length; first += JOBS_PER_CALL) {
-      const made = await submitUnlessFailing(call, jobs.slice(first, first + JOBS_PER_CALL).flat(), failing);
+      const made = await submitAll(call, jobs.slice(first, first + JOBS_PER_CALL).flat(), failing);
       attempts.push(...made);
       if (!made.every((attempt) => 'job' in attempt || attempt.known)) return false;
     }
@@ -195,22 +174,7 @@ interface PassSubmission extends ExecuteOptions {
   readonly facts: RepairFacts;
   readonly attempts: readonly PassAttempt[];
   /** Returns false if luxid did not answer. Then later requests would get no answer either. */
-  submit(requests: readonly PassJobRequest[]): Promise<boolean>;
-}
-
-async function submitUnlessFailing(
-  call: LuxiCall,
-  requests: readonly PassJobRequest[],
-  failing: ExecuteOptions['failing'],
-): Promise<readonly PassAttempt[]> {
-  const due: PassJobRequest[] = [];
-  const refused: PassAttempt[] = [];
-  for (const request of requests) {
-    const text = request.writesTags ? failing.get(taggedKey(request.of.on)) : undefined;
-    if (text === undefined) due.push(request);
-    else refused.push({ ...request.of, text, known: true });
-  }
-  return [...refused, ...(await submitAll(call, due))];
+  submit(requests: readonly JobRequest[]): Promise<boolean>;
 }
 
 /** Submits starts and failovers by their priority. Returns false if a later pass has to go on. */
@@ -222,7 +186,7 @@ async function submitUrgent(submission: PassSubmission, steps: readonly PlannedS
     const requests = plain.flatMap((step) => splitIfContended(requestFor(step, higher), facts));
     if (!(await submit(requests))) return false;
     const leaders = new Map(inSteps.map(({ step, leader }) => [step, leader]));
-    const requestFollower = (step: PlannedStep): PassJobRequest => {
+    const requestFollower = (step: PlannedStep): JobRequest => {
       const leader = leaders.get(step);
       return requestFor({ ...step, isInSteps: true }, [
         ...higher,
@@ -251,7 +215,7 @@ async function submitUrgent(submission: PassSubmission, steps: readonly PlannedS
  * take the lock again. So the tags get a job of their own.
  * Scenario: `a-job-that-changes-data-and-waits-lets-a-crashed-guest-start`.
  */
-function splitIfContended(request: PassJobRequest, { jobs }: RepairFacts): readonly PassJobRequest[] {
+function splitIfContended(request: JobRequest, { jobs }: RepairFacts): readonly JobRequest[] {
   const { on } = request.of;
   const isContended = jobs.some(({ isStandingBy, instances }) => isStandingBy && instances.includes(on.name));
   if (!isContended || !request.writesTags) return [request];
@@ -263,7 +227,7 @@ function splitIfContended(request: PassJobRequest, { jobs }: RepairFacts): reado
     return { tags: ops.slice(0, first), step };
   };
   return [
-    { ...request, of: { what: 'tags', on }, ops: () => split().tags },
+    { ...request, of: { on }, ops: () => split().tags },
     { ...request, ops: () => split().step },
   ];
 }
@@ -272,10 +236,6 @@ function splitIfContended(request: PassJobRequest, { jobs }: RepairFacts): reado
 function listJobs(attempts: readonly PassAttempt[], of?: PlannedStep): readonly number[] {
   const chosen = of === undefined ? attempts : attempts.filter(({ on }) => on.name === of.instance.name);
   return [...new Set(chosen.flatMap((attempt) => ('job' in attempt ? [attempt.job] : [])))];
-}
-
-interface PassJobRequest extends JobRequest {
-  readonly writesTags: boolean;
 }
 
 interface PlannedStep {
@@ -290,15 +250,9 @@ interface PlannedStep {
 
 const NO_CHANGE: TagChange = { set: [], remove: [] };
 
-function stepsOf(
-  { instances, nodes }: RepairFacts,
-  plan: RepairPlan,
-  mayDefer: boolean,
-): readonly PlannedStep[] {
-  const byName = new Map(instances.map((instance) => [instance.name, instance]));
-  return plan.instances.flatMap(({ instance: name, action, because, tags = NO_CHANGE }) => {
-    const instance = byName.get(name);
-    if (action.kind !== 'repair' || instance === undefined) return [];
+function stepsOf({ nodes }: RepairFacts, plan: RepairPlan, mayDefer: boolean): readonly PlannedStep[] {
+  return plan.instances.flatMap(({ subject: instance, action, because, tags = NO_CHANGE }) => {
+    if (action.kind !== 'repair') return [];
     const change = includeDeferred(addRecords(tags, action.step, instance, nodes), instance);
     const isDeferred = mayDefer && isUrgent(action.step) && canDefer(change, instance);
     const [now, deferred] = isDeferred ? [NO_CHANGE, change] : [change, NO_CHANGE];
@@ -306,31 +260,33 @@ function stepsOf(
   });
 }
 
-function addOperatorReason(reason: string | undefined, text: string): string {
-  return reason === undefined ? text : `${reason}: ${text}`;
+function toJobReason({ facts, reason }: PassSubmission, repair: string, because: string): JobReason {
+  const text = reason === undefined ? because : `${reason}: ${because}`;
+  return { source: formatJobSource(repair), text, nowMs: facts.nowMs };
 }
 
 /** `after`: the jobs that must have ended before. */
 function requestStepJob(
-  { facts, reason }: PassSubmission,
+  submission: PassSubmission,
   { instance, action, tags, deferred, because, isInSteps = false }: PlannedStep,
   after: readonly number[],
-): PassJobRequest {
+): JobRequest {
   const on = { object: 'instance', name: instance.name } as const;
-  const context = { ...facts, because: addOperatorReason(reason, because), isInSteps };
+  const { facts } = submission;
+  const why = toJobReason(submission, action.pending.id, because);
   const nodes = [instance.primary, instance.secondary ?? ''].flatMap((name) => facts.nodes.get(name) ?? []);
   // Ganeti refuses a failover from a node that is online but does not answer. So the step waits for its offline job.
   const needs = nodes.flatMap(({ offlineBy }) => offlineBy ?? []);
   // Ganeti's design wants the IDs of the incidents that make the instance leave its node in the reason of each job.
   const incidents = nodes.flatMap((node) => openEvacuations(node.tags));
   return {
-    of: { what: 'step', on, step: action.step },
+    of: { on, step: action.step },
     situation: situationOfStep(instance, action.step, action.pending, facts),
     writesTags: tags.set.length + tags.remove.length > 0,
     ops: () => {
       const ops = [
-        ...buildTagOpcodes({ on, ...tags, repair: action.pending.id }, context.because, facts.nowMs),
-        ...buildStepOpcodes(action, instance, context),
+        ...changeTags(toTagTarget(on), tags, why),
+        ...buildStepOpcodes(action, instance, { ...facts, why, isInSteps }),
       ];
       const node = findChosenNode(action, instance);
       const chosen = node === undefined ? [] : [formatChosenNode(node)];
@@ -340,35 +296,28 @@ function requestStepJob(
   };
 }
 
-function requestTagJobs(
-  { facts: { jobs, nowMs, situation, instances: known }, reason }: PassSubmission,
-  { instances, expired }: RepairPlan,
-  tagging: ReadonlySet<string>,
-): readonly PassJobRequest[] {
-  const byName = new Map(known.map((instance) => [instance.name, instance]));
-  const changes = instances.flatMap(({ instance: name, action, because }) => {
-    const instance = byName.get(name);
-    if (action.kind !== 'tag' || instance === undefined) return [];
-    const { set, remove } = includeDeferred(action, instance);
-    return [{ on: { object: 'instance', name } as const, set, remove, because }];
-  });
+function requestTagJobs(submission: PassSubmission, plan: RepairPlan, tagging: ReadonlySet<string>) {
+  const { jobs, situation } = submission.facts;
+  const request = (on: PolicySource, change: TagChange, because: string): JobRequest => {
+    const repair = [...change.set, ...change.remove].flatMap((tag) => findRepairId(tag) ?? [])[0];
+    const why = toJobReason(submission, repair ?? NO_REPAIR, because);
+    return { of: { on }, situation, writesTags: true, ops: () => changeTags(toTagTarget(on), change, why) };
+  };
+  const changes = plan.instances.flatMap(({ instance: name, subject, action, because }) =>
+    action.kind === 'tag'
+      ? request({ object: 'instance', name }, includeDeferred(action, subject), because)
+      : [],
+  );
   // If a job already removes a tag, a second job that removes the same tag would fail.
-  const busy = new Set([
-    ...tagging,
-    ...jobs.flatMap((job) => (job.tagsOnly && job.status === 'unfinished' ? job.instances : [])),
-  ]);
+  const busy = jobs.flatMap((job) => (job.tagsOnly && job.status === 'unfinished' ? job.instances : []));
   // One job for each object, however many tags somebody has given it.
-  const spent = [...Map.groupBy(expired, ({ on }) => taggedKey(on))].flatMap(([key, group]) => {
-    const remove = group.map(({ tag }) => tag);
-    const on = group[0]?.on;
-    return on === undefined || busy.has(key)
-      ? []
-      : [{ on, set: [], remove, because: 'the suspension has expired' }];
+  const expired = [...Map.groupBy(plan.expired, ({ on }) => taggedKey(on))].flatMap(([key, group]) => {
+    if (group[0] === undefined || tagging.has(key) || busy.includes(key)) return [];
+    return request(
+      group[0].on,
+      { set: [], remove: group.map(({ tag }) => tag) },
+      'the suspension has expired',
+    );
   });
-  return [...changes, ...spent].map((change) => ({
-    of: { what: 'tags', on: change.on },
-    situation,
-    writesTags: true,
-    ops: () => buildTagOpcodes(change, addOperatorReason(reason, change.because), nowMs),
-  }));
+  return [...changes, ...expired];
 }

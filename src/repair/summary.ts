@@ -28,16 +28,13 @@ import {
 
 function countProblems({ instances }: RepairPlan): RepairCounts {
   const count = (state: string): number => instances.filter((line) => line.state === state).length;
+  const blocked = instances.filter(({ diagnosis }) => diagnosis.kind === 'blocked');
   return {
     pending: instances.filter(isPending).length,
     failed: count('failed'),
     suspended: count('suspended'),
-    blocked: instances.filter(
-      ({ diagnosis }) => diagnosis.kind === 'blocked' && !isBlockedByObservation(diagnosis),
-    ).length,
-    'not-healthy': instances.filter(
-      (line) => isBlockedByObservation(line.diagnosis) && findObservedCode(line),
-    ).length,
+    blocked: blocked.filter(({ diagnosis }) => !isBlockedByObservation(diagnosis)).length,
+    'not-healthy': blocked.filter(findObservedCode).length,
     'not-allowed': count('not-allowed'),
     unclear: count('unclear'),
   };
@@ -81,22 +78,19 @@ function collectReasons(
   waits: readonly WaitingInstance[],
   nowMs: number,
 ): readonly Problem[] {
-  const byName = new Map(facts.instances.map((instance) => [instance.name, instance]));
   const ofInstances = plan.instances.flatMap((line) => {
-    const instance = byName.get(line.instance);
-    if (instance === undefined) return [];
-    if (failures.some(({ on, known }) => known && on.name === instance.name))
-      return listInstanceProblems(line, instance, facts).filter((problem) => !is('absence')(problem));
-    const wait = waits.find((waiting) => waiting.instance === instance.name);
+    if (failures.some(({ on, known }) => known && on.name === line.instance))
+      return listInstanceProblems(line, facts).filter((problem) => !is('absence')(problem));
+    const wait = waits.find((waiting) => waiting.instance === line.instance);
     // An instance that may not be repaired has nothing to wait for.
     const isLeft = ['not-allowed', 'suspended'].includes(line.state) && findObservedCode(line) === undefined;
     const isLate = wait !== undefined && (isLeft || isOverdue(wait, nowMs));
-    return listInstanceProblems(line, instance, facts, isLate ? wait.sinceMs : undefined);
+    return listInstanceProblems(line, facts, isLate ? wait.sinceMs : undefined);
   });
   const problems = groupByCause([
     ...failures.map(describeNotSubmitted),
     ...ofInstances.toSorted((left, right) => (left.sinceMs ?? nowMs) - (right.sinceMs ?? nowMs)),
-    ...plan.warnings.slice(0, MAX_WARNINGS).map((text): Problem => ({ code: 'GNH405', text })),
+    ...plan.warnings.slice(0, MAX_WARNINGS),
     ...facts.instances.flatMap(findMissingRuntime),
   ]);
   return CODES_BY_URGENCY.flatMap((code) => problems.filter((problem) => problem.code === code));
@@ -105,7 +99,7 @@ function collectReasons(
 /** `gnt-ha status --all` lists all warnings. */
 const MAX_WARNINGS = 3;
 
-function describeNotSubmitted({ on: { name }, text, known }: NotSubmitted): Problem {
+export function describeNotSubmitted({ on: { name }, text, known }: NotSubmitted): Problem {
   const what = known ? `its job was not submitted (${text})` : 'luxid did not confirm its job in time';
   return { code: 'GNH406', instances: [name], text: `${name}: ${what}` };
 }
@@ -221,10 +215,7 @@ function readResults(last: RepairState, pass: RepairPassReport, nowMs: number) {
   };
 }
 
-function keepResults(
-  { counts, behind, waits, reasons }: RepairState,
-  { kind: _, ...refusal }: PassRefusal,
-) {
+function keepResults({ counts, behind, waits, reasons }: RepairState, { kind: _, ...refusal }: PassRefusal) {
   const text = 'luxid does not serve this master, so no instance is repaired';
   const problem: Problem = refusal.code === 'GNH410' ? { code: 'GNH400', text } : refusal;
   const kept = reasons.filter((reason) => !is('of-passes')(reason));

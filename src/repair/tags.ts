@@ -48,15 +48,10 @@ export const OUTCOMES = ['success', 'failure', 'enoperm'] as const;
 export type RepairOutcome = (typeof OUTCOMES)[number];
 
 /** A parsed `result` tag. */
-interface ResultTag {
-  readonly type: RepairType;
-  readonly id: string;
+interface ResultTag extends Omit<PendingRepair, 'since'> {
   /** When the repair ended, in seconds since the epoch. */
   readonly at: number;
   readonly outcome: RepairOutcome;
-  readonly jobs: readonly number[];
-  /** The tag as it is set on the instance. */
-  readonly tag: string;
 }
 
 /** What a tag with the autorepair prefix means. */
@@ -65,15 +60,12 @@ export type RepairTag =
   /** `untilMs`: milliseconds since the epoch. Undefined: forever. */
   | { readonly kind: 'suspend'; readonly untilMs: number | undefined; readonly tag: string }
   /** A suspension whose end cannot be read. It counts as forever, because somebody wanted to forbid repairs. */
-  | { readonly kind: 'unreadable-suspend'; readonly tag: string; readonly because: string }
+  | ({ readonly kind: 'unreadable-suspend' } & UnclearTag)
   | { readonly kind: 'pending'; readonly pending: PendingRepair }
   | { readonly kind: 'result'; readonly result: ResultTag }
-  | {
-      readonly kind: 'unclear';
-      readonly about: 'policy' | 'record';
-      readonly tag: string;
-      readonly because: string;
-    };
+  | ({ readonly kind: 'unclear'; readonly about: 'policy' | 'record' } & UnclearTag);
+
+type UnclearTag = { readonly tag: string; readonly because: string };
 
 /** A longer ID would leave too little space for the jobs, because a tag has at most 128 characters. A UUID has 36. */
 export const MAX_ID_LENGTH = 40;
@@ -101,7 +93,7 @@ export function readTag(tag: string): RepairTag | undefined {
     default: {
       const type = fields.length === 0 ? REPAIR_TYPES.find((known) => known === word) : undefined;
       if (type !== undefined) return { kind: 'policy', type, tag };
-      const because = `it is neither ${REPAIR_TYPES.join(', ')} nor suspend`;
+      const because = 'it names no repair policy, such as failover, and is no suspension';
       return { kind: 'unclear', about: 'policy', tag, because };
     }
   }
@@ -189,9 +181,7 @@ function mergeTwo(left: PendingRepair, right: PendingRepair): PendingRepair {
 }
 
 /** Finds tags with the same ID but different types. It is not known which type was meant. */
-function findContradictions(
-  copies: readonly PendingRepair[],
-): { readonly tag: string; readonly because: string }[] {
+function findContradictions(copies: readonly PendingRepair[]): UnclearTag[] {
   return [...Map.groupBy(copies, ({ id }) => id).values()].flatMap(([first, ...others]) => {
     const differing = others.find(({ type }) => type !== first?.type);
     if (first === undefined || differing === undefined) return [];
@@ -203,7 +193,7 @@ function findContradictions(
 function planTagCleanup(
   copies: readonly PendingRepair[],
   open: readonly PendingRepair[],
-  startTags: readonly { readonly id: string; readonly tag: string }[],
+  starts: readonly string[],
 ): TagChange | undefined {
   const kept = new Set(mergeCopies(open).map(({ tag }) => tag));
   const existing = new Set(copies.map(({ tag }) => tag));
@@ -211,7 +201,7 @@ function planTagCleanup(
   const set = [...kept].filter((tag) => !existing.has(tag));
   const remove = [
     ...[...existing].filter((tag) => !kept.has(tag)),
-    ...startTags.filter(({ id }) => !ids.has(id)).map(({ tag }) => tag),
+    ...starts.filter((id) => !ids.has(id)).map(formatStartTag),
   ];
   return set.length + remove.length === 0 ? undefined : { set, remove };
 }
@@ -230,7 +220,7 @@ export function compareTags(before: readonly string[], after: readonly string[])
 /** The repair state of an instance, read from its tags. */
 export interface RepairTagState {
   /** Tags that cannot be read, or that contradict each other. So the state of a repair is not known. */
-  readonly unclear: readonly { readonly tag: string; readonly because: string }[];
+  readonly unclear: readonly UnclearTag[];
   /** Failed repairs, newest first. The instance is skipped while it has one of these tags: see `decideFailed`. */
   readonly failures: readonly ResultTag[];
   /** The oldest pending repair. It is worked on first. */
@@ -259,20 +249,15 @@ const MAX_PENDING_TAGS = 8;
 
 /** Reads the repair state from the tags of one instance. */
 export function readRepairTagState(tags: readonly string[]): RepairTagState {
-  const unclear: { readonly tag: string; readonly because: string }[] = [];
-  const copies: PendingRepair[] = [];
-  const results: ResultTag[] = [];
-  const startTags: { readonly id: string; readonly tag: string }[] = [];
   // Ganeti does not order tags. Sorting makes every pass see the same order.
-  for (const tag of tags.toSorted()) {
-    const mark = readStartTag(tag);
-    if (mark !== undefined) startTags.push({ id: mark, tag });
-    const read = readTag(tag);
-    if (read?.kind === 'pending') copies.push(read.pending);
-    else if (read?.kind === 'result') results.push(read.result);
-    else if (read?.kind === 'unclear' && read.about === 'record') unclear.push(read);
-  }
-  const hasRepairTags = unclear.length + copies.length + results.length + startTags.length > 0;
+  const all = tags.toSorted().map(readTag);
+  const unclear: UnclearTag[] = all.flatMap((read) =>
+    read?.kind === 'unclear' && read.about === 'record' ? read : [],
+  );
+  const copies = all.flatMap((read) => (read?.kind === 'pending' ? read.pending : []));
+  const results = all.flatMap((read) => (read?.kind === 'result' ? read.result : []));
+  const starts = tags.flatMap((tag) => readStartTag(tag) ?? []).sort();
+  const hasRepairTags = unclear.length + copies.length + results.length + starts.length > 0;
   const [excess] = copies.slice(MAX_PENDING_TAGS);
   if (excess !== undefined) {
     unclear.unshift({
@@ -293,8 +278,8 @@ export function readRepairTagState(tags: readonly string[]): RepairTagState {
     enoperm: results.filter(({ outcome }) => outcome === 'enoperm').sort(newestFirst),
     success: results.filter(({ outcome }) => outcome === 'success').sort(newestFirst)[0],
     finished: results.filter(({ outcome }) => outcome !== 'failure').map(({ tag }) => tag),
-    tidy: unclear.length > 0 ? undefined : planTagCleanup(copies, open, startTags),
-    starts: new Set(startTags.map(({ id }) => id)),
+    tidy: unclear.length > 0 ? undefined : planTagCleanup(copies, open, starts),
+    starts: new Set(starts),
     hasRepairTags,
   };
 }
@@ -312,7 +297,8 @@ function newestFirst(left: ResultTag, right: ResultTag): number {
 export class RunningRepairs {
   readonly #limits: RepairLimits;
   #all = 0;
-  readonly #byNode = new Map<string, number>();
+  /** Has a node once for each repair that uses it. */
+  readonly #nodes: string[] = [];
 
   constructor(limits: RepairLimits) {
     this.#limits = limits;
@@ -321,7 +307,7 @@ export class RunningRepairs {
   /** Counts one more repair, even if it exceeds the limits. */
   add(nodes: readonly string[]): void {
     this.#all += 1;
-    for (const node of nodes) this.#byNode.set(node, this.#on(node) + 1);
+    this.#nodes.push(...nodes);
   }
 
   /** With a limit of 0, nothing may start, not even a failover. Returns undefined for other limits. */
@@ -333,19 +319,12 @@ export class RunningRepairs {
 
   /** Returns why one more repair would exceed a limit. Undefined if it may start. */
   full(nodes: readonly string[]): Wait | undefined {
-    if (this.#all >= this.#limits.cluster) {
-      return {
-        wait: 'limit-cluster',
-        because: `${this.#all} repairs run in the cluster; no more may run at once`,
-      };
-    }
-    const node = nodes.find((name) => this.#on(name) >= this.#limits.node);
-    if (node === undefined) return undefined;
-    return { wait: 'limit-node', because: `${this.#on(node)} repairs use ${node}; no more may run at once` };
-  }
-
-  #on(node: string): number {
-    return this.#byNode.get(node) ?? 0;
+    const { cluster, node } = this.#limits;
+    if (this.#all >= cluster)
+      return { wait: 'limit-cluster', because: `repairs.max-parallel allows ${cluster} at a time` };
+    const busy = nodes.find((name) => this.#nodes.filter((used) => used === name).length >= node);
+    const because = `repairs.max-parallel-per-node allows ${node} at a time on ${busy}`;
+    return busy === undefined ? undefined : { wait: 'limit-node', because };
   }
 }
 
@@ -370,11 +349,9 @@ export function listTaggedObjects({ clusterTags, groups, instances }: TagFacts):
 
 export const PRIORITY = SETTINGS['repairs.priority'].tag;
 
-/** Returns each priority tag with its number, which is undefined if it is invalid. */
-export function readPriorities(tags: readonly string[]) {
-  return tags
-    .filter((tag) => tag.startsWith(PRIORITY))
-    .map((tag) => ({ tag, priority: readSetting([tag], 'repairs.priority') }));
+/** Undefined unless this is a priority tag with a whole number from 0 to 100. */
+export function readPriority(tag: string): number | undefined {
+  return readSetting([tag], 'repairs.priority');
 }
 
 /** The administrator knows that this instance would not come back after a failure of its node. */

@@ -148,11 +148,9 @@ describe('docs/json.md', () => {
 
   it('documents every event of --watch, and every field of a job event', () => {
     const text = PAGE.split('With `--watch`')[1] ?? '';
-    for (const { entries } of REPAIR_EVENT_SHAPE.options) {
-      assert.ok(text.includes(`\`${entries.event.literal}\``), entries.event.literal);
-      if (entries.event.literal !== 'job') continue;
-      for (const field of Object.keys(entries)) assert.ok(text.includes(`\`${field}\``), field);
-    }
+    const { entries } = REPAIR_EVENT_SHAPE;
+    for (const word of [...entries.event.options, ...Object.keys(entries)])
+      assert.ok(text.includes(`\`${word}\``), word);
   });
 
   it('names every state of an instance', () => {

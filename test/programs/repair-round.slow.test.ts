@@ -27,9 +27,9 @@ describe('gnt-ha repair', { concurrency: 2 }, () => {
     stepsTakeLong(luxid);
     const run = await world.gntHa('repair', 'db', '-o', 'json');
     const round = v.parse(REPAIR_SHAPE, JSON.parse(run.stdout));
-    const begun = round.submitted.filter(({ what }) => what === 'step');
+    const begun = round.events.filter(({ event }) => event === 'submitted');
     assert.deepEqual(
-      begun.map(({ on, step }) => [on.name, step]),
+      begun.map(({ instance, step }) => [instance, step]),
       [['db.lab.test', 'failover']],
     );
     assert.deepEqual(luxid.cluster.instance('web').tags, []);
@@ -90,7 +90,7 @@ describe('gnt-ha repair --watch', { concurrency: 2 }, () => {
     );
     assert.deepEqual([round.counts.healthy, round.left], [1, false]);
     assert.deepEqual(
-      round.submitted.flatMap(({ step }) => step ?? []),
+      round.events.flatMap(({ step }) => step ?? []),
       ['failover', 'replace-secondary'],
     );
   });

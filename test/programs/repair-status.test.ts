@@ -40,7 +40,7 @@ describe('gnt-ha repair --dry-run', { concurrency: 2 }, () => {
         shown.instances.map(({ instance }) => instance),
         ['db.lab.test'],
       );
-      assert.deepEqual([shown.dryRun, shown.submitted, shown.left], [true, [], false]);
+      assert.deepEqual([shown.dryRun, shown.events, shown.left], [true, [], false]);
     },
   );
 

@@ -1,6 +1,8 @@
 // When a node that reports a fault may be emptied, and what has to happen first.
 
+import { listSome } from '../../env/format.ts';
 import { offlineSlots } from '../../nodes/rules/limits.ts';
+import type { Problem } from '../../ocf/result.ts';
 import type { RepairInstance, RepairNode } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { storageOf } from '../../repair/rules/diagnose.ts';
@@ -8,10 +10,10 @@ import type { FaultReport } from '../../state/incident-tags.ts';
 import { isInMaintenance } from '../../state/maintenance-tags.ts';
 import { findCommonFaults, type NodeAnswers } from './common.ts';
 
-/** `blocked`: an administrator has to do something first. The default code is GNH420. */
+/** `blocked`: an administrator has to do something first. */
 export type Block =
   | { readonly kind: 'wait'; readonly text: string }
-  | { readonly kind: 'blocked'; readonly text: string; readonly code?: 'GNH450' | 'GNH451' | 'GNH452' };
+  | ({ readonly kind: 'blocked' } & Problem);
 
 /** A node that reports a fault, and all that the rules read. */
 export interface FaultyNode {
@@ -24,21 +26,14 @@ export interface FaultyNode {
   readonly repaired: string | undefined;
 }
 
-/** How many nodes or instances a sentence names. */
-export const MAX_NAMED = 5;
-
-export function listNames(names: readonly string[]): string {
-  return names.slice(0, MAX_NAMED).join(', ') + (names.length > MAX_NAMED ? ' …' : '');
-}
-
-/** Blocks a node while most nodes report the same. The text is the same for all of them, so it is told once. */
+/** Blocks a node while most nodes report the same. The text is the same for all of them, so it is reported once. */
 export function findCommonBlock({ node: { name }, snapshot, answers }: FaultyNode): Block | undefined {
   const asked = snapshot.living.flatMap((node) => snapshot.facts.nodes.get(node) ?? []);
   const common = findCommonFaults(asked, answers).find(({ held }) => held.includes(name));
   if (common === undefined) return undefined;
   const { script, reporting, doubtful } = common;
-  const doubt = doubtful.length === 0 ? '' : `, and gives no answer on ${listNames(doubtful)}`;
-  const text = `The script ${script} reports a fault on ${listNames(reporting)}${doubt}. These are most nodes, so nothing was moved. Look for a common cause: gnt-ha incidents`;
+  const doubt = doubtful.length === 0 ? '' : `, and gives no answer on ${listSome(doubtful)}`;
+  const text = `The script ${script} reports a fault on ${listSome(reporting)}${doubt}. These are most nodes, so nothing was moved`;
   return { kind: 'blocked', code: 'GNH450', text };
 }
 
@@ -56,14 +51,14 @@ export function findEvacuationBlock(faulty: FaultyNode, report: FaultReport): Bl
     (other) => other.name !== name && other.state !== 'online' && other.state !== 'not-vm-capable',
   );
   if ((state !== 'drained' || isFenced) && away.length >= offlineSlots(undefined, nodes.size)) {
-    const others = listNames(away.map((other) => other.name));
+    const others = listSome(away.map((other) => other.name));
     const remedy = isFenced ? 'Set one online' : `Set one online, or drain ${name} yourself`;
-    const text = `${name} reports a fault (${report.action}), but too many nodes are not online: ${others}. ${remedy}`;
-    return { kind: 'blocked', text };
+    const text = `${name} reports a fault (${report.action}), but too many nodes are not online: ${others}`;
+    return { kind: 'blocked', code: 'GNH420', text, remedy };
   }
   const obstacle = isFenced ? findFenceObstacle(faulty, report) : undefined;
   if (obstacle === undefined) return undefined;
-  const text = `${name} has lost its storage, but was not fenced: ${obstacle}. Its instances stay. Repair the storage, or fence it yourself`;
+  const text = `${name} has lost its storage, but was not fenced: ${obstacle}`;
   return { kind: 'blocked', code: 'GNH452', text };
 }
 
@@ -88,7 +83,7 @@ function findFenceObstacle(
   const bound = facts.instances
     .filter((instance) => needsNode(instance, name))
     .map((instance) => instance.name);
-  return bound.length === 0 ? undefined : `it may have the only good copy of ${listNames(bound)}`;
+  return bound.length === 0 ? undefined : `it may have the only good copy of ${listSome(bound)}`;
 }
 
 function needsNode(instance: RepairInstance, node: string): boolean {

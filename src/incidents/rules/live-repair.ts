@@ -39,7 +39,9 @@ function findUnhealed(
   if (ended.length === 0) return undefined;
   const blocked = (why: string): Block => ({
     kind: 'blocked',
-    text: `${name} reports a fault, but its repair command waits: ${why}. See: gnt-ha incidents`,
+    text: `${name} reports a fault, but its repair command waits: ${why}`,
+    code: 'GNH420',
+    remedy: `Fix ${other.name}, then run: gnt-ha readmit ${other.name}`,
   });
   if (!isUp) return blocked(`${other.name} is not in service since its own repair`);
   if (reports === undefined) return { kind: 'wait', text: `${other.name} has not answered yet` };

@@ -35,7 +35,7 @@ export function decideSwitchover(
   const blocked = (why: string): Block => ({
     kind: 'blocked',
     code: 'GNH451',
-    text: `${master} reports a fault, but stays the master: ${why}. Nothing was moved. Move the master role yourself`,
+    text: `${master} reports a fault, but stays the master: ${why}. Nothing was moved`,
   });
   if (pacemaker === undefined) return blocked('Pacemaker does not manage the role');
   const { able, obstacles, tried, isOpen } = pacemaker;

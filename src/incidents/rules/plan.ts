@@ -1,9 +1,11 @@
 // Decides the next step for each node that reports a fault.
 
+import { listSome } from '../../env/format.ts';
 import type { Problem } from '../../ocf/result.ts';
 import { findRefusal } from '../../permissions/rules/table.ts';
 import type { BlockReason, InstancePlan, RepairNode } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
+import { describeCause } from '../../repair/rules/problems.ts';
 import {
   describeReaction,
   type FaultReport,
@@ -23,14 +25,7 @@ import {
 } from '../../state/incident-tags.ts';
 import type { KeptReport } from '../kept-reports.ts';
 import type { NodeAnswers } from './common.ts';
-import {
-  type Block,
-  type FaultyNode,
-  findCommonBlock,
-  findEvacuationBlock,
-  listNames,
-  MAX_NAMED,
-} from './evacuation.ts';
+import { type Block, type FaultyNode, findCommonBlock, findEvacuationBlock } from './evacuation.ts';
 import { findLiveRepairBlock } from './live-repair.ts';
 import { decideSwitchover, type SwitchoverFacts, type SwitchoverStep } from './next-master.ts';
 
@@ -77,7 +72,7 @@ export type IncidentStep =
     }
   | { readonly kind: 'fence'; readonly text: string; readonly incident: OpenIncident }
   | SwitchoverStep
-  | Extract<Block, { kind: 'blocked' }>;
+  | Block;
 
 export type TagStep = Extract<IncidentStep, { kind: 'tag' }>;
 
@@ -123,58 +118,39 @@ export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts):
     const next = findWait(nodeCase) ?? decideStep(nodeCase);
     if (next.kind === 'tag' && findEvacuation(next.set) !== undefined) emptied = node.name;
     if (next.kind === 'tag' && hasLiveRepair(next.set)) repaired = node.name;
-    const { text } = next;
     const known = [...reports, ...(facts.kept ?? [])];
-    const incidents = [
-      ...tags.map((tag) => {
-        const { uuid, status } = tag;
-        const { action: ofTag, ...described } = describeTag(tag, node.name, text);
-        const { script, action = ofTag, original } = known.find((report) => report.uuid === uuid) ?? {};
-        return { uuid, node: node.name, action, status, ...described, script, original };
-      }),
-      ...noted.map(({ uuid, script, action, original }) => {
-        const tag = formatFinalTag('repairready', uuid);
-        return { uuid, node: node.name, script, action, status: 'noted' as const, original, tag, text };
-      }),
-    ];
+    const incidents = [...tags, ...noted].map((found) => {
+      const { uuid } = found;
+      const ofTag = 'action' in found ? found.action : undefined;
+      const { script, action = ofTag, original } = known.find((report) => report.uuid === uuid) ?? {};
+      const status: IncidentStatus = 'status' in found ? found.status : 'noted';
+      const outlook =
+        'status' in found && found.status !== 'pending'
+          ? { tag: found.tag, text: describeEnd(found, node.name) }
+          : { tag: formatFinalTag('repairready', uuid), text: next.text };
+      return { uuid, node: node.name, action, status, ...outlook, script, original };
+    });
     return [{ node: node.name, incidents, step: next.kind === 'wait' ? undefined : next }];
   });
 }
 
-/** No step is taken now. `text` says what is waited for, if anything. */
-type NoStep = Extract<Block, { kind: 'wait' }>;
-
-function wait(text: string): NoStep {
+function wait(text: string): Block {
   return { kind: 'wait', text };
 }
 
 /** Returns why nothing can be done now for the node. */
-function findWait({ node: { name, state }, snapshot }: NodeCase): NoStep | undefined {
+function findWait({ node: { name, state }, snapshot }: NodeCase): Block | undefined {
   const refusal = findRefusal(snapshot.facts.situation, 'react-to-fault');
   if (refusal !== undefined) return wait(`nothing new starts: ${refusal.text}`);
   if (snapshot.tagging.has(`node ${name}`)) return wait(`a job changes ${name}`);
   return state === 'unknown' ? wait(`the state of ${name} is not known`) : undefined;
 }
 
-function describeTag(
-  tag: IncidentTag,
-  node: string,
-  text: string,
-): Pick<Incident, 'action' | 'tag' | 'text'> {
-  const ended = { action: undefined, tag: tag.tag };
-  const end = `When ${node} is healthy, run: gnt-ha readmit ${node}`;
-  switch (tag.status) {
-    case 'pending':
-      return { action: tag.action, tag: formatFinalTag('repairready', tag.uuid), text };
-    case 'completed':
-      return { ...ended, text: `${describeReaction(tag)}. ${end}` };
-    case 'failed':
-      return { ...ended, text: `${describeReaction(tag)}. To see why: gnt-ha report --log ${node}. ${end}` };
-    case 'canceled': {
-      const again = `To react to it again: gnt-ha readmit --retry ${node}`;
-      return { ...ended, text: `the fault is ignored as long as ${node} reports it. ${again}` };
-    }
-  }
+function describeEnd(tag: Exclude<IncidentTag, OpenIncident>, node: string): string {
+  if (tag.status === 'canceled')
+    return `the fault is ignored as long as ${node} reports it. To react to it again: gnt-ha readmit --retry ${node}`;
+  const why = tag.status === 'failed' ? ` To see why: gnt-ha report --log ${node}.` : '';
+  return `${describeReaction(tag)}.${why} When ${node} is healthy, run: gnt-ha readmit ${node}`;
 }
 
 interface NodeCase extends FaultyNode {
@@ -185,7 +161,7 @@ interface NodeCase extends FaultyNode {
 }
 
 /** Returns the next step, or what is waited for. */
-function decideStep(nodeCase: NodeCase): IncidentStep | NoStep {
+function decideStep(nodeCase: NodeCase): IncidentStep {
   const { node, tags, noted, snapshot, answers } = nodeCase;
   const obsolete = findObsoleteTags(node.tags);
   if (obsolete.length > 0) return endIncidents(obsolete, 'forgotten', 'it was cancelled');
@@ -219,7 +195,7 @@ function severityOf(action: IncidentAction): number {
 }
 
 /** Returns what has to happen before the node is emptied, if anything. */
-function findObstacle(nodeCase: NodeCase, report: FaultReport): IncidentStep | NoStep | undefined {
+function findObstacle(nodeCase: NodeCase, report: FaultReport): IncidentStep | undefined {
   const { master, switchover } = nodeCase.answers;
   const block = findEvacuationBlock(nodeCase, report);
   if (block !== undefined || nodeCase.node.name !== master) return block;
@@ -230,7 +206,7 @@ function findObstacle(nodeCase: NodeCase, report: FaultReport): IncidentStep | N
 const FENCING_MS = 600_000;
 
 /** Anybody who may write tags can forge this one. So the node's own report and all rules count again. */
-function continueFencing(nodeCase: NodeCase, incident: OpenIncident): IncidentStep | NoStep {
+function continueFencing(nodeCase: NodeCase, incident: OpenIncident): IncidentStep {
   const { snapshot, answers } = nodeCase;
   const { name } = nodeCase.node;
   const fencing = answers.commands.get(commandKey(incident));
@@ -245,14 +221,8 @@ function continueFencing(nodeCase: NodeCase, incident: OpenIncident): IncidentSt
     return snapshot.facts.nowMs - incident.since * 1_000 < FENCING_MS
       ? wait(`${name} was fenced, and is marked offline next`)
       : endIncidents([incident], 'failed', `${name} was fenced, but is still in service`);
-  return (
-    findCommonBlock(nodeCase) ??
-    findObstacle(nodeCase, report) ?? {
-      kind: 'fence',
-      incident,
-      text: `Pacemaker fences ${name}`,
-    }
-  );
+  const block = findCommonBlock(nodeCase) ?? findObstacle(nodeCase, report);
+  return block ?? { kind: 'fence', incident, text: `Pacemaker fences ${name}` };
 }
 
 function startIncident(
@@ -292,10 +262,7 @@ function endIncidents(
   return { kind: 'tag', outcome, uuids, set, remove: tags.map(({ tag }) => tag), text };
 }
 
-function continueEvacuation(
-  { node, snapshot }: NodeCase,
-  open: readonly OpenIncident[],
-): IncidentStep | NoStep {
+function continueEvacuation({ node, snapshot }: NodeCase, open: readonly OpenIncident[]): IncidentStep {
   const { name, state } = node;
   const { facts, plan, isComplete } = snapshot;
   if (state === 'online' || state === 'not-vm-capable')
@@ -319,16 +286,13 @@ function continueEvacuation(
   const lines = plan.instances.filter(({ instance }) => left.has(instance));
   const blockedLines = lines.filter(isBlocked);
   if (blockedLines.length < left.size)
-    return wait(`instances that still have to leave ${name}: ${left.size} (${listNames([...left])})`);
-  const why = blockedLines.slice(0, MAX_NAMED).map(({ instance, because }) => `${instance} (${because})`);
-  return endIncidents(open, 'failed', `these instances cannot leave ${name}: ${why.join('; ')}`);
+    return wait(`instances that still have to leave ${name}: ${left.size} (${listSome([...left])})`);
+  const why = blockedLines.map((line) => `${line.instance} (${describeCause(line)})`);
+  return endIncidents(open, 'failed', `these instances cannot leave ${name}: ${listSome(why, '; ')}`);
 }
 
 /** Ganeti's configuration does not prove that a node is empty. Once it is offline, no job reaches a guest there. */
-function findRemainingGuest(
-  name: string,
-  { observation }: RepairSnapshot,
-): IncidentStep | NoStep | undefined {
+function findRemainingGuest(name: string, { observation }: RepairSnapshot): IncidentStep | undefined {
   const answer = observation.answers.get(name);
   if (answer?.kind === 'no-reply') return wait(`${name} does not list its instances: ${answer.message}`);
   const guests = answer?.kind === 'answered' ? [...answer.guests.keys()] : [];
@@ -336,7 +300,9 @@ function findRemainingGuest(
   if (foreign !== undefined)
     return {
       kind: 'blocked',
-      text: `${name} is not marked offline: it runs ${foreign}, which Ganeti does not know. Stop it there`,
+      text: `${name} is not marked offline: it runs ${foreign}, which Ganeti does not know`,
+      code: 'GNH420',
+      remedy: `Move or stop ${foreign} by hand.`,
     };
   return guests.length === 0 ? undefined : wait(`${name} still has a process of ${guests.join(', ')}`);
 }
@@ -359,10 +325,7 @@ function isBlocked({ state, diagnosis, policy }: InstancePlan): boolean {
   return state === 'failed' || state === 'unclear' || state === 'not-allowed';
 }
 
-function continueLiveRepair(
-  { node: { name }, answers }: NodeCase,
-  incident: OpenIncident,
-): IncidentStep | NoStep {
+function continueLiveRepair({ node: { name }, answers }: NodeCase, incident: OpenIncident): IncidentStep {
   const { reports, commands } = answers;
   const report = reports.get(name)?.find(({ uuid }) => uuid === incident.uuid);
   const command = commands.get(commandKey(incident));
@@ -392,15 +355,12 @@ export function findStarting(
 
 /** What an administrator has to do. Everything else goes on by itself. */
 export function findProblems(decisions: readonly IncidentDecision[]): readonly Problem[] {
-  const all = decisions.flatMap(({ node, incidents, step }): readonly Problem[] => {
-    const failed = `${node} reported a fault, and the reaction failed. See: gnt-ha incidents`;
-    return [
-      ...(step?.kind === 'blocked' ? [{ code: step.code ?? 'GNH420', node, text: step.text } as const] : []),
-      ...(incidents.some(({ status }) => status === 'failed')
-        ? [{ code: 'GNH420', node, text: failed } as const]
-        : []),
-    ];
-  });
+  const all: Problem[] = [];
+  for (const { node, incidents, step } of decisions) {
+    if (step?.kind === 'blocked') all.push({ code: step.code, node, text: step.text, remedy: step.remedy });
+    if (incidents.some(({ status }) => status === 'failed'))
+      all.push({ code: 'GNH420', node, text: `${node} reported a fault, and the reaction failed` });
+  }
   return [...new Map(all.map((reason) => [reason.text, reason])).values()];
 }
 

@@ -18,97 +18,67 @@ export function createAssessor(
   { source, group }: Surroundings,
 ): (node: NodeLoad) => readonly BrokenRule[] {
   const rivals = group.filter((node) => findSharedTags(resident, node).length > 0);
-  return (node) =>
-    [
-      ...checkMigrationTags(source, node),
+  return (node) => {
+    const broken = [
       ...checkCapacity(resident, node),
       ...checkTags(resident, node, rivals),
       ...checkPolicy(resident),
-    ].sort((left, right) => SOFT_RULES.indexOf(left.rule) - SOFT_RULES.indexOf(right.rule));
+    ];
+    const refused = source?.migrationTags.find((tag) => !node.acceptedMigrationTags.includes(tag));
+    if (refused)
+      broken.push(breaks('migration-tag', `${node.name} does not accept the migration tag ${refused}`));
+    return broken.sort((left, right) => SOFT_RULES.indexOf(left.rule) - SOFT_RULES.indexOf(right.rule));
+  };
 }
 
-function breaks(rule: SoftRule, weight: number | boolean, text: () => string): readonly BrokenRule[] {
-  return Number(weight) > 0 ? [{ rule, weight: Number(weight), text: text() }] : [];
+function breaks(rule: SoftRule, text: string, weight = 1): BrokenRule {
+  return { rule, weight, text };
 }
 
-function checkMigrationTags(source: NodeLoad | undefined, node: NodeLoad): readonly BrokenRule[] {
-  const refused = source?.migrationTags.filter((tag) => !node.acceptedMigrationTags.includes(tag)) ?? [];
-  return breaks(
-    'migration-tag',
-    refused.length > 0,
-    () => `${node.name} does not accept the migration tag ${refused[0]}`,
-  );
-}
-
-function checkCapacity({ adminState, memory, vcpus }: Resident, node: NodeLoad): readonly BrokenRule[] {
+function* checkCapacity({ adminState, memory, vcpus }: Resident, node: NodeLoad): Generator<BrokenRule> {
   const { name, capacity } = node;
-  if (capacity === undefined) return [];
+  if (capacity === undefined) return;
   const spare = capacity.memory - node.upMemory;
   const left = spare - (adminState === 'up' ? memory : 0);
   const forPeers = Math.max(0, ...node.peers.values());
   const { cpus, ownCpus, vcpuRatio } = capacity;
   const ratio = (ownCpus + node.vcpus + (adminState === 'offline' ? 0 : vcpus)) / cpus;
-  return [
-    ...breaks('memory', left <= 0, () => `${name} keeps too little memory for itself`),
-    ...breaks(
-      'n+1',
-      forPeers > 0 && left <= forPeers,
-      () => `${name} lacks memory for the DRBD instances of another node (N+1)`,
-    ),
-    ...breaks(
-      'stopped-instances',
-      left > 0 && spare - node.stoppedMemory - memory <= 0,
-      () => `${name} lacks memory for its stopped instances`,
-    ),
-    ...breaks(
-      'vcpu-ratio',
-      vcpuRatio >= 0 && ratio > vcpuRatio,
-      () => `${name} exceeds the vcpu ratio of its group`,
-    ),
-  ];
+  if (left <= 0) yield breaks('memory', `${name} keeps too little memory for itself`);
+  if (forPeers > 0 && left <= forPeers)
+    yield breaks('n+1', `${name} lacks memory for the DRBD instances of another node (N+1)`);
+  if (left > 0 && spare - node.stoppedMemory - memory <= 0)
+    yield breaks('stopped-instances', `${name} lacks memory for its stopped instances`);
+  if (vcpuRatio >= 0 && ratio > vcpuRatio)
+    yield breaks('vcpu-ratio', `${name} exceeds the vcpu ratio of its group`);
 }
 
 function findSharedTags({ exclusionTags }: Resident, node: NodeLoad): readonly string[] {
   return exclusionTags.filter((tag) => (node.exclusionTags.get(tag) ?? 0) > 0);
 }
 
-function countRivals({ exclusionTags }: Resident, node: NodeLoad): number {
-  return exclusionTags.reduce((sum, tag) => sum + (node.exclusionTags.get(tag) ?? 0), 0);
-}
-
 /** `rivals`: the nodes that have an instance with one of its exclusion tags. */
-function checkTags(resident: Resident, node: NodeLoad, rivals: readonly NodeLoad[]): readonly BrokenRule[] {
+function* checkTags(resident: Resident, node: NodeLoad, rivals: readonly NodeLoad[]): Generator<BrokenRule> {
   const { name, locations } = node;
-  const near = locations.flatMap((location) =>
-    rivals.flatMap((rival) =>
-      rival !== node && rival.locations.includes(location) ? [{ location, rival }] : [],
-    ),
-  );
+  const share = (rule: SoftRule, rival: NodeLoad, place: string): BrokenRule => {
+    const tags = findSharedTags(resident, rival);
+    const weight = tags.reduce((sum, tag) => sum + (rival.exclusionTags.get(tag) ?? 0), 0);
+    return breaks(rule, `${place} has another instance with the exclusion tag ${tags[0]}`, weight);
+  };
+  if (findSharedTags(resident, node).length > 0) yield share('exclusion-tag', node, name);
+  for (const location of locations)
+    for (const rival of rivals.filter((other) => other !== node && other.locations.includes(location)))
+      yield share('location-tag', rival, `the location ${location}`);
   const missing = resident.desiredLocations.filter((location) => !locations.includes(location));
-  const describeRival = (rival: NodeLoad, place: string): string =>
-    `${place} has another instance with the exclusion tag ${findSharedTags(resident, rival)[0]}`;
-  return [
-    ...breaks('exclusion-tag', countRivals(resident, node), () => describeRival(node, name)),
-    ...near.flatMap(({ location, rival }) =>
-      breaks('location-tag', countRivals(resident, rival), () =>
-        describeRival(rival, `the location ${location}`),
-      ),
-    ),
-    ...breaks(
-      'desired-location',
-      missing.length,
-      () => `${name} is not in its desired location ${missing[0]}`,
-    ),
-  ];
+  if (missing.length > 0)
+    yield breaks('desired-location', `${name} is not in its desired location ${missing[0]}`, missing.length);
 }
 
 /** Checks the instance policy. The result is the same for each node of the group. */
 export function checkPolicy({ policyViolation }: Resident): readonly BrokenRule[] {
-  return breaks(
-    'instance-policy',
-    policyViolation !== undefined,
-    () => `the instance policy of its group does not allow its ${policyViolation}`,
-  );
+  if (policyViolation === undefined) return [];
+  return [
+    breaks('instance-policy', `the instance policy of its group does not allow its ${policyViolation}`),
+  ];
 }
 
 /** Below 0 if `left` is the smaller evil. One rule weighs more than all rules after it. */

@@ -1,7 +1,7 @@
 // What an administrator should do about an instance that is not healthy. The safe remedy comes first.
 
 import { findBadCopy } from '../../instances/rules/mirror.ts';
-import type { BrokenDiagnosis, InstancePlan, Policy, RepairFacts, RepairInstance } from '../facts.ts';
+import type { BrokenDiagnosis, InstancePlan, Policy, RepairFacts } from '../facts.ts';
 import { AUTOREPAIR_PREFIX } from '../tags.ts';
 import { storageOf } from './diagnose.ts';
 import { adviseReturn } from './observed.ts';
@@ -10,10 +10,10 @@ import { formatTagRemoval } from './policy.ts';
 type Nodes = RepairFacts['nodes'];
 
 /** Returns one line on what to do. `advice.slow.test.ts` checks it for each row of the decision table. */
-export function adviseOn(line: InstancePlan, instance: RepairInstance, nodes: Nodes): string {
+export function adviseOn(line: InstancePlan, nodes: Nodes): string {
   const { diagnosis } = line;
   const ofBlock = diagnosis.kind === 'blocked' ? diagnosis.remedy : undefined;
-  return adviseOnUnreachableData(line, instance, nodes) ?? ofBlock ?? adviseOnRepair(line, instance, nodes);
+  return adviseOnUnreachableData(line, nodes) ?? ofBlock ?? adviseOnRepair(line, nodes);
 }
 
 /**
@@ -21,11 +21,7 @@ export function adviseOn(line: InstancePlan, instance: RepairInstance, nodes: No
  * continue could end in a reinstallation: a fencing, a retry, a resume, or the removal of a tag.
  * Scenario: `a-guest-with-local-disks-waits-for-its-node`.
  */
-function adviseOnUnreachableData(
-  { policy, diagnosis }: InstancePlan,
-  instance: RepairInstance,
-  nodes: Nodes,
-) {
+function adviseOnUnreachableData({ policy, diagnosis, subject: instance }: InstancePlan, nodes: Nodes) {
   const { name, primary, secondary = primary, observed, tags } = instance;
   const isAway = (node: string): boolean => {
     const { state = 'unknown', isOff = false } = nodes.get(node) ?? {};
@@ -47,9 +43,9 @@ function adviseOnUnreachableData(
   return mayErase ? suspend + advice : advice;
 }
 
-function adviseOnRepair(line: InstancePlan, instance: RepairInstance, nodes: Nodes): string {
+function adviseOnRepair(line: InstancePlan, nodes: Nodes): string {
   const { state, policy, diagnosis, action, lack } = line;
-  const { name, primary, secondary = '' } = instance;
+  const { name, primary, secondary = '' } = line.subject;
   const wait = action.kind === 'wait' ? action.wait : undefined;
   if (policy.kind === 'suspended')
     return `If the suspension is no longer needed, run: ${formatTagRemoval(policy.from, policy.tag)}`;

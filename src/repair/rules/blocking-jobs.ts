@@ -154,8 +154,9 @@ export function describeSlowHook(
   { path }: RunningHook,
   instances: readonly string[],
 ): Problem {
-  const text = `The recovery of ${listSome(instances)} waits for the hook ${path} of job ${id}. Let that hook do its slow work in the background`;
-  return { code: 'GNH346', topic: `job-${id}`, job: id, instances, text };
+  const text = `The recovery of ${listSome(instances)} waits for the hook ${path} of job ${id}`;
+  const remedy = 'Let that hook do its slow work in the background.';
+  return { code: 'GNH346', topic: `job-${id}`, job: id, instances, text, remedy };
 }
 
 /** For a running job that holds up the recovery of these instances. */
@@ -167,8 +168,8 @@ export function describeBlockingJob({ id, running }: OpenJob, instances: readonl
     running !== undefined && isBackup(running)
       ? 'To let a recovery end backups: gnt-ha setup --set repairs.keep-exports=false'
       : `See: gnt-job info ${id}`;
-  const text = `The recovery of ${listSome(instances)} waits for the locks of job ${id} (${what}). ${remedy}`;
-  return { code: 'GNH346', topic: `job-${id}`, job: id, instances, text };
+  const text = `The recovery of ${listSome(instances)} waits for the locks of job ${id} (${what})`;
+  return { code: 'GNH346', topic: `job-${id}`, job: id, instances, text, remedy };
 }
 
 export interface Recovery extends Pick<QueueFacts, 'stranded'> {

@@ -4,20 +4,10 @@ import {
   causedBy,
   findRefusal,
   forAnyRecovery,
-  type GuardedAction,
   type Refusal,
   type Situation,
 } from '../../permissions/rules/table.ts';
 import type { Diagnosis, PendingRepair, RepairFacts, RepairInstance, StepKind } from '../facts.ts';
-
-const ACTIONS = {
-  start: 'start-instance',
-  failover: 'move-instance',
-  migrate: 'move-instance',
-  move: 'move-instance',
-  'replace-secondary': 'move-instance',
-  reinstall: 'reinstall-instance',
-} as const satisfies Record<StepKind, GuardedAction>;
 
 /** A failover may move an instance, and then fail to start it. For so long its starts belong to the recovery. */
 const STARTS_MS = 600_000;
@@ -44,5 +34,6 @@ export function findStepRefusal(
   facts: StepFacts,
 ): Refusal | undefined {
   const step = diagnosis.kind === 'broken' ? diagnosis.step : 'failover';
-  return findRefusal(situationOfStep(instance, step, active, facts), ACTIONS[step]);
+  const verb = step === 'start' || step === 'reinstall' ? step : 'move';
+  return findRefusal(situationOfStep(instance, step, active, facts), `${verb}-instance`);
 }

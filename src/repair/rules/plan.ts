@@ -42,8 +42,7 @@ function findNodesUnderLoad(instance: RepairInstance, nodes: RepairFacts['nodes'
   return listOwnNodes(instance).filter((name) => nodes.get(name)?.state !== 'dead');
 }
 
-interface DecidedCase {
-  readonly instanceCase: InstanceCase;
+interface DecidedCase extends InstanceCase {
   readonly decided: InstanceDecision;
 }
 
@@ -52,7 +51,7 @@ function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): rea
   const placements = placeAll(toPlacementFacts(facts), listRequests(cases, facts));
   const underWay = countRunning(cases, facts);
   const findCleanup = createCleanupLookup(facts);
-  return cases.map(({ instanceCase: { instance }, decided }) => {
+  return cases.map(({ instance, decided }) => {
     const placed = applyPlacement(decided, instance, placements.get(instance.name));
     const { action, state } = placed;
     if (action.kind !== 'repair') return placed;
@@ -127,8 +126,8 @@ function isAnnounced({ state, action }: Pick<InstanceDecision, 'state' | 'action
  * Otherwise less important instances would take it.
  */
 function listRequests(cases: readonly DecidedCase[], facts: RepairFacts): readonly PlacementRequest[] {
-  return cases.flatMap(({ instanceCase, decided }) => {
-    const { instance, diagnosis } = instanceCase;
+  return cases.flatMap((instanceCase) => {
+    const { instance, diagnosis, decided } = instanceCase;
     const { action } = decided;
     if (diagnosis.kind !== 'broken') return [];
     if (action.kind === 'repair')
@@ -148,10 +147,7 @@ export function listOpenRequests(facts: RepairFacts): readonly PlacementRequest[
 }
 
 function decideCases(facts: RepairFacts, newId: () => string): readonly DecidedCase[] {
-  return buildCases(facts).map((instanceCase) => ({
-    instanceCase,
-    decided: decideInstance(instanceCase, newId),
-  }));
+  return buildCases(facts).map((known) => ({ ...known, decided: decideInstance(known, newId) }));
 }
 
 /**
@@ -165,8 +161,10 @@ function listChosenNodes(step: StepKind, instance: RepairInstance, { node, named
 
 /** Whether a repair runs, or will start as soon as possible. */
 function isReservationNeeded(instanceCase: InstanceCase, { state, action }: InstanceDecision): boolean {
-  if (action.kind === 'wait' && action.wait === 'no-resources' && countRefusals(instanceCase) >= MAX_REFUSALS)
-    return false;
+  const { active } = instanceCase.records;
+  const lacksRoom = active !== undefined && action.kind === 'wait' && action.wait === 'no-resources';
+  const jobs = lacksRoom ? findRepairJobs(active, instanceCase).known : [];
+  if (countTrailing(jobs, ({ noResources }) => noResources) >= MAX_REFUSALS) return false;
   return (state === 'pending' || state === 'needs-repair') && action.kind !== 'none';
 }
 
@@ -175,12 +173,6 @@ function isReservationNeeded(instanceCase: InstanceCase, { state, action }: Inst
  * nothing, so that others that fit need not wait.
  */
 const MAX_REFUSALS = 3;
-
-function countRefusals(instanceCase: InstanceCase): number {
-  const { active } = instanceCase.records;
-  const known = active === undefined ? [] : findRepairJobs(active, instanceCase).known;
-  return countTrailing(known, ({ noResources }) => noResources);
-}
 
 /** Whether the instance must run after the repair. An earlier attempt to reinstall it may have stopped it. */
 function isRunningAfter({ instance, records: { active, starts } }: InstanceCase): boolean {
@@ -196,7 +188,7 @@ function countRunning(
 ): RunningRepairs {
   const own = jobs.filter((job) => isOpenRepairJob(job) && !job.tagsOnly && !isUrgent(job.step));
   const running = new Set(own.flatMap((job) => job.instances));
-  for (const { instanceCase } of cases) {
+  for (const instanceCase of cases) {
     const known = listPendingRepairs(instanceCase.records).flatMap(
       (pending) => findRepairJobs(pending, instanceCase).known,
     );
@@ -214,9 +206,14 @@ function countRunning(
 export function planPass(facts: RepairFacts, newId: () => string): RepairPlan {
   const cases = decideCases(facts, newId);
   const scheduled = scheduleRepairs(cases, facts);
-  const instances = cases.map(({ instanceCase, decided }, index): InstancePlan => {
-    const { instance, policy, diagnosis } = instanceCase;
-    return { instance: instance.name, policy, diagnosis, ...(scheduled[index] ?? decided) };
+  const instances = cases.map(({ instance, policy, diagnosis, decided }, index): InstancePlan => {
+    return {
+      instance: instance.name,
+      subject: instance,
+      policy,
+      diagnosis,
+      ...(scheduled[index] ?? decided),
+    };
   });
   return {
     instances,
@@ -246,7 +243,7 @@ function buildCases(facts: RepairFacts): readonly InstanceCase[] {
   const { nowMs, reinstallDelayMs, mirrorWaitMs, nodes } = facts;
   const onlineNodes = groupOnlineNodes(nodes);
   const shared = { jobs: indexJobs(facts.jobs), nowMs, reinstallDelayMs, mirrorWaitMs, nodes };
-  const cases: { readonly instanceCase: InstanceCase; readonly importance: Importance }[] = [];
+  const cases: (InstanceCase & { readonly importance: Importance })[] = [];
   for (const instance of facts.instances) {
     const primary = nodes.get(instance.primary);
     const secondary = instance.secondary === undefined ? undefined : nodes.get(instance.secondary);
@@ -257,14 +254,11 @@ function buildCases(facts: RepairFacts): readonly InstanceCase[] {
     const importance = importanceOf(instance, records.active?.since);
     const stopped = findStepRefusal(instance, diagnosis, records.active, facts)?.text;
     const noMove = findRefusal(causedBy(facts.situation, instance.primary), 'move-instance')?.text;
-    cases.push({
-      instanceCase: { ...shared, instance, diagnosis, records, stopped, noMove, policy: policyOf(instance) },
-      importance,
-    });
+    const policy = policyOf(instance);
+    cases.push({ ...shared, instance, diagnosis, records, stopped, noMove, policy, importance });
   }
   cases.sort((left, right) => moreImportantFirst(left.importance, right.importance));
-  const sorted = cases.map(({ instanceCase }) => instanceCase);
-  return sorted.some(needsAllocator) ? sorted.map((waiting) => ({ ...waiting, mirrorWaitMs: 0 })) : sorted;
+  return cases.some(needsAllocator) ? cases.map((waiting) => ({ ...waiting, mirrorWaitMs: 0 })) : cases;
 }
 
 /**
@@ -297,31 +291,24 @@ export function planAhead(facts: RepairFacts, newId: () => string): RepairPlan {
     });
     last = planPass({ ...facts, instances }, newId);
   }
-  const before = new Map(facts.instances.map(({ name, tags }) => [name, tags]));
-  const after = new Map(instances.map(({ name, tags }) => [name, tags]));
   const final = new Map(last.instances.map((line) => [line.instance, line]));
-  return {
-    ...current,
-    instances: current.instances.map((line): InstancePlan => {
-      const ahead = final.get(line.instance);
-      if (ahead?.action.kind !== 'repair')
-        return ahead === undefined || tagChangeOf(line).length > 0 ? line : ahead;
-      if (ahead.action.step === 'reinstall') return deferReinstallation(line, facts);
-      const tags = compareTags(before.get(line.instance) ?? [], after.get(line.instance) ?? []);
-      return { ...ahead, state: line.state, ...(tags.set.length + tags.remove.length > 0 ? { tags } : {}) };
-    }),
-  };
+  const lines = current.instances.map((line): InstancePlan => {
+    const [{ subject, state }, ahead] = [line, final.get(line.instance)];
+    if (ahead?.action.kind !== 'repair')
+      return ahead === undefined || tagChangeOf(line).length > 0 ? line : { ...ahead, subject };
+    if (ahead.action.step === 'reinstall') return deferReinstallation(line, facts);
+    const tags = compareTags(subject.tags, ahead.subject.tags);
+    return { ...ahead, subject, state, ...(tags.set.length + tags.remove.length > 0 ? { tags } : {}) };
+  });
+  return { ...current, instances: lines };
 }
 
 /**
  * A reinstallation gives up the data, so it is never planned ahead. Its tags must be written and its nodes offline
  * first. By the next pass, a node may have rejoined with the data.
  */
-function deferReinstallation(line: InstancePlan, { instances, nodes }: RepairFacts): InstancePlan {
-  const instance = instances.find(({ name }) => name === line.instance);
-  const isOffline = [instance?.primary, instance?.secondary].every(
-    (name) => nodes.get(name ?? '')?.offlineBy === undefined,
-  );
+function deferReinstallation(line: InstancePlan, { nodes }: RepairFacts): InstancePlan {
+  const isOffline = listOwnNodes(line.subject).every((name) => nodes.get(name)?.offlineBy === undefined);
   if (line.action.kind !== 'repair' || isOffline) return line;
   const because = `${line.diagnosis.because}; first its node must be marked offline`;
   return { ...line, action: { kind: 'wait', wait: 'jobs-running' }, because };

@@ -1,6 +1,7 @@
 // What the tags allow for an instance, how important it is, and which tags have no effect.
 
 import { findSettingOfTag } from '../../cluster/rules/setting-tags.ts';
+import type { Problem } from '../../ocf/result.ts';
 import { isDepartureTag } from '../../state/departure-tags.ts';
 import { findEvacuation } from '../../state/incident-tags.ts';
 import {
@@ -19,7 +20,7 @@ import {
   listTaggedObjects,
   PREFER_AVAILABILITY,
   PRIORITY,
-  readPriorities,
+  readPriority,
   readRepairTagState,
   readStartTag,
   readTag,
@@ -71,84 +72,49 @@ const OWN_PREFIX = 'ocf:repair:';
 /** For one object. It may have 4,096 tags. */
 const MAX_WARNINGS = 20;
 
-/**
- * One sentence for each tag that cannot be read or has no effect. It names the consequence and the command that
- * removes the tag.
- */
-export function tagWarnings(facts: TagFacts): readonly string[] {
-  const warnings: string[] = [];
+/** Returns a problem for each tag that cannot be read or has no effect. */
+export function tagWarnings(facts: TagFacts): readonly Problem[] {
   const limit = findHighestPriority(facts.clusterTags);
   // `listIgnoredTags` reports our own tags on the cluster.
   const clusterTags = facts.clusterTags.filter((tag) => !tag.startsWith(OWN_PREFIX));
-  for (const { on, tags } of listTaggedObjects({ ...facts, clusterTags })) {
-    const found = [
-      ...tags.flatMap((tag) => findHarepTagWarning(on, tag) ?? findOwnTagWarning(on, tag) ?? []),
-      ...(on.object === 'instance' ? checkRecords(on, tags) : []),
-      ...checkPriorities(on, tags, on.object === 'instance' ? limit : undefined),
-    ];
-    warnings.push(...found.slice(0, MAX_WARNINGS));
-  }
-  return warnings;
-}
-
-function findHarepTagWarning(on: PolicySource, tag: string): string | undefined {
-  const read = readTag(tag);
-  if (read?.kind === 'unreadable-suspend')
-    return formatWarning(on, tag, `suspends repairs forever: ${read.because}`);
-  if (read?.kind === 'unclear' && read.about === 'policy')
-    return formatWarning(on, tag, `blocks repairs: ${read.because}`);
-  const isRecord = read?.kind === 'unclear' || read?.kind === 'pending' || read?.kind === 'result';
-  return isRecord && on.object !== 'instance' ? formatMisplaced(on, tag) : undefined;
-}
-
-function checkRecords(on: PolicySource, tags: readonly string[]): readonly string[] {
-  const remedy = `gnt-ha repair --retry ${on.name}`;
-  return readRepairTagState(tags).unclear.map(({ tag, because }) =>
-    formatWarning(on, tag, `blocks the repairs of this instance: ${because}`, remedy),
-  );
-}
-
-/** `limit`: the highest priority that counts on this object. */
-function checkPriorities(
-  on: PolicySource,
-  tags: readonly string[],
-  limit = Number.POSITIVE_INFINITY,
-): readonly string[] {
-  const best = findHighestPriority(tags, limit);
-  return readPriorities(tags).flatMap(({ tag, priority }) => {
-    if (priority === undefined)
-      return formatWarning(on, tag, 'has no effect: it needs a whole number from 0 to 100');
-    const other =
-      priority > limit ? `the cluster tag ${PRIORITY}${limit} is the limit` : `${PRIORITY}${best} is higher`;
-    return priority === best ? [] : formatWarning(on, tag, `has no effect, because ${other}`);
+  return listTaggedObjects({ ...facts, clusterTags }).flatMap(({ on, tags }) => {
+    const warn = (tag: string, effect: string, remedy: string): Problem => {
+      const subject =
+        on.object === 'cluster' ? `cluster tag ${tag}` : `tag ${tag} of ${on.object} ${on.name}`;
+      return { code: 'GNH405', text: `The ${subject} ${effect}`, remedy };
+    };
+    const best = findHighestPriority(tags, on.object === 'instance' ? limit : undefined);
+    const ofTags = tags.flatMap((tag) => {
+      const [read, removal] = [readTag(tag), formatTagRemoval(on, tag)];
+      // Its removal alone would allow the repairs that somebody wanted to forbid.
+      if (read?.kind === 'unreadable-suspend' || (read?.kind === 'unclear' && read.about === 'policy'))
+        return warn(tag, `blocks repairs: ${read.because}`, `Add the correct tag, then run: ${removal}`);
+      const why = tag.startsWith(PRIORITY) ? checkPriority(tag, best, limit) : checkPlace(on, tag);
+      return why === undefined ? [] : warn(tag, `has no effect${why}`, `Remove it: ${removal}`);
+    });
+    const retry = `When the nodes with its data are online, run: gnt-ha repair --retry ${on.name}`;
+    const records = on.object === 'instance' ? readRepairTagState(tags).unclear : [];
+    const ofRecords = records.map(({ tag, because }) => warn(tag, `blocks repairs: ${because}`, retry));
+    return [...ofTags, ...ofRecords].slice(0, MAX_WARNINGS);
   });
 }
 
+/** `best`: the priority that counts on this object. `limit`: that of the cluster. */
+function checkPriority(tag: string, best = -1, limit?: number): string | undefined {
+  const priority = readPriority(tag);
+  if (priority === undefined) return ': it needs a whole number from 0 to 100';
+  if (priority > best) return `, because the cluster tag ${PRIORITY}${limit} is the limit`;
+  return priority === best ? undefined : `, because ${PRIORITY}${best} is higher`;
+}
+
 /** An unknown tag with our prefix is probably misspelled, and somebody relies on it. */
-function findOwnTagWarning(on: PolicySource, tag: string): string | undefined {
-  if (!tag.startsWith(OWN_PREFIX) || tag.startsWith(PRIORITY) || tag === PREFER_AVAILABILITY)
-    return undefined;
-  const isClusterTag = findSettingOfTag(tag) !== undefined;
-  const isKnown =
-    isClusterTag || tag === UNPROTECTED || isDepartureTag(tag) || readStartTag(tag) !== undefined;
-  if (!isKnown) return formatWarning(on, tag, 'is not known and has no effect');
-  return on.object === 'instance' && !isClusterTag ? undefined : formatMisplaced(on, tag);
-}
-
-function formatMisplaced(on: PolicySource, tag: string): string {
-  return formatWarning(on, tag, `has no effect on ${on.object === 'instance' ? 'an' : 'a'} ${on.object}`);
-}
-
-function formatWarning(
-  { object, name }: PolicySource,
-  tag: string,
-  consequence: string,
-  remedy?: string,
-): string {
-  const owner = object === 'cluster' ? '' : ` of ${object} ${name}`;
-  const arguments_ = object === 'cluster' ? tag : `${name} ${tag}`;
-  const subject = object === 'cluster' ? 'The cluster tag' : 'The tag';
-  return `${subject} ${tag}${owner} ${consequence}. Remove it: ${remedy ?? `gnt-${object} remove-tags ${arguments_}`}`;
+function checkPlace({ object }: PolicySource, tag: string): string | undefined {
+  const misplaced = ` on ${object === 'instance' ? 'an' : 'a'} ${object}`;
+  const isRecord = ['unclear', 'pending', 'result'].includes(readTag(tag)?.kind ?? '');
+  if (!isRecord && (!tag.startsWith(OWN_PREFIX) || tag === PREFER_AVAILABILITY)) return undefined;
+  if (isRecord || tag === UNPROTECTED || isDepartureTag(tag) || readStartTag(tag) !== undefined)
+    return object === 'instance' ? undefined : misplaced;
+  return findSettingOfTag(tag) === undefined ? ': it is unknown' : misplaced;
 }
 
 type TaggedInstance = Pick<RepairInstance, 'name' | 'primary' | 'tags'>;
@@ -173,73 +139,38 @@ function createTagLookup<Value>(
 export function createPolicyLookup(
   facts: Pick<RepairFacts, 'nowMs' | 'clusterTags' | 'groups' | 'nodes'>,
 ): (instance: TaggedInstance & { readonly secondary?: string | undefined }) => Policy {
-  const evacuations = findEvacuations(facts.nodes);
   const byTags = createTagLookup(facts, (tags, from) => {
     const policy = readPolicy(tags, from, facts.nowMs);
     return policy.kind === 'none' ? undefined : policy;
   });
   return (instance) => {
     const policy = byTags(instance) ?? { kind: 'none' };
-    const evacuation = evacuations.get(instance.primary) ?? evacuations.get(instance.secondary ?? '');
-    return evacuation === undefined ? policy : allowMore(policy, evacuation);
+    const evacuationOf = (node = '') => findEvacuation(facts.nodes.get(node)?.tags);
+    const name = [instance.primary, instance.secondary].find(evacuationOf);
+    if (name === undefined) return policy;
+    // A node that reports a fault must become empty, whatever the policies allow. A suspension still counts.
+    const type = evacuationOf(name) === 'evacuate' ? 'migrate' : 'failover';
+    const isTooWeak = policy.kind === 'none' || (policy.kind === 'allowed' && !permits(policy.type, type));
+    return isTooWeak ? { kind: 'allowed', type, from: { object: 'node', name } } : policy;
   };
-}
-
-type Allowed = Extract<Policy, { kind: 'allowed' }>;
-
-/** Nodes that reported a fault, and what their instances may do to leave them. */
-function findEvacuations(nodes: RepairFacts['nodes']): ReadonlyMap<string, Allowed> {
-  return new Map(
-    [...nodes.values()].flatMap(({ name, tags }) => {
-      const evacuation = findEvacuation(tags);
-      if (evacuation === undefined) return [];
-      const type = evacuation === 'evacuate' ? 'migrate' : 'failover';
-      return [[name, { kind: 'allowed', type, from: { object: 'node', name } }]];
-    }),
-  );
-}
-
-/** Such a node must become empty, whatever the tags of its instances allow. But a suspension still counts. */
-function allowMore(policy: Policy, evacuation: Allowed): Policy {
-  if (policy.kind === 'none') return evacuation;
-  return policy.kind === 'allowed' && !permits(policy.type, evacuation.type) ? evacuation : policy;
 }
 
 /** The policy that the tags of one object set. `none`: the next object decides. The most restrictive tag wins. */
 export function readPolicy(tags: readonly string[], from: PolicySource, nowMs: number): Policy {
-  let suspended: Extract<Policy, { kind: 'suspended' }> | undefined;
-  let unclear: Policy | undefined;
-  let allowed: RepairType | undefined;
   // Ganeti does not order tags. Sorting makes every pass name the same tag.
-  for (const text of tags.toSorted()) {
-    const tag = readTag(text);
-    switch (tag?.kind) {
-      case 'suspend':
-      case 'unreadable-suspend': {
-        const untilMs = tag.kind === 'suspend' ? tag.untilMs : undefined;
-        if (untilMs !== undefined && untilMs <= nowMs) break;
-        if (suspended === undefined || isLonger(untilMs, suspended.untilMs)) {
-          suspended = { kind: 'suspended', untilMs, from, tag: tag.tag };
-        }
-        break;
-      }
-      case 'policy':
-        if (allowed === undefined || permits(allowed, tag.type)) allowed = tag.type;
-        break;
-      case 'unclear':
-        if (tag.about === 'policy') unclear ??= { kind: 'unclear', tag: tag.tag, from };
-        break;
-      default:
-    }
-  }
-  if (suspended !== undefined) return suspended;
-  if (unclear !== undefined) return unclear;
-  return allowed === undefined ? { kind: 'none' } : { kind: 'allowed', type: allowed, from };
-}
-
-/** Undefined means forever. */
-function isLonger(untilMs: number | undefined, otherUntilMs: number | undefined): boolean {
-  return otherUntilMs !== undefined && (untilMs === undefined || untilMs > otherUntilMs);
+  const all = tags.toSorted().flatMap((tag) => readTag(tag) ?? []);
+  const endOf = ({ untilMs = Number.MAX_VALUE }: { untilMs: number | undefined }): number => untilMs;
+  const [longest] = all
+    .filter((read) => read.kind === 'suspend' || read.kind === 'unreadable-suspend')
+    .map((read) => ({ tag: read.tag, untilMs: read.kind === 'suspend' ? read.untilMs : undefined }))
+    .sort((left, right) => endOf(right) - endOf(left));
+  if (longest !== undefined && endOf(longest) > nowMs) return { kind: 'suspended', ...longest, from };
+  const unclear = all.filter((read) => read.kind === 'unclear').find(({ about }) => about === 'policy');
+  if (unclear !== undefined) return { kind: 'unclear', tag: unclear.tag, from };
+  const type = REPAIR_TYPES.find((known) =>
+    all.some((read) => read.kind === 'policy' && read.type === known),
+  );
+  return type === undefined ? { kind: 'none' } : { kind: 'allowed', type, from };
 }
 
 /** Decides which instance comes first if not all can be repaired at once. */
@@ -288,9 +219,7 @@ export function moreImportantFirst(left: Importance, right: Importance): number 
 }
 
 function findHighestPriority(tags: readonly string[], limit = Number.POSITIVE_INFINITY): number | undefined {
-  const found = readPriorities(tags)
-    .flatMap(({ priority }) => priority ?? [])
-    .filter((priority) => priority <= limit);
+  const found = tags.flatMap((tag) => readPriority(tag) ?? []).filter((priority) => priority <= limit);
   return found.length === 0 ? undefined : Math.max(...found);
 }
 

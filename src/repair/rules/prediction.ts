@@ -47,14 +47,6 @@ export type InstancePrediction = {
   | { readonly kind: 'stays-down'; readonly risk: Risk; readonly because: string }
 );
 
-/** The instances that should run on these nodes. */
-function listHit({ instances }: RepairFacts, failed: readonly string[]): readonly RepairInstance[] {
-  return instances.filter(
-    ({ primary, adminState, observed }) =>
-      failed.includes(primary) && adminState === 'up' && observed.state.kind !== 'user-down',
-  );
-}
-
 /** The facts of the first pass after these nodes have failed. They count as fenced and offline. */
 export function assumeFailure(facts: RepairFacts, failed: readonly string[]): RepairFacts {
   const toOffline = (node: RepairNode): RepairNode =>
@@ -85,39 +77,27 @@ export function predictInstances(
 ): readonly InstancePrediction[] {
   const after = assumeFailure(facts, failed);
   const plans = new Map(planAhead(after, () => 'prediction').instances.map((plan) => [plan.instance, plan]));
-  return listHit(facts, failed).flatMap((instance) => {
+  return facts.instances.flatMap((instance) => {
     const plan = plans.get(instance.name);
-    return plan === undefined ? [] : [readPlan(instance, plan, facts)];
+    const shouldRun = instance.adminState === 'up' && instance.observed.state.kind !== 'user-down';
+    return plan !== undefined && shouldRun ? readPlan(instance, plan, facts) : [];
   });
 }
 
 function readPlan(instance: RepairInstance, plan: InstancePlan, facts: RepairFacts): InstancePrediction {
   const about = { instance: instance.name, from: instance.primary };
-  const { action } = plan;
-  const to =
-    action.kind === 'repair' && action.step === 'failover'
-      ? (action.target ?? instance.secondary)
-      : undefined;
-  const { freeResources, survey } = facts;
-  const hasAnswered = freeResources?.has(to ?? '') === true && survey?.answers.has(to ?? '') !== false;
-  const risk = findRisk(instance, plan, facts) ?? (hasAnswered ? undefined : 'unknown');
-  const broken = describeBroken((action.kind === 'repair' && action.broken) || []);
+  const staysDown = (risk: Risk, because: string = RISKS[risk]) =>
+    ({ ...about, kind: 'stays-down', risk, because }) as const;
+  const risk = findRisk(instance, plan, facts);
+  if (risk === 'undeclared-storage') return staysDown(risk, describeUndeclared(instance.undeclared ?? ''));
+  if (risk === 'node-lacks') return staysDown(risk, plan.lack);
+  if (risk === 'blocked') return staysDown(risk, describeCause(plan));
+  if (risk !== undefined || plan.action.kind !== 'repair') return staysDown(risk ?? 'unknown');
+  const { target: to = instance.secondary ?? '', broken = [] } = plan.action;
+  if (!facts.freeResources?.has(to) || facts.survey?.answers.has(to) === false) return staysDown('unknown');
   // The planner still tries such a node, but a start fails there. Scenario: `a-full-disk-on-the-secondary-ends-the-protection`.
-  if (risk === undefined && facts.nodes.get(to ?? '')?.isSick === true)
-    return { ...about, kind: 'stays-down', risk: 'no-room', because: `${to} has a full or read-only disk` };
-  if (risk === undefined && to !== undefined) return { ...about, kind: 'fails-over', to, broken };
-  return {
-    ...about,
-    kind: 'stays-down',
-    risk: risk ?? 'unknown',
-    because: explainRisk(risk ?? 'unknown', instance, plan),
-  };
-}
-
-function explainRisk(risk: Risk, { undeclared = '' }: RepairInstance, plan: InstancePlan): string {
-  if (risk === 'undeclared-storage') return describeUndeclared(undeclared);
-  if (risk === 'node-lacks') return plan.lack ?? RISKS[risk];
-  return risk === 'blocked' ? describeCause(plan) : RISKS[risk];
+  if (facts.nodes.get(to)?.isSick) return staysDown('no-room', `${to} has a full or read-only disk`);
+  return { ...about, kind: 'fails-over', to, broken: describeBroken(broken) };
 }
 
 function findRisk(

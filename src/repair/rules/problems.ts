@@ -4,7 +4,7 @@ import { listSome } from '../../env/format.ts';
 import { isAbsent, toShownState } from '../../instances/rules/health.ts';
 import { is, type ReasonCode } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
-import type { BlockReason, InstancePlan, RepairFacts, RepairInstance, WaitReason } from '../facts.ts';
+import type { BlockReason, InstancePlan, RepairFacts, WaitReason } from '../facts.ts';
 import { adviseOn } from './advice.ts';
 import { isBlockedByObservation } from './observed.ts';
 
@@ -69,16 +69,16 @@ function findRepairCode(line: InstancePlan): ReasonCode | undefined {
  */
 export function listInstanceProblems(
   line: InstancePlan,
-  instance: RepairInstance,
   { nodes }: RepairFacts,
   overdueSinceMs?: number,
 ): readonly Problem[] {
-  const { name, adminState, observed } = instance;
+  const { name, adminState, observed } = line.subject;
   const shown = toShownState(observed.state);
   const about = {
     instances: [name],
     text: `${name}${shown === 'down' ? ' is down' : ''}: ${describeCause(line)}`,
-    remedy: adviseOn(line, instance, nodes),
+    remedy: adviseOn(line, nodes),
+    ...(hasOnlyOwnWords(line) && { isPublic: true as const }),
   };
   const codes = [...new Set([findRepairCode(line) ?? [], findObservedCode(line) ?? []].flat())];
   const specific = codes.filter((code) => !is('absence')({ code }));
@@ -88,6 +88,12 @@ export function listInstanceProblems(
   const code = adminState === 'up' && isAbsent(observed.state) ? ofAbsence : 'GNH416';
   const job = observed.state.kind === 'busy' ? observed.state.job : undefined;
   return [{ ...about, code: codes.includes('GNH402') ? 'GNH402' : code, job, sinceMs: overdueSinceMs }];
+}
+
+/** The other causes may quote a tag, the reason of a pause, or the error of a job or a node. */
+function hasOnlyOwnWords({ state, diagnosis }: InstancePlan): boolean {
+  if (diagnosis.kind !== 'blocked') return state === 'not-allowed';
+  return state !== 'failed' && state !== 'unclear' && diagnosis.rule !== 'not-observed';
 }
 
 /** Every monitor on the master reads the state of the repairs, so it must stay small. */

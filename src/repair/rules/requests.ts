@@ -7,14 +7,7 @@ import { groupOnlineNodes } from './diagnose.ts';
 export function toPlacementFacts(facts: RepairFacts): PlacementFacts {
   const { nodes, freeResources, layout, advice, survey } = facts;
   const targets = [...groupOnlineNodes(nodes)].flatMap(([group, names]) =>
-    names.map((name) => ({
-      name,
-      group,
-      free: freeResources?.get(name),
-      instances: nodes.get(name)?.instances ?? 0,
-      isLocked: nodes.get(name)?.isLocked,
-      isSick: nodes.get(name)?.isSick,
-    })),
+    names.map((name) => ({ name, group, instances: 0, ...nodes.get(name), free: freeResources?.get(name) })),
   );
   return { targets, layout, advice, survey };
 }

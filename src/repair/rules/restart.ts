@@ -222,7 +222,7 @@ export function hasEndedWithin({ endedMs }: RepairJob, durationMs: number, nowMs
   return endedMs !== undefined && Math.abs(nowMs - endedMs) < durationMs;
 }
 
-export function countTrailing(jobs: readonly RepairJob[], matches: (job: RepairJob) => boolean): number {
+export function countTrailing(jobs: readonly RepairJob[], matches: (job: RepairJob) => unknown): number {
   const lastMismatch = jobs.findLastIndex((job) => !matches(job));
   return jobs.length - 1 - lastMismatch;
 }

@@ -412,7 +412,7 @@ balancing(
   async ({ queue }, run, env) => {
     const result = await run(impatient(env, queue, []));
     assert.ok(result.kind === 'ran' && result.jobs.length === 0);
-    assert.match(result.failures.join(), /default: it was killed after 120 s, and no job of it is known\./);
+    assert.match(result.failures.join(), /default: no answer in time\./);
   },
 );
 

@@ -309,67 +309,23 @@ const VIEW = {
 
 export const REPAIR_STATUS_SHAPE = v.strictObject(VIEW);
 
-const JOB_KIND = v.picklist(['tags', 'step']);
-
-const SUBMITTED = v.strictObject({
-  what: JOB_KIND,
-  on: SOURCE,
-  job: v.number(),
-  step: v.optional(STEP),
-});
-
-const NOT_SUBMITTED = v.strictObject({
-  what: JOB_KIND,
-  on: SOURCE,
-  step: v.optional(STEP),
+const ROUND_EVENT = v.strictObject({
+  event: v.picklist(['submitted', 'not-submitted', 'job', 'reconciled', 'ended']),
   text: v.string(),
-  known: v.boolean(),
-});
-
-const ENDED = v.strictObject({ instance: v.string(), outcome: OUTCOME, because: v.string() });
-
-const INSTANCE_EVENT = v.strictObject({
-  instance: v.string(),
-  did: v.picklist([
-    'transfer-ended',
-    'leftover-ended',
-    'woken',
-    'volume-removed',
-    'copy-ended',
-    'gave-way',
-    'cleanup',
-    'writes-given-up',
-    'user-down',
-    'reconnect',
-  ]),
+  instance: v.optional(v.string()),
   job: v.optional(v.number()),
-  text: v.string(),
+  step: v.optional(STEP),
+  outcome: v.optional(v.union([OUTCOME, v.picklist(['unfinished', 'failed', 'canceled', 'gone'])])),
 });
 
 export const REPAIR_SHAPE = v.strictObject({
   dryRun: v.boolean(),
-  submitted: v.array(SUBMITTED),
-  failures: v.array(NOT_SUBMITTED),
-  ended: v.array(ENDED),
-  care: v.array(INSTANCE_EVENT),
+  events: v.array(ROUND_EVENT),
   left: v.boolean(),
   ...VIEW,
 });
 
 /** One line of `--watch -o json`. The last line is different: it contains the result of the round. */
-export const REPAIR_EVENT_SHAPE = v.variant('event', [
-  v.strictObject({ event: v.literal('submitted'), atMs: TIMESTAMP, ...SUBMITTED.entries }),
-  v.strictObject({ event: v.literal('not-submitted'), atMs: TIMESTAMP, ...NOT_SUBMITTED.entries }),
-  v.strictObject({
-    event: v.literal('job'),
-    atMs: TIMESTAMP,
-    job: v.number(),
-    status: v.picklist(['unfinished', 'success', 'failed', 'canceled', 'gone']),
-    instances: v.array(v.string()),
-    error: v.optional(v.string()),
-  }),
-  v.strictObject({ event: v.literal('care'), atMs: TIMESTAMP, ...INSTANCE_EVENT.entries }),
-  v.strictObject({ event: v.literal('ended'), atMs: TIMESTAMP, ...ENDED.entries }),
-]);
+export const REPAIR_EVENT_SHAPE = v.strictObject({ atMs: TIMESTAMP, ...ROUND_EVENT.entries });
 
 export const LOG_SHAPE = v.array(ENTRY);

@@ -4,10 +4,19 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import * as v from 'valibot';
 import { type RepairView, repairStatusText, repairView } from '../../../src/cli/repair-view.ts';
-import { eventJson, eventText } from '../../../src/cli/texts.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
-import type { RepairEvent } from '../../../src/repair/round.ts';
-import { clusterOf, instance, job, NOW, NOW_MS, P, planned, withNode } from '../repair/small-cluster.ts';
+import { listEvents } from '../../../src/repair/round.ts';
+import {
+  clusterOf,
+  instance,
+  job,
+  NOW,
+  NOW_MS,
+  P,
+  passOf,
+  planned,
+  withNode,
+} from '../repair/small-cluster.ts';
 import { REPAIR_EVENT_SHAPE, REPAIR_STATUS_SHAPE } from './json-shapes.ts';
 
 const FAILOVER = `${P}failover`;
@@ -135,72 +144,32 @@ it('a node that is fenced, but not yet offline, is not called unknown', () => {
 const WEB = { object: 'instance', name: 'web.lab.test' } as const;
 const CLUSTER = { object: 'cluster', name: 'cluster' } as const;
 const AT = { atMs: NOW_MS };
-const WHEN = '2023-11-14 22:13:20 UTC  ';
-
-const EVENTS: readonly (readonly [what: string, event: RepairEvent, text: string | undefined])[] = [
-  [
-    'a step that was submitted',
-    { ...AT, kind: 'submitted', what: { what: 'step', on: WEB, job: 5, step: 'migrate' } },
-    `${WHEN}web.lab.test: job 5: a migration`,
-  ],
-  [
-    'tags that were submitted',
-    { ...AT, kind: 'submitted', what: { what: 'tags', on: WEB, job: 4 } },
-    undefined,
-  ],
-  [
-    'a step that was rejected',
-    {
-      ...AT,
-      kind: 'not-submitted',
-      what: { what: 'step', on: WEB, step: 'migrate', text: 'queue is full', known: true },
+it('a round has one documented event for each step, failure, changed job and reconnection, and none for tags', () => {
+  const old = job(2, { repair: 'x' });
+  const jobs = [old, job(3, { repair: 'x', error: 'no disk' }), job(4, { repair: 'x', tagsOnly: true })];
+  const pass = {
+    ...passOf(clusterOf([], { jobs })),
+    submitted: [
+      { on: WEB, job: 5, step: 'migrate' },
+      { on: WEB, job: 4 },
+    ],
+    failures: [
+      { on: WEB, text: 'queue is full', known: true },
+      { on: CLUSTER, text: 'timed out', known: false },
+    ],
+    reconciled: {
+      isOpen: false,
+      events: [{ event: 'instance', instance: 'web1', did: 'reconnect', job: 6, text: 'it is reconnected' }],
     },
-    `${WHEN}web.lab.test: its repair was not submitted: queue is full`,
-  ],
-  [
-    'tags of the cluster that may have been submitted',
-    { ...AT, kind: 'not-submitted', what: { what: 'tags', on: CLUSTER, text: 'timed out', known: false } },
-    `${WHEN}cluster: it is not known whether its tags were submitted (timed out); the next pass checks that`,
-  ],
-  [
-    'a job that has failed',
-    { ...AT, kind: 'job', job: job(5, { status: 'failed', error: 'no disk' }) },
-    `${WHEN}web1: job 5 ended: failed (no disk)`,
-  ],
-  [
-    'a job that Ganeti no longer knows',
-    { ...AT, kind: 'job', job: job(5, { status: 'gone' }) },
-    `${WHEN}web1: job 5 ended: gone`,
-  ],
-  [
-    'a job that only writes tags',
-    { ...AT, kind: 'job', job: job(5, { status: 'success', tagsOnly: true }) },
-    undefined,
-  ],
-  [
-    'a mirror that is reconnected',
-    {
-      ...AT,
-      kind: 'care',
-      what: { event: 'instance', instance: 'web1', did: 'reconnect', job: 6, text: 'it is reconnected' },
-    },
-    `${WHEN}web1: job 6: it is reconnected`,
-  ],
-  [
-    'a repair that has ended',
-    { ...AT, kind: 'ended', instance: 'web.lab.test', outcome: 'success', because: 'all is well' },
-    `${WHEN}web.lab.test: repaired: all is well`,
-  ],
-];
-
-describe('the output during a repair round', () => {
-  for (const [title, event, text] of EVENTS) {
-    it(`has ${text === undefined ? 'no text' : 'a line'} for ${title}, and the documented JSON`, () => {
-      assert.equal(eventText(event), text);
-      const line = eventJson(event);
-      assert.equal(line.indexOf('\n'), line.length - 1);
-      const read = v.parse(REPAIR_EVENT_SHAPE, JSON.parse(line));
-      assert.deepEqual([read.event, read.atMs], [event.kind, NOW_MS]);
-    });
-  }
+  } as const;
+  assert.deepEqual(
+    listEvents(pass, [old]).map((event) => v.parse(REPAIR_EVENT_SHAPE, { ...event, ...AT }).text),
+    [
+      'web1: job 3 ended: failed (no disk)',
+      'web.lab.test: job 5: a migration',
+      'web.lab.test: its job was not submitted (queue is full)',
+      'cluster: luxid did not confirm its job in time',
+      'web1: job 6: it is reconnected',
+    ],
+  );
 });

@@ -75,8 +75,8 @@ const BROKEN: Readonly<Record<string, readonly [string, RegExp]>> = {
     `${REPORT}; exit 3`,
     /^disks ended with code 3; .* Run on that node: \/etc\/ganeti\/.*disks$/,
   ],
-  'is killed': ['kill -KILL $$', /^disks was killed by SIGKILL/],
-  'has no interpreter': ['', /^disks could not be started/],
+  'is killed': ['kill -KILL $$', /^disks failed: it was killed by SIGKILL/],
+  'has no interpreter': ['', /^disks failed: .*ENOENT/],
   'prints plain text': ['echo evacuate', /^disks printed no JSON object/],
   'prints a JSON list': [`echo '["evacuate"]'`, /^disks printed no JSON object/],
   'prints two reports': [`${REPORT}; ${REPORT}`, /^disks printed no JSON object/],
@@ -84,7 +84,7 @@ const BROKEN: Readonly<Record<string, readonly [string, RegExp]>> = {
     `echo '{"status":"explode"}'`,
     /^disks reported the unknown status "explode"/,
   ],
-  'prints 10 MB': [`head -c 10000000 /dev/zero | tr '\\0' x`, /^disks was killed by SIGPIPE/],
+  'prints 10 MB': [`head -c 10000000 /dev/zero | tr '\\0' x`, /^disks failed: it was killed by SIGPIPE/],
   'reports too much': [`printf '{"status":"evacuate","x":"%016000d"}' 0`, /^disks reported more than 16000/],
 };
 
@@ -103,7 +103,7 @@ onMachine('a diagnose script that hangs is stopped with its children', async (ma
   script(machine, `${DIAGNOSE}/disks`, `${REPORT}; echo >>$GANETI_HA_ROOT/runs; sleep 1000 | sleep 1000`);
   const { reports, problems } = await diagnoseNode(impatient(machine.env, 1_000));
   assert.deepEqual(reports, []);
-  assert.match(problems.join('\n'), /^disks was stopped after 1 s; its report was not used\./);
+  assert.match(problems.join('\n'), /^disks failed: no answer in time; its report was not used\./);
   assert.equal(runs(machine), 1);
 });
 
@@ -265,7 +265,7 @@ onMachine('a repair command that hangs is stopped, and does not run again', asyn
   const ended = await repair(machine, 'e1', 'fixdisk', impatient(machine.env, 1_000));
   assert.ok(ended.state === 'ended');
   assert.deepEqual([ended.code, ended.output], [undefined, 'begun\n']);
-  assert.match(ended.problem ?? '', /^fixdisk was stopped after 1 s\. /);
+  assert.match(ended.problem ?? '', /^fixdisk failed: no answer in time\. /);
   assert.deepEqual(await repair(machine, 'e1', 'fixdisk'), ended);
   assert.equal(runs(machine), 1);
 });

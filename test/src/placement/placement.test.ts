@@ -125,7 +125,10 @@ it('a hail that hangs or is missing gives no advice, and a line for the log', as
     const env = { run: async () => ({ kind }) as Outcome } as unknown as Env;
     const { advice, problem = '' } = await askHailAbout(env, facts);
     assert.equal(advice, undefined);
-    assert.match(problem && formatProblem(problem), /^GNH461 hail (?:has not answered within 1 s|is not in)/);
+    assert.match(
+      problem && formatProblem(problem),
+      /^GNH461 hail gave no advice: (?:no answer in time|hail is not installed)/,
+    );
   }
 });
 

@@ -14,10 +14,10 @@ for (const { placed, cases } of everyCase()) {
   const { template, primary, secondary = primary } = placed;
   const isDataAway =
     ['plain', 'file', 'drbd'].includes(template) && AWAY.includes(primary) && AWAY.includes(secondary);
-  for (const { plan, instance, nodes } of cases) {
+  for (const { plan, nodes } of cases) {
     if (plan === undefined || plan.state === 'healthy') continue;
-    const cause = describeCause(plan).replaceAll(instance.name, 'db');
-    const remedy = adviseOn(plan, instance, nodes).replaceAll(instance.name, 'db');
+    const cause = describeCause(plan).replaceAll(plan.instance, 'db');
+    const remedy = adviseOn(plan, nodes).replaceAll(plan.instance, 'db');
     const isErased = plan.action.kind === 'repair' && plan.action.step === 'reinstall';
     answers.set([cause, remedy, isDataAway, isErased].join(), { cause, remedy, isDataAway, isErased });
   }

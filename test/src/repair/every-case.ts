@@ -130,7 +130,6 @@ export interface Case {
   readonly tagged: Tagged;
   /** Undefined for a healthy instance that the plan does not list. */
   readonly plan: InstancePlan | undefined;
-  readonly instance: RepairInstance;
   readonly nodes: RepairFacts['nodes'];
 }
 
@@ -202,10 +201,12 @@ function casesAt(placed: Placed): readonly Case[] {
   const instances = TAGGED.map((tagged, index) => instanceOf(`i${index}`, placed, tagged));
   const facts = factsOf(instances, SIGHTINGS[placed.nodesSay]);
   const plans = new Map(planPass(facts, () => 'ID').instances.map((plan) => [plan.instance, plan]));
-  return TAGGED.flatMap((tagged, index) => {
-    const found = facts.instances[index];
-    return found ? { placed, tagged, instance: found, nodes: facts.nodes, plan: plans.get(found.name) } : [];
-  });
+  return TAGGED.map((tagged, index) => ({
+    placed,
+    tagged,
+    nodes: facts.nodes,
+    plan: plans.get(`i${index}`),
+  }));
 }
 
 /** Free resources and limits are unlimited here. So each instance is planned as if it were the only one. */

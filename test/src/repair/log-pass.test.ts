@@ -14,7 +14,6 @@ const POLICY = { clusterTags: [`${P}failover`] };
 /** Returns attempts as if luxid had accepted a tag job for each instance of the plan. */
 function tagged(plan: RepairPlan): readonly PassAttempt[] {
   return plan.instances.map(({ instance: name }, index) => ({
-    what: 'tags',
     on: { object: 'instance', name },
     job: index + 1,
   }));
@@ -40,14 +39,14 @@ onMachine(
 
 onMachine('a repair is not logged as started if its job was not submitted', (machine) => {
   const plan = planned(clusterOf(many(2), POLICY));
-  const tagJob = { what: 'tags', on: { object: 'instance', name: 'web1000' } } as const;
+  const tagJob = { on: { object: 'instance', name: 'web1000' } } as const;
   logPass(machine.env, 'monitor', plan, [{ ...tagJob, text: 'no', known: true }]);
   assert.deepEqual(logged(machine), []);
 });
 
 onMachine('a submission that luxid did not answer is logged as not confirmed', (machine) => {
   const denied = { clusterTags: [`${P}fix-storage`] };
-  const tagJob = { what: 'tags', on: { object: 'instance', name: 'web1000' } } as const;
+  const tagJob = { on: { object: 'instance', name: 'web1000' } } as const;
   const attempt = { ...tagJob, text: 'no answer within 5 s', known: false } as const;
   for (const policy of [POLICY, denied])
     logPass(machine.env, 'monitor', planned(clusterOf(many(1), policy)), [attempt]);

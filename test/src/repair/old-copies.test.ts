@@ -9,9 +9,9 @@ import { clusterOf, INSTANCE_STATES, instance, NOW, P, passOf, withObserved } fr
 
 const SECONDARY = 'h3.lab.test';
 
-function deadPrimaryWithOldCopy(mayUseOldCopy: boolean) {
+function deadPrimaryWithOldCopy() {
   const tags = [`${P}pending:failover:id-1:${NOW}:`];
-  const db = instance('db', { template: 'drbd', secondary: SECONDARY, mayUseOldCopy, tags });
+  const db = instance('db', { template: 'drbd', secondary: SECONDARY, mayUseOldCopy: true, tags });
   return withObserved(clusterOf([db], { clusterTags: [`${P}failover`] }), {
     state: INSTANCE_STATES.down,
     mirror: 'behind',
@@ -25,7 +25,12 @@ for (const [title, hasConsent] of [
 ] as const)
   it(title, async () => {
     const { env } = scopedMachine();
-    const snapshot = { ...passOf(deadPrimaryWithOldCopy(true)), facts: deadPrimaryWithOldCopy(hasConsent) };
+    const pass = passOf(deadPrimaryWithOldCopy());
+    const instances = pass.plan.instances.map((line) => ({
+      ...line,
+      subject: { ...line.subject, mayUseOldCopy: hasConsent },
+    }));
+    const snapshot = { ...pass, plan: { ...pass.plan, instances } };
     assert.equal(snapshot.plan.instances[0]?.action.kind, 'repair');
     const { plan } = await acceptOldCopies(env, snapshot, () => assert.fail('no writes are given up'));
     const codes = readPublications(env).flatMap(({ problems }) => problems.map(({ code }) => code));

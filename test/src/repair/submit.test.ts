@@ -107,7 +107,7 @@ const WHY = { source: 'gnt-ha:repair:id', text: 'it is so', nowMs: 1 };
 
 function jobRequest(name: string): JobRequest {
   return {
-    of: { what: 'tags', on: { object: 'instance', name } },
+    of: { on: { object: 'instance', name } },
     situation: situationWith(),
     ops: () => [failover(name, { kind: 'secondary' }, WHY)],
   };
@@ -235,7 +235,7 @@ describe('after jobs have failed to write tags', () => {
 const CONTEXT = {
   nowMs: 1,
   iallocator: 'hail',
-  because: 'its node is dead',
+  why: { source: 'gnt-ha:repair:x', text: 'its node is dead', nowMs: 1 },
   limits: { cluster: 8, node: 2 },
 };
 const DRBD = { template: 'drbd', secondary: 'h3.lab.test' } as const;

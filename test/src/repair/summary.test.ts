@@ -23,8 +23,8 @@ const PAUSED = { ...POLICY, situation: situationWith({ pause: 'paused: p1 by roo
 const FULL = new Map(['h3.lab.test', 'h4.lab.test'].map((name) => [name, { memory: 0, disk: 0 }]));
 
 const WEB = { object: 'instance', name: 'web1' } as const;
-const REJECTED: NotSubmitted = { what: 'step', on: WEB, text: 'full', known: true };
-const UNCONFIRMED: NotSubmitted = { what: 'tags', on: WEB, text: 'no answer', known: false };
+const REJECTED: NotSubmitted = { on: WEB, text: 'full', known: true };
+const UNCONFIRMED: NotSubmitted = { on: WEB, text: 'no answer', known: false };
 
 /** The node of web1 is h1. */
 const h1Is = (state: RepairNodeState): Readonly<Record<string, RepairNodeState>> => ({
@@ -163,10 +163,10 @@ it('a pass that finds another one running keeps the problems, and notes since wh
 });
 
 describe('after a complete pass', () => {
-  const submitted: readonly Submitted[] = [{ what: 'step', on: WEB, job: 7 }];
+  const submitted: readonly Submitted[] = [{ on: WEB, job: 7 }];
   const DB = { ...WEB, name: 'db1' };
   const nineFailovers = (on: Submitted['on']): readonly Submitted[] =>
-    Array.from({ length: 9 }, (_, id) => ({ what: 'step', on, step: 'failover', job: id }));
+    Array.from({ length: 9 }, (_, id) => ({ on, step: 'failover', job: id }));
   const running = job(7, { status: 'unfinished', repair: 'once', endedMs: undefined });
   const cases: readonly (readonly [string, boolean, number, RepairPassReport])[] = [
     ['all instances are healthy', false, 300_000, passOver()],

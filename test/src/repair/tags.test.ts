@@ -78,7 +78,7 @@ describe('an invalid autorepair tag', () => {
   ])
     it(`is an unclear policy: "${word}"`, () => {
       assert.equal(read(word)?.kind, 'unclear');
-      assert.match(because(word), /neither fix-storage, migrate, failover, reinstall nor suspend/);
+      assert.match(because(word), /names no repair policy/);
     });
 
   for (const [rest, why] of [

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Opcode } from '../../../../src/ganeti/opcodes.ts';
 import type { OpenJob } from '../../../../src/ganeti/open-jobs.ts';
+import { describeProblem } from '../../../../src/ocf/result.ts';
 import { ONLY_OBSERVES } from '../../../../src/permissions/rules/observe-only.ts';
 import type { RepairFacts, RepairInstance, RepairJob, Submitted } from '../../../../src/repair/facts.ts';
 import {
@@ -192,13 +193,14 @@ test('only our own offline job is ended for its hooks, and only when the node is
 
 test('the problem of a slow hook names the hook, its job and the instances that wait', () => {
   const hook = { path: '/slow', isPost: false, opId: FAILOVER.OP_ID, target: 'web1', ageMs: 20_000 };
-  const { text, ...about } = describeSlowHook(job(1, 'running'), hook, ['web1']);
-  assert.match(text, /^The recovery of web1 waits for the hook \/slow of job 1\./);
+  const { text, remedy, ...about } = describeSlowHook(job(1, 'running'), hook, ['web1']);
+  assert.match(text, /^The recovery of web1 waits for the hook \/slow of job 1$/);
+  assert.match(remedy ?? '', /in the background/);
   assert.deepEqual(about, { code: 'GNH346', topic: 'job-1', job: 1, instances: ['web1'] });
 });
 
 test('the problem names the job in the way, and the remedy for a backup', () => {
-  const describe = (obstacle: OpenJob) => describeBlockingJob(obstacle, ['web1']).text;
+  const describe = (obstacle: OpenJob) => describeProblem(describeBlockingJob(obstacle, ['web1']));
   assert.match(describe(job(1, 'running')), /job 1 \(OP_BACKUP_EXPORT\)\. To let a recovery end backups/);
   assert.match(
     describe(job(1, 'running', FAILOVER)),

@@ -44,10 +44,10 @@ describe('the diagnosis of an instance', () => {
   });
 
   it('names the command to set a node online that is marked offline but running', () => {
-    assert.match(found({}, 'offline-running').because, /gnt-ha readmit h1\.lab\.test$/);
+    assert.match(JSON.stringify(found({}, 'offline-running')), /gnt-ha readmit h1\.lab\.test\./);
     assert.match(
-      found({ template: 'drbd' }, 'dead', 'offline-running').because,
-      /gnt-ha readmit h2\.lab\.test$/,
+      JSON.stringify(found({ template: 'drbd' }, 'dead', 'offline-running')),
+      /gnt-ha readmit h2\.lab\.test\./,
     );
   });
 

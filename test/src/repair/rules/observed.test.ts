@@ -94,7 +94,7 @@ describe('the diagnosis of an observed instance', () => {
 
   it('names the command that ends the copy which Ganeti does not expect', () => {
     assert.match(
-      apply('healthy', 'twice', { primary: 'h8.lab.test' }).because,
+      adviceOf(apply('healthy', 'twice', { primary: 'h8.lab.test' })),
       /gnt-ha repair --stop-copy h9\.lab\.test web1$/,
     );
   });
@@ -165,15 +165,19 @@ describe('an instance whose other copy is old', () => {
   it('says that only this copy has the writes that were given up, before it says how to overwrite it', () => {
     const givenUp = { node: 'h3.lab.test', sinceMs: 1_700_000_000_000 };
     assert.match(
-      apply('healthy', 'running', { ...OLD, givenUp }).because,
+      adviceOf(apply('healthy', 'running', { ...OLD, givenUp })),
       /only its old copy on h3\.lab\.test has them\. Save what you need.*replace-disks -s web1$/,
     );
   });
 
   it('says how old the copy is, and how to accept that', () => {
     assert.match(
-      apply('failover', 'down', OLD).because,
+      adviceOf(apply('failover', 'down', OLD)),
       /h3\.lab\.test lacks the writes since 2023-11-1\d.*gnt-ha repair --accept-old-copy web1$/,
     );
   });
 });
+
+function adviceOf(diagnosis: ReturnType<typeof apply>): string {
+  return diagnosis.kind === 'blocked' ? `${diagnosis.because}. ${diagnosis.remedy}` : '';
+}

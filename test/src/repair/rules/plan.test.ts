@@ -151,10 +151,10 @@ table('a repair that is not allowed', {
 const FAILURES = [result('a', 'failure', '7'), result('b', 'failure', '7')];
 
 table('the reason why an instance is not repaired', {
-  'has one command that removes all failure tags': [
+  'counts as failed with several failure tags': [
     [
       { tags: [`${P}reinstall`, ...FAILURES, pending('c')] },
-      { state: 'failed', because: /: gnt-ha repair --retry web1$/ },
+      { state: 'failed', because: /^its repair has failed$/ },
     ],
   ],
   'names the object that has the suspend tag': [
@@ -289,7 +289,7 @@ table('a failed repair', {
   'stays while the state is not known, or repairs are suspended': [
     [
       { ...UNKNOWN, tags: [failed('a')] },
-      { state: 'failed', action: NOTHING, because: /starts\. To allow/ },
+      { state: 'failed', action: NOTHING, because: /has failed$/ },
     ],
     [
       { ...HEALTHY, tags: [failed('a'), `${P}suspend`] },
@@ -400,7 +400,7 @@ table('a new repair', {
     [{ ...CRASHED, tags: [MAY, STARTED] }, { action: retag([begun('a', 'fix-storage')], [STARTED]) }],
     [
       { tags: [MAY, STARTED] },
-      { action: retag([begun('id-1', 'failover')], [STARTED]), because: /to another node$/ },
+      { action: retag([begun('id-1', 'failover')], [STARTED]), because: /is offline$/ },
     ],
   ],
   'notes that the instance is up only before a reinstallation': [
@@ -417,10 +417,7 @@ table('a new repair', {
     ],
   ],
   'is not needed for a healthy instance, and waits for no job if it is not allowed': [
-    [
-      { ...HEALTHY, tags: [STARTED] },
-      { action: NOTHING, ended: undefined },
-    ],
+    [{ ...HEALTHY, tags: [STARTED] }, { action: NOTHING }],
     [{ jobs: [job(7, RUNNING)] }, { action: NOTHING }],
     [
       { tags: [MAY], jobs: [job(7, RUNNING)] },

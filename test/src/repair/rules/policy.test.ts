@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { listIgnoredTags } from '../../../../src/cluster/rules/setting-tags.ts';
+import { describeProblem } from '../../../../src/ocf/result.ts';
 import { type Policy, REPAIR_TYPES, type RepairInstance } from '../../../../src/repair/facts.ts';
 import {
   createImportanceLookup,
@@ -271,31 +272,31 @@ describe('a warning about a tag', () => {
         ],
       },
     });
-    assert.deepEqual(tagWarnings(facts), []);
+    assert.deepEqual(warningsOf(facts), []);
   });
 
   it('says that an unreadable suspension is active, and how to remove it', () => {
     const tag = `${P}suspend:tomorrow`;
-    const why = 'suspends repairs forever: the text after suspend is not a time in seconds since 1970';
-    assert.deepEqual(tagWarnings(taggedCluster({ cluster: [tag], group: [tag] })), [
-      `The cluster tag ${tag} ${why}. Remove it: gnt-cluster remove-tags ${tag}`,
-      `The tag ${tag} of group red ${why}. Remove it: gnt-group remove-tags red ${tag}`,
+    const why = 'blocks repairs: the text after suspend is not a time in seconds since 1970';
+    assert.deepEqual(warningsOf(taggedCluster({ cluster: [tag], group: [tag] })), [
+      `The cluster tag ${tag} ${why}. Add the correct tag, then run: gnt-cluster remove-tags ${tag}`,
+      `The tag ${tag} of group red ${why}. Add the correct tag, then run: gnt-group remove-tags red ${tag}`,
     ]);
   });
 
   it('is given for an unknown policy, an unreadable repair and two contradictory repairs', () => {
     const web = [`${P}Failover`, `${P}pending:failover:a:soon:`];
     const db = [`${P}pending:failover:a:1:`, `${P}pending:migrate:a:1:`];
-    assert.deepEqual(tagWarnings(taggedCluster({ instances: { web, db } })), [
-      `The tag ${P}Failover of instance web blocks repairs: it is neither fix-storage, migrate, failover, reinstall nor suspend. Remove it: gnt-instance remove-tags web ${P}Failover`,
-      `The tag ${web[1]} of instance web blocks the repairs of this instance: its time is not in seconds since 1970. Remove it: gnt-ha repair --retry web`,
-      `The tag ${db[1]} of instance db blocks the repairs of this instance: ${db[0]} has the same id and another type. Remove it: gnt-ha repair --retry db`,
+    assert.deepEqual(warningsOf(taggedCluster({ instances: { web, db } })), [
+      `The tag ${P}Failover of instance web blocks repairs: it names no repair policy, such as failover, and is no suspension. Add the correct tag, then run: gnt-instance remove-tags web ${P}Failover`,
+      `The tag ${web[1]} of instance web blocks repairs: its time is not in seconds since 1970. When the nodes with its data are online, run: gnt-ha repair --retry web`,
+      `The tag ${db[1]} of instance db blocks repairs: ${db[0]} has the same id and another type. When the nodes with its data are online, run: gnt-ha repair --retry db`,
     ]);
   });
 
   it('says that a tag on the wrong kind of object has no effect', () => {
     const pending = `${P}pending:failover:a:1:`;
-    const warnings = tagWarnings(
+    const warnings = warningsOf(
       taggedCluster({
         cluster: [pending],
         group: [`${P}pending:x`, 'ocf:repair:max:3'],
@@ -314,15 +315,15 @@ describe('a warning about a tag', () => {
   });
 
   it('is given for an unknown tag with the prefix of ganeti-ha', () => {
-    const [text, ...more] = tagWarnings(taggedCluster({ group: ['ocf:repair:maximum:3'] }));
-    assert.match(text ?? '', /ocf:repair:maximum:3 of group red is not known and has no effect\. Remove it/);
+    const [text, ...more] = warningsOf(taggedCluster({ group: ['ocf:repair:maximum:3'] }));
+    assert.match(text ?? '', /ocf:repair:maximum:3 of group red has no effect: it is unknown\. Remove it/);
     assert.deepEqual(more, []);
   });
 
   it('is given for an invalid priority and for the lower of two priorities', () => {
     const web = ['ocf:repair:priority:high', 'ocf:repair:priority:10', 'ocf:repair:priority:20'];
     assert.deepEqual(
-      tagWarnings(taggedCluster({ instances: { web } })).map((text) => text.replace(/\. Remove it.*/, '')),
+      warningsOf(taggedCluster({ instances: { web } })).map((text) => text.replace(/\. Remove it.*/, '')),
       [
         `The tag ${web[0]} of instance web has no effect: it needs a whole number from 0 to 100`,
         `The tag ${web[1]} of instance web has no effect, because ${web[2]} is higher`,
@@ -333,14 +334,14 @@ describe('a warning about a tag', () => {
   it('is given for a priority of an instance above that of the cluster', () => {
     const facts = taggedCluster({ cluster: [`${PRIORITY}50`], instances: { web: [`${PRIORITY}51`] } });
     assert.match(
-      tagWarnings(facts).join(),
+      warningsOf(facts).join(),
       /51 of instance web has no effect, because the cluster tag \S+:50 is the limit/,
     );
   });
 
   it('is left to the settings for our own tags on the cluster, so that it is shown only once', () => {
     const cluster = ['ocf:repair:max:no', 'ocf:repair:maximum:3', 'ocf:repair:start:a'];
-    assert.deepEqual(tagWarnings(taggedCluster({ cluster })), []);
+    assert.deepEqual(warningsOf(taggedCluster({ cluster })), []);
     assert.deepEqual(
       listIgnoredTags(cluster).map(({ topic }) => topic),
       cluster,
@@ -349,9 +350,13 @@ describe('a warning about a tag', () => {
 
   it('does not depend on the tags of other instances', () => {
     forAll([fc.array(anyTag), fc.array(anyTag)], (ownTags, others) => {
-      const alone = tagWarnings(taggedCluster({ instances: { web: ownTags } }));
-      const warningsOfBoth = tagWarnings(taggedCluster({ instances: { web: ownTags, db: others } }));
+      const alone = warningsOf(taggedCluster({ instances: { web: ownTags } }));
+      const warningsOfBoth = warningsOf(taggedCluster({ instances: { web: ownTags, db: others } }));
       assert.deepEqual(warningsOfBoth.slice(0, alone.length), alone);
     });
   });
 });
+
+function warningsOf(facts: Parameters<typeof tagWarnings>[0]): readonly string[] {
+  return tagWarnings(facts).map(describeProblem);
+}
