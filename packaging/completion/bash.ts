@@ -75,7 +75,10 @@ function values(path: string, command: Command): readonly string[] {
 }
 
 function offers(path: string, command: Command, { subcommands: verbs = [] }: Subcommand): string {
-  const options = command.options.flatMap(({ short, long }) => [short, long]).filter((name) => name);
+  const options = command.options
+    .filter(({ hidden }) => !hidden)
+    .flatMap(({ short, long }) => [short, long])
+    .filter((name) => name);
   const below = verbs.map((verb) => verb.describe().name());
   const source = SOURCES[command.registeredArguments[0]?.name() ?? ''];
   const words = source === undefined ? '' : ` COMPREPLY=($(compgen ${source} -- "$cur"));`;

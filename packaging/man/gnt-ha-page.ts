@@ -1,12 +1,12 @@
 // The man page of the command line tool.
 
 import type { Option } from 'commander';
-import { findHelp } from '../../src/cli/help.ts';
+import { FIRST_STEPS, findHelp } from '../../src/cli/help.ts';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import { type Subcommand, USAGE_ERROR } from '../../src/cli/shared.ts';
 import { DOCS_DIR, EVENT_LOG_FILE, EXAMPLE_FILE, SETUP_FILE } from '../../src/env/paths.ts';
 import type { Edition } from './agent-page.ts';
-import { entry, heading, page, paragraph, subheading, title } from './roff.ts';
+import { entry, heading, page, paragraph, subheading, title, verbatim } from './roff.ts';
 
 /** Generates gnt-ha(8) from the same command descriptions as the help of `gnt-ha`. */
 export function gntHaPage({ version, date }: Edition): string {
@@ -19,13 +19,15 @@ export function gntHaPage({ version, date }: Edition): string {
       source: `ganeti-ha ${version}`,
     }),
     heading('NAME'),
-    'gnt\\-ha \\- shows and controls what the Ganeti resource agents do\n',
+    'gnt\\-ha \\- set up, inspect and control high availability for Ganeti\n',
     heading('SYNOPSIS'),
     '.B gnt\\-ha\n.I command\n[\n.I options\n]\n[\n.I arguments\n]\n',
     heading('DESCRIPTION'),
     paragraph(
       'The command line of ganeti-ha. Run it as root, and on the Ganeti master: only the master knows what the agents decided, and why. On another node, each command says what it cannot know there.',
     ),
+    heading('FIRST STEPS'),
+    verbatim(FIRST_STEPS),
     heading('OPTIONS'),
     entry('--version', ['Prints the version of ganeti-ha.']),
     entry('--help', ['Prints the commands, or the options of a command.']),
@@ -60,20 +62,15 @@ export function gntHaPage({ version, date }: Edition): string {
 function sections(verb: Subcommand, above: string): readonly string[] {
   const command = verb.describe();
   const name = `${above} ${command.name()}`;
-  const words = command.registeredArguments.map((argument) => {
-    const word = `${argument.name()}${argument.variadic ? '...' : ''}`;
-    return argument.required ? ` ${word}` : ` [${word}]`;
-  });
-  const options = command.options.length === 0 ? '' : ' [options]';
-  const example = above === 'gnt-ha' ? findHelp(command.name())?.example : undefined;
   const parts = [
-    subheading(`${name}${options}${words.join('')}`),
+    subheading(name),
+    verbatim(`Usage: ${name} ${command.usage()}`),
     paragraph(sentence(command.description())),
     ...command.registeredArguments.map((argument) =>
       entry(`${argument.name()}`, [sentence(argument.description)]),
     ),
-    ...command.options.map(optionEntry),
-    ...(example === undefined ? [] : [paragraph(`Example: gnt-ha ${example}`)]),
+    ...command.options.filter(({ hidden }) => !hidden).map(optionEntry),
+    verbatim(['Examples:', ...findHelp(name.replace('gnt-ha ', '')).examples].join('\n  ')),
   ];
   return [...parts, ...(verb.subcommands ?? []).flatMap((below) => sections(below, name))];
 }
@@ -82,12 +79,13 @@ export function optionEntry(option: Option): string {
   return entry(option.flags, [sentence(optionText(option))]);
 }
 
-function optionText({ description, argChoices, defaultValue }: Option): string {
+function optionText({ description, argChoices, defaultValue, defaultValueDescription }: Option): string {
   const choices = argChoices === undefined ? '' : ` (${argChoices.join(' or ')})`;
-  const fallback = defaultValue === undefined ? '' : `; default ${String(defaultValue)}`;
+  const fallback =
+    defaultValue === undefined ? '' : `; default ${defaultValueDescription ?? String(defaultValue)}`;
   return `${description}${choices}${fallback}`;
 }
 
 function sentence(words: string): string {
-  return `${words.slice(0, 1).toUpperCase()}${words.slice(1)}.`;
+  return `${words.slice(0, 1).toUpperCase()}${words.slice(1).replace(/\.$/, '')}.`;
 }

@@ -101,7 +101,7 @@ export const RECORDS: TagGroup = {
       formatFinalTag('repairfailed', 'ID'),
       NODE,
       DAEMON,
-      'The reaction to the fault has failed. `gnt-ha readmit` or `retry` removes the tag.',
+      'The reaction to the fault has failed. `gnt-ha readmit` removes the tag.',
     ),
     ours(
       formatFinalTag('repaircanceled', 'ID'),

@@ -1,48 +1,72 @@
-// The groups of `gnt-ha --help`, with one line and one example for each command.
+// The texts of `gnt-ha --help` and of the man page: the first steps, and a summary and examples for each command.
 
-interface HelpEntry {
-  readonly summary: string;
-  readonly example: string;
-}
+/** Leads a new user from the installation through the first failure. */
+export const FIRST_STEPS = `  1. Observe, without acting:
+       gnt-ha setup --mode observe --autorepair failover
+       gnt-ha status
+  2. Arm: power off failed nodes, and restart their instances elsewhere:
+       gnt-ha setup --fence ipmilan --user admin --password-file /root/bmc
+       gnt-ha check
+  3. A node has failed. See what happened, and why an instance is down:
+       gnt-ha report
+       gnt-ha why web1
+     In observe mode, or if fencing failed, power the node off and run:
+       gnt-ha recover node3
+  4. Fix and boot the node, then return it and its instances to service:
+       gnt-ha readmit --bring-back node3
+  5. To add a node, install ganeti-ha on it and run:
+       gnt-node add node4`;
 
-const BMCS = 'node1=10.0.9.1,node2=10.0.9.2,node3=10.0.9.3';
+export const EXIT_STATUS = `  status, check   0 OK, 1 warning, 2 critical, 3 unknown or usage error
+  all others      0 done, 1 failed or refused, 2 usage error`;
 
-/** By group and by command, in the order of the help and the man page. */
+/** Each example has the arguments that follow the name of the command. */
+type HelpEntry = readonly [summary: string, ...examples: string[]];
+
+/** By group and by command. */
 const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>> = {
   'Set up:': {
-    setup: {
-      summary: 'make this Ganeti cluster highly available',
-      example: `setup --fence ipmilan --bmc ${BMCS} --user admin --password-file /root/bmc --autorepair failover --notify mailto:ops@example.org`,
-    },
-    check: { summary: 'would the next failure be handled?', example: 'check --fail node3' },
-    rehearse: { summary: 'empty a node, fence it, and bring it back', example: 'rehearse node3' },
+    setup: [
+      'configure the cluster, arm it, or change a setting',
+      '--mode observe --autorepair failover --notify mailto:ops@example.org',
+      '--fence ipmilan --user admin --password-file /root/bmc',
+      '--set nodes.on-shutdown=migrate',
+    ],
+    check: ['check whether the next failure would be handled', '', '--fail node3', '--notify'],
+    rehearse: ['test fencing: empty a node, power it off, bring it back', 'node3'],
   },
-  'Look:': {
-    status: { summary: 'the health of the cluster, its nodes and instances', example: 'status --watch' },
-    report: { summary: 'the last failure, from its beginning to its end', example: 'report node3' },
-    why: { summary: 'what is decided about a node, and why', example: 'why node3' },
-    incidents: { summary: 'faults that nodes have reported, and their end', example: 'incidents' },
+  'Inspect:': {
+    status: ['show the health of the cluster, and what to do', '', '--all', '-o json'],
+    report: ['show the last failure, or the event log', '', 'node3', '--log --since 2h'],
+    why: ['explain the state of an instance or a node, or a code', 'web1', '--verbose node3', 'GNH330'],
+    incidents: ['list the hardware faults that nodes report', '', 'cancel 3f2a91c0'],
+    'incidents cancel': ['stop handling a fault', '3f2a91c0'],
   },
   'After a failure:': {
-    recover: {
-      summary: 'bring back the instances of a node that you know to be off',
-      example: 'recover node3',
-    },
-    readmit: { summary: 'set a repaired node online', example: 'readmit --bring-back node3' },
-    repair: { summary: 'repair instances now, or show how their repairs stand', example: 'repair --dry-run' },
-    fence: { summary: 'cut the power of a node', example: 'fence node3' },
+    recover: ['confirm that a node is off, and restart its instances', 'node3', '--ignore-limit node4 node5'],
+    readmit: ['return a node to service after a failure or maintenance', 'node3', '--bring-back node3'],
+    repair: [
+      'repair instances now, or retry a repair',
+      '--dry-run',
+      '--retry web1',
+      '--stop-copy node3 web1',
+    ],
+    fence: ['cut the power of a node', 'node3'],
   },
   'Planned work:': {
-    maintenance: { summary: 'empty a node for a reboot, and use it again', example: 'maintenance node3' },
-    switchover: { summary: 'move the master role', example: 'switchover node2' },
-    pause: { summary: 'hold back repairs and fencing', example: 'pause --for 2h --reason "new switches"' },
-    resume: { summary: 'end a pause', example: 'resume' },
+    maintenance: ['empty a node before a reboot or a repair', 'node3', '--rolling -- reboot'],
+    switchover: ['move the master role', 'node2'],
+    pause: ['hold back repairs and fencing for a while', '--for 2h --reason "new switches"'],
+    resume: ['end pauses and other holds, and let Pacemaker retry', '', '--dry-run', '4f0d16'],
   },
 };
 
-/** Undefined for a name that is no command of `gnt-ha` itself. */
-export function findHelp(name: string): (HelpEntry & { readonly group: string }) | undefined {
-  return Object.entries(HELP).flatMap(([group, { [name]: entry }]) =>
-    entry ? [{ ...entry, group }] : [],
-  )[0];
+/** `name`: the words after `gnt-ha`. Throws for a command without help. */
+export function findHelp(name: string) {
+  for (const [group, { [name]: entry }] of Object.entries(HELP)) {
+    if (entry === undefined) continue;
+    const [summary, ...examples] = entry;
+    return { group, summary, examples: examples.map((args) => `gnt-ha ${name} ${args}`.trimEnd()) };
+  }
+  throw new Error(`gnt-ha ${name} has no help`);
 }

@@ -4,7 +4,7 @@ import { Command, CommanderError } from 'commander';
 import type { CommandIo, Env, LogLevel } from '../env/env.ts';
 import { checkCommand } from './check.ts';
 import { fenceCommand } from './fence.ts';
-import { findHelp } from './help.ts';
+import { EXIT_STATUS, FIRST_STEPS, findHelp } from './help.ts';
 import { incidentsCommand } from './incidents.ts';
 import { maintenanceCommand, readmitCommand, rehearseCommand, switchoverCommand } from './maintenance.ts';
 import { pauseCommand } from './pause.ts';
@@ -93,14 +93,16 @@ export async function runCommandLine(
 function describeProgram(version: string, io: CommandIo): Command {
   return (
     new Command('gnt-ha')
-      .description('High availability for Ganeti. Run it as root, and best on the Ganeti master.')
+      .description('High availability for Ganeti. Run it as root, preferably on the Ganeti master.')
       .version(`ganeti-ha ${version}`)
+      .showHelpAfterError('See: gnt-ha --help')
       .exitOverride()
       // Options after a subcommand belong to the subcommand, even if its parent has an option of the same name.
       .enablePositionalOptions()
       .commandsGroup('More:')
       .configureHelp({ subcommandTerm: (command) => command.name() })
-      .helpCommand('help [command]', 'the details of a command, with an example')
+      .helpCommand('help [command]', 'show the options of a command, with examples')
+      .addHelpText('after', `\nFirst steps:\n${FIRST_STEPS}\n\nExit status:\n${EXIT_STATUS}`)
       .configureOutput({ writeOut: (text) => io.print(text), writeErr: io.warn })
   );
 }
@@ -121,16 +123,19 @@ async function runSubcommand(
       usageCode = subcommand.usageCode ?? USAGE_ERROR;
       throw error;
     });
-    command.enablePositionalOptions();
-    const help = to === program ? findHelp(command.name()) : undefined;
-    if (help !== undefined)
-      command
-        .helpGroup(help.group)
-        .summary(help.summary)
-        .addHelpText('after', `\nExample:\n  gnt-ha ${help.example}`);
+    const name = to === program ? command.name() : `${to.name()} ${command.name()}`;
+    const { group, summary, examples } = findHelp(name);
+    if (to === program) command.helpGroup(group);
+    command.summary(summary).addHelpText('after', ['\nExamples:', ...examples].join('\n  '));
+    command.showHelpAfterError(`See: gnt-ha ${name} --help`);
     for (const child of subcommand.subcommands ?? []) add(command, child);
     command.action(async () => {
-      const result = await subcommand.run(env, command, io);
+      const result = await subcommand.run(env, command, io).catch((error: unknown) => {
+        if (error instanceof CommanderError || subcommand.usageCode === undefined) throw error;
+        // Node would exit with 1, which a monitoring system takes for a mere warning.
+        io.print(`UNKNOWN: ${String(error)}\n`);
+        return subcommand.usageCode;
+      });
       if (typeof result === 'number') code = result;
       else if (result.kind === 'failed') code = failWith(io, result.message);
     });

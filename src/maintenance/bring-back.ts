@@ -49,7 +49,7 @@ async function takeNextStep(
   if (step.kind === 'connect' && agoMs < CONNECT_MS) return waitingFor(`${instance}: its mirror connects`);
   if (taken.has(key)) failures.set(instance, `the step "${step.kind}" has had no effect`);
   else {
-    if (text !== '') io.print(`${instance} ${text}\n`);
+    if (step.kind === 'remove-volumes') io.print(`${instance} ${text}\n`);
     taken.set(key, env.clock.monotonic());
     const attempt = await takeReturnStep(call, session, facts, instance, step);
     if (attempt.kind === 'failed') failures.set(instance, attempt.message);
@@ -87,7 +87,7 @@ function showSteps({ io, node }: NodeSession, plans: readonly ReturnPlan[]): Att
   io.print(
     lines.length === 0
       ? 'No instance would be changed.\n'
-      : `Nothing is done. These would be the steps:\n${lines.join('\n')}\n`,
+      : `Dry run: nothing was changed. The steps would be:\n${lines.join('\n')}\n`,
   );
   return left.length === 0 ? DONE : failure(left.join('\n'));
 }

@@ -7,7 +7,7 @@ import { askHail } from '../placement/observe.ts';
 import { logEvents } from '../repair/pass.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
 import { isUnsynced, moveInstances } from './moves.ts';
-import { predictEmptying, predictStep } from './rules/predict.ts';
+import { predictEmptying, predictSteps } from './rules/predict.ts';
 import {
   decideOff,
   decideOn,
@@ -139,25 +139,12 @@ function describeSuccess(
 }
 
 /** Prints all steps, as if each of them succeeded. */
-function showSteps({ io, node, wanted }: Order, first: MaintenanceFacts): Attempt {
-  let facts = first;
-  io.print('Nothing is done. These would be the steps:\n');
-  for (;;) {
-    const step = DECIDE[wanted](facts);
-    switch (step.kind) {
-      case 'done':
-        return step.left.length === 0 ? DONE : failure(step.left.map((text) => `stays: ${text}`).join('\n'));
-      case 'refuse':
-        return failure(`impossible: ${step.text}`);
-      case 'wait':
-        io.print(`waiting: ${step.text}\n`);
-        return DONE;
-      case 'move':
-        for (const { instance, text } of step.moves) io.print(`${instance} ${text}\n`);
-        break;
-      default:
-        io.print(`${node}: ${step.text}\n`);
-    }
-    facts = predictStep(facts, step);
-  }
+function showSteps({ io, wanted }: Order, facts: MaintenanceFacts): Attempt {
+  const { lines, last } = predictSteps(facts, DECIDE[wanted]);
+  if (last.kind === 'wait') lines.push(`waiting: ${last.text}`);
+  io.print(['Dry run: nothing was changed. The steps would be:', ...lines, ''].join('\n'));
+  if (last.kind === 'refuse') return failure(`impossible: ${last.text}`);
+  return last.kind === 'done' && last.left.length > 0
+    ? failure(`left behind: ${last.left.join('; ')}`)
+    : DONE;
 }

@@ -121,7 +121,7 @@ async function awaitMove({ env, io }: Session, { snapshot }: ClusterView, to: st
     if (env.clock.monotonic() - beganMs < MOVE_MS[holders === here ? 'begin' : 'end']) continue;
     await withdrawOverduePreference(env);
     return failure(
-      `The role has not moved to ${to} in time. A rule may tie it to its node. See: gnt-ha resume --dry-run`,
+      `The role has not moved to ${to} in time. A constraint may tie it to its node. See: gnt-ha resume --dry-run`,
     );
   }
 }

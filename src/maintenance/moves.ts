@@ -1,15 +1,17 @@
-// Moves, stops and starts the instances of a maintenance, and checks that they run afterwards.
+// Moves, stops and starts the instances of a maintenance or a return, and checks that they run afterwards.
 
 import { observeForCommand } from '../cluster/observe.ts';
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import {
   activateDisks,
+  failover,
   ignoringInstancePolicy,
   type JobReason,
   migrate,
   type Opcode,
   removeTags,
+  replaceSecondary,
   setTags,
   shutdown,
   startup,
@@ -49,7 +51,7 @@ export async function moveInstances(
     );
     if (answer.kind === 'submitted') {
       open.set(answer.job, move);
-      io.print(`${move.instance} ${move.text} (job ${answer.job})\n`);
+      if (move.text !== '') io.print(`${move.instance} ${move.text} (job ${answer.job})\n`);
     } else {
       attempts.set(move.instance, failure(answer.text));
       io.print(`${move.instance}: ${answer.text}\n`);
@@ -64,8 +66,11 @@ export async function moveInstances(
       open.delete(job);
       const attempt = checkMove(move, result, findState(observation, move.instance));
       attempts.set(move.instance, attempt);
-      const text = attempt.kind === 'done' ? 'done' : attempt.message;
-      io.print(`${move.instance}: ${isUnsynced(attempt) ? 'its mirror is not in sync yet' : text}\n`);
+      if (attempt.kind === 'failed')
+        io.print(
+          `${move.instance}: ${isUnsynced(attempt) ? 'its mirror is not in sync yet' : attempt.message}\n`,
+        );
+      else if (move.text !== '') io.print(`${move.instance}: done\n`);
     }
   }
   return attempts;
@@ -75,7 +80,7 @@ export async function moveInstances(
  * Observes the guests after a job that may have migrated one, and wakes a guest which that job has left paused. The
  * daemon would do that only some seconds later. Throws LuxiError.
  */
-export async function observeAfterMove(call: LuxiCall, session: NodeSession): Promise<Observation> {
+async function observeAfterMove(call: LuxiCall, session: NodeSession): Promise<Observation> {
   const { env, ssconf } = session;
   const cluster = await observeForCommand(env, ssconf.nodeList);
   let observation = await observeGuests(call, env, ssconf, cluster);
@@ -111,6 +116,8 @@ function buildMove(move: Move, allowFailover: boolean, why: JobReason): readonly
     ...(set.length === 0 ? [] : [setTags(subject, set, why), ...untag]),
     ...(connects ? [activateDisks(instance, why)] : []),
     ...(kind === 'migrate' ? [migrate(instance, to, { allowFailover }, why)] : []),
+    ...(kind === 'move' ? [failover(instance, to, why)] : []),
+    ...(kind === 'mirror' && to.kind === 'node' ? [replaceSecondary(instance, to, why)] : []),
     ...(kind === 'stop' ? [shutdown(instance, why)] : []),
     ...(kind === 'start' ? [startup(instance, why)] : []),
     ...(set.length === 0 ? untag : []),

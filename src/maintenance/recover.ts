@@ -189,7 +189,7 @@ const AGENT_MS = 90_000;
 export async function gainQuorum({ env, io }: RecoverContext): Promise<Attempt> {
   const alone = await stopWaitingForSecondNode(env);
   if (alone.kind === 'failed') return alone;
-  io.print('Corosync goes on with this node alone.\n');
+  io.print('Corosync continues with this node alone.\n');
   const endMs = env.clock.monotonic() + AGENT_MS;
   while (env.clock.monotonic() < endMs) {
     await env.clock.sleep(POLL_MS);

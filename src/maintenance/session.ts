@@ -142,8 +142,9 @@ export async function stepOnMaster<Done extends typeof DONE = typeof DONE>(
   return result.kind === 'failed' ? waitingFor(result.message) : result.value;
 }
 
-export function reasonOf({ env, operator }: MaintenanceCall, node: string): JobReason {
-  return { source: 'gnt-ha', text: `maintenance of ${node} by ${operator}`, nowMs: env.clock.now() };
+export function reasonOf({ env, operator, options }: Session, node: string): JobReason {
+  const work = options.bringBack || options.removeOldVolumes ? 'return to' : 'maintenance of';
+  return { source: 'gnt-ha', text: `${work} ${node} by ${operator}`, nowMs: env.clock.now() };
 }
 
 const POLL_MS = 500;

@@ -150,7 +150,7 @@ export class ShutdownTask implements Task<RepairSnapshot> {
     const id = node?.seen?.attributes[GOING_DOWN_ATTRIBUTE];
     if (node?.seen === undefined || id === undefined) return;
     const told = await setAttributeOfAny(this.#env, node.seen.name, MAY_GO_ATTRIBUTE, id, TIMEOUT_MS);
-    if (told.kind === 'failed') this.#env.log('warning', `${node.name} goes on waiting: ${told.message}`);
+    if (told.kind === 'failed') this.#env.log('warning', `${node.name} keeps waiting: ${told.message}`);
     else this.#env.log('info', `${node.name} may go down now`);
   }
 }

@@ -29,7 +29,7 @@ export interface WitnessNodes {
 
 const AT_ONCE = 32;
 
-/** Changes nothing. No sign is no proof of a death: that is the word of the person. */
+/** Changes nothing. Silence does not prove that the node is off: the administrator must confirm that. */
 export async function listSignsOfLife(
   env: Env,
   node: string,

@@ -87,8 +87,8 @@ export const KINDS: readonly Kind[] = [
     words: ([host = 'h1', subject = host], detail) =>
       [
         `${host} pause --for ${(detail % 20) + 1}m --reason=work`,
-        `${host} resume --all`,
-        `${host} release ${subject} --yes`,
+        `${host} resume --yes`,
+        `${host} recover --ignore-limit ${subject}`,
         `${host} readmit ${subject}`,
       ][detail % 4] ?? '',
   },

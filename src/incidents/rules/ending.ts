@@ -8,7 +8,7 @@ import {
   isLiveRepairId,
   readIncidentTags,
 } from '../../state/incident-tags.ts';
-import { isInMaintenance } from '../../state/maintenance-tags.ts';
+import { isInMaintenance, wasDrainedTag } from '../../state/maintenance-tags.ts';
 import type { ReportedFaults } from './common.ts';
 
 export interface IncidentEnding {
@@ -64,9 +64,11 @@ export function planDone(node: Node, answer: ReportedFaults | Failure): Incident
   }
   if (answer.problems.length > 0) return unknown(answer.problems.join(' '));
   const isUndrained = drained && all.wasEvacuated && !isInMaintenance(tags);
+  // The evacuation drained the node before its maintenance began, so that drain ends with the maintenance.
+  const marks = all.wasEvacuated && tags?.includes(wasDrainedTag) ? [wasDrainedTag] : [];
   return {
     ...all,
-    remove: all.remove.filter((tag) => !ignored.some((incident) => incident.tag === tag)),
+    remove: [...all.remove, ...marks].filter((tag) => !ignored.some((incident) => incident.tag === tag)),
     next: offline ? 'readmit' : isUndrained ? 'undrain' : 'nothing',
   };
 }

@@ -126,7 +126,10 @@ function listBans({ configuration, cluster }: CleanupFacts): readonly Hindrance[
     const isLeftOver = id.startsWith('cli-') && [...agents, ...devices].includes(rsc);
     const isNeededThere = isWaitDevice(rsc) || (agents.includes(rsc) && !cluster.notInGaneti.includes(node));
     return isLeftOver || (isNeededThere && scoreOf(score) <= -INFINITY)
-      ? { text: `the rule ${id} limits where ${rsc} may run`, change: deleteElement('rsc_location', id) }
+      ? {
+          text: `the constraint ${id} limits where ${rsc} may run`,
+          change: deleteElement('rsc_location', id),
+        }
       : [];
   });
 }

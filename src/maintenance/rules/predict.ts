@@ -20,15 +20,23 @@ import {
 export function predictEmptying(
   first: MaintenanceFacts,
 ): { readonly kind: 'emptied'; readonly facts: MaintenanceFacts } | Failure {
-  let facts = predictWaits(first);
-  for (;;) {
-    const step = decideOn(facts);
-    if (step.kind === 'refuse') return failure(`${first.node.name} could not be emptied: ${step.text}`);
-    if (step.kind === 'done' && step.left.length > 0)
-      return failure(
-        `These instances cannot migrate from ${first.node.name}: ${step.left.join('; ')}. If they may stop for a while, add --failover.`,
-      );
-    if (step.kind === 'done' || step.kind === 'wait') return { kind: 'emptied', facts };
+  const { facts, last } = predictSteps(predictWaits(first), decideOn);
+  if (last.kind === 'refuse') return failure(`${first.node.name} could not be emptied: ${last.text}`);
+  if (last.kind !== 'done' || last.left.length === 0) return { kind: 'emptied', facts };
+  return failure(
+    `These instances cannot migrate from ${first.node.name}: ${last.left.join('; ')}. If they may stop for a while, add --failover.`,
+  );
+}
+
+/** Assumes that each step succeeds. Returns a line for each, the step that ends them, and the facts at that point. */
+export function predictSteps(first: MaintenanceFacts, decide: typeof decideOn) {
+  const lines: string[] = [];
+  for (let facts = first; ; ) {
+    const step = decide(facts);
+    if (step.kind === 'done' || step.kind === 'wait' || step.kind === 'refuse')
+      return { lines, last: step, facts };
+    if (step.kind === 'move') lines.push(...step.moves.map(({ instance, text }) => `${instance} ${text}`));
+    else lines.push(`${facts.node.name}: ${step.text}`);
     facts = predictStep(facts, step);
   }
 }

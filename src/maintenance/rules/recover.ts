@@ -1,4 +1,4 @@
-// Decides whether `gnt-ha recover` may take the word of a person, before anything is changed.
+// Decides whether `gnt-ha recover` may confirm that nodes are off, before anything is changed.
 
 import { assumeState, findNode } from '../../cluster/rules/node.ts';
 import { explainNodeState, hasReason } from '../../cluster/rules/node-state.ts';
@@ -43,7 +43,9 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
   if (ofNodes.length > 0) return ofNodes;
   const paused = situation.conditions.find(({ kind }) => kind === 'pause')?.text;
   const ofCluster = [
-    ...(paused === undefined ? [] : [`Nothing may start: ${paused}. To end a pause: gnt-ha resume`]),
+    ...(paused === undefined
+      ? []
+      : [`No recovery can start now (${paused}). To end the pause: gnt-ha resume`]),
     ...(isQueueDrained ? [describeProblem(describeDrainedQueue())] : []),
     ...listLoweredProtection(snapshot)
       .filter(({ code }) => code === 'GNH415')

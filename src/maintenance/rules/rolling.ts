@@ -56,12 +56,12 @@ export function chooseNext(
   if (begun !== undefined && second !== undefined)
     return {
       kind: 'refused',
-      text: `${begun.name} and ${second.name} are both in maintenance. End one: gnt-ha readmit ${second.name}`,
+      text: `${begun.name} and ${second.name} are both in maintenance. Return one to service: gnt-ha readmit ${second.name}`,
     };
   if (begun?.tags.includes(rollingTag('rolling', run)) === false)
     return {
       kind: 'refused',
-      text: `${begun.name} is in maintenance. End this first: gnt-ha readmit ${begun.name}`,
+      text: `${begun.name} is in maintenance. Return it to service first: gnt-ha readmit ${begun.name}`,
     };
   if (begun !== undefined) return { kind: 'next', node: begun };
   const open = nodes

@@ -47,7 +47,7 @@ export function listSpareMirrors(devices: readonly Device[]): readonly number[] 
 /** A node, as the master sees it. */
 export interface ShutdownNode {
   readonly name: string;
-  /** It goes down, and waits for the master's word. */
+  /** It goes down, and waits for the master's answer. */
   readonly isWaiting: boolean;
   /** It is a member, and not in standby. */
   readonly isHealthy: boolean;

@@ -99,9 +99,10 @@ export function findBusy(
 /** One job for one instance. Its tags change first, so an interrupted maintenance can find its original node. */
 export interface Move {
   readonly instance: string;
-  readonly kind: 'migrate' | 'stop' | 'start' | 'connect' | 'forget';
+  /** `move`: a failover of a stopped instance. `mirror`: the target becomes its secondary node. */
+  readonly kind: 'migrate' | 'move' | 'mirror' | 'stop' | 'start' | 'connect' | 'forget';
   readonly text: string;
-  /** Only for `migrate` with shared storage. A mirrored instance can only move to its secondary node. */
+  /** Only for `mirror`, and with shared storage. A mirrored instance can only move to its secondary node. */
   readonly target: string | undefined;
   /** The instance does not fit the instance policy of its group, here or anywhere else. */
   readonly ignoresPolicy?: boolean;
@@ -131,7 +132,7 @@ export type MaintenanceStep =
 export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
   const { node, busy, isNeeded, situation, isShutdown = false } = facts;
   const { name, isMaster, drained, standby, tags, problem } = node;
-  if (node.offline) return { kind: 'refuse', text: `${name} is offline in Ganeti, so it has no maintenance` };
+  if (node.offline) return { kind: 'refuse', text: `${name} is offline already` };
   if (problem !== undefined) return { kind: 'refuse', text: problem };
   if (isNeeded && !isShutdown) return { kind: 'refuse', text: `without ${name} the cluster has no quorum` };
   const refusal =
@@ -183,9 +184,7 @@ function findWait(instances: readonly MaintainedInstance[]): MaintenanceStep | u
   if (open === undefined) return undefined;
   const { name, state } = open;
   const remedy =
-    state.kind === 'interrupted'
-      ? `. If the maintenance daemon does not end that: gnt-ha repair ${name}`
-      : '';
+    state.kind === 'interrupted' ? `. If the maintenance daemon does not fix it: gnt-ha repair ${name}` : '';
   return { kind: 'wait', text: `${name}: ${describeState(state)}${remedy}` };
 }
 

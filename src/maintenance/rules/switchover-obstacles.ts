@@ -37,7 +37,7 @@ export function decideMove(facts: MoveFacts): MoveDecision {
       kind: 'refuse',
       text: `noded on ${wanted ?? 'each successor'} does not answer, or names another master. See: gnt-cluster verify`,
     };
-  if (!facts.isAtRest) return { kind: 'wait', text: 'Pacemaker has to end what it does' };
+  if (!facts.isAtRest) return { kind: 'wait', text: 'Pacemaker is busy' };
   // A job that runs fails when the role moves. The next master starts those that are queued.
   const job = jobs.find(({ status }) => status !== 'queued');
   if (job !== undefined) return { kind: 'wait', text: `job ${job.id} has to end` };

@@ -69,7 +69,7 @@ function listPacemakerConditions(answer: ClusterAnswer, isTwoNode: boolean): rea
   const { quorum, stonithEnabled, maintenanceMode } = answer.state;
   return toConditions({
     'no-quorum': !quorum && 'this partition has no quorum',
-    minority: !quorum && !isTwoNode && 'this partition has no quorum, so the node may be well',
+    minority: !quorum && !isTwoNode && 'this partition has no quorum, so the node may be healthy',
     // Scenario: `a-node-with-a-fault-is-not-fenced-while-fencing-is-off`.
     'fencing-off': !stonithEnabled && 'fencing is off',
     'maintenance-mode': maintenanceMode && 'the cluster is in maintenance mode',

@@ -325,8 +325,7 @@ async function bringNodesIntoService({ lab, report }: Chaos): Promise<true | Not
 }
 
 function findRemedy(host: string, role: string, isInMaintenance: boolean): readonly string[] | undefined {
-  if (role === 'offline') return ['gnt-ha', 'readmit', host];
-  if (isInMaintenance) return ['gnt-ha', 'readmit', host];
+  if (role === 'offline' || isInMaintenance) return ['gnt-ha', 'readmit', host];
   if (role === 'drained') return ['gnt-node', 'modify', '-f', '--drained=no', host];
   return role === 'regular' ? ['gnt-node', 'modify', '-f', '--master-candidate=yes', host] : undefined;
 }

@@ -22,20 +22,55 @@ test('status --output json prints JSON also if the health is unknown', async () 
   assert.equal(JSON.parse(answer.stdout).health, 'unknown');
 });
 
-test('--help has one short line for each command, and its own help has an example that it accepts', async () => {
-  const answer = await runCommandLine(machine.env, ['--help']);
-  assert.equal(answer.code, 0);
-  assert.doesNotMatch(answer.stdout, /^ {3}|^.{81}/m);
-  for (const { describe, subcommands = [] } of SUBCOMMANDS) {
-    const command = describe()
+const COMMANDS = SUBCOMMANDS.flatMap((parent) => {
+  const name = parent.describe().name();
+  const below = (parent.subcommands ?? []).map((child) => ({
+    ...child,
+    name: `${name} ${child.describe().name()}`,
+  }));
+  return [...below, { ...parent, name }];
+});
+
+/** Returns the commands that the examples in this help call. Throws if one of them has a usage error. */
+function parseExamples(help: string): readonly string[] {
+  return [...help.matchAll(/^ +gnt-ha ([^[\n]*)$/gm)].map(([, line = '']) => {
+    const { name, describe } = COMMANDS.find((command) => line.startsWith(command.name)) ?? assert.fail(line);
+    describe()
       .exitOverride()
-      .allowExcessArguments(subcommands.length > 0);
-    assert.match(answer.stdout, new RegExp(`^  ${command.name()} +\\S`, 'm'));
-    const { stdout } = await runCommandLine(machine.env, [command.name(), '--help']);
-    const [, , ...words] =
-      /^Example:\n(.*)$/m.exec(stdout)?.[1]?.match(/"[^"]*"|\S+/g) ?? assert.fail(command.name());
-    command.parse(words, { from: 'user' });
-  }
+      .parse(line.slice(name.length).match(/"[^"]*"|\S+/g) ?? [], { from: 'user' });
+    return name;
+  });
+}
+
+test('there are at most 18 commands, and --help has one short line for each', async () => {
+  const { code, stdout } = await runCommandLine(machine.env, ['--help']);
+  assert.ok(COMMANDS.length <= 18);
+  assert.equal(code, 0);
+  assert.doesNotMatch(stdout, /^ {8}|^.{81}/m);
+  for (const { describe } of SUBCOMMANDS)
+    assert.match(stdout, new RegExp(`^  ${describe().name()} +\\S`, 'm'));
+});
+
+test('--help leads from the setup through a failure to a new node', async () => {
+  const { stdout } = await runCommandLine(machine.env, ['--help']);
+  assert.equal(
+    parseExamples(stdout).slice(0, 8).join(' '),
+    'setup status setup check report why recover readmit',
+  );
+  assert.match(stdout, /gnt-node add/);
+});
+
+for (const { name } of COMMANDS)
+  test(`the help of ${name} has valid examples, and no option that only programs use`, async () => {
+    const { stdout } = await runCommandLine(machine.env, [...name.split(' '), '--help']);
+    assert.equal(parseExamples(stdout.split('\nExamples:')[1] ?? '')[0], name);
+    assert.doesNotMatch(stdout, /--cron|--nodes-only|--report/);
+  });
+
+test('status exits with UNKNOWN after an internal error', async () => {
+  const files = new Proxy(machine.env.files, { get: () => assert.fail('broken') });
+  const { code, stdout } = await runCommandLine({ ...machine.env, files }, ['status']);
+  assert.match(`${code} ${stdout}`, /^3 UNKNOWN: .*broken/);
 });
 
 test('a wrong command line exits with 2, or with 3 for status and check', async () => {

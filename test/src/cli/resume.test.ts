@@ -24,10 +24,14 @@ it('gnt-ha resume keeps the maintenance mode if Pacemaker has stopped on the mas
 it('gnt-ha resume asks for each pause and setting, and ends only those that are confirmed', async () => {
   const cluster = await startCluster(parseCluster('{"hosts": 3}', 'cluster.json'));
   await runOnH2(cluster, ['pause', '--maintenance-mode'], {});
-  const answers = [true, false];
+  await runOnH2(cluster, ['pause'], {});
+  const answers = [false, true, false];
   const { code } = await runOnH2(cluster, ['resume'], { confirm: () => answers.shift() === true });
   assert.deepEqual([code, answers], [1, []]);
-  assert.match((await runOnH2(cluster, ['resume', '--dry-run'], {})).text, /^Found: pause .*\n$/);
+  assert.match(
+    (await runOnH2(cluster, ['resume', '--dry-run'], {})).text,
+    /^Found: .* maintenance mode\.\nFound: pause .*\n$/,
+  );
 });
 
 it('gnt-ha pause refuses in a cluster with a watchdog, unless only the repairs are to pause', async () => {

@@ -11,7 +11,7 @@ import {
   formatIncidentId,
   formatOpenTag,
 } from '../../../../src/state/incident-tags.ts';
-import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
+import { maintenanceTag, wasDrainedTag } from '../../../../src/state/maintenance-tags.ts';
 
 const DISK = formatIncidentId('1'.repeat(40), 'evacuate');
 const BRIDGE = formatIncidentId('2'.repeat(40), 'live-repair');
@@ -42,6 +42,12 @@ describe('the end of the incidents of a node', () => {
   it('ends no drain that has another cause', () => {
     assert.equal(decide([MENDED], 'drained'), `nothing ${MENDED}`);
     assert.equal(decide([FAILED, maintenanceTag], 'drained'), `nothing ${FAILED}`);
+  });
+
+  it('lets a later maintenance end the drain of an evacuation, but no other drain', () => {
+    const later = [maintenanceTag, wasDrainedTag];
+    assert.equal(decide([FAILED, ...later], 'drained'), `nothing ${FAILED} ${wasDrainedTag}`);
+    assert.equal(decide([MENDED, ...later], 'drained'), `nothing ${MENDED}`);
   });
 
   it('keeps a cancelled incident whose fault is still reported', () => {

@@ -74,12 +74,12 @@ const CASES: readonly (readonly [string, Cluster, string | undefined])[] = [
   [
     'a ban of an agent',
     { ban: `id="x" rsc="clone" node="h2" ${NEVER}` },
-    'the rule x limits where clone may run',
+    'the constraint x limits where clone may run',
   ],
   [
     'the rest of a move',
     { ban: 'id="cli-x" rsc="agent" score="INFINITY"' },
-    'the rule cli-x limits where agent may run',
+    'the constraint cli-x limits where agent may run',
   ],
   ['a ban from a host that is not in Ganeti', { ban: `id="x" rsc="clone" node="h3" ${NEVER}` }, undefined],
   ['a ban of a fence device from its node', { ban: `id="x" rsc="bmc" node="h2" ${NEVER}` }, undefined],
