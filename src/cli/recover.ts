@@ -18,6 +18,7 @@ import {
   NOTHING_DONE,
   type RecoverContext,
 } from '../maintenance/recover.ts';
+import { describeProblem } from '../ocf/result.ts';
 import { confirmOff } from '../permissions/power.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import { readLogbook } from '../report/logbook.ts';
@@ -68,7 +69,7 @@ async function recover(
   if (env.host.uid !== 0) return failure(`Run this as root. ${NOTHING_DONE}`);
   const view = await viewCluster(env);
   if (view.kind !== 'seen' || !view.isSetUp)
-    return failure(`${view.kind === 'seen' ? NOT_SET_UP.text : view.text}\n${NOTHING_DONE}`);
+    return failure(`${view.kind === 'seen' ? describeProblem(NOT_SET_UP) : view.text}\n${NOTHING_DONE}`);
   const stranger = view.snapshot.cluster.notInGaneti.find((name) => name === typed.join());
   if (stranger !== undefined && !options.ignoreLimit)
     return await confirmStranger(env, stranger, view, { ...options, ...io });

@@ -98,6 +98,9 @@ async function endHolds(env: Env, holds: readonly Restraint[], io: CommandIo): P
   }
   // A script that pauses around its work must not make Pacemaker probe all resources each time.
   if (ended.length > 0 && !ended.includes('setting')) return code;
+  // What was kept may protect somebody's work in Pacemaker.
+  if (ended.length < holds.length && !(await io.confirm('Let Pacemaker retry failed resources anyway?')))
+    return code;
   const cleared = await forgetFailures(env, io);
   return cleared.kind === 'failed' ? cleared : code;
 }

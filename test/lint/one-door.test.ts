@@ -58,7 +58,7 @@ const CALLS: readonly (readonly [RegExp, ...string[]])[] = [
     'instances/node-hook',
     // These two end only processes of ganeti-ha.
     'master/maintd',
-    'maintenance/rehearse',
+    'cli/maintenance',
   ],
   [/\bcall(Function|Procedure)\b/, 'ganeti/hooks', 'ganeti/needs', 'ganeti/noded'],
 ];

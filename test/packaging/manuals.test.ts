@@ -20,7 +20,7 @@ function commands(
   return verbs.flatMap(({ describe: reported, subcommands: below = [] }) => {
     const command = reported();
     const name = `${parentPath} ${command.name()}`;
-    const flags = command.options.map((option) => option.flags);
+    const flags = command.options.filter(({ hidden }) => !hidden).map((option) => option.flags);
     return [[name, flags] as const, ...commands(below, name)];
   });
 }
@@ -29,9 +29,10 @@ describe('the man page of gnt-ha', () => {
   for (const [name, flags] of commands(SUBCOMMANDS, 'gnt-ha')) {
     it(`has a section for ${name} with all its options`, () => {
       const escaped = name.replaceAll('-', '\\-');
-      const heading = flags.length > 0 ? `${escaped} [options]` : `${escaped} `;
-      const section = PAGE.split('.SS ').find((part) => part.replace('\n', ' ').startsWith(heading));
+      const section = PAGE.split('.SS ').find((part) => part.startsWith(`${escaped}\n`));
       assert.ok(section !== undefined);
+      assert.ok(section.includes(`Examples:\n  ${escaped}`));
+      assert.doesNotMatch(section, /-cron|-nodes\\-only/);
       for (const flag of flags) assert.ok(section.includes(`.B ${flag.replaceAll('-', '\\-')}\n`), flag);
     });
   }
@@ -76,6 +77,7 @@ describe('completion for bash', () => {
   it('offers only the options of the given command', () => {
     assert.deepEqual(offered(['gnt-ha', 'readmit', '--dry']), ['--dry-run']);
     assert.deepEqual(offered(['gnt-ha', 'why', '--dry']), []);
+    assert.deepEqual(offered(['gnt-ha', 'check', '--cr']), []);
     assert.deepEqual(offered(['gnt-ha', 'why', '--h']), ['--here', '--help']);
   });
 

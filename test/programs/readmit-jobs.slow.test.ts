@@ -176,7 +176,7 @@ describe('gnt-ha readmit', { concurrency: 3 }, () => {
     assertExit(await world.gntHa('readmit'), 2);
     for (const name of ['', 'h', 'h9', 'h3.lab']) {
       const run = await world.gntHa('readmit', name);
-      assert.deepEqual([run.code, /is unknown or ambiguous/.test(run.stderr)], [1, true], name);
+      assert.deepEqual([run.code, /is unknown or ambiguous/.test(run.stderr)], [2, true], name);
     }
     world.put('/answers/luxid-master', 'h2.lab.test\n');
     const elsewhere = await world.gntHa('readmit', H3);

@@ -29,7 +29,7 @@ export interface RecoveryFacts {
 export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryFacts): readonly string[] {
   const { snapshot, isQueueDrained } = facts;
   const { answer } = snapshot.cluster;
-  if (answer.kind === 'unavailable') return [describeSilentPacemaker(answer.message).text];
+  if (answer.kind === 'unavailable') return [describeProblem(describeSilentPacemaker(answer.message))];
   const situation = assessSituation('person', {
     ...snapshot,
     clusterTags: snapshot.ssconf.clusterTags,
@@ -76,7 +76,7 @@ function listLaterObstacles(nodes: readonly string[], facts: RecoveryFacts): rea
   if (next.kind === 'none') return [next.text];
   return decideOffline({ ...buildOfflineInput(after, states), master: next.master }).flatMap((decision) =>
     decision.kind === 'blocked' && nodes.includes(decision.node)
-      ? [describeBlocked(decision, after.cluster).text]
+      ? [describeProblem(describeBlocked(decision, after.cluster))]
       : [],
   );
 }
@@ -115,7 +115,7 @@ function findNextMaster(
   const successors = successorsOf(ssconf, cluster, retried);
   if (successors === undefined) return none('Pacemaker reports no master role. See: gnt-ha check');
   const [next] = successors.able;
-  if (next === undefined) return none(describeNoSuccessor(successors).text);
+  if (next === undefined) return none(describeProblem(describeNoSuccessor(successors)));
   const vote = decideNoVoting(cluster, ssconf, next);
   return vote.kind === 'refused' ? none(describeProblem(vote.reason)) : { kind: 'found', master: next };
 }

@@ -102,7 +102,7 @@ describe('gnt-ha recover refuses', () => {
 
   it('while repairs are switched off', async () => {
     const cluster = await afterLoss(powerOff, { tags: [...CLUSTER.tags, 'ocf:repair:off'] });
-    await assertRefused(cluster, /gnt-cluster remove-tags ocf:repair:off/);
+    await assertRefused(cluster, /gnt-ha setup --set repairs.enabled=true/);
   });
 
   it('a master that no other node could replace', async () => {

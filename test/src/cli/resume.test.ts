@@ -23,7 +23,8 @@ it('gnt-ha resume keeps the maintenance mode if Pacemaker has stopped on the mas
 
 it('gnt-ha resume asks for each pause and setting, and ends only those that are confirmed', async () => {
   const cluster = await startCluster(parseCluster('{"hosts": 3}', 'cluster.json'));
-  await runOnH2(cluster, ['pause', '--maintenance-mode'], {});
+  cluster.pacemaker.setMaintenanceMode(true);
+  await runOnH2(cluster, ['pause'], {});
   await runOnH2(cluster, ['pause'], {});
   const answers = [false, true, false];
   const { code } = await runOnH2(cluster, ['resume'], { confirm: () => answers.shift() === true });

@@ -90,7 +90,7 @@ const CASES: readonly (readonly [string, Given, RegExp])[] = [
   [
     'is refused during a pause',
     { changes: { overrides: { kind: 'known', pauses: [PAUSE], releases: [] } } },
-    /^Nothing may start/,
+    /^No recovery can start/,
   ],
   ['is refused with a drained queue', { isQueueDrained: true }, /queue/],
   ['is not refused for a maintenance', { changes: { node: { tags: [maintenanceTag] } } }, NOTHING],
