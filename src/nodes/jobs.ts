@@ -28,16 +28,15 @@ export function describeFilter(job: number, node: string, { uuid, action, why }:
   return { code: 'GNH349', node, job, text, remedy: `To delete it: gnt-filter delete ${uuid}` };
 }
 
+/** A pass with its connection to luxid, and the nodes that are members now. */
+type JobFollower = PassContext & { readonly call: LuxiCall; readonly members: ReadonlySet<string> };
+
 /**
  * Follows the jobs of earlier passes: logs how they ended and reports failures. Cancels jobs against nodes that are
  * members again. Throws LuxiError.
  */
-export async function followJobs(
-  call: LuxiCall,
-  context: PassContext,
-  members: ReadonlySet<string>,
-): Promise<void> {
-  const { eventLog } = context;
+export async function followJobs(pass: JobFollower): Promise<void> {
+  const { call, eventLog, members } = pass;
   const pending = pendingJobs(eventLog.entries());
   if (pending.length === 0) return;
   const outcomes = await queryJobOutcomes(
@@ -49,7 +48,7 @@ export async function followJobs(
   for (const job of pending.toReversed()) {
     const outcome: JobOutcome = outcomes.get(job.job) ?? { kind: 'gone' };
     if (outcome.kind === 'unfinished') {
-      if (isOutdated(job, members)) await cancelOutdatedJob(call, context, job);
+      if (isOutdated(job, members)) await cancelOutdatedJob(pass, job);
       continue;
     }
     const ended = readJobEnd(job, outcome);
@@ -77,18 +76,16 @@ async function findRejectingFilter(
  * these jobs. Throws LuxiError.
  */
 export async function cancelJobsOfOldMaster(
-  call: LuxiCall,
-  context: PassContext,
+  pass: JobFollower,
   jobs: readonly UnfinishedJob[],
-  members: ReadonlySet<string>,
 ): Promise<void> {
-  const known = new Set(pendingJobs(context.eventLog.entries()).map(({ job }) => job));
+  const known = new Set(pendingJobs(pass.eventLog.entries()).map(({ job }) => job));
   for (const { id, offlines, powers, source } of jobs.toReversed()) {
     if (known.has(id)) continue;
     for (const node of [...offlines, ...powers]) {
       const what = offlines.includes(node) ? 'offline' : 'poweroff';
-      if (members.has(node) && isAgentSource(source))
-        await cancelOutdatedJob(call, context, { job: id, what, node });
+      if (pass.members.has(node) && isAgentSource(source))
+        await cancelOutdatedJob(pass, { job: id, what, node });
     }
   }
 }
@@ -109,8 +106,7 @@ function readJobEnd(job: PendingJob, outcome: EndedOutcome): JobEnd {
  * Cancels a job because its node is a member again. Reports whether luxid could still cancel it. Throws LuxiError.
  */
 async function cancelOutdatedJob(
-  call: LuxiCall,
-  { env, eventLog }: PassContext,
+  { call, env, eventLog }: JobFollower,
   { job, node, what }: Omit<PendingJob, 'sinceMs'>,
 ): Promise<void> {
   const { done, message } = await cancelOwnJob(call, env, job);

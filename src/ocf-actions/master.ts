@@ -46,6 +46,7 @@ import {
   SUCCESS,
 } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
+import { queryQuorum } from '../pacemaker/membership.ts';
 import { isForbiddenByMode } from '../permissions/rules/table.ts';
 import { openEventLog } from '../state/event-log.ts';
 import {
@@ -86,11 +87,10 @@ export async function examineMasterRole(
     case 'no-cluster':
       return NOT_RUNNING;
     case 'unreadable':
-      return failureFor(describeBadSsconf(role.message, 'it is not known whether this node is master'));
     case 'name-unknown':
-      return actionFailure('GNH007', role.message);
+      return failureFor(describeUnidentified(role, 'it is not known whether this node is master'));
     case 'other':
-      return await monitorNonMaster(context, role.me, role.ssconf, state);
+      return await monitorNonMaster(context, role, state);
     case 'stale':
       return monitorStaleMaster(context, role);
     case 'doubtful':
@@ -142,7 +142,6 @@ function recordRunningRole({ env }: ActionContext, ssconf: Ssconf): void {
  */
 async function isIsolated({ env }: ActionContext): Promise<boolean> {
   if (readDaemonState(env, 'ganeti-luxid').kind !== 'running') return false;
-  const { queryQuorum } = await import('../pacemaker/membership.ts');
   const quorum = await queryQuorum(env, QUORUM_TIMEOUT_MS);
   return quorum.kind === 'ok' && !quorum.quorum;
 }
@@ -163,8 +162,7 @@ function failMissingCluster(): ActionResult {
 
 async function monitorNonMaster(
   context: ActionContext,
-  me: string,
-  ssconf: Ssconf,
+  { me, ssconf }: Self,
   state: RunState,
 ): Promise<ActionResult> {
   if (state === 'started' && !context.call.probe) {
@@ -340,7 +338,7 @@ async function applyStart(
         result = await takeMasterRole(context, { ...action, me, ssconf, situation }, deadline);
         break;
       case 'start-master-daemons':
-        result = await restoreMasterDaemons(context, situation, ssconf, action.noVoting, deadline);
+        result = await restoreMasterDaemons(context, { ...action, me, ssconf, situation }, deadline);
         break;
       default:
         action satisfies never;

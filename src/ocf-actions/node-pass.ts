@@ -54,6 +54,11 @@ interface PassOptions {
   readonly sickness?: Sickness | undefined;
 }
 
+/** What every step of the pass knows. */
+type NodePass = ActionContext & Self & PassOptions;
+
+type PartReport = Omit<PassReport, 'view'>;
+
 /**
  * Checks this node and the cluster, and on the master reacts to failed nodes. Returns the problems, most urgent
  * first. Never lets the node role fail, not even after an internal error. Such an error would occur on all nodes, and
@@ -103,19 +108,16 @@ async function runBoundedPass(
   const notified = options.notifiedFenced.flatMap((name) => resolveName(name, ssconf.nodeList) ?? []);
   const fenced = notified.flatMap((node) => ssconf.primaryIps.get(node) ?? []);
   const env = limitWaitFor(boundedContext.env, fenced);
-  const context = { ...boundedContext, env };
   const me = await findOwnName(env, call, ssconf.nodeList);
   if (me.kind === 'unknown') return [{ code: 'GNH007', text: me.text }];
+  const pass = { ...boundedContext, ...options, env, ssconf, me: me.name };
   // Beside the pass, because guests wait for both.
   const disconnecting = disconnectMirrors(env, ssconf, notified);
   if (isOnRemoteNode(env) && !ssconf.masterCandidates.includes(me.name)) {
     await disconnecting;
-    return options.trigger === 'notify' ? [] : await runRemotePass(context, ssconf, me.name);
+    return options.trigger === 'notify' ? [] : await runRemotePass(pass);
   }
-  const [{ reasons, needsRecheck, view }] = await Promise.all([
-    runFullPass(context, ssconf, me.name, options),
-    disconnecting,
-  ]);
+  const [{ reasons, needsRecheck, view }] = await Promise.all([runFullPass(pass), disconnecting]);
   // A notification names only one of two nodes that were fenced together.
   if (notified.length > 0 && view !== undefined)
     await disconnectMirrors(env, ssconf, [...nodesWithState(view, 'fenced')]);
@@ -126,12 +128,11 @@ async function runBoundedPass(
 
 /** Loads the code of a handover only if this node is sick, or Pacemaker has one of its attributes to tidy up. */
 async function runSicknessPart(
-  { env }: ActionContext,
-  me: string,
+  pass: NodePass,
   status: PassRole,
-  view: ClusterSnapshot | undefined,
-  { trigger, sickness }: PassOptions,
-): Promise<Omit<PassReport, 'view'>> {
+  view?: ClusterSnapshot,
+): Promise<PartReport> {
+  const { env, me, trigger, sickness } = pass;
   const isMaster = status.kind === 'master';
   const hasWork =
     view?.answer.kind === 'ok' &&
@@ -145,33 +146,28 @@ async function runSicknessPart(
 }
 
 /** Runs the pass that fits the role of this node, and checks the node itself. */
-async function runFullPass(
-  context: ActionContext,
-  ssconf: Ssconf,
-  me: string,
-  options: PassOptions,
-): Promise<PassReport> {
-  const role = await reconcileRole(context, { me, ssconf });
+async function runFullPass(pass: NodePass): Promise<PassReport> {
+  const { ssconf, me } = pass;
+  const role = await reconcileRole(pass);
   const status = role.master;
-  const outcome = await runPassForRole(context, ssconf, role, options);
+  const outcome = await runPassForRole(pass, role);
   // A node that cannot store Ganeti's updates must not cut any power, or judge the fencing, by its outdated tags.
-  const currentView = options.sickness?.part === '/var/lib' ? undefined : outcome.view;
-  const missing = await runMissingNodes(context, { me, ssconf }, status, currentView, options.trigger);
-  const offline = status.kind === 'master' ? [] : await checkOwnOffline(context, ssconf, me);
+  const currentView = pass.sickness?.part === '/var/lib' ? undefined : outcome.view;
+  const missing = await runMissingNodes(pass, status, currentView);
+  const offline = status.kind === 'master' ? [] : await checkOwnOffline(pass);
   const isCandidate = ssconf.masterCandidates.includes(me) && status.kind !== 'stale' && offline.length === 0;
-  const mayHoldRole =
-    me === ssconf.masterNode || (await mayTakeRole(context.env, { me, ssconf }, outcome.view));
+  const mayHoldRole = me === ssconf.masterNode || (await mayTakeRole(pass, outcome.view));
   await publishCandidateAttribute(
-    context,
-    isCandidate && mayHoldRole && context.simulations.active('not-candidate') === undefined,
+    pass,
+    isCandidate && mayHoldRole && pass.simulations.active('not-candidate') === undefined,
     outcome.view?.answer,
   );
-  const confdProblems = isCandidate ? await checkOwnConfd(context, ssconf.primaryIps.get(me)) : [];
-  const sick = await runSicknessPart(context, me, status, outcome.view, options);
+  const confdProblems = isCandidate ? await checkOwnConfd(pass) : [];
+  const sick = await runSicknessPart(pass, status, outcome.view);
   const evidence = requiredEvidence(ssconf.clusterTags);
   const reasons = [
     ...describeStaleMaster(status, offline),
-    ...(await updateNoVoting(context, ssconf, status, outcome.view)),
+    ...(await updateNoVoting(pass, status, outcome.view)),
     ...sick.reasons,
     ...outcome.reasons,
     ...missing.reasons,
@@ -180,7 +176,7 @@ async function runFullPass(
     ...findFencingOff(currentView?.answer, evidence, ssconf.clusterTags),
     ...confdProblems,
     // Not in a notification: its arrival proves `notify=true`, and every command here delays the jobs.
-    ...(options.trigger === 'notify' ? [] : await checkNotifyEnabled(context)),
+    ...(pass.trigger === 'notify' ? [] : await checkNotifyEnabled(pass)),
   ];
   // These problems can end without a change that this node notices. The next monitor must check again, or it would
   // report them for too long.
@@ -196,11 +192,7 @@ async function runFullPass(
  * observes. A node that cannot write its files is only the last resort, because a start that fails there costs minutes.
  * Scenario: `a-sick-candidate-leaves-the-role-of-a-dead-master-to-another`.
  */
-async function mayTakeRole(
-  env: Env,
-  { me, ssconf }: Self,
-  view: ClusterSnapshot | undefined,
-): Promise<boolean> {
+async function mayTakeRole({ env, me, ssconf }: NodePass, view?: ClusterSnapshot): Promise<boolean> {
   if (!mayControlMasterDaemons(ssconf, view, [ssconf.masterNode])) return false;
   if (view === undefined || findUnwritable(findNode(view, me).pacemaker) === undefined) return true;
   return successorsOf(ssconf, view, await queryPlacement(env, ATTRIBUTE_TIMEOUT_MS))?.able[0] === undefined;
@@ -238,53 +230,39 @@ async function disconnectMirrors(env: Env, ssconf: Ssconf, fenced: readonly stri
  * exception is a start while the master is missing: the role comes next, and needs that proof.
  */
 async function runMissingNodes(
-  context: ActionContext,
-  self: Self,
+  pass: NodePass,
   status: PassRole,
-  view: ClusterSnapshot | undefined,
-  trigger: string,
-): Promise<Omit<PassReport, 'view'>> {
+  view?: ClusterSnapshot,
+): Promise<PartReport> {
+  const { env, ssconf, trigger } = pass;
   if (view === undefined || status.kind === 'stale') return { reasons: [], needsRecheck: false };
-  if (
-    isForbiddenByMode(self.ssconf.clusterTags, 'fence') &&
-    findNodeState(view, self.ssconf.masterNode) === 'lost'
-  )
-    await (await import('../report/failure-task.ts')).noteLostMaster(context.env, self, view);
-  const isMasterMissing = findNodeState(view, self.ssconf.masterNode) !== 'member';
+  if (isForbiddenByMode(ssconf.clusterTags, 'fence') && findNodeState(view, ssconf.masterNode) === 'lost')
+    await (await import('../report/failure-task.ts')).noteLostMaster(env, pass, view);
+  const isMasterMissing = findNodeState(view, ssconf.masterNode) !== 'member';
   if (trigger !== 'monitor' && !(trigger === 'start' && isMasterMissing))
     return {
       reasons: [],
-      needsRecheck:
-        view.states.some(({ state }) => state !== 'member') || readCycledBoots(context.env).size > 0,
+      needsRecheck: view.states.some(({ state }) => state !== 'member') || readCycledBoots(env).size > 0,
     };
-  const { env } = context;
-  const observe = (): Promise<ClusterSnapshot> => observeForAgent(context, self.ssconf);
-  return await watchMissingNodes({ env, ...self, trigger, observe }, view);
+  const observe = (): Promise<ClusterSnapshot> => observeForAgent(pass, ssconf);
+  return await watchMissingNodes({ ...pass, observe }, view);
 }
 
-async function runPassForRole(
-  context: ActionContext,
-  ssconf: Ssconf,
-  role: PassRolePlan,
-  { trigger, notifiedFenced, passWaitMs }: PassOptions,
-): Promise<PassReport> {
-  const observe = (): Promise<ClusterSnapshot> => observeForAgent(context, ssconf, notifiedFenced);
-  if (role.master.kind !== 'master') return await runNonMasterPass(context, ssconf, role, await observe());
+async function runPassForRole(pass: NodePass, role: PassRolePlan): Promise<PassReport> {
+  const { ssconf, trigger, notifiedFenced, passWaitMs } = pass;
+  const observe = (): Promise<ClusterSnapshot> => observeForAgent(pass, ssconf, notifiedFenced);
+  if (role.master.kind !== 'master') return await runNonMasterPass(pass, role, await observe());
   const source = 'ocf:ganeti:ganeti-node';
-  return await runMasterPass(context, { ssconf, source, trigger, lockWaitMs: passWaitMs, observe });
+  return await runMasterPass(pass, { ssconf, source, trigger, lockWaitMs: passWaitMs, observe });
 }
 
 /**
  * A remote node never decides, so it does not observe the cluster. Otherwise a hundred nodes would fetch Pacemaker's
  * whole state from the members for each monitor. A master candidate needs the full pass: it may run master daemons.
  */
-async function runRemotePass(
-  context: ActionContext,
-  ssconf: Ssconf,
-  me: string,
-): Promise<readonly Problem[]> {
-  await publishCandidateAttribute(context, false, undefined);
-  return await checkOwnOffline(context, ssconf, me);
+async function runRemotePass(pass: NodePass): Promise<readonly Problem[]> {
+  await publishCandidateAttribute(pass, false, undefined);
+  return await checkOwnOffline(pass);
 }
 
 /**
@@ -301,42 +279,40 @@ function describeStaleMaster(status: PassRole, offline: readonly Problem[]): rea
  * Starts or ends the use of `--no-voting` on this node. Only a master may start its daemons without Ganeti's vote.
  */
 async function updateNoVoting(
-  context: ActionContext,
-  ssconf: Ssconf,
+  { env, ssconf }: NodePass,
   status: PassRole,
-  view: ClusterSnapshot | undefined,
+  view?: ClusterSnapshot,
 ): Promise<readonly Problem[]> {
-  if (status.kind === 'master') return await keepNoVoting(context.env, ssconf, ssconf.masterNode, view);
-  if (status.kind !== 'switchover') endNoVoting(context.env, 'this node is not master');
+  if (status.kind === 'master') return await keepNoVoting(env, ssconf, ssconf.masterNode, view);
+  if (status.kind !== 'switchover') endNoVoting(env, 'this node is not master');
   return [];
 }
 
 /** Finds the role of this node. If it is not master, deletes outdated records of that role and stops leftovers. */
-async function reconcileRole(context: ActionContext, self: Self): Promise<PassRolePlan> {
-  const { files } = context.env;
+async function reconcileRole(pass: NodePass): Promise<PassRolePlan> {
+  const { files } = pass.env;
   // Before any node is asked: meanwhile a failover to this node could write new records.
-  if (self.ssconf.masterNode !== self.me)
+  if (pass.ssconf.masterNode !== pass.me)
     for (const file of [MASTER_STEPPED_DOWN, MASTER_IP_MISSING, MASTER_TAKEN]) files.remove(file);
-  const plan = await observeAndDecide(context, (snapshot) => decidePassRole(snapshot, self));
+  const plan = await observeAndDecide(pass, (snapshot) => decidePassRole(snapshot, pass));
   // The role has moved while this node was isolated or frozen. Without this file, the next monitor of the master
   // role asks the other nodes too.
   if (plan.master.kind === 'stale' && plan.master.contradiction !== undefined) files.remove(MASTER_STARTED);
-  for (const action of plan.actions) await applyStop(context, plan.situation, action);
+  for (const action of plan.actions) await applyStop(pass, plan.situation, action);
   return plan;
 }
 
 /** The pass of a node that does not act as master. It reports problems of a lost master, because no master can. */
 async function runNonMasterPass(
-  context: ActionContext,
-  ssconf: Ssconf,
+  pass: NodePass,
   role: PassRolePlan,
   view: ClusterSnapshot,
 ): Promise<PassReport> {
-  const { env } = context;
+  const { env, ssconf } = pass;
   // For Pacemaker the master role is already stopped, and it may stop the node role only minutes later.
   const hasSteppedDown = role.master.kind === 'switchover' && !isRoleStarting(env);
   if (hasSteppedDown && view.answer.kind === 'ok' && !view.answer.state.quorum)
-    await stopMasterWithoutQuorum(context);
+    await stopMasterWithoutQuorum(pass);
   const reasons = [...checkMasterFencing(ssconf, view), ...(await checkNextMaster(env, ssconf, view))];
   const isMasterLost = findNodeState(view, ssconf.masterNode) === 'lost';
 
