@@ -120,6 +120,23 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
     assert.equal(world.read(MAINTD_PID_FILE), undefined);
   });
 
+  inWorld('moves and closes its port when the web tags change', IDLE, async (world) => {
+    const address = world.address('h1');
+    const setPort = (port: number): void => {
+      const tags = [...IDLE.tags, `ocf:web:address:${address}`, `ocf:web:port:${port}`];
+      world.put('/var/lib/ganeti/ssconf_cluster_tags', `${tags.join('\n')}\n`);
+    };
+    const isOpen = async (port: number) =>
+      (await realEnv({}, () => {}).net.probeTcp(address, port, 5_000)).kind === 'ok';
+    setPort(18_161);
+    world.maintenanceDaemon();
+    await until(() => isOpen(18_161), 'the first port');
+    setPort(18_162);
+    await until(() => isOpen(18_162), 'the second port');
+    setPort(0);
+    await until(async () => !(await isOpen(18_161)) && !(await isOpen(18_162)), 'closed ports');
+  });
+
   inWorld('ends when ssconf names another master', IDLE, async (world) => {
     const daemon = world.maintenanceDaemon();
     await untilStarted(world);

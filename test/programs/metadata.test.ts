@@ -61,7 +61,7 @@ for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable']
       assertExit(await world.run(agent, 'validate-all'), 0, /^$/);
       assertExit(await world.run(agent, 'validate-all', { vars: { OCF_CHECK_LEVEL: '10' } }), 5, /^GNH004 /);
       const wrong = await world.run(agent, 'validate-all', { parameters: { non_candidate: 'half' } });
-      assertExit(wrong, 6, /^GNH002 mode=/);
+      assertExit(wrong, 6, /^GNH002 non_candidate=/);
     },
   );
 

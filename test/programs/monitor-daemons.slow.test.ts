@@ -41,6 +41,8 @@ inWorld('full mode of ganeti-node ends in time if noded, MonD and ConfD hang', {
   for (const node of ['h2', 'h3']) await world.confd(node);
   await world.luxid();
   world.put('/usr/sbin/ganeti-mond', '');
+  // Without this table noded would count as busy.
+  world.put('/proc/net/tcp', 'header\n');
   for (const port of [1811, 1815]) await world.listen(createServer(), 'h1', port);
   const confd = createSocket('udp4').bind(1814, world.address('h1'));
   world.atEnd(() => confd.close());

@@ -60,6 +60,7 @@ describe('start of ganeti-node', { concurrency: 3 }, () => {
   });
 
   inWorld('in full mode restarts a ConfD that does not answer', {}, async (world) => {
+    world.put('/proc/net/udp', 'header\n');
     await world.noded('h1');
     assertExit(await world.run('ganeti-node', 'start', FULL), 1, /^GNH202 /);
     assert.ok(daemonUtil(world).includes('start ganeti-confd'), daemonUtil(world).join(', '));

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { readFileSync, utimesSync } from 'node:fs';
+import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { describe } from 'node:test';
 import { smallConfig } from '../src/ganeti/config-data.ts';
@@ -9,6 +10,7 @@ import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import type { LuxidServer } from './luxid-server.ts';
 import { CERTIFICATES, type NodedServer } from './noded-server.ts';
+import { cibNodesXml } from './pacemaker-xml.ts';
 import { until } from './until.ts';
 import { agePast, fence, monitor, offlined, onMaster, watchingMaster } from './watching-master.ts';
 import type { World } from './world.ts';
@@ -22,6 +24,9 @@ const AUTOMATIC = { tags: ['ocf:node-offline:on-return:readmit', 'ocf:node-offli
 async function rejoined(world: World): Promise<{ luxid: LuxidServer; noded: NodedServer }> {
   const luxid = await watchingMaster(world);
   const noded = await world.noded(H3);
+  // A command reads there which Ganeti node this host is.
+  const cib = `<cib><configuration>${cibNodesXml(hostname(), world.me)}</configuration></cib>`;
+  world.put('/var/lib/pacemaker/cib/cib.xml', cib);
   Object.assign(luxid.nodes[2] ?? {}, {
     offline: true,
     candidate: false,
@@ -114,7 +119,7 @@ describe('gnt-ha readmit', { concurrency: 3 }, () => {
     const { luxid, noded } = await rejoined(world);
     noded.running.push('web', 'alien');
     const running = world.gntHa('readmit', 'h3');
-    await until(() => luxid.jobs.length > 0, 'the job');
+    await until(() => luxid.jobs.length > 0, 'the job', 60_000);
     for (const job of luxid.jobs) job.status = 'success';
     const run = await running;
     assertExit(run, 0);

@@ -6,9 +6,13 @@ import assert from 'node:assert/strict';
 const LIMIT_MS = 180_000;
 
 /** Waits until the condition holds. */
-export async function until(holds: () => boolean, description: string, limitMs = LIMIT_MS): Promise<void> {
+export async function until(
+  holds: () => boolean | Promise<boolean>,
+  description: string,
+  limitMs = LIMIT_MS,
+): Promise<void> {
   const deadlineMs = performance.now() + limitMs;
-  while (!holds()) {
+  while (!(await holds())) {
     if (performance.now() > deadlineMs) assert.fail(`${limitMs / 1000} s and not yet: ${description}`);
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
