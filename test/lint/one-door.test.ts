@@ -82,8 +82,8 @@ it('each file of src/permissions that has such a call asks the table', () => {
 
 it('only these files test the mode themselves, to describe it or to choose what counts as proof', () => {
   const found = [...CODE].flatMap(([file, code]) => (/\bisObserveOnly\(/.test(code) ? [file] : []));
-  const allowed = `check/rules/drbd check/rules/fencing cli/setup cluster/changes cluster/rules/protection
-    cluster/rules/settings cluster/rules/successors instances/observe nodes/rules/problems setup/rules/mode`.split(
+  const allowed = `check/rules/drbd check/rules/fencing cli/setup cluster/changes cluster/rules/pass-settings
+    cluster/rules/protection cluster/rules/successors instances/observe nodes/rules/problems setup/rules/mode`.split(
     /\s+/,
   );
   assert.deepEqual(
