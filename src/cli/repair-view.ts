@@ -4,6 +4,7 @@ import { formatTime, listSome } from '../env/format.ts';
 import { toShownState } from '../instances/rules/health.ts';
 import { describeProblem } from '../ocf/result.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
+import type { PolicySource } from '../repair/facts.ts';
 import {
   type InstancePlan,
   type Policy,
@@ -16,7 +17,6 @@ import { describeCause } from '../repair/rules/problems.ts';
 import { readRepairTagState } from '../repair/tags.ts';
 import { STEP_TEXTS } from '../state/event-texts.ts';
 import { formatSection } from './shared.ts';
-import { sourceText } from './texts.ts';
 
 export type RepairView = ReturnType<typeof repairView>;
 
@@ -123,4 +123,9 @@ function policyText(policy: Policy): string {
   const untilMs = policy.kind === 'suspended' ? policy.untilMs : undefined;
   const until = untilMs === undefined ? '' : ` until ${formatTime(untilMs)}`;
   return `${policy.kind === 'allowed' ? policy.type : policy.kind}${until} (${sourceText(policy.from)})`;
+}
+
+/** The instance is already named in the same line, and there is only one cluster. */
+function sourceText({ object, name }: PolicySource): string {
+  return object === 'group' || object === 'node' ? `${object} ${name}` : object;
 }

@@ -39,7 +39,7 @@ export interface SetupRun extends SetupContext {
   readonly isUnconfirmed: boolean;
 }
 
-const DESCRIPTION = `apply the configuration file ${SETUP_FILE} to all nodes, and check the result. Run it on the Ganeti master. It shows its plan and asks first. The options edit that file, so you need each of them only once. To add a node later, run gnt-node add. All settings are listed in ${EXAMPLE_FILE}`;
+const DESCRIPTION = `Apply the configuration file ${SETUP_FILE} to all nodes, and check the result. Run it on the Ganeti master. It shows its plan and asks first. The options edit that file, so you need each of them only once. To add a node later, run gnt-node add. All settings are listed in ${EXAMPLE_FILE}.`;
 
 const BMC_HELP =
   'BMC addresses as NODE=ADDRESS[:PORT],... or the network in which to accept those that the nodes report, such as 10.0.9.0/24 (default: propose them, and ask)';

@@ -19,16 +19,16 @@ export async function readmit(session: NodeSession): Promise<Attempt> {
   const { node, ssconf, options } = session;
   const first = await queryNode(session);
   if (first.kind === 'failed') return failure(`Nothing was done. ${first.message}`);
-  if (options.retry) return await endIncidents(session, first.entry);
-  if (!options.dryRun && first.entry.offline && isInMaintenance(first.entry.tags)) {
+  if (options.retry) return await endIncidents(session, first.value);
+  if (!options.dryRun && first.value.offline && isInMaintenance(first.value.tags)) {
     const connected = await attemptOnMaster(session, (call) => connectRemoteNode(call, session));
     if (connected.kind === 'failed') return connected;
   }
   // The end of a maintenance waits for the node by itself.
-  const mayWait = !options.dryRun && (first.entry.offline || !isInMaintenance(first.entry.tags));
+  const mayWait = !options.dryRun && (first.value.offline || !isInMaintenance(first.value.tags));
   const current = mayWait && (await awaitNode(session, ssconf, node)) ? await queryNode(session) : first;
   if (current.kind === 'failed') return current;
-  const steps = listSteps(session, current.entry);
+  const steps = listSteps(session, current.value);
   for (const step of steps) {
     const attempt = await step();
     if (attempt.kind === 'failed') return attempt;

@@ -1,7 +1,6 @@
 // `gnt-ha maintenance --rolling`: empties one node after the other, and runs a command on each.
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
-import { LUXI_SOCKET } from '../env/paths.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { removeTags, setTags } from '../ganeti/opcodes.ts';
 import { queryNodes } from '../ganeti/queries.ts';
@@ -40,7 +39,7 @@ export async function maintainAll(session: Session, words: readonly string[]): P
   const { env, io } = session;
   // Ganeti's tags have no blanks, and at most 128 characters.
   const run = env.host.hmacSha1('', JSON.stringify(words)).slice(0, 12);
-  let order: readonly string[] | undefined;
+  let isFirst = true;
   for (;;) {
     const listed = await repeat(session, () => stepOnMaster(session, listNodes));
     if (listed.kind === 'failed') return listed;
@@ -51,9 +50,9 @@ export async function maintainAll(session: Session, words: readonly string[]): P
       if (forgotten.kind === 'failed') return forgotten;
       continue;
     }
-    const open = order === undefined ? nodes.filter(({ tags }) => findDoneTags(tags, run).length === 0) : [];
-    order ??= await askHroller(session);
-    const choice = chooseNext(nodes, run, order);
+    const open = isFirst ? nodes.filter(({ tags }) => findDoneTags(tags, run).length === 0) : [];
+    isFirst = false;
+    const choice = chooseNext(nodes, run);
     if (choice.kind === 'refused') return failure(`Nothing was done: ${choice.text}`);
     if (choice.kind === 'all-done') {
       io.print('All nodes are done.\n');
@@ -99,13 +98,6 @@ async function listNodes(call: LuxiCall, ssconf: Ssconf) {
   const entries = await queryNodes(call);
   const nodes = entries.map(({ name, tags = [] }) => ({ name, tags, isMaster: name === ssconf.masterNode }));
   return { ...DONE, ssconf, nodes };
-}
-
-/** hroller prints groups of nodes, one in each line. Empty without an answer: any order is safe for single nodes. */
-async function askHroller({ env }: Session): Promise<readonly string[]> {
-  const args = [`-L${LUXI_SOCKET}`, '--no-headers'];
-  const outcome = await env.run({ program: 'hroller', args, timeoutMs: 30_000 });
-  return outcome.kind === 'exited' && outcome.code === 0 ? outcome.stdout.split(/[,\s]+/) : [];
 }
 
 /** Removes the tags of the finished nodes. The next rolling maintenance begins with the first node again. */
@@ -187,7 +179,7 @@ async function rememberBoot(session: NodeSession, boot: string): Promise<Attempt
   const subject = { kind: 'node', name: session.node } as const;
   const found = await queryNode(session);
   if (found.kind === 'failed') return found;
-  const { tags = [] } = found.entry;
+  const { tags = [] } = found.value;
   const old = tags.filter((tag) => tag.startsWith(rollingTag('boot', '')));
   return await runJobOnMaster(session, [
     ...(old.length === 0 ? [] : [removeTags(subject, old, why)]),

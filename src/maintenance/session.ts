@@ -1,14 +1,14 @@
 // What all planned work shares: its session, its lock, its loop, and how it runs a job.
 
 import { locateMaster } from '../cluster/self.ts';
-import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
+import { type Attempt, DONE, type Failure, failure, type Result } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { MAINTENANCE_LOCK } from '../env/paths.ts';
 import { type EndedOutcome, waitForJobs } from '../ganeti/job-wait.ts';
 import { queryJobOutcomes } from '../ganeti/jobs.ts';
 import { type LuxiCall, withLuxi } from '../ganeti/luxi.ts';
 import type { JobReason, Opcode } from '../ganeti/opcodes.ts';
-import { queryNodes } from '../ganeti/queries.ts';
+import { type GanetiNode, queryNodes } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { observeSituation } from '../permissions/guard.ts';
 import { submitJob } from '../permissions/jobs.ts';
@@ -64,12 +64,14 @@ export async function attemptOnMaster(
 }
 
 /** Returns what luxid knows about the node. */
-export async function queryNode(session: NodeSession) {
+export async function queryNode(
+  session: MaintenanceCall & { readonly node: string },
+): Promise<Result<GanetiNode>> {
   const nodes = await withMaster(session, queryNodes);
   if (nodes.kind === 'failed') return nodes;
   const entry = nodes.value.find(({ name }) => name === session.node);
   return entry
-    ? { ...DONE, entry }
+    ? { kind: 'ok', value: entry }
     : failure(`luxid does not know ${session.node}. Run: gnt-cluster redist-conf`);
 }
 

@@ -1,8 +1,7 @@
 // The action that stops the master daemons on this node. The stop of the role must be quick, so it loads only this file.
 
 import type { Env } from '../env/env.ts';
-import type { DaemonResult } from '../ganeti/daemons.ts';
-import { stopDaemon } from '../ganeti/daemons.ts';
+import { type DaemonResult, stopDaemon } from '../ganeti/daemons.ts';
 import {
   deactivateMasterIp,
   endStartingDaemons,

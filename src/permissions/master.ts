@@ -1,13 +1,11 @@
 // The actions that take or move the master role, or that stop a master on another node.
 
-import type { Attempt, Failure } from '../env/attempt.ts';
-import { DONE } from '../env/attempt.ts';
+import { type Attempt, DONE, type Failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import type { DaemonResult } from '../ganeti/daemons.ts';
 import type { FailoverOptions, FailoverRun } from '../ganeti/master-start.ts';
 import { masterFailover, startMasterDaemons, startMissingMasterDaemons } from '../ganeti/master-start.ts';
-import type { MasterNetwork } from '../ganeti/noded.ts';
-import { removeMasterIpOn, stopMasterDaemonsOn } from '../ganeti/noded.ts';
+import { type MasterNetwork, removeMasterIpOn, stopMasterDaemonsOn } from '../ganeti/noded.ts';
 import { setAttributeOf } from '../pacemaker/attributes.ts';
 import { ifAllowed } from './guard.ts';
 import type { Situation } from './rules/table.ts';

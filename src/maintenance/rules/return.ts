@@ -59,22 +59,12 @@ export function planReturns(facts: ReturnFacts): readonly ReturnPlan[] {
     const { name, state, mirror, tags, oldVolumes } = instance;
     const isRemoving = removesVolumes && (oldVolumes?.length !== 0 || tags.includes(replacedTag(node)));
     if (!isRemoving && !away.includes(instance)) return [];
-    if (state.kind === 'busy' || state.kind === 'interrupted')
-      return [{ instance: name, steps: [], wait: describeState(state), left: [] }];
+    const wait = (text: string) => [{ ...NOTHING, instance: name, wait: text }];
+    if (state.kind === 'busy' || state.kind === 'interrupted') return wait(describeState(state));
     // The repair tries this node next. Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
     if (state.kind === 'down' && away.includes(instance) && readRepairTagState(tags).active !== undefined)
-      return [
-        {
-          instance: name,
-          steps: [],
-          wait: 'its repair has to start it. See: gnt-ha status --all',
-          left: [],
-        },
-      ];
-    if (mirror === 'syncing')
-      return [
-        { instance: name, steps: [], wait: describeResyncs([instance]) ?? 'its mirror catches up', left: [] },
-      ];
+      return wait('its repair has to start it. See: gnt-ha status --all');
+    if (mirror === 'syncing') return wait(describeResyncs([instance]) ?? 'its mirror catches up');
     const removal = isRemoving ? planRemoval(instance, node) : NOTHING;
     const moves = away.includes(instance) ? planMovesHome(instance, facts, objections.get(name)) : NOTHING;
     return [

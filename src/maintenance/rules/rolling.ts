@@ -43,15 +43,8 @@ type RollingChoice =
   | { readonly kind: 'all-done' }
   | { readonly kind: 'refused'; readonly text: string };
 
-/**
- * Chooses the next node of a rolling maintenance. The master is the last one, so its role moves only once.
- * `order`: as hroller proposes it.
- */
-export function chooseNext(
-  nodes: readonly RollingNode[],
-  run: string,
-  order: readonly string[] = [],
-): RollingChoice {
+/** Chooses the next node of a rolling maintenance. The master is the last one, so its role moves only once. */
+export function chooseNext(nodes: readonly RollingNode[], run: string): RollingChoice {
   const [begun, second] = nodes.filter(({ tags }) => isInMaintenance(tags));
   if (begun !== undefined && second !== undefined)
     return {
@@ -64,9 +57,7 @@ export function chooseNext(
       text: `${begun.name} is in maintenance. Return it to service first: gnt-ha readmit ${begun.name}`,
     };
   if (begun !== undefined) return { kind: 'next', node: begun };
-  const open = nodes
-    .filter(({ tags }) => findDoneTags(tags, run).length === 0)
-    .toSorted((a, b) => order.indexOf(a.name) - order.indexOf(b.name));
+  const open = nodes.filter(({ tags }) => findDoneTags(tags, run).length === 0);
   const node = open.find(({ isMaster }) => !isMaster) ?? open[0];
   return node === undefined ? { kind: 'all-done' } : { kind: 'next', node };
 }

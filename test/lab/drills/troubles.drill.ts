@@ -51,7 +51,7 @@ async function loseMonitor(lab: Lab): Promise<void> {
   await run(lab, 'gnt-ha pause --reason drill');
   await waitForOutput(lab, 'crm_mon -1', /GNH320/);
   await run(lab, `pcs property set maintenance-mode=true; while ${MONITOR}; do sleep 1; done`);
-  await run(lab, 'gnt-ha resume --yes; pcs property set maintenance-mode=false');
+  await run(lab, 'gnt-ha resume </dev/null; pcs property set maintenance-mode=false');
   await waitForOutput(lab, MONITOR, /rc-code="0"/);
   assert.equal((await run(lab, 'pidof ganeti-luxid')).stdout, luxid, 'the master role was not restarted');
 }

@@ -321,9 +321,9 @@ it('a migration or a start is done only if the guest then runs', () => {
   assert.deepEqual(checkMove({ kind: 'stop' }, DONE, STOPPED.state), DONE);
 });
 
-it('a rolling maintenance takes the order of hroller, but the master last', () => {
+it('a rolling maintenance takes the master last', () => {
   const nodes = ['h1', 'h2', 'h3'].map((name) => ({ name, tags: [], isMaster: name === 'h1' }));
-  assert.deepEqual(chooseNext(nodes, 'run', ['h1', 'h3', 'h2']), { kind: 'next', node: nodes[2] });
+  assert.deepEqual(chooseNext(nodes, 'run'), { kind: 'next', node: nodes[1] });
 });
 
 const ID = '0f9c6a52-1111-8222-8333-444455556666';
