@@ -65,7 +65,7 @@ describe('the simulated Pacemaker', () => {
       (await queryQuorum(env, 5_000)).kind,
       (await setNodeAttribute(env, 'x', '1', 5_000)).kind,
     ]);
-    assert.deepEqual(asked, ['unavailable', 'unavailable', 'unavailable', 'failed']);
+    assert.deepEqual(asked, ['unavailable', 'failed', 'unavailable', 'failed']);
     assert.deepEqual(await cluster.on('h1', (env) => queryQuorum(env, 5_000)), {
       kind: 'ok',
       quorum: false,

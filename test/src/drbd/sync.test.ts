@@ -13,6 +13,7 @@ import {
   DRBD_WITNESS,
   PACEMAKER_STOPPING,
 } from '../../../src/env/paths.ts';
+import { formatProblem } from '../../../src/ocf/result.ts';
 import { readPublications } from '../../../src/state/problems.ts';
 import { DATA } from '../ganeti/machine.ts';
 import { answerQmp, KVM_DIR, startQmp } from '../instances/qmp-server.ts';
@@ -43,7 +44,7 @@ async function losePeer(host: DrbdHost): Promise<string> {
 }
 
 const listProblems = ({ env }: DrbdHost): readonly string[] =>
-  readPublications(env).flatMap(({ problems }) => problems.map(({ code, text }) => `${code} ${text}`));
+  readPublications(env).flatMap(({ problems }) => problems.map(formatProblem));
 
 describe('a primary that has lost its peer', () => {
   it('goes on only after its record is stored so that it wins over each minority', async () => {
