@@ -14,12 +14,12 @@ import { formatMedian, median } from './measure.ts';
 
 /** `noticedS`: what `gnt-ha check` must read from the running Corosync, so that a row measures what its title says. */
 const SETTINGS = [
-  { title: "Corosync's defaults", coefficient: 650, options: [], noticedS: 8 },
-  { title: 'gnt-ha setup', coefficient: undefined, options: [], noticedS: 6.9 },
+  { title: "Corosync's defaults", coefficient: 650, token: '', noticedS: 8 },
+  { title: 'gnt-ha setup', coefficient: undefined, token: '', noticedS: 6.9 },
   {
     title: 'gnt-ha setup --set corosync.token=1000',
     coefficient: undefined,
-    options: ['--set', 'corosync.token=1000'],
+    token: '1000',
     noticedS: 2.5,
   },
 ] as const;
@@ -55,11 +55,12 @@ export async function benchToken(runs = 5): Promise<boolean> {
 }
 
 /** Removes the timeouts from the master's corosync.conf. Setup then writes its own, or keeps the coefficient. */
-async function apply(lab: Lab, { coefficient, options, noticedS }: (typeof SETTINGS)[number]): Promise<void> {
+async function apply(lab: Lab, { coefficient, token, noticedS }: (typeof SETTINGS)[number]): Promise<void> {
   const edit =
     coefficient === undefined ? '/token_coefficient:/d' : `s/\\(token_coefficient:\\).*/\\1 ${coefficient}/`;
   await lab.exec('h1', ['sed', '-i', '-e', '/token:/d', '-e', edit, '/etc/corosync/corosync.conf']);
-  await runSetup(lab, ...options);
+  // An empty value removes the token of the previous row from the configuration file.
+  await runSetup(lab, '--set', `corosync.token=${token}`);
   await waitUntilHealthy(lab);
   const { text } = (await check(lab)).results.find(({ id }) => id === 'detection') ?? {};
   assert.match(text ?? '', new RegExp(` after ${noticedS.toFixed(1)} s`));

@@ -292,7 +292,7 @@ async function restartDaemons(lab: Lab): Promise<void> {
 async function bringNodesIntoService({ lab, report }: Chaos): Promise<true | NotYet> {
   const hostsOn = await lab.hostsOn();
   // A pause holds back the fencing. It may have been stored by a minority, and come back with it.
-  await lab.exec(await lab.reachableHost(), ['gnt-ha', 'resume', '--yes'], { check: false });
+  await endPauses(lab, await lab.reachableHost());
   // A lab host boots in seconds. If it then hears of its own fencing, Pacemaker there stops and stays down.
   if (hostsOn.length < lab.hosts.length && /<fence_event [^>]*status="pending"/.test(await lab.crmMon()))
     return new NotYet('a fencing is under way');
@@ -361,4 +361,11 @@ async function restartGuestsWithoutRuntime({ lab, client, guests, report }: Chao
     await lab.exec(master, ['gnt-instance', 'reboot', '--shutdown-timeout=0', guest], { timeoutMs: 90_000 });
     await client.waitUntilHeard(guest);
   }
+}
+
+/** By their IDs, because `resume --yes` would also remove bans and standbys, and clear failures. That could hide a bug. */
+async function endPauses(lab: Lab, host: string): Promise<void> {
+  const { stdout } = await lab.exec(host, ['gnt-ha', 'resume', '--dry-run'], { check: false });
+  const ids = stdout.match(/(?<=^Found: pause )\S+/gm);
+  if (ids !== null) await lab.exec(host, ['gnt-ha', 'resume', ...ids], { check: false });
 }

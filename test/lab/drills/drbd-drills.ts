@@ -9,7 +9,7 @@ import { waitForAhead, waitForGuards } from '../storage/records.ts';
 import { waitForDrbd } from '../storage/storage.ts';
 import { assertTwoCopies } from './copies.ts';
 import { bringBack, type Scene } from './drill-lab.ts';
-import { type GuestScene, guestDrillsOn, type Hosts, waitForStatus } from './guest-drills.ts';
+import { type GuestScene, guestDrillsOn, type Hosts, readStatusText, waitForStatus } from './guest-drills.ts';
 import type { Expected } from './invariants.ts';
 
 export type MirrorScene = Scene & GuestScene & { readonly primary: string; readonly secondary: string };
@@ -92,7 +92,7 @@ export async function runOnMaster(lab: Lab, ...words: readonly string[]): Promis
 /** Waits until `gnt-ha status` on this host shows the pattern. It needs no master. */
 export async function waitForLocalStatus(lab: Lab, host: string, wanted: RegExp): Promise<void> {
   const ask = async (): Promise<true | NotYet> => {
-    const { stdout } = await lab.exec(host, ['gnt-ha', 'status'], { check: false });
+    const stdout = await readStatusText(lab, host);
     return wanted.test(stdout) || new NotYet(stdout);
   };
   await lab.waitFor(`${wanted} in gnt-ha status on ${host}`, ask, 90_000, 1_000);

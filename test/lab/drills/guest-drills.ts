@@ -197,11 +197,16 @@ export async function killQemu(lab: Lab, host: string, name: string): Promise<vo
   await lab.exec(host, ['pkill', '-KILL', '-F', `/run/ganeti/kvm-hypervisor/pid/${fullName(name)}`]);
 }
 
-/** Waits until `gnt-ha status` on the master shows this. Returns its output, with each remedy on the line of its problem. */
+/** Returns the output of `gnt-ha status` on this host, with each remedy on the line of its problem. */
+export async function readStatusText(lab: Lab, host: string): Promise<string> {
+  const { stdout } = await lab.exec(host, ['gnt-ha', 'status'], { check: false });
+  return stdout.replaceAll(/\n {9}/g, ' ');
+}
+
+/** Waits until `readStatusText` on the master shows this, and returns that text. */
 export async function waitForStatus(lab: Lab, wanted: RegExp, timeoutMs = 90_000): Promise<string> {
   const ask = async (): Promise<string | NotYet> => {
-    const run = await lab.exec(await masterOf(lab), ['gnt-ha', 'status'], { check: false });
-    const stdout = run.stdout.replaceAll(/\n {9}/g, ' ');
+    const stdout = await readStatusText(lab, await masterOf(lab));
     return wanted.test(stdout) ? stdout : new NotYet(stdout);
   };
   return await lab.waitFor(`${wanted} in gnt-ha status`, ask, timeoutMs, 2_000);

@@ -30,8 +30,8 @@ const WEAKNESSES = ['single-link', 'bmc-only', 'no-notifications', 'no-fencing-w
 
 const ACCEPTED = WEAKNESSES.map((weakness) => ACCEPT_PREFIX + weakness);
 
-/** Accepts the weaknesses of the lab's hardware, and waits until nothing else is found. */
-export async function waitUntilReady(lab: Lab): Promise<void> {
+/** The first call may run setup. Make it before a fault, if setup could repair that fault and so hide a bug. */
+export async function acceptWeaknesses(lab: Lab): Promise<void> {
   const tags = (await lab.exec('h1', 'cat /var/lib/ganeti/ssconf_cluster_tags')).stdout.split('\n');
   if (ACCEPTED.some((tag) => !tags.includes(tag))) {
     // After a setup, a tag that is added by hand would be drift. Setup's own check may come too early to pass.
@@ -39,6 +39,11 @@ export async function waitUntilReady(lab: Lab): Promise<void> {
     const script = `if [ -e ${SETUP_RECORD} ]; then ${bySetup}; else gnt-cluster add-tags ${ACCEPTED.join(' ')}; fi`;
     await lab.exec(await masterOf(lab), script, { timeoutMs: 240_000 });
   }
+}
+
+/** Accepts the weaknesses of the lab's hardware, and waits until nothing else is found. */
+export async function waitUntilReady(lab: Lab): Promise<void> {
+  await acceptWeaknesses(lab);
   await lab.waitFor(
     'gnt-ha check finds no problem',
     async () => {

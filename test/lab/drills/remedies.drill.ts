@@ -35,7 +35,7 @@ step(
     // The lab's nodes do not pass the final `gnt-cluster verify`.
     const output = await onMaster(`${upgrade} 2>&1; rm /usr/local/bin/tar`);
     assert.match(output, /^Verifying cluster/m);
-    assert.match(await onMaster('cat /root/pauses'), /^upgrade by ganeti-maintd/);
+    assert.match(await onMaster('cat /root/pauses'), /^Found: pause upgrade by ganeti-maintd/);
     await waitForHealth(lab, lab.hosts);
   },
 );

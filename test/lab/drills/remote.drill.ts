@@ -80,8 +80,11 @@ async function setUp(lab: Lab): Promise<void> {
   assert.match(await run(lab, 'h1', `${SETUP} --yes`), /^Done/m);
   assert.match(await run(lab, 'h1', `${setupCommand(lab.hosts)} --yes`), /Nothing was changed/);
   await waitUntilReady(lab);
-  const { health, mayFail, nodes, successors } = await status(lab);
-  assert.deepEqual([health, mayFail, successors?.able], ['ok', 1, ['h2', 'h3'].map(fullName)]);
+  const { health, isActing, mayFail, nodes, successors } = await status(lab);
+  assert.deepEqual(
+    [health, isActing, mayFail, successors?.able],
+    ['ok', false, 1, ['h2', 'h3'].map(fullName)],
+  );
   const remote = nodes.filter(({ pacemaker }) => pacemaker === 'online remote').map(({ node }) => node);
   assert.deepEqual(remote, REMOTE.map(fullName));
   assert.match(await findingOf(lab, 'notify'), /"ok".*no failover waits/);

@@ -7,7 +7,7 @@ import { type Lab, NotYet } from '../lab.ts';
 import { readTimeline, waitForOffline } from '../timeline.ts';
 import { openOwnLab } from './open.ts';
 import { testInLab } from './own-lab.ts';
-import { waitUntilReady } from './ready.ts';
+import { acceptWeaknesses, waitUntilReady } from './ready.ts';
 
 /** The agent of a machine that is off. */
 const SPARE_AGENT = "printf '#!/bin/sh\\nexit 2\\n' >/usr/sbin/fence_spare; chmod +x /usr/sbin/fence_spare";
@@ -80,6 +80,7 @@ testInLab(
     await forgetPacemaker(lab);
     await run('h1', 'gnt-cluster modify --node-parameters oob_program=/etc/ganeti/oob-lab');
     await run('h1', 'gnt-ha setup --yes --fence ganeti-oob');
+    await acceptWeaknesses(lab);
     await run('h1', 'crm_resource -r ganeti-master --meta -p migration-threshold -v 7');
 
     assert.equal(await changeNodes(lab, 'gnt-node remove h3'), 'fence-h1 fence-h2 h1 h2');

@@ -84,7 +84,7 @@ test('a shunned node reaches nobody, also after their reboots, and its guest is 
     // Without the shunning it would answer. So it is no dead node, not even if somebody marks it offline.
     await waitForStatus(lab, /was up when it was shunned, although/);
     await onMaster('gnt-node', 'modify', '--force', '--offline=yes', '--reason=ha-force', third);
-    await waitForStatus(lab, /GNH402 shop.*still up \(it was up when it was shunned\)/);
+    await waitForStatus(lab, /GNH402 shop.*is marked offline, but still up/);
     await sleep(10_000);
     assert.deepEqual(await qemuStates(lab, 'shop'), { [third]: 'running' });
 

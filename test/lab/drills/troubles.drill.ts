@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { startedOn } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { drillsOn, SETTLE } from './drill-lab.ts';
-import { waitUntilReady } from './ready.ts';
+import { acceptWeaknesses, waitUntilReady } from './ready.ts';
 
 const { drill } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
 
@@ -76,6 +76,7 @@ for (const [title, trouble] of [
   ['a fence device starts again when its BMC is back', loseBmc],
 ] as const)
   drill(title, async ({ lab }) => {
+    await acceptWeaknesses(lab);
     await trouble(lab);
     await waitUntilReady(lab);
     return undefined;

@@ -60,7 +60,7 @@ drill(
     const prediction = await run(`gnt-ha check --fail ${third}`, false);
     for (const name of ['shop', 'vlan', 'balloon'])
       assert.match(prediction, new RegExp(`${name}\\S+ +starts on ${second}`));
-    assert.match(prediction, /zfs\S+ +may stay down: .*ocf:repair:storage:local:shared/);
+    assert.match(prediction, /zfs\S+ +may stay down: .*repairs\.storage does not declare local as shared/);
 
     await lab.kill(third);
     await client.waitUntilHeard('shop', { on: second, timeoutMs: 240_000 });

@@ -40,10 +40,10 @@ export async function changeNodes(lab: Lab, master: string, command: string): Pr
 export async function waitForHealth(lab: Lab, hosts: readonly string[]): Promise<void> {
   const master = await masterOf(lab);
   const isHealthy = async (): Promise<true | NotYet> => {
-    const { health, problems } = await readStatus(lab, master);
-    return health === 'ok' || new NotYet(problems.join('\n'));
+    const { health, isActing, summary, problems } = await readStatus(lab, master);
+    return (health === 'ok' && !isActing) || new NotYet(JSON.stringify({ summary, problems }));
   };
-  await lab.waitFor('gnt-ha status says healthy', isHealthy, 120_000, 2_000);
+  await lab.waitFor('gnt-ha status says OK', isHealthy, 120_000, 2_000);
   assert.deepEqual(await lab.membersOnline(master), hosts);
 }
 
