@@ -18,12 +18,6 @@ import { statusCommand } from './status.ts';
 import { overwriteText, type Terminal } from './terminal.ts';
 import { whyCommand } from './why.ts';
 
-interface CliAnswer {
-  readonly code: number;
-  readonly stdout: string;
-  readonly stderr: string;
-}
-
 /** In the order of the help and the man page. */
 export const SUBCOMMANDS: readonly Subcommand[] = [
   setupCommand,
@@ -68,7 +62,7 @@ export async function runCommandLine(
   args: readonly string[],
   live?: (stream: 'stdout' | 'stderr', text: string) => void,
   { version, terminal, ...person }: Caller = NOBODY,
-): Promise<CliAnswer> {
+) {
   const out = { stdout: '', stderr: '' };
   const write = (stream: 'stdout' | 'stderr', text: string): void => {
     if (live === undefined) out[stream] += text;

@@ -3,7 +3,7 @@
 import { formatCount } from '../env/format.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
 import type { ClusterView } from '../health/observe.ts';
-import { outlineProblem } from '../health/texts.ts';
+import { listShownProblems, mergeNodeProblems, outlineProblem } from '../health/texts.ts';
 import { slotsOf, takenSlots } from '../nodes/rules/offline.ts';
 import { is } from '../ocf/reasons.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
@@ -29,7 +29,7 @@ export function toStatus(view: ClusterView, failure: FailureRecord | undefined, 
     health: health.state,
     summary: summarize(view),
     isActing: health.isActing,
-    problems: health.problems.map(toProblemJson),
+    problems: listShownProblems(health).map(toProblemJson),
     mode: findMode(snapshot),
     quorum: cluster.answer.kind === 'ok' ? cluster.answer.state.quorum : null,
     mayFail: view.mayFail,
@@ -56,7 +56,9 @@ export function toStatus(view: ClusterView, failure: FailureRecord | undefined, 
 }
 
 /** The line that a monitoring system shows: the worst problem, or else the size of the cluster. */
-function summarize({ plan, health: { problems, instances, isActing } }: ClusterView): string {
+function summarize({ plan, health }: ClusterView): string {
+  const { instances, isActing } = health;
+  const problems = mergeNodeProblems(listShownProblems(health));
   const worst = problems.find(is('critical')) ?? problems[0];
   const running = instances?.filter(({ state }) => state === 'running');
   const members = plan.states.filter(({ state }) => state === 'member');

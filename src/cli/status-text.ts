@@ -5,6 +5,7 @@ import { formatAge, formatCount, formatTable, listSome } from '../env/format.ts'
 import {
   describeProtection,
   formatProblemLines,
+  mergeNodeProblems,
   sortByUrgency,
   summarizeInstances,
 } from '../health/texts.ts';
@@ -25,7 +26,10 @@ export function statusText(status: Status, nowMs: number, isAll: boolean): strin
   const { health, summary, problems, incidents, repairPlan, gaps } = status;
   return [
     `${health.toUpperCase()}: ${summary}`,
-    ...formatSection('problems', problems.flatMap(formatProblemLines)),
+    ...formatSection(
+      'problems',
+      (isAll ? problems : mergeNodeProblems(problems)).flatMap(formatProblemLines),
+    ),
     ...formatSection(
       'incidents',
       (incidents ?? []).map(({ node, status: stage, text }) => `${node}, ${stage}: ${text}`),

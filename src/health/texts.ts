@@ -1,13 +1,50 @@
 // The words for the health. Each place that shows it uses them.
 
+import { listSome } from '../env/format.ts';
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
-import { REASONS } from '../ocf/reasons.ts';
-import { type Problem, remedyOf } from '../ocf/result.ts';
-import { ALL_RISKS, type InstanceHealth, isAtRisk, type Protection } from './rules/instances.ts';
+import { is, REASONS } from '../ocf/reasons.ts';
+import { formatProblem, type Problem, remedyOf } from '../ocf/result.ts';
+import type { ClusterHealth } from './rules/health.ts';
+import {
+  ALL_RISKS,
+  type InstanceHealth,
+  isAtRisk,
+  isInstanceDown,
+  type Protection,
+} from './rules/instances.ts';
 
 /** One line on what is wrong, and below it one on what to do. */
 export function formatProblemLines(problem: Problem): readonly string[] {
   return [`${problem.code} ${problem.text.replace(/\.?$/, '.')}`, `       ${remedyOf(problem)}`];
+}
+
+/** Adds why the health is critical during a recovery. That is no problem of the health, so that nobody is paged for it. */
+export function listShownProblems({ problems, instances: all }: ClusterHealth): readonly Problem[] {
+  const named = new Set(problems.flatMap(({ instances = [] }) => instances));
+  const instances = (all ?? [])
+    .filter(isInstanceDown)
+    .flatMap(({ instance }) => (named.has(instance) ? [] : instance));
+  if (instances.length === 0 || problems.some(is('critical'))) return problems;
+  const text = `${listSome(instances)} ${instances.length === 1 ? 'is' : 'are'} not running again yet.`;
+  const remedy = `Wait for the recovery. For its progress, run: gnt-ha why ${instances[0]}`;
+  return [...problems, { code: 'GNH433', instances, text, remedy, isPublic: true }];
+}
+
+/** The words of a problem, without the full or short name of its node. */
+function toCauseKey(problem: Problem): string {
+  const names = [problem.node, problem.node?.split('.')[0]];
+  return formatProblem(problem).replaceAll(/[\w-]+(?:\.[\w-]+)*/g, (word) =>
+    names.includes(word) ? '' : word,
+  );
+}
+
+/** Makes one problem of those that differ only in their node. Its remedy names the first node. */
+export function mergeNodeProblems(problems: readonly Problem[]): readonly Problem[] {
+  return [...Map.groupBy(problems, toCauseKey).values()].flatMap(([first, ...same]) => {
+    const others = listSome(same.flatMap(({ node }) => node ?? []));
+    if (first === undefined || others === '') return first ?? [];
+    return { ...first, text: `${first.text.replace(/\.$/, '')}. Also affected: ${others}.` };
+  });
 }
 
 /** The title of a problem, and its node. It quotes nobody. */

@@ -135,7 +135,7 @@ export class ShutdownTask implements Task<RepairSnapshot> {
     const step = () => maintainOnce({ ...this.#session, node, wanted, settled: work.settled });
     const progress =
       (await withLock(env, MAINTENANCE_LOCK, 0, step, true)) ??
-      waitingFor('another gnt-ha maintenance runs this host');
+      waitingFor('another gnt-ha maintenance runs on this host');
     if (progress === ROLE_MOVED) return undefined;
     if (progress.kind === 'failed') env.log('warning', progress.message);
     if (progress.kind !== 'wait') return progress.kind;

@@ -52,12 +52,8 @@ function listCards({ plan, snapshot, health }: ShownCluster): readonly Card[] {
     const words = flags.filter((word) => word !== false);
     const isWell = words.length === Number(isMaster);
     const tone = state === 'member' ? (isWell ? 'ok' : 'warning') : 'critical';
-    return {
-      node,
-      label: words.join(', ') || 'online',
-      tone,
-      instances: health.instances && (byNode.get(node) ?? []),
-    };
+    const instances = health.instances && (byNode.get(node) ?? []);
+    return { node, label: words.join(', ') || state, tone, instances };
   });
   const rank = ({ tone, instances }: Card): number => {
     const tones = [tone, ...(instances ?? []).slice(0, 1).map(({ state }) => STATE_TONES[state])];

@@ -7,7 +7,7 @@ import { formatAge, formatCount, formatTime, listSome, timeOfDay } from '../env/
 import { MAINTD_LOG } from '../env/paths.ts';
 import { type ClusterHealth, describeClusterBasis } from '../health/rules/health.ts';
 import { isAtRisk } from '../health/rules/instances.ts';
-import { describeProtection } from '../health/texts.ts';
+import { describeProtection, listShownProblems, mergeNodeProblems } from '../health/texts.ts';
 import { is, REASONS } from '../ocf/reasons.ts';
 import { type Problem, remedyOf } from '../ocf/result.ts';
 import { findMode, MODE_TEXTS } from '../permissions/rules/observe-only.ts';
@@ -36,7 +36,7 @@ ${warnOfOldPass(view, nowMs)}
 <header class="${health.state}">${badge(health.state)} <h1>${describeHealth(health)}</h1>
 ${health.isActing && badge('busy', 'ganeti-ha is working')}</header>
 ${tileList(view)}
-${problemSection(health.problems, shorten)}
+${problemSection(listShownProblems(health), shorten)}
 ${incidentSection(view)}
 ${checkSection(view, shorten)}
 </div>
@@ -57,7 +57,7 @@ function describeHealth({ state, problems, instances }: ClusterHealth): string {
   if (absent.length > 0)
     return `${formatCount(absent.length, 'instance')} ${absent.length === 1 ? 'is' : 'are'} ${word}`;
   if (state === 'unknown') return 'The state of the cluster is not known';
-  if (problems.length > 0) return `The cluster has ${formatCount(groupByCause(problems).length, 'problem')}`;
+  if (problems.length > 0) return `The cluster has ${formatCount(toPublicLines(problems).length, 'problem')}`;
   return state === 'ok' ? 'The cluster has no problems' : 'The state of a node is changing';
 }
 
@@ -92,23 +92,24 @@ function warnOfOldPass({ repairs, snapshot }: ShownCluster, nowMs: number): read
 }
 
 /** A text that is not public is replaced by the title of its code. Those with one code and remedy make one line. */
-function groupByCause(problems: readonly Problem[]): readonly (readonly Problem[])[] {
+function toPublicLines(problems: readonly Problem[]): readonly Problem[] {
   const toKey = (problem: Problem) => (problem.isPublic ? problem : problem.code + findPublicRemedy(problem));
-  return [...Map.groupBy(problems, toKey).values()];
+  const lines = [...Map.groupBy(problems, toKey).values()].flatMap(([first, ...same]) => {
+    if (first === undefined || first.isPublic) return first ?? [];
+    const subjects = [...new Set([first, ...same].flatMap(({ node, instances }) => instances ?? node ?? []))];
+    const text = `${listSome(subjects) || 'Cluster'}: ${REASONS[first.code].title}.`;
+    return { ...first, text, remedy: findPublicRemedy(first) };
+  });
+  return mergeNodeProblems(lines);
 }
 
 const MAX_PROBLEMS = 20;
 
 function problemSection(problems: readonly Problem[], shorten: Shorten): Html | false {
-  const groups = groupByCause([...problems.filter(is('critical')), ...problems.filter(is('warning'))]);
-  const items = groups.slice(0, MAX_PROBLEMS).flatMap(([first, ...same]) => {
-    if (first === undefined) return [];
-    const { title, severity } = REASONS[first.code];
-    const subjects = [...new Set([first, ...same].flatMap(({ node, instances }) => instances ?? node ?? []))];
-    const outline = `${listSome(subjects) || 'Cluster'}: ${title}.`;
-    const shown = first.isPublic ? first : { ...first, text: outline, remedy: findPublicRemedy(first) };
+  const groups = toPublicLines([...problems.filter(is('critical')), ...problems.filter(is('warning'))]);
+  const items = groups.slice(0, MAX_PROBLEMS).map((shown) => {
     // The remedy keeps the full names, because a command may be copied from it.
-    return html`<li>${badge(severity)} <a href="why#${first.code}">Explain ${first.code}</a>
+    return html`<li>${badge(REASONS[shown.code].severity)} <a href="why#${shown.code}">Explain ${shown.code}</a>
 <div><b>${shorten(shown.text)}</b><p>${messageHtml(remedyOf(shown))}</p></div></li>`;
   });
   const more = groups.length - items.length;

@@ -1,5 +1,6 @@
 // The entries of the event log as text, for commands and for the status page.
 
+import { isReasonCode, REASONS } from '../ocf/reasons.ts';
 import type { EventFields, LogEvent } from './event-log.ts';
 
 /** The steps of a repair. */
@@ -79,17 +80,18 @@ function addSubject(entry: LogEvent, text: string): string {
 
 /** Describes an entry with names, codes and numbers only. Its texts may quote a script or a person. */
 export function outlineEntry(entry: LogEvent): string {
-  const facts = [
-    entry.event.replaceAll('-', ' '),
-    'code' in entry ? entry.code : [],
-    'step' in entry ? stepText(entry.step) : [],
-    'from' in entry ? `from ${entry.from}` : [],
-    'to' in entry && entry.to !== undefined ? `to ${entry.to}` : [],
-    'did' in entry ? entry.did : [],
-    'outcome' in entry ? entry.outcome : [],
-    'job' in entry && entry.job !== undefined ? `job ${entry.job}` : [],
-  ].flat();
-  return addSubject(entry, facts.join(', '));
+  if (!Object.hasOwn(EVENT_TEXTS, entry.event)) return addSubject(entry, entry.event);
+  const hidden = { text: outlineText(entry), because: '', result: 'closed', by: 'request' };
+  const shown = { ...entry, ...hidden, ...('broken' in entry && { broken: 'it breaks a placement rule' }) };
+  return logEntryText(shown).replace(/:? $/, '');
+}
+
+/** For the events that say nothing without their text. */
+function outlineText(entry: LogEvent): string {
+  if (entry.event === 'problem') return isReasonCode(entry.code) ? REASONS[entry.code].title : '';
+  if (entry.event === 'master-handed-over') return `the master role moves to ${entry.to}`;
+  if (entry.event === 'instance') return entry.did.replaceAll('-', ' ');
+  return entry.event === 'crashed' ? `crashed on ${entry.node}` : '';
 }
 
 /** A newer version may have logged a step that this version does not know. Its name is then printed unchanged. */

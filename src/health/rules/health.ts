@@ -106,18 +106,13 @@ export function assessHealth(facts: HealthFacts): ClusterHealth {
   const instances = instanceList && addProtections(instanceList, checked, describeClusterBasis(facts, named));
   const problems =
     caller === undefined ? [...named, ...(checked?.problems ?? [])] : named.filter(holdsUp(caller));
+  const isCritical = problems.some(is('critical'));
   if (snapshot.cluster.answer.kind === 'unavailable')
-    return {
-      state: problems.some(is('critical')) ? 'critical' : 'unknown',
-      isActing: false,
-      problems,
-      instances,
-    };
+    return { state: isCritical ? 'critical' : 'unknown', isActing: false, problems, instances };
   // An absent instance without a problem is within its time: see `isOverdue`.
   const isWaiting = problems.length === 0 && instances?.some(({ isAbsent }) => isAbsent) === true;
   const health = { isActing: isWaiting || isActing(facts, problems), problems, instances };
-  if (problems.some(is('critical')) || instances?.some(isInstanceDown))
-    return { ...health, state: 'critical' };
+  if (isCritical || instances?.some(isInstanceDown)) return { ...health, state: 'critical' };
   if (problems.length > 0 || isWaiting || facts.plan.nodes.some(isNodeChanging))
     return { ...health, state: 'warning' };
   const doubt = findDoubt(facts);

@@ -5,6 +5,7 @@ import { explainNodeState, hasReason } from '../../cluster/rules/node-state.ts';
 import { describeDrainedQueue, listLoweredProtection } from '../../cluster/rules/protection.ts';
 import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { successorsOf } from '../../cluster/rules/successors.ts';
+import { failure, type Result } from '../../env/attempt.ts';
 import { decideNoVoting } from '../../master/rules/no-voting.ts';
 import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
 import { describeBlocked, describeNoSuccessor, describeSilentPacemaker } from '../../nodes/rules/problems.ts';
@@ -73,49 +74,44 @@ function listLaterObstacles(nodes: readonly string[], facts: RecoveryFacts): rea
   );
   const after = { ...snapshot, cluster: { ...snapshot.cluster, states } };
   const next = findNextMaster(nodes, { ...facts, snapshot: after });
-  if (next.kind === 'none') return [next.text];
-  return decideOffline({ ...buildOfflineInput(after, states), master: next.master }).flatMap((decision) =>
+  if (next.kind === 'failed') return [next.message];
+  return decideOffline({ ...buildOfflineInput(after, states), master: next.value }).flatMap((decision) =>
     decision.kind === 'blocked' && nodes.includes(decision.node)
       ? [describeProblem(describeBlocked(decision, after.cluster))]
       : [],
   );
 }
 
-type NextMaster =
-  | { readonly kind: 'found'; readonly master: string }
-  | { readonly kind: 'none'; readonly text: string };
-
 function findNextMaster(
   nodes: readonly string[],
   { snapshot, placement, mastersAgree }: RecoveryFacts,
-): NextMaster {
+): Result<string> {
   const { ssconf, cluster, onMaster, ganeti } = snapshot;
   const { masterNode: master } = ssconf;
-  const none = (text: string): NextMaster => ({ kind: 'none', text });
   const state = findNodeState(cluster, master);
   if (state === 'member') {
     // One of two nodes cannot win Ganeti's vote, so its luxid starts only after the confirmation.
     // Scenario: `recover-lets-the-master-of-two-nodes-go-on-that-has-booted-alone`.
     if (onMaster && ganeti === undefined)
       return decideNoVoting(cluster, ssconf, master).kind === 'needed'
-        ? { kind: 'found', master }
-        : none('luxid does not answer. See: gnt-cluster master-ping');
+        ? { kind: 'ok', value: master }
+        : failure('luxid does not answer. See: gnt-cluster master-ping');
     // The role may be starting, after an earlier call has replaced the master.
     const isStarting = placement?.instances.some(({ role }) => role === 'Starting') === true;
     return mastersAgree === true || isStarting
-      ? { kind: 'found', master }
-      : none(`Pacemaker does not run the master role on ${master}. See: gnt-ha status`);
+      ? { kind: 'ok', value: master }
+      : failure(`Pacemaker does not run the master role on ${master}. See: gnt-ha status`);
   }
   if (state !== 'fenced')
-    return none(
+    return failure(
       `The master ${master} is gone, too. If it is off as well, run: gnt-ha recover ${[master, ...nodes].join(' ')}`,
     );
   // The recovery makes Pacemaker forget failed starts.
   const retried = placement && { ...placement, bans: placement.bans.filter(({ kind }) => kind !== 'failed') };
   const successors = successorsOf(ssconf, cluster, retried);
-  if (successors === undefined) return none('Pacemaker reports no master role. See: gnt-ha check');
+  if (successors === undefined) return failure('Pacemaker reports no master role. See: gnt-ha check');
   const [next] = successors.able;
-  if (next === undefined) return none(describeProblem(describeNoSuccessor(successors)));
+  if (next === undefined) return failure(describeProblem(describeNoSuccessor(successors)));
   const vote = decideNoVoting(cluster, ssconf, next);
-  return vote.kind === 'refused' ? none(describeProblem(vote.reason)) : { kind: 'found', master: next };
+  return vote.kind === 'refused' ? failure(describeProblem(vote.reason)) : { kind: 'ok', value: next };
 }

@@ -67,11 +67,6 @@ export function planRecord(
     : { ...record, timeMs: Math.max(nowMs, record.timeMs + 1) };
 }
 
-export interface CopyPlan {
-  readonly steps: readonly SetupStep[];
-  readonly outline: readonly string[];
-}
-
 /**
  * Gives each node the files before a device needs them. The record comes last, so a run after an interruption finds the
  * same difference. `hasDevices`: the file describes the first fence devices. Otherwise their passwords stay.
@@ -82,7 +77,7 @@ export function planCopies(
   { copies, record }: { readonly copies: Copies; readonly record: SetupRecord | undefined },
   hasDevices: boolean,
   remote: readonly SetupNode[],
-): CopyPlan {
+) {
   const isWithheld = (node: SetupNode, path: string): boolean =>
     (remote.includes(node) || isRemoteNow(facts, node)) &&
     path !== SETUP_FILE &&

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import * as v from 'valibot';
+import { planText } from '../../../src/cli/repair.ts';
 import { type RepairView, repairStatusText, repairView } from '../../../src/cli/repair-view.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
 import { listEvents } from '../../../src/repair/round.ts';
@@ -172,4 +173,10 @@ it('a round has one documented event for each step, failure, changed job and rec
       'web1: job 6: it is reconnected',
     ],
   );
+});
+
+it('a dry run names no reinstallation for a guest with local disks whose policy forbids one', () => {
+  const text = planText(view([{ template: 'plain' }], { clusterTags: [FAILOVER] }));
+  assert.match(text, /\+ the result tag for not-allowed/);
+  assert.doesNotMatch(text, /reinstall|enoperm/);
 });

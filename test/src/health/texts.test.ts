@@ -1,8 +1,8 @@
-// The texts about the health of instances.
+// The texts about the health.
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { summarizeInstances } from '../../../src/health/texts.ts';
+import { listShownProblems, mergeNodeProblems, summarizeInstances } from '../../../src/health/texts.ts';
 
 it('the summary of the instances begins with the worst state, and counts an unknown protection apart', () => {
   const summary = summarizeInstances([
@@ -11,4 +11,37 @@ it('the summary of the instances begins with the worst state, and counts an unkn
     { state: 'down', protection: 'not-needed' },
   ]);
   assert.equal(summary, '1 down, 2 running; 1 not checked, 1 protected');
+});
+
+it('problems that differ only in their node make one line, and another cause keeps its own', () => {
+  const problems = Object.entries({ h1: 'ENOSPC', h2: 'EROFS', h10: 'ENOSPC' }).map(
+    ([host, error]) => ({ code: 'GNH376', node: `${host}.test`, text: `${host} has ${error}.` }) as const,
+  );
+  assert.deepEqual(
+    mergeNodeProblems(problems).map(({ text }) => text),
+    ['h1 has ENOSPC. Also affected: h10.test.', 'h2 has EROFS.'],
+  );
+});
+
+it('an instance that a recovery is still starting is shown as a problem, unless another problem explains it', () => {
+  const instances = [
+    {
+      instance: 'web',
+      node: 'h3',
+      state: 'busy',
+      isAbsent: true,
+      repair: 'pending',
+      protection: 'not-needed',
+    },
+  ] as const;
+  const listCodes = (code: 'GNH376' | 'GNH303' | 'GNH404', named: readonly string[] = []) =>
+    listShownProblems({
+      state: 'critical',
+      isActing: true,
+      instances,
+      problems: [{ code, text: '', instances: named }],
+    }).map((shown) => shown.code);
+  assert.deepEqual(listCodes('GNH376'), ['GNH376', 'GNH433']);
+  assert.deepEqual(listCodes('GNH303'), ['GNH303']);
+  assert.deepEqual(listCodes('GNH404', ['web']), ['GNH404']);
 });

@@ -243,3 +243,20 @@ it('the page allows only its own script, and loads nothing but itself', () => {
     ),
   );
 });
+
+it('the event log of the page has the words of the report, without what they quote', () => {
+  const common = { at: NOW_MS, trigger: 'maintd', node: 'b', job: 7 };
+  const events = [
+    { ...common, event: 'readmit-submitted', because: 'SECRET' },
+    { ...common, event: 'request', did: 'readmit', by: 'SECRET' },
+    { ...common, event: 'connections-closed', nodes: ['b'], result: 'SECRET' },
+    { ...common, event: 'repair-submitted', instance: 'web', step: 'start', repair: '', broken: 'SECRET' },
+  ] as const;
+  const text = textOf(seenOf({ events }));
+  assert.match(text, /^b: job 7 to set it online$/m);
+  assert.doesNotMatch(text, /SECRET/);
+});
+
+it('the page calls a healthy node a member, as status does', () => {
+  assert.match(textOf(seenOf()), /^member$/m);
+});
