@@ -24,20 +24,20 @@ import { readRepairState } from '../state/repair-state.ts';
 import { checkRunStateReadable, isMasterIpMissing, isNodeStarted } from '../state/run-state.ts';
 import { findSickness, type Sickness } from '../state/sickness.ts';
 
-const NO_PROBLEMS: DaemonProblems = { optional: [] };
+type OwnDaemons = DaemonProblems & { readonly me?: string };
 
 /** Checks the daemons of this node in full mode. Does nothing in partial mode. */
-async function checkOwnDaemons(context: ActionContext, deadline: Deadline): Promise<DaemonProblems> {
+async function checkOwnDaemons(context: ActionContext, deadline: Deadline): Promise<OwnDaemons> {
   const { env } = context;
   const self = isFullMode(readClusterTags(env.files), 'node') ? await readSelf(context) : undefined;
-  if (self?.address === undefined) return NO_PROBLEMS;
+  if (self?.address === undefined) return { optional: [] };
   const { ssconf, me, address } = self;
   const { checkDaemons, findOptionalProblems } = await import('../cluster/own-daemons.ts');
   const [essential, optional] = await Promise.all([
     checkDaemons(env, address, deadline),
     findOptionalProblems(env, ssconf, me, address),
   ]);
-  return { ...essential, optional: [...essential.optional, ...optional] };
+  return { ...essential, me, optional: [...essential.optional, ...optional] };
 }
 
 /** Time kept free for the last probe of a daemon and for the end of this process. */
@@ -71,7 +71,7 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   ]);
   if (daemons.failed !== undefined) return daemons.failed;
   // Ganeti sends no updates to an offline node, so its ConfD is always outdated. Do not report that.
-  const isOffline = passProblems.some(({ code }) => code === 'GNH330');
+  const isOffline = passProblems.some(({ code, node }) => code === 'GNH330' && node === daemons.me);
   const optional = daemons.optional.filter(({ code }) => !(isOffline && code === 'GNH366'));
   const refused = simulations.refused.map((text): Problem => ({ code: 'GNH010', text, topic: text }));
   const simulated = listAllSimulations(env).map((text): Problem => ({ code: 'GNH009', text, topic: text }));

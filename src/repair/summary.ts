@@ -93,7 +93,8 @@ function collectReasons(
     ...plan.warnings.slice(0, MAX_WARNINGS),
     ...facts.instances.flatMap(findMissingRuntime),
   ]);
-  return CODES_BY_URGENCY.flatMap((code) => problems.filter((problem) => problem.code === code));
+  const byCode = Map.groupBy(problems, ({ code }) => code);
+  return CODES_BY_URGENCY.flatMap((code) => byCode.get(code)?.slice(0, MAX_LISTED) ?? []);
 }
 
 /** `gnt-ha status --all` lists all warnings. */

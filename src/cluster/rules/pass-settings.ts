@@ -2,7 +2,7 @@
 
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import { isForbiddenByMode } from '../../permissions/rules/table.ts';
-import { readSetting } from './setting-tags.ts';
+import { listIgnoredTags, readSetting, tagsOfSetting } from './setting-tags.ts';
 
 /**
  * A sliding window. Failures further apart are separate events, because an administrator had time to look at the
@@ -62,5 +62,8 @@ export function shutdownMigrationMs(tags: readonly string[]): number | undefined
 /** How long a node that was shut down may stay silent before it is fenced. Undefined if it is never fenced. */
 export function shutdownFencingMs(tags: readonly string[]): number | undefined {
   if (readSetting(tags, 'nodes.on-shutdown') !== 'failover') return undefined;
+  // The invalid tag may have meant a longer time, and the node may be in a firmware update.
+  const isValid = (tag: string): boolean => listIgnoredTags([tag]).length === 0;
+  if (!tagsOfSetting(tags, 'nodes.shutdown-timeout').every(isValid)) return undefined;
   return 1000 * readSetting(tags, 'nodes.shutdown-timeout');
 }

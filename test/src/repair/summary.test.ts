@@ -94,6 +94,13 @@ describe('the reasons of a pass contain', () => {
     assert.match(shared, /^GNH433 .* no repair policy is set.* and 17 more\. .*repairs.policy=failover$/);
   });
 
+  it('at most 200 causes for each code, because every monitor reads them', () => {
+    const nodes = Array.from({ length: 250 }, (_, index) => `n${index}.lab.test`);
+    const instances = nodes.map((primary, index) => instance(`web${index}`, { primary }));
+    const states = Object.fromEntries(nodes.map((node) => [node, 'offline-running'] as const));
+    assert.equal(reasonsOf(passOf(clusterOf(instances, POLICY, states))).length, 200);
+  });
+
   it('a job that luxid did not confirm, because it may exist', () => {
     assert.match(
       reasonsOf(passOver(), [UNCONFIRMED]).join(),

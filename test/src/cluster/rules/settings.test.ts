@@ -114,6 +114,13 @@ it('on-shutdown selects what its one timeout limits, and the safest of several v
   ]);
 });
 
+it('a node that was shut down is not fenced after the default time if its timeout is invalid', () => {
+  const failover = tagOf('on-shutdown:failover');
+  assert.equal(shutdownFencingMs([failover]), 600_000);
+  for (const time of ['2h', '90000', '30'])
+    assert.equal(shutdownFencingMs([failover, tagOf(`shutdown-timeout:${time}`)]), undefined, time);
+});
+
 const EXAMPLES: Partial<Record<SettingKey, readonly SettingValue[]>> = {
   'nodes.max-offline': ['0', '1/3'],
   'repairs.storage': [['lvm:local', 'nas:shared']],
