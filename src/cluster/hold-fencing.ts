@@ -5,7 +5,7 @@ import { mapNames, pacemakerNameOf } from '../ganeti/names.ts';
 import { callNoded, isFromNoded, NODED_PORT } from '../ganeti/noded.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { queryPlacement, readProperties, setProperty } from '../pacemaker/cib.ts';
-import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
+import { queryClusterState } from '../pacemaker/crm-mon.ts';
 import {
   ATTEMPT_MS,
   formatHold,
@@ -20,13 +20,7 @@ import { ringSequence } from '../pacemaker/membership.ts';
 import { assessSituation } from '../permissions/rules/situation.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import { readOverrides, toOverrides } from '../permissions/stored-overrides.ts';
-import {
-  decideHold,
-  findHoldReason,
-  findWaitedMs,
-  type HoldDecision,
-  isMissingSinceRestart,
-} from './rules/hold.ts';
+import { decideHold, findHoldReason, findWaitedMs, isMissingSinceRestart } from './rules/hold.ts';
 import type { ClusterNode } from './rules/node.ts';
 import { returnWaitMs } from './rules/pass-settings.ts';
 
@@ -65,15 +59,8 @@ export async function holdFencing(env: Env, node: string): Promise<'fence' | 're
   return 'refuse';
 }
 
-interface HoldCheck {
-  readonly decision: HoldDecision;
-  /** Undefined if there is no record of this absence. */
-  readonly before: Hold | undefined;
-  readonly next: Omit<Hold, 'state'>;
-}
-
-/** Undefined if Pacemaker does not answer. */
-async function lookAtFencing(env: Env, node: string): Promise<HoldCheck | undefined> {
+/** Undefined if Pacemaker does not answer. `before` is undefined if there is no record of this absence. */
+async function lookAtFencing(env: Env, node: string) {
   const [answer, read, placement] = await Promise.all([
     queryClusterState(env, TIMEOUT_MS),
     readProperties(env, TIMEOUT_MS),
@@ -81,13 +68,14 @@ async function lookAtFencing(env: Env, node: string): Promise<HoldCheck | undefi
   ]);
   if (answer.kind !== 'ok' || !answer.state.fenceHistoryKnown || read.kind !== 'ok') return undefined;
   const { state } = answer;
-  const [nowMs, ring, ganeti] = [env.clock.now(), ringSequence(env) ?? 0, readSsconf(env.files)];
+  const [nowMs, ring, { ssconf }] = [env.clock.now(), ringSequence(env) ?? 0, readSsconf(env.files)];
   const stored = parseHold(read.value[holdProperty(node)]);
   const waitedMs = findWaitedMs(stored, ring, nowMs);
   const before = waitedMs === undefined ? undefined : stored;
-  const isAnswering =
-    ganeti.kind === 'ok' && (await askIfAnswering(env, findAddress(node, state, ganeti.ssconf), before));
-  const clusterTags = ganeti.kind === 'ok' ? ganeti.ssconf.clusterTags : [];
+  const { nodeList = [], clusterTags = [], primaryIps = [] } = ssconf ?? {};
+  const names = mapNames(state.nodes, nodeList);
+  const address = [...primaryIps].find(([name]) => pacemakerNameOf(names, name) === node)?.[1];
+  const isAnswering = await askIfAnswering(env, address, before);
   const overrides = toOverrides(read.value);
   const decision = decideHold({
     node,
@@ -102,15 +90,6 @@ async function lookAtFencing(env: Env, node: string): Promise<HoldCheck | undefi
   const failedMs = Math.max(0, ...failures.map(({ completedMs = 0 }) => completedMs));
   const reason = decision.kind === 'hold' ? decision.reason : (before?.reason ?? 'answers');
   return { decision, before, next: { reason, writtenMs: nowMs, waitedMs: waitedMs ?? 0, ring, failedMs } };
-}
-
-function findAddress(
-  node: string,
-  { nodes }: ClusterState,
-  { nodeList, primaryIps }: Ssconf,
-): string | undefined {
-  const names = mapNames(nodes, nodeList);
-  return [...primaryIps].find(([name]) => pacemakerNameOf(names, name) === node)?.[1];
 }
 
 /** When a fencing would go on, in milliseconds since the epoch, and why not at once. */

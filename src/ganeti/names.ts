@@ -86,7 +86,7 @@ function findExactName(nodes: readonly NamedNode[], name: string): NameCandidate
 
 /**
  * Returns entries that also fit by their short name. If h3.example.com was renamed to h3, its old entry stays in
- * Pacemaker, offline forever. If that entry were used, a live node would be drained.
+ * Pacemaker, offline forever. If that entry were used, a live node would count as gone.
  */
 function findOldEntries(unmatched: readonly NamedNode[], name: string): readonly NamedNode[] {
   return unmatched.filter((node) => ganetiNameAttributeOf(node) === '' && isShortNameOf(node.name, name));

@@ -10,13 +10,10 @@ const SERIAL_STEPS_OF_ROLE_CHANGE = 2;
 const SERIAL_STEPS_OF_TAG_CHANGE = 1;
 
 /**
- * Ownership tags on a node. They show the next master that ganeti-ha marked the node offline. Such a
- * tag contains the serial of the node's entry after that change. If the serial is different now, the node was changed
- * again later.
+ * Reads the ownership tags of a node. They show the next master that ganeti-ha marked the node offline. Such a tag
+ * contains the serial of the node's entry after that change. If the serial is different now, the node was changed again
+ * later. If there are several tags of one kind, the one with the highest number is the newest.
  */
-export type OwnershipTags = Readonly<ReturnType<typeof readOwnershipTags>>;
-
-/** Reads the ownership tags. If there are several tags of one kind, the one with the highest number is the newest. */
 export function readOwnershipTags(tags: readonly string[]) {
   const value = (kind: TagKind): number | undefined => {
     const numbers = tags.flatMap((tag) => readTagNumber(tag, kind) ?? []);

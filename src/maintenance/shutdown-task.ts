@@ -149,7 +149,7 @@ export class ShutdownTask implements Task<RepairSnapshot> {
   async #release(node: ObservedShutdownNode | undefined): Promise<void> {
     const id = node?.seen?.attributes[GOING_DOWN_ATTRIBUTE];
     if (node?.seen === undefined || id === undefined) return;
-    const told = await setAttributeOfAny(this.#env, node.seen.name, MAY_GO_ATTRIBUTE, id, TIMEOUT_MS);
+    const told = await setAttributeOfAny(this.#env, node.seen.name, MAY_GO_ATTRIBUTE, id);
     if (told.kind === 'failed') this.#env.log('warning', `${node.name} keeps waiting: ${told.message}`);
     else this.#env.log('info', `${node.name} may go down now`);
   }

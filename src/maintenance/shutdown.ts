@@ -89,9 +89,7 @@ async function leaveMirrors(env: Env): Promise<void> {
 /** Pacemaker forgets both attributes when the node leaves. Standby comes first, so that no maintenance sets a lasting one. */
 async function announce(env: Env, node: string, id: string): Promise<Attempt> {
   const standby = await changeStandby(env, assessMode(env), node, 'going-down');
-  return standby.kind === 'failed'
-    ? standby
-    : await setAttributeOfAny(env, node, GOING_DOWN_ATTRIBUTE, id, TIMEOUT_MS);
+  return standby.kind === 'failed' ? standby : await setAttributeOfAny(env, node, GOING_DOWN_ATTRIBUTE, id);
 }
 
 async function awaitDeparture(departure: Shutdown): Promise<void> {

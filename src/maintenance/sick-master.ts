@@ -54,8 +54,8 @@ export async function followSickness(
   if (sickness?.part !== before?.word) {
     if (before?.word === '/var/lib') await resumeCibWrites(env);
     const changed = await (sickness === undefined
-      ? deleteAttributeOf(env, name, SICK_ATTRIBUTE, TIMEOUT_MS)
-      : setNodeMark(env, name, SICK_ATTRIBUTE, { word: sickness.part }, TIMEOUT_MS));
+      ? deleteAttributeOf(env, name, SICK_ATTRIBUTE)
+      : setNodeMark(env, name, SICK_ATTRIBUTE, { word: sickness.part }));
     warnIfFailed(env, changed);
   }
   if (!isMaster) return undefined;
@@ -83,7 +83,7 @@ async function closeOffers(env: Env, cluster: ClusterSnapshot, me: string): Prom
       const preference = placement && preferenceFor(pacemaker.name, placement);
       if (!preference || (await withdrawPreference(env, preference, pacemaker)).kind === 'failed') continue;
     }
-    await setNodeMark(env, pacemaker.name, HANDOVER_ATTRIBUTE, { ...mark, word: 'over' }, TIMEOUT_MS);
+    await setNodeMark(env, pacemaker.name, HANDOVER_ATTRIBUTE, { ...mark, word: 'over' });
   }
 }
 
@@ -115,7 +115,7 @@ async function handOver(
     [findNode(cluster, ssconf.masterNode).pacemaker?.name ?? '', 'over'],
     [preference.node, 'open'],
   ] as const) {
-    const set = await setNodeMark(env, node, HANDOVER_ATTRIBUTE, { word }, TIMEOUT_MS);
+    const set = await setNodeMark(env, node, HANDOVER_ATTRIBUTE, { word });
     if (set.kind === 'failed') return set.message;
   }
   const text = `${ssconf.masterNode} cannot do the work of the master (${problem.code}), so the role moves to ${move.to}`;

@@ -283,7 +283,7 @@ async function updateNoVoting(
   status: PassRole,
   view?: ClusterSnapshot,
 ): Promise<readonly Problem[]> {
-  if (status.kind === 'master') return await keepNoVoting(env, ssconf, ssconf.masterNode, view);
+  if (status.kind === 'master') return await keepNoVoting(env, ssconf, view);
   if (status.kind !== 'switchover') endNoVoting(env, 'this node is not master');
   return [];
 }
@@ -334,6 +334,6 @@ async function publishCandidateAttribute(
   const nodes = answer?.kind === 'ok' ? answer.state.nodes : [];
   const own = nodes.find(({ name }) => isSameNode(name, call.onNode ?? env.host.nodename));
   if (own?.attributes[CANDIDATE_ATTRIBUTE] === wanted) return;
-  const set = await setNodeAttribute(env, CANDIDATE_ATTRIBUTE, wanted, ATTRIBUTE_TIMEOUT_MS);
+  const set = await setNodeAttribute(env, CANDIDATE_ATTRIBUTE, wanted);
   warnIfFailed(env, set, `node attribute ${CANDIDATE_ATTRIBUTE}=${wanted} not set: `);
 }

@@ -2,7 +2,6 @@
 
 import { identifyMaster } from '../cluster/self.ts';
 import { QUEUE_DRAINED, SWITCHOVER_BEGUN } from '../env/paths.ts';
-import type { UndrainResult } from '../master/queue-drain.ts';
 import { publishPromotedScore, updatePromotionScore } from '../master/score.ts';
 import { type ActionResult, ExitCode } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
@@ -82,7 +81,9 @@ async function toPromotableResult(
  * problem that was found.
  */
 async function undrainThenAnswer(context: ActionContext, found: ActionResult): Promise<ActionResult> {
-  const undrained = await endOwnDrain(context);
+  const mayUndrain = !context.call.probe && hasDrainRecord(context);
+  const drain = mayUndrain ? await import('../master/queue-drain.ts') : undefined;
+  const undrained = await drain?.undrainQueue(context);
   const { reason } = found;
   if (found.code === ExitCode.degraded && reason !== undefined) {
     const isOver = undrained?.kind === 'undrained' && reason.code === 'GNH115';
@@ -96,12 +97,6 @@ async function undrainThenAnswer(context: ActionContext, found: ActionResult): P
       text: `A switchover drained the job queue, and it cannot be undrained (${undrained.message}); Ganeti accepts no jobs.`,
     },
   };
-}
-
-async function endOwnDrain(context: ActionContext): Promise<UndrainResult | undefined> {
-  if (context.call.probe || !hasDrainRecord(context)) return undefined;
-  const { undrainQueue } = await import('../master/queue-drain.ts');
-  return await undrainQueue(context);
 }
 
 function hasDrainRecord({ env }: ActionContext): boolean {

@@ -84,8 +84,8 @@ function readOne(env: Env, agentName: string, name: string, folder: StatResult):
   if (name.startsWith('.')) return IGNORED;
   const path = `${SIMULATE_DIR}/${name}`;
   const forAgent = AGENTS.find((agent) => name.startsWith(`${agent}.`));
-  const condition = forAgent === undefined ? name : name.slice(forAgent.length + 1);
-  if (!isCondition(condition)) {
+  const condition = CONDITIONS.find((known) => name === (forAgent ? `${forAgent}.${known}` : known));
+  if (condition === undefined) {
     return {
       kind: 'refused',
       text: `${path} is not the name of a condition; known: ${CONDITIONS.join(', ')}`,
@@ -116,21 +116,14 @@ function isTrusted(stat: StatResult, kind: 'file' | 'directory', uid: number): b
   return stat.kind === kind && (stat.uid === 0 || stat.uid === uid) && (stat.mode & 0o022) === 0;
 }
 
-function isCondition(text: string): text is SimulatedCondition {
-  return CONDITIONS.some((condition) => condition === text);
-}
-
 /**
  * Returns when a file ends, in milliseconds since the epoch. The file may contain `until 2026-01-31T12:00:00Z` or
  * `for 30m` (s, m or h after its modification time). All other lines are notes. The result can be infinite.
  */
 function readExpiry(content: string, mtimeMs: number): number {
   for (const line of content.split('\n')) {
-    const until = /^until\s+(\S+)\s*$/.exec(line.trim());
-    if (until?.[1] !== undefined) {
-      const time = Date.parse(until[1]);
-      if (!Number.isNaN(time)) return time;
-    }
+    const time = Date.parse(/^until\s+(\S+)$/.exec(line.trim())?.[1] ?? '');
+    if (!Number.isNaN(time)) return time;
     const span = /^for\s+(\d+)\s*([smh])\s*$/.exec(line.trim());
     if (span?.[1] !== undefined) return mtimeMs + Number(span[1]) * unitMs(span[2]);
   }

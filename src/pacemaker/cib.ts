@@ -287,21 +287,13 @@ async function changeProperty(env: Env, name: string, change: string[], timeoutM
   return toAttempt(changed, `the cluster property ${name} was not changed`);
 }
 
-/** How our two agents are configured in Pacemaker. */
-interface RoleConfiguration {
-  /** `notify=true` on the clone of ganeti-node. */
-  readonly notify: boolean;
-  readonly hasRemoteNodes: boolean;
-  readonly promotable: boolean;
-}
-
 const TIMEOUT_MS = 5_000;
 
 /**
- * Reads the configuration on disk. If several resources use the same agent, the active one counts.
- * Undefined if there is no configuration or no ganeti-node in it.
+ * Reads from the file on disk how our agents are configured. If several resources use the same agent, the active one
+ * counts. Undefined if there is no configuration or no ganeti-node in it.
  */
-export async function roleConfiguration(env: Env): Promise<RoleConfiguration | undefined> {
+export async function roleConfiguration(env: Env) {
   const configuration = await readStoredConfiguration(env);
   const agents = configuredAgents(configuration);
   if (!agents.some(({ type }) => isNodeAgent(type))) return undefined;

@@ -77,17 +77,20 @@ export type ClusterAnswer =
 
 /** Undefined for an event without target or action, or with an unknown status: it proves nothing. */
 function readFenceEvent(element: XmlElement): FenceEvent | undefined {
-  const { target, action, status, client, origin, delegate, completed } = element.attributes;
+  const { target, action, client = '', origin = '', delegate, completed } = element.attributes;
+  const status = (['success', 'failed', 'pending'] as const).find(
+    (word) => word === element.attributes.status,
+  );
   const exitReason = element.attributes['exit-reason'];
-  if (!target || !action || !isStatus(status)) return undefined;
+  if (!target || !action || !status) return undefined;
   const completedMs = completed === undefined ? undefined : parseCompleted(completed);
   return {
-    id: [target, action, origin ?? '', client ?? '', identityOfTime(completed, completedMs)].join('|'),
+    id: [target, action, origin, client, identityOfTime(completed, completedMs)].join('|'),
     target,
     action,
     status,
-    client: client ?? '',
-    origin: origin ?? '',
+    client,
+    origin,
     ...(delegate === undefined ? {} : { delegate }),
     ...(completed === undefined ? {} : { completed }),
     ...(completedMs === undefined ? {} : { completedMs }),
@@ -114,10 +117,6 @@ export function parseCompleted(text: string): number | undefined {
   const [, date, time, fraction = '', zone] = match;
   const ms = Date.parse(`${date}T${time}${fraction}${zone}`);
   return Number.isNaN(ms) ? undefined : ms;
-}
-
-function isStatus(status: string | undefined): status is FenceEvent['status'] {
-  return status === 'success' || status === 'failed' || status === 'pending';
 }
 
 /**

@@ -45,13 +45,11 @@ export function stopMasterOn(
   });
 }
 
-const TIMEOUT_MS = 5_000;
-
 /** Sets the attribute that makes Pacemaker move the master role to `node`, which is a name in Pacemaker. */
 export function preferSuccessor(
   env: Env,
   situation: Situation,
   { node, name, value }: Readonly<Record<'node' | 'name' | 'value', string>>,
 ): Promise<Attempt> {
-  return ifAllowed(situation, 'move-master-role', () => setAttributeOf(env, node, name, value, TIMEOUT_MS));
+  return ifAllowed(situation, 'move-master-role', () => setAttributeOf(env, node, name, value));
 }

@@ -13,8 +13,6 @@ import { setAttributeOfAny, setConnection, setStandby } from '../pacemaker/attri
 import { ifAllowed } from './guard.ts';
 import type { GuardedAction, Situation } from './rules/table.ts';
 
-const PACEMAKER_TIMEOUT_MS = 10_000;
-
 /** `going-down`: a standby that ends when the node leaves. `name`: of the node in Pacemaker. */
 export function changeStandby(
   env: Env,
@@ -23,10 +21,10 @@ export function changeStandby(
   change: 'standby' | 'unstandby' | 'going-down' | 'connect' | 'disconnect',
 ): Promise<Attempt> {
   return ifAllowed(situation, 'standby', () => {
-    if (change === 'going-down') return setAttributeOfAny(env, name, 'standby', 'on', PACEMAKER_TIMEOUT_MS);
+    if (change === 'going-down') return setAttributeOfAny(env, name, 'standby', 'on');
     return change === 'connect' || change === 'disconnect'
-      ? setConnection(env, name, change === 'connect', PACEMAKER_TIMEOUT_MS)
-      : setStandby(env, name, change === 'standby', PACEMAKER_TIMEOUT_MS);
+      ? setConnection(env, name, change === 'connect')
+      : setStandby(env, name, change === 'standby');
   });
 }
 

@@ -40,11 +40,6 @@ const STEP_BY_OPCODE: Readonly<Record<string, StepKind>> = {
   OP_INSTANCE_STARTUP: 'start',
 };
 
-/** Ganeti has deleted the file of this job, or lost it. */
-function createGoneJob(id: number): RepairJob {
-  return { id, status: 'gone', instances: [], repair: undefined };
-}
-
 export interface LoadedJobs {
   /** Unfinished jobs, and all jobs of pending repairs. */
   readonly jobs: readonly RepairJob[];
@@ -86,8 +81,10 @@ export async function loadJobs(
   const found = new Map(
     [...ofRepairs, ...named.jobs, ...running].map((job) => [`${job.id} ${job.instances[0]}`, job]),
   );
-  const gone = named.gone.filter((id) => !tagJobs.includes(id));
-  return { jobs: [...[...found.values()].map(toRepairJob), ...gone.map(createGoneJob)], dueTags };
+  // Ganeti has deleted the files of these jobs, or lost them.
+  const lost = named.gone.filter((id) => !tagJobs.includes(id));
+  const gone = lost.map((id): RepairJob => ({ id, status: 'gone', instances: [], repair: undefined }));
+  return { jobs: [...[...found.values()].map(toRepairJob), ...gone], dueTags };
 }
 
 /** `steps`: by instance, the oldest first. Scenario: `the-next-master-writes-the-tags-that-failovers-have-deferred`. */

@@ -15,13 +15,8 @@ export function isDepartureTag(tag: string): boolean {
   return tag.startsWith(FROM) || tag.startsWith(REPLACED) || tag === KEEP_VOLUMES;
 }
 
-interface DepartureTag {
-  readonly tag: string;
-  readonly number: number;
-}
-
 /** Oldest first. */
-function readDepartures(tags: readonly string[]): readonly DepartureTag[] {
+function readDepartures(tags: readonly string[]) {
   const found = tags.flatMap((tag) => {
     const [, number] = tag.startsWith(FROM) ? (/^(\d{1,6}):./.exec(tag.slice(FROM.length)) ?? []) : [];
     return number === undefined ? [] : [{ tag, number: Number(number) }];

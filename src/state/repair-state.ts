@@ -63,7 +63,7 @@ export interface RepairCounts {
   readonly blocked: number;
   readonly 'not-allowed': number;
   readonly unclear: number;
-  /** What the nodes say about them is not healthy, and no repair step mends that. */
+  /** What the nodes say about them is not healthy, and no repair step fixes that. */
   readonly 'not-healthy': number;
 }
 

@@ -34,10 +34,7 @@ function evidenceAbout(node: string, input: EvidenceInput): readonly Evidence[] 
   const addFact = (source: Evidence['source'], fact: string, atMs = nowMs): void => {
     evidence.push({ source, what: fact, atMs });
   };
-  if (facts.mapping.kind !== 'mapped') {
-    addFact('names', facts.mapping.text);
-    return evidence;
-  }
+  if (facts.mapping.kind !== 'mapped') return [{ source: 'names', what: facts.mapping.text, atMs: nowMs }];
   const name = facts.mapping.pacemaker;
   const rejoinedAfterFencingMs = observationsOf(input.observations, name)?.rejoinedAfterFencingMs;
   if (rejoinedAfterFencingMs !== undefined && Math.abs(nowMs - rejoinedAfterFencingMs) < REJOIN_EVIDENCE_MS)

@@ -63,12 +63,9 @@ export function successorsOf(
   const stopped = role.disabled ? 'the role is disabled' : (inMaintenance ?? unmanaged ?? null);
   const free = others.filter((node) => !unable.some((obstacle) => obstacle.node === node));
   const able = stopped === null ? free : [];
-  const remedy = (): string => {
-    if (stopped !== null) return RUN_CLEANUP;
-    const isUp = findNode(cluster, ssconf.masterNode).state === 'member';
-    return remedyFor(unable, isUp ? undefined : ssconf.masterNode);
-  };
-  return { able, unable, stopped, remedy: able.length > 0 ? null : remedy() };
+  const isUp = findNode(cluster, ssconf.masterNode).state === 'member';
+  const remedy = stopped === null ? remedyFor(unable, isUp ? undefined : ssconf.masterNode) : RUN_CLEANUP;
+  return { able, unable, stopped, remedy: able.length > 0 ? null : remedy };
 }
 
 /** Pacemaker also shows a resource as unmanaged while its node is in maintenance mode. */
@@ -133,14 +130,12 @@ function findPlacementObstacle(
 
 /** Returns the remedy for the first obstacle that can be removed at once. */
 function remedyFor(unable: readonly SuccessorObstacle[], deadMaster: string | undefined): string {
-  const findFirst = (wanted: SuccessorObstacle['kind']): SuccessorObstacle | undefined =>
-    unable.find(({ kind }) => kind === wanted);
   // A node that has banned itself ends that itself.
   const isHeldBack = unable.some(
     ({ kind, why }) => kind === 'failed' || (kind === 'banned' && !CANDIDATE_RULE.test(why)),
   );
   if (isHeldBack) return RUN_CLEANUP;
-  const nonCandidate = findFirst('no-candidate');
+  const nonCandidate = unable.find(({ kind }) => kind === 'no-candidate');
   if (nonCandidate === undefined) return 'See: gnt-ha why GNH347';
   // Only master candidates have Ganeti's configuration, and only a running master can add candidates.
   return deadMaster === undefined

@@ -2,7 +2,7 @@
 
 import type { GanetiFacts, Snapshot } from '../../cluster/rules/snapshot.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
-import type { Evidence, JobPurpose, LogEntry } from '../../state/event-log.ts';
+import type { JobPurpose, LogEntry } from '../../state/event-log.ts';
 import type { OfflineEvent } from './limits.ts';
 
 /** A job of ganeti-ha that has not ended according to the event log. */
@@ -30,14 +30,8 @@ export function pendingJobs(entries: readonly LogEntry[]): readonly PendingJob[]
   return [...pending.values()];
 }
 
-type JobEndEntry = Extract<LogEntry, { event: 'job-ended' }>;
-
 /** Returns how the jobs with this purpose ended for this node, oldest first. */
-export function listEndedJobs(
-  entries: readonly LogEntry[],
-  node: string,
-  purpose: JobPurpose,
-): JobEndEntry[] {
+export function listEndedJobs(entries: readonly LogEntry[], node: string, purpose: JobPurpose) {
   return entries
     .filter((entry) => entry.event === 'job-ended')
     .filter((entry) => entry.node === node && entry.what === purpose);
@@ -83,7 +77,7 @@ export function findWaitingRetries(
 }
 
 /** Returns the last failed offline job of the node; undefined if another one was submitted since. */
-export function lastOfflineFailure(entries: readonly LogEntry[], node: string): JobEndEntry | undefined {
+export function lastOfflineFailure(entries: readonly LogEntry[], node: string) {
   const submitted = entries.findLastIndex(
     (entry) => entry.event === 'offline-submitted' && entry.node === node,
   );
@@ -149,17 +143,12 @@ export function overdueJobs(
  */
 const SEARCH_WINDOW_MS = 10 * 60 * 1000;
 
-type DecidedEntry = Extract<LogEntry, { event: 'decided' }> & { readonly evidence: readonly Evidence[] };
-
 /**
  * Returns decisions to mark a node offline that have no job in the event log. Either the agent was killed before it
  * logged the job, or luxid did not answer in time. Decisions without evidence are left out: they wait for a job that
  * somebody else submitted.
  */
-export function findDecisionsWithoutJob(
-  entries: readonly LogEntry[],
-  nowMs: number,
-): readonly DecidedEntry[] {
+export function findDecisionsWithoutJob(entries: readonly LogEntry[], nowMs: number) {
   const last = new Map<string, LogEntry>();
   for (const entry of entries)
     if (

@@ -1,7 +1,7 @@
 // The offline limit: how many nodes may be marked offline, and the cooldown after a mass failure.
 
 import { OFFLINE_LIMIT_WINDOW_MS, type OfflineLimit } from '../../cluster/rules/pass-settings.ts';
-import type { LogEntry, LogEvent } from '../../state/event-log.ts';
+import type { EntryOf, LogEntry, LogEvent } from '../../state/event-log.ts';
 
 /** A node that was marked offline, and when, in milliseconds since the epoch. */
 export interface OfflineEvent {
@@ -122,8 +122,6 @@ export function findMassFailureEvent(
   return { event: 'mass-failure', state: after.kind, blocked };
 }
 
-function lastMassFailureEntry(
-  entries: readonly LogEntry[],
-): Extract<LogEntry, { event: 'mass-failure' }> | undefined {
+function lastMassFailureEntry(entries: readonly LogEntry[]): EntryOf<'mass-failure'> | undefined {
   return entries.findLast((entry) => entry.event === 'mass-failure');
 }

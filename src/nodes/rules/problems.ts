@@ -77,7 +77,7 @@ function tagsOf(node: string, { ganeti }: Snapshot): readonly string[] {
   return ganeti?.nodes.find(({ name }) => name === node)?.tags ?? [];
 }
 
-/** A node that was emptied because of its fault has not failed, and must not be set online before it is mended. */
+/** A node that was emptied because of its fault has not failed, and must not be set online before it is fixed. */
 function findReportedFault(node: string, snapshot: Snapshot): Problem | undefined {
   if (findUnfixedFaults(tagsOf(node, snapshot)).length === 0) return undefined;
   const text = `${node} has reported a fault, and is offline in Ganeti.`;

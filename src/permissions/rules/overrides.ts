@@ -1,5 +1,6 @@
 // Pauses and lifted limits: when they are active, and their form as cluster properties.
 
+import { unlessThrown } from '../../env/attempt.ts';
 import { formatMinute, isoSeconds } from '../../env/format.ts';
 
 /** An order of an administrator to start nothing new. Several pauses can be active, and each ends separately. */
@@ -109,19 +110,11 @@ function parseOverride(value: string): Override | undefined {
   const [, until = '', since = '', who = '', why = ''] = VALUE_PATTERN.exec(value) ?? [];
   const [untilMs, sinceMs] = [Date.parse(until), Date.parse(since)];
   if (Number.isNaN(untilMs) || Number.isNaN(sinceMs)) return undefined;
-  return { untilMs, sinceMs, who, why: fromAscii(why) };
+  // An administrator may have written the value by hand, without the encoding of `toAscii`.
+  return { untilMs, sinceMs, who, why: unlessThrown(() => decodeURIComponent(why)) ?? why };
 }
 
 /** In the C locale, Pacemaker's tools accept only ASCII. Other characters are encoded as in a URL. */
 function toAscii(text: string): string {
   return text.replaceAll(/[^\x20-\x7e]|%/gu, (character) => encodeURIComponent(character.toWellFormed()));
-}
-
-function fromAscii(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    // An administrator wrote the value by hand, without this encoding.
-    return text;
-  }
 }

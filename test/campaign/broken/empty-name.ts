@@ -3,12 +3,11 @@
 import type * as real from '../../../src/pacemaker/attributes.ts';
 import type { Broken } from './replace.ts';
 
-export const setNodeAttribute: Broken<typeof real.setNodeAttribute> =
-  () => async (env, name, value, timeoutMs) => {
-    await env.run({
-      program: 'attrd_updater',
-      args: ['--name', name, '--update', value, '--node', ''],
-      timeoutMs,
-    });
-    return { kind: 'done' };
-  };
+export const setNodeAttribute: Broken<typeof real.setNodeAttribute> = () => async (env, name, value) => {
+  await env.run({
+    program: 'attrd_updater',
+    args: ['--name', name, '--update', value, '--node', ''],
+    timeoutMs: 5_000,
+  });
+  return { kind: 'done' };
+};

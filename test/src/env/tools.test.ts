@@ -43,10 +43,10 @@ for (const [name, kind] of [
   it(`a change in Pacemaker for the name "${name}" is reported as ${kind}`, async () => {
     const env = endingWith(EXITED);
     const attempts = await Promise.all([
-      setStandby(env, name, true, 1),
-      setConnection(env, name, true, 1),
+      setStandby(env, name, true),
+      setConnection(env, name, true),
       setPromotionScore(env, name, 'h1', 1, 1),
-      deleteAttributeOf(env, name, 'standby', 1),
+      deleteAttributeOf(env, name, 'standby'),
     ]);
     for (const attempt of attempts) assert.equal(attempt.kind, kind);
   });

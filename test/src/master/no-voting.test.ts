@@ -248,7 +248,7 @@ describe('no-voting, after a pass on the master', () => {
   const TWO = ssconfOf(DEAD);
 
   async function keep(cluster: ClusterSnapshot | undefined, ssconf = TWO): Promise<boolean> {
-    assert.deepEqual(await keepNoVoting(machine.env, ssconf, ME, cluster), []);
+    assert.deepEqual(await keepNoVoting(machine.env, ssconf, cluster), []);
     return isNoVoting(machine.env);
   }
 
@@ -303,7 +303,7 @@ describe('no-voting, after a pass on the master', () => {
         },
       },
     };
-    await keepNoVoting(env, TWO, ME, DEAD);
+    await keepNoVoting(env, TWO, DEAD);
     assert.equal(isNoVoting(machine.env), false);
   });
 

@@ -47,7 +47,7 @@ it('the permanent attribute ganeti-name is unknown when the CIB is truncated, em
 
 it('an attribute is deleted on the named node', async ({ mock }) => {
   const run = mock.fn(async (_: Command) => printed(''));
-  assert.deepEqual(await deleteAttributeOf({ ...machine.env, run }, 'h1', 'moved', 5_000), { kind: 'done' });
+  assert.deepEqual(await deleteAttributeOf({ ...machine.env, run }, 'h1', 'moved'), { kind: 'done' });
   assert.equal(run.mock.calls[0]?.arguments[0].args.join(' '), '--name moved --delete --node h1');
 });
 
