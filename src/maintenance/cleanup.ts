@@ -52,10 +52,8 @@ export async function endHindrance(env: Env, { change }: Hindrance): Promise<Att
  */
 export async function forgetFailures(env: Env, io: CommandIo): Promise<Attempt> {
   const fail = (why: string) => failure(`No failure was cleared: Pacemaker ${why}. See: gnt-ha status`);
-  const [placement, answer] = [
-    await queryPlacement(env, TIMEOUT_MS),
-    await queryClusterState(env, TIMEOUT_MS),
-  ];
+  const placement = await queryPlacement(env, TIMEOUT_MS);
+  const answer = await queryClusterState(env, TIMEOUT_MS);
   if (placement === undefined || answer.kind !== 'ok') return fail('does not answer');
   const remote = answer.state.nodes.flatMap(({ name, type, online }) =>
     type === 'remote' && !online ? name : [],

@@ -41,17 +41,11 @@ function listCards({ plan, snapshot, health }: ShownCluster): readonly Card[] {
   const byNode = Map.groupBy(sortByUrgency(health.instances ?? []), ({ node }) => node);
   const roles = new Map(snapshot.ganeti?.nodes.map(({ name, role }) => [name, role]));
   const cards = plan.states.map(({ node, state }): Card => {
-    const isOffline = plan.input.offlineInGaneti.includes(node);
-    const isMaster = node === snapshot.ssconf.masterNode;
-    const flags = [
-      isMaster && 'master',
-      state !== 'member' && state,
-      isOffline && 'offline',
-      roles.get(node) === 'drained' && 'drained',
-    ];
-    const words = flags.filter((word) => word !== false);
-    const isWell = words.length === Number(isMaster);
-    const tone = state === 'member' ? (isWell ? 'ok' : 'warning') : 'critical';
+    const role = plan.input.offlineInGaneti.includes(node) ? 'offline' : roles.get(node);
+    const isInService = role !== 'offline' && role !== 'drained';
+    const flags = [node === snapshot.ssconf.masterNode && 'master', state !== 'member' && state];
+    const words = [...flags, !isInService && role].filter((word) => word !== false);
+    const tone = state === 'member' ? (isInService ? 'ok' : 'warning') : 'critical';
     const instances = health.instances && (byNode.get(node) ?? []);
     return { node, label: words.join(', ') || state, tone, instances };
   });

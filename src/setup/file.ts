@@ -15,17 +15,8 @@ import {
 /** Each value is a text. Otherwise the plug 010 would become 10, and the user `null` nothing. */
 const AS_TEXT = { schema: 'failsafe', prettyErrors: false } as const;
 
-interface ParsedFile {
-  /** Incomplete if there are mistakes. */
-  readonly entries: Entries;
-  /** No message repeats a value, which might be a secret. */
-  readonly mistakes: readonly Mistake[];
-  /** The line of each full key, from 1. The empty key stands for the file as a whole, or for its syntax error. */
-  readonly lines: ReadonlyMap<string, number>;
-}
-
 /** Checks the syntax, the keys and each value against the schema. */
-export function parseFile(text: string): ParsedFile {
+export function parseFile(text: string): Pick<FileReader, 'entries' | 'mistakes' | 'lines'> {
   const document = parseDocument(text, AS_TEXT);
   const reader = new FileReader(text);
   const [error] = [...document.errors, ...document.warnings];
@@ -35,9 +26,12 @@ export function parseFile(text: string): ParsedFile {
   return reader;
 }
 
-class FileReader implements ParsedFile {
-  readonly entries: { devices: object[] } = { devices: [] };
+class FileReader {
+  /** Incomplete if there are mistakes. */
+  readonly entries: Entries & { devices: object[] } = { devices: [] };
+  /** No message repeats a value, which might be a secret. */
   readonly mistakes: Mistake[] = [];
+  /** The line of each full key, from 1. The empty key stands for the file as a whole, or for its syntax error. */
   readonly lines = new Map<string, number>();
   readonly #text: string;
 

@@ -249,28 +249,19 @@ function findUnmanaged({ cluster }: Inspection['snapshot'], node: string): Probl
   return { code: 'GNH335', node, text, remedy: 'When the work is done, run: gnt-ha resume', isPublic: true };
 }
 
-function listBrokenDevices(
-  { brokenDevices, snapshot: { cluster } }: HealthFacts,
-  node: string,
-): readonly string[] {
-  if (!isFencingOn(cluster)) return [];
-  const name = findNode(cluster, node).pacemaker?.name ?? node;
-  return brokenDevices.flatMap((device) => (maySwitchNode(device, name) ? [device.id] : []));
-}
-
 /** The BMC of a node that is down may have no power either. That is no second problem. */
-function listFencingProblems(facts: HealthFacts): readonly Problem[] {
-  const { cluster, settings, ssconf } = facts.snapshot;
-  const nodes = [...nodesWithState(cluster, 'member')].filter(
-    (node) => listBrokenDevices(facts, node).length > 0,
-  );
-  const devices = [...new Set(nodes.flatMap((node) => listBrokenDevices(facts, node)))];
+function listFencingProblems({ snapshot, brokenDevices }: HealthFacts): readonly Problem[] {
+  const { cluster, settings, ssconf } = snapshot;
+  const listBroken = (node: string) =>
+    brokenDevices.filter((device) => maySwitchNode(device, findNode(cluster, node).pacemaker?.name ?? node));
+  const nodes = [...nodesWithState(cluster, 'member')].filter((node) => listBroken(node).length > 0);
+  const devices = [...new Set(nodes.flatMap(listBroken).map(({ id }) => id))];
   const text = `Pacemaker has stopped ${listSome(devices)}, so the fencing of ${listSome(nodes)} may fail.`;
   const off = findFencingOff(cluster.answer, settings.evidence, ssconf.clusterTags).map((problem) => ({
     ...problem,
     isPublic: true as const,
   }));
-  return nodes.length === 0 ? off : [...off, publicProblem('GNH379', text)];
+  return nodes.length === 0 || !isFencingOn(cluster) ? off : [...off, publicProblem('GNH379', text)];
 }
 
 /** Without quorum that is the one cause of all these problems. */
