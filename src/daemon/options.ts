@@ -17,7 +17,7 @@ export interface MaintenanceOptions {
 }
 
 /** The port of Ganeti's design for this daemon (Constants.hs, defaultMaintdPort). */
-export const MAINTD_PORT = 1816;
+const MAINTD_PORT = 1816;
 
 const LOOKUP_TIMEOUT_MS = 2_000;
 

@@ -358,7 +358,7 @@ export function readPriority(tag: string): number | undefined {
 export const UNPROTECTED = 'ocf:repair:unprotected';
 
 /** A cluster tag. Then come the name of a storage provider, a colon, and `shared` or `local`. */
-export const STORAGE_TAG = SETTINGS['repairs.storage'].tag;
+const STORAGE_TAG = SETTINGS['repairs.storage'].tag;
 
 /** Reads what the site has declared about these providers. If two tags contradict each other, `local` counts. */
 export function readSharing(clusterTags: readonly string[], providers: readonly string[]): Sharing {

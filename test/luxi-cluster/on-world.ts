@@ -10,7 +10,7 @@ import { answerOnNode } from './noded.ts';
 import type { JobQueue } from './queue.ts';
 import { type LuxiCluster, type LuxiClusterOptions, luxiCluster } from './server.ts';
 
-export const LUXI_SOCKET = '/var/run/ganeti/socket/ganeti-query';
+const LUXI_SOCKET = '/var/run/ganeti/socket/ganeti-query';
 
 const DATA = '/var/lib/ganeti';
 

@@ -87,14 +87,13 @@ inWorld(
     assert.equal(result, SUCCESS);
     assert.deepEqual(reads, [
       '/var/lib/ganeti/ssconf_master_node',
-      // While ganeti-ha only observes, the mode is partial whatever the parameter says.
-      '/var/lib/ganeti/ssconf_cluster_tags',
       MAINTD_PID_FILE,
       `/proc/${process.pid}/stat`,
       `/proc/${process.pid}/stat`,
       '/run/ganeti-ha/maintd.progress',
       '/proc/uptime',
       '/run/ganeti-ha/maintd.restarts',
+      '/var/lib/ganeti/ssconf_cluster_tags',
     ]);
   },
 );

@@ -141,6 +141,6 @@ const BLOCKER_CODES: Readonly<Record<OfflineBlocker, ReasonCode>> = {
 };
 
 /** The code of the page that explains this reason. */
-export function codeOfBlocker(rule: OfflineBlocker): ReasonCode {
+function codeOfBlocker(rule: OfflineBlocker): ReasonCode {
   return BLOCKER_CODES[rule];
 }

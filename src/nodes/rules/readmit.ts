@@ -13,7 +13,7 @@ import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import { hasUnfinishedJob, listEndedJobs, nodesBeingMarked } from './jobs.ts';
 
 /** The rule that decides whether a node that has rejoined stays offline in Ganeti. */
-export type ReadmitRule =
+type ReadmitRule =
   | 'on-return'
   | 'no-quorum'
   | 'maintenance-mode'

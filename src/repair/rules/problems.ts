@@ -111,6 +111,9 @@ export function groupByCause(problems: readonly Problem[]): readonly Problem[] {
     const more = others.flatMap(({ instances = [] }) => instances);
     if (first === undefined || more.length === 0) return first ?? [];
     const instances = [...(first.instances ?? []), ...more].slice(0, MAX_LISTED);
-    return { ...first, instances, text: `${first.text}. Also affected: ${listSome(more)}` };
+    const group = { ...first, instances, text: `${first.text}. Also affected: ${listSome(more)}` };
+    // Such a remedy names only the first instance, and one that protects data must be applied to all.
+    const isForEach = others.some(({ remedy }) => remedy !== first.remedy);
+    return isForEach ? { ...group, remedy: `For each of these instances: ${first.remedy}` } : group;
   });
 }

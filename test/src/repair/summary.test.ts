@@ -94,6 +94,14 @@ describe('the reasons of a pass contain', () => {
     assert.match(shared, /^GNH433 .* no repair policy is set.* and 17 more\. .*repairs.policy=failover$/);
   });
 
+  it('that a remedy which protects the data of one instance is needed for each', () => {
+    const instances = ['a', 'b'].map((name) =>
+      instance(`web-${name}`, { template: 'plain', tags: [`${P}reinstall`] }),
+    );
+    const pass = passOf(clusterOf(instances, POLICY, { 'h1.lab.test': 'offline-running' }));
+    assert.match(reasonsOf(pass).join(), /For each of these instances: .* add-tags web-a \S+:suspend/);
+  });
+
   it('at most 200 causes for each code, because every monitor reads them', () => {
     const nodes = Array.from({ length: 250 }, (_, index) => `n${index}.lab.test`);
     const instances = nodes.map((primary, index) => instance(`web${index}`, { primary }));
