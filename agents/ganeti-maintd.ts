@@ -12,13 +12,14 @@ import {
 } from '../src/daemon/options.ts';
 import type { Env, Log } from '../src/env/env.ts';
 import { HttpChild } from '../src/env/http-child.ts';
-import type { HttpAnswer } from '../src/env/http-server.ts';
+import type { HttpAnswer, HttpPlace } from '../src/env/http-server.ts';
 import { MAINTD_LOG, MAINTD_PID_FILE } from '../src/env/paths.ts';
 import { openForAppend, realEnv, realFiles, testRoot } from '../src/env/real.ts';
 import { readClusterTags, readSsconf } from '../src/ganeti/ssconf.ts';
 import type { SharedView } from '../src/health/observe.ts';
 import type { MaintdView } from '../src/monitoring/daemon-view.ts';
 import { HTTP_PATHS, type HttpPath } from '../src/monitoring/http-paths.ts';
+import { publishProblems } from '../src/state/problems.ts';
 
 /** The daemon mostly waits. So it does without V8's compilers and without a growing young heap, which cost memory. */
 const SMALL_V8 = '--no-turbofan --no-maglev --no-sparkplug --semi-space-growth-factor=1';
@@ -77,6 +78,9 @@ function createLog({ debug, log: file }: MaintenanceOptions): Log {
 /** Anybody can ask the daemon for its page. So all requests within this time get the same view. */
 const HTTP_VIEW_AGE_MS = 5_000;
 
+/** Longer than two attempts to start the server, so that the problem lasts as long as they fail. */
+const HTTP_PROBLEM_MS = 15_000;
+
 function createHttp(env: Env, sharedView: SharedView, getLast: () => MaintdView | undefined): HttpChild {
   let explanations: HttpAnswer | undefined;
   // Loaded at the first request, because many daemons are never asked.
@@ -98,7 +102,14 @@ function createHttp(env: Env, sharedView: SharedView, getLast: () => MaintdView 
     );
   };
   const answers = HTTP_PATHS.map((path) => () => answer(path));
-  return new HttpChild({ command: [...SELF, 'ganeti-ha-http'], log: env.log, answers });
+  const onLastingFailure = (why: string, { host }: HttpPlace): void => {
+    // A missing master IP is a problem of its own, with another remedy.
+    if (host === getLast()?.masterIp && why.includes('EADDRNOTAVAIL')) return;
+    const text = `The status page and the metrics are not served: ${why.trim()}`;
+    const remedy = 'Correct web.address or web.port in the configuration file, then run: gnt-ha setup';
+    publishProblems(env, 'own-web', [{ code: 'GNH113', topic: 'web', text, remedy }], HTTP_PROBLEM_MS);
+  };
+  return new HttpChild({ command: [...SELF, 'ganeti-ha-http'], log: env.log, answers, onLastingFailure });
 }
 
 /** For the messages of a crash. The daemon's own log lines go to the file itself. */

@@ -21,9 +21,6 @@ import { childOf, childrenOf, queryXml, type XmlElement } from '../pacemaker/too
 /** The parts of Pacemaker's configuration that `gnt-ha check` compares with the documentation. */
 export type PacemakerSetup = Readonly<NonNullable<Awaited<ReturnType<typeof readSetup>>>>;
 
-/** A resource of one of our agents. */
-export type AgentSetup = Readonly<ReturnType<typeof agentSetup>>;
-
 /** Reads the configuration on disk, and asks the agents how much time they need. Undefined if it cannot be read. */
 export async function readSetup(env: Env, timeoutMs: number) {
   const configuration = await readStoredConfiguration(env);

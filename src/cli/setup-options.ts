@@ -60,7 +60,7 @@ export function describeSetup(): Command {
     .addOption(
       new Option(
         '--autorepair <policy>',
-        'allowed repairs; failover restarts instances on other nodes',
+        'allowed repairs; failover restarts instances on other nodes, and reinstall also erases those that cannot fail over',
       ).choices(KEYS['repairs.policy'].values),
     )
     .option(

@@ -22,6 +22,8 @@ interface HttpChildOptions {
   /** Starts the program that calls `serveHttp`. Address and port are appended. */
   readonly command: readonly string[];
   readonly log: Log;
+  /** Called for each start that fails as the one before it did. */
+  readonly onLastingFailure?: (why: string, place: HttpPlace) => void;
   /** In the order of the paths of that program. */
   readonly answers: readonly (() => Promise<HttpAnswer>)[];
 }
@@ -78,6 +80,7 @@ export class HttpChild {
   #startAgain(place: HttpPlace, why: string): void {
     if (place !== this.#place) return;
     if (why !== this.#reported) this.#options.log('warning', `HTTP requests are not answered yet: ${why}`);
+    else this.#options.onLastingFailure?.(why, place);
     this.#reported = why;
     setTimeout(() => this.#start(place), RETRY_MS).unref();
   }

@@ -15,6 +15,8 @@ import {
 /** Each value is a text. Otherwise the plug 010 would become 10, and the user `null` nothing. */
 const AS_TEXT = { schema: 'failsafe', prettyErrors: false } as const;
 
+const DUPLICATE = 'this key appears earlier in the file. Merge the two entries';
+
 /** Checks the syntax, the keys and each value against the schema. */
 export function parseFile(text: string): Pick<FileReader, 'entries' | 'mistakes' | 'lines'> {
   const document = parseDocument(text, AS_TEXT);
@@ -22,7 +24,7 @@ export function parseFile(text: string): Pick<FileReader, 'entries' | 'mistakes'
   const [error] = [...document.errors, ...document.warnings];
   reader.noteLine('', error?.pos[0]);
   if (error === undefined) reader.readGroup('', document.contents);
-  else reader.mistakes.push(mistake(error.message, ''));
+  else reader.mistakes.push(mistake(error.code === 'DUPLICATE_KEY' ? DUPLICATE : error.message, ''));
   return reader;
 }
 

@@ -2,8 +2,9 @@
 
 import { type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { hashContent, hashText } from '../env/hash.ts';
 import { EXAMPLE_FILE, SETUP_FILE, WEBHOOK_FILE_PREFIX } from '../env/paths.ts';
-import { hashContent, hashText, readCopiesOf } from './observe.ts';
+import { readCopiesOf } from './observe.ts';
 import { type Copies, chooseNewest, isEdited, planRecord, type SharedFile } from './rules/copies.ts';
 import { DEVICE_FILES, listPasswordFiles, readOptionsFile } from './rules/devices.ts';
 import { planForgetting } from './rules/differences.ts';

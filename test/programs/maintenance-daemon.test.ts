@@ -136,6 +136,16 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
     await until(async () => !(await isOpen(18_161)) && !(await isOpen(18_162)), 'closed ports');
   });
 
+  inWorld(
+    'reports a web address on which it cannot listen',
+    { tags: [...IDLE.tags, 'ocf:web:address:203.0.113.9'] },
+    async (world) => {
+      world.maintenanceDaemon();
+      const read = () => world.read('/run/ganeti-ha/problems/own-web.json') ?? '';
+      await until(() => /GNH113.*not served.*EADDRNOTAVAIL/.test(read()), 'the problem');
+    },
+  );
+
   inWorld('ends when ssconf names another master', IDLE, async (world) => {
     const daemon = world.maintenanceDaemon();
     await untilStarted(world);

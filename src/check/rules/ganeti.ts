@@ -218,7 +218,13 @@ function assessDrift({ master, snapshot }: CheckFacts): Finding | undefined {
     .toSorted((a, b) => (b.setupMs ?? 0) - (a.setupMs ?? 0))
     .find(({ setupTags }) => setupTags);
   const drift = newest?.setupTags && findDrift(newest.setupTags, snapshot.ssconf.clusterTags);
-  return drift && warning(drift.text, `${drift.remedy}. To revert it: gnt-ha setup`);
+  if (drift) return warning(drift.text, `${drift.remedy}. To revert it: gnt-ha setup`);
+  const edited = nameNodes(answers.filter(({ isFileEdited }) => isFileEdited));
+  if (edited === '') return undefined;
+  return warning(
+    `the configuration file on ${edited} has changes that are not applied`,
+    'Make the changes in the file on the master, and run there: gnt-ha setup',
+  );
 }
 
 function assessTags(facts: CheckFacts): Finding {

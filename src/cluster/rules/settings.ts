@@ -144,13 +144,13 @@ export const SETTINGS = {
   },
   'repairs.max-parallel': {
     tag: 'ocf:repair:max:',
-    ...range(0, 9_999, 'smaller'),
+    ...range(1, 9_999, 'smaller'),
     default: 8,
     description: 'How many failovers run at a time.',
   },
   'repairs.max-parallel-per-node': {
     tag: 'ocf:repair:max-node:',
-    ...range(0, 9_999, 'smaller'),
+    ...range(1, 9_999, 'smaller'),
     default: 2,
     description: 'How many failovers to the same node run at a time.',
   },
@@ -215,7 +215,7 @@ export const SETTINGS = {
   'web.address': {
     tag: 'ocf:web:address:',
     type: 'text',
-    pattern: /^(?:\d{1,3}(?:\.\d{1,3}){3}|[\da-fA-F]*:[\da-fA-F:.]+)$/,
+    pattern: /^(?:(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)(?:\.(?=\d)|$)){4}|[\da-fA-F]*:[\da-fA-F:.]+)$/,
     expected: 'an IP address',
     unset: 'the master IP',
     description: 'The address of the status page and the metrics. They need no login.',

@@ -1,6 +1,6 @@
 // Decides which parts Pacemaker's configuration must have after `gnt-ha setup`, and in which order they are added.
 
-import { formatCount } from '../../env/format.ts';
+import { formatCount, listSome } from '../../env/format.ts';
 import type { FenceDevice } from '../../fencing/rules.ts';
 import { configuredAgents, configuredConnections } from '../../pacemaker/cib.ts';
 import type { XmlElement } from '../../pacemaker/tools.ts';
@@ -110,6 +110,7 @@ const NO_NOTIFY = 'let no failover wait for a notification of a remote node';
 function describeFencing(devices: readonly FenceDevice[], hasWatchdog: boolean): string {
   if (devices.length === 0)
     return hasWatchdog ? 'rely on the watchdog for fencing' : 'keep fencing OFF: no node is powered off';
+  const targets = devices.map(({ node, options }) => (options.ip ? `${node} at ${options.ip}` : node));
   const agents = [...new Set(devices.map(({ agent }) => agent))].join(' and ');
-  return `let Pacemaker switch off a node that fails, with ${formatCount(devices.length, 'device')} of ${agents}`;
+  return `let Pacemaker switch off a node that fails, with ${formatCount(devices.length, 'device')} of ${agents}: ${listSome(targets)}`;
 }

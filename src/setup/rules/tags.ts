@@ -32,11 +32,25 @@ export function planAdoption(entries: Entries, present: readonly string[]): Edit
   return Object.fromEntries(adopted);
 }
 
+/** For the plan. A value that can destroy data says so, because this is the last line before the confirmation. */
+function describeChange(key: SettingKey, present: readonly string[], wanted: readonly string[]): string {
+  const rule: Setting = SETTINGS[key];
+  const [from, to] = [present, wanted].map(
+    (tags) => String(readSetting(tags, key) ?? '') || `unset (${rule.unset})`,
+  );
+  return `change ${key} from ${from} to ${to}${DANGERS[`${key}=${to}`] ?? ''}`;
+}
+
+const DANGERS: Readonly<Record<string, string>> = {
+  'repairs.policy=reinstall': ': an instance whose only disks are on a failed node LOSES ALL ITS DATA',
+  'repairs.prefer-availability=true': ': a failover to an outdated DRBD copy LOSES THE NEWER WRITES',
+};
+
 /** New tags come first. While a setting has two tags the safer one counts, so its default never applies in between. */
 export function planTags(wanted: readonly string[], present: readonly string[]): readonly SetupStep[] {
   const change = (key: SettingKey, verb: string, from: readonly string[], without: readonly string[]) => {
     const tags = tagsOfSetting(from, key).filter((tag) => !without.includes(tag));
-    const text = `set ${key} to ${String(readSetting(wanted, key) ?? '') || 'its default'}`;
+    const text = describeChange(key, present, wanted);
     return tags.length === 0 ? [] : [{ text, program: 'gnt-cluster', args: [verb, ...tags] }];
   };
   return WITHOUT_MODE.flatMap((key) => [

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Readiness } from '../../../../src/check/node-hook.ts';
-import type { AgentSetup } from '../../../../src/check/read-cib.ts';
+import type { PacemakerSetup } from '../../../../src/check/read-cib.ts';
 import { answerQuestions, CHECK_QUESTIONS, listCauses, toVerdict } from '../../../../src/check/rules/all.ts';
 import { assessDrbd } from '../../../../src/check/rules/drbd.ts';
 import type { Answer, CheckFacts, MasterFacts } from '../../../../src/check/rules/facts.ts';
@@ -46,6 +46,8 @@ function pacemakerNode(name: string): PacemakerNode {
 function instance(type: string, nodes: readonly string[]): AgentInstance {
   return { id: type, type, role: 'Started', disabled: false, containers: [], nodes };
 }
+
+type AgentSetup = PacemakerSetup['agents'][number];
 
 function agent(type: string, changes: Partial<AgentSetup> = {}): AgentSetup {
   const cloned = type === 'ganeti-node';
@@ -866,6 +868,12 @@ describe('the check of a cluster', () => {
       );
       if (!isOfMaster) assert.notEqual(protectionWith(changes), 'protected');
     });
+
+  it('warns of a configuration file that was edited and not applied', () => {
+    const readiness = answersOf((node) => ({ ...readinessOf(node), isFileEdited: node === 'b' }));
+    const { results } = answerQuestions({ ...HEALTHY, ...master({ readiness }) });
+    assert.match(results.find(({ status }) => status === 'warning')?.text ?? '', /file on b has changes/);
+  });
 
   it('warns of a tag that differs from the newest setup, and not from one that a node has kept', () => {
     const answerWith = (newest: string[], older: string[]) => {

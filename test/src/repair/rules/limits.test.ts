@@ -150,10 +150,10 @@ describe('the limits for simultaneous repairs', () => {
     assert.deepEqual(limitsFromTags(['production']), DEFAULTS);
   });
 
-  it('come from the cluster tags, and may be 0', () => {
+  it('come from the cluster tags, and are never 0, which would stop all failovers unseen', () => {
     assert.deepEqual(limitsFromTags(['ocf:repair:max:20', 'ocf:repair:max-node:0']), {
       cluster: 20,
-      node: 0,
+      node: DEFAULTS.node,
     });
   });
 

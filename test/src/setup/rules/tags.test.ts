@@ -33,6 +33,14 @@ it('a new tag is added before the old one is removed', () => {
   assert.deepEqual(planTags([FAILOVER], [FAILOVER]), []);
 });
 
+it('the plan says what a removed setting means, and which value destroys data', () => {
+  assert.equal(
+    planTags([], [FAILOVER])[0]?.text,
+    'change repairs.policy from failover to unset (no repairs)',
+  );
+  assert.match(planTags(['ganeti:watcher:autorepair:reinstall'], [])[0]?.text ?? '', /LOSES ALL ITS DATA/);
+});
+
 it('tags that are no setting stay and are no drift, and the mode has steps of its own', () => {
   assert.deepEqual(planTags([], [...WITHOUT_KEY, 'ocf:observe-only']), []);
   assert.equal(findDrift([], WITHOUT_KEY), undefined);
