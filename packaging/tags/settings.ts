@@ -44,8 +44,17 @@ const WITHOUT_KEY: TagGroup = {
   text: 'Setup never changes these.',
   tags: [
     yours(`${AUTOREPAIR_PREFIX}suspend`, NEAREST, 'No repair until you remove the tag.'),
-    yours(`${AUTOREPAIR_PREFIX}suspend:1763740800`, NEAREST, 'No repair until this time, in seconds since 1970.'),
-    yours(UNPROTECTED, INSTANCE, 'You accept that this instance would stay down if its node died.', '[`gnt-ha check`](check.md) warns'),
+    yours(
+      `${AUTOREPAIR_PREFIX}suspend:1763740800`,
+      NEAREST,
+      'No repair until this time, in seconds since 1970.',
+    ),
+    yours(
+      UNPROTECTED,
+      INSTANCE,
+      'You accept that this instance would stay down if its node died.',
+      '[`gnt-ha check`](check.md) warns',
+    ),
     yours(`${EVIDENCE.tag}lost`, CLUSTER, EVIDENCE.description, EVIDENCE.default),
   ],
 };

@@ -14,7 +14,12 @@ import { taggedCluster } from '../src/repair/small-cluster.ts';
 import { readText } from './project.ts';
 
 /** For the placeholder VALUE, by the word before it. */
-const VALUES: Readonly<Record<string, string>> = { max: '1/3', storage: 'blockdev:shared', address: '127.0.0.1', accept: 'dns' };
+const VALUES: Readonly<Record<string, string>> = {
+  max: '1/3',
+  storage: 'blockdev:shared',
+  address: '127.0.0.1',
+  accept: 'dns',
+};
 
 const TAGS = TAG_GROUPS.flatMap(({ tags }) => tags).map((tag) => ({
   ...tag,

@@ -3,7 +3,8 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import {
-  appendFileSync, chmodSync,
+  appendFileSync,
+  chmodSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -227,7 +228,8 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
     },
     address,
     run: async (agent, action, runOptions = {}) => {
-      for (const tag of runOptions.addTags ?? []) appendFileSync(`${root}/var/lib/ganeti/ssconf_cluster_tags`, `${tag}\n`);
+      for (const tag of runOptions.addTags ?? [])
+        appendFileSync(`${root}/var/lib/ganeti/ssconf_cluster_tags`, `${tag}\n`);
       const run = await runAgent(
         agent,
         [action],

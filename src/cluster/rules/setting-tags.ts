@@ -1,9 +1,7 @@
 // Converts between the values of settings and the cluster tags that store them.
 
-
 import type { Problem } from '../../ocf/result.ts';
 import { EVIDENCE, SETTINGS, type Setting, type SettingKey, type SettingRule } from './settings.ts';
-
 
 const ROWS = { ...SETTINGS, evidence: EVIDENCE };
 

@@ -2,9 +2,7 @@
 
 import { resolveName } from '../../ganeti/names.ts';
 
-
 import { parseConf, readConfValue } from '../../pacemaker/corosync-syntax.ts';
-
 
 import { readEntries } from './corosync.ts';
 import { type Edits, type Entries, findKey, listNodePairs, type Mistake, mistake } from './entries.ts';
