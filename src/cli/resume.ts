@@ -60,6 +60,8 @@ interface Restraint {
   readonly kind: 'own-pause' | 'pause' | 'setting';
   readonly text: string;
   readonly obstacle?: string | undefined;
+  /** How to end only this one without a question. */
+  readonly advice?: string;
   end(): Promise<Attempt>;
 }
 
@@ -68,6 +70,7 @@ function listPauses(env: Env, pauses: readonly Pause[]): readonly Restraint[] {
   return pauses.map((pause) => ({
     kind: pauses.length === 1 && pause.who === operatorName(env) ? 'own-pause' : 'pause',
     text: `pause ${pauseText([pause])}`,
+    advice: `To end it, so that failed nodes are fenced again, run: gnt-ha resume ${pause.id}`,
     end: () => endPause(env, pause.id),
   }));
 }
@@ -84,9 +87,9 @@ async function listSettings(env: Env, io: CommandIo): Promise<readonly Restraint
 async function endHolds(env: Env, holds: readonly Restraint[], io: CommandIo): Promise<number | Attempt> {
   const ended: Restraint['kind'][] = [];
   let code = 0;
-  for (const { kind, text, obstacle, end } of holds) {
+  for (const { kind, text, obstacle, advice, end } of holds) {
     if (obstacle === undefined && !(await io.confirm(`Found: ${text}. Remove it?`, kind === 'own-pause'))) {
-      io.warn(`Kept: ${text}. To end everything without asking, add --yes.\n`);
+      io.warn(`Kept: ${text}. ${advice ?? 'To end everything without asking, add --yes.'}\n`);
       if (kind !== 'setting') code = 1;
       continue;
     }

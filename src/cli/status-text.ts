@@ -70,7 +70,8 @@ function quorumText(quorum: boolean | null, mayFail: number | null): string {
     : `yes, also after the loss of ${formatCount(mayFail, 'node')}`;
 }
 
-function masterText({ master: { ganeti, pacemaker, agree }, successors }: Status): string {
+function masterText({ master: { ganeti, pacemaker, agree }, successors, nodes }: Status): string {
+  if (nodes.some(({ node, state }) => node === ganeti && state === 'lost')) return `${ganeti}, which is lost`;
   if (agree === false)
     return `Ganeti ${ganeti}, Pacemaker ${pacemaker?.join(', ') || 'none'}: THEY DO NOT AGREE`;
   if (successors === null) return ganeti;

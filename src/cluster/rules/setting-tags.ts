@@ -54,11 +54,12 @@ export const SETTING_KEYS = Object.keys(SETTINGS) as readonly SettingKey[];
 /** Says which settings were changed with a tag, and what to do. `applied`: the tags that the last setup wrote. */
 export function findDrift(applied: readonly string[], present: readonly string[]) {
   const show = (tags: readonly string[], key: SettingKey): string => String(readSetting(tags, key) ?? '');
-  const keys = SETTING_KEYS.filter((key) => show(applied, key) !== show(present, key));
+  // A second tag changes nothing now, but would count as soon as the first one is removed.
+  const showAll = (tags: readonly string[], key: SettingKey): string =>
+    (SETTINGS[key].type === 'choice' && listValues(tags, key, 1).join(' and ')) || show(tags, key) || 'unset';
+  const keys = SETTING_KEYS.filter((key) => showAll(applied, key) !== showAll(present, key));
   if (keys.length === 0) return undefined;
-  const changes = keys.map(
-    (key) => `${key} is ${show(present, key) || 'unset'} instead of ${show(applied, key) || 'unset'}`,
-  );
+  const changes = keys.map((key) => `${key} is ${showAll(present, key)} instead of ${showAll(applied, key)}`);
   const options = keys.map((key) => `--set ${key}=${show(present, key)}`);
   return {
     text: `cluster tags differ from the configuration file: ${changes.join('; ')}`,

@@ -298,7 +298,9 @@ function isActing(
   // Without its monitor no agent may ever carry out the plan.
   if (problems.some(is('stalls')) || (lostMonitors ?? []).length > 0) return false;
   const hasJob = snapshot.ganeti?.jobs.some(({ source }) => isAgentSource(source)) === true;
-  if (hasJob || plan.nodes.some(isNodeChanging)) return true;
+  // A pause holds back the fencing that a changing node waits for.
+  const isPaused = problems.some(({ code }) => code === 'GNH320');
+  if (hasJob || (!isPaused && plan.nodes.some(isNodeChanging))) return true;
   if (repairs?.open !== true || plan.offline.some(({ kind }) => kind === 'blocked')) return false;
   const isLate = repairs.waits.length > 0 && repairs.waits.every((wait) => isOverdue(wait, snapshot.nowMs));
   return !isLate && !problems.some(is('stops-repairs'));

@@ -38,6 +38,7 @@ function describeChange(key: SettingKey, present: readonly string[], wanted: rea
   const [from, to] = [present, wanted].map(
     (tags) => String(readSetting(tags, key) ?? '') || `unset (${rule.unset})`,
   );
+  if (from === to) return `remove the tags of ${key} that have no effect`;
   return `change ${key} from ${from} to ${to}${DANGERS[`${key}=${to}`] ?? ''}`;
 }
 

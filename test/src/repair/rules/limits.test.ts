@@ -164,7 +164,7 @@ describe('the limits for simultaneous repairs', () => {
       listIgnoredTags(tags).map(({ text }) => text),
       [
         'The cluster tag ocf:repair:max:4 has no effect: ocf:repair:max:3 overrides it',
-        'The cluster tag ocf:repair:max:x has no effect: its value must be a number from 0 to 9999',
+        'The cluster tag ocf:repair:max:x has no effect: its value must be a number from 1 to 9999',
       ],
     );
   });

@@ -41,6 +41,13 @@ it('the plan says what a removed setting means, and which value destroys data', 
   assert.match(planTags(['ganeti:watcher:autorepair:reinstall'], [])[0]?.text ?? '', /LOSES ALL ITS DATA/);
 });
 
+it('a second tag for the policy is drift, although the first one still counts', () => {
+  assert.match(
+    findDrift([MIGRATE], [MIGRATE, FAILOVER])?.text ?? '',
+    /is migrate and failover instead of migrate$/,
+  );
+});
+
 it('tags that are no setting stay and are no drift, and the mode has steps of its own', () => {
   assert.deepEqual(planTags([], [...WITHOUT_KEY, 'ocf:observe-only']), []);
   assert.equal(findDrift([], WITHOUT_KEY), undefined);
