@@ -83,11 +83,8 @@ async function balanceAndLog(env: Env, input: Omit<BalancingFacts, 'pinned'>): P
   const events = await describeMoves(env, jobs, input.facts);
   logEvents(env, 'maintd', events);
   for (const event of events) env.log('info', logEntryText(event));
-  for (const job of jobs.filter((id) => !events.some((event) => event.job === id)))
-    env.log(
-      'warning',
-      `luxid did not say which instance the balancing moves with job ${job}. See: gnt-job info ${job}`,
-    );
+  if (jobs.length > events.length)
+    env.log('warning', `luxid did not describe all balancing jobs: ${jobs.join(', ')}`);
   for (const failure of failures) env.log('warning', failure);
   if (failures.length > 0) return undefined;
   return jobs.length === 0

@@ -12,7 +12,7 @@ import {
   type RepairFacts,
   type RepairPlan,
 } from '../repair/facts.ts';
-import { adviseOn } from '../repair/rules/advice.ts';
+import { adviseOnInstance } from '../repair/rules/advice.ts';
 import { describeCause } from '../repair/rules/problems.ts';
 import { readRepairTagState } from '../repair/tags.ts';
 import { STEP_TEXTS } from '../state/event-texts.ts';
@@ -47,7 +47,7 @@ export function toInstanceView(line: InstancePlan, { jobs, nodes }: RepairFacts)
     instance,
     state,
     because: describeCause(line),
-    remedy: state === 'healthy' ? null : adviseOn(line, nodes),
+    remedy: state === 'healthy' ? null : adviseOnInstance(line, nodes),
     observed: toShownState(observed.state),
     mirror: observed.mirror,
     policy,

@@ -17,17 +17,9 @@ export function concludeMirror(
 ): ObservedMirror {
   if (template !== 'drbd') return { mirror: 'none' };
   const isMajority = view?.answer.kind === 'ok' && hasMajority(view.answer.state);
-  const facts = {
-    ...describeDisks(access?.config, name, primary),
-    secondary,
-    answers,
-    records,
-    hasMajority: isMajority,
-  };
-  return observeMirror(
-    facts,
-    guests.some((guest) => !isLeftover(guest)),
-  );
+  const disks = describeDisks(access?.config, name, primary);
+  const facts = { ...disks, secondary, answers, records, hasMajority: isMajority };
+  return observeMirror(facts, !guests.every(isLeftover));
 }
 
 /** What Ganeti's configuration says about the DRBD disks of an instance. */

@@ -139,7 +139,7 @@ export function addFurtherCodes(text: string, codes: readonly string[]): string 
   return codes.length === 0 ? text : `${text.replace(/\.$/, '')} (also: ${codes.join(', ')}).`;
 }
 
-/** If a remedy leaves fewer bytes for what is wrong, the end of the line is cut instead. */
+/** If a remedy leaves fewer bytes for what is wrong, it is left out, because half a command is worse than none. */
 const MIN_SHOWN_BYTES = 20;
 
 function shortenReason(reason: Problem): string {
@@ -151,7 +151,7 @@ function shortenReason(reason: Problem): string {
     if (freeBytes >= MIN_SHOWN_BYTES)
       return `${cut(line.slice(0, from), freeBytes)}... ${tail}`.replace(/\.{4,}/, '...');
   }
-  return cut(line, MAX_EXIT_REASON_BYTES);
+  return shortenReason({ ...reason, remedy: 'See: gnt-ha status' });
 }
 
 function cut(text: string, bytes: number): string {

@@ -58,17 +58,28 @@ export async function loadJobs(
   const load = async (ids: readonly number[]) => {
     const { jobs, gone } = await queryInstanceJobsById(call, ids);
     const counted = jobs.filter((job) => !isStalled(job, askedMs));
-    return { jobs: counted.map((job) => expand(hideRecentEnd(job, askedMs, clock.now()))), gone };
+    return {
+      jobs: counted.map((job) => toRepairJob(expand(hideRecentEnd(job, askedMs, clock.now())))),
+      gone,
+    };
   };
   const summaries = cluster.instances.length === 0 ? [] : await listJobSummaries(call);
   const listIds = (wanted: readonly string[]): readonly number[] =>
     summaries.flatMap(({ id, opcodes }) => (opcodes.some((opcode) => wanted.includes(opcode)) ? [id] : []));
-  const steps = groupByInstance((await load(listIds(STEP_OPCODES))).jobs);
-  const dueTags = await findDueTags(cluster, steps, async (after) => {
-    return (await load(listIds(['OP_TAGS_SET']).filter((id) => id > after))).jobs;
+  const loadByInstance = async (ids: readonly number[]) => groupByInstance((await load(ids)).jobs);
+  const steps = await loadByInstance(listIds(STEP_OPCODES));
+  // Scenario: `the-next-master-writes-the-tags-that-failovers-have-deferred`.
+  const deferrals = cluster.instances.flatMap(({ name, tags }) => {
+    const deferral = findDeferral(tags, steps.get(name) ?? []);
+    return deferral ? { ...deferral, name, due: applyTagChange(tags, deferral.change) } : [];
   });
+  const writers = await loadByInstance(
+    listIds(['OP_TAGS_SET']).filter((id) => deferrals.some(({ job }) => id > job)),
+  );
+  const unwritten = deferrals.filter((deferral) => !wasWritten(deferral, writers.get(deferral.name) ?? []));
+  const dueTags = new Map(unwritten.map(({ name, due }) => [name, due]));
   const ids = new Set(tagJobs);
-  const ofRepairs: InstanceJob[] = [];
+  const ofRepairs: RepairJob[] = [];
   for (const { name, tags } of cluster.instances) {
     const records = readRepairTagState(dueTags.get(name) ?? tags);
     const { active, later } = records;
@@ -78,31 +89,12 @@ export async function loadJobs(
     for (const pending of [active, ...later]) for (const id of pending?.jobs ?? []) ids.add(id);
   }
   const named = await load([...ids]);
-  const found = new Map(
-    [...ofRepairs, ...named.jobs, ...running].map((job) => [`${job.id} ${job.instances[0]}`, job]),
-  );
+  const all = [...ofRepairs, ...named.jobs, ...running.map(toRepairJob)];
+  const found = new Map(all.map((job) => [`${job.id} ${job.instances[0]}`, job]));
   // Ganeti has deleted the files of these jobs, or lost them.
   const lost = named.gone.filter((id) => !tagJobs.includes(id));
   const gone = lost.map((id): RepairJob => ({ id, status: 'gone', instances: [], repair: undefined }));
-  return { jobs: [...[...found.values()].map(toRepairJob), ...gone], dueTags };
-}
-
-/** `steps`: by instance, the oldest first. Scenario: `the-next-master-writes-the-tags-that-failovers-have-deferred`. */
-async function findDueTags(
-  { instances }: Observation['cluster'],
-  steps: ReadonlyMap<string, readonly InstanceJob[]>,
-  loadTagJobs: (after: number) => Promise<readonly InstanceJob[]>,
-): Promise<LoadedJobs['dueTags']> {
-  const open = instances.flatMap(({ name, tags }) => {
-    const deferral = findDeferral(tags, (steps.get(name) ?? []).map(toRepairJob));
-    return deferral === undefined ? [] : [{ name, tags, deferral }];
-  });
-  const later = groupByInstance(await loadTagJobs(Math.min(...open.map(({ deferral }) => deferral.job))));
-  return new Map(
-    open
-      .filter(({ name, deferral }) => !wasWritten(deferral, (later.get(name) ?? []).map(toRepairJob)))
-      .map(({ name, tags, deferral }) => [name, applyTagChange(tags, deferral.change)]),
-  );
+  return { jobs: [...found.values(), ...gone], dueTags };
 }
 
 /** A job that ended further in the future than this was dated by another clock, or this clock was set. */

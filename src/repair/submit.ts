@@ -29,7 +29,6 @@ import { formatChosenNode, formatJobSource, isUrgent } from './rules/jobs.ts';
 import { isRecovering, orderUrgentSteps, shareJobs } from './rules/order.ts';
 import { situationOfStep } from './rules/permission.ts';
 import { buildStepOpcodes, findChosenNode, type RepairAction } from './step-opcodes.ts';
-import { readStartTag, readTag } from './tags.ts';
 
 /** A job to submit. */
 export interface JobRequest {
@@ -82,17 +81,18 @@ async function submitValid(call: LuxiCall, jobs: readonly BuiltJob[]): Promise<r
     });
   } catch (error) {
     if (!(error instanceof LuxiError)) throw error;
-    const isKnown = error.reason === 'rejected';
-    if (!isKnown || jobs.length === 1)
-      return jobs.flatMap(({ subjects }) =>
-        subjects.map((of) => ({ ...of, text: error.message, known: isKnown })),
-      );
+    const result = { text: error.message, known: error.reason === 'rejected' };
+    if (!result.known || jobs.length === 1)
+      return jobs.flatMap(({ subjects }) => subjects.map((of) => ({ ...of, ...result })));
   }
   // luxid checks all jobs before it accepts any, so one bad job rejects all. One by one, the good jobs are accepted.
   const attempts: PassAttempt[] = [];
   for (const job of jobs) attempts.push(...(await submitValid(call, [job])));
   return attempts;
 }
+
+/** Finds the ID of the repair in a `pending`, `result` or `start` tag. */
+const RECORD_ID = /repair:(?:(?:pending|result):[^:]+|start):([^:]+)/;
 
 /** Used in place of a repair ID, for tag changes that belong to no repair. */
 const NO_REPAIR = 'tags';
@@ -107,12 +107,6 @@ function taggedKey(on: PolicySource): string {
 function toTagTarget({ object, name }: PolicySource): TagTarget {
   if (object === 'cluster') return { kind: object };
   return { kind: object === 'group' ? 'nodegroup' : object, name };
-}
-
-function findRepairId(tag: string): string | undefined {
-  const read = readTag(tag);
-  if (read?.kind === 'pending') return read.pending.id;
-  return read?.kind === 'result' ? read.result.id : readStartTag(tag);
 }
 
 export type PassAttempt = Submitted | NotSubmitted;
@@ -299,7 +293,7 @@ function requestStepJob(
 function requestTagJobs(submission: PassSubmission, plan: RepairPlan, tagging: ReadonlySet<string>) {
   const { jobs, situation } = submission.facts;
   const request = (on: PolicySource, change: TagChange, because: string): JobRequest => {
-    const repair = [...change.set, ...change.remove].flatMap((tag) => findRepairId(tag) ?? [])[0];
+    const repair = [...change.set, ...change.remove].flatMap((tag) => RECORD_ID.exec(tag)?.[1] ?? [])[0];
     const why = toJobReason(submission, repair ?? NO_REPAIR, because);
     return { of: { on }, situation, writesTags: true, ops: () => changeTags(toTagTarget(on), change, why) };
   };

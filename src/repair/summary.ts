@@ -154,16 +154,13 @@ export function nextPassIn(
     return pass !== undefined && hasWaitingFailovers(pass) ? BUSY_INTERVAL_MS : OPEN_INTERVAL_MS;
   // Only a pass turns a wait into a problem.
   const leftMs = state.waits.map((wait) => limitOf(wait) - state.atMs).filter((ms) => ms > 0);
-  return Math.min(findInterval(pass?.plan), ...leftMs);
-}
-
-function findInterval(plan: RepairPlan | undefined): number {
-  const waits = plan?.instances.flatMap(({ action }) => (action.kind === 'wait' ? [action.wait] : [])) ?? [];
-  const isUnwell = plan?.instances.some(({ diagnosis }) => isBlockedByObservation(diagnosis)) === true;
-  if (isUnwell || waits.includes('stopped') || waits.includes('retry-later')) return PAUSED_INTERVAL_MS;
-  return waits.includes('no-resources') || waits.includes('node-return')
-    ? RESOURCES_INTERVAL_MS
-    : MAX_INTERVAL_MS;
+  const intervals = (pass?.plan.instances ?? []).flatMap(({ action, diagnosis }) => {
+    const wait = action.kind === 'wait' ? action.wait : undefined;
+    if (isBlockedByObservation(diagnosis) || wait === 'stopped' || wait === 'retry-later')
+      return PAUSED_INTERVAL_MS;
+    return wait === 'no-resources' || wait === 'node-return' ? RESOURCES_INTERVAL_MS : [];
+  });
+  return Math.min(MAX_INTERVAL_MS, ...new Set(intervals), ...leftMs);
 }
 
 /** Whether Ganeti has the jobs of all guests that can start, and they are more than it may run at a time. */

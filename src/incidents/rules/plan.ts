@@ -232,9 +232,8 @@ function startIncident(
 ): IncidentStep {
   const isEvacuation = action !== 'live-repair';
   if (!isEvacuation && command === undefined) {
-    const set = [formatFinalTag('repairfailed', uuid)];
     const text = `the report of ${name} names no repair command, so nothing was run. Correct its diagnose script`;
-    return { kind: 'tag', outcome: 'failed', uuids: [uuid], set, remove: [], text };
+    return endIncidents([{ uuid }], 'failed', text);
   }
   return {
     kind: 'tag',
@@ -252,14 +251,14 @@ function startIncident(
 
 /** Replaces the tags of incidents by their final tags. `forgotten`: without a new tag. */
 function endIncidents(
-  tags: readonly IncidentTag[],
+  tags: readonly { readonly uuid: string; readonly tag?: string }[],
   outcome: 'completed' | 'failed' | 'canceled' | 'forgotten',
   text: string,
 ): TagStep {
   const words = { completed: 'repairready', failed: 'repairfailed', canceled: 'repaircanceled' } as const;
   const uuids = tags.map(({ uuid }) => uuid);
   const set = outcome === 'forgotten' ? [] : uuids.map((uuid) => formatFinalTag(words[outcome], uuid));
-  return { kind: 'tag', outcome, uuids, set, remove: tags.map(({ tag }) => tag), text };
+  return { kind: 'tag', outcome, uuids, set, remove: tags.flatMap(({ tag }) => tag ?? []), text };
 }
 
 function continueEvacuation({ node, snapshot }: NodeCase, open: readonly OpenIncident[]): IncidentStep {
@@ -362,8 +361,4 @@ export function findProblems(decisions: readonly IncidentDecision[]): readonly P
       all.push({ code: 'GNH420', node, text: `${node} reported a fault, and the reaction failed` });
   }
   return [...new Map(all.map((reason) => [reason.text, reason])).values()];
-}
-
-export function isEnded(status: IncidentStatus): boolean {
-  return status !== 'noted' && status !== 'pending';
 }

@@ -141,13 +141,8 @@ function findOpenMirror(
 
 /** Ganeti's cleanup asks all online nodes, and fails if one does not answer. */
 function planCleanup(because: string, remedy: Remedy, [node]: Sighting['missing']): InstanceState {
-  return node === undefined
-    ? { kind: 'interrupted', because, remedy }
-    : {
-        kind: 'interrupted',
-        because: `${because}; first ${node} must answer, or be offline`,
-        remedy: undefined,
-      };
+  const wait = node === undefined ? '' : `; first ${node} must answer, or be offline`;
+  return { kind: 'interrupted', because: because + wait, remedy: node === undefined ? remedy : undefined };
 }
 
 /**

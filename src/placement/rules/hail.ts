@@ -94,14 +94,8 @@ function listNodes({ primary, secondary }: Resident): readonly string[] {
 
 /** No disk moves, so disks and the limits on the size of an instance do not matter. */
 function formatGroup(name: string, vcpuRatio = -1): unknown {
-  const std = {
-    'memory-size': 0,
-    'cpu-count': 0,
-    'disk-size': 0,
-    'disk-count': 0,
-    'nic-count': 0,
-    'spindle-use': 0,
-  };
+  const sizes = ['memory-size', 'cpu-count', 'disk-size', 'disk-count', 'nic-count', 'spindle-use'];
+  const std = Object.fromEntries(sizes.map((size) => [size, 0]));
   const ipolicy = { minmax: [], std, 'disk-templates': [], 'vcpu-ratio': vcpuRatio, 'spindle-ratio': 1 };
   return { name, alloc_policy: 'preferred', networks: [], tags: [], ipolicy };
 }

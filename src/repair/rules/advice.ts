@@ -7,10 +7,10 @@ import { storageOf } from './diagnose.ts';
 import { adviseReturn } from './observed.ts';
 import { formatTagRemoval } from './policy.ts';
 
-type Nodes = RepairFacts['nodes'];
+type RepairNodes = RepairFacts['nodes'];
 
 /** Returns one line on what to do. `advice.slow.test.ts` checks it for each row of the decision table. */
-export function adviseOn(line: InstancePlan, nodes: Nodes): string {
+export function adviseOnInstance(line: InstancePlan, nodes: RepairNodes): string {
   const { diagnosis } = line;
   const ofBlock = diagnosis.kind === 'blocked' ? diagnosis.remedy : undefined;
   return adviseOnUnreachableData(line, nodes) ?? ofBlock ?? adviseOnRepair(line, nodes);
@@ -21,7 +21,7 @@ export function adviseOn(line: InstancePlan, nodes: Nodes): string {
  * continue could end in a reinstallation: a fencing, a retry, a resume, or the removal of a tag.
  * Scenario: `a-guest-with-local-disks-waits-for-its-node`.
  */
-function adviseOnUnreachableData({ policy, diagnosis, subject: instance }: InstancePlan, nodes: Nodes) {
+function adviseOnUnreachableData({ policy, diagnosis, subject: instance }: InstancePlan, nodes: RepairNodes) {
   const { name, primary, secondary = primary, observed, tags } = instance;
   const isAway = (node: string): boolean => {
     const { state = 'unknown', isOff = false } = nodes.get(node) ?? {};
@@ -43,7 +43,7 @@ function adviseOnUnreachableData({ policy, diagnosis, subject: instance }: Insta
   return mayErase ? suspend + advice : advice;
 }
 
-function adviseOnRepair(line: InstancePlan, nodes: Nodes): string {
+function adviseOnRepair(line: InstancePlan, nodes: RepairNodes): string {
   const { state, policy, diagnosis, action, lack } = line;
   const { name, primary, secondary = '' } = line.subject;
   const wait = action.kind === 'wait' ? action.wait : undefined;

@@ -204,9 +204,12 @@ export function findRecovery(
     ...submitted.map(({ job, step, on }) => ({ id: job, step, instances: [on.name] })),
   ];
   // A start is submitted only after an earlier job has written its tags.
-  const jobs = own.flatMap(({ id, step, instances: [name = ''] }) =>
-    (isUrgent(step) ? states.has(name) : states.get(name) === 'down') ? [{ id, name }] : [],
-  );
+  const jobs = new Map<number, readonly string[]>();
+  for (const { id, step, instances } of own) {
+    const [name = ''] = instances;
+    if (isUrgent(step) ? states.has(name) : states.get(name) === 'down')
+      jobs.set(id, [...(jobs.get(id) ?? []), name]);
+  }
   // Scenario: `a-guest-that-crashes-during-its-own-backup-is-started`.
   const crashed = new Set(
     plan.instances.flatMap(({ instance, diagnosis, policy }) => {
@@ -216,18 +219,11 @@ export function findRecovery(
         : [];
     }),
   );
-  const stranded = facts.jobs.flatMap(({ id, status, repair, instances, isStandingBy }) =>
-    status === 'unfinished' &&
-    repair === undefined &&
-    !isStandingBy &&
-    instances.some((name) => hit.has(name) || crashed.has(name))
-      ? [id]
-      : [],
-  );
-  return { jobs: groupNamesById(jobs), stranded };
-}
-
-function groupNamesById(parts: readonly { readonly id: number; readonly name: string }[]): Recovery['jobs'] {
-  const groups = [...Map.groupBy(parts, ({ id }) => id)];
-  return new Map(groups.map(([id, group]) => [id, group.map(({ name }) => name)]));
+  const stranded = facts.jobs
+    .filter(
+      ({ status, repair, isStandingBy }) => status === 'unfinished' && repair === undefined && !isStandingBy,
+    )
+    .filter(({ instances }) => instances.some((name) => hit.has(name) || crashed.has(name)))
+    .map(({ id }) => id);
+  return { jobs, stranded };
 }

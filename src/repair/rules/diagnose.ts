@@ -13,17 +13,10 @@ import type {
   RepairNode,
   RepairNodeState,
   StepKind,
-  Template,
 } from '../facts.ts';
+import { STORAGE } from '../facts.ts';
 import { adviseReturn, applyObservation, block } from './observed.ts';
-import {
-  MIRRORED,
-  ON_ONE_NODE,
-  type Storage,
-  type TableOutcome,
-  type TableState,
-  toTableState,
-} from './table.ts';
+import { MIRRORED, ON_ONE_NODE, type TableOutcome, type TableState, toTableState } from './table.ts';
 
 /** Nodes that can take instances: the sorted names of the online nodes. Key: UUID of the node group. */
 export type OnlineNodes = ReadonlyMap<string, readonly string[]>;
@@ -39,25 +32,10 @@ export function hasOtherOnlineNode(onlineNodes: OnlineNodes, { name, group }: Re
   return onlineNodes.get(group)?.some((onlineNode) => onlineNode !== name) ?? false;
 }
 
-const STORAGE = {
-  drbd: 'mirrored',
-  plain: 'local',
-  file: 'local',
-  sharedfile: 'shared',
-  gluster: 'shared',
-  rbd: 'shared',
-  ext: 'shared',
-  blockdev: 'shared',
-  diskless: 'shared',
-  unknown: undefined,
-} as const satisfies Readonly<Record<Template | 'unknown', Storage | undefined>>;
-
 /** Where the data of an instance is. Undefined if this version does not know its disk template. */
-export function storageOf({
-  template,
-  isDeclaredLocal,
-}: Pick<RepairInstance, 'template' | 'isDeclaredLocal'>) {
-  return isDeclaredLocal ? 'local' : STORAGE[template];
+export function storageOf(instance: Pick<RepairInstance, 'template' | 'isDeclaredLocal'>) {
+  if (instance.isDeclaredLocal) return 'local';
+  return instance.template === 'unknown' ? undefined : STORAGE[instance.template];
 }
 
 /** The nodes of an instance. Undefined if Ganeti names none, or names a node that it does not list. */

@@ -96,18 +96,12 @@ function isRestart(job: RepairJob, jobs: readonly RepairJob[], { name, primary }
 }
 
 /** An unknown node state is no reason to cancel, because it is temporary. */
-function isObsolete({ reinstalls }: RepairJob, diagnosis: Diagnosis): boolean {
-  switch (diagnosis.kind) {
-    case 'healthy':
-      return true;
-    case 'broken':
-      return reinstalls === true && diagnosis.step !== 'reinstall';
-    case 'blocked':
-      // `busy` and `mirror-behind` are only diagnosed if its primary node runs.
-      if (['node-running', 'runs-twice', 'busy', 'mirror-behind'].includes(diagnosis.rule)) return true;
-      if (diagnosis.rule === 'resync' || diagnosis.rule === 'bad-copy') return true;
-      return reinstalls === true && diagnosis.rule === 'last-copy';
-  }
+function isObsolete({ reinstalls = false }: RepairJob, diagnosis: Diagnosis): boolean {
+  if (diagnosis.kind === 'healthy') return true;
+  if (diagnosis.kind === 'broken') return reinstalls && diagnosis.step !== 'reinstall';
+  // `busy` and `mirror-behind` are only diagnosed if its primary node runs.
+  const forbidding = ['node-running', 'runs-twice', 'busy', 'mirror-behind', 'resync', 'bad-copy'];
+  return forbidding.includes(diagnosis.rule) || (reinstalls && diagnosis.rule === 'last-copy');
 }
 
 /**

@@ -1,18 +1,14 @@
 // In which order the failovers and starts of a pass run, and which failovers run side by side.
 
 import { findLack } from '../../ganeti/needs.ts';
-import type { RepairFacts, RepairInstance, RepairJob, RepairLimits, StepKind } from '../facts.ts';
+import type { Action, RepairFacts, RepairInstance, RepairJob, RepairLimits } from '../facts.ts';
 import { readRepairTagState } from '../tags.ts';
 import { isOpenRepairJob, isOwnUrgentJob } from './jobs.ts';
 import { createImportanceLookup } from './policy.ts';
 
 interface UrgentStep {
   readonly instance: RepairInstance;
-  readonly action: {
-    readonly step: StepKind;
-    readonly target: string | undefined;
-    readonly memoryLimit?: number | undefined;
-  };
+  readonly action: Pick<Extract<Action, { kind: 'repair' }>, 'step' | 'target' | 'memoryLimit'>;
 }
 
 /** The steps of one priority. They wait for the jobs of all higher priorities. */
@@ -93,11 +89,7 @@ export function isMakingProgress(jobs: readonly RepairJob[], nowMs: number): boo
 }
 
 /** Our unfinished starts and failovers, as long as their repair is new, or some of them have ended recently. */
-function listRecentJobs({
-  jobs,
-  instances,
-  nowMs,
-}: RepairFacts): readonly { readonly id: number; readonly instance: RepairInstance }[] {
+function listRecentJobs({ jobs, instances, nowMs }: RepairFacts) {
   const byName = new Map(instances.map((instance) => [instance.name, instance]));
   const isRecent = (atMs: number): boolean => Math.abs(nowMs - atMs) < MAX_WAIT_MS;
   const isProgressing = isMakingProgress(jobs, nowMs);

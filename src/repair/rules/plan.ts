@@ -50,7 +50,7 @@ interface DecidedCase extends InstanceCase {
 function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): readonly InstanceDecision[] {
   const placements = placeAll(toPlacementFacts(facts), listRequests(cases, facts));
   const underWay = countRunning(cases, facts);
-  const findCleanup = createCleanupLookup(facts);
+  const interrupted = cases.filter(({ instance }) => instance.observed.state.kind === 'interrupted');
   return cases.map(({ instance, decided }) => {
     const placed = applyPlacement(decided, instance, placements.get(instance.name));
     const { action, state } = placed;
@@ -62,7 +62,7 @@ function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): rea
     // enforces their limits.
     const limitWait = isUrgent(action.step)
       ? underWay.forbidden()
-      : (findCleanup(nodes) ?? underWay.full(nodes));
+      : (findCleanup(interrupted, nodes) ?? underWay.full(nodes));
     if (limitWait !== undefined)
       return waitFor(state, { ...limitWait, because: `${decided.because}; it waits: ${limitWait.because}` });
     if (!isUrgent(action.step)) underWay.add(nodes);
@@ -79,7 +79,7 @@ function applyPlacement(
   const { action, state, because } = decided;
   const lack = fit?.kind === 'no-place' && fit.isLacking ? { lack: fit.because } : {};
   if (fit?.kind === 'no-place' && isAnnounced(decided))
-    return { ...decided, ...lack, because: `${because}; it will wait: ${fit.because}` };
+    return { ...decided, ...lack, because: `${because}, and ${fit.because}` };
   if (fit === undefined || action.kind !== 'repair') return decided;
   const { otherwise, resting = [] } = action.retry ?? {};
   if (otherwise !== undefined && (fit.kind === 'no-place' || resting.includes(fit.node ?? ''))) {
@@ -88,7 +88,7 @@ function applyPlacement(
   }
   if (fit.kind === 'no-place')
     return {
-      ...waitFor(state, { wait: 'no-resources', because: `${because}; it waits: ${fit.because}` }),
+      ...waitFor(state, { wait: 'no-resources', because: `${because}, and ${fit.because}` }),
       ...lack,
     };
   const [target, mirror] = listChosenNodes(action.step, instance, fit);
@@ -106,14 +106,13 @@ function applyPlacement(
 }
 
 /** The cleanup of an interrupted migration needs the locks of its nodes. Another migration would keep them for minutes. */
-function createCleanupLookup({ instances }: RepairFacts): (nodes: readonly string[]) => Wait | undefined {
-  const interrupted = instances
-    .filter(({ observed }) => observed.state.kind === 'interrupted')
-    .toSorted((left, right) => left.name.localeCompare(right.name));
-  return (nodes) => {
-    const first = interrupted.find((instance) => listOwnNodes(instance).some((node) => nodes.includes(node)));
-    return first && { wait: 'limit-node', because: `first the migration of ${first.name} is cleaned up` };
-  };
+function findCleanup(interrupted: readonly InstanceCase[], nodes: readonly string[]): Wait | undefined {
+  const first = interrupted.find(({ instance }) =>
+    listOwnNodes(instance).some((node) => nodes.includes(node)),
+  );
+  return (
+    first && { wait: 'limit-node', because: `first the migration of ${first.instance.name} is cleaned up` }
+  );
 }
 
 /** This pass only announces the repair. */

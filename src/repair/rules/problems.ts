@@ -5,7 +5,7 @@ import { isAbsent, toShownState } from '../../instances/rules/health.ts';
 import { is, type ReasonCode } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
 import type { BlockReason, InstancePlan, RepairFacts, WaitReason } from '../facts.ts';
-import { adviseOn } from './advice.ts';
+import { adviseOnInstance } from './advice.ts';
 import { isBlockedByObservation } from './observed.ts';
 
 /** The other blocks are intended, and the other waits end soon or with a job. */
@@ -77,7 +77,7 @@ export function listInstanceProblems(
   const about = {
     instances: [name],
     text: `${name}${shown === 'down' ? ' is down' : ''}: ${describeCause(line)}`,
-    remedy: adviseOn(line, nodes),
+    remedy: adviseOnInstance(line, nodes),
     ...(hasOnlyOwnWords(line) && { isPublic: true as const }),
   };
   const codes = [...new Set([findRepairCode(line) ?? [], findObservedCode(line) ?? []].flat())];

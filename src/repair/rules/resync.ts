@@ -5,7 +5,7 @@ import type { InstanceJob } from '../../ganeti/instances.ts';
 import { DISK_OPCODES } from '../../ganeti/resync-jobs.ts';
 import { findEvacuation } from '../../state/incident-tags.ts';
 import type { InstancePlan, RepairFacts, RepairInstance, Wait } from '../facts.ts';
-import { isOpenRepairJob, isUrgent, readRepairId } from './jobs.ts';
+import { isUrgent, readRepairId } from './jobs.ts';
 import { mayStart } from './policy.ts';
 
 /**
@@ -59,12 +59,4 @@ export function listDoomedJobs(
     .filter((job) => instances.some(({ name, primary }) => job.instances.includes(name) && isDead(primary)))
     .filter(({ source }) => readRepairId(source) === undefined)
     .map(({ id }) => id);
-}
-
-/** The jobs that guests wait for: those that mark nodes offline, and our own starts and failovers. */
-export function listRecoveryJobs({ nodes, jobs }: RepairFacts): readonly number[] {
-  return [
-    ...[...nodes.values()].flatMap(({ offlineBy }) => offlineBy ?? []),
-    ...jobs.filter((job) => isOpenRepairJob(job) && isUrgent(job.step)).map(({ id }) => id),
-  ];
 }

@@ -68,17 +68,16 @@ function isSameStep({ step: done }: RepairJob, step: StepKind): boolean {
   return (done === 'failover' || done === 'migrate') && (step === 'failover' || step === 'migrate');
 }
 
-function afterFailure(
-  jobs: readonly RepairJob[],
-  last: RepairJob,
-  type: RepairType,
-  nowMs: number,
-): RetryDecision {
+function afterFailure(jobs: readonly RepairJob[], last: RepairJob, type: RepairType, nowMs: number) {
   const outcomeText = describeJobOutcome(last);
+  const retryAfter = (delayMs: number, wait: Wait['wait']): RetryDecision => {
+    const because = `${outcomeText}; the next attempt starts ${delayMs / 1_000} s after that`;
+    return hasEndedWithin(last, delayMs, nowMs) ? { kind: 'wait', wait, because } : { kind: 'go' };
+  };
   if (last.noResources) {
     const refusals = countTrailing(jobs, ({ noResources }) => noResources);
     const { soon, later } = RESOURCES_RETRY_MS;
-    return retryAfter(last, refusals <= MAX_SOON_RETRIES ? soon : later, nowMs, 'no-resources');
+    return retryAfter(refusals <= MAX_SOON_RETRIES ? soon : later, 'no-resources');
   }
   if (mayHaveEmptyDisks(last, type)) return giveUp(`${outcomeText}, and its disks may be empty`);
   // A lack of free resources does not show whether the step itself works.
@@ -86,13 +85,7 @@ function afterFailure(
   const failures = countTrailing(tried, ({ status }) => status !== 'success');
   const retryMs = RETRY_AFTER_MS[failures - 1];
   if (retryMs === undefined) return giveUp(`${outcomeText}, after ${failures - 1} other failures`);
-  return retryAfter(last, retryMs, nowMs, 'retry-later');
-}
-
-function retryAfter(last: RepairJob, delayMs: number, nowMs: number, wait: Wait['wait']): RetryDecision {
-  if (delayMs === 0 || !hasEndedWithin(last, delayMs, nowMs)) return { kind: 'go' };
-  const because = `${describeJobOutcome(last)}; the next attempt starts ${delayMs / 1_000} s after that`;
-  return { kind: 'wait', wait, because };
+  return retryAfter(retryMs, 'retry-later');
 }
 
 /**
