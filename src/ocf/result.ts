@@ -151,7 +151,10 @@ function shortenReason(reason: Problem): string {
     if (freeBytes >= MIN_SHOWN_BYTES)
       return `${cut(line.slice(0, from), freeBytes)}... ${tail}`.replace(/\.{4,}/, '...');
   }
-  return shortenReason({ ...reason, remedy: 'See: gnt-ha status' });
+  return shortenReason({
+    ...reason,
+    remedy: `See: gnt-ha ${reason.instances ? 'status' : `why ${reason.code}`}`,
+  });
 }
 
 function cut(text: string, bytes: number): string {

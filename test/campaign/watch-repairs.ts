@@ -1,5 +1,7 @@
 // Invariant 15: each repair is done once, and no instance that may be repaired is forgotten.
 
+import { REPAIR_STATE } from '../../src/env/paths.ts';
+import type { RepairState } from '../../src/state/repair-state.ts';
 import type { SimGaneti } from '../simulator/ganeti/administrator.ts';
 import { isUnfinished } from '../simulator/ganeti/queue.ts';
 import type { SimJob } from '../simulator/ganeti/state.ts';
@@ -99,13 +101,11 @@ export function concludeRepairs({ simCluster }: Watched): readonly Violation[] {
     return !isSeen && ganeti.jobsOn(reporter.name).some(isUnfinished) && !isOfflineByFiles(reporter, node);
   }
 
-  /** Whether the message covers all instances. It names one and counts the others: `(and 1 more)`. */
-  function countsAll(text: string): boolean {
-    const unlistedCount = Number(/\(and (\d+) more\)/.exec(text)?.[1] ?? 0);
-    return (
-      unlistedCount > 0 &&
-      unlistedCount + 1 >= instances.filter(({ entry }) => ganeti.isOffline(entry.primary_node)).length
-    );
+  /** The monitor logs only the first cause. Status and the notifications get all of them from this file. */
+  function isListed({ disk }: SimHost, name: string): boolean {
+    const read = disk.read(REPAIR_STATE);
+    const { reasons = [] }: Partial<RepairState> = read.kind === 'text' ? JSON.parse(read.text) : {};
+    return reasons.some((problem) => problem.instances?.includes(name));
   }
 
   /** Searches the whole log, because an unchanged problem is logged only once in several hours. */
@@ -114,7 +114,7 @@ export function concludeRepairs({ simCluster }: Watched): readonly Violation[] {
       ({ host, text }) =>
         host === reporter.name &&
         (/repair-blocked|GNH4/.test(text)
-          ? text.includes(name) || countsAll(text)
+          ? text.includes(name) || isListed(reporter, name)
           : BLOCKS_ALL_NODES.test(text) || BLOCKS_REPAIRS.test(text)),
     );
   }

@@ -120,3 +120,11 @@ describe('the default remedy of each code', () => {
     assert.deepEqual(problems.filter(isCut).map(remedyOf), []);
   });
 });
+
+test('an exit reason leaves out a remedy that does not fit, and never cuts its command', () => {
+  const remedy = `Run: gnt-ha readmit ${'h'.repeat(120)}`;
+  assert.match(
+    exitReasonLine({ code: 'GNH433', text: 'db is down', instances: ['db'], remedy }),
+    /db is down\.+ See: gnt-ha status$/,
+  );
+});

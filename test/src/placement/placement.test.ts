@@ -122,7 +122,7 @@ it('a hail that hangs or is missing gives no advice, and a line for the log', as
   const size = { mtotal: 16_384, mnode: 700, ctotal: 8, cnos: 1 };
   const facts = assumeFailure(cluster([dns('dns1', 'a')], { size }), ['a']);
   for (const kind of ['timed-out', 'not-found']) {
-    const env = { run: async () => ({ kind }) as Outcome } as unknown as Env;
+    const env = { run: async () => ({ kind, program: 'hail' }) as Outcome } as unknown as Env;
     const { advice, problem = '' } = await askHailAbout(env, facts);
     assert.equal(advice, undefined);
     assert.match(

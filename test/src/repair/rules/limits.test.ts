@@ -130,10 +130,7 @@ describe('free resources', () => {
     const announced = instance('web1', { tags: [`${P}failover`] });
     const plan = plans(clusterOf([announced], { freeResources: resources(['h3', 0, 0], ['h4', 0, 0]) })).web1;
     assert.equal(plan?.action.kind, 'tag');
-    assert.match(
-      plan?.because ?? '',
-      /it will wait: no online node of its group has 1024 MiB of memory free/,
-    );
+    assert.match(plan?.because ?? '', /, and no online node of its group has 1024 MiB of memory free/);
   });
 
   it('are missing in a group without enough other online nodes', () => {
