@@ -162,7 +162,7 @@ describe('a repair tag that cannot be written', () => {
       assert.equal(luxid.cluster.instance('web').running, true);
       assert.match(
         repairState(world)?.reasons[0]?.text ?? '',
-        /^web\.lab\.test: .*See: gnt-ha status --all$/,
+        /^web\.lab\.test: its job was not submitted .*disk full/,
       );
       assertExit(await world.gntHa('repair'), 1);
       assert.deepEqual(listJobs(), tried);

@@ -19,7 +19,7 @@ function watch(world: World, ...words: readonly string[]): RunningProgram {
 describe('gnt-ha repair', { concurrency: 2 }, () => {
   withRepairs('exits with 0 if there is nothing to do', { instances: [] }, async (world, luxid) => {
     const run = await world.gntHa('repair');
-    assert.deepEqual([run.code, run.stdout], [0, 'Nothing to do.\n\ninstances: none\n']);
+    assert.deepEqual([run.code, run.stdout], [0, 'Nothing to do.\n\ninstances by repair state: none\n']);
     assert.deepEqual(luxid.queue.jobs, []);
   });
 
@@ -110,7 +110,10 @@ describe('gnt-ha repair --watch', { concurrency: 2 }, () => {
       assert.equal(await ended, 1);
       assert.match(output.stdout, /cache\.lab\.test: job \d+ ended: .*no volume group/);
       assert.match(output.stdout, /cache\.lab\.test: FAILED: /);
-      assert.match(output.stdout, /^cache\.lab\.test {2}FAILED +reinstall \(cluster\) +an administrator/m);
+      assert.match(
+        output.stdout,
+        /^ {2}cache\.lab\.test: stopped; repair failed; policy reinstall \(cluster\)/m,
+      );
       assert.equal(steps(luxid).filter((id) => id === 'OP_INSTANCE_SHUTDOWN').length, 1);
     },
   );
