@@ -25,7 +25,7 @@ const CONFIG = '/var/lib/ganeti';
 
 /** An instance on shared storage. One failover repairs it. */
 const SHARED: Partial<ClusterDescription> = {
-  instances: [{ name: 'web.lab.test', template: 'sharedfile', pnode: 'h3.lab.test' }],
+  instances: [{ name: 'web.lab.test', template: 'diskless', pnode: 'h3.lab.test' }],
 };
 
 /** Whether web.lab.test is healthy, and this is also in its tag. */
