@@ -32,7 +32,7 @@ export async function testNotifications(env: Env, io: CommandIo): Promise<number
   const state = total === 0 ? 'warning' : accepted < total ? 'critical' : 'ok';
   const summary =
     total === 0
-      ? 'no notifications are configured. Run on the master: gnt-ha setup --notify mailto:ADDRESS'
+      ? 'this node has no receivers of notifications. For the fix, run: gnt-ha check'
       : `${accepted} of ${formatCount(total, 'receiver')} accepted the test notification`;
   const ignored = refusals.map((refusal) => `ignored: ${refusal}`);
   io.print([`${state.toUpperCase()}: ${summary}`, ...lines, ...ignored, ''].join('\n'));

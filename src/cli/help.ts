@@ -4,6 +4,7 @@
 export const FIRST_STEPS = `  1. Observe, without acting:
        gnt-ha setup --mode observe --autorepair failover
        gnt-ha status
+     The status page is at http://CLUSTER:1816/ui
   2. Arm: power off failed nodes, and restart their instances elsewhere:
        gnt-ha setup --fence ipmilan --user admin --password-file /root/bmc
        gnt-ha check

@@ -35,10 +35,14 @@ export function explainNode(node: string, facts: WhyFacts): Explanation {
   const unwell = health.instances?.flatMap((line) =>
     line.node === node && isUnwell(line) ? line.instance : [],
   );
+  // Ganeti does not update the files of an offline node, so that node does not know that it is offline.
+  const inGaneti = snapshot.onMaster
+    ? `In Ganeti it is ${ROLES[role]}`
+    : `For its state in Ganeti, run this on the master, ${snapshot.ssconf.masterNode}`;
   const isStateTold = own.length > 0 && (state !== 'member' || role === 'offline');
   return {
     name: node,
-    lead: isStateTold ? [] : [`${node} ${NODE_STATE_TEXTS[state]}. In Ganeti it is ${ROLES[role]}`],
+    lead: isStateTold ? [] : [`${node} ${NODE_STATE_TEXTS[state]}. ${inGaneti}`],
     problems: own.length === 0 && obstacle !== undefined ? [obstacle] : own,
     notes: [
       ...describeFailureOf(node, facts),

@@ -76,7 +76,8 @@ export function summarizeInstances(instances: readonly StateAndProtection[] | nu
     instances.filter(isCounted).length;
   const states = INSTANCE_STATES.map((state) => [state, count((line) => line.state === state)] as const);
   const protections = [
-    ['not protected', count(({ protection }) => isAtRisk(protection) || protection === 'accepted')],
+    ['not protected', count(({ protection }) => isAtRisk(protection))],
+    ['unprotected by choice', count(({ protection }) => protection === 'accepted')],
     ['not checked', count(({ protection }) => protection === 'not-checked')],
     ['ready for gnt-ha recover', count(({ protection }) => protection === 'after-recover')],
     ['protected', count(({ protection }) => protection === 'protected')],

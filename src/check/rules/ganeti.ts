@@ -253,7 +253,7 @@ function assessNotifications(facts: FactsOnMaster): Finding {
     return warningUnlessAccepted(facts, 'no-notifications', 'no notifications are configured', remedy);
   }
   const lacking = nameNodes(known.filter(({ notify }) => notify.receivers.length < all.length));
-  const copy = `Copy each one to all nodes: gnt-cluster copyfile ${NOTIFY_DIR}/NAME`;
+  const copy = `Copy your own scripts in ${NOTIFY_DIR} to all nodes. For the others, run: gnt-ha setup`;
   const noCron = nameNodes(known.filter(({ notify }) => !notify.hasCron));
   const startCron = 'Install cron there, and run: systemctl enable --now cron';
   return (

@@ -220,7 +220,8 @@ function findDoubt(facts: HealthFacts): Problem | undefined {
   const silent = listSilent(facts);
   if (silent.length > 0)
     return publicProblem('GNH381', `The monitor on ${listSome(silent)} has not reported yet.`);
-  return checked === null ? publicProblem('GNH382', 'The first check has not ended yet.') : undefined;
+  const unchecked = publicProblem('GNH382', 'The first check on this master has not ended yet.');
+  return checked === null ? { ...unchecked, remedy: 'Wait a minute, or run: gnt-ha check' } : undefined;
 }
 
 function findLostMonitors({ lostMonitors, caller }: HealthFacts): readonly Problem[] {
