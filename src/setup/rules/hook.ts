@@ -83,7 +83,7 @@ export function findAdditionRefusal(node: string, facts: AdditionFacts): string 
   const options = missingOptions.join(' ');
   const steps = [
     ...(lacksVersion ? [`install the package ganeti-ha ${version} there`] : []),
-    ...(options === '' ? [] : [`confirm the address of its fence device: gnt-ha setup ${options}`]),
+    ...(options === '' ? [] : [`apply the configuration with its fence device: gnt-ha setup ${options}`]),
   ];
   return steps.length === 0
     ? undefined

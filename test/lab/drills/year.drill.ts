@@ -101,6 +101,7 @@ step(
     await run(lab, 'h3', 'gnt-ha maintenance h1');
     await changeNodes(lab, 'h3', 'gnt-node remove h1');
     await run(lab, 'h1', '! pidof corosync pacemakerd');
+    await run(lab, 'h1', '! ls /etc/ganeti-ha | grep -e password -e setup.yaml');
     await run(lab, 'h2', `! cibadmin --query --scope configuration | cat - ${SETUP_FILE} | grep -w h1`);
     assert.match(await run(lab, 'h3', 'gnt-ha setup --dry-run'), IS_SET_UP);
     await waitForHealth(lab, ['h2', 'h3', 'h4']);

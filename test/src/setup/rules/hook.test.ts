@@ -79,13 +79,13 @@ for (const [title, missingOptions, answer, expected] of [
     'is not added without a fence device',
     BMC,
     SAME,
-    /First confirm the address of its fence device: gnt-ha setup --bmc h4=/,
+    /First apply the configuration with its fence device: gnt-ha setup --bmc h4=/,
   ],
   [
     'is told all that it lacks at once',
     BMC,
     exited(127),
-    /install the package.*, and confirm the address of its fence device/,
+    /install the package.*, and apply the configuration with its fence device/,
   ],
 ] as const)
   it(`a new node ${title}`, () =>

@@ -1,0 +1,21 @@
+// How setup carries out a plan.
+
+import assert from 'node:assert/strict';
+import type { SetupContext } from '../../../src/cli/setup-options.ts';
+import { confirmAndRun } from '../../../src/cli/setup-run.ts';
+import { SETUP_FILE } from '../../../src/env/paths.ts';
+import { onMachine } from '../ganeti/on-machine.ts';
+
+onMachine('setup keeps an edit that was saved while it waited for the confirmation', async (machine) => {
+  const env = machine.withHost({});
+  const confirm = async () => {
+    machine.put(SETUP_FILE, 'mode: observe\n');
+    return true;
+  };
+  const context = { env, io: { confirm, print: () => {} } } as unknown as SetupContext;
+  const result = await confirmAndRun(context, [
+    { text: 'write', file: SETUP_FILE, content: 'mode: armed\n' },
+  ]);
+  assert.equal(result.kind, 'failed');
+  assert.equal(env.files.read(SETUP_FILE).text, 'mode: observe\n');
+});
