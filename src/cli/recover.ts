@@ -213,7 +213,7 @@ function observeProgress(env: Env, { nodes, primaries }: Lost, { snapshot, me }:
   // A record that has ended does not know of an instance that a person has failed over since.
   const left = hit.flatMap(({ instance, to }) =>
     to === null && primaries?.includes(instance) !== false
-      ? [`${instance} was NOT started. For the reason, ${see}`]
+      ? [`${instance} was NOT started. For the reason, run: gnt-ha why ${instance}`]
       : [],
   );
   const next = nodes.map(

@@ -67,12 +67,17 @@ function nextOf({ action, ended, tags }: InstancePlan) {
 }
 
 /** Formats the number of instances in each state, one entry for each cause, and the warnings. */
-export function repairStatusText({ counts, stopped, instances, expired, warnings }: RepairView): string {
+export function repairStatusText(view: RepairView): string {
+  const counts = countsText({ ...view.counts, healthy: 0 }) || 'none needed';
+  return [`repairs: ${counts}`, ...listRepairLines(view), ''].join('\n');
+}
+
+/** The same without the numbers. */
+export function listRepairLines({ stopped, instances, expired, warnings }: RepairView): readonly string[] {
   const byCause = Map.groupBy(instances, (line) =>
     [describeRepair(line), listReasons(line, 'INSTANCE')].join(),
   );
   return [
-    `instances by repair state: ${countsText(counts) || 'none'}`,
     ...(stopped === null ? [] : [`no new repair starts: ${stopped}`]),
     ...[...byCause.values()].flatMap(formatRepairs).map((line) => `  ${line}`),
     ...formatSection(
@@ -80,14 +85,19 @@ export function repairStatusText({ counts, stopped, instances, expired, warnings
       expired.map(({ on, tag }) => `${on.object === 'instance' ? on.name : sourceText(on)}: ${tag}`),
     ),
     ...formatSection('warnings', warnings),
-    '',
-  ].join('\n');
+  ];
 }
+
+/** "Not allowed" would invite a higher policy, and that may be one that erases the disks. */
+const STATE_TEXTS: Readonly<Record<string, string>> = {
+  'not-allowed': 'waiting for an administrator',
+  'needs-repair': 'not started yet',
+};
 
 /** For example `1 failed, 2 pending`. */
 export function countsText(counts: object): string {
   return Object.entries(counts)
-    .flatMap(([state, count]) => (count > 0 ? `${count} ${state}` : []))
+    .flatMap(([state, count]) => (count > 0 ? `${count} ${STATE_TEXTS[state] ?? state}` : []))
     .join(', ');
 }
 
@@ -110,7 +120,8 @@ export function formatRepairs(group: readonly InstanceView[]): readonly string[]
 function describeRepair({ observed, mirror, state, policy, next }: InstanceView): string {
   const found = mirror === 'none' ? observed : `${observed}, mirror ${mirror}`;
   const step = next.kind === 'repair' ? `; next step: ${STEP_TEXTS[next.step]}` : '';
-  return `${found}; repair ${state}; policy ${policyText(policy)}${step}`;
+  const allowed = state === 'not-allowed' ? '' : `; policy ${policyText(policy)}`;
+  return `${found}; repair ${STATE_TEXTS[state] ?? state}${allowed}${step}`;
 }
 
 function listReasons({ instance, because, remedy, next }: InstanceView, name: string): readonly string[] {

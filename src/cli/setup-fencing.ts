@@ -165,7 +165,9 @@ async function tryDevices(devices: readonly ResolvedDevice[], cluster: ClusterTo
     if (trial.kind === 'on') slowestMs = Math.max(slowestMs, trial.durationMs);
     const wasCopied = source !== path && settings.previous?.copies[path]?.source === source;
     if (trial.kind === 'no-answer' && settings.changed.includes(path) && wasCopied)
-      problems.add(`${source} has another password than the last setup. If that file is outdated, delete it`);
+      problems.add(
+        `${source} contains a different password than at the last setup. If that file is outdated, delete it`,
+      );
   }
   for (const problem of problems) warn(`${problem}\n`);
   if (problems.size === 0 && devices.length > 0)

@@ -39,7 +39,7 @@ export interface SetupRun extends SetupContext {
   readonly isUnconfirmed: boolean;
 }
 
-const DESCRIPTION = `Apply the configuration file ${SETUP_FILE} to all nodes, and check the result. Run it on the Ganeti master. It shows its plan and asks first. The options edit that file, so you need each of them only once. To add a node later, run gnt-node add. All settings are listed in ${EXAMPLE_FILE}.`;
+const DESCRIPTION = `Apply the configuration file ${SETUP_FILE} to all nodes, and check the result. Run it on the Ganeti master. It shows its plan and asks first. The options edit that file, so you need each of them only once. Use gnt-node add to add a node later. All settings are listed in ${EXAMPLE_FILE}`;
 
 const BMC_HELP =
   'BMC addresses as NODE=ADDRESS[:PORT],... or the network in which to accept those that the nodes report, such as 10.0.9.0/24 (default: propose them, and ask)';
@@ -70,7 +70,7 @@ export function describeSetup(): Command {
     )
     .option(
       '--set <key=value>',
-      'change any setting; an empty value removes it, and += extends a list (repeatable)',
+      'change any setting, such as fencing.devices.0.options.cipher=3 for the first device; an empty value removes it, and += extends a list (repeatable)',
       addSetting,
     );
   const editing = command.options.map((option) => option.attributeName());

@@ -1,11 +1,12 @@
 // The data that `gnt-ha status` prints as JSON, and from which it makes its text.
 
-import { formatCount } from '../env/format.ts';
+import { formatCount, listSome } from '../env/format.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
 import type { ClusterView } from '../health/observe.ts';
 import { listShownProblems, mergeNodeProblems, outlineProblem } from '../health/texts.ts';
 import { slotsOf, takenSlots } from '../nodes/rules/offline.ts';
 import { is } from '../ocf/reasons.ts';
+import type { Problem } from '../ocf/result.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 import { findMode } from '../permissions/rules/observe-only.ts';
 import { activePauses } from '../permissions/rules/overrides.ts';
@@ -25,11 +26,13 @@ export function toStatus(view: ClusterView, failure: FailureRecord | undefined, 
   const { input } = plan;
   const repairs = view.repairs?.off === true ? undefined : view.repairs;
   const jobs = ganeti?.jobs.filter(({ source }) => isAgentSource(source));
+  const shown = listShownProblems(health);
+  const problems = [...new Set([...shown.filter(is('critical')), ...shown])];
   return {
     health: health.state,
-    summary: summarize(view),
+    summary: summarize(view, mergeNodeProblems(problems)),
     isActing: health.isActing,
-    problems: listShownProblems(health).map(toProblemJson),
+    problems: problems.map(toProblemJson),
     mode: findMode(snapshot),
     quorum: cluster.answer.kind === 'ok' ? cluster.answer.state.quorum : null,
     mayFail: view.mayFail,
@@ -56,15 +59,20 @@ export function toStatus(view: ClusterView, failure: FailureRecord | undefined, 
 }
 
 /** The line that a monitoring system shows: the worst problem, or else the size of the cluster. */
-function summarize({ plan, health }: ClusterView): string {
+function summarize({ plan, health }: ClusterView, problems: readonly Problem[]): string {
   const { instances, isActing } = health;
-  const problems = mergeNodeProblems(listShownProblems(health));
-  const worst = problems.find(is('critical')) ?? problems[0];
+  const [worst] = problems;
+  // The title of a code states a failure, which a mere doubt is not.
+  const title =
+    health.state === 'unknown' && worst?.isPublic
+      ? worst.text.replace(/\.$/, '')
+      : worst && outlineProblem(worst);
+  const names = worst?.instances?.length ? `: ${listSome(worst.instances, ', ', 3)}` : '';
   const running = instances?.filter(({ state }) => state === 'running');
   const members = plan.states.filter(({ state }) => state === 'member');
   const more = problems.length > 1 ? ` (and ${formatCount(problems.length - 1, 'more problem')})` : '';
   return [
-    worst === undefined ? [] : outlineProblem(worst) + more,
+    title === undefined ? [] : title + names + more,
     `${members.length} of ${formatCount(plan.states.length, 'node')} in the cluster`,
     instances?.length ? `${running?.length} of ${formatCount(instances.length, 'instance')} running` : [],
     isActing ? 'work in progress' : [],

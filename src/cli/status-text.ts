@@ -9,6 +9,8 @@ import {
   sortByUrgency,
   summarizeInstances,
 } from '../health/texts.ts';
+import { REASONS } from '../ocf/reasons.ts';
+import type { Problem } from '../ocf/result.ts';
 import { MODE_TEXTS } from '../permissions/rules/observe-only.ts';
 import { pauseText } from '../permissions/rules/overrides.ts';
 import { countsText, repairStatusText } from './repair-view.ts';
@@ -28,7 +30,7 @@ export function statusText(status: Status, nowMs: number, isAll: boolean): strin
     `${health.toUpperCase()}: ${summary}`,
     ...formatSection(
       'problems',
-      (isAll ? problems : mergeNodeProblems(problems)).flatMap(formatProblemLines),
+      (isAll ? problems : mergeNodeProblems(problems)).flatMap(formatWithSeverity),
     ),
     ...formatSection(
       'incidents',
@@ -43,6 +45,11 @@ export function statusText(status: Status, nowMs: number, isAll: boolean): strin
     ...formatSection('not known on this node', gaps),
     '',
   ].join('\n');
+}
+
+function formatWithSeverity(problem: Problem): readonly string[] {
+  const severity = REASONS[problem.code].severity.toUpperCase();
+  return formatProblemLines(problem).map((line, index) => (index === 0 ? severity : '').padEnd(9) + line);
 }
 
 function listClusterLines(status: Status, nowMs: number): readonly (readonly [string, string])[] {

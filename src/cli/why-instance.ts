@@ -2,6 +2,7 @@
 
 import { findNode } from '../cluster/rules/node.ts';
 import { formatTime } from '../env/format.ts';
+import { isAtRisk } from '../health/rules/instances.ts';
 import { describeProtection } from '../health/texts.ts';
 import { describeState, isAbsent, toShownState } from '../instances/rules/health.ts';
 import type { Problem } from '../ocf/result.ts';
@@ -82,7 +83,7 @@ function findCauses(
 
 /** For an instance without a problem: what has happened to it, and what would happen next. */
 function describeOutlook(
-  { name, observed: { state } }: RepairInstance,
+  { name, primary, observed: { state } }: RepairInstance,
   line: InstancePlan | undefined,
   { health, failures }: WhyFacts,
 ): readonly string[] {
@@ -99,9 +100,8 @@ function describeOutlook(
   const protection = health.instances?.find(({ instance }) => instance === name)?.protection ?? 'not-checked';
   return [
     restartMs ? `It was restarted at ${formatTime(restartMs)}, after ${hit?.from} went down.` : [],
-    protection === 'not-needed'
-      ? []
-      : `In case its node fails, it ${protection === 'after-recover' ? '' : 'is '}${describeProtection(protection)}.`,
+    protection === 'not-needed' ? [] : `If its node fails: ${describeProtection(protection)}`,
+    isAtRisk(protection) ? `To see how to protect it, run: gnt-ha check --fail ${primary}` : [],
   ].flat();
 }
 

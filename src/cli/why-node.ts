@@ -50,7 +50,7 @@ export function explainNode(node: string, facts: WhyFacts): Explanation {
         fault.node === node ? `Its incident is ${fault.status}: ${fault.text}` : [],
       ),
       ...(unwell?.length
-        ? [`Not seen running there: ${listSome(unwell)} (see gnt-ha why ${unwell[0]}).`]
+        ? [`Not seen running there: ${listSome(unwell)}. See: gnt-ha why ${unwell[0]}`]
         : []),
     ],
     ...collectDetails(node, facts),

@@ -42,12 +42,10 @@ export function formatCount(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
 
-const MAX_LISTED = 10;
-
 /** Joins the first texts, and counts the others. A line must stay short enough to be read. */
-export function listSome(texts: readonly string[], separator = ', '): string {
-  const more = texts.length > MAX_LISTED ? ` and ${texts.length - MAX_LISTED} more` : '';
-  return texts.slice(0, MAX_LISTED).join(separator) + more;
+export function listSome(texts: readonly string[], separator = ', ', most = 10): string {
+  const more = texts.length > most ? ` and ${texts.length - most} more` : '';
+  return texts.slice(0, most).join(separator) + more;
 }
 
 /** For example `18:00:30 UTC`. Never throws. */

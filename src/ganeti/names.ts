@@ -113,8 +113,8 @@ function toNameMatch(name: string, all: ReadonlyMap<string, NameCandidates>): Na
   const [node, ...others] = found;
   const remedy = 'Run on the master: gnt-ha setup';
   if (node === undefined) {
-    const text = `no Pacemaker node is ${name}, by exact name, short name or attribute ${GANETI_NAME_ATTRIBUTE}`;
-    return { kind: 'none', text, remedy };
+    const text = `${name} is a Ganeti node, but Pacemaker has no node of that name`;
+    return { kind: 'none', text, remedy: 'If it was just added, wait a minute. Otherwise run: gnt-ha setup' };
   }
   if (others.length > 0) {
     const list = found.map(({ name: entryName, id }) =>

@@ -75,7 +75,7 @@ export async function awaitBoot(
     if (system === 'starting') untilMs = clock.monotonic() + MARGIN_MS;
     else if (system === 'silent' || readiness === 'joining') untilMs ??= clock.monotonic() + MARGIN_MS;
     if (untilMs === undefined || clock.monotonic() >= Math.min(untilMs, endMs)) break;
-    const text = system === 'silent' ? 'does not answer, and may still boot' : 'still boots';
+    const text = system === 'silent' ? 'does not answer; it may still be booting' : 'is still booting';
     if (text !== told) io.print(`waiting: ${node} ${text}\n`);
     told = text;
     await clock.sleep(POLL_MS);

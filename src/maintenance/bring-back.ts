@@ -2,6 +2,7 @@
 
 import { observeForCommand } from '../cluster/observe.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { listSome } from '../env/format.ts';
 import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { observeSituation } from '../permissions/guard.ts';
@@ -66,11 +67,15 @@ async function takeNextStep(
   const { instance = '', steps: [step] = [] } = plans.find(({ steps }) => steps.length > 0) ?? {};
   if (step === undefined) {
     const waiting = plans.find(({ wait }) => wait !== undefined);
-    return waiting ? waitingFor(`${waiting.instance}: ${waiting.wait}`) : reportEnd(session, plans, failures);
+    if (waiting) return waitingFor(`${waiting.instance}: ${waiting.wait}`);
+    const running = instances.filter(({ primary, state }) => primary === node && state.kind === 'running');
+    if (running.length > 0) io.print(`Running on ${node}: ${listSome(running.map(({ name }) => name))}\n`);
+    return reportEnd(session, plans, failures);
   }
   const [key, text] = [JSON.stringify([instance, step]), describeReturnStep(step, node)];
   const agoMs = env.clock.monotonic() - (taken.get(key) ?? Number.NEGATIVE_INFINITY);
-  if (step.kind === 'connect' && agoMs < CONNECT_MS) return waitingFor(`${instance}: its mirror connects`);
+  if (step.kind === 'connect' && agoMs < CONNECT_MS)
+    return waitingFor(`${instance}: its mirror is connecting`);
   if (taken.has(key)) failures.set(instance, `the step "${step.kind}" has had no effect`);
   else {
     if (step.kind === 'remove-volumes') io.print(`${instance} ${text}\n`);
@@ -94,7 +99,7 @@ function reportEnd(
   if (left.length > 0)
     return failure(`${left.join('\n')}\n${node} is online. To retry the above, run the same command.`);
   if (options.removeOldVolumes) io.print(`${node} has no old volumes of Ganeti's instances.\n`);
-  if (options.bringBack) io.print(`${node} has all instances that a failure took from it.\n`);
+  if (options.bringBack) io.print(`No instance is left to move back to ${node}.\n`);
   return DONE;
 }
 

@@ -112,7 +112,7 @@ async function awaitMove({ env, io }: Session, { snapshot }: ClusterView, to: st
     const master = readMasterNode(env.files);
     if (holders === there && master.kind === 'ok' && master.name === to) {
       env.files.remove(SWITCHOVERS);
-      io.print(`${to} is the master now. Run the commands of Ganeti there.\n`);
+      io.print(`${to} is the master now. Run Ganeti commands there.\n`);
       return DONE;
     }
     const role = placement?.instances.find(({ type }) => type.startsWith('ganeti-master'));

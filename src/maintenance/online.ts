@@ -4,6 +4,7 @@ import { forgetUnchanged } from '../cluster/changes.ts';
 import { checkNode } from '../cluster/luxid.ts';
 import { askMasterOf } from '../cluster/peers.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { listSome } from '../env/format.ts';
 import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
@@ -50,6 +51,9 @@ export async function setOnline(session: NodeSession): Promise<Attempt> {
     `${node} is a member, its daemons answer, its clock is right, and it runs no instance of another node.\n`,
   );
   if (!options.removeOldVolumes) await reportLeftoverVolumes(session);
+  const own = listSome([...primaries].flatMap(([name, primary]) => (primary === node ? name : [])));
+  if (own !== '')
+    io.print(`Instances that stayed on it: ${own}. Once it is online, those that should run can start.\n`);
   if (!options.dryRun)
     return await attemptOnMaster(session, (call) => submitAndWait(call, session, checked.entry));
   io.print(`It would be set online, and the configuration would be sent to all nodes. Nothing was done.\n`);
@@ -67,7 +71,7 @@ async function reportLeftoverVolumes({ env, io, ssconf, node }: NodeSession): Pr
   const instances = search.leftover.map(({ instance }) => instance).join(', ');
   const volumes = search.leftover.flatMap((entry) => entry.volumes).join(' ');
   io.warn(
-    `${node} still has volumes of instances that moved away: ${instances}. Until they are removed, ${node} cannot get new mirrors of these instances. To remove those whose data has two other copies: gnt-ha readmit --remove-old-volumes ${node}. If you need none of this old data, run: ssh ${node} lvremove -f ${volumes}\n`,
+    `${node} still has volumes of instances that moved away: ${instances}. Until they are removed, ${node} cannot get new mirrors of these instances. To remove those whose data has two other copies: gnt-ha readmit --remove-old-volumes ${node} # If you need none of this old data, run: ssh ${node} lvremove -f ${volumes}\n`,
   );
 }
 
@@ -95,7 +99,7 @@ async function submitAndWait(call: LuxiCall, session: NodeSession, entry: Ganeti
     return failure(`The job has not ended after ${JOB_TIMEOUT_MS / 1000} s, and still runs. ${see}`);
   if (ended.kind === 'failed')
     return failure(
-      `The job failed: ${ended.message}. ${see}. If only the certificates do not match: gnt-node add --readd ${node}`,
+      `The job failed: ${ended.message}. ${see} # If only the certificates do not match: gnt-node add --readd ${node}`,
     );
   const named = (await askMasterOf(env, ssconf, { node })) ?? 'no node';
   if (named !== ssconf.masterNode)

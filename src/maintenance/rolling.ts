@@ -203,7 +203,7 @@ async function waitUntilBack(session: NodeSession, oldBoot?: string) {
     const boot = problem === undefined ? await readBoot(session) : undefined;
     if (boot === undefined) {
       healthy = undefined;
-      return waitingFor(`${node} has to be back`);
+      return waitingFor(`${node} is not back yet`);
     }
     if (boot === oldBoot || (await mayShutDown(session))) {
       healthy = undefined;
@@ -211,7 +211,7 @@ async function waitUntilBack(session: NodeSession, oldBoot?: string) {
     }
     if (healthy?.boot !== boot) healthy = { boot, sinceMs: clock.monotonic() };
     return clock.monotonic() - healthy.sinceMs < HEALTHY_MS
-      ? waitingFor(`${node} has to work for ${HEALTHY_MS / 1_000} s`)
+      ? waitingFor(`${node} must stay healthy for ${HEALTHY_MS / 1_000} s`)
       : { ...DONE, boot };
   });
 }

@@ -51,7 +51,8 @@ export async function prepareShutdown(env: Env): Promise<void> {
   const { ssconf } = readSsconf(env.files);
   if (ssconf === undefined) return;
   const refusal = findRefusal(assessMode(env), 'standby');
-  if (refusal !== undefined) return env.log('info', `this node goes down as it is: ${refusal.text}`);
+  if (refusal !== undefined)
+    return env.log('info', `this node goes down without migrating its instances: ${refusal.text}`);
   const me = await findOwnName(env, { onNode: undefined }, ssconf.nodeList);
   if (me.kind !== 'known') return env.log('warning', me.text);
   env.files.write(GOING_DOWN_FILE, `${me.name}\n`);
@@ -81,7 +82,7 @@ async function leaveMirrors(env: Env): Promise<void> {
     const command = { program: 'drbdsetup', args: ['down', `resource${minor}`], timeoutMs };
     const outcome = timeoutMs > 0 ? await env.run(command) : undefined;
     if (outcome?.kind === 'exited' && outcome.code === 0) return;
-    const why = outcome === undefined ? 'the time is over' : describeOutcome(outcome);
+    const why = outcome === undefined ? 'the timeout has expired' : describeOutcome(outcome);
     env.log('warning', `drbd${minor} was not disconnected, so its guest may stall for some seconds: ${why}`);
   });
 }
@@ -108,7 +109,7 @@ async function awaitDeparture(departure: Shutdown): Promise<void> {
       return isGivenUp
         ? log(
             'warning',
-            'this node goes down with the instances that it still has: their time to migrate is over',
+            'this node goes down with the instances that it still has: the timeout for migrations has expired',
           )
         : log('info', `this node goes down: ${text}`);
     if (isOverdue && clock.monotonic() - beganMs >= MAX_ROLE_WAIT_MS)

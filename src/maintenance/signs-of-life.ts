@@ -42,7 +42,7 @@ export async function listSignsOfLife(
     mapLimited(others, AT_ONCE, (other) => askWitness(env, other, node, ssconf)),
     config.kind === 'known'
       ? askInstances(env, config, node, witnesses)
-      : [{ kind: 'unasked', text: `its mirrors and guests were not asked: ${config.message}` } as const],
+      : [{ kind: 'unasked', text: `its mirrors and instances were not checked: ${config.message}` } as const],
   ]);
   const ownSigns = own === undefined ? [] : [{ kind: 'host', text: `seen from ${me}, ${own}` } as const];
   return [...ownSigns, ...ofOthers.flat(), ...ofInstances];

@@ -93,7 +93,7 @@ const MEANINGS = {
   GNH302: { severity: 'critical', title: 'luxid does not work', origin: 'monitor', is: ['fails-check'] },
   GNH303: { severity: 'critical', title: 'node lost but not fenced', origin: 'view', is: ['absence', 'fails-check'] },
   GNH304: { severity: 'critical', title: 'too many nodes failed at once', origin: 'view', is: ['absence', 'fails-check'] },
-  GNH306: { severity: 'warning', title: 'node name unknown or ambiguous', origin: 'view', is: ['absence', 'fails-check'] },
+  GNH306: { severity: 'warning', title: 'node missing in Pacemaker, or its name is ambiguous', origin: 'view', is: ['absence', 'fails-check'] },
   GNH307: { severity: 'critical', title: 'offline job failed', origin: 'monitor', is: ['stalls'] },
   GNH308: { severity: 'warning', title: 'power job failed', origin: 'event' },
   GNH309: { severity: 'critical', title: 'state of a node unknown', origin: 'view', is: ['absence', 'fails-check'] },

@@ -230,7 +230,8 @@ function readSecrets(
     if (text === undefined) return fail(`${source} cannot be read`);
     const message = findContentMistake(key, text.trim());
     if (message !== undefined) return fail(`${source} ${message}`);
-    if ((copies.get(path)?.source ?? source) !== source) return fail('One address has two password files');
+    if ((copies.get(path)?.source ?? source) !== source)
+      return fail('Two different password files are given for the same address');
     copies.set(path, toCopy(source, `${text.trim()}\n`));
   }
   return {

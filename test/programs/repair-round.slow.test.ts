@@ -19,7 +19,7 @@ function watch(world: World, ...words: readonly string[]): RunningProgram {
 describe('gnt-ha repair', { concurrency: 2 }, () => {
   withRepairs('exits with 0 if there is nothing to do', { instances: [] }, async (world, luxid) => {
     const run = await world.gntHa('repair');
-    assert.deepEqual([run.code, run.stdout], [0, 'Nothing to do.\n\ninstances by repair state: none\n']);
+    assert.deepEqual([run.code, run.stdout], [0, 'No repair is needed.\n']);
     assert.deepEqual(luxid.queue.jobs, []);
   });
 

@@ -80,7 +80,7 @@ describe('gnt-ha status', { concurrency: 2 }, () => {
     const text = 'web.lab.test: its repair failed';
     world.put(FILE, state({ reasons: [{ code: 'GNH401', text, sinceMs: Date.now() }] }));
     const { stdout } = await world.gntHa('status');
-    assert.match(stdout, /^ {2}GNH401 web\.lab\.test: its repair failed\.\n {9}\S/m);
+    assert.match(stdout, /^ {2}[A-Z]+ +GNH401 web\.lab\.test: its repair failed\.\n {18}\S/m);
     assert.match(stdout, /^WARNING: /);
   });
 
@@ -93,11 +93,11 @@ describe('gnt-ha status', { concurrency: 2 }, () => {
 
   withRepairs('reports a maintenance daemon that runs, but reports no progress', {}, async (world) => {
     world.remove('/run/ganeti-ha/maintd.progress');
-    assert.match((await world.gntHa('status')).stdout, /^ {2}GNH409 .*it reports no progress/m);
+    assert.match((await world.gntHa('status')).stdout, /^ {2}[A-Z]+ +GNH409 .*it reports no progress/m);
   });
 
   withRepairs('reports a master without a living maintenance daemon', {}, async (world) => {
     world.remove(MAINTD_PID_FILE);
-    assert.match((await world.gntHa('status')).stdout, /^ {2}GNH408 ganeti-maintd does not run/m);
+    assert.match((await world.gntHa('status')).stdout, /^ {2}[A-Z]+ +GNH408 ganeti-maintd does not run/m);
   });
 });

@@ -56,7 +56,7 @@ function assessFailover(predictions: readonly Prediction[]): Finding {
     findWorst(predictions.map(({ problem }) => problem)) ??
     ok(
       predictions.every(({ nodes }) => nodes.every(({ fencedBy }) => fencedBy.length === 0))
-        ? 'there would be a master, although no node is fenced'
+        ? 'the cluster would still have a master after a failure; fencing would not be used'
         : 'Pacemaker would fence each failed node, and there would be a master',
     )
   );
@@ -70,7 +70,7 @@ function assessOffline(predictions: readonly Prediction[]): Finding {
   );
   const otherwise = predictions.some(({ problem }) => problem?.status === 'unknown')
     ? unknown('it is not known whether each failed node would be fenced', 'See the check "failover"')
-    : ok('no limit and no pause would keep a fenced node online in Ganeti');
+    : ok('a fenced node would be marked offline in Ganeti without delay');
   return findWorst(blocked) ?? otherwise;
 }
 

@@ -108,7 +108,7 @@ function assessSbd({ readiness, silenceRemedy }: FencingFacts, name: string): Fi
   if (!isRunning)
     return critical(
       `Pacemaker relies on sbd, which does not run on ${name}, so its instances could run twice`,
-      'Run there: systemctl enable sbd. Then restart Corosync on that node',
+      'Run there: systemctl enable sbd # Then restart Corosync on that node',
     );
   return device === undefined
     ? critical(
@@ -150,7 +150,7 @@ function describeMissing({ silenceRemedy }: FencingFacts, name: string, silent: 
       )
     : critical(
         `no other member has a fence device, or a complete level, for ${name}`,
-        'If one is disabled or banned: gnt-ha resume. To add one: gnt-ha setup --fence AGENT',
+        'If one is disabled or banned: gnt-ha resume # To add one: gnt-ha setup --fence AGENT --user NAME --password-file FILE',
       );
 }
 

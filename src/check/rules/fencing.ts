@@ -29,12 +29,12 @@ const NO_STARTUP_FENCING = warning(
 
 const NOT_ARMED = warning(
   `${ONLY_OBSERVES}, so a failure is handled only after gnt-ha recover`,
-  `To arm it: gnt-ha setup --mode armed --fence AGENT. See ${DOCS_DIR}/observe-only.md`,
+  `To arm it, read ${DOCS_DIR}/observe-only.md and run: gnt-ha setup --fence AGENT --user NAME --password-file FILE`,
 );
 
 /** Can each node be fenced? Without fencing no dead node is marked offline. */
 export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
-  'fencing-enabled': (facts) => {
+  fencing: (facts) => {
     const { answer } = facts.snapshot.cluster;
     if (answer.kind === 'unavailable') return noPacemaker(facts);
     if (isObserveOnly(facts.snapshot.ssconf.clusterTags))
@@ -100,18 +100,27 @@ function assessDevices({ plans, setup: { fencing }, master: { bmcAddresses } }: 
   );
 }
 
+/** The cause of a warning that also appears between the creation of a device and its start. */
+export const STOPPED_DEVICE = 'stopped-device';
+
+const CHECK_DEVICE =
+  'Check its network, address and password. It is restarted within a minute after it answers again';
+
 function assessAnswers({ plans, setup: { unmonitored }, fencing }: PlannedFacts): Finding {
   if (fencing.kind === 'unknown') return unknown(fencing.message, SEE_PACEMAKER);
   const used = [...new Set([...plans.values()].flatMap(({ devices }) => devices))];
   const ofMonitors = used.map((id) => {
     const state = fencing.report.devices.get(id);
     if (state === 'failed' || state === 'stopped')
-      return warning(
-        `Pacemaker has stopped ${id}, and no longer monitors it`,
-        'Check its network, address and password. It is restarted within a minute after it answers again',
-      );
-    const remedy = adviseSetting('add a monitor with interval=60s');
-    return unmonitored.includes(id) && warning(`Pacemaker does not monitor ${id}`, remedy);
+      return {
+        ...warning(`Pacemaker has stopped ${id}, and no longer monitors it`, CHECK_DEVICE),
+        cause: { key: STOPPED_DEVICE, subject: id },
+      };
+    const found = warning(
+      `Pacemaker does not monitor ${id}`,
+      adviseSetting('add a monitor with interval=60s'),
+    );
+    return unmonitored.includes(id) && { ...found, cause: { key: 'unmonitored', subject: id } };
   });
   const ofTrials = [...plans.values()].map(({ answerProblem }) => answerProblem);
   return (
@@ -134,7 +143,7 @@ function assessPowerLoss(facts: PlannedFacts): Finding {
     facts,
     'bmc-only',
     `only a BMC can fence ${listSome(nodes)}. If a node loses power, so does its BMC, and its instances stay down`,
-    'Add another way: gnt-ha setup --set fencing.watchdog=true, or a second device in fencing.devices',
+    'Add a second device to fencing.devices, or run: gnt-ha setup --set fencing.watchdog=true',
   );
 }
 
@@ -158,12 +167,12 @@ function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup,
       `${listSome(hasty)} would be fenced at once, also during a pause`,
     setup.fencesForNodeAgent && 'a failed stop of ganeti-node gets its node fenced',
   ].filter((gap) => gap !== false);
-  const remedy = `Run gnt-ha setup, or see ${DOCS_DIR}/planned-work.md`;
+  const remedy = `See ${DOCS_DIR}/planned-work.md or run: gnt-ha setup`;
   if (gaps.length > 0) return warningUnlessAccepted(facts, 'no-fencing-wait', gaps.join('; '), remedy);
   return ok(
     fencing.hasWatchdog
       ? 'skipped, because nothing can hold back a watchdog'
-      : 'a fencing waits during a pause, and for a node that may return',
+      : 'fencing is delayed during a pause, and while a node may be restarting',
   );
 }
 
@@ -173,7 +182,7 @@ function assessSecrets({ fencing }: PacemakerSetup): Finding {
     const place = exposed
       ? 'visible to all users in the process list'
       : "in Pacemaker's configuration and log";
-    const remedy = `Move a password into a file: gnt-ha setup --password-file FILE. For other secrets, and for devices configured by hand, see ${DOCS_DIR}/security.md`;
+    const remedy = `Move a password into a file: gnt-ha setup --password-file FILE # For other secrets, and for devices configured by hand, see ${DOCS_DIR}/security.md`;
     const option = exposed ?? logged;
     return option !== undefined && warning(`${option} of ${device.id} is ${place}`, remedy);
   });

@@ -59,7 +59,7 @@ function assessQueue(facts: FactsOnMaster): Finding {
   if (free < MIN_FREE_SLOTS)
     return warning(
       `only ${free} of ${maxRunningJobs.value} job slots are free, so a failover may have to wait`,
-      'See: gnt-job list --running. To have more slots: gnt-cluster modify --max-running-jobs=N',
+      'See: gnt-job list --running # To have more slots: gnt-cluster modify --max-running-jobs=N',
     );
   const stalled = queue.kind === 'known' && queue.value.kind === 'stalled' ? queue.value.problem : undefined;
   return (
@@ -218,7 +218,7 @@ function assessDrift({ master, snapshot }: CheckFacts): Finding | undefined {
     .toSorted((a, b) => (b.setupMs ?? 0) - (a.setupMs ?? 0))
     .find(({ setupTags }) => setupTags);
   const drift = newest?.setupTags && findDrift(newest.setupTags, snapshot.ssconf.clusterTags);
-  if (drift) return warning(drift.text, `${drift.remedy}. To revert it: gnt-ha setup`);
+  if (drift) return warning(drift.text, `${drift.remedy} # To revert it: gnt-ha setup`);
   const edited = nameNodes(answers.filter(({ isFileEdited }) => isFileEdited));
   if (edited === '') return undefined;
   return warning(

@@ -25,7 +25,7 @@ import {
 /** Is Pacemaker configured as documented, and would it have quorum? */
 export const PACEMAKER_QUESTIONS: Readonly<Record<string, Question>> = {
   agents: (facts) => findUnmanaged(facts) ?? withSetup(assessAgents)(facts),
-  notify: withSetup(assessNotify),
+  'clone-notify': withSetup(assessNotify),
   timeouts: withSetup(assessTimeouts),
   monitors: assessMonitors,
   constraints: withSetup(assessConstraints),

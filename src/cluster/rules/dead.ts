@@ -49,5 +49,5 @@ export function hasOldProof(state: ObservedNodeState | undefined): boolean {
 
 /** How a person gets the proof. `name`: of the node. */
 export function adviseProof(name: string): string {
-  return `To cut its power: gnt-ha fence ${name}. Only if its power is off already: gnt-ha recover ${name}`;
+  return `To cut its power: gnt-ha fence ${name} # Only if its power is off already: gnt-ha recover ${name}`;
 }

@@ -219,7 +219,10 @@ function findDoubt(facts: HealthFacts): Problem | undefined {
   if (instanceList === null) return publicProblem('GNH400', `ganeti-maintd has not seen the instances yet.`);
   const silent = listSilent(facts);
   if (silent.length > 0)
-    return publicProblem('GNH381', `The monitor on ${listSome(silent)} has not reported yet.`);
+    return publicProblem(
+      'GNH381',
+      `The monitor on ${listSome(silent)} has not reported yet, which is normal just after a node joins.`,
+    );
   const unchecked = publicProblem('GNH382', 'The first check on this master has not ended yet.');
   return checked === null ? { ...unchecked, remedy: 'Wait a minute, or run: gnt-ha check' } : undefined;
 }

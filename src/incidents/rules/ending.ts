@@ -57,7 +57,7 @@ export function planDone(node: Node, answer: ReportedFaults | Failure): Incident
   );
   const fault = answer.reports.find((report) => !ignored.some(({ uuid }) => uuid === report.uuid));
   if (fault !== undefined) {
-    const again = offline ? '' : ` To react to it again: gnt-ha readmit --retry ${name}.`;
+    const again = offline ? '' : ` To react to it again: gnt-ha readmit --retry ${name} #`;
     return failure(
       `${name} still reports a fault (${describeFault(fault)}). Repair it first.${again} To ignore it: gnt-ha incidents cancel ${fault.uuid.slice(0, 8)}`,
     );

@@ -149,7 +149,7 @@ function findWait({ node: { name, state }, snapshot }: NodeCase): Block | undefi
 function describeEnd(tag: Exclude<IncidentTag, OpenIncident>, node: string): string {
   if (tag.status === 'canceled')
     return `the fault is ignored as long as ${node} reports it. To react to it again: gnt-ha readmit --retry ${node}`;
-  const why = tag.status === 'failed' ? ` To see why: gnt-ha report --log ${node}.` : '';
+  const why = tag.status === 'failed' ? ` To see why: gnt-ha report --log ${node} #` : '';
   return `${describeReaction(tag)}.${why} When ${node} is healthy, run: gnt-ha readmit ${node}`;
 }
 

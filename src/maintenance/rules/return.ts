@@ -63,8 +63,8 @@ export function planReturns(facts: ReturnFacts): readonly ReturnPlan[] {
     if (state.kind === 'busy' || state.kind === 'interrupted') return wait(describeState(state));
     // The repair tries this node next. Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
     if (state.kind === 'down' && away.includes(instance) && readRepairTagState(tags).active !== undefined)
-      return wait('its repair has to start it. See: gnt-ha status --all');
-    if (mirror === 'syncing') return wait(describeResyncs([instance]) ?? 'its mirror catches up');
+      return wait('its repair has not started it yet. See: gnt-ha status --all');
+    if (mirror === 'syncing') return wait(describeResyncs([instance]) ?? 'its mirror is resyncing');
     const removal = isRemoving ? planRemoval(instance, node) : NOTHING;
     const moves = away.includes(instance) ? planMovesHome(instance, facts, objections.get(name)) : NOTHING;
     return [
@@ -133,7 +133,7 @@ function findObstacle(
 ): string | undefined {
   const { storage, state, secondary, mirror, isInGroup, oldVolumes } = instance;
   if (!isInGroup) return 'that is another node group';
-  if (storage === 'local') return 'its disks are only there';
+  if (storage === 'local') return 'it has only local disks';
   // Only a mirror that is in use shows whether it is in sync.
   if (state.kind !== 'running' && !(state.kind === 'stopped' && storage === 'shared'))
     return describeState(state);

@@ -272,7 +272,7 @@ function planMoves(facts: MaintenanceFacts): {
     if (state.kind !== 'running' || primary !== node.name) continue;
     const attempt = settled.get(name);
     if (attempt === undefined && instance.resyncPercent !== undefined) continue;
-    const problem = attempt?.kind === 'done' ? 'it is still there after its job' : attempt?.message;
+    const problem = attempt?.kind === 'done' ? 'its job has not moved it' : attempt?.message;
     const placement = placements.get(name);
     const { node: target, broken = [] } = placement?.kind === 'fits' ? placement : {};
     const mustStop = target === undefined && mayStop;
@@ -308,7 +308,7 @@ export function explainNoMigration(
 ): string {
   if (storage === 'mirrored' && !targets.some(({ name }) => name === secondary))
     return `its other node ${secondary} cannot take it`;
-  return placement?.kind === 'no-place' ? placement.because : 'its disks are only there';
+  return placement?.kind === 'no-place' ? placement.because : 'it has only local disks';
 }
 
 /** Decides the next step until the node is in service again, with the instances that left it for the maintenance. */

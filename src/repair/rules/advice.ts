@@ -35,11 +35,11 @@ function adviseOnUnreachableData({ policy, diagnosis, subject: instance }: Insta
     (policy.kind === 'allowed' && policy.type === 'reinstall') ||
     (policy.kind !== 'suspended' &&
       tags.some((tag) => tag.startsWith(`${AUTOREPAIR_PREFIX}pending:reinstall:`)));
-  const suspend = `A repair may erase its disks. To prevent that, run: gnt-instance add-tags ${name} ${AUTOREPAIR_PREFIX}suspend. `;
+  const suspend = `A repair may erase its disks. To prevent that, run: gnt-instance add-tags ${name} ${AUTOREPAIR_PREFIX}suspend # `;
   const advice =
     nodes.get(primary)?.state === 'offline-running'
-      ? `Run: gnt-ha readmit ${primary}`
-      : `${adviseReturn(primary)}. If ${primary} is lost for good, restore a backup.`;
+      ? `Run: gnt-ha readmit --bring-back ${primary}`
+      : `${adviseReturn(primary)} # If ${primary} is lost for good, restore a backup.`;
   return mayErase ? suspend + advice : advice;
 }
 
@@ -56,15 +56,15 @@ function adviseOnRepair(line: InstancePlan, nodes: RepairNodes): string {
     const away = [primary, secondary].find((node) => nodes.get(node)?.state === 'dead');
     const byHand =
       diagnosis.step === 'start' ? `Run: gnt-instance startup ${name}` : away && adviseReturn(away);
-    return [byHand ?? [], advisePolicy(policy, diagnosis)].flat().join('. ');
+    return [byHand ?? [], advisePolicy(policy, diagnosis)].flat().join(' # ');
   }
   if (lack !== undefined) return 'Provide what is missing on that node. The repair then continues.';
   if (wait === 'no-resources') return 'Bring a node back, or stop instances that you do not need.';
   if (wait === 'stopped') return 'Fix what stops the repairs. To end a pause, run: gnt-ha resume';
   if (wait === 'node-return')
-    return `When ${secondary} is up, run: gnt-ha readmit --bring-back ${secondary}. To create a new mirror now, run: gnt-ha repair ${name}`;
+    return `When ${secondary} is up, run: gnt-ha readmit --bring-back ${secondary} # To create a new mirror now, run: gnt-ha repair ${name}`;
   return state === 'failed' || wait === 'retry-later'
-    ? 'ganeti-ha keeps trying. Find the cause in its jobs (gnt-job list --error), or in /var/log/ganeti/kvm on its node.'
+    ? 'ganeti-ha keeps trying. Find the cause in /var/log/ganeti/kvm on its node, or with: gnt-job list --error'
     : 'Wait for the jobs to end. To see them, run: gnt-job list --running';
 }
 

@@ -217,14 +217,14 @@ function blockByNodes(rule: BlockReason, found: string, primary: RepairNode, sec
   if (rule === 'last-copy') {
     const flag = secondary.state === 'drained' ? '--drained=no' : '--vm-capable=yes';
     const remedy = `To start it on ${secondary.name} instead, run: gnt-node modify ${flag} ${secondary.name}`;
-    return block(rule, found, `${adviseReturn(primary.name)}. ${remedy}`);
+    return block(rule, found, `${adviseReturn(primary.name)} # ${remedy}`);
   }
   const isRunning = rule === 'node-running';
   const { name, isFenced } =
     primary.state === (isRunning ? 'offline-running' : 'unknown') ? primary : secondary;
   if (isFenced) return block(rule, found, `If this lasts, run: gnt-ha why ${name}`);
   const remedy = isRunning
-    ? `If ${name} is healthy, run: gnt-ha readmit ${name}. Otherwise run: gnt-ha fence ${name}`
+    ? `If ${name} is healthy, run: gnt-ha readmit --bring-back ${name} # Otherwise run: gnt-ha fence ${name}`
     : `Bring ${name} back if you can. ${adviseProof(name)}`;
   return block(rule, found, remedy);
 }

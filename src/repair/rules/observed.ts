@@ -23,7 +23,7 @@ export function block(rule: BlockReason, because: string, remedy: string): Diagn
 }
 
 export function adviseReturn(node: string): string {
-  return `Boot ${node}, then run: gnt-ha readmit ${node}`;
+  return `Boot ${node}, then run: gnt-ha readmit --bring-back ${node}`;
 }
 
 function adviseOldCopy(instance: string): string {
@@ -56,7 +56,7 @@ export function applyObservation(
   if (expected.kind === 'blocked') return expected;
   // Ganeti stops nothing on an offline node. So a step would start the instance a second time.
   if ((state.kind === 'running' || state.kind === 'paused') && primary.state === 'dead') {
-    const remedy = `If that node is healthy, run: gnt-ha readmit ${primary.name}`;
+    const remedy = `If that node is healthy, run: gnt-ha readmit --bring-back ${primary.name}`;
     return block('node-running', `it still runs on ${primary.name}, which is marked offline`, remedy);
   }
   const diagnosis = diagnoseByState(expected, instance, primary, state);
@@ -120,7 +120,7 @@ function checkPrimaryCopy(diagnosis: Diagnosis, instance: RepairInstance): Diagn
     const remedy = `Save both copies, then choose one: see "A split brain" in ${DOCS_DIR}/resyncs.md`;
     return block('old-copy', 'each of its copies has writes that the other lacks', remedy);
   }
-  const remedy = `When ${secondary} is online, run: gnt-instance failover ${name}. ${adviseOldCopy(name)}`;
+  const remedy = `When ${secondary} is online, run: gnt-instance failover ${name} # ${adviseOldCopy(name)}`;
   return block('old-copy', describeBadCopy(bad), remedy);
 }
 
@@ -219,7 +219,7 @@ function checkCopy(expected: Diagnosis, instance: RepairInstance, primary: Repai
   if (!isOnlyOld(bad)) return block('bad-copy', found, adviseReturn(primary.name));
   if (mayUseOldCopy === true)
     return { ...expected, because: `${found}; a failover to that copy is accepted` };
-  return block('old-copy', found, `${adviseReturn(primary.name)}. ${adviseOldCopy(name)}`);
+  return block('old-copy', found, `${adviseReturn(primary.name)} # ${adviseOldCopy(name)}`);
 }
 
 function checkMirror(instance: RepairInstance): Diagnosis {

@@ -208,8 +208,11 @@ function describeResult(
     return nodes.every(({ fencedMs, offlineMs }) => fencedMs === null && offlineMs === null)
       ? 'It came back without a fencing, and no instance had to be started.'
       : 'No instance had to be started.';
-  if (seconds.length < instances.length)
-    return `${instances.length - seconds.length} of ${all} did not come back.`;
+  const missed = instances.filter((instance) => instance.seconds === null);
+  const down = missed.filter(({ now }) => now?.state !== 'running');
+  if (down.length > 0) return `${down.length} of ${all} did not come back.`;
+  const when = missed.every(({ from, now }) => now?.node === from) ? 'with the node' : 'later';
+  if (missed.length > 0) return `${missed.length} of ${all} came back only ${when}.`;
   const time = `${Math.max(...seconds).toFixed(1)} s`;
   if (isDeath(first)) return `${all} ran again after ${time}.`;
   return `${all} ran again ${time} after ${first === 'fenced' ? 'the fencing' : 'the failure was noticed'}.`;

@@ -105,7 +105,7 @@ function planAgents(
 }
 
 const AGENTS = 'start the agents of ganeti-ha, which watch the nodes and the master role';
-const NO_NOTIFY = 'let no failover wait for a notification of a remote node';
+const NO_NOTIFY = 'disable clone notifications, so that remote nodes cannot delay a failover';
 
 function describeFencing(devices: readonly FenceDevice[], hasWatchdog: boolean): string {
   if (devices.length === 0)

@@ -130,7 +130,7 @@ function outlineCopies(facts: SetupFacts, copies: Copies): readonly string[] {
       ? []
       : [`take the settings of ${source.name}, because this node has missed them`]),
     `save ${SETUP_FILE} on all nodes, with its secrets in files that only root can read`,
-    ...replace('what was edited in that file', lost),
+    ...replace('local edits of that file', lost),
     ...replace('newer settings that no master candidate has,', ignored),
   ];
 }

@@ -34,7 +34,7 @@ export function hasOwnFencing({ helper, diskOptions }: DrbdParameters): boolean 
 export function planHandlerOn(facts: SetupFacts, drbd: DrbdFacts): readonly SetupStep[] {
   const { parameters, siteHelper, hasProperty } = drbd;
   if (parameters?.isEnabled !== true || hasOwnFencing(parameters)) return [];
-  const text = 'let DRBD record each broken mirror before a guest writes alone';
+  const text = 'enable the fence-peer handler of DRBD, which prevents failovers to an outdated copy';
   const lacking = parameters.diskOptions.filter(({ options }) => !options.includes(POLICY_OPTION));
   const isNew = !hasProperty || parameters.helper !== DRBD_HELPER;
   const enable = { text, program: 'crm_attribute', args: [...PROPERTY_ARGS, '--update', siteHelper] };
@@ -51,7 +51,7 @@ export function planHandlerOff(facts: SetupFacts, drbd: DrbdFacts): readonly Set
   const { parameters, siteHelper, hasProperty } = drbd;
   const isOurs = parameters?.helper === DRBD_HELPER;
   if (!isOurs && !hasProperty) return [];
-  const text = 'let DRBD write alone without a record, as it does without ganeti-ha';
+  const text = 'disable the fence-peer handler of DRBD';
   const having = isOurs
     ? parameters.diskOptions.filter(({ options }) => options.includes(POLICY_OPTION))
     : [];

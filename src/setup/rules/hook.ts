@@ -32,9 +32,9 @@ export function findChangeRefusal(node: string, change: NodeChange, facts: HookF
   const role = facts.nodes.find(({ name }) => name === node)?.role;
   if (!facts.members.has(node) || role === 'offline') return undefined;
   if (role === 'candidate' && !hasSuccessorWithout(node, facts))
-    return `Not done: only ${node} could take the master role. First make another candidate: gnt-node modify -C yes NODE. ${FORCE}`;
+    return `Not done: only ${node} could take the master role. First make another candidate: gnt-node modify -C yes NODE # ${FORCE}`;
   if (change === 'offline')
-    return `Not done: ${node} is up. If it is offline, a failover starts its instances a second time. To switch it off: gnt-ha maintenance ${node}. ${FORCE}`;
+    return `Not done: ${node} is up. If it is offline, a failover starts its instances a second time. To switch it off: gnt-ha maintenance ${node} # ${FORCE}`;
   return undefined;
 }
 
@@ -61,7 +61,7 @@ export function findRemovalRefusal(node: string, facts: RemovalFacts): string | 
     return `Not done: the watchdog needs three votes. First add another node, or run: gnt-ha setup --set corosync.qdevice=HOST. ${FORCE}`;
   return facts.mayLeave
     ? undefined
-    : `Not done: Pacemaker on ${node} stops by itself only while all nodes are up and online, without maintenance mode. See: gnt-ha status. If the quorum allows it, first run there: systemctl disable --now pacemaker corosync. ${FORCE}`;
+    : `Not done: Pacemaker on ${node} stops by itself only while all nodes are up and online, without maintenance mode. See: gnt-ha status # If the quorum allows it, first run there: systemctl disable --now pacemaker corosync # ${FORCE}`;
 }
 
 /** What Pacemaker needs to follow an addition by itself. */

@@ -58,7 +58,7 @@ export function planHostsFiles(facts: SetupFacts): HostsPlan {
   const left = changes.filter(({ isByTool, lines }) => isByTool && lines.length > 0);
   const advice = [
     `A tool writes ${HOSTS_FILE} on ${listSome(left.map(({ node }) => node.name))}, so setup does not change it there.`,
-    'So that no failover waits for DNS, let that tool add:',
+    'To keep failovers independent of DNS, add these lines with that tool:',
     ...joinLines(left).map((line) => `  ${line}`),
   ];
   return { steps, lines: joinLines(written), advice: left.length === 0 ? '' : `${advice.join('\n')}\n` };

@@ -89,7 +89,7 @@ export function planLevels({ facts, devices, present, waitSeconds, dropsSecond }
     xml: levels.length > 0 || hasWatchdog ? levelsConfiguration(levels, added, properties) : undefined,
     removals: [
       ...(hasWatchdog ? planWaitRemoval(present, levels.map(levelId)) : []),
-      ...oldLevels.map(({ id = '' }) => deletionStep(`delete the level ${id}`, 'fencing-level', id)),
+      ...oldLevels.map(({ id = '' }) => deletionStep(`delete the fencing level ${id}`, 'fencing-level', id)),
       ...oldDevices.map(deviceId).map((id) => deletionStep(`delete the fence device ${id}`, 'primitive', id)),
     ],
     foreign: [...new Set(needed.flatMap((level) => (levels.includes(level) ? [] : [level.node])))],
@@ -125,9 +125,10 @@ export function planWaitRemoval(
     const isOnlyMethod =
       id === levelId({ node, index: INDEX.first }) &&
       levels.filter(({ target }) => target.target === node).length === 1;
-    if (isOnlyMethod || kept.length === 0) return deletionStep(`delete the level ${id}`, 'fencing-level', id);
+    if (isOnlyMethod || kept.length === 0)
+      return deletionStep(`delete the fencing level ${id}`, 'fencing-level', id);
     const args = ['--modify', '--xml-text', `<fencing-level id="${id}" devices="${kept.join()}"/>`];
-    return { text: `let the level ${id} fence at once`, program: 'cibadmin', args };
+    return { text: `remove the delay from the fencing level ${id}`, program: 'cibadmin', args };
   });
   const devices = configuredResources(present).filter(({ id }) => isWaitDevice(id));
   if (devices.length === 0) return changes;

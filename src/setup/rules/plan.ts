@@ -62,7 +62,8 @@ function quoteWords(...words: readonly string[]): string {
 
 /** Like `planMembership`, for a hook. Nobody reads that plan, so it changes only one member of a healthy cluster. */
 export function planNodesOnly(facts: SetupFacts): MembershipPlan {
-  if (!isOwnClusterRunning(facts)) return { kind: 'refused', text: 'No cluster from gnt-ha setup runs here' };
+  if (!isOwnClusterRunning(facts))
+    return { kind: 'refused', text: 'This node runs no Pacemaker cluster that setup has created' };
   const masterReport = reportOfMaster(facts);
   const before = memberNames(masterReport?.corosyncConf ?? '');
   // Unless the file names a number, a cluster with remote nodes has as many members as its administrator wants.
@@ -77,7 +78,7 @@ export function planNodesOnly(facts: SetupFacts): MembershipPlan {
   if (members.length + before.length - 2 * kept.length > 1) doubts.push('More than one member would change');
   return doubts.length === 0
     ? plan
-    : { kind: 'refused', text: `${doubts[0]}. Run gnt-ha setup, and read its plan` };
+    : { kind: 'refused', text: `${doubts[0]}. To review the plan, run: gnt-ha setup` };
 }
 
 function findDoubt(facts: SetupFacts, node: SetupNode): string | undefined {
@@ -150,7 +151,7 @@ const ONLY_MEMBERS = 'A watchdog is set up only if all nodes are full members. R
 /** A node that is away would come back with other rules for the quorum, with old links, or without sbd. */
 function findRestartObstacle({ offline }: SetupFacts, remote: readonly SetupNode[]): string | undefined {
   if (remote.length > 0)
-    return `This needs a restart of the cluster, and setup does none with remote nodes. If addresses have changed, see ${DOCS_DIR}/nodes.md`;
+    return `This needs a restart of the cluster, which setup does not support with remote nodes. If addresses have changed, see ${DOCS_DIR}/nodes.md`;
   return offline.length === 0
     ? undefined
     : `This changes each node, but ${offline.join(', ')} is offline. Bring it back, or remove it`;
@@ -204,7 +205,7 @@ export function findObstacle(facts: SetupFacts): string | undefined {
   const masterReport = online.find(({ name }) => name === self)?.report;
   const failures = listFailures(facts);
   if (masterReport === undefined || failures.length > 0)
-    return [...failures, 'Setup needs each node that is not offline in Ganeti'].join('. ');
+    return [...failures, 'All nodes that are online in Ganeti must be reachable'].join('. ');
   const member = online.find(({ report }) => isOwnCluster(report));
   if (member !== undefined && !isOwnCluster(masterReport))
     return `${member.name} is in a Pacemaker cluster without ${self}. First move the master role there. Run on ${member.name}: gnt-cluster master-failover`;
@@ -298,7 +299,7 @@ function planMembers(facts: SetupFacts, online: readonly SetupNode[], conf: stri
   return { steps, last: waitForQdevice(clients), isRestart };
 }
 
-const RELOAD = { text: 'let Corosync read the new file', program: 'corosync-cfgtool', args: ['-R'] };
+const RELOAD = { text: 'reload the Corosync configuration', program: 'corosync-cfgtool', args: ['-R'] };
 
 /** A running member that is dropped from the list looks like a failed one, and is fenced. */
 function waitUntilStopped(name: string): SetupStep {
@@ -321,7 +322,7 @@ function planFiles(
   const isNew = alone.some(({ name }) => name === self);
   const end = `${stopCommand(hasSystemd)}; rm -f /var/lib/pacemaker/cib/cib*`;
   return [
-    ...(isNew ? [{ text: 'make the key of the cluster', program: 'corosync-keygen', args: [] }] : []),
+    ...(isNew ? [{ text: 'generate the Corosync key', program: 'corosync-keygen', args: [] }] : []),
     ...runOn("stop the unused Pacemaker that Debian's package has started", alone, end),
     ...ofServices,
     ...(stale.length > others.length

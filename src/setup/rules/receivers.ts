@@ -67,7 +67,7 @@ export function planReceivers(
   ];
   const told = given.map(({ shown }) => shown).join(' and ') || 'nobody';
   const text =
-    targets === undefined ? 'give each node the receivers of notifications' : `notify ${told} of failures`;
+    targets === undefined ? 'install the notification receivers on each node' : `notify ${told} of failures`;
   const dropped =
     old.length === 0 || given.length === 0
       ? ''

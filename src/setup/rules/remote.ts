@@ -118,7 +118,7 @@ export function planRemoteNodes(facts: SetupFacts, remote: readonly SetupNode[])
   return [
     ...remote.filter(({ isMasterCapable }) => isMasterCapable).flatMap(forbidCandidacy),
     ...shareKey(keyless, facts.self),
-    ...runOn('end Corosync on the remote nodes', fresh, `${stop}; rm -f ${files}`),
+    ...runOn('stop Corosync on the remote nodes', fresh, `${stop}; rm -f ${files}`),
     // Only new nodes get a restart, for the new key. A connected node might be fenced for it.
     ...runOn('start Pacemaker Remote', fresh, daemon('restart')),
     ...runOn('start Pacemaker Remote again', down, daemon('start')),
@@ -130,7 +130,7 @@ function forbidCandidacy({ name }: SetupNode): readonly SetupStep[] {
   const program = 'gnt-node';
   return [
     { text: `note that ${name} was master capable`, program, args: ['add-tags', name, WAS_CAPABLE_TAG] },
-    { text: `keep the master role from ${name}`, program, args: ['modify', '--master-capable=no', name] },
+    { text: `mark ${name} as not master capable`, program, args: ['modify', '--master-capable=no', name] },
   ];
 }
 

@@ -127,6 +127,8 @@ const KNOWN = [...KEY_RULES.keys()].flatMap((key) =>
 /** Undefined if the file may have this key. Otherwise suggests the key that was probably meant. */
 export function explainUnknownKey(key: string): string | undefined {
   if (KNOWN.includes(key) || KEY_RULES.get(splitKey(key).slice(0, -1).join('.'))?.mapOf) return undefined;
+  const indexed = key.replace(/^fencing\.devices\.(?=\D)/, `${DEVICES}.0.`);
+  if (indexed !== key && !explainUnknownKey(indexed)) return `unknown key (did you mean ${indexed}?)`;
   // A correct name in the wrong group counts as one typing mistake.
   const distanceTo = (known: string): number =>
     Math.min(countEdits(key, known), 1 + countEdits(key.replace(/.*\./, ''), known.replace(/.*\./, '')));

@@ -78,7 +78,7 @@ export function findWatchdogObstacle(
   const { watchdogSeconds, isRunning } = reportOfMaster(facts) ?? {};
   // Pacemaker does not start if its wait is shorter than the timeout of sbd.
   if (watchdogSeconds && !isRunning && watchdogSeconds < planWaitSeconds(facts, conf))
-    return `${WAIT_PROPERTY} has to grow, but Pacemaker is stopped. Start it first`;
+    return `${WAIT_PROPERTY} must be raised, but Pacemaker is stopped. Start it first`;
   return members.flatMap((node) => findNodeObstacle(facts, node) ?? [])[0];
 }
 
@@ -108,7 +108,9 @@ export function planSbd(facts: SetupFacts, members: readonly SetupNode[], conf: 
     return {
       changed: running,
       before:
-        presentSeconds === undefined ? [] : [propertyStep('rely on no watchdog', WAIT_PROPERTY, '--delete')],
+        presentSeconds === undefined
+          ? []
+          : [propertyStep('stop using the watchdog for fencing', WAIT_PROPERTY, '--delete')],
       stopped: runOn('switch sbd off', isUsed || !reportOfMaster(facts)?.isRunning ? installed : [], disable),
     };
   }
@@ -117,7 +119,12 @@ export function planSbd(facts: SetupFacts, members: readonly SetupNode[], conf: 
   const short = members.filter(({ report }) => (report?.sbd.timeoutSeconds ?? 0) < timeout);
   const line = 'SBD_WATCHDOG_TIMEOUT=';
   const write = `sed -i "/^\\s*${line}/d" ${SBD_SETTINGS} && echo ${line}${timeout} >>${SBD_SETTINGS}`;
-  const raise: SetupStep = propertyStep('wait longer for sbd', WAIT_PROPERTY, '--update', `${wait}s`);
+  const raise: SetupStep = propertyStep(
+    'raise the watchdog timeout in Pacemaker',
+    WAIT_PROPERTY,
+    '--update',
+    `${wait}s`,
+  );
   return {
     changed: [...short, ...idle],
     before: presentSeconds !== undefined && presentSeconds < wait ? [raise] : [],
@@ -140,7 +147,7 @@ export function keepSbdOff(facts: SetupFacts, started: readonly SetupNode[]): re
       !report.sbd.hasDisk &&
       !(report.sbd.isRunning && isOwnConf(report.corosyncConf)),
   );
-  return runOn('keep sbd off', unused, 'systemctl disable sbd');
+  return runOn('disable the unused watchdog service sbd', unused, 'systemctl disable sbd');
 }
 
 /** What an administrator must know before a yes to the watchdog. */

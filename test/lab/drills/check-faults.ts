@@ -74,7 +74,7 @@ export const FAULTS: readonly Fault[] = [
     mend: `gnt-cluster command rm ${MAIL_RECEIVER}`,
   },
   {
-    id: 'fencing-enabled',
+    id: 'fencing',
     status: 'critical',
     make: 'pcs property set stonith-enabled=false',
     mend: 'pcs property set stonith-enabled=true',
@@ -153,7 +153,7 @@ export const FAULTS: readonly Fault[] = [
     mend: 'pcs resource delete second',
   },
   {
-    id: 'notify',
+    id: 'clone-notify',
     status: 'warning',
     make: 'pcs resource meta ganeti-node-clone notify=',
     mend: 'pcs resource meta ganeti-node-clone notify=true',

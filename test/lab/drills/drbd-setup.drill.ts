@@ -89,7 +89,7 @@ async function assertWritesOn(): Promise<void> {
 step('an armed setup gives running devices the handler, and keeps the settings of the site', async () => {
   await configureBySetup(lab);
   await assertHandler(true);
-  assert.match(await run('h1', 'gnt-ha check || true'), /^ok +drbd +no DRBD device writes alone/im);
+  assert.match(await run('h1', 'gnt-ha check --all || true'), /^ok +drbd +no DRBD device writes alone/im);
   assert.match(await runSetup(lab), IS_SET_UP);
   await cutMirrors(lab, 'h3');
   await assertWritesOn();

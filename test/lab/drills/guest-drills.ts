@@ -157,7 +157,7 @@ export async function waitUntilSettled(
         return new NotYet(`${name} belongs on ${primary}, and QEMU says ${states}`);
     }
     const { stdout } = await lab.exec(master, ['gnt-ha', 'status', '--all'], { check: false });
-    return stdout.includes(`instances by repair state: ${configured.size} healthy\n`) || new NotYet(stdout);
+    return stdout.includes(`repairs: none needed\n`) || new NotYet(stdout);
   };
   await lab.waitFor('each guest on its primary node, and healthy', findDifference, timeoutMs, 2_000);
 }

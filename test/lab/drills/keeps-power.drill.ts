@@ -65,8 +65,8 @@ drill(
     await waitForOutput(
       lab,
       master,
-      'gnt-ha check',
-      /^OK +fencing-wait +a fencing waits.*^OK +fencing-last/ms,
+      'gnt-ha check --all',
+      /^OK +fencing-wait +fencing is delayed.*^OK +fencing-last/ms,
     );
     assertNeverAway(client, 'shop');
     return {};

@@ -87,7 +87,7 @@ async function setUp(lab: Lab): Promise<void> {
   );
   const remote = nodes.filter(({ pacemaker }) => pacemaker === 'online remote').map(({ node }) => node);
   assert.deepEqual(remote, REMOTE.map(fullName));
-  assert.match(await findingOf(lab, 'notify'), /"ok".*no failover waits/);
+  assert.match(await findingOf(lab, 'clone-notify'), /"ok".*no failover waits/);
   const files = await run(lab, 'h4', 'ls /run/ganeti-ha');
   assert.doesNotMatch(files, /observations/, 'the agent knows that it runs on a remote node');
 }

@@ -119,7 +119,7 @@ describe('the status of repairs', () => {
     }
     assert.match(text, /^warnings:\n {2}.*pending:nonsense/m);
     assert.match(text, new RegExp(`^expired suspensions, .*:\n  cluster: ${old}$`, 'm'));
-    assert.match(text, /^instances by repair state: 1 unclear, 1 needs-repair$/m);
+    assert.match(text, /^repairs: 1 unclear, 1 not started yet$/m);
   });
 });
 

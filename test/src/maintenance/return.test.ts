@@ -48,7 +48,7 @@ describe('a mirrored instance that a failure took away', () => {
     'no repair has replaced that copy': { tags: [FROM] },
     'it does not run': { state: { kind: 'stopped' } },
     'its mirror is not known': { mirror: 'unknown' },
-    'its mirror catches up': { mirror: 'syncing' },
+    'its mirror is resyncing': { mirror: 'syncing' },
     'its mirror is behind': { mirror: 'behind' },
     'only the node has the writes that were given up': {
       secondary: 'h3',

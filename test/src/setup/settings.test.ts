@@ -310,7 +310,7 @@ it('the plan says that an edit on another node is replaced', async (t) => {
   const site = new Site(t);
   await site.setUp(FIRST_LINE);
   site.write('h2', SETUP_FILE, BY_HAND);
-  assert.match((await site.setUp()).outline.join(), /replace what was edited in that file on h2/);
+  assert.match((await site.setUp()).outline.join(), /replace local edits of that file on h2/);
 });
 
 describe('the setup of a hook', () => {

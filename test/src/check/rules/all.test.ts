@@ -359,7 +359,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'critical',
     NO_FENCING,
   ],
-  ['fencing off', pacemaker({ stonithEnabled: false }), 'critical', 'fencing-enabled'],
+  ['fencing off', pacemaker({ stonithEnabled: false }), 'critical', 'fencing'],
   ['no answer of crm_mon about devices', { fencing: NO_REPLY }, 'unknown', 'fencing-answer versions'],
   [
     'no answer of the fencers',
@@ -581,8 +581,8 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['a fencing that succeeded after a bad one', fencings('failed', 'success'), 'ok'],
   ['the node agent twice', setup({ agents: [...AGENTS, agent('ganeti-node')] }), 'critical', 'agents'],
   ['no resource for the master', setup({ agents: AGENTS.slice(0, 1) }), 'critical', 'agents'],
-  ['no notify', nodeAgent({ notify: false }), 'warning', 'notify'],
-  ['notify and remote nodes', setup({ hasRemoteNodes: true }), 'warning', 'notify'],
+  ['no notify', nodeAgent({ notify: false }), 'warning', 'clone-notify'],
+  ['notify and remote nodes', setup({ hasRemoteNodes: true }), 'warning', 'clone-notify'],
   [
     'remote nodes and no notify',
     setup({ hasRemoteNodes: true, agents: AGENTS.with(0, agent('ganeti-node', { notify: false })) }),
@@ -590,7 +590,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ],
   ['an agent that does not answer', nodeAgent({ short: undefined }), 'unknown', 'timeouts'],
   ['a device that is never tried again', setup({ neverRetried: ['fence-a'] }), 'warning', 'timeouts'],
-  ['startup-fencing=false', setup({ hasStartupFencing: false }), 'warning', 'fencing-enabled'],
+  ['startup-fencing=false', setup({ hasStartupFencing: false }), 'warning', 'fencing'],
   ['a lost monitor', { ...reporting('GNH381'), lostMonitors: ['ganeti-node on a'] }, 'warning', 'monitors'],
   ['a problem that the monitor of another node has found', reporting('GNH371'), 'warning', 'monitors'],
   ['a drained job queue', reporting('GNH115'), 'critical', 'job-queue'],
@@ -962,7 +962,7 @@ describe('the check of a cluster', () => {
       snapshot: { ...snapshot, cluster: { ...snapshot.cluster, answer } },
     });
     assert.equal(status, 'unknown');
-    const asked = ['fencing-enabled', 'fencing-device', 'agents', 'quorum', 'names', 'master', 'successor'];
+    const asked = ['fencing', 'fencing-device', 'agents', 'quorum', 'names', 'master', 'successor'];
     for (const { id, status: result } of results) if (asked.includes(id)) assert.equal(result, 'unknown', id);
   });
 

@@ -97,7 +97,7 @@ describe('the maintenance of a node', () => {
     [
       'keeps it while an instance runs there',
       { ...local, node: REMOTE },
-      ['mark', 'standby', 'done web (its disks are only there)'],
+      ['mark', 'standby', 'done web (it has only local disks)'],
     ],
     ['moves the master role first', master, ['mark', 'standby', 'mark', 'done']],
     ['refuses a master without a successor', { ...master, hasSuccessor: false }, ['refuse']],
@@ -105,7 +105,7 @@ describe('the maintenance of a node', () => {
     [
       'stops an instance with local disks only with --failover',
       { ...local, mayStop: true },
-      ['mark', 'web stops (its disks are only there)', 'standby', 'done'],
+      ['mark', 'web stops (it has only local disks)', 'standby', 'done'],
     ],
     [
       'does not plan more memory than there is',
