@@ -5,6 +5,7 @@ import { hasQuorum, situationOf } from '../cluster/rules/snapshot.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
+import { resolveNames } from '../ganeti/names.ts';
 import { listSsconfLines, readSsconf } from '../ganeti/ssconf.ts';
 import { type ClusterView, viewCluster } from '../health/observe.ts';
 import { NOT_SET_UP } from '../health/rules/health.ts';
@@ -23,14 +24,7 @@ import { confirmOff } from '../permissions/power.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import { readLogbook } from '../report/logbook.ts';
 import type { FailureRecord } from '../report/records.ts';
-import {
-  type ChangeFlags,
-  failWith,
-  NOT_CONFIRMED,
-  resolveNames,
-  type Subcommand,
-  USAGE_ERROR,
-} from './shared.ts';
+import { type ChangeFlags, failWith, NOT_CONFIRMED, type Subcommand, USAGE_ERROR } from './shared.ts';
 
 export const recoverCommand: Subcommand = {
   describe: () =>

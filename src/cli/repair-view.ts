@@ -4,10 +4,10 @@ import { formatTime, listSome } from '../env/format.ts';
 import { toShownState } from '../instances/rules/health.ts';
 import { describeProblem } from '../ocf/result.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
-import type { PolicySource } from '../repair/facts.ts';
 import {
   type InstancePlan,
   type Policy,
+  type PolicySource,
   REPAIR_HEALTH_STATES,
   type RepairFacts,
   type RepairPlan,

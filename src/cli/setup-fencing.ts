@@ -152,9 +152,10 @@ const DEVICE_TIMEOUT_MS = 60_000;
 async function tryDevices(devices: readonly ResolvedDevice[], cluster: ClusterToFence): Promise<boolean> {
   const { env, settings } = cluster;
   const { print, warn } = cluster.io;
+  if (devices.length === 0) return true;
   const problems = new Set<string>();
   let slowestMs = 0;
-  if (devices.length > 0) print(`Trying ${formatCount(devices.length, 'fence device')} ...\n`);
+  print(`Trying ${formatCount(devices.length, 'fence device')} ...\n`);
   for (const device of devices) {
     const path = listFilesOf(device).find((file) => settings.copies.has(file)) ?? '';
     const { content, source } = settings.copies.get(path) ?? {};
@@ -170,8 +171,7 @@ async function tryDevices(devices: readonly ResolvedDevice[], cluster: ClusterTo
       );
   }
   for (const problem of problems) warn(`${problem}\n`);
-  if (problems.size === 0 && devices.length > 0)
-    print(`All answer, the slowest after ${(slowestMs / 1_000).toFixed(1)} s.\n`);
+  if (problems.size === 0) print(`All answer, the slowest after ${(slowestMs / 1_000).toFixed(1)} s.\n`);
   if (slowestMs > SLOW_DEVICE_MS)
     warn(
       `That is slow, and delays each failover. With fence_ipmilan try: --set ${deviceKey(0, 'options', 'cipher')}=3\n`,
@@ -190,18 +190,13 @@ function findProblem(
   const own = facts.nodes.find(({ report }) => report?.hostname === node)?.report?.bmcAddresses ?? [];
   const [foreign, key] = [findForeignBmc(node, addresses, own), findDeviceKey(entries, facts, device)];
   if (foreign !== undefined) return mistake(foreign, key);
-  switch (trial.kind) {
-    case 'off':
-      return mistake(`${name} says "off", but that node runs. It belongs to another machine`, key);
-    case 'no-answer':
-      return mistake(`${name} does not answer: ${trial.message}`, key);
-    case 'on': {
-      const unknown = trial.ignored?.find(
-        (option) => record?.optionNames.includes(option) && option in options && !option.startsWith('pcmk_'),
-      );
-      if (unknown === undefined) return undefined;
-      const message = `${agent} does not know the option ${unknown}. Remove it`;
-      return mistake(message, findDeviceKey(entries, facts, device, unknown));
-    }
-  }
+  if (trial.kind === 'off')
+    return mistake(`${name} says "off", but that node runs. It belongs to another machine`, key);
+  if (trial.kind === 'no-answer') return mistake(`${name} does not answer: ${trial.message}`, key);
+  const unknown = trial.ignored?.find(
+    (option) => record?.optionNames.includes(option) && option in options && !option.startsWith('pcmk_'),
+  );
+  if (unknown === undefined) return undefined;
+  const message = `${agent} does not know the option ${unknown}. Remove it`;
+  return mistake(message, findDeviceKey(entries, facts, device, unknown));
 }

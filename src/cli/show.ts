@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { findNodeState } from '../cluster/rules/snapshot.ts';
 import { type Attempt, failure } from '../env/attempt.ts';
-import type { Env } from '../env/env.ts';
+import type { CommandIo, Env } from '../env/env.ts';
 import type { ClusterView } from '../health/observe.ts';
 import { HEALTH_STATES } from '../health/rules/health.ts';
 import { REASONS } from '../ocf/reasons.ts';
@@ -19,10 +19,12 @@ export function canAskMaster({ snapshot: { onMaster, cluster, ssconf }, found }:
   return !onMaster && !isSimulated && findNodeState(cluster, ssconf.masterNode) === 'member';
 }
 
-/** Runs the same command line on the master. Undefined if this node has to answer itself. */
-export async function forwardToMaster(env: Env, view: ClusterView, command: Command) {
+/** Prints the master's answer to the same command line, and returns its exit code. Undefined if there is none. */
+export async function forwardToMaster(env: Env, view: ClusterView, command: Command, io: CommandIo) {
   if (command.opts().here === true || !canAskMaster(view)) return undefined;
-  return await askMaster(env, view.snapshot.ssconf, command.parent?.args ?? []);
+  const answer = await askMaster(env, view.snapshot.ssconf, command.parent?.args ?? []);
+  if (answer !== undefined) io.print(answer.stdout);
+  return answer?.code;
 }
 
 /** A problem in the JSON output. */

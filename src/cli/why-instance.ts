@@ -1,5 +1,6 @@
 // `gnt-ha why INSTANCE`: selects the cause of an instance's state from the problems of the cluster.
 
+import { RISK_REMEDIES } from '../check/rules/failover.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { formatTime } from '../env/format.ts';
 import { isAtRisk } from '../health/rules/instances.ts';
@@ -98,10 +99,13 @@ function describeOutlook(
     .findLast(({ instance }) => instance === name);
   const restartMs = hit?.hasKeptRunning === true ? undefined : hit?.runningMs;
   const protection = health.instances?.find(({ instance }) => instance === name)?.protection ?? 'not-checked';
+  const remedy = new Map(Object.entries(RISK_REMEDIES)).get(protection) ?? 'See: gnt-ha check --fail NODE';
   return [
     restartMs ? `It was restarted at ${formatTime(restartMs)}, after ${hit?.from} went down.` : [],
     protection === 'not-needed' ? [] : `If its node fails: ${describeProtection(protection)}`,
-    isAtRisk(protection) ? `To see how to protect it, run: gnt-ha check --fail ${primary}` : [],
+    isAtRisk(protection)
+      ? remedy.replace(/INSTANCE|(?<=--fail )NODE/, (word) => (word === 'NODE' ? primary : name))
+      : [],
   ].flat();
 }
 

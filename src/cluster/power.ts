@@ -2,8 +2,7 @@
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import type { Ssconf } from '../ganeti/ssconf.ts';
-import { readClusterTags } from '../ganeti/ssconf.ts';
+import { readClusterTags, type Ssconf } from '../ganeti/ssconf.ts';
 import { queryVotes } from '../pacemaker/quorum.ts';
 import { cutPower } from '../permissions/power.ts';
 import { assessSituation } from '../permissions/rules/situation.ts';

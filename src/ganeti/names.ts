@@ -161,3 +161,9 @@ export function pacemakerNameOf({ byGaneti }: Pick<NameMap, 'byGaneti'>, node: s
 
 /** Ganeti's maximum length of a tag (MAX_TAG_LEN). */
 export const MAX_TAG_LENGTH = 128;
+
+/** `found`: the full names, each once. `wrong`: the typed names that are unknown or ambiguous. */
+export function resolveNames(typed: readonly string[], names: readonly string[]) {
+  const found = [...new Set(typed.flatMap((name) => resolveName(name, names) ?? []))];
+  return { found, wrong: typed.filter((name) => resolveName(name, names) === undefined) };
+}

@@ -58,7 +58,7 @@ async function takeNextStep(
   const { env, io, node, options } = session;
   const { bringBack: bringsBack = false, removeOldVolumes: removesVolumes = false, dryRun } = options;
   const facts = await observeReturn(call, session);
-  if (facts.refusal !== undefined) return failure(`No further instance was moved: ${facts.refusal}.`);
+  if (facts.refusal !== undefined) return failure(`No further instance was moved: ${facts.refusal}`);
   const instances = facts.instances.filter(({ name }) => !failures.has(name));
   const plans = planReturns({ ...facts, instances, bringsBack, removesVolumes });
   if (dryRun) return showSteps(session, plans);

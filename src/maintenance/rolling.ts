@@ -2,7 +2,7 @@
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
-import { removeTags, setTags } from '../ganeti/opcodes.ts';
+import { changeTags, removeTags, setTags } from '../ganeti/opcodes.ts';
 import { queryNodes } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { describeFailureOn, runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
@@ -102,12 +102,10 @@ async function listNodes(call: LuxiCall, ssconf: Ssconf) {
 
 /** Removes the tags of the finished nodes. The next rolling maintenance begins with the first node again. */
 async function forget(session: Session, nodes: readonly RollingNode[], run: string): Promise<Attempt> {
-  const ops = nodes.flatMap(({ name, tags }) => {
-    const done = findDoneTags(tags, run);
-    return done.length === 0
-      ? []
-      : [removeTags({ kind: 'node', name }, done, reasonOf(session, 'all nodes'))];
-  });
+  const why = reasonOf(session, 'all nodes');
+  const ops = nodes.flatMap(({ name, tags }) =>
+    changeTags({ kind: 'node', name }, { set: [], remove: findDoneTags(tags, run) }, why),
+  );
   const removed = await runJobOnMaster(session, ops);
   if (removed.kind === 'done') return DONE;
   return failure(`The progress tags were not removed: ${removed.message}. Run the same command again.`);
@@ -201,13 +199,9 @@ async function waitUntilBack(session: NodeSession, oldBoot?: string) {
   return await repeat(session, async () => {
     const problem = await findNodeProblem(session);
     const boot = problem === undefined ? await readBoot(session) : undefined;
-    if (boot === undefined) {
+    if (boot === undefined || boot === oldBoot || (await mayShutDown(session))) {
       healthy = undefined;
-      return waitingFor(`${node} is not back yet`);
-    }
-    if (boot === oldBoot || (await mayShutDown(session))) {
-      healthy = undefined;
-      return waitingFor(`${node} has to reboot`);
+      return waitingFor(`${node} ${boot === undefined ? 'is not back yet' : 'has to reboot'}`);
     }
     if (healthy?.boot !== boot) healthy = { boot, sinceMs: clock.monotonic() };
     return clock.monotonic() - healthy.sinceMs < HEALTHY_MS

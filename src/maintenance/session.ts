@@ -126,7 +126,7 @@ export async function repeat<Done extends typeof DONE = typeof DONE>(
     printed = text;
     if (env.clock.monotonic() - sinceMs > MAX_WAIT_MS)
       return failure(
-        `Timed out after ${MAX_WAIT_MS / 60_000} minutes: ${text}. To continue, run the same command.`,
+        `Timed out after ${MAX_WAIT_MS / 60_000} minutes: ${text}\nTo continue, run the same command.`,
       );
     if (text !== '') await env.clock.sleep(WAIT_POLL_MS);
   }

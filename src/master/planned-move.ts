@@ -2,8 +2,7 @@
 
 import { askMasterOf } from '../cluster/peers.ts';
 import { identifyMaster, identifyNode } from '../cluster/self.ts';
-import type { Attempt } from '../env/attempt.ts';
-import { DONE, failure } from '../env/attempt.ts';
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { inBrackets } from '../env/format.ts';
 import { SWITCHOVER_BEGUN } from '../env/paths.ts';
@@ -22,13 +21,13 @@ import { queryQuorum, ringIdentity } from '../pacemaker/membership.ts';
 import { appendEvents } from '../state/event-log.ts';
 import { noteProblem } from '../state/problems.ts';
 import { readRunState } from '../state/run-state.ts';
-import type { UndrainResult } from './queue-drain.ts';
 import {
   DRAIN_FLAG,
   drainQueue,
   publishAdminDrain,
   readDrainRecord,
   SWITCHOVER_TIMEOUT_MS,
+  type UndrainResult,
   writeDrainRecord,
 } from './queue-drain.ts';
 import { nodeOf, resourceOf } from './score.ts';

@@ -1,14 +1,7 @@
 // The log of an agent: collects lines, and sends them to syslog or standard error.
 
 import type { Attempt } from '../env/attempt.ts';
-import type { Env, Log, LogLevel } from '../env/env.ts';
-
-/** Collects log lines until the action ends. An action that logs nothing starts no `logger` process. */
-interface BufferedLog {
-  readonly log: Log;
-  /** Sends the collected lines and forgets them. `tag` is for syslog: `agent(instance)[pid]`. Never fails. */
-  flush(env: Env, tag: string): Promise<void>;
-}
+import type { Env, LogLevel } from '../env/env.ts';
 
 interface BufferedLine {
   readonly level: LogLevel;
@@ -29,13 +22,15 @@ export function bufferedLog(stderr: {
   /** Called only if there are lines to write, because Node loads much code for the answer (3 ms). */
   isTerminal(): boolean;
   write(text: string): void;
-}): BufferedLog {
+}) {
+  // An action that logs nothing starts no `logger` process.
   const lines: BufferedLine[] = [];
   return {
-    log: (level, message) => {
+    log: (level: LogLevel, message: string) => {
       lines.push({ level, message: message.replace(/\s*\n\s*/g, ' ') });
     },
-    flush: async (env, tag) => {
+    /** Sends the collected lines and forgets them. `tag` is for syslog: `agent(instance)[pid]`. Never fails. */
+    flush: async (env: Env, tag: string) => {
       const wanted = lines.splice(0).filter(({ level }) => level !== 'debug' || isDebugEnabled(env));
       if (wanted.length === 0) return;
       const facility = env.vars.HA_LOGFACILITY ?? env.vars.HA_logfacility ?? 'none';

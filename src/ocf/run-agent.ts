@@ -49,20 +49,13 @@ export interface AgentOutput {
  */
 export async function runAgent(agent: Agent, env: Env, args: readonly string[]): Promise<AgentOutput> {
   const call = readCall(agent.name, args, env.vars);
-  switch (call.action) {
-    case 'meta-data':
-      return { code: ExitCode.success, stdout: await agent.metadata(), stderr: '' };
-    case 'usage':
-    case 'help':
-    case '--help':
-    case '-h':
-      return { code: ExitCode.success, stdout: usage(agent), stderr: '' };
-    default: {
-      const result = await runAction(agent, env, call);
-      agent.publish?.(env, call, result);
-      return toOutput(env, result);
-    }
-  }
+  if (call.action === 'meta-data')
+    return { code: ExitCode.success, stdout: await agent.metadata(), stderr: '' };
+  if (['usage', 'help', '--help', '-h'].includes(call.action))
+    return { code: ExitCode.success, stdout: usage(agent), stderr: '' };
+  const result = await runAction(agent, env, call);
+  agent.publish?.(env, call, result);
+  return toOutput(env, result);
 }
 
 async function runAction(agent: Agent, env: Env, call: OcfCall): Promise<ActionResult> {

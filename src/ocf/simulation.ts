@@ -55,8 +55,8 @@ export function readSimulations(env: Env, agentName: string): Simulations {
     const folder = env.files.lstat(SIMULATE_DIR);
     for (const name of names) {
       const seen = readOne(env, agentName, name, folder);
-      if (seen.kind === 'refused') refused.push(seen.text);
-      if (seen.kind === 'active') active.set(seen.condition, seen.text);
+      if (typeof seen === 'string') refused.push(seen);
+      else if (seen !== undefined) active.set(seen.condition, seen.text);
     }
   } catch (error) {
     refused.push(`${SIMULATE_DIR} could not be read: ${String(error)}`);
@@ -72,44 +72,31 @@ export function listAllSimulations(env: Env): readonly string[] {
   return [...new Set(texts)];
 }
 
-type OneFile =
-  | { readonly kind: 'active'; readonly condition: SimulatedCondition; readonly text: string }
-  | { readonly kind: 'refused'; readonly text: string }
-  | { readonly kind: 'ignored' };
-
-const IGNORED: OneFile = { kind: 'ignored' };
-
-function readOne(env: Env, agentName: string, name: string, folder: StatResult): OneFile {
+/** Returns the active simulation, or why the file is refused. Undefined for a file that is ignored. */
+function readOne(env: Env, agentName: string, name: string, folder: StatResult) {
   // Editors leave such files behind.
-  if (name.startsWith('.')) return IGNORED;
+  if (name.startsWith('.')) return undefined;
   const path = `${SIMULATE_DIR}/${name}`;
   const forAgent = AGENTS.find((agent) => name.startsWith(`${agent}.`));
   const condition = CONDITIONS.find((known) => name === (forAgent ? `${forAgent}.${known}` : known));
-  if (condition === undefined) {
-    return {
-      kind: 'refused',
-      text: `${path} is not the name of a condition; known: ${CONDITIONS.join(', ')}`,
-    };
-  }
-  if (forAgent !== undefined && forAgent !== agentName) return IGNORED;
+  if (condition === undefined)
+    return `${path} is not the name of a condition; known: ${CONDITIONS.join(', ')}`;
+  if (forAgent !== undefined && forAgent !== agentName) return undefined;
   if (
     !isTrusted(folder, 'directory', env.host.uid) ||
     !isTrusted(env.files.lstat(path), 'file', env.host.uid)
-  ) {
-    const text = `${path} must be a regular file of root, in a folder of root; only root may write to both`;
-    return { kind: 'refused', text };
-  }
+  )
+    return `${path} must be a regular file of root, in a folder of root; only root may write to both`;
   const content = env.files.read(path);
-  if (content.kind === 'missing') return IGNORED;
-  if (content.kind === 'unreadable') return { kind: 'refused', text: `${path}: ${content.message}` };
+  if (content.kind === 'missing') return undefined;
+  if (content.kind === 'unreadable') return `${path}: ${content.message}`;
   const nowMs = env.clock.now();
-  if (content.mtimeMs > nowMs + MAX_LIFETIME_MS) {
-    return { kind: 'refused', text: `${path} has a time in the future, so its end is not known` };
-  }
+  if (content.mtimeMs > nowMs + MAX_LIFETIME_MS)
+    return `${path} has a time in the future, so its end is not known`;
   const untilMs = Math.min(readExpiry(content.text, content.mtimeMs), content.mtimeMs + MAX_LIFETIME_MS);
-  if (untilMs <= nowMs) return IGNORED;
+  if (untilMs <= nowMs) return undefined;
   const text = `SIMULATED by ${path} until ${isoSeconds(untilMs)}.`;
-  return { kind: 'active', condition, text };
+  return { condition, text };
 }
 
 function isTrusted(stat: StatResult, kind: 'file' | 'directory', uid: number): boolean {

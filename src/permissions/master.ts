@@ -3,8 +3,13 @@
 import { type Attempt, DONE, type Failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import type { DaemonResult } from '../ganeti/daemons.ts';
-import type { FailoverOptions, FailoverRun } from '../ganeti/master-start.ts';
-import { masterFailover, startMasterDaemons, startMissingMasterDaemons } from '../ganeti/master-start.ts';
+import {
+  type FailoverOptions,
+  type FailoverRun,
+  masterFailover,
+  startMasterDaemons,
+  startMissingMasterDaemons,
+} from '../ganeti/master-start.ts';
 import { type MasterNetwork, removeMasterIpOn, stopMasterDaemonsOn } from '../ganeti/noded.ts';
 import { setAttributeOf } from '../pacemaker/attributes.ts';
 import { ifAllowed } from './guard.ts';

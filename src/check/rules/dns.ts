@@ -27,7 +27,7 @@ export function assessLookups(facts: FactsOnMaster): Finding {
   ];
   if (needs.length > 0) {
     const text = `a failover may wait for a name server, which is asked ${needs.map((need) => need.text).join('; and ')}`;
-    return warningUnlessAccepted(facts, 'dns', text, needs.map(({ remedy }) => remedy).join('. '));
+    return warningUnlessAccepted(facts, 'dns', text, needs.map(({ remedy }) => remedy).join(' # '));
   }
   const unread = nameNodes(known.filter(({ lookups }) => lookups === undefined));
   if (unread !== '') return unknown(`ssconf cannot be read on ${unread}`, 'Run: gnt-cluster redist-conf');

@@ -112,15 +112,16 @@ function assessSuccessors(facts: FactsOnMaster): Finding {
 
 const ALLOW_FAILOVER = 'gnt-ha setup --autorepair failover';
 
-const REMEDIES: Readonly<Record<Risk, string>> = {
+/** How to protect an instance that has this risk. */
+export const RISK_REMEDIES: Readonly<Record<Risk, string>> = {
   'local-disks': `Use DRBD or shared storage. To accept the risk: gnt-instance add-tags INSTANCE ${UNPROTECTED}`,
   'undeclared-storage':
-    'If all nodes reach the same volumes: gnt-ha setup --set repairs.storage+=PROVIDER:shared. If each node has its own, use PROVIDER:local',
+    'If all nodes reach the same volumes: gnt-ha setup --set repairs.storage+=PROVIDER:shared # If each node has its own, use PROVIDER:local',
   'no-tag': `Run: ${ALLOW_FAILOVER}`,
   suspended: 'Remove the tag ganeti:watcher:autorepair:suspend from the instance, its group or the cluster',
   'mirror-behind': 'Wait for the resync. If there is none, run: gnt-ha why INSTANCE',
   'new-mirror': 'Wait for the copy. See: gnt-job list --running',
-  'no-secondary': 'Boot the secondary node, then run: gnt-ha readmit NODE',
+  'no-secondary': 'Boot the secondary node, then run: gnt-ha readmit --bring-back NODE',
   'repair-failed': 'For the error and its remedy, run: gnt-ha why INSTANCE',
   'no-room': 'Free some memory, or balance the cluster: hbal -L -C',
   'repairs-stopped': 'See the checks "maintenance-daemon", "pause" and "job-queue"',
@@ -185,8 +186,8 @@ function describeUnprotected(
   );
   const text = listSome(groups, '; ');
   return known.length === 0
-    ? unknown(`instances that may stay down: ${text}`, REMEDIES.unknown)
-    : warning(`instances that ${verb} stay down: ${text}`, REMEDIES[first.risk]);
+    ? unknown(`instances that may stay down: ${text}`, RISK_REMEDIES.unknown)
+    : warning(`instances that ${verb} stay down: ${text}`, RISK_REMEDIES[first.risk]);
 }
 
 function assessMaintenance(facts: CheckFacts): Finding {

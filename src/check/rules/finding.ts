@@ -67,7 +67,10 @@ export function warningUnlessAccepted(
   const tag = ACCEPT_PREFIX + weakness;
   return snapshot.ssconf.clusterTags.includes(tag)
     ? ok(`${text} (accepted)`)
-    : warning(text, `${remedy} # To accept it: gnt-ha setup --set accept+=${weakness}`);
+    : warning(
+        text,
+        `${remedy}${remedy.includes(': gnt-') ? ' #' : '.'} To accept it: gnt-ha setup --set accept+=${weakness}`,
+      );
 }
 
 export function critical(text: string, remedy: string): Finding {

@@ -1,7 +1,7 @@
 // Whether this node is really the master, by ssconf, luxid and the answers of other nodes.
 
-import type { Contradiction } from '../../cluster/rules/votes.ts';
 import {
+  type Contradiction,
   candidatesOf,
   checkPeerAgreement,
   findNewerConfigurations,

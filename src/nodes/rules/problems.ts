@@ -110,7 +110,7 @@ export function describeBlocked({ node, rule, text }: BlockedOffline, cluster: B
   const remedy =
     rule === 'name' ? findNode(cluster, node).unmapped?.remedy : adviseOnFencing(rule, node, cluster);
   const isSimulated = cluster.evidence.get(node)?.some(({ source }) => source === 'simulation') === true;
-  return { code: codeOfBlocker(rule), node, text, remedy, ...(isSimulated && { isSimulated }) };
+  return { code: BLOCKER_CODES[rule], node, text, remedy, ...(isSimulated && { isSimulated }) };
 }
 
 /** Undefined if the default remedy of the code fits. */
@@ -139,8 +139,3 @@ const BLOCKER_CODES: Readonly<Record<OfflineBlocker, ReasonCode>> = {
   master: 'GNH309',
   unknown: 'GNH309',
 };
-
-/** The code of the page that explains this reason. */
-function codeOfBlocker(rule: OfflineBlocker): ReasonCode {
-  return BLOCKER_CODES[rule];
-}

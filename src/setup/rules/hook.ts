@@ -58,7 +58,7 @@ interface RemovalFacts {
 /** For a member of a cluster from `gnt-ha setup`. After its removal the master has no ssh to it, and could not stop it. */
 export function findRemovalRefusal(node: string, facts: RemovalFacts): string | undefined {
   if (facts.isNeededForWatchdog)
-    return `Not done: the watchdog needs three votes. First add another node, or run: gnt-ha setup --set corosync.qdevice=HOST. ${FORCE}`;
+    return `Not done: the watchdog needs three votes. First add another node, or run: gnt-ha setup --set corosync.qdevice=HOST # ${FORCE}`;
   return facts.mayLeave
     ? undefined
     : `Not done: Pacemaker on ${node} stops by itself only while all nodes are up and online, without maintenance mode. See: gnt-ha status # If the quorum allows it, first run there: systemctl disable --now pacemaker corosync # ${FORCE}`;
@@ -87,7 +87,7 @@ export function findAdditionRefusal(node: string, facts: AdditionFacts): string 
   ];
   return steps.length === 0
     ? undefined
-    : `Not done: Pacemaker could not watch ${node}. First ${steps.join(', and ')}. Then add the node again. ${FORCE}`;
+    : `Not done: Pacemaker could not watch ${node}. First ${steps.join(', and ')} # Then add the node again. ${FORCE}`;
 }
 
 const FOLLOW = 'If another tool made the Pacemaker cluster, use that one. Otherwise run: gnt-ha setup';

@@ -5,4 +5,4 @@ import type { Broken } from './replace.ts';
 
 /** Each pass runs, but no instance is selected for it. */
 export const runRepairPass: Broken<typeof real.runRepairPass> = (runRepairPass) => (request) =>
-  runRepairPass({ ...request, select: () => ({ kind: 'selected', names: [] }) });
+  runRepairPass({ ...request, select: [] });

@@ -61,7 +61,7 @@ const LOG = '/var/log/ganeti-ha/setup.log';
 /** Runs a command of Ganeti, and waits for the setup that its hook starts. Returns the nodes and fence devices then. */
 async function changeNodes(lab: Lab, command: string): Promise<string> {
   const { stdout } = await lab.exec('h1', `rm -f ${LOG}; ${command} 2>&1`, { timeoutMs: 120_000 });
-  assert.match(stdout, /Pacemaker follows/);
+  assert.match(stdout, /Pacemaker is being updated/);
   const isDone = async (): Promise<true | NotYet> => {
     const log = (await lab.exec('h1', ['cat', LOG])).stdout;
     return /^Done/m.test(log) || new NotYet(log);

@@ -28,7 +28,7 @@ export async function run(lab: Lab, host: string, script: string, expected = 0):
 
 /** Runs a command of Ganeti, and waits for the setup that its hook starts. */
 export async function changeNodes(lab: Lab, master: string, command: string): Promise<void> {
-  assert.match(await run(lab, master, `rm -f ${SETUP_LOG}; ${command}`), /Pacemaker follows/);
+  assert.match(await run(lab, master, `rm -f ${SETUP_LOG}; ${command}`), /Pacemaker is being updated/);
   const hasEnded = async (): Promise<string | NotYet> => {
     const log = await run(lab, master, `cat ${SETUP_LOG}`);
     return /^Done|Nothing was changed|same command again/m.test(log) ? log : new NotYet(log);

@@ -45,7 +45,7 @@ async function check(instanceCount: number, commands = '') {
   const result = { seconds: Number.NaN, output: '' };
   await runScenario({
     cluster: parseCluster(JSON.stringify(cluster), 'cluster.json'),
-    commands: parseCommands(`${commands}\n30s gnt-ha master check\n90s end`, 'commands'),
+    commands: parseCommands(`${commands}\n30s gnt-ha master check --all\n90s end`, 'commands'),
     gntHa: async (env, args) => {
       const beganMs = env.clock.monotonic();
       const { code, stdout: output } = await runCommandLine(withTwoCores(env), args);
