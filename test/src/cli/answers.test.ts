@@ -69,6 +69,23 @@ it('all advise booting the node of a guest with local disks, and none names a re
   assert.doesNotMatch(outputOf('h1 report --log'), /reinstall/i);
 });
 
+it('each command names the guest with local disks, while it is down and after it is back', async () => {
+  const { log, outputOf } = await runPrinting('a-guest-with-local-disks-waits-for-its-node');
+  assert.match(
+    outputOf('h1 status'),
+    /^CRITICAL: .*: db .*\s+problems:\s+CRITICAL GNH433.*\n.*\n *WARNING +GNH376/,
+  );
+  assert.doesNotMatch(outputOf('h1 status'), /readmit h3|not-allowed/);
+  assert.match(
+    outputOf('h1 repair db'),
+    /^No repair was started:\s+db: down; repair waiting for an administrator\n/,
+  );
+  assert.equal(/> gnt-ha h1 repair db\n.*?gnt-ha: exit (\d)/s.exec(log)?.[1], '1');
+  assert.match(outputOf('h1 readmit h3'), /Instances that stayed on it: db/);
+  assert.match(outputOf('h1 report', 1), /1 of 1 instance came back only with the node/);
+  assert.match(outputOf('h1 why db', 1), /not protected.*\nUse DRBD .* add-tags db /);
+});
+
 it('the output for twelve nodes and a hundred instances has one line for each cause', async () => {
   const { outputOf } = await runPrinting('the-output-fits-twelve-nodes-and-a-hundred-instances');
   assert.match(outputOf('h1 status'), /^CRITICAL: .*94 of 100 instances running\n/);

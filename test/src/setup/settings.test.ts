@@ -159,6 +159,10 @@ describe('setup refuses an option that could have no effect:', () => {
 
   it('an unknown key, also to remove it', () => {
     assert.throws(() => parse('--set', 'web.prot='), /did you mean web.port/);
+    assert.throws(
+      () => parse('--set', 'fencing.devices.options.cipher=3'),
+      /mean fencing.devices.0.options.cipher/,
+    );
   });
 });
 
