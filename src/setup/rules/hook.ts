@@ -87,7 +87,7 @@ export function findAdditionRefusal(node: string, facts: AdditionFacts): string 
   ];
   return steps.length === 0
     ? undefined
-    : `Not done: Pacemaker could not watch ${node}. First ${steps.join(', and ')} # Then add the node again. ${FORCE}`;
+    : `Not done: Pacemaker could not watch ${node}. First ${steps.join(', and ')}${steps.at(-1)?.includes('gnt-ha') ? ' #' : '.'} Then add the node again. ${FORCE}`;
 }
 
 const FOLLOW = 'If another tool made the Pacemaker cluster, use that one. Otherwise run: gnt-ha setup';

@@ -87,7 +87,7 @@ async function takePictures(page: Page, name: string): Promise<void> {
 
 step('before setup each command says once what to do, and setup ends with the check', async (t) => {
   for (const command of ['status', 'check', 'report'])
-    assert.match(await gntHa('h1', command), /^[^\n]*gnt-ha setup\n$/, command);
+    assert.match(await gntHa('h1', command), /^[^\n]*gnt-ha setup --mode observe\n$/, command);
   const output = await runSetup(lab, ...receivers.options);
   for (const line of output.split('\n')) t.diagnostic(line);
   assert.ok(output.slice(0, output.indexOf('[1/')).trim().split('\n').length <= 12);

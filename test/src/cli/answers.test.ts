@@ -53,7 +53,8 @@ describe('gnt-ha why answers in at most four lines', () => {
       for (const [command, answers] of Object.entries(commands))
         for (const [run, answer] of answers.entries()) {
           assert.match(outputOf(command, run), answer);
-          assert.ok(countLines(outputOf(command, run)) <= 4, outputOf(command, run));
+          // A short name may have two answers: for a node, and for an instance.
+          for (const text of outputOf(command, run).split('\n\n')) assert.ok(countLines(text) <= 4, text);
         }
     });
 });

@@ -39,7 +39,7 @@ test('a node is waited for from before its sshd starts until its daemons answer 
   const system = (at: number) => (at < 20 ? undefined : at < 100 ? 'starting' : 'running');
   assert.deepEqual(await wait(system, (at) => (at < 110 ? 'not-ready' : 'ready')), {
     seconds: 110,
-    printed: ['waiting: h3 does not answer; it may still be booting\n', 'waiting: h3 still boots\n'],
+    printed: ['waiting: h3 does not answer; it may still be booting\n', 'waiting: h3 is still booting\n'],
   });
 });
 

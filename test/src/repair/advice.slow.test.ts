@@ -38,14 +38,14 @@ it('no cause contains a command, and neither a cause nor a remedy names the poli
 
 it('while all copies are on nodes that are away, the advice is to return the node, and nothing that frees the repair', () => {
   const away = all.filter(({ isDataAway }) => isDataAway);
-  assertAll(away, /gnt-ha readmit P-/);
+  assertAll(away, /gnt-ha readmit --bring-back P-/);
   assertAll(away, /^(?!.*(gnt-ha (fence|recover|repair|resume|setup)|remove-tags|modify|shutdown))/);
 });
 
 it('before disks are erased, the advice begins with how to prevent that', () => {
   assertAll(
     all.filter(({ isErased }) => isErased),
-    /^A repair may erase its disks\. .*add-tags db \S+:suspend\./,
+    /^A repair may erase its disks\. .*add-tags db \S+:suspend # /,
   );
 });
 

@@ -80,7 +80,7 @@ describe('the reasons of a pass contain', () => {
   it('the advice to boot the node of an instance with local disks, with every policy that keeps them', () => {
     for (const clusterTags of [[], [`${P}fix-storage`], [`${P}migrate`], [`${P}failover`]])
       assert.deepEqual(reasonsOf(passOver({ template: 'plain' }, { clusterTags })), [
-        'GNH433 web1 is down: its only disks are on h1.lab.test, which is offline. Boot h1.lab.test, then run: gnt-ha readmit h1.lab.test. If h1.lab.test is lost for good, restore a backup.',
+        'GNH433 web1 is down: its only disks are on h1.lab.test, which is offline. Boot h1.lab.test, then run: gnt-ha readmit --bring-back h1.lab.test # If h1.lab.test is lost for good, restore a backup.',
       ]);
   });
 

@@ -889,7 +889,7 @@ describe('the check of a cluster', () => {
     const other = [...same, 'ocf:balance:on'];
     assert.equal(answerWith(same, other)?.status, 'ok');
     assert.equal(answerWith(other, same)?.status, 'warning');
-    assert.match(answerWith(other, same)?.remedy ?? '', /--set balance.enabled=false\. To revert it/);
+    assert.match(answerWith(other, same)?.remedy ?? '', /--set balance.enabled=false # To revert it/);
   });
 
   it('tells the health that a setup is missing on a node that was offline', () => {

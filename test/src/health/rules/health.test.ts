@@ -38,7 +38,7 @@ describe('the health of a cluster', () => {
   it('has one problem before setup', () => {
     const { state, problems } = assess({ isSetUp: false, mayFail: 0 }, { quorum: false });
     assert.deepEqual([state, problems.length], ['unknown', 1]);
-    assert.match(problems.join(), /gnt-ha setup$/);
+    assert.match(problems.join(), /gnt-ha setup --mode observe$/);
   });
 
   for (const state of ['down', 'unknown', 'paused', 'busy'] as const)
