@@ -90,7 +90,7 @@ async function takeStep(
     case 'wait':
       return waitingFor(step.text);
     case 'refuse':
-      return failure(`Not done: ${step.text}.`);
+      return failure(`Not done: ${step.text}`);
     case 'done':
       if (step.left.length > 0) return failure(describeLeft(order, step.left.join('; ')));
       io.print(`${describeSuccess(order, facts)}\n`);

@@ -90,7 +90,7 @@ function findCopyDanger(facts: GateFacts): Danger | undefined {
   if (operation === 'start' && (!isOnlyOld(bad) || mirror === 'syncing')) return undefined;
   const update = `To update that copy while both nodes are online: gnt-instance activate-disks ${instance.name}`;
   const accept = isOnlyOld(bad)
-    ? `. To give up these writes: gnt-ha repair --accept-old-copy ${instance.name}`
+    ? ` # To give up these writes: gnt-ha repair --accept-old-copy ${instance.name}`
     : '';
   return { because: describeBadCopy(bad), remedy: update + accept };
 }
