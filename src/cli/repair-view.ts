@@ -38,7 +38,7 @@ export function repairView(plan: RepairPlan, facts: RepairFacts) {
 }
 
 /** The state of the repair of one instance, and its next step. */
-export function toInstanceView(line: InstancePlan, { jobs, nodes }: RepairFacts) {
+export function toInstanceView(line: InstancePlan, { jobs, nodes, situation }: RepairFacts) {
   const { instance, state, policy } = line;
   const { observed, tags } = line.subject;
   const { failures, active } = readRepairTagState(tags);
@@ -47,7 +47,8 @@ export function toInstanceView(line: InstancePlan, { jobs, nodes }: RepairFacts)
     instance,
     state,
     because: describeCause(line),
-    remedy: state === 'healthy' ? null : adviseOnInstance(line, nodes),
+    remedy:
+      state === 'healthy' ? null : adviseOnInstance(line, nodes, findRefusal(situation, 'start-instance')),
     observed: toShownState(observed.state),
     mirror: observed.mirror,
     policy,

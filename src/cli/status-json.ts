@@ -69,12 +69,13 @@ function summarize({ plan, health }: ClusterView, problems: readonly Problem[]):
       : worst && outlineProblem(worst);
   const names = worst?.instances?.length ? `: ${listSome(worst.instances, ', ', 3)}` : '';
   const running = instances?.filter(({ state }) => state === 'running');
+  const verb = instances?.some(({ state }) => state === 'unknown') ? 'known to run' : 'running';
   const members = plan.states.filter(({ state }) => state === 'member');
   const more = problems.length > 1 ? ` (and ${formatCount(problems.length - 1, 'more problem')})` : '';
   return [
     title === undefined ? [] : title + names + more,
     `${members.length} of ${formatCount(plan.states.length, 'node')} in the cluster`,
-    instances?.length ? `${running?.length} of ${formatCount(instances.length, 'instance')} running` : [],
+    instances?.length ? `${running?.length} of ${formatCount(instances.length, 'instance')} ${verb}` : [],
     isActing ? 'work in progress' : [],
   ]
     .flat()

@@ -79,8 +79,8 @@ function quorumText(quorum: boolean | null, mayFail: number | null): string {
 
 function masterText({ master: { ganeti, pacemaker, agree }, successors, nodes }: Status): string {
   if (nodes.some(({ node, state }) => node === ganeti && state === 'lost')) return `${ganeti}, which is lost`;
-  if (agree === false)
-    return `Ganeti ${ganeti}, Pacemaker ${pacemaker?.join(', ') || 'none'}: THEY DO NOT AGREE`;
+  if (pacemaker?.length === 0) return `none; the last one was ${ganeti}`;
+  if (agree === false) return `Ganeti ${ganeti}, Pacemaker ${pacemaker?.join(', ')}: THEY DO NOT AGREE`;
   if (successors === null) return ganeti;
   const { able } = successors;
   return `${ganeti}; the role could move to ${able.length > MAX_NAMES ? `${able.length} nodes` : able.join(', ') || 'no node'}`;

@@ -72,7 +72,7 @@ export const REMEDIES: Readonly<Record<ReasonCode, string>> = {
   GNH368: 'Run: /usr/lib/ganeti/daemon-util start ganeti-kvmd',
   GNH370: 'If this happens again, reduce the load on the node.',
   GNH371: 'Free some space, or remount the file system read-write.',
-  GNH375: 'Bring the missing nodes back, or add a quorum device.',
+  GNH375: 'Return all nodes to service, or add a quorum device.',
   GNH376: 'Boot NODE, then run on the master: gnt-ha readmit --bring-back NODE',
   GNH377: 'To begin, run on the Ganeti master: gnt-ha setup --mode observe',
   GNH378: 'If this lasts, fix the other problems, then run: gnt-ha resume',

@@ -32,7 +32,7 @@ export function listLoweredProtection({
       node,
       text: `${node} is in maintenance, so it takes no instance of a failed node.`,
       ...(tags.includes(shutdownTag) && {
-        remedy: `Boot it. If the maintenance does not end, run: gnt-ha readmit ${node}`,
+        remedy: `Its shutdown began the maintenance, which ends after its boot. If it does not, run: gnt-ha readmit ${node}`,
       }),
     };
   });

@@ -1,6 +1,7 @@
 // What an administrator should do about an instance that is not healthy. The safe remedy comes first.
 
 import { findBadCopy } from '../../instances/rules/mirror.ts';
+import type { Refusal } from '../../permissions/rules/table.ts';
 import type { BrokenDiagnosis, InstancePlan, Policy, RepairFacts } from '../facts.ts';
 import { AUTOREPAIR_PREFIX } from '../tags.ts';
 import { storageOf } from './diagnose.ts';
@@ -9,11 +10,14 @@ import { formatTagRemoval } from './policy.ts';
 
 type RepairNodes = RepairFacts['nodes'];
 
-/** Returns one line on what to do. `advice.slow.test.ts` checks it for each row of the decision table. */
-export function adviseOnInstance(line: InstancePlan, nodes: RepairNodes): string {
+/**
+ * Returns one line on what to do. `stop`: why no repair begins by itself, if that is so.
+ * `advice.slow.test.ts` checks it for each row of the decision table.
+ */
+export function adviseOnInstance(line: InstancePlan, nodes: RepairNodes, stop: Refusal | undefined): string {
   const { diagnosis } = line;
   const ofBlock = diagnosis.kind === 'blocked' ? diagnosis.remedy : undefined;
-  return adviseOnUnreachableData(line, nodes) ?? ofBlock ?? adviseOnRepair(line, nodes);
+  return adviseOnUnreachableData(line, nodes) ?? ofBlock ?? adviseOnRepair(line, nodes, stop);
 }
 
 /**
@@ -43,7 +47,7 @@ function adviseOnUnreachableData({ policy, diagnosis, subject: instance }: Insta
   return mayErase ? suspend + advice : advice;
 }
 
-function adviseOnRepair(line: InstancePlan, nodes: RepairNodes): string {
+function adviseOnRepair(line: InstancePlan, nodes: RepairNodes, stop: Refusal | undefined): string {
   const { state, policy, diagnosis, action, lack } = line;
   const { name, primary, secondary = '' } = line.subject;
   const wait = action.kind === 'wait' ? action.wait : undefined;
@@ -60,6 +64,8 @@ function adviseOnRepair(line: InstancePlan, nodes: RepairNodes): string {
   }
   if (lack !== undefined) return 'Provide what is missing on that node. The repair then continues.';
   if (wait === 'no-resources') return 'Bring a node back, or stop instances that you do not need.';
+  // Scenario: `in-observe-mode-the-advice-starts-a-guest-whose-node-is-back`.
+  if (wait === 'stopped' && stop?.kind === 'observe-only') return `Run: gnt-ha repair ${name}`;
   if (wait === 'stopped') return 'Fix what stops the repairs. To end a pause, run: gnt-ha resume';
   if (wait === 'node-return')
     return `When ${secondary} is up, run: gnt-ha readmit --bring-back ${secondary} # To create a new mirror now, run: gnt-ha repair ${name}`;

@@ -142,7 +142,11 @@ function diagnoseByNodes(instance: RepairInstance, primary: RepairNode, nodes: I
   const { step, type } = outcome;
   const obstacle = findMoveObstacle(instance, step, nodes);
   if (obstacle !== undefined)
-    return block('no-target', `${found}; ${obstacle}`, `Put ${primary.name} back into service.`);
+    return block(
+      'no-target',
+      `${found}; ${obstacle}`,
+      `When it is ready, run: gnt-ha readmit ${primary.name}`,
+    );
   // Scenario: `a-drained-node-that-has-lost-its-storage-is-fenced-before-a-failover`.
   if (primary.state === 'drained' && findFencing(primary.tags) !== undefined)
     return block('node-unknown', `${found}, and has to be fenced first`, 'See: gnt-ha incidents');

@@ -170,7 +170,8 @@ function diagnoseDown(
   const found = `it has stopped running on ${name}`;
   const start = `To start it now, run: gnt-instance startup ${instance.name}`;
   if (noStart !== undefined) {
-    const remedy = noStart.kind === 'watcher-paused' ? start : `Put ${name} back into service.`;
+    const remedy =
+      noStart.kind === 'watcher-paused' ? start : `When ${name} is up and ready, run: gnt-ha readmit ${name}`;
     return block('not-running', `it is not started, because ${noStart.because}`, remedy);
   }
   // Scenario: `a-guest-that-got-the-power-button-waits-for-the-reboot-of-its-node`.

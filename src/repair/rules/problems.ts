@@ -4,6 +4,7 @@ import { listSome } from '../../env/format.ts';
 import { isAbsent, toShownState } from '../../instances/rules/health.ts';
 import { is, type ReasonCode } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
+import { findRefusal } from '../../permissions/rules/table.ts';
 import type { BlockReason, InstancePlan, RepairFacts, WaitReason } from '../facts.ts';
 import { adviseOnInstance } from './advice.ts';
 import { isBlockedByObservation } from './observed.ts';
@@ -69,7 +70,7 @@ function findRepairCode(line: InstancePlan): ReasonCode | undefined {
  */
 export function listInstanceProblems(
   line: InstancePlan,
-  { nodes }: RepairFacts,
+  { nodes, situation }: RepairFacts,
   overdueSinceMs?: number,
 ): readonly Problem[] {
   const { name, adminState, observed } = line.subject;
@@ -77,7 +78,7 @@ export function listInstanceProblems(
   const about = {
     instances: [name],
     text: `${name}${shown === 'down' ? ' is down' : ''}: ${describeCause(line)}`,
-    remedy: adviseOnInstance(line, nodes),
+    remedy: adviseOnInstance(line, nodes, findRefusal(situation, 'start-instance')),
     ...(hasOnlyOwnWords(line) && { isPublic: true as const }),
   };
   const codes = [...new Set([findRepairCode(line) ?? [], findObservedCode(line) ?? []].flat())];

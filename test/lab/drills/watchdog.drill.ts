@@ -52,8 +52,15 @@ async function addWatchdog(lab: Lab, master: string): Promise<void> {
     /without quorum resets itself, with all its guests/,
   );
   assert.equal((await lab.exec(master, SETTINGS)).stdout, before.stdout);
+  await lab.exec(master, 'gnt-ha pause');
+  assert.match(
+    await setUp(lab, '--set fencing.watchdog=true'),
+    /in spite of the pause .*Nothing was changed/s,
+  );
+  await lab.exec(master, 'gnt-ha resume');
   assert.match(await setUp(lab, '--set fencing.watchdog=true'), /^Done/m);
   await waitForResources(lab);
+  assert.match((await lab.exec(master, '! gnt-ha pause 2>&1')).stdout, /^Not paused: .* has a watchdog/);
   assert.match(await setUp(lab, ''), IS_SET_UP);
   await waitUntilReady(lab);
   assert.equal((await powerLine())?.text, 'no node depends on its own BMC alone');

@@ -17,7 +17,7 @@ for (const { placed, cases } of everyCase()) {
   for (const { plan, nodes } of cases) {
     if (plan === undefined || plan.state === 'healthy') continue;
     const cause = describeCause(plan).replaceAll(plan.instance, 'db');
-    const remedy = adviseOnInstance(plan, nodes).replaceAll(plan.instance, 'db');
+    const remedy = adviseOnInstance(plan, nodes, undefined).replaceAll(plan.instance, 'db');
     const isErased = plan.action.kind === 'repair' && plan.action.step === 'reinstall';
     answers.set([cause, remedy, isDataAway, isErased].join(), { cause, remedy, isDataAway, isErased });
   }
