@@ -97,7 +97,7 @@ function reportEnd(
 ): Attempt {
   const left = [...listLeft(plans), ...[...failures].map(([instance, message]) => `${instance}: ${message}`)];
   if (left.length > 0)
-    return failure(`${left.join('\n')}\n${node} is online. To retry the above, run the same command.`);
+    return failure(`${left.join('\n')}\n${node} is online. Fix the above, then run the command again.`);
   if (options.removeOldVolumes) io.print(`${node} has no old volumes of Ganeti's instances.\n`);
   if (options.bringBack) io.print(`No instance is left to move back to ${node}.\n`);
   return DONE;

@@ -122,7 +122,7 @@ function describeLeft({ node, wanted, isShutdown }: Order, names: string): strin
     return `These instances did not return to ${node}: ${names}. To try again, run the same command.`;
   return isShutdown
     ? `${node} is not empty. These instances stop with it: ${names}.`
-    : `${node} is not empty. These instances stop if you switch it off: ${names}. To move or stop them: gnt-ha maintenance --failover ${node}`;
+    : `${node} is not empty. These instances stop if you switch it off: ${names}. To retry a failed migration, run the same command. To move or stop them with downtime: gnt-ha maintenance --failover ${node}`;
 }
 
 function describeSuccess(

@@ -85,7 +85,13 @@ export async function describeBadCopies(
     const facts = { ...known, ...describeDisks(config, name, primary), secondary };
     const bad = findBadCopy(observeMirror(facts, false), survivor);
     if (bad === undefined) return [];
-    const consent = `If ${node} has been off since then, nothing is missing. To start it afterwards: gnt-ha repair --accept-old-copy ${name}`;
+    // Without a time the node may have written alone before it went off.
+    // Scenario: `one-of-two-nodes-that-boots-alone-does-not-trust-its-old-records`.
+    const risk =
+      bad.sinceMs === undefined
+        ? `Boot ${node} if you can: a start without it loses whatever it wrote alone`
+        : `If ${node} has been off since then, nothing is missing`;
+    const consent = `${risk}. To start it afterwards: gnt-ha repair --accept-old-copy ${name}`;
     return [
       `${name} needs your decision: ${describeBadCopy(bad)}. ${isOnlyOld(bad) ? consent : `It needs ${node}.`}\n`,
     ];

@@ -3,7 +3,7 @@
 import { formatTime, listSome } from '../env/format.ts';
 import { type ClusterHealth, isIncomplete } from '../health/rules/health.ts';
 import { isInstanceDown, isUnwell } from '../health/rules/instances.ts';
-import { outlineProblem, summarizeInstances } from '../health/texts.ts';
+import { mergeNodeProblems, outlineProblem, summarizeInstances } from '../health/texts.ts';
 import { is, isReasonCode, REASONS } from '../ocf/reasons.ts';
 import { formatProblem, type Problem, remedyOf } from '../ocf/result.ts';
 import type { FailedNode, FailureRecord, Logbook, Message } from '../report/records.ts';
@@ -291,7 +291,7 @@ function announceRestarts(logbook: Logbook, facts: NotifyFacts): Logbook {
 function describeHealth({ health, host, nowMs }: FactsWithHealth, news: readonly string[]) {
   const state = `Health at ${formatTime(nowMs)}, seen from ${host}: ${health.state}. Instances: ${summarizeInstances(health.instances)}.`;
   const problems = fitProblems(health.problems);
-  const paragraphs = problems.map(
+  const paragraphs = mergeNodeProblems(problems).map(
     (problem) =>
       `\n${REASONS[problem.code].severity.toUpperCase()} ${problem.code} ${problem.text}\n  ${remedyOf(problem)}`,
   );

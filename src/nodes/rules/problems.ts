@@ -94,7 +94,8 @@ export function describeRejoined(
   if (fault !== undefined) return fault;
   const own = decision?.about === 'readmit' ? decision : undefined;
   if (own?.rule === 'objection') return { code: 'GNH333', node, text: own.text, remedy: own.remedy };
-  if (own?.kind === 'wait') return { code: 'GNH330', node, text: own.text, isPublic: true };
+  if (own?.kind === 'wait')
+    return { code: 'GNH330', node, text: own.text, remedy: 'Wait until then.', isPublic: true };
   // The default needs no explanation. Other reasons may quote a person.
   const isExplained = own?.kind === 'blocked' && own.rule !== 'on-return';
   const text = isExplained ? own.text : `${node} is back, but still offline in Ganeti`;
@@ -116,6 +117,7 @@ export function describeBlocked({ node, rule, text }: BlockedOffline, cluster: B
 /** Undefined if the default remedy of the code fits. */
 function adviseOnFencing(rule: OfflineBlocker, node: string, cluster: BlockedCluster): string | undefined {
   const { fencings } = findNode(cluster, node);
+  if (rule === 'master') return 'Another node must become the master first. Fix what prevents that.';
   if (rule === 'fencing')
     return fencings.some(({ status, heldFor }) => status === 'pending' && heldFor === 'pause')
       ? 'To end the pause: gnt-ha resume'
