@@ -3,6 +3,7 @@
 import { formatCount, listSome } from '../env/format.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
 import type { ClusterView } from '../health/observe.ts';
+import { isInstanceDown } from '../health/rules/instances.ts';
 import { listShownProblems, mergeNodeProblems, outlineProblem } from '../health/texts.ts';
 import { slotsOf, takenSlots } from '../nodes/rules/offline.ts';
 import { is } from '../ocf/reasons.ts';
@@ -27,7 +28,10 @@ export function toStatus(view: ClusterView, failure: FailureRecord | undefined, 
   const repairs = view.repairs?.off === true ? undefined : view.repairs;
   const jobs = ganeti?.jobs.filter(({ source }) => isAgentSource(source));
   const shown = listShownProblems(health);
-  const problems = [...new Set([...shown.filter(is('critical')), ...shown])];
+  // An instance that is down makes the health critical, even if its problem is only a warning.
+  const down = new Set(health.instances?.filter(isInstanceDown).map(({ instance }) => instance));
+  const ofDown = shown.filter(({ instances }) => instances?.some((name) => down.has(name)));
+  const problems = [...new Set([...shown.filter(is('critical')), ...ofDown, ...shown])];
   return {
     health: health.state,
     summary: summarize(view, mergeNodeProblems(problems)),
