@@ -99,7 +99,8 @@ function assessSuccessors(facts: FactsOnMaster): Finding {
   return (
     findWorst([
       assessCandidate(facts, ssconf.masterNode),
-      able.length === 0 && critical('no other node could take the master role', 'See the check "failover"'),
+      able.length === 0 &&
+        critical('no other node could take the master role', 'For the cause, run: gnt-ha status'),
       worst?.status === 'critical' && isOneFit ? { ...worst, status: 'warning' } : worst,
       remote.length > 0 &&
         warning(
