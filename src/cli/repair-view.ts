@@ -92,6 +92,7 @@ export function listRepairLines({ stopped, instances, expired, warnings }: Repai
 /** "Not allowed" would invite a higher policy, and that may be one that erases the disks. */
 const STATE_TEXTS: Readonly<Record<string, string>> = {
   'not-allowed': 'waiting for an administrator',
+  'not-healthy': 'on hold',
   'needs-repair': 'not started yet',
 };
 

@@ -19,7 +19,7 @@ export const resumeCommand: Subcommand = {
   describe: () =>
     new Command('resume')
       .description(
-        "End whatever holds ganeti-ha back, and ask for each: pauses, and Pacemaker's maintenance mode, standbys, bans and disabled resources. Unless it only ends pauses, it also makes Pacemaker retry failed resources. Without a terminal it ends nothing but your own pause, if that is the only one. Needs no master.",
+        "End whatever holds ganeti-ha back, and ask for each: pauses, and Pacemaker's maintenance mode, standbys, bans and disabled resources. Unless it only ends pauses, it also makes Pacemaker retry failed resources. Without a terminal it ends nothing but your own pause, if that is the only one. Exits with 1 if anything is kept. Needs no master.",
       )
       .argument('[id...]', 'end only these pauses, without asking')
       .option('-n, --dry-run', 'list what holds ganeti-ha back, and change nothing')
@@ -83,14 +83,14 @@ async function listSettings(env: Env, io: CommandIo): Promise<readonly Restraint
   return [];
 }
 
-/** Asks for each, because its author may still need it. Returns the exit code, which is 1 while a pause remains. */
+/** Asks for each, because its author may still need it. Returns the exit code, which is 1 while any remains. */
 async function endHolds(env: Env, holds: readonly Restraint[], io: CommandIo): Promise<number | Attempt> {
   const ended: Restraint['kind'][] = [];
   let code = 0;
   for (const { kind, text, obstacle, advice, end } of holds) {
     if (obstacle === undefined && !(await io.confirm(`Found: ${text}. Remove it?`, kind === 'own-pause'))) {
       io.warn(`Kept: ${text}. ${advice ?? 'To end everything without asking, add --yes.'}\n`);
-      if (kind !== 'setting') code = 1;
+      code = 1;
       continue;
     }
     const attempt = obstacle === undefined ? await end() : failure(obstacle);

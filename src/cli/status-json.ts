@@ -1,5 +1,6 @@
 // The data that `gnt-ha status` prints as JSON, and from which it makes its text.
 
+import { isInMaintenanceMode } from '../cluster/rules/snapshot.ts';
 import { formatCount, listSome } from '../env/format.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
 import type { ClusterView } from '../health/observe.ts';
@@ -63,7 +64,7 @@ export function toStatus(view: ClusterView, failure: FailureRecord | undefined, 
 }
 
 /** The line that a monitoring system shows: the worst problem, or else the size of the cluster. */
-function summarize({ plan, health }: ClusterView, problems: readonly Problem[]): string {
+function summarize({ snapshot, plan, health }: ClusterView, problems: readonly Problem[]): string {
   const { instances, isActing } = health;
   const [worst] = problems;
   // The title of a code states a failure, which a mere doubt is not.
@@ -76,8 +77,13 @@ function summarize({ plan, health }: ClusterView, problems: readonly Problem[]):
   const verb = instances?.some(({ state }) => state === 'unknown') ? 'known to run' : 'running';
   const members = plan.states.filter(({ state }) => state === 'member');
   const more = problems.length > 1 ? ` (and ${formatCount(problems.length - 1, 'more problem')})` : '';
+  // An instance that a job such as a backup holds causes a warning before it counts as a problem.
+  const absent = instances?.flatMap(({ instance, isAbsent }) => (isAbsent ? instance : [])) ?? [];
+  const waiting =
+    absent.length === 0 ? [] : `waiting for ${listSome(absent)} to run (see: gnt-ha why ${absent[0]})`;
   return [
-    title === undefined ? [] : title + names + more,
+    title === undefined ? waiting : title + names + more,
+    isInMaintenanceMode(snapshot.cluster) ? 'Pacemaker is in maintenance mode' : [],
     `${members.length} of ${formatCount(plan.states.length, 'node')} in the cluster`,
     instances?.length ? `${running?.length} of ${formatCount(instances.length, 'instance')} ${verb}` : [],
     isActing ? 'work in progress' : [],

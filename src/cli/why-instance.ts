@@ -6,6 +6,7 @@ import { formatTime } from '../env/format.ts';
 import { isAtRisk } from '../health/rules/instances.ts';
 import { describeProtection } from '../health/texts.ts';
 import { describeState, isAbsent, toShownState } from '../instances/rules/health.ts';
+import { stoppedTag } from '../maintenance/rules/tags.ts';
 import type { Problem } from '../ocf/result.ts';
 import type { InstancePlan, RepairInstance } from '../repair/facts.ts';
 import { planAhead } from '../repair/rules/plan.ts';
@@ -26,13 +27,20 @@ export function explainInstance(name: string, facts: WhyFacts): Explanation {
   const outer = line && findOuterCause(instance, line, facts);
   const problems = outer === undefined ? findCauses(instance, line, facts) : [outer];
   const { template, primary, secondary = 'none', adminState, observed } = instance;
+  const isForMaintenance =
+    observed.state.kind === 'stopped' && repairs.nodes.get(primary)?.tags?.includes(stoppedTag(name));
+  const state = isForMaintenance
+    ? `${name} is stopped for the maintenance of ${primary}`
+    : describeInstance(instance);
+  const outlook = isForMaintenance
+    ? [`It starts again when you run: gnt-ha readmit ${primary}`]
+    : describeOutlook(instance, line, facts);
   return {
     name,
     // The instance's own problem already says that it is down or paused.
-    lead:
-      isAbsent(observed.state) && problems[0]?.instances?.[0] === name ? [] : [describeInstance(instance)],
+    lead: isAbsent(observed.state) && problems[0]?.instances?.[0] === name ? [] : [state],
     problems,
-    notes: problems.length > 0 ? [] : describeOutlook(instance, line, facts),
+    notes: problems.length > 0 ? [] : outlook,
     evidence: formatSection('evidence', [
       `Ganeti: admin state ${adminState}, disk template ${template}, primary node ${primary}, secondary node ${secondary}`,
       `the nodes report: ${describeState(observed.state)}`,
@@ -74,6 +82,7 @@ function findCauses(
   line: InstancePlan | undefined,
   { health, repairs }: WhyFacts,
 ): readonly Problem[] {
+  if (health.problems.some(({ code }) => code === 'GNH377')) return health.problems;
   const listed = health.problems.filter(({ instances }) => instances?.includes(instance.name));
   if (line === undefined || repairs === undefined || (listed.length === 0 && isRepairProgressing(line)))
     return listed;
@@ -100,9 +109,13 @@ function describeOutlook(
   const restartMs = hit?.hasKeptRunning === true ? undefined : hit?.runningMs;
   const protection = health.instances?.find(({ instance }) => instance === name)?.protection ?? 'not-checked';
   const remedy = new Map(Object.entries(RISK_REMEDIES)).get(protection) ?? 'See: gnt-ha check --fail NODE';
+  const forecast =
+    protection === 'not-checked'
+      ? `To see whether it would survive a failure of its node, run: gnt-ha check --fail ${primary}`
+      : `If its node fails: ${describeProtection(protection)}`;
   return [
     restartMs ? `It was restarted at ${formatTime(restartMs)}, after ${hit?.from} went down.` : [],
-    protection === 'not-needed' ? [] : `If its node fails: ${describeProtection(protection)}`,
+    protection === 'not-needed' ? [] : forecast,
     isAtRisk(protection)
       ? remedy.replace(/INSTANCE|(?<=--fail )NODE/, (word) => (word === 'NODE' ? primary : name))
       : [],

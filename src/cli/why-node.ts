@@ -36,9 +36,11 @@ export function explainNode(node: string, facts: WhyFacts): Explanation {
     line.node === node && isUnwell(line) ? line.instance : [],
   );
   // Ganeti does not update the files of an offline node, so that node does not know that it is offline.
-  const inGaneti = snapshot.onMaster
-    ? `In Ganeti it is ${ROLES[role]}`
-    : `For its state in Ganeti, run this on the master, ${snapshot.ssconf.masterNode}`;
+  const successor = plan.master.isReplaced ? plan.master.newer[0]?.master : undefined;
+  const inGaneti =
+    snapshot.onMaster && successor === undefined
+      ? `In Ganeti it is ${ROLES[role]}`
+      : `For its state in Ganeti, run this on the master, ${successor ?? snapshot.ssconf.masterNode}`;
   const isStateTold = own.length > 0 && (state !== 'member' || role === 'offline');
   return {
     name: node,

@@ -26,7 +26,9 @@ export function listShownProblems({ problems, instances: all }: ClusterHealth): 
     .flatMap(({ instance }) => (named.has(instance) ? [] : instance));
   if (instances.length === 0 || problems.some(is('critical'))) return problems;
   const text = `${listSome(instances)} ${instances.length === 1 ? 'is' : 'are'} not running again yet.`;
-  const remedy = `Wait for the recovery. For its progress, run: gnt-ha why ${instances[0]}`;
+  const remedy = problems.some(({ code }) => code === 'GNH415')
+    ? 'To repair manually, run: gnt-ha repair'
+    : `Wait for the recovery. For its progress, run: gnt-ha why ${instances[0]}`;
   return [...problems, { code: 'GNH433', instances, text, remedy, isPublic: true }];
 }
 

@@ -225,7 +225,9 @@ function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyF
   let logbook =
     notified === 'nothing' ? addMessage(before, draftFailed(failure, report, what), facts) : before;
   // The guests may run before the start of the master role has ended. That needs no administrator.
-  const isBusy = health?.isActing || health?.problems.some(({ code }) => code === 'GNH378');
+  // Nor does a health that is unknown for a moment, until a node that is back has reported.
+  const isBusy =
+    health?.isActing || health?.state === 'unknown' || health?.problems.some(({ code }) => code === 'GNH378');
   const isCalm = health !== undefined && (!isBusy || Math.abs(nowMs - (endedMs ?? 0)) >= WAIT_MS.calm);
   const isOver = endedMs !== null && (isCalm || receivers.length === 0);
   if (isOver && health !== undefined) {

@@ -38,6 +38,8 @@ const FAILED_NODE = v.object({
   fencedMs: MAYBE_TIME,
   /** Pacemaker's history had a failed attempt to fence it. */
   hasFailedFencing: v.optional(v.literal(true)),
+  /** No device has fenced it: an administrator has confirmed with `gnt-ha recover` that it is off. */
+  isConfirmed: v.optional(v.literal(true)),
   /** Why ganeti-ha has held its fencing back. */
   heldFor: v.optional(HOLD_REASON),
   withheld: v.optional(WITHHELD),

@@ -21,7 +21,7 @@ import {
   wasStandbyTag,
 } from '../../state/maintenance-tags.ts';
 import { describeResyncs, type Resyncing } from './resync.ts';
-import { awayTags, findAwayTags, readAway, stoppedTag } from './tags.ts';
+import { awayTags, findAwayTags, readAway, rollingTag, stoppedTag } from './tags.ts';
 
 export interface MaintainedNode {
   readonly name: string;
@@ -323,7 +323,7 @@ export function decideOff(facts: MaintenanceFacts): MaintenanceStep {
       kind: 'refuse',
       text: `${name} is offline in Ganeti. When it is healthy: gnt-ha readmit ${name}`,
     };
-  if (problem !== undefined) return { kind: 'wait', text: problem };
+  if (problem !== undefined) return { kind: isWaitingInVain(facts) ? 'refuse' : 'wait', text: problem };
   if (busy !== undefined) return { kind: 'wait', text: busy };
   // The rehearsal ends first, because its tag would stop the repairs after a real failure of the node.
   if (tags.includes(rehearsalTag)) return { kind: 'end-rehearsal', text: 'its rehearsal ends' };
@@ -346,6 +346,12 @@ export function decideOff(facts: MaintenanceFacts): MaintenanceStep {
   if (moves.length > 0) return { kind: 'move', moves };
   const resyncs = describeResyncs(late);
   return resyncs === undefined ? decideEnd(facts) : { kind: 'wait', text: resyncs };
+}
+
+/** Pacemaker's maintenance mode never expires. A rehearsal or a rolling maintenance still waits, to finish its node. */
+function isWaitingInVain({ situation, node: { tags } }: MaintenanceFacts): boolean {
+  const isPartOfRun = tags.some((tag) => tag === rehearsalTag || tag.startsWith(rollingTag('rolling', '')));
+  return !isPartOfRun && findRefusal(situation, 'standby')?.kind === 'maintenance-mode';
 }
 
 /** After all moves back to the node. */

@@ -2,7 +2,7 @@
 
 import { findNode } from '../../cluster/rules/node.ts';
 import { hasReason } from '../../cluster/rules/node-state.ts';
-import { type ClusterSnapshot, isFencingOn, type Snapshot } from '../../cluster/rules/snapshot.ts';
+import { type ClusterSnapshot, hasQuorum, isFencingOn, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, type Successors } from '../../cluster/rules/successors.ts';
 import { inBrackets } from '../../env/format.ts';
 import type { ReasonCode } from '../../ocf/reasons.ts';
@@ -118,6 +118,8 @@ export function describeBlocked({ node, rule, text }: BlockedOffline, cluster: B
 function adviseOnFencing(rule: OfflineBlocker, node: string, cluster: BlockedCluster): string | undefined {
   const { fencings } = findNode(cluster, node);
   if (rule === 'master') return 'Another node must become the master first. Fix what prevents that.';
+  if (BLOCKER_CODES[rule] === 'GNH309' && !hasQuorum(cluster))
+    return `Boot ${node}, or fix the network between the nodes.`;
   if (rule === 'fencing')
     return fencings.some(({ status, heldFor }) => status === 'pending' && heldFor === 'pause')
       ? 'To end the pause: gnt-ha resume'

@@ -81,7 +81,11 @@ export function listInstanceProblems(
     remedy: adviseOnInstance(line, nodes, findRefusal(situation, 'start-instance')),
     ...(hasOnlyOwnWords(line) && { isPublic: true as const }),
   };
-  const codes = [...new Set([findRepairCode(line) ?? [], findObservedCode(line) ?? []].flat())];
+  const found = [findRepairCode(line) ?? [], findObservedCode(line) ?? []].flat();
+  // An instance that was stopped on purpose has no outage. Only its move is held up.
+  const codes = [
+    ...new Set(found.map((code) => (code === 'GNH433' && shown === 'stopped' ? 'GNH416' : code))),
+  ];
   const specific = codes.filter((code) => !is('absence')({ code }));
   if (specific.length > 0 || overdueSinceMs === undefined)
     return (specific.length > 0 ? specific : codes).map((code) => ({ ...about, code }));

@@ -217,6 +217,7 @@ function followNode(failed: FailedNode, { seenMs }: FailureRecord, facts: Failur
     ...failed,
     ...(held && { heldFor: held.heldFor }),
     ...(hasFailedFencing && { hasFailedFencing }),
+    ...(findRequesterOf(client) === 'recover' && { isConfirmed: true }),
     fencedMs: fencedMs === null ? null : Math.max(fencedMs, noticedMs ?? 0),
     request: powerCycle ?? failed.request ?? findRequest(node, sinceMs, facts),
     offlineMs: failed.offlineMs ?? offlineMs,

@@ -102,6 +102,11 @@ function listNotes({ nodes, instances }: FailureRecord): readonly string[] {
     ...nodes
       .filter(({ hasFailedFencing }) => hasFailedFencing)
       .map(({ node }) => `Attempts to fence ${node} have failed. See: gnt-ha check`),
+    ...nodes
+      .filter(
+        ({ isConfirmed, request }) => isConfirmed && findRequesterOf(request?.client ?? '') !== 'recover',
+      )
+      .map(({ node }) => `An administrator confirmed with gnt-ha recover that ${node} is off.`),
     ...kept.map(({ instance, to }) => `${instance} kept running: a migration had already taken it to ${to}.`),
     ...(instances ?? []).flatMap(({ instance, from, givenUpSinceMs: sinceMs }) =>
       sinceMs === undefined ? [] : `${instance}: ${describeGivenUp({ node: from, sinceMs })}.`,

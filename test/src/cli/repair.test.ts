@@ -167,7 +167,7 @@ it('a round has one documented event for each step, failure, changed job and rec
     listEvents(pass, [old]).map((event) => v.parse(REPAIR_EVENT_SHAPE, { ...event, ...AT }).text),
     [
       'web1: job 3 ended: failed (no disk)',
-      'web.lab.test: job 5: a migration',
+      'web.lab.test: submitted job 5 for a migration',
       'web.lab.test: its job was not submitted (queue is full)',
       'cluster: luxid did not confirm its job in time',
       'web1: job 6: it is reconnected',

@@ -23,3 +23,8 @@ it('the error of a program comes before the step that ran it', () => {
     'invalid byte sequence. Could not start the configuration daemon',
   );
 });
+
+it("Ganeti's advice to skip the vote is not quoted", () => {
+  const cause = 'Master-failover with voting is only possible if the majority of nodes are still healthy';
+  assert.equal(causeOf(`${cause}; use the --no-voting option after ensuring by other means that`), cause);
+});
