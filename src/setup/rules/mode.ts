@@ -84,7 +84,8 @@ export function planMode(facts: SetupFacts, entries: Pick<Entries, 'mode'>, pres
   const enable = propertyStep('switch fencing on', 'stonith-enabled', '--update', 'true');
   const isDisabled = entries.mode === 'armed' && hasFenceDevices(present) && !isFencingEnabled(present);
   const last = isObserving ? [enable, REMOVE_TAG, ...admitCandidates(facts)] : isDisabled ? [enable] : [];
-  return { outline: last.length > 0 ? [ARM] : [], first: [], disable: [], last };
+  const isFirstSetup = reportOfMaster(facts)?.isRunning === false;
+  return { outline: last.length > 0 || isFirstSetup ? [ARM] : [], first: [], disable: [], last };
 }
 
 const OBSERVE = 'switch to observe mode: nothing is fenced, moved or started until you run gnt-ha recover';

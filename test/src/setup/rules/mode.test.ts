@@ -120,3 +120,9 @@ describe('a node that is offline when the fencing is switched on', () => {
     assert.equal(find('lost', { stonithEnabled: true }), undefined);
   });
 });
+
+it('a setup that starts an armed cluster says that it arms it', () => {
+  const outline = (isRunning: boolean) => planMode(facts({ h1: { isRunning } }), {}).outline.join();
+  assert.match(outline(false), /^ARM the cluster/);
+  assert.equal(outline(true), '');
+});
