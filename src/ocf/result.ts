@@ -142,19 +142,16 @@ export function addFurtherCodes(text: string, codes: readonly string[]): string 
 /** If a remedy leaves fewer bytes for what is wrong, it is left out, because half a command is worse than none. */
 const MIN_SHOWN_BYTES = 20;
 
+/** The further codes outrank the remedy: one of them may be the only sign in Pacemaker that a recovery is stuck. */
 function shortenReason(reason: Problem): string {
   const head = formatProblem({ ...reason, remedy: '' });
-  const line = formatProblem(reason);
-  for (const from of [/ \(also: [A-Z0-9, ]+\)\.$/.exec(head)?.index ?? head.length, head.length]) {
-    const tail = line.slice(from).trim();
-    const freeBytes = MAX_EXIT_REASON_BYTES - Buffer.byteLength(tail) - 4;
-    if (freeBytes >= MIN_SHOWN_BYTES)
-      return `${cut(line.slice(0, from), freeBytes)}... ${tail}`.replace(/\.{4,}/, '...');
-  }
-  return shortenReason({
-    ...reason,
-    remedy: `See: gnt-ha ${reason.instances ? 'status' : `why ${reason.code}`}`,
-  });
+  const codes = / \(also: [A-Z0-9, ]+\)\.$/.exec(head)?.[0] ?? '';
+  const pointer = ` See: gnt-ha ${reason.instances || codes ? 'status' : `why ${reason.code}`}`;
+  const roomBeside = (tail: string): number => MAX_EXIT_REASON_BYTES - Buffer.byteLength(`...${tail}`);
+  const tails = [codes + formatProblem(reason).slice(head.length), codes + pointer];
+  const tail = tails.find((text) => roomBeside(text) >= MIN_SHOWN_BYTES) ?? pointer;
+  const text = head.slice(0, head.length - codes.length);
+  return `${cut(text, roomBeside(tail))}...${tail}`.replace(/\.{4,}/, '...');
 }
 
 function cut(text: string, bytes: number): string {

@@ -55,7 +55,7 @@ test('further codes are inserted before the remedy, so that they are not copied 
   assert.equal(format('GNH204', 'GNH330'), 'GNH301 It is bad (also: GNH204, GNH330). Run: crm_mon -1');
 });
 
-test('further codes are shown only when there is room for them and the remedy', () => {
+test('further codes stay, even if the remedy has to give way to a pointer', () => {
   const reported = (remedy: string): string =>
     exitReasonLine({
       code: 'GNH303',
@@ -67,7 +67,7 @@ test('further codes are shown only when there is room for them and the remedy', 
     /^ocf-exit-reason:GNH303 It is bad .*\.\.\. \(also: GNH204\)\. Run: crm_mon -1$/,
   );
   const long = `Run: gnt-node ${'x'.repeat(76)}`;
-  assert.ok(reported(long).endsWith(`... ${long}`), reported(long));
+  assert.ok(reported(long).endsWith('... (also: GNH204). See: gnt-ha status'), reported(long));
 });
 
 test('an exit reason is always one line and never longer than the limit of Pacemaker', () => {
