@@ -33,9 +33,12 @@ export function watchAnswers({ simCluster, report }: Watched, afterMs: number): 
     const differences = [
       ...compareAnswers(status, metrics.stdout, page),
       ...compareWithWorld(status, simCluster),
-      ...(hasReceiver ? compareWithMessages(status, simCluster) : []),
     ];
     for (const text of differences) report(HEALTH, text);
+    if (!hasReceiver) return;
+    world.clock.after(NOTIFICATION_MS, () => {
+      for (const text of compareWithMessages(status, simCluster)) report(HEALTH, text);
+    });
   };
   world.clock.after(afterMs, () => {
     const master = findWorkingMaster(simCluster);
@@ -43,6 +46,9 @@ export function watchAnswers({ simCluster, report }: Watched, afterMs: number): 
       world.start(master, { vars: {}, timeoutMs: 60_000, run: compare });
   });
 }
+
+/** Status shows the end of a recovery at once, and the daemon looks every 3 s whether its notification is due. */
+const NOTIFICATION_MS = 5_000;
 
 function compareAnswers(
   { health, problems, instances }: Status,
@@ -104,6 +110,16 @@ function compareWithMessages({ failure, nodes }: Status, { world }: SimCluster):
   const isOpen = result === undefined || result.startsWith('The recovery is not complete');
   return [
     ...untold.map(({ node }) => `${node} was marked offline, but nobody was told`),
-    ...(isOpen || subjects.some((subject) => subject.endsWith(result)) ? [] : [`no message says: ${result}`]),
+    ...(isOpen || subjects.some((subject) => agreesWith(subject, result))
+      ? []
+      : [`no message says: ${result}`]),
   ];
+}
+
+/** Status also counts the instances that came back after the notification had reported them as down. */
+function agreesWith(subject: string, result: string): boolean {
+  const [, reported, all] = /(\d+) (of \d+ instances?) did not come back$/.exec(subject) ?? [];
+  const isFewerDown =
+    result.endsWith(`${all} did not come back`) && Number.parseInt(result, 10) < Number(reported);
+  return subject.endsWith(result) || isFewerDown || result.includes(`${all} came back only`);
 }
