@@ -13,7 +13,7 @@ const SOURCES: Readonly<Record<string, string>> = {
   instance: '-W "$(cat /var/lib/ganeti/ssconf_instance_list 2>/dev/null)"',
   // Those of `gnt-ha report` and `gnt-ha why`.
   name: `-W "${NAMES}"`,
-  subject: `-W "${NAMES} $([[ $cur == G* ]] && echo ${Object.keys(REASONS).join(' ')})"`,
+  'NODE|INSTANCE|CODE': `-W "${NAMES} $([[ $cur == G* ]] && echo ${Object.keys(REASONS).join(' ')})"`,
   folder: '-d',
   path: '-f',
   file: '-f',
