@@ -190,7 +190,7 @@ async function runs(): Promise<readonly Run[]> {
 
 /** Returns the code blocks that begin with a `gnt-ha` command. */
 function shown(text: string): readonly Run[] {
-  return [...text.matchAll(/^```\n([\s\S]*?)^```$/gm)].flatMap(([, block = '']) => {
+  return [...text.matchAll(/^```\w*\n([\s\S]*?)^```$/gm)].flatMap(([, block = '']) => {
     const [, command = '', output = ''] = SHOWN.exec(block) ?? [];
     return command === '' ? [] : [{ command, output: withoutTimes(output.trimEnd()) }];
   });
@@ -201,7 +201,7 @@ describe('the documentation shows real output of gnt-ha', () => {
   before(async () => {
     printed = await runs();
   });
-  for (const file of ['README.md', ...filesOf('docs/*.md')]) {
+  for (const file of ['README.md', ...filesOf('docs/**/*.md')]) {
     for (const { command, output } of shown(readText(file))) {
       it(`for ${command} in ${file}`, () => {
         const same = printed.filter((run) => run.command === command);
