@@ -7,6 +7,7 @@ const configure: KnipConfig = ({ production }) => ({
   entry: [
     'agents/main.ts!',
     'packaging/{generate,binary/build,deb/package,rpm/package,release/release}.ts!',
+    'packaging/site/main.ts!',
     'test/**/*.{test,drill}.ts',
     'test/**/main.ts',
     'test/runner/{tests,drills}.ts',

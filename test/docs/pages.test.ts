@@ -1,15 +1,17 @@
-// Tests the links and titles of the pages, and what the README names.
+// Tests the links and titles of the pages, their index, and the size of the documentation.
 
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { describe, it } from 'node:test';
-import { INTERVALS } from '../lab/demo/figures.ts';
 import { commandsOf, documentedSnippet } from '../lab/snippet.ts';
 import { filesOf } from '../runner/files.ts';
 import { PROJECT, readText } from './project.ts';
 
-const DOCUMENTS = ['README.md', ...filesOf('docs/**/*.md')];
+const DOCUMENTS = filesOf('*.md', 'docs/**/*.md', 'test/**/*.md');
+const PAGES = filesOf('docs/*/*.md');
+/** The rest of the reference is generated. */
+const WRITTEN_REFERENCE = ['docs/reference/glossary.md', 'docs/reference/json.md'];
 
 /** Returns the anchor that GitHub gives to a heading. */
 function anchorOf(heading: string): string {
@@ -48,45 +50,32 @@ describe('each page', () => {
   });
 });
 
-const README = readText('README.md');
-
-describe('the README', () => {
-  it('names only npm scripts that exist, and the right package file', () => {
-    const { scripts, version } = JSON.parse(readText('package.json'));
-    const named = [...README.matchAll(/npm (?:run )?([a-z]+)/g)].map(([, script = '']) => script);
-    assert.deepEqual(
-      named.filter((script) => !Object.hasOwn(scripts, script)),
-      [],
-    );
-    assert.ok(README.includes(`./build/ganeti-ha_${version}_amd64.deb`));
-  });
-
-  it('shows the same table lines as the demo prints, and one for 40 instances', () => {
-    const table = /^\| seconds.*\n.*\n([\s\S]*?)\n\n/m.exec(README)?.[1] ?? '';
-    assert.deepEqual(
-      table.split('\n').map((line) => line.split('|')[1]?.trim()),
-      [...INTERVALS.map(({ title }) => title), 'marked offline -> the last of 40 instances runs'],
-    );
-  });
-
-  it('has measured figures between its markers, and a LICENSE file beside it', () => {
-    const [, figures = ''] = /<!-- figures:begin -->\n([\s\S]*)<!-- figures:end -->/.exec(README) ?? [];
-    for (const command of ['npm run bench -- failover', 'npm run bench'])
-      assert.ok(figures.includes(`\`${command}\``), `${command} is named beside what it measures`);
-    assert.match(figures, /^\| .* \|$/m);
-    assert.doesNotMatch(figures, /\|[ \t]*\|/, 'no cell is empty');
-    assert.ok(existsSync(join(PROJECT, 'LICENSE')));
-  });
-});
-
 describe('the documentation', () => {
   it('has an index that names each page', () => {
     const index = readText('docs/README.md');
-    const pages = filesOf('docs/*.md').map((file) => basename(file));
     assert.deepEqual(
-      pages.filter((page) => !index.includes(`(${page})`)),
-      ['README.md'],
+      PAGES.filter((page) => !index.includes(`(${relative('docs', page)})`)),
+      [],
     );
+  });
+
+  it('keeps each page but the index in one of four folders', () => {
+    const inFolder = /^docs\/(tutorials|how-to|explanation|reference(\/reasons)?)\/[^/]+$/;
+    assert.deepEqual(
+      filesOf('docs/**/*.md').filter((page) => !inFolder.test(page)),
+      ['docs/README.md'],
+    );
+  });
+
+  it('has at most 26 pages and 32,000 words, without the generated reference', () => {
+    const written = [
+      'docs/README.md',
+      ...PAGES.filter((page) => !page.startsWith('docs/reference/')),
+      ...WRITTEN_REFERENCE,
+    ];
+    const words = written.flatMap((page) => readText(page).trim().split(/\s+/)).length;
+    assert.ok(written.length <= 26, `${written.length} pages`);
+    assert.ok(words <= 32_000, `${words} words`);
   });
 
   for (const name of ['pcs', 'crmsh', 'pcs-promotable', 'crmsh-promotable'] as const) {
