@@ -11,6 +11,7 @@ import { makePackage, packInto } from '../../packaging/deb/package.ts';
 import { debianChangelog, readReleases } from '../../packaging/deb/release.ts';
 import { DOCS_DIR } from '../../src/env/paths.ts';
 import { REASONS } from '../../src/ocf/reasons.ts';
+import { filesOf } from '../runner/files.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');
 const DIAGNOSE = './usr/share/ganeti-ha/node-diagnose-commands/';
@@ -57,6 +58,8 @@ describe('the Debian package', () => {
     const files = paths.filter(
       (path) => !path.endsWith('/') && !path.startsWith(DIAGNOSE) && !path.startsWith(`.${DOCS_DIR}/`),
     );
+    for (const page of filesOf('docs/**/*.*'))
+      assert.ok(paths.includes(page.replace('docs', `.${DOCS_DIR}`)), page);
     const hooks = [...HOOKS, ...SHARING.keys()].sort();
     assert.deepEqual(files.sort(), [
       `.${CRON}`,
