@@ -53,6 +53,6 @@ export function fenceWaitPage({ version, date }: Edition): string {
     heading('PARAMETERS'),
     entry('level', ['The number in the name of the device, which must be ganeti-wait-NUMBER.']),
     heading('SEE ALSO'),
-    paragraph('gnt-ha(8), and planned-work.md in the documentation of ganeti-ha'),
+    paragraph('gnt-ha(8), and how-to/maintenance.md in the documentation of ganeti-ha'),
   ]);
 }

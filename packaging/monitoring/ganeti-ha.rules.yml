@@ -11,7 +11,7 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }} reports nothing"
           description: "For 5 minutes no node has sent new metrics. The cluster may have no master. Run on any node: gnt-ha status"
-          page: /usr/share/ganeti-ha/docs/monitoring.md
+          page: /usr/share/ganeti-ha/docs/how-to/monitoring.md
 
       - alert: GanetiHaOldMetrics
         expr: time() - max by (cluster, instance) (ganeti_ha_observed_timestamp_seconds) > 600
@@ -20,7 +20,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sends old metrics of {{ $labels.cluster }}"
           description: "Its textfile is no longer written, so other alerts may be wrong. Run there: gnt-ha status -o prometheus"
-          page: /usr/share/ganeti-ha/docs/monitoring.md
+          page: /usr/share/ganeti-ha/docs/how-to/monitoring.md
 
       - alert: GanetiHaFailover
         # Also if all went well: the node stays off until somebody looks. A rehearsal is not in this metric.
@@ -30,7 +30,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} of {{ $labels.cluster }} {{ if eq $labels.kind `failure` }}has failed{{ else }}was fenced{{ end }}"
           description: "The report says what was done, and what is left for you. Run on the master: gnt-ha report"
-          page: /usr/share/ganeti-ha/docs/after-a-failure.md
+          page: /usr/share/ganeti-ha/docs/how-to/recover.md
 
       - alert: GanetiHaInstanceRunsTwice
         # Both copies may write to the same disks, so this problem has the shortest delay.
@@ -87,7 +87,7 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }} has been critical for 5 minutes"
           description: "Run on any node: gnt-ha status"
-          page: /usr/share/ganeti-ha/docs/after-a-failure.md
+          page: /usr/share/ganeti-ha/docs/how-to/recover.md
 
       - alert: GanetiHaUnprotected
         # A rolling maintenance moves instances, and their mirrors catch up within this time.

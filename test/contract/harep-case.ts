@@ -23,6 +23,6 @@ export interface HarepCase {
   readonly harep: Partial<Outcome>;
   /** `same`: gnt-ha must have the same outcome as harep. */
   readonly ours: 'same' | Partial<Outcome>;
-  /** The row in docs/harep.md that describes the difference. */
+  /** The row in harep-differences.md that describes the difference. */
   readonly differs?: string;
 }

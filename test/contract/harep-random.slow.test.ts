@@ -42,7 +42,7 @@ function harepIsRight(instance: ClusterInstance, cluster: Cluster): boolean {
   }
 }
 
-/** Returns the tag of a failure that no longer counts (docs/repairs.md). harep keeps each one. */
+/** Returns the tag of a failure that no longer counts (docs/how-to/repair-policy.md). harep keeps each one. */
 function findEndedFailure(instance: ClusterInstance, cluster: Cluster): string | undefined {
   const tag = instance.tags.find((text) => text.includes(':failure:'));
   const [needed, policy] = [harepNeeds(instance, cluster), findPolicy(instance, cluster, Date.now())];

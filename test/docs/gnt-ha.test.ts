@@ -22,11 +22,9 @@ import {
   STATUS_SHAPE,
   WHY_SHAPE,
 } from '../src/cli/json-shapes.ts';
-import { membersOf } from '../src/union.ts';
 import { readText } from './project.ts';
 
 const GNT_HA = readText('docs/gnt-ha.md');
-const WHY = readText('docs/why.md');
 
 describe('docs/gnt-ha.md', () => {
   it('names every command', () => {
@@ -45,16 +43,6 @@ describe('docs/gnt-ha.md', () => {
       rows,
       HEALTH_STATES.map((state, code) => [state, code]),
     );
-  });
-});
-
-describe('docs/why.md', () => {
-  it('explains every source of evidence, and no others', () => {
-    const sources = membersOf('EvidenceSource');
-    assert.ok(sources.length > 5);
-    const table = WHY.split('| source | what it says |')[1]?.split('\n\n')[0] ?? '';
-    const documented = [...table.matchAll(/^\| `([a-z-]+)` \| \S/gm)].map(([, source]) => source);
-    assert.deepEqual(documented, sources);
   });
 });
 

@@ -3,35 +3,28 @@
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
 import { REPAIR_TYPES } from '../../src/repair/facts.ts';
-import { AUTOREPAIR_PREFIX, MAX_ID_LENGTH, readTag } from '../../src/repair/tags.ts';
+import { AUTOREPAIR_PREFIX, readTag } from '../../src/repair/tags.ts';
 import { DANGERS } from '../contract/harep-cases-danger.ts';
 import { OTHERS } from '../contract/harep-cases-other.ts';
 import { SAME } from '../contract/harep-cases-same.ts';
 import { readText } from './project.ts';
 
-const PAGE = readText('docs/repair-tags.md');
+const PAGE = readText('docs/how-to/repair-policy.md');
 
-describe('docs/repair-tags.md', () => {
-  it('has the same longest ID as the code', () => {
-    assert.ok(PAGE.includes(`up to ${MAX_ID_LENGTH} letters, digits`));
-  });
-
+describe('docs/how-to/repair-policy.md', () => {
   it('shows commands with tags that the code understands', () => {
-    const commands = [...PAGE.matchAll(/^ {4}gnt-(\w+) add-tags (.*)$/gm)];
-    assert.equal(commands.length, 4);
+    const commands = [...PAGE.matchAll(/^gnt-(\w+) add-tags (.*autorepair.*)$/gm)];
+    assert.equal(commands.length, 3);
     for (const [, , rest = ''] of commands) {
-      const tag = rest
-        .slice(rest.indexOf(AUTOREPAIR_PREFIX))
-        .replace(/\$\(date[^)]*\)/, '1763740800')
-        .replace('$(uuidgen)', 'an-id');
+      const tag = rest.slice(rest.indexOf(AUTOREPAIR_PREFIX)).replace(/\$\(date[^)]*\)/, '1763740800');
       const read = readTag(tag);
       assert.ok(read !== undefined && read.kind !== 'unclear' && read.kind !== 'unreadable-suspend', tag);
     }
   });
 });
 
-test('docs/repairs.md lists every permission in the order of risk', () => {
-  const table = readText('docs/repairs.md').split('| type | allows | costs |')[1]?.split('\n\n')[0] ?? '';
+test('docs/how-to/repair-policy.md lists every permission in the order of risk', () => {
+  const table = PAGE.split('| Policy | Allows | Cost |')[1]?.split('\n\n')[0] ?? '';
   assert.deepEqual(
     [...table.matchAll(/^\| `([a-z-]+)` \|/gm)].map(([, type]) => type),
     [...REPAIR_TYPES],
@@ -41,7 +34,7 @@ test('docs/repairs.md lists every permission in the order of risk', () => {
 const CASES = [...SAME, ...DANGERS, ...OTHERS];
 
 test('each difference from harep has a row in the documentation, and each row has a test case', () => {
-  const section = readText('docs/harep.md').split('\n## What is different\n')[1] ?? '';
+  const section = readText('test/contract/harep-differences.md');
   const rows = [...section.matchAll(/^\| ([A-Z].*?) \| \S.* \|$/gm)].map(([, difference]) => difference);
   const shown = new Set(CASES.flatMap(({ differs }) => differs ?? []));
   assert.deepEqual([...rows].sort(), [...shown].sort());

@@ -167,7 +167,7 @@ function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup,
       `${listSome(hasty)} would be fenced at once, also during a pause`,
     setup.fencesForNodeAgent && 'a failed stop of ganeti-node gets its node fenced',
   ].filter((gap) => gap !== false);
-  const remedy = `See ${DOCS_DIR}/planned-work.md or run: gnt-ha setup`;
+  const remedy = `See ${DOCS_DIR}/how-to/maintenance.md or run: gnt-ha setup`;
   if (gaps.length > 0) return warningUnlessAccepted(facts, 'no-fencing-wait', gaps.join('; '), remedy);
   return ok(
     fencing.hasWatchdog

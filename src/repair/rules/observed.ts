@@ -117,7 +117,7 @@ function checkPrimaryCopy(diagnosis: Diagnosis, instance: RepairInstance): Diagn
     return diagnosis;
   // Scenario: `a-person-chooses-between-two-copies-with-writes-of-their-own`.
   if (isSplit) {
-    const remedy = `Save both copies, then choose one: see "A split brain" in ${DOCS_DIR}/resyncs.md`;
+    const remedy = `Save both copies, then choose one: see "A split brain" in ${DOCS_DIR}/how-to/drbd.md`;
     return block('old-copy', 'each of its copies has writes that the other lacks', remedy);
   }
   const remedy = `When ${secondary} is online, run: gnt-instance failover ${name} # ${adviseOldCopy(name)}`;

@@ -18,7 +18,7 @@ tests:
             exp_annotations:
               summary: "c1 reports nothing"
               description: "For 5 minutes no node has sent new metrics. The cluster may have no master. Run on any node: gnt-ha status"
-              page: "/usr/share/ganeti-ha/docs/monitoring.md"
+              page: "/usr/share/ganeti-ha/docs/how-to/monitoring.md"
       - alertname: GanetiHaNoMetrics
         eval_time: 20h
         exp_alerts:
@@ -26,7 +26,7 @@ tests:
             exp_annotations:
               summary: "c1 reports nothing"
               description: "For 5 minutes no node has sent new metrics. The cluster may have no master. Run on any node: gnt-ha status"
-              page: "/usr/share/ganeti-ha/docs/monitoring.md"
+              page: "/usr/share/ganeti-ha/docs/how-to/monitoring.md"
   - name: one textfile is no longer written
     interval: 1m
     input_series:
@@ -45,7 +45,7 @@ tests:
             exp_annotations:
               summary: "h2 sends old metrics of c1"
               description: "Its textfile is no longer written, so other alerts may be wrong. Run there: gnt-ha status -o prometheus"
-              page: "/usr/share/ganeti-ha/docs/monitoring.md"
+              page: "/usr/share/ganeti-ha/docs/how-to/monitoring.md"
       - alertname: GanetiHaNoMetrics
         eval_time: 30m
         exp_alerts: []
@@ -62,7 +62,7 @@ tests:
             exp_annotations:
               summary: "h3 of c1 has failed"
               description: "The report says what was done, and what is left for you. Run on the master: gnt-ha report"
-              page: "/usr/share/ganeti-ha/docs/after-a-failure.md"
+              page: "/usr/share/ganeti-ha/docs/how-to/recover.md"
       - alertname: GanetiHaFailover
         eval_time: 70m
         exp_alerts: []
@@ -79,7 +79,7 @@ tests:
             exp_annotations:
               summary: "h3 of c1 was fenced"
               description: "The report says what was done, and what is left for you. Run on the master: gnt-ha report"
-              page: "/usr/share/ganeti-ha/docs/after-a-failure.md"
+              page: "/usr/share/ganeti-ha/docs/how-to/recover.md"
   - name: a critical problem that two nodes report is one alert
     interval: 1m
     input_series:
@@ -183,7 +183,7 @@ tests:
             exp_annotations:
               summary: "c1 has been critical for 5 minutes"
               description: "Run on any node: gnt-ha status"
-              page: /usr/share/ganeti-ha/docs/after-a-failure.md
+              page: /usr/share/ganeti-ha/docs/how-to/recover.md
   - name: unprotected instances count once, although two sources give different reasons
     interval: 1m
     input_series:

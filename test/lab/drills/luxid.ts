@@ -19,7 +19,7 @@ export async function inMaintenance(lab: Lab, host: string, work: () => Promise<
   await lab.exec(host, SETTLE, { timeoutMs: 150_000 });
   await work();
   await lab.exec(host, ['pcs', 'property', 'set', 'maintenance-mode=false']);
-  // As docs/maintenance.md says. Otherwise a monitor that was degraded never runs again.
+  // Otherwise a monitor that was degraded never runs again.
   await forgetFailures(lab, host);
 }
 

@@ -108,7 +108,7 @@ async function findSnapshot(kind: ClusterKind): Promise<string> {
   const key = hashFiles(newHash(), SOURCES)
     .update((await packageLayer()).key)
     .update(readFileSync(builtPackage() ?? ''))
-    .update(readFileSync(join(projectDir, 'docs/drbd.md')));
+    .update(readFileSync(join(projectDir, 'docs/how-to/drbd.md')));
   const parent = join(cacheDir, 'clusters', name);
   const dir = join(parent, key.digest('hex').slice(0, 16));
   await withLock(`${parent}.lock`, async () => {

@@ -6,7 +6,7 @@ import { INSTANCE_STATES } from '../../../src/instances/rules/health.ts';
 
 const TIMESTAMP = v.pipe(v.number(), v.integer(), v.description('milliseconds since the epoch'));
 
-/** The name of a rule, or of a source of evidence. There are many, and docs/why.md lists those about nodes. */
+/** The name of a rule, or of a source of evidence. */
 const NAME = v.string();
 
 const COUNT = v.pipe(v.number(), v.integer());

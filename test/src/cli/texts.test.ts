@@ -1,12 +1,9 @@
 // Texts of `gnt-ha report --log` and `gnt-ha why`.
 
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { entryText, formatLog, isAbout } from '../../../src/cli/report-log.ts';
 import type { LogEvent } from '../../../src/state/event-log.ts';
-import { membersOf } from '../union.ts';
 
 const AT = { at: Date.parse('2026-11-21T11:12:57.888Z'), trigger: 'monitor' };
 
@@ -43,15 +40,6 @@ for (const [entry, text] of ENTRIES) {
 
 test('an invalid timestamp is printed as an unknown time', () => {
   assert.match(entryText({ ...AT, at: 1e300, event: 'master-stepped-down', text: '' }), /^an unknown time/);
-});
-
-const WHY = readFileSync(join(import.meta.dirname, '../../../docs/why.md'), 'utf8');
-
-test('each rule for a node that has rejoined is documented', () => {
-  const table = WHY.split('\n## The node is back')[1]?.split('\n## ')[0] ?? '';
-  const rules = membersOf('ReadmitRule');
-  assert.ok(rules.length > 5);
-  for (const rule of rules) assert.ok(table.includes(`| \`${rule}\` | `), rule);
 });
 
 function submitted(instance: string, step: string, afterMs = 0) {

@@ -132,8 +132,9 @@ it('a hail that hangs or is missing gives no advice, and a line for the log', as
   }
 });
 
-it('docs/placement.md lists the soft rules in the order of their importance', () => {
-  const rows = readText('docs/placement.md').matchAll(/^\| `([^`:]+)` \|/gm);
+it('docs/how-to/repair-policy.md lists the soft rules in the order of their importance', () => {
+  const table = readText('docs/how-to/repair-policy.md').split('| Rule |')[1] ?? '';
+  const rows = table.matchAll(/^\| `([^`:]+)` \|/gm);
   assert.deepEqual(
     [...rows].map(([, rule]) => rule),
     [...SOFT_RULES],
