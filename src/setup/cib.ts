@@ -9,7 +9,7 @@ import { childOf, childrenOf, type XmlElement } from '../pacemaker/tools.ts';
 
 /**
  * Pacemaker's configuration of our agents, as the documented `pcs` commands make it: the same ids, so that it makes no
- * difference who configured them. docs/configure.md explains each line.
+ * difference who configured them. docs/how-to/pcs-crmsh.md explains the settings.
  */
 export const ROLE_CONFIGURATION = `<configuration>
   <crm_config>

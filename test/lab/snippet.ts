@@ -6,15 +6,15 @@ import { labSourceDir, projectDir } from './paths.ts';
 
 /** The page with each snippet. */
 const PAGES = {
-  pcs: 'docs/configure-pcs.md',
-  crmsh: 'docs/configure-crmsh.md',
-  'pcs-promotable': 'docs/promotable.md',
-  'crmsh-promotable': 'docs/promotable.md',
-  'setup-file': 'docs/setup-file.md',
-  ansible: 'docs/setup-file.md',
-  redfish: 'docs/bmcs.md',
-  'own-login': 'docs/bmcs.md',
-  'new-password': 'docs/bmcs.md',
+  pcs: 'docs/how-to/pcs-crmsh.md',
+  crmsh: 'docs/how-to/pcs-crmsh.md',
+  'pcs-promotable': 'docs/how-to/pcs-crmsh.md',
+  'crmsh-promotable': 'docs/how-to/pcs-crmsh.md',
+  'setup-file': 'docs/how-to/configure.md',
+  ansible: 'docs/how-to/configure.md',
+  redfish: 'docs/how-to/fencing.md',
+  'own-login': 'docs/how-to/fencing.md',
+  'new-password': 'docs/how-to/fencing.md',
   firewall: 'docs/firewall.md',
 } as const;
 

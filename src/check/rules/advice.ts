@@ -11,7 +11,7 @@ export const CORRECT_DEVICE = 'Correct the fence device in the configuration fil
 
 /** The remedy for a setting in Pacemaker that differs from the documented one. `change`: how to fix it by hand. */
 export function adviseSetting(change: string): string {
-  return `${RUN_SETUP} # If you configure Pacemaker by hand, ${change} (see ${DOCS_DIR}/configure.md)`;
+  return `${RUN_SETUP} # If you configure Pacemaker by hand, ${change} (see ${DOCS_DIR}/how-to/pcs-crmsh.md)`;
 }
 
 /** Returns the remedy for the nodes that have not given these answers. */

@@ -62,7 +62,7 @@ function assessAgents({ agents }: PacemakerSetup): Finding {
     return critical(`the resources ${duplicates.join(' and ')} are duplicates`, 'Delete all but one of them');
   return node.cloned
     ? ok('ganeti-node and the master role are configured')
-    : critical(`${node.id} runs on one node only`, `Make it a clone: see ${DOCS_DIR}/configure.md`);
+    : critical(`${node.id} runs on one node only`, `Make it a clone: see ${DOCS_DIR}/how-to/pcs-crmsh.md`);
 }
 
 /** A cluster with remote nodes must not use Pacemaker's notifications. `NO_NOTIFY_CONFIGURATION` says why. */
@@ -136,7 +136,7 @@ function assessQuorum(facts: CheckFacts): Finding {
   const remedy =
     away.length > 0
       ? `Bring back ${away.join(', ')}`
-      : `Add a node, set two_node, or start the quorum device: see ${DOCS_DIR}/two-nodes.md`;
+      : `Add a node, set two_node, or start the quorum device: see ${DOCS_DIR}/how-to/two-nodes.md`;
   if (!answer.state.quorum) return critical('this partition has no quorum', remedy);
   const mayFail = countTolerableFailures(votes, snapshot.cluster, off);
   if (mayFail === null) return unknown('Corosync does not report its votes', SEE_COROSYNC);

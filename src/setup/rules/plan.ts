@@ -151,7 +151,7 @@ const ONLY_MEMBERS = 'A watchdog is set up only if all nodes are full members. R
 /** A node that is away would come back with other rules for the quorum, with old links, or without sbd. */
 function findRestartObstacle({ offline }: SetupFacts, remote: readonly SetupNode[]): string | undefined {
   if (remote.length > 0)
-    return `This needs a restart of the cluster, which setup does not support with remote nodes. If addresses have changed, see ${DOCS_DIR}/nodes.md`;
+    return `This needs a restart of the cluster, which setup does not support with remote nodes. If addresses have changed, see ${DOCS_DIR}/how-to/add-remove-nodes.md`;
   return offline.length === 0
     ? undefined
     : `This changes each node, but ${offline.join(', ')} is offline. Bring it back, or remove it`;

@@ -16,7 +16,7 @@ let lab: Lab;
 
 /** The documented command. */
 const [CREATE = ''] =
-  /pcs stonith create .*/.exec(readFileSync(join(projectDir, 'docs/fencing.md'), 'utf8')) ?? [];
+  /pcs stonith create .*/.exec(readFileSync(join(projectDir, 'docs/how-to/fencing.md'), 'utf8')) ?? [];
 
 before(async () => {
   lab = await openOwnLab(3);
