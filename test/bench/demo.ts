@@ -1,4 +1,4 @@
-// `npm run bench -- demo [RUNS]`: the README's figures, as medians of several runs of the demo.
+// `npm run bench -- demo [RUNS]`: the first table of docs/explanation/benchmarks.md, from several demos.
 
 import { type FailureTimes, INTERVALS, type Interval, type Output, secondsOf } from '../lab/demo/figures.ts';
 import { type GuestDemoResult, prepareGuestDemo, runGuestDemo } from '../lab/demo/guests.ts';

@@ -3,11 +3,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
-import { determineNodeState, type NodeFacts } from '../../src/cluster/rules/node-state.ts';
 import * as paths from '../../src/env/paths.ts';
 import { OOB_TABLE } from '../../src/fencing/oob-program.ts';
 import { BLOCK_TABLE } from '../../src/nodes/firewall.ts';
-import { offlineSlots } from '../../src/nodes/rules/limits.ts';
 import { ExitCode } from '../../src/ocf/result.ts';
 import { CONDITIONS } from '../../src/ocf/simulation.ts';
 import { findScenario } from '../scenarios/files.ts';
@@ -15,7 +13,6 @@ import { CLUSTER_JSON, parseCluster } from '../simulator/scenario/cluster.ts';
 import { runScenario } from '../simulator/scenario/scenario.ts';
 import { readScenarioFile } from '../simulator/scenario/scenario-file.ts';
 import { VERBS } from '../simulator/scenario/verbs.ts';
-import { goneNode, HEALTHY_CLUSTER } from '../src/cluster/rules/gone.ts';
 import { readText } from './project.ts';
 
 const REFERENCE = readText('docs/reference.md');
@@ -69,68 +66,6 @@ describe('docs/files.md', () => {
 describe('docs/practice.md', () => {
   it('lists every condition that can be simulated', () => {
     assert.deepEqual([...firstColumn(PRACTICE, 'Simulate a fault')].sort(), [...CONDITIONS].sort());
-  });
-});
-
-const WORKS = readText('docs/how-it-works.md');
-
-const GONE = goneNode('node1');
-const FACTS: NodeFacts = {
-  node: 'node1',
-  mapping: { kind: 'mapped', pacemaker: 'node1', how: 'exact' },
-  seen: GONE,
-  corosyncMember: false,
-  fencing: { kind: 'none' },
-  openFencing: undefined,
-  notifiedFenced: false,
-  simulatedUnproven: false,
-};
-const PROOF = { kind: 'proof', events: [], text: 'node1 was fenced' } as const;
-
-describe('docs/how-it-works.md', () => {
-  /** One case for each row of the table, in the same order. */
-  const rows: readonly NodeFacts[] = [
-    { ...FACTS, mapping: { kind: 'none', text: '' } },
-    { ...FACTS, corosyncMember: true, fencing: PROOF },
-    { ...FACTS, corosyncMember: undefined, fencing: PROOF },
-    { ...FACTS, fencing: PROOF },
-    { ...FACTS, seen: { ...GONE, expectedUp: true, maintenance: true } },
-    { ...FACTS, seen: { ...GONE, expectedUp: true } },
-    FACTS,
-    { ...FACTS, fencing: { kind: 'not-observed', events: [], text: '' } },
-  ];
-
-  it('has a table of states that agrees with the code', () => {
-    const table = WORKS.split('## State of a node')[1]?.split('\n## ')[0] ?? '';
-    const documented = [...table.matchAll(/^\| `(\w+)` \|/gm)].map(([, state]) => state);
-    assert.deepEqual(
-      documented,
-      rows.map((facts) => determineNodeState(facts, HEALTHY_CLUSTER).state),
-    );
-  });
-
-  it('names the same default offline limits as the code', () => {
-    const sentence = /\(2 and 3 nodes: (\d); 5 nodes: (\d); 7 nodes: (\d)\)/.exec(WORKS)?.slice(1);
-    assert.deepEqual(sentence?.map(Number), [
-      offlineSlots(undefined, 3),
-      offlineSlots(undefined, 5),
-      offlineSlots(undefined, 7),
-    ]);
-    assert.equal(offlineSlots(undefined, 2), offlineSlots(undefined, 3));
-  });
-});
-
-describe('docs/failures.md', () => {
-  const text = readText('docs/failures.md');
-
-  it('has the lines Seen, Done and You for each failure', () => {
-    const sections = text.split(/^## /m).slice(1);
-    const scenarios = sections.filter((section) => !section.startsWith('What is not covered'));
-    assert.ok(scenarios.length >= 14);
-    for (const section of scenarios) {
-      const labels = [...section.matchAll(/^(Seen|Done|You): \S/gm)].map(([, label]) => label);
-      assert.deepEqual(labels, ['Seen', 'Done', 'You'], section.split('\n')[0]);
-    }
   });
 });
 

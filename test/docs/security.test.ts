@@ -1,4 +1,4 @@
-// Each promise of docs/security.md names a test that exists.
+// Each promise of docs/explanation/security.md names a test that exists.
 
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
@@ -8,8 +8,8 @@ import { it } from 'node:test';
 const TESTS = join(import.meta.dirname, '..');
 
 it('each promise about security names a test that exists', () => {
-  const page = readFileSync(join(TESTS, '../docs/security.md'), 'utf8');
-  const [, section = ''] = page.split(/^## (?:What is promised|The hooks on each node)$/m);
+  const page = readFileSync(join(TESTS, '../docs/explanation/security.md'), 'utf8');
+  const [, section = ''] = page.split(/^## What is promised$/m);
   const promises = section
     .split('\n')
     .filter((line) => line.startsWith('| '))

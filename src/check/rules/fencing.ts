@@ -182,7 +182,7 @@ function assessSecrets({ fencing }: PacemakerSetup): Finding {
     const place = exposed
       ? 'visible to all users in the process list'
       : "in Pacemaker's configuration and log";
-    const remedy = `Move a password into a file: gnt-ha setup --password-file FILE # For other secrets, and for devices configured by hand, see ${DOCS_DIR}/security.md`;
+    const remedy = `Move a password into a file: gnt-ha setup --password-file FILE # For other secrets, and for devices configured by hand, see ${DOCS_DIR}/explanation/security.md`;
     const option = exposed ?? logged;
     return option !== undefined && warning(`${option} of ${device.id} is ${place}`, remedy);
   });

@@ -1,4 +1,4 @@
-// What the demo measures, and the table that it prints. The README shows that table, too.
+// What the demo measures, and the table that it prints. docs/explanation/benchmarks.md shows it, too.
 
 import type { OfflineTimes } from '../timeline.ts';
 

@@ -88,7 +88,7 @@ export async function readConfiguration(lab: Lab, host: string): Promise<string>
   return (await lab.exec(host, ['cibadmin', '--query', '--scope', 'configuration'])).stdout;
 }
 
-/** Adds the filter of docs/maintenance-daemon.md, until `cause` has made a job that it holds. Other jobs still run. */
+/** Adds a filter for the daemon's jobs, until `cause` has made a job that it holds. Other jobs still run. */
 export async function assertFilterHolds(
   lab: Lab,
   master: string,

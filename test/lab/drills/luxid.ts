@@ -15,7 +15,7 @@ async function luxidAnswers(lab: Lab, host: string): Promise<boolean | NotYet> {
  */
 export async function inMaintenance(lab: Lab, host: string, work: () => Promise<void>): Promise<void> {
   await lab.exec(host, ['pcs', 'property', 'set', 'maintenance-mode=true']);
-  // Pacemaker must have cancelled the monitors. A degraded one can take 90 s: see docs/compatibility.md.
+  // Pacemaker must have cancelled the monitors. A degraded one can take 90 s: see docs/explanation/limits.md.
   await lab.exec(host, SETTLE, { timeoutMs: 150_000 });
   await work();
   await lab.exec(host, ['pcs', 'property', 'set', 'maintenance-mode=false']);

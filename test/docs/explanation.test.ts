@@ -1,0 +1,72 @@
+// Tests that the pages in docs/explanation agree with the code.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { determineNodeState, type NodeFacts } from '../../src/cluster/rules/node-state.ts';
+import { offlineSlots } from '../../src/nodes/rules/limits.ts';
+import { INTERVALS } from '../lab/demo/figures.ts';
+import { goneNode, HEALTHY_CLUSTER } from '../src/cluster/rules/gone.ts';
+import { readText } from './project.ts';
+
+const GONE = goneNode('node1');
+const FACTS: NodeFacts = {
+  node: 'node1',
+  mapping: { kind: 'mapped', pacemaker: 'node1', how: 'exact' },
+  seen: GONE,
+  corosyncMember: false,
+  fencing: { kind: 'none' },
+  openFencing: undefined,
+  notifiedFenced: false,
+  simulatedUnproven: false,
+};
+const PROOF = { kind: 'proof', events: [], text: 'node1 was fenced' } as const;
+
+describe('the page on the architecture', () => {
+  const page = readText('docs/explanation/architecture.md');
+
+  it('has a table of states that agrees with the code', () => {
+    const rows: readonly NodeFacts[] = [
+      { ...FACTS, corosyncMember: true, fencing: PROOF },
+      FACTS,
+      { ...FACTS, seen: { ...GONE, expectedUp: true } },
+      { ...FACTS, fencing: PROOF },
+      { ...FACTS, corosyncMember: undefined, fencing: PROOF },
+    ];
+    assert.deepEqual(
+      [...page.matchAll(/^\| `(\w+)` \|/gm)].map(([, state]) => state),
+      rows.map((facts) => determineNodeState(facts, HEALTHY_CLUSTER).state),
+    );
+  });
+
+  it('names the same default offline limits as the code', () => {
+    const sentence = /\(2 and 3 nodes: (\d); 5 nodes: (\d); 7 nodes: (\d)\)/.exec(page)?.slice(1);
+    assert.deepEqual(sentence?.map(Number), [
+      offlineSlots(undefined, 3),
+      offlineSlots(undefined, 5),
+      offlineSlots(undefined, 7),
+    ]);
+    assert.equal(offlineSlots(undefined, 2), offlineSlots(undefined, 3));
+  });
+});
+
+describe('the page of benchmarks', () => {
+  const page = readText('docs/explanation/benchmarks.md');
+
+  it('has the rows that the demo prints between its markers', () => {
+    const [, figures = ''] = /<!-- figures:begin -->\n([\s\S]*)<!-- figures:end -->/.exec(page) ?? [];
+    assert.deepEqual(
+      [...figures.matchAll(/^\| (.*?) \|/gm)].slice(2).map(([, title]) => title),
+      INTERVALS.map(({ title }) => title),
+    );
+  });
+
+  it('has a row for 40 instances, and no empty cell', () => {
+    assert.match(page, /^\| 40 of 240/m);
+    assert.doesNotMatch(page, /\|[ \t]*\|/);
+  });
+
+  it('names the commands that measure', () => {
+    for (const command of ['bench', 'bench -- demo', 'bench -- size', 'bench -- failover'])
+      assert.ok(page.includes(`\`npm run ${command}\``), command);
+  });
+});
