@@ -130,7 +130,7 @@ function describeSigns(node: string, signs: readonly Sign[]): string {
   const lines = signs.map(({ text }) => `  ${text}\n`).join('');
   const stranger = signs.every(({ kind }) => kind === 'guest')
     ? 'If it is off, and another machine answers for an instance, add: --ignore-instance INSTANCE'
-    : `If it is off, and another machine gives these answers, see ${DOCS_DIR}/observe-only.md`;
+    : `If it is off, and another machine gives these answers, see ${DOCS_DIR}/tutorials/getting-started.md`;
   return `${node} seems to be on:\n${lines}Cut its power, and run this command again. ${stranger}\n`;
 }
 

@@ -1,4 +1,4 @@
-// Makes a release as the workflow does. Then the real apt installs and upgrades from it, as docs/install.md says.
+// Makes a release as the workflow does. Then the real apt installs and upgrades from it, as docs/how-to/install.md says.
 
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs';
@@ -32,11 +32,12 @@ const SERVE = `
 /** Returns the commands below a heading of a page, without the line that the reader fills in. */
 function documented(page: string, heading: string): string {
   const section = readText(page).split(`\n## ${heading}\n`)[1]?.split('\n## ')[0] ?? '';
-  const [block = assert.fail(`no commands below "${heading}"`)] = /(?:^ {4}.*\n)+/m.exec(section) ?? [];
-  return block.replace(/^ {4}URL=.*\n/m, '');
+  const [, block = assert.fail(`no commands below "${heading}"`)] =
+    /^```sh\n([^`]*)```$/m.exec(section) ?? [];
+  return block.replace(/^URL=.*\n/m, '');
 }
 
-const INSTALL = documented('docs/install.md', 'Install from the apt repository');
+const INSTALL = documented('docs/how-to/install.md', 'Install from the apt repository');
 
 describe('a release', { skip: needsRoot }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'release-test-'));
@@ -89,7 +90,7 @@ describe('a release', { skip: needsRoot }, () => {
     assert.equal(readFileSync(join(build, 'release-notes.md'), 'utf8'), `${notes}\n`);
     assert.doesNotMatch(readFileSync(join(build, 'release/ganeti-ha.asc'), 'utf8'), /PRIVATE/);
     const checked = await succeed(
-      `cd /project/build/release\n${documented('docs/install.md', 'Install a single file')}`,
+      `cd /project/build/release\n${documented('docs/how-to/install.md', 'Install a single file')}`,
     );
     for (const name of [DEB, RPM]) assert.ok(checked.includes(`${name}: OK`), checked);
   });
@@ -104,7 +105,7 @@ describe('a release', { skip: needsRoot }, () => {
         rm /srv/release/${DEB}
         dpkg-deb --build -Znone /tmp/next /srv/release
         RELEASE_KEY=$(cat /mnt/keys/secret) ${REPOSITORY} /srv/release
-        ${documented('docs/upgrade.md', 'Upgrade')}
+        ${documented('docs/how-to/install.md', 'Upgrade')}
       } 3>&1 >&2
       dpkg-query --show ganeti-ha`);
     assert.equal(shown, `ganeti-ha ${version}\nganeti-ha\t99.0.0\n`);

@@ -203,7 +203,8 @@ describe('the documentation shows real output of gnt-ha', () => {
     }
   }
 
-  it('in at least one example in README.md and in docs/gnt-ha.md', () => {
-    for (const file of ['README.md', 'docs/gnt-ha.md']) assert.ok(shown(readText(file)).length > 0, file);
+  it('in at least one example in the tutorial and in docs/gnt-ha.md', () => {
+    for (const file of ['docs/tutorials/getting-started.md', 'docs/gnt-ha.md'])
+      assert.ok(shown(readText(file)).length > 0, file);
   });
 });

@@ -69,7 +69,7 @@ describe('docs/practice.md', () => {
   });
 });
 
-const PAGE = readText('docs/simulator.md');
+const PAGE = readText('test/simulator/README.md');
 const [, CLUSTER = '', COMMANDS = ''] = PAGE.split(/^## (?:The cluster|Commands) of a scenario$/m);
 const SHOWN = findScenario('a-failed-monitor-of-the-node-agent-restarts-only-that-resource');
 
@@ -82,7 +82,7 @@ function indented(text: string): string {
     .join('\n');
 }
 
-describe('the commands in docs/simulator.md', () => {
+describe('the commands in test/simulator/README.md', () => {
   it('lists every command with its arguments and its effect, in the order of the code', () => {
     const rows = COMMANDS.split('\n').filter((line) => line.startsWith('| `'));
     const verbs = Object.entries(VERBS).map(([name, { usage, description }]) => {
@@ -94,7 +94,7 @@ describe('the commands in docs/simulator.md', () => {
   });
 });
 
-describe('the cluster in docs/simulator.md', () => {
+describe('the cluster in test/simulator/README.md', () => {
   const rows = [...CLUSTER.matchAll(/^\| `(\w+)` \| (.*?) ?\| /gm)].map(([, field = '', fallback = '']) => ({
     field,
     fallback,
@@ -121,7 +121,7 @@ describe('the cluster in docs/simulator.md', () => {
   });
 });
 
-it('docs/simulator.md shows a real scenario, and what the simulator prints for it', async () => {
+it('test/simulator/README.md shows a real scenario, and what the simulator prints for it', async () => {
   const { source, scenario } = readScenarioFile(SHOWN);
   assert.ok(PAGE.includes(indented(source)));
   assert.ok(PAGE.includes(indented((await runScenario(scenario)).text)));

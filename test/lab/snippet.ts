@@ -15,7 +15,7 @@ const PAGES = {
   redfish: 'docs/how-to/fencing.md',
   'own-login': 'docs/how-to/fencing.md',
   'new-password': 'docs/how-to/fencing.md',
-  firewall: 'docs/firewall.md',
+  firewall: 'docs/how-to/install.md',
 } as const;
 
 export type SnippetName = keyof typeof PAGES;

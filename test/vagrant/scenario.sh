@@ -1,5 +1,5 @@
 #!/bin/bash
-# What docs/lab.md promises, from `vagrant up` to `vagrant destroy`.
+# What docs/tutorials/try-the-lab.md promises, from `vagrant up` to `vagrant destroy`.
 
 set -euo pipefail
 cd "$(dirname "$0")"

@@ -29,7 +29,7 @@ const NO_STARTUP_FENCING = warning(
 
 const NOT_ARMED = warning(
   `${ONLY_OBSERVES}, so a failure is handled only after gnt-ha recover`,
-  `To arm it, read ${DOCS_DIR}/observe-only.md and run: gnt-ha setup --mode armed`,
+  `To arm it, read ${DOCS_DIR}/tutorials/getting-started.md and run: gnt-ha setup --mode armed`,
 );
 
 /** Can each node be fenced? Without fencing no dead node is marked offline. */

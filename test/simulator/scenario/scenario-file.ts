@@ -1,4 +1,4 @@
-// Reads the file of a scenario. docs/simulator.md describes its sections.
+// Reads the file of a scenario. test/simulator/README.md describes its sections.
 
 import { realFiles } from '../../../src/env/real.ts';
 import { parseCluster, parseCommands, ScenarioError } from './cluster.ts';
