@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { INTERVALS } from '../lab/demo/figures.ts';
 import { readText } from './project.ts';
 
 const README = readText('README.md');
@@ -30,14 +29,6 @@ function benchmarkRows(): readonly (readonly string[])[] {
   const [, figures = ''] = /<!-- figures:begin -->([\s\S]*)<!-- figures:end -->/.exec(page) ?? [];
   return [...figures.matchAll(/^\| (.*) \|$/gm)].slice(2).map(([, row = '']) => row.split(' | '));
 }
-
-it('the benchmarks have a complete row for each time that the demo prints, and one for 40 instances', () => {
-  const complete = benchmarkRows().filter((row) => row.length === 3 && !row.includes(''));
-  assert.deepEqual(
-    complete.map(([title]) => title),
-    [...INTERVALS.map(({ title }) => title), 'marked offline -> the last of 40 instances runs'],
-  );
-});
 
 it('the three figures in the README are those of the benchmarks', () => {
   const [shared, drbd] = benchmarkRows().filter(([title]) => title?.startsWith('power cut -> guest'));

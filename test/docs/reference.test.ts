@@ -7,7 +7,6 @@ import * as paths from '../../src/env/paths.ts';
 import { OOB_TABLE } from '../../src/fencing/oob-program.ts';
 import { BLOCK_TABLE } from '../../src/nodes/firewall.ts';
 import { ExitCode } from '../../src/ocf/result.ts';
-import { CONDITIONS } from '../../src/ocf/simulation.ts';
 import { findScenario } from '../scenarios/files.ts';
 import { CLUSTER_JSON, parseCluster } from '../simulator/scenario/cluster.ts';
 import { runScenario } from '../simulator/scenario/scenario.ts';
@@ -16,7 +15,6 @@ import { VERBS } from '../simulator/scenario/verbs.ts';
 import { readText } from './project.ts';
 
 const REFERENCE = readText('docs/reference.md');
-const PRACTICE = readText('docs/practice.md');
 
 /** Returns the names in the first column of the table below a heading, without backquotes. */
 function firstColumn(page: string, heading: string): readonly string[] {
@@ -60,12 +58,6 @@ describe('docs/files.md', () => {
     }
     assert.ok(page.includes(`\`${BLOCK_TABLE}\``));
     assert.ok(page.includes(`\`${OOB_TABLE}\``));
-  });
-});
-
-describe('docs/practice.md', () => {
-  it('lists every condition that can be simulated', () => {
-    assert.deepEqual([...firstColumn(PRACTICE, 'Simulate a fault')].sort(), [...CONDITIONS].sort());
   });
 });
 

@@ -22,6 +22,9 @@ const ADVICE = new RegExp(
 /** In a page each mention is advice. */
 const MENTION = new RegExp(`\\b(?:pcs|crmsh|crm|${TOOL})\\b`);
 
+/** A page may show users of these tools where their guide is. */
+const LINK_TO_MANUAL_SETUP = /\[[^\]]*\]\([^)]*pcs-crmsh\.md\)/g;
+
 /** Commands that the product runs itself, lists in a dry run, or names in an error. */
 const OWN_USES = [
   'message: `crm_node -',
@@ -62,12 +65,12 @@ it('no message, script, alert or man page needs a tool of Pacemaker', () => {
 /** The pages for those who configure by hand are missing here, and those with a section for them. */
 const DAILY =
   `after-a-failure check failures gnt-ha hooks incidents maintenance maintenance-daemon nodes-that-stay-away
-  practice reboots repairs setup troubleshooting`.split(/\s+/);
+  tutorials/try-the-lab how-to/install reboots repairs troubleshooting`.split(/\s+/);
 
 it('no page of a reason, no page for daily work, and not the README names one', () => {
   const pages = ['README.md', 'docs/reasons/*.md', ...DAILY.map((page) => `docs/${page}.md`)];
   assert.deepEqual(
-    findLines((line) => MENTION.test(line), ...pages),
+    findLines((line) => MENTION.test(line.replace(LINK_TO_MANUAL_SETUP, '')), ...pages),
     [],
   );
 });
