@@ -64,7 +64,7 @@ it('no message, script, alert or man page needs a tool of Pacemaker', () => {
 
 /** The pages for those who configure by hand are missing here, and those with a section for them. */
 const DAILY =
-  `after-a-failure check failures gnt-ha hooks incidents maintenance maintenance-daemon nodes-that-stay-away
+  `after-a-failure check explanation/failures gnt-ha hooks incidents maintenance explanation/architecture nodes-that-stay-away
   tutorials/try-the-lab how-to/install reboots repairs troubleshooting`.split(/\s+/);
 
 it('no page of a reason, no page for daily work, and not the README names one', () => {
