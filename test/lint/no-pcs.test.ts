@@ -64,8 +64,8 @@ it('no message, script, alert or man page needs a tool of Pacemaker', () => {
 
 /** The pages for those who configure by hand are missing here, and those with a section for them. */
 const DAILY =
-  `after-a-failure check explanation/failures gnt-ha hooks incidents maintenance explanation/architecture nodes-that-stay-away
-  tutorials/try-the-lab how-to/install reboots repairs troubleshooting`.split(/\s+/);
+  `tutorials/try-the-lab how-to/install how-to/recover how-to/repair-policy how-to/hardware-faults
+  explanation/architecture explanation/failures check gnt-ha hooks`.split(/\s+/);
 
 it('no page of a reason, no page for daily work, and not the README names one', () => {
   const pages = ['README.md', 'docs/reasons/*.md', ...DAILY.map((page) => `docs/${page}.md`)];
