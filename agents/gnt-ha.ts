@@ -16,7 +16,8 @@ export async function main(args: readonly string[]): Promise<void> {
   };
   // The program that reads our output has ended, for example `head`. Nothing more can be printed.
   process.stdout.on('error', () => process.exit(EXIT_BROKEN_PIPE));
-  const caller = { version: project.version, confirm, interrupted, terminal };
+  const version = `${project.version}\nNode.js ${process.versions.node}, OpenSSL ${process.versions.openssl}`;
+  const caller = { version, confirm, interrupted, terminal };
   process.exitCode = (await runCommandLine(realEnv(process.env, log), args, live, caller)).code;
 }
 

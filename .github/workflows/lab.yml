@@ -24,14 +24,14 @@ jobs:
       # The hosts of the lab are namespaces with mounts of their own.
       options: --privileged --init
     steps:
-      - name: Install git and npm
-        run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git npm zstd
-      - uses: actions/checkout@v4.2.2
+      - name: Install the tools
+        run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git gnupg npm zstd
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with:
           persist-credentials: false
       # The cache action drops the extended attributes in which overlays mark their directories, so it gets an archive.
       - id: cache
-        uses: actions/cache@v4.2.3
+        uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
         with:
           path: lab-cache.tar
           key: lab-${{ inputs.name }}-${{ hashFiles('test/lab/layer/**', 'test/lab/**/image/**') }}
@@ -49,14 +49,14 @@ jobs:
         run: mkdir -p .cache/lab && tar --create --xattrs --xattrs-include='*' --numeric-owner --file lab-cache.tar .cache/lab
       - name: Keep the package
         if: inputs.name == 'ci'
-        uses: actions/upload-artifact@v4.6.2
+        uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: ganeti-ha-deb
           path: build/*.deb
           if-no-files-found: error
       - name: Keep the logs and the evidence of a failure
         if: failure()
-        uses: actions/upload-artifact@v4.6.2
+        uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: evidence-${{ inputs.name }}
           include-hidden-files: true

@@ -23,6 +23,7 @@ import { maintdPage } from '../man/maintd-page.ts';
 import { exampleFile } from '../settings/example.ts';
 import { jsonSchema, SCHEMA_FILE } from '../settings/json-schema.ts';
 import { debianChangelog, type Release } from './release.ts';
+import { billOfMaterials, SBOM_FILE } from './sbom.ts';
 import { thirdPartyLicences } from './third-party.ts';
 
 /** Folders below packaging/, and where they are installed. Scripts must be executable, also in git. */
@@ -140,6 +141,7 @@ export function stageContents(
     ['usr/share/lintian/overrides/ganeti-ha', source('lintian-overrides')],
     [`${DOC}/copyright`, source('copyright')],
     [`${DOC}/changelog.gz`, compressed(debianChangelog(releases))],
+    [SBOM_FILE, billOfMaterials(newest.version, bundledPackages)],
     [`${DOC}/third-party.txt.gz`, compressed(thirdPartyLicences(bundledPackages))],
   ];
   for (const [path, content] of files) {

@@ -13,7 +13,7 @@ export function controlFile(version: string, installedKiB: number): string {
     ['Maintainer', MAINTAINER],
     ['Installed-Size', String(installedKiB)],
     ['Depends', DEPENDS.join(', ')],
-    ['Recommends', 'cron | cron-daemon, curl, fence-agents, ganeti, nftables'],
+    ['Recommends', 'cron | cron-daemon, curl, fence-agents, ganeti'],
     ['Suggests', 'crmsh | pcs, default-mta | mail-transport-agent'],
     ['Section', 'admin'],
     ['Priority', 'optional'],
@@ -35,15 +35,19 @@ const DEPENDS: readonly string[] = [
   'resource-agents',
   // For pkill.
   'procps',
+  // Without it, Ganeti waits for connections to a fenced node to time out, which delays each failover.
+  'nftables',
 ];
 
 const DESCRIPTION = `high availability for Ganeti clusters on Pacemaker
- OCF resource agents for clusters of the virtualisation manager Ganeti:
+ ganeti-ha keeps a Ganeti cluster running when a node fails. After Pacemaker
+ has fenced the node, it moves the master role if necessary and restarts the
+ node's instances elsewhere. It also restarts crashed instances, restores DRBD
+ redundancy and evacuates nodes with hardware faults, as far as the repair
+ policy allows.
  .
-  - ocf:ganeti:ganeti-master keeps the Ganeti master role on one healthy master
-    candidate;
-  - ocf:ganeti:ganeti-node represents a Ganeti node. It marks a dead node
-    offline in Ganeti after Pacemaker has fenced the node.
+ The package contains the gnt-ha command, the OCF agents ganeti-master and
+ ganeti-node, a maintenance daemon, a fence agent and hooks for Ganeti.
+ Automatic failover requires fencing; an observe-only mode works without it.
  .
- Pacemaker needs working fencing. Without proof that a node is dead, the agents
- do nothing about the node.`;
+ It bundles Node.js ${process.versions.node} with OpenSSL ${process.versions.openssl}.`;

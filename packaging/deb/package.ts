@@ -31,13 +31,18 @@ const PROJECT = join(import.meta.dirname, '../..');
  */
 export async function makePackage(): Promise<string> {
   await buildRoot();
-  const deb = join(PROJECT, `build/ganeti-ha_${newestRelease().version}_amd64.deb`);
+  const deb = packagePath();
   const stamp = `${deb}.inputs`;
   const inputs = hashOfInputs(PROJECT, [...BINARY_INPUTS, 'packaging', ...DOCUMENTS]);
   if (existsSync(deb) && existsSync(stamp) && readFileSync(stamp, 'utf8') === inputs) return deb;
   packInto(deb);
   writeFileSync(stamp, inputs);
   return deb;
+}
+
+/** Where `makePackage` puts the package. */
+export function packagePath(): string {
+  return join(PROJECT, `build/ganeti-ha_${newestRelease().version}_amd64.deb`);
 }
 
 /** Packs `build/root/`. `deb` is renamed into place, so it is never incomplete. */

@@ -29,7 +29,7 @@ export function gntHaPage({ version, date }: Edition): string {
     heading('FIRST STEPS'),
     verbatim(FIRST_STEPS),
     heading('OPTIONS'),
-    entry('--version', ['Prints the version of ganeti-ha.']),
+    entry('--version', ['Prints the versions of ganeti-ha and of the bundled Node.js and OpenSSL.']),
     entry('--help', ['Prints the commands, or the options of a command.']),
     heading('COMMANDS'),
     ...SUBCOMMANDS.flatMap((verb) => sections(verb, 'gnt-ha')),

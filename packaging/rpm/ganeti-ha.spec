@@ -20,13 +20,22 @@ Requires: resource-agents
 Requires: logrotate
 Requires: procps-ng
 Requires: crontabs
-Recommends: curl, fence-agents-all, ganeti, nftables
+Requires: nftables
+Recommends: curl, fence-agents-all, ganeti
 Suggests: pcs
+Provides: bundled(nodejs) = @NODE@
+Provides: bundled(openssl) = @OPENSSL@
 
 %description
-Resource agents that keep the Ganeti master role on a healthy node, and mark a
-dead node offline after Pacemaker has fenced it. Its instances then start on
-other nodes.
+ganeti-ha keeps a Ganeti cluster running when a node fails. After Pacemaker
+has fenced the node, it moves the master role if necessary and restarts the
+node's instances elsewhere. It also restarts crashed instances, restores DRBD
+redundancy and evacuates nodes with hardware faults, as far as the repair
+policy allows.
+
+The package contains the gnt-ha command, the OCF agents ganeti-master and
+ganeti-node, a maintenance daemon, a fence agent and hooks for Ganeti.
+Automatic failover requires fencing; an observe-only mode works without it.
 
 %install
 mkdir -p %{buildroot}
@@ -75,6 +84,7 @@ set -- remove
 %doc /usr/share/doc/ganeti-ha/changelog.gz
 %doc /usr/share/doc/ganeti-ha/docs
 %license /usr/share/doc/ganeti-ha/copyright
+%license /usr/share/doc/ganeti-ha/sbom.cdx.json
 %license /usr/share/doc/ganeti-ha/third-party.txt.gz
 %doc /usr/share/man/man?/*
 /var/lib/ganeti-ha

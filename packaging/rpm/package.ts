@@ -3,22 +3,20 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { BUNDLED_PACKAGES, buildRoot, ROOT } from '../binary/build.ts';
-import { stageContents } from '../deb/contents.ts';
-import { newestRelease } from '../deb/package.ts';
-import { MAINTAINER, readReleases } from '../deb/release.ts';
+import { makePackage, newestRelease } from '../deb/package.ts';
+import { MAINTAINER } from '../deb/release.ts';
 
 const BUILD = join(import.meta.dirname, '../../build');
 
 /** Puts the spec and the files of the Debian package into an empty folder. Returns the command to run there. */
-export async function prepareRpm(folder: string): Promise<readonly string[]> {
-  await buildRoot();
-  const packages = readFileSync(BUNDLED_PACKAGES, 'utf8').split('\n').filter(Boolean);
-  stageContents(join(folder, 'stage'), ROOT, readReleases(), packages);
+export async function prepareRpm(folder: string, deb?: string): Promise<readonly string[]> {
+  execFileSync('dpkg-deb', ['--extract', deb ?? (await makePackage()), join(folder, 'stage')]);
   const { version, epoch } = newestRelease();
   const [weekday, day, month, year] = new Date(epoch * 1000).toUTCString().split(/,? /);
   const spec = readFileSync(join(import.meta.dirname, 'ganeti-ha.spec'), 'utf8')
     .replaceAll('@VERSION@', version)
+    .replaceAll('@NODE@', process.versions.node)
+    .replaceAll('@OPENSSL@', process.versions.openssl)
     .replaceAll('@MAINTAINER@', MAINTAINER)
     .replace('@DATE@', `${weekday} ${month} ${day} ${year}`)
     .replaceAll(/@(postinst|prerm|postrm)@/g, (_, name: string) => readScript(name));
@@ -32,12 +30,12 @@ function readScript(name: string): string {
   return text.replace(/^#!.*\n/, '').replaceAll('%', '%%');
 }
 
-/** Builds the package and returns its path, `build/ganeti-ha-VERSION-1.x86_64.rpm`. Needs rpmbuild. */
-export async function makeRpm(): Promise<string> {
+/** Repacks `deb`, by default a current build, and returns `build/ganeti-ha-VERSION-1.x86_64.rpm`. Needs rpmbuild. */
+export async function makeRpm(deb?: string): Promise<string> {
   mkdirSync(BUILD, { recursive: true });
   const folder = mkdtempSync(join(BUILD, 'rpm-'));
   try {
-    const [program = '', ...args] = await prepareRpm(folder);
+    const [program = '', ...args] = await prepareRpm(folder, deb);
     execFileSync(program, args, { cwd: folder, stdio: 'inherit' });
     const name = `ganeti-ha-${newestRelease().version}-1.x86_64.rpm`;
     renameSync(join(folder, 'RPMS/x86_64', name), join(BUILD, name));

@@ -41,7 +41,7 @@ export const SUBCOMMANDS: readonly Subcommand[] = [
 interface Caller extends Pick<CommandIo, 'confirm' | 'interrupted'> {
   /** Undefined if standard output is not a terminal. */
   terminal(): Terminal | undefined;
-  /** Version of this program, for `--version`. */
+  /** Version of this program, for `--version`. A second line names the bundled runtime. */
   readonly version: string;
 }
 

@@ -20,6 +20,8 @@ const RELEASE = `${process.execPath} /project/packaging/release/release.ts`;
 
 const REPOSITORY = '/project/packaging/release/repository.sh';
 
+const SIGN = 'RELEASE_KEY=$(cat /mnt/keys/secret) /project/packaging/release/sign.sh';
+
 /** The root has no network but its loopback. So Debian's own sources are removed. */
 const SERVE = `
   rm -f /etc/apt/sources.list /etc/apt/sources.list.d/* /etc/apt/apt.conf.d/*proxy*
@@ -73,10 +75,12 @@ describe('a release', { skip: needsRoot }, () => {
     await makePackage();
     mkdirSync(build);
     await succeed(`
-      cp -a /mnt/built/root* /mnt/built/${DEB}* /project/build
+      cp -a /mnt/built/${DEB} /project/build
       gpg --batch --passphrase '' --quick-generate-key 'A test <test@example.org>' ed25519 sign never
       gpg --armor --export-secret-keys >/mnt/keys/secret
-      RELEASE_KEY=$(cat /mnt/keys/secret) ${RELEASE} v${version}`);
+      gpg --list-keys >/mnt/keys/policy
+      ${RELEASE} v${version}
+      ${SIGN} /project/build/release /mnt/keys/policy`);
   });
   after(() => rmSync(folder, { recursive: true }));
 
@@ -84,7 +88,7 @@ describe('a release', { skip: needsRoot }, () => {
     const names = [
       DEB,
       RPM,
-      ...'InRelease Packages Release SHA256SUMS SHA256SUMS.asc ganeti-ha.asc'.split(' '),
+      ...'InRelease Packages Release SHA256SUMS SHA256SUMS.asc ganeti-ha.asc sbom.cdx.json'.split(' '),
     ];
     assert.deepEqual(readdirSync(join(build, 'release')).sort(), names.sort());
     assert.equal(readFileSync(join(build, 'release-notes.md'), 'utf8'), `${notes}\n`);
@@ -99,12 +103,13 @@ describe('a release', { skip: needsRoot }, () => {
     const shown = await succeed(`${SERVE}
       {
         ${INSTALL}
-        gnt-ha --version >&3
+        gnt-ha --version | sed -n 1p >&3
         dpkg-deb --raw-extract /srv/release/${DEB} /tmp/next
         sed -i 's/^Version: .*/Version: 99.0.0/' /tmp/next/DEBIAN/control
         rm /srv/release/${DEB}
         dpkg-deb --build -Znone /tmp/next /srv/release
-        RELEASE_KEY=$(cat /mnt/keys/secret) ${REPOSITORY} /srv/release
+        ${REPOSITORY} /srv/release
+        ${SIGN} /srv/release /mnt/keys/policy
         ${documented('docs/how-to/install.md', 'Upgrade')}
       } 3>&1 >&2
       dpkg-query --show ganeti-ha`);
@@ -125,13 +130,11 @@ describe('a release', { skip: needsRoot }, () => {
       assert.match(stdout + stderr, refusal);
     });
 
-  it('needs no key, and is then installed only from a source that is marked as trusted', async () => {
-    const shown = await succeed(`${SERVE}
-      ${REPOSITORY} /srv/release
-      echo "deb [trusted=yes] $URL ./" >/etc/apt/sources.list.d/ganeti-ha.list
-      { apt-get update; apt-get install ganeti-ha; } >&2
-      ls /srv/release | grep -cE 'asc$|InRelease' || gnt-ha --version`);
-    assert.equal(shown, `0\nganeti-ha ${version}\n`);
+  it('has the tested deb, and an rpm with the same binary', async () => {
+    await succeed(`
+      cmp /mnt/built/${DEB} /project/build/release/${DEB}
+      rpm --install --nodeps /project/build/release/${RPM}
+      cmp /mnt/built/root/usr/lib/ganeti-ha/ganeti-ha /usr/lib/ganeti-ha/ganeti-ha`);
   });
 
   it('is not made for the tag of another version', async () => {

@@ -48,7 +48,7 @@ describe('the rpm', { skip: needsRoot }, () => {
       rpm --erase ganeti-ha
       test ! -e /run/ganeti-ha/no-voting.sh
       find /etc /usr -xdev -name '*ganeti-ha*' ! -name 'ganeti-haskell*'`;
-    assert.match(await run(['sh', '-exc', script]), /^ganeti-ha [\d.]+\n$/);
+    assert.match(await run(['sh', '-exc', script]), /^ganeti-ha [\d.]+\nNode\.js .*\n$/);
   });
 
   it('is not removed while Pacemaker needs an agent or a fence program of it', async () => {

@@ -93,6 +93,7 @@ describe('the Debian package', () => {
       './usr/share/doc/ganeti-ha/changelog.gz',
       './usr/share/doc/ganeti-ha/copyright',
       './usr/share/doc/ganeti-ha/docs -> ../../ganeti-ha/docs',
+      './usr/share/doc/ganeti-ha/sbom.cdx.json',
       './usr/share/doc/ganeti-ha/third-party.txt.gz',
       './usr/share/fish/vendor_completions.d/gnt-ha.fish',
       ...['ARCHITECTURE', 'CHANGELOG', 'CONTRIBUTING', 'SECURITY'].map(

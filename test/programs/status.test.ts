@@ -53,9 +53,10 @@ function watch(world: World, ...words: readonly string[]): RunningProgram {
 }
 
 describe('gnt-ha --version', () => {
-  inWorld('prints the version of the package', {}, async (world) => {
+  inWorld('prints the versions of the package, Node.js and OpenSSL', {}, async (world) => {
     const run = await world.gntHa('--version');
-    assert.deepEqual([run.code, run.stdout], [0, `ganeti-ha ${project.version}\n`]);
+    const runtime = `Node.js ${process.versions.node}, OpenSSL ${process.versions.openssl}`;
+    assert.deepEqual([run.code, run.stdout], [0, `ganeti-ha ${project.version}\n${runtime}\n`]);
   });
 });
 

@@ -79,7 +79,7 @@ export function findAdditionRefusal(node: string, facts: AdditionFacts): string 
   const { missingOptions, version, answer } = facts;
   const lacksVersion =
     answer.kind === 'exited' &&
-    (answer.code === COMMAND_NOT_FOUND || (answer.code === 0 && !answer.stdout.endsWith(` ${version}\n`)));
+    (answer.code === COMMAND_NOT_FOUND || (answer.code === 0 && !answer.stdout.includes(`-ha ${version}\n`)));
   const options = missingOptions.join(' ');
   const steps = [
     ...(lacksVersion ? [`install the package ganeti-ha ${version} there`] : []),

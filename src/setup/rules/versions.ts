@@ -5,7 +5,7 @@ import type { SetupFacts } from './facts.ts';
 
 /**
  * Says which nodes have another version than the master. Undefined if no node has reported another one. A version is the
- * line of `gnt-ha --version`, such as `ganeti-ha 0.2.0`.
+ * first line of `gnt-ha --version`, such as `ganeti-ha 0.2.0`.
  */
 export function findOtherVersions({ nodes, self }: SetupFacts): string | undefined {
   const known = nodes.flatMap(({ name, report }) => (report ? [{ name, version: report.version }] : []));

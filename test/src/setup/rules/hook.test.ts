@@ -66,7 +66,7 @@ it('a new machine under an old name has to join, although Pacemaker knows the na
 const exited = (code: number, stdout = '') =>
   ({ kind: 'exited', code, stdout, stderr: '', durationMs: 1 }) as const;
 
-const SAME = exited(0, 'Welcome\nganeti-ha 1.2\n');
+const SAME = exited(0, 'Welcome\nganeti-ha 1.2\nNode.js 24.0.0, OpenSSL 3.5.0\n');
 
 const BMC = ['--bmc h4=ADDRESS'];
 
@@ -74,7 +74,12 @@ for (const [title, missingOptions, answer, expected] of [
   ['is added if it has the package and a fence device', [], SAME, ALLOWED],
   ['is added if ssh fails', [], exited(255), ALLOWED],
   ['is not added without the package', [], exited(127), /First install the package ganeti-ha 1.2 there\. /],
-  ['is not added with another version', [], exited(0, 'ganeti-ha 11.2\n'), /ganeti-ha 1.2 there/],
+  [
+    'is not added with another version',
+    [],
+    exited(0, 'ganeti-ha 11.2\nNode.js 24.0.0, OpenSSL 1.2\n'),
+    /ganeti-ha 1.2 there/,
+  ],
   [
     'is not added without a fence device',
     BMC,
