@@ -5,14 +5,37 @@ import { join } from 'node:path';
 import { AGENTS } from '../ocf-metadata/agents.ts';
 import { metadataXml } from '../src/ocf/metadata.ts';
 import { DASHBOARD_FILE, dashboardJson } from './dashboard.ts';
-import { MONITORING_PAGE, monitoringPage } from './metrics-table.ts';
 import { permissionsPage } from './permissions-page.ts';
 import { reasonPages } from './reason-pages.ts';
+import { agentsPage } from './reference/agents.ts';
+import { checksPage } from './reference/checks.ts';
+import { commandsPage } from './reference/commands.ts';
+import { filesPage } from './reference/files.ts';
+import { interfacesPage } from './reference/ganeti-interfaces.ts';
+import { metricsPage } from './reference/metrics.ts';
+import { reasonCodesPage } from './reference/reason-codes.ts';
 import { repairPage } from './repair-page.ts';
 import { settingsPage } from './settings/page.ts';
 import { tagsPage } from './tags/page.ts';
 
 const PROJECT = join(import.meta.dirname, '..');
+
+/** Follows the title of each generated page. */
+const MARK = '<!-- Written by npm run generate. Edit the generator in packaging/ instead of this page. -->';
+
+const REFERENCE_PAGES = {
+  agents: agentsPage,
+  checks: checksPage,
+  commands: commandsPage,
+  files: filesPage,
+  'ganeti-interfaces': interfacesPage,
+  metrics: metricsPage,
+  permissions: permissionsPage,
+  'reason-codes': reasonCodesPage,
+  'repair-decisions': repairPage,
+  settings: settingsPage,
+  tags: tagsPage,
+};
 
 /** A generated file that is kept in git. `path` is relative to the project. */
 export interface GeneratedFile {
@@ -21,7 +44,7 @@ export interface GeneratedFile {
 }
 
 /**
- * Returns the files that `npm run generate` writes: the agents' metadata, the pages on repairs, permissions and tags, and the metrics.
+ * Returns the files that `npm run generate` writes: the agents' metadata, the reference and the dashboard.
  * The XML files are for readers and for validation. An agent does not read them, because a package upgrade may replace
  * files while the agent runs.
  */
@@ -33,12 +56,11 @@ export function generatedFiles(): GeneratedFile[] {
   return [
     ...metadata,
     ...reasonPages(current),
-    { path: 'docs/repair-decisions.md', text: repairPage() },
-    { path: 'docs/permissions.md', text: permissionsPage() },
-    { path: 'docs/settings.md', text: settingsPage() },
-    { path: 'docs/tags.md', text: tagsPage() },
+    ...Object.entries(REFERENCE_PAGES).map(([name, render]) => ({
+      path: `docs/reference/${name}.md`,
+      text: render().replace('\n', `\n\n${MARK}\n`),
+    })),
     { path: DASHBOARD_FILE, text: dashboardJson() },
-    { path: MONITORING_PAGE, text: monitoringPage() },
   ];
 }
 

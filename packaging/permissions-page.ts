@@ -1,10 +1,8 @@
-// Generates docs/permissions.md from the table of permissions.
+// Generates docs/reference/permissions.md from the table of permissions.
 
 import { type Condition, FORBIDDING_CONDITIONS, PERMISSIONS } from '../src/permissions/rules/table.ts';
 
-const HEAD = `# What forbids an action
-
-Generated from \`src/permissions/rules/table.ts\` by \`npm run generate\`. Do not edit it.
+const HEAD = `# Permissions: what blocks an action
 
 ganeti-ha checks this table immediately before each action that can harm a node, a guest or somebody's job.
 \`gnt-ha why\`, \`gnt-ha status --all\` and \`gnt-ha check\` use the same table.
@@ -16,7 +14,7 @@ Each cell lists the conditions that forbid the action:
 - **rehearsal**: in \`gnt-ha rehearse\`
 - **person**: in any other command
 
-An asterisk marks the exception for [gnt-ha recover](observe-only.md#when-a-node-dies): observe-only allows the action if it is due to a node that you have confirmed to be off.
+An asterisk marks the exception for [gnt-ha recover](../how-to/recover.md): observe-only allows the action if it is due to a node that you have confirmed to be off.
 `;
 
 function formatCell(conditions: readonly Condition[] | undefined, isPartOfRecovery: boolean): string {

@@ -10,7 +10,7 @@ export function reasonPages(
   return Object.keys(REASONS)
     .filter(isReasonCode)
     .map((code) => {
-      const path = `docs/reasons/${code}.md`;
+      const path = `docs/reference/reasons/${code}.md`;
       const { title, severity } = REASONS[code];
       const sections = /^## .*/ms.exec(read(path) ?? '')?.[0] ?? '';
       return { path, text: `# ${code}: ${title}\n\nSeverity: ${severity}. ${REMEDIES[code]}\n\n${sections}` };

@@ -1,4 +1,4 @@
-// Generates docs/repair-decisions.md: how an instance is repaired, by disk template and node states.
+// Generates docs/reference/repair-decisions.md: how an instance is repaired, by disk template and node states.
 
 import {
   type BlockReason,
@@ -11,12 +11,10 @@ import {
 import { diagnose, storageOf } from '../src/repair/rules/diagnose.ts';
 import type { Storage, TableState } from '../src/repair/rules/table.ts';
 
-const HEAD = `# What is done for each kind of disk
+const HEAD = `# Repair decisions by disk template
 
-Generated from the code by \`npm run generate\`. Do not edit it.
-
-The tables show what is done first, and in brackets which [repair tag](repairs.md#switch-it-on) allows the whole repair.
-After each step ganeti-ha checks the instance again. So a failover of a DRBD instance is followed by a new mirror.
+The tables show what is done first, and in brackets which [repair tag](../how-to/repair-policy.md) allows the whole repair.
+After each step ganeti-ha checks the instance again, so a failover of a DRBD instance is followed by a new mirror.
 
 | state of a node | meaning |
 | --- | --- |
@@ -69,7 +67,7 @@ const END = `## Exceptions
 - An instance whose admin state is \`offline\` is never repaired.
 - An instance that you have stopped stays stopped.
 - An instance that should run, and runs on no node, is started. Any repair tag allows that.
-- [What the nodes say](instances.md) about an instance can block each step, and so can an [old DRBD copy](drbd.md#old-copies).
+- [What the nodes report](../explanation/data-safety.md) about an instance can block each step, and so can an [old DRBD copy](../how-to/drbd.md).
 - To copy an instance to another node, Ganeti stops it.
 - "It may run" means that the instance may still run on the offline node. Fence that node, or set it online with \`gnt-ha readmit NODE\`.
 - "Undrain the secondary" means that only the secondary node has a good copy, and Ganeti starts nothing on a drained node.

@@ -45,7 +45,7 @@ export function gntHaPage({ version, date }: Edition): string {
     entry(`${USAGE_ERROR}`, ['Usage error. Nothing was done.']),
     heading('FILES'),
     entry(DOCS_DIR, [
-      'The documentation. Begin with README.md. The folder reasons has the page of each code, which gnt-ha why prints.',
+      'The documentation. Begin with README.md. The folder reference/reasons has the page of each code, which gnt-ha why prints.',
     ]),
     entry(SETUP_FILE, [`The configuration file. ${EXAMPLE_FILE} explains each key.`]),
     entry(EVENT_LOG_FILE, [
@@ -79,13 +79,18 @@ export function optionEntry(option: Option): string {
   return entry(option.flags, [sentence(optionText(option))]);
 }
 
-function optionText({ description, argChoices, defaultValue, defaultValueDescription }: Option): string {
+export function optionText({
+  description,
+  argChoices,
+  defaultValue,
+  defaultValueDescription,
+}: Option): string {
   const choices = argChoices === undefined ? '' : ` (${argChoices.join(' or ')})`;
   const fallback =
     defaultValue === undefined ? '' : `; default ${defaultValueDescription ?? String(defaultValue)}`;
   return `${description}${choices}${fallback}`;
 }
 
-function sentence(words: string): string {
+export function sentence(words: string): string {
   return `${words.slice(0, 1).toUpperCase()}${words.slice(1).replace(/\.$/, '')}.`;
 }

@@ -41,7 +41,7 @@ groups:
         annotations:
           summary: "{{ or $labels.name $labels.node $labels.cluster }}: {{ $labels.reason }}"
           description: "{{ $labels.remedy }}"
-          page: "/usr/share/ganeti-ha/docs/reasons/{{ $labels.code }}.md"
+          page: "/usr/share/ganeti-ha/docs/reference/reasons/{{ $labels.code }}.md"
 
       - alert: GanetiHaCritical
         # A failover that goes well ends within this time.
@@ -52,7 +52,7 @@ groups:
         annotations:
           summary: "{{ or $labels.name $labels.node $labels.cluster }}: {{ $labels.reason }}"
           description: "{{ $labels.remedy }}"
-          page: "/usr/share/ganeti-ha/docs/reasons/{{ $labels.code }}.md"
+          page: "/usr/share/ganeti-ha/docs/reference/reasons/{{ $labels.code }}.md"
 
       - alert: GanetiHaWarning
         # A reboot ends within this time.
@@ -63,7 +63,7 @@ groups:
         annotations:
           summary: "{{ or $labels.name $labels.node $labels.cluster }}: {{ $labels.reason }}"
           description: "{{ $labels.remedy }}"
-          page: "/usr/share/ganeti-ha/docs/reasons/{{ $labels.code }}.md"
+          page: "/usr/share/ganeti-ha/docs/reference/reasons/{{ $labels.code }}.md"
 
       - alert: GanetiHaPlannedWork
         # A pause or a maintenance may have been forgotten. The notification has the same delay.
@@ -74,7 +74,7 @@ groups:
         annotations:
           summary: "{{ or $labels.name $labels.node $labels.cluster }}: {{ $labels.reason }}"
           description: "{{ $labels.remedy }}"
-          page: "/usr/share/ganeti-ha/docs/reasons/{{ $labels.code }}.md"
+          page: "/usr/share/ganeti-ha/docs/reference/reasons/{{ $labels.code }}.md"
 
       - alert: GanetiHaStaysCritical
         # One problem may follow another, so that none lasts long enough for its own alert.
@@ -99,4 +99,4 @@ groups:
         annotations:
           summary: "Instances of {{ $labels.cluster }} that are not protected: {{ $value }}"
           description: "They may stay down after a failure of their node. For the remedy, run: gnt-ha check"
-          page: /usr/share/ganeti-ha/docs/check.md
+          page: /usr/share/ganeti-ha/docs/reference/checks.md

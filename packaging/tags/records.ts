@@ -34,7 +34,7 @@ export const RECORDS: TagGroup = {
       `${AUTOREPAIR_PREFIX}pending:TYPE:ID:TIME:JOBS`,
       INSTANCE,
       REPAIR,
-      'A repair is wanted or runs since this time. You can [ask for a repair](repair-tags.md#state-of-a-repair) with such a tag.',
+      'A repair has been requested or running since this time. You can [ask for a repair](../how-to/repair-policy.md) with such a tag.',
     ),
     ours(
       `${AUTOREPAIR_PREFIX}result:TYPE:ID:TIME:success:JOBS`,
@@ -52,14 +52,14 @@ export const RECORDS: TagGroup = {
       `${AUTOREPAIR_PREFIX}result:TYPE:ID:TIME:failure:JOBS`,
       INSTANCE,
       REPAIR,
-      'The repair was given up, and is not tried again until `gnt-ha repair --retry` removes this tag. [When it goes by itself](repairs.md#after-a-failed-repair).',
+      'The repair was given up, and is not tried again until `gnt-ha repair --retry` removes this tag. [Repair policy](../how-to/repair-policy.md).',
     ),
     ours('ocf:repair:start:ID', INSTANCE, REPAIR, 'The instance must be started after its reinstallation.'),
     ours(
       'ocf:repair:from:NUMBER:NODE',
       INSTANCE,
       REPAIR,
-      'A failure took the instance from this node, so [`--bring-back`](placement.md#bring-instances-back) returns it there. Remove the tag if the instance shall stay where it is.',
+      'A failure took the instance from this node, so [`--bring-back`](../how-to/repair-policy.md) returns it there. Remove the tag if the instance should stay where it is.',
     ),
     ours(
       replacedTag('NODE'),
@@ -89,13 +89,13 @@ export const RECORDS: TagGroup = {
       'maintd:event:ID:ACTION:TIME',
       NODE,
       DAEMON,
-      'The node has reported a [fault](incidents.md), and the reaction runs.',
+      'The node has reported a [fault](../how-to/hardware-faults.md), and ganeti-ha is handling it.',
     ),
     ours(
       formatFinalTag('repairready', 'ID'),
       NODE,
       DAEMON,
-      'The reaction to the fault is complete. [`gnt-ha readmit`](incidents.md#end-an-incident) removes the tag.',
+      'The reaction to the fault is complete. [`gnt-ha readmit`](../how-to/hardware-faults.md) removes the tag.',
     ),
     ours(
       formatFinalTag('repairfailed', 'ID'),
@@ -109,12 +109,12 @@ export const RECORDS: TagGroup = {
       `${DAEMON}, \`gnt-ha incidents cancel\``,
       'The fault is ignored as long as the node reports it.',
     ),
-    ours(maintenanceTag, NODE, MAINTENANCE, 'The node is in a [maintenance](maintenance.md).'),
+    ours(maintenanceTag, NODE, MAINTENANCE, 'The node is in [maintenance](../how-to/maintenance.md).'),
     ours(
       shutdownTag,
       NODE,
       DAEMON,
-      'The maintenance began with a [plain reboot](reboots.md), and ends by itself.',
+      'The maintenance began with a [plain reboot](../how-to/maintenance.md), and ends by itself.',
     ),
     ours(
       wasDrainedTag,
@@ -174,13 +174,13 @@ export const RECORDS: TagGroup = {
       rehearsalTag,
       NODE,
       '`gnt-ha rehearse`',
-      'The node is fenced for a [rehearsal](practice.md#rehearse), so its mirrors are not replaced.',
+      'The node is fenced for a [rehearsal](../how-to/fencing.md), so its mirrors are not replaced.',
     ),
     ours(
       WAS_CAPABLE_TAG,
       NODE,
       '`gnt-ha setup`',
-      'This [remote node](setup.md#more-than-16-nodes) was `master_capable` before, and `gnt-ha setup --undo` restores that.',
+      'This [remote node](../how-to/add-remove-nodes.md) was `master_capable` before, and `gnt-ha setup --undo` restores that.',
     ),
   ],
 };

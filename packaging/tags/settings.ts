@@ -26,7 +26,7 @@ function listSamples(setting: Setting): readonly (string | number | boolean)[] {
 
 const STORED: TagGroup = {
   title: 'Settings',
-  text: `\`gnt-ha setup\` writes these cluster tags from the [configuration file](setup-file.md#tags-and-drift). Set them yourself only if you do not use setup.\n${PRECEDENCE}`,
+  text: `\`gnt-ha setup\` writes these cluster tags from the [configuration file](../how-to/configure.md). Set them yourself only if you do not use setup.\n${PRECEDENCE}`,
   tags: SETTING_KEYS.flatMap((key) => {
     const setting: Setting = SETTINGS[key];
     return listSamples(setting).map((value) => ({
@@ -53,7 +53,7 @@ const WITHOUT_KEY: TagGroup = {
       UNPROTECTED,
       INSTANCE,
       'You accept that this instance would stay down if its node died.',
-      '[`gnt-ha check`](check.md) warns',
+      '[`gnt-ha check`](checks.md) warns',
     ),
     yours(`${EVIDENCE.tag}lost`, CLUSTER, EVIDENCE.description, EVIDENCE.default),
   ],
@@ -61,7 +61,7 @@ const WITHOUT_KEY: TagGroup = {
 
 const PLACEMENT: TagGroup = {
   title: 'Placement',
-  text: "These are Ganeti's own tags: see `man hbal`. ganeti-ha obeys them when it [chooses a node](placement.md) for an instance.",
+  text: "These are Ganeti's own tags: see `man hbal`. ganeti-ha obeys them when it [chooses a node](../how-to/repair-policy.md) for an instance.",
   tags: [
     yours(
       'htools:iextags:PREFIX',

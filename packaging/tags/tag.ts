@@ -1,4 +1,4 @@
-// What docs/tags.md says of each tag. test/docs/tags.test.ts compares these tags with those in the code.
+// What docs/reference/tags.md says of each tag. test/docs/tags.test.ts compares these tags with those in the code.
 
 type TaggedObject = 'cluster' | 'group' | 'node' | 'instance';
 

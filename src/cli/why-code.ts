@@ -6,7 +6,7 @@ import { DOCS_DIR } from '../env/paths.ts';
 import { REASONS } from '../ocf/reasons.ts';
 import { failWith, USAGE_ERROR } from './shared.ts';
 
-const PAGES = `${DOCS_DIR}/reasons`;
+const PAGES = `${DOCS_DIR}/reference/reasons`;
 
 /** Nobody can click in a terminal. So a link to another page becomes the path of its file. A code needs no link. */
 function spellOutLinks(page: string): string {

@@ -1,5 +1,6 @@
 // The page `/why`: the texts of `gnt-ha why CODE`. With `#CODE`, the style sheet shows only that one.
 
+import { posix } from 'node:path';
 import type { Env } from '../env/env.ts';
 import { DOCS_DIR } from '../env/paths.ts';
 import { isReasonCode, REASONS } from '../ocf/reasons.ts';
@@ -9,7 +10,7 @@ import { wholePage } from './page-frame.ts';
 /** Renders the documentation that the package installs, so the explanations need no access to the Internet. */
 export function explanationPage(files: Pick<Env['files'], 'read'>): string {
   const sections = Object.keys(REASONS).map((code) => {
-    const file = files.read(`${DOCS_DIR}/reasons/${code}.md`);
+    const file = files.read(`${DOCS_DIR}/reference/reasons/${code}.md`);
     const text =
       file.kind === 'text' ? file.text : `# ${code}\nIts text is missing. Install ganeti-ha again.`;
     return html`<section class="why" id="${code}">${(text.match(BLOCK) ?? []).map(blockHtml)}</section>`;
@@ -39,13 +40,13 @@ function rowHtml(row: string): Html {
 
 /** The daemon serves no other documentation, so only a link to a reason code stays a link. */
 function inlineHtml(text: string): readonly Html[] {
-  const parts = text.matchAll(/`([^`]+)`|\*+([^*]+)\*+|\[([^\]]+)\]\((?:\.\.\/)?([^)#]*)[^)]*\)|.[^`*[]*/gs);
+  const parts = text.matchAll(/`([^`]+)`|\*+([^*]+)\*+|\[([^\]]+)\]\(([^)#]*)[^)]*\)|.[^`*[]*/gs);
   return [...parts].map(([plain, command, stressed, label, file = '']) => {
     if (command !== undefined) return html`<code>${command}</code>`;
     if (stressed !== undefined) return html`<b>${inlineHtml(stressed)}</b>`;
     if (label === undefined) return html`${plain}`;
     const code = file.replace('.md', '');
     if (isReasonCode(code)) return html`<a href="#${code}">${inlineHtml(label)}</a>`;
-    return html`${inlineHtml(label)} <small>(${DOCS_DIR}/${file})</small>`;
+    return html`${inlineHtml(label)} <small>(${posix.join(DOCS_DIR, 'reference/reasons', file)})</small>`;
   });
 }

@@ -182,7 +182,7 @@ const MEANINGS = {
 export type ReasonCode = keyof typeof MEANINGS;
 
 /**
- * The meaning of a code never changes. `docs/reasons/CODE.md` explains what happened, what was not done and what to do.
+ * The meaning of a code never changes. `docs/reference/reasons/CODE.md` explains what happened, what was not done and what to do.
  * A test compares these pages with this table.
  */
 export const REASONS: Readonly<Record<ReasonCode, Meaning>> = MEANINGS;

@@ -73,7 +73,7 @@ export function watchMonitors({ simCluster, report }: Watched): void {
 /** Fencing, a new master, the offline job, and the failovers of a few instances. */
 const RECOVERY_MS = 240_000;
 
-/** A fence device or a disk fails silently. The daemon asks every four minutes (docs/check.md), and cannot know sooner. */
+/** A fence device or a disk fails silently. The daemon asks every four minutes (docs/reference/checks.md), and cannot know sooner. */
 const ASKED_AGAIN_MS = 280_000;
 
 /** Faults that show only when they strike. No check before could know of them. */

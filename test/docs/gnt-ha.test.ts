@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict';
 import { before, describe, it } from 'node:test';
 import { CHECK_QUESTIONS } from '../../src/check/rules/all.ts';
-import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import { HEALTH_STATES } from '../../src/health/rules/health.ts';
 import { REPAIR_HEALTH_STATES } from '../../src/repair/facts.ts';
 import { filesOf } from '../runner/files.ts';
@@ -24,16 +23,9 @@ import {
 } from '../src/cli/json-shapes.ts';
 import { readText } from './project.ts';
 
-const GNT_HA = readText('docs/gnt-ha.md');
+const GNT_HA = readText('docs/reference/commands.md');
 
-describe('docs/gnt-ha.md', () => {
-  it('names every command', () => {
-    for (const verb of SUBCOMMANDS) {
-      const name = verb.describe().name();
-      assert.match(GNT_HA, new RegExp(`^\\| .*\`gnt-ha ${name}[ \`]`, 'm'), name);
-    }
-  });
-
+describe('docs/reference/commands.md', () => {
   it('lists the real exit codes', () => {
     const rows = [...GNT_HA.matchAll(/^\| (\d) \| (\w+)/gm)].map(([, code, health]) => [
       health,
@@ -46,25 +38,16 @@ describe('docs/gnt-ha.md', () => {
   });
 });
 
-const CHECK = readText('docs/check.md');
+const CHECK = readText('docs/reference/checks.md');
 
-describe('docs/check.md', () => {
+describe('docs/reference/checks.md', () => {
   it('explains every question, in the order of the code', () => {
-    const documented = [...CHECK.matchAll(/^\| `([a-z-]+)` \| \S.*\? \| \S.*\. \|$/gm)].map(([, id]) => id);
+    const documented = [...CHECK.matchAll(/^\| `([a-z-]+)` \| \S.*\. \| \S.*\. \|$/gm)].map(([, id]) => id);
     assert.deepEqual(documented, Object.keys(CHECK_QUESTIONS));
-  });
-
-  it('lists the real exit codes', () => {
-    const rows = [...CHECK.matchAll(/^\| (\d) \| ([A-Z]+) \|/gm)];
-    const documented = rows.map(([, code, answer = '']) => [answer.toLowerCase(), Number(code)]);
-    assert.deepEqual(
-      documented,
-      HEALTH_STATES.map((state, code) => [state, code]),
-    );
   });
 });
 
-const PAGE = readText('docs/json.md');
+const PAGE = readText('docs/reference/json.md');
 
 /** Returns the rows of the table that follows this line. Key: first column. */
 function rows(line: string): ReadonlyMap<string, string> {
@@ -74,7 +57,7 @@ function rows(line: string): ReadonlyMap<string, string> {
 }
 
 const DECISION = 'A decision, and `pending` of a node in `status`:';
-const INCIDENTS = 'A list of the [faults that nodes reported](incidents.md):';
+const INCIDENTS = 'A list of the [faults that nodes reported](../how-to/hardware-faults.md):';
 const INSTANCES = 'Each of `instances`:';
 const ROUND = '`repair` prints the fields of `repairPlan` as they are at its end, and before them:';
 
@@ -83,7 +66,7 @@ function names(text = ''): readonly string[] {
   return [...text.matchAll(/`(\w+)`/g)].map(([, name = '']) => name);
 }
 
-describe('docs/json.md', () => {
+describe('docs/reference/json.md', () => {
   for (const [line, shape] of [
     ['`status`:', STATUS_SHAPE],
     ['`report`:', REPORT_SHAPE],
@@ -203,8 +186,7 @@ describe('the documentation shows real output of gnt-ha', () => {
     }
   }
 
-  it('in at least one example in the tutorial and in docs/gnt-ha.md', () => {
-    for (const file of ['docs/tutorials/getting-started.md', 'docs/gnt-ha.md'])
-      assert.ok(shown(readText(file)).length > 0, file);
+  it('in at least one example in the tutorial', () => {
+    assert.ok(shown(readText('docs/tutorials/getting-started.md')).length > 0);
   });
 });

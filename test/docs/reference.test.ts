@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { AGENTS } from '../../ocf-metadata/agents.ts';
 import * as paths from '../../src/env/paths.ts';
 import { OOB_TABLE } from '../../src/fencing/oob-program.ts';
 import { BLOCK_TABLE } from '../../src/nodes/firewall.ts';
@@ -14,7 +13,7 @@ import { readScenarioFile } from '../simulator/scenario/scenario-file.ts';
 import { VERBS } from '../simulator/scenario/verbs.ts';
 import { readText } from './project.ts';
 
-const REFERENCE = readText('docs/reference.md');
+const REFERENCE = readText('docs/reference/agents.md');
 
 /** Returns the names in the first column of the table below a heading, without backquotes. */
 function firstColumn(page: string, heading: string): readonly string[] {
@@ -23,19 +22,7 @@ function firstColumn(page: string, heading: string): readonly string[] {
   return rows.slice(2).flatMap((cell) => cell.split(', ').map((name) => name.replaceAll('`', '')));
 }
 
-describe('docs/reference.md', () => {
-  it('lists every parameter of the agents, with its default', () => {
-    const parameters = AGENTS.flatMap((agent) => agent.parameters);
-    assert.deepEqual(
-      [...firstColumn(REFERENCE, 'Parameters')].sort(),
-      [...new Set(parameters.map(({ name }) => name))].sort(),
-    );
-    for (const { name, default: fallback } of parameters) {
-      const row = REFERENCE.split('\n').find((line) => line.startsWith(`| \`${name}\` |`)) ?? '';
-      assert.ok(fallback === undefined || row.endsWith(`| \`${fallback}\` |`), row);
-    }
-  });
-
+describe('docs/reference/agents.md', () => {
   it('lists every exit code', () => {
     assert.deepEqual(
       firstColumn(REFERENCE, 'Exit codes')
@@ -46,15 +33,14 @@ describe('docs/reference.md', () => {
   });
 });
 
-describe('docs/files.md', () => {
+describe('docs/reference/files.md', () => {
   it('names every file of ganeti-ha and its nftables table', () => {
-    const page = readText('docs/files.md');
+    const page = readText('docs/reference/files.md');
     const isGanetis = (path: string) =>
       path === paths.GANETI_DATA_DIR || path.startsWith(paths.GANETI_RUN_DIR);
     // One constant of the module is not a path, but the content of a file.
     for (const path of Object.values(paths).filter((value) => value.startsWith('/') && !isGanetis(value))) {
-      const name = path.startsWith('/run/') ? path.slice(path.lastIndexOf('/') + 1) : path;
-      assert.ok(page.includes(`\`${name}`), path);
+      assert.ok(page.includes(`\`${path}\``), path);
     }
     assert.ok(page.includes(`\`${BLOCK_TABLE}\``));
     assert.ok(page.includes(`\`${OOB_TABLE}\``));

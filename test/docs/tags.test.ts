@@ -1,4 +1,4 @@
-// Compares the table of all tags (packaging/tags/, docs/tags.md) with the code.
+// Compares the table of all tags (packaging/tags/, docs/reference/tags.md) with the code.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';

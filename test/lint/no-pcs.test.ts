@@ -68,7 +68,7 @@ const DAILY =
   explanation/architecture explanation/failures check gnt-ha hooks`.split(/\s+/);
 
 it('no page of a reason, no page for daily work, and not the README names one', () => {
-  const pages = ['README.md', 'docs/reasons/*.md', ...DAILY.map((page) => `docs/${page}.md`)];
+  const pages = ['README.md', 'docs/reference/reasons/*.md', ...DAILY.map((page) => `docs/${page}.md`)];
   assert.deepEqual(
     findLines((line) => MENTION.test(line.replace(LINK_TO_MANUAL_SETUP, '')), ...pages),
     [],

@@ -148,7 +148,7 @@ describe('the Debian package', () => {
   it('has the page of each reason code', () => {
     const listing = execFileSync('dpkg-deb', ['--contents', deb], { encoding: 'utf8' });
     for (const code of Object.keys(REASONS))
-      assert.ok(listing.includes(` .${DOCS_DIR}/reasons/${code}.md\n`), code);
+      assert.ok(listing.includes(` .${DOCS_DIR}/reference/reasons/${code}.md\n`), code);
   });
 
   it('treats only the files for cron and logrotate as configuration, and no hook', () => {

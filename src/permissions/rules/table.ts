@@ -1,6 +1,6 @@
 // The table of permissions: what forbids each action that can harm a node, a guest or somebody's job.
 // The functions in src/permissions perform these actions, and each of them asks this table itself. Planners ask it too,
-// so that they can explain what will not happen. docs/permissions.md is generated from this file.
+// so that they can explain what will not happen. docs/reference/permissions.md is generated from this file.
 
 import { isObserveOnly } from './observe-only.ts';
 

@@ -27,7 +27,7 @@ type ReportStepKind = keyof typeof STEP_TEXTS;
 
 /**
  * All seconds count from `atMs`, the first known moment of the failure. A step or an instance has waited since
- * `sinceSeconds`. Null means unknown. docs/json.md describes each field.
+ * `sinceSeconds`. Null means unknown. docs/reference/json.md describes each field.
  */
 export type Report = ReturnType<typeof makeReport>;
 

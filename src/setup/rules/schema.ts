@@ -1,5 +1,5 @@
 // All keys of the configuration file: the settings that are stored as cluster tags, and those that only setup needs.
-// The validation, docs/settings.md, the example file and the JSON Schema are derived from these tables.
+// The validation, docs/reference/settings.md, the example file and the JSON Schema are derived from these tables.
 
 import { SETTINGS, type SettingRule } from '../../cluster/rules/settings.ts';
 import { EXAMPLE_FILE } from '../../env/paths.ts';

@@ -100,7 +100,7 @@ tests:
             exp_annotations:
               summary: "c1: no quorum"
               description: "Boot the nodes"
-              page: /usr/share/ganeti-ha/docs/reasons/GNH102.md
+              page: /usr/share/ganeti-ha/docs/reference/reasons/GNH102.md
       - alertname: GanetiHaStaysCritical
         eval_time: 30m
         exp_alerts: []
@@ -120,7 +120,7 @@ tests:
             exp_annotations:
               summary: "db: runs twice"
               description: "Stop one copy"
-              page: /usr/share/ganeti-ha/docs/reasons/GNH430.md
+              page: /usr/share/ganeti-ha/docs/reference/reasons/GNH430.md
       - alertname: GanetiHaCritical
         eval_time: 5m
         exp_alerts: []
@@ -140,7 +140,7 @@ tests:
             exp_annotations:
               summary: "h3: down"
               description: "Boot h3"
-              page: /usr/share/ganeti-ha/docs/reasons/GNH376.md
+              page: /usr/share/ganeti-ha/docs/reference/reasons/GNH376.md
       - alertname: GanetiHaCritical
         eval_time: 10m
         exp_alerts: []
@@ -166,7 +166,7 @@ tests:
             exp_annotations:
               summary: "h3: down"
               description: "Boot h3"
-              page: /usr/share/ganeti-ha/docs/reasons/GNH376.md
+              page: /usr/share/ganeti-ha/docs/reference/reasons/GNH376.md
   - name: the cluster stays critical without a lasting problem
     interval: 1m
     input_series:
@@ -204,4 +204,4 @@ tests:
             exp_annotations:
               summary: "Instances of c1 that are not protected: 2"
               description: "They may stay down after a failure of their node. For the remedy, run: gnt-ha check"
-              page: /usr/share/ganeti-ha/docs/check.md
+              page: /usr/share/ganeti-ha/docs/reference/checks.md

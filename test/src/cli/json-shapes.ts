@@ -1,5 +1,5 @@
 // The contract of the JSON output of `gnt-ha`. Fields may be added, but never renamed or removed.
-// json.test.ts compares it with what is printed. docs/json.md explains the fields.
+// json.test.ts compares it with what is printed. docs/reference/json.md explains the fields.
 
 import * as v from 'valibot';
 import { INSTANCE_STATES } from '../../../src/instances/rules/health.ts';

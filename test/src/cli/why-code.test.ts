@@ -46,7 +46,7 @@ describe('gnt-ha why', () => {
   });
 
   it('names a page that is missing', async () => {
-    env.files.remove(`${DOCS_DIR}/reasons/GNH001.md`);
+    env.files.remove(`${DOCS_DIR}/reference/reasons/GNH001.md`);
     const { code, stderr } = await explain('001');
     assert.equal(code, 1);
     assert.match(stderr, /GNH001.md cannot be read/);

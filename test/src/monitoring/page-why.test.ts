@@ -20,7 +20,10 @@ describe('the page of explanations', () => {
     for (const code of Object.keys(REASONS)) {
       const section = page.split(`id="${code}">`)[1]?.split('</section>')[0] ?? '';
       const shown = section.replaceAll(/<small>.*?<\/small>|<[^>]+>|&#?\w+;/g, ' ');
-      const written = readFileSync(join(DOCS, `reasons/${code}.md`), 'utf8').replaceAll(/\]\(.*?\)/g, ' ');
+      const written = readFileSync(join(DOCS, `reference/reasons/${code}.md`), 'utf8').replaceAll(
+        /\]\(.*?\)/g,
+        ' ',
+      );
       assert.deepEqual(shown.match(/\w+/g), written.match(/\w+/g), code);
       assert.doesNotMatch(shown, /`|\]\(|\*\*|##|\| ---/, code);
     }

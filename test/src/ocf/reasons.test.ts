@@ -1,4 +1,4 @@
-// Compares the codes of the reasons with their pages in docs/reasons.
+// Compares the codes of the reasons with their pages in docs/reference/reasons.
 
 import assert from 'node:assert/strict';
 import { globSync, readdirSync, readFileSync } from 'node:fs';
@@ -7,16 +7,14 @@ import { describe, it } from 'node:test';
 import { REASONS } from '../../../src/ocf/reasons.ts';
 
 const PROJECT = join(import.meta.dirname, '../../..');
-const PAGES = join(PROJECT, 'docs/reasons');
+const PAGES = join(PROJECT, 'docs/reference/reasons');
 const CATALOGUE: Readonly<Record<string, string>> = Object.fromEntries(
   Object.entries(REASONS).map(([code, { title }]) => [code, title]),
 );
 const CODES = Object.keys(CATALOGUE);
 
 describe('the catalogue of reasons', () => {
-  const files = readdirSync(PAGES).filter((file) => file.endsWith('.md') && file !== 'README.md');
-  const lists = files.filter((file) => /^GNH\dxx\.md$/.test(file)).sort();
-  const pages = files.filter((file) => !lists.includes(file));
+  const pages = readdirSync(PAGES);
 
   it('has a page for every code, and no other page', () => {
     assert.deepEqual(pages.toSorted(), CODES.map((code) => `${code}.md`).sort());
@@ -27,20 +25,9 @@ describe('the catalogue of reasons', () => {
     assert.equal(new Set(Object.values(CATALOGUE)).size, CODES.length);
   });
 
-  it('has a list for each first digit, with codes in order and their titles', () => {
-    const listOf = (code: string): string => `GNH${code.charAt(3)}xx.md`;
-    assert.deepEqual(lists, [...new Set(CODES.map(listOf))].sort());
-    for (const list of lists) {
-      const codes = CODES.filter((code) => listOf(code) === list).sort();
-      const rows = codes.map((code) => `| [${code}](${code}.md) | ${CATALOGUE[code]} |`);
-      assert.deepEqual(readFileSync(join(PAGES, list), 'utf8').match(/^\| \[GNH\d{3}\].*$/gm), rows);
-    }
-  });
-
-  it('has an index that links to each list', () => {
-    const index = readFileSync(join(PAGES, 'README.md'), 'utf8');
-    const led = [...index.matchAll(/^\| \[GNH\dxx\]\((\S+)\) \|/gm)].map(([, file]) => file);
-    assert.deepEqual(led, lists);
+  it('has an index that links to each code, in order', () => {
+    const index = readFileSync(join(PAGES, '../reason-codes.md'), 'utf8');
+    assert.deepEqual(index.match(/(?<=\(reasons\/)GNH\d{3}/g), CODES.toSorted());
   });
 
   const sources = globSync('{src,agents}/**/*.ts', { cwd: PROJECT }).filter(

@@ -1,4 +1,4 @@
-// Tests how the table of permissions is read. docs/permissions.md holds its rows, and the campaign checks their effect.
+// Tests how the table of permissions is read. docs/reference/permissions.md holds its rows, and the campaign checks their effect.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
