@@ -37,12 +37,12 @@ const FOLDERS = [
 
 const UNITS = 'usr/lib/systemd/system';
 
-const ENABLED_UNITS = ['ganeti-shun.service', 'ganeti-shutdown.service'];
+export const ENABLED_UNITS = ['ganeti-shun.service', 'ganeti-shutdown.service'];
 
-const OTHER_UNITS = ['ganeti-maintd.service', 'ganeti-shun-failed.service'];
+export const OTHER_UNITS = ['ganeti-maintd.service', 'ganeti-shun-failed.service'];
 
 /** Units of other packages, and the file below packaging/drop-ins that adds to each. */
-const DROP_INS = [
+export const DROP_INS = [
   ['corosync.service', 'shunning.conf'],
   ['ganeti.service', 'shunning.conf'],
   ['ganeti-noded.service', 'shunning.conf'],
@@ -55,7 +55,7 @@ const DROP_INS = [
 
 const DOC = 'usr/share/doc/ganeti-ha';
 
-const NODE_HOOKS = [
+export const NODE_HOOKS = [
   'cluster-rename-post',
   'node-add-post',
   'node-add-pre',

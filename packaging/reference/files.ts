@@ -1,6 +1,7 @@
 // Generates docs/reference/files.md. test/docs/reference.test.ts checks that no path of src/env/paths.ts is missing.
 
 import * as paths from '../../src/env/paths.ts';
+import { DROP_INS, ENABLED_UNITS, OTHER_UNITS } from '../deb/contents.ts';
 import { code, definitions, page, table } from './markdown.ts';
 
 type Row = readonly [purpose: string, ...paths: string[]];
@@ -158,6 +159,10 @@ const CIB_ENTRIES = {
   'ganeti-may-go-down': 'The master has nothing left to migrate from the node.',
 };
 
+function list(names: readonly string[]): string {
+  return new Intl.ListFormat('en').format(new Set(names.map(code)));
+}
+
 export function filesPage(): string {
   return page(
     '# Files and logs',
@@ -169,6 +174,8 @@ export function filesPage(): string {
         rows.map(([purpose, ...names]) => [names.map(code).join(', '), purpose]),
       ),
     ]),
+    '## systemd units',
+    `The package enables ${list(ENABLED_UNITS)}, and also installs ${list(OTHER_UNITS)}. It adds drop-ins to ${list(DROP_INS.map(([unit]) => unit))}.`,
     '## nftables tables',
     definitions(['table', 'purpose'], NFT_TABLES),
     '## State in Pacemaker',

@@ -2,8 +2,10 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { GATE_HOOKS } from '../../src/ganeti/conditions.ts';
 import { CONFD_REQUEST } from '../../src/ganeti/confd.ts';
 import { NODED_PORT } from '../../src/ganeti/noded.ts';
+import { NODE_HOOKS } from '../deb/contents.ts';
 import { code, definitions, page } from './markdown.ts';
 
 const NODED = {
@@ -64,6 +66,8 @@ export function interfacesPage(): string {
     'ganeti-ha uses several private interfaces of Ganeti, which may change between releases. Check the [tested versions](../explanation/limits.md) before you upgrade Ganeti.',
     '## Hooks',
     'The package links its hooks into `/etc/ganeti/hooks`. They report node changes to Pacemaker and refuse dangerous jobs. On a cluster without Pacemaker, the `master-ip-turnup` hook starts the maintenance daemon if you have enabled its service.',
+    `Node hooks: ${NODE_HOOKS.map(code).join(', ')}.`,
+    `Instance hooks: ${GATE_HOOKS.map(code).join(', ')}.`,
     '### A Ganeti command is refused',
     'The node hooks refuse to set a running cluster member offline, or to remove, drain or demote the only other master candidate. They also refuse to add a node that lacks the package or a fence device, and to remove a member while another is down or while the watchdog needs its vote.',
     'The instance hooks refuse a start, failover or migration that could run an instance twice, or start it on an outdated or incomplete DRBD copy. They do not protect you while Pacemaker runs no master role, or if ganeti-ha fails to answer.',
