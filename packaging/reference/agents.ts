@@ -38,7 +38,7 @@ const SIMULATIONS: Readonly<Record<(typeof CONDITIONS)[number], string>> = {
 export function agentsPage(): string {
   return page(
     '# OCF resource agents and fence agent',
-    '`gnt-ha setup` configures Pacemaker for you. You need this page if you [use pcs or crmsh](../how-to/pcs-crmsh.md) instead. The agents read most of their settings from [cluster tags](tags.md).',
+    '`gnt-ha setup` configures Pacemaker for you. You need this page if you [configure it manually](../how-to/pcs-crmsh.md) instead. The agents read most of their settings from [cluster tags](tags.md).',
     ...AGENTS.flatMap(sections),
     '## Exit codes',
     'A failed or degraded result comes with a [reason code](reason-codes.md).',

@@ -34,7 +34,7 @@ export const RECORDS: TagGroup = {
       `${AUTOREPAIR_PREFIX}pending:TYPE:ID:TIME:JOBS`,
       INSTANCE,
       REPAIR,
-      'A repair has been requested or running since this time. You can [ask for a repair](../how-to/repair-policy.md) with such a tag.',
+      'A repair has been requested or running since this time. To request one repair regardless of the policy, add this tag with a new UUID as ID, the current Unix time, and JOBS left empty.',
     ),
     ours(
       `${AUTOREPAIR_PREFIX}result:TYPE:ID:TIME:success:JOBS`,

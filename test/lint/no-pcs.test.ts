@@ -63,9 +63,9 @@ it('no message, script, alert or man page needs a tool of Pacemaker', () => {
 });
 
 /** The pages for those who configure by hand are missing here, and those with a section for them. */
-const DAILY =
-  `tutorials/try-the-lab how-to/install how-to/recover how-to/repair-policy how-to/hardware-faults
-  explanation/architecture explanation/failures check gnt-ha hooks`.split(/\s+/);
+const DAILY = `tutorials/try-the-lab how-to/install how-to/recover how-to/repair-policy how-to/hardware-faults
+  explanation/architecture explanation/failures reference/checks reference/commands
+  reference/ganeti-interfaces`.split(/\s+/);
 
 it('no page of a reason, no page for daily work, and not the README names one', () => {
   const pages = ['README.md', 'docs/reference/reasons/*.md', ...DAILY.map((page) => `docs/${page}.md`)];
