@@ -1,0 +1,75 @@
+// The real parsers must accept every `gnt-ha` command line and every configuration example in the written pages.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { Command } from 'commander';
+import { SUBCOMMANDS } from '../../src/cli/main.ts';
+import type { SetupFlags } from '../../src/cli/setup-options.ts';
+import type { Subcommand } from '../../src/cli/shared.ts';
+import { editFile, parseFile } from '../../src/setup/file.ts';
+import { findDeviceMistake } from '../../src/setup/rules/entries.ts';
+import { explainUnknownKey } from '../../src/setup/rules/schema.ts';
+import { filesOf } from '../runner/files.ts';
+import { readText } from './project.ts';
+
+const PAGES = ['tutorials', 'how-to', 'explanation'].flatMap((folder) => filesOf(`docs/${folder}/*.md`));
+const BLOCK = /^```(\w*)\n([\s\S]*?)^```$/gm;
+const SETTING = /^(?:agents|balance|corosync|fencing|nodes|notifications|repairs|web)\.(?!conf$)\S+$/;
+const FIRST_DEVICE = 'fencing:\n  devices:\n    - agent: ipmilan\n';
+
+function checkFile(text: string): void {
+  const { entries, mistakes } = parseFile(text);
+  assert.deepEqual(mistakes, []);
+  assert.equal(findDeviceMistake(entries, ['node1', 'node2', 'node3']), undefined);
+}
+
+/** `isMention`: running text may name a command or an option without its argument. */
+function checkCommand(line: string, isMention = false): void {
+  const add = (parent: Command, subcommand: Subcommand): void => {
+    const command = subcommand.describe().copyInheritedSettings(parent);
+    for (const child of subcommand.subcommands ?? []) add(command, child);
+    command.action(() => {
+      const { bmc, set } = command.opts<SetupFlags>();
+      checkFile(editFile(`${FIRST_DEVICE}    - agent: apc\n`, { ...bmc, ...set }));
+    });
+    parent.addCommand(command);
+  };
+  const program = new Command().exitOverride().enablePositionalOptions();
+  program.configureOutput({ writeErr: () => {} });
+  for (const subcommand of SUBCOMMANDS) add(program, subcommand);
+  const words = [...line.matchAll(/"([^"]*)"|\S+/g)].map(([word, quoted]) => quoted ?? word);
+  try {
+    program.parse(words.slice(1), { from: 'user' });
+  } catch (error) {
+    if (!isMention || !/missing required argument|argument missing/.test(String(error))) throw error;
+  }
+}
+
+function findCommands(text: string): readonly string[] {
+  return text.replaceAll('\\\n', '').match(/\bgnt-ha [^#|;\n]+/g) ?? [];
+}
+
+for (const page of ['README.md', ...PAGES]) {
+  describe(`the examples in ${page}`, () => {
+    const text = readText(page);
+    for (const [, language, block = ''] of text.matchAll(BLOCK)) {
+      for (const line of findCommands(block)) it(line, () => checkCommand(line));
+      // Ansible and Prometheus use YAML too.
+      if (language !== 'yaml' || /^(?:- hosts|scrape_configs):/.test(block)) continue;
+      const file = block.startsWith('- ') ? FIRST_DEVICE + block.replaceAll(/^/gm, '    ') : block;
+      it(`the configuration that begins with ${block.split('\n')[0]}`, () => checkFile(file));
+    }
+    for (const [, span = ''] of text.replaceAll(BLOCK, '').matchAll(/`([^`]+)`/g)) {
+      for (const line of findCommands(span)) it(line, () => checkCommand(line, true));
+      if (/^--(?:set|bmc|mode|autorepair) /.test(span)) it(span, () => checkCommand(`gnt-ha setup ${span}`));
+      if (!SETTING.test(span)) continue;
+      if (span.includes('=')) it(span, () => checkCommand(`gnt-ha setup --set ${span}`));
+      else it(span, () => assert.equal(explainUnknownKey(span), undefined));
+    }
+  });
+}
+
+describe('the check of the examples', () => {
+  for (const words of ['explain', 'status --al', 'setup --set web.prot=0', 'setup --set web.port=none'])
+    it(`rejects gnt-ha ${words}`, () => assert.throws(() => checkCommand(`gnt-ha ${words}`, true)));
+});
