@@ -5,13 +5,13 @@
 <longdesc lang="en">
 Resource agent for the master role of a Ganeti cluster, as a promotable clone. Use either this agent or ocf:ganeti:ganeti-master, never both. It runs together with a clone of ocf:ganeti:ganeti-node on all nodes. It needs promoted-max=1 and notify=false.
 
-start makes a node ready to be promoted. A master candidate gets a promotion score. It depends on the serial number of its configuration and on the health of its daemons. Other nodes have no score. So they are never promoted, and need no location rule.
+start makes a node ready to be promoted. A master candidate gets a promotion score. It depends on the serial number of its configuration and on the health of its daemons. Other nodes have no score, so they are never promoted, and need no location rule.
 
 promote makes this node the Ganeti master. Its conditions are those of start of ocf:ganeti:ganeti-master. It needs quorum, and fails if another candidate has a newer configuration. Ganeti's vote is skipped only if too few nodes are left for it and the old master was fenced.
 
-demote gives up the role. With quorum it first drains the job queue and waits for running jobs, until 20 seconds before its own timeout. A job that still runs then is not killed. But it fails when it next needs the daemons of the old master. So the timeout of demote must be longer than your longest job. Queued jobs run under the new master, which undrains the queue. If no node takes the role, this node undrains the queue after five minutes. If an administrator had drained the queue, the new master drains it again, unless the old master has failed.
+demote gives up the role. With quorum it first drains the job queue and waits for running jobs, until 20 seconds before its own timeout. A job that still runs then is not killed, but it fails when it next needs the daemons of the old master. The timeout of demote must therefore be longer than your longest job. Queued jobs run under the new master, which undrains the queue. If no node takes the role, this node undrains the queue after five minutes. If an administrator had drained the queue, the new master drains it again, unless the old master has failed.
 
-stop always succeeds, and removes the score. Without quorum, stop and demote also stop the master daemons. So an isolated master does not run beside the new one.
+stop always succeeds, and removes the score. Without quorum, stop and demote also stop the master daemons, so that an isolated master does not run beside the new one.
 
 monitor reports whether this node is promoted, unpromoted or neither. If it does not know, it reports an error with a reason. It also updates the promotion score.
 

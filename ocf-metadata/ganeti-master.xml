@@ -7,7 +7,7 @@ Resource agent for the master role of a Ganeti cluster. It runs on one node, tog
 
 start makes this node the Ganeti master. It needs quorum in Pacemaker, and a node that is a master candidate. It fails if another candidate has a newer configuration. Ganeti's vote is skipped only if too few nodes are left for it and the old master was fenced. start succeeds if this node is the master afterwards.
 
-stop gives up the role on this node. It always succeeds. Without quorum it also stops the master daemons. So an isolated master does not run beside the new one.
+stop gives up the role on this node. It always succeeds. Without quorum it also stops the master daemons, so that an isolated master does not run beside the new one.
 
 monitor reports whether this node has the role. If it does not know, it reports an error with a reason, never &quot;running&quot; or &quot;not running&quot;.
 
