@@ -17,7 +17,7 @@ const SECTIONS = {
 /** Lists the pages with the order and the names that the index gives them. A page's last link counts. */
 function sidebar() {
   const links = [...readFileSync('pages/index.md', 'utf8').matchAll(/\[([^\]]+)\]\(([^)#]+\.md)\)/g)]
-    .map(([, text, path]) => ({ text: text.replaceAll('`', ''), link: `/${path}` }))
+    .map(([, text, path]) => ({ text: text.replace(/^./, (first) => first.toUpperCase()), link: `/${path}` }))
     .filter((item, _index, all) => item === all.findLast(({ link }) => link === item.link));
   return Object.entries(SECTIONS).map(([folder, text]) => ({
     text,
