@@ -50,6 +50,11 @@ export default {
   base: SITE_BASE,
   srcDir: 'pages',
   metaChunk: true,
+  head: [
+    ['link', { rel: 'icon', href: 'data:,' }],
+    // On a phone, a wide table scrolls instead of showing one word per line.
+    ['style', {}, '@media (max-width: 640px) { .vp-doc td { min-width: 11em } }'],
+  ],
   // Addresses of the lab are not pages of the site. Any other dead link fails the build.
   ignoreDeadLinks: 'localhostLinks',
   // The search index is one large file, which is loaded only for a search.
