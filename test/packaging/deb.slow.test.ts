@@ -113,6 +113,8 @@ describe('the Debian package', () => {
       './usr/share/ganeti-ha/notify/webhook',
       './usr/share/ganeti-ha/qdevice-certificate',
       './usr/share/ganeti-ha/second-password',
+      './usr/share/ganeti-ha/setup.example.yaml',
+      './usr/share/ganeti-ha/setup.schema.json',
       './usr/share/lintian/overrides/ganeti-ha',
       './usr/share/man/man7/ocf_ganeti_ganeti-master-promotable.7.gz',
       './usr/share/man/man7/ocf_ganeti_ganeti-master.7.gz',
