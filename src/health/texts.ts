@@ -18,7 +18,7 @@ export function formatProblemLines(problem: Problem): readonly string[] {
   return [`${problem.code} ${problem.text.replace(/\.?$/, '.')}`, `       ${remedyOf(problem)}`];
 }
 
-/** Adds why the health is critical during a recovery. That is no problem of the health, so that nobody is paged for it. */
+/** Adds why the health is critical during a recovery. It sends no notification, and the alert waits two minutes. */
 export function listShownProblems({ problems, instances: all }: ClusterHealth): readonly Problem[] {
   const named = new Set(problems.flatMap(({ instances = [] }) => instances));
   const instances = (all ?? [])

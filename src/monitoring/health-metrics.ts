@@ -2,6 +2,7 @@
 
 import { HEALTH_STATES } from '../health/rules/health.ts';
 import { isAtRisk } from '../health/rules/instances.ts';
+import { listShownProblems } from '../health/texts.ts';
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import { is, REASONS } from '../ocf/reasons.ts';
 import { type Problem, remedyOf } from '../ocf/result.ts';
@@ -23,7 +24,8 @@ const MAX_NAMED = 200;
  * Prometheus refuses all metrics if one series appears twice, so equal problems are joined. It uses the label `instance`
  * for the host that it asks, so a Ganeti instance has the label `name`. Like the page, the labels quote nobody.
  */
-function listProblems({ health: { problems } }: ShownCluster): readonly Sample[] {
+function listProblems({ health }: ShownCluster): readonly Sample[] {
+  const problems = listShownProblems(health);
   const hasPlannedWork = problems.some(is('planned'));
   const samples = problems.map((full, index) => {
     const problem: Problem = index < MAX_NAMED ? full : { code: full.code, text: '' };
