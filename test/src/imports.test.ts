@@ -44,7 +44,9 @@ for (const [root, folders] of [
 ] as const) {
   describe(`the folders of ${root}`, () => {
     it('all have a place in the order', () => {
-      const existing = filesOf(`${root}/*`).map((path) => basename(path));
+      const existing = filesOf(`${root}/*`)
+        .map((path) => basename(path))
+        .filter((name) => name !== 'README.md');
       assert.deepEqual(existing.toSorted(), folders.toSorted());
     });
 

@@ -200,7 +200,7 @@ export async function killQemu(lab: Lab, host: string, name: string): Promise<vo
 /** Returns the output of `gnt-ha status` on this host, with each remedy on the line of its problem. */
 export async function readStatusText(lab: Lab, host: string): Promise<string> {
   const { stdout } = await lab.exec(host, ['gnt-ha', 'status'], { check: false });
-  return stdout.replaceAll(/\n {9}/g, ' ');
+  return stdout.replaceAll(/\n {9,}/g, ' ');
 }
 
 /** Waits until `readStatusText` on the master shows this, and returns that text. */

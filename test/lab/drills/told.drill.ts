@@ -128,7 +128,7 @@ async function assertAllSayTheSame(page: Page, mail: Received, killedMs: number)
     const status = await gntHa(host, 'status');
     assert.match(status, /^WARNING: /);
     for (const text of [report.result, ...(report.left ?? [])])
-      assert.ok(status.replaceAll(/\.?\n {9}/g, '. ').includes(text), `${text} in ${status}`);
+      assert.ok(status.replaceAll(/\.?\n {9,}/g, '. ').includes(text), `${text} in ${status}`);
   }
   await page.getByRole('heading', { name: 'The cluster has 2 problems' }).waitFor();
   await page.getByText(report.result).waitFor();
