@@ -1,0 +1,18 @@
+// How `gnt-ha pause` learns of a watchdog.
+
+import assert from 'node:assert/strict';
+import { runCommandLine } from '../../../src/cli/main.ts';
+import type { Outcome } from '../../../src/env/env.ts';
+import { onMachine } from '../ganeti/on-machine.ts';
+
+const WITH_WATCHDOG = `<cib><configuration><crm_config><cluster_property_set id="options">
+  <nvpair id="have" name="have-watchdog" value="true"/>
+  <nvpair id="wait" name="stonith-watchdog-timeout" value="30"/>
+</cluster_property_set></crm_config></configuration></cib>`;
+
+onMachine('a node without cib.xml asks Pacemaker, and refuses a pause beside a watchdog', async (machine) => {
+  const run = async () => ({ kind: 'exited', code: 0, stdout: WITH_WATCHDOG, stderr: '' }) as Outcome;
+  const { code, stderr } = await runCommandLine({ ...machine.withHost({}), run }, ['pause']);
+  assert.equal(code, 1);
+  assert.match(stderr, /^Not paused: this cluster has a watchdog/);
+});
