@@ -26,12 +26,14 @@ jobs:
     steps:
       - name: Install the tools
         run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git gnupg npm zstd
-      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           persist-credentials: false
       # The cache action drops the extended attributes in which overlays mark their directories, so it gets an archive.
+      # A release uses no cache, because any earlier run on main could have put code into it.
       - id: cache
-        uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+        if: github.ref_type != 'tag'
+        uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: lab-cache.tar
           key: lab-${{ inputs.name }}-${{ hashFiles('test/lab/layer/**', 'test/lab/**/image/**') }}
@@ -45,18 +47,18 @@ jobs:
         env:
           COMMAND: ${{ inputs.command }}
       - name: Pack the layers of the lab
-        if: steps.cache.outputs.cache-hit != 'true'
+        if: steps.cache.outcome == 'success' && steps.cache.outputs.cache-hit != 'true'
         run: mkdir -p .cache/lab && tar --create --xattrs --xattrs-include='*' --numeric-owner --file lab-cache.tar .cache/lab
       - name: Keep the package
         if: inputs.name == 'ci'
-        uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         with:
           name: ganeti-ha-deb
           path: build/*.deb
           if-no-files-found: error
       - name: Keep the logs and the evidence of a failure
         if: failure()
-        uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         with:
           name: evidence-${{ inputs.name }}
           include-hidden-files: true

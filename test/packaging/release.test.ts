@@ -15,7 +15,7 @@ import { PROJECT, readText } from '../docs/project.ts';
 interface Job {
   readonly needs?: string | readonly string[];
   readonly environment?: string;
-  readonly steps?: readonly { readonly uses?: string; readonly run?: string }[];
+  readonly steps?: readonly { readonly uses?: string; readonly run?: string; readonly if?: string }[];
 }
 
 const SIGN = 'packaging/release/sign.sh';
@@ -34,6 +34,15 @@ describe('the workflows', () => {
     const actions = jobs.flatMap(({ steps = [] }) => steps.flatMap(({ uses }) => uses ?? []));
     assert.ok(actions.length > 10);
     for (const action of actions) assert.match(action, /@([0-9a-f]{40}|sha256:[0-9a-f]{64})$/);
+  });
+
+  it('restore no cache in a release', () => {
+    const steps = jobs.flatMap((job) => job.steps ?? []);
+    const caches = steps.filter(({ uses }) => uses?.startsWith('actions/cache'));
+    assert.deepEqual(
+      caches.map((step) => step.if),
+      ["github.ref_type != 'tag'"],
+    );
   });
 
   it('give the key only to the signing job, which needs an environment', () => {
