@@ -146,6 +146,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
 
 const NFT_TABLES = {
   'inet ganeti_ha': 'Rejects Ganeti connections to a dead node, so that jobs do not wait for it.',
+  'inet ganeti_ha_hung': 'Briefly rejects new connections to a noded that hangs.',
   'inet ganeti_ha_shun': 'Drops the traffic of shunned nodes.',
   'inet ganeti_ha_oob': 'Keeps the out-of-band program of `fence_ganeti` from contacting the nodes.',
 };

@@ -6,6 +6,7 @@ import * as paths from '../../src/env/paths.ts';
 import { OOB_TABLE } from '../../src/fencing/oob-program.ts';
 import { BLOCK_TABLE } from '../../src/nodes/firewall.ts';
 import { ExitCode } from '../../src/ocf/result.ts';
+import { filesOf } from '../runner/files.ts';
 import { findScenario } from '../scenarios/files.ts';
 import { CLUSTER_JSON, parseCluster } from '../simulator/scenario/cluster.ts';
 import { runScenario } from '../simulator/scenario/scenario.ts';
@@ -44,6 +45,15 @@ describe('docs/reference/files.md', () => {
     }
     assert.ok(page.includes(`\`${BLOCK_TABLE}\``));
     assert.ok(page.includes(`\`${OOB_TABLE}\``));
+  });
+
+  it('names each nftables table in the source, and the removal of the package deletes it', () => {
+    const tables = filesOf('src/**/*.ts').flatMap((file) => readText(file).match(/inet ganeti_ha\w*/g) ?? []);
+    assert.ok(tables.includes(BLOCK_TABLE));
+    for (const table of tables) {
+      assert.ok(readText('docs/reference/files.md').includes(`\`${table}\``), table);
+      assert.ok(readText('packaging/deb/postrm').includes(`nft delete table ${table} `), table);
+    }
   });
 });
 
