@@ -104,7 +104,7 @@ const CHECKS = {
   ],
   certificates: [
     'The Ganeti certificates are valid for 30 more days.',
-    'Renew them in [maintenance mode](../how-to/maintenance.md).',
+    'Run the command named in the output. In full mode, start a [pause](../how-to/maintenance.md) first.',
   ],
   versions: [
     'All nodes have the same software versions, the current setup and all hooks.',

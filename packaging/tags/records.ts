@@ -52,14 +52,14 @@ export const RECORDS: TagGroup = {
       `${AUTOREPAIR_PREFIX}result:TYPE:ID:TIME:failure:JOBS`,
       INSTANCE,
       REPAIR,
-      'The repair was given up, and is not tried again until `gnt-ha repair --retry` removes this tag. [Repair policy](../how-to/repair-policy.md).',
+      'The repair was given up, and is not tried again until `gnt-ha repair --retry` removes this tag. Except after a reinstallation, it is also removed once the instance is healthy.',
     ),
     ours('ocf:repair:start:ID', INSTANCE, REPAIR, 'The instance must be started after its reinstallation.'),
     ours(
       'ocf:repair:from:NUMBER:NODE',
       INSTANCE,
       REPAIR,
-      'A failure took the instance from this node, so [`--bring-back`](../how-to/repair-policy.md) returns it there. Remove the tag if the instance should stay where it is.',
+      'A failure took the instance from this node, so [`--bring-back`](../how-to/recover.md) returns it there. Remove the tag if the instance should stay where it is.',
     ),
     ours(
       replacedTag('NODE'),

@@ -66,7 +66,7 @@ const PLACEMENT: TagGroup = {
     yours(
       'htools:iextags:PREFIX',
       CLUSTER,
-      'Instances with the same tag `PREFIX:…` are kept on different nodes.',
+      'Instances with the same tag `PREFIX:…` are kept on different nodes where possible.',
     ),
     yours(
       'htools:nlocation:PREFIX',

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { metricsText } from '../../src/monitoring/metrics.ts';
+import { readText } from '../docs/project.ts';
 import { inLayer } from '../lab/layer/in-layer.ts';
 import { CLUSTERS } from './monitoring/clusters.ts';
 import { needsRoot } from './needs-root.ts';
@@ -29,6 +30,16 @@ describe("Debian's promtool", { skip: needsRoot }, () => {
       'promtool check rules --lint=all --lint-fatal packaging/monitoring/ganeti-ha.rules.yml',
     );
     assert.equal(code, 0, stderr);
+  });
+
+  it('accepts the documented configuration, and finds the alert rules through it', async () => {
+    const [example] = /^scrape_configs:[^`]+/m.exec(readText('docs/how-to/monitoring.md')) ?? assert.fail();
+    const { code, stdout, stderr } = await promtool(
+      'cp packaging/monitoring/ganeti-ha.rules.yml /tmp && cat >/tmp/prometheus.yml && promtool check config /tmp/prometheus.yml',
+      example,
+    );
+    assert.equal(code, 0, stdout + stderr);
+    assert.match(stdout, /[1-9]\d* rules found/);
   });
 
   it('sees each alert when it is needed, and not earlier', async () => {

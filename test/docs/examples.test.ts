@@ -1,4 +1,4 @@
-// The real parsers must accept every `gnt-ha` command line and every configuration example in the written pages.
+// The real parsers must accept every `gnt-ha` command line, tag and configuration example in the written pages.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -6,10 +6,13 @@ import { Command } from 'commander';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import type { SetupFlags } from '../../src/cli/setup-options.ts';
 import type { Subcommand } from '../../src/cli/shared.ts';
+import { listIgnoredTags } from '../../src/cluster/rules/setting-tags.ts';
+import { tagWarnings } from '../../src/repair/rules/policy.ts';
 import { editFile, parseFile } from '../../src/setup/file.ts';
 import { findDeviceMistake } from '../../src/setup/rules/entries.ts';
 import { explainUnknownKey } from '../../src/setup/rules/schema.ts';
 import { filesOf } from '../runner/files.ts';
+import { taggedCluster } from '../src/repair/small-cluster.ts';
 import { readText } from './project.ts';
 
 const PAGES = ['tutorials', 'how-to', 'explanation'].flatMap((folder) => filesOf(`docs/${folder}/*.md`));
@@ -45,6 +48,17 @@ function checkCommand(line: string, isMention = false): void {
   }
 }
 
+/** `gnt-ha check` must not report the tags of this `add-tags` command as misspelled or misplaced. */
+function checkTags(line: string): void {
+  const [program, , ...words] = line.replace(/\$\(date .*\)/, '1763740800').split(' ');
+  const cluster = taggedCluster({
+    cluster: program === 'gnt-cluster' ? words : [],
+    group: program === 'gnt-group' ? words.slice(1) : [],
+    instances: { web: program === 'gnt-instance' ? words.slice(1) : [] },
+  });
+  assert.deepEqual([...tagWarnings(cluster), ...listIgnoredTags(cluster.clusterTags)], []);
+}
+
 function findCommands(text: string): readonly string[] {
   return text.replaceAll('\\\n', '').match(/\bgnt-ha [^#|;\n]+/g) ?? [];
 }
@@ -54,6 +68,7 @@ for (const page of ['README.md', ...PAGES]) {
     const text = readText(page);
     for (const [, language, block = ''] of text.matchAll(BLOCK)) {
       for (const line of findCommands(block)) it(line, () => checkCommand(line));
+      for (const line of block.match(/^gnt-\w+ add-tags .*/gm) ?? []) it(line, () => checkTags(line));
       // Ansible and Prometheus use YAML too.
       if (language !== 'yaml' || /^(?:- hosts|scrape_configs):/.test(block)) continue;
       const file = block.startsWith('- ') ? FIRST_DEVICE + block.replaceAll(/^/gm, '    ') : block;
@@ -69,7 +84,20 @@ for (const page of ['README.md', ...PAGES]) {
   });
 }
 
+describe('the commands in the texts of the reason codes', () => {
+  // Setup validates its values, so it would reject the placeholders.
+  const lines = filesOf('docs/reference/reasons/*.md')
+    .flatMap((page) => readText(page).match(/(?<=`|^ {4})gnt-ha [^`#;\n]+/gm) ?? [])
+    .filter((line) => !/^gnt-ha setup .*[A-Z]{4}/.test(line));
+  for (const line of new Set(lines)) it(line, () => checkCommand(line, true));
+});
+
 describe('the check of the examples', () => {
+  for (const line of [
+    'gnt-instance add-tags db ocf:repair:prio:90',
+    'gnt-cluster add-tags ocf:ganeti-node:mode:ful',
+  ])
+    it(`rejects ${line}`, () => assert.throws(() => checkTags(line)));
   for (const words of ['explain', 'status --al', 'setup --set web.prot=0', 'setup --set web.port=none'])
     it(`rejects gnt-ha ${words}`, () => assert.throws(() => checkCommand(`gnt-ha ${words}`, true)));
 });
