@@ -80,7 +80,9 @@ export class DeliveryTask implements Task {
   /** The receivers that have not taken a message for a long time. */
   get problems(): readonly Problem[] {
     const nowMs = this.#env.clock.now();
-    return this.#notify.receivers.flatMap((receiver) => {
+    // The list of the last run may still have a receiver that was just removed.
+    const receivers = this.#retries.size === 0 ? [] : listReceivers(this.#env).receivers;
+    return receivers.flatMap((receiver) => {
       const [oldest] = listWaiting(this.#logbook.content, receiver, nowMs);
       const text = `Notifications cannot be delivered to ${describeReceiver(this.#env, receiver)}.`;
       return this.#retries.has(receiver) && oldest !== undefined && nowMs - oldest.atMs > REPORT_AFTER_MS
