@@ -27,21 +27,21 @@ const NO_STARTUP_FENCING = warning(
   RUN_CLEANUP,
 );
 
-const NOT_ARMED = warning(
-  `${ONLY_OBSERVES}, so a failure is handled only after gnt-ha recover`,
-  `To arm it, read ${DOCS_DIR}/tutorials/getting-started.md and run: gnt-ha setup --mode armed`,
-);
+const NOT_ARMED = `${ONLY_OBSERVES}, so a failure is handled only after gnt-ha recover`;
+const ARM = `To arm the cluster, read ${DOCS_DIR}/tutorials/getting-started.md and run: gnt-ha setup --mode armed`;
+const ADD_FENCING = `Arming needs a fence device or a watchdog (see ${DOCS_DIR}/how-to/fencing.md). To arm with IPMI: gnt-ha setup --fence ipmilan --user NAME --password-file FILE`;
 
 /** Can each node be fenced? Without fencing no dead node is marked offline. */
 export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
   fencing: (facts) => {
     const { answer } = facts.snapshot.cluster;
     if (answer.kind === 'unavailable') return noPacemaker(facts);
+    const { devices, hasWatchdog } = facts.setup?.fencing ?? {};
+    const remedy = devices?.length === 0 && !hasWatchdog ? ADD_FENCING : ARM;
     if (isObserveOnly(facts.snapshot.ssconf.clusterTags))
-      return selectProblems(facts, hasCode('GNH210'), () => true) ?? NOT_ARMED;
+      return selectProblems(facts, hasCode('GNH210'), () => true) ?? warning(NOT_ARMED, remedy);
     if (answer.state.stonithEnabled)
       return facts.setup?.hasStartupFencing === false ? NO_STARTUP_FENCING : ok('fencing is on');
-    const remedy = 'To enable it: gnt-ha setup --mode armed';
     return facts.snapshot.settings.evidence === 'lost'
       ? warning('fencing is off, and failovers are allowed without it, so an instance may run twice', remedy)
       : critical('fencing is off, so no dead node is marked offline', remedy);

@@ -869,6 +869,18 @@ describe('the check of a cluster', () => {
       if (!isOfMaster) assert.notEqual(protectionWith(changes), 'protected');
     });
 
+  it('suggests --mode armed in observe mode only if something could fence', () => {
+    const ssconf = { ...HEALTHY.snapshot.ssconf, clusterTags: ['ocf:observe-only'] };
+    const remedyWith = (fencing: Partial<PacemakerSetup['fencing']>) => {
+      const setup = { ...SETUP, fencing: { ...SETUP.fencing, ...fencing } };
+      const { results } = answerQuestions({ ...HEALTHY, setup, snapshot: { ...HEALTHY.snapshot, ssconf } });
+      return results.find(({ id }) => id === 'fencing')?.remedy ?? '';
+    };
+    assert.match(remedyWith({}), /setup --mode armed$/);
+    assert.match(remedyWith({ devices: [], hasWatchdog: true }), /setup --mode armed$/);
+    assert.match(remedyWith({ devices: [] }), /setup --fence ipmilan --user NAME --password-file FILE$/);
+  });
+
   it('warns of a configuration file that was edited and not applied', () => {
     const readiness = answersOf((node) => ({ ...readinessOf(node), isFileEdited: node === 'b' }));
     const { results } = answerQuestions({ ...HEALTHY, ...master({ readiness }) });
