@@ -216,15 +216,13 @@ function findDoubt(facts: HealthFacts): Problem | undefined {
   if (caller !== undefined) return undefined;
   if (lostMonitors === null) return publicProblem('GNH301', 'Pacemaker does not say which monitors run.');
   if (!snapshot.onMaster) return undefined;
-  if (instanceList === null) return publicProblem('GNH400', `ganeti-maintd has not seen the instances yet.`);
+  const notYet = (code: ReasonCode, text: string, remedy?: string): Problem =>
+    publicProblem(code, `${text} yet. With a new master or node, this soon clears by itself.`, remedy);
+  if (instanceList === null) return notYet('GNH400', 'ganeti-maintd has not seen the instances');
   const silent = listSilent(facts);
-  if (silent.length > 0)
-    return publicProblem(
-      'GNH381',
-      `The monitor on ${listSome(silent)} has not reported yet, which is normal just after a node joins.`,
-    );
-  const unchecked = publicProblem('GNH382', 'The first check on this master has not ended yet.');
-  return checked === null ? { ...unchecked, remedy: 'Wait a minute, or run: gnt-ha check' } : undefined;
+  if (silent.length > 0) return notYet('GNH381', `The monitor on ${listSome(silent)} has not reported`);
+  if (checked !== null) return undefined;
+  return notYet('GNH382', 'The first check has not ended', 'Wait a minute, or run: gnt-ha check');
 }
 
 function findLostMonitors({ lostMonitors, caller }: HealthFacts): readonly Problem[] {

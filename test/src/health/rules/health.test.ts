@@ -51,13 +51,13 @@ describe('the health of a cluster', () => {
 
   const unanswered: readonly (readonly [string, Given, RegExp])[] = [
     ['Pacemaker does not say which monitors run', { lostMonitors: null }, /^GNH301 /],
-    ['the daemon has not seen the instances', { instances: null }, /^GNH400 /],
+    ['the daemon has not seen the instances', { instances: null }, /^GNH400 .*clears by itself/],
     [
       'a node has said nothing lately',
       { publications: [said('node-a'), said('node-c')] },
-      /^GNH381 The monitor on b /,
+      /^GNH381 The monitor on b .*clears by itself/,
     ],
-    ['nothing was checked lately', { checked: null }, /^GNH382 /],
+    ['nothing was checked lately', { checked: null }, /^GNH382 .*clears by itself/],
   ];
   for (const [title, given, problem] of unanswered)
     it(`is unknown while ${title}`, () => {
