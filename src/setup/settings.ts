@@ -4,8 +4,9 @@ import { type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { hashContent, hashText } from '../env/hash.ts';
 import { EXAMPLE_FILE, SETUP_FILE, WEBHOOK_FILE_PREFIX } from '../env/paths.ts';
+import { COPY_PATH, isEdited, type SetupRecord } from '../state/setup-record.ts';
 import { readCopiesOf } from './observe.ts';
-import { type Copies, chooseNewest, isEdited, planRecord, type SharedFile } from './rules/copies.ts';
+import { type Copies, chooseNewest, planRecord, type SharedFile } from './rules/copies.ts';
 import { DEVICE_FILES, listPasswordFiles, readOptionsFile } from './rules/devices.ts';
 import { planForgetting } from './rules/differences.ts';
 import {
@@ -17,7 +18,7 @@ import {
   mistake,
   respellKey,
 } from './rules/entries.ts';
-import { COPY_PATH, type SetupFacts, type SetupRecord } from './rules/facts.ts';
+import type { SetupFacts } from './rules/facts.ts';
 import { isTarget } from './rules/receivers.ts';
 import { deviceKey } from './rules/schema.ts';
 import { listWantedTags, planAdoption } from './rules/tags.ts';
@@ -101,8 +102,9 @@ async function readStored(env: Env, facts: SetupFacts, isForHook: boolean) {
   const read = await readCopiesOf(env, facts, newest.node);
   if (read.kind === 'failed') return read;
   const texts = new Map(read.texts);
-  if (isForHook && isEdited(newest.node.report)) texts.delete(SETUP_FILE);
-  return { ...read, texts, record: newest.node.report?.record };
+  const { copies, record } = newest.node.report ?? {};
+  if (isForHook && isEdited(copies?.[SETUP_FILE], record)) texts.delete(SETUP_FILE);
+  return { ...read, texts, record };
 }
 
 /** An item of a list counts as given with its list. */
@@ -204,16 +206,21 @@ function listSources({ entries: { devices, [RECEIVERS]: receivers = [] }, nodes 
   ];
 }
 
+const OUTDATED = 'differs from the secret in use, and predates the last setup. If it is outdated, delete it.';
+
 /**
  * Reads each file again, so that a new password in it counts. A file that an earlier setup has read may exist only on
- * a former master. Then its copy serves, unless this command line names the file.
+ * a former master. Then its copy serves, unless this command line names the file. A new master may also have an
+ * outdated file, which must not replace a newer secret unasked.
  */
 function readSecrets(
   { files }: Env,
   input: SetupInput,
   { texts, record, urls }: StoredSetup & { readonly urls: ReadonlyMap<string, string> },
 ): { readonly kind: 'read'; readonly copies: Copies } | Mistake {
-  const earlier = Object.entries(record?.copies ?? {});
+  const named = Object.values(input.given).flat();
+  const isNamed = (source: string): boolean => named.includes(source) || named.includes(IN_FILE + source);
+  const earlier = Object.entries(record?.copies ?? {}).filter(([, { source }]) => !isNamed(source));
   // A device may use a password that no entry names: one from before the file, or one that a person has put there.
   const unnamed = DEVICE_FILES.map(({ password }): string => password)
     .concat(Object.values(input.entries.devices[0]?.nodes ?? {}).flatMap(listPasswordFiles))
@@ -223,10 +230,13 @@ function readSecrets(
   for (const { source, path, key } of listSources(input)) {
     if (source === undefined || path === undefined) continue;
     const fail = (message: string): Mistake => mistake(message, key);
-    const read = files.read(source);
-    const [copied = ''] = earlier.find(([, copy]) => copy.source === source) ?? [];
-    const fallback = isGiven(input.given, key) ? undefined : texts.get(copied);
-    const text = urls.get(source) ?? texts.get(source) ?? (read.kind === 'text' ? read.text : fallback);
+    const own = urls.get(source) ?? texts.get(source);
+    const read = own === undefined ? files.read(source) : undefined;
+    const [copied = '', applied] = earlier.find(([, copy]) => copy.source === source) ?? [];
+    const isOlder = read?.kind === 'text' && read.mtimeMs < (record?.timeMs ?? 0);
+    if (isOlder && applied !== undefined && hashContent(read.text) !== applied.hash)
+      return fail(`${source} ${OUTDATED} To apply it, first run: touch ${source}`);
+    const text = own ?? read?.text ?? texts.get(copied);
     if (text === undefined) return fail(`${source} cannot be read`);
     const message = findContentMistake(key, text.trim());
     if (message !== undefined) return fail(`${source} ${message}`);

@@ -3,7 +3,8 @@
 import { type Failure, failure } from '../../env/attempt.ts';
 import { listSome } from '../../env/format.ts';
 import { BMC_PASSWORD_FILE, SETUP_FILE, SETUP_RECORD, WEBHOOK_FILE_PREFIX } from '../../env/paths.ts';
-import type { SetupFacts, SetupNode, SetupRecord, SetupStep } from './facts.ts';
+import { isEdited, type SetupRecord } from '../../state/setup-record.ts';
+import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
 import { copyTo, isRemoteNow, reportOfMaster, runOn } from './remote.ts';
 
 /** A file that setup keeps equal on all nodes, as it shall be. */
@@ -34,17 +35,12 @@ export function chooseNewest(
     .filter(({ report }) => (report?.record?.cluster ?? cluster) === cluster)
     .toSorted((a, b) => timeOf(b) - timeOf(a) || rank(b) - rank(a));
   if (node === undefined || master === undefined) return failure(`${facts.self} did not answer`);
-  return isEdited(master) && master.copies[SETUP_FILE] !== node.report?.copies[SETUP_FILE]
+  const hash = master.copies[SETUP_FILE];
+  return isEdited(hash, master.record) && hash !== node.report?.copies[SETUP_FILE]
     ? failure(
         `${facts.self} has missed a setup, and its ${SETUP_FILE} was edited. ${node.name} has the file of that setup. To use that one, delete the file here. To use this one, copy it there`,
       )
     : { kind: 'chosen', node };
-}
-
-/** Whether the file of a node is not the one that setup has applied. */
-export function isEdited(report: SetupNode['report']): boolean {
-  const hash = report?.copies[SETUP_FILE];
-  return hash !== undefined && hash !== report?.record?.copies[SETUP_FILE]?.hash;
 }
 
 /** The record of this run. It is `before` itself if nothing changes. Its time grows also with a wrong clock. */
@@ -118,7 +114,9 @@ export function planCopies(
 function outlineCopies(facts: SetupFacts, copies: Copies): readonly string[] {
   const lost = facts.nodes.filter(
     ({ name, report }) =>
-      name !== facts.self && isEdited(report) && report?.copies[SETUP_FILE] !== copies.get(SETUP_FILE)?.hash,
+      name !== facts.self &&
+      isEdited(report?.copies[SETUP_FILE], report?.record) &&
+      report?.copies[SETUP_FILE] !== copies.get(SETUP_FILE)?.hash,
   );
   const newest = chooseNewest(facts);
   const source = newest.kind === 'chosen' ? newest.node : undefined;

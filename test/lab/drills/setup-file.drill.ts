@@ -143,7 +143,7 @@ async function missSetup(lab: Lab): Promise<void> {
   const isMoved = async () => startedOn(await lab.crmMon(), 'ganeti-master').join() === 'h3';
   await lab.waitFor('the master role on h3', isMoved, 120_000, 1_000);
   // Ansible has put the first password there.
-  assert.match(await run(lab, 'gnt-ha setup --yes', 1, 'h3'), /\/root\/bmc contains a different password/);
+  assert.match(await run(lab, 'gnt-ha setup --yes', 1, 'h3'), /\/root\/bmc differs from the secret in use/);
   assert.match(await run(lab, 'rm /root/bmc; gnt-ha setup --yes', 0, 'h3'), /take the settings of h1/);
   assert.equal(
     await run(lab, `cat ${SETUP_FILE} /etc/ganeti-ha/bmc-password`, 0, 'h3'),

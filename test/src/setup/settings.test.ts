@@ -221,6 +221,36 @@ describe('a secret', () => {
   });
 });
 
+describe('an outdated file on a new master replaces a newer secret only on request:', () => {
+  for (const [option, start] of [
+    ['--notify file:', 'https://chat.example.org/'],
+    ['--password-file ', ''],
+    ['--set fencing.devices.0.node-password-files.h2=', ''],
+    ['--set fencing.devices.0.options-file=', 'token='],
+  ] as const)
+    it(`${option}FILE`, async (t) => {
+      const [site, file] = [new Site(t), '/root/secret'];
+      const apply = async (line = '') =>
+        [...(await site.setUp(line)).copies.values()].find(({ source }) => source === file)?.content;
+      site.writeOld('h1', file, `${start}new`);
+      await site.setUp(`${FIRST_LINE} ${option}${file}`);
+      assert.deepEqual((await site.setUp()).steps, [], 'an old file with the same secret is accepted');
+
+      site.master = 'h2';
+      site.writeOld('h2', file, `${start}old`);
+      const addReceiver = '--set notifications.receivers+=mailto:ops';
+      for (const line of ['', addReceiver])
+        assert.match(await site.refusal(line), /secret differs .* delete it.* touch \/root\/secret$/);
+      site.remove('h2', file);
+      assert.equal(await apply(addReceiver), `${start}new\n`);
+
+      site.writeOld('h2', file, `${start}named`);
+      assert.equal(await apply(option + file), `${start}named\n`);
+      site.write('h2', file, `${start}touched`);
+      assert.equal(await apply(), `${start}touched\n`);
+    });
+});
+
 describe('a master that was down during a setup', () => {
   async function missSetup(site: Site): Promise<void> {
     await site.setUp(FIRST_LINE);

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, utimesSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
@@ -39,6 +39,12 @@ export class Site {
 
   write(host: string, path: string, text: string): void {
     assert.equal(this.#filesOf(host).write(path, text).kind, 'done');
+  }
+
+  /** Writes a file that is older than every setup. */
+  writeOld(host: string, path: string, text: string): void {
+    this.write(host, path, text);
+    utimesSync(join(this.#folder, host, path), 0, 0);
   }
 
   remove(host: string, path: string): void {

@@ -8,12 +8,12 @@ import * as paths from '../../../src/env/paths.ts';
 import { ReportCopies } from '../../../src/incidents/kept-reports.ts';
 import { deleteDrainRecord, writeDrainRecord } from '../../../src/master/queue-drain.ts';
 import { OwnLogbook, removeLogbook } from '../../../src/report/logbook.ts';
-import { readRecord } from '../../../src/setup/observe.ts';
-import type { SetupRecord } from '../../../src/setup/rules/facts.ts';
+import { reportRecord } from '../../../src/setup/observe.ts';
 import { readEntriesSince } from '../../../src/state/event-log.ts';
 import { logEntryText } from '../../../src/state/event-texts.ts';
 import { readPublications } from '../../../src/state/problems.ts';
 import { forgetOffline, rememberOffline } from '../../../src/state/run-state.ts';
+import type { SetupRecord } from '../../../src/state/setup-record.ts';
 import { writeShunEntries } from '../../../src/state/shunned-nodes.ts';
 import { type Disk, makeDisk } from '../../simulator/world/disk.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
@@ -52,7 +52,7 @@ const WRITERS: Readonly<Record<string, Writer>> = {
   // Setup asks each node for its report, and then copies the new record there.
   [paths.SETUP_RECORD]: {
     write: (env, timeMs) => {
-      readRecord(env);
+      reportRecord(env);
       const copies = { [paths.SETUP_FILE]: { source: paths.SETUP_FILE, hash: 'a' } };
       const record: SetupRecord = { cluster: 'gnt', timeMs, copies, optionNames: [], tags: [] };
       env.files.write(paths.SETUP_RECORD, JSON.stringify(record));
