@@ -37,6 +37,13 @@ drill(
   },
 );
 
+/** A colleague sets a pause while setup waits for its confirmation on a terminal. */
+const PAUSE_DURING_QUESTION = `{
+  timeout 120 sh -c 'until grep -qs "Apply these changes" /run/terminal; do sleep 1; done'
+  gnt-ha pause >&2
+  while echo y; do sleep 2; done
+} | script --quiet --flush --command 'gnt-ha setup --set fencing.watchdog=true' /run/terminal`;
+
 /** `gnt-ha check` warns of a BMC alone, and setup adds the watchdog while the guests go on. */
 async function addWatchdog(lab: Lab, master: string): Promise<void> {
   const powerLine = async () => (await check(lab)).results.find(({ id }) => id === 'fencing-power');
@@ -52,7 +59,8 @@ async function addWatchdog(lab: Lab, master: string): Promise<void> {
     /without quorum resets itself, with all its guests/,
   );
   assert.equal((await lab.exec(master, SETTINGS)).stdout, before.stdout);
-  await lab.exec(master, 'gnt-ha pause');
+  const late = await lab.exec(master, PAUSE_DURING_QUESTION, { check: false, timeoutMs: 180_000 });
+  assert.match(late.stdout, /Apply these changes.*in spite of the pause .*Nothing was changed/s);
   assert.match(
     await setUp(lab, '--set fencing.watchdog=true'),
     /in spite of the pause .*Nothing was changed/s,
