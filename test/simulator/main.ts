@@ -7,7 +7,7 @@ import { assertOutcome, runWatched } from '../scenarios/run.ts';
 import { ScenarioError } from './scenario/cluster.ts';
 import { readScenarioFile } from './scenario/scenario-file.ts';
 
-/** Returns the exit code: 1 if the outcome is not the expected one, 64 for a wrong scenario, otherwise 0. */
+/** Returns the exit code: 1 if the outcome is not the expected one, 2 for a wrong scenario, otherwise 0. */
 async function main([argument, ...others]: readonly string[]): Promise<number> {
   if (argument === undefined || others.length > 0) {
     console.error('Nothing was simulated. Give one scenario file: npm run simulate -- FILE');

@@ -13,4 +13,4 @@ export const reconcileInstances: Broken<typeof real.reconcileInstances> = () => 
 export const findDanger: Broken<typeof gate.findDanger> = () => () => undefined;
 
 /** So would the wait for the cleanup of the first migration. */
-export const createCleanupLookup: Broken<() => () => undefined> = () => () => () => undefined;
+export const findCleanup: Broken<() => undefined> = () => () => undefined;

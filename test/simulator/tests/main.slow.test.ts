@@ -26,7 +26,7 @@ describe('npm run simulate', { concurrency: 2 }, () => {
 
   it('rejects a file without a scenario, and names its sections', async () => {
     const run = await simulate([import.meta.filename]);
-    assert.equal(run.code, 64);
+    assert.equal(run.code, 2);
     assert.match(run.stderr, /it must have .*"--- expected"; nothing was simulated/);
   });
 
@@ -44,7 +44,7 @@ describe('npm run simulate', { concurrency: 2 }, () => {
           `Given one host.\n--- cluster\n{"hosts": 1}\n--- commands\n${line}\n--- expected\n`,
         );
         const run = await simulate([file]);
-        assert.equal(run.code, 64);
+        assert.equal(run.code, 2);
         assert.match(run.stderr, new RegExp(`^${file}, line 5: ${message}; nothing was simulated\n$`));
       } finally {
         rmSync(folder, { recursive: true });
@@ -53,7 +53,7 @@ describe('npm run simulate', { concurrency: 2 }, () => {
   }
 
   it('needs exactly one file', async () => {
-    assert.equal((await simulate([])).code, 64);
-    assert.equal((await simulate([SCENARIO, SCENARIO])).code, 64);
+    assert.equal((await simulate([])).code, 2);
+    assert.equal((await simulate([SCENARIO, SCENARIO])).code, 2);
   });
 });
