@@ -2,6 +2,7 @@
 
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { checkQuestions } from './questions.mjs';
 import { search } from './search.mjs';
 
 const PROJECT = resolve('../..');
@@ -50,6 +51,7 @@ export default {
   base: SITE_BASE,
   srcDir: 'pages',
   metaChunk: true,
+  buildEnd: checkQuestions,
   head: [
     ['link', { rel: 'icon', href: 'data:,' }],
     // On a phone, a wide table scrolls instead of showing one word per line.
