@@ -56,10 +56,10 @@ function rows(line: string): ReadonlyMap<string, string> {
   return new Map([...cells].map(([, name = '', text = '']) => [name, text]));
 }
 
-const DECISION = 'A decision, and `pending` of a node in `status`:';
+const DECISION = 'The fields of `decision`, which are also those of `pending` in `status`:';
 const INCIDENTS = 'A list of the [faults that nodes reported](../how-to/hardware-faults.md):';
-const INSTANCES = 'Each of `instances`:';
-const ROUND = '`repair` prints the fields of `repairPlan` as they are at its end, and before them:';
+const INSTANCES = 'Each entry in `instances`:';
+const ROUND = '`repair` prints these fields, followed by the final values of the `repairPlan` fields:';
 
 /** Returns all names in backquotes, in their order. */
 function names(text = ''): readonly string[] {
