@@ -86,7 +86,7 @@ export const faultVerbs: Verbs = {
   }),
   'fencing-takes': {
     usage: 'HOST DURATION',
-    description: 'its fence device needs this time',
+    description: 'its fence device takes DURATION',
     act: ({ world, faults }, [name, duration = '']) => {
       faults.fencingTakes.set(hostOf(world, name).name, durationOf(duration));
     },
@@ -114,7 +114,7 @@ export const faultVerbs: Verbs = {
   ),
   'hang-cibadmin': forEachHost(
     'HOST…',
-    "only cibadmin hangs there, which reads Pacemaker's configuration",
+    "only cibadmin, which reads Pacemaker's configuration, hangs there",
     ({ faults }, { name }) => faults.hangingCibadmin.add(name),
   ),
   'wake-pacemaker': forEachHost('HOST…', 'these programs answer again', ({ faults }, { name }) => {
@@ -123,7 +123,7 @@ export const faultVerbs: Verbs = {
   }),
   jobs: {
     usage: 'normal|slow|failing|stuck',
-    description: 'how jobs end from now on',
+    description: 'how jobs behave from now on',
     act: ({ faults }, [mode]) => {
       if (mode !== 'normal' && mode !== 'slow' && mode !== 'failing' && mode !== 'stuck')
         throw new VerbError(`"${mode ?? ''}" is not an allowed value`);

@@ -43,7 +43,7 @@ export const instanceVerbs: Verbs = {
   'export-instance': {
     usage: 'INSTANCE HOST DURATION [noshutdown]',
     description:
-      'gnt-backup export --long-sleep to this host; without snapshots of LVM the guest is stopped for this time',
+      'gnt-backup export --long-sleep to this host; without LVM snapshots, the guest is stopped for DURATION',
     act: ({ world, ganeti }, [name, host = '', duration = '', option]) => {
       const options = {
         target_node: hostOf(world, host).ganetiName,
@@ -78,21 +78,21 @@ export const instanceVerbs: Verbs = {
   }),
   'transfers-take': {
     usage: 'DURATION',
-    description: 'live migrations that begin from now on need this time to send the memory; at first 5s',
+    description: 'new live migrations take DURATION to transfer the memory; initially 5s',
     act: ({ ganeti }, [duration = '']) => {
       ganeti.faults.transferMs = durationOf(duration);
     },
   },
   'post-hook-takes': {
     usage: 'HOST DURATION',
-    description: 'a hook of the site needs this time after each failover to this host',
+    description: 'a site-specific hook takes DURATION after each failover to this host',
     act: ({ world, ganeti: { faults } }, [host, duration = '']) => {
       faults.postHookMs = { ...faults.postHookMs, [hostOf(world, host).ganetiName]: durationOf(duration) };
     },
   },
   'start-takes': {
     usage: 'INSTANCE DURATION',
-    description: 'each start of this instance needs this time from now on',
+    description: 'each start of this instance takes DURATION from now on',
     act: ({ ganeti }, [name = '', duration = '']) => {
       const full =
         ganeti.instances().find(({ entry }) => entry.name.split('.')[0] === name)?.entry.name ?? name;
@@ -101,21 +101,22 @@ export const instanceVerbs: Verbs = {
   },
   'surveys-take': {
     usage: 'DURATION',
-    description: 'each node needs this time to say whether it has the files and bridges of instances',
+    description:
+      'each node takes DURATION to report whether it has the files and bridges that instances need',
     act: ({ ganeti: { faults } }, [duration = '']) => {
       faults.surveyMs = durationOf(duration);
     },
   },
   'hook-takes': {
     usage: 'node-modify-pre|node-modify-post|instance-failover-pre DURATION',
-    description: 'a hook of the site in this folder needs this time on the master',
+    description: 'a site-specific hook in this directory takes DURATION on the master',
     act: ({ ganeti: { faults } }, [folder = '', duration = '']) => {
       faults.siteHookMs = { ...faults.siteHookMs, [folder]: durationOf(duration) };
     },
   },
   'resyncs-take': {
     usage: 'DURATION',
-    description: 'resyncs of DRBD that begin from now on need this time; at first 10s',
+    description: 'new DRBD resyncs take DURATION; initially 10s',
     act: ({ ganeti }, [duration = '']) => {
       ganeti.faults.resyncMs = durationOf(duration);
     },
@@ -123,7 +124,7 @@ export const instanceVerbs: Verbs = {
   'drbd-notices-after': {
     usage: 'DURATION [DURATION]',
     description:
-      'a primary end of DRBD needs this time to notice a silent peer, and a secondary end the second time; at first 11s and 21s',
+      'how long a DRBD primary (first value) and secondary (second value) take to notice a silent peer; initially 11s and 21s',
     act: ({ ganeti }, [primary = '', secondary = primary]) => {
       ganeti.faults.drbdNoticeMs = { Primary: durationOf(primary), Secondary: durationOf(secondary) };
     },
@@ -142,12 +143,12 @@ export const instanceVerbs: Verbs = {
   },
   'cut-mirrors': {
     usage: '[HOST…]',
-    description: 'only the network for DRBD of these hosts is cut; without a host it works again',
+    description: 'cuts only the DRBD network of these hosts; with no host, restores it',
     act: ({ world, ganeti }, hosts) => ganeti.cutMirrors(hosts.map((host) => hostOf(world, host).name)),
   },
   'fail-disk': {
     usage: 'INSTANCE HOST',
-    description: 'the volume below its DRBD device on this host fails',
+    description: 'the volume backing its DRBD device on this host fails',
     act: ({ world, ganeti }, [name, host = '']) =>
       ganeti.failDisk(findInstance(ganeti, name), hostOf(world, host).name),
   },
@@ -157,13 +158,13 @@ export const instanceVerbs: Verbs = {
     description: 'the processes of all running jobs are killed',
     act: ({ ganeti }) => ganeti.killJobs(),
   },
-  'pause-guest': guestVerb('QEMU stops the guest, as after an error of its disk', (ganeti, name) =>
+  'pause-guest': guestVerb('QEMU stops the guest, as after a disk error', (ganeti, name) =>
     ganeti.pauseGuest(name, 'io-error'),
   ),
-  'qemu-stop': guestVerb("a person types stop in its QEMU's monitor", (ganeti, name) =>
+  'qemu-stop': guestVerb("an administrator types stop in its QEMU's monitor", (ganeti, name) =>
     ganeti.pauseGuest(name, 'paused'),
   ),
-  'qemu-cont': guestVerb("a person types cont in its QEMU's monitor", (ganeti, name) =>
+  'qemu-cont': guestVerb("an administrator types cont in its QEMU's monitor", (ganeti, name) =>
     ganeti.continueGuest(name),
   ),
   'reboot-and-exit': guestVerb('the guest reboots with reboot_behavior=exit', (ganeti, name) =>
@@ -186,8 +187,11 @@ export const instanceVerbs: Verbs = {
   'starts-work': forEachHost('HOST…', 'instances can start there again', ({ faults }, { name }) =>
     faults.startsFail.delete(name),
   ),
-  'take-away': partVerb('these hosts lack this from now on; no question shows the last two', 'add'),
-  'give-back': partVerb('they have it again', 'delete'),
+  'take-away': partVerb(
+    'removes this resource from the hosts; queries cannot detect the loss of the last two',
+    'add',
+  ),
+  'give-back': partVerb('restores this resource on the hosts', 'delete'),
   'pause-watcher': {
     usage: 'DURATION',
     description: 'gnt-cluster watcher pause',
@@ -199,7 +203,7 @@ export const instanceVerbs: Verbs = {
   'instance-jobs': {
     usage: 'normal|slow|failing|stuck|waiting|without-resources',
     description:
-      'how jobs that change instances end from now on; jobs that only change tags succeed; waiting: they have the locks of their nodes, and wait for a job that makes a mirror',
+      'how jobs that change instances behave from now on (tag changes still succeed); with waiting, they hold their node locks and wait for a job that builds a mirror',
     act: ({ faults }, [mode]) => {
       const known = ['normal', 'slow', 'failing', 'stuck', 'waiting', 'without-resources'] as const;
       const chosen = known.find((word) => word === mode);

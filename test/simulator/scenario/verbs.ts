@@ -39,15 +39,15 @@ const hostVerbs: Verbs = {
   'disk-read-only': forEachHost('HOST…', 'its disk is read-only', (_, { disk }) => {
     disk.fault = 'read-only';
   }),
-  'run-full': forEachHost('HOST…', 'its /run is full, in place of a fault of its disk', (_, { disk }) => {
+  'run-full': forEachHost('HOST…', 'its /run is full; this replaces any disk fault', (_, { disk }) => {
     disk.fault = 'run-full';
   }),
-  'disk-well': forEachHost('HOST…', 'its disk and its /run can be written again', (_, { disk }) => {
+  'disk-well': forEachHost('HOST…', 'its disk and its /run are writable again', (_, { disk }) => {
     disk.fault = undefined;
   }),
   skew: {
     usage: 'HOST DURATION|-DURATION',
-    description: 'its clock is wrong by this time',
+    description: 'its clock is off by this amount',
     act: ({ world }, [name, duration = '']) => {
       const ms = durationOf(duration.replace(/^-/, ''));
       hostOf(world, name).skewMs = duration.startsWith('-') ? -ms : ms;
@@ -91,7 +91,7 @@ const hostVerbs: Verbs = {
   },
   'gnt-ha': {
     usage: 'HOST|master WORD…',
-    description: 'runs gnt-ha there, or on the node that is the Ganeti master then',
+    description: 'runs gnt-ha there, or on the node that is currently the Ganeti master',
     act: ({ world, ganeti, gntHa }, [name, ...words]) => {
       const master = name === 'master' ? world.host(ganeti.masterByConfig()) : undefined;
       gntHa(master ?? hostOf(world, name), words);
@@ -106,7 +106,7 @@ const pacemakerVerbs: Verbs = {
   ),
   'systemctl-poweroff': forEachHost(
     'HOST…',
-    'as under systemd: ganeti-shutdown.service is stopped, then Ganeti and Pacemaker stop side by side',
+    'as under systemd: ganeti-shutdown.service is stopped, then Ganeti and Pacemaker stop in parallel',
     ({ world, ganeti, pacemaker }, host) => {
       world.start(host, {
         vars: {},
@@ -122,12 +122,12 @@ const pacemakerVerbs: Verbs = {
   ),
   'edit-cib': {
     usage: 'HOST COUNT',
-    description: 'a script there changes a property of the site so many times, also without quorum',
+    description: 'a script there changes a custom cluster property COUNT times, even without quorum',
     act: ({ world, pacemaker }, [host, count]) => pacemaker.editCib(hostOf(world, host).name, Number(count)),
   },
   'stop-cluster': forEachHost(
     'HOST…',
-    'Pacemaker and corosync are stopped cleanly',
+    'Pacemaker and Corosync are stopped cleanly',
     ({ pacemaker }, { name }) => pacemaker.stop(name, { corosync: true }),
   ),
   'stop-pacemaker': forEachHost('HOST…', 'only Pacemaker is stopped cleanly', ({ pacemaker }, { name }) =>
@@ -135,31 +135,31 @@ const pacemakerVerbs: Verbs = {
   ),
   'kill-cluster': forEachHost(
     'HOST…',
-    'Pacemaker and corosync are killed, and all other programs run on',
+    'Pacemaker and Corosync are killed, and all other programs keep running',
     ({ pacemaker }, { name }) => pacemaker.killWithCorosync(name),
   ),
   'break-cluster': forEachHost(
     'HOST…',
-    'like kill-cluster, and they do not start at a boot either',
+    'like kill-cluster, and they do not start at boot either',
     ({ pacemaker }, { name }) => pacemaker.breakCorosync(name),
   ),
   'rings-change': {
     usage: 'DURATION',
-    description: 'for this time corosync forms a new ring with the same members every 4 s',
+    description: 'for DURATION, Corosync forms a new ring with the same members every 4 s',
     act: ({ world, pacemaker }, [duration = '']) => {
       for (let ms = 0; ms < durationOf(duration); ms += 4_000) world.clock.after(ms, pacemaker.formRingAgain);
     },
   },
-  'start-cluster': forEachHost('HOST…', 'Pacemaker and corosync are started', ({ pacemaker }, { name }) =>
+  'start-cluster': forEachHost('HOST…', 'Pacemaker and Corosync are started', ({ pacemaker }, { name }) =>
     pacemaker.start(name),
   ),
-  standby: forEachHost('HOST…', 'the node goes to standby', ({ pacemaker }, { name }) =>
+  standby: forEachHost('HOST…', 'the node enters standby', ({ pacemaker }, { name }) =>
     pacemaker.setStandby(name, true),
   ),
   unstandby: forEachHost('HOST…', 'the standby ends', ({ pacemaker }, { name }) =>
     pacemaker.setStandby(name, false),
   ),
-  maintenance: forEachHost('HOST…', 'the node goes to maintenance mode', ({ pacemaker }, { name }) =>
+  maintenance: forEachHost('HOST…', 'the node enters maintenance mode', ({ pacemaker }, { name }) =>
     pacemaker.setNodeMaintenance(name, true),
   ),
   unmaintenance: forEachHost('HOST…', 'the maintenance mode of the node ends', ({ pacemaker }, { name }) =>
@@ -215,7 +215,7 @@ const pacemakerVerbs: Verbs = {
   },
   'confirm-fencing': {
     usage: 'HOST BY [TYPED]',
-    description: 'an administrator on BY confirms that it is off, and types this name',
+    description: 'an administrator on BY confirms that it is off, giving TYPED as its name',
     act: ({ world, pacemaker }, [name, requester, typed]) =>
       pacemaker.confirm(hostOf(world, name).name, hostOf(world, requester).name, typed),
   },
@@ -266,7 +266,7 @@ const ganetiVerbs: Verbs = {
   },
   'delay-job': {
     usage: 'HOST DURATION',
-    description: 'a job has the lock of the node for this time',
+    description: 'a job holds the node lock for DURATION',
     act: ({ world, ganeti }, [name, duration = '']) => {
       ganeti.delayJob(durationOf(duration) / 1_000, [hostOf(world, name).name]);
     },
@@ -334,7 +334,7 @@ function daemonVerb(
 /** For events that depend on an earlier step. A fixed time would be wrong when that step becomes faster or slower. */
 const when: Verb = {
   usage: 'DURATION TEXT… then COMMAND WORD…',
-  description: 'runs the command once, this time after the next log line with this text',
+  description: 'runs the command once, DURATION after the next log line that contains TEXT',
   act: (simCluster, [delay = '', ...words]) => {
     const { world } = simCluster;
     const thenIndex = words.indexOf('then');
