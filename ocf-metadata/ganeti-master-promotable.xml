@@ -5,32 +5,32 @@
 <longdesc lang="en">
 Resource agent for the master role of a Ganeti cluster, as a promotable clone. Use either this agent or ocf:ganeti:ganeti-master, never both. It runs together with a clone of ocf:ganeti:ganeti-node on all nodes. It needs promoted-max=1 and notify=false.
 
-start makes a node ready to be promoted. A master candidate gets a promotion score. It depends on the serial number of its configuration and on the health of its daemons. Other nodes have no score, so they are never promoted, and need no location rule.
+The start action prepares a node for promotion. Each master candidate gets a promotion score, based on the serial number of its configuration and the health of its daemons. Other nodes have no score, so they are never promoted, and need no location rule.
 
-promote makes this node the Ganeti master. Its conditions are those of start of ocf:ganeti:ganeti-master. It needs quorum, and fails if another candidate has a newer configuration. Ganeti's vote is skipped only if too few nodes are left for it and the old master was fenced.
+The promote action makes this node the Ganeti master, under the same conditions as the start action of ocf:ganeti:ganeti-master. It requires quorum, and fails if another candidate has a newer configuration. Ganeti's vote is skipped only if too few nodes remain to win it and the old master was fenced.
 
-demote gives up the role. With quorum it first drains the job queue and waits for running jobs, until 20 seconds before its own timeout. A job that still runs then is not killed, but it fails when it next needs the daemons of the old master. The timeout of demote must therefore be longer than your longest job. Queued jobs run under the new master, which undrains the queue. If no node takes the role, this node undrains the queue after five minutes. If an administrator had drained the queue, the new master drains it again, unless the old master has failed.
+The demote action gives up the role. If the node has quorum, it first drains the job queue and waits for running jobs, until 20 seconds before its own timeout. A job that is still running at that point is not killed, but it fails when it next needs the daemons of the old master. The demote timeout must therefore be longer than your longest job. Queued jobs run under the new master, which undrains the queue. If no node takes the role, this node undrains the queue after five minutes. If an administrator had drained the queue, the new master drains it again, unless the old master has failed.
 
-stop always succeeds, and removes the score. Without quorum, stop and demote also stop the master daemons, so that an isolated master does not run beside the new one.
+The stop action always succeeds and removes the score. Without quorum, stop and demote also stop the master daemons, so that an isolated master does not run alongside the new one.
 
-monitor reports whether this node is promoted, unpromoted or neither. If it does not know, it reports an error with a reason. It also updates the promotion score.
+The monitor action reports whether this node is promoted, unpromoted or neither. If it cannot tell, it reports an error with a reason. It also updates the promotion score.
 
 If an administrator runs gnt-cluster master-failover, the scores change, and Pacemaker follows.
 
-The settings are Ganeti cluster tags, which gnt-ha setup writes from its configuration file. The key agents.master-mode (the tag ocf:ganeti-master:mode:full) selects how much monitor checks.
+The settings are Ganeti cluster tags, which gnt-ha setup writes from its configuration file. The key agents.master-mode (the tag ocf:ganeti-master:mode:full) selects what the monitor action checks.
 
-partial, the default: monitor only checks whether this node has the master role. A daemon that failed does not move the role.
+In partial mode (the default), monitor only checks whether this node has the master role. A failed daemon does not cause the role to move.
 
-full: monitor also checks that luxid, wconfd and rapi answer. It checks that this node has the master IP address, and that the job queue is not drained. If an essential part does not work, monitor fails. Other problems are reported as degraded, with a reason.
+In full mode, monitor also checks that luxid, wconfd and rapi answer. It checks that this node has the master IP address, and that the job queue is not drained. If an essential component does not work, monitor fails. Other problems are reported as degraded, with a reason.
 
-validate-all checks the parameters; with OCF_CHECK_LEVEL=10 it also checks this machine.
+The validate-all action checks the parameters; with OCF_CHECK_LEVEL=10 it also checks this machine.
 </longdesc>
 <shortdesc lang="en">Ganeti master role as a promotable clone that drains the job queue before a switchover</shortdesc>
 
 <parameters>
 <parameter name="debug" unique="0" required="0">
 <longdesc lang="en">
-true: this resource logs debug messages, as all do with HA_debug=1.
+If true, this resource logs debug messages. HA_debug=1 enables them for all resources.
 
 Default: false.
 </longdesc>

@@ -6,7 +6,7 @@ import { DEBUG_PARAMETER, describeModes } from './parameters.ts';
 /** Both forms of the master role check the same. */
 export const MASTER_MODES = describeModes('master', {
   partial:
-    'monitor only checks whether this node has the master role. A daemon that failed does not move the role.',
+    'monitor only checks whether this node has the master role. A failed daemon does not cause the role to move.',
   full: 'monitor also checks that luxid, wconfd and rapi answer. It checks that this node has the master IP address, and that the job queue is not drained.',
 });
 
@@ -16,10 +16,10 @@ export const ganetiMaster: AgentDescription = {
   shortdesc: 'Keeps the Ganeti master role on one healthy master candidate',
   longdesc: [
     'Resource agent for the master role of a Ganeti cluster. It runs on one node, together with a clone of ocf:ganeti:ganeti-node on all nodes.',
-    "start makes this node the Ganeti master. It needs quorum in Pacemaker, and a node that is a master candidate. It fails if another candidate has a newer configuration. Ganeti's vote is skipped only if too few nodes are left for it and the old master was fenced. start succeeds if this node is the master afterwards.",
-    'stop gives up the role on this node. It always succeeds. Without quorum it also stops the master daemons, so that an isolated master does not run beside the new one.',
-    'monitor reports whether this node has the role. If it does not know, it reports an error with a reason, never "running" or "not running".',
-    'The agent sets two node attributes for location rules. ganeti-master-candidate is true or false. ganeti-master-moved is true on the node to which an administrator moved the role with gnt-cluster master-failover. So Pacemaker follows.',
+    "The start action makes this node the Ganeti master. Pacemaker must have quorum, and the node must be a master candidate. The action fails if another candidate has a newer configuration. Ganeti's vote is skipped only if too few nodes remain to win it and the old master was fenced. The action succeeds if this node is the master afterwards.",
+    'The stop action gives up the role on this node, and always succeeds. Without quorum, it also stops the master daemons, so that an isolated master does not run alongside the new one.',
+    'The monitor action reports whether this node has the role. If it cannot tell, it reports an error with a reason, never "running" or "not running".',
+    'The agent sets two node attributes for location rules. ganeti-master-candidate is true on master candidates and false elsewhere. ganeti-master-moved is true on the node to which an administrator moved the role with gnt-cluster master-failover, so that Pacemaker can follow the move.',
     'After a failover, fenced nodes are marked offline in Ganeti.',
     ...MASTER_MODES,
   ],
@@ -28,8 +28,8 @@ export const ganetiMaster: AgentDescription = {
       name: 'non_candidate',
       shortdesc: 'Result of monitor on a node that is not a master candidate: stopped or error',
       longdesc: [
-        'stopped: monitor reports "not running". The node attribute ganeti-master-candidate=false keeps Pacemaker from starting the role there.',
-        'error: monitor reports an error.',
+        'With the value stopped, monitor on a node that is not a master candidate reports "not running". The node attribute ganeti-master-candidate=false keeps Pacemaker from starting the role there.',
+        'With the value error, it reports an error instead.',
         'Default: stopped.',
       ],
       type: 'string',

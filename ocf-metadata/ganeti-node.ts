@@ -9,13 +9,13 @@ export const ganetiNode: AgentDescription = {
   shortdesc: 'Monitors a Ganeti node, and marks fenced nodes offline in Ganeti',
   longdesc: [
     'Resource agent for the node role of a Ganeti cluster. It is a clone with notify=true that runs on all nodes.',
-    'On the Ganeti master, notify and each recurring monitor check all nodes of the Ganeti cluster. They mark nodes offline in Ganeti that Pacemaker has fenced and that are not back. The cluster tag ocf:node-offline:evidence:lost drops the need for fencing. A node is never marked offline because it was shut down cleanly, is in standby or maintenance, or lost its resources. The master and the members of the cluster are never marked offline. Nothing is done without quorum, or beyond the limit nodes.max-offline.',
-    'start and stop do not start or stop the Ganeti daemons. Only in full mode, start restarts noded or confd if it does not answer.',
-    'monitor reports the resource as degraded, with a reason, in these cases: the clone has no notify=true; fencing is off, but needed; this node is offline in Ganeti.',
+    'On the Ganeti master, the notify and monitor actions check all nodes of the Ganeti cluster. If Pacemaker has fenced a node and it has not returned, they mark it offline in Ganeti. The cluster tag ocf:node-offline:evidence:lost removes the requirement for fencing. A node is never marked offline merely because it was shut down cleanly, is in standby or maintenance, or lost its resources. The master and current members of the cluster are never marked offline. Nothing is done without quorum, or beyond the limit nodes.max-offline.',
+    'The start and stop actions do not start or stop the Ganeti daemons. The only exception is full mode, in which start restarts noded or confd if it does not answer.',
+    'The monitor action reports the resource as degraded, with a reason, if the clone lacks notify=true, if fencing is required but disabled, or if this node is offline in Ganeti.',
     'With the cluster tag ocf:node-offline:use-poweroff, Ganeti also powers off each node that is marked offline. If this fails, the node is still marked offline. With ocf:node-offline:use-powercycle, a lost node that still answers and cannot be fenced is rebooted through its noded.',
     ...describeModes('node', {
-      partial: 'the resource runs as long as the node is up. A daemon that failed does not stop it.',
-      full: 'monitor also checks that noded answers, and confd on master candidates. Problems of mond, metad or kvmd, an old configuration in confd and a full disk are reported as degraded.',
+      partial: 'the resource runs as long as the node is up. A failed daemon does not stop it.',
+      full: 'monitor also checks that noded answers and, on master candidates, that confd does. Problems with mond, metad or kvmd, an outdated configuration in confd and a full disk are reported as degraded.',
     }),
   ],
   parameters: [DEBUG_PARAMETER],

@@ -5,10 +5,10 @@ import type { ParameterDescription } from '../src/ocf/metadata.ts';
 /** Explains where the settings are, and what the monitor of one role checks in either mode. */
 export function describeModes(role: 'master' | 'node', checks: { partial: string; full: string }): string[] {
   return [
-    `The settings are Ganeti cluster tags, which gnt-ha setup writes from its configuration file. The key agents.${role}-mode (the tag ocf:ganeti-${role}:mode:full) selects how much monitor checks.`,
-    `partial, the default: ${checks.partial}`,
-    `full: ${checks.full} If an essential part does not work, monitor fails. Other problems are reported as degraded, with a reason.`,
-    'validate-all checks the parameters; with OCF_CHECK_LEVEL=10 it also checks this machine.',
+    `The settings are Ganeti cluster tags, which gnt-ha setup writes from its configuration file. The key agents.${role}-mode (the tag ocf:ganeti-${role}:mode:full) selects what the monitor action checks.`,
+    `In partial mode (the default), ${checks.partial}`,
+    `In full mode, ${checks.full} If an essential component does not work, monitor fails. Other problems are reported as degraded, with a reason.`,
+    'The validate-all action checks the parameters; with OCF_CHECK_LEVEL=10 it also checks this machine.',
   ];
 }
 
@@ -16,7 +16,10 @@ export function describeModes(role: 'master' | 'node', checks: { partial: string
 export const DEBUG_PARAMETER: ParameterDescription = {
   name: 'debug',
   shortdesc: 'Log debug messages: true or false',
-  longdesc: ['true: this resource logs debug messages, as all do with HA_debug=1.', 'Default: false.'],
+  longdesc: [
+    'If true, this resource logs debug messages. HA_debug=1 enables them for all resources.',
+    'Default: false.',
+  ],
   type: 'string',
   default: 'false',
 };

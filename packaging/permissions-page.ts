@@ -4,17 +4,17 @@ import { type Condition, FORBIDDING_CONDITIONS, PERMISSIONS } from '../src/permi
 
 const HEAD = `# Permissions: what blocks an action
 
-ganeti-ha checks this table immediately before each action that can harm a node, a guest or somebody's job.
+ganeti-ha checks this table immediately before each action that can harm a node, a guest or another job.
 \`gnt-ha why\`, \`gnt-ha status --all\` and \`gnt-ha check\` use the same table.
-An action also needs its own reason. For example, a node is only marked offline when it is proven dead.
+Being permitted is not enough to trigger an action. For example, a node is marked offline only when it is also proven dead.
 
 Each cell lists the conditions that forbid the action:
 
-- **automatic**: when the resource agents or the maintenance daemon act, also for a node that reboots
+- **automatic**: when the resource agents or the maintenance daemon act, including when a node reboots
 - **rehearsal**: in \`gnt-ha rehearse\`
 - **person**: in any other command
 
-An asterisk marks the exception for [gnt-ha recover](../how-to/recover.md): observe-only allows the action if it is due to a node that you have confirmed to be off.
+An asterisk marks the exception for [gnt-ha recover](../how-to/recover.md): the action is allowed in observe mode if it is part of recovering a node that you have confirmed to be off.
 `;
 
 function formatCell(conditions: readonly Condition[] | undefined, isPartOfRecovery: boolean): string {

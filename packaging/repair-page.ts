@@ -13,8 +13,8 @@ import type { Storage, TableState } from '../src/repair/rules/table.ts';
 
 const HEAD = `# Repair decisions by disk template
 
-The tables show what is done first, and in brackets which [repair tag](../how-to/repair-policy.md) allows the whole repair.
-After each step ganeti-ha checks the instance again, so a failover of a DRBD instance is followed by a new mirror.
+The tables show the first step of each repair and, in parentheses, the [repair policy](../how-to/repair-policy.md) that the whole repair requires.
+After each step ganeti-ha checks the instance again, so a failover of a DRBD instance is followed by rebuilding its mirror.
 
 | state of a node | meaning |
 | --- | --- |
@@ -48,13 +48,13 @@ const STEPS: Readonly<Record<StepKind, string>> = {
   migrate: 'live migration',
   failover: 'start on another node',
   move: 'copy to another node',
-  reinstall: 'empty disks, new system',
+  reinstall: 'reinstall on empty disks',
 };
 
 /** The tables show an instance that runs where Ganeti expects it, with a mirror in sync. So no other reason occurs. */
 const BLOCK_TEXTS: Readonly<Partial<Record<BlockReason, string>>> = {
   'node-unknown': 'wait',
-  'node-running': 'nothing: it may run',
+  'node-running': 'nothing: it may be running',
   'last-copy': 'nothing: undrain the secondary',
   'admin-offline': 'nothing',
   rehearsal: 'nothing',
@@ -66,10 +66,10 @@ const END = `## Exceptions
 
 - An instance whose admin state is \`offline\` is never repaired.
 - An instance that you have stopped stays stopped.
-- An instance that should run, and runs on no node, is started. Any repair tag allows that.
-- [What the nodes report](../explanation/data-safety.md) about an instance can block each step, and so can an [old DRBD copy](../how-to/drbd.md).
+- An instance that should be running but is down is started. Every repair policy allows this.
+- [What the nodes report](../explanation/data-safety.md) about an instance can block any step, and so can an [outdated DRBD copy](../how-to/drbd.md).
 - To copy an instance to another node, Ganeti stops it.
-- "It may run" means that the instance may still run on the offline node. Fence that node, or set it online with \`gnt-ha readmit NODE\`.
+- "It may be running" means that the instance may still be running on the offline node. Fence that node, or set it online with \`gnt-ha readmit NODE\`.
 - "Undrain the secondary" means that only the secondary node has a good copy, and Ganeti starts nothing on a drained node.
 `;
 

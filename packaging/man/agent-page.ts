@@ -44,14 +44,14 @@ export function agentPage(agent: AgentDescription, { version, date }: Edition): 
     ...reasonsOf(agent.name).map(([code, words]) => entry(code, [`${words}.`])),
     heading('SIMULATION'),
     paragraph(
-      `A file in ${SIMULATE_DIR} simulates a fault, so that you can see how the cluster reacts. The name of the file is one of the conditions below. With ${agent.name}. before it, only this agent uses the file. The file must belong to root, and nobody else may write to it. The simulation ends ten minutes after the file was made, or when a line in the file says so: "for 30m" or "until 2026-01-31T12:00:00Z". Every simulated result says SIMULATED in its reason. The death of a node cannot be simulated.`,
+      `A file in ${SIMULATE_DIR} simulates a fault, so that you can see how the cluster reacts. The name of the file is one of the conditions below. Prefix the name with "${agent.name}." to affect only this agent. The file must be owned by root and writable only by root. The simulation ends ten minutes after the file was created, unless the file contains a line such as "for 30m" or "until 2026-01-31T12:00:00Z". Every simulated result says SIMULATED in its reason. The death of a node cannot be simulated.`,
     ),
     paragraph(`${CONDITIONS.join(', ')}`),
     heading('FILES'),
     entry(EVENT_LOG_FILE, [
-      'What the agents observed, decided and did, and what they did not do and why. One JSON object per line.',
+      'The event log, with one JSON object per line. It records observations, decisions and actions, and the reasons for not acting.',
     ]),
-    entry(dirname(NODE_STARTED), ['The run state of the resources on this node.']),
+    entry(dirname(NODE_STARTED), ['The runtime state of the resources on this node.']),
     entry(SIMULATE_DIR, ['Simulation files.']),
     heading('SEE ALSO'),
     paragraph(

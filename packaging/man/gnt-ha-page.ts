@@ -24,7 +24,7 @@ export function gntHaPage({ version, date }: Edition): string {
     '.B gnt\\-ha\n.I command\n[\n.I options\n]\n[\n.I arguments\n]\n',
     heading('DESCRIPTION'),
     paragraph(
-      'The command line of ganeti-ha. Run it as root, and on the Ganeti master: only the master knows what the agents decided, and why. On another node, each command says what it cannot know there.',
+      'gnt-ha is the command-line tool of ganeti-ha. Run it as root on the Ganeti master, because only the master knows what the agents decided and why. On other nodes, each command says which information is unavailable.',
     ),
     heading('FIRST STEPS'),
     verbatim(FIRST_STEPS),
@@ -45,11 +45,11 @@ export function gntHaPage({ version, date }: Edition): string {
     entry(`${USAGE_ERROR}`, ['Usage error. Nothing was done.']),
     heading('FILES'),
     entry(DOCS_DIR, [
-      'The documentation. Begin with README.md. The folder reference/reasons has the page of each code, which gnt-ha why prints.',
+      'The documentation. Begin with README.md. The directory reference/reasons contains the explanations that gnt-ha why prints for reason codes.',
     ]),
     entry(SETUP_FILE, [`The configuration file. ${EXAMPLE_FILE} explains each key.`]),
     entry(EVENT_LOG_FILE, [
-      'What the agents observed, decided and did, and what they did not do and why. One JSON object per line.',
+      'The event log, with one JSON object per line. It records observations, decisions and actions, and the reasons for not acting.',
     ]),
     heading('SEE ALSO'),
     paragraph(
@@ -85,7 +85,7 @@ export function optionText({
   defaultValue,
   defaultValueDescription,
 }: Option): string {
-  const choices = argChoices === undefined ? '' : ` (${argChoices.join(' or ')})`;
+  const choices = argChoices === undefined ? '' : ` (${argChoices.join(', ').replace(/, (?!.*, )/, ' or ')})`;
   const fallback =
     defaultValue === undefined ? '' : `; default ${defaultValueDescription ?? String(defaultValue)}`;
   return `${description}${choices}${fallback}`;

@@ -32,7 +32,7 @@ const SIMULATIONS: Readonly<Record<(typeof CONDITIONS)[number], string>> = {
   'not-candidate': 'The node does not take the master role.',
   'luxi-hangs': 'In full mode, luxid counts as dead. The agents submit no job.',
   'votes-unreachable': 'The agents do not ask the other candidates which node is the master.',
-  'fencing-unproven': 'No fencing counts as proof that a node is dead.',
+  'fencing-unproven': 'Fencing is not accepted as proof that a node is dead.',
 };
 
 export function agentsPage(): string {

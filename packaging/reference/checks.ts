@@ -12,7 +12,7 @@ const CHECKS = {
     'Create or correct the device, or remove the constraint that bans it.',
   ],
   'fencing-answer': [
-    'Each fence device answers two other members in time.',
+    'Each fence device responds in time when queried from two other members.',
     'Check its network, address and password.',
   ],
   'fencing-power': [
@@ -28,7 +28,7 @@ const CHECKS = {
     'Move the secret into a file.',
   ],
   'fencing-last': [
-    'The last fencing of each node succeeded.',
+    'The last attempt to fence each node succeeded.',
     'Fix the cause, then test with `gnt-ha rehearse`, which cuts the power of the node.',
   ],
   failover: [
@@ -129,7 +129,7 @@ export function checksPage(): string {
     '# Readiness checks',
     '`gnt-ha check` predicts whether the failure of any one node would be handled, and `--fail NODE` shows the prediction in detail. It fences nothing: it queries the fence devices and runs one Ganeti job that has no effect. The maintenance daemon repeats the checks, without that job, after each change and every four minutes.',
     'The checks cannot detect a BMC that answers but refuses to cut the power, a storage server that one node cannot reach, or a hook of your own that refuses a job. They detect swapped BMCs only on nodes with `/dev/ipmi0`, so [test your fencing](../how-to/fencing.md) as well.',
-    'Where the table offers to accept a risk, add that word to the setting [`accept`](settings.md#accept). The [exit codes](commands.md#exit-codes) are those of a Nagios plugin.',
+    'Where a remedy says "accept", you can silence the warning by adding the given value to the setting [`accept`](settings.md#accept). The [exit codes](commands.md#exit-codes) are those of a Nagios plugin.',
     definitions(['check', 'passes if', 'remedy'], CHECKS),
   );
 }

@@ -32,7 +32,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
     ['The log directory.', paths.OWN_LOG_DIR],
     ['The log of the maintenance daemon.', paths.MAINTD_LOG],
     ['The output of setup after `gnt-node add` or `gnt-node remove`.', paths.SETUP_LOG],
-    ['The output of a rolling maintenance in the background.', paths.ROLLING_LOG],
+    ['The output of a rolling reboot or upgrade that continues in the background.', paths.ROLLING_LOG],
     ['The event log, shown by `gnt-ha report --log`.', paths.EVENT_LOG_FILE, paths.OLD_EVENT_LOG_FILE],
     ['The timings of each rehearsal.', paths.REHEARSAL_LOG],
   ],
@@ -52,7 +52,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       'The DRBD state of this node, including unmirrored writes not yet recorded in Pacemaker.',
       paths.DRBD_STATE,
     ],
-    ['A newer Ganeti configuration lists this node as offline.', paths.KNOWN_OFFLINE],
+    ['Records that a newer Ganeti configuration lists this node as offline.', paths.KNOWN_OFFLINE],
     ['A switchover has drained the job queue.', paths.QUEUE_DRAINED],
     ['The shunned nodes.', paths.SHUNNED_FILE],
   ],
@@ -75,7 +75,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
   ],
   'Runtime state': [
     [
-      'The resource is started on this node.',
+      'Records that the resource is started on this node.',
       paths.NODE_STARTED,
       paths.MASTER_STARTED,
       paths.PROMOTABLE_STARTED,
@@ -91,10 +91,14 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       paths.SWITCHOVERS,
     ],
     ['When `gnt-ha resume --accept-old-config` was run.', paths.OLD_CONFIG_ACCEPTED],
-    ['luxid and wconfd may start without a vote.', paths.NO_VOTING, paths.NO_VOTING_ENV],
-    ['The local confd serves an outdated configuration.', paths.CONFD_OUTDATED],
+    ['Allows luxid and wconfd to start without a vote.', paths.NO_VOTING, paths.NO_VOTING_ENV],
+    ['Records that the local confd serves an outdated configuration.', paths.CONFD_OUTDATED],
     ['The last published promotion score.', paths.PROMOTION_SCORE],
-    ['The node or its Pacemaker is shutting down.', paths.GOING_DOWN_FILE, paths.PACEMAKER_STOPPING],
+    [
+      'Records that the node or its Pacemaker is shutting down.',
+      paths.GOING_DOWN_FILE,
+      paths.PACEMAKER_STOPPING,
+    ],
     [
       'Observations of the nodes, with their times.',
       paths.OBSERVATIONS_FILE,
@@ -155,7 +159,7 @@ const CIB_ENTRIES = {
   'ganeti-name': 'The name of the node in Ganeti, if it differs.',
   'ganeti-master-*': 'Whether the node may take the master role, and recent moves of that role.',
   'ganeti-queue-drained': 'A switchover has drained the job queue.',
-  'ganeti-sick': 'Since when the node has been unable to work as master.',
+  'ganeti-sick': 'When the node became unable to work as master.',
   'ganeti-going-down': 'The node is about to shut down.',
   'ganeti-may-go-down': 'The master has nothing left to migrate from the node.',
 };
@@ -167,7 +171,7 @@ function list(names: readonly string[]): string {
 export function filesPage(): string {
   return page(
     '# Files and logs',
-    'ganeti-ha manages its state files itself, so do not edit them. Everything below `/run` is removed by a reboot.',
+    'ganeti-ha manages its state files itself, so do not edit them. Everything in `/run` is removed by a reboot.',
     ...Object.entries(GROUPS).flatMap(([title, rows]) => [
       `## ${title}`,
       table(

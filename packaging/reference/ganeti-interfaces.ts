@@ -10,7 +10,7 @@ import { code, definitions, page } from './markdown.ts';
 
 const NODED = {
   version: 'Check that noded answers.',
-  master_node_name: 'Ask a node which master it knows.',
+  master_node_name: 'Ask a node which node it considers the master.',
   node_verify: 'Read the clock, version and certificate status, and check storage paths.',
   node_info: 'Read the boot ID.',
   node_stop_master: 'Stop the master daemons on a former master.',
@@ -46,7 +46,7 @@ const LUXI = {
 const REQUEST_HOOKS = {
   'maintd-check': 'Run the local part of `gnt-ha check`.',
   'maintd-diagnose': 'Run the diagnose scripts.',
-  'maintd-fenced': 'Read the reason for a fencing from the Pacemaker log.',
+  'maintd-fenced': 'Read why a node was fenced from the Pacemaker log.',
   'maintd-guests': 'Inspect and control the guests on the node.',
   'maintd-logbook': 'Copy recent failures and notifications to a master candidate.',
   'maintd-problems': 'Collect the problems that the agents have found.',
@@ -70,7 +70,7 @@ export function interfacesPage(): string {
     `Instance hooks: ${GATE_HOOKS.map(code).join(', ')}.`,
     '### A Ganeti command is refused',
     'The node hooks refuse to set a running cluster member offline, or to remove, drain or demote the only other master candidate. They also refuse to add a node that lacks the package or a fence device, and to remove a member while another is down or while the watchdog needs its vote.',
-    'The instance hooks refuse a start, failover or migration that could run an instance twice, or start it on an outdated or incomplete DRBD copy. They do not protect you while Pacemaker runs no master role, or if ganeti-ha fails to answer.',
+    'The instance hooks refuse a start, failover or migration that could run an instance twice, or start it on an outdated or incomplete DRBD copy. They do not protect you while the master role is not running in Pacemaker, or if ganeti-ha fails to answer.',
     'To override a refusal, add `--reason=ha-force` to the Ganeti command. **This can corrupt or lose data**, so read the message first. The override has no effect through RAPI, on a node that is shutting down, or on a copy that DRBD itself refuses.',
     'Ganeti runs no hook for `gnt-node powercycle` or `gnt-node power --ignore-status`. Pacemaker treats the result as a failure and fences the node.',
     '### Hooks are missing',
@@ -79,7 +79,7 @@ export function interfacesPage(): string {
     `ganeti-ha calls noded directly on TCP port ${NODED_PORT}, with Ganeti's client certificate.`,
     definitions(['RPC', 'purpose'], NODED),
     '## Request hooks',
-    'These hooks belong to no Ganeti operation. ganeti-ha calls them through `hooks_runner` to run its own code on another node.',
+    'These hooks are not tied to a Ganeti operation. ganeti-ha calls them through `hooks_runner` to run its own code on another node.',
     definitions(['hook', 'purpose'], REQUEST_HOOKS),
     '## LUXI calls',
     definitions(['method', 'purpose'], LUXI),

@@ -20,7 +20,7 @@ export function reasonCodesPage(): string {
       .map(([code, { title, severity }]) => [`[${code}](reasons/${code}.md)`, severity, title]);
   return page(
     '# Reason codes',
-    'Every problem that ganeti-ha reports has a code. The page of a code explains what happened, what was not done and what to do. `gnt-ha why CODE` prints the same text on any node.',
+    'Every problem that ganeti-ha reports has a code. The page for each code explains what happened, what was not done and what to do. `gnt-ha why CODE` prints the same text on any node.',
     'A code is **critical** if an instance is down or its data is in danger, if a recovery is stuck, or if no failure would be handled. All other codes are **warnings**.',
     ...GROUPS.flatMap((title, digit) => [
       `## ${title}`,

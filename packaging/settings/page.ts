@@ -6,7 +6,7 @@ import { ABOUT_DEVICES, describeDefault, describeForm, KEY_TREE, type KeyNode, P
 
 const HEAD = `# Settings
 
-These are all keys of the [configuration file](../how-to/configure.md), \`${SETUP_FILE}\`. A dot separates a group from its key.
+This page lists all keys of the [configuration file](../how-to/configure.md), \`${SETUP_FILE}\`. Dots stand for nesting in the YAML file. A default of "unchanged" means that setup keeps the current value if you omit the key.
 The package has a commented example, \`${EXAMPLE_FILE}\`, and a JSON Schema for editors, \`${SCHEMA_FILE}\`.
 
 ${PRECEDENCE}

@@ -16,8 +16,8 @@ gnt-group add-tags GROUP TAG
 gnt-instance add-tags INSTANCE TAG
 \`\`\`
 
-A number in a tag below is an example, and a word in capitals is a placeholder.
-[\`gnt-ha check\`](checks.md) names tags of ganeti-ha that are misspelled or have no effect.
+In the tags below, numbers are examples and words in capitals are placeholders.
+[\`gnt-ha check\`](checks.md) reports ganeti-ha tags that are misspelled or have no effect.
 `;
 
 export function tagsPage(): string {

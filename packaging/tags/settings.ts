@@ -43,11 +43,11 @@ const WITHOUT_KEY: TagGroup = {
   title: 'Tags without a key in the configuration file',
   text: 'Setup never changes these.',
   tags: [
-    yours(`${AUTOREPAIR_PREFIX}suspend`, NEAREST, 'No repair until you remove the tag.'),
+    yours(`${AUTOREPAIR_PREFIX}suspend`, NEAREST, 'Suspends repairs until you remove the tag.'),
     yours(
       `${AUTOREPAIR_PREFIX}suspend:1763740800`,
       NEAREST,
-      'No repair until this time, in seconds since 1970.',
+      'Suspends repairs until this time, in seconds since 1970.',
     ),
     yours(
       UNPROTECTED,

@@ -41,7 +41,7 @@ export const recoverCommand: Subcommand = {
       )
       .option(
         '--ignore-instance <instance>',
-        'another machine answers at the name or address of this instance; can be repeated',
+        'ignore answers from the name or address of this instance, if another machine uses it; can be repeated',
         (name, names: readonly string[] = []) => [...names, name],
       )
       .option('-n, --dry-run', 'check, and change nothing')

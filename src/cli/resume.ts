@@ -19,11 +19,11 @@ export const resumeCommand: Subcommand = {
   describe: () =>
     new Command('resume')
       .description(
-        "End whatever holds ganeti-ha back, and ask for each: pauses, and Pacemaker's maintenance mode, standbys, bans and disabled resources. Unless it only ends pauses, it also makes Pacemaker retry failed resources. Without a terminal it ends nothing but your own pause, if that is the only one. Exits with 1 if anything is kept. Needs no master.",
+        "End everything that blocks automatic actions, asking about each item: pauses, and Pacemaker's maintenance mode, standbys, bans and disabled resources. It also makes Pacemaker retry failed resources, except when it ends only pauses. Without a terminal it ends only your own pause, and only if there is no other pause. Exits with 1 if any item remains. Needs no master.",
       )
       .argument('[id...]', 'end only these pauses, without asking')
-      .option('-n, --dry-run', 'list what holds ganeti-ha back, and change nothing')
-      .option('-y, --yes', 'end everything without asking, whoever has set it')
+      .option('-n, --dry-run', 'list what blocks automatic actions, and change nothing')
+      .option('-y, --yes', 'end everything without asking, no matter who set it')
       .option(
         '--accept-old-config',
         "instead, let this node become master within ten minutes, although an unreachable node may have a newer copy of Ganeti's configuration",

@@ -42,7 +42,7 @@ export interface SetupRun extends SetupContext {
 const DESCRIPTION = `Apply the configuration file ${SETUP_FILE} to all nodes, and check the result. Run it on the Ganeti master. It shows its plan and asks first. The options edit that file, so you need each of them only once. Use gnt-node add to add a node later. All settings are listed in ${EXAMPLE_FILE}`;
 
 const BMC_HELP =
-  'BMC addresses as NODE=ADDRESS[:PORT],... or the network in which to accept those that the nodes report, such as 10.0.9.0/24 (default: propose them, and ask)';
+  'BMC addresses as NODE=ADDRESS[:PORT],... or a network such as 10.0.9.0/24, to accept any detected address in it (default: detect them and ask)';
 
 export function describeSetup(): Command {
   const command = new Command('setup')

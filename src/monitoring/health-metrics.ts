@@ -48,14 +48,14 @@ function listLastFailure({ failures }: ShownCluster) {
 export const HEALTH_METRICS: readonly Metric[] = [
   {
     name: 'ganeti_ha_health',
-    help: '1 for the health that gnt-ha status shows: ok, warning, critical or unknown. 0 for the others. Other nodes than the master see only a part of the cluster, and report it only if it is critical.',
+    help: '1 for the health that gnt-ha status shows: ok, warning, critical or unknown. 0 for the others. Nodes other than the master see only part of the cluster, and report this metric only if the health is critical.',
     labels: ['state'],
     samples: ({ health: { state }, snapshot }) =>
       snapshot.onMaster || state === 'critical' ? countBy([state], 'state', HEALTH_STATES, String) : [],
   },
   {
     name: 'ganeti_ha_problem',
-    help: 'Always 1: a problem that gnt-ha status shows, with its node or the name of its instance. It is planned if a pause or a maintenance explains it.',
+    help: 'Always 1: a problem that gnt-ha status shows, with its node or the name of its instance. It is planned if a pause or maintenance explains it.',
     labels: ['code', 'severity', 'planned', 'node', 'name', 'reason', 'remedy'],
     samples: listProblems,
   },
@@ -83,7 +83,7 @@ export const INSTANCE_METRICS: readonly Metric[] = [
   },
   {
     name: 'ganeti_ha_instance_unprotected',
-    help: `Always 1: one of the first ${MAX_NAMED} instances that would not come back, with the reason.`,
+    help: `Always 1: one of the first ${MAX_NAMED} instances that would not be restarted, with the reason.`,
     labels: ['name', 'reason'],
     samples: ({ health }) =>
       (health.instances ?? [])
@@ -93,7 +93,7 @@ export const INSTANCE_METRICS: readonly Metric[] = [
   },
   {
     name: 'ganeti_ha_last_failure_timestamp_seconds',
-    help: 'When the last failure began, in seconds since 1970, for each of its nodes. The kind is failure, or fencing if nobody saw the node fail. A rehearsal does not count.',
+    help: 'When the last failure began, in seconds since 1970, for each of its nodes. The kind is failure, or fencing if no failure was observed first. A rehearsal does not count.',
     labels: ['node', 'kind'],
     samples: (view) =>
       listLastFailure(view).flatMap((failure) => {
@@ -104,7 +104,7 @@ export const INSTANCE_METRICS: readonly Metric[] = [
   },
   {
     name: 'ganeti_ha_last_recovery_seconds',
-    help: 'How long the last failure took until its last instance ran again. Missing if one did not come back.',
+    help: 'Time from the last failure until all affected instances ran again. Missing if one did not restart.',
     samples: (view) =>
       listLastFailure(view).flatMap((failure) => {
         const { isOver, steps, instances } = makeReport(failure, undefined);

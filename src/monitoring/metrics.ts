@@ -34,7 +34,7 @@ const NODE_METRICS: readonly Metric[] = [
   },
   {
     name: 'ganeti_ha_maintenance_mode',
-    help: '1 if the cluster is in the maintenance mode of Pacemaker, otherwise 0.',
+    help: '1 if the cluster is in Pacemaker maintenance mode, otherwise 0.',
     samples: (view) => toSamples(pacemakerState(view)?.maintenanceMode),
   },
   {

@@ -21,7 +21,7 @@ export const REPAIR_METRICS: readonly Metric[] = [
   },
   {
     name: 'ganeti_ha_mirror_behind_timestamp_seconds',
-    help: 'Since when the DRBD copy of an instance misses writes, in seconds since 1970.',
+    help: 'When the DRBD copy of an instance became outdated, in seconds since 1970.',
     labels: ['name'],
     samples: ({ repairs }) =>
       (repairs?.behind ?? []).map(({ instance, sinceMs }) => ({
@@ -40,7 +40,7 @@ export const REPAIR_METRICS: readonly Metric[] = [
   },
   {
     name: 'ganeti_ha_incidents',
-    help: 'Number of faults that nodes reported, by the status of the reaction.',
+    help: 'Number of faults that nodes reported, by incident status.',
     labels: ['status'],
     samples: ({ repairs }) =>
       countBy(repairs?.incidents, 'status', INCIDENT_STATUSES, ({ status }) => status),

@@ -80,7 +80,7 @@ export const SETTINGS = {
     tag: 'ocf:node-offline:return-wait:',
     ...range(0, 900, 'larger'),
     default: 60,
-    description: 'Seconds that a lost node which still answers may take to rejoin before it is fenced.',
+    description: 'Seconds to wait for a lost node to rejoin before fencing it, if it still answers.',
   },
   'nodes.on-return': {
     tag: 'ocf:node-offline:on-return:',
@@ -139,7 +139,7 @@ export const SETTINGS = {
   'repairs.priority': {
     tag: 'ocf:repair:priority:',
     ...range(0, 100, 'larger'),
-    unset: '50, and no limit',
+    unset: '50; tags are not capped',
     description: 'The default priority, and the highest that an instance tag can set. Higher starts first.',
   },
   'repairs.max-parallel': {
@@ -202,7 +202,7 @@ export const SETTINGS = {
   'balance.disk-moves': {
     tag: 'ocf:balance:disk-moves',
     ...OFF_BY_DEFAULT,
-    description: 'Let DRBD instances get other secondary nodes, which copies their disks.',
+    description: 'Allow moving DRBD mirrors to other nodes, which copies their disks.',
   },
   'balance.load': {
     tag: 'ocf:balance:load:',
@@ -249,5 +249,5 @@ export const EVIDENCE = {
   type: 'choice',
   values: ['fenced', 'lost'],
   default: 'fenced',
-  description: 'With lost, a node is marked offline without fencing. Its instances may then run twice.',
+  description: 'A lost node is marked offline without fencing. Its instances may then run twice.',
 } as const satisfies Setting;

@@ -10,11 +10,11 @@ export type Purpose = 'automatic' | 'rehearsal' | 'person';
 /** What can forbid an action. `assessSituation` finds out which of these hold. */
 export const FORBIDDING_CONDITIONS = {
   'no-quorum': 'This partition has no quorum, or Pacemaker does not answer.',
-  minority: 'Like `no-quorum`, except that one of two nodes may go on alone.',
-  'newer-master': 'Another master candidate has a newer configuration, which names another master.',
+  minority: 'Like `no-quorum`, except that one of two nodes may continue alone.',
+  'newer-master': 'Another master candidate has a newer configuration, with a different master.',
   'observe-only': 'The cluster has the tag `ocf:observe-only`.',
   pause: 'A pause is active, or the pauses cannot be read.',
-  'timed-pause': 'A pause is active that has an end. Any other pause could switch fencing off for ever.',
+  'timed-pause': 'A pause with an expiry time is active. Other pauses could block fencing forever.',
   'maintenance-mode': "Pacemaker's maintenance mode is on.",
   'fencing-off': 'Fencing is switched off in Pacemaker.',
   'queue-drained': "Ganeti's job queue is drained. Ganeti itself then refuses every new job.",
@@ -75,13 +75,13 @@ const NODE_FLAGS = {
 const TABLE = {
   // power.ts
   fence: {
-    does: 'cut the power of a node that reports a fault, or that a command names',
+    does: 'cut the power of a node that reports a fault or is named in a command',
     automatic: [...UNWANTED_FENCING, 'node-in-maintenance', 'pause', 'costs-quorum'],
     rehearsal: [...UNWANTED_FENCING, 'pause', 'costs-quorum'],
     person: ['fencing-off', 'minority', 'node-unknown', 'costs-quorum'],
   },
   'fence-missing': {
-    does: 'cut the power of a node that stays away',
+    does: 'cut the power of a node that remains missing',
     automatic: [...UNWANTED_FENCING, 'node-in-maintenance', 'node-in-standby', 'pause'],
   },
   // Also while fencing is off: the tag `use-powercycle` is meant for such clusters, too.
@@ -119,7 +119,7 @@ const TABLE = {
   'connect-mirror': { does: 'connect the two copies of a disk', ...REPAIR },
   balance: { does: 'let `hbal` move instances', automatic: UNATTENDED },
   'change-tags': {
-    does: 'write the tags that record our work',
+    does: 'write the tags that record progress',
     automatic: FROZEN,
     rehearsal: FROZEN,
     person: FROZEN,
@@ -136,7 +136,7 @@ const TABLE = {
     isPartOfRecovery: true,
   },
   'fail-dead-job': {
-    does: 'let luxid notice that a job has lost its process',
+    does: 'let luxid notice that the process of a job has died',
     automatic: ['observe-only'],
     person: [],
     isPartOfRecovery: true,
@@ -160,7 +160,7 @@ const TABLE = {
     isPartOfRecovery: true,
   },
   'assert-master': {
-    does: "stop another node's master daemons, activate the master IP, or send out the configuration",
+    does: "stop another node's master daemons, activate the master IP, or distribute the configuration",
     automatic: [...NOT_MASTER, 'observe-only'],
     rehearsal: ['no-quorum'],
     person: ['no-quorum'],
@@ -169,7 +169,7 @@ const TABLE = {
 
   // nodes.ts
   standby: {
-    does: 'put a node into standby or end that, or disconnect or connect a remote node',
+    does: 'put a node into or out of standby, or disconnect or connect a remote node',
     automatic: ['observe-only'],
     rehearsal: ['maintenance-mode'],
     person: ['maintenance-mode'],
@@ -180,20 +180,20 @@ const TABLE = {
     automatic: ['observe-only', 'pause'],
   },
   'end-guest': {
-    does: 'end a QEMU process, or its migration',
+    does: 'kill a QEMU process, or abort its migration',
     automatic: UNATTENDED,
     person: ATTENDED,
     isPartOfRecovery: true,
   },
   // A pause does not forbid this, because it only ends an outage that ganeti-ha has caused.
   'wake-guest': {
-    does: 'wake a guest that our own migration has left paused',
+    does: 'resume a guest left paused by a migration that ganeti-ha started',
     automatic: [...NOT_MASTER, 'observe-only'],
     rehearsal: ['no-quorum'],
     person: ['no-quorum'],
   },
-  'end-second-copy': { does: 'end one of two copies of a guest that both run', person: [] },
-  'choose-copy': { does: 'accept an old copy of a disk, or mark a replaced one as outdated', ...REPAIR },
+  'end-second-copy': { does: 'kill one copy of a guest that is running twice', person: [] },
+  'choose-copy': { does: 'accept an outdated copy of a disk, or mark a replaced one as outdated', ...REPAIR },
   'remove-volume': { does: 'remove an old volume', rehearsal: ATTENDED, person: ATTENDED },
   'react-to-fault': { does: 'run the repair command of a node, or begin to empty it', automatic: UNATTENDED },
 
@@ -208,13 +208,13 @@ const TABLE = {
 
   // Pacemaker, Ganeti and DRBD call us for these, and the function that answers asks the table: `holdFencing`;
   // `runGate` and `checkChange`; `syncDrbd` and `disconnectMirrors`.
-  'fence-lost': { does: "let Pacemaker's own fencing go on", automatic: ['timed-pause'] },
+  'fence-lost': { does: "let Pacemaker's own fencing proceed", automatic: ['timed-pause'] },
   'refuse-job': {
-    does: "refuse somebody's job in a hook",
+    does: "refuse a user's job in a hook",
     automatic: ['observe-only'],
   },
   'control-drbd': {
-    does: 'disconnect a fenced DRBD peer, or keep the writes of a guest suspended, which a pause also ends',
+    does: 'disconnect a fenced DRBD peer, or keep the writes of a guest suspended (a pause resumes them)',
     automatic: ['observe-only'],
   },
 } as const satisfies Readonly<Record<string, Permission>>;

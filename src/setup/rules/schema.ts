@@ -26,7 +26,7 @@ export const KEYS = {
     type: 'choice',
     values: ['true', 'false'],
     unset: 'unchanged; false in a new cluster',
-    description: 'A node without quorum resets itself. This fences it if there is no device, or all fail.',
+    description: 'A node without quorum resets itself. Used if fence devices are absent or all fail.',
   },
   'notifications.receivers': {
     type: 'list',
