@@ -12,6 +12,7 @@ import { inspect } from '../health/inspect.ts';
 import { submitReadmit } from '../nodes/members.ts';
 import { findReadmitObjections } from '../nodes/rules/readmit.ts';
 import { observeSituation } from '../permissions/guard.ts';
+import { isObserveOnly } from '../permissions/rules/observe-only.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { withPassLock } from '../state/lock.ts';
 import { attemptOnMaster, awaitEndedJobs, type NodeSession, withMaster } from './session.ts';
@@ -52,8 +53,10 @@ export async function setOnline(session: NodeSession): Promise<Attempt> {
   );
   if (!options.removeOldVolumes) await reportLeftoverVolumes(session);
   const own = listSome([...primaries].flatMap(([name, primary]) => (primary === node ? name : [])));
-  if (own !== '')
-    io.print(`Instances that stayed on it: ${own}. Once it is online, those that should run can start.\n`);
+  const next = isObserveOnly(session.ssconf.clusterTags)
+    ? 'In observe mode, start each one afterwards with: gnt-ha repair INSTANCE'
+    : 'Once it is online, those that should run can start.';
+  if (own !== '') io.print(`Instances that stayed on it: ${own}. ${next}\n`);
   if (!options.dryRun)
     return await attemptOnMaster(session, (call) => submitAndWait(call, session, checked.entry));
   io.print(`It would be set online, and the configuration would be sent to all nodes. Nothing was done.\n`);

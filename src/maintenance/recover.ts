@@ -91,7 +91,7 @@ export async function describeBadCopies(
       bad.sinceMs === undefined
         ? `Boot ${node} if you can: a start without it loses whatever it wrote alone`
         : `If ${node} has been off since then, nothing is missing`;
-    const consent = `${risk}. To start it afterwards: gnt-ha repair --accept-old-copy ${name}`;
+    const consent = `${risk}. To start it afterwards, run on the master: gnt-ha repair --accept-old-copy ${name}`;
     return [
       `${name} needs your decision: ${describeBadCopy(bad)}. ${isOnlyOld(bad) ? consent : `It needs ${node}.`}\n`,
     ];

@@ -15,7 +15,7 @@ const PAGES = {
   redfish: 'docs/how-to/fencing.md',
   'own-login': 'docs/how-to/fencing.md',
   'new-password': 'docs/how-to/fencing.md',
-  'no-majority': 'docs/how-to/recover.md',
+  'no-majority': 'docs/how-to/add-remove-nodes.md',
   firewall: 'docs/how-to/install.md',
 } as const;
 

@@ -205,10 +205,7 @@ function assessLastFencing(state: ClusterState, { snapshot }: CheckFacts): Findi
   if (bad !== undefined) {
     const text = `the last fencing of ${bad.target} failed, ${when(bad.completedMs)}${bad.exitReason === undefined ? '' : `: ${bad.exitReason}`}`;
     return isAwaited(bad)
-      ? critical(
-          `${text}; nothing of that node is recovered without a fencing`,
-          adviseFencingByHand(bad.target),
-        )
+      ? critical(`${text}; that node cannot be recovered until it is fenced`, adviseFencingByHand(bad.target))
       : warning(text, `Repair its fence device. Then test the device: gnt-ha rehearse ${bad.target}`);
   }
   const texts = last.map(({ target, completedMs }) => `${target} ${when(completedMs)}`);

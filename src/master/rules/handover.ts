@@ -59,7 +59,7 @@ export function decideHandover(facts: HandoverFacts, successors: Successors | nu
   // The guests of a dead node are more urgent than any job.
   const waitsForJobs = nodesWithState(cluster, 'fenced').size === 0 && nowMs - sick.atMs < WAIT_FOR_JOBS_MS;
   if (to.length > 0 && tried.length < MAX_NODES) return { kind: 'offer', to, waitsForJobs };
-  return stay(`a handover was tried lately between ${tried.map(({ node }) => node).join(', ')}`);
+  return stay(`a handover was attempted recently between ${tried.map(({ node }) => node).join(', ')}`);
 }
 
 /** The problem of a sick master that keeps its role. */

@@ -211,7 +211,7 @@ function describeResult(
   if (endedMs === null) return `The recovery is not complete: ${seconds.length} of ${all} started so far.`;
   if (instances.length === 0)
     return nodes.every(({ fencedMs, offlineMs }) => fencedMs === null && offlineMs === null)
-      ? 'It came back without a fencing, and no instance had to be started.'
+      ? 'It came back without being fenced, and no instance had to be started.'
       : 'No instance had to be started.';
   const missed = instances.filter((instance) => instance.seconds === null);
   const down = missed.filter(({ now }) => now?.state !== 'running');

@@ -120,7 +120,7 @@ step(
       await lab.cut('h3');
       await waitForFailure(t, 'h3', cutMs);
       await lab.heal('h3');
-      await waitForMessage(t, ['h1'], /h3\S* failed\. It came back without a fencing/);
+      await waitForMessage(t, ['h1'], /h3\S* failed\. It came back without being fenced/);
       await lab.cut('h1');
       await lab.waitFor(
         'a record',

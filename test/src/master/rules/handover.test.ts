@@ -52,11 +52,11 @@ test('a node that took part in a handover is not offered the role for 15 minutes
 
 test('the role moves at most twice in a row', () => {
   const a = { ...sick('/run'), ...tried(100) };
-  assert.match(decide({ a, b: tried(100), c: tried(200), d: {} }), /tried lately between a, b, c/);
+  assert.match(decide({ a, b: tried(100), c: tried(200), d: {} }), /attempted recently between a, b, c/);
 });
 
 test('a daemon that has crashed ever since a handover gets no further one, however long ago that was', () => {
-  assert.match(decide({ a: sick('ganeti-maintd', 9_000), b: tried(9_100) }), /tried lately/);
+  assert.match(decide({ a: sick('ganeti-maintd', 9_000), b: tried(9_100) }), /attempted recently/);
   assert.equal(decide({ a: sick('/run', 9_000), b: tried(9_100) }), 'offer b despite jobs');
 });
 
