@@ -53,12 +53,11 @@ export async function tryFenceDevice(
   return { kind: 'no-answer', message: `${agent}: ${hideValues(why, device, password)}` };
 }
 
-/** Before its error, an agent prints the warnings of Python, and one for each option of Pacemaker. */
+/** Before its error, an agent prints warnings. Before the last line of an exception, it prints a traceback. */
 function keepErrors(outcome: Outcome): Outcome {
-  const errors = outcome.kind === 'exited' ? outcome.stderr.match(/(?<=\bERROR: ).+/g) : null;
-  return outcome.kind === 'exited' && errors !== null
-    ? { ...outcome, stderr: [...new Set(errors)].join('; ') }
-    : outcome;
+  if (outcome.kind !== 'exited') return outcome;
+  const errors = outcome.stderr.match(/(?<=\bERROR: ).+|^[\w.]*(?:Error|Exception)\w*: .+/gm);
+  return errors !== null ? { ...outcome, stderr: [...new Set(errors)].join('; ') } : outcome;
 }
 
 /**

@@ -53,6 +53,8 @@ const HIT_INSTANCE = v.object({
   from: v.string(),
   to: v.nullable(v.string()),
   runningMs: MAYBE_TIME,
+  /** Where it was first seen running, if that was only after the end of the recovery. */
+  lateOn: v.optional(v.string()),
   /** A migration had taken the guest to `to` before its node failed. So it had no outage. */
   hasKeptRunning: v.optional(v.literal(true)),
   /** Its node came back without it. So the failure was no false alarm, whoever starts the guest. */

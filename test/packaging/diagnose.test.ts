@@ -118,11 +118,11 @@ describe('the diagnose script disks', () => {
       assert.deepEqual(reportFor('sda', code, ''), { status: 'Ok', details: 'sda does not answer', code: 1 });
   });
 
-  it('reports Ok without disks, and without smartctl', () => {
+  it('reports Ok without disks, and fails without smartctl', () => {
     const none = makeHost({}, smartctl({})).diagnose('disks');
     assert.deepEqual(none, { status: 'Ok', details: 'there are no SATA, SAS or NVMe disks', code: 0 });
     const missing = 'smartctl is missing: install the package smartmontools';
-    assert.deepEqual(makeHost(SDA).diagnose('disks'), { status: 'Ok', details: missing, code: 0 });
+    assert.deepEqual(makeHost(SDA).diagnose('disks'), { status: 'Ok', details: missing, code: 1 });
   });
 });
 

@@ -376,7 +376,7 @@ function findUnfinishedFencing(
     if (pending === undefined) return undefined;
     return { kind: 'first-try', text: 'its fencing is under way' };
   }
-  const outcome = pending === undefined ? 'failed' : 'has failed and is tried again';
+  const outcome = pending === undefined ? 'has failed' : 'has failed and is tried again';
   const why = failed.exitReason === undefined ? '' : `: ${failed.exitReason}`;
   return { kind: 'failing', text: `its fencing ${outcome}${why}` };
 }

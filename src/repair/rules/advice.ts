@@ -1,6 +1,7 @@
 // What an administrator should do about an instance that is not healthy. The safe remedy comes first.
 
-import { findBadCopy } from '../../instances/rules/mirror.ts';
+import { DOCS_DIR } from '../../env/paths.ts';
+import { findBadCopy, isOnlyOld } from '../../instances/rules/mirror.ts';
 import type { Refusal } from '../../permissions/rules/table.ts';
 import type { BrokenDiagnosis, InstancePlan, Policy, RepairFacts } from '../facts.ts';
 import { AUTOREPAIR_PREFIX } from '../tags.ts';
@@ -33,17 +34,22 @@ function adviseOnUnreachableData({ policy, diagnosis, subject: instance }: Insta
   };
   // The remedies of these rules deal with the copies themselves.
   if (diagnosis.kind === 'blocked' && ['runs-twice', 'old-copy'].includes(diagnosis.rule)) return undefined;
-  const hasOtherCopy = !isAway(secondary) && findBadCopy(observed, secondary) === undefined;
+  const bad = findBadCopy(observed, secondary);
+  const hasOtherCopy = !isAway(secondary) && bad === undefined;
   if (storageOf(instance) === 'shared' || !isAway(primary) || hasOtherCopy) return undefined;
   const mayErase =
     (policy.kind === 'allowed' && policy.type === 'reinstall') ||
     (policy.kind !== 'suspended' &&
       tags.some((tag) => tag.startsWith(`${AUTOREPAIR_PREFIX}pending:reinstall:`)));
   const suspend = `A repair may erase its disks. To prevent that, run: gnt-instance add-tags ${name} ${AUTOREPAIR_PREFIX}suspend # `;
+  const lastResort =
+    secondary !== primary && (bad === undefined || isOnlyOld(bad))
+      ? `the copy on ${secondary} may be usable: see ${DOCS_DIR}/how-to/drbd.md`
+      : 'restore a backup.';
   const advice =
     nodes.get(primary)?.state === 'offline-running'
       ? `Run: gnt-ha readmit --bring-back ${primary}`
-      : `${adviseReturn(primary)} # If ${primary} is lost for good, restore a backup.`;
+      : `${adviseReturn(primary)} # If ${primary} is lost for good, ${lastResort}`;
   return mayErase ? suspend + advice : advice;
 }
 

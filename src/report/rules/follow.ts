@@ -160,7 +160,7 @@ function findFirstFencing(node: string, sinceMs: number, { cluster, nowMs }: Fai
 function followRecord(record: FailureRecord, facts: FailureFacts): FailureRecord {
   const nodes = record.nodes.map((failed) => followNode(failed, record, facts));
   if (record.endedMs !== null)
-    return { ...record, nodes, instances: addGivenUp(record.instances, nodes, facts) };
+    return { ...record, nodes, instances: addGivenUp(addLateStarts(record, facts), nodes, facts) };
   const { taken } = facts;
   const old = nodes.find(({ node }) => node === taken?.from);
   const isNew =
@@ -170,6 +170,16 @@ function followRecord(record: FailureRecord, facts: FailureFacts): FailureRecord
     !record.masters.some(({ from }) => from === old.node);
   const masters = isNew ? [...record.masters, taken] : record.masters;
   return { ...record, nodes, masters, instances: addGivenUp(followInstances(record, facts), nodes, facts) };
+}
+
+/** A later outage must not change the result of this one. Scenario: `a-later-outage-does-not-change-a-report`. */
+function addLateStarts({ instances }: FailureRecord, { pass }: FailureFacts): HitInstance[] | null {
+  if (instances === null || pass === undefined || pass === 'off') return instances;
+  return instances.map((hit) => {
+    if (hit.runningMs !== null || hit.lateOn !== undefined) return hit;
+    const now = pass.facts.instances.find(({ name }) => name === hit.instance);
+    return now?.observed.state.kind === 'running' ? { ...hit, lateOn: now.primary } : hit;
+  });
 }
 
 /** A person may give up writes long after the recovery has ended. Scenario: `a-person-gives-up-the-writes-of-a-dead-node`. */

@@ -214,9 +214,11 @@ function describeResult(
       ? 'It came back without being fenced, and no instance had to be started.'
       : 'No instance had to be started.';
   const missed = instances.filter((instance) => instance.seconds === null);
-  const down = missed.filter(({ now }) => now?.state !== 'running');
+  const late = new Map(record.instances?.map(({ instance, lateOn }) => [instance, lateOn]));
+  const down = missed.filter(({ instance, now }) => !late.get(instance) && now?.state !== 'running');
   if (down.length > 0) return `${down.length} of ${all} did not come back.`;
-  const when = missed.every(({ from, now }) => now?.node === from) ? 'with the node' : 'later';
+  const isHome = missed.every(({ instance, from, now }) => (late.get(instance) ?? now?.node) === from);
+  const when = isHome ? 'with the node' : 'later';
   if (missed.length > 0) return `${missed.length} of ${all} came back only ${when}.`;
   const time = `${Math.max(...seconds).toFixed(1)} s`;
   if (isDeath(first)) return `${all} ran again after ${time}.`;

@@ -87,6 +87,12 @@ it('each command names the guest with local disks, while it is down and after it
   assert.match(outputOf('h1 why db', 1), /not protected.*\nUse DRBD .* add-tags db /);
 });
 
+it('a later outage does not change a report, and a usable DRBD copy is offered instead of a backup', async () => {
+  const { outputOf } = await runPrinting('a-later-outage-does-not-change-a-report');
+  assert.match(outputOf('h1 report'), /1 of 1 instance came back only with the node/);
+  assert.match(outputOf('h1 why db'), /lost for good, the copy on h2 may be usable/);
+});
+
 it('the output for twelve nodes and a hundred instances has one line for each cause', async () => {
   const { outputOf } = await runPrinting('the-output-fits-twelve-nodes-and-a-hundred-instances');
   assert.match(outputOf('h1 status'), /^CRITICAL: .*94 of 100 instances running\n/);

@@ -20,3 +20,14 @@ it('a device that does not answer is quoted with its error, and without the warn
     message: 'fence_ipmilan: exit code 1 (Connection timed out)',
   });
 });
+
+it('an agent that crashes is quoted with its exception, and without the traceback', async () => {
+  const error = 'pexpect.exceptions.ExceptionPexpect: The command was not found: /usr/bin/telnet.';
+  const stderr = `Traceback (most recent call last):\n  File "/usr/sbin/fence_apc", line 263\n${error}\n`;
+  const run = async () => ({ kind: 'exited', code: 1, stdout: '', stderr, durationMs: 100 }) as const;
+  const device = { node: 'h2', agent: 'fence_apc', options: {} };
+  assert.deepEqual(await tryFenceDevice({ ...machine.env, run }, device, 10_000), {
+    kind: 'no-answer',
+    message: `fence_apc: exit code 1 (${error})`,
+  });
+});

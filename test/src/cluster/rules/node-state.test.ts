@@ -175,7 +175,7 @@ table('a node with a confirmed fencing', PROOF, [
   ],
 ]);
 
-const FAILING = { openFencing: { kind: 'failing', text: 'its fencing failed' } } as const;
+const FAILING = { openFencing: { kind: 'failing', text: 'its fencing has failed' } } as const;
 table('a node that is gone without a confirmed fencing', {}, [
   ['after a notification', { notifiedFenced: true }, 'unknown notified-without-event'],
   [
@@ -266,9 +266,9 @@ describe('the facts about a node', () => {
     [
       'have a failure since then',
       [{ ...FAILED, exitReason: 'no BMC' }, SUCCESS],
-      'failing: its fencing failed: no BMC',
+      'failing: its fencing has failed: no BMC',
     ],
-    ['have the only failure', [FAILED], 'failing: its fencing failed'],
+    ['have the only failure', [FAILED], 'failing: its fencing has failed'],
   ] as const)
     it(title, () => {
       const { openFencing } = factsOf(
