@@ -3,7 +3,7 @@
 import { isOff } from '../cluster/rules/dead.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { explainNodeState, hasVanished } from '../cluster/rules/node-state.ts';
-import { findNodeState, nodesWithState, situationOf } from '../cluster/rules/snapshot.ts';
+import { findNodeState, hasQuorum, nodesWithState, situationOf } from '../cluster/rules/snapshot.ts';
 import { without } from '../cluster/rules/votes.ts';
 import { hasMajority } from '../drbd/rules/authority.ts';
 import { queryRecords } from '../drbd/store.ts';
@@ -13,12 +13,12 @@ import { DOCS_DIR } from '../env/paths.ts';
 import { operatorName } from '../env/process.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
-import type { ClusterView } from '../health/observe.ts';
+import { type ClusterView, viewCluster } from '../health/observe.ts';
 import { askNode, inspectIdleCopies } from '../instances/ask-nodes.ts';
 import { describeDisks } from '../instances/mirrors.ts';
 import { describeBadCopy, findBadCopy, isOnlyOld, observeMirror } from '../instances/rules/mirror.ts';
 import { DRAIN_FLAG } from '../master/queue-drain.ts';
-import { queryPlacement, setProperty } from '../pacemaker/cib.ts';
+import { setProperty } from '../pacemaker/cib.ts';
 import { forgetFailedStarts } from '../pacemaker/cleanup.ts';
 import { hasTwoNode } from '../pacemaker/corosync-conf.ts';
 import { formatHold, holdProperty } from '../pacemaker/holds.ts';
@@ -26,7 +26,7 @@ import { stopWaitingForSecondNode } from '../pacemaker/quorum.ts';
 import { confirmOff } from '../permissions/power.ts';
 import { LIFTED_LIMIT_MS } from '../permissions/rules/overrides.ts';
 import { WRITE_TIMEOUT_MS, writeLiftedLimit } from '../permissions/stored-overrides.ts';
-import { listRecoveryObstacles } from './rules/recover.ts';
+import { areAgentsWaiting, countRunningAgents, listRecoveryObstacles } from './rules/recover.ts';
 import { listPeers, listSignsOfLife, type Sign } from './signs-of-life.ts';
 
 /** `nodes`, `ignored`: Ganeti's names. An answer at the address of an ignored instance is no sign of life. */
@@ -192,28 +192,59 @@ const AGENT_MS = 90_000;
  * For one of two nodes that has booted alone. Waits for the agent, which trusts no confirmation from before its start.
  * Scenario: `recover-lets-one-of-two-nodes-go-on-that-has-booted-alone`.
  */
-export async function gainQuorum({ env, io }: RecoverContext): Promise<Attempt> {
+export async function gainQuorum({ env, io, nodes }: RecoverContext): Promise<Attempt> {
   const alone = await stopWaitingForSecondNode(env);
   if (alone.kind === 'failed') return alone;
   io.print('Corosync continues with this node alone.\n');
-  const endMs = env.clock.monotonic() + AGENT_MS;
-  while (env.clock.monotonic() < endMs) {
-    await env.clock.sleep(POLL_MS);
-    const { instances = [] } = (await queryPlacement(env, WRITE_TIMEOUT_MS)) ?? {};
-    if (instances.some(({ type, role }) => type === 'ganeti-node' && role === 'Started')) return DONE;
-  }
-  return failure('Pacemaker has not started ganeti-node. See: gnt-ha status');
+  return await waitForAgents(env, (view) => areAgentsWaiting(nodes, view));
 }
 
-/** Each step may be repeated. From the first confirmation on, the recovery goes on without this command. */
-export async function beginRecovery({ env, io, nodes }: RecoverContext, view: ClusterView): Promise<Attempt> {
+/** Returns the view in which all members run ganeti-node. At the timeout some are enough, as others may be in standby. */
+async function waitForAgents(env: Env, isEnough?: (view: ClusterView) => boolean) {
+  const endMs = env.clock.monotonic() + AGENT_MS;
+  for (;;) {
+    await env.clock.sleep(POLL_MS);
+    const view = await viewCluster(env);
+    const isLate = env.clock.monotonic() >= endMs;
+    if (view.kind === 'seen' && hasQuorum(view.snapshot.cluster)) {
+      const running = countRunningAgents(view);
+      if (running === 'all' || (isLate && running === 'some') || isEnough?.(view)) return { ...DONE, view };
+    }
+    if (isLate) return failure('Pacemaker has not started ganeti-node. See: gnt-ha status');
+  }
+}
+
+/**
+ * Each step may be repeated. Afterwards the recovery goes on without this command. Agents that start only because of
+ * the confirmation need a second one. Scenario: `recover-handles-a-node-that-stays-dead-after-a-cold-start`.
+ */
+export async function beginRecovery(recovery: RecoverContext, view: ClusterView): Promise<Attempt> {
+  const { env, io, nodes } = recovery;
+  const confirmed = await confirmNodes(recovery, view, listUnconfirmed(nodes, view));
+  if (confirmed.kind === 'failed' || !areAgentsWaiting(nodes, view)) return confirmed;
+  io.print('Waiting for the agents to start, to repeat the confirmation for them...\n');
+  const started = await waitForAgents(env);
+  if (started.kind === 'failed') return started;
+  // Scenario: `recover-does-not-confirm-again-if-the-node-has-booted-meanwhile`.
+  const isStillOff = await areSilent(
+    { ...recovery, nodes: listUnconfirmed(nodes, started.view) },
+    started.view,
+  );
+  return isStillOff ? await confirmNodes(recovery, started.view, nodes) : failure('The recovery has stopped');
+}
+
+async function confirmNodes(
+  { env, io, nodes }: RecoverContext,
+  view: ClusterView,
+  due: readonly string[],
+): Promise<Attempt> {
   const { ssconf, cluster } = view.snapshot;
   const failed = (view.placement?.bans ?? []).filter(
     ({ kind, resource }) => kind === 'failed' && isMasterRole(resource, view),
   );
   if (nodes.includes(ssconf.masterNode))
     for (const { resource, node } of failed) await forgetFailedStarts(env, resource, [node]);
-  for (const node of listUnconfirmed(nodes, view)) {
+  for (const node of due) {
     const name = findNode(cluster, node).pacemaker?.name ?? node;
     const confirmed = await confirmOff(env, situationOf(view.snapshot, 'person'), name);
     if (confirmed.kind === 'failed') return confirmed;

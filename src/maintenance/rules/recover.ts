@@ -56,6 +56,27 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
   return ofCluster.length > 0 || !answer.state.quorum ? ofCluster : listLaterObstacles(nodes, facts);
 }
 
+type AgentFacts = Pick<RecoveryFacts, 'snapshot' | 'placement'>;
+
+/** On how many members ganeti-node runs. Pacemaker also lists it as started on a lost node, which does not count. */
+export function countRunningAgents({ snapshot, placement }: AgentFacts): 'none' | 'some' | 'all' {
+  const started = placement?.instances.filter(
+    ({ type, role }) => type === 'ganeti-node' && role === 'Started',
+  );
+  const members = snapshot.cluster.states.filter(({ state }) => state === 'member');
+  const running = members.filter(({ pacemaker }) =>
+    started?.some(({ nodes }) => nodes[0] === pacemaker?.name),
+  );
+  return running.length === 0 ? 'none' : running.length < members.length ? 'some' : 'all';
+}
+
+/** After a cold start or a loss of quorum, Pacemaker starts no agent until it has fenced all lost nodes. */
+export function areAgentsWaiting(nodes: readonly string[], facts: AgentFacts): boolean {
+  const unclean = facts.snapshot.cluster.states.filter(({ pacemaker }) => pacemaker?.unclean);
+  const isForThese = unclean.length > 0 && unclean.every(({ node }) => nodes.includes(node));
+  return isForThese && facts.placement !== undefined && countRunningAgents(facts) === 'none';
+}
+
 function findNodeObstacle(node: string, { cluster }: Snapshot): string | undefined {
   const seen = findNode(cluster, node);
   const why = explainNodeState(seen);
@@ -73,7 +94,7 @@ function listLaterObstacles(nodes: readonly string[], facts: RecoveryFacts): rea
     nodes.includes(seen.node) ? assumeState(seen, 'fenced', `${seen.node} would count as fenced`) : seen,
   );
   const after = { ...snapshot, cluster: { ...snapshot.cluster, states } };
-  const next = findNextMaster(nodes, { ...facts, snapshot: after });
+  const next = findNextMaster(nodes, { ...facts, snapshot: after }, areAgentsWaiting(nodes, facts));
   if (next.kind === 'failed') return [next.message];
   return decideOffline({ ...buildOfflineInput(after, states), master: next.value }).flatMap((decision) =>
     decision.kind === 'blocked' && nodes.includes(decision.node)
@@ -85,11 +106,13 @@ function listLaterObstacles(nodes: readonly string[], facts: RecoveryFacts): rea
 function findNextMaster(
   nodes: readonly string[],
   { snapshot, placement, mastersAgree }: RecoveryFacts,
+  isWaiting: boolean,
 ): Result<string> {
   const { ssconf, cluster, onMaster, ganeti } = snapshot;
   const { masterNode: master } = ssconf;
   const state = findNodeState(cluster, master);
   if (state === 'member') {
+    if (isWaiting) return { kind: 'ok', value: master };
     // One of two nodes cannot win Ganeti's vote, so its luxid starts only after the confirmation.
     // Scenario: `recover-lets-the-master-of-two-nodes-go-on-that-has-booted-alone`.
     if (onMaster && ganeti === undefined)
@@ -106,8 +129,12 @@ function findNextMaster(
     return failure(
       `The master ${master} is gone, too. If it is off as well, run: gnt-ha recover ${[master, ...nodes].join(' ')}`,
     );
-  // The recovery makes Pacemaker forget failed starts.
-  const retried = placement && { ...placement, bans: placement.bans.filter(({ kind }) => kind !== 'failed') };
+  // The recovery makes Pacemaker forget failed starts, and start the agents that wait for it.
+  const retried = placement && {
+    ...placement,
+    bans: placement.bans.filter(({ kind }) => kind !== 'failed'),
+    instances: placement.instances.filter(({ type }) => !isWaiting || type !== 'ganeti-node'),
+  };
   const successors = successorsOf(ssconf, cluster, retried);
   if (successors === undefined) return failure('Pacemaker reports no master role. See: gnt-ha check');
   const [next] = successors.able;

@@ -166,7 +166,7 @@ export class Transition {
       });
     }
     await probed;
-    if (plan.cloneStarts.length === 0 || !this.#mayContinue()) return;
+    if (plan.cloneStarts.length === 0 || !areAllFenced || !this.#mayContinue()) return;
     const active = activeInstances(this.#partition);
     await this.#notify({ type: 'pre', operation: 'start', key: 'start', active, to: this.#living(active) });
     if (!this.#mayContinue()) return;
