@@ -66,14 +66,13 @@ function describeInstance({ name, primary, observed: { state } }: RepairInstance
  */
 function findOuterCause({ primary, secondary }: RepairInstance, line: InstancePlan, { health }: WhyFacts) {
   const holdup = findHoldup(line);
-  if (holdup === 'node-unknown')
-    return (
-      listProblemsOf(primary, health)[0] ??
-      listProblemsOf(secondary, health)[0] ??
-      findClusterObstacle(health)
-    );
+  if (holdup === 'node-unknown') return findFirstProblem([primary, secondary], health);
   const isDue = holdup === undefined && isRepairProgressing(line);
   return holdup === 'stopped' || isDue ? findClusterObstacle(health) : undefined;
+}
+
+function findFirstProblem(nodes: readonly (string | undefined)[], health: WhyFacts['health']) {
+  return nodes.flatMap((node) => listProblemsOf(node, health))[0] ?? findClusterObstacle(health);
 }
 
 /** The health groups instances by cause, and shows some causes only after a while. So the plan is asked first. */
@@ -126,10 +125,7 @@ function describeOutlook(
 function explainWithoutMaster(name: string, { primaries, plan, health, snapshot }: WhyFacts): Explanation {
   const { masterNode } = snapshot.ssconf;
   const primary = primaries.get(name);
-  const cause =
-    listProblemsOf(primary, health)[0] ??
-    listProblemsOf(masterNode, health)[0] ??
-    findClusterObstacle(health);
+  const cause = findFirstProblem([primary, masterNode], health);
   const place = primary && `Its node is ${primary}, which ${NODE_STATE_TEXTS[findNode(plan, primary).state]}`;
   const next = snapshot.onMaster
     ? 'Run: gnt-cluster master-ping'

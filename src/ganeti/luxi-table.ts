@@ -46,8 +46,7 @@ export async function queryRows<S extends v.ObjectSchema<v.ObjectEntries, undefi
   call: LuxiCall,
   table: LuxiTable,
   schema: S,
-  filter?: unknown,
 ): Promise<v.InferOutput<S>[]> {
-  const rows = await queryTable(call, table, Object.keys(schema.entries), filter);
+  const rows = await queryTable(call, table, Object.keys(schema.entries));
   return rows.map((row) => parseAnswer('Query', schema, row));
 }

@@ -34,7 +34,6 @@ export interface NamedNode {
   readonly name: string;
   /** Distinguishes two entries with the same name. */
   readonly id?: string;
-  readonly online?: boolean;
   readonly attributes: Readonly<Record<string, string>>;
 }
 

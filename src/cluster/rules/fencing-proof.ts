@@ -1,6 +1,7 @@
 // Decides whether a fencing proves that a node is off, from what this host has observed.
 
 import { formatTime } from '../../env/format.ts';
+import type { FenceEvent, PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { findRequesterOf } from '../../pacemaker/fencing.ts';
 import {
   afterUnseenLeave,
@@ -92,23 +93,11 @@ export interface FencingSnapshot {
   readonly ringAgeMs?: number | undefined;
 }
 
-interface SeenNode {
-  readonly name: string;
-  readonly type?: string;
-  readonly online: boolean;
-  readonly pending: boolean;
-  readonly expectedUp?: boolean;
-  readonly shutdown?: boolean;
-}
+type SeenNode = Pick<PacemakerNode, 'name' | 'online' | 'pending'> &
+  Partial<Pick<PacemakerNode, 'type' | 'expectedUp' | 'shutdown'>>;
 
-export interface SeenEvent {
-  readonly id: string;
-  readonly target: string;
-  readonly action: string;
+export interface SeenEvent extends Pick<FenceEvent, 'id' | 'target' | 'action' | 'completedMs' | 'delegate'> {
   readonly status: string;
-  /** By the clock of the host that did the fencing. */
-  readonly completedMs?: number;
-  readonly delegate?: string;
   readonly client?: string;
 }
 

@@ -1,6 +1,7 @@
 // Decides the order of a rolling maintenance, and when its command has ended.
 
 import { DONE_PREFIX, isInMaintenance } from '../../state/maintenance-tags.ts';
+import type { MaintainedNode } from './steps.ts';
 import { rollingTag } from './tags.ts';
 
 /** The rolling maintenance with this ID has finished the node at this time. */
@@ -32,11 +33,7 @@ export function isReboot([program = '', ...args]: readonly string[]): boolean {
   return name === 'reboot' || (name === 'systemctl' && (args.includes('reboot') || args.includes('kexec')));
 }
 
-export interface RollingNode {
-  readonly name: string;
-  readonly tags: readonly string[];
-  readonly isMaster: boolean;
-}
+export type RollingNode = Pick<MaintainedNode, 'name' | 'tags' | 'isMaster'>;
 
 type RollingChoice =
   | { readonly kind: 'next'; readonly node: RollingNode }

@@ -48,15 +48,11 @@ describe('the Pacemaker node of a.example.com', () => {
 });
 
 describe('two Pacemaker entries for one node whose id has changed', () => {
-  const entry = (name: string, id: string, isOnline: boolean): NamedNode => ({
-    ...node(name),
-    id,
-    online: isOnline,
-  });
+  const entry = (name: string, id: string): NamedNode => ({ ...node(name), id });
 
   for (const name of ['h3', 'H3', 'h3.example.com'])
     it(`named h3 and ${name}: the remedy removes the old entry`, () => {
-      const entries = [entry('h3', '3', false), entry(name, '33', true)];
+      const entries = [entry('h3', '3'), entry(name, '33')];
       const found = match(entries, ['h3.example.com'], 'h3.example.com');
       assert.deepEqual(found, {
         kind: 'ambiguous',
@@ -66,7 +62,7 @@ describe('two Pacemaker entries for one node whose id has changed', () => {
     });
 
   it('both offline: the remedy is the same, because corosync.conf tells which entry is old', () => {
-    const found = match([entry('h3', '3', false), entry('h3', '33', false)], ['h3'], 'h3');
+    const found = match([entry('h3', '3'), entry('h3', '33')], ['h3'], 'h3');
     assert.partialDeepStrictEqual(found, {
       remedy: 'Remove the old entry: gnt-ha resume',
     });
