@@ -37,10 +37,7 @@ export async function forgetFailedRepairs(
   const removed = await runJobOnMaster({ env, operator }, ops);
   if (removed.kind === 'failed') return failure(`${removed.message}. To try again, run the same command.`);
   const request = { event: 'request', did: 'repair --retry', by: operator } as const;
-  logEvents(
-    env,
-    trigger,
-    changes.map(({ name }) => ({ ...request, instance: name })),
-  );
+  const events = changes.map(({ name }) => ({ ...request, instance: name }));
+  logEvents(env, trigger, events);
   return DONE;
 }

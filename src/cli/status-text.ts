@@ -26,16 +26,12 @@ const MAX_NAMES = 3;
 /** One screen: a summary, the problems, the cluster, its nodes and its instances. `isAll`: list every instance. */
 export function statusText(status: Status, nowMs: number, isAll: boolean): string {
   const { health, summary, problems, incidents, repairPlan, gaps } = status;
+  const shown = isAll ? problems : mergeNodeProblems(problems);
+  const faults = (incidents ?? []).map(({ node, status: stage, text }) => `${node}, ${stage}: ${text}`);
   return [
     `${health.toUpperCase()}: ${summary}`,
-    ...formatSection(
-      'problems',
-      (isAll ? problems : mergeNodeProblems(problems)).flatMap(formatWithSeverity),
-    ),
-    ...formatSection(
-      'incidents',
-      (incidents ?? []).map(({ node, status: stage, text }) => `${node}, ${stage}: ${text}`),
-    ),
+    ...formatSection('problems', shown.flatMap(formatWithSeverity)),
+    ...formatSection('incidents', faults),
     '',
     ...formatTable(listClusterLines(status, nowMs).filter(([, text]) => text !== '')),
     '',

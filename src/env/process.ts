@@ -240,10 +240,7 @@ async function awaitEnd<Result>(
   return { result, killed };
 }
 
-function childEnvironment(
-  root: string,
-  extra: Readonly<Record<string, string>> = {},
-): Record<string, string> {
+function childEnvironment(root: string, extra: Command['env']): Record<string, string> {
   const trusted = [...(root === '' ? [] : PROGRAM_DIRS.map((dir) => root + dir)), ...PROGRAM_DIRS];
   return {
     PATH: trusted.join(':'),
@@ -256,9 +253,6 @@ function childEnvironment(
 
 /** Returns `user@host` for messages, with the user who called `sudo`. The name can be forged and proves nothing. */
 export function operatorName({ vars, host }: Env): string {
-  const user = [vars.SUDO_USER, vars.LOGNAME, vars.USER].find((name) => name !== undefined && name !== '');
-  return `${user ?? (host.uid === 0 ? 'root' : `uid${host.uid}`)}@${host.nodename}`.replaceAll(
-    /[^\w.@-]/g,
-    '_',
-  );
+  const user = vars.SUDO_USER || vars.LOGNAME || vars.USER || (host.uid === 0 ? 'root' : `uid${host.uid}`);
+  return `${user}@${host.nodename}`.replaceAll(/[^\w.@-]/g, '_');
 }

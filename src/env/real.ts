@@ -244,19 +244,16 @@ const clock: Clock = {
 };
 
 function realHost(uid: number): Host {
+  const loadCrypto = () => process.getBuiltinModule('node:crypto');
   return {
     uid,
     pid: process.pid,
     nodename: hostname(),
     addresses: () =>
       Object.values(networkInterfaces()).flatMap((list) => (list ?? []).map(({ address }) => address)),
-    uuid: () => process.getBuiltinModule('node:crypto').randomUUID(),
+    uuid: () => loadCrypto().randomUUID(),
     hmacSha1: (keyBase64, text) =>
-      process
-        .getBuiltinModule('node:crypto')
-        .createHmac('sha1', Buffer.from(keyBase64, 'base64'))
-        .update(text)
-        .digest('hex'),
+      loadCrypto().createHmac('sha1', Buffer.from(keyBase64, 'base64')).update(text).digest('hex'),
     processStart: (pid) => readProcessStat({ files: hostFiles }, pid)?.start,
     signal: trySignal,
   };

@@ -75,7 +75,7 @@ export class ProblemTask implements Task {
   #marks: unknown;
   #ring: string | undefined;
   /** When the recent rings were noticed. Monotonic clock. */
-  #ringsMs: readonly number[] = [];
+  #ringsMs: number[] = [];
 
   constructor(env: Env) {
     this.#env = env;
@@ -101,10 +101,8 @@ export class ProblemTask implements Task {
     const [nowMs, ring] = [env.clock.monotonic(), ringIdentity(env)];
     const isNew = ring !== this.#ring;
     this.#ring = ring;
-    this.#ringsMs = [
-      ...this.#ringsMs.filter((ms) => nowMs - ms < UNSTABLE.withinMs),
-      ...(isNew ? [nowMs] : []),
-    ];
+    this.#ringsMs = this.#ringsMs.filter((ms) => nowMs - ms < UNSTABLE.withinMs);
+    if (isNew) this.#ringsMs.push(nowMs);
     const isUnstable = this.#ringsMs.length >= UNSTABLE.rings;
     if (isNew && isUnstable) publishProblems(env, 'own-ring', [UNSTABLE_RING], SILENCE_MS);
     return isUnstable;
@@ -133,12 +131,7 @@ export class ProblemTask implements Task {
       // The health on the master reads the files of its own agents itself.
       const ofOthers = node === masterNode ? [] : found;
       if (silence === undefined || nowMs - sinceMs >= SILENCE_MS)
-        publishProblems(
-          env,
-          `node-${node}`,
-          silence === undefined ? ofOthers : [...ofOthers, silence],
-          VALID_MS,
-        );
+        publishProblems(env, `node-${node}`, ofOthers.concat(silence ?? []), VALID_MS);
       else this.#dueMs = Math.min(this.#dueMs, nowMs + ASK_MS.silent);
     });
     return true;

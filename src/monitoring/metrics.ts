@@ -7,9 +7,9 @@ import { slotsOf, takenSlots } from '../nodes/rules/offline.ts';
 import type { ClusterState } from '../pacemaker/crm-mon.ts';
 import { findMode, MODE_TEXTS } from '../permissions/rules/observe-only.ts';
 import { activePauses, type Pause } from '../permissions/rules/overrides.ts';
+import { INCIDENT_STATUSES } from '../state/incident-tags.ts';
 import { HEALTH_METRICS, INSTANCE_METRICS } from './health-metrics.ts';
 import { countBy, type Metric, type ShownCluster, toSamples } from './metric.ts';
-import { REPAIR_METRICS } from './repair-metrics.ts';
 
 function pacemakerState({ snapshot }: ClusterView): ClusterState | undefined {
   const { answer } = snapshot.cluster;
@@ -118,6 +118,51 @@ const MASTER_METRICS: readonly Metric[] = [
       const isBlocked = cooldownEnd(input.massFailure, input.cooldownMs, input.nowMs) !== undefined;
       return toSamples(isBlocked ? 0 : Math.max(0, slotsOf(input) - takenSlots(input).length));
     },
+  },
+];
+
+/** The metrics about the work of the maintenance daemon. */
+const REPAIR_METRICS: readonly Metric[] = [
+  {
+    name: 'ganeti_ha_last_pass_timestamp_seconds',
+    help: 'When the maintenance daemon last checked the instances, in seconds since 1970.',
+    samples: ({ repairs }) => toSamples(repairs && repairs.atMs / 1_000),
+  },
+  {
+    name: 'ganeti_ha_task_last_success_timestamp_seconds',
+    help: 'When each task of the maintenance daemon last succeeded, in seconds since 1970. Missing until its first success.',
+    labels: ['task'],
+    samples: ({ repairs }) =>
+      Object.entries(repairs?.taskSuccesses ?? {}).map(([task, atMs]) => ({
+        labels: { task },
+        value: atMs / 1_000,
+      })),
+  },
+  {
+    name: 'ganeti_ha_mirror_behind_timestamp_seconds',
+    help: 'When the DRBD copy of an instance became outdated, in seconds since 1970.',
+    labels: ['name'],
+    samples: ({ repairs }) =>
+      (repairs?.behind ?? []).map(({ instance, sinceMs }) => ({
+        labels: { name: instance },
+        value: sinceMs / 1_000,
+      })),
+  },
+  {
+    name: 'ganeti_ha_repairs',
+    help: 'Number of instances by the state of their repair. A blocked instance may also be suspended or not-allowed.',
+    labels: ['state'],
+    samples: ({ repairs }) =>
+      repairs === undefined || repairs.off === true
+        ? []
+        : Object.entries(repairs.counts).map(([state, value]) => ({ labels: { state }, value })),
+  },
+  {
+    name: 'ganeti_ha_incidents',
+    help: 'Number of faults that nodes reported, by incident status.',
+    labels: ['status'],
+    samples: ({ repairs }) =>
+      countBy(repairs?.incidents, 'status', INCIDENT_STATUSES, ({ status }) => status),
   },
 ];
 

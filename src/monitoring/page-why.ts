@@ -11,8 +11,7 @@ import { wholePage } from './page-frame.ts';
 export function explanationPage(files: Pick<Env['files'], 'read'>): string {
   const sections = Object.keys(REASONS).map((code) => {
     const file = files.read(`${DOCS_DIR}/reference/reasons/${code}.md`);
-    const text =
-      file.kind === 'text' ? file.text : `# ${code}\nIts text is missing. Install ganeti-ha again.`;
+    const text = file.text ?? `# ${code}\nIts text is missing. Install ganeti-ha again.`;
     return html`<section class="why" id="${code}">${(text.match(BLOCK) ?? []).map(blockHtml)}</section>`;
   });
   return wholePage('Reason codes', html`<a href="ui">Back to the status</a>`, sections);

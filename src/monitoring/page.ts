@@ -83,12 +83,10 @@ ${count('Nodes down', 'warning', nodes, ({ state }) => state !== 'member')}
 /** How much later than planned a pass may end. A luxid that is busy makes it slow. */
 const MAX_DELAY_MS = 120_000;
 
-function warnOfOldPass({ repairs, snapshot }: ShownCluster, nowMs: number): readonly Html[] {
+function warnOfOldPass({ repairs, snapshot }: ShownCluster, nowMs: number): Html | false {
   const ageMs = nowMs - (repairs?.atMs ?? nowMs);
-  if (repairs === undefined || ageMs <= nextPassIn(repairs, undefined) + MAX_DELAY_MS) return [];
-  return [
-    html`<p class="old">The instance states are ${formatAge(ageMs)} old. See on ${snapshot.ssconf.masterNode}: ${MAINTD_LOG}</p>`,
-  ];
+  if (repairs === undefined || ageMs <= nextPassIn(repairs, undefined) + MAX_DELAY_MS) return false;
+  return html`<p class="old">The instance states are ${formatAge(ageMs)} old. See on ${snapshot.ssconf.masterNode}: ${MAINTD_LOG}</p>`;
 }
 
 /** A text that is not public is replaced by the title of its code. Those with one code and remedy make one line. */
@@ -142,21 +140,21 @@ ${risks}
 </section>`;
 }
 
-function incidentSection({ repairs }: ShownCluster): readonly Html[] {
+function incidentSection({ repairs }: ShownCluster): Html | false {
   const items = (repairs?.incidents ?? []).map(
     (incident) =>
       html`<li><b>${incident.node}</b>: ${describeReaction(incident)}. <small>See: <code>gnt-ha incidents</code></small></li>`,
   );
-  return items.length === 0 ? [] : [html`<section><h2>Incidents</h2><ul>${items}</ul></section>`];
+  return items.length > 0 && html`<section><h2>Incidents</h2><ul>${items}</ul></section>`;
 }
 
 const MAX_EVENTS = 20;
 
-function eventSection({ events }: ShownCluster, shorten: Shorten): readonly Html[] {
+function eventSection({ events }: ShownCluster, shorten: Shorten): Html | false {
   const lines = events
     .slice(-MAX_EVENTS)
     .toReversed()
     .map((entry) => html`<li><small>${timeOfDay(entry.at)}</small> ${shorten(outlineEntry(entry))}</li>`);
   const list = html`<section><details id="events"><summary>Event log</summary><ol>${lines}</ol></details></section>`;
-  return lines.length === 0 ? [] : [list];
+  return lines.length > 0 && list;
 }

@@ -113,13 +113,10 @@ export class FailureTask implements Task<RepairSnapshot> {
 
   /** The agent logs the end of its job only at its next monitor. */
   async #loadJobEnds(entries: readonly LogEntry[], { offlineNodes }: Ssconf): Promise<void> {
-    const ids = entries.flatMap((entry) =>
-      entry.event === 'offline-submitted' &&
-      offlineNodes.includes(entry.node) &&
-      !this.#jobEnds.has(entry.job)
-        ? [entry.job]
-        : [],
-    );
+    const ids = entries
+      .filter((entry) => entry.event === 'offline-submitted')
+      .filter(({ node, job }) => offlineNodes.includes(node) && !this.#jobEnds.has(job))
+      .map(({ job }) => job);
     if (ids.length === 0) return;
     const answer = await withLuxi(this.#env, LUXI_TIMEOUT_MS, (call) => queryInstanceJobsById(call, ids));
     for (const { id, status, endedMs } of answer.kind === 'ok' ? answer.value.jobs : [])
@@ -172,10 +169,8 @@ export class LogbookTask implements Task {
     const address = this.#failures.ssconf?.primaryIps.get(node);
     const isSent = address !== undefined && (await this.#logbook.exchangeWith(address));
     if (countWithheld() > before) this.changes += 1;
-    this.#copies.set(
-      node,
-      isSent ? { version, dueMs: 0 } : { dueMs: this.#env.clock.monotonic() + RETRY_MS },
-    );
+    if (isSent) this.#copies.set(node, { version, dueMs: 0 });
+    else this.#copies.set(node, { dueMs: this.#env.clock.monotonic() + RETRY_MS });
     return isSent;
   }
 }
@@ -187,13 +182,12 @@ async function predictFencings(
   cluster: ClusterSnapshot,
   ssconf: Ssconf,
 ) {
-  const lost = failed.filter(({ node }) => findNodeState(cluster, node) === 'lost');
-  const predictions = (isForbiddenByMode(ssconf.clusterTags, 'fence') ? lost : []).map(
-    async ({ node, noticedMs }) => {
-      const hold = await predictHold(env, ssconf, findNode(cluster, node), noticedMs);
-      return [node, { ...hold, wasMaster: node === ssconf.masterNode }] as const;
-    },
-  );
+  const isWithheld = isForbiddenByMode(ssconf.clusterTags, 'fence');
+  const lost = failed.filter(({ node }) => isWithheld && findNodeState(cluster, node) === 'lost');
+  const predictions = lost.map(async ({ node, noticedMs }) => {
+    const hold = await predictHold(env, ssconf, findNode(cluster, node), noticedMs);
+    return [node, { ...hold, wasMaster: node === ssconf.masterNode }] as const;
+  });
   return new Map(await Promise.all(predictions));
 }
 

@@ -296,12 +296,9 @@ export function findDifferences(wanted: XmlElement, present: XmlElement | undefi
     present !== undefined &&
     Object.entries(wanted.attributes).every(([name, value]) => present.attributes[name] === value);
   if (!isEqual) return [id];
-  return wanted.children.flatMap((child) =>
-    findDifferences(
-      child,
-      present.children.find(
-        ({ name, attributes }) => name === child.name && attributes.id === child.attributes.id,
-      ),
-    ),
-  );
+  return wanted.children.flatMap((child) => {
+    const candidates = childrenOf(present, child.name);
+    const same = candidates.find(({ attributes }) => attributes.id === child.attributes.id);
+    return findDifferences(child, same);
+  });
 }

@@ -93,12 +93,9 @@ export const MASTER_AGENTS = ['ganeti-master', 'ganeti-master-promotable'].map(
 );
 
 /** Members and remote nodes. Empty if Pacemaker did not answer. */
-export function listPacemakerNodes({
-  cluster: { answer },
-}: Pick<Snapshot, 'cluster'>): readonly PacemakerNode[] {
-  return answer.kind === 'ok'
-    ? answer.state.nodes.filter(({ type }) => type === 'member' || type === 'remote')
-    : [];
+export function listPacemakerNodes({ cluster }: Pick<Snapshot, 'cluster'>): readonly PacemakerNode[] {
+  if (cluster.answer.kind !== 'ok') return [];
+  return cluster.answer.state.nodes.filter(({ type }) => type === 'member' || type === 'remote');
 }
 
 /** Pacemaker's names of the members that are up. Only they can fence. */

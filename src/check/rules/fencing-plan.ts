@@ -1,6 +1,7 @@
 // How one node would be fenced, by what the fencers and the fence devices have answered.
 
 import { findNode } from '../../cluster/rules/node.ts';
+import { unlessThrown } from '../../env/attempt.ts';
 import { listSome } from '../../env/format.ts';
 import {
   type ConfiguredDevice,
@@ -121,11 +122,8 @@ function assessSbd({ readiness, silenceRemedy }: FencingFacts, name: string): Fi
 function isLevelOf({ target }: FencingLevel, { name, attributes }: PacemakerNode): boolean {
   const { 'target-pattern': pattern, 'target-attribute': attribute, 'target-value': value } = target;
   if (attribute !== undefined) return attributes[attribute] === value;
-  try {
-    return pattern === undefined ? target.target === name : new RegExp(pattern, 'i').test(name);
-  } catch {
-    return false;
-  }
+  if (pattern === undefined) return target.target === name;
+  return unlessThrown(() => new RegExp(pattern, 'i').test(name)) ?? false;
 }
 
 function findDevice({ devices }: FencingSetup, id: string): ConfiguredDevice | undefined {

@@ -144,12 +144,8 @@ function predictFencing(
       ...worst,
       text: `the fencing of ${node} ${worst.status === 'critical' ? 'would' : 'may'} fail: ${worst.text}`,
     });
-  return {
-    node,
-    fencedBy: by.map((name) => ganetiNameOf(cluster, name) ?? name),
-    devices,
-    problem: undefined,
-  };
+  const fencedBy = by.map((name) => ganetiNameOf(cluster, name) ?? name);
+  return { node, fencedBy, devices, problem: undefined };
 }
 
 /** The snapshot that a pass would have after the failure. */

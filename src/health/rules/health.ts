@@ -97,6 +97,11 @@ const LAST_VOTE = publicProblem(
 const NO_LUXID = publicProblem('GNH302', 'luxid does not answer on the master.');
 
 const NO_VOTES = publicProblem('GNH301', 'Corosync does not report its votes.');
+const NO_MASTER = publicProblem(
+  'GNH378',
+  'Pacemaker runs the master role on no node that is up, so no instance is repaired.',
+);
+const DIFFERENT_MASTERS = publicProblem('GNH109', 'Pacemaker and Ganeti name different masters.');
 
 /** Returns the health of the cluster, its problems, and the state and the protection of each instance. */
 export function assessHealth(facts: HealthFacts): ClusterHealth {
@@ -279,17 +284,9 @@ function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
     return [publicProblem('GNH102', 'This partition has no quorum, so no node is marked offline.', remedy)];
   }
   const isMasterLost = findNodeState(snapshot.cluster, masterNode) === 'lost';
-  const masters =
-    roleHolders?.length === 0 || isMasterLost
-      ? publicProblem(
-          'GNH378',
-          'Pacemaker runs the master role on no node that is up, so no instance is repaired.',
-        )
-      : publicProblem('GNH109', 'Pacemaker and Ganeti name different masters.');
-  const noSuccessor = successors?.able.length === 0 && describeNoSuccessor(successors);
-  return [(mastersAgree === false || isMasterLost) && masters, noSuccessor].filter(
-    (found) => found !== false,
-  );
+  const noSuccessor = successors?.able.length === 0 ? [describeNoSuccessor(successors)] : [];
+  if (mastersAgree !== false && !isMasterLost) return noSuccessor;
+  return [roleHolders?.length === 0 || isMasterLost ? NO_MASTER : DIFFERENT_MASTERS, ...noSuccessor];
 }
 
 /** Work that cannot go on is not under way, and neither is a wait that has passed its limit. */

@@ -47,11 +47,8 @@ export function listPublished({
     return asked.has(source) ? problems.map((problem) => explainStandby(problem, snapshot)) : [];
   });
   // Two agents of a node, or two parts of one, may have found the same.
-  const groups = Map.groupBy(
-    all.filter((problem) => !isPast(problem)),
-    keyOf,
-  );
-  return [...groups.values()].flatMap(([first]) => first ?? []);
+  const current = all.filter((problem) => !isPast(problem));
+  return [...Map.groupBy(current, keyOf).values()].flatMap(([first]) => first ?? []);
 }
 
 /** The daemon only knows that a monitor does not run. The snapshot may show why. */

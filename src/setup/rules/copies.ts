@@ -79,35 +79,24 @@ export function planCopies(
     path !== SETUP_FILE &&
     !path.startsWith(WEBHOOK_FILE_PREFIX);
   const online = facts.nodes.filter(({ report }) => report !== undefined);
-  const share = (file: string, content: string, stale: readonly SetupNode[]): readonly SetupStep[] => {
+  const share = (file: string, content: string, isStale: (node: SetupNode) => boolean): SetupStep[] => {
+    const stale = online.filter(isStale);
     const others = stale.filter(({ name }) => name !== facts.self);
     const write = { text: `write ${file}`, file, content, ...(file !== SETUP_FILE && { isSecret: true }) };
     return [...(stale.length > others.length ? [write] : []), ...copyTo(others, file)];
   };
   const files = [...copies].flatMap(([path, { content, hash }]) =>
-    share(
-      path,
-      content,
-      online.filter((node) => node.report?.copies[path] !== hash && !isWithheld(node, path)),
-    ),
+    share(path, content, (node) => node.report?.copies[path] !== hash && !isWithheld(node, path)),
   );
   const removals = online.flatMap((node) => {
     const withheld = Object.keys(node.report?.copies ?? {}).filter((path) => isWithheld(node, path));
-    const unused = [...new Set([...listUnused(node, copies, hasDevices), ...withheld])].map(
-      (path) => `"${path}"`,
-    );
-    return runOn(
-      'remove secrets that are not used',
-      unused.length > 0 ? [node] : [],
-      `rm -f ${unused.join(' ')}`,
-    );
+    const unused = [...new Set([...listUnused(node, copies, hasDevices), ...withheld])];
+    const command = `rm -f ${unused.map((path) => `"${path}"`).join(' ')}`;
+    return unused.length === 0 ? [] : runOn('remove secrets that are not used', [node], command);
   });
-  const behind = online.filter(({ report }) => JSON.stringify(report?.record) !== JSON.stringify(record));
-  const steps = [
-    ...files,
-    ...removals,
-    ...(record ? share(SETUP_RECORD, JSON.stringify(record), behind) : []),
-  ];
+  const recordText = JSON.stringify(record);
+  const isBehind = ({ report }: SetupNode): boolean => JSON.stringify(report?.record) !== recordText;
+  const steps = [...files, ...removals, ...(record ? share(SETUP_RECORD, recordText, isBehind) : [])];
   return { steps, outline: steps.length === 0 ? [] : outlineCopies(facts, copies) };
 }
 

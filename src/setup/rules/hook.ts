@@ -108,23 +108,16 @@ export function findAdvice(
   return undefined;
 }
 
+interface LeaveFacts {
+  readonly maintenanceMode: boolean;
+  readonly nodes: readonly Pick<PacemakerNode, 'online' | 'shutdown'>[];
+}
+
 /**
  * Whether a removed member may stop its Pacemaker. All nodes must be up, and no other one about to leave. So the
  * quorum stays. `inService`: how many nodes are online in Ganeti, with this one.
  */
-export function mayLeave(
-  {
-    nodes,
-    maintenanceMode,
-  }: {
-    readonly maintenanceMode: boolean;
-    readonly nodes: readonly Pick<PacemakerNode, 'online' | 'shutdown'>[];
-  },
-  inService: number,
-): boolean {
-  return (
-    !maintenanceMode &&
-    nodes.length === inService &&
-    nodes.every(({ online, shutdown }) => online && !shutdown)
-  );
+export function mayLeave({ nodes, maintenanceMode }: LeaveFacts, inService: number): boolean {
+  const areAllUp = nodes.length === inService && nodes.every(({ online, shutdown }) => online && !shutdown);
+  return areAllUp && !maintenanceMode;
 }

@@ -27,13 +27,9 @@ export function planNames(
   );
   return nodes.flatMap(({ name: node, report }) => {
     const entry = all.find(({ name }) => isSameNode(name, report?.hostname ?? ''));
-    const given: Readonly<Record<string, string>> = entry?.attributes ?? {};
-    if (
-      entry === undefined ||
-      pacemakerNameOf(names, node) !== undefined ||
-      given[GANETI_NAME_ATTRIBUTE] === node
-    )
-      return [];
+    if (entry === undefined || pacemakerNameOf(names, node) !== undefined) return [];
+    const given: Readonly<Record<string, string>> = entry.attributes;
+    if (given[GANETI_NAME_ATTRIBUTE] === node) return [];
     const args = [`--node=${entry.name}`, `--name=${GANETI_NAME_ATTRIBUTE}`, `--update=${node}`];
     return [
       { text: `wait until ${entry.name} has joined`, until: 'joined', names: [entry.name] },

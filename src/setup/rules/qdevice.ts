@@ -32,7 +32,8 @@ export function findQdeviceObstacle(members: readonly SetupNode[], conf: string)
     : undefined;
 }
 
-function describeDevice(conf: string): string {
+function describeDevice(conf: string): string | undefined {
+  if (!hasQuorumDevice(conf)) return undefined;
   return JSON.stringify(
     sectionsIn(parseConf(conf), 'quorum').map(({ items }) => sectionsIn(items, 'device')),
   );
@@ -42,11 +43,8 @@ function describeDevice(conf: string): string {
 export function planQdevice(facts: SetupFacts, members: readonly SetupNode[], conf: string): ServicePlan {
   const { qdevice, self, hasSystemd } = facts;
   const master = reportOfMaster(facts)?.qdevice;
-  const changed = members.filter(
-    ({ report }) =>
-      hasQuorumDevice(conf) !== hasQuorumDevice(report?.corosyncConf ?? '') ||
-      (hasQuorumDevice(conf) && describeDevice(conf) !== describeDevice(report?.corosyncConf ?? '')),
-  );
+  const wanted = describeDevice(conf);
+  const changed = members.filter(({ report }) => describeDevice(report?.corosyncConf ?? '') !== wanted);
   if (!hasQuorumDevice(conf)) {
     const disable = hasSystemd
       ? 'systemctl disable corosync-qdevice'
