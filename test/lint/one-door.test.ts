@@ -83,9 +83,8 @@ it('each file of src/permissions that has such a call asks the table', () => {
 it('only these files test the mode themselves, to describe it or to choose what counts as proof', () => {
   const found = [...CODE].flatMap(([file, code]) => (/\bisObserveOnly\(/.test(code) ? [file] : []));
   const allowed = `check/rules/drbd check/rules/fencing cli/setup cluster/changes cluster/rules/pass-settings
-    cluster/rules/protection cluster/rules/successors instances/observe nodes/rules/problems setup/rules/mode`.split(
-    /\s+/,
-  );
+    cluster/rules/protection cluster/rules/successors instances/observe maintenance/online
+    nodes/rules/problems setup/rules/mode`.split(/\s+/);
   assert.deepEqual(
     found.filter((file) => !file.startsWith('src/permissions/')).toSorted(),
     allowed.map((name) => `src/${name}.ts`),

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
+import { runTool } from '../../../src/env/tools.ts';
 import { hostOf, parseCluster } from '../../simulator/scenario/cluster.ts';
 import { startCluster } from '../../simulator/scenario/scenario.ts';
 import { runOnH2 } from './person.ts';
@@ -37,13 +37,19 @@ it('gnt-ha resume asks for each pause and setting, and ends only those that are 
 
 it('gnt-ha pause refuses in a cluster with a watchdog, unless only the repairs are to pause', async () => {
   const cluster = await startCluster(parseCluster('{"hosts": 3}', 'cluster.json'));
-  const pause = (...words: readonly string[]) => {
-    const pairs =
-      '<nvpair name="have-watchdog" value="true"/><nvpair name="stonith-watchdog-timeout" value="30"/>';
-    const properties = `<crm_config><cluster_property_set>${pairs}</cluster_property_set></crm_config>`;
-    hostOf(cluster.world, 'h2').disk.put(CIB_FILE, `<cib><configuration>${properties}</configuration></cib>`);
-    return runOnH2(cluster, ['pause', ...words], {});
-  };
+  const { world } = cluster;
+  world.start(hostOf(world, 'h2'), {
+    vars: {},
+    timeoutMs: 10_000,
+    run: async (env) => {
+      const set = (name: string, value: string) =>
+        runTool(env, ['crm_attribute', '--type', 'crm_config', '--name', name, '--update', value], 5_000);
+      await set('have-watchdog', 'true');
+      await set('stonith-watchdog-timeout', '30');
+    },
+  });
+  await world.runUntil(world.clock.now() + 10_000);
+  const pause = (...words: readonly string[]) => runOnH2(cluster, ['pause', ...words], {});
   const refused = await pause('--maintenance-mode');
   assert.match(refused.text, /^Not paused: .*watchdog.*\n.*gnt-ha setup --mode observe/);
   assert.match((await runOnH2(cluster, ['resume', '--dry-run'], {})).text, /^Found nothing/);

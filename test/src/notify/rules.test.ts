@@ -173,7 +173,7 @@ it('the end of a problem names its instance, because another one may be down by 
   ]);
   const subjects = messages.map(({ subject }) => subject);
   assert.ok(
-    subjects.includes('[WARNING] small: resolved: an instance does not run; affects web'),
+    subjects.includes('[WARNING] small: resolved: an instance is not running; affects web'),
     subjects.join('\n'),
   );
 });
@@ -183,7 +183,7 @@ it('thirty instances with one cause make one notification, which leads with the 
   const problem: Problem = { code: 'GNH433', instances, text: 'x'.repeat(900), remedy: 'Boot b.' };
   const [message, ...more] = run([[600, { ...withDown(...instances), problems: [DOWN, problem] }]]);
   assert.deepEqual([message?.severity, message?.remedy, more], ['critical', 'Boot b.', []]);
-  assert.match(message?.subject ?? '', /^\[CRITICAL\] small: an instance does not run/);
+  assert.match(message?.subject ?? '', /^\[CRITICAL\] small: an instance is not running/);
   assert.match(message?.text ?? '', /\nCRITICAL GNH433 x{400}\.{3}\n {2}Boot b\.\n\nWARNING GNH376 /);
 });
 
