@@ -136,7 +136,7 @@ function explainWithoutMaster(name: string, { primaries, plan, health, snapshot 
       `The state of ${name} is unknown without an answer from the master ${masterNode}`,
       ...(place === undefined ? [] : [place]),
     ],
-    problems: cause === undefined ? [] : [cause],
+    problems: health.problems.filter((found) => found === cause || found.instances?.includes(name)),
     notes: cause === undefined ? [next] : [],
     evidence: [],
     json: { kind: 'instance', state: 'unknown' },

@@ -59,6 +59,7 @@ export function publishSuspended(env: Env, verdicts: ReadonlyMap<Pick<OwnDevice,
     return {
       code: 'GNH438',
       topic: because,
+      instances: [...instances],
       text: `DRBD has suspended the I/O of ${listSome([...instances])}: the mirror is broken, and ${because}`,
       remedy,
     };

@@ -158,7 +158,7 @@ async function observeReturn(call: LuxiCall, session: NodeSession) {
     refusal:
       findRefusal(await observeSituation(env, purposeOf(session)), 'move-instance')?.text ??
       (isUnrecorded
-        ? `the failovers from ${node} have not ended, or their tags are not written yet. See: gnt-ha status --all`
+        ? `the failovers from ${node} have not finished. Run this command again in a minute`
         : undefined) ??
       (isKeptEmpty ? `${node} is drained, or in maintenance` : await findNodeProblem(session, cluster)),
   };

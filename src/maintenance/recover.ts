@@ -196,11 +196,14 @@ export async function gainQuorum({ env, io, nodes }: RecoverContext): Promise<At
   const alone = await stopWaitingForSecondNode(env);
   if (alone.kind === 'failed') return alone;
   io.print('Corosync continues with this node alone.\n');
-  return await waitForAgents(env, (view) => areAgentsWaiting(nodes, view));
+  return await waitForAgents(env, nodes);
 }
 
-/** Returns the view in which all members run ganeti-node. At the timeout some are enough, as others may be in standby. */
-async function waitForAgents(env: Env, isEnough?: (view: ClusterView) => boolean) {
+/**
+ * Returns the view in which all members run ganeti-node. At the timeout it is enough if some do, as others may be in
+ * standby, or if Pacemaker has failed to fence the `unconfirmed` nodes.
+ */
+async function waitForAgents(env: Env, unconfirmed: readonly string[]) {
   const endMs = env.clock.monotonic() + AGENT_MS;
   for (;;) {
     await env.clock.sleep(POLL_MS);
@@ -208,7 +211,8 @@ async function waitForAgents(env: Env, isEnough?: (view: ClusterView) => boolean
     const isLate = env.clock.monotonic() >= endMs;
     if (view.kind === 'seen' && hasQuorum(view.snapshot.cluster)) {
       const running = countRunningAgents(view);
-      if (running === 'all' || (isLate && running === 'some') || isEnough?.(view)) return { ...DONE, view };
+      const isEnough = running === 'some' || areAgentsWaiting(unconfirmed, view);
+      if (running === 'all' || (isLate && isEnough)) return { ...DONE, view };
     }
     if (isLate) return failure('Pacemaker has not started ganeti-node. See: gnt-ha status');
   }
@@ -223,7 +227,7 @@ export async function beginRecovery(recovery: RecoverContext, view: ClusterView)
   const confirmed = await confirmNodes(recovery, view, listUnconfirmed(nodes, view));
   if (confirmed.kind === 'failed' || !areAgentsWaiting(nodes, view)) return confirmed;
   io.print('Waiting for the agents to start, to repeat the confirmation for them...\n');
-  const started = await waitForAgents(env);
+  const started = await waitForAgents(env, []);
   if (started.kind === 'failed') return started;
   // Scenario: `recover-does-not-confirm-again-if-the-node-has-booted-meanwhile`.
   const isStillOff = await areSilent(

@@ -53,13 +53,17 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
   // What both ends say outranks each record. One end alone may still believe in a connection that has ended.
   if ([own, peer].every((end) => end?.device && isConnected(end.device)) && disk === 'UpToDate') return GOOD;
   const record = records && findRecord(records, volume, other);
+  // A mirror may have broken long before its record was stored, for example before the cluster was armed.
+  const times = [record?.sinceMs, peer?.unrecordedSinceMs, own?.witness?.connectedMs].flatMap(
+    (ms) => ms ?? [],
+  );
+  const outdated = { kind: 'outdated', sinceMs: times.length > 0 ? Math.min(...times) : undefined } as const;
   // Scenario: `a-stopped-guest-does-not-fail-over-to-a-copy-that-lacks-unrecorded-writes`.
-  if (record === undefined && peer?.unrecordedSinceMs !== undefined)
-    return { kind: 'outdated', sinceMs: peer.unrecordedSinceMs };
+  if (record === undefined && peer?.unrecordedSinceMs !== undefined) return outdated;
   const isPeerAlone = peer?.device?.role === 'Primary' && !isConnected(peer.device);
   // Scenarios: `an-instance-does-not-fail-over-to-an-old-copy`, `the-gate-refuses-a-failover-to-an-outdated-copy`.
   if (disk === 'Outdated' || record?.isGivenUp === false || (isPeerAlone && own?.device?.role !== 'Primary'))
-    return { kind: 'outdated', sinceMs: record?.sinceMs ?? own?.witness?.connectedMs };
+    return outdated;
   if (own === undefined || records === undefined) return { kind: 'unknown' };
   if (record?.isGivenUp === true) return GOOD;
   if (node === primary) {

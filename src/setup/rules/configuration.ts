@@ -109,7 +109,7 @@ const NO_NOTIFY = 'disable clone notifications, so that remote nodes cannot dela
 
 function describeFencing(devices: readonly FenceDevice[], hasWatchdog: boolean): string {
   if (devices.length === 0)
-    return hasWatchdog ? 'rely on the watchdog for fencing' : 'keep fencing OFF: no node is powered off';
+    return hasWatchdog ? 'rely on the watchdog for fencing' : 'run with fencing OFF: no node is powered off';
   const targets = devices.map(({ node, options }) => (options.ip ? `${node} at ${options.ip}` : node));
   const agents = [...new Set(devices.map(({ agent }) => agent))].join(' and ');
   return `let Pacemaker switch off a node that fails, with ${formatCount(devices.length, 'device')} of ${agents}: ${listSome(targets)}`;

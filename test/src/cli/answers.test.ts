@@ -25,6 +25,7 @@ const ANSWERS: Readonly<Record<string, Readonly<Record<string, readonly RegExp[]
     'h1 why h3': [/^h3 is a member.*\n\nh3\.guests is running on h2/],
     'h2 why local': [/^The state of local is unknown.*Its node is h4.*\nBoot h4/s],
   },
+  'a-primary-without-quorum-does-not-write-alone': { 'h3 why db': [/suspended the I\/O of db/] },
   'why-follows-an-instance-from-a-failed-fencing-to-a-failed-repair': {
     'h1 why web': [
       /^It is unknown whether web is running on h3.*GNH303.*fence device/s,

@@ -218,10 +218,10 @@ describe('a mirror', () => {
       { mirror: 'syncing', badCopies: [{ node: 'b', kind: 'incomplete' }], resyncPercent: 12 },
     ],
     [
-      'is behind since the time of the record, and needs no help while both ends wait',
+      'is behind since its last connection, even if the record is newer, and needs no help while both ends wait',
       { a: 'alone', b: 'waiting', ...LOST, ...AHEAD },
       true,
-      { mirror: 'behind', badCopies: [OUTDATED] },
+      { mirror: 'behind', badCopies: [{ ...OUTDATED, sinceMs: CONNECTED_MS }] },
     ],
     [
       'is apart if an end has stopped trying',

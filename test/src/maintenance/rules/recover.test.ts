@@ -33,6 +33,12 @@ function placed(roles: readonly string[], ...bans: readonly ResourceBan['kind'][
   };
 }
 
+function withAgentOn(node: string): ResourcePlacement {
+  const { instances, ...rest } = placed(['Stopped']);
+  const agent = { id: 'agent', type: 'ganeti-node', disabled: false, containers: [], nodes: [node] };
+  return { ...rest, instances: [...instances, { ...agent, role: 'Started' }] };
+}
+
 function listObstacles({
   recovered = ['b'],
   nodes = { a: UP, b: LOST, c: UP },
@@ -65,6 +71,8 @@ const DEAD_MASTER: Given = {
   nodes: { a: LOST, b: UP, c: UP },
   changes: { node: undefined, onMaster: false },
 };
+const UNCLEAN = 'lost gone-unfenced unclean-online';
+const WAITING = { ...NO_LUXID, nodes: { a: UP, b: UNCLEAN, c: UP }, placement: withAgentOn('b') } as const;
 const PAUSE = { id: '1', who: 'root@a', why: 'work', untilMs: undefined };
 
 const CASES: readonly (readonly [string, Given, RegExp])[] = [
@@ -119,6 +127,24 @@ const CASES: readonly (readonly [string, Given, RegExp])[] = [
     NOTHING,
   ],
   ['names a master that is gone, too', { nodes: { a: LOST, b: LOST, c: UP } }, /gnt-ha recover a b$/],
+  ['needs no luxid while the agents wait for the confirmation', WAITING, NOTHING],
+  [
+    'needs luxid if they also wait for another node',
+    { ...WAITING, nodes: { ...WAITING.nodes, d: UNCLEAN, e: UP } },
+    /^luxid/,
+  ],
+  ['needs luxid if an agent runs on a member', { ...WAITING, placement: withAgentOn('c') }, /^luxid/],
+  ['needs luxid if the agents are not known', { ...WAITING, placement: undefined }, /^luxid/],
+  [
+    'needs a successor with an agent',
+    { ...DEAD_MASTER, placement: withAgentOn('a') },
+    /not running ganeti-node/,
+  ],
+  [
+    'accepts a successor whose agent waits for the confirmation',
+    { ...DEAD_MASTER, nodes: { a: UNCLEAN, b: UP, c: UP }, placement: withAgentOn('a') },
+    NOTHING,
+  ],
   ['replaces a dead master', DEAD_MASTER, NOTHING],
   [
     'ignores failed starts on its successors',
