@@ -125,7 +125,8 @@ function describeOutlook(
 function explainWithoutMaster(name: string, { primaries, plan, health, snapshot }: WhyFacts): Explanation {
   const { masterNode } = snapshot.ssconf;
   const primary = primaries.get(name);
-  const cause = findFirstProblem([primary, masterNode], health);
+  const own = health.problems.find(({ instances }) => instances?.includes(name));
+  const cause = own ?? findFirstProblem([primary, masterNode], health);
   const place = primary && `Its node is ${primary}, which ${NODE_STATE_TEXTS[findNode(plan, primary).state]}`;
   const next = snapshot.onMaster
     ? 'Run: gnt-cluster master-ping'
@@ -136,7 +137,7 @@ function explainWithoutMaster(name: string, { primaries, plan, health, snapshot 
       `The state of ${name} is unknown without an answer from the master ${masterNode}`,
       ...(place === undefined ? [] : [place]),
     ],
-    problems: health.problems.filter((found) => found === cause || found.instances?.includes(name)),
+    problems: cause === undefined ? [] : [cause],
     notes: cause === undefined ? [next] : [],
     evidence: [],
     json: { kind: 'instance', state: 'unknown' },

@@ -122,7 +122,7 @@ function adviseOnFencing(rule: OfflineBlocker, node: string, cluster: BlockedClu
     return `Boot ${node}, or fix the network between the nodes.`;
   if (rule === 'fencing')
     return fencings.some(({ status, heldFor }) => status === 'pending' && heldFor === 'pause')
-      ? 'To end the pause: gnt-ha resume'
+      ? 'Wait for it to return. To have it fenced, end the pause: gnt-ha resume'
       : 'Wait for the fencing. If it does not end, test the device: gnt-ha check';
   const hasFailed = isFencingOn(cluster) && fencings.some(({ status }) => status === 'failed');
   return rule === 'evidence' && hasFailed ? adviseFencingByHand(node) : undefined;

@@ -46,10 +46,11 @@ drill(
     assertNeverRestarted(client, 'wiki');
 
     await lab.bmc({ dead: [] });
-    for (const host of dead) {
+    for (const [index, host] of dead.entries()) {
       await lab.boot(host);
       await lab.exec(third, ['gnt-ha', 'readmit', host], { timeoutMs: 400_000 });
-      assert.match((await lab.exec(third, 'corosync-quorumtool -s')).stdout, /^Expected votes: +3$/m);
+      const { stdout } = await lab.exec(third, 'corosync-quorumtool -s');
+      assert.match(stdout, RegExp(`^Expected votes: +${index + 2}$`, 'm'));
     }
     return { fenced: dead, offlined: dead, released: dead };
   },

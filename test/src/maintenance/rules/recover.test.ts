@@ -48,10 +48,11 @@ function listObstacles({
 }: Given): string {
   const small = snapshotOf(changes);
   const states = Object.entries(nodes).map(([node, state]) => stateOf(node, state));
+  const entries = states.flatMap((state) => state.pacemaker ?? []);
   const snapshot: Snapshot = {
     ...small,
     ssconf: { ...small.ssconf, nodeList: Object.keys(nodes) },
-    cluster: clusterOf(states, pacemaker),
+    cluster: clusterOf(states, pacemaker ?? { nodes: entries }),
   };
   const facts = {
     placement: placed(['Started']),
