@@ -56,7 +56,7 @@ export function outlineProblem({ code, node }: Problem): string {
 
 const OTHER_PROTECTIONS = {
   protected: 'protected',
-  'after-recover': 'comes back with: gnt-ha recover',
+  'after-recover': 'needs an administrator: gnt-ha recover',
   'not-needed': '',
   accepted: 'not protected, as you have accepted',
   'not-checked': 'not checked yet',
