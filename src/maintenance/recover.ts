@@ -226,7 +226,7 @@ export async function beginRecovery(recovery: RecoverContext, view: ClusterView)
   const { env, io, nodes } = recovery;
   const confirmed = await confirmNodes(recovery, view, listUnconfirmed(nodes, view));
   if (confirmed.kind === 'failed' || !areAgentsWaiting(nodes, view)) return confirmed;
-  io.print('Waiting for the agents to start, to repeat the confirmation for them...\n');
+  io.print('Waiting for the agents to start. If you interrupt this command now, run it again.\n');
   const started = await waitForAgents(env, []);
   if (started.kind === 'failed') return started;
   // Scenario: `recover-does-not-confirm-again-if-the-node-has-booted-meanwhile`.

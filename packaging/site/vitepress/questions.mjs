@@ -20,6 +20,7 @@ const QUESTIONS = {
   'where are the logs': '#find-the-logs',
   'no quorum': '#the-cluster-has-no-quorum',
   'reboot a node': '#reboot-or-service-one-node',
+  'node keeps rebooting': '#a-node-keeps-rebooting',
   GNH376: '/GNH376',
 };
 

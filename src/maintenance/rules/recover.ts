@@ -38,7 +38,7 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
   });
   if (!isAllowed(situation, 'confirm-off'))
     return [
-      'This node has no quorum, so it may be the one that is cut off. Run this on another node, or bring nodes back',
+      'This node has no quorum, so it may be the one that is cut off. Run this on another node, or bring nodes back. If they stay down, see: gnt-ha why GNH102',
     ];
   const ofNodes = nodes.flatMap((node) => findNodeObstacle(node, snapshot) ?? []);
   if (ofNodes.length > 0) return ofNodes;
