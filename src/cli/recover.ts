@@ -197,10 +197,7 @@ function observeProgress(env: Env, { nodes, primaries }: Lost, { snapshot, me }:
   if (records.length < nodes.length && isExpected) return { done };
   if (records.length < nodes.length && primaries?.length !== 0)
     return { done: [...done, `To see the instances come back, ${see}`], code: 1 };
-  // A record may also follow the failure of another node. Scenario: `recover-does-not-wait-for-another-dead-node`.
-  const hit = [...new Set(records)]
-    .flatMap(({ instances }) => instances ?? [])
-    .filter(({ instance, from }) => nodes.includes(from) || primaries?.includes(instance));
+  const hit = listHitInstances(records, { nodes, primaries });
   const started = hit.flatMap(({ instance, to }) => (to === null ? [] : [`${instance} runs on ${to}.`]));
   const areAllBack = hit.length > 0 && started.length === hit.length;
   if (!areAllBack && records.some(({ endedMs }) => endedMs === null)) return { done: [...done, ...started] };
@@ -214,6 +211,17 @@ function observeProgress(env: Env, { nodes, primaries }: Lost, { snapshot, me }:
     (node) => `When ${node} works again, run on ${masterNode}: gnt-ha readmit --bring-back ${node}`,
   );
   return { done: [...done, ...started, ...left, ...next], code: left.length === 0 ? 0 : 1 };
+}
+
+/**
+ * A record may also follow the failure of another node, or name a failover to a node that has died since.
+ * Scenario: `recover-does-not-wait-for-another-dead-node`.
+ */
+function listHitInstances(records: readonly FailureRecord[], { nodes, primaries }: Lost) {
+  return [...new Set(records)]
+    .flatMap(({ instances }) => instances ?? [])
+    .filter(({ instance, from }) => nodes.includes(from) || primaries?.includes(instance))
+    .filter(({ to }) => to === null || !nodes.includes(to));
 }
 
 /** A record that has ended before the confirmation does not follow the instances any more. */

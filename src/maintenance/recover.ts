@@ -2,7 +2,7 @@
 
 import { isOff } from '../cluster/rules/dead.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import { explainNodeState, hasVanished } from '../cluster/rules/node-state.ts';
+import { explainNodeState } from '../cluster/rules/node-state.ts';
 import { findNodeState, hasQuorum, nodesWithState, situationOf } from '../cluster/rules/snapshot.ts';
 import { without } from '../cluster/rules/votes.ts';
 import { hasMajority } from '../drbd/rules/authority.ts';
@@ -85,10 +85,10 @@ export async function describeBadCopies(
     const facts = { ...known, ...describeDisks(config, name, primary), secondary };
     const bad = findBadCopy(observeMirror(facts, false), survivor);
     if (bad === undefined) return [];
-    // Without a time the node may have written alone before it went off.
+    // Without a time, or with an outdated copy, the node may have written alone before it went off.
     // Scenario: `one-of-two-nodes-that-boots-alone-does-not-trust-its-old-records`.
     const risk =
-      bad.sinceMs === undefined
+      bad.sinceMs === undefined || bad.kind === 'outdated'
         ? `Boot ${node} if you can: a start without it loses whatever it wrote alone`
         : `If ${node} has been off since then, nothing is missing`;
     const consent = `${risk}. To start it afterwards, run on the master: gnt-ha repair --accept-old-copy ${name}`;
@@ -162,14 +162,12 @@ export async function liftOfflineLimit(
   { snapshot, plan }: ClusterView,
   isDryRun: boolean,
 ): Promise<Attempt> {
-  const states = nodes.map((node) => findNode(plan, node));
-  const doubtful = states.find(({ state }) => !hasVanished(state));
-  if (doubtful !== undefined)
-    return failure(
-      `${doubtful.node} is not known to have failed: ${explainNodeState(doubtful)}. ${NOTHING_DONE}`,
-    );
-  const offline = nodes.find((node) => snapshot.ssconf.offlineNodes.includes(node));
-  if (offline !== undefined) return failure(`${offline} is already offline in Ganeti. ${NOTHING_DONE}`);
+  const states = without(nodes, ...snapshot.ssconf.offlineNodes).map((node) => findNode(plan, node));
+  if (states.length === 0) return failure(`Already offline in Ganeti: ${nodes.join(', ')}. ${NOTHING_DONE}`);
+  // Each node that can be confirmed as off must qualify, because the limit also stops that confirmation.
+  const up = states.find(({ state }) => state === 'member');
+  if (up !== undefined)
+    return failure(`${up.node} is not known to have failed: ${explainNodeState(up)}. ${NOTHING_DONE}`);
   if (plan.situation.conditions.some(({ kind }) => kind === 'pause'))
     io.warn('No node is marked offline during a pause. To end it: gnt-ha resume\n');
   for (const { node, state } of states) {
@@ -230,6 +228,9 @@ export async function beginRecovery(recovery: RecoverContext, view: ClusterView)
   const started = await waitForAgents(env, []);
   if (started.kind === 'failed') return started;
   // Scenario: `recover-does-not-confirm-again-if-the-node-has-booted-meanwhile`.
+  const back = nodes.find((node) => findNodeState(started.view.snapshot.cluster, node) === 'member');
+  if (back !== undefined)
+    return failure(`The recovery has stopped, because ${back} has rejoined the cluster`);
   const isStillOff = await areSilent(
     { ...recovery, nodes: listUnconfirmed(nodes, started.view) },
     started.view,

@@ -136,9 +136,13 @@ export function devicesIn(element: XmlElement): readonly (readonly [string, Devi
 }
 
 function addExitReason(ban: ResourceBan, failures: readonly XmlElement[]): ResourceBan {
-  const reason = failures.find(
-    ({ attributes: { node, op_key: key = '' } }) => node === ban.node && key.startsWith(`${ban.resource}_`),
-  )?.attributes.exitreason;
+  // crm_mon escapes the exit reason twice.
+  const reason = failures
+    .find(
+      ({ attributes: { node, op_key: key = '' } }) => node === ban.node && key.startsWith(`${ban.resource}_`),
+    )
+    ?.attributes.exitreason?.replaceAll('&apos;', "'")
+    .replaceAll('&quot;', '"');
   // What follows "..." in the exit reason is the agent's remedy. It is cut off, because the caller gives its own.
   return reason ? { ...ban, why: `${ban.why}: ${reason.replace(/\.\.\. .*/, '...')}` } : ban;
 }

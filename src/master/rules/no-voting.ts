@@ -191,7 +191,8 @@ export function findObjection(
     .map((peerReport) => ({ peer: peerReport.peer, master: masterNamedIn(peerReport) }))
     .filter(({ peer, master }) => !inService.includes(peer) && master !== me);
   const rivalText = findPossibleWinner(votes, nodeList.length);
-  return rivalText === undefined ? undefined : { code: 'GNH105', what: rivalText, remedy: BRING_NEWEST };
+  const remedy = 'Boot it, or see: gnt-ha why GNH105';
+  return rivalText === undefined ? undefined : { code: 'GNH105', what: rivalText, remedy };
 }
 
 /**

@@ -94,6 +94,14 @@ it('a later outage does not change a report, and a usable DRBD copy is offered i
   assert.match(outputOf('h1 why db'), /lost for good, the copy on h2 may be usable/);
 });
 
+it('recover does not report a failover to a node that has died since', async () => {
+  const { outputOf } = await runPrinting(
+    'the-offline-limit-can-be-lifted-for-each-node-that-recover-accepts',
+  );
+  assert.match(outputOf('h1 recover --yes h4 h5'), /shop runs on h1/);
+  assert.doesNotMatch(outputOf('h1 recover --yes h4 h5'), /runs on h4/);
+});
+
 it('the output for twelve nodes and a hundred instances has one line for each cause', async () => {
   const { outputOf } = await runPrinting('the-output-fits-twelve-nodes-and-a-hundred-instances');
   assert.match(outputOf('h1 status'), /^CRITICAL: .*94 of 100 instances running\n/);
