@@ -31,5 +31,5 @@ export function findExpiredOverrides(
 }
 
 function isDone(decision: OfflineDecision): boolean {
-  return decision.kind === 'nothing' && decision.rule !== 'job-pending';
+  return decision.kind === 'nothing' && (decision.rule === 'member' || decision.rule === 'already-offline');
 }
