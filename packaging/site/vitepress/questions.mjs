@@ -35,8 +35,13 @@ export async function checkQuestions({ outDir }) {
   const { options, searchOptions } = search.options.miniSearch;
   const index = MiniSearch.loadJSON(json, { fields: ['title', 'titles', 'text'], searchOptions, ...options });
   const unanswered = Object.entries(QUESTIONS).flatMap(([question, answer]) => {
-    const found = index.search(question).slice(0, VISIBLE_RESULTS).map(({ id }) => id);
-    return found.some((id) => id.includes(answer)) ? [] : `"${question}" should find ${answer}, but finds ${found.join(', ')}`;
+    const found = index
+      .search(question)
+      .slice(0, VISIBLE_RESULTS)
+      .map(({ id }) => id);
+    return found.some((id) => id.includes(answer))
+      ? []
+      : `"${question}" should find ${answer}, but finds ${found.join(', ')}`;
   });
   if (unanswered.length > 0) throw new Error(unanswered.join('\n'));
 }
