@@ -57,7 +57,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
     ['The shunned nodes.', paths.SHUNNED_FILE],
   ],
   'Package files': [
-    ['This documentation, which `gnt-ha why CODE` reads.', paths.DOCS_DIR],
+    ['This documentation, which `gnt-ha why CODE` reads.', paths.DOCS_DIR, paths.REASONS_DIR],
     [
       'A commented example configuration and its JSON Schema.',
       paths.EXAMPLE_FILE,

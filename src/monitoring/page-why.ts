@@ -2,7 +2,7 @@
 
 import { posix } from 'node:path';
 import type { Env } from '../env/env.ts';
-import { DOCS_DIR } from '../env/paths.ts';
+import { REASONS_DIR } from '../env/paths.ts';
 import { isReasonCode, REASONS } from '../ocf/reasons.ts';
 import { type Html, html } from './html.ts';
 import { wholePage } from './page-frame.ts';
@@ -10,7 +10,7 @@ import { wholePage } from './page-frame.ts';
 /** Renders the documentation that the package installs, so the explanations need no access to the Internet. */
 export function explanationPage(files: Pick<Env['files'], 'read'>): string {
   const sections = Object.keys(REASONS).map((code) => {
-    const file = files.read(`${DOCS_DIR}/reference/reasons/${code}.md`);
+    const file = files.read(`${REASONS_DIR}/${code}.md`);
     const text = file.text ?? `# ${code}\nIts text is missing. Install ganeti-ha again.`;
     return html`<section class="why" id="${code}">${(text.match(BLOCK) ?? []).map(blockHtml)}</section>`;
   });
@@ -46,6 +46,6 @@ function inlineHtml(text: string): readonly Html[] {
     if (label === undefined) return html`${plain}`;
     const code = file.replace('.md', '');
     if (isReasonCode(code)) return html`<a href="#${code}">${inlineHtml(label)}</a>`;
-    return html`${inlineHtml(label)} <small>(${posix.join(DOCS_DIR, 'reference/reasons', file)})</small>`;
+    return html`${inlineHtml(label)} <small>(${posix.join(REASONS_DIR, file)})</small>`;
   });
 }
