@@ -26,7 +26,12 @@ import { stopWaitingForSecondNode } from '../pacemaker/quorum.ts';
 import { confirmOff } from '../permissions/power.ts';
 import { LIFTED_LIMIT_MS } from '../permissions/rules/overrides.ts';
 import { WRITE_TIMEOUT_MS, writeLiftedLimit } from '../permissions/stored-overrides.ts';
-import { areAgentsWaiting, countRunningAgents, listRecoveryObstacles } from './rules/recover.ts';
+import {
+  areAgentsWaiting,
+  countRunningAgents,
+  listPauseObstacles,
+  listRecoveryObstacles,
+} from './rules/recover.ts';
 import { listPeers, listSignsOfLife, type Sign } from './signs-of-life.ts';
 
 /** `nodes`, `ignored`: Ganeti's names. An answer at the address of an ignored instance is no sign of life. */
@@ -231,6 +236,9 @@ export async function beginRecovery(recovery: RecoverContext, view: ClusterView)
   const back = nodes.find((node) => findNodeState(started.view.snapshot.cluster, node) === 'member');
   if (back !== undefined)
     return failure(`The recovery has stopped, because ${back} has rejoined the cluster`);
+  // Scenario: `recover-does-not-confirm-again-if-a-pause-has-begun-meanwhile`.
+  const [paused] = listPauseObstacles(situationOf(started.view.snapshot, 'person'));
+  if (paused !== undefined) return failure(paused);
   const isStillOff = await areSilent(
     { ...recovery, nodes: listUnconfirmed(nodes, started.view) },
     started.view,

@@ -12,7 +12,7 @@ import { describeBlocked, describeNoSuccessor, describeSilentPacemaker } from '.
 import { describeProblem } from '../../ocf/result.ts';
 import type { ResourcePlacement } from '../../pacemaker/cib.ts';
 import { assessSituation } from '../../permissions/rules/situation.ts';
-import { isAllowed } from '../../permissions/rules/table.ts';
+import { isAllowed, type Situation } from '../../permissions/rules/table.ts';
 
 export interface RecoveryFacts {
   readonly snapshot: Snapshot;
@@ -42,11 +42,8 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
     ];
   const ofNodes = nodes.flatMap((node) => findNodeObstacle(node, snapshot) ?? []);
   if (ofNodes.length > 0) return ofNodes;
-  const paused = situation.conditions.find(({ kind }) => kind === 'pause')?.text;
   const ofCluster = [
-    ...(paused === undefined
-      ? []
-      : [`No recovery can start now (${paused}). To end the pause: gnt-ha resume`]),
+    ...listPauseObstacles(situation),
     ...(isQueueDrained ? [describeProblem(describeDrainedQueue())] : []),
     ...listLoweredProtection(snapshot)
       .filter(({ code }) => code === 'GNH415')
@@ -54,6 +51,12 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
   ];
   // Without quorum no agent runs, so their rules cannot be asked yet.
   return ofCluster.length > 0 || !answer.state.quorum ? ofCluster : listLaterObstacles(nodes, facts);
+}
+
+/** The author of a pause may be about to boot the node. Returns one text during a pause, and none otherwise. */
+export function listPauseObstacles({ conditions }: Situation): readonly string[] {
+  const pause = conditions.find(({ kind }) => kind === 'pause');
+  return pause ? [`No recovery can start now (${pause.text}). To end the pause: gnt-ha resume`] : [];
 }
 
 type AgentFacts = Pick<RecoveryFacts, 'snapshot' | 'placement'>;
