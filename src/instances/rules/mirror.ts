@@ -23,7 +23,7 @@ export interface MirrorFacts {
 }
 
 /** `unknown`: the node does not say, or the records cannot be read. */
-type CopyState = Omit<BadCopy, 'node'> | { readonly kind: 'good' | 'unknown' };
+type CopyState = Omit<BadCopy, 'node'> | { readonly kind: 'good' | 'unknown'; readonly sinceMs?: never };
 
 /** From best to worst. A copy is only as good as its worst disk. */
 const RANKS: readonly CopyState['kind'][] = [
@@ -38,7 +38,11 @@ const RANKS: readonly CopyState['kind'][] = [
 /** Whether the guest could run on the copy on `node` alone, without the loss of an acknowledged write. */
 export function judgeCopy(facts: MirrorFacts, node: string): CopyState {
   const states = facts.volumes.map((volume) => judgeDisk(facts, volume, node));
-  const [worst] = states.sort((left, right) => RANKS.indexOf(right.kind) - RANKS.indexOf(left.kind));
+  // Among equally bad disks, the earliest loss of writes counts. An unknown time may be the earliest.
+  const [worst] = states.sort(
+    (left, right) =>
+      RANKS.indexOf(right.kind) - RANKS.indexOf(left.kind) || (left.sinceMs ?? 0) - (right.sinceMs ?? 0),
+  );
   return worst ?? { kind: 'unknown' };
 }
 
