@@ -175,9 +175,10 @@ function followRecord(record: FailureRecord, facts: FailureFacts): FailureRecord
 /** A later outage must not change the result of this one. Scenario: `a-later-outage-does-not-change-a-report`. */
 function addLateStarts({ instances }: FailureRecord, { pass }: FailureFacts): HitInstance[] | null {
   if (instances === null || pass === undefined || pass === 'off') return instances;
+  const byName = new Map(pass.facts.instances.map((instance) => [instance.name, instance]));
   return instances.map((hit) => {
     if (hit.runningMs !== null || hit.lateOn !== undefined) return hit;
-    const now = pass.facts.instances.find(({ name }) => name === hit.instance);
+    const now = byName.get(hit.instance);
     return now?.observed.state.kind === 'running' ? { ...hit, lateOn: now.primary } : hit;
   });
 }
