@@ -234,9 +234,11 @@ function readSecrets(
     const read = own === undefined ? files.read(source) : undefined;
     const [copied = '', applied] = earlier.find(([, copy]) => copy.source === source) ?? [];
     const isOlder = read?.kind === 'text' && read.mtimeMs < (record?.timeMs ?? 0);
-    if (isOlder && applied !== undefined && hashContent(read.text) !== applied.hash)
+    const isOutdated = isOlder && applied !== undefined && hashContent(read.text) !== applied.hash;
+    // Disarming may be urgent, so it continues with the secret in use.
+    if (isOutdated && input.given.mode !== 'observe')
       return fail(`${source} ${OUTDATED} To apply it, first run: touch ${source}`);
-    const text = own ?? read?.text ?? texts.get(copied);
+    const text = own ?? (isOutdated ? undefined : read?.text) ?? texts.get(copied);
     if (text === undefined) return fail(`${source} cannot be read`);
     const message = findContentMistake(key, text.trim());
     if (message !== undefined) return fail(`${source} ${message}`);
