@@ -241,6 +241,8 @@ describe('an outdated file on a new master replaces a newer secret only on reque
       const addReceiver = '--set notifications.receivers+=mailto:ops';
       for (const line of ['', addReceiver])
         assert.match(await site.refusal(line), /secret differs .* delete it.* touch \/root\/secret$/);
+      assert.equal(await apply('--mode observe'), `${start}new\n`, 'disarming keeps the secret in use');
+      assert.match(await site.refusal('--mode armed'), /secret differs/);
       site.remove('h2', file);
       assert.equal(await apply(addReceiver), `${start}new\n`);
 

@@ -58,6 +58,18 @@ function judgeAll(node: string, cases: readonly Case[], common: Partial<Given> =
       assert.equal(judgeCopy(factsOf({ ...common, ...given }), node).kind, kind));
 }
 
+describe('a copy with several outdated disks', () => {
+  const early = { ...aheadOn('a', false, 'early'), sinceMs: SINCE_MS - 60_000 };
+  const records = armedWith(early, aheadOn('a', false, 'late'));
+  const since = (...volumes: string[]) =>
+    judgeCopy(factsOf({ a: 'dead', b: 'outdated', records, volumes }), 'b').sinceMs;
+
+  it('lacks writes since the first of them fell behind', () =>
+    assert.deepEqual([since('late', 'early'), since('early', 'late')], [early.sinceMs, early.sinceMs]));
+
+  it('gives no time if that of one disk is unknown', () => assert.equal(since('late', VOLUME), undefined));
+});
+
 describe('the copy on the secondary node', () => {
   judgeAll('b', [
     ['if both ends are in sync, whatever is recorded', { a: 'primary', b: 'secondary', ...AHEAD }, 'good'],
