@@ -13,6 +13,7 @@ import {
   beginRecovery,
   checkRecovery,
   describeBadCopies,
+  describeFailedStarts,
   gainQuorum,
   liftOfflineLimit,
   listUnconfirmed,
@@ -127,7 +128,7 @@ async function beginAndFollow(recovery: RecoverContext, view: ClusterView): Prom
   const { env, io, nodes } = recovery;
   const isQuorate = hasQuorum(view.snapshot.cluster);
   const begun = isQuorate ? await beginRecovery(recovery, view) : await gainQuorum(recovery);
-  if (begun.kind === 'failed') return failWith(io, `${begun.message}. To try again, run the same command.`);
+  if (begun.kind === 'failed') return failWith(io, `${begun.message}\nTo try again, run the same command.`);
   if (!isQuorate) return await recover(env, nodes, { yes: true, ignoreInstance: recovery.ignored }, io);
   await printBadCopies(recovery, view);
   io.print('The recovery continues even if you interrupt this command.\n');
@@ -135,11 +136,14 @@ async function beginAndFollow(recovery: RecoverContext, view: ClusterView): Prom
   const config = readGuestConfig(env);
   const primaries =
     config.kind === 'known' ? nodes.flatMap((node) => config.nodes.get(node)?.primaries ?? []) : undefined;
+  const needsMaster = nodes.includes(view.snapshot.ssconf.masterNode);
   const told = new Set<string>();
   let changedMs = env.clock.monotonic();
   while (env.clock.monotonic() - changedMs < MAX_IDLE_MS) {
     const { done, code } = observeProgress(env, { nodes, primaries }, view);
-    for (const line of done.filter((text) => !told.has(text))) {
+    const isStalled = done.length === 0 && env.clock.monotonic() - changedMs > STALLED_MS;
+    const lines = isStalled && needsMaster ? await describeFailedStarts(env) : done;
+    for (const line of lines.filter((text) => !told.has(text))) {
       io.print(`${line}\n`);
       told.add(line);
       changedMs = env.clock.monotonic();
@@ -155,6 +159,9 @@ async function beginAndFollow(recovery: RecoverContext, view: ClusterView): Prom
 const NO_LUXID = `luxid may start now. If Pacemaker does not start it, Ganeti's watcher does within five minutes.\n`;
 
 const POLL_MS = 1_000;
+
+/** A new master is usually there before this time is over. */
+const STALLED_MS = 30_000;
 
 /** A start of the master role has five minutes. */
 const MAX_IDLE_MS = 360_000;

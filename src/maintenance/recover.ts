@@ -18,7 +18,7 @@ import { askNode, inspectIdleCopies } from '../instances/ask-nodes.ts';
 import { describeDisks } from '../instances/mirrors.ts';
 import { describeBadCopy, findBadCopy, isOnlyOld, observeMirror } from '../instances/rules/mirror.ts';
 import { DRAIN_FLAG } from '../master/queue-drain.ts';
-import { setProperty } from '../pacemaker/cib.ts';
+import { queryPlacement, type ResourcePlacement, setProperty } from '../pacemaker/cib.ts';
 import { forgetFailedStarts } from '../pacemaker/cleanup.ts';
 import { hasTwoNode } from '../pacemaker/corosync-conf.ts';
 import { formatHold, holdProperty } from '../pacemaker/holds.ts';
@@ -252,11 +252,9 @@ async function confirmNodes(
   due: readonly string[],
 ): Promise<Attempt> {
   const { ssconf, cluster } = view.snapshot;
-  const failed = (view.placement?.bans ?? []).filter(
-    ({ kind, resource }) => kind === 'failed' && isMasterRole(resource, view),
-  );
   if (nodes.includes(ssconf.masterNode))
-    for (const { resource, node } of failed) await forgetFailedStarts(env, resource, [node]);
+    for (const { resource, node } of listFailedStarts(view.placement))
+      await forgetFailedStarts(env, resource, [node]);
   for (const node of due) {
     const name = findNode(cluster, node).pacemaker?.name ?? node;
     const confirmed = await confirmOff(env, situationOf(view.snapshot, 'person'), name);
@@ -276,8 +274,20 @@ async function confirmNodes(
   return DONE;
 }
 
-function isMasterRole(resource: string, { placement }: ClusterView): boolean {
-  return (
-    placement?.instances.some(({ id, type }) => id === resource && type.startsWith('ganeti-master')) === true
+/** The nodes that Pacemaker bans from the master role because it has failed there. */
+function listFailedStarts(placement: ResourcePlacement | undefined): ResourcePlacement['bans'] {
+  if (placement === undefined) return [];
+  const roles = placement.instances.filter(({ type }) => type.startsWith('ganeti-master'));
+  return placement.bans.filter(
+    ({ kind, resource }) => kind === 'failed' && roles.some(({ id }) => id === resource),
+  );
+}
+
+const PLACEMENT_MS = 5_000;
+
+/** One line for each failed start of the master role. Scenario: `recover-says-why-no-new-master-starts`. */
+export async function describeFailedStarts(env: Env): Promise<readonly string[]> {
+  return listFailedStarts(await queryPlacement(env, PLACEMENT_MS)).map(
+    ({ node, why }) => `${node} has not become the master (${why}). See: gnt-ha status`,
   );
 }

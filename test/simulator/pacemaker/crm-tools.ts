@@ -76,7 +76,12 @@ function failuresXml(nodes: readonly NodeStatus[], { migrationThreshold }: Confi
     const failed = `<resource_history id="ganeti-master" migration-threshold="${migrationThreshold}" fail-count="${failCount}"/>`;
     return failCount === 0 ? '' : `    <node name="${member.name}">${failed}</node>\n`;
   });
-  return `  <node_history>\n${lines.join('')}  </node_history>\n`;
+  const reasons = nodes.map(({ member, history }) => {
+    const { failCount, lastFailure } = getRecord(history, 'ganeti-master');
+    if (failCount === 0 || lastFailure === undefined) return '';
+    return `    <failure op_key="ganeti-master_${lastFailure.action}_0" node="${member.name}" exitreason="${escapeXml(lastFailure.reason)}"/>\n`;
+  });
+  return `  <node_history>\n${lines.join('')}  </node_history>\n  <failures>\n${reasons.join('')}  </failures>\n`;
 }
 
 function clone(id: string, isMultiState: boolean, instances: readonly string[]): string {

@@ -25,6 +25,8 @@ export interface ResourceRecord {
   stopFailed: boolean;
   failCount: number;
   lastFailureMs: number;
+  /** The last action that raised the fail count, with the agent's exit reason. */
+  lastFailure?: { readonly action: string; readonly reason: string };
   /** The exit code excludes this node until a cleanup, or until the failure expires (2, 4, 5). */
   banned: boolean;
   /** The exit code excludes all nodes (6). */

@@ -74,6 +74,7 @@ function updateRecord(
       failed: true,
       failCount: Math.min(INFINITY, recorded.failCount + count),
       lastFailureMs: nowMs,
+      lastFailure: { action, reason: result.reason },
     });
     return 'failed';
   };
