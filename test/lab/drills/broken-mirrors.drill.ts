@@ -8,6 +8,7 @@ import {
   cutMirrors,
   failDisk,
   healMirrors,
+  readMirrorAddresses,
   setResyncRate,
   waitForDrbd,
 } from '../storage/storage.ts';
@@ -35,6 +36,7 @@ drill(
   { db: ['third', 'second'] },
   async (scene) => {
     const { lab, client, master, second, third } = scene;
+    const addresses = (await readMirrorAddresses(lab, second)).join(' ');
     await cutMirrors(lab, second);
     await Promise.all([waitForAhead(lab, [scene.third]), waitForDrbd(lab, second, /cs:WFConnection/)]);
     const write = 'dd if=/dev/zero of=/dev/drbd0 bs=4k count=16 oflag=direct';
@@ -48,13 +50,30 @@ drill(
     await waitForDrbd(lab, third, /cs:StandAlone/);
     await waitForStatus(lab, RegExp(`GNH435 .*${OLD_COPY}.*DRBD has stopped connecting`));
     await client.waitUntilHeard('db', { on: third });
-    await lab.exec(second, ['drbdsetup', 'invalidate', '0']);
+    await invalidateWhileConnecting(scene, addresses);
     await lab.exec(master, ['gnt-instance', 'activate-disks', 'db']);
     await assertTwoCopies(scene, 'db');
     assertNeverRestarted(client, 'db');
     return {};
   },
 );
+
+/**
+ * Follows step 3 of the split brain procedure in docs/how-to/drbd.md, in its harder case. The daemon's own attempt to
+ * reconnect can come at any moment, so both commands may have to be repeated.
+ */
+async function invalidateWhileConnecting({ lab, second }: GuestScene, addresses: string): Promise<void> {
+  const run = (script: string) => lab.exec(second, script, { check: false });
+  await cutMirrors(lab, second);
+  const isConnecting = async () =>
+    /cs:WFConnection/.test((await run(`drbdsetup connect resource0 ${addresses}; cat /proc/drbd`)).stdout);
+  await lab.waitFor('the secondary end connecting', isConnecting, 60_000, 1_000);
+  assert.match((await run('drbdsetup invalidate 0')).stderr, /Need a connection/);
+  const isInvalidated = async () =>
+    (await run(`drbdsetup disconnect ${addresses}; drbdsetup invalidate 0`)).code === 0;
+  await lab.waitFor('the secondary copy invalidated', isInvalidated, 60_000, 1_000);
+  await healMirrors(lab, second);
+}
 
 drill(
   'a split brain in which only the guest has written needs no person',

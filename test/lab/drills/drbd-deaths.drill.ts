@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cutCorosync, healCorosync } from '../links.ts';
 import { readRecords, waitForAhead } from '../storage/records.ts';
-import { cutMirrors, healMirrors, waitForDrbd } from '../storage/storage.ts';
+import { cutMirrors, healMirrors, readMirrorAddresses, waitForDrbd } from '../storage/storage.ts';
 import {
   assertSuspended,
   assertWaitsForPrimary,
@@ -72,12 +72,8 @@ drill('a guest does not fail over if one of its two disks was written alone', as
   await addSecondDisk(scene);
   // The pause keeps the first disk from being connected again. The second one stays in sync.
   await runOnMaster(lab, 'gnt-ha', 'pause', '--for', '10m');
-  const { stdout } = await lab.exec(secondary, ['drbdsetup', 'show', 'all']);
-  const first = stdout.split(/^(?=resource )/m).find((resource) => resource.includes('.disk0_data')) ?? '';
-  const [remote, local] = [...first.matchAll(/address\s+(\w+) (\S+);/g)].map(
-    ([, family, at]) => `${family}:${at}`,
-  );
-  await lab.exec(secondary, ['drbdsetup', 'disconnect', local ?? '', remote ?? '', '--force']);
+  const addresses = await readMirrorAddresses(lab, secondary);
+  await lab.exec(secondary, ['drbdsetup', 'disconnect', ...addresses, '--force']);
   await Promise.all([waitUntilWritesAlone(scene), waitForDrbd(lab, primary, /cs:Connected/)]);
   await lab.kill(primary);
   await runOnMaster(lab, 'gnt-ha', 'resume', '--yes');

@@ -54,3 +54,13 @@ export async function waitForDrbd(lab: Lab, host: string, wanted: RegExp, timeou
   };
   await lab.waitFor(`${wanted} in /proc/drbd of ${host}`, ask, timeoutMs, 500);
 }
+
+/** Returns the local and the remote address of the first disk's mirror, as `drbdsetup disconnect` takes them. */
+export async function readMirrorAddresses(lab: Lab, host: string): Promise<readonly [string, string]> {
+  const { stdout } = await lab.exec(host, ['drbdsetup', 'show', 'all']);
+  const first = stdout.split(/^(?=resource )/m).find((resource) => resource.includes('.disk0_data')) ?? '';
+  const [remote = '', local = ''] = [...first.matchAll(/address\s+(\w+) (\S+);/g)].map(
+    ([, family, at]) => `${family}:${at}`,
+  );
+  return [local, remote];
+}
