@@ -72,9 +72,13 @@ export function failoverTimes(lab: Lab, victim: string, sinceSeconds: number): F
   const events = readTimeline(lab);
   const timeOf = (wanted: (event: LabEvent) => boolean) => firstEvent(events, sinceSeconds, wanted)?.t;
   const others = (event: LabEvent) => event.by === 'watch' && event.host !== victim;
+  // A busy luxid also falls silent and answers again. Before the victim's death, that is no new master.
+  const diedSeconds = timeOf(
+    ({ host, event }) => host === victim && ['power-off', 'network-cut'].includes(event),
+  );
   const luxidUp = firstEvent(
     events,
-    sinceSeconds,
+    diedSeconds ?? sinceSeconds,
     (event) => others(event) && event.event === 'luxid' && event.value === 'answers',
   );
   const names = (event: LabEvent) => event.value?.split(' ') ?? [];
