@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { startedOn } from '../configure.ts';
-import { NotYet } from '../lab.ts';
+import { type Lab, NotYet } from '../lab.ts';
 import { commandsOf, snippetText } from '../snippet.ts';
-import { bringBack, waitForNodeRoleStopped } from './drill-lab.ts';
-import { assertNeverRestarted, guestDrillsOn, readStatusText } from './guest-drills.ts';
+import { bootAndWait, bringBack, waitForNodeRoleStopped } from './drill-lab.ts';
+import { assertNeverRestarted, guestDrillsOn, readStatusText, waitUntilSettled } from './guest-drills.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
 
@@ -17,11 +17,7 @@ for (const victim of ['master', 'third'] as const) {
       await lab.bmc({ dead: [dead] });
       await Promise.all(lab.hosts.map((host) => lab.kill(host)));
       await Promise.all(lab.hosts.filter((host) => host !== dead).map((host) => lab.boot(host)));
-      const hasFencingFailed = async () => {
-        const status = await readStatusText(lab, second);
-        return /its fencing has failed.*gnt-ha recover/.test(status) || new NotYet(status);
-      };
-      await lab.waitFor('the advice to run gnt-ha recover', hasFencingFailed, 400_000, 3_000);
+      await waitForFailedFencing(lab, second);
       assert.deepEqual(startedOn(await lab.crmMon(second), 'ganeti-node'), []);
       await lab.exec(second, ['gnt-ha', 'recover', '--yes', dead], { timeoutMs: 400_000 });
       await Promise.all(['shop', 'db'].map((name) => client.waitUntilHeard(name)));
@@ -40,8 +36,7 @@ drill(
     await lab.bmc({ dead });
     await Promise.all(dead.map((host) => lab.kill(host)));
     await waitForNodeRoleStopped(lab, third);
-    const commands = commandsOf(snippetText('no-majority').replaceAll('node2 node3', dead.join(' ')));
-    await lab.exec(third, `${commands.join(' && ')} --yes`, { timeoutMs: 400_000 });
+    await runWithoutMajority(lab, third, dead);
     await Promise.all(['shop', 'db', 'wiki'].map((name) => client.waitUntilHeard(name, { on: third })));
     assertNeverRestarted(client, 'wiki');
 
@@ -55,3 +50,56 @@ drill(
     return { fenced: dead, offlined: dead, released: dead };
   },
 );
+
+drill(
+  'the last online node becomes master after the offline node that votes for the dead master is powered off',
+  { shop: 'second', wiki: 'third' },
+  async ({ lab, client, master, second, third }) => {
+    await lab.kill(second);
+    await lab.waitFor(
+      `${second} offline`,
+      async () => (await lab.gntNodeFlags(master)).get(second)?.role === 'offline',
+      120_000,
+      2_000,
+    );
+    await waitUntilSettled(lab, client, ['shop']);
+    await bootAndWait(lab, second);
+    await lab.bmc({ dead: [master] });
+    await lab.kill(master);
+    await waitForFailedFencing(lab, third);
+    await lab.exec(third, ['gnt-ha', 'recover', '--ignore-limit', master]);
+    const interrupted = `gnt-ha recover --yes ${master} >/run/recover 2>&1 &
+      while kill -0 $! && ! grep -q GNH105 /run/recover; do sleep 1; done; kill $!; cat /run/recover`;
+    const { stdout } = await lab.exec(third, interrupted, { check: false, timeoutMs: 400_000 });
+    assert.match(stdout, /has not become the master .*GNH105.*would win Ganeti's vote/);
+
+    // This is the procedure on the page of GNH105.
+    const dead = [second, master];
+    await lab.bmc({ dead });
+    await lab.kill(second);
+    await waitForNodeRoleStopped(lab, third);
+    await runWithoutMajority(lab, third, dead);
+    await client.waitUntilHeard('shop', { on: third });
+    assertNeverRestarted(client, 'wiki');
+    await lab.bmc({ dead: [] });
+    for (const host of dead) {
+      await lab.boot(host);
+      await lab.exec(third, ['gnt-ha', 'readmit', host], { timeoutMs: 400_000 });
+    }
+    assert.equal(await lab.ganetiMaster(), third);
+    return { fenced: dead, offlined: dead, released: [master] };
+  },
+);
+
+async function runWithoutMajority(lab: Lab, survivor: string, dead: readonly string[]): Promise<void> {
+  const commands = commandsOf(snippetText('no-majority').replaceAll('node2 node3', dead.join(' ')));
+  await lab.exec(survivor, `${commands.join(' && ')} --yes`, { timeoutMs: 400_000 });
+}
+
+async function waitForFailedFencing(lab: Lab, host: string): Promise<void> {
+  const hasFailed = async () => {
+    const status = await readStatusText(lab, host);
+    return /its fencing has failed.*gnt-ha recover/.test(status) || new NotYet(status);
+  };
+  await lab.waitFor('the advice to run gnt-ha recover', hasFailed, 400_000, 3_000);
+}

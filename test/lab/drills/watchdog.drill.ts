@@ -44,6 +44,11 @@ const PAUSE_DURING_QUESTION = `{
   while echo y; do sleep 2; done
 } | script --quiet --flush --command 'gnt-ha setup --set fencing.watchdog=true' /run/terminal`;
 
+/** The same after the confirmation. Setup is stopped meanwhile, between saving its file and adding the watchdog. */
+const PAUSE_DURING_STEPS = `gnt-ha setup --yes --set fencing.watchdog=true 2>&1 &
+  while kill -0 $! && ! grep -qs 'watchdog: true' /etc/ganeti-ha/setup.yaml; do sleep 0.05; done
+  kill -STOP $!; gnt-ha pause 2>&1; kill -CONT $!; wait`;
+
 /** `gnt-ha check` warns of a BMC alone, and setup adds the watchdog while the guests go on. */
 async function addWatchdog(lab: Lab, master: string): Promise<void> {
   const powerLine = async () => (await check(lab)).results.find(({ id }) => id === 'fencing-power');
@@ -66,7 +71,9 @@ async function addWatchdog(lab: Lab, master: string): Promise<void> {
     /in spite of the pause .*Nothing was changed/s,
   );
   await lab.exec(master, 'gnt-ha resume');
-  assert.match(await setUp(lab, '--set fencing.watchdog=true'), /^Done/m);
+  const added = await lab.exec(master, PAUSE_DURING_STEPS, { timeoutMs: 600_000 });
+  assert.match(added.stdout, /^Done.*^The watchdog now resets nodes in spite of the pause/ms);
+  await lab.exec(master, 'gnt-ha resume');
   await waitForResources(lab);
   assert.match((await lab.exec(master, '! gnt-ha pause 2>&1')).stdout, /^Not paused: .* has a watchdog/);
   assert.match(await setUp(lab, ''), IS_SET_UP);
