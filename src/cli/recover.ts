@@ -133,14 +133,12 @@ async function beginAndFollow(recovery: RecoverContext, view: ClusterView): Prom
   await printBadCopies(recovery, view);
   io.print('The recovery continues even if you interrupt this command.\n');
   if (view.snapshot.onMaster && view.snapshot.ganeti === undefined) io.print(NO_LUXID);
-  const config = readGuestConfig(env);
-  const primaries =
-    config.kind === 'known' ? nodes.flatMap((node) => config.nodes.get(node)?.primaries ?? []) : undefined;
+  const lost = readLost(env, nodes, view);
   const needsMaster = nodes.includes(view.snapshot.ssconf.masterNode);
   const told = new Set<string>();
   let changedMs = env.clock.monotonic();
   while (env.clock.monotonic() - changedMs < MAX_IDLE_MS) {
-    const { done, code } = observeProgress(env, { nodes, primaries }, view);
+    const { done, code } = observeProgress(env, lost, view);
     const isStalled = done.length === 0 && env.clock.monotonic() - changedMs > STALLED_MS;
     const lines = isStalled && needsMaster ? await describeFailedStarts(env) : done;
     for (const line of lines.filter((text) => !told.has(text))) {
@@ -177,10 +175,23 @@ interface StepLog {
 interface Lost {
   readonly nodes: readonly string[];
   readonly primaries: readonly string[] | undefined;
+  /** The nodes that were still online in Ganeti, or may have had instances. The others have nothing to recover. */
+  readonly pending: readonly string[];
+}
+
+function readLost(env: Env, nodes: readonly string[], { snapshot }: ClusterView): Lost {
+  const config = readGuestConfig(env);
+  if (config.kind !== 'known') return { nodes, primaries: undefined, pending: nodes };
+  const primariesOf = (node: string) => config.nodes.get(node)?.primaries ?? [];
+  const pending = nodes.filter(
+    (node) => !snapshot.ssconf.offlineNodes.includes(node) || primariesOf(node).length > 0,
+  );
+  return { nodes, primaries: nodes.flatMap(primariesOf), pending };
 }
 
 /** Reads only files of this host: ssconf, and the record of the failure that the master sends to each candidate. */
-function observeProgress(env: Env, { nodes, primaries }: Lost, { snapshot, me }: ClusterView): StepLog {
+function observeProgress(env: Env, lost: Lost, { snapshot, me }: ClusterView): StepLog {
+  const { nodes, primaries, pending } = lost;
   const { ssconf } = readSsconf(env.files);
   if (ssconf === undefined) return { done: [] };
   const { masterNode, masterCandidates, offlineNodes } = ssconf;
@@ -198,13 +209,13 @@ function observeProgress(env: Env, { nodes, primaries }: Lost, { snapshot, me }:
     return { done: [...done, `${back} is up again. For its instances, ${see}`], code: 1 };
   if (offline.length < nodes.length) return { done };
   const records = nodes.flatMap((node) => failures.findLast((failure) => isOfRecovery(failure, node)) ?? []);
+  const unrecorded = pending.filter((node) => !records.some((record) => isOfRecovery(record, node)));
   // No record is made of a node that a person has marked offline.
-  const isExpected =
-    masterCandidates.includes(me) && nodes.every((node) => !snapshot.ssconf.offlineNodes.includes(node));
-  if (records.length < nodes.length && isExpected) return { done };
-  if (records.length < nodes.length && primaries?.length !== 0)
+  const isExpected = unrecorded.some((node) => !snapshot.ssconf.offlineNodes.includes(node));
+  if (isExpected && masterCandidates.includes(me)) return { done };
+  if (unrecorded.length > 0 && primaries?.length !== 0)
     return { done: [...done, `To see the instances come back, ${see}`], code: 1 };
-  const hit = listHitInstances(records, { nodes, primaries });
+  const hit = listHitInstances(records, lost);
   const started = hit.flatMap(({ instance, to }) => (to === null ? [] : [`${instance} runs on ${to}.`]));
   const areAllBack = hit.length > 0 && started.length === hit.length;
   if (!areAllBack && records.some(({ endedMs }) => endedMs === null)) return { done: [...done, ...started] };
