@@ -87,7 +87,8 @@ drill(
       await lab.exec(third, ['gnt-ha', 'readmit', host], { timeoutMs: 400_000 });
     }
     assert.equal(await lab.ganetiMaster(), third);
-    return { fenced: dead, offlined: dead, released: [master] };
+    const failures = [{ resource: 'ganeti-master', action: 'start', reason: 'GNH105' }] as const;
+    return { fenced: dead, offlined: dead, released: [master], failures };
   },
 );
 
