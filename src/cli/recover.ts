@@ -137,10 +137,14 @@ async function beginAndFollow(recovery: RecoverContext, view: ClusterView): Prom
   const needsMaster = nodes.includes(view.snapshot.ssconf.masterNode);
   const told = new Set<string>();
   let changedMs = env.clock.monotonic();
+  let askedMs = changedMs;
   while (env.clock.monotonic() - changedMs < MAX_IDLE_MS) {
     const { done, code } = observeProgress(env, lost, view);
-    const isStalled = done.length === 0 && env.clock.monotonic() - changedMs > STALLED_MS;
-    const lines = isStalled && needsMaster ? await describeFailedStarts(env) : done;
+    const lines = [...done];
+    if (needsMaster && code === undefined && env.clock.monotonic() - askedMs > FAILED_STARTS_POLL_MS) {
+      lines.push(...(await describeFailedStarts(env)));
+      askedMs = env.clock.monotonic();
+    }
     for (const line of lines.filter((text) => !told.has(text))) {
       io.print(`${line}\n`);
       told.add(line);
@@ -158,8 +162,8 @@ const NO_LUXID = `luxid may start now. If Pacemaker does not start it, Ganeti's 
 
 const POLL_MS = 1_000;
 
-/** A new master is usually there before this time is over. */
-const STALLED_MS = 30_000;
+/** Most recoveries end sooner, and never have to ask Pacemaker whether the master role has failed to start. */
+const FAILED_STARTS_POLL_MS = 30_000;
 
 /** A start of the master role has five minutes. */
 const MAX_IDLE_MS = 360_000;
