@@ -72,7 +72,10 @@ async function addWatchdog(lab: Lab, master: string): Promise<void> {
   );
   await lab.exec(master, 'gnt-ha resume');
   const added = await lab.exec(master, PAUSE_DURING_STEPS, { timeoutMs: 600_000 });
-  assert.match(added.stdout, /^Done.*^The watchdog now resets nodes in spite of the pause/ms);
+  assert.match(
+    added.stdout,
+    /^The watchdog now resets nodes in spite of the pause.*Running gnt-ha check.*^Done/ms,
+  );
   await lab.exec(master, 'gnt-ha resume');
   await waitForResources(lab);
   assert.match((await lab.exec(master, '! gnt-ha pause 2>&1')).stdout, /^Not paused: .* has a watchdog/);
