@@ -60,7 +60,9 @@ function readPrimaries(env: Env): ReadonlyMap<string, string | undefined> {
 
 /** Returns the problems of the node itself, without those of its instances. */
 export function listProblemsOf(node: string | undefined, { problems }: ClusterHealth): readonly Problem[] {
-  return problems.filter((problem) => node !== undefined && problem.node === node && !problem.instances);
+  // Suspended I/O names instances, but its cause and its remedy are on the node.
+  const isOfNode = ({ code, instances }: Problem) => instances === undefined || code === 'GNH438';
+  return problems.filter((problem) => node !== undefined && problem.node === node && isOfNode(problem));
 }
 
 /** Returns the most urgent problem of the whole cluster that holds up a recovery, such as a pause or lost quorum. */

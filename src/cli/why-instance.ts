@@ -72,7 +72,9 @@ function findOuterCause({ primary, secondary }: RepairInstance, line: InstancePl
 }
 
 function findFirstProblem(nodes: readonly (string | undefined)[], health: WhyFacts['health']) {
-  return nodes.flatMap((node) => listProblemsOf(node, health))[0] ?? findClusterObstacle(health);
+  const problems = nodes.flatMap((node) => listProblemsOf(node, health));
+  // A problem that names instances is either shown already, or about other instances.
+  return problems.find(({ instances }) => instances === undefined) ?? findClusterObstacle(health);
 }
 
 /** The health groups instances by cause, and shows some causes only after a while. So the plan is asked first. */

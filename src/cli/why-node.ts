@@ -30,9 +30,7 @@ export function explainNode(node: string, facts: WhyFacts): Explanation {
   const { snapshot, plan, health, incidents } = facts;
   const { state } = findNode(plan, node);
   const role = findGanetiRole(node, snapshot);
-  // Suspended I/O names instances, but its cause and its remedy are on the node.
-  const suspended = health.problems.filter((problem) => problem.node === node && problem.code === 'GNH438');
-  const own = [...new Set([...suspended, ...listProblemsOf(node, health)])];
+  const own = listProblemsOf(node, health);
   const obstacle = state === 'member' ? undefined : findClusterObstacle(health);
   const unwell = health.instances?.flatMap((line) =>
     line.node === node && isUnwell(line) ? line.instance : [],

@@ -175,11 +175,11 @@ function followRecord(record: FailureRecord, facts: FailureFacts): FailureRecord
 /** A later outage must not change the result of this one. Scenario: `a-later-outage-does-not-change-a-report`. */
 function addLateStarts({ instances }: FailureRecord, { pass }: FailureFacts): HitInstance[] | null {
   if (instances === null || pass === undefined || pass === 'off') return instances;
-  const byName = new Map(pass.facts.instances.map((instance) => [instance.name, instance]));
   return instances.map((hit) => {
     if (hit.runningMs !== null || hit.lateOn !== undefined) return hit;
-    const now = byName.get(hit.instance);
-    return now?.observed.state.kind === 'running' ? { ...hit, lateOn: now.primary } : hit;
+    if (pass.observation.instances.get(hit.instance)?.state.kind !== 'running') return hit;
+    const lateOn = pass.facts.instances.find(({ name }) => name === hit.instance)?.primary;
+    return lateOn === undefined ? hit : { ...hit, lateOn };
   });
 }
 
@@ -196,11 +196,10 @@ function addGivenUp(
       ({ node, returnedMs }) =>
         node === givenUp?.node && (returnedMs ?? Number.POSITIVE_INFINITY) > givenUp.sinceMs,
     );
+    if (givenUp === undefined || !isOfFailure) return hit;
     // A consent loses nothing as long as the instance has not left the node with these writes.
     const primary = pass.observation.cluster.instances.find(({ name }) => name === hit.instance)?.primary;
-    return givenUp !== undefined && isOfFailure && primary !== givenUp.node
-      ? { ...hit, givenUpSinceMs: givenUp.sinceMs }
-      : hit;
+    return primary === givenUp.node ? hit : { ...hit, givenUpSinceMs: givenUp.sinceMs };
   });
 }
 

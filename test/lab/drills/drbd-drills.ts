@@ -90,10 +90,15 @@ export async function runOnMaster(lab: Lab, ...words: readonly string[]): Promis
 }
 
 /** Waits until `gnt-ha status` on this host shows the pattern. It needs no master. */
-export async function waitForLocalStatus(lab: Lab, host: string, wanted: RegExp): Promise<void> {
+export async function waitForLocalStatus(
+  lab: Lab,
+  host: string,
+  wanted: RegExp,
+  timeoutMs = 90_000,
+): Promise<void> {
   const ask = async (): Promise<true | NotYet> => {
     const stdout = await readStatusText(lab, host);
     return wanted.test(stdout) || new NotYet(stdout);
   };
-  await lab.waitFor(`${wanted} in gnt-ha status on ${host}`, ask, 90_000, 1_000);
+  await lab.waitFor(`${wanted} in gnt-ha status on ${host}`, ask, timeoutMs, 1_000);
 }

@@ -2,10 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { startedOn } from '../configure.ts';
-import { type Lab, NotYet } from '../lab.ts';
+import type { Lab } from '../lab.ts';
 import { commandsOf, snippetText } from '../snippet.ts';
+import { waitForOffline } from '../timeline.ts';
+import { waitForLocalStatus } from './drbd-drills.ts';
 import { bootAndWait, bringBack, waitForNodeRoleStopped } from './drill-lab.ts';
-import { assertNeverRestarted, guestDrillsOn, readStatusText, waitUntilSettled } from './guest-drills.ts';
+import { assertNeverRestarted, guestDrillsOn, waitUntilSettled } from './guest-drills.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
 
@@ -56,12 +58,7 @@ drill(
   { shop: 'second', wiki: 'third' },
   async ({ lab, client, master, second, third }) => {
     await lab.kill(second);
-    await lab.waitFor(
-      `${second} offline`,
-      async () => (await lab.gntNodeFlags(master)).get(second)?.role === 'offline',
-      120_000,
-      2_000,
-    );
+    await waitForOffline(lab, second, Date.now() / 1_000, 120_000);
     await waitUntilSettled(lab, client, ['shop']);
     await bootAndWait(lab, second);
     await lab.bmc({ dead: [master] });
@@ -98,9 +95,5 @@ async function runWithoutMajority(lab: Lab, survivor: string, dead: readonly str
 }
 
 async function waitForFailedFencing(lab: Lab, host: string): Promise<void> {
-  const hasFailed = async () => {
-    const status = await readStatusText(lab, host);
-    return /its fencing has failed.*gnt-ha recover/.test(status) || new NotYet(status);
-  };
-  await lab.waitFor('the advice to run gnt-ha recover', hasFailed, 400_000, 3_000);
+  await waitForLocalStatus(lab, host, /its fencing has failed.*gnt-ha recover/, 400_000);
 }
