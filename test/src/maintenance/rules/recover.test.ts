@@ -3,7 +3,11 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Snapshot } from '../../../../src/cluster/rules/snapshot.ts';
-import { listRecoveryObstacles, type RecoveryFacts } from '../../../../src/maintenance/rules/recover.ts';
+import {
+  countRunningAgents,
+  listRecoveryObstacles,
+  type RecoveryFacts,
+} from '../../../../src/maintenance/rules/recover.ts';
 import type { ResourceBan, ResourcePlacement } from '../../../../src/pacemaker/cib.ts';
 import type { ClusterState } from '../../../../src/pacemaker/crm-mon.ts';
 import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
@@ -102,6 +106,11 @@ const CASES: readonly (readonly [string, Given, RegExp])[] = [
     /^No recovery can start/,
   ],
   ['is refused with a drained queue', { isQueueDrained: true }, /queue/],
+  [
+    'is refused if repairs are switched off',
+    { changes: { ssconf: { ...snapshotOf().ssconf, clusterTags: ['ocf:repair:off'] } } },
+    /Repairs are switched off/,
+  ],
   ['is not refused for a maintenance', { changes: { node: { tags: [maintenanceTag] } } }, NOTHING],
   [
     'obeys the offline limit',
@@ -109,6 +118,11 @@ const CASES: readonly (readonly [string, Given, RegExp])[] = [
     /b would count as fenced.*no more than 0/,
   ],
   ['ignores another node that is blocked', { nodes: { a: UP, b: LOST, c: UP, d: LOST } }, NOTHING],
+  [
+    'ignores another node that Pacemaker does not know',
+    { nodes: { a: UP, b: LOST, c: UP, d: 'unknown not-in-pacemaker' } },
+    NOTHING,
+  ],
   ['needs luxid on the master', NO_LUXID, /^luxid does not answer/],
   ['needs none on another node', { changes: { node: undefined, onMaster: false } }, NOTHING],
   ['needs none on the survivor of two nodes', { ...NO_LUXID, nodes: { a: UP, b: LOST } }, NOTHING],
@@ -171,3 +185,16 @@ const CASES: readonly (readonly [string, Given, RegExp])[] = [
 
 for (const [title, given, expected] of CASES)
   it(`a recovery ${title}`, () => assert.match(listObstacles(given), expected));
+
+it('only a started ganeti-node counts as a running agent', () => {
+  const snapshot = snapshotOf({ state: LOST });
+  const { instances, ...rest } = withAgentOn('a');
+  const countWithOnC = (type: string, role: string) => {
+    const added = { id: 'added', type, role, disabled: false, containers: [], nodes: ['c'] };
+    return countRunningAgents({ snapshot, placement: { ...rest, instances: [...instances, added] } });
+  };
+  assert.equal(countWithOnC('ganeti-node', 'Started'), 'all');
+  assert.equal(countWithOnC('ganeti-node', 'Starting'), 'some');
+  assert.equal(countWithOnC('ganeti-master', 'Started'), 'some');
+  assert.equal(countRunningAgents({ snapshot, placement: undefined }), 'none');
+});

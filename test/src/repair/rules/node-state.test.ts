@@ -5,6 +5,7 @@ import { describe, it } from 'node:test';
 import { isStaying } from '../../../../src/cluster/rules/members.ts';
 import type { ClusterNode } from '../../../../src/cluster/rules/node.ts';
 import type { NetworkAnswer, NodeStateName, StateRule } from '../../../../src/cluster/rules/node-state.ts';
+import { SICK_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
 import type { RepairNodeState } from '../../../../src/repair/facts.ts';
 import {
   findStartObstacle,
@@ -49,6 +50,15 @@ describe('a node without the offline flag', () => {
   it('has the state of its flags if it is a member', () => {
     assert.equal(stateOf(ONLINE, observed('member', 'online')), 'online');
     assert.equal(stateOf(DRAINED, observed('member', 'online')), 'drained');
+  });
+
+  it('is unfit as a target if it cannot write, but not if only its daemon crashes', () => {
+    const isSick = (part: string) => {
+      const pacemaker = pacemakerNode('h2', { attributes: { [SICK_ATTRIBUTE]: `1:${part}` } });
+      const state = { ...observed('member', 'online'), pacemaker };
+      return toRepairNode(ONLINE, { state, needsFencingProof: true, answer: undefined }).isSick;
+    };
+    assert.deepEqual(['/run', 'ganeti-maintd'].map(isSick), [true, undefined]);
   });
 
   it('has the state of its flags after a clean shutdown', () => {

@@ -74,6 +74,10 @@ table('a pass', {
   'starts with the oldest of several pending repairs': [
     [{ tags: [pending('new', '', 'failover', NOW - 5), pending('old')] }, { repairId: 'old' }],
   ],
+  'names a missing policy, unless that would suggest a reinstallation': [
+    [{}, { state: 'not-allowed', because: /no repair policy is set/ }],
+    [{ template: 'plain' }, { state: 'not-allowed', because: /^(?!.*policy)./ }],
+  ],
   'ends all pending repairs of a healthy instance in one job': [
     [
       { ...HEALTHY, tags: [pending('a', '7'), pending('b')], jobs: [job(7)] },

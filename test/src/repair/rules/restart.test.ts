@@ -10,6 +10,7 @@ import {
 } from '../../../../src/repair/facts.ts';
 import { findWhyObsolete } from '../../../../src/repair/rules/jobs.ts';
 import { orderUrgentSteps } from '../../../../src/repair/rules/order.ts';
+import { situationWith } from '../../permissions/situations.ts';
 import { clusterOf, INSTANCE_STATES, instance, job, NOW, P, plans, withNode } from '../small-cluster.ts';
 
 const NODE = 'h3.lab.test';
@@ -228,4 +229,27 @@ it('a start waits for the job of a higher priority from an earlier pass, but not
       ?.after;
   };
   assert.deepEqual([after(80, 119), after(80, 120), after(50, 1)], [[7], [], []]);
+});
+
+describe('a repair whose starts have failed for minutes', () => {
+  const starts = [900, 800, 700].map((age) => on(NODE, age));
+  const planOf = (facts: RepairFacts) => plans(facts).web1 ?? assert.fail('web1 has no plan');
+
+  it('says why the instance is not moved', () => {
+    assert.match(planOf(crashed(starts, {}, 'migrate')).because, /3 attempts .* policy allows no failover/);
+  });
+
+  it('names a pause instead of the failures', () => {
+    const situation = situationWith({ pause: 'the cluster is paused' });
+    const { state, because } = planOf({ ...crashed(starts), situation });
+    assert.equal(state, 'pending');
+    assert.match(because, /the cluster is paused/);
+  });
+
+  it('does not count as failed while the guest may be running', () => {
+    const failovers = [600, 500, 400].map((age) => on(H4, age));
+    const jobs = [...starts, ...failovers, on(NODE, 0, { status: 'unfinished', endedMs: undefined })];
+    for (const state of [INSTANCE_STATES.running, INSTANCE_STATES.busy, INSTANCE_STATES.unknown])
+      assert.equal(planOf(crashed(jobs, { observed: { ...DOWN, state } })).state, 'pending', state.kind);
+  });
 });
