@@ -15,7 +15,7 @@ const configure: KnipConfig = ({ production }) => ({
     'test/bench/rounds-master.ts',
     'test/campaign/broken/*.ts',
     'test/lab/slow-starts.ts',
-    'test/mutation/{collect.ts,runner.ts,stryker.config.mjs}',
+    'test/mutation/{collect.ts,loopback.ts,runner.ts,stryker.config.mjs}',
     'test/runner/run-files.ts',
     'test/src/repair/run-variant.ts',
     'test/src/state/holds-lock.ts',

@@ -42,7 +42,12 @@ const run = (program: string, cwd: string, ...args: string[]) =>
   execFileSync(program, args, { cwd, stdio: 'inherit' });
 cpSync(join(PROJECT, 'packaging/stryker'), TOOL, { recursive: true });
 run('npm', TOOL, 'ci', '--no-audit', '--no-fund', '--ignore-scripts', '--prefer-offline', '--loglevel=error');
-run(join(TOOL, 'node_modules/.bin/stryker'), PROJECT, 'run', 'test/mutation/stryker.config.mjs');
+const stryker = [
+  '--import',
+  join(import.meta.dirname, 'loopback.ts'),
+  join(TOOL, 'node_modules/.bin/stryker'),
+];
+run(process.execPath, PROJECT, ...stryker, 'run', 'test/mutation/stryker.config.mjs');
 
 const { files }: Report = JSON.parse(readFileSync(join(PROJECT, 'build/mutation.json'), 'utf8'));
 const mutants = Object.entries(files).flatMap(([file, { source, mutants: all }]) =>
