@@ -2,6 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { SETUP_FILE, SETUP_RECORD } from '../../../src/env/paths.ts';
+import { readText } from '../../docs/project.ts';
+import { filesOf } from '../../runner/files.ts';
 import { forgetPacemaker, startedOn } from '../configure.ts';
 import {
   addBmcInterfaces,
@@ -227,5 +229,42 @@ testInLab(
     await lab.cut('h3');
     await waitForOffline(lab, 'h3', cutSeconds, 120_000);
     assert.deepEqual(await lab.hostsOn(), ['h1', 'h2']);
+  },
+);
+
+/** The examples for Corosync and fencing need hardware or a restart, and run in other drills. */
+function listSettingExamples(): readonly string[] {
+  return filesOf('docs/how-to/*.md')
+    .flatMap((page) => readText(page).match(/(?<=`|gnt-ha setup )--set (?!corosync|fencing)[^`\n]+/g) ?? [])
+    .map((options) => `gnt-ha setup ${options.replace('PROVIDER', 'san')}`);
+}
+
+const TAGS_OF_EXAMPLES = [
+  MAY_FAIL_OVER,
+  'ocf:balance:on',
+  'ocf:check:accept:bmc-only',
+  'ocf:check:accept:dns',
+  'ocf:check:accept:no-notifications',
+  'ocf:node-offline:on-return:readmit',
+  'ocf:node-offline:on-shutdown:migrate',
+  'ocf:node-offline:shutdown-timeout:900',
+  'ocf:node-offline:use-poweroff',
+  'ocf:repair:storage:san:shared',
+  'ocf:web:port:0',
+];
+
+testInLab(
+  'each setting that the guides change with --set reaches the other nodes',
+  () => openOwnLab(3),
+  async (lab) => {
+    await forgetPacemaker(lab);
+    await write(lab, '/root/bmc', bmcLogin.password);
+    await write(lab, SETUP_FILE, example('setup-file'));
+    await run(lab, 'gnt-ha setup --yes --notify= --set repairs.policy=');
+    await run(lab, 'gnt-cluster modify --node-parameters oob_program=/usr/lib/ganeti-ha/ganeti-shun');
+    for (const line of listSettingExamples()) await run(lab, `${line} --yes`);
+    const tags = await run(lab, 'cat /var/lib/ganeti/ssconf_cluster_tags', 0, 'h2');
+    assert.deepEqual(tags.trim().split('\n').sort(), TAGS_OF_EXAMPLES);
+    assert.match(await run(lab, 'gnt-ha setup --dry-run'), IS_SET_UP);
   },
 );
