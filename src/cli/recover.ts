@@ -26,6 +26,7 @@ import { isAllowed } from '../permissions/rules/table.ts';
 import { readLogbook } from '../report/logbook.ts';
 import type { FailureRecord } from '../report/records.ts';
 import { type ChangeFlags, failWith, NOT_CONFIRMED, type Subcommand, USAGE_ERROR } from './shared.ts';
+import { findClusterObstacle } from './why-facts.ts';
 
 export const recoverCommand: Subcommand = {
   describe: () =>
@@ -82,6 +83,7 @@ async function recover(
   const unconfirmed = listUnconfirmed(nodes, view).join(', ');
   if (!options.dryRun && (unconfirmed === '' || options.yes)) return await beginAndFollow(recovery, view);
   await printBadCopies(recovery, view);
+  for (const line of describeFailedStarts(view)) io.warn(`${line}\n`);
   if (options.dryRun) {
     io.print(`${nodes.join(', ')} can be recovered. ${NOTHING_DONE}\n`);
     return DONE;
@@ -134,21 +136,20 @@ async function beginAndFollow(recovery: RecoverContext, view: ClusterView): Prom
   io.print('The recovery continues even if you interrupt this command.\n');
   if (view.snapshot.onMaster && view.snapshot.ganeti === undefined) io.print(NO_LUXID);
   const lost = readLost(env, nodes, view);
-  const needsMaster = nodes.includes(view.snapshot.ssconf.masterNode);
   const told = new Set<string>();
   let changedMs = env.clock.monotonic();
   let askedMs = changedMs;
   while (env.clock.monotonic() - changedMs < MAX_IDLE_MS) {
     const { done, code } = observeProgress(env, lost, view);
     const lines = [...done];
-    if (needsMaster && code === undefined && env.clock.monotonic() - askedMs > FAILED_STARTS_POLL_MS) {
-      lines.push(...(await describeFailedStarts(env)));
+    if (code === undefined && env.clock.monotonic() - askedMs > OBSTACLE_POLL_MS) {
+      lines.push(...(await describeObstacles(env)));
       askedMs = env.clock.monotonic();
     }
     for (const line of lines.filter((text) => !told.has(text))) {
       io.print(`${line}\n`);
       told.add(line);
-      changedMs = env.clock.monotonic();
+      if (done.includes(line)) changedMs = env.clock.monotonic();
     }
     if (code !== undefined) return code;
     await env.clock.sleep(POLL_MS);
@@ -158,12 +159,20 @@ async function beginAndFollow(recovery: RecoverContext, view: ClusterView): Prom
   );
 }
 
+/** Scenario: `recover-reports-that-the-quorum-was-lost-meanwhile`. */
+async function describeObstacles(env: Env): Promise<readonly string[]> {
+  const view = await viewCluster(env);
+  if (view.kind !== 'seen') return [];
+  const obstacle = findClusterObstacle(view.health);
+  return obstacle === undefined ? [] : [describeProblem(obstacle), ...describeFailedStarts(view)];
+}
+
 const NO_LUXID = `luxid may start now. If Pacemaker does not start it, Ganeti's watcher does within five minutes.\n`;
 
 const POLL_MS = 1_000;
 
-/** Most recoveries end sooner, and never have to ask Pacemaker whether the master role has failed to start. */
-const FAILED_STARTS_POLL_MS = 30_000;
+/** Most recoveries end sooner, and never need the whole state of the cluster. */
+const OBSTACLE_POLL_MS = 30_000;
 
 /** A start of the master role has five minutes. */
 const MAX_IDLE_MS = 360_000;

@@ -128,7 +128,8 @@ function explainWithoutMaster(name: string, { primaries, plan, health, snapshot 
   const { masterNode } = snapshot.ssconf;
   const primary = primaries.get(name);
   const own = health.problems.find(({ instances }) => instances?.includes(name));
-  const cause = own ?? findFirstProblem([primary, masterNode], health);
+  const isMasterUp = findNode(plan, masterNode).state === 'member';
+  const cause = own ?? findFirstProblem(isMasterUp ? [primary, masterNode] : [masterNode, primary], health);
   const place = primary && `Its node is ${primary}, which ${NODE_STATE_TEXTS[findNode(plan, primary).state]}`;
   const next = snapshot.onMaster
     ? 'Run: gnt-cluster master-ping'

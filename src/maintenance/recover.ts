@@ -1,6 +1,7 @@
 // The first half of `gnt-ha recover`: checks that a node is silent, and tells Pacemaker that it is off. The agents do the rest.
 
 import { isOff } from '../cluster/rules/dead.ts';
+import { isStaying } from '../cluster/rules/members.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { explainNodeState } from '../cluster/rules/node-state.ts';
 import { findNodeState, hasQuorum, nodesWithState, situationOf } from '../cluster/rules/snapshot.ts';
@@ -18,7 +19,7 @@ import { askNode, inspectIdleCopies } from '../instances/ask-nodes.ts';
 import { describeDisks } from '../instances/mirrors.ts';
 import { describeBadCopy, findBadCopy, isOnlyOld, observeMirror } from '../instances/rules/mirror.ts';
 import { DRAIN_FLAG } from '../master/queue-drain.ts';
-import { queryPlacement, type ResourcePlacement, setProperty } from '../pacemaker/cib.ts';
+import { type ResourcePlacement, setProperty } from '../pacemaker/cib.ts';
 import { forgetFailedStarts } from '../pacemaker/cleanup.ts';
 import { hasTwoNode } from '../pacemaker/corosync-conf.ts';
 import { formatHold, holdProperty } from '../pacemaker/holds.ts';
@@ -55,6 +56,9 @@ export async function checkRecovery(recovery: RecoverContext, view: ClusterView)
   const obstacles = listRecoveryObstacles(nodes, { ...view, isQueueDrained, isTwoNode });
   for (const text of obstacles) io.warn(`${text}\n`);
   if (obstacles.length > 0) return false;
+  for (const other of view.snapshot.cluster.states)
+    if (other.state === 'member' && !isStaying(other))
+      io.warn(`${other.node} is shutting down. If that costs the quorum, the recovery waits for it.\n`);
   // After the confirmation this host may refuse its own connections to the node. The agents ask it again.
   const unconfirmed = listUnconfirmed(nodes, view);
   if (unconfirmed.length === 0) return true;
@@ -283,11 +287,9 @@ function listFailedStarts(placement: ResourcePlacement | undefined): ResourcePla
   );
 }
 
-const PLACEMENT_MS = 5_000;
-
 /** One line for each failed start of the master role. Scenario: `recover-says-why-no-new-master-starts`. */
-export async function describeFailedStarts(env: Env): Promise<readonly string[]> {
-  return listFailedStarts(await queryPlacement(env, PLACEMENT_MS)).map(
+export function describeFailedStarts({ placement }: ClusterView): readonly string[] {
+  return listFailedStarts(placement).map(
     ({ node, why }) => `${node} has not become the master (${why}). See: gnt-ha status`,
   );
 }

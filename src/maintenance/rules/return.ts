@@ -142,9 +142,10 @@ function findObstacle(
   if (storage === 'shared' || secondary === node) return undefined;
   if (mirror !== 'in-sync') return 'its mirror is not in sync';
   if (oldVolumes?.length === 0) return undefined;
-  if (!removesVolumes)
-    return `its old volumes on ${node} are in the way of a new mirror. Add: --remove-old-volumes`;
-  return findDoubtAboutVolumes(instance, node) && `its old volumes on ${node} are in the way of a new mirror`;
+  const obstacle = `its old volumes on ${node} are in the way of a new mirror`;
+  const doubt = findDoubtAboutVolumes(instance, node);
+  if (removesVolumes) return doubt && obstacle;
+  return doubt === undefined ? `${obstacle}. Add: --remove-old-volumes` : `${obstacle}, and ${doubt}`;
 }
 
 /** A clause without the name of the instance. Empty for a step that is not worth a line. */

@@ -263,7 +263,8 @@ function nothing(
 export function buildOfflineInput(snapshot: Snapshot, states: readonly ObservedNodeState[]): OfflineInput {
   const { ssconf, settings, entries, ganeti, nowMs } = snapshot;
   const justFailed = findWaitingRetries(entries, ssconf.nodeList, nowMs).map(({ node }) => node);
-  const pending = pendingJobs(entries)
+  // A former master never logs the end of the jobs that outlived its role.
+  const pending = pendingJobs(snapshot.onMaster ? entries : [])
     .filter(({ what }) => what === 'offline')
     .map(({ node }) => node);
   const beingMarked = [...pending, ...nodesBeingMarked(ganeti)];

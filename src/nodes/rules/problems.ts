@@ -4,6 +4,7 @@ import { findNode } from '../../cluster/rules/node.ts';
 import { hasReason } from '../../cluster/rules/node-state.ts';
 import { type ClusterSnapshot, hasQuorum, isFencingOn, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, type Successors } from '../../cluster/rules/successors.ts';
+import { canWinVote } from '../../cluster/rules/votes.ts';
 import { inBrackets } from '../../env/format.ts';
 import type { ReasonCode } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
@@ -38,6 +39,7 @@ export function describeNoSuccessor(successors: Successors): Problem {
 /** One problem for each node that is not a member, or is offline in Ganeti. */
 export function listNodeProblems(snapshot: Snapshot, plan: Plan): readonly Problem[] {
   const isObserving = isObserveOnly(snapshot.ssconf.clusterTags);
+  const couldElectOldMaster = canWinVote(plan.states.length, snapshot.ssconf.offlineNodes.length);
   return plan.states.flatMap((observed): Problem | [] => {
     const { node, state } = observed;
     const decision = plan.nodes.find((entry) => entry.node === node);
@@ -54,6 +56,9 @@ export function listNodeProblems(snapshot: Snapshot, plan: Plan): readonly Probl
           }
         : {
             text: `${node} is ${state === 'fenced' ? 'down' : 'not in the cluster'}, and offline in Ganeti.`,
+            ...(couldElectOldMaster && {
+              remedy: `Boot one node at a time, and readmit it before the next: gnt-ha readmit ${node}`,
+            }),
           };
       return findReportedFault(node, snapshot) ?? { ...down, ...found };
     }

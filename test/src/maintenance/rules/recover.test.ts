@@ -78,6 +78,15 @@ const DEAD_MASTER: Given = {
 };
 const UNCLEAN = 'lost gone-unfenced unclean-online';
 const WAITING = { ...NO_LUXID, nodes: { a: UP, b: UNCLEAN, c: UP }, placement: withAgentOn('b') } as const;
+const OLD_JOB = {
+  event: 'offline-submitted',
+  node: 'c',
+  job: 7,
+  at: 0,
+  trigger: 'notify',
+  because: '',
+  autoPromote: false,
+} as const;
 const PAUSE = { id: '1', who: 'root@a', why: 'work', untilMs: undefined };
 
 const CASES: readonly (readonly [string, Given, RegExp])[] = [
@@ -158,6 +167,11 @@ const CASES: readonly (readonly [string, Given, RegExp])[] = [
   [
     'accepts a successor whose agent waits for the confirmation',
     { ...DEAD_MASTER, nodes: { a: UNCLEAN, b: UP, c: UP }, placement: withAgentOn('a') },
+    NOTHING,
+  ],
+  [
+    'ignores a job that this node submitted when it was the master',
+    { ...DEAD_MASTER, changes: { ...DEAD_MASTER.changes, entries: [OLD_JOB] } },
     NOTHING,
   ],
   ['replaces a dead master', DEAD_MASTER, NOTHING],
