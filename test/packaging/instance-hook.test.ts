@@ -22,6 +22,7 @@ import {
 } from '../../src/ganeti/conditions.ts';
 import type { Opcode } from '../../src/ganeti/opcodes.ts';
 import { runGate } from '../../src/instances/gate.ts';
+import { CIB_FILE } from '../../src/pacemaker/cib.ts';
 import { decideHook, type HookCall, MIGRATIONS_DIR, toVariables } from '../simulator/ganeti/instance-hook.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 import { toJobFiles, toRapiReason } from './job-files.ts';
@@ -33,6 +34,8 @@ const HOOK = readFileSync(join(import.meta.dirname, '../../packaging/instance-ho
 const UPTIME_SECONDS = 1_000;
 const MIGRATED = `${MIGRATIONS_DIR}/web`;
 const OFFLINE = { [`${GANETI_DATA_DIR}/ssconf_offline_nodes`]: 'h3' };
+const CONFIGURED = { [CIB_FILE]: '<primitive type="ganeti-master"/>' };
+const WITHOUT_ROLE = { ...CONFIGURED, [MASTER_STARTED]: undefined };
 const GOING_DOWN = { [MASTER_STARTED]: undefined, [GOING_DOWN_FILE]: 'h3' };
 
 /** What the daemon's last pass has published. */
@@ -93,6 +96,8 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Case>>>> = {
       ...START,
       files: { ...pass('doubt web'), [MASTER_STARTED]: undefined },
     },
+    'a start on the master that Pacemaker has chosen': { ...START, files: CONFIGURED },
+    'a start whose job runs on another node': { ...START, name: 'db', files: WITHOUT_ROLE },
     'a migration away from a node that goes down': { ...MIGRATE, target: 'h2', files: GOING_DOWN },
     'a start elsewhere while this node goes down': { ...START, primary: 'h2', files: GOING_DOWN },
     "a person's failover while another job has the condition that it is unmoved": {
@@ -131,6 +136,7 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Case>>>> = {
     'each instance without a pass': { ...START, files: { [GATE_FILE]: undefined } },
   },
   'has the binary allow': {
+    'a start on a master that Pacemaker has not confirmed': { ...START, files: WITHOUT_ROLE },
     'the cleanup of a migration to a node that goes down': { ...MIGRATE, ...TO_H3, op: { cleanup: true } },
     'a change of an instance whose node goes down': { opcode: 'SET_PARAMS', files: GOING_DOWN },
     "a person's start while another job has the condition that it is up": {

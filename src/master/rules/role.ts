@@ -2,7 +2,7 @@
 
 import type { MissingParts } from '../../cluster/own-daemons.ts';
 import type { ClusterSnapshot } from '../../cluster/rules/snapshot.ts';
-import type { Contradiction, PeerQuestion, Poll } from '../../cluster/rules/votes.ts';
+import type { Contradiction, OwnRole, PeerQuestion, Poll } from '../../cluster/rules/votes.ts';
 import type { MasterDaemon } from '../../ganeti/daemons.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { QuorumAnswer } from '../../pacemaker/membership.ts';
@@ -67,6 +67,7 @@ export interface AskedFacts {
   readonly quorum: QuorumAnswer;
   readonly cluster: ClusterSnapshot;
   readonly parts: MissingParts;
+  readonly ownRole: OwnRole;
   /** ConfD of the other candidates. */
   readonly candidates: Poll;
   /** ConfD of nodes that may have become candidates since. */
@@ -82,9 +83,9 @@ export type RoleSnapshot = LocalFacts & Partial<AskedFacts>;
 
 /** A decision needs this fact first. */
 export type Missing =
-  | { readonly missing: Exclude<keyof AskedFacts, 'quorum' | 'cluster' | 'parts' | PollName> }
+  | { readonly missing: Exclude<keyof AskedFacts, 'quorum' | 'cluster' | 'parts' | 'ownRole' | PollName> }
   | { readonly missing: 'quorum'; readonly timeoutMs: number }
-  | { readonly missing: 'cluster' | 'parts'; readonly ssconf: Ssconf }
+  | { readonly missing: 'cluster' | 'parts' | 'ownRole'; readonly ssconf: Ssconf }
   | { readonly missing: PollName; readonly ssconf: Ssconf; readonly questions: readonly PeerQuestion[] };
 
 type PollName = 'candidates' | 'recentCandidates' | 'allNodes' | 'objectors';

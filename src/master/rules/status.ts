@@ -5,6 +5,7 @@ import {
   candidatesOf,
   checkPeerAgreement,
   findNewerConfigurations,
+  isDeposed,
   majorityMaster,
   masterByNoded,
   newestOf,
@@ -39,6 +40,12 @@ export function askCandidates({ me, ssconf }: Self): Missing {
 export function askAllNodes({ me, ssconf }: Self): Missing {
   const nodes = without(ssconf.nodeList, me);
   return { missing: 'allNodes', ssconf, questions: [{ ask: 'noded', nodes, timeoutMs: NODED_TIMEOUT_MS }] };
+}
+
+/** See `isDeposed`. Scenario: `two-candidates-that-boot-together-do-not-take-the-role-back`. */
+export function checkDeposed({ runState, ownRole }: RoleSnapshot, { ssconf }: Self): boolean | Missing {
+  if (runState === 'started') return false;
+  return ownRole === undefined ? { missing: 'ownRole', ssconf } : isDeposed(ownRole);
 }
 
 /** Like `decideMaster`, for a caller that has not read ssconf yet. */
@@ -141,21 +148,26 @@ function checkRecentCandidates(
 /**
  * Other candidates name another master. If that master is the only one, it may be an old master that was isolated: its
  * changes raised its serial, but reached no other node. It is ignored if luxid works here and another candidate
- * confirms this node, unless most nodes name it.
+ * confirms this node, unless most nodes name it or this node is deposed.
  * Scenario: `a-candidate-that-made-itself-master-while-isolated-does-not-stop-the-master`.
  */
 function checkContradiction(
-  { allNodes }: RoleSnapshot,
+  snapshot: RoleSnapshot,
   self: Self,
   agreement: Extract<PeerAgreement, { kind: 'contradicted' }>,
   luxidWorks: boolean,
 ): MasterStatus | Missing {
   const { by, master } = agreement;
+  const { allNodes } = snapshot;
   const isSelfProclaimed = by.length === 1 && by[0] === master;
   if (isSelfProclaimed && allNodes === undefined) return askAllNodes(self);
   const isSingleObjector =
     isSelfProclaimed && allNodes !== undefined && majorityMaster(allNodes, self.ssconf.nodeList) !== master;
-  if (luxidWorks && isSingleObjector && agreement.confirming.length > 0) return CONFIRMED;
+  if (luxidWorks && isSingleObjector && agreement.confirming.length > 0) {
+    const deposed = checkDeposed(snapshot, self);
+    if (isMissing(deposed)) return deposed;
+    if (!deposed) return CONFIRMED;
+  }
   const hasOlderConfiguration = agreement.why === 'newer-configuration';
   return {
     kind: 'stale',

@@ -3,6 +3,8 @@
 import assert from 'node:assert/strict';
 import { startedOn } from '../configure.ts';
 import type { Lab } from '../lab.ts';
+import { answeringMasters } from '../luxi.ts';
+import { fullName } from '../network.ts';
 import { commandsOf, snippetText } from '../snippet.ts';
 import { waitForOffline } from '../timeline.ts';
 import { waitForLocalStatus } from './drbd-drills.ts';
@@ -88,6 +90,43 @@ drill(
     return { fenced: dead, offlined: dead, released: [master], failures };
   },
 );
+
+for (const when of ['together with it', 'before it'] as const) {
+  drill(
+    `a replaced master starts no guest if it wins the vote through a node that died ${when}`,
+    { shop: 'master', db: ['master', 'third'] },
+    async ({ lab, client, master, second, third }) => {
+      const dead = [master, second];
+      if (when === 'before it') {
+        await lab.kill(second);
+        await waitForOffline(lab, second, Date.now() / 1_000, 120_000);
+      }
+      await lab.bmc({ dead });
+      await Promise.all((when === 'before it' ? [master] : dead).map((host) => lab.kill(host)));
+      await waitForNodeRoleStopped(lab, third);
+      await runWithoutMajority(lab, third, dead);
+      await Promise.all(['shop', 'db'].map((name) => client.waitUntilHeard(name, { on: third })));
+
+      await lab.bmc({ dead: [] });
+      await Promise.all(dead.map((host) => bootAndWait(lab, host)));
+      await waitForOnlyMaster(lab, third);
+      const start = `/usr/lib/ganeti/daemon-util start-master; gnt-instance startup ${fullName('shop')} 2>&1`;
+      const { stdout } = await lab.exec(master, start, { check: false, timeoutMs: 180_000 });
+      assert.match(stdout, /nothing was done with shop.*another node has become the master/);
+      await waitForOnlyMaster(lab, third);
+      await lab.exec(master, 'ganeti-watcher --ignore-pause', { check: false, timeoutMs: 300_000 });
+      await waitForOnlyMaster(lab, third);
+      for (const host of dead) await lab.exec(third, ['gnt-ha', 'readmit', host], { timeoutMs: 400_000 });
+      const failures = [{ resource: 'ganeti-master', action: 'probe', reason: 'GNH109' }] as const;
+      return { fenced: dead, offlined: dead, released: dead, deposed: master, failures };
+    },
+  );
+}
+
+async function waitForOnlyMaster(lab: Lab, host: string): Promise<void> {
+  const isAlone = async () => (await answeringMasters(lab)).join() === host;
+  await lab.waitFor(`luxid only on ${host}`, isAlone, 180_000, 1_000);
+}
 
 async function runWithoutMajority(lab: Lab, survivor: string, dead: readonly string[]): Promise<void> {
   const commands = commandsOf(snippetText('no-majority').replaceAll('node2 node3', dead.join(' ')));

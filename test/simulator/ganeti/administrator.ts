@@ -215,8 +215,12 @@ function hostActions(ganeti: Ganeti): HostActions {
       const ganetiHost = hostOf(ganeti, name);
       removeAddress(ganeti, ganetiHost, masterIpOf(ganetiHost) ?? '');
     },
-    runWatcher: (name) =>
-      runInBackground(runWatcher(ganeti, hostOf(ganeti, name), (op) => submitAsAdministrator(ganeti, [op]))),
+    runWatcher: (name) => {
+      const here = hostOf(ganeti, name);
+      const submit = (op: Opcode) =>
+        isWorking(here, 'ganeti-luxid') && submitAsAdministrator(ganeti, [op], here);
+      runInBackground(runWatcher(ganeti, here, submit));
+    },
   };
 }
 
@@ -327,8 +331,12 @@ function configSerial(ganetiHost: GanetiHost): number {
 /**
  * Sends a request to the master's luxid, as a client does. If this fails, it logs the reason and returns undefined.
  */
-function callMasterLuxid(ganeti: Ganeti, method: string, args: readonly unknown[]): unknown {
-  const ganetiHost = findActingMaster(ganeti);
+function callMasterLuxid(
+  ganeti: Ganeti,
+  method: string,
+  args: readonly unknown[],
+  ganetiHost = findActingMaster(ganeti),
+): unknown {
   if (ganetiHost === undefined) {
     ganeti.world.log(undefined, `${method}: no luxid answers`);
     return undefined;
@@ -341,9 +349,9 @@ function callMasterLuxid(ganeti: Ganeti, method: string, args: readonly unknown[
   return undefined;
 }
 
-function submitAsAdministrator(ganeti: Ganeti, ops: readonly Opcode[]): number | undefined {
+function submitAsAdministrator(ganeti: Ganeti, ops: readonly Opcode[], on?: GanetiHost): number | undefined {
   const reason = [['gnt:client:gnt-node', '', 0]];
-  const id = callMasterLuxid(ganeti, 'SubmitJob', [ops.map((op) => ({ reason, depends: null, ...op }))]);
+  const id = callMasterLuxid(ganeti, 'SubmitJob', [ops.map((op) => ({ reason, depends: null, ...op }))], on);
   return typeof id === 'number' ? id : undefined;
 }
 

@@ -12,6 +12,7 @@ import {
 } from '../../../src/env/paths.ts';
 import { uptimeMs } from '../../../src/env/process.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
+import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 
 export const MIGRATIONS_DIR = '/run/ganeti-ha/migrations';
 
@@ -55,7 +56,17 @@ type Files = Env['files'];
 export function decideHook(files: Files, call: HookCall): 'pass' | 'ask' | 'ask-in-doubt' {
   if (hasGate(files) && !isBeyondDoubt(files, call)) return 'ask-in-doubt';
   const isTargetGoingDown = readLines(files, GOING_DOWN_FILE)[0] === (call.target ?? call.primary);
-  return mayBreakCondition(files, call) || isTargetGoingDown ? 'ask' : 'pass';
+  return mayBreakCondition(files, call) || isTargetGoingDown || isUnconfirmedMaster(files, call)
+    ? 'ask'
+    : 'pass';
+}
+
+function isUnconfirmedMaster(files: Files, { name }: HookCall): boolean {
+  return (
+    !hasGate(files) &&
+    findInJobs(files, name, /"OP_ID"/g).length > 0 &&
+    readLines(files, CIB_FILE).some((line) => line.includes('type="ganeti-master'))
+  );
 }
 
 export function hasGate(files: Files): boolean {

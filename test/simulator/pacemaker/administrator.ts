@@ -1,5 +1,6 @@
 // The commands and views with which scenarios and tests act as Pacemaker's administrator.
 
+import type { SimHost } from '../world/world.ts';
 import { setProperty, writeCib } from './cib.ts';
 import { resetFailures } from './controller.ts';
 import { crmMonText } from './crm-tools.ts';
@@ -23,6 +24,7 @@ export interface SimPacemaker extends ConfigurationCommands, NodeCommands, Statu
   readonly faults: Faults;
   /** Corosync forms a new ring with the same members. */
   formRingAgain(): void;
+  setExpectedVotes(host: SimHost, votes: number): void;
 }
 
 interface ConfigurationCommands {
@@ -87,7 +89,7 @@ export function makeSimPacemaker(
   cluster: Cluster,
   daemons: Daemons,
   changed: (partition: Partition) => void,
-): Omit<SimPacemaker, 'formRingAgain'> {
+): Omit<SimPacemaker, 'formRingAgain' | 'setExpectedVotes'> {
   return {
     faults: cluster.faults,
     ...configurationCommands(cluster, changed),

@@ -137,10 +137,22 @@ export class SimCorosync implements Corosync {
 
   /** `quorum.cancel_wait_for_all`. The real one keeps its ring, and only recounts the votes. */
   cancelWaitForAll(host: SimHost): void {
-    const component = this.#components().find((daemons) => daemons.some((daemon) => daemon.host === host));
+    const component = this.#componentOf(host);
     if (component === undefined || component.some(({ allSeen }) => allSeen)) return;
     for (const daemon of component) daemon.allSeen = true;
     this.#form(component);
+  }
+
+  /** `corosync-quorumtool -e`. The real one keeps its ring, and only recounts the votes. */
+  setExpectedVotes(host: SimHost, votes: number): void {
+    const component = this.#componentOf(host);
+    if (component === undefined) return;
+    for (const daemon of component) daemon.expectedVotes = votes;
+    this.#form(component);
+  }
+
+  #componentOf(host: SimHost): readonly Daemon[] | undefined {
+    return this.#components().find((daemons) => daemons.some((daemon) => daemon.host === host));
   }
 
   /** Forms each membership again with the same hosts, as corosync does while a link works in one direction only. */

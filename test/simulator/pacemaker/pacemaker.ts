@@ -45,6 +45,7 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
   const pacemaker = {
     ...makeSimPacemaker(cluster, daemons, changed),
     formRingAgain: () => corosync.formAgain(),
+    setExpectedVotes: (host: SimHost, votes: number) => corosync.setExpectedVotes(host, votes),
   };
   addCrmPrograms(cluster, changed, pacemaker.setPermanentAttribute, {
     cleanUp: pacemaker.cleanup,

@@ -143,6 +143,12 @@ const pacemakerVerbs: Verbs = {
     'like kill-cluster, and they do not start at boot either',
     ({ pacemaker }, { name }) => pacemaker.breakCorosync(name),
   ),
+  'expect-votes': {
+    usage: 'HOST COUNT',
+    description: 'corosync-quorumtool -e COUNT',
+    act: ({ world, pacemaker }, [host, votes]) =>
+      pacemaker.setExpectedVotes(hostOf(world, host), Number(votes)),
+  },
   'rings-change': {
     usage: 'DURATION',
     description: 'for DURATION, Corosync forms a new ring with the same members every 4 s',

@@ -83,6 +83,7 @@ function decided<T>(given: Case, decide: (snapshot: RoleSnapshot, self: Self) =>
     luxid: { masterNode: 'a' },
     luxidAgeMs: 20_000,
     knownOffline: { serial: undefined },
+    ownRole: { role: { kind: 'unknown', reason: '' }, mySerial: 10 },
     invalidPidFiles: [],
     addresses: [],
     parts: { essentialParts: [], optional: [] },
@@ -517,6 +518,33 @@ table('a pass on a node that other nodes no longer name as master', pass, REPLAC
     'other',
   ],
 ]);
+
+const ownRole = (role: 'offline' | 'candidate', serial: number): Case => ({
+  ownRole: { role: { kind: 'known', role, serial }, mySerial: 10 },
+});
+const BOOTED_WITH_VOTER: Case = {
+  confd: { b: ['b', 11], c: ['a', 10] },
+  noded: { c: 'a' },
+  local: { runState: 'none' },
+  ...ownRole('offline', 11),
+};
+table('a pass on an old master that an outdated node confirms', pass, BOOTED_WITH_VOTER, [
+  ['stops luxid if a later master has marked it offline', {}, 'stale all'],
+  ['does so after it stepped down, too', STEPPED_DOWN, 'switchover all'],
+  ['leaves luxid if it is online there', ownRole('candidate', 11), 'master'],
+  ['leaves luxid if that configuration is not newer', ownRole('offline', 10), 'master'],
+  ['leaves luxid if Pacemaker runs the role here', { local: {} }, 'master'],
+]);
+
+table(
+  'a pass on a master whose offline rival has most votes',
+  pass,
+  { ...MAJORITY, ssconf: { offlineNodes: ['b'] } },
+  [
+    ['leaves luxid while Pacemaker restarts the role', STEPPED_DOWN, 'switchover'],
+    ['stops luxid if the candidates have a newer configuration', REPLACED, 'stale all'],
+  ],
+);
 
 table('a pass on the master', pass, {}, [
   ['keeps the master IP', { ...CONFIRMED, addresses: ['192.0.2.200'] }, 'master'],
