@@ -10,12 +10,12 @@ export async function main(args: readonly string[]): Promise<void> {
   const input =
     args.length > 0
       ? readOptions(args)
-      : ({ kind: 'ok', values: readLines(await text(process.stdin)) } as const);
-  if (input.kind === 'ok' && input.values.help !== undefined) return print(fenceHelp());
-  if (input.kind === 'ok' && input.values.version !== undefined) return print(`${project.version}\n`);
-  const parsed = input.kind === 'ok' ? toSettings(input.values) : input;
+      : ({ kind: 'ok', value: readLines(await text(process.stdin)) } as const);
+  if (input.kind === 'ok' && input.value.help !== undefined) return print(fenceHelp());
+  if (input.kind === 'ok' && input.value.version !== undefined) return print(`${project.version}\n`);
+  const parsed = input.kind === 'ok' ? toSettings(input.value) : input;
   if (parsed.kind === 'failed') return fail(`${parsed.message}. Nothing was done.`);
-  const { settings } = parsed;
+  const settings = parsed.value;
   if (settings.action === 'metadata') return print(fenceMetadata());
   const { realEnv } = await import('../src/env/real.ts');
   const { fence } = await import('../src/fencing/fence.ts');

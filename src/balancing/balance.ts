@@ -90,7 +90,7 @@ async function listDemanding(env: Env, { nodes, instances }: RepairFacts): Promi
 /** Says which instance each of these jobs moves, and where. `facts`: from before the jobs. Leaves out unknown jobs. */
 export async function describeMoves(env: Env, jobs: readonly number[], facts: RepairFacts) {
   const moves = jobs.length === 0 ? undefined : await loadMoves(env);
-  return (moves?.kind === 'ok' ? moves.value : []).flatMap((job): BalancedEvent | [] => {
+  return (moves?.value ?? []).flatMap((job): BalancedEvent | [] => {
     const moved = facts.instances.find(({ name }) => job.instances.includes(name));
     if (!jobs.includes(job.id) || moved === undefined) return [];
     const { opcodes, status } = job;

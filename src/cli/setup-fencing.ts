@@ -5,7 +5,6 @@ import type { CommandIo } from '../env/env.ts';
 import { formatCount, formatTable } from '../env/format.ts';
 import { type FenceDevice, findForeignBmc, findUnsafeDevice, type ResolvedDevice } from '../fencing/rules.ts';
 import { resolveBmc, type Trial, tryConfiguredDevice } from '../fencing/trial.ts';
-import { isOwnConf } from '../pacemaker/corosync-conf.ts';
 import type { XmlElement } from '../pacemaker/tools.ts';
 import { deviceId, hasFenceDevices, readOwnDevices } from '../setup/cib.ts';
 import { type BmcProposal, findCommonNetwork } from '../setup/rules/bmc.ts';
@@ -14,13 +13,13 @@ import {
   type DevicePlan,
   deriveDevices,
   findDeviceKey,
+  isNewMachine,
   listFilesOf,
   NO_DEVICES,
   planDevices,
 } from '../setup/rules/devices.ts';
 import { type Edits, type Mistake, mistake } from '../setup/rules/entries.ts';
 import type { MembershipPlan, SetupStep } from '../setup/rules/facts.ts';
-import { isRemoteNow } from '../setup/rules/remote.ts';
 import { deviceKey } from '../setup/rules/schema.ts';
 import type { SetupFlags, SetupRun } from './setup-options.ts';
 
@@ -110,7 +109,7 @@ function findMissingFencing(cluster: ClusterToFence): string | undefined {
   if (nodesOnly === true) return undefined;
   if (!hasFenceDevices(present)) return waitSeconds === undefined ? WITHOUT_FENCING : undefined;
   const hasNewNode = facts.nodes.some(
-    (node) => node.report !== undefined && !isOwnConf(node.report.corosyncConf) && !isRemoteNow(facts, node),
+    ({ name, report }) => report !== undefined && isNewMachine(facts, name),
   );
   return steps.length > 0 && hasNewNode && readOwnDevices(present).length === 0 ? NODES_CHANGED : undefined;
 }

@@ -3,6 +3,7 @@
 import { observeForAgent } from '../cluster/observe.ts';
 import { nodesWithState } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
+import { readText } from '../env/process.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { runMasterPass } from '../nodes/pass.ts';
@@ -72,8 +73,7 @@ export class HoldTask implements Task {
     const cib = cibIdentity(env);
     if (cib === this.#cib) return;
     [this.#cib, this.#holds] = [cib, readStoredHolds(env)];
-    const file = env.files.read(CIB_FILE);
-    const records = file.kind === 'text' ? (file.text.match(DRBD_RECORD) ?? []).join() : '';
+    const records = (readText(env, CIB_FILE).match(DRBD_RECORD) ?? []).join();
     if (records !== (this.#drbdRecords ?? records)) this.#watchedUntilMs = env.clock.monotonic() + DEVICE_MS;
     this.#drbdRecords = records;
   }

@@ -1,7 +1,7 @@
 // Calls Ganeti's out-of-band program, and keeps it from connecting to the nodes themselves.
 
 import * as v from 'valibot';
-import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
+import { type Attempt, DONE, type Failure, failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { parseJson } from '../ganeti/json.ts';
 
@@ -71,14 +71,12 @@ interface OobCall {
   readonly unrestricted?: boolean;
 }
 
-type OobAnswer = { readonly kind: 'done'; readonly stdout: string } | Failure;
-
 /** Calls the program as Ganeti does (doc/design-oob.rst there). */
 export async function callOob(
   env: Env,
   command: 'power-on' | 'power-off' | 'power-status',
   { program, node, timeoutMs, unrestricted = false }: OobCall,
-): Promise<OobAnswer> {
+): Promise<Result<string>> {
   const group = unrestricted ? 0 : GROUP;
   const outcome = await env.run({
     program: 'setpriv',
@@ -87,10 +85,10 @@ export async function callOob(
     env: { PATH },
   });
   const called = `${program} ${command} ${node}`;
-  const fail = (why: string): OobAnswer => failure(`"${called}" ${why}`);
+  const fail = (why: string): Failure => failure(`"${called}" ${why}`);
   switch (outcome.kind) {
     case 'exited':
-      if (outcome.code === 0) return { kind: 'done', stdout: outcome.stdout };
+      if (outcome.code === 0) return { kind: 'ok', value: outcome.stdout };
       return fail(`ended with code ${outcome.code}: ${firstLine(outcome.stderr) || 'no message'}`);
     case 'timed-out':
       return fail(`did not end within ${Math.round(outcome.durationMs / 1000)} s`);
@@ -110,7 +108,7 @@ const POWER_STATUS = v.object({ powered: v.boolean(), shunning: v.optional(v.boo
 export async function askPower(env: Env, call: OobCall): Promise<Power> {
   const answer = await callOob(env, 'power-status', call);
   if (answer.kind === 'failed') return { power: 'unknown', message: answer.message };
-  const read = v.safeParse(POWER_STATUS, parseJson(answer.stdout));
+  const read = v.safeParse(POWER_STATUS, parseJson(answer.value));
   if (read.success && read.output.shunning === true)
     return { power: 'unknown', message: `${call.program} ${SHUNNING_IS_NO_FENCING}` };
   if (read.success) return { power: read.output.powered ? 'on' : 'off' };

@@ -31,13 +31,9 @@ type OpcodeParameters = Readonly<Record<string, unknown>>;
 
 /** A name was not valid. The opcode was not built, and nothing was sent to Ganeti. */
 export class OpcodeRefusedError extends Error {
-  /** The text that was given as a name. */
-  readonly given: string;
-
   constructor(opId: string, given: string) {
     super(`${opId} needs one full name, but got ${JSON.stringify(given)}. Nothing was sent to Ganeti.`);
     this.name = 'OpcodeRefusedError';
-    this.given = given;
   }
 }
 

@@ -7,7 +7,7 @@ import { readNodeUse } from '../ganeti/guest-config.ts';
 import { noClusterText, readSsconf } from '../ganeti/ssconf.ts';
 import { queryPlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
 import { applyChange, cleanUpResources, forgetFailCounts, isPacemakerIdle } from '../pacemaker/cleanup.ts';
-import { COROSYNC_CONF, listEntries } from '../pacemaker/corosync-conf.ts';
+import { readCorosyncNodes } from '../pacemaker/corosync-conf.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
 import { queryConfiguration } from '../setup/observe.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
@@ -26,7 +26,7 @@ export async function findHindrances(env: Env): Promise<Search> {
   const configuration = await queryConfiguration(env);
   if (cluster.answer.kind !== 'ok' || configuration === undefined)
     return failure('Pacemaker does not answer here. See: systemctl status pacemaker');
-  const ids = listEntries(env.files.read(COROSYNC_CONF).text ?? '').map(({ id }) => id);
+  const ids = readCorosyncNodes(env).map(({ id }) => id);
   const found = listHindrances({
     configuration,
     cluster,

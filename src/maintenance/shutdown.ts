@@ -12,6 +12,7 @@ import type { Env } from '../env/env.ts';
 import { GOING_DOWN_FILE } from '../env/paths.ts';
 import { describeOutcome } from '../env/tools.ts';
 import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
+import type { Self } from '../master/rules/role.ts';
 import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE, setAttributeOfAny } from '../pacemaker/attributes.ts';
 import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
 import { assessMode } from '../permissions/guard.ts';
@@ -33,11 +34,8 @@ const MAX_MIRRORS_MS = 30_000;
 
 const MIRRORS_AT_ONCE = 8;
 
-interface Shutdown {
+interface Shutdown extends Self {
   readonly env: Env;
-  readonly ssconf: Ssconf;
-  /** Ganeti's name of this node. */
-  readonly me: string;
   /** Tells this shutdown from an earlier one, whose answer may have come too late. */
   readonly id: string;
   readonly migrationMs: number | undefined;

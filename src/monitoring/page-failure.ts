@@ -6,12 +6,9 @@ import { describeFailure, describeReportStep, makeReport, type Report } from '..
 import { type Html, html, type Shorten, type Tone } from './html.ts';
 import type { ShownCluster } from './metric.ts';
 
-interface Bar {
-  readonly text: string;
+/** A bar whose `seconds` is null has no end. */
+interface Bar extends InstanceRow {
   readonly tone: Tone;
-  readonly sinceSeconds: number;
-  /** Null: it has no end. */
-  readonly seconds: number | null;
 }
 
 /** `gnt-ha report` has the older ones. */

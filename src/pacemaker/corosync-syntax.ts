@@ -47,8 +47,6 @@ export function formatConf(items: readonly Item[], indent = ''): string {
         return `${item.name}: ${item.value}`;
       case 'text':
         return item.text;
-      default:
-        return item satisfies never;
     }
   };
   return items.map((item) => `${indent}${format(item)}\n`).join('');

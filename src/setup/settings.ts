@@ -99,10 +99,10 @@ export async function loadSettings(
 async function readStored(env: Env, facts: SetupFacts, isForHook: boolean) {
   const newest = chooseNewest(facts);
   if (newest.kind === 'failed') return newest;
-  const read = await readCopiesOf(env, facts, newest.node);
+  const read = await readCopiesOf(env, facts, newest.value);
   if (read.kind === 'failed') return read;
   const texts = new Map(read.texts);
-  const { copies, record } = newest.node.report ?? {};
+  const { copies, record } = newest.value.report ?? {};
   if (isForHook && isEdited(copies?.[SETUP_FILE], record)) texts.delete(SETUP_FILE);
   return { ...read, texts, record };
 }

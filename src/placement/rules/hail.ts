@@ -1,7 +1,7 @@
 // The question to `hail`, in the format of Ganeti's doc/iallocator.rst, and its answer.
 
 import * as v from 'valibot';
-import { parseJson } from '../../ganeti/json.ts';
+import { parseAs, parseJson } from '../../ganeti/json.ts';
 import type {
   Advice,
   Layout,
@@ -152,8 +152,6 @@ const ANSWER = v.object({
 
 /** Undefined if `hail` has refused the whole question, or the text is no answer. */
 export function parseAdvice(text: string): Advice | undefined {
-  const parsed = v.safeParse(ANSWER, parseJson(text));
-  return parsed.success
-    ? new Map(parsed.output.result[0].map(([instance, , [node]]) => [instance, node]))
-    : undefined;
+  const answer = parseAs(ANSWER, parseJson(text));
+  return answer && new Map(answer.result[0].map(([instance, , [node]]) => [instance, node]));
 }

@@ -130,9 +130,8 @@ export function findRepeatedCrashes(
     .toSorted((left, right) => right.atMs - left.atMs);
   if (newest === undefined) return [];
   const { instance, count, node, atMs } = newest;
-  const more =
-    others.length === 0 ? '' : ` Also crashing: ${listSome(others.map((record) => record.instance))}.`;
-  const found = `${instance} keeps crashing: ${count} times, last on ${node} at ${formatTime(atMs)}.${more}`;
   const names = [newest, ...others].map((record) => record.instance);
+  const more = others.length === 0 ? '' : ` Also crashing: ${listSome(names.slice(1))}.`;
+  const found = `${instance} keeps crashing: ${count} times, last on ${node} at ${formatTime(atMs)}.${more}`;
   return [{ code: 'GNH437', instances: names, text: found }];
 }

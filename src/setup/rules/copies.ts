@@ -1,6 +1,6 @@
 // Decides how the configuration file and the secrets that it names get to each node, and whose copies are the newest.
 
-import { type Failure, failure } from '../../env/attempt.ts';
+import { failure, type Result } from '../../env/attempt.ts';
 import { listSome } from '../../env/format.ts';
 import { BMC_PASSWORD_FILE, SETUP_FILE, SETUP_RECORD, WEBHOOK_FILE_PREFIX } from '../../env/paths.ts';
 import { isEdited, type SetupRecord } from '../../state/setup-record.ts';
@@ -23,9 +23,7 @@ export type Copies = ReadonlyMap<string, SharedFile>;
  * file would undo that setup. Fails if somebody has edited that old file, because one of two changes would be lost.
  * Only master candidates count: Ganeti trusts no other node to command the cluster, and a node can claim any time.
  */
-export function chooseNewest(
-  facts: SetupFacts,
-): { readonly kind: 'chosen'; readonly node: SetupNode } | Failure {
+export function chooseNewest(facts: SetupFacts): Result<SetupNode> {
   const rank = ({ name, report }: SetupNode): number =>
     (report?.copies[SETUP_FILE] === undefined ? 0 : 2) + Number(name === facts.self);
   const master = reportOfMaster(facts);
@@ -40,7 +38,7 @@ export function chooseNewest(
     ? failure(
         `${facts.self} has missed a setup, and its ${SETUP_FILE} was edited. ${node.name} has the file of that setup. To use that one, delete the file here. To use this one, copy it there`,
       )
-    : { kind: 'chosen', node };
+    : { kind: 'ok', value: node };
 }
 
 /** The record of this run. It is `before` itself if nothing changes. Its time grows also with a wrong clock. */
@@ -107,8 +105,7 @@ function outlineCopies(facts: SetupFacts, copies: Copies): readonly string[] {
       isEdited(report?.copies[SETUP_FILE], report?.record) &&
       report?.copies[SETUP_FILE] !== copies.get(SETUP_FILE)?.hash,
   );
-  const newest = chooseNewest(facts);
-  const source = newest.kind === 'chosen' ? newest.node : undefined;
+  const source = chooseNewest(facts).value;
   const ignored = facts.nodes.filter((node) => !node.isCandidate && source && timeOf(node) > timeOf(source));
   const replace = (what: string, nodes: readonly SetupNode[]): readonly string[] =>
     nodes.length === 0 ? [] : [`replace ${what} on ${listSome(nodes.map(({ name }) => name))}`];

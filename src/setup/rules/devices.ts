@@ -285,7 +285,7 @@ export function listMissingOptions(
   ];
 }
 
-function isNewMachine(facts: SetupFacts, name: string): boolean {
+export function isNewMachine(facts: SetupFacts, name: string): boolean {
   return facts.nodes.some(
     (node) => node.name === name && !isOwnConf(node.report?.corosyncConf) && !isRemoteNow(facts, node),
   );

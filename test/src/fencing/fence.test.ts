@@ -88,7 +88,7 @@ function configure(machine: Machine, { cluster: all = '', group, node }: Program
 function settings(values: Readonly<Record<string, string>>): FenceSettings {
   const read = toSettings({ power_timeout: '1', ...values });
   assert.ok(read.kind === 'ok', JSON.stringify(read));
-  return read.settings;
+  return read.value;
 }
 
 onMachine('the out-of-band program switches a node off without the master', async (machine) => {

@@ -21,9 +21,9 @@ describe('the parameters of fence_ganeti', () => {
     const fromLines = toSettings(readLines(FROM_PACEMAKER));
     const options = readOptions(['-o', 'off', '--plug=h2', '--delay', '3']);
     assert.ok(options.kind === 'ok');
-    assert.deepEqual(fromLines, toSettings(options.values));
+    assert.deepEqual(fromLines, toSettings(options.value));
     assert.ok(fromLines.kind === 'ok');
-    assert.deepEqual(fromLines.settings, {
+    assert.deepEqual(fromLines.value, {
       action: 'off',
       node: 'h2',
       oobProgram: undefined,
@@ -47,7 +47,7 @@ describe('the parameters of fence_ganeti', () => {
     it(`name the node ${node} in ${JSON.stringify(lines)}`, () => {
       const parsed = toSettings(readLines(`action=off\n${lines}`));
       assert.ok(parsed.kind === 'ok');
-      assert.equal(parsed.settings.node, node);
+      assert.equal(parsed.value.node, node);
     });
 
   it('are refused if the action is missing or unknown, or a number is invalid', () => {

@@ -26,7 +26,8 @@ const WHY: JobReason = { source: 'ocf:ganeti:ganeti-node', text: 'h3 was fenced'
 
 for (const name of ['', ' ', '\t', 'h3 h2', 'h3\n', '-f', '--force', 'h3;reboot', '.', 'ａ']) {
   it(`no opcode is built for the invalid node name ${JSON.stringify(name)}`, () => {
-    const refused = (error: unknown): boolean => error instanceof OpcodeRefusedError && error.given === name;
+    const refused = (error: unknown): boolean =>
+      error instanceof OpcodeRefusedError && error.message.includes(JSON.stringify(name));
     assert.throws(() => offlineNode(name, { autoPromote: false }, WHY), refused);
     assert.throws(() => powerOffNode(name, WHY), refused);
   });
