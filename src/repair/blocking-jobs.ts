@@ -2,7 +2,7 @@
 
 import type { Env } from '../env/env.ts';
 import { opcodeSource, queryJobs, UNFINISHED } from '../ganeti/job.ts';
-import { isAgentSource, queryJobOutcomes } from '../ganeti/jobs.ts';
+import { findJobProcess, isAgentSource, listRunningOpcodes, queryJobOutcomes } from '../ganeti/jobs.ts';
 import { type LuxiCall, withLuxi } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { removeExportOn } from '../ganeti/noded.ts';
@@ -25,6 +25,7 @@ import {
   findOfflinedNode,
   findRecovery,
   hasOnlyHooksLeft,
+  isRecoveryStalled,
   listObstacles,
   NO_RECOVERY,
   planUnblocking,
@@ -77,10 +78,14 @@ export class BlockingJobTask implements Task<RepairPassReport> {
   readonly #sources = new Map<number, string>();
   /** When a recovery was last under way. */
   #recoveringMs = 0;
+  /** Since when luxid could have started a job of the recovery. */
+  #stalledMs: number | undefined;
   /** Since when each job has blocked the recovery. */
   #obstaclesMs: ReadonlyMap<number, number> = new Map();
   /** The instances whose failover was planned again in this recovery. Once is enough: there may be no other node. */
   readonly #replanned = new Set<string>();
+  /** The unfinished jobs when luxid was last made to read them again. */
+  #refreshedJobs = '';
 
   constructor(env: Env) {
     this.#env = env;
@@ -111,7 +116,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     }
   }
 
-  /** luxid is asked only if a recovery shares the queue with other jobs, or may wait for a hook. */
+  /** luxid is asked only if a recovery shares the queue with other jobs, may wait for a hook, or stands still. */
   isDue({ sinceEndMs }: LastRun): boolean {
     const pass = this.#pass;
     if (pass === undefined || sinceEndMs < INTERVAL_MS) return false;
@@ -120,7 +125,8 @@ export class BlockingJobTask implements Task<RepairPassReport> {
       pass.observation.jobs.some(({ id, source, tagsOnly }) => !tagsOnly && this.#isOther(id, source));
     const hasSlowHook =
       this.hasRecoveryJobs && listRunningHooks(this.#env).some(({ ageMs }) => ageMs >= HOOKS_MS);
-    if (hasSlowHook || this.problems.length > 0) return true;
+    if (hasSlowHook || this.problems.length > 0 || this.#stalledMs !== undefined) return true;
+    if (this.hasRecoveryJobs && listRunningOpcodes(this.#env.files).length === 0) return true;
     return isShared || this.#heldMs !== undefined || this.#ending.size + this.#obstaclesMs.size > 0;
   }
 
@@ -144,11 +150,12 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     const recovery = jobs.filter(({ id }) => this.#recovery.jobs.has(id));
     const look = { ...pass, call, queue, recovery, situation: forAnyRecovery(pass.facts.situation) };
     const { end, cancel } = planUnblocking(recovery, queue);
-    if ([...end, ...cancel].some(({ ops }) => ops.some(({ OP_ID }) => OP_ID === EXPORT)))
-      await this.#holdBackups(look);
+    const hasBackup = [...end, ...cancel].some(({ ops }) => ops.some(({ OP_ID }) => OP_ID === EXPORT));
+    if (hasBackup && this.#heldMs === undefined) await this.#holdBackups(look);
     for (const job of cancel) await this.#postpone(job, look);
     for (const job of end) await this.#endBackup(job, look);
     await this.#tidyUp(jobs, look);
+    await this.#refreshQueue(jobs, look);
     const ofJobs = await this.#followObstacles(look);
     const ofHooks = await this.#followHooks(look);
     this.problems = [...ofHooks, ...ofJobs.filter(({ job }) => !ofHooks.some((hook) => hook.job === job))];
@@ -161,15 +168,28 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     }
   }
 
+  /**
+   * luxid notices the end of a job from before its own start only every 307 s, or when a filter changes (JQScheduler.hs).
+   * Scenario: `a-failover-starts-although-a-restarted-luxid-misses-the-end-of-a-job`.
+   */
+  async #refreshQueue(jobs: readonly OpenJob[], look: Look): Promise<void> {
+    const [nowMs, ids] = [this.#env.clock.monotonic(), jobs.map(({ id }) => id).join()];
+    this.#stalledMs = isRecoveryStalled(look.recovery, jobs) ? (this.#stalledMs ?? nowMs) : undefined;
+    if (nowMs - (this.#stalledMs ?? nowMs) < LONG_WAIT_MS || ids === this.#refreshedJobs) return;
+    // luxid would also mark a job as failed that may still run on the old master: see `failDeadJobs`.
+    if (jobs.some(({ id }) => findJobProcess(this.#env, id).kind === 'not-here')) return;
+    await this.#holdBackups(look);
+    this.#refreshedJobs = ids;
+  }
+
   /** A script submits its next backup as soon as one has ended. That one waits in the queue, and keeps its job id. */
   async #holdBackups(look: Look): Promise<void> {
-    if (this.#heldMs !== undefined) return;
     const { clock } = this.#env;
     const reason = [
       ['gnt-ha', 'backups wait for the end of a recovery', Math.round(clock.now()) * 1_000_000],
     ];
     const held = await holdJobs(look.call, look.situation, { id: FILTER_ID, opId: EXPORT, reason });
-    if (held.kind === 'done') this.#heldMs = clock.monotonic();
+    if (held.kind === 'done') this.#heldMs ??= clock.monotonic();
   }
 
   /** A job that has begun meanwhile is left alone. If it is a backup, the next look ends its transfer. */

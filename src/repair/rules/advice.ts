@@ -77,7 +77,7 @@ function adviseOnRepair(line: InstancePlan, nodes: RepairNodes, stop: Refusal | 
     return `When ${secondary} is up, run: gnt-ha readmit --bring-back ${secondary} # To create a new mirror now, run: gnt-ha repair ${name}`;
   return state === 'failed' || wait === 'retry-later'
     ? 'ganeti-ha keeps trying. Find the cause in /var/log/ganeti/kvm on its node, or with: gnt-job list --error'
-    : 'Wait for the jobs to end. To see them, run: gnt-job list --running';
+    : 'Wait for the jobs to end. To see them, run: gnt-job list';
 }
 
 /** The most specific tag wins, so the configuration file does not help against the tag of an instance or a group. */

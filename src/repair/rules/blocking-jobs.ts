@@ -3,7 +3,7 @@
 import { readSetting } from '../../cluster/rules/setting-tags.ts';
 import { listSome } from '../../env/format.ts';
 import { opcodeSource } from '../../ganeti/job.ts';
-import { isAgentSource } from '../../ganeti/jobs.ts';
+import { isAgentSource, isOwnOpcode } from '../../ganeti/jobs.ts';
 import type { Opcode } from '../../ganeti/opcodes.ts';
 import { findBlockers, listDependencies, type OpenJob } from '../../ganeti/open-jobs.ts';
 import type { GanetiLock } from '../../ganeti/queries.ts';
@@ -100,6 +100,14 @@ export function planUnblocking(recovery: readonly OpenJob[], facts: QueueFacts):
     end,
     cancel: [...new Set([...obstacles.filter(({ running }) => running === undefined), ...next])],
   };
+}
+
+/** Whether no job of the recovery runs, and one of our jobs is queued although all that it depends on has ended. */
+export function isRecoveryStalled(recovery: readonly OpenJob[], jobs: readonly OpenJob[]): boolean {
+  if (recovery.length === 0 || recovery.some(({ status }) => status === 'running')) return false;
+  const open = new Set(jobs.map(({ id }) => id));
+  const queued = jobs.filter(({ status, ops }) => status === 'queued' && ops.some(isOwnOpcode));
+  return queued.some((job) => !listDependencies(job).some((id) => open.has(id)));
 }
 
 /** Whether this is our own failover, waits for the lock of a single node, and could have another target. */

@@ -189,13 +189,13 @@ export function findRunningWork(instanceCase: InstanceCase): Wait | undefined {
   if (job.isReconciling === true) return waitForJobs(`job ${job.id} of ganeti-ha works on it`);
   return job.repair === undefined
     ? { wait: 'other-job', because: `job ${job.id} works on it, and ganeti-ha did not submit that job` }
-    : waitForJobs(`job ${job.id} of its repair runs`);
+    : waitForJobs(`job ${job.id} of its repair has not ended`);
 }
 
 function findPendingJob(pending: PendingRepair, instanceCase: InstanceCase): Wait | undefined {
   const { known, unaccounted } = findRepairJobs(pending, instanceCase);
   const unfinished = known.filter(({ status }) => status === 'unfinished').map(({ id }) => id);
-  if (unfinished.length > 0) return waitForJobs(`job ${unfinished.join(', ')} of its repair runs`);
+  if (unfinished.length > 0) return waitForJobs(`job ${unfinished.join(', ')} of its repair has not ended`);
   if (unaccounted.length === 0) return undefined;
   return waitForJobs(`the result of job ${unaccounted.join(', ')} of its repair is not known yet`);
 }

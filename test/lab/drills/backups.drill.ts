@@ -8,6 +8,7 @@ import { listVolumes } from '../storage/volumes.ts';
 import { bringBack } from './drill-lab.ts';
 import { FILL_RUN } from './faults.ts';
 import { type GuestScene, guestDrillsOn, killQemu, waitForStatus, waitUntilSettled } from './guest-drills.ts';
+import { RESTART, restartLuxidBy } from './luxid.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
 
@@ -69,6 +70,42 @@ drill(
     await waitUntilSettled(lab, client, ['shop', 'archive']);
     await bringBack(lab, third);
     return { fenced: [third], offlined: [third] };
+  },
+);
+
+drill(
+  'a failover starts soon after an offline job that a restarted luxid has inherited',
+  { shop: 'third', archive: ['second', 'master'] },
+  async ({ t, lab, client, master, second, third }) => {
+    const findJob = async (name: string) =>
+      (await lab.gntJobs(master)).findLast(({ summary }) => summary.includes(name));
+    const waitForJob = (name: string, status: string) =>
+      lab.waitFor(
+        `${name} is ${status}`,
+        async () => (await findJob(name))?.status === status,
+        180_000,
+        1_000,
+      );
+    await lab.exec(master, 'gnt-cluster add-tags ocf:repair:keep-exports');
+    await setExportSeconds(lab, second, 75);
+    await submitBackup(lab, master, 'archive');
+    await waitForJob('BACKUP_EXPORT', 'running');
+    await lab.kill(third);
+    await waitForJob('INSTANCE_FAILOVER', 'queued');
+    await waitForJob('NODE_SET_PARAMS', 'waiting');
+    await restartLuxidBy(lab, master, RESTART, 'while the offline job waits');
+    assert.equal((await findJob('NODE_SET_PARAMS'))?.status, 'waiting');
+
+    await waitForJob('NODE_SET_PARAMS', 'success');
+    assert.notEqual(await client.waitUntilHeard('shop'), third);
+    const [offline, failover] = [await findJob('NODE_SET_PARAMS'), await findJob('INSTANCE_FAILOVER')];
+    const seconds = Number(failover?.started) - Number(offline?.ended);
+    t.diagnostic(`the failover started ${seconds.toFixed(0)} s after the offline job had ended`);
+    assert.ok(seconds < 45, `the failover stayed queued for ${seconds} s`);
+    const listFilters = async () => (await lab.exec(master, 'gnt-filter list --no-headers')).stdout.trim();
+    await lab.waitFor('no job filter', async () => (await listFilters()) === '', 120_000, 2_000);
+    await lab.exec(master, 'gnt-cluster remove-tags ocf:repair:keep-exports');
+    return { fenced: [third], offlined: [third], offlineNow: [third] };
   },
 );
 

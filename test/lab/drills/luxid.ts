@@ -38,7 +38,7 @@ export async function restartLuxidBy(
   assert.notEqual(await pid(), before, `luxid was restarted ${description}`);
 }
 
-const RESTART =
+export const RESTART =
   "for step in 'stop ganeti-luxid' 'start ganeti-luxid'; do /usr/lib/ganeti/daemon-util $step; done";
 
 export async function restartLuxid(lab: Lab, host: string, occasion: string): Promise<void> {

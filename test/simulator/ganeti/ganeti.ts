@@ -152,6 +152,7 @@ function makeHost(host: SimHost): GanetiHost {
     pendingLocks: new Map(),
     jobs: new Map(),
     lastJob: 0,
+    inheritedJobs: [],
     running: new Map(),
     guests: new Map(),
     runtimes: new Set(),

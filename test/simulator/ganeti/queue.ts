@@ -73,6 +73,7 @@ export function setFilter(
     ganetiHost.host,
     opId === undefined ? 'job filter deleted' : `a job filter pauses ${opId}`,
   );
+  rereadJobs(ganeti, ganetiHost);
   return uuid;
 }
 
@@ -171,11 +172,24 @@ export function resumeQueue(ganeti: Ganeti, ganetiHost: GanetiHost): void {
   const luxid = ganetiHost.daemons.get('ganeti-luxid');
   for (const job of ganetiHost.jobs.values())
     if (job.status === 'queued' && !ganetiHost.running.has(job.id)) startJob(ganeti, ganetiHost, job.id);
-  ganeti.world.clock.after(DEAD_JOBS_POLL_MS, () => {
+  ganetiHost.inheritedJobs = listBegunJobs(ganetiHost);
+  const poll = (): void => {
     if (luxid?.isRunning !== true) return;
-    for (const job of ganetiHost.jobs.values())
-      if (isUnfinished(job) && !ganetiHost.running.has(job.id)) failDeadJob(ganeti, ganetiHost, job);
-  });
+    rereadJobs(ganeti, ganetiHost);
+    if (ganetiHost.inheritedJobs.length > 0) ganeti.world.clock.after(DEAD_JOBS_POLL_MS, poll);
+  };
+  ganeti.world.clock.after(DEAD_JOBS_POLL_MS, poll);
+}
+
+function listBegunJobs({ jobs }: GanetiHost): readonly number[] {
+  return [...jobs.values()].filter((job) => isUnfinished(job) && job.status !== 'queued').map(({ id }) => id);
+}
+
+/** luxid does this at each poll, and when a job filter has changed (JQScheduler.hs, updateStatusAndScheduleSomeJobs). */
+function rereadJobs(ganeti: Ganeti, ganetiHost: GanetiHost): void {
+  for (const job of ganetiHost.jobs.values())
+    if (isUnfinished(job) && !ganetiHost.running.has(job.id)) failDeadJob(ganeti, ganetiHost, job);
+  ganetiHost.inheritedJobs = listBegunJobs(ganetiHost).filter((id) => ganetiHost.inheritedJobs.includes(id));
 }
 
 /**
@@ -298,6 +312,7 @@ async function waitForDependencies(ganeti: Ganeti, task: Task, id: number): Prom
       const requiredJob = (): SimJob | undefined => ganetiHost.jobs.get(Number(requiredId));
       for (let job = requiredJob(); job !== undefined && isUnfinished(job); job = requiredJob())
         await task.sleep(LOCK_POLL_MS);
+      while (ganetiHost.inheritedJobs.includes(Number(requiredId))) await task.sleep(LOCK_POLL_MS);
       const ended = requiredJob()?.status;
       const accepted: readonly unknown[] = Array.isArray(wanted) ? wanted : [];
       if (ended !== undefined && !accepted.includes(ended)) {

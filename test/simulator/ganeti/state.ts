@@ -133,6 +133,8 @@ export interface GanetiHost {
    */
   readonly jobs: Map<number, SimJob>;
   lastJob: number;
+  /** Jobs that had begun before luxid started, and whose end it has not noticed. Their dependents stay queued. */
+  inheritedJobs: readonly number[];
   /** Jobs that have a running process on this host. */
   readonly running: Map<number, { cancelled: boolean; isCancelAsked?: boolean }>;
   /** The processes of instances, by instance name. */

@@ -16,6 +16,7 @@ import {
   findRecovery,
   hasLastingExport,
   hasOnlyHooksLeft,
+  isRecoveryStalled,
   listObstacles,
   planUnblocking,
   type QueueFacts,
@@ -317,4 +318,18 @@ test('a backup gives up its slot as soon as one job of the recovery lacks one', 
   const cancel = (...recovery: OpenJob[]) =>
     planUnblocking(recovery, { ...QUEUE, jobs: [backup, begun, queued], slots: 2 }).cancel;
   assert.deepEqual([cancel(begun), cancel(begun, queued)], [[], [backup]]);
+});
+
+test('a recovery is stalled only if none of its jobs runs, and one of our jobs is queued behind no unfinished job', () => {
+  const op = { OP_ID: 'OP_INSTANCE_FAILOVER', reason: [[formatJobSource('a'), '', 0]] };
+  const queued = job(9, 'queued', { ...op, depends: [7, 8].map((id) => [id, ['success']]) });
+  const offline = { OP_ID: 'OP_NODE_SET_PARAMS', reason: [['ocf:ganeti:ganeti-node', '', 0]] };
+  const isStalledBeside = (...others: OpenJob[]) => isRecoveryStalled([queued], [...others, queued]);
+  assert.equal(isStalledBeside(), true);
+  assert.equal(isStalledBeside(job(1, 'running')), true);
+  assert.equal(isStalledBeside(job(8, 'queued', offline)), true);
+  assert.equal(isStalledBeside(job(8, 'waiting', offline), job(1, 'queued')), false);
+  const both = [queued, job(6, 'running', op)];
+  assert.equal(isRecoveryStalled(both, both), false);
+  assert.equal(isRecoveryStalled([], [queued]), false);
 });

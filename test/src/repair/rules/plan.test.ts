@@ -332,8 +332,11 @@ table('an instance', {
     ],
     [{ tags: [MAY], jobs: [job(7, { ...RUNNING, tagsOnly: true })] }, { action: wait('other-job') }],
     [{ tags: [MAY], jobs: [job(7, { ...RUNNING, isReconciling: true })] }, { because: /job 7 of ganeti-ha/ }],
-    [{ tags: [MAY], jobs: [job(7, { ...RUNNING, repair: 'b' })] }, { because: /job 7 of its repair runs/ }],
-    [{ ...AFTER_JOB_7, jobs: [job(7, RUNNING)] }, { because: /job 7 of its repair runs/ }],
+    [
+      { tags: [MAY], jobs: [job(7, { ...RUNNING, repair: 'b' })] },
+      { because: /job 7 of its repair has not ended/ },
+    ],
+    [{ ...AFTER_JOB_7, jobs: [job(7, RUNNING)] }, { because: /job 7 of its repair has not ended/ }],
   ],
   'that is down goes before a job that only stands by, unless both are failovers': [
     [{ tags: [pending('a')], jobs: standingBy() }, { step: 'failover' }],
