@@ -73,6 +73,9 @@ drill(
   },
 );
 
+/** Source: luxidJobqueuePollInterval in Constants.hs. */
+const LUXID_POLL_SECONDS = 307;
+
 drill(
   'a failover starts soon after an offline job that a restarted luxid has inherited',
   { shop: 'third', archive: ['second', 'master'] },
@@ -93,6 +96,7 @@ drill(
     await lab.kill(third);
     await waitForJob('INSTANCE_FAILOVER', 'queued');
     await waitForJob('NODE_SET_PARAMS', 'waiting');
+    const firstPollSeconds = Date.now() / 1_000 + LUXID_POLL_SECONDS;
     await restartLuxidBy(lab, master, RESTART, 'while the offline job waits');
     assert.equal((await findJob('NODE_SET_PARAMS'))?.status, 'waiting');
 
@@ -101,7 +105,7 @@ drill(
     const [offline, failover] = [await findJob('NODE_SET_PARAMS'), await findJob('INSTANCE_FAILOVER')];
     const seconds = Number(failover?.started) - Number(offline?.ended);
     t.diagnostic(`the failover started ${seconds.toFixed(0)} s after the offline job had ended`);
-    assert.ok(seconds < 45, `the failover stayed queued for ${seconds} s`);
+    assert.ok(Number(failover?.started) < firstPollSeconds, "the failover has waited for luxid's own poll");
     const listFilters = async () => (await lab.exec(master, 'gnt-filter list --no-headers')).stdout.trim();
     await lab.waitFor('no job filter', async () => (await listFilters()) === '', 120_000, 2_000);
     await lab.exec(master, 'gnt-cluster remove-tags ocf:repair:keep-exports');

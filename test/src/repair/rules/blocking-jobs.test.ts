@@ -328,6 +328,7 @@ test('a recovery is stalled only if none of its jobs runs, and one of our jobs i
   assert.equal(isStalledBeside(), true);
   assert.equal(isStalledBeside(job(1, 'running')), true);
   assert.equal(isStalledBeside(job(8, 'queued', offline)), true);
+  assert.equal(isStalledBeside({ ...job(8, 'queued'), ops: [{ OP_ID: 'OP_TAGS_SET' }, offline] }), true);
   assert.equal(isStalledBeside(job(8, 'waiting', offline), job(1, 'queued')), false);
   const both = [queued, job(6, 'running', op)];
   assert.equal(isRecoveryStalled(both, both), false);
