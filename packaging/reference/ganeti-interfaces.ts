@@ -70,7 +70,7 @@ export function interfacesPage(): string {
     `Instance hooks: ${GATE_HOOKS.map(code).join(', ')}.`,
     '### A Ganeti command is refused',
     'The node hooks refuse to set a running cluster member offline, or to remove, drain or demote the only other master candidate. They also refuse to add a node that lacks the package or a fence device, and to remove a member while another is down or while the watchdog needs its vote.',
-    'The instance hooks refuse a start, failover or migration that could run an instance twice, or start it on an outdated or incomplete DRBD copy. On a master where Pacemaker does not run the master role, they only check that no later master has marked it offline. They do not protect you if ganeti-ha fails to answer.',
+    'The instance hooks refuse a start, failover or migration that could run an instance twice, or start it on an outdated or incomplete DRBD copy. On a master where Pacemaker does not run the master role, they only check that no other node has become the master. They do not protect you if ganeti-ha fails to answer.',
     'To override a refusal, add `--reason=ha-force` to the Ganeti command. **This can corrupt or lose data**, so read the message first. The override has no effect through RAPI, on a node that is shutting down, or on a copy that DRBD itself refuses.',
     'Ganeti runs no hook for `gnt-node powercycle` or `gnt-node power --ignore-status`. Pacemaker treats the result as a failure and fences the node.',
     '### Hooks are missing',

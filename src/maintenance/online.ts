@@ -88,7 +88,7 @@ async function submitAndWait(call: LuxiCall, session: NodeSession, entry: Ganeti
   const eventLog = openEventLog(env, 'readmit');
   const answer = await withPassLock(env, LOCK_WAIT_MS, async () => {
     const situation = await observeSituation(env, 'person');
-    const from = { call, situation, eventLog, source: 'gnt-ha', nowMs: env.clock.now() };
+    const from = { env, ssconf, call, situation, eventLog, source: 'gnt-ha', nowMs: env.clock.now() };
     return await submitReadmit(from, entry, `requested by ${operator}`);
   });
   if (answer?.kind !== 'submitted')

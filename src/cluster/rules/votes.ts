@@ -35,19 +35,6 @@ export type Configurations = Pick<PeerAgreementInput, 'peerAnswers' | 'mySerial'
 
 export type Poll = Configurations & Pick<Peers, 'noded'>;
 
-/** The role of this node in the newest configuration of the others, and the serial to compare it with. */
-export type OwnRole = Pick<Peers, 'role'> & Pick<Configurations, 'mySerial'>;
-
-/**
- * Whether a later master has marked this node offline. Ganeti's vote then proves nothing, because nodes that were down
- * with this one still vote for it. It does not count on the node where Pacemaker runs the role: the other master
- * may be an isolated node that has appointed itself.
- * Scenario: `an-old-master-that-boots-with-its-voter-starts-nothing`.
- */
-export function isDeposed({ role, mySerial }: OwnRole): boolean {
-  return role.kind === 'known' && role.role === 'offline' && role.serial > (mySerial ?? -1);
-}
-
 /** The master that noded on `node` names. Undefined if it did not answer, or rejected our certificate. */
 export function masterByNoded({ noded }: Pick<Peers, 'noded'>, node: string): string | undefined {
   const answer = noded.get(node);

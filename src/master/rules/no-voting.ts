@@ -109,9 +109,7 @@ export interface NodesWithoutVote {
 }
 
 /** The answers of one node. */
-export interface VoterReport {
-  readonly peer: string;
-  readonly report: PeerAnswer['report'];
+export interface VoterReport extends PeerAnswer {
   /** The master that its noded names. */
   readonly noded: MasterAnswer;
 }
@@ -191,7 +189,7 @@ export function findObjection(
     .map((peerReport) => ({ peer: peerReport.peer, master: masterNamedIn(peerReport) }))
     .filter(({ peer, master }) => !inService.includes(peer) && master !== me);
   const rivalText = findPossibleWinner(votes, nodeList.length);
-  const remedy = 'Boot it, or see: gnt-ha why GNH105';
+  const remedy = 'Boot it if it is off. See: gnt-ha why GNH105';
   return rivalText === undefined ? undefined : { code: 'GNH105', what: rivalText, remedy };
 }
 

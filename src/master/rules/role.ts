@@ -2,7 +2,7 @@
 
 import type { MissingParts } from '../../cluster/own-daemons.ts';
 import type { ClusterSnapshot } from '../../cluster/rules/snapshot.ts';
-import type { Contradiction, OwnRole, PeerQuestion, Poll } from '../../cluster/rules/votes.ts';
+import type { Contradiction, PeerQuestion, Peers, Poll } from '../../cluster/rules/votes.ts';
 import type { MasterDaemon } from '../../ganeti/daemons.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { QuorumAnswer } from '../../pacemaker/membership.ts';
@@ -67,7 +67,8 @@ export interface AskedFacts {
   readonly quorum: QuorumAnswer;
   readonly cluster: ClusterSnapshot;
   readonly parts: MissingParts;
-  readonly ownRole: OwnRole;
+  /** The role of this node in the newest configuration of the other candidates. */
+  readonly ownRole: Pick<Poll & Peers, 'role' | 'mySerial'>;
   /** ConfD of the other candidates. */
   readonly candidates: Poll;
   /** ConfD of nodes that may have become candidates since. */
@@ -83,12 +84,12 @@ export type RoleSnapshot = LocalFacts & Partial<AskedFacts>;
 
 /** A decision needs this fact first. */
 export type Missing =
-  | { readonly missing: Exclude<keyof AskedFacts, 'quorum' | 'cluster' | 'parts' | 'ownRole' | PollName> }
+  | { readonly missing: Exclude<keyof AskedFacts, 'quorum' | 'cluster' | 'parts' | PollName> }
   | { readonly missing: 'quorum'; readonly timeoutMs: number }
-  | { readonly missing: 'cluster' | 'parts' | 'ownRole'; readonly ssconf: Ssconf }
+  | { readonly missing: 'cluster' | 'parts'; readonly ssconf: Ssconf }
   | { readonly missing: PollName; readonly ssconf: Ssconf; readonly questions: readonly PeerQuestion[] };
 
-type PollName = 'candidates' | 'recentCandidates' | 'allNodes' | 'objectors';
+type PollName = 'candidates' | 'recentCandidates' | 'allNodes' | 'objectors' | 'ownRole';
 
 export function isMissing(decision: unknown): decision is Missing {
   return typeof decision === 'object' && decision !== null && 'missing' in decision;

@@ -5,7 +5,6 @@ import {
   candidatesOf,
   checkPeerAgreement,
   findNewerConfigurations,
-  isDeposed,
   majorityMaster,
   masterByNoded,
   newestOf,
@@ -42,10 +41,18 @@ export function askAllNodes({ me, ssconf }: Self): Missing {
   return { missing: 'allNodes', ssconf, questions: [{ ask: 'noded', nodes, timeoutMs: NODED_TIMEOUT_MS }] };
 }
 
-/** See `isDeposed`. Scenario: `two-candidates-that-boot-together-do-not-take-the-role-back`. */
-export function checkDeposed({ runState, ownRole }: RoleSnapshot, { ssconf }: Self): boolean | Missing {
+/**
+ * Whether a later master has marked this node offline. Ganeti's vote then proves nothing, because nodes that were down
+ * with this one still vote for it. False where Pacemaker runs the role: the other master may have appointed itself.
+ * Scenario: `an-old-master-that-boots-with-its-voter-starts-nothing`.
+ * Scenario: `two-candidates-that-boot-together-do-not-take-the-role-back`.
+ */
+export function checkDeposed({ runState, ownRole }: RoleSnapshot, { me, ssconf }: Self): boolean | Missing {
   if (runState === 'started') return false;
-  return ownRole === undefined ? { missing: 'ownRole', ssconf } : isDeposed(ownRole);
+  const questions = [{ ask: 'role', nodes: without(ssconf.masterCandidates, me), of: me }] as const;
+  if (ownRole === undefined) return { missing: 'ownRole', ssconf, questions };
+  const { role, mySerial = 0 } = ownRole;
+  return role.kind === 'known' && role.role === 'offline' && role.serial > mySerial;
 }
 
 /** Like `decideMaster`, for a caller that has not read ssconf yet. */

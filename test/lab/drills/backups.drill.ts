@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { setExportSeconds } from '../backups.ts';
+import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { listVolumes } from '../storage/volumes.ts';
@@ -11,6 +12,9 @@ import { type GuestScene, guestDrillsOn, killQemu, waitForStatus, waitUntilSettl
 import { RESTART, restartLuxidBy } from './luxid.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
+
+/** Source: luxidJobqueuePollInterval in Constants.hs. */
+const LUXID_POLL_SECONDS = 307;
 
 const EXPORTS = '/var/lib/ganeti/export';
 
@@ -73,8 +77,24 @@ drill(
   },
 );
 
-/** Source: luxidJobqueuePollInterval in Constants.hs. */
-const LUXID_POLL_SECONDS = 307;
+drill(
+  'a failover starts although a job of the dead master has occupied the only job slot',
+  { shop: 'master' },
+  async ({ lab, client, master }) => {
+    await lab.exec(master, 'gnt-cluster modify --max-running-jobs 1 && gnt-debug delay --submit 900');
+    const isRunning = async () =>
+      (await lab.gntJobs(master)).some(
+        ({ summary, status }) => /DELAY/.test(summary) && status === 'running',
+      );
+    await lab.waitFor('the long job runs', isRunning, 60_000, 1_000);
+    const firstPollSeconds = Date.now() / 1_000 + LUXID_POLL_SECONDS;
+    await lab.kill(master);
+    assert.notEqual(await client.waitUntilHeard('shop'), master);
+    assert.ok(Date.now() / 1_000 < firstPollSeconds, "the failover has waited for luxid's own poll");
+    await lab.exec(await masterOf(lab), 'gnt-cluster modify --max-running-jobs 20');
+    return { fenced: [master], offlined: [master], offlineNow: [master] };
+  },
+);
 
 drill(
   'a failover starts soon after an offline job that a restarted luxid has inherited',

@@ -239,7 +239,7 @@ export async function waitForCandidacy(lab: Lab, host: string): Promise<void> {
   );
 }
 
-const DAEMON_UTIL = '/usr/lib/ganeti/daemon-util';
+export const DAEMON_UTIL = '/usr/lib/ganeti/daemon-util';
 
 /** Sets repaired nodes online in Ganeti and cleans up failures, as an administrator would. The nodes must be up. */
 export async function readmit(lab: Lab, ...hosts: readonly string[]): Promise<void> {

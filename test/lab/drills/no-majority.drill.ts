@@ -8,7 +8,7 @@ import { fullName } from '../network.ts';
 import { commandsOf, snippetText } from '../snippet.ts';
 import { waitForOffline } from '../timeline.ts';
 import { waitForLocalStatus } from './drbd-drills.ts';
-import { bootAndWait, bringBack, waitForNodeRoleStopped } from './drill-lab.ts';
+import { bootAndWait, bringBack, DAEMON_UTIL, waitForNodeRoleStopped } from './drill-lab.ts';
 import { assertNeverRestarted, guestDrillsOn, waitUntilSettled } from './guest-drills.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
@@ -110,17 +110,25 @@ for (const when of ['together with it', 'before it'] as const) {
       await lab.bmc({ dead: [] });
       await Promise.all(dead.map((host) => bootAndWait(lab, host)));
       await waitForOnlyMaster(lab, third);
-      const start = `/usr/lib/ganeti/daemon-util start-master; gnt-instance startup ${fullName('shop')} 2>&1`;
+      const start = `${DAEMON_UTIL} start-master; gnt-instance startup ${fullName('shop')} 2>&1`;
       const { stdout } = await lab.exec(master, start, { check: false, timeoutMs: 180_000 });
       assert.match(stdout, /nothing was done with shop.*another node has become the master/);
       await waitForOnlyMaster(lab, third);
       await lab.exec(master, 'ganeti-watcher --ignore-pause', { check: false, timeoutMs: 300_000 });
       await waitForOnlyMaster(lab, third);
-      for (const host of dead) await lab.exec(third, ['gnt-ha', 'readmit', host], { timeoutMs: 400_000 });
+      await readmitWhileRunning(lab, master, third);
+      await lab.exec(third, ['gnt-ha', 'readmit', second], { timeoutMs: 400_000 });
       const failures = [{ resource: 'ganeti-master', action: 'probe', reason: 'GNH109' }] as const;
       return { fenced: dead, offlined: dead, released: dead, deposed: master, failures };
     },
   );
+}
+
+async function readmitWhileRunning(lab: Lab, old: string, master: string): Promise<void> {
+  const check = `${DAEMON_UTIL} check ganeti-wconfd`;
+  await lab.exec(old, `${DAEMON_UTIL} start-master; ${check}`, { timeoutMs: 180_000 });
+  await lab.exec(master, ['gnt-ha', 'readmit', old], { timeoutMs: 400_000 });
+  await lab.exec(old, `! ${check}`);
 }
 
 async function waitForOnlyMaster(lab: Lab, host: string): Promise<void> {

@@ -106,7 +106,8 @@ function decided<T>(given: Case, decide: (snapshot: RoleSnapshot, self: Self) =>
     const next = decide(snapshot, self);
     if (!isMissing(next)) return next;
     assert.ok(!(next.missing in snapshot), `${next.missing} is observed once`);
-    const fact = 'questions' in next ? answer(next.questions, given) : facts[next.missing];
+    const fact =
+      'questions' in next && next.missing !== 'ownRole' ? answer(next.questions, given) : facts[next.missing];
     snapshot = { ...snapshot, [next.missing]: fact };
   }
 }
