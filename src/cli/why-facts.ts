@@ -58,13 +58,6 @@ function readPrimaries(env: Env): ReadonlyMap<string, string | undefined> {
   return primaries;
 }
 
-/** Returns the problems of the node itself, without those of its instances. */
-export function listProblemsOf(node: string | undefined, { problems }: ClusterHealth): readonly Problem[] {
-  // Suspended I/O names instances, but its cause and its remedy are on the node.
-  const isOfNode = ({ code, instances }: Problem) => instances === undefined || code === 'GNH438';
-  return problems.filter((problem) => node !== undefined && problem.node === node && isOfNode(problem));
-}
-
 /** Returns the most urgent problem of the whole cluster that holds up a recovery, such as a pause or lost quorum. */
 export function findClusterObstacle({ problems }: ClusterHealth): Problem | undefined {
   const stopsAll = ['GNH102', 'GNH301', 'GNH302', 'GNH320', 'GNH321', 'GNH377', 'GNH378', 'GNH415'];

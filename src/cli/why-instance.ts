@@ -14,7 +14,7 @@ import { describeCause, findHoldup, listInstanceProblems } from '../repair/rules
 import { isRepairProgressing } from '../repair/summary.ts';
 import { formatRepairs, toInstanceView } from './repair-view.ts';
 import { formatSection } from './shared.ts';
-import { type Explanation, findClusterObstacle, listProblemsOf, type WhyFacts } from './why-facts.ts';
+import { type Explanation, findClusterObstacle, type WhyFacts } from './why-facts.ts';
 import { NODE_STATE_TEXTS } from './why-node.ts';
 
 /** Scenario: `why-answers-for-an-instance-in-each-state`. */
@@ -72,7 +72,9 @@ function findOuterCause({ primary, secondary }: RepairInstance, line: InstancePl
 }
 
 function findFirstProblem(nodes: readonly (string | undefined)[], health: WhyFacts['health']) {
-  const problems = nodes.flatMap((node) => listProblemsOf(node, health));
+  const problems = nodes.flatMap((node) =>
+    health.problems.filter((problem) => node !== undefined && problem.node === node),
+  );
   // A problem that names instances is either shown already, or about other instances.
   return problems.find(({ instances }) => instances === undefined) ?? findClusterObstacle(health);
 }

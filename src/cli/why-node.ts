@@ -14,7 +14,7 @@ import type { Plan } from '../nodes/rules/plan.ts';
 import { findLastFencing, findRequesterOf } from '../pacemaker/fencing.ts';
 import type { Evidence } from '../state/event-log.ts';
 import { formatSection } from './shared.ts';
-import { type Explanation, findClusterObstacle, listProblemsOf, type WhyFacts } from './why-facts.ts';
+import { type Explanation, findClusterObstacle, type WhyFacts } from './why-facts.ts';
 
 /** The rest of a sentence that begins with the name of a node. */
 export const NODE_STATE_TEXTS: Readonly<Record<NodeStateName, string>> = {
@@ -30,7 +30,10 @@ export function explainNode(node: string, facts: WhyFacts): Explanation {
   const { snapshot, plan, health, incidents } = facts;
   const { state } = findNode(plan, node);
   const role = findGanetiRole(node, snapshot);
-  const own = listProblemsOf(node, health);
+  // Suspended I/O names instances, but its cause and its remedy are on the node.
+  const own = health.problems.filter(
+    (problem) => problem.node === node && (!problem.instances || problem.code === 'GNH438'),
+  );
   const obstacle = state === 'member' ? undefined : findClusterObstacle(health);
   const unwell = health.instances?.flatMap((line) =>
     line.node === node && isUnwell(line) ? line.instance : [],

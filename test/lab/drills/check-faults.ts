@@ -6,7 +6,7 @@ import type { CheckStatus } from '../../../src/check/rules/finding.ts';
 import { BMC_PASSWORD_FILE, SIMULATE_DIR } from '../../../src/env/paths.ts';
 import { addInstances } from '../instances.ts';
 import type { Lab } from '../lab.ts';
-import { SETTLE } from './drill-lab.ts';
+import { DAEMON_UTIL, SETTLE } from './drill-lab.ts';
 import { check } from './ready.ts';
 
 const MAINTD_PID = `$(cut -d' ' -f1 /run/ganeti-ha/maintd.pid)`;
@@ -23,7 +23,6 @@ interface Fault {
   readonly mend: Change;
 }
 
-const DAEMON_UTIL = '/usr/lib/ganeti/daemon-util';
 const BACKEND = '/usr/share/ganeti/default/ganeti/backend.py';
 const JOB_PROGRAM = '/usr/share/ganeti/default/ganeti/jqueue/exec.py';
 const RAPI = '/var/lib/ganeti/rapi.pem';

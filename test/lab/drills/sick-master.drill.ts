@@ -6,7 +6,7 @@ import { addInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress, clusterDevice } from '../network.ts';
 import { runsOn } from '../running.ts';
-import { agentLogged, bringBack, drillsOn } from './drill-lab.ts';
+import { agentLogged, bringBack, DAEMON_UTIL, drillsOn } from './drill-lab.ts';
 import { FILL_RUN, putScript } from './faults.ts';
 
 const { drill } = drillsOn({ hosts: 3, hasScenarios: false });
@@ -88,8 +88,6 @@ drill('Pacemaker stores its configuration again after a read-only disk is repair
   await lab.waitFor(`a current ${CIB_FILE}`, isStored, TIMEOUT_MS, 2_000);
   return undefined;
 });
-
-const DAEMON_UTIL = '/usr/lib/ganeti/daemon-util';
 
 drill('a master IP that vanishes is activated again, and rapi follows it', async ({ lab, mark }) => {
   const master = await masterOf(lab);
