@@ -111,7 +111,8 @@ export function stageContents(
     mkdirSync(join(stage, folder), { recursive: true });
   for (const [from, to] of FOLDERS)
     cpSync(join(import.meta.dirname, '..', from), join(stage, to), { recursive: true });
-  cpSync(join(import.meta.dirname, '../fence_ganeti_wait'), join(stage, 'usr/sbin/fence_ganeti_wait'));
+  for (const script of ['drbdsetup-84', 'fence_ganeti_wait'])
+    cpSync(join(import.meta.dirname, '..', script), join(stage, 'usr/sbin', script));
   cpSync(join(import.meta.dirname, '../drbd-handler'), join(stage, 'usr/share/ganeti-ha/drbd-handler'));
   stageHooks(stage, 'ganeti-hook', NODE_HOOKS);
   stageHooks(stage, 'instance-hook', GATE_HOOKS);

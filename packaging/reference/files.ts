@@ -65,6 +65,10 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
     ],
     ['The hook programs.', paths.SHIPPED_HOOKS_DIR],
     [
+      'A wrapper that `drbdsetup` calls. In an armed cluster it retries a refused promotion once the mirror has connected.',
+      '/usr/sbin/drbdsetup-84',
+    ],
+    [
       'Helpers that keep fencing passwords out of program arguments.',
       paths.BMC_PASSWORD_SCRIPT,
       paths.SECOND_PASSWORD_SCRIPT,

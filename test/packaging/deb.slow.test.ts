@@ -85,6 +85,7 @@ describe('the Debian package', () => {
       './usr/lib/systemd/system/pacemaker_remote.service.d/ganeti-ha-shunning.conf',
       './usr/lib/systemd/system/session-.scope.d/ganeti-ha-session.conf',
       './usr/lib/tmpfiles.d/ganeti-ha.conf',
+      './usr/sbin/drbdsetup-84',
       './usr/sbin/fence_ganeti -> ../lib/ganeti-ha/ganeti-ha',
       './usr/sbin/fence_ganeti_wait',
       './usr/sbin/ganeti-maintd -> ../lib/ganeti-ha/ganeti-ha',

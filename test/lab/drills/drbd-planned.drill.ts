@@ -1,0 +1,69 @@
+// Ganeti deactivates the two ends of a mirror in the order of their creation, so after a move the secondary comes first.
+// With our fencing policy DRBD then marks that copy as outdated, although the guest has stopped.
+
+import assert from 'node:assert/strict';
+import { instances } from '../instances.ts';
+import { waitForAhead } from '../storage/records.ts';
+import { waitForDrbd } from '../storage/storage.ts';
+import { drbdDrillsOn, type MirrorScene, OLD_COPY, runOnMaster } from './drbd-drills.ts';
+import { bringBack } from './drill-lab.ts';
+import { waitForStatus } from './guest-drills.ts';
+
+const drill = drbdDrillsOn();
+
+const FAILOVER = ['gnt-instance', 'failover', '-f', '--shutdown-timeout=0', 'db'];
+
+const STOP = ['gnt-instance', 'stop', '--timeout=0', 'db'];
+
+const START = ['gnt-instance', 'start', 'db'];
+
+async function waitUntilMirrored({ lab, client }: MirrorScene, host: string): Promise<void> {
+  await client.waitUntilHeard('db', { on: host });
+  await waitForDrbd(lab, host, /cs:Connected ro:Primary\/Secondary ds:UpToDate\/UpToDate/);
+  await waitForAhead(lab, []);
+}
+
+/** Moves db to its secondary and back, so that either order occurs. Each handshake takes 5 s instead of 0.5 s. */
+async function moveThereAndBack(scene: MirrorScene, commands: readonly string[][]): Promise<void> {
+  const { lab, primary, secondary } = scene;
+  await runOnMaster(lab, 'gnt-cluster', 'modify', '-D', 'drbd:net-custom=--socket-check-timeout=50');
+  for (const host of [secondary, primary]) {
+    for (const command of commands) await runOnMaster(lab, ...command);
+    await waitUntilMirrored(scene, host);
+  }
+  await runOnMaster(lab, 'gnt-cluster', 'modify', '-D', 'drbd:net-custom=');
+}
+
+drill('a planned failover works in both directions although the mirror connects slowly', async (scene) => {
+  await moveThereAndBack(scene, [FAILOVER]);
+  return {};
+});
+
+drill(
+  'an instance that was moved while stopped starts although the mirror connects slowly',
+  async (scene) => {
+    await moveThereAndBack(scene, [STOP, FAILOVER, START]);
+    return {};
+  },
+);
+
+drill('a copy that became outdated when its instance was stopped has all writes', async (scene) => {
+  const { lab, client, primary, secondary } = scene;
+  // A new secondary is the second end, and the failover makes it the primary.
+  const third = lab.hosts.find((host) => host !== primary && host !== secondary) ?? '';
+  await runOnMaster(lab, 'gnt-instance', 'replace-disks', '-n', third, 'db');
+  await runOnMaster(lab, ...FAILOVER);
+  await waitUntilMirrored(scene, third);
+  await runOnMaster(lab, ...STOP);
+  await lab.kill(third);
+  await lab.waitFor('a master', () => lab.ganetiMaster(), 90_000);
+  await waitForStatus(lab, RegExp(`GNH434 .*${OLD_COPY}.*--accept-old-copy`), 180_000);
+  await runOnMaster(lab, 'gnt-ha', 'repair', '--accept-old-copy', 'db');
+  const hasMoved = async () => (await instances(lab)).get('db')?.host === primary;
+  await lab.waitFor(`db on ${primary}`, hasMoved, 90_000);
+  await runOnMaster(lab, ...START);
+  await client.waitUntilHeard('db', { on: primary });
+  assert.equal(client.verdictOnCopy(primary, 'db').guests.get('db')?.lost, 0);
+  await bringBack(lab, third);
+  return { fenced: [third], offlined: [third] };
+});

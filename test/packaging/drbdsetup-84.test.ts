@@ -1,0 +1,74 @@
+// Tests the script in front of DRBD's own drbdsetup-84. The drill `drbd-planned` runs it with the real DRBD.
+
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { DRBD_HELPER } from '../../src/env/paths.ts';
+import { scriptRoot } from '../src/env/scripts.ts';
+
+const SCRIPT = readFileSync(join(import.meta.dirname, '../../packaging/drbdsetup-84'), 'utf8');
+
+const REFUSED = { status: 17, stderr: 'Need access to UpToDate data\n' };
+
+const PROMOTED = { status: 0, stderr: '' };
+
+/** Minor 1 has the next of `states` after each pause, and keeps the last. DRBD refuses the first `refusals` commands. */
+function makeNode(states: readonly string[], refusals: number) {
+  const { root, script, lines } = scriptRoot();
+  script('/wrapper', SCRIPT.replaceAll(/([ =])\/(lib|etc|proc)\//g, `$1${root}/$2/`));
+  script(DRBD_HELPER, '');
+  for (const [index, state] of states.entries())
+    script(`/proc/drbd${index || ''}`, ` 1: cs:${state} ro:Secondary\n11: cs:Connected ro:Secondary`);
+  script('/bin/sleep', 'echo pause >>calls; cp proc/drbd$(grep -c pause calls) proc/drbd 2>/dev/null');
+  script(
+    '/lib/drbd/drbdsetup-84',
+    `echo "$*" >>calls; [ $(grep -vc pause calls) -le ${refusals} ] || exit 0
+    printf '${REFUSED.stderr}' >&2; exit ${REFUSED.status}`,
+  );
+  const run = (command: string) => {
+    const options = { cwd: root, env: { PATH: `${root}/bin:/usr/bin:/bin` }, encoding: 'utf8' } as const;
+    const { status, stderr } = spawnSync('./wrapper', command.split(' '), options);
+    return { status, stderr, calls: lines('/calls') };
+  };
+  return { root, run };
+}
+
+test('a promotion that DRBD allows does not wait for the peer', () => {
+  assert.deepEqual(makeNode(['WFConnection'], 0).run('primary 1'), { ...PROMOTED, calls: ['primary 1'] });
+});
+
+for (const state of ['Connected', 'SyncTarget', 'PausedSyncT'])
+  test(`a refused promotion is repeated when the handshake ends in ${state}`, () => {
+    assert.deepEqual(makeNode(['WFConnection', 'WFBitMapT', state], 1).run('primary 1'), {
+      ...PROMOTED,
+      calls: ['primary 1', 'pause', 'pause', 'primary 1'],
+    });
+  });
+
+test('the second refusal is final', () => {
+  const calls = ['primary 1', 'primary 1'];
+  assert.deepEqual(makeNode(['Connected'], 2).run('primary 1'), { ...REFUSED, calls });
+});
+
+test('the refusal stands if the peer does not connect in time', () => {
+  const calls = ['primary 1', ...Array(30).fill('pause')];
+  assert.deepEqual(makeNode(['WFConnection'], 1).run('primary 1'), { ...REFUSED, calls });
+});
+
+test('the wait ends when DRBD stops connecting', () => {
+  const calls = ['primary 1', 'pause'];
+  assert.deepEqual(makeNode(['WFConnection', 'StandAlone'], 1).run('primary 1'), { ...REFUSED, calls });
+});
+
+for (const command of ['secondary 1', 'primary 1 --force', 'primary /dev/drbd1', 'primary 2'])
+  test(`"${command}" is passed on once`, () => {
+    assert.deepEqual(makeNode(['Connected'], 1).run(command), { ...REFUSED, calls: [command] });
+  });
+
+test('nothing is repeated on a node without the handler', () => {
+  const { root, run } = makeNode(['Connected'], 1);
+  rmSync(root + DRBD_HELPER);
+  assert.deepEqual(run('primary 1'), { ...REFUSED, calls: ['primary 1'] });
+});
