@@ -164,7 +164,9 @@ export async function shutDownDisks(operation: Operation, entry: InstanceEntry):
   await markDisks(operation, name, false);
   if (secondary === undefined) return;
   const { ganeti, task } = operation;
-  for (const node of [primary, secondary]) {
+  // Ganeti keeps the order in which the mirror was created (lib/objects.py, ComputeNodeTree).
+  const hasSwapped = ganeti.mirrors.get(name)?.[0] === secondary;
+  for (const node of hasSwapped ? [secondary, primary] : [primary, secondary]) {
     const answer = await callInstanceNode(operation, node, (ganetiHost) => {
       const unnoticedMs = ganetiHost.guests.has(name) ? 0 : findUnnoticedMs(ganeti, ganetiHost, name);
       if (unnoticedMs === 0) takeDown(ganeti, ganetiHost, name);
