@@ -75,7 +75,7 @@ const GUESTS_ANSWERS = {
   ]),
   'wake-guest': v.object({ isRunning: v.boolean() }),
   'end-backup': v.object({}),
-  'end-orphaned-jobs': v.object({}),
+  'end-orphaned-jobs': v.object({ isMasterStopped: v.optional(v.boolean()) }),
 } satisfies Record<GuestsRequest['kind'], v.GenericSchema>;
 
 export type GuestsAnswer<K extends GuestsRequest['kind']> = v.InferOutput<(typeof GUESTS_ANSWERS)[K]>;

@@ -38,9 +38,11 @@ export async function answerGuestsRequest(
     case 'end-backup':
       endBackup(env, request.instance);
       return {};
-    case 'end-orphaned-jobs':
-      if (readDaemonState(env, 'ganeti-luxid').kind !== 'running') killLocalJobs(env);
-      return {};
+    case 'end-orphaned-jobs': {
+      const [luxid, wconfd] = [readDaemonState(env, 'ganeti-luxid'), readDaemonState(env, 'ganeti-wconfd')];
+      if (luxid.kind !== 'running') killLocalJobs(env);
+      return { isMasterStopped: luxid.kind === 'stopped' && wconfd.kind === 'stopped' };
+    }
   }
 }
 
@@ -93,8 +95,7 @@ const TRANSFERS_DIR = '/var/run/ganeti/import-export';
  */
 function endBackup({ files, host }: Env, instance: string): void {
   for (const transfer of files.list(TRANSFERS_DIR)) {
-    const pidFile = files.read(`${TRANSFERS_DIR}/${transfer}/pid`);
-    const pid = pidFile.kind === 'text' ? Number(pidFile.text) : 0;
+    const pid = Number(readText({ files }, `${TRANSFERS_DIR}/${transfer}/pid`));
     const words = files.read(`/proc/${pid}/cmdline`).text?.split('\0') ?? [];
     if (words.some((word) => word.startsWith('--cmd-suffix=>') && word.includes(`/${instance}.new/`)))
       host.signal(pid, 'SIGTERM');

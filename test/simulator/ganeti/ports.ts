@@ -104,7 +104,7 @@ function answerNoded(
   if (hook === CHECK_HOOK) return runCheckHook(ganeti, to, vars).then(toHookAnswer);
   if (hook === GUESTS_HOOK) {
     const text = answerGuestsHook(ganeti, to, JSON.parse(Object(vars).GANETI_MAINTD_REQUEST));
-    if (text === undefined) return runMetadataHook(ganeti, to, vars).then(toHookAnswer);
+    if (text === undefined) return runRealGuestsHook(ganeti, to, vars).then(toHookAnswer);
     return toAnswer([[`${GUESTS_HOOK}-post.d/ganeti-ha`, 2, text]]);
   }
   return toAnswer(executeNodedCall(ganeti, path, to, args));
@@ -135,8 +135,8 @@ function runCheckHook(ganeti: Ganeti, to: GanetiHost, vars: unknown): Promise<un
   );
 }
 
-/** Runs the real hook, for the requests that read or change DRBD's metadata. */
-function runMetadataHook({ world }: Ganeti, { host }: GanetiHost, vars: unknown): Promise<unknown> {
+/** Runs the real hook, for the requests that read or change DRBD's metadata, or look at the master daemons. */
+function runRealGuestsHook({ world }: Ganeti, { host }: GanetiHost, vars: unknown): Promise<unknown> {
   return new Promise((resolve) =>
     world.start(host, {
       vars: Object(vars),

@@ -1,0 +1,49 @@
+// What a readmission accepts as proof that the master daemons of the node have stopped.
+
+import assert from 'node:assert/strict';
+import type { HttpsPost } from '../../../src/env/env.ts';
+import type { GanetiNode } from '../../../src/ganeti/queries.ts';
+import { submitReadmit } from '../../../src/nodes/members.ts';
+import { onMachine } from '../ganeti/on-machine.ts';
+
+const PRESENT = [true, [true, { size: 5 }]];
+const MISSING = [true, [false, {}]];
+const FAILS = [false, 'an error'];
+const hookSays = (answer: object) => [true, [['maintd-guests-post.d/ganeti-ha', 2, JSON.stringify(answer)]]];
+
+const NODE = { name: 'h1', ownershipTags: { tags: [] }, masterCapable: true } as unknown as GanetiNode;
+
+for (const [title, hook, pidFile, expected] of [
+  [
+    'the hook sees no daemon beside a stale pid file',
+    hookSays({ isMasterStopped: true }),
+    PRESENT,
+    'submitted',
+  ],
+  ['the hook still sees a daemon', hookSays({ isMasterStopped: false }), MISSING, 'blocked'],
+  ['an older hook does not say, and the pid file is gone', hookSays({}), MISSING, 'submitted'],
+  ['an older hook does not say, and the pid file stays', hookSays({}), PRESENT, 'blocked'],
+  ['nothing can be seen after the stop', FAILS, FAILS, 'blocked'],
+] as const)
+  onMachine(`a readmission is ${expected} if ${title}`, async (machine) => {
+    machine.put('/var/lib/ganeti/server.pem', 'a certificate');
+    let [nowMs, wasStopped] = [0, false];
+    const httpsPost = async ({ path }: HttpsPost) => {
+      wasStopped ||= path === '/node_stop_master';
+      const answer = { '/hooks_runner': hook, '/get_file_info': wasStopped ? pidFile : PRESENT }[path];
+      return { kind: 'ok', value: { status: 200, body: JSON.stringify(answer ?? [true, null]) } };
+    };
+    const sleep = async (ms: number) => {
+      nowMs += ms;
+    };
+    const submitter = {
+      env: { ...machine.env, net: { httpsPost }, clock: { monotonic: () => nowMs, sleep } },
+      ssconf: { primaryIps: new Map() },
+      call: async () => 7,
+      situation: { purpose: 'person', conditions: [], fenced: [] },
+      eventLog: { add: () => {} },
+      source: 'gnt-ha',
+      nowMs,
+    } as unknown as Parameters<typeof submitReadmit>[0];
+    assert.equal((await submitReadmit(submitter, NODE, 'a test')).kind, expected);
+  });
