@@ -2,7 +2,7 @@
 
 /** Each decides whether a node is dead, who is master, or whether an instance or a copy of its data may be used. */
 export const SAFETY_RULES = [
-  'src/cluster/rules/{dead,node-state,fencing-proof,watchdog-proof,hold,quorum}.ts',
+  'src/cluster/rules/{dead,node-state,fencing-proof,watchdog-proof,hold,quorum,votes}.ts',
   'src/permissions/rules/{table,situation,observe-only}.ts',
   'src/master/rules/{start,stop,no-voting}.ts',
   'src/nodes/rules/{offline,limits}.ts',

@@ -33,7 +33,7 @@ export interface Peers {
 /** The answers of ConfD, and the serial to compare them with. */
 export type Configurations = Pick<PeerAgreementInput, 'peerAnswers' | 'mySerial'>;
 
-export type Poll = Configurations & Pick<Peers, 'noded'>;
+export type Poll = Configurations & Peers;
 
 /** The master that noded on `node` names. Undefined if it did not answer, or rejected our certificate. */
 export function masterByNoded({ noded }: Pick<Peers, 'noded'>, node: string): string | undefined {
@@ -111,9 +111,7 @@ interface MasterReport {
  */
 export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
   const others = input.peerAnswers.filter(({ peer }) => peer !== input.me);
-  const answers = others.flatMap(({ peer, report }) =>
-    report.kind === 'answered' ? [{ peer, master: report.master, serial: report.serial }] : [],
-  );
+  const answers = listReports(others);
   const agreeing = answers.filter(({ master }) => master === input.ssconfMaster);
   const objecting = answers.filter(({ master }) => master !== input.ssconfMaster);
   const unresponsive = others.filter(({ report }) => report.kind !== 'answered').map(({ peer }) => peer);
@@ -143,11 +141,6 @@ export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
   return { ...votes, kind: agreeing.length > 0 && supporting > objecting.length ? 'confirmed' : 'undecided' };
 }
 
-/**
- * One candidate that only names itself does not replace a master that another candidate confirms. It may have been
- * isolated, or its failover may still run. So it is not outdated either.
- * Scenario: `a-candidate-that-made-itself-master-while-isolated-does-not-stop-the-master`.
- */
 function countVotes(
   agreeing: readonly MasterReport[],
   objecting: readonly MasterReport[],
@@ -155,16 +148,41 @@ function countVotes(
 ): Omit<MasterVotes, 'unresponsive'> {
   const confirming = candidatesOf(agreeing);
   const newer = objecting.filter(({ serial }) => mySerial === undefined || serial > mySerial);
-  const isSelfProclaimed = newer.length === 1 && newer.every(({ peer, master }) => peer === master);
-  const isIgnored = isSelfProclaimed && mySerial !== undefined && agreeing.length > 0;
   return {
     confirming,
     contradicting: candidatesOf(objecting),
     isUnanimous: objecting.length === 0 && confirming.includes(ssconfMaster),
     outdated: objecting.filter((report) => !newer.includes(report)),
     newer,
-    isReplaced: newer.length > 0 && !isIgnored,
+    isReplaced: isReplaced(newer, mySerial !== undefined && agreeing.length > 0),
   };
+}
+
+// Whether a master was replaced. The more harm a wrong "yes" would do, the more evidence a rule needs.
+
+/** Enough to refuse a start. An equal serial counts: an old master that is set online gets the new configuration. */
+export function mayBeReplaced(me: string, { peerAnswers, mySerial = 0 }: Configurations): boolean {
+  return listReports(peerAnswers).some(({ master, serial }) => master !== me && serial >= mySerial);
+}
+
+/**
+ * Enough to submit no more jobs. One candidate that only names itself does not replace a master that another candidate
+ * confirms. It may have been isolated, or its failover may still run. So it is not outdated either.
+ * Scenario: `a-candidate-that-made-itself-master-while-isolated-does-not-stop-the-master`.
+ */
+function isReplaced(newer: readonly MasterReport[], isConfirmed: boolean): boolean {
+  return newer.length > 1 || newer.some(({ peer, master }) => peer !== master || !isConfirmed);
+}
+
+/** Enough to stop daemons that have won Ganeti's vote: this node is offline in a newer configuration. */
+export function isDeposed({ role, mySerial = 0 }: Pick<Poll, 'role' | 'mySerial'>): boolean {
+  return role.kind === 'known' && role.role === 'offline' && role.serial > mySerial;
+}
+
+export function listReports(peerAnswers: readonly PeerAnswer[]): readonly MasterReport[] {
+  return peerAnswers.flatMap(({ peer, report }) =>
+    report.kind === 'answered' ? [{ peer, master: report.master, serial: report.serial }] : [],
+  );
 }
 
 /**
@@ -176,11 +194,7 @@ export function findNewerConfigurations(
   me: string,
   peerAnswers: readonly PeerAnswer[],
 ): readonly MasterReport[] {
-  return peerAnswers.flatMap(({ peer, report }) =>
-    peer !== me && report.kind === 'answered' && report.serial > mySerial
-      ? [{ peer, master: report.master, serial: report.serial }]
-      : [],
-  );
+  return listReports(peerAnswers).filter(({ peer, serial }) => peer !== me && serial > mySerial);
 }
 
 /**

@@ -2,7 +2,7 @@
 
 import type { MissingParts } from '../../cluster/own-daemons.ts';
 import type { ClusterSnapshot } from '../../cluster/rules/snapshot.ts';
-import type { Contradiction, PeerQuestion, Peers, Poll } from '../../cluster/rules/votes.ts';
+import type { Contradiction, PeerQuestion, Poll } from '../../cluster/rules/votes.ts';
 import type { MasterDaemon } from '../../ganeti/daemons.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { QuorumAnswer } from '../../pacemaker/membership.ts';
@@ -68,7 +68,7 @@ export interface AskedFacts {
   readonly cluster: ClusterSnapshot;
   readonly parts: MissingParts;
   /** The role of this node in the newest configuration of the other candidates. */
-  readonly ownRole: Pick<Poll & Peers, 'role' | 'mySerial'>;
+  readonly ownRole: Pick<Poll, 'role' | 'mySerial'>;
   /** ConfD of the other candidates. */
   readonly candidates: Poll;
   /** ConfD of nodes that may have become candidates since. */

@@ -5,6 +5,7 @@ import {
   candidatesOf,
   checkPeerAgreement,
   findNewerConfigurations,
+  isDeposed,
   majorityMaster,
   masterByNoded,
   newestOf,
@@ -50,9 +51,7 @@ export function askAllNodes({ me, ssconf }: Self): Missing {
 export function checkDeposed({ runState, ownRole }: RoleSnapshot, { me, ssconf }: Self): boolean | Missing {
   if (runState === 'started') return false;
   const questions = [{ ask: 'role', nodes: without(ssconf.masterCandidates, me), of: me }] as const;
-  if (ownRole === undefined) return { missing: 'ownRole', ssconf, questions };
-  const { role, mySerial = 0 } = ownRole;
-  return role.kind === 'known' && role.role === 'offline' && role.serial > mySerial;
+  return ownRole === undefined ? { missing: 'ownRole', ssconf, questions } : isDeposed(ownRole);
 }
 
 /** Like `decideMaster`, for a caller that has not read ssconf yet. */

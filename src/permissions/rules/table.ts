@@ -210,7 +210,7 @@ const TABLE = {
   // `runGate` and `checkChange`; `syncDrbd` and `disconnectMirrors`.
   'fence-lost': { does: "let Pacemaker's own fencing proceed", automatic: ['timed-pause'] },
   'refuse-job': {
-    does: "refuse a user's job in a hook",
+    does: "refuse a user's job in a hook (a replaced master refuses to start or move instances in every mode)",
     automatic: ['observe-only'],
   },
   'control-drbd': {

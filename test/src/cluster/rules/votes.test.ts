@@ -6,12 +6,17 @@ import fc from 'fast-check';
 import {
   canWinVote,
   checkPeerAgreement,
+  explainSilence,
   findNewerConfigurations,
+  isDeposed,
+  mayBeReplaced,
+  otherOnlineCandidates,
   type PeerAgreement,
   type PeerAgreementInput,
   type PeerAnswer,
 } from '../../../../src/cluster/rules/votes.ts';
 import type { CandidateReport } from '../../../../src/ganeti/confd.ts';
+import type { Ssconf } from '../../../../src/ganeti/ssconf.ts';
 import {
   findObjection,
   type NodesWithoutVote,
@@ -42,6 +47,9 @@ describe('the master that ssconf names', () => {
     ['contradicted', 'one of them has the same serial', [vote('h2', 'h3', 9), vote('h3', 'h3', 10)]],
     ['undecided', 'the only peer is a stale master', [vote('h2', 'h2', 9)]],
     ['confirmed', 'only a stale master disagrees', [vote('h2', 'h2', 9), vote('h3', ME, 10)]],
+    ['undecided', 'the only peer disagrees with the same serial', [vote('h2', 'h2', 10)]],
+    ['undecided', 'the votes are equal', [vote('h2', 'h2', 10), vote('h3', 'h2', 10), vote('h4', ME, 10)]],
+    ['confirmed', 'the newest peer agrees', [vote('h2', 'h2', 11), vote('h3', ME, 12)]],
     ['undecided', 'only this node answers', [vote(ME, ME, 10), noReply('h2')]],
     ['contradicted', 'its own serial is unknown', [vote('h2', 'h2', 9)], NO_SERIAL],
     ['contradicted', 'only an older peer agrees then', [vote('h2', 'h2', 9), vote('h3', ME, 8)], NO_SERIAL],
@@ -76,9 +84,53 @@ describe('the answers of the other candidates', () => {
     });
   });
 
+  it('contradict by majority if there is no serial to compare with', () => {
+    assert.partialDeepStrictEqual(state([vote('h2', 'h2', 9)], { mySerial: undefined }), { why: 'majority' });
+  });
+
+  it('are not unanimous if one of them objects', () => {
+    assert.ok(!state([vote('h2', 'h2', 10), vote('h3', 'h3', 9)], { ssconfMaster: 'h2' }).isUnanimous);
+  });
+
   it('contradict by majority if all configurations have the same serial', () => {
     const reported = state([vote('h2', 'h2', 10), vote('h3', 'h2', 10)]);
     assert.ok(reported.kind === 'contradicted' && reported.why === 'majority');
+  });
+});
+
+describe('a master with serial 10', () => {
+  const AGREES = vote('h4', ME, 10);
+  const cases: readonly [string, PeerAnswer[], refusesStarts: boolean, submitsNoJobs: boolean][] = [
+    ['works if no candidate objects', [noReply('h2'), vote('h3', ME, 11)], false, false],
+    ['works if an older configuration objects', [vote('h2', 'h2', 9)], false, false],
+    ['only refuses starts if an equal one objects', [vote('h2', 'h2', 10)], true, false],
+    ['is replaced if a newer one objects', [vote('h2', 'h2', 11)], true, true],
+    [
+      'only refuses starts if another candidate then confirms it',
+      [vote('h2', 'h2', 11), AGREES],
+      true,
+      false,
+    ],
+    ['is replaced if the newer one names a third node', [vote('h2', 'h3', 11), AGREES], true, true],
+    ['is replaced if two name themselves', [vote('h2', 'h2', 11), vote('h3', 'h3', 11), AGREES], true, true],
+  ];
+  for (const [title, peerAnswers, ...expected] of cases)
+    it(title, () => {
+      assert.deepEqual(
+        [mayBeReplaced(ME, { peerAnswers, mySerial: 10 }), state(peerAnswers).isReplaced],
+        expected,
+      );
+    });
+
+  it('yields to any objection if it cannot read that serial', () => {
+    const given = { peerAnswers: [vote('h2', 'h2', 1), AGREES], mySerial: undefined };
+    assert.ok(mayBeReplaced(ME, given) && state([], given).isReplaced);
+  });
+
+  it('is deposed only if it is offline in a newer configuration', () => {
+    const by = (role: 'offline' | 'candidate', serial: number) =>
+      isDeposed({ role: { kind: 'known', role, serial }, mySerial: 10 });
+    assert.deepEqual([by('offline', 11), by('offline', 10), by('candidate', 11)], [true, false, false]);
   });
 });
 
@@ -137,6 +189,23 @@ describe('for all answers, the check', () => {
     const atSecond = state([...others, vote('h1', 'h1', first)], h2);
     assert.ok(atFirst.kind !== 'confirmed' || atSecond.kind !== 'confirmed');
   });
+});
+
+it('a silent ConfD is explained by its clock, if that is known to be wrong', () => {
+  const explain = (clockMs: number) =>
+    explainSilence([{ peer: 'h2', report: { kind: 'no-reply', reason: '', clockMs } }]).cause;
+  assert.equal(explain(400_000), 'the clock of h2 is 400 s ahead of the clock here');
+  assert.equal(explain(-400_000), 'the clock of h2 is 400 s behind the clock here');
+  assert.match(explainSilence([noReply('h2')]).remedy, /start ganeti-confd/);
+});
+
+it('the master asks neither itself nor offline candidates', () => {
+  const ssconf: Partial<Ssconf> = {
+    masterNode: ME,
+    masterCandidates: [ME, 'h2', 'h3'],
+    offlineNodes: ['h3'],
+  };
+  assert.deepEqual(otherOnlineCandidates(ssconf as Ssconf), ['h2']);
 });
 
 describe('newer configurations', () => {

@@ -60,6 +60,7 @@ function answer(questions: readonly PeerQuestion[], { confd = {}, noded = {}, ha
   });
   const named = Object.entries(noded).filter(([node]) => asked('noded').includes(node));
   return {
+    role: { kind: 'unknown', reason: 'not asked' },
     mySerial: hasSerial === false ? undefined : 10,
     peerAnswers,
     noded: new Map(named.map(([node, master]) => [node, { kind: 'names', master }])),
@@ -512,6 +513,16 @@ table('a pass on a node that other nodes no longer name as master', pass, REPLAC
     'stops luxid in observe-only after the recovery of this node',
     { ...MAJORITY, ...observing(), pacemaker: fencings(['b', 'failed'], ['a', 'success']) },
     'stale all',
+  ],
+  [
+    'stops it then also after this node has stepped down',
+    { ...MAJORITY, ...observing({ runState: 'stepped-down' }), pacemaker: fencings(['a', 'success']) },
+    'switchover all',
+  ],
+  [
+    'does not without that recovery',
+    { ...MAJORITY, ...observing({ runState: 'stepped-down' }) },
+    'switchover',
   ],
   [
     'stops nothing then once ssconf names the other master',
