@@ -178,18 +178,18 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     if (nowMs - (this.#stalledMs ?? nowMs) < LONG_WAIT_MS || ids === this.#refreshedJobs) return;
     // luxid would also mark a job as failed that may still run on the old master: see `failDeadJobs`.
     if (jobs.some(({ id }) => findJobProcess(this.#env, id).kind === 'not-here')) return;
-    await this.#holdBackups(look);
-    this.#refreshedJobs = ids;
+    if (await this.#holdBackups(look)) this.#refreshedJobs = ids;
   }
 
   /** A script submits its next backup as soon as one has ended. That one waits in the queue, and keeps its job id. */
-  async #holdBackups(look: Look): Promise<void> {
+  async #holdBackups(look: Look): Promise<boolean> {
     const { clock } = this.#env;
     const reason = [
       ['gnt-ha', 'backups wait for the end of a recovery', Math.round(clock.now()) * 1_000_000],
     ];
     const held = await holdJobs(look.call, look.situation, { id: FILTER_ID, opId: EXPORT, reason });
     if (held.kind === 'done') this.#heldMs ??= clock.monotonic();
+    return held.kind === 'done';
   }
 
   /** A job that has begun meanwhile is left alone. If it is a backup, the next look ends its transfer. */
