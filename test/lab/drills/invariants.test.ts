@@ -248,6 +248,28 @@ const CASES: readonly Case[] = [
     fails: /luxid answered on h1 and h2 at once/,
   },
   {
+    title: 'a deposed master worked beside its successor before it booted',
+    happened: (folder) => {
+      folder.event('lab', 'h1', 'boot', '', -60);
+      folder.event('watch', 'h1', 'luxid', 'answers', -30);
+      folder.event('watch', 'h2', 'luxid', 'answers', 0);
+      folder.event('lab', 'h1', 'power-off', '', 4);
+      folder.event('lab', 'h1', 'boot', '', 9);
+    },
+    expected: { deposed: 'h1' },
+    fails: /luxid answered on h1 and h2 at once/,
+  },
+  {
+    title: 'a deposed master worked beside its successor only after it booted',
+    happened: (folder) => {
+      folder.event('watch', 'h2', 'luxid', 'answers', 0);
+      folder.event('lab', 'h1', 'boot', '', 1);
+      folder.event('watch', 'h1', 'luxid', 'answers', 2);
+      folder.event('watch', 'h1', 'luxid', 'silent', 9);
+    },
+    expected: { deposed: 'h1' },
+  },
+  {
     title: 'the master moved, its end seen a second late',
     happened: (folder) => {
       folder.event('watch', 'h1', 'luxid', 'answers', -30);
