@@ -83,9 +83,11 @@ async function recover(
   const unconfirmed = listUnconfirmed(nodes, view).join(', ');
   if (!options.dryRun && (unconfirmed === '' || options.yes)) return await beginAndFollow(recovery, view);
   await printBadCopies(recovery, view);
-  for (const line of describeFailedStarts(view)) io.warn(`${line}\n`);
+  const failedStarts = describeFailedStarts(view);
+  for (const line of failedStarts) io.warn(`${line}\n`);
   if (options.dryRun) {
-    io.print(`${nodes.join(', ')} can be recovered. ${NOTHING_DONE}\n`);
+    const outlook = failedStarts.length === 0 ? 'can be recovered' : 'may not be recoverable yet';
+    io.print(`${nodes.join(', ')} ${outlook}. ${NOTHING_DONE}\n`);
     return DONE;
   }
   io.print(`${WARNING}\n`);

@@ -1,6 +1,7 @@
 // How setup carries out a plan.
 
 import assert from 'node:assert/strict';
+import { warnOfNewPause } from '../../../src/cli/setup.ts';
 import type { SetupContext } from '../../../src/cli/setup-options.ts';
 import { confirmAndRun } from '../../../src/cli/setup-run.ts';
 import { SETUP_FILE } from '../../../src/env/paths.ts';
@@ -19,3 +20,26 @@ onMachine('setup keeps an edit that was saved while it waited for the confirmati
   assert.equal(result.kind, 'failed');
   assert.equal(env.files.read(SETUP_FILE).text, 'mode: observe\n');
 });
+
+onMachine(
+  'setup warns if Pacemaker does not say whether a pause began while it added a watchdog',
+  async (machine) => {
+    const warnings: string[] = [];
+    const io = { warn: (text: string) => warnings.push(text) };
+    const warnAfter = (outcome: object) => {
+      const env = {
+        ...machine.env,
+        run: async () => ({ stdout: '', stderr: '', durationMs: 1, ...outcome }),
+      };
+      return warnOfNewPause({ env, io } as unknown as SetupContext);
+    };
+    await warnAfter({
+      kind: 'exited',
+      code: 0,
+      stdout: '<cib><configuration><crm_config/></configuration></cib>',
+    });
+    assert.equal(warnings.length, 0);
+    await warnAfter({ kind: 'timed-out' });
+    assert.match(warnings.join(), /^Pacemaker does not answer, .*even during a pause/);
+  },
+);
