@@ -17,7 +17,7 @@ import { collectEvidence } from './rules/evidence.ts';
 import { addObservation, markAnswered, type Observations } from './rules/fencing-proof.ts';
 import { type ConditionRecord, isHealthy, updateConditions } from './rules/members.ts';
 import { type ClusterNode, toClusterNodes } from './rules/node.ts';
-import { determineNodeStates } from './rules/node-state.ts';
+import { determineNodeStates, type NodeStateInput } from './rules/node-state.ts';
 import { parseObservations } from './rules/parse-observations.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from './rules/pass-settings.ts';
 import type { ClusterSnapshot } from './rules/snapshot.ts';
@@ -27,11 +27,8 @@ const OBSERVATIONS_LOCK_TIMEOUT_MS = 1_000;
 
 const CRM_MON_TIMEOUT_MS = 5_000;
 
-interface ClusterRequest {
-  readonly ganetiNodes: readonly string[];
-  /** Pacemaker's names of the nodes that were fenced according to the notification of this call. */
-  readonly notifiedFenced: readonly string[];
-  readonly simulatedUnproven: boolean;
+interface ClusterRequest
+  extends Pick<NodeStateInput, 'ganetiNodes' | 'notifiedFenced' | 'simulatedUnproven'> {
   /** False for a command of an administrator: it must not change what the agents remember. */
   readonly remember: boolean;
 }

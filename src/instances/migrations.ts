@@ -1,6 +1,6 @@
 // Ends what a migration has left: transfers to dead nodes, leftover processes, a wrong primary node, a frozen guest.
 
-import type { Attempt } from '../env/attempt.ts';
+import { type Attempt, failure } from '../env/attempt.ts';
 import { finalizeTarget } from '../ganeti/noded.ts';
 import { endGuest, orderGuestsHook } from '../permissions/nodes.ts';
 import { isAllowed, type Situation } from '../permissions/rules/table.ts';
@@ -99,10 +99,7 @@ export async function killLeftovers(
   return { events, isDone: true };
 }
 
-const NOT_CONFIGURED = {
-  kind: 'failed',
-  message: 'config.data does not have the instance or the node',
-} as const;
+const NOT_CONFIGURED = failure('config.data does not have the instance or the node');
 
 async function copyRuntime(access: NodeAccess, name: string, from: string, to: string): Promise<Attempt> {
   const { nodes } = access.config;

@@ -109,8 +109,7 @@ async function awaitMove({ env, io }: Session, { snapshot }: ClusterView, to: st
     await env.clock.sleep(POLL_MS);
     const placement = await queryPlacement(env, TIMEOUT_MS);
     const holders = placement === undefined ? '' : findPacemakerMasters(placement).join();
-    const master = readMasterNode(env.files);
-    if (holders === there && master.kind === 'ok' && master.name === to) {
+    if (holders === there && readMasterNode(env.files).name === to) {
       env.files.remove(SWITCHOVERS);
       io.print(`${to} is the master now. Run Ganeti commands there.\n`);
       return DONE;

@@ -129,11 +129,9 @@ async function observeDeparture({ env, ssconf, me, id, migrationMs }: Shutdown):
     return { standstill: 'Pacemaker does not answer', hasAgents: false, master: 'none', migration };
   // Ganeti's master may be another node that goes down, or one whose failover has not ended.
   const successors = successorsOf({ ...ssconf, masterNode: me }, cluster, placement);
-  const master = readMasterNode(env.files);
+  const master = readMasterNode(env.files).name;
   const isElsewhere =
-    master.kind === 'ok' &&
-    master.name !== me &&
-    findPacemakerMasters(placement).some((node) => node !== name);
+    master !== undefined && master !== me && findPacemakerMasters(placement).some((node) => node !== name);
   // That node may go down too, but its failover must not lose the votes and leave half a move behind.
   const isTaken = placement.instances.some(
     ({ type, role }) => role === 'Promoting' || (type === 'ganeti-master' && role === 'Starting'),

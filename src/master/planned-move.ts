@@ -128,8 +128,7 @@ async function undrainRemotely(env: Env, { masterNode, primaryIps }: Ssconf): Pr
   const size = await fileSizeOn(noded, DRAIN_FLAG);
   if (size === 'missing' || size === 0) return { kind: 'nothing' };
   if (typeof size !== 'number') return size;
-  const undrained = await undrainQueueOn(noded);
-  return undrained.kind === 'done' ? { kind: 'undrained' } : undrained;
+  return await undrainQueueOn(noded);
 }
 
 const POLL_MS = 500;

@@ -86,7 +86,7 @@ async function undrainThenAnswer(context: ActionContext, found: ActionResult): P
   const undrained = await drain?.undrainQueue(context);
   const { reason } = found;
   if (found.code === ExitCode.degraded && reason !== undefined) {
-    const isOver = undrained?.kind === 'undrained' && reason.code === 'GNH115';
+    const isOver = undrained?.kind === 'done' && reason.code === 'GNH115';
     return isOver ? { code: ExitCode.runningPromoted } : { code: ExitCode.degradedPromoted, reason };
   }
   if (undrained?.kind !== 'failed') return { ...found, code: ExitCode.runningPromoted };

@@ -100,13 +100,14 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   if (result.code !== 0) return result;
   const inactive = markPromotableStopped(env);
   if (inactive.kind === 'failed') noteUnrecordedStop(env, inactive.message);
-  if (readDrainRecord(env)?.leaving === false) {
-    const boundedContext = { ...context, env: boundedEnv(env, deadline) };
-    const undrained = await undrainQueue(boundedContext, STOP_UNDRAIN_TIMEOUT_MS);
-    if (undrained.kind === 'failed')
-      env.log('warning', `GNH115 the queue is still drained: ${undrained.message}`);
-  }
+  if (readDrainRecord(env)?.leaving === false)
+    await undrainOrWarn({ ...context, env: boundedEnv(env, deadline) }, STOP_UNDRAIN_TIMEOUT_MS);
   return result;
+}
+
+async function undrainOrWarn(context: ActionContext, timeoutMs: number): Promise<void> {
+  const result = await undrainQueue(context, timeoutMs);
+  if (result.kind !== 'nothing') warnIfFailed(context.env, result, 'GNH115 the queue is still drained: ');
 }
 
 const UNDRAIN_TIMEOUT_MS = 2_000;
@@ -124,11 +125,7 @@ export async function promote(context: ActionContext): Promise<ActionResult> {
   const result = await startOfMaster(context);
   const owner = await identifyMaster(context);
   if (owner === 'another') deleteDrainRecord(env);
-  if (owner === 'ours') {
-    const undrained = await undrainQueue(context, UNDRAIN_TIMEOUT_MS);
-    if (undrained.kind === 'failed')
-      env.log('warning', `GNH115 the queue is still drained: ${undrained.message}`);
-  }
+  if (owner === 'ours') await undrainOrWarn(context, UNDRAIN_TIMEOUT_MS);
   if (result.code !== 0) {
     await afterFailedPromote(context);
     return result;

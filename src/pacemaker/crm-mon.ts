@@ -4,7 +4,7 @@ import type { Env } from '../env/env.ts';
 import { describeOutcome } from '../env/tools.ts';
 import { GANETI_NAME_ATTRIBUTE, toListedSpelling } from '../ganeti/names.ts';
 import { CRM_MON, permanentGanetiNames } from './cib.ts';
-import { applyHold, type HoldReason, readStoredHolds } from './holds.ts';
+import { applyHold, type FencingAttempt, readStoredHolds } from './holds.ts';
 import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './tools.ts';
 
 /** The state of the whole cluster, from one call of `crm_mon` on this node. */
@@ -48,7 +48,7 @@ export interface PacemakerNode {
   readonly attributes: Readonly<Record<string, string>>;
 }
 
-export interface FenceEvent {
+export interface FenceEvent extends FencingAttempt {
   /**
    * Identifies the event on this host. It does not depend on time zone, daylight saving time or Pacemaker version.
    */
@@ -57,17 +57,11 @@ export interface FenceEvent {
   readonly target: string;
   /** `off`, `reboot`, `on`, or an action of the fence agent. */
   readonly action: string;
-  readonly status: 'success' | 'failed' | 'pending';
-  readonly client: string;
   readonly origin: string;
   readonly delegate?: string;
   /** The time as printed. Missing while the fencing is pending. */
   readonly completed?: string;
-  /** The same time in milliseconds since the epoch, by the clock of the host that did the fencing. */
-  readonly completedMs?: number;
   readonly exitReason?: string;
-  /** Why ganeti-ha holds this fencing back, or has done so. */
-  readonly heldFor?: HoldReason;
 }
 
 /** `unavailable`: there was no answer, so nothing is known about any node. */

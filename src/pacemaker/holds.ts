@@ -64,10 +64,12 @@ export function readStoredHolds(env: Env): ReadonlyMap<string, Hold | undefined>
   return new Map([...pairs].map(([, node = '', value]) => [node, parseHold(value)]));
 }
 
-interface FencingAttempt {
-  readonly status: string;
+export interface FencingAttempt {
+  readonly status: 'success' | 'failed' | 'pending';
   readonly client: string;
+  /** When it ended, in milliseconds since the epoch, by the clock of the host that did the fencing. */
   readonly completedMs?: number;
+  /** Why ganeti-ha holds this fencing back, or has done so. */
   readonly heldFor?: HoldReason;
 }
 

@@ -1,6 +1,7 @@
 // The types of placement: what is on each node, what asks for a place, and which rules a place breaks.
 
 import type { NodeResources } from '../ganeti/capacity.ts';
+import type { ConfiguredInstance } from '../ganeti/instances.ts';
 import type { Survey } from '../ganeti/needs.ts';
 
 /**
@@ -30,12 +31,10 @@ export interface BrokenRule {
 }
 
 /** An instance, as far as its place matters. */
-export interface Resident {
-  readonly name: string;
+export interface Resident extends Pick<ConfiguredInstance, 'name' | 'adminState'> {
   /** If a job moves it to a named node, this is that node. */
   readonly primary: string;
   readonly secondary: string | undefined;
-  readonly adminState: 'up' | 'down' | 'offline';
   /** Its `maxmem`, in MiB. */
   readonly memory: number;
   readonly vcpus: number;

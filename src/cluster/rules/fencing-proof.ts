@@ -43,9 +43,7 @@ interface NodeObservations {
 /** The action of an event that confirms a power cycle through noded. Pacemaker's history calls it `off`. */
 export const POWER_CYCLE = 'power cycle';
 
-export interface KnownEvent {
-  readonly id: string;
-  readonly action: string;
+export interface KnownEvent extends Pick<FenceEvent, 'id' | 'action'> {
   readonly firstSeenMs: number;
   /** Only for texts, and only if it is earlier. It is by the clock of the host that did the fencing. */
   readonly completedMs?: number;
@@ -106,8 +104,11 @@ export type FencingEvidence =
   | { readonly kind: 'none' }
   | { readonly kind: 'proof'; readonly events: readonly KnownEvent[]; readonly text: string }
   /** The node answered over the network after its fencing. */
-  | { readonly kind: 'contradicted'; readonly events: readonly KnownEvent[]; readonly text: string }
-  | { readonly kind: 'not-observed'; readonly events: readonly KnownEvent[]; readonly text: string };
+  | {
+      readonly kind: 'contradicted' | 'not-observed';
+      readonly events: readonly KnownEvent[];
+      readonly text: string;
+    };
 
 /** Takes the Pacemaker name. The node may be a member again: `determineNodeState` checks the membership first. */
 export function findFencingEvidence(

@@ -2,6 +2,7 @@
 
 import type { Attempt } from '../../env/attempt.ts';
 import { inBrackets } from '../../env/format.ts';
+import type { ConfiguredNode } from '../../ganeti/instances.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
 import type { InstanceState, ObservedInstance } from '../../instances/facts.ts';
 import { describeState, isStopped } from '../../instances/rules/health.ts';
@@ -23,14 +24,8 @@ import {
 import { describeResyncs, type Resyncing } from './resync.ts';
 import { awayTags, findAwayTags, readAway, rollingTag, stoppedTag } from './tags.ts';
 
-export interface MaintainedNode {
-  readonly name: string;
-  /** UUID of its node group. */
-  readonly group: string;
-  readonly tags: readonly string[];
+export interface MaintainedNode extends Omit<ConfiguredNode, 'vmCapable' | 'changedMs'> {
   readonly isMaster: boolean;
-  readonly offline: boolean;
-  readonly drained: boolean;
   readonly standby: boolean;
   /** Only for a remote node. `closing`: Pacemaker was told to end the connection, and has not done so yet. */
   readonly connection?: 'open' | 'closing' | 'closed' | undefined;

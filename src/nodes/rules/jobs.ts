@@ -107,9 +107,7 @@ export function hasUnfinishedJob(
 /** An offline job normally starts within two seconds. If it takes longer, another job has a lock that it needs. */
 const OVERDUE_MS = 30_000;
 
-export interface OverdueJob {
-  readonly job: number;
-  readonly node: string;
+export interface OverdueJob extends Pick<PendingJob, 'job' | 'node'> {
   readonly status: UnfinishedJob['status'];
   /**
    * When the job was submitted. For a job of another user: when this host decided to mark the node offline.

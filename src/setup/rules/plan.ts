@@ -172,7 +172,7 @@ function findQuorumRisk(
     : TOO_MANY_NEW;
 }
 
-function isRunningMember({ report }: SetupNode): boolean {
+function isRunningMember({ report }: Pick<SetupNode, 'report'>): boolean {
   return isOwnCluster(report) && report?.isRunning === true;
 }
 
@@ -233,8 +233,7 @@ function isReplaceable(report: HostReport): boolean {
 }
 
 export function isOwnClusterRunning(facts: SetupFacts): boolean {
-  const masterReport = reportOfMaster(facts);
-  return isOwnCluster(masterReport) && masterReport?.isRunning === true;
+  return isRunningMember({ report: reportOfMaster(facts) });
 }
 
 /** Only then does `--undo` end the whole cluster. A node may be offline, new, or done by an interrupted undo. */
