@@ -224,14 +224,14 @@ function checkCopy(expected: Diagnosis, instance: RepairInstance, primary: Repai
 }
 
 function checkMirror(instance: RepairInstance): Diagnosis {
-  const { name, primary, secondary, observed } = instance;
+  const { primary, secondary, observed } = instance;
   const { state, mirror, badCopies = [], givenUp } = observed;
   if (isObservedHealthy(state.kind, mirror)) {
     const runs = `it runs on ${primary}${mirror === 'in-sync' ? ', and its mirror is in sync' : ''}`;
     return { kind: 'healthy', because: state.kind === 'stopped' ? 'it is stopped, as it should be' : runs };
   }
   if (givenUp?.node === secondary && givenUp !== undefined && mirror !== 'syncing') {
-    const remedy = `Save what you need from that copy. This then overwrites it: gnt-instance replace-disks -s ${name}`;
+    const remedy = `Save what you need from that copy, then overwrite it: see "A split brain" in ${DOCS_DIR}/how-to/drbd.md`;
     return block('mirror-behind', describeGivenUp(givenUp), remedy);
   }
   const bad = badCopies.find(({ kind }) => kind === 'failed') ?? badCopies[0];

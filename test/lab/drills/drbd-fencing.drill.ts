@@ -7,7 +7,14 @@ import type { Lab } from '../lab.ts';
 import { cutCorosync } from '../links.ts';
 import { runsOn } from '../running.ts';
 import { waitForAhead } from '../storage/records.ts';
-import { changeResyncRate, cutMirrors, healMirrors, setResyncRate, waitForDrbd } from '../storage/storage.ts';
+import {
+  changeResyncRate,
+  cutMirrors,
+  healMirrors,
+  readMirrorAddresses,
+  setResyncRate,
+  waitForDrbd,
+} from '../storage/storage.ts';
 import {
   assertSuspended,
   assertWaitsForPrimary,
@@ -53,9 +60,10 @@ drill('neither the gate nor DRBD lets a failover by hand use an outdated copy', 
   await cutMirrors(lab, secondary);
   await waitUntilWritesAlone(scene);
   // After this Ganeti records the disks as inactive, and fails over without a look at the mirror.
-  await lab.exec(secondary, ['systemctl', 'stop', 'ganeti']);
+  // Ganeti's watcher would start noded again, so cron stops too.
+  await lab.exec(secondary, ['systemctl', 'stop', 'cron', 'ganeti']);
   await attempt(master, 'gnt-instance activate-disks db');
-  await lab.exec(secondary, ['systemctl', 'start', 'ganeti'], { timeoutMs: 90_000 });
+  await lab.exec(secondary, ['systemctl', 'start', 'cron', 'ganeti'], { timeoutMs: 90_000 });
   assert.equal(
     (await runOnMaster(lab, 'gnt-instance', 'list', '--no-headers', '-o', 'disks_active')).trim(),
     'N',
@@ -115,8 +123,26 @@ diskDrill('an instance fails over to an old copy when an administrator accepts t
   const promotion = await lab.exec(primary, ['drbdsetup', 'primary', '0'], { check: false });
   assert.match(promotion.stderr, /Need access to UpToDate data/);
   assert.match(readFromDisk(lab, primary, 'db') ?? '', /^new write/);
+  await overwriteGivenUpCopy(lab, master, primary);
   return { fenced: [primary], offlined: [primary], isLabSpent: true };
 });
+
+/** Follows the advice of `gnt-ha status`: the split brain procedure in docs/how-to/drbd.md. */
+async function overwriteGivenUpCopy(lab: Lab, master: string, host: string): Promise<void> {
+  await waitForStatus(lab, /GNH435 .*were given up.*"A split brain"/);
+  assert.match(
+    (await lab.exec(master, 'gnt-cluster command lab-storage dmesg')).stdout,
+    /Split-Brain detected/,
+  );
+  if ((await lab.exec(host, 'drbdsetup invalidate 0', { check: false })).code !== 0) {
+    await lab.exec(host, ['drbdsetup', 'disconnect', ...(await readMirrorAddresses(lab, host))]);
+    await lab.exec(host, 'drbdsetup invalidate 0');
+  }
+  await lab.exec(master, ['gnt-instance', 'activate-disks', 'db'], { timeoutMs: 90_000 });
+  await waitForDrbd(lab, host, /cs:Connected ro:Secondary\/Primary ds:UpToDate\/UpToDate/);
+  assert.equal(readFromDisk(lab, host, 'db'), 'old write');
+  await waitForStatus(lab, /^OK/);
+}
 
 async function hostsOf(lab: Lab): Promise<Readonly<Record<'master' | 'primary' | 'secondary', string>>> {
   const master = await masterOf(lab);

@@ -166,7 +166,7 @@ describe('an instance whose other copy is old', () => {
     const givenUp = { node: 'h3.lab.test', sinceMs: 1_700_000_000_000 };
     assert.match(
       adviceOf(apply('healthy', 'running', { ...OLD, givenUp })),
-      /only its old copy on h3\.lab\.test has them\. Save what you need.*replace-disks -s web1$/,
+      /only its old copy on h3\.lab\.test has them\. Save what you need.*see "A split brain" in \S+drbd\.md$/,
     );
   });
 
