@@ -10,7 +10,7 @@ import {
   startMasterDaemons,
   startMissingMasterDaemons,
 } from '../ganeti/master-start.ts';
-import { type MasterNetwork, removeMasterIpOn, stopMasterDaemonsOn } from '../ganeti/noded.ts';
+import { type MasterNetwork, type Noded, removeMasterIpOn, stopMasterDaemonsOn } from '../ganeti/noded.ts';
 import { setAttributeOf } from '../pacemaker/attributes.ts';
 import { ifAllowed } from './guard.ts';
 import type { Situation } from './rules/table.ts';
@@ -35,17 +35,16 @@ export function startMasterHere(
   return ifAllowed(situation, 'control-master-daemons', () => start(env, options));
 }
 
-/** Stops the master daemons on the node with this address. With `ip`, the node also gives up the master IP. */
-export function stopMasterOn(
-  env: Env,
-  situation: Situation,
-  address: string,
-  ip?: { readonly address: string; readonly network: MasterNetwork },
-): Promise<Attempt> {
+export interface MasterIp {
+  readonly address: string;
+  readonly network: MasterNetwork;
+}
+
+/** Stops the master daemons on another node. With `ip`, the node also gives up the master IP. */
+export function stopMasterOn(noded: Noded, situation: Situation, ip?: MasterIp): Promise<Attempt> {
   return ifAllowed(situation, 'assert-master', async () => {
-    const stopped = await stopMasterDaemonsOn({ env, address });
-    const removed =
-      ip === undefined ? DONE : await removeMasterIpOn({ env, address }, ip.address, ip.network);
+    const stopped = await stopMasterDaemonsOn(noded);
+    const removed = ip === undefined ? DONE : await removeMasterIpOn(noded, ip.address, ip.network);
     return stopped.kind === 'failed' ? stopped : removed;
   });
 }

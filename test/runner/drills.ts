@@ -16,7 +16,9 @@ import { runFiles } from './run-files.ts';
 const HEAVY =
   `drbd-deaths power-cycle history failovers backups keeps-power broken-mirrors watchdog repair drbd-fencing
   reboots gate crashes drbd-suspension migrations observe-only drbd-setup upgrades maintenance file-server
-  shunning told drift volume-groups ipv6 unfenced uneven intruders no-majority drbd-planned`.split(/\s+/);
+  shunning told drift volume-groups ipv6 unfenced uneven intruders no-majority drbd-planned replaced-master`.split(
+    /\s+/,
+  );
 
 const [LOG_FILE, TIMES_FILE] = ['build/drills.log', 'build/drill-times.tsv'];
 

@@ -160,9 +160,10 @@ function countVotes(
 
 // Whether a master was replaced. The more harm a wrong "yes" would do, the more evidence a rule needs.
 
-/** Enough to refuse a start. An equal serial counts: an old master that is set online gets the new configuration. */
-export function mayBeReplaced(me: string, { peerAnswers, mySerial = 0 }: Configurations): boolean {
-  return listReports(peerAnswers).some(({ master, serial }) => master !== me && serial >= mySerial);
+/** Enough to refuse a start. `rivals` name another master, and `role` is what they say about this node. */
+export function mayBeReplaced(rivals: readonly MasterReport[], role: Peers['role'], mySerial = 0): boolean {
+  // An old master reaches the same serial when it is set online, and any higher one through its own jobs.
+  return rivals.some((one) => one.serial >= mySerial) || (role.kind === 'known' && role.role === 'offline');
 }
 
 /**

@@ -5,11 +5,11 @@ import { startedOn } from '../configure.ts';
 import type { Lab } from '../lab.ts';
 import { answeringMasters } from '../luxi.ts';
 import { fullName } from '../network.ts';
-import { commandsOf, snippetText } from '../snippet.ts';
 import { waitForOffline } from '../timeline.ts';
 import { waitForLocalStatus } from './drbd-drills.ts';
 import { bootAndWait, bringBack, DAEMON_UTIL, waitForNodeRoleStopped } from './drill-lab.ts';
 import { assertNeverRestarted, guestDrillsOn, waitUntilSettled } from './guest-drills.ts';
+import { runWithoutMajority } from './without-majority.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
 
@@ -134,11 +134,6 @@ async function readmitWhileRunning(lab: Lab, old: string, master: string): Promi
 async function waitForOnlyMaster(lab: Lab, host: string): Promise<void> {
   const isAlone = async () => (await answeringMasters(lab)).join() === host;
   await lab.waitFor(`luxid only on ${host}`, isAlone, 180_000, 1_000);
-}
-
-async function runWithoutMajority(lab: Lab, survivor: string, dead: readonly string[]): Promise<void> {
-  const commands = commandsOf(snippetText('no-majority').replaceAll('node2 node3', dead.join(' ')));
-  await lab.exec(survivor, `${commands.join(' && ')} --yes`, { timeoutMs: 400_000 });
 }
 
 async function waitForFailedFencing(lab: Lab, host: string): Promise<void> {

@@ -57,7 +57,7 @@ const ACTIONS: Readonly<
   failDeadJob: [(given) => jobs.failDeadJob(call, given, 1)],
   runMasterFailover: [(given) => master.runMasterFailover(env, given, START)],
   startMasterHere: [(given) => master.startMasterHere(env, given, 'all', START)],
-  stopMasterOn: [(given) => master.stopMasterOn(env, given, NODED.address)],
+  stopMasterOn: [(given) => master.stopMasterOn(NODED, given)],
   preferSuccessor: [(given) => master.preferSuccessor(env, given, { node: 'h2', name: 'a', value: 'b' })],
   stopMasterHere: [(given) => stopMasterHere(env, given, 'all', 1)],
   changeStandby: [(given) => nodes.changeStandby(env, given, 'h2', 'standby')],

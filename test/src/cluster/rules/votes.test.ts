@@ -9,6 +9,7 @@ import {
   explainSilence,
   findNewerConfigurations,
   isDeposed,
+  listReports,
   mayBeReplaced,
   otherOnlineCandidates,
   type PeerAgreement,
@@ -24,6 +25,9 @@ import {
 } from '../../../../src/master/rules/no-voting.ts';
 
 const ME = 'h1';
+const NO_ROLE = { kind: 'unknown', reason: 'no answer' } as const;
+const listRivals = (answers: readonly PeerAnswer[]) =>
+  listReports(answers).filter(({ master }) => master !== ME);
 
 function vote(peer: string, master: string, serial: number): PeerAnswer {
   return { peer, report: { kind: 'answered', master, serial } };
@@ -117,14 +121,20 @@ describe('a master with serial 10', () => {
   for (const [title, peerAnswers, ...expected] of cases)
     it(title, () => {
       assert.deepEqual(
-        [mayBeReplaced(ME, { peerAnswers, mySerial: 10 }), state(peerAnswers).isReplaced],
+        [mayBeReplaced(listRivals(peerAnswers), NO_ROLE, 10), state(peerAnswers).isReplaced],
         expected,
       );
     });
 
   it('yields to any objection if it cannot read that serial', () => {
     const given = { peerAnswers: [vote('h2', 'h2', 1), AGREES], mySerial: undefined };
-    assert.ok(mayBeReplaced(ME, given) && state([], given).isReplaced);
+    assert.ok(mayBeReplaced(listRivals(given.peerAnswers), NO_ROLE) && state([], given).isReplaced);
+  });
+
+  it('refuses starts if a rival with a lower serial has marked it offline', () => {
+    const by = (role: 'offline' | 'candidate') =>
+      mayBeReplaced(listRivals([vote('h2', 'h2', 9)]), { kind: 'known', role, serial: 9 }, 10);
+    assert.deepEqual([by('offline'), by('candidate')], [true, false]);
   });
 
   it('is deposed only if it is offline in a newer configuration', () => {
