@@ -1,9 +1,17 @@
 // The documented procedure with which one node continues alone: docs/how-to/add-remove-nodes.md.
 
-import type { Lab } from '../lab.ts';
+import assert from 'node:assert/strict';
+import { type Lab, NotYet } from '../lab.ts';
 import { commandsOf, snippetText } from '../snippet.ts';
 
 export async function runWithoutMajority(lab: Lab, survivor: string, dead: readonly string[]): Promise<void> {
   const commands = commandsOf(snippetText('no-majority').replaceAll('node2 node3', dead.join(' ')));
-  await lab.exec(survivor, `${commands.join(' && ')} --yes`, { timeoutMs: 400_000 });
+  await lab.exec(survivor, commands.slice(0, -1).join(' && '), { timeoutMs: 400_000 });
+  // The guide asks for a repetition after this one refusal.
+  const confirm = async () => {
+    const result = await lab.exec(survivor, `${commands.at(-1)} --yes`, { check: false, timeoutMs: 400_000 });
+    return result.stderr.includes('not running ganeti-node') ? new NotYet(result.stderr) : result;
+  };
+  const { code, stderr } = await lab.waitFor('gnt-ha recover', confirm, 400_000, 3_000);
+  assert.equal(code, 0, stderr);
 }
