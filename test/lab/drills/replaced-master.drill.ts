@@ -14,6 +14,8 @@ import { closeAfterTests } from './own-lab.ts';
 import { createSteps } from './steps.ts';
 import { runWithoutMajority } from './without-majority.ts';
 
+const CONFIG = '/var/lib/ganeti/config.data';
+
 const IS_STOPPED = `! ${DAEMON_UTIL} check ganeti-wconfd && ! ip address | grep -F ${clusterAddress}/`;
 
 let lab: Lab;
@@ -41,8 +43,8 @@ async function waitUntil(host: string, line: string): Promise<void> {
   await lab.waitFor(`"${line}" on ${host}`, succeeds, 180_000, 1_000);
 }
 
-async function readSerial(host: string): Promise<number> {
-  return JSON.parse(await run(host, 'cat /var/lib/ganeti/config.data')).serial_no;
+async function readConfig(host: string): Promise<{ serial_no: number }> {
+  return JSON.parse(await run(host, `cat ${CONFIG}`));
 }
 
 step('in observe mode a replaced master is stopped after a cold start', async () => {
@@ -67,14 +69,12 @@ step('the steps of GNH105 bring the new master back', async () => {
   await client.waitUntilHeard('shop', { on: 'h3' });
 });
 
-step('a replaced master starts no guest although its own jobs have given it the higher serial', async () => {
-  const start = (daemon: string) => `${DAEMON_UTIL} start ${daemon} --no-voting --yes-do-it`;
-  const hasOvertaken = async (): Promise<boolean> => {
-    const job = 'gnt-instance add-tags shop tag-$$';
-    await run('h1', `${job} || { ${start('ganeti-wconfd')}; ${start('ganeti-luxid')}; true; }`);
-    return (await readSerial('h1')) > (await readSerial('h3')) + 2;
-  };
-  await lab.waitFor('the higher serial on h1', hasOvertaken, 400_000);
+step('a replaced master starts no guest although it has the higher serial', async () => {
+  // Its own jobs have the same effect, but need minutes, because its daemons are stopped again and again.
+  const config = { ...(await readConfig('h1')), serial_no: (await readConfig('h3')).serial_no + 10 };
+  await lab.exec('h1', `cat >${CONFIG}`, { input: JSON.stringify(config) });
+  for (const daemon of ['ganeti-wconfd', 'ganeti-luxid'])
+    await run('h1', `${DAEMON_UTIL} start ${daemon} --no-voting --yes-do-it`);
   assert.match(await run('h1', '! gnt-instance startup shop 2>&1'), /another node has become the master/);
   assertNothingLost(client.verdict());
 });
