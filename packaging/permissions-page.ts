@@ -14,7 +14,7 @@ Each cell lists the conditions that forbid the action:
 - **rehearsal**: in \`gnt-ha rehearse\`
 - **person**: in any other command
 
-An asterisk marks the exception for [gnt-ha recover](../how-to/recover.md): the action is allowed in observe mode if it is part of recovering a node that you have confirmed to be off.
+An asterisk marks the exception for [gnt-ha recover](../how-to/recover.md): the action is allowed in observe mode if it is part of recovering a node that you have confirmed to be off. In observe mode, a [replaced master](reasons/GNH109.md) also stops its own daemons if the new master has marked it offline.
 `;
 
 function formatCell(conditions: readonly Condition[] | undefined, isPartOfRecovery: boolean): string {
