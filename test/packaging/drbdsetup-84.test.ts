@@ -29,7 +29,7 @@ function makeNode(states: readonly string[], refusals: number) {
   );
   const run = (command: string) => {
     const options = { cwd: root, env: { PATH: `${root}/bin:/usr/bin:/bin` }, encoding: 'utf8' } as const;
-    const { status, stderr } = spawnSync('./wrapper', command.split(' '), options);
+    const { status, stderr } = spawnSync(join(root, 'wrapper'), command.split(' '), options);
     return { status, stderr, calls: lines('/calls') };
   };
   return { root, run };
