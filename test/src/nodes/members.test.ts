@@ -11,6 +11,19 @@ const MISSING = [true, [false, {}]];
 const FAILS = [false, 'an error'];
 const hookSays = (answer: object) => [true, [['maintd-guests-post.d/ganeti-ha', 2, JSON.stringify(answer)]]];
 
+const CLUSTER_INFO = {
+  tags: [],
+  default_iallocator: '',
+  enabled_hypervisors: [],
+  hvparams: {},
+  max_running_jobs: 20,
+  candidate_pool_size: 10,
+  master_netdev: 'eth0',
+  master_netmask: 32,
+  primary_ip_version: 4,
+  use_external_mip_script: false,
+};
+
 const NODE = { name: 'h1', ownershipTags: { tags: [] }, masterCapable: true } as unknown as GanetiNode;
 
 for (const [title, hook, pidFile, expected] of [
@@ -39,7 +52,7 @@ for (const [title, hook, pidFile, expected] of [
     const submitter = {
       env: { ...machine.env, net: { httpsPost }, clock: { monotonic: () => nowMs, sleep } },
       ssconf: { primaryIps: new Map() },
-      call: async () => 7,
+      call: async (method: string) => (method === 'QueryClusterInfo' ? CLUSTER_INFO : 7),
       situation: { purpose: 'person', conditions: [], fenced: [] },
       eventLog: { add: () => {} },
       source: 'gnt-ha',
