@@ -104,11 +104,8 @@ export type FencingEvidence =
   | { readonly kind: 'none' }
   | { readonly kind: 'proof'; readonly events: readonly KnownEvent[]; readonly text: string }
   /** The node answered over the network after its fencing. */
-  | {
-      readonly kind: 'contradicted' | 'not-observed';
-      readonly events: readonly KnownEvent[];
-      readonly text: string;
-    };
+  | { readonly kind: 'contradicted'; readonly events: readonly KnownEvent[]; readonly text: string }
+  | { readonly kind: 'not-observed'; readonly events: readonly KnownEvent[]; readonly text: string };
 
 /** Takes the Pacemaker name. The node may be a member again: `determineNodeState` checks the membership first. */
 export function findFencingEvidence(
