@@ -4,7 +4,7 @@ import type { Env } from '../env/env.ts';
 import { mapNames, pacemakerNameOf } from '../ganeti/names.ts';
 import { callNoded, isFromNoded, NODED_PORT } from '../ganeti/noded.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
-import { queryPlacement, readProperties, setProperty } from '../pacemaker/cib.ts';
+import { queryPlacement, readProperties } from '../pacemaker/cib.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
 import {
   ATTEMPT_MS,
@@ -17,6 +17,7 @@ import {
   parseHold,
 } from '../pacemaker/holds.ts';
 import { ringSequence } from '../pacemaker/membership.ts';
+import { setProperty } from '../permissions/records.ts';
 import { assessSituation } from '../permissions/rules/situation.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import { readOverrides, toOverrides } from '../permissions/stored-overrides.ts';

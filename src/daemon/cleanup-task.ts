@@ -2,8 +2,8 @@
 
 import type { Env } from '../env/env.ts';
 import { restartAnsweringDevices } from '../fencing/restart.ts';
+import { cleanUpResources } from '../pacemaker/changes/cleanup.ts';
 import { isInPacemaker, queryPlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
-import { cleanUpResources } from '../pacemaker/cleanup.ts';
 import { hasRestartedMonitor, type MonitorHistory, queryMonitorHistory } from '../pacemaker/lost-monitors.ts';
 import { cibIdentity } from '../pacemaker/membership.ts';
 import type { LastRun, Task } from '../state/task.ts';

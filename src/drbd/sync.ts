@@ -7,7 +7,7 @@ import type { Env } from '../env/env.ts';
 import { DRBD_LOCK, PACEMAKER_STOPPING } from '../env/paths.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { readProperties } from '../pacemaker/cib.ts';
-import { deleteProperties } from '../pacemaker/cib-changes.ts';
+import { deleteProperties } from '../permissions/records.ts';
 import { activePauses, parsePause } from '../permissions/rules/overrides.ts';
 import { isForbiddenByMode } from '../permissions/rules/table.ts';
 import { withLock } from '../state/lock.ts';

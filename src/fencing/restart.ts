@@ -1,9 +1,9 @@
 // Has a fence device started again when its BMC is back.
 
 import type { Env } from '../env/env.ts';
+import { applyChange, enableResource, forgetFailedStarts } from '../pacemaker/changes/cleanup.ts';
 import { type ResourcePlacement, readStoredConfiguration } from '../pacemaker/cib.ts';
-import { applyChange, deleteElement, enableResource, forgetFailedStarts } from '../pacemaker/cleanup.ts';
-import { childOf, childrenOf } from '../pacemaker/tools.ts';
+import { childOf, childrenOf, deleteElement } from '../pacemaker/tools.ts';
 import { type ConfiguredDevice, isWaitDevice } from './devices.ts';
 import { listNamedNodes } from './rules.ts';
 import { canBeTried, readLocalFencingSetup, tryConfiguredDevice } from './trial.ts';

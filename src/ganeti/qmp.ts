@@ -48,7 +48,7 @@ export async function askQemu(env: Env, name: string): Promise<QemuState | undef
   const pid = readQemuPid(env, name);
   // A stopped process cannot answer. Each pass, and so each recovery on any node, would wait for its timeout.
   if (/\) [Tt] [^)]*$/.test(readText(env, `/proc/${pid ?? 0}/stat`))) return undefined;
-  const parsed = v.safeParse(RETURNS, await runCommands(env, name, ['query-migrate', 'query-status']));
+  const parsed = v.safeParse(RETURNS, await runQmpCommands(env, name, ['query-migrate', 'query-status']));
   if (!parsed.success) return undefined;
   const [{ status: migration, 'total-time': transferMs }, { status }] = parsed.output;
   return {
@@ -61,20 +61,15 @@ export async function askQemu(env: Env, name: string): Promise<QemuState | undef
   };
 }
 
-/**
- * Lets a guest with the status `paused` go on, and returns whether it runs then. QEMU's `cont` would also wake the old
- * memory that a migration has left on its source, so no other status is touched.
- */
-export async function continueQemu(env: Env, name: string): Promise<boolean> {
-  if ((await askQemu(env, name))?.status === 'paused') await runCommands(env, name, ['cont']);
-  return (await askQemu(env, name))?.status === 'running';
-}
-
 /** The greeting and events do not match. */
 const RETURN_LINE = v.object({ return: v.record(v.string(), v.unknown()) });
 
 /** Returns the results of the commands. There are fewer if one fails, or if QEMU does not answer in time. */
-async function runCommands(env: Env, name: string, commands: readonly string[]): Promise<readonly unknown[]> {
+export async function runQmpCommands(
+  env: Env,
+  name: string,
+  commands: readonly string[],
+): Promise<readonly unknown[]> {
   const endMs = env.clock.monotonic() + QMP_TIMEOUT_MS;
   const connected = await env.net.connectUnix(`${KVM_DIR}/ctrl/${name}.qmp`, QMP_TIMEOUT_MS);
   if (connected.kind === 'failed') return [];

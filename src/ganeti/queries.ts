@@ -222,12 +222,3 @@ const INSTANCE_ROW = v.object({ name: NAME, pnode: NAME });
 export async function queryPrimaries(call: LuxiCall): Promise<ReadonlyMap<string, string>> {
   return new Map((await queryRows(call, 'instance', INSTANCE_ROW)).map(({ name, pnode }) => [name, pnode]));
 }
-
-/**
- * Drains or undrains the job queue. While it is drained, luxid accepts no new jobs, but queued jobs still run. The
- * flag is an empty file on all master candidates (Query/Server.hs, SetDrainFlag). Throws LuxiError, also if the queue
- * is to be undrained and is not drained.
- */
-export async function setQueueDrained(call: LuxiCall, isDrained: boolean): Promise<void> {
-  await call('SetDrainFlag', [isDrained]);
-}

@@ -1,7 +1,7 @@
 // Ends what a migration has left: transfers to dead nodes, leftover processes, a wrong primary node, a frozen guest.
 
 import { type Attempt, failure } from '../env/attempt.ts';
-import { finalizeTarget } from '../ganeti/noded.ts';
+import { finalizeTarget } from '../ganeti/changes/noded.ts';
 import { endGuest, orderGuestsHook } from '../permissions/nodes.ts';
 import { isAllowed, type Situation } from '../permissions/rules/table.ts';
 import type { InstanceEvent } from '../state/event-log.ts';

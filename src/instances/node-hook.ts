@@ -3,12 +3,13 @@
 import { acceptOutdated, inspectCopies, markOutdated } from '../drbd/metadata.ts';
 import type { Env } from '../env/env.ts';
 import { readText } from '../env/process.ts';
-import { closeConnections } from '../ganeti/connections.ts';
+import { closeConnections } from '../ganeti/changes/connections.ts';
+import { continueQemu, endBackup } from '../ganeti/changes/guests.ts';
+import { killLocalJobs } from '../ganeti/changes/jobs.ts';
 import { readDaemonState } from '../ganeti/daemons.ts';
 import { GUESTS_REQUEST, type GuestsAnswer, type GuestsRequest } from '../ganeti/guests-hook.ts';
 import { readHookRequest } from '../ganeti/hooks.ts';
-import { killLocalJobs } from '../ganeti/jobs.ts';
-import { askQemu, continueQemu, KVM_DIR } from '../ganeti/qmp.ts';
+import { askQemu, KVM_DIR } from '../ganeti/qmp.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 
 /** Carries out the request of this call of the hook. Undefined, and nothing is done, if the request is unknown. */
@@ -85,19 +86,4 @@ function listPoweredOff({ files }: Env): string[] {
     const log = files.read(`/var/log/ganeti/kvm/${name}.log`);
     return log.kind === 'text' && !log.text.includes('terminating on signal');
   });
-}
-
-const TRANSFERS_DIR = '/var/run/ganeti/import-export';
-
-/**
- * Does what noded's `impexp_abort` does (lib/backend.py). Only an export writes to the folder `INSTANCE.new`, so this
- * never ends an import or a move.
- */
-function endBackup({ files, host }: Env, instance: string): void {
-  for (const transfer of files.list(TRANSFERS_DIR)) {
-    const pid = Number(readText({ files }, `${TRANSFERS_DIR}/${transfer}/pid`));
-    const words = files.read(`/proc/${pid}/cmdline`).text?.split('\0') ?? [];
-    if (words.some((word) => word.startsWith('--cmd-suffix=>') && word.includes(`/${instance}.new/`)))
-      host.signal(pid, 'SIGTERM');
-  }
 }

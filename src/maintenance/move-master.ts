@@ -14,7 +14,7 @@ import { readMasterNode } from '../ganeti/ssconf.ts';
 import { type ClusterView, viewCluster } from '../health/observe.ts';
 import { observeSwitchover, requestSwitchover, withdrawOverduePreference } from '../incidents/pacemaker.ts';
 import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
-import { isPacemakerIdle } from '../pacemaker/cleanup.ts';
+import { isPacemakerIdle } from '../pacemaker/scheduler.ts';
 import { ROLE_STAYS } from '../permissions/rules/observe-only.ts';
 import { adviseOn } from '../permissions/rules/situation.ts';
 import { findRefusal } from '../permissions/rules/table.ts';

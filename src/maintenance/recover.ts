@@ -19,12 +19,13 @@ import { askNode, inspectIdleCopies } from '../instances/ask-nodes.ts';
 import { describeDisks } from '../instances/mirrors.ts';
 import { describeBadCopy, findBadCopy, isOnlyOld, observeMirror } from '../instances/rules/mirror.ts';
 import { DRAIN_FLAG } from '../master/queue-drain.ts';
-import { type ResourcePlacement, setProperty } from '../pacemaker/cib.ts';
-import { forgetFailedStarts } from '../pacemaker/cleanup.ts';
+import { forgetFailedStarts } from '../pacemaker/changes/cleanup.ts';
+import { stopWaitingForSecondNode } from '../pacemaker/changes/power.ts';
+import type { ResourcePlacement } from '../pacemaker/cib.ts';
 import { hasTwoNode } from '../pacemaker/corosync-conf.ts';
 import { formatHold, holdProperty } from '../pacemaker/holds.ts';
-import { stopWaitingForSecondNode } from '../pacemaker/quorum.ts';
 import { confirmOff } from '../permissions/power.ts';
+import { setProperty } from '../permissions/records.ts';
 import { LIFTED_LIMIT_MS } from '../permissions/rules/overrides.ts';
 import { WRITE_TIMEOUT_MS, writeLiftedLimit } from '../permissions/stored-overrides.ts';
 import {

@@ -13,10 +13,11 @@ import { GOING_DOWN_FILE } from '../env/paths.ts';
 import { describeOutcome } from '../env/tools.ts';
 import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import type { Self } from '../master/rules/role.ts';
-import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE, setAttributeOfAny } from '../pacemaker/attributes.ts';
+import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
 import { assessMode } from '../permissions/guard.ts';
 import { changeStandby } from '../permissions/nodes.ts';
+import { setAttributeOfAny } from '../permissions/records.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
 import { type DepartureFacts, decideDeparture, listSpareMirrors } from './rules/shutdown.ts';
 

@@ -18,15 +18,11 @@ import { observeInstances, toMembership } from '../instances/observe.ts';
 import { decideHandover, describeStay, type HandoverDecision } from '../master/rules/handover.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import type { Problem } from '../ocf/result.ts';
-import {
-  deleteAttributeOf,
-  HANDOVER_ATTRIBUTE,
-  SICK_ATTRIBUTE,
-  setNodeMark,
-} from '../pacemaker/attributes.ts';
+import { HANDOVER_ATTRIBUTE, SICK_ATTRIBUTE } from '../pacemaker/attributes.ts';
+import { resumeCibWrites } from '../pacemaker/changes/cleanup.ts';
 import { queryPlacement } from '../pacemaker/cib.ts';
-import { resumeCibWrites } from '../pacemaker/cleanup.ts';
 import { preferSuccessor } from '../permissions/master.ts';
+import { deleteAttributeOf, setNodeMark } from '../permissions/records.ts';
 import { withConditions } from '../permissions/rules/situation.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
 import { appendEvents } from '../state/event-log.ts';

@@ -1,8 +1,7 @@
-// Changes node attributes, promotion scores, standby and the connections to remote nodes in Pacemaker.
+// Names the node attributes of ganeti-ha, and reads whether the connection to a remote node is disabled.
 
-import { type Attempt, failure, toAttempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { type CommandLine, runTool } from '../env/tools.ts';
+import { runTool } from '../env/tools.ts';
 
 /** A location rule on this node attribute keeps the master role away from nodes that are no candidates. */
 export const CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
@@ -19,96 +18,7 @@ export const SICK_ATTRIBUTE = 'ganeti-sick';
 /** A sick master sets this mark on itself and on its successor. */
 export const HANDOVER_ATTRIBUTE = 'ganeti-master-handover';
 
-const ATTRD_TIMEOUT_MS = 5_000;
-
-const CIB_TIMEOUT_MS = 10_000;
-
-/** Sets a mark, which is an attribute with the value `SECONDS:WORD`. No rule of Pacemaker reads it. */
-export function setNodeMark(
-  env: Env,
-  node: string,
-  name: typeof SICK_ATTRIBUTE | typeof HANDOVER_ATTRIBUTE,
-  { word, atMs = env.clock.now() }: { readonly word: string; readonly atMs?: number },
-): Promise<Attempt> {
-  return setAttributeOf(env, node, name, `${Math.floor(atMs / 1_000)}:${word}`);
-}
-
-/**
- * Sets a transient attribute of this node. The attribute manager answers at once, without waiting for the CIB or a
- * transition. Call it only for a real change: each write can abort a transition.
- */
-export function setNodeAttribute(env: Env, name: string, value: string): Promise<Attempt> {
-  return updateAttribute(env, name, ['--update', value]);
-}
-
-/** Sets a transient attribute of another node. `node`: its name in Pacemaker. */
-export async function setAttributeOf(env: Env, node: string, name: string, value: string): Promise<Attempt> {
-  return await updateAttribute(env, name, ['--update', value, '--node', node]);
-}
-
-/**
- * Sets a transient attribute of a node that may be a remote node. `attrd_updater` cannot say that it is one, and
- * Pacemaker 3.0.0 then never writes the value: "node's UUID is unknown". `node`: its name in Pacemaker.
- */
-export function setAttributeOfAny(env: Env, node: string, name: string, value: string): Promise<Attempt> {
-  const args = [`--node=${node}`, '--lifetime=reboot', `--name=${name}`, `--update=${value}`];
-  return change(env, `the node attribute ${name}`, ['crm_attribute', ...args]);
-}
-
-/** Deletes a transient attribute of a node. Succeeds also if it is not set. `node`: its name in Pacemaker. */
-export function deleteAttributeOf(env: Env, node: string, name: string): Promise<Attempt> {
-  return updateAttribute(env, name, ['--delete', '--node', node]);
-}
-
-function updateAttribute(env: Env, name: string, args: string[]): Promise<Attempt> {
-  return change(
-    env,
-    `the node attribute ${name}`,
-    ['attrd_updater', '--name', name, ...args],
-    ATTRD_TIMEOUT_MS,
-  );
-}
-
-/** Refuses an empty name or value. Without a node name, crm_attribute would change an option of the whole cluster. */
-async function change(env: Env, subject: string, words: CommandLine, timeoutMs = CIB_TIMEOUT_MS) {
-  const notDone = `${subject} was not changed`;
-  if (words.some((word) => /^(--\w+=)?\s*$/.test(word)))
-    return failure(`${notDone}: the name of the node or resource is not known`);
-  return toAttempt(await runTool(env, words, timeoutMs), notDone);
-}
-
-/**
- * Sets the promotion score of a resource on a node. Pacemaker deletes the score when the node leaves the cluster. The
- * attribute manager answers at once. `node`: its name in Pacemaker. Undefined deletes the score, so that Pacemaker does
- * not promote the resource on this node. That succeeds also if there is no score.
- */
-export async function setPromotionScore(
-  env: Env,
-  resource: string,
-  node: string,
-  score: number | undefined,
-  timeoutMs: number,
-): Promise<Attempt> {
-  const update = score === undefined ? '--delete' : `--update=${score}`;
-  const args = [`--promotion=${resource}`, `--node=${node}`, update];
-  return await change(env, `the promotion score of ${resource}`, ['crm_attribute', ...args], timeoutMs);
-}
-
-/**
- * Puts a node into standby, or ends that. Standby is a permanent attribute, as `pcs node standby` sets it. `node`: its
- * name in Pacemaker.
- */
-export function setStandby(env: Env, node: string, isStandby: boolean): Promise<Attempt> {
-  const args = [`--node=${node}`, '--name=standby', ...(isStandby ? ['--update=on'] : ['--delete'])];
-  return change(env, `the standby of ${node}`, ['crm_attribute', ...args]);
-}
-
-/** Tells Pacemaker to connect to a remote node, or to end the connection. The connection has the name of its node. */
-export function setConnection(env: Env, node: string, isWanted: boolean): Promise<Attempt> {
-  const args = isWanted ? ['-d', 'target-role'] : ['-p', 'target-role', '-v', 'Stopped'];
-  const words = ['crm_resource', '-r', node, '--meta', ...args] as const;
-  return change(env, `the connection to ${node}`, words);
-}
+export const CIB_TIMEOUT_MS = 10_000;
 
 /** False also if Pacemaker does not answer. */
 export async function isConnectionDisabled(env: Env, node: string): Promise<boolean> {

@@ -1,8 +1,7 @@
 // Pacemaker's configuration: our resources and where they run, and our cluster properties.
 
-import { type Attempt, failure, type Result, toAttempt } from '../env/attempt.ts';
+import { failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { runTool } from '../env/tools.ts';
 import { GANETI_NAME_ATTRIBUTE } from '../ganeti/names.ts';
 import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './tools.ts';
 
@@ -271,24 +270,6 @@ export async function readProperties(env: Env, timeoutMs: number): Promise<Resul
     .flatMap((set) => childrenOf(set, 'nvpair'))
     .map(({ attributes: { name = '', value = '' } }) => [name, value]);
   return { kind: 'ok', value: Object.fromEntries(pairs) };
-}
-
-/** `value` must be printable ASCII: in the C locale Pacemaker's tools reject other characters. */
-export function setProperty(env: Env, name: string, value: string, timeoutMs: number): Promise<Attempt> {
-  return changeProperty(env, name, ['--update', value], timeoutMs);
-}
-
-/** Succeeds also if the property is not set. */
-export function deleteProperty(env: Env, name: string, timeoutMs: number): Promise<Attempt> {
-  return changeProperty(env, name, ['--delete'], timeoutMs);
-}
-
-async function changeProperty(env: Env, name: string, change: string[], timeoutMs: number): Promise<Attempt> {
-  if (!name.startsWith(PROPERTY_PREFIX))
-    return failure(`the cluster property "${name}" does not belong to ganeti-ha and was not changed`);
-  const args = ['--type', 'crm_config', '--set-name', PROPERTY_SET_ID, '--name', name, ...change];
-  const changed = await runTool(env, ['crm_attribute', ...args], timeoutMs);
-  return toAttempt(changed, `the cluster property ${name} was not changed`);
 }
 
 const TIMEOUT_MS = 5_000;

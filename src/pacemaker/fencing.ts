@@ -1,6 +1,6 @@
-// Asks Pacemaker about its fence devices, and lets it switch a node off or on.
+// Asks Pacemaker about its fence devices, and reads its fencing history.
 
-import { type Attempt, toAttempt, type Unknown } from '../env/attempt.ts';
+import type { Unknown } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { runTool } from '../env/tools.ts';
 import { CRM_MON, type DeviceState, devicesIn } from './cib.ts';
@@ -46,47 +46,22 @@ export async function listUsableDevices(
   return value === undefined ? undefined : (value.match(/(?<=<item name="device">)[^<]*/g) ?? []);
 }
 
-/** Longer than the 120 s that stonith_admin gives a device. */
-const POWER_TIMEOUT_MS = 300_000;
-
 /**
  * Why ganeti-ha asks for a fencing or confirms one: a rehearsal, a node that stays away or reports a fault,
  * `gnt-ha fence`, `gnt-ha recover`, or a power cycle through noded.
  */
 const REQUESTERS = ['rehearsal', 'missing', 'fault', 'person', 'recover', 'powercycle'] as const;
 
-type Requester = (typeof REQUESTERS)[number];
+export type Requester = (typeof REQUESTERS)[number];
 
 /** Pacemaker adds the tag of a request to the name of its client. So the fencing history of each node has it. */
-const TAG_PREFIX = 'ganeti-ha-';
+export const TAG_PREFIX = 'ganeti-ha-';
 
 /** Says who has asked for a fencing. `client` is from the fencing history, such as `pacemaker-controld.108`. */
 export function findRequesterOf(client: string): Requester | 'pacemaker' | 'other' {
   const parts = client.split('.');
   if (parts[0] === 'pacemaker-controld') return 'pacemaker';
   return REQUESTERS.find((requester) => parts.includes(TAG_PREFIX + requester)) ?? 'other';
-}
-
-/** Lets Pacemaker switch a node with its fence device. `node`: its name in Pacemaker. */
-export async function switchPower(
-  env: Env,
-  node: string,
-  power: 'on' | 'off',
-  requester: Requester,
-  timeoutMs = POWER_TIMEOUT_MS,
-): Promise<Attempt> {
-  return await askFencer(env, [power === 'on' ? '--unfence' : '--fence', node], requester, timeoutMs);
-}
-
-const CONFIRM_TIMEOUT_MS = 30_000;
-
-/** Tells Pacemaker that this node is off, or has been. That counts as a fencing, also while fencing is off. */
-export function confirmPowerOff(env: Env, node: string, by: 'recover' | 'powercycle'): Promise<Attempt> {
-  return askFencer(env, ['--confirm', node], by, CONFIRM_TIMEOUT_MS);
-}
-
-async function askFencer(env: Env, order: string[], by: Requester, timeoutMs: number): Promise<Attempt> {
-  return toAttempt(await runTool(env, ['stonith_admin', ...order, '--tag', TAG_PREFIX + by], timeoutMs));
 }
 
 /** Returns the last of these fencings that has ended. */

@@ -1,4 +1,4 @@
-// Asks Pacemaker's own scheduler what it would do after a failure.
+// Asks Pacemaker's own scheduler what it would do after a failure, and whether it has work now.
 
 import type { Unknown } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
@@ -75,4 +75,16 @@ async function formatFailure(
   const args = ['--locate', '--quiet', '--resource', name];
   const outcome = await env.run({ program: 'crm_resource', args, timeoutMs: TIMEOUT_MS });
   return `--op-inject=${name}_monitor_10000@${outcome.kind === 'exited' ? outcome.stdout.trim() : ''}=1`;
+}
+
+const CONTROLLER_TIMEOUT_MS = 30_000;
+
+/** Whether Pacemaker starts, stops and fences nothing now. False also if it does not answer. */
+export async function isPacemakerIdle(env: Env): Promise<boolean> {
+  const lookup = await runTool(env, ['crmadmin', '--quiet', '--dc_lookup'], CONTROLLER_TIMEOUT_MS);
+  const dc = lookup.value?.trim();
+  if (!dc) return false;
+
+  const status = await runTool(env, ['crmadmin', '--status', dc], CONTROLLER_TIMEOUT_MS);
+  return status.value?.includes('S_IDLE') === true;
 }

@@ -3,6 +3,7 @@
 import { failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { type CommandLine, runTool } from '../env/tools.ts';
+import { escapeXml } from '../ocf/metadata.ts';
 
 /** An XML element with all fields present. In the objects of xml2js they can be missing. */
 export interface XmlElement {
@@ -66,4 +67,9 @@ export async function queryXml(env: Env, words: CommandLine, timeoutMs: number):
   if (ran.kind === 'failed') return ran;
   const value = await parseXml(ran.value);
   return value === undefined ? failure(`${words[0]} printed no XML`) : { kind: 'ok', value };
+}
+
+/** `name`: of the XML element, such as `nvpair`. */
+export function deleteElement(name: string, id: string): CommandLine {
+  return ['cibadmin', '--delete', '--xml-text', `<${name} id="${escapeXml(id)}"/>`];
 }

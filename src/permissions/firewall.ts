@@ -2,7 +2,7 @@
 
 import type { Failure } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
-import { type CloseResult, closeConnections } from '../ganeti/connections.ts';
+import { type CloseResult, closeConnections } from '../ganeti/changes/connections.ts';
 import { ifAllowed } from './guard.ts';
 import type { Situation } from './rules/table.ts';
 

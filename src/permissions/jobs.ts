@@ -2,7 +2,8 @@
 
 import { type Attempt, DONE, type Failure } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
-import { cancelJob, killIfWaiting, killJob, type Submission, sendJob, sendJobs } from '../ganeti/jobs.ts';
+import { cancelJob, killIfWaiting, killJob, sendJob, sendJobs } from '../ganeti/changes/jobs.ts';
+import type { Submission } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import { type Opcode, withoutDependencies } from '../ganeti/opcodes.ts';
 import { ifAllowed } from './guard.ts';

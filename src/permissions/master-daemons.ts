@@ -1,13 +1,14 @@
 // The action that stops the master daemons on this node. The stop of the role must be quick, so it loads only this file.
 
 import type { Env } from '../env/env.ts';
-import { type DaemonResult, stopDaemon } from '../ganeti/daemons.ts';
+import { stopDaemon } from '../ganeti/changes/daemons.ts';
 import {
   deactivateMasterIp,
   endStartingDaemons,
   stopLeftoverMasterDaemons,
   stopMasterDaemons,
-} from '../ganeti/master-daemons.ts';
+} from '../ganeti/changes/master-daemons.ts';
+import type { DaemonResult } from '../ganeti/daemons.ts';
 import { ifAllowed } from './guard.ts';
 import type { Situation } from './rules/table.ts';
 

@@ -2,16 +2,17 @@
 
 import { type Attempt, DONE, type Failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import type { DaemonResult } from '../ganeti/daemons.ts';
 import {
   type FailoverOptions,
   type FailoverRun,
   masterFailover,
   startMasterDaemons,
   startMissingMasterDaemons,
-} from '../ganeti/master-start.ts';
-import { type MasterNetwork, type Noded, removeMasterIpOn, stopMasterDaemonsOn } from '../ganeti/noded.ts';
-import { setAttributeOf } from '../pacemaker/attributes.ts';
+} from '../ganeti/changes/master-start.ts';
+import { removeMasterIpOn, stopMasterDaemonsOn } from '../ganeti/changes/noded.ts';
+import type { DaemonResult } from '../ganeti/daemons.ts';
+import type { MasterNetwork, Noded } from '../ganeti/noded.ts';
+import { setAttributeOf } from '../pacemaker/changes/attributes.ts';
 import { ifAllowed } from './guard.ts';
 import type { Situation } from './rules/table.ts';
 

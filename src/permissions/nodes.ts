@@ -2,14 +2,16 @@
 
 import type { Attempt, Failure } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
-import { type Daemon, type DaemonResult, restartDaemon } from '../ganeti/daemons.ts';
+import { restartDaemon } from '../ganeti/changes/daemons.ts';
+import { killGuestOn, removeVolumeOn } from '../ganeti/changes/noded.ts';
+import type { Daemon, DaemonResult } from '../ganeti/daemons.ts';
 import type { GuestInstance } from '../ganeti/guest-config.ts';
 import { type GuestsOrder, type HookResult, runGuestsHook } from '../ganeti/guests-hook.ts';
 import { runHookOn, toHookVars } from '../ganeti/hooks.ts';
-import { killGuestOn, type Noded, removeVolumeOn } from '../ganeti/noded.ts';
+import type { Noded } from '../ganeti/noded.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
-import { setAttributeOfAny, setConnection, setStandby } from '../pacemaker/attributes.ts';
+import { setAttributeOfAny, setConnection, setStandby } from '../pacemaker/changes/attributes.ts';
 import { ifAllowed } from './guard.ts';
 import type { GuardedAction, Situation } from './rules/table.ts';
 

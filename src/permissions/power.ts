@@ -2,9 +2,10 @@
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { powerCycleHost } from '../ganeti/changes/noded.ts';
 import type { Hypervisors } from '../ganeti/guest-config.ts';
-import { type Noded, powerCycleHost } from '../ganeti/noded.ts';
-import { confirmPowerOff, switchPower } from '../pacemaker/fencing.ts';
+import type { Noded } from '../ganeti/noded.ts';
+import { confirmPowerOff, switchPower } from '../pacemaker/changes/power.ts';
 import { ifAllowed } from './guard.ts';
 import { type FencingTarget, withTarget } from './rules/situation.ts';
 import type { Situation } from './rules/table.ts';

@@ -2,7 +2,8 @@
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { deleteProperty, readProperties, setProperty } from '../pacemaker/cib.ts';
+import { deleteProperty, setProperty } from '../pacemaker/changes/properties.ts';
+import { readProperties } from '../pacemaker/cib.ts';
 import {
   formatOverride,
   LIFTED_LIMIT_MS,

@@ -1,11 +1,11 @@
 // The task of the maintenance daemon that ends or postpones the jobs which block a recovery of guests.
 
 import type { Env } from '../env/env.ts';
+import { removeExportOn } from '../ganeti/changes/noded.ts';
 import { opcodeSource, queryJobs, UNFINISHED } from '../ganeti/job.ts';
 import { findJobProcess, isAgentSource, listRunningOpcodes, queryJobOutcomes } from '../ganeti/jobs.ts';
 import { type LuxiCall, withLuxi } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
-import { removeExportOn } from '../ganeti/noded.ts';
 import type { OpenJob } from '../ganeti/open-jobs.ts';
 import { queryLocks } from '../ganeti/queries.ts';
 import { findHookOf, listRunningHooks } from '../ganeti/running-hooks.ts';

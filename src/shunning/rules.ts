@@ -1,6 +1,6 @@
 // How lists of shunned nodes are merged, and the firewall rules that follow from a list.
 
-import { addressFamily } from '../ganeti/connections.ts';
+import { addressFamily } from '../ganeti/addresses.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { addressesOf, type Ssconf } from '../ganeti/ssconf.ts';
 import type { CorosyncNode } from '../pacemaker/corosync-conf.ts';

@@ -6,8 +6,13 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import type { Env } from '../../src/env/env.ts';
 import { realEnv } from '../../src/env/real.ts';
-import { readProperties, setProperty } from '../../src/pacemaker/cib.ts';
-import { deleteProperties, raiseAdminEpoch, setProperties } from '../../src/pacemaker/cib-changes.ts';
+import {
+  deleteProperties,
+  raiseAdminEpoch,
+  setProperties,
+  setProperty,
+} from '../../src/pacemaker/changes/properties.ts';
+import { readProperties } from '../../src/pacemaker/cib.ts';
 import { inLayer } from '../lab/layer/in-layer.ts';
 import { needsRoot } from './needs-root.ts';
 

@@ -2,7 +2,7 @@
 
 import { ganetiNameOf } from '../../cluster/rules/node.ts';
 import { listSome } from '../../env/format.ts';
-import { addressFamily } from '../../ganeti/connections.ts';
+import { addressFamily } from '../../ganeti/addresses.ts';
 import { addressesOf } from '../../ganeti/ssconf.ts';
 import { COROSYNC_CONF, listOutdatedLinks } from '../../pacemaker/corosync-conf.ts';
 import { SEE_COROSYNC } from './advice.ts';

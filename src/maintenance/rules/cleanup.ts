@@ -5,8 +5,7 @@ import type { ClusterSnapshot } from '../../cluster/rules/snapshot.ts';
 import type { CommandLine } from '../../env/tools.ts';
 import { isWaitDevice } from '../../fencing/devices.ts';
 import { configuredAgents, configuredResources, INFINITY, isTrue, scoreOf } from '../../pacemaker/cib.ts';
-import { deleteElement } from '../../pacemaker/cleanup.ts';
-import { childOf, childrenOf, type XmlElement } from '../../pacemaker/tools.ts';
+import { childOf, childrenOf, deleteElement, type XmlElement } from '../../pacemaker/tools.ts';
 
 export interface CleanupFacts {
   readonly configuration: XmlElement;

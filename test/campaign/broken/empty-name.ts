@@ -1,6 +1,6 @@
 // A deliberate mistake: a command is run with an empty node name.
 
-import type * as real from '../../../src/pacemaker/attributes.ts';
+import type * as real from '../../../src/pacemaker/changes/attributes.ts';
 import type { Broken } from './replace.ts';
 
 export const setNodeAttribute: Broken<typeof real.setNodeAttribute> = () => async (env, name, value) => {

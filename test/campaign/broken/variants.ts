@@ -89,7 +89,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'logs-the-wrong-job',
-    replaces: ['src/ganeti/jobs.ts'],
+    replaces: ['src/ganeti/changes/jobs.ts'],
     invariant: 1,
     message: 'submitted no such job',
     sentence: 'the event log names the wrong job',
@@ -150,7 +150,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'stop-leaves-daemons',
-    replaces: ['src/ganeti/master-daemons.ts'],
+    replaces: ['src/ganeti/changes/master-daemons.ts'],
     invariant: 3,
     message: 'no quorum for',
     sentence: 'a master that has lost quorum keeps running',
@@ -213,7 +213,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'empty-name',
-    replaces: ['src/pacemaker/attributes.ts'],
+    replaces: ['src/pacemaker/changes/attributes.ts'],
     invariant: 6,
     message: 'empty argument',
     sentence: 'a command is run with an empty node name',

@@ -3,14 +3,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
-import { deleteAttributeOf, setAttributeOf, setNodeAttribute } from '../../../src/pacemaker/attributes.ts';
 import {
-  deleteProperty,
-  findPacemakerMasters,
-  queryPlacement,
-  readProperties,
-  setProperty,
-} from '../../../src/pacemaker/cib.ts';
+  deleteAttributeOf,
+  setAttributeOf,
+  setNodeAttribute,
+} from '../../../src/pacemaker/changes/attributes.ts';
+import { deleteProperty, setProperty } from '../../../src/pacemaker/changes/properties.ts';
+import { findPacemakerMasters, queryPlacement, readProperties } from '../../../src/pacemaker/cib.ts';
 import { parseClusterState, queryClusterState } from '../../../src/pacemaker/crm-mon.ts';
 import { cibIdentity, corosyncMembers, queryQuorum } from '../../../src/pacemaker/membership.ts';
 import { type ScriptedCluster, scriptedCluster } from './scripted-cluster.ts';

@@ -10,7 +10,7 @@ import {
   setConnection,
   setPromotionScore,
   setStandby,
-} from '../../../src/pacemaker/attributes.ts';
+} from '../../../src/pacemaker/changes/attributes.ts';
 
 const endingWith = (outcome: Outcome) => ({ ...realEnv({}, () => {}), run: async () => outcome });
 

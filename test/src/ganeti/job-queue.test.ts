@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { runTrialJob } from '../../../src/ganeti/job-queue.ts';
+import { runTrialJob } from '../../../src/ganeti/changes/jobs.ts';
 import type { LuxiCall } from '../../../src/ganeti/luxi.ts';
 import { env, luxidWithJob } from './scripted-luxid.ts';
 

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { killIfWaiting } from '../../../src/ganeti/changes/jobs.ts';
 import { queryFailedInstanceJobs } from '../../../src/ganeti/instances.ts';
-import { killIfWaiting } from '../../../src/ganeti/jobs.ts';
 import type { LuxiCall } from '../../../src/ganeti/luxi.ts';
 import { scopedMachine } from './on-machine.ts';
 

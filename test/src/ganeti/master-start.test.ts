@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { findCause } from '../../../src/ganeti/master-start.ts';
+import { findCause } from '../../../src/ganeti/failover-output.ts';
 
 const causeOf = (...lines: readonly string[]): string => findCause(JSON.stringify(lines.join(' | ')));
 

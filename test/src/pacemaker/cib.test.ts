@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Command, Outcome } from '../../../src/env/env.ts';
-import { deleteAttributeOf } from '../../../src/pacemaker/attributes.ts';
+import { deleteAttributeOf } from '../../../src/pacemaker/changes/attributes.ts';
 import {
   CIB_FILE,
   findPacemakerMasters,

@@ -1,9 +1,9 @@
-// Changes the CIB with cibadmin: several of our properties at once, and its admin_epoch.
+// Changes the cluster properties of ganeti-ha, and the CIB's admin_epoch.
 
-import { type Attempt, DONE, failure, toAttempt } from '../env/attempt.ts';
-import type { Env } from '../env/env.ts';
-import { runTool } from '../env/tools.ts';
-import { PROPERTY_PREFIX, PROPERTY_SET_ID } from './cib.ts';
+import { type Attempt, DONE, failure, toAttempt } from '../../env/attempt.ts';
+import type { Env } from '../../env/env.ts';
+import { runTool } from '../../env/tools.ts';
+import { PROPERTY_PREFIX, PROPERTY_SET_ID } from '../cib.ts';
 
 /** Sets several properties in one change. Names and values must have no character that XML escapes. */
 export async function setProperties(
@@ -63,4 +63,22 @@ async function changeCib(env: Env, args: string[], timeoutMs: number, input?: st
     await runTool(env, ['cibadmin', ...args], timeoutMs, { input }),
     'the CIB was not changed',
   );
+}
+
+/** `value` must be printable ASCII: in the C locale Pacemaker's tools reject other characters. */
+export function setProperty(env: Env, name: string, value: string, timeoutMs: number): Promise<Attempt> {
+  return changeProperty(env, name, ['--update', value], timeoutMs);
+}
+
+/** Succeeds also if the property is not set. */
+export function deleteProperty(env: Env, name: string, timeoutMs: number): Promise<Attempt> {
+  return changeProperty(env, name, ['--delete'], timeoutMs);
+}
+
+async function changeProperty(env: Env, name: string, change: string[], timeoutMs: number): Promise<Attempt> {
+  if (!name.startsWith(PROPERTY_PREFIX))
+    return failure(`the cluster property "${name}" does not belong to ganeti-ha and was not changed`);
+  const args = ['--type', 'crm_config', '--set-name', PROPERTY_SET_ID, '--name', name, ...change];
+  const changed = await runTool(env, ['crm_attribute', ...args], timeoutMs);
+  return toAttempt(changed, `the cluster property ${name} was not changed`);
 }

@@ -1,22 +1,16 @@
 // Makes Pacemaker forget failures whose cause has passed, and ends settings that hold it back.
 
-import { type Attempt, toAttempt } from '../env/attempt.ts';
-import type { Env } from '../env/env.ts';
-import { type CommandLine, runTool } from '../env/tools.ts';
-import { escapeXml } from '../ocf/metadata.ts';
-import { deleteProperty, setProperty } from './cib.ts';
+import { type Attempt, toAttempt } from '../../env/attempt.ts';
+import type { Env } from '../../env/env.ts';
+import { type CommandLine, runTool } from '../../env/tools.ts';
+import { isPacemakerIdle } from '../scheduler.ts';
+import { deleteProperty, setProperty } from './properties.ts';
 
 const TIMEOUT_MS = 30_000;
 
 /** Returns what the program prints. Undefined if it has failed. */
 async function outputOf(env: Env, ...words: CommandLine): Promise<string | undefined> {
   return (await runTool(env, words, TIMEOUT_MS)).value;
-}
-
-/** Whether Pacemaker starts, stops and fences nothing now. False also if it does not answer. */
-export async function isPacemakerIdle(env: Env): Promise<boolean> {
-  const dc = (await outputOf(env, 'crmadmin', '--quiet', '--dc_lookup'))?.trim();
-  return !!dc && (await outputOf(env, 'crmadmin', '--status', dc))?.includes('S_IDLE') === true;
 }
 
 /**
@@ -50,11 +44,6 @@ export async function forgetFailedStarts(env: Env, id: string, nodes: readonly s
 export async function forgetFailCounts(env: Env, id: string, node: string): Promise<void> {
   const pattern = `--pattern=^fail-count-${id}#`;
   await outputOf(env, 'crm_attribute', `--node=${node}`, '--lifetime=reboot', pattern, '--delete');
-}
-
-/** `name`: of the XML element, such as `nvpair`. */
-export function deleteElement(name: string, id: string): CommandLine {
-  return ['cibadmin', '--delete', '--xml-text', `<${name} id="${escapeXml(id)}"/>`];
 }
 
 export async function applyChange(env: Env, change: CommandLine): Promise<Attempt> {

@@ -1,18 +1,9 @@
 // Closes the TCP connections in which Ganeti or QEMU waits for a dead node.
 
-import { failure } from '../env/attempt.ts';
-import type { Env } from '../env/env.ts';
-import { NODED_PORT } from './noded.ts';
-
-/** Returns the address family as nft names it. Undefined unless the text is one single IP address. */
-export function addressFamily(address: string): 'ip' | 'ip6' | undefined {
-  const octets = address.split('.');
-  if (octets.length === 4 && octets.every((octet) => /^\d{1,3}$/.test(octet) && Number(octet) <= 255)) {
-    return 'ip';
-  }
-  return /^[0-9a-f:]{2,39}$/i.test(address) && address.split(':').length > 2 ? 'ip6' : undefined;
-}
-
+import { failure } from '../../env/attempt.ts';
+import type { Env } from '../../env/env.ts';
+import { addressFamily } from '../addresses.ts';
+import { NODED_PORT } from '../noded.ts';
 export type CloseResult =
   /** Number of closed connections. */
   | { readonly kind: 'ended'; readonly count: number }

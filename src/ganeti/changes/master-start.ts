@@ -1,25 +1,22 @@
 // Starts the master daemons on this node: directly, or by Ganeti's failover.
 
-import type { CommandOutput, Env } from '../env/env.ts';
-import { GANETI_DATA_DIR } from '../env/paths.ts';
-import { describeOutcome } from '../env/tools.ts';
+import type { CommandOutput, Env } from '../../env/env.ts';
+import { GANETI_DATA_DIR } from '../../env/paths.ts';
+import { describeOutcome } from '../../env/tools.ts';
 import {
   type DaemonResult,
   isManagedBySystemd,
   isSuspended,
   type MasterDaemon,
+  NO_VOTING_ARGS,
   readDaemonState,
-  runDaemonUtil,
-  startDaemon,
-  stopDaemon,
-} from './daemons.ts';
-import { parseJson } from './json.ts';
+} from '../daemons.ts';
+import { runDaemonUtil, startDaemon, stopDaemon } from './daemons.ts';
 import {
   activateMasterIp,
   awaitMasterIp,
   combineResults,
   MASTER_IP_TIMEOUT_MS,
-  NO_VOTING_ARGS,
   remainingMs,
   stopLeftoverMasterDaemons,
   VOTING_DAEMONS,
@@ -125,7 +122,7 @@ type DaemonHealth = 'missing' | 'hung' | 'there';
 const HUNG_PROBE_TIMEOUT_MS = 4000;
 
 async function probeMasterDaemon(env: Env, daemon: MasterDaemon): Promise<DaemonHealth> {
-  const { probeLuxid, probeRapi, probeWconfd } = await import('./probes.ts');
+  const { probeLuxid, probeRapi, probeWconfd } = await import('../probes.ts');
   const probe = { 'ganeti-wconfd': probeWconfd, 'ganeti-rapi': probeRapi, 'ganeti-luxid': probeLuxid }[
     daemon
   ];
@@ -181,23 +178,4 @@ function quoteOutput({ stdout, stderr }: CommandOutput): string {
   const lines = `${stdout}\n${stderr}`.split('\n').map((line) => line.replace(/[\0-\x1f\x7f]/g, ' ').trim());
   const text = lines.filter((line) => line !== '').join(' | ');
   return JSON.stringify(text.length > 1000 ? `…${text.slice(-1000)}` : text);
-}
-
-/** Ganeti prints one of these before the message of an exception (lib/cli.py, FormatError). */
-const ERROR_HEAD = /^Failure: |^error type: .*error details:$/;
-
-/**
- * Returns the reason in the `output` of a failed `masterFailover`, with the cause first: Pacemaker keeps only the start.
- * A message may go on over several lines. If a program failed in it, the cause is the error of that program.
- */
-export function findCause(output: string): string {
-  const text = parseJson(output);
-  const lines = (typeof text === 'string' ? text : output).split(' | ');
-  const head = lines.findLastIndex((line) => ERROR_HEAD.test(line) && line.endsWith(':'));
-  const quoted = (head < 0 ? lines.slice(-1) : lines.slice(head + 1)).join(' ');
-  // Following Ganeti's advice to skip the vote could create a second master.
-  const message = quoted.replace(/[.;] [^.;]*\buse\b[^.;]*--no-voting.*/i, '');
-  const [, step, error] = /^(.*?), command .* had exitcode \S+ and error (.+)$/.exec(message) ?? [];
-  const cause = error?.replace(/^.*(?:Error|error)[^:]*: /, '').replace(/[.;]+$/, '');
-  return (cause === undefined ? message.replace(/[.;]+$/, '') : `${cause}. ${step}`) || 'No reason given';
 }

@@ -1,23 +1,22 @@
 // Stops the master daemons on this host, and activates or removes the master IP.
 
-import { failure } from '../env/attempt.ts';
-import type { Env } from '../env/env.ts';
-import { readText } from '../env/process.ts';
-import { runTool } from '../env/tools.ts';
+import { failure } from '../../env/attempt.ts';
+import type { Env } from '../../env/env.ts';
+import { readText } from '../../env/process.ts';
+import { runTool } from '../../env/tools.ts';
 import {
   type DaemonResult,
   findGanetiProcesses,
   isManagedBySystemd,
   isRootProcess,
+  MASTER_DAEMONS,
   MAX_PROCESSES,
-  type MasterDaemon,
   processAgeMs,
   readDaemonState,
-  runDaemonUtil,
-  stopDaemon,
-} from './daemons.ts';
-import { asList, asRecord, parseJson } from './json.ts';
-import { ssconfPath } from './ssconf.ts';
+} from '../daemons.ts';
+import { asList, asRecord, parseJson } from '../json.ts';
+import { ssconfPath } from '../ssconf.ts';
+import { runDaemonUtil, stopDaemon } from './daemons.ts';
 
 const POLL_MS = 100;
 
@@ -93,15 +92,6 @@ function readMasterIp(env: Env): string | undefined {
   const text = readText(env, MASTER_IP_FILE).trim();
   return text === '' || /\s/.test(text) ? undefined : text;
 }
-
-/** Both arguments are needed. With only one of them the daemon ends with exit code 1. */
-export const NO_VOTING_ARGS = ['--no-voting', '--yes-do-it'] as const;
-
-/**
- * In the order of a stop. luxid stops first, so that no new job starts. wconfd stops last, because the other daemons
- * need it to finish their work.
- */
-export const MASTER_DAEMONS: readonly MasterDaemon[] = ['ganeti-luxid', 'ganeti-rapi', 'ganeti-wconfd'];
 
 /**
  * The daemons that need Ganeti's vote to start. They vote before they write a pid file or open a socket (Ganeti 3.0

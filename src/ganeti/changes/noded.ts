@@ -1,0 +1,75 @@
+// The calls to noded that change something on its node.
+
+import * as v from 'valibot';
+import { type Attempt, toAttempt } from '../../env/attempt.ts';
+import type { GuestInstance, Hypervisors } from '../guest-config.ts';
+import { callFunction, type MasterNetwork, type Noded, SLOW_CALL_MS } from '../noded.ts';
+/** Stops the master daemons on a node, as a failover does on the old master. If none runs, this does no harm. */
+export async function stopMasterDaemonsOn(noded: Noded): Promise<Attempt> {
+  return await callProcedure(noded, 'node_stop_master', []);
+}
+
+/** Removes the master IP from a node, as a failover does on the old master. */
+export async function removeMasterIpOn(noded: Noded, ip: string, network: MasterNetwork): Promise<Attempt> {
+  const { externalScript, ...parameters } = network;
+  return await callProcedure(noded, 'node_deactivate_master_ip', [{ ip, ...parameters }, externalScript]);
+}
+
+/**
+ * Undrains the job queue on the node by removing a file. luxid checks only this file before it accepts a job. It is
+ * also a success if there was no file.
+ */
+export async function undrainQueueOn(noded: Noded): Promise<Attempt> {
+  return await callProcedure(noded, 'jobqueue_set_drain_flag', [false]);
+}
+
+/** `callFunction` for a call whose result is not needed. */
+async function callProcedure(noded: Noded, name: string, args: readonly unknown[]): Promise<Attempt> {
+  return toAttempt(await callFunction(noded, name, args, v.unknown()));
+}
+
+/**
+ * Makes the call of `gnt-node powercycle` (lib/cmdlib/node.py, LUNodePowercycle). noded answers at once, and reboots its
+ * host without a shutdown five seconds later, so success proves nothing. Ganeti's job is not used: it needs a master, and
+ * could wait in the queue until the node is back.
+ */
+export function powerCycleHost(noded: Noded, { enabled, parameters }: Hypervisors): Promise<Attempt> {
+  const [name = ''] = enabled;
+  return callProcedure(noded, 'node_powercycle', [name, parameters[name] ?? {}]);
+}
+
+/**
+ * Kills the process of an instance on the node, and removes its runtime files. Without ACPI the guest gets no time to
+ * write anything more (lib/hypervisor/hv_kvm, _StopInstance). It is also a success if there was no process.
+ */
+export async function killGuestOn(noded: Noded, { object }: GuestInstance): Promise<Attempt> {
+  const args = [{ ...object, hvparams: { ...object.hvparams, acpi: false } }, 0, []];
+  return await callProcedure({ ...noded, timeoutMs: SLOW_CALL_MS }, 'instance_shutdown', args);
+}
+
+/**
+ * Gives the target of a finished migration the runtime file of the source, and its routes. Without that file luxid
+ * lists the running guest as ERROR_down, and it cannot migrate again (run, 3.0.2).
+ */
+export async function finalizeTarget(
+  source: Noded,
+  target: Noded,
+  { object }: GuestInstance,
+): Promise<Attempt> {
+  const runtime = await callFunction(source, 'migration_info', [object], v.string());
+  if (runtime.kind === 'failed') return toAttempt(runtime);
+  const slowTarget = { ...target, timeoutMs: SLOW_CALL_MS };
+  const args = [object, runtime.value, true];
+  return await callProcedure(slowTarget, 'instance_finalize_migration_dst', args);
+}
+
+/** Removes a logical volume, named as `GROUP/NAME`. LVM refuses while a device uses it (lib/backend.py, BlockdevRemove). */
+export async function removeVolumeOn(noded: Noded, volume: string): Promise<Attempt> {
+  const disk = { dev_type: 'plain', logical_id: volume.split('/'), size: 0, params: {} };
+  return await callProcedure({ ...noded, timeoutMs: SLOW_CALL_MS }, 'blockdev_remove', [disk]);
+}
+
+/** Removes a folder below Ganeti's directory of exports (lib/backend.py, RemoveExport). */
+export async function removeExportOn(noded: Noded, folder: string): Promise<Attempt> {
+  return await callProcedure({ ...noded, timeoutMs: SLOW_CALL_MS }, 'export_remove', [folder]);
+}

@@ -1,0 +1,45 @@
+// Has Pacemaker switch a node off or on, and tells Pacemaker or Corosync that a node is off.
+
+import { type Attempt, DONE, failure, toAttempt } from '../../env/attempt.ts';
+import type { Env } from '../../env/env.ts';
+import { runTool } from '../../env/tools.ts';
+import { hasTwoNode } from '../corosync-conf.ts';
+import { type Requester, TAG_PREFIX } from '../fencing.ts';
+import { COROSYNC_TIMEOUT_MS } from '../quorum.ts';
+
+/** Longer than the 120 s that stonith_admin gives a device. */
+const POWER_TIMEOUT_MS = 300_000;
+
+/** Lets Pacemaker switch a node with its fence device. `node`: its name in Pacemaker. */
+export async function switchPower(
+  env: Env,
+  node: string,
+  power: 'on' | 'off',
+  requester: Requester,
+  timeoutMs = POWER_TIMEOUT_MS,
+): Promise<Attempt> {
+  return await askFencer(env, [power === 'on' ? '--unfence' : '--fence', node], requester, timeoutMs);
+}
+
+const CONFIRM_TIMEOUT_MS = 30_000;
+
+/** Tells Pacemaker that this node is off, or has been. That counts as a fencing, also while fencing is off. */
+export function confirmPowerOff(env: Env, node: string, by: 'recover' | 'powercycle'): Promise<Attempt> {
+  return askFencer(env, ['--confirm', node], by, CONFIRM_TIMEOUT_MS);
+}
+
+async function askFencer(env: Env, order: string[], by: Requester, timeoutMs: number): Promise<Attempt> {
+  return toAttempt(await runTool(env, ['stonith_admin', ...order, '--tag', TAG_PREFIX + by], timeoutMs));
+}
+
+/**
+ * With `two_node`, a node that has booted alone has no quorum until it has seen the other one (votequorum(5),
+ * `wait_for_all`). Call this only when that node is proven off. Does nothing in other clusters.
+ */
+export async function stopWaitingForSecondNode(env: Env): Promise<Attempt> {
+  if (!hasTwoNode(env)) return DONE;
+  const args = ['-s', 'quorum.cancel_wait_for_all', 'u8', '1'];
+  const set = await runTool(env, ['corosync-cmapctl', ...args], COROSYNC_TIMEOUT_MS);
+  if (set.kind === 'ok') return DONE;
+  return failure(`Corosync may still wait for the other node: ${set.message}. Run the same command again`);
+}
