@@ -18,14 +18,14 @@ export const SICK_ATTRIBUTE = 'ganeti-sick';
 /** A sick master sets this mark on itself and on its successor. */
 export const HANDOVER_ATTRIBUTE = 'ganeti-master-handover';
 
-export const CIB_TIMEOUT_MS = 10_000;
+export const CRM_TIMEOUT_MS = 10_000;
 
 /** False also if Pacemaker does not answer. */
 export async function isConnectionDisabled(env: Env, node: string): Promise<boolean> {
   const { value = '' } = await runTool(
     env,
     ['crm_resource', '-r', node, '--meta', '-g', 'target-role'],
-    CIB_TIMEOUT_MS,
+    CRM_TIMEOUT_MS,
   );
   return /^stopped$/im.test(value);
 }

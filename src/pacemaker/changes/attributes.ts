@@ -3,7 +3,7 @@
 import { type Attempt, failure, toAttempt } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
 import { type CommandLine, runTool } from '../../env/tools.ts';
-import { CIB_TIMEOUT_MS, type HANDOVER_ATTRIBUTE, type SICK_ATTRIBUTE } from '../attributes.ts';
+import { CRM_TIMEOUT_MS, type HANDOVER_ATTRIBUTE, type SICK_ATTRIBUTE } from '../attributes.ts';
 
 const ATTRD_TIMEOUT_MS = 5_000;
 
@@ -54,7 +54,7 @@ function updateAttribute(env: Env, name: string, args: string[]): Promise<Attemp
 }
 
 /** Refuses an empty name or value. Without a node name, crm_attribute would change an option of the whole cluster. */
-async function change(env: Env, subject: string, words: CommandLine, timeoutMs = CIB_TIMEOUT_MS) {
+async function change(env: Env, subject: string, words: CommandLine, timeoutMs = CRM_TIMEOUT_MS) {
   const notDone = `${subject} was not changed`;
   if (words.some((word) => /^(--\w+=)?\s*$/.test(word)))
     return failure(`${notDone}: the name of the node or resource is not known`);
