@@ -34,7 +34,7 @@ export const EXIT_NOT_MASTER = 11;
 export const EXIT_FAILURE = 1;
 
 /** How often the daemon checks for changes. Each check costs about a millisecond. */
-const POLL_MS = { busy: 500, idle: 1_000 } as const;
+export const POLL_MS = { busy: 500, idle: 1_000 } as const;
 
 /** The rest after a pass, compared with its duration. Jobs run meanwhile, and a pass takes CPU time from them. */
 const REST_FACTOR = 3;

@@ -36,18 +36,20 @@ export function fencingTruth({ world, pacemaker }: SimCluster): FencingTruth {
   /** Corosync does not notice a shorter absence: the token timeout plus the consensus timeout. */
   const notMissedMs = 2.2 * defaultTokenMs(world.hosts.length);
   const now = (): number => world.clock.now();
+  let sampledMs = now();
   const sample = (): void => {
-    world.clock.after(SAMPLE_MS, sample);
+    world.polling.after(SAMPLE_MS, sample);
     for (const { name, on } of world.hosts) {
       if (!on || !pacemaker.hasQuorum(name)) continue;
       const known = members.get(name);
-      if (known === undefined || now() - known.lastMs > SAMPLE_MS) {
+      if (known === undefined || known.lastMs < sampledMs) {
         members.set(name, { sinceMs: now(), lastMs: now(), beforeMs: known?.lastMs ?? -1 });
       } else known.lastMs = now();
     }
+    sampledMs = now();
   };
   sample();
-  const isMember = (name: string): boolean => now() - (members.get(name)?.lastMs ?? -1e9) <= SAMPLE_MS;
+  const isMember = (name: string): boolean => members.get(name)?.lastMs === sampledMs;
   return {
     fencedAt,
     see: (text) => {

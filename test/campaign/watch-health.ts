@@ -33,9 +33,12 @@ export function watchHealth(watched: Watched): void {
     const nowMs = world.clock.now();
     const findings = collectFindings(simCluster);
     sinceMs = new Map(findings.map(({ text }) => [text, sinceMs.get(text) ?? nowMs]));
-    for (const { invariant, text } of findings)
-      if (nowMs - (sinceMs.get(text) ?? nowMs) === BOUND_MS) report(invariant, text);
-    world.clock.after(SAMPLE_MS, sample);
+    for (const { invariant, text } of findings) {
+      if (nowMs - (sinceMs.get(text) ?? nowMs) < BOUND_MS) continue;
+      report(invariant, text);
+      sinceMs.set(text, Number.POSITIVE_INFINITY);
+    }
+    world.polling.after(SAMPLE_MS, sample);
   };
   world.clock.after(SAMPLE_MS, sample);
 }
@@ -143,9 +146,8 @@ function answers({ world, ganeti }: SimCluster, master: SimHost, node: string): 
 function isAtWork({ world, pacemaker, faults }: SimCluster, node: string): boolean {
   const { name = '', disk } = world.host(node) ?? {};
   const hasSsconf = disk?.read(`${DATA_DIR}/ssconf_master_node`).kind === 'text';
-  const isDamaged = world.lines.some(({ text }) =>
-    new RegExp(`^> (corrupt|remove)-ssconf ${name} `).test(text),
-  );
+  const damage = new RegExp(`^> (corrupt|remove)-ssconf ${name} `);
+  const isDamaged = world.lines.some(({ text }) => damage.test(text));
   return (
     hasSsconf &&
     !isDamaged &&
@@ -166,9 +168,9 @@ function hasObsoleteRecord(
   const cib = disk.read(CIB_FILE);
   return (
     isInSync &&
-    [entry.primary_node, entry.secondary_node ?? ''].every((node) => isAtWork(simCluster, node)) &&
     cib.kind === 'text' &&
-    cib.text.includes(`drbd-ahead-${volumeOf(entry.name)}-`)
+    cib.text.includes(`drbd-ahead-${volumeOf(entry.name)}-`) &&
+    [entry.primary_node, entry.secondary_node ?? ''].every((node) => isAtWork(simCluster, node))
   );
 }
 

@@ -67,9 +67,12 @@ export function watchMasters(
     );
   const twoSince = new Map<string, number>();
   const aloneSince = new Map<string, number>();
+  let sampledMs = world.clock.now();
   const sample = (): void => {
-    world.clock.after(SAMPLE_MS, sample);
+    world.polling.after(SAMPLE_MS, sample);
     const nowMs = world.clock.now();
+    const previousMs = sampledMs;
+    sampledMs = nowMs;
     recordForced();
     const masters = ganeti.hostsWithLuxid().filter(({ on }) => on);
     const pairs = masters.flatMap((first, index) =>
@@ -85,7 +88,7 @@ export function watchMasters(
       const pair = `${first.name} and ${second.name}`;
       seen.add(pair);
       // While Pacemaker runs the master role nowhere, no agent stops the old master. This time does not count.
-      const lostMs = isAnyUnattended && pacemaker.masterOn().length === 0 ? SAMPLE_MS : 0;
+      const lostMs = isAnyUnattended && pacemaker.masterOn().length === 0 ? nowMs - previousMs : 0;
       const countedFromMs = (twoSince.get(pair) ?? nowMs) + lostMs;
       twoSince.set(pair, countedFromMs);
       if (
@@ -113,7 +116,8 @@ export function watchMasters(
       // If none of our agents was active when quorum was lost, Pacemaker calls none that could stop luxid. Standby is
       // an example.
       const wasCalled = (endedMs(name) ?? 0) > sinceMs;
-      if (nowMs - sinceMs === NO_QUORUM_MS && wasCalled)
+      const hasJustExpired = previousMs - sinceMs < NO_QUORUM_MS && nowMs - sinceMs >= NO_QUORUM_MS;
+      if (hasJustExpired && wasCalled)
         report(3, `luxid works on ${name}, which has had no quorum for ${NO_QUORUM_MS / 1_000} s`);
     }
   };

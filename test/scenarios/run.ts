@@ -28,7 +28,10 @@ export async function runWatched(scenario: Scenario): Promise<ScenarioRun> {
 }
 
 /** A fact without any name is left out. So damage and a broken invariant fail each scenario that does not name them. */
-function describeOutcome({ world, ganeti }: SimCluster, violations: readonly Violation[]): readonly string[] {
+export function describeOutcome(
+  { world, ganeti }: SimCluster,
+  violations: readonly Violation[],
+): readonly string[] {
   const short = (name: string): string => world.host(name)?.name ?? name.replace(/\..*/, '');
   const nodes = Object.values(ganeti.newestConfig().nodes);
   const instances = ganeti.instances().map((found) => ({ ...found, name: short(found.entry.name) }));

@@ -1,6 +1,6 @@
 // Puts the simulated Ganeti together, and installs it on the hosts.
 
-import { runMaintenanceDaemon } from '../../../src/daemon/daemon.ts';
+import { POLL_MS, runMaintenanceDaemon } from '../../../src/daemon/daemon.ts';
 import type { Env, Outcome } from '../../../src/env/env.ts';
 import { GATE_HOOKS } from '../../../src/ganeti/conditions.ts';
 import type { SimHost, World } from '../world/world.ts';
@@ -134,7 +134,7 @@ function startMaintenanceDaemon(world: World, host: SimHost): Outcome {
   const run = async (env: Env): Promise<void> => {
     await runMaintenanceDaemon(env, { noVoting: true });
   };
-  world.start(host, { vars: {}, timeoutMs: FOREVER_MS, run });
+  world.start(host, { vars: {}, timeoutMs: FOREVER_MS, pollsMs: Object.values(POLL_MS), run });
   return { kind: 'exited', code: 0, stdout: '', stderr: '', durationMs: 0 };
 }
 

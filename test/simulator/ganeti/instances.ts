@@ -40,6 +40,8 @@ export interface RealInstance {
   readonly isInSync: boolean;
   /** Pacemaker names of the hosts on which DRBD has suspended its I/O. */
   readonly suspendedOn: readonly string[];
+  /** Pacemaker names of the hosts whose copy DRBD has marked as outdated. */
+  readonly outdatedOn: readonly string[];
   readonly damages: readonly Damage[];
   /** Pacemaker name, or `shared` for shared storage. */
   readonly copies: readonly { readonly on: string; readonly copy: DiskCopy }[];
@@ -67,6 +69,7 @@ export function listRealInstances(ganeti: Ganeti, config: Configuration): readon
         findConnectedEnds(ganeti, entry.name).filter(({ failedDisks }) => !failedDisks.has(entry.name))
           .length === 2 && !ganeti.resyncs.has(entry.name),
       suspendedOn: hosts.flatMap(({ host, drbd }) => (drbd.get(entry.name)?.isSuspended ? [host.name] : [])),
+      outdatedOn: hosts.filter(({ outdated }) => outdated.has(entry.name)).map(({ host }) => host.name),
       damages: [...(damages.get(entry.name) ?? [])],
       copies: common === undefined ? own : [{ on: 'shared', copy: common }, ...own],
     };

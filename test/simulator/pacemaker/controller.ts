@@ -52,7 +52,10 @@ export class Controller {
 
   #plan(partition: Partition, ms: number): void {
     partition.timer?.cancel();
-    partition.timer = this.#cluster.world.clock.after(ms, () => {
+    const { clock, polling } = this.#cluster.world;
+    // With a dead BMC, the retries of the fencing never end.
+    const timers = ms === RETRY_MS ? polling : clock;
+    partition.timer = timers.after(ms, () => {
       if (partition.planning || partition.over) return;
       partition.planning = true;
       void this.#runTransition(partition).then((nextMs) => {

@@ -188,7 +188,7 @@ function scheduleMonitor(
   const monitor: RecurringMonitor = { timer: undefined, call: undefined };
   const isCurrent = (): boolean =>
     member.monitors.get(resource) === monitor && member.run === run && member.history === history;
-  monitor.timer = cluster.world.clock.after(intervalMs, async () => {
+  monitor.timer = cluster.world.polling.after(intervalMs, async () => {
     if (!isCurrent() || !member.host.on) return;
     const result = await callAgent(cluster, member, resource, 'monitor', {
       intervalMs,

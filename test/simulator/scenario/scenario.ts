@@ -26,7 +26,7 @@ import { instanceLines } from './instance-verbs.ts';
 import { VERBS } from './verbs.ts';
 
 /** Copies the event logs to the scenario log. They say what was decided and done, or why nothing was done. */
-function logEventLogs(world: World): void {
+export function logEventLogs(world: World): void {
   for (const host of world.hosts) {
     host.disk.appended = (path, text) => {
       if (path !== EVENT_LOG_FILE) return;
@@ -260,7 +260,6 @@ export async function runScenario(
       endMs = command.atMs;
       break;
     }
-    world.log(undefined, `> ${command.text}`);
     runCommand(simCluster, command, scenario.file ?? 'commands');
   }
   const last = scenario.commands.at(-1)?.atMs ?? 0;
@@ -301,7 +300,13 @@ function countInstances(instances: readonly InstanceHealth[]): readonly string[]
   return [...groups.keys()].sort().map((key) => `${groups.get(key)?.length} ${key}`);
 }
 
-function runCommand(simCluster: SimCluster, { verb, words, line }: ScenarioCommand, file: string): void {
+/** Logs a command and carries it out now. Throws ScenarioError if it is wrong. */
+export function runCommand(
+  simCluster: SimCluster,
+  { verb, words, line, text }: ScenarioCommand,
+  file: string,
+): void {
+  simCluster.world.log(undefined, `> ${text}`);
   const known = Object.hasOwn(VERBS, verb) ? VERBS[verb] : undefined;
   if (known === undefined) throw new ScenarioError(file, line, `"${verb}" is not known`);
   try {
@@ -313,7 +318,7 @@ function runCommand(simCluster: SimCluster, { verb, words, line }: ScenarioComma
 }
 
 /** Returns the final state. So the golden log shows it even if nothing happened. */
-function describeEnd({ world, pacemaker, ganeti }: SimCluster): string {
+export function describeEnd({ world, pacemaker, ganeti }: SimCluster): string {
   const names = (hosts: readonly string[]): string => (hosts.length === 0 ? 'none' : hosts.join(' '));
   const hostsOn = world.hosts.filter((host) => host.on).map(({ name }) => name);
   const nodes = Object.values(ganeti.newestConfig().nodes);

@@ -22,6 +22,9 @@ import { faultVerbs } from './faults.ts';
 import { instanceVerbs } from './instance-verbs.ts';
 import { receiverVerbs } from './receiver.ts';
 
+/** The interval of ganeti-watcher in /etc/cron.d/ganeti. */
+const CRON_MS = 300_000;
+
 function killMaintd({ disk, pids }: SimHost): void {
   const owner = disk.read(MAINTD_PID_FILE);
   if (owner.kind === 'text') pids.get(Number.parseInt(owner.text, 10))?.signal('SIGKILL');
@@ -324,6 +327,17 @@ const ganetiVerbs: Verbs = {
     },
   ),
   watcher: forEachHost('HOST…', 'ganeti-watcher runs', ({ ganeti }, { name }) => ganeti.runWatcher(name)),
+  cron: {
+    usage: 'DURATION',
+    description: 'ganeti-watcher runs on each host that is on, after DURATION and then every five minutes',
+    act: ({ world, ganeti }, [delay = '']) => {
+      const runWatchers = (): void => {
+        for (const { name } of world.hosts.filter(({ on }) => on)) ganeti.runWatcher(name);
+        world.clock.after(CRON_MS, runWatchers);
+      };
+      world.clock.after(durationOf(delay), runWatchers);
+    },
+  },
 };
 
 function daemonVerb(
@@ -373,4 +387,9 @@ export const VERBS: Verbs = {
   ...faultVerbs,
   ...receiverVerbs,
   when,
+  'skip-idle-time': {
+    usage: 'DURATION',
+    description: 'for DURATION, monitors and other polling loops run rarely while the log has no news',
+    act: ({ world }, [duration = '']) => world.polling.skipIdleTime(durationOf(duration)),
+  },
 };

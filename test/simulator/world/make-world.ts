@@ -1,8 +1,9 @@
 // Makes the simulated world: its virtual clock, its hosts, and their power and cables.
 
 import { makeDisk } from './disk.ts';
+import { Polling } from './polling.ts';
 import { SCENARIO_START_MS, startProcess, type TrackedProcess } from './process.ts';
-import type { Hooks, LogLine, Program, Service, SimHost, Timer, VirtualClock, World } from './world.ts';
+import type { Hooks, LogLine, SimHost, Timer, VirtualClock, World } from './world.ts';
 
 interface ScheduledCall {
   readonly ms: number;
@@ -112,8 +113,6 @@ export function makeWorld(specs: readonly HostSpec[]): World {
   const clock = virtualClock();
   const lines: LogLine[] = [];
   const tracked = new Set<TrackedProcess>();
-  const programs = new Map<string, Program>();
-  const services: Service[] = [];
   const hooks: Hooks[] = [];
   const hosts = specs.map((spec) => makeHost(spec, () => SCENARIO_START_MS + clock.now()));
   const byName = new Map(
@@ -121,9 +120,10 @@ export function makeWorld(specs: readonly HostSpec[]): World {
   );
   const world: World = {
     clock,
+    polling: new Polling(clock),
     hosts,
-    programs,
-    services,
+    programs: new Map(),
+    services: [],
     hooks,
     lines,
     host: (name) => byName.get(name) ?? hosts.find(({ on, addresses }) => on && addresses.has(name)),
@@ -137,6 +137,7 @@ export function makeWorld(specs: readonly HostSpec[]): World {
     },
     log: (host, text) => {
       lines.push({ ms: clock.now(), host: host?.name, text });
+      world.polling.see(`${host?.name} ${text}`);
     },
     runUntil: async (ms) => {
       for (;;) {

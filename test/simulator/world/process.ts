@@ -137,7 +137,8 @@ function simulatedEnv(world: World, life: ProcessLife, spec: ProcessSpec): Env {
       monotonic: () => world.clock.now(),
       sleep: (ms) => {
         life.step();
-        return life.wait(world.clock.sleep(ms));
+        const timers = spec.pollsMs?.includes(ms) ? world.polling : world.clock;
+        return life.wait(new Promise<void>((resolve) => timers.after(ms, resolve)));
       },
     },
     files: steppingFiles(host.disk, life),

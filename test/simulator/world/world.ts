@@ -3,6 +3,7 @@
 import type { Command, Env, NetResult, Outcome, Stream } from '../../../src/env/env.ts';
 import type { Disk } from './disk.ts';
 import type { EffectKind } from './effects.ts';
+import type { Polling } from './polling.ts';
 
 /**
  * The real agents run in the world, with an `Env` that reaches nothing outside. Pacemaker and Ganeti are added to it
@@ -10,6 +11,7 @@ import type { EffectKind } from './effects.ts';
  */
 export interface World {
   readonly clock: VirtualClock;
+  readonly polling: Polling;
   readonly hosts: readonly SimHost[];
   /** Finds a host by its name in Pacemaker or Ganeti, or by its address. */
   host(name: string): SimHost | undefined;
@@ -138,6 +140,8 @@ export interface ProcessSpec {
   readonly dieAtStep?: number;
   /** Ids in the logs follow from process ids. A process that only answers questions must not shift them. */
   readonly pid?: number;
+  /** Sleeps of these lengths are the turns of a polling loop. */
+  readonly pollsMs?: readonly number[];
   readonly run: (env: Env) => Promise<void>;
 }
 

@@ -1,0 +1,94 @@
+// Checks that the advice works: when all nodes are back, running the commands that status prints leads to OK.
+
+import { findProblem } from '../campaign/watch-health.ts';
+import type { Run } from './run.ts';
+import { findConsole, listSteps, takeStep } from './steps.ts';
+
+/** The time for the nodes to join, and for the master role to start. */
+const RETURN_MS = 60_000;
+
+/** The time for status to show what a command has changed. */
+const EFFECT_MS = 25_000;
+
+/** How long the administrator waits, each time that status has no new command. The longest cooldown is ten minutes. */
+const WAITS_MS = [30_000, 90_000, 240_000, 420_000];
+
+/** These commands only show something. */
+const READS_ONLY =
+  /^gnt-ha (why|status|report|check|incidents)|--dry-run|^gnt-job (info|list)|^gnt-cluster (getmaster|master-ping)/;
+
+/** Advice for a node that is still missing, or that gives up writes, is wrong when all nodes are back. */
+const NOT_FOLLOWED = /^gnt-ha (recover|fence)|--accept-old-copy/;
+
+/** Ends all network cuts and boots all nodes. */
+export async function bringNodesBack(run: Run): Promise<void> {
+  for (const host of run.stopping) run.fail(`shutdown: ${host} is still on`);
+  if (listSteps(run, ['heal', 'boot']).length === 0) return;
+
+  await takeStep(run, { name: 'heal', target: 'all' });
+  await takeStep(run, { name: 'boot', target: 'all' });
+  await run.wait(RETURN_MS);
+}
+
+/** Acts as an administrator who knows only what status prints, until it says OK or has nothing more to offer. */
+export async function followAdvice(run: Run): Promise<void> {
+  const waitsMs = [...WAITS_MS];
+  const tried = new Set<string>();
+
+  for (;;) {
+    const host = findConsole(run)?.name ?? 'h1';
+    const status = await run.gntHa(host, 'status --all');
+    if (status.startsWith('OK:')) return checkAllIsWell(run);
+
+    const command = listCommands(status).find((advised) => !tried.has(advised));
+    if (command !== undefined) {
+      tried.add(command);
+      await runAdvice(run, host, command);
+      await run.wait(EFFECT_MS);
+      continue;
+    }
+
+    const waitMs = waitsMs.shift();
+    if (waitMs === undefined) {
+      const codes = new Set(status.match(/(?<=^\s+[A-Z]+ +)GNH\d+/gm));
+      return run.fail(`advice: status stays at ${[...codes].sort().join(' ')}`);
+    }
+
+    // A fencing that was pending may have hit a node after its return.
+    await bringNodesBack(run);
+    await run.wait(waitMs);
+    tried.clear();
+  }
+}
+
+/** Returns the commands in the output of status that change something, in their order. */
+export function listCommands(status: string): readonly string[] {
+  const commands = status.match(/(?<=: )gnt-\w+ .*?(?= #|[.,;]? *$|[.,;] )/gm) ?? [];
+  return commands.filter((command) => !READS_ONLY.test(command) && !NOT_FOLLOWED.test(command));
+}
+
+async function runAdvice(run: Run, host: string, command: string): Promise<void> {
+  const [program, ...words] = command.split(' ');
+  const subject = words.at(-1)?.split('.')[0];
+
+  if (command === 'gnt-ha resume') await run.gntHa(host, 'resume --yes');
+  else if (program === 'gnt-ha') await run.gntHa(host, words.join(' '));
+  else if (command.startsWith('gnt-node add --readd ')) run.type(`readd ${subject}`);
+  else if (command.startsWith('gnt-node modify -C yes ')) run.type(`promote ${subject}`);
+  else if (command.startsWith('gnt-instance start')) run.type(`start-instance ${subject}`);
+  else if (command.startsWith('gnt-instance activate-disks ')) run.type(`activate-disks ${subject}`);
+  else run.fail(`advice: the simulator cannot run ${command}`);
+}
+
+/** Compares the OK with the real state. */
+function checkAllIsWell(run: Run): void {
+  const { ganeti } = run.sim;
+
+  if (ganeti.hostsWithLuxid().length !== 1) run.fail('advice: status says OK without exactly one master');
+  for (const node of ganeti.offlineNodes()) run.fail(`advice: status says OK, but ${node} is offline`);
+
+  for (const instance of ganeti.instances()) {
+    const problem = instance.entry.admin_state === 'up' ? findProblem(run.sim, instance) : 'is stopped';
+    if (problem !== undefined) run.fail(`advice: status says OK, but ${instance.entry.name} ${problem}`);
+  }
+}

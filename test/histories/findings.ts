@@ -1,0 +1,86 @@
+// Collects the histories that end badly, groups them by the kind of failure, and saves each as a scenario file.
+
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { formatHistory, type History } from './history.ts';
+import type { Run } from './run.ts';
+
+export interface Finding {
+  readonly cluster: string;
+  readonly history: History;
+  readonly failures: readonly string[];
+  /** The text of a scenario file, with the complete log. */
+  readonly scenario: string;
+}
+
+const SHOWN_PER_KIND = 3;
+
+/** Returns undefined if nothing has failed. */
+export function describeFinding(
+  run: Run,
+  history: History,
+  failures: readonly string[],
+): Finding | undefined {
+  if (failures.length === 0) return undefined;
+
+  const description = [
+    `Given this history of the cluster ${run.cluster.name}: ${formatHistory(history)}.`,
+    '',
+    ...failures,
+  ];
+  return { cluster: run.cluster.name, history, failures, scenario: run.toScenario(description.join('\n')) };
+}
+
+/** Returns the first failure without its names, numbers and details. */
+function kindOf({ failures: [first = ''] }: Finding): string {
+  return first
+    .replace(/ \(.*\)/, '')
+    .replaceAll('.lab.test', '')
+    .replaceAll(/\bh\d\b/g, 'NODE')
+    .replaceAll(/(?<!invariant )\b\d+/g, 'N');
+}
+
+function toFileName(text: string): string {
+  return text.replaceAll(/\W+/g, '-').slice(0, 200);
+}
+
+export class Findings {
+  readonly #folder: string;
+  readonly #byFile = new Map<string, Finding>();
+
+  constructor(folder: string) {
+    this.#folder = folder;
+  }
+
+  get count(): number {
+    return this.#byFile.size;
+  }
+
+  /** Writes the file at once, so that it can be read while the run continues. Its name begins with its length. */
+  add(finding: Finding): void {
+    const { cluster, history, scenario } = finding;
+    const folder = join(this.#folder, toFileName(kindOf(finding)));
+    const file = join(
+      folder,
+      `${toFileName(`${history.length} steps ${cluster} ${formatHistory(history)}`)}.txt`,
+    );
+
+    mkdirSync(folder, { recursive: true });
+    writeFileSync(file, scenario);
+    this.#byFile.set(file, finding);
+  }
+
+  /** Returns the kinds of failures with their shortest histories. */
+  summarize(): readonly string[] {
+    const sorted = [...this.#byFile.values()].sort(
+      (left, right) => left.history.length - right.history.length,
+    );
+
+    return [...Map.groupBy(sorted, kindOf)].flatMap(([kind, findings]) => [
+      `${kind} (${findings.length} in ${join(this.#folder, toFileName(kind))})`,
+      ...findings
+        .slice(0, SHOWN_PER_KIND)
+        .map(({ cluster, history }) => `  --cluster ${cluster} --replay '${formatHistory(history)}'`),
+    ]);
+  }
+}

@@ -1,0 +1,98 @@
+// Runs a function in a copy of this process, so that many histories can continue from one simulated cluster.
+//
+// A cluster contains suspended async functions, such as the maintenance daemon, and JavaScript cannot copy those.
+// fork(2) can, but the child gets no other threads. It must therefore not use asynchronous I/O, and V8 must not
+// collect or compile in the background.
+
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { deserialize, serialize, setFlagsFromString } from 'node:v8';
+
+/** Only the first flag is required. The others keep each copy from repeating compilations and page faults. */
+const NODE_FLAGS = [
+  '--single-threaded',
+  '--no-flush-bytecode',
+  '--always-sparkplug',
+  '--max-semi-space-size=4',
+  '--initial-old-space-size=512',
+];
+
+/** Runs `work` in a copy of this process and returns its result. Whatever else it changes in memory is discarded. */
+export type InCopy = <Result>(work: () => Promise<Result>) => Promise<Result>;
+
+/** Starts this program again with the flags that copies need, unless it has them. */
+export function restartForCopies(): void {
+  if (NODE_FLAGS.every((flag) => process.execArgv.includes(flag))) return;
+
+  process.execve?.(
+    process.execPath,
+    [process.execPath, ...NODE_FLAGS, ...process.execArgv, ...process.argv.slice(1)],
+    process.env,
+  );
+}
+
+/** Compiles fork.c, and returns the function that makes copies. */
+export function prepareCopies(): InCopy {
+  const folder = mkdtempSync(join(tmpdir(), 'histories-'));
+  process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
+  const forkAndWait = compileAddon(join(folder, 'fork.node'));
+  // Each parent waits for its child, so one file serves all generations.
+  const answerFile = join(folder, 'answer');
+
+  return async (work) => {
+    const status = forkAndWait();
+    if (status === undefined) await answerAndDie(work, answerFile);
+
+    const answer = takeAnswer(answerFile, status);
+    if ('error' in answer) throw answer.error;
+    return answer.result;
+  };
+}
+
+function compileAddon(addon: string): () => number | undefined {
+  const headers = join(process.execPath, '../../include/node');
+  try {
+    execFileSync('gcc', [
+      '-shared',
+      '-fPIC',
+      '-I',
+      headers,
+      '-o',
+      addon,
+      join(import.meta.dirname, 'fork.c'),
+    ]);
+  } catch (cause) {
+    throw new Error('fork.c was not compiled, so no history was run. Install gcc and libc6-dev.', { cause });
+  }
+  return createRequire(import.meta.url)(addon);
+}
+
+async function answerAndDie(work: () => Promise<unknown>, answerFile: string): Promise<void> {
+  const end = (answer: object): void => {
+    writeFileSync(answerFile, serialize(answer));
+    // A normal exit would wait for threads that the copy lacks, and process.pid still names the original.
+    process.kill(Number(readlinkSync('/proc/self')), 'SIGKILL');
+  };
+
+  // A copy does not live long enough to profit from the optimizing compilers.
+  setFlagsFromString('--max-optimized-bytecode-size=0');
+  setFlagsFromString('--no-maglev');
+  process.removeAllListeners('uncaughtException').on('uncaughtException', (error) => end({ error }));
+  await work().then(
+    (result) => end({ result }),
+    (error: unknown) => end({ error }),
+  );
+}
+
+function takeAnswer(answerFile: string, status: number | undefined) {
+  try {
+    const answer = deserialize(readFileSync(answerFile));
+    rmSync(answerFile);
+    return answer;
+  } catch (cause) {
+    throw new Error(`A copy of this process ended without an answer (wait status ${status}).`, { cause });
+  }
+}

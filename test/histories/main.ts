@@ -1,0 +1,150 @@
+// `npm run histories`: tries every short history of outages in the simulator. See README.md in this folder.
+
+import { globSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { PROJECT } from '../runner/files.ts';
+import { CLUSTERS, type HistoryCluster } from './clusters.ts';
+import { describeFinding, type Finding, Findings } from './findings.ts';
+import { prepareCopies, restartForCopies } from './fork.ts';
+import {
+  concludeHistory,
+  formatHistory,
+  type History,
+  LONG_MS,
+  parseHistory,
+  playMove,
+  SHORT_MS,
+} from './history.ts';
+import { findLimit, LIMITS } from './limits.ts';
+import { readOptions } from './options.ts';
+import { listScopes, type Scope } from './plan.ts';
+import { Run } from './run.ts';
+import { playSample, SAMPLE_STEPS } from './sample.ts';
+import { Search } from './search.ts';
+
+restartForCopies();
+
+const options = readOptions();
+const clusters = CLUSTERS.filter(({ name }) => options.cluster?.includes(name) ?? true);
+const folder = resolve(
+  process.env.INIT_CWD ?? '.',
+  options.output ?? join(PROJECT, 'build/histories', new Date().toISOString()),
+);
+const findings = new Findings(folder);
+const explained = new Findings(join(folder, 'limits'));
+const obsoleteLimits: string[] = [];
+
+/** Each set of histories on each cluster is one unit of work. The parts take the units in turn. */
+const units = clusters
+  .flatMap((cluster) =>
+    ['samples', 'limits', ...listScopes(cluster).map(({ name }) => name)].map((set) => ({ cluster, set })),
+  )
+  .filter(({ set }) => options.only?.includes(set) ?? true)
+  .filter((_, index) => index % options.part.count === options.part.index);
+
+function isSelected(cluster: HistoryCluster, set: string): boolean {
+  return units.some((unit) => unit.cluster === cluster && unit.set === set);
+}
+
+/** Saves the findings, and returns their numbers as text. */
+function record(found: readonly Finding[]): string {
+  const unexplained = found.filter((finding) => findLimit(finding) === undefined);
+
+  for (const finding of found) (unexplained.includes(finding) ? findings : explained).add(finding);
+  return `${found.length - unexplained.length} at a limit, ${unexplained.length} failed`;
+}
+
+async function replay(
+  cluster: HistoryCluster,
+  history: History,
+): Promise<{ run: Run; finding: Finding | undefined }> {
+  const run = await Run.start(cluster, options.exact);
+  for (const move of history) await playMove(run, move);
+  return { run, finding: describeFinding(run, history, await concludeHistory(run)) };
+}
+
+async function runSamples(cluster: HistoryCluster): Promise<void> {
+  const found: Finding[] = [];
+
+  for (let index = 0; index < options.samples; index++) {
+    const run = await Run.start(cluster, options.exact);
+    const history = await playSample(run, `${options.seed} ${cluster.name} ${index}`);
+    const finding = describeFinding(run, history, await concludeHistory(run));
+    if (finding !== undefined) found.push(finding);
+  }
+  console.log(
+    `${cluster.name}, samples: ${options.samples} random histories of ${SAMPLE_STEPS} steps (seed ${options.seed}), ${record(found)}`,
+  );
+}
+
+/** Checks that each documented limit still exists. */
+async function runLimits(cluster: HistoryCluster): Promise<void> {
+  for (const limit of LIMITS.filter(({ example }) => example.cluster === cluster.name)) {
+    const { finding } = await replay(cluster, parseHistory(limit.example.history));
+    const isReached = finding !== undefined && findLimit(finding) === limit;
+
+    if (finding !== undefined) record([finding]);
+    if (!isReached) obsoleteLimits.push(limit.title);
+    console.log(
+      `${cluster.name}, limits: "${limit.title}" is ${isReached ? 'reached' : 'NOT reached'} by ${limit.example.history}`,
+    );
+  }
+}
+
+async function runScope(cluster: HistoryCluster, search: Search, scope: Scope): Promise<void> {
+  const targets = scope.hasAll ? 'one node or all' : 'one node';
+  const pauses = `${scope.hasShortPauses ? `${SHORT_MS / 1_000} s or ` : ''}${LONG_MS / 60_000} min`;
+  console.log(
+    `${cluster.name}, ${scope.name}: each possible ${scope.kinds.join(', ')} of ${targets}, ${pauses} apart`,
+  );
+
+  for await (const level of search.explore(scope)) {
+    const checks = `${level.predictions} predictions, advice from ${level.adviceRuns} states`;
+    console.log(
+      `  length ${level.steps}: ${level.histories} histories, ${level.newStates} new states, ${checks}, ${record(level.findings)}`,
+    );
+  }
+}
+
+async function runAll(): Promise<boolean> {
+  const inCopy = prepareCopies();
+
+  // These run in this process and come first, so that all copies inherit optimized code.
+  for (const cluster of clusters) {
+    if (isSelected(cluster, 'samples')) await runSamples(cluster);
+    if (isSelected(cluster, 'limits')) await runLimits(cluster);
+  }
+
+  for (const cluster of clusters) {
+    const search = new Search(await Run.start(cluster, options.exact), inCopy);
+    for (const scope of listScopes(cluster).filter(({ name }) => isSelected(cluster, name))) {
+      await runScope(cluster, search, { ...scope, steps: options.steps ?? scope.steps });
+    }
+  }
+
+  console.log(['', ...findings.summarize()].join('\n'));
+  for (const title of obsoleteLimits)
+    console.log(`The example of "${title}" no longer reaches that limit. Correct it, or remove the limit.`);
+  console.log(`${findings.count} histories failed, and ${explained.count} ended at a documented limit.`);
+  return findings.count === 0 && obsoleteLimits.length === 0;
+}
+
+async function printReplay(history: History): Promise<boolean> {
+  const [cluster] = clusters;
+  if (cluster === undefined || clusters.length > 1) {
+    console.error('Nothing was replayed. Name one cluster with --cluster.');
+    return false;
+  }
+
+  const { run, finding } = await replay(cluster, history);
+  console.log(
+    finding?.scenario ?? run.toScenario(`Given this history, which ends well: ${formatHistory(history)}.`),
+  );
+  return finding === undefined;
+}
+
+// The agents load modules on demand, and each copy would load them again.
+for (const file of globSync('src/**/*.ts', { cwd: PROJECT })) await import(join(PROJECT, file));
+
+const hasPassed = options.replay === undefined ? await runAll() : await printReplay(options.replay);
+process.exitCode = hasPassed ? 0 : 1;

@@ -1,0 +1,40 @@
+// Says which histories are enumerated on each cluster.
+
+import type { HistoryCluster } from './clusters.ts';
+import type { StepName } from './steps.ts';
+
+/** All histories of up to `steps` steps of these kinds. */
+export interface Scope {
+  readonly name: string;
+  readonly kinds: readonly StepName[];
+  readonly steps: number;
+  /** Whether a step can also hit all nodes at once. */
+  readonly hasAll: boolean;
+  /** Whether each pause is tried both short and long. Otherwise all pauses are long. */
+  readonly hasShortPauses: boolean;
+}
+
+export const OUTAGES: readonly StepName[] = [
+  'power-off',
+  'unplug',
+  'shutdown',
+  'boot',
+  'cut',
+  'heal',
+  'readmit',
+  'carry-on',
+];
+
+export function listScopes({ nodes }: HistoryCluster): readonly Scope[] {
+  // One of two nodes that boots alone does nothing until the administrator lets it carry on.
+  const kinds: readonly StepName[] = nodes === 2 ? ['power-off', 'boot', 'carry-on'] : ['power-off', 'boot'];
+  const power = { kinds, hasAll: false };
+  const outages = { kinds: OUTAGES, hasAll: true };
+
+  return [
+    { name: 'power', ...power, hasShortPauses: false, steps: nodes === 5 ? 3 : 6 },
+    { name: 'outages', ...outages, hasShortPauses: false, steps: nodes === 5 ? 1 : 3 },
+    { name: 'quick-power', ...power, hasShortPauses: true, steps: nodes === 5 ? 2 : 4 },
+    { name: 'quick-outages', ...outages, hasShortPauses: true, steps: nodes === 5 ? 1 : 2 },
+  ];
+}

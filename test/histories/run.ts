@@ -1,0 +1,129 @@
+// A simulated cluster under the campaign's watchers. It records its commands, so that it can be saved as a scenario.
+
+import { rulesOf, type Watch, watch } from '../campaign/watch.ts';
+import { describeOutcome } from '../scenarios/run.ts';
+import { parseCluster, type ScenarioCommand, type SimCluster } from '../simulator/scenario/cluster.ts';
+import {
+  describeEnd,
+  formatLog,
+  logEventLogs,
+  runCommand,
+  startCluster,
+} from '../simulator/scenario/scenario.ts';
+import { internalErrorIn } from '../simulator/world/world.ts';
+import type { HistoryCluster } from './clusters.ts';
+
+/** Longer than `gnt-ha` waits for any one thing. */
+const COMMAND_LIMIT_MS = 31 * 60_000;
+
+/** The end of each wait is simulated exactly, so that the next command meets agents with fresh observations. */
+const EXACT_END_MS = 25_000;
+
+export class Run {
+  readonly cluster: HistoryCluster;
+  readonly sim: SimCluster;
+  /** The hosts that were told to shut down, and are still on. */
+  readonly stopping = new Set<string>();
+  readonly #isExact: boolean;
+  readonly #watch: Watch;
+  readonly #beganMs: number;
+  readonly #commands: ScenarioCommand[] = [];
+  readonly #failures: string[] = [];
+
+  /** Starts a healthy cluster. With `isExact`, no idle time is skipped. */
+  static async start(cluster: HistoryCluster, isExact: boolean): Promise<Run> {
+    const parsed = parseCluster(cluster.json, cluster.name);
+    const sim = await startCluster(parsed);
+    logEventLogs(sim.world);
+
+    const run = new Run(cluster, sim, watch(sim, rulesOf(parsed)), isExact);
+    run.type('cron 1m');
+    await run.wait(30_000);
+    return run;
+  }
+
+  private constructor(cluster: HistoryCluster, sim: SimCluster, watching: Watch, isExact: boolean) {
+    this.cluster = cluster;
+    this.sim = sim;
+    this.#watch = watching;
+    this.#isExact = isExact;
+    this.#beganMs = sim.world.clock.now();
+    sim.world.hooks.push({ poweredOff: ({ name }) => void this.stopping.delete(name) });
+  }
+
+  get nowMs(): number {
+    return this.sim.world.clock.now();
+  }
+
+  /** Carries out one command of a scenario. */
+  type(text: string): void {
+    const [verb = '', ...words] = text.split(' ');
+    const command = { atMs: this.nowMs - this.#beganMs, verb, words, text, line: this.#commands.length + 1 };
+
+    this.#commands.push(command);
+    runCommand(this.sim, command, this.cluster.name);
+  }
+
+  /** Runs `gnt-ha` until it exits or its host goes off, and returns its output. */
+  async gntHa(host: string, args: string): Promise<string> {
+    const { world } = this.sim;
+    const firstLine = world.lines.length;
+    const limitMs = this.nowMs + COMMAND_LIMIT_MS;
+    const readOutput = (): string =>
+      world.lines
+        .slice(firstLine)
+        .filter((line) => line.host === host && line.text.startsWith('gnt-ha: '))
+        .map(({ text }) => text.slice('gnt-ha: '.length))
+        .join('\n');
+
+    this.type(`gnt-ha ${host} ${args}`);
+    while (world.host(host)?.on && !/^exit \d+$/m.test(readOutput())) {
+      if (this.nowMs > limitMs) {
+        this.fail(`gnt-ha ${args} does not end`);
+        break;
+      }
+      await world.runUntil(this.nowMs + 500);
+    }
+    return readOutput();
+  }
+
+  /** Announces that no command follows within this time. */
+  expectNoCommand(ms: number): void {
+    if (!this.#isExact && ms > 120_000) this.type(`skip-idle-time ${(ms - EXACT_END_MS) / 1_000}s`);
+  }
+
+  async wait(ms: number): Promise<void> {
+    this.expectNoCommand(ms);
+    await this.sim.world.runUntil(this.nowMs + ms);
+  }
+
+  fail(text: string): void {
+    this.#failures.push(text);
+  }
+
+  /** Returns all that has gone wrong so far. Some invariants can only be judged when the cluster `isSettled`. */
+  listFailures(isSettled: boolean): readonly string[] {
+    const violations = isSettled ? this.#watch.conclude() : this.#watch.violations;
+    const crash = internalErrorIn(this.sim.world.lines.map(({ text }) => text).join('\n'));
+
+    const failures = violations.map(({ invariant, text }) => `invariant ${invariant}: ${text}`);
+    if (crash !== undefined) failures.unshift(`invariant 0: ${crash}`);
+    return [...new Set([...failures, ...this.#failures])];
+  }
+
+  /** Returns a scenario file with the complete log. It expects the present outcome, without damage or violations. */
+  toScenario(description: string): string {
+    return [
+      description,
+      '--- cluster',
+      this.cluster.json,
+      '--- commands',
+      ...this.#commands.map(({ atMs, text }) => `${atMs / 1_000}s ${text}`),
+      `${(this.nowMs - this.#beganMs) / 1_000}s end`,
+      '--- expected',
+      ...describeOutcome(this.sim, []).filter((fact) => !/^(lost writes|two writers):/.test(fact)),
+      '--- log',
+      formatLog(this.sim.world.lines, this.#beganMs) + describeEnd(this.sim),
+    ].join('\n');
+  }
+}

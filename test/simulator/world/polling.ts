@@ -1,0 +1,83 @@
+// The timers of loops that only look for changes. Slowing them down makes an idle cluster cheap to simulate.
+
+import type { Timer, VirtualClock } from './world.ts';
+
+/** After news, all loops keep their pace for this long. A monitor makes a full pass at least once a minute. */
+const ALERT_MS = 65_000;
+
+/** The agents forget what they have not observed for three minutes, so a rest and a monitor interval must be shorter. */
+const REST_MS = 145_000;
+
+/** The time between two rests. The maintenance daemon needs a few turns for a pass and its tasks. */
+const AWAKE_MS = 3_000;
+
+/**
+ * Runs the timers of monitors, of the daemon's loop, and of other pollers. They are ordinary timers, except after
+ * `skipIdleTime`: while the log has no news, they then fire only between long rests. All other timers stay exact.
+ */
+export class Polling {
+  readonly #clock: VirtualClock;
+  readonly #knownLines = new Set<string>();
+  readonly #postponed: (() => void)[] = [];
+  #skipUntilMs = 0;
+  #awakeUntilMs = 0;
+  #endOfRest: Timer | undefined;
+
+  constructor(clock: VirtualClock) {
+    this.#clock = clock;
+  }
+
+  /** Calls back after this many milliseconds, or at the end of the rest into which that time falls. */
+  after(ms: number, call: () => void): Timer {
+    let isCancelled = false;
+    const callUnlessCancelled = (): void => {
+      if (!isCancelled) call();
+    };
+
+    this.#clock.after(ms, () => this.#callOrPostpone(callUnlessCancelled));
+    return {
+      cancel: () => {
+        isCancelled = true;
+      },
+    };
+  }
+
+  /** Allows rests during the next `ms` milliseconds. */
+  skipIdleTime(ms: number): void {
+    this.#skipUntilMs = this.#clock.now() + ms;
+    this.#knownLines.clear();
+    this.#wake(ALERT_MS);
+  }
+
+  /** Ends the rest if this line of the log is news. A line that differs from an earlier one only in numbers is not. */
+  see(line: string): void {
+    if (this.#clock.now() >= this.#skipUntilMs) return;
+
+    const withoutNumbers = line.replaceAll(/\b\d+/g, '');
+    if (this.#knownLines.has(withoutNumbers)) return;
+
+    this.#knownLines.add(withoutNumbers);
+    this.#wake(ALERT_MS);
+  }
+
+  #callOrPostpone(call: () => void): void {
+    const nowMs = this.#clock.now();
+    const isResting = nowMs >= this.#awakeUntilMs && nowMs < this.#skipUntilMs;
+    if (!isResting) {
+      call();
+      return;
+    }
+
+    this.#postponed.push(call);
+    this.#endOfRest ??= this.#clock.after(Math.min(REST_MS, this.#skipUntilMs - nowMs), () =>
+      this.#wake(AWAKE_MS),
+    );
+  }
+
+  #wake(forMs: number): void {
+    this.#awakeUntilMs = this.#clock.now() + forMs;
+    this.#endOfRest?.cancel();
+    this.#endOfRest = undefined;
+    for (const call of this.#postponed.splice(0)) this.#clock.after(0, call);
+  }
+}
