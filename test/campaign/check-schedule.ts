@@ -25,7 +25,7 @@ export async function checkSchedule({ cluster, commands, ...promises }: Schedule
     watching = watch(simCluster, rulesOf(scenario.cluster, promises), scenario.commands.at(-1)?.atMs);
   });
   const crash = internalErrorIn(text);
-  const crashed = crash === undefined ? [] : [{ invariant: 0, atMs: 0, text: crash }];
+  const crashed: readonly Violation[] = crash === undefined ? [] : [{ invariant: 0, atMs: 0, text: crash }];
   const violations = [...crashed, ...(watching?.conclude() ?? [])];
   if (violations.length > 0) return { violations, text };
   const endMs = ended.world.clock.now();

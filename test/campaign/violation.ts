@@ -3,31 +3,39 @@
 import type { OfflineLimit } from '../../src/cluster/rules/pass-settings.ts';
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
 
+/** The invariants by their numbers. A test compares this list with the table in ARCHITECTURE.md. */
+export const INVARIANTS = {
+  0: 'Our own code does not crash.',
+  1: 'No node is marked offline without the required proof, without quorum, while it is a member, or beyond the offline limit.',
+  2: 'A fenced node is marked offline soon after a master exists, or a reported problem explains why not.',
+  3: 'Only one master works, a master without quorum stops its daemons, and a stop always succeeds.',
+  4: 'A monitor says "running" or "not running" only if it knows.',
+  5: 'Success is judged by the resulting state, never by an exit code alone.',
+  6: 'No command and no job gets an empty or ambiguous name.',
+  7: 'No agent waits for a job, and each child process has a deadline.',
+  8: "No repair destroys the last good copy of an instance's data.",
+  9: 'No acknowledged write is lost, and no guest runs twice, under the stated assumptions.',
+  10: 'Nothing is reported as healthy or protected unless it is, and all outputs agree.',
+  11: 'A switchover does not leave the job queue drained.',
+  12: 'No node is emptied for a fault that it did not report.',
+  13: 'Balancing moves only instances whose nodes are online, and whose repairs are neither suspended nor failed.',
+  14: 'No node is changed during a pause.',
+  15: 'Each repair is done, and only once, or a reported problem explains why not.',
+  16: 'ganeti-ha causes no outage itself, apart from the stated exceptions. Only a fenced node counts as dead.',
+  17: 'If an online node could run a protected guest, the guest runs within five minutes.',
+  18: "Other people's jobs pass the same gate, and none delays a recovery without being reported.",
+  19: 'Each action that can do harm goes through a single function, which consults the permissions table.',
+} as const;
+
+export type Invariant = keyof typeof INVARIANTS;
+
+/** Returns the message for a broken invariant, as drills and histories print it. */
+export function formatViolation(invariant: Invariant, text: string): string {
+  return `invariant ${invariant}: ${text}`;
+}
+
 export interface Violation {
-  /**
-   * Number of the invariant:
-   * 0: our own code does not crash.
-   * 1: a node is marked offline only with the required proof, with quorum, and within the offline limit.
-   * 2: each fenced node is marked offline, or the master shows why not.
-   * 3: there is no split brain, a master without quorum stops, and each stop succeeds.
-   * 4: a monitor reports what is true.
-   * 5: after a successful start of the master role, luxid works on that host.
-   * 6: no command and no job has an empty or unknown name.
-   * 7: each action ends within its time limit.
-   * 8: no repair destroys the last good copy of the data of an instance.
-   * 9: no acknowledged write is lost, and no guest runs twice.
-   * 10: an instance counts as healthy or repaired only if its guest runs, and its mirror is in sync.
-   *     Status, the page, the metrics and the notifications give the same answer.
-   * 11: the job queue does not stay drained.
-   * 12: no node is emptied for a fault that it did not report.
-   * 13: balancing moves only instances whose nodes are online, and whose repairs are neither suspended nor failed.
-   * 14: no node is changed during a pause.
-   * 15: each repair is done, and only once.
-   * 16: without a fault no node loses its power, and each guest runs or stays stopped as people have asked.
-   *     DRBD's handler keeps no guest suspended whose node has quorum.
-   * 17: if some online node could run a protected guest, the guest runs within five minutes.
-   */
-  readonly invariant: number;
+  readonly invariant: Invariant;
   readonly atMs: number;
   readonly text: string;
 }
@@ -46,7 +54,7 @@ export interface Rules {
 export interface Watched {
   readonly simCluster: SimCluster;
   readonly rules: Rules;
-  readonly report: (invariant: number, text: string) => void;
+  readonly report: (invariant: Invariant, text: string) => void;
 }
 
 export const DATA = 8;

@@ -11,7 +11,7 @@ import type { SimCluster } from '../simulator/scenario/cluster.ts';
 import type { SimHost } from '../simulator/world/world.ts';
 import { watchEventLogs } from './event-lines.ts';
 import { isInMaintenance, isPaused } from './overrides-truth.ts';
-import { HARM, HEALTH, REPAIR, type Watched } from './violation.ts';
+import { HARM, HEALTH, type Invariant, REPAIR, type Watched } from './violation.ts';
 
 const SAMPLE_MS = 10_000;
 
@@ -19,7 +19,7 @@ const SAMPLE_MS = 10_000;
 const BOUND_MS = 60_000;
 
 interface Finding {
-  readonly invariant: number;
+  readonly invariant: Invariant;
   readonly text: string;
 }
 

@@ -7,7 +7,7 @@ import { type EventLine, watchEventLogs } from './event-lines.ts';
 import { fencingTruth } from './fencing-truth.ts';
 import { observeLuxid } from './observe-luxid.ts';
 import type { Schedule } from './schedule.ts';
-import { BALANCE, FAULT, type Rules, type Violation, type Watched } from './violation.ts';
+import { BALANCE, FAULT, type Invariant, type Rules, type Violation, type Watched } from './violation.ts';
 import { watchActions } from './watch-actions.ts';
 import { watchAnswers } from './watch-answers.ts';
 import { watchCalls } from './watch-calls.ts';
@@ -49,7 +49,7 @@ const ANSWERS_MS = 10_000;
 export function watch(simCluster: SimCluster, rules: Rules, endMs?: number): Watch {
   const { world } = simCluster;
   const violations: Violation[] = [];
-  const report = (invariant: number, text: string): void => {
+  const report = (invariant: Invariant, text: string): void => {
     violations.push({ invariant, atMs: world.clock.now(), text });
   };
   const watched: Watched = { simCluster, rules, report };

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
+import { INVARIANTS } from '../campaign/violation.ts';
 import { filesOf } from '../runner/files.ts';
 import { PROJECT, readText } from './project.ts';
 
@@ -27,6 +28,19 @@ it('each file and each function that it names exists', () => {
     );
   for (const [file, name] of listMatches(/`([\w/-]+\.ts)` \| `(\w+)` \|$/gm))
     assert.match(readText(`src/${file}`), new RegExp(`function ${name}\\(`), name);
+});
+
+it('its invariants are those of the scenarios, the campaign and the drills, with the same numbers', () => {
+  assert.deepEqual(listMatches(/^\| (\d+)\. (.*?) \|/gm), Object.entries(INVARIANTS));
+});
+
+it('each watcher that it names for an invariant reports that number', () => {
+  const constants = readText('test/campaign/violation.ts');
+
+  for (const [number, file = ''] of listMatches(/^\| (\d+)\. .*`(test\/campaign\/watch[\w-]*\.ts)`/gm)) {
+    const name = new RegExp(`const (\\w+) = ${number};`).exec(constants)?.[1] ?? number;
+    assert.match(readText(file), new RegExp(`(report\\(|invariant:)\\s*${name},`), `${number} in ${file}`);
+  }
 });
 
 it('it names each file that cuts power, or that builds a job which can start a guest', () => {

@@ -1,5 +1,6 @@
 // A simulated cluster under the campaign's watchers. It records its commands, so that it can be saved as a scenario.
 
+import { formatViolation } from '../campaign/violation.ts';
 import { rulesOf, type Watch, watch } from '../campaign/watch.ts';
 import { describeOutcome } from '../scenarios/run.ts';
 import { parseCluster, type ScenarioCommand, type SimCluster } from '../simulator/scenario/cluster.ts';
@@ -106,8 +107,8 @@ export class Run {
     const violations = isSettled ? this.#watch.conclude() : this.#watch.violations;
     const crash = internalErrorIn(this.sim.world.lines.map(({ text }) => text).join('\n'));
 
-    const failures = violations.map(({ invariant, text }) => `invariant ${invariant}: ${text}`);
-    if (crash !== undefined) failures.unshift(`invariant 0: ${crash}`);
+    const failures = violations.map(({ invariant, text }) => formatViolation(invariant, text));
+    if (crash !== undefined) failures.unshift(formatViolation(0, crash));
     return [...new Set([...failures, ...this.#failures])];
   }
 
