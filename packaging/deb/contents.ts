@@ -5,6 +5,7 @@ import { dirname, join, relative } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
 import {
+  DAEMON_UTIL_HOOK,
   DOCS_DIR,
   EVENT_LOG_FILE,
   EXAMPLE_FILE,
@@ -130,6 +131,7 @@ export function stageContents(
     ['usr/share/bash-completion/completions/gnt-ha', bashCompletion()],
     ['usr/share/fish/vendor_completions.d/gnt-ha.fish', source('../completion/gnt-ha.fish')],
     ['usr/share/zsh/vendor-completions/_gnt-ha', source('../completion/_gnt-ha')],
+    [DAEMON_UTIL_HOOK, source('../daemon-util-hook')],
     [EXAMPLE_FILE, exampleFile()],
     [SCHEMA_FILE, jsonSchema()],
     ['etc/cron.d/ganeti-ha-notify', source('cron')],

@@ -63,6 +63,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       paths.EXAMPLE_FILE,
       '/usr/share/ganeti-ha/setup.schema.json',
     ],
+    ['Ends the jobs of a node after `daemon-util stop-master`.', paths.DAEMON_UTIL_HOOK],
     ['The hook programs.', paths.SHIPPED_HOOKS_DIR],
     [
       'A wrapper that `drbdsetup` calls. In an armed cluster it retries a refused promotion once the mirror has connected.',
@@ -88,6 +89,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       'The progress of a change of master.',
       paths.MASTER_STARTING,
       paths.MASTER_TAKEN,
+      paths.RETURNING_CANDIDATES,
       paths.MASTER_STEPPED_DOWN,
       paths.MANUAL_FAILOVER,
       paths.MASTER_IP_MISSING,

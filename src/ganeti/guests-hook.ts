@@ -35,13 +35,16 @@ export const GUESTS_REQUEST = v.variant('kind', [
   v.object({ kind: v.literal('wake-guest'), instance: v.pipe(v.string(), v.regex(/^\w[\w.-]*$/)) }),
   // Ends the transfers that write a backup of the instance to this node.
   v.object({ kind: v.literal('end-backup'), instance: v.string() }),
-  // Kills the jobs that an old master still runs. It does nothing while luxid runs there.
-  v.object({ kind: v.literal('end-orphaned-jobs') }),
+  // Reports whether luxid and wconfd have ended.
+  v.object({ kind: v.literal('report-master') }),
 ]);
 
 export type GuestsRequest = v.InferOutput<typeof GUESTS_REQUEST>;
 
-type GuestsQuestion = Extract<GuestsRequest, { kind: 'report-guests' | 'probe-node' | 'inspect-copies' }>;
+type GuestsQuestion = Extract<
+  GuestsRequest,
+  { kind: 'report-guests' | 'probe-node' | 'inspect-copies' | 'report-master' }
+>;
 
 /** The requests that change something on the node. They need a permission: see `orderGuestsHook`. */
 export type GuestsOrder = Exclude<GuestsRequest, GuestsQuestion>;
@@ -75,7 +78,7 @@ const GUESTS_ANSWERS = {
   ]),
   'wake-guest': v.object({ isRunning: v.boolean() }),
   'end-backup': v.object({}),
-  'end-orphaned-jobs': v.object({ isMasterStopped: v.optional(v.boolean()) }),
+  'report-master': v.object({ isMasterStopped: v.boolean() }),
 } satisfies Record<GuestsRequest['kind'], v.GenericSchema>;
 
 export type GuestsAnswer<K extends GuestsRequest['kind']> = v.InferOutput<(typeof GUESTS_ANSWERS)[K]>;

@@ -5,8 +5,7 @@ import type { Env } from '../env/env.ts';
 import { readText } from '../env/process.ts';
 import { closeConnections } from '../ganeti/changes/connections.ts';
 import { continueQemu, endBackup } from '../ganeti/changes/guests.ts';
-import { killLocalJobs } from '../ganeti/changes/jobs.ts';
-import { readDaemonState } from '../ganeti/daemons.ts';
+import { readDaemonState, VOTING_DAEMONS } from '../ganeti/daemons.ts';
 import { GUESTS_REQUEST, type GuestsAnswer, type GuestsRequest } from '../ganeti/guests-hook.ts';
 import { readHookRequest } from '../ganeti/hooks.ts';
 import { askQemu, KVM_DIR } from '../ganeti/qmp.ts';
@@ -39,11 +38,10 @@ export async function answerGuestsRequest(
     case 'end-backup':
       endBackup(env, request.instance);
       return {};
-    case 'end-orphaned-jobs': {
-      const [luxid, wconfd] = [readDaemonState(env, 'ganeti-luxid'), readDaemonState(env, 'ganeti-wconfd')];
-      if (luxid.kind !== 'running') killLocalJobs(env);
-      return { isMasterStopped: luxid.kind === 'stopped' && wconfd.kind === 'stopped' };
-    }
+    case 'report-master':
+      return {
+        isMasterStopped: VOTING_DAEMONS.every((daemon) => readDaemonState(env, daemon).kind === 'stopped'),
+      };
   }
 }
 

@@ -1,14 +1,17 @@
 // The start of `ganeti-master`, and the slow path of its monitor, which asks other nodes.
 
 import { forgetUnchanged } from '../cluster/changes.ts';
+import { trackReturningCandidates } from '../cluster/peers.ts';
 import { masterReportText } from '../cluster/rules/votes.ts';
 import { ganetiPresence, isOnRemoteNode } from '../cluster/self.ts';
+import type { Env } from '../env/env.ts';
 import { GANETI_DATA_DIR } from '../env/paths.ts';
 import { readConfig } from '../ganeti/config.ts';
 import { isDaemonActive, readDaemonState } from '../ganeti/daemons.ts';
 import { probeMasterIp } from '../ganeti/probes.ts';
 import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
-import { runNewMasterPass, takeMasterRole } from '../master/failover.ts';
+import { addDefaultsBlock } from '../master/defaults.ts';
+import { claimVotes, runNewMasterPass, takeMasterRole } from '../master/failover.ts';
 import { startMaintenanceDaemon } from '../master/maintd.ts';
 import {
   clearMovedAttribute,
@@ -28,7 +31,7 @@ import {
   type StartPlan,
   type WaitLimits,
 } from '../master/rules/start.ts';
-import { decideRole } from '../master/rules/status.ts';
+import { decideRole, mayClaimRole, needsStart } from '../master/rules/status.ts';
 import { checkNotMoved, restoreMasterDaemons, waitUntilComplete } from '../master/start-daemons.ts';
 import { applyStop } from '../master/stop-daemons.ts';
 import { blockFenced } from '../nodes/firewall.ts';
@@ -79,6 +82,20 @@ export async function examineMasterRole(
   if (state === 'started' && (role.kind === 'not-installed' || role.kind === 'no-cluster')) {
     return failMissingCluster();
   }
+  if (context.call.probe && state !== 'started' && mayClaimRole(role)) {
+    // Any result but "not running" would make Pacemaker stop the role on the working master, too.
+    const { followWorkingMaster } = await import('../master/follow.ts');
+    const hasGivenWay = await followWorkingMaster(context.env, role, 'claim');
+    if (hasGivenWay) return NOT_RUNNING;
+  }
+  return await reportRole(context, role, state);
+}
+
+async function reportRole(
+  context: ActionContext,
+  role: Role,
+  state: RunState,
+): Promise<ActionResult | 'confirmed'> {
   const isLeftRunning = state === 'stepped-down' && (await isIsolated(context));
   if (isLeftRunning && role.kind !== 'confirmed') return LUXID_LEFT_RUNNING;
   switch (role.kind) {
@@ -101,6 +118,9 @@ export async function examineMasterRole(
       );
     case 'confirmed':
       if (state === 'stepped-down' && !isLeftRunning) return NOT_RUNNING;
+      if (state === 'none' && needsStart(role.ssconf, isDaemonActive(context.env, 'ganeti-wconfd')))
+        return NOT_RUNNING;
+      if (state !== 'started') await beginRole(context.env, role.ssconf);
       recordRunningRole(context, role.ssconf);
       return 'confirmed';
   }
@@ -123,6 +143,12 @@ function monitorStaleMaster({ env }: ActionContext, role: Extract<Role, { kind: 
     text: `ssconf here names this node, but ${masterReportText(role)} as master; this node is not master.`,
     remedy: `If the problem stays, run on ${role.master}: gnt-cluster redist-conf`,
   });
+}
+
+/** Prepares a node on which the role has just been started or found. The node agent keeps both results current. */
+async function beginRole(env: Env, ssconf: Ssconf): Promise<void> {
+  warnIfFailed(env, addDefaultsBlock(env));
+  await trackReturningCandidates(env, ssconf, 'role-started');
 }
 
 /**
@@ -247,6 +273,7 @@ async function attemptStart(context: ActionContext, deadline: Deadline): Promise
   const address = probeMasterIp(env, master.ssconf.masterIp);
   if (address.kind !== 'ok') env.log('warning', `the role is started, but ${address.message}`);
   saveMasterIpState(env, address.kind === 'ok');
+  await beginRole(env, readSsconf(env.files).ssconf ?? master.ssconf);
   const marked = markMasterStarted(env);
   // Without any record the monitors ask the other nodes. So the role can come back to a node whose /run is full.
   // Scenario: `the-role-returns-to-a-sick-master-if-its-successors-fail`.
@@ -330,6 +357,9 @@ async function applyStart(
         break;
       case 'stop-master-daemons':
         await applyStop(context, situation, action, deadline.cap(LEFTOVER_BUDGET_MS));
+        break;
+      case 'claim-votes':
+        result = await claimVotes(env, { ...action, me, ssconf, situation });
         break;
       case 'skip-vote':
         await persistNoVotingOrWarn(context, action.because);

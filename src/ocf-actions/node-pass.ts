@@ -12,10 +12,18 @@ import { findOwnName, isOnRemoteNode } from '../cluster/self.ts';
 import { isConnected } from '../drbd/rules/device.ts';
 import type { Env } from '../env/env.ts';
 import { messageOf, stackOf } from '../env/format.ts';
-import { MASTER_IP_MISSING, MASTER_STARTED, MASTER_STEPPED_DOWN, MASTER_TAKEN } from '../env/paths.ts';
+import {
+  KNOWN_OFFLINE,
+  MASTER_IP_MISSING,
+  MASTER_STARTED,
+  MASTER_STEPPED_DOWN,
+  MASTER_TAKEN,
+} from '../env/paths.ts';
 import { limitWaitFor } from '../env/process.ts';
 import { isSameNode, resolveName } from '../ganeti/names.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
+import { keepDefaultsBlock } from '../master/defaults.ts';
+import { followWorkingMaster } from '../master/follow.ts';
 import { endNoVoting, keepNoVoting, mayControlMasterDaemons } from '../master/no-voting.ts';
 import { observeAndDecide } from '../master/observe.ts';
 import type { Self } from '../master/rules/role.ts';
@@ -40,7 +48,7 @@ import { type ClusterAnswer, hasRemoteNodes } from '../pacemaker/crm-mon.ts';
 import { readCycledBoots } from '../pacemaker/power-cycles.ts';
 import { setNodeAttribute } from '../permissions/records.ts';
 import { isForbiddenByMode } from '../permissions/rules/table.ts';
-import { isRoleStarting } from '../state/run-state.ts';
+import { isOldConfigurationAccepted, isRoleStarting, readRunState } from '../state/run-state.ts';
 import type { Sickness } from '../state/sickness.ts';
 import { stopMasterWithoutQuorum } from './master-stop.ts';
 
@@ -111,7 +119,7 @@ async function runBoundedPass(
   const env = limitWaitFor(boundedContext.env, fenced);
   const me = await findOwnName(env, call, ssconf.nodeList);
   if (me.kind === 'unknown') return [{ code: 'GNH007', text: me.text }];
-  const pass = { ...boundedContext, ...options, env, ssconf, me: me.name };
+  const pass = await catchUpWithMaster({ ...boundedContext, ...options, env, ssconf, me: me.name });
   // Beside the pass, because guests wait for both.
   const disconnecting = disconnectMirrors(env, ssconf, notified);
   if (isOnRemoteNode(env) && !ssconf.masterCandidates.includes(me.name)) {
@@ -125,6 +133,24 @@ async function runBoundedPass(
   if (needsRecheck) forgetUnchanged(env);
   else rememberUnchanged(env, changeMarks, reasons);
   return reasons;
+}
+
+/** Follows the working master if this node may have missed its start. Returns the pass with the ssconf after that. */
+async function catchUpWithMaster(pass: NodePass): Promise<NodePass> {
+  const { env, me, ssconf, trigger } = pass;
+  if (trigger === 'notify' || readRunState(env) === 'started' || isRoleStarting(env)) {
+    return pass;
+  }
+
+  const isJoining = trigger === 'start';
+  const mayBeOutdated =
+    isJoining || ssconf.masterNode === me || env.files.stat(KNOWN_OFFLINE).kind === 'file';
+  if (!mayBeOutdated) {
+    return pass;
+  }
+
+  await followWorkingMaster(env, pass, isJoining ? 'join' : 'routine');
+  return { ...pass, ssconf: readSsconf(env.files).ssconf ?? ssconf };
 }
 
 /** Loads the code of a handover only if this node is sick, or Pacemaker has one of its attributes to tidy up. */
@@ -156,7 +182,7 @@ async function runFullPass(pass: NodePass): Promise<PassReport> {
   const currentView = pass.sickness?.part === '/var/lib' ? undefined : outcome.view;
   const missing = await runMissingNodes(pass, status, currentView);
   const offline = status.kind === 'master' ? [] : await checkOwnOffline(pass);
-  const isCandidate = ssconf.masterCandidates.includes(me) && status.kind !== 'stale' && offline.length === 0;
+  const isCandidate = isUsableCandidate(pass, status, offline);
   const mayHoldRole = me === ssconf.masterNode || (await mayTakeRole(pass, outcome.view));
   await publishCandidateAttribute(
     pass,
@@ -186,6 +212,16 @@ async function runFullPass(pass: NodePass): Promise<PassReport> {
     offline.length + confdProblems.length > 0 ||
     hasRemoteNodes(outcome.view?.answer);
   return { reasons, needsRecheck, view: outcome.view };
+}
+
+/** `offline`: the result of `checkOwnOffline`. Scenario: `an-administrator-keeps-the-other-side-of-a-fork`. */
+function isUsableCandidate(
+  { env, me, ssconf }: NodePass,
+  status: PassRole,
+  offline: readonly Problem[],
+): boolean {
+  const isOutdated = status.kind === 'stale' || offline.length > 0;
+  return ssconf.masterCandidates.includes(me) && (!isOutdated || isOldConfigurationAccepted(env));
 }
 
 /**
@@ -284,7 +320,8 @@ async function updateNoVoting(
   status: PassRole,
   view?: ClusterSnapshot,
 ): Promise<readonly Problem[]> {
-  if (status.kind === 'master') return await keepNoVoting(env, ssconf, view);
+  if (status.kind === 'master')
+    return [...keepDefaultsBlock(env), ...(await keepNoVoting(env, ssconf, view))];
   if (status.kind !== 'switchover') endNoVoting(env, 'this node is not master');
   return [];
 }

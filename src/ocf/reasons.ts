@@ -121,7 +121,7 @@ const MEANINGS = {
   GNH355: { severity: 'warning', title: 'the switchover did not wait for all jobs', origin: 'event' },
   GNH358: { severity: 'warning', title: 'promotion score not changed', origin: 'event' },
 
-  GNH365: { severity: 'warning', title: "the master daemons cannot restart without Ganeti's vote", origin: 'monitor' },
+  GNH365: { severity: 'warning', title: "Ganeti's daemon settings cannot be changed", origin: 'monitor' },
   GNH366: { severity: 'warning', title: 'confd serves an old configuration', origin: 'monitor', is: ['fails-check'] },
   GNH368: { severity: 'warning', title: 'kvmd is not running', origin: 'monitor' },
   GNH370: { severity: 'warning', title: 'not enough time for all checks', origin: 'monitor' },

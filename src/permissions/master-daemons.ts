@@ -2,6 +2,7 @@
 
 import type { Env } from '../env/env.ts';
 import { stopDaemon } from '../ganeti/changes/daemons.ts';
+import { killLocalJobs } from '../ganeti/changes/jobs.ts';
 import {
   deactivateMasterIp,
   endStartingDaemons,
@@ -38,4 +39,9 @@ export function stopMasterHere(
       ip: () => deactivateMasterIp(env),
     }[parts],
   );
+}
+
+/** Kills the jobs that this node has started as master. `daemon-util stop-master` calls this when it ends. */
+export async function endOwnJobs(env: Env, situation: Situation): Promise<void> {
+  await ifAllowed(situation, 'end-own-jobs', async () => killLocalJobs(env));
 }

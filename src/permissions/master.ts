@@ -1,7 +1,8 @@
 // The actions that take or move the master role, or that stop a master on another node.
 
-import { type Attempt, DONE, type Failure } from '../env/attempt.ts';
+import { type Attempt, DONE, type Failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { endStartingDaemons, stopMasterDaemons } from '../ganeti/changes/master-daemons.ts';
 import {
   type FailoverOptions,
   type FailoverRun,
@@ -9,7 +10,8 @@ import {
   startMasterDaemons,
   startMissingMasterDaemons,
 } from '../ganeti/changes/master-start.ts';
-import { removeMasterIpOn, stopMasterDaemonsOn } from '../ganeti/changes/noded.ts';
+import { removeMasterIpOn, stopMasterDaemonsOn, writeMasterNameOn } from '../ganeti/changes/noded.ts';
+import { demoteSelf, type MasterCredentials, writeMasterName } from '../ganeti/changes/own-master.ts';
 import type { DaemonResult } from '../ganeti/daemons.ts';
 import type { MasterNetwork, Noded } from '../ganeti/noded.ts';
 import { setAttributeOf } from '../pacemaker/changes/attributes.ts';
@@ -48,6 +50,45 @@ export function stopMasterOn(noded: Noded, situation: Situation, ip?: MasterIp):
     const removed = ip === undefined ? DONE : await removeMasterIpOn(noded, ip.address, ip.network);
     return stopped.kind === 'failed' ? stopped : removed;
   });
+}
+
+/** Makes another node name this one as master, so that it no longer votes for an earlier master. */
+export function claimVoteOf(noded: Noded, situation: Situation, me: string): Promise<Attempt> {
+  return ifAllowed(situation, 'assert-master', () => writeMasterNameOn(noded, me));
+}
+
+/** Both steps together must fit into a probe. */
+const FOLLOW_BUDGET_MS = { starting: 6_000, running: 12_000 } as const;
+
+/**
+ * Makes this node name another master. If it has named itself so far, its master daemons are stopped and its master IP
+ * is removed. The name comes first, so that no daemon can start again.
+ */
+export function followMaster(
+  env: Env,
+  situation: Situation,
+  { master, wasMaster }: { readonly master: string; readonly wasMaster: boolean },
+): Promise<Attempt> {
+  return ifAllowed(situation, 'follow-master', async () => {
+    const written = writeMasterName(env, master);
+    if (!wasMaster) {
+      return written;
+    }
+
+    // This fails if Ganeti's init script is merely slow. With the new name, that script starts no master daemon.
+    await endStartingDaemons(env, FOLLOW_BUDGET_MS.starting);
+    const stopped = await stopMasterDaemons(env, FOLLOW_BUDGET_MS.running);
+    return stopped.kind === 'failed' ? stopped : written;
+  });
+}
+
+/** Sets the configuration of this node aside, and accepts the given master. Returns where the configuration is now. */
+export function giveUpConfiguration(
+  env: Env,
+  situation: Situation,
+  credentials: MasterCredentials,
+): Promise<Result<string | undefined>> {
+  return ifAllowed(situation, 'give-up-configuration', async () => demoteSelf(env, credentials));
 }
 
 /** Sets the attribute that makes Pacemaker move the master role to `node`, which is a name in Pacemaker. */

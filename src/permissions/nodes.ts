@@ -71,7 +71,6 @@ const ACTIONS_BY_ORDER = {
   'close-transfers': 'end-guest',
   'wake-guest': 'wake-guest',
   'end-backup': 'end-job',
-  'end-orphaned-jobs': 'assert-master',
 } as const satisfies Record<GuestsOrder['kind'], GuardedAction>;
 
 /** Sends a request that changes something to the guests hook of a node. */

@@ -160,10 +160,15 @@ export async function withStartMarker<T>(env: Env, start: () => Promise<T>): Pro
 
 const OFFLINE_FILE: LastingFile = { path: KNOWN_OFFLINE, rewrite: (serial) => isNumber(serial) && serial };
 
-/** Records the serial in which this node is offline. It survives a reboot, because the outdated configuration does. */
+/**
+ * Records that the configuration here is outdated until it reaches this serial. The record survives a reboot, because
+ * the outdated configuration does. A higher serial that is already recorded stays.
+ */
 export function rememberOffline({ files }: Env, serial: number): void {
-  const text = `${serial}\n`;
-  if (readText({ files }, KNOWN_OFFLINE) !== text) replaceLastingFile({ files }, OFFLINE_FILE, text);
+  const isRecorded = Number(readText({ files }, KNOWN_OFFLINE)) >= serial;
+  if (!isRecorded) {
+    replaceLastingFile({ files }, OFFLINE_FILE, `${serial}\n`);
+  }
 }
 
 export function forgetOffline({ files }: Env): void {

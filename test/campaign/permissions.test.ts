@@ -28,8 +28,10 @@ const READMIT = 'nodes/with-stonith-action-reboot-a-failed-node-is-fenced-once-a
 const DRAIN = 'incidents/a-node-that-reports-a-fault-is-emptied-and-marked-offline';
 const TWO_COPIES = 'drbd/a-person-chooses-between-two-copies-with-writes-of-their-own';
 
-/** For each row and purpose, a scenario in which the action happens. Nothing forbids `shun`, and no scenario has it. */
-const SCENARIOS: Readonly<Record<Exclude<GuardedAction, 'shun'>, Partial<Record<Purpose, string>>>> = {
+/** For each row and purpose, a scenario in which the action happens. Nothing forbids the two rows that only drills reach. */
+const SCENARIOS: Readonly<
+  Record<Exclude<GuardedAction, 'shun' | 'end-own-jobs'>, Partial<Record<Purpose, string>>>
+> = {
   fence: {
     automatic: 'incidents/a-node-that-has-lost-its-storage-is-fenced',
     rehearsal: REHEARSAL,
@@ -77,6 +79,8 @@ const SCENARIOS: Readonly<Record<Exclude<GuardedAction, 'shun'>, Partial<Record<
     automatic: 'master/a-ban-of-the-node-agent-on-the-master-moves-the-role',
     person: READMIT,
   },
+  'follow-master': { automatic: 'master/an-old-master-that-is-back-shuts-down-without-delay' },
+  'give-up-configuration': { person: 'master/readmit-on-the-returning-node-ends-a-fork' },
   standby: { automatic: 'maintenance/the-master-role-moves-before-a-plain-reboot', person: MAINTENANCE },
   'run-on-node': { person: 'maintenance/a-wrong-tag-of-one-instance-stops-no-rolling-maintenance' },
   'restart-daemon': { automatic: 'ocf-actions/in-full-mode-a-killed-confd-is-restarted' },

@@ -50,7 +50,7 @@ export function forgotten(
   // Pacemaker tried to fence the master itself and has given up. It runs no agents there any more.
   if (isGivenUp(world.lines, master.name)) return [];
   // The configuration of the running master counts. A dead master may have a newer one that reached no other node.
-  const nodes = Object.values((ganeti.configOf(master.name) ?? ganeti.newestConfig()).nodes);
+  const nodes = Object.values((ganeti.configOf(master.name) ?? ganeti.validConfig()).nodes);
   const offline = new Set(nodes.flatMap((node) => (node.offline ? [node.name] : [])));
   return [...truth.fencedAt].flatMap(([name, atMs]): readonly Violation[] => {
     const host = world.host(name);

@@ -55,7 +55,7 @@ function findFailedStart({ ganeti }: SimCluster, text: string): string | undefin
   if (failed === undefined) return undefined;
   const job = ganeti.jobsOn(ganeti.masterByConfig()).find(({ id }) => id === Number(failed));
   const name = String(job?.ops[0]?.instance_name);
-  const isUp = ganeti.newestConfig().instances[name]?.admin_state === 'up';
+  const isUp = ganeti.validConfig().instances[name]?.admin_state === 'up';
   return isUp && asksFor(job, ['OP_INSTANCE_STARTUP', 'OP_INSTANCE_REBOOT']) ? name : undefined;
 }
 

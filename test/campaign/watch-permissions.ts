@@ -34,7 +34,11 @@ const EFFECTS: Readonly<Record<GuardedAction, RegExp>> = {
   'move-master-role': /^run attrd_updater --name ganeti-master-moved --update true/,
   'control-master-daemons':
     /^(run \S*daemon-util \S+ ganeti-(luxid|wconfd|rapi)|run \S*daemon-util \S+-master)/,
-  'assert-master': /^(noded \/node_(stop_master|deactivate_master_ip) |opcode .*"OP_CLUSTER_)/,
+  'assert-master':
+    /^(noded \/(node_stop_master|node_deactivate_master_ip|write_ssconf_files) |opcode .*"OP_CLUSTER_)/,
+  'follow-master': /^write \S+\/ssconf_master_node$/,
+  'end-own-jobs': /^run \S*daemon-util stop-master/,
+  'give-up-configuration': /^write \S+\/ssconf_master_candidates_certs$/,
   standby: /^run (crm_attribute|attrd_updater) .*standby/,
   'run-on-node': /^run ssh .* '?(reboot|true)'?$/,
   'restart-daemon': /^run \S*daemon-util \S+ ganeti-(noded|confd)/,
@@ -153,7 +157,6 @@ function findActions(text: string, command: Effect['command']): readonly Guarded
 
 /** A request to luxid becomes its opcodes. A signal or a request that ends a job says which kind of job that is. */
 function describeEffect(simCluster: SimCluster, { host, kind, text }: Effect): readonly string[] {
-  if (kind === 'write') return [];
   // The same attribute lets Pacemaker follow a failover that a person has already made in Ganeti.
   const [master] = read(host, ssconfPath('master_node')).split('.');
   if (text.endsWith(`ganeti-master-moved --update true --node ${master}`)) return [];

@@ -75,7 +75,7 @@ export function concludeRepairs({ simCluster }: Watched): readonly Violation[] {
   const isCalm = pacemaker.masterOn().includes(master.name) && pacemaker.cloneOn().includes(master.name);
   if (!isCalm || isInMaintenance(master) || atMs - servesSince(simCluster, master) < BOUND_MS)
     return duplicates;
-  const isAllowed = ganeti.newestConfig().cluster.tags.some((tag) => ALLOWS_FAILOVER.includes(tag));
+  const isAllowed = ganeti.validConfig().cluster.tags.some((tag) => ALLOWS_FAILOVER.includes(tag));
   const forgotten = instances.filter(({ entry }) => {
     const { name, tags, disk_template: template, primary_node: primary, admin_state: admin } = entry;
     if (!isAllowed || admin === 'offline' || !SHARED.includes(template)) return false;

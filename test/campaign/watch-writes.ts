@@ -35,7 +35,7 @@ export function watchWrites({ simCluster, report }: Watched): (text: string) => 
 
 /** ganeti-ha itself does not decide whether there was a consent: the tag or the command must be there. */
 function hasConsent({ world, ganeti }: SimCluster, name: string): boolean {
-  const { instances, cluster } = ganeti.newestConfig();
+  const { instances, cluster } = ganeti.validConfig();
   const [short] = name.split('.');
   return (
     [...cluster.tags, ...(instances[name]?.tags ?? [])].includes('ocf:repair:prefer-availability') ||

@@ -4,7 +4,7 @@
 export const SAFETY_RULES = [
   'src/cluster/rules/{dead,node-state,fencing-proof,watchdog-proof,hold,quorum,votes}.ts',
   'src/permissions/rules/{table,situation,observe-only}.ts',
-  'src/master/rules/{start,stop,no-voting}.ts',
+  'src/master/rules/{start,stop,no-voting,follow}.ts',
   'src/nodes/rules/{offline,limits}.ts',
   'src/instances/rules/{gate,mirror}.ts',
   'src/repair/rules/{decide,node-state,blocking-jobs}.ts',

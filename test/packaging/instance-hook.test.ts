@@ -133,10 +133,10 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Case>>>> = {
       files: { [MAINTD_PID_FILE]: '7 80' },
     },
     'each instance without a daemon': { ...START, files: { [MAINTD_PID_FILE]: undefined } },
+    'a start on a master that Pacemaker has not confirmed': { ...START, files: WITHOUT_ROLE },
     'each instance without a pass': { ...START, files: { [GATE_FILE]: undefined } },
   },
   'has the binary allow': {
-    'a start on a master that Pacemaker has not confirmed': { ...START, files: WITHOUT_ROLE },
     'the cleanup of a migration to a node that goes down': { ...MIGRATE, ...TO_H3, op: { cleanup: true } },
     'a change of an instance whose node goes down': { opcode: 'SET_PARAMS', files: GOING_DOWN },
     "a person's start while another job has the condition that it is up": {

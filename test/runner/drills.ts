@@ -14,8 +14,8 @@ import { runFiles } from './run-files.ts';
 
 /** Files with real guests or DRBD, the longest first. Two of their labs need more than two CPU cores. */
 const HEAVY =
-  `drbd-deaths power-cycle history failovers backups keeps-power broken-mirrors watchdog repair drbd-fencing
-  reboots gate crashes drbd-suspension migrations observe-only drbd-setup upgrades maintenance file-server
+  `fork drbd-deaths power-cycle history failovers backups keeps-power broken-mirrors watchdog repair drbd-fencing
+  offline-member reboots gate crashes drbd-suspension migrations observe-only drbd-setup upgrades maintenance file-server
   shunning told drift volume-groups ipv6 unfenced uneven intruders no-majority drbd-planned replaced-master`.split(
     /\s+/,
   );

@@ -33,7 +33,7 @@ export function describeOutcome(
   violations: readonly Violation[],
 ): readonly string[] {
   const short = (name: string): string => world.host(name)?.name ?? name.replace(/\..*/, '');
-  const nodes = Object.values(ganeti.newestConfig().nodes);
+  const nodes = Object.values(ganeti.validConfig().nodes);
   const instances = ganeti.instances().map((found) => ({ ...found, name: short(found.entry.name) }));
   const listLogged = (pattern: RegExp) => world.lines.flatMap(({ text }) => pattern.exec(text)?.[1] ?? []);
   const masters = ganeti.hostsWithLuxid();

@@ -7,7 +7,7 @@ import { obstaclesText, successorsOf } from '../../cluster/rules/successors.ts';
 import { explainSilence } from '../../cluster/rules/votes.ts';
 import { listSome } from '../../env/format.ts';
 import { ALL_RISKS, type AtRisk, type Protection } from '../../health/rules/instances.ts';
-import { decideNoVoting, predictLostVote } from '../../master/rules/no-voting.ts';
+import { checkExcludedVoters, decideNoVoting, type NoVoting } from '../../master/rules/no-voting.ts';
 import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
 import { is } from '../../ocf/reasons.ts';
 import type { Schedule } from '../../pacemaker/scheduler.ts';
@@ -205,14 +205,29 @@ function predictMaster(
       ),
     };
   if (next === ssconf.masterNode) return { master: next, problem: undefined };
-  const vote = decideNoVoting(cluster, ssconf, next);
-  if (vote.kind === 'refused') return none(vote.reason.text, 'See: gnt-ha status');
   const unfit = assessCandidate(facts, next);
   if (unfit?.status === 'critical')
     return none(`Pacemaker would choose ${next}, but ${unfit.text}`, unfit.remedy);
-  const lostVote = predictLostVote(after);
-  if (lostVote !== undefined) return none(lostVote.what, lostVote.remedy);
+  const vote = predictVote(facts, after, next);
+  if (vote.kind === 'refused') return none(vote.reason.text, vote.reason.remedy ?? 'See: gnt-ha status');
   return { master: next, problem: unfit };
+}
+
+/** Applies the rule of a start to the answers that the candidate itself has got from the nodes without a vote. */
+function predictVote({ master }: FactsOnMaster, { cluster, ssconf }: Snapshot, candidate: string): NoVoting {
+  const proposal = decideNoVoting(cluster, ssconf, candidate);
+  const readiness = master.readiness.get(candidate);
+  // `assessCandidate` reports a candidate that has not answered.
+  if (readiness?.kind !== 'known') {
+    return proposal;
+  }
+
+  const { serial: mySerial, voters: { peerAnswers = [], noded = [] } = {} } = readiness.value;
+  return checkExcludedVoters(
+    proposal,
+    { mySerial, peerAnswers, noded: new Map(noded) },
+    { me: candidate, ssconf },
+  );
 }
 
 /** Compares what a master candidate says about itself with what the role needs. Undefined if it could take the role. */
@@ -226,6 +241,9 @@ export function assessCandidate({ snapshot, master }: FactsOnMaster, node: strin
   const { obstacles, doubts, missing: lacking, serial = needs.serial } = answer.value;
   const missing = lacking.filter((path) => MASTER_AGENTS.includes(path) || needs.ofMaster.includes(path));
   const [obstacle] = [...obstacles, ...missing.map((path) => `has no ${path}`)];
+  const answers = snapshot.peers?.peerAnswers ?? [];
+  if (answers.some(({ peer, report }) => peer === node && report.kind === 'no-config'))
+    return critical(`${node} cannot read its copy of Ganeti's configuration`, 'Run: gnt-cluster redist-conf');
   if (obstacle !== undefined)
     return {
       ...critical(`${node} ${obstacle}`, `Fix this on ${node}. Then run: gnt-cluster verify`),
@@ -239,7 +257,6 @@ export function assessCandidate({ snapshot, master }: FactsOnMaster, node: strin
   if (doubts.length > 0)
     return unknown(`${node} ${doubts.join(', and ')}`, 'Check its load and its firewall');
   // A new master asks all other candidates for their serial, and does not start without it (GNH104).
-  const answers = snapshot.peers?.peerAnswers ?? [];
   const silent = answers.filter(
     ({ peer, report }) =>
       report.kind === 'no-reply' &&

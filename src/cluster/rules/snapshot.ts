@@ -8,6 +8,7 @@ import type { Overrides } from '../../permissions/rules/overrides.ts';
 import { assessSituation } from '../../permissions/rules/situation.ts';
 import type { Purpose, Situation } from '../../permissions/rules/table.ts';
 import type { Evidence, LogEntry } from '../../state/event-log.ts';
+import type { RivalConfiguration } from './forks.ts';
 import type { ConditionRecord } from './members.ts';
 import { type ClusterNode, findNode } from './node.ts';
 import type { NetworkAnswer, NodeStateName } from './node-state.ts';
@@ -79,6 +80,8 @@ export interface Snapshot {
   readonly ganeti: GanetiFacts | undefined;
   /** What ConfD on the other candidates answered. Only the master asks them. */
   readonly peers?: Configurations;
+  /** The configurations that may belong to a fork. Only the health on the master asks for them. */
+  readonly rivals?: readonly RivalConfiguration[];
   /** The master IP is missing here, and may be activated. Only a pass checks this. */
   readonly isMasterIpMissing?: boolean;
   readonly network: readonly NetworkAnswer[];

@@ -9,6 +9,8 @@ export interface PeerAnswer {
   /** Node name of the candidate. */
   readonly peer: string;
   readonly report: CandidateReport;
+  /** Pacemaker runs the master role here, and the candidate has not named this master since the role started. */
+  readonly isReturning?: true;
 }
 
 /**
@@ -144,15 +146,19 @@ export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
 function countVotes(
   agreeing: readonly MasterReport[],
   objecting: readonly MasterReport[],
-  { ssconfMaster, mySerial }: PeerAgreementInput,
+  { ssconfMaster, mySerial, peerAnswers }: PeerAgreementInput,
 ): Omit<MasterVotes, 'unresponsive'> {
   const confirming = candidatesOf(agreeing);
   const newer = objecting.filter(({ serial }) => mySerial === undefined || serial > mySerial);
+  // A returning candidate has no configuration after `gnt-ha readmit` has ended a fork there.
+  const unconfigured = peerAnswers
+    .filter(({ report, isReturning }) => isReturning && report.kind === 'no-config')
+    .map(({ peer }) => ({ peer, master: 'no node', serial: 0 }));
   return {
     confirming,
     contradicting: candidatesOf(objecting),
     isUnanimous: objecting.length === 0 && confirming.includes(ssconfMaster),
-    outdated: objecting.filter((report) => !newer.includes(report)),
+    outdated: [...objecting.filter((report) => !newer.includes(report)), ...unconfigured],
     newer,
     isReplaced: isReplaced(newer, mySerial !== undefined && agreeing.length > 0),
   };
@@ -180,10 +186,20 @@ export function isDeposed({ role, mySerial = 0 }: Pick<Poll, 'role' | 'mySerial'
   return role.kind === 'known' && role.role === 'offline' && role.serial > mySerial;
 }
 
+/**
+ * Returns the master and the serial of each configuration that was reported. A returning candidate cannot have
+ * succeeded this master, so a higher serial there belongs to another history. Its configuration counts as the oldest.
+ * Scenario: `the-working-master-keeps-its-role-against-a-returning-master-that-is-still-online`.
+ */
 export function listReports(peerAnswers: readonly PeerAnswer[]): readonly MasterReport[] {
-  return peerAnswers.flatMap(({ peer, report }) =>
-    report.kind === 'answered' ? [{ peer, master: report.master, serial: report.serial }] : [],
-  );
+  const reports: MasterReport[] = [];
+
+  for (const { peer, report, isReturning } of peerAnswers) {
+    if (report.kind === 'answered') {
+      reports.push({ peer, master: report.master, serial: isReturning ? 0 : report.serial });
+    }
+  }
+  return reports;
 }
 
 /**

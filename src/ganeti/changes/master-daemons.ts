@@ -13,10 +13,12 @@ import {
   MAX_PROCESSES,
   processAgeMs,
   readDaemonState,
+  VOTING_DAEMONS,
 } from '../daemons.ts';
 import { asList, asRecord, parseJson } from '../json.ts';
 import { ssconfPath } from '../ssconf.ts';
 import { runDaemonUtil, stopDaemon } from './daemons.ts';
+import { killLocalJobs } from './jobs.ts';
 
 const POLL_MS = 100;
 
@@ -93,13 +95,6 @@ function readMasterIp(env: Env): string | undefined {
   return text === '' || /\s/.test(text) ? undefined : text;
 }
 
-/**
- * The daemons that need Ganeti's vote to start. They vote before they write a pid file or open a socket (Ganeti 3.0
- * src/Ganeti/Daemon.hs, genericMain: before the fork). If a node is down, the vote takes 5 s or more. If the role
- * moves in this time, the daemon still starts with the old answers.
- */
-export const VOTING_DAEMONS = ['ganeti-wconfd', 'ganeti-luxid'] as const;
-
 type VotingDaemon = (typeof VOTING_DAEMONS)[number];
 
 /**
@@ -123,12 +118,13 @@ export async function stopMasterDaemons(env: Env, budgetMs = 20_000): Promise<Da
   return combineResults([stopped, await deactivateMasterIp(env, remainingMs(env, endMs))]);
 }
 
-/** Stops only the three daemons and leaves the master IP. `how` is empty if nothing was done. */
+/** Stops the three daemons and their jobs, but leaves the master IP. `how` is empty if nothing was done. */
 export async function stopLeftoverMasterDaemons(env: Env, budgetMs = 16_000): Promise<DaemonResult> {
   const results: DaemonResult[] = [];
   for (const daemon of MASTER_DAEMONS) {
     results.push(await stopDaemon(env, daemon, budgetMs / MASTER_DAEMONS.length));
   }
+  killLocalJobs(env);
   return combineResults(results);
 }
 

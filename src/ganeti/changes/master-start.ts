@@ -10,6 +10,7 @@ import {
   type MasterDaemon,
   NO_VOTING_ARGS,
   readDaemonState,
+  VOTING_DAEMONS,
 } from '../daemons.ts';
 import { runDaemonUtil, startDaemon, stopDaemon } from './daemons.ts';
 import {
@@ -19,7 +20,6 @@ import {
   MASTER_IP_TIMEOUT_MS,
   remainingMs,
   stopLeftoverMasterDaemons,
-  VOTING_DAEMONS,
 } from './master-daemons.ts';
 
 interface StartOptions {

@@ -9,6 +9,11 @@ export async function stopMasterDaemonsOn(noded: Noded): Promise<Attempt> {
   return await callProcedure(noded, 'node_stop_master', []);
 }
 
+/** Writes the name of the master into the ssconf of a node. The other files stay as they are (lib/ssconf.py). */
+export async function writeMasterNameOn(noded: Noded, master: string): Promise<Attempt> {
+  return await callProcedure(noded, 'write_ssconf_files', [{ master_node: master }]);
+}
+
 /** Removes the master IP from a node, as a failover does on the old master. */
 export async function removeMasterIpOn(noded: Noded, ip: string, network: MasterNetwork): Promise<Attempt> {
   const { externalScript, ...parameters } = network;

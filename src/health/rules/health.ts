@@ -1,5 +1,6 @@
 // The one answer about the cluster. Status, the page, the metrics and the notifications show it, and decide nothing.
 
+import { followsFromFork, listForks } from '../../cluster/rules/forks.ts';
 import { findNode } from '../../cluster/rules/node.ts';
 import { describeDrainedQueue, findFencingOff } from '../../cluster/rules/protection.ts';
 import { listIgnoredTags } from '../../cluster/rules/setting-tags.ts';
@@ -145,8 +146,10 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
   const { quorum } = answer.state;
   const isDrained = snapshot.ganeti?.queueDrained === true;
   const overdue = (repairs?.waits ?? []).filter((wait) => isOverdue(wait, snapshot.nowMs));
+  const forks = quorum ? listForks(snapshot) : [];
   const all = [
     ...secondCopies,
+    ...forks,
     // The node's own text has the error, if it could be published.
     ...listSicknesses(snapshot, facts.successors).map(
       (sick) => reasons.find((reason) => keyOf(reason) === keyOf(sick)) ?? sick,
@@ -163,7 +166,8 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
     ...listIgnoredTags(snapshot.ssconf.clusterTags, snapshot.ssconf.nodeList.length),
     ...(quorum && facts.mayFail === 0 ? [LAST_VOTE] : []),
   ];
-  return dropRepetitions(all, new Set(overdue.map(({ instance }) => instance)));
+  const causes = all.filter((problem) => !followsFromFork(problem, forks));
+  return dropRepetitions(causes, new Set(overdue.map(({ instance }) => instance)));
 }
 
 /**

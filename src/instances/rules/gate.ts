@@ -50,19 +50,43 @@ export interface Danger {
  * Scenario: `nobody-starts-a-guest-whose-migration-was-interrupted`.
  */
 export function findDanger(facts: GateFacts): Danger | undefined {
-  const { operation, instance, guests, unseenOn, skipsPrimary } = facts;
-  if (operation === 'cleanup') return findCleanupDanger(facts);
-  const isHandled = (node: string): boolean =>
-    node === instance.primary && (operation === 'start' || !skipsPrimary);
-  const other = guests.find(({ node, isUnlisted }) => !isHandled(node) || isUnlisted);
-  if (other !== undefined)
-    return { because: `it has a process on ${other.node} (${other.detail}), so it could run twice` };
-  const unproven = unseenOn.find((node) => !isHandled(node));
-  if (unproven !== undefined)
+  const ofProcesses = findProcessDanger(facts);
+  if (ofProcesses !== undefined || facts.operation === 'cleanup') {
+    return ofProcesses;
+  }
+
+  const unproven = facts.unseenOn.find((node) => !isHandledByGaneti(node, facts));
+  if (unproven !== undefined) {
     return { because: `it may still run on ${unproven}, which does not answer and is not fenced`, unproven };
-  if (operation === 'migrate' && guests.some(({ activity }) => activity === 'sent'))
-    return { because: `its memory on ${instance.primary} is from before an earlier migration` };
+  }
   return findCopyDanger(facts);
+}
+
+/**
+ * Finds the dangers that follow from the processes that the nodes have reported. Only these count while Pacemaker does
+ * not answer, because then no silent node can be proven dead, and the records of DRBD cannot be read.
+ * Scenario: `the-gate-refuses-a-second-copy-without-pacemaker`.
+ */
+export function findProcessDanger(facts: GateFacts): Danger | undefined {
+  const { operation, instance, guests } = facts;
+  if (operation === 'cleanup') {
+    return findCleanupDanger(facts);
+  }
+
+  const other = guests.find(({ node, isUnlisted }) => !isHandledByGaneti(node, facts) || isUnlisted);
+  if (other !== undefined) {
+    return { because: `it has a process on ${other.node} (${other.detail}), so it could run twice` };
+  }
+
+  const hasOldMemory = operation === 'migrate' && guests.some(({ activity }) => activity === 'sent');
+  return hasOldMemory
+    ? { because: `its memory on ${instance.primary} is from before an earlier migration` }
+    : undefined;
+}
+
+/** Whether Ganeti itself looks for the guest on this node before it goes on. */
+function isHandledByGaneti(node: string, { operation, instance, skipsPrimary }: GateFacts): boolean {
+  return node === instance.primary && (operation === 'start' || !skipsPrimary);
 }
 
 /** With two processes Ganeti kills the target, and wakes the source (instance_migration.py, _ExecCleanup). */

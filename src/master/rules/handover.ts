@@ -8,7 +8,7 @@ import { nodesWithState, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, type Successors } from '../../cluster/rules/successors.ts';
 import { canWinVote } from '../../cluster/rules/votes.ts';
 import type { Problem } from '../../ocf/result.ts';
-import { filterVoters, predictLostVote } from './no-voting.ts';
+import { filterVoters } from './no-voting.ts';
 
 /** A disk that a temporary file fills for half a minute does not move the role. */
 const SICK_FOR_MS = 35_000;
@@ -27,8 +27,7 @@ export type HandoverDecision =
   | { readonly kind: 'stay'; readonly problem: Problem }
   | { readonly kind: 'offer'; readonly to: readonly string[]; readonly waitsForJobs: boolean };
 
-type HandoverFacts = Pick<Snapshot, 'cluster' | 'ssconf' | 'nowMs' | 'peers'> &
-  Partial<Pick<Snapshot, 'ganeti'>>;
+type HandoverFacts = Pick<Snapshot, 'cluster' | 'ssconf' | 'nowMs'> & Partial<Pick<Snapshot, 'ganeti'>>;
 
 /** `successors`: null if Pacemaker does not manage the role. `wait` also stands for a master that is well. */
 export function decideHandover(facts: HandoverFacts, successors: Successors | null): HandoverDecision {
@@ -81,8 +80,5 @@ export function listSicknesses(facts: HandoverFacts, successors: Successors | nu
   const job = facts.ganeti?.jobs.find(({ status }) => status !== 'queued');
   if (decision.kind === 'offer' && decision.waitsForJobs && job !== undefined)
     return [...disks, describeStay(facts.ssconf.masterNode, `job ${job.id} has to end`)];
-  const lostVote = predictLostVote(facts);
-  if (lostVote === undefined || successors?.able[0] === undefined) return disks;
-  const text = `If the master fails, no other node can take its role: ${lostVote.what}.`;
-  return [...disks, { code: 'GNH347', text, remedy: lostVote.remedy }];
+  return disks;
 }

@@ -2,15 +2,11 @@
 
 import { findUnwritable } from '../../cluster/rules/marks.ts';
 import { findNode } from '../../cluster/rules/node.ts';
-import {
-  type ClusterSnapshot,
-  hasQuorum,
-  nodesWithState,
-  type Snapshot,
-} from '../../cluster/rules/snapshot.ts';
+import { type ClusterSnapshot, hasQuorum } from '../../cluster/rules/snapshot.ts';
 import {
   canWinVote,
   findNewestConfiguration,
+  masterByNoded,
   masterReportText,
   type PeerAnswer,
   type PeerQuestion,
@@ -25,7 +21,8 @@ import type { Self } from './role.ts';
 /** Whether luxid and wconfd need to start without Ganeti's vote (`--no-voting --yes-do-it`), and whether they may. */
 export type NoVoting =
   | { readonly kind: 'not-needed' }
-  | { readonly kind: 'needed'; readonly because: string }
+  /** `strayVoters`: offline nodes that are up, and must first be made to name this node. */
+  | { readonly kind: 'needed'; readonly because: string; readonly strayVoters?: readonly string[] }
   | { readonly kind: 'refused'; readonly reason: Problem };
 
 /** The decision by Pacemaker's state and this node's ssconf alone. No other node has been asked yet. */
@@ -69,7 +66,13 @@ export function decideNoVoting(view: ClusterSnapshot, ssconf: Ssconf, me: string
   const nonMembers = view.states.flatMap(({ node, state }) =>
     node === me || state === 'member' || state === 'fenced' ? [] : [node],
   );
-  return { kind: 'needed', because: counted, offlineMembers, living: new Set([me, ...members]), nonMembers };
+  const unwritable = offlineMembers.filter((node) => !canStoreName(view, node));
+  const living = new Set([me, ...members]);
+  return { kind: 'needed', because: counted, offlineMembers, unwritable, living, nonMembers };
+}
+
+function canStoreName(view: ClusterSnapshot, node: string): boolean {
+  return findUnwritable(findNode(view, node).pacemaker) !== '/var/lib';
 }
 
 function refuse(text: string, remedy?: string): Extract<NoVoting, { kind: 'refused' }> {
@@ -87,8 +90,7 @@ export function filterVoters(
   { offlineNodes }: Ssconf,
   me?: string,
 ): ReadonlySet<string> {
-  const getsUpdates = (node: string): boolean =>
-    !offlineNodes.includes(node) && findUnwritable(findNode(view, node).pacemaker) !== '/var/lib';
+  const getsUpdates = (node: string): boolean => !offlineNodes.includes(node) && canStoreName(view, node);
   return new Set(nodes.filter((node) => node === me || getsUpdates(node)));
 }
 
@@ -99,9 +101,11 @@ export function countReachableVoters(view: ClusterSnapshot, ssconf: Ssconf, me: 
 }
 
 /** Nodes that have no vote, but may still run Ganeti's master daemons. */
-export interface NodesWithoutVote {
+interface NodesWithoutVote {
   /** Members without a vote: see `filterVoters`. If the ssconf here is old, such a node may be the master now. */
   readonly offlineMembers: readonly string[];
+  /** Those of `offlineMembers` that cannot store the name of a new master. */
+  readonly unwritable: readonly string[];
   /** Not in the cluster, but not proven dead. After a clean shutdown of Pacemaker, master daemons still run there. */
   readonly nonMembers: readonly string[];
   /** All members, and this node. */
@@ -109,7 +113,7 @@ export interface NodesWithoutVote {
 }
 
 /** The answers of one node. */
-export interface VoterReport extends PeerAnswer {
+interface VoterReport extends PeerAnswer {
   /** The master that its noded names. */
   readonly noded: MasterAnswer;
 }
@@ -124,7 +128,8 @@ interface NoVotingObjection {
 
 const BRING_NEWEST = 'Bring the newest master back.';
 
-const VOTER_TIMEOUT_MS = 1_000;
+/** Short, because most nodes outside the cluster are switched off. */
+const NON_MEMBER_TIMEOUT_MS = 1_000;
 
 export function excludedVoters(proposal: NoVotingProposal): readonly string[] {
   return proposal.kind === 'needed' ? [...proposal.offlineMembers, ...proposal.nonMembers] : [];
@@ -132,101 +137,151 @@ export function excludedVoters(proposal: NoVotingProposal): readonly string[] {
 
 /** Nodes without a vote are asked before the vote is skipped, because one of them may be the master. */
 export function voterQuestions(proposal: NoVotingProposal): readonly PeerQuestion[] {
-  const nodes = excludedVoters(proposal);
-  return (['confd', 'noded'] as const).map((ask) => ({ ask, nodes, timeoutMs: VOTER_TIMEOUT_MS }));
+  if (proposal.kind !== 'needed') {
+    return [];
+  }
+
+  return [
+    { ask: 'confd', nodes: excludedVoters(proposal) },
+    { ask: 'noded', nodes: proposal.offlineMembers },
+    { ask: 'noded', nodes: proposal.nonMembers, timeoutMs: NON_MEMBER_TIMEOUT_MS },
+  ];
 }
 
+/** What the nodes without a vote have answered to the node that wants to skip the vote. */
+export type VoterPoll = Omit<Poll, 'role'>;
+
 /**
- * Changes the proposal to `refused` if one of the excluded voters objects.
+ * Completes the proposal with the answers of the nodes that have no vote. The vote is skipped only if each offline node
+ * that is up obeys this node. Both a start and the prediction of `gnt-ha check` decide with this function.
  * Scenario: `a-candidate-that-missed-a-readmit-does-not-start-without-ganetis-vote`.
  */
-export function checkExcludedVoters(proposal: NoVotingProposal, poll: Poll, { me, ssconf }: Self): NoVoting {
-  if (proposal.kind !== 'needed') return proposal;
-  const reports = excludedVoters(proposal).map(
-    (peer): VoterReport => ({
-      peer,
-      report: poll.peerAnswers.find((answer) => answer.peer === peer)?.report ?? {
-        kind: 'no-reply',
-        reason: 'not asked',
-      },
-      noded: poll.noded.get(peer) ?? { kind: 'no-reply' },
-    }),
-  );
-  const objection = findObjection(reports, proposal, ssconf, me, poll.mySerial);
-  if (objection === undefined) return proposal;
-  const { code, what, remedy } = objection;
-  const text = `${what}, so luxid and wconfd do not start without Ganeti's vote; ${proposal.because}.`;
-  return { kind: 'refused', reason: { code, text, remedy } };
+export function checkExcludedVoters(proposal: NoVotingProposal, poll: VoterPoll, self: Self): NoVoting {
+  if (proposal.kind !== 'needed') {
+    return proposal;
+  }
+
+  const { because, unwritable } = proposal;
+  const reports = excludedVoters(proposal).map((peer) => toVoterReport(peer, poll));
+  const objection =
+    findNewerVoter(proposal, poll, self) ??
+    reports.map((report) => findVoterObjection(report, proposal, self)).find(Boolean) ??
+    findPossibleWinner(reports, proposal, self);
+
+  if (objection !== undefined) {
+    const { code, what, remedy } = objection;
+    const text = `${what}, so luxid and wconfd do not start without Ganeti's vote; ${because}.`;
+    return { kind: 'refused', reason: { code, text, remedy } };
+  }
+
+  const answering = reports.filter(({ noded }) => noded.kind === 'names').map(({ peer }) => peer);
+  const offline = answering.filter((node) => self.ssconf.offlineNodes.includes(node));
+  return { kind: 'needed', because, strayVoters: without(offline, ...unwritable) };
 }
 
-/** Undefined if nothing prevents a start without Ganeti's vote. */
-export function findObjection(
-  peerReports: readonly VoterReport[],
-  { offlineMembers, nonMembers, living }: NodesWithoutVote,
-  { nodeList, offlineNodes }: Pick<Ssconf, 'nodeList' | 'offlineNodes'>,
-  me: string,
-  mySerial: number | undefined,
-): NoVotingObjection | undefined {
-  const inService = nonMembers.filter((node) => !offlineNodes.includes(node));
-  const newest = findNewestConfiguration(mySerial, me, peerReports);
-  if (newest !== undefined) {
-    const { peer, what } = newest;
-    // An offline node must not take the role. It may be an old master, with changes that reached no other node.
-    const remedy = inService.includes(peer) ? `Let ${peer} take the role.` : BRING_NEWEST;
-    return { code: 'GNH103', what, remedy };
-  }
-  for (const peerReport of peerReports) {
-    const isOfflineMember = offlineMembers.includes(peerReport.peer);
-    const objection = isOfflineMember
-      ? findOfflineMemberObjection(peerReport, me, living)
-      : findNonMemberObjection(peerReport, inService);
-    const remedy = inService.includes(peerReport.peer)
-      ? `Start Pacemaker on ${peerReport.peer}.`
-      : BRING_NEWEST;
-    if (objection !== undefined) return { code: 'GNH105', what: objection, remedy };
-  }
-  const votes = peerReports
-    .map((peerReport) => ({ peer: peerReport.peer, master: masterNamedIn(peerReport) }))
-    .filter(({ peer, master }) => !inService.includes(peer) && master !== me);
-  const rivalText = findPossibleWinner(votes, nodeList.length);
-  const remedy = 'Boot it if it is off. See: gnt-ha why GNH105';
-  return rivalText === undefined ? undefined : { code: 'GNH105', what: rivalText, remedy };
+function toVoterReport(peer: string, { peerAnswers, noded }: VoterPoll): VoterReport {
+  const answer = peerAnswers.find((found) => found.peer === peer);
+  return {
+    peer,
+    report: answer?.report ?? { kind: 'no-reply', reason: 'not asked' },
+    noded: noded.get(peer) ?? { kind: 'no-reply' },
+  };
 }
 
 /**
- * An offline member must show that it is not the master. Either its configuration is not newer than here, or its
- * noded names this node or a dead node.
+ * Leaves out the configurations that their own nodes have given up. Such a node follows the master of this node's
+ * history, although its configuration names another master, so its serial belongs to another history.
  */
-function findOfflineMemberObjection(
-  { peer, report, noded }: VoterReport,
+export function listValidAnswers(poll: VoterPoll, { me, ssconf }: Self): readonly PeerAnswer[] {
+  return poll.peerAnswers.filter(({ peer, report }) => {
+    const followed = masterByNoded(poll, peer);
+    const followsThisHistory = followed === me || followed === ssconf.masterNode;
+    const isGivenUp = followsThisHistory && report.kind === 'answered' && report.master !== followed;
+    return !isGivenUp;
+  });
+}
+
+/** The nodes outside the cluster that are online in Ganeti, such as one whose Pacemaker was stopped. */
+function listInService({ nonMembers }: NodesWithoutVote, { ssconf }: Self): readonly string[] {
+  return without(nonMembers, ...ssconf.offlineNodes);
+}
+
+function findNewerVoter(
+  proposal: Extract<NoVotingProposal, { kind: 'needed' }>,
+  poll: VoterPoll,
+  self: Self,
+): NoVotingObjection | undefined {
+  const answers = listValidAnswers(poll, self).filter(({ peer }) => excludedVoters(proposal).includes(peer));
+  const newest = findNewestConfiguration(poll.mySerial, self.me, answers);
+  if (newest === undefined) {
+    return undefined;
+  }
+
+  // An offline node must not take the role. It may be an old master, with changes that reached no other node.
+  const { peer, what } = newest;
+  const remedy = listInService(proposal, self).includes(peer) ? `Let ${peer} take the role.` : BRING_NEWEST;
+  return { code: 'GNH103', what, remedy };
+}
+
+function findVoterObjection(
+  voter: VoterReport,
+  proposal: NodesWithoutVote,
+  self: Self,
+): NoVotingObjection | undefined {
+  const { peer, noded } = voter;
+  const isMember = proposal.offlineMembers.includes(peer);
+  const inService = listInService(proposal, self);
+
+  // This node could neither stop a master there, nor see which guests run there.
+  // Scenario: `neither-side-of-a-fork-becomes-master-after-a-cold-start`.
+  if (noded.kind === 'rejects-certificate') {
+    const what = `${peer} does not accept ${self.me} as a master candidate`;
+    return { code: 'GNH105', what, remedy: `Readmit ${peer}. If there is no master, see: gnt-ha why GNH109` };
+  }
+  if (isMember && noded.kind === 'no-reply') {
+    const remedy = `Run on ${peer}: /usr/lib/ganeti/daemon-util start ganeti-noded`;
+    return { code: 'GNH105', what: `${peer} does not report which node is master`, remedy };
+  }
+
+  const what = isMember
+    ? findMemberObjection(voter, self.me, proposal.living)
+    : findNonMemberObjection(voter, inService);
+  const remedy = inService.includes(peer) ? `Start Pacemaker on ${peer}.` : BRING_NEWEST;
+  return what === undefined ? undefined : { code: 'GNH105', what, remedy };
+}
+
+/** A member that does not report its serial may know a newer master, unless it names this node or a dead one. */
+function findMemberObjection(
+  voter: VoterReport,
   me: string,
   living: ReadonlySet<string>,
 ): string | undefined {
-  if (report.kind === 'answered') return undefined;
-  if (noded.kind !== 'names') return `${peer} does not report which node is master`;
-  const { master } = noded;
-  const isMasterUp = master === peer || living.has(master);
-  return master !== me && isMasterUp
-    ? `${peer} names ${master} as master, but does not report its serial`
+  const master = masterNamedIn(voter) ?? me;
+  const namesLivingRival = master !== me && living.has(master);
+
+  return namesLivingRival && voter.report.kind !== 'answered'
+    ? `${voter.peer} names ${master} as master, but does not report its serial`
     : undefined;
 }
 
 /**
  * Nodes outside the cluster need not answer, because most of them are switched off. But no answer may name one of
- * them as master, not even with an older configuration. This node may have a newer one only because it changed it
- * while isolated. The refusal of an offline node proves nothing: it knows only its old files.
+ * them as master, not even with an older configuration: this node may have a newer one only because it changed it
+ * while isolated. The exception is an offline node that reports its serial and obeys, because it will be stopped.
  */
-function findNonMemberObjection(peerReport: VoterReport, inService: readonly string[]): string | undefined {
-  const { peer, report, noded } = peerReport;
-  const isInService = inService.includes(peer);
-  const hasAnswered = report.kind === 'answered';
-  if (hasAnswered && !isInService) return undefined;
-  const master = masterNamedIn(peerReport);
-  if (master === peer) return `${peer} is not a member, and names itself as master`;
-  if (master !== undefined && inService.includes(master))
-    return `${peer} is not a member, and names ${master} as master`;
-  return noded.kind === 'rejects-certificate' && isInService && !hasAnswered
-    ? `${peer} is not a member but answers, and does not accept this node as a candidate`
+function findNonMemberObjection(voter: VoterReport, inService: readonly string[]): string | undefined {
+  const { peer, report, noded } = voter;
+  const isOfflineAndUp = !inService.includes(peer) && report.kind === 'answered';
+  if (isOfflineAndUp) {
+    return noded.kind === 'names' ? undefined : `${peer} is up, but its noded does not answer`;
+  }
+
+  const master = masterNamedIn(voter);
+  if (master === peer) {
+    return `${peer} is not a member, and names itself as master`;
+  }
+  return inService.some((node) => node === master)
+    ? `${peer} is not a member, and names ${master} as master`
     : undefined;
 }
 
@@ -236,41 +291,25 @@ function masterNamedIn({ report, noded }: VoterReport): string | undefined {
 }
 
 /**
- * Finds a dead node that would win Ganeti's vote when it boots again. Offline nodes get no updates, so they may still
- * vote for an old master.
- */
-function findPossibleWinner(
-  votes: readonly { readonly peer: string; readonly master: string | undefined }[],
-  nodeCount: number,
-): string | undefined {
-  for (const rival of new Set(votes.flatMap(({ master }) => master ?? []))) {
-    const voters = votes.flatMap(({ peer, master }) => (master === rival && peer !== rival ? [peer] : []));
-    if (canWinVote(nodeCount, voters.length + 1))
-      return `${rival} would win Ganeti's vote when it boots: ${masterReportText({ by: voters, master: rival })} as master`;
-  }
-  return undefined;
-}
-
-/**
- * Predicts the refusal of `findPossibleWinner` after a failure of the master, for status and check. A member that
- * cannot store a new name keeps the one that its ConfD reports now. Undefined if such members prevent no failover.
+ * Finds a dead node that would win Ganeti's vote when it boots, through members that cannot store another name.
  * Scenario: `a-full-disk-of-a-voter-ends-the-protection-on-the-master`.
  */
-export function predictLostVote({
-  cluster,
-  ssconf,
-  peers,
-}: Pick<Snapshot, 'cluster' | 'ssconf' | 'peers'>): Omit<NoVotingObjection, 'code'> | undefined {
-  const { masterNode, offlineNodes, nodeList } = ssconf;
-  const members = without([...nodesWithState(cluster, 'member')], masterNode, ...offlineNodes);
-  const stuck = without(members, ...filterVoters(members, cluster, ssconf));
-  const reports = stuck.map((peer) => {
-    const report = peers?.peerAnswers.find((answer) => answer.peer === peer)?.report;
-    return { peer, master: report?.kind === 'answered' ? report.master : masterNode };
-  });
-  if (findPossibleWinner(reports, nodeList.length) === undefined) return undefined;
-  return {
-    what: `${stuck.join(', ')} ${CANNOT_STORE}, and would vote against it`,
-    remedy: `Make /var/lib writable on ${stuck.join(', ')}.`,
-  };
+function findPossibleWinner(
+  reports: readonly VoterReport[],
+  { unwritable }: NodesWithoutVote,
+  { me, ssconf }: Self,
+): NoVotingObjection | undefined {
+  const stuck = reports.filter(({ peer }) => unwritable.includes(peer));
+
+  for (const [rival = me, group] of Map.groupBy(stuck, masterNamedIn)) {
+    const voters = group.map(({ peer }) => peer).filter((peer) => peer !== rival);
+    if (rival !== me && canWinVote(ssconf.nodeList.length, voters.length + 1)) {
+      return {
+        code: 'GNH105',
+        what: `${rival} would win Ganeti's vote when it boots: ${masterReportText({ by: voters, master: rival })} as master`,
+        remedy: `Make /var/lib writable on ${voters.join(', ')}.`,
+      };
+    }
+  }
+  return undefined;
 }

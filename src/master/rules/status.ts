@@ -3,6 +3,7 @@
 import {
   type Contradiction,
   candidatesOf,
+  canWinVote,
   checkPeerAgreement,
   findNewerConfigurations,
   isDeposed,
@@ -52,6 +53,24 @@ export function checkDeposed({ runState, ownRole }: RoleSnapshot, { me, ssconf }
   if (runState === 'started') return false;
   const questions = [{ ask: 'role', nodes: without(ssconf.masterCandidates, me), of: me }] as const;
   return ownRole === undefined ? { missing: 'ownRole', ssconf, questions } : isDeposed(ownRole);
+}
+
+/** Whether a probe would report the role as running or as failed here. Pacemaker counts both as active. */
+export function mayClaimRole(role: Role): role is MasterStatus & Self {
+  return role.kind === 'confirmed' || role.kind === 'doubtful' || (role.kind === 'stale' && role.luxidWorks);
+}
+
+/**
+ * Whether a confirmed master that has booted counts as not running, so that it must pass the checks of a start. Nobody
+ * confirms a sole candidate, and with too few online nodes Ganeti cannot start the daemons by itself.
+ * Scenario: `the-survivor-of-two-nodes-gets-its-luxid-back-after-a-boot`.
+ */
+export function needsStart(ssconf: Ssconf, hasDaemons: boolean): boolean {
+  const { masterCandidates, nodeList, offlineNodes } = ssconf;
+  const isSoleCandidate = masterCandidates.length <= 1;
+  const hasEnoughVoters = canWinVote(nodeList.length, nodeList.length - offlineNodes.length);
+
+  return !hasDaemons && (isSoleCandidate || !hasEnoughVoters);
 }
 
 /** Like `decideMaster`, for a caller that has not read ssconf yet. */

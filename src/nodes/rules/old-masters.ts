@@ -1,6 +1,7 @@
 // When a master stops the master daemons on another node.
 
 import {
+  listReports,
   majorityMaster,
   masterByNoded,
   type PeerQuestion,
@@ -57,6 +58,10 @@ export function decideOldMaster(facts: OldMasterFacts): OldMasterDecision | Miss
   const named = masterByNoded(answers, node);
   if (named === ssconf.masterNode) return { kind: 'stop' };
   if (!isRetry) return { kind: 'wait' };
+  // The health reports such a node as the other side of a fork.
+  const isFork =
+    answers.noded.get(node)?.kind === 'rejects-certificate' && answers.peerAnswers[0]?.isReturning;
+  if (isFork) return { kind: 'wait' };
   if (named === undefined) return decideWithoutNoded(facts, answers);
   const isOlder = hasOlderConfiguration(facts, answers, named);
   if (typeof isOlder !== 'boolean') return isOlder;
@@ -84,12 +89,13 @@ function decideWithoutNoded(
  */
 function hasOlderConfiguration(
   { node, ssconf: { masterNode, nodeList }, takenFrom, own, allNodes }: OldMasterFacts,
-  { peerAnswers: [answer] }: Peers,
+  { peerAnswers }: Peers,
   named: string,
 ): boolean | MissingFact {
-  if (answer?.report.kind === 'answered') {
+  const [report] = listReports(peerAnswers);
+  if (report !== undefined) {
     if (own === undefined) return { missing: 'own' };
-    return own.serial !== undefined && answer.report.serial < own.serial;
+    return own.serial !== undefined && report.serial < own.serial;
   }
   if (node !== takenFrom) return false;
   if (allNodes === undefined)

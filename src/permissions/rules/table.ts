@@ -166,6 +166,17 @@ const TABLE = {
     person: ['no-quorum'],
     isPartOfRecovery: true,
   },
+  // In every mode, because a second master can run a guest twice.
+  'follow-master': {
+    does: 'on a node that has missed a change of master, record the working master and stop the master daemons',
+    automatic: [],
+    person: [],
+  },
+  'end-own-jobs': { does: 'kill the jobs of this node when its master daemons are stopped', automatic: [] },
+  'give-up-configuration': {
+    does: 'set a forked configuration aside, and accept the certificates of the working master',
+    person: [],
+  },
 
   // nodes.ts
   standby: {

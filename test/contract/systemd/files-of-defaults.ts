@@ -1,6 +1,6 @@
 // Examples of /etc/default/ganeti that ganeti-ha must understand or refuse.
 
-import { DEFAULTS_BLOCK } from '../../../src/master/no-voting.ts';
+import { DEFAULTS_BLOCK } from '../../../src/master/defaults.ts';
 
 /** Possible contents of /etc/default/ganeti that ganeti-ha must read in the same way as systemd. */
 export const UNDERSTOOD: readonly string[] = [

@@ -6,7 +6,10 @@ import { waitForDrbd } from '../storage/storage.ts';
 import { type GuestScene, waitUntilSettled } from './guest-drills.ts';
 
 /** Waits until ganeti-ha and DRBD both call the mirror healthy. The guest must be the only one on DRBD. */
-export async function assertTwoCopies({ lab, client }: GuestScene, name: string): Promise<void> {
+export async function assertTwoCopies(
+  { lab, client }: Pick<GuestScene, 'lab' | 'client'>,
+  name: string,
+): Promise<void> {
   await waitUntilSettled(lab, client, [name]);
   const { host = '', secondary = '' } = (await instances(lab)).get(name) ?? {};
   await waitForDrbd(lab, host, /cs:Connected ro:Primary\/Secondary ds:UpToDate\/UpToDate/, 5_000);

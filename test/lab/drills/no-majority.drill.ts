@@ -56,7 +56,7 @@ drill(
 );
 
 drill(
-  'the last online node becomes master after the offline node that votes for the dead master is powered off',
+  'the last online node becomes master beside an offline node, after the plug of the master was pulled',
   { shop: 'second', wiki: 'third' },
   async ({ lab, client, master, second, third }) => {
     await lab.kill(second);
@@ -67,27 +67,17 @@ drill(
     await lab.kill(master);
     await waitForFailedFencing(lab, third);
     await lab.exec(third, ['gnt-ha', 'recover', '--ignore-limit', master]);
-    const interrupted = `gnt-ha recover --yes ${master} >/run/recover 2>&1 &
-      while kill -0 $! && ! grep -q GNH105 /run/recover; do sleep 1; done; kill $!; cat /run/recover`;
-    const { stdout } = await lab.exec(third, interrupted, { check: false, timeoutMs: 400_000 });
-    assert.match(stdout, /has not become the master .*GNH105.*would win Ganeti's vote/);
-
-    // This is the procedure on the page of GNH105.
-    const dead = [second, master];
-    await lab.bmc({ dead });
-    await lab.kill(second);
-    await waitForNodeRoleStopped(lab, third);
-    await runWithoutMajority(lab, third, dead);
+    await lab.exec(third, ['gnt-ha', 'recover', '--yes', master], { timeoutMs: 400_000 });
     await client.waitUntilHeard('shop', { on: third });
     assertNeverRestarted(client, 'wiki');
     await lab.bmc({ dead: [] });
+    await lab.boot(master);
+    const dead = [second, master];
     for (const host of dead) {
-      await lab.boot(host);
       await lab.exec(third, ['gnt-ha', 'readmit', host], { timeoutMs: 400_000 });
     }
     assert.equal(await lab.ganetiMaster(), third);
-    const failures = [{ resource: 'ganeti-master', action: 'start', reason: 'GNH105' }] as const;
-    return { fenced: dead, offlined: dead, released: [master], failures };
+    return { fenced: dead, offlined: dead, released: [master] };
   },
 );
 
@@ -112,21 +102,21 @@ for (const when of ['together with it', 'before it'] as const) {
       await waitForOnlyMaster(lab, third);
       const start = `${DAEMON_UTIL} start-master; gnt-instance startup ${fullName('shop')} 2>&1`;
       const { stdout } = await lab.exec(master, start, { check: false, timeoutMs: 180_000 });
-      assert.match(stdout, /nothing was done with shop.*another node has become the master/);
-      await waitForOnlyMaster(lab, third);
+      assert.match(stdout, RegExp(`not the master node.*${fullName(third)}`));
       await lab.exec(master, 'ganeti-watcher --ignore-pause', { check: false, timeoutMs: 300_000 });
       await waitForOnlyMaster(lab, third);
       await readmitWhileRunning(lab, master, third);
       await lab.exec(third, ['gnt-ha', 'readmit', second], { timeoutMs: 400_000 });
-      const failures = [{ resource: 'ganeti-master', action: 'probe', reason: 'GNH109' }] as const;
-      return { fenced: dead, offlined: dead, released: dead, deposed: master, failures };
+      return { fenced: dead, offlined: dead, released: dead, deposed: master };
     },
   );
 }
 
 async function readmitWhileRunning(lab: Lab, old: string, master: string): Promise<void> {
   const check = `${DAEMON_UTIL} check ganeti-wconfd`;
-  await lab.exec(old, `${DAEMON_UTIL} start-master; ${check}`, { timeoutMs: 180_000 });
+  await lab.exec(old, `${DAEMON_UTIL} start ganeti-wconfd --force-node --no-voting --yes-do-it; ${check}`, {
+    timeoutMs: 180_000,
+  });
   await lab.exec(master, ['gnt-ha', 'readmit', old], { timeoutMs: 400_000 });
   await lab.exec(old, `! ${check}`);
 }

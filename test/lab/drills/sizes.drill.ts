@@ -51,7 +51,6 @@ drill('the survivor of two nodes takes the master role and keeps it', async (sce
 
 const FAILED_MONITOR = { resource: 'ganeti-master', action: 'monitor' };
 
-const DEFAULTS = '/etc/default/ganeti';
 const MARKER = '/run/ganeti-ha/no-voting.sh';
 
 /** Restarts luxid as a package upgrade, the watcher or an administrator would. */
@@ -86,21 +85,22 @@ async function restartWhileOffline({ lab, t }: Scene, host: string): Promise<voi
   t.diagnostic('luxid restarted while the other stayed offline');
 }
 
-/** Checks that the override is removed, and that /etc/default/ganeti is as Debian installed it. */
+/** Checks that the override is removed, so that daemon-util passes no further arguments. */
 async function assertVotesCountAgain(lab: Lab, host: string): Promise<void> {
   await lab.waitFor(
     'the end of --no-voting',
     async () => {
-      const { stdout } = await lab.exec(host, `ls ${MARKER} 2>/dev/null; grep ganeti-ha ${DEFAULTS}`, {
-        check: false,
-      });
+      const { stdout } = await lab.exec(
+        host,
+        `ls ${MARKER} 2>/dev/null; . /etc/default/ganeti; printf %s "$EXTRA_LUXID_ARGS"`,
+        {
+          check: false,
+        },
+      );
       return stdout === '' || new NotYet(stdout);
     },
     30_000,
   );
-  await lab.exec(host, ['dpkg', '--verify', 'ganeti']).then(({ stdout }) => {
-    assert.doesNotMatch(stdout, /etc\/default\/ganeti/);
-  });
 }
 
 const pidFile = (daemon: string) => `/var/run/ganeti/ganeti-${daemon}.pid`;

@@ -1,6 +1,7 @@
 // The cases of a drill that build on each other.
 
 import { type TestContext, test } from 'node:test';
+import type { Lab } from '../lab.ts';
 
 type Step = (title: string, run: (t: TestContext) => Promise<void>) => void;
 
@@ -15,4 +16,15 @@ export function createSteps(): Step {
       failed = undefined;
     });
   };
+}
+
+/** Runs a shell command that may wait for a whole recovery, and returns its output. Throws if it fails. */
+export async function runStep(lab: Lab, host: string, line: string): Promise<string> {
+  return (await lab.exec(host, line, { timeoutMs: 400_000 })).stdout;
+}
+
+/** Repeats a shell command until it succeeds. Throws after three minutes. */
+export async function waitUntilSucceeds(lab: Lab, host: string, line: string): Promise<void> {
+  const succeeds = async () => (await lab.exec(host, line, { check: false })).code === 0;
+  await lab.waitFor(`"${line}" on ${host}`, succeeds, 180_000, 1_000);
 }

@@ -108,8 +108,8 @@ interface GuestActions {
 interface GanetiViews {
   /** The configuration on this host's disk. */
   configOf(host: string): Configuration | undefined;
-  /** The configuration with the highest serial number on any disk. */
-  newestConfig(): Configuration;
+  /** The configuration of the working master, or of the last one if there is none. */
+  validConfig(): Configuration;
   /** From the newest configuration. */
   nodes(): readonly NodeEntry[];
   isOffline(node: string): boolean;
@@ -145,11 +145,18 @@ function hostOf(ganeti: Ganeti, name: string): GanetiHost {
   return ganeti.hostState(mustExist(ganeti.world.host(name), name));
 }
 
-function newestConfig(ganeti: Ganeti): Configuration {
-  const [first] = ganeti.hosts
-    .map(readConfig)
-    .sort((left, right) => (right?.serial_no ?? -1) - (left?.serial_no ?? -1));
-  return mustExist(first, 'a configuration');
+/** Serials do not identify the valid configuration, because the losing side of a fork may have the highest one. */
+function validConfig({ hosts, latestMaster }: Ganeti): Configuration {
+  const isStillMaster = latestMaster?.daemons.has('ganeti-wconfd') === true;
+  const working = isStillMaster ? [] : hosts.filter(({ daemons }) => daemons.has('ganeti-luxid'));
+
+  for (const host of [...working, latestMaster, ...hosts]) {
+    const config = host && readConfig(host);
+    if (config !== undefined) {
+      return config;
+    }
+  }
+  throw new Error('no host of the simulated world has a configuration');
 }
 
 function commands(ganeti: Ganeti): GanetiCommands {
@@ -261,17 +268,17 @@ function guestActions(ganeti: Ganeti): GuestActions {
 
 function views(ganeti: Ganeti): GanetiViews {
   const node = (name: string): NodeEntry | undefined =>
-    newestConfig(ganeti).nodes[uuidOf(hostOf(ganeti, name))];
+    validConfig(ganeti).nodes[uuidOf(hostOf(ganeti, name))];
   return {
     configOf: (name) => readConfig(hostOf(ganeti, name)),
-    newestConfig: () => newestConfig(ganeti),
-    nodes: () => Object.values(newestConfig(ganeti).nodes),
+    validConfig: () => validConfig(ganeti),
+    nodes: () => Object.values(validConfig(ganeti).nodes),
     isOffline: (name) => node(name)?.offline === true,
     offlineNodes: () =>
-      Object.values(newestConfig(ganeti).nodes)
+      Object.values(validConfig(ganeti).nodes)
         .filter(({ offline }) => offline)
         .map(({ name }) => name),
-    masterByConfig: () => masterOf(newestConfig(ganeti))?.name ?? '',
+    masterByConfig: () => masterOf(validConfig(ganeti))?.name ?? '',
     hostsWithLuxid: () =>
       ganeti.hosts.filter(({ daemons }) => daemons.has('ganeti-luxid')).map(({ host }) => host),
     daemonState: (name, daemon) => {
@@ -286,8 +293,8 @@ function views(ganeti: Ganeti): GanetiViews {
       return [...(first?.jobs.values() ?? [])];
     },
     jobsOn: (name) => [...hostOf(ganeti, name).jobs.values()],
-    listAbleNodes: (entry) => listAbleNodes(ganeti, newestConfig(ganeti), entry),
-    instances: () => listRealInstances(ganeti, newestConfig(ganeti)),
+    listAbleNodes: (entry) => listAbleNodes(ganeti, validConfig(ganeti), entry),
+    instances: () => listRealInstances(ganeti, validConfig(ganeti)),
   };
 }
 

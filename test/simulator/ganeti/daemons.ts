@@ -167,6 +167,8 @@ function comeUp(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon): Program
   addDaemonProcess(ganeti, ganetiHost, daemon);
   if (daemon === 'ganeti-wconfd') loadWconfdState(ganetiHost);
   if (daemon === 'ganeti-luxid') {
+    const isOnlyMaster = ganeti.hosts.every((other) => other === ganetiHost || !other.daemons.has(daemon));
+    if (isOnlyMaster) ganeti.latestMaster = ganetiHost;
     resumeQueue(ganeti, ganetiHost);
     // The script that adds the master IP runs in noded. It continues even if this luxid ends.
     runInBackground(bringUpMasterIp(ganeti, createTask(ganeti, ganetiHost)));

@@ -153,6 +153,7 @@ async function moveRole(
     const nowSeconds = wallClockSeconds(ganetiHost.host, ganeti.world.clock.now(), SCENARIO_START_MS);
     const saved = commit(ganeti, ganetiHost, withCluster(config, { master_node: ownEntry.uuid }, nowSeconds));
     if (saved.kind === 'failed') return failed(`Error while trying to set the new master: ${saved.message}`);
+    ganeti.latestMaster = ganetiHost;
     await ganetiHost.distributing?.catch(() => {});
     await task.sleep(0);
     const ip = masterIpOf(ganetiHost);

@@ -6,7 +6,7 @@ import type { InstanceEntry } from './config.ts';
 import {
   decideHook,
   type HookCall,
-  hasGate,
+  hasMasterRole,
   MIGRATIONS_DIR,
   toVariables,
   uptimeSeconds,
@@ -24,7 +24,7 @@ export async function passGate(operation: Operation, entry: InstanceEntry, targe
   const receiver = ganeti.world.host(target ?? primary);
   if (receiver?.on && receiver !== host) await runHook(operation, receiver, call);
   await runHook(operation, host, call);
-  if (op.OP_ID === 'OP_INSTANCE_MIGRATE' && hasGate(host.disk))
+  if (op.OP_ID === 'OP_INSTANCE_MIGRATE' && hasMasterRole(host.disk))
     host.disk.write(`${MIGRATIONS_DIR}/${name}`, `${uptimeSeconds(host.disk)}`);
 }
 

@@ -54,22 +54,21 @@ type Files = Env['files'];
 
 /** With `ask` and `ask-in-doubt` the program `ganeti-hook` decides. */
 export function decideHook(files: Files, call: HookCall): 'pass' | 'ask' | 'ask-in-doubt' {
-  if (hasGate(files) && !isBeyondDoubt(files, call)) return 'ask-in-doubt';
+  if (isUnconfirmedMaster(files, call)) return 'ask-in-doubt';
+  if (hasMasterRole(files) && !isBeyondDoubt(files, call)) return 'ask-in-doubt';
   const isTargetGoingDown = readLines(files, GOING_DOWN_FILE)[0] === (call.target ?? call.primary);
-  return mayBreakCondition(files, call) || isTargetGoingDown || isUnconfirmedMaster(files, call)
-    ? 'ask'
-    : 'pass';
+  return mayBreakCondition(files, call) || isTargetGoingDown ? 'ask' : 'pass';
 }
 
 function isUnconfirmedMaster(files: Files, { name }: HookCall): boolean {
   return (
-    !hasGate(files) &&
+    !hasMasterRole(files) &&
     findInJobs(files, name, /"OP_ID"/g).length > 0 &&
     readLines(files, CIB_FILE).some((line) => line.includes('type="ganeti-master'))
   );
 }
 
-export function hasGate(files: Files): boolean {
+export function hasMasterRole(files: Files): boolean {
   return [MASTER_STARTED, MASTER_STARTING].some((file) => files.stat(file).kind !== 'missing');
 }
 

@@ -77,7 +77,7 @@ export async function callNode<T>(
   return { kind: 'ok', value };
 }
 
-function acceptsCallsFrom(to: GanetiHost, from: GanetiHost): boolean {
+export function acceptsCallsFrom(to: GanetiHost, from: GanetiHost): boolean {
   const known = to.host.disk.read(`${DATA_DIR}/ssconf_master_candidates_certs`);
   return known.kind === 'text' && known.text.includes(`=${certificateOf(uuidOf(from))}\n`);
 }

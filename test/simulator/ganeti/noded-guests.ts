@@ -104,9 +104,6 @@ export function answerGuestsHook(
       if (qemu?.status === 'paused') wakeGuest(ganeti, ganetiHost, request.instance);
       return JSON.stringify({ isRunning: qemu?.status === 'running' });
     }
-    // The real hook answers. Unlike real jobs, simulated ones end with their luxid, so the drill `backups` tests the kill.
-    case 'end-orphaned-jobs':
-      return undefined;
     case 'end-backup':
       ganetiHost.backups.delete(request.instance);
       return '{}';

@@ -16,10 +16,10 @@ import { readPublications } from '../../../src/state/problems.ts';
 import { FENCING_REASONS_DIR } from '../world/disk.ts';
 import { SCENARIO_START_MS, simulatedHmac } from '../world/process.ts';
 import type { HttpAnswer, TcpAnswer } from '../world/world.ts';
-import { type Configuration, masterOf } from './config.ts';
+import { type Configuration, certificateOf, masterOf } from './config.ts';
 import { stopMaster } from './daemons.ts';
 import { answerEquipment } from './equipment.ts';
-import { readConfig, readSsconfMaster, takeDownMasterIp } from './network.ts';
+import { acceptsCallsFrom, readConfig, readSsconfMaster, takeDownMasterIp } from './network.ts';
 import { answerGuestsHook, executeGuestCall } from './noded-guests.ts';
 import { setLocalDrainFlag } from './queue.ts';
 import {
@@ -90,8 +90,7 @@ function answerNoded(
   path: string,
   body: string,
 ): HttpAnswer | Promise<HttpAnswer> {
-  const known = to.host.disk.read(`${DATA_DIR}/ssconf_master_candidates`);
-  if (known.kind !== 'text' || !known.text.split('\n').includes(from.host.ganetiName)) {
+  if (!acceptsCallsFrom(to, from)) {
     return { status: 401, body: '' };
   }
   const args: readonly unknown[] = JSON.parse(body);
@@ -165,6 +164,12 @@ function executeNodedCall(ganeti: Ganeti, path: string, to: GanetiHost, args: re
     case '/jobqueue_set_drain_flag':
       setLocalDrainFlag(ganeti, to, argument === true);
       return null;
+    case '/write_ssconf_files': {
+      const name = `${Object(argument).master_node}\n`;
+      return to.host.disk.write(`${DATA_DIR}/ssconf_master_node`, name, 0o444).kind === 'done'
+        ? null
+        : undefined;
+    }
     case '/master_node_name':
       return readSsconfMaster(to);
     case '/node_verify':
@@ -260,10 +265,15 @@ function answerConfdQuery(config: Configuration | undefined, type: number, query
     case CONFD_REQUEST.clusterMaster:
       return masterOf(config)?.name;
     case CONFD_REQUEST.configQuery:
-      return valueAt(config, query ?? '');
+      return query === '/cluster/candidate_certs' ? listCertificates(config) : valueAt(config, query ?? '');
     default:
       return undefined;
   }
+}
+
+function listCertificates({ nodes }: Configuration): Record<string, string> {
+  const candidates = Object.values(nodes).filter((node) => node.master_candidate);
+  return Object.fromEntries(candidates.map(({ uuid }) => [uuid, certificateOf(uuid)]));
 }
 
 /** Returns ConfD's number for a role: 0 master, 1 candidate, 2 offline, 3 drained, 4 regular. */

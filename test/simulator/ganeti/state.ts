@@ -234,6 +234,8 @@ export interface Ganeti {
   readonly world: World;
   readonly hosts: readonly GanetiHost[];
   readonly faults: GanetiFaults;
+  /** The host that last became master: by a failover, or by starting luxid while no other host ran one. */
+  latestMaster?: GanetiHost;
   /** Instance data on shared storage, by instance name. */
   readonly shared: Map<string, DiskCopy>;
   /** The nodes between which DRBD replicates an instance, as last configured. Key: instance name. */

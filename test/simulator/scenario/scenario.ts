@@ -321,7 +321,7 @@ export function runCommand(
 export function describeEnd({ world, pacemaker, ganeti }: SimCluster): string {
   const names = (hosts: readonly string[]): string => (hosts.length === 0 ? 'none' : hosts.join(' '));
   const hostsOn = world.hosts.filter((host) => host.on).map(({ name }) => name);
-  const nodes = Object.values(ganeti.newestConfig().nodes);
+  const nodes = Object.values(ganeti.validConfig().nodes);
   const named = (isSelected: (node: (typeof nodes)[number]) => boolean): string =>
     names(nodes.filter(isSelected).map(({ name }) => world.host(name)?.name ?? name));
   return [

@@ -22,7 +22,7 @@ it('of 137 nodes four die: exactly these are marked offline, and their instances
     commands: parseCommands(`10s power-off ${DEAD.join(' ')}\n200s end`, 'commands'),
   });
   const { world, ganeti, pacemaker } = simCluster;
-  const offline = Object.values(ganeti.newestConfig().nodes).filter((node) => node.offline);
+  const offline = Object.values(ganeti.validConfig().nodes).filter((node) => node.offline);
   assert.deepEqual(
     offline.map(({ name }) => world.host(name)?.name),
     DEAD,

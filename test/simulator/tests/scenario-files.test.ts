@@ -36,7 +36,7 @@ describe('cluster.json', () => {
     assert.deepEqual(nodesWith('master_capable'), ['h1', 'h2', 'h4']);
     assert.deepEqual(nodesWith('drained'), ['h4']);
     assert.deepEqual(nodesWith('master_candidate'), ['h1', 'h2']);
-    assert.equal(ganeti.newestConfig().cluster.candidate_pool_size, 2);
+    assert.equal(ganeti.validConfig().cluster.candidate_pool_size, 2);
   });
 });
 

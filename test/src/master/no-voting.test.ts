@@ -15,14 +15,8 @@ import {
 } from '../../../src/env/paths.ts';
 import { ownerLine } from '../../../src/env/process.ts';
 import type { Ssconf } from '../../../src/ganeti/ssconf.ts';
-import {
-  DEFAULTS_BLOCK,
-  DEFAULTS_FILE,
-  endNoVoting,
-  keepNoVoting,
-  removeDefaultsBlock,
-  startWithoutVote,
-} from '../../../src/master/no-voting.ts';
+import { DEFAULTS_BLOCK, DEFAULTS_FILE, keepDefaultsBlock } from '../../../src/master/defaults.ts';
+import { endNoVoting, keepNoVoting, startWithoutVote } from '../../../src/master/no-voting.ts';
 import { isNoVoting, restoreVoting } from '../../../src/state/run-state.ts';
 import { goneNode, HEALTHY_CLUSTER } from '../cluster/rules/gone.ts';
 import { joinAnswer, snapshotOf } from '../cluster/rules/small-snapshot.ts';
@@ -79,25 +73,32 @@ describe('the vote of luxid and wconfd', () => {
     assert.equal(argumentsOf('WCONFD'), '[ ]');
   });
 
-  it("is restored, and the administrator's file has its old content and permissions", async () => {
+  it("is restored, and the administrator's file keeps its own lines and its permissions", async () => {
     chmodSync(machine.root + DEFAULTS_FILE, 0o664);
     const umask = process.umask(0o026);
     await startWithoutVote(machine.env);
     process.umask(umask);
     assert.equal(statSync(machine.root + DEFAULTS_FILE).mode & 0o777, 0o664);
     assert.deepEqual(restoreVoting(machine.env), { kind: 'done' });
-    assert.deepEqual(removeDefaultsBlock(machine.env), { kind: 'done' });
-    assert.equal(machine.read(DEFAULTS_FILE), OWN);
+    assert.equal(argumentsOf('LUXID'), '[-d ]');
+    assert.equal(machine.read(DEFAULTS_FILE), OWN + DEFAULTS_BLOCK);
     assert.equal(statSync(machine.root + DEFAULTS_FILE).mode & 0o777, 0o664);
   });
 
-  it('is skipped if the defaults file is missing, and that file is removed again afterwards', async () => {
+  it('is skipped if the defaults file is missing', async () => {
     machine.env.files.remove(DEFAULTS_FILE);
     await startWithoutVote(machine.env);
     assert.equal(argumentsOf('LUXID'), '[  --no-voting --yes-do-it]');
-    restoreVoting(machine.env);
-    removeDefaultsBlock(machine.env);
-    assert.equal(machine.read(DEFAULTS_FILE), undefined);
+  });
+
+  it('still takes place with the block that each master adds, and a block that cannot be added is reported', () => {
+    assert.deepEqual(keepDefaultsBlock(machine.env), []);
+    assert.equal(machine.read(DEFAULTS_FILE), OWN + DEFAULTS_BLOCK);
+    assert.equal(argumentsOf('LUXID'), '[-d ]');
+
+    machine.env.files.remove(DEFAULTS_FILE);
+    mkdirSync(machine.root + DEFAULTS_FILE);
+    assert.equal(keepDefaultsBlock(machine.env)[0]?.code, 'GNH365');
   });
 
   it('is skipped again by the next call after a package upgrade replaced the defaults file', async () => {
@@ -270,10 +271,10 @@ describe('no-voting, after a pass on the master', () => {
     ['the state of the other node is unknown', clusterOf(['unknown'])],
     ['there is no quorum', clusterOf(['fenced'], false)],
   ] as const)
-    it(`is ended, and the defaults file is restored, if ${title}`, async () => {
+    it(`is ended, and only the block stays in the defaults file, if ${title}`, async () => {
       machine.put(DEFAULTS_FILE, OWN);
       assert.deepEqual([await keep(DEAD), await keep(cluster)], [true, false]);
-      assert.equal(machine.read(DEFAULTS_FILE), OWN);
+      assert.equal(machine.read(DEFAULTS_FILE), OWN + DEFAULTS_BLOCK);
     });
 
   it('continues while the other node is back, but offline in Ganeti', async () => {

@@ -18,11 +18,6 @@ import {
 } from '../../../../src/cluster/rules/votes.ts';
 import type { CandidateReport } from '../../../../src/ganeti/confd.ts';
 import type { Ssconf } from '../../../../src/ganeti/ssconf.ts';
-import {
-  findObjection,
-  type NodesWithoutVote,
-  type VoterReport,
-} from '../../../../src/master/rules/no-voting.ts';
 
 const ME = 'h1';
 const NO_ROLE = { kind: 'unknown', reason: 'no answer' } as const;
@@ -230,83 +225,20 @@ it("Ganeti's own vote can be won only by more than half of all nodes", () => {
   assert.deepEqual([1, 2, 3, 4, 5].map(needed), [1, 2, 2, 3, 3]);
 });
 
-type Report = Omit<VoterReport, 'peer'>;
-type Excluded = Partial<NodesWithoutVote> & { readonly offline?: readonly string[] };
-type Case = readonly [string, Readonly<Record<string, Report>>, RegExp, Excluded?];
+describe('a candidate that has not followed this master since its role started', () => {
+  const returning = (answer: PeerAnswer): PeerAnswer => ({ ...answer, isReturning: true });
+  const listOutdated = (answers: readonly PeerAnswer[]) => state(answers).outdated.map(({ peer }) => peer);
 
-const NO_REPLY: Report = { report: { kind: 'no-reply', reason: 'no answer' }, noded: { kind: 'no-reply' } };
-const REJECTS: Report = { ...NO_REPLY, noded: { kind: 'rejects-certificate' } };
-const ALONE = { offline: [], offlineMembers: [], nonMembers: [], living: new Set(['h1']) };
-const ALLOWED = /^allowed$/;
-
-/** A node that names this master. Without a serial only its noded answers. */
-function names(master: string, serial?: number): Report {
-  const report = serial === undefined ? NO_REPLY.report : ({ kind: 'answered', master, serial } as const);
-  return { report, noded: { kind: 'names', master } };
-}
-
-/** Each row says why h1, with serial 12, must not start without the vote. By default all other nodes are fenced. */
-function objections(title: string, base: Excluded, cases: readonly Case[]): void {
-  describe(title, () => {
-    for (const [title, reports, expected, more] of cases)
-      it(`is ${expected === ALLOWED ? 'allowed' : 'refused'} if ${title}`, () => {
-        const all = { ...ALONE, ...base, ...more };
-        const voters = Object.entries(reports).map(([peer, report]) => ({ peer, ...report }));
-        const ssconf = { nodeList: ['h1', 'h2', 'h3', 'h4'], offlineNodes: all.offline };
-        const reason = findObjection(voters, all, ssconf, 'h1', 12);
-        assert.match(reason ? `${reason.code} ${reason.what}; ${reason.remedy}` : 'allowed', expected);
-      });
+  it('does not replace the master, whatever its serial is', () => {
+    const rivals = [vote('h2', 'h2', 99), vote('h3', 'h2', 99)];
+    assert.equal(state(rivals).isReplaced, true);
+    assert.partialDeepStrictEqual(state(rivals.map(returning)), { kind: 'undecided', isReplaced: false });
+    assert.deepEqual(listOutdated(rivals.map(returning)), ['h2', 'h3']);
   });
-}
 
-const ITSELF = /^GNH105 h2 .* names itself as.*; Start Pacemaker on h2\.$/;
-objections('--no-voting beside a node that is neither a member nor fenced', { nonMembers: ['h2'] }, [
-  ['it does not answer', { h2: NO_REPLY }, ALLOWED],
-  ['it names this node', { h2: names('h1', 12) }, ALLOWED],
-  ['it names a fenced node', { h2: names('h4', 12) }, ALLOWED],
-  ['it is newer', { h2: names('h1', 13) }, /^GNH103 h2 .* \(serial 13, here 12\); Let h2 take the role\.$/],
-  ['it names itself', { h2: names('h2', 12) }, ITSELF],
-  ['it names itself with an older serial', { h2: names('h2', 11) }, ITSELF],
-  ['only its noded names itself', { h2: names('h2') }, ITSELF],
-  ['only its ConfD names itself', { h2: { ...names('h2', 12), noded: NO_REPLY.noded } }, ITSELF],
-  ['it rejects the certificate', { h2: REJECTS }, /^GNH105 h2 .* answers, and does not accept this node/],
-  [
-    'it names another such node',
-    { h2: names('h3'), h3: NO_REPLY },
-    /^GNH105 h2 .* names h3 as master;/,
-    { nonMembers: ['h2', 'h3'] },
-  ],
-  [
-    'several are newer, and the message names the newest',
-    { h2: names('h2'), h3: names('h3', 13), h4: names('h3', 14) },
-    /^GNH103 h4 .*Let h4 take/,
-    { nonMembers: ['h2', 'h3', 'h4'] },
-  ],
-]);
-
-objections('--no-voting beside an offline node that is no member', { nonMembers: ['h2'], offline: ['h2'] }, [
-  ['its serial is older', { h2: names('h2', 11) }, ALLOWED],
-  ['it rejects the certificate', { h2: REJECTS }, ALLOWED],
-  [
-    'it names an old master that is a member',
-    { h2: names('h3') },
-    ALLOWED,
-    { living: new Set(['h1', 'h3']) },
-  ],
-  ['it names itself and its serial is unknown', { h2: names('h2') }, /names itself/],
-  [
-    "it would help a fenced master to win Ganeti's vote",
-    { h2: names('h4'), h3: names('h4') },
-    /^GNH105 h4 would win Ganeti's vote .*: h2, h3 name h4 as master;/,
-    { nonMembers: ['h2', 'h3'], offline: ['h2', 'h3'] },
-  ],
-]);
-
-const OFFLINE_MEMBER = { offlineMembers: ['h2'], offline: ['h2'], living: new Set(['h1', 'h2']) };
-objections('--no-voting beside a member that is offline in this ssconf', OFFLINE_MEMBER, [
-  ['it does not answer', { h2: NO_REPLY }, /does not report which node is master/],
-  ['it rejects the certificate', { h2: REJECTS }, /does not report which node is master/],
-  ['its serial is older', { h2: names('h2', 11) }, ALLOWED],
-  ['it names a fenced master', { h2: names('h4') }, ALLOWED],
-  ['its serial is newer', { h2: names('h2', 13) }, /^GNH103 h2 .*; Bring the newest master back\.$/],
-]);
+  it('needs the configuration after it has given up its own', () => {
+    const empty: PeerAnswer = { peer: 'h2', report: { kind: 'no-config' } };
+    assert.deepEqual(listOutdated([returning(empty), returning(noReply('h3'))]), ['h2']);
+    assert.deepEqual(listOutdated([empty]), []);
+  });
+});

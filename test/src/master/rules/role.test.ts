@@ -179,6 +179,7 @@ function start(given: Case): string {
 
 const FAILOVER = 'block-traffic stop-master-daemons take-master-role';
 const NO_VOTING = 'block-traffic stop-master-daemons skip-vote take-master-role --no-voting';
+const WITH_CLAIM = NO_VOTING.replace('skip-vote', 'claim-votes skip-vote');
 const ALLOW: Case = { acceptsOldConfig: true };
 const NEWER: Case = { confd: { c: ['b', 11] } };
 const LEFT: Case = { nodes: { b: 'fenced', c: 'left' } };
@@ -239,7 +240,7 @@ table('a start on another node than the master', start, DEAD_MASTER, [
   ],
   ['needs its own serial', { hasSerial: false, confd: {} }, /^GNH104 the serial of the configuration here/],
   ['names the members without a serial', { confd: {} }, /^GNH104 no configuration serial from c,/],
-  ['names both serials on an offline node', { knownOffline: { serial: 11 } }, /serial 11, here 10/],
+  ['names the missing master on an offline node', { knownOffline: { serial: 11 } }, /Bring b back/],
   [
     'is allowed on an offline node with --accept-old-config',
     { knownOffline: { serial: 11 }, ...ALLOW },
@@ -289,7 +290,17 @@ const OFFLINE_MEMBER: Case = {
   ssconf: { masterNode: 'b', offlineNodes: ['c'], masterCandidates: ['a', 'b'] },
 };
 table('a start beside a member that is offline in Ganeti', start, OFFLINE_MEMBER, [
-  ['skips the vote if that member has an older configuration', { confd: { c: ['c', 9] } }, NO_VOTING],
+  [
+    'skips the vote if that member has an older configuration',
+    { confd: { c: ['c', 9] }, noded: { c: 'c' } },
+    WITH_CLAIM,
+  ],
+  ['is refused if only its ConfD answers', { confd: { c: ['c', 9] } }, /^GNH105 c does not report/],
+  [
+    'ignores a higher serial that it has given up',
+    { confd: { c: ['c', 11] }, noded: { c: 'b' } },
+    WITH_CLAIM,
+  ],
   [
     'is refused if it has a newer one',
     NEWER,
@@ -297,32 +308,13 @@ table('a start beside a member that is offline in Ganeti', start, OFFLINE_MEMBER
   ],
   ['is refused if it does not answer', {}, /^GNH105 c does not report which node is master/],
   ['is refused if its noded names itself', { noded: { c: 'c' } }, /^GNH105 c names c as master/],
-  ['skips the vote if its noded names this node', { noded: { c: 'a' } }, NO_VOTING],
+  ['skips the vote if its noded names this node', { noded: { c: 'a' } }, WITH_CLAIM],
   [
     'is refused if its noded names another member',
     { nodes: { b: 'fenced', c: 'member', d: 'member' }, noded: { c: 'd' } },
     /^GNH105 c names d as master/,
   ],
-  [
-    'is refused if the dead master would win its vote',
-    { noded: { c: 'b' } },
-    /^GNH105 b would win Ganeti's vote when it boots: c names b/,
-  ],
-]);
-
-const OLD_VOTES: Case = {
-  nodes: { b: 'fenced', c: 'member', d: 'member', e: 'left' },
-  ssconf: { masterNode: 'b', offlineNodes: ['c', 'd', 'e'] },
-};
-table('a start beside three offline nodes', start, OLD_VOTES, [
-  ['counts only the votes for one rival', { confd: { c: ['b', 9], d: ['a', 9] } }, NO_VOTING],
-  ['counts the vote of a rival once', { confd: { c: ['c', 9], d: ['c', 9] } }, NO_VOTING],
-  ['is no rival of itself', { confd: { c: ['a', 9], d: ['a', 9], e: ['a', 9] } }, NO_VOTING],
-  [
-    'counts the vote of a node without Pacemaker',
-    { confd: { c: ['b', 9], d: ['a', 9], e: ['b', 9] } },
-    /^GNH105 b would win/,
-  ],
+  ['takes its vote from the dead master', { noded: { c: 'b' } }, WITH_CLAIM],
 ]);
 
 it('the reachable voters are this node, and the members that are online in Ganeti', () => {

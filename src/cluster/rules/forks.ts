@@ -1,0 +1,83 @@
+// Recognizes a fork: two nodes have been master in turn, and the later one lacked the changes of the earlier one.
+
+import type { RoleAnswer } from '../../ganeti/confd.ts';
+import type { Ssconf } from '../../ganeti/ssconf.ts';
+import type { Problem } from '../../ocf/result.ts';
+import { CANDIDATE_ATTRIBUTE } from '../../pacemaker/attributes.ts';
+import { findNode } from './node.ts';
+import type { Snapshot } from './snapshot.ts';
+
+/** A member that has never followed this master, and whose configuration names another master. */
+export interface RivalConfiguration {
+  readonly node: string;
+  /** How far its serial is above the serial here. Negative if it is below. */
+  readonly lead: number;
+  /** The role of this master in that configuration. */
+  readonly role: RoleAnswer;
+}
+
+/**
+ * Whether noded here rejects the master that ssconf names. Ganeti always lists the master as a candidate, so this state
+ * arises only when a node follows a master that its own configuration has demoted.
+ */
+export function rejectsOwnMaster({ masterNode, masterCandidates }: Ssconf): boolean {
+  return masterCandidates.length > 0 && !masterCandidates.includes(masterNode);
+}
+
+type ForkFacts = Pick<Snapshot, 'cluster' | 'ssconf' | 'ganeti' | 'rivals'>;
+
+/**
+ * Returns one critical problem for each member whose configuration the master cannot simply replace.
+ * Scenario: `the-working-master-of-two-nodes-keeps-its-role-in-a-fork`.
+ */
+export function listForks(facts: ForkFacts): readonly Problem[] {
+  const { cluster, ssconf, ganeti, rivals = [] } = facts;
+  const isMasterWorking = ganeti !== undefined;
+
+  const isFork = ({ node, lead, role }: RivalConfiguration): boolean => {
+    const hasMasterOffline = role.kind === 'known' && role.role === 'offline';
+    const hasOwnChanges = lead > 0 && isMasterWorking && ssconf.offlineNodes.includes(node);
+    return hasMasterOffline || hasOwnChanges;
+  };
+
+  return rivals.filter(isFork).map((rival) => {
+    const hasGivenWay = findNode(cluster, rival.node).pacemaker?.attributes[CANDIDATE_ATTRIBUTE] === 'false';
+    return isMasterWorking || hasGivenWay
+      ? describeFork(rival.node, ssconf.masterNode)
+      : describeUndecidedFork(rival, ssconf.masterNode);
+  });
+}
+
+/** The node seems to be silent, outdated or ready to be readmitted. The remedies for these fail during a fork. */
+const SYMPTOMS: readonly Problem['code'][] = ['GNH201', 'GNH314', 'GNH330', 'GNH421'];
+
+/** Whether the problem is only a symptom of one of these forks. */
+export function followsFromFork({ code, node }: Problem, forks: readonly Problem[]): boolean {
+  return SYMPTOMS.includes(code) && forks.some((fork) => fork.node === node);
+}
+
+/** Describes a fork in which `node` has given way to `master`. */
+export function describeFork(node: string, master: string): Problem {
+  return {
+    code: 'GNH109',
+    node,
+    topic: 'fork',
+    text: `Ganeti's configuration has forked: the copy on ${node} conflicts with that of the master ${master}, and may have changes that the master lacks.`,
+    remedy: `To compare the copies, see: gnt-ha why GNH109 # To keep the master's copy, run on ${node}: gnt-ha readmit ${node}`,
+  };
+}
+
+/** Both sides give the same advice, which is to keep the copy with more changes. */
+function describeUndecidedFork({ node, lead }: RivalConfiguration, me: string): Problem {
+  const isRivalKept = lead > 0 || (lead === 0 && node < me);
+  const kept = isRivalKept ? node : me;
+  const dropped = isRivalKept ? me : node;
+
+  return {
+    code: 'GNH109',
+    node,
+    topic: 'fork',
+    text: `Ganeti's configuration has forked: ${me} and ${node} have marked each other offline, so neither becomes master.`,
+    remedy: `To compare the copies, see: gnt-ha why GNH109 # To keep the one with more changes, run on ${kept}: gnt-ha fence ${dropped} && gnt-ha resume`,
+  };
+}

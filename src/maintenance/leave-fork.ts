@@ -1,0 +1,62 @@
+// The part of `gnt-ha readmit` that runs on the returning node, because that node rejects all calls from the master.
+
+import { rejectsOwnMaster } from '../cluster/rules/forks.ts';
+import { readSelf } from '../cluster/self.ts';
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { askCandidateCertificates } from '../ganeti/confd.ts';
+import { readSsconf } from '../ganeti/ssconf.ts';
+import { followWorkingMaster } from '../master/follow.ts';
+import { observeSituation } from '../permissions/guard.ts';
+import { giveUpConfiguration } from '../permissions/master.ts';
+import type { NodeSession } from './session.ts';
+
+/**
+ * Sets this node's configuration aside, and makes noded here accept the master.
+ *
+ * @returns Undefined if the command names another node, or if this node accepts the master already.
+ */
+export async function leaveFork({ env, io, node, options }: NodeSession): Promise<Attempt | undefined> {
+  const self = await readSelf({ env, call: { onNode: undefined } });
+  if (self?.me !== node) {
+    return undefined;
+  }
+
+  // The node agent normally does this, but it does not run on a node in standby.
+  if (!options.dryRun) {
+    await followWorkingMaster(env, self, 'join');
+  }
+
+  const { ssconf } = readSsconf(env.files);
+  if (ssconf === undefined || !rejectsOwnMaster(ssconf)) {
+    return undefined;
+  }
+
+  const master = ssconf.masterNode;
+  const certificates = await askCandidateCertificates(env, ssconf.primaryIps.get(master) ?? master);
+  if (certificates.kind === 'failed') {
+    return failure(
+      `Nothing was done, because the master ${master} did not send its certificates: ${certificates.message}. Bring it back, and run this command again.`,
+    );
+  }
+
+  if (options.dryRun) {
+    io.print(
+      `${node} would set its configuration aside, and accept the master ${master}. Nothing was done.\n`,
+    );
+    return DONE;
+  }
+
+  const situation = await observeSituation(env, 'person');
+  const givenUp = await giveUpConfiguration(env, situation, { master, certificates: certificates.value });
+  if (givenUp.kind === 'failed') {
+    return failure(
+      `${node} still rejects the master: ${givenUp.message}. Fix that, and run this command again.`,
+    );
+  }
+
+  if (givenUp.value !== undefined) {
+    io.print(`The configuration of ${node} is saved as ${givenUp.value}.\n`);
+  }
+  io.print(`${node} now accepts the master. To finish, run on ${master}: gnt-ha readmit ${node}\n`);
+  return DONE;
+}

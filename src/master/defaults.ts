@@ -1,0 +1,54 @@
+// The block that ganeti-ha adds to /etc/default/ganeti on each node that has been the master.
+
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { DAEMON_UTIL_HOOK, NO_VOTING } from '../env/paths.ts';
+import type { Problem } from '../ocf/result.ts';
+
+/** Every call of `daemon-util` reads this file: from ganeti-watcher, the init script, a failover or a package upgrade. */
+export const DEFAULTS_FILE = '/etc/default/ganeti';
+
+/**
+ * Makes daemon-util read two files. NO_VOTING lets luxid and wconfd skip the vote, and DAEMON_UTIL_HOOK ends the jobs
+ * after `stop-master`. The block has no `=`, because systemd reads the same file as a list of assignments. It ends
+ * with status 0, because daemon-util runs under `set -e`.
+ */
+export const DEFAULTS_BLOCK = `# BEGIN ganeti-ha
+if [ -r ${NO_VOTING} ]; then . ${NO_VOTING}; fi
+if [ -r ${DAEMON_UTIL_HOOK} ]; then . ${DAEMON_UTIL_HOOK}; fi
+# END ganeti-ha
+`;
+
+/** Appends the block unless the file has it already. The removal of the package takes it out again. */
+export function addDefaultsBlock(env: Env): Attempt {
+  const found = env.files.read(DEFAULTS_FILE);
+  if (found.kind === 'unreadable') {
+    return failure(found.message);
+  }
+
+  const before = found.text ?? '';
+  if (before.includes(DEFAULTS_BLOCK)) {
+    return DONE;
+  }
+
+  // Writing would replace a link, or a file of another owner, with a plain file of root.
+  const stat = env.files.lstat(DEFAULTS_FILE);
+  const isOwnFile = stat.kind === 'file' && stat.uid === env.host.uid;
+  if (stat.kind !== 'missing' && !isOwnFile) {
+    return failure(`${DEFAULTS_FILE} is not a regular file owned by root`);
+  }
+
+  const newline = before === '' || before.endsWith('\n') ? '' : '\n';
+  return env.files.write(DEFAULTS_FILE, before + newline + DEFAULTS_BLOCK, isOwnFile ? stat.mode : 0o644);
+}
+
+/** Restores the block on the master, for example after an upgrade of Ganeti. Returns a problem if that fails. */
+export function keepDefaultsBlock(env: Env): readonly Problem[] {
+  const added = addDefaultsBlock(env);
+  if (added.kind === 'done') {
+    return [];
+  }
+
+  const text = `${DEFAULTS_FILE} lacks the lines of ganeti-ha (${added.message}), so running jobs would outlive a master failover.`;
+  return [{ code: 'GNH365', text }];
+}

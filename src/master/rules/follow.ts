@@ -1,0 +1,50 @@
+// When a node that has missed a change of master must follow the working master.
+//
+// Configuration serials cannot decide this. After both nodes have been master in turn, their serials count the changes
+// of different histories. Pacemaker knows which master is working, so the other node gives way.
+
+import { rejectsOwnMaster } from '../../cluster/rules/forks.ts';
+import { listReports, type Peers } from '../../cluster/rules/votes.ts';
+import type { Self } from './role.ts';
+
+/**
+ * Why this node looks for the working master.
+ * - `claim`: Pacemaker probes the master role here, and Ganeti's files would let this node claim it.
+ * - `join`: this node has just joined the cluster, or an administrator readmits it.
+ * - `routine`: any later pass.
+ */
+export type Occasion = 'claim' | 'join' | 'routine';
+
+/** The other node on which Pacemaker runs the master role, and what its ConfD and noded have answered. */
+export interface RoleHolder extends Peers {
+  readonly node: string;
+}
+
+/**
+ * Whether this node must record the holder of the role as its master, and stop its own master daemons.
+ * Scenario: `a-returning-master-with-its-voter-follows-the-working-master-of-a-fork`.
+ */
+export function mustFollow({ me, ssconf }: Self, holder: RoleHolder, occasion: Occasion): boolean {
+  const noded = holder.noded.get(holder.node);
+  const [configuration] = listReports(holder.peerAnswers);
+
+  // After a manual failover, Pacemaker shows the role on the previous master until its next monitor.
+  const namedMaster = noded?.kind === 'names' ? noded.master : configuration?.master;
+  const hasHandedOver = namedMaster !== undefined && namedMaster !== holder.node;
+  if (hasHandedOver) {
+    return false;
+  }
+
+  const isOfflineThere = holder.role.kind === 'known' && holder.role.role === 'offline';
+  if (isOfflineThere) {
+    return true;
+  }
+
+  // A holder without noded does not learn of a manual failover, so its word is not enough.
+  const isNodedUp = noded !== undefined && noded.kind !== 'no-reply';
+  const isRival = occasion === 'claim' && ssconf.masterNode === me;
+  const hasBeenAway = occasion !== 'routine' || rejectsOwnMaster(ssconf);
+  const getsNoUpdates = hasBeenAway && !ssconf.masterCandidates.includes(holder.node);
+
+  return isNodedUp && (isRival || getsNoUpdates);
+}

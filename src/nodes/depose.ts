@@ -1,0 +1,51 @@
+// Makes sure that no master runs on a node that gets no updates from Ganeti.
+
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { GANETI_RUN_DIR } from '../env/paths.ts';
+import { askGuestsHook } from '../ganeti/guests-hook.ts';
+import { fileSizeOn, type Noded } from '../ganeti/noded.ts';
+import { type MasterIp, stopMasterOn } from '../permissions/master.ts';
+import type { Situation } from '../permissions/rules/table.ts';
+
+/** Under systemd the daemons may end after noded has answered. */
+const STOP_WAIT = { pauseMs: 500, limitMs: 3_000 } as const;
+
+/**
+ * Stops the master daemons on another node if they may run, and checks that they have ended. noded reports success
+ * even if they still run (lib/backend.py, StopMasterDaemons). With `ip`, such a node also gives up the master IP.
+ */
+export async function deposeMaster(noded: Noded, situation: Situation, ip?: MasterIp): Promise<Attempt> {
+  const { clock } = noded.env;
+  const before = await askMasterDaemons(noded);
+  if (before === 'stopped') {
+    return DONE;
+  }
+
+  const stopped = await stopMasterOn(noded, situation, ip);
+  if (stopped.kind === 'failed') {
+    return stopped;
+  }
+
+  const untilMs = clock.monotonic() + STOP_WAIT.limitMs;
+  for (;;) {
+    const state = await askMasterDaemons(noded);
+    if (state === 'stopped') {
+      return DONE;
+    }
+    if (clock.monotonic() >= untilMs) {
+      return failure(state === 'running' ? 'they did not stop' : 'their state is unknown');
+    }
+    await clock.sleep(STOP_WAIT.pauseMs);
+  }
+}
+
+/** A killed daemon leaves its pid file, so the hook looks at the processes. Without the hook, only the file tells. */
+async function askMasterDaemons(noded: Noded): Promise<'running' | 'stopped' | 'unknown'> {
+  const reported = await askGuestsHook(noded, { kind: 'report-master' });
+  if (reported.kind === 'ok') {
+    return reported.value.isMasterStopped ? 'stopped' : 'running';
+  }
+
+  const pidFile = await fileSizeOn(noded, `${GANETI_RUN_DIR}/ganeti-wconfd.pid`);
+  return pidFile === 'missing' ? 'stopped' : 'unknown';
+}

@@ -1,0 +1,35 @@
+// The master dies while a node that had failed is back, but has not been readmitted. That node voted for the old master.
+
+import assert from 'node:assert/strict';
+import { fullName } from '../network.ts';
+import { waitForOffline } from '../timeline.ts';
+import { bootAndWait, readmit } from './drill-lab.ts';
+import { guestDrillsOn, runWatcher, waitForStatus } from './guest-drills.ts';
+
+const { drill } = guestDrillsOn({ hasSlowMigrations: false });
+
+drill(
+  'the master is replaced beside a node that is back but offline, as status has predicted',
+  { shop: 'master' },
+  async ({ lab, client, mark, master, second, third }) => {
+    // The default limit would postpone the second failover for ten minutes.
+    await lab.exec(master, 'gnt-cluster add-tags ocf:node-offline:max:2');
+    await lab.kill(third);
+    await waitForOffline(lab, third, mark.since, 120_000);
+    await bootAndWait(lab, third);
+    await waitForStatus(lab, /^instances +1 running; 1 protected/m, 180_000);
+
+    await lab.kill(master);
+    await client.waitUntilHeard('shop', { on: second, timeoutMs: 180_000 });
+    const { stdout } = await lab.exec(third, 'cat /var/lib/ganeti/ssconf_master_node');
+    assert.equal(stdout.trim(), fullName(second));
+
+    await bootAndWait(lab, master);
+    await runWatcher(lab, master);
+    const failed = [third, master];
+    for (const host of failed) {
+      await readmit(lab, host);
+    }
+    return { fenced: failed, offlined: failed, limit: { kind: 'count', count: 2 }, isLabSpent: true };
+  },
+);
