@@ -25,7 +25,7 @@ export async function runDrbdTask(env: Env, task: string): Promise<Attempt> {
   }
 }
 
-const RETRY_MS = 1_000;
+export const ANSWER_RETRY_MS = 1_000;
 
 /**
  * Returns as soon as a call has its answer, because the script of that call may be the one that waits for this process.
@@ -37,7 +37,7 @@ async function answerCalls(env: Env): Promise<Attempt> {
     const attempt = await syncDrbd(env, 'handler');
     const open = listCalls(env).map(({ path }) => path);
     if (before.length === 0 || before.some(({ path }) => !open.includes(path))) return attempt;
-    await env.clock.sleep(RETRY_MS);
+    await env.clock.sleep(ANSWER_RETRY_MS);
   }
 }
 

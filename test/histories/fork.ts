@@ -16,7 +16,7 @@ const NODE_FLAGS = [
   '--single-threaded',
   '--no-flush-bytecode',
   '--always-sparkplug',
-  '--max-semi-space-size=4',
+  '--max-semi-space-size=2',
   '--initial-old-space-size=512',
 ];
 

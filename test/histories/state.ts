@@ -52,7 +52,7 @@ function describeLastingState({ sim: { world, ganeti, faults } }: Run, host: Sim
   const config = ganeti.configOf(host.name);
 
   return {
-    isCut: host.segment !== 0,
+    neighbors: world.hosts.filter(({ segment }) => segment === host.segment).map(({ name }) => name),
     isUnplugged: faults.fencingFails.has(host.name),
     config: config && describeConfig(config),
     // The order of the serial numbers decides who may become master.

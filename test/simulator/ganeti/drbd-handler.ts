@@ -1,6 +1,6 @@
 // What packaging/drbd-handler does when DRBD calls it. The program that answers is the real one.
 
-import { runDrbdTask } from '../../../src/drbd/program.ts';
+import { ANSWER_RETRY_MS, runDrbdTask } from '../../../src/drbd/program.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { DRBD_CALLS_DIR, DRBD_HELPER } from '../../../src/env/paths.ts';
 import type { Ganeti, GanetiHost } from './state.ts';
@@ -51,7 +51,7 @@ export function callFencePeer(
     for (const ending of ['allow', 'refuse']) disk.remove(`${call}.${ending}`);
     done(isAllowed);
   };
-  world.start(on.host, { vars: {}, timeoutMs: FOREVER_MS, run });
+  world.start(on.host, { vars: {}, timeoutMs: FOREVER_MS, pollsMs: [ANSWER_RETRY_MS, POLL_MS], run });
 }
 
 /** DRBD calls this on the source of a resync that has ended. The round removes the record. */

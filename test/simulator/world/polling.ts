@@ -2,8 +2,11 @@
 
 import type { Timer, VirtualClock } from './world.ts';
 
-/** After news, all loops keep their pace for this long. A monitor makes a full pass at least once a minute. */
-const ALERT_MS = 65_000;
+/** After news, all loops keep their pace for this long, which is more than a monitor interval. */
+const ALERT_MS = 23_000;
+
+/** The first rest after news is short, because a monitor makes a full pass once a minute, and many waits last as long. */
+const FIRST_REST_MS = 39_000;
 
 /** The agents forget what they have not observed for three minutes, so a rest and a monitor interval must be shorter. */
 const REST_MS = 145_000;
@@ -21,6 +24,7 @@ export class Polling {
   readonly #postponed: (() => void)[] = [];
   #skipUntilMs = 0;
   #awakeUntilMs = 0;
+  #restMs = FIRST_REST_MS;
   #endOfRest: Timer | undefined;
 
   constructor(clock: VirtualClock) {
@@ -46,7 +50,7 @@ export class Polling {
   skipIdleTime(ms: number): void {
     this.#skipUntilMs = this.#clock.now() + ms;
     this.#knownLines.clear();
-    this.#wake(ALERT_MS);
+    this.#wake(ALERT_MS, FIRST_REST_MS);
   }
 
   /** Ends the rest if this line of the log is news. A line that differs from an earlier one only in numbers is not. */
@@ -57,7 +61,7 @@ export class Polling {
     if (this.#knownLines.has(withoutNumbers)) return;
 
     this.#knownLines.add(withoutNumbers);
-    this.#wake(ALERT_MS);
+    this.#wake(ALERT_MS, FIRST_REST_MS);
   }
 
   #callOrPostpone(call: () => void): void {
@@ -69,12 +73,13 @@ export class Polling {
     }
 
     this.#postponed.push(call);
-    this.#endOfRest ??= this.#clock.after(Math.min(REST_MS, this.#skipUntilMs - nowMs), () =>
-      this.#wake(AWAKE_MS),
+    this.#endOfRest ??= this.#clock.after(Math.min(this.#restMs, this.#skipUntilMs - nowMs), () =>
+      this.#wake(AWAKE_MS, REST_MS),
     );
   }
 
-  #wake(forMs: number): void {
+  #wake(forMs: number, nextRestMs: number): void {
+    this.#restMs = nextRestMs;
     this.#awakeUntilMs = this.#clock.now() + forMs;
     this.#endOfRest?.cancel();
     this.#endOfRest = undefined;
