@@ -18,7 +18,7 @@ const READS_ONLY =
   /^gnt-ha (why|status|report|check|incidents)|--dry-run|^gnt-job (info|list)|^gnt-cluster (getmaster|master-ping)/;
 
 /** Advice for a node that is still missing, or that gives up writes, is wrong when all nodes are back. */
-const NOT_FOLLOWED = /^gnt-ha (recover|fence)|--accept-old-copy/;
+const NOT_FOLLOWED = /^gnt-ha (recover|fence) [^&]*$|--accept-old-copy/;
 
 /** Ends all network cuts and boots all nodes. */
 export async function bringNodesBack(run: Run): Promise<void> {
@@ -36,14 +36,17 @@ export async function followAdvice(run: Run): Promise<void> {
   const tried = new Set<string>();
 
   for (;;) {
+    // The advice, or a fencing that was pending, may have switched a node off again.
+    await bringNodesBack(run);
+
     const host = findConsole(run)?.name ?? 'h1';
     const status = await run.gntHa(host, 'status --all');
     if (status.startsWith('OK:')) return checkAllIsWell(run);
 
-    const command = listCommands(status).find((advised) => !tried.has(advised));
-    if (command !== undefined) {
-      tried.add(command);
-      await runAdvice(run, host, command);
+    const advice = listAdvice(status).find((found) => !tried.has(JSON.stringify(found)));
+    if (advice !== undefined) {
+      tried.add(JSON.stringify(advice));
+      for (const command of advice.commands) await runAdvice(run, advice.host ?? host, command);
       await run.wait(EFFECT_MS);
       continue;
     }
@@ -54,24 +57,31 @@ export async function followAdvice(run: Run): Promise<void> {
       return run.fail(`advice: status stays at ${[...codes].sort().join(' ')}`);
     }
 
-    // A fencing that was pending may have hit a node after its return.
-    await bringNodesBack(run);
     await run.wait(waitMs);
     tried.clear();
   }
 }
 
-/** Returns the commands in the output of status that change something, in their order. */
-export function listCommands(status: string): readonly string[] {
-  const commands = status.match(/(?<=: )gnt-\w+ .*?(?= #|[.,;]? *$|[.,;] )/gm) ?? [];
-  return commands.filter((command) => !READS_ONLY.test(command) && !NOT_FOLLOWED.test(command));
+interface Advice {
+  /** Undefined if status does not name a node on which to run it. */
+  readonly host: string | undefined;
+  readonly commands: readonly string[];
+}
+
+/** Returns the command lines in the output of status that change something, in their order. */
+export function listAdvice(status: string): readonly Advice[] {
+  const lines = status.matchAll(/(?:un on (h\d+)\S*)?: (gnt-\w+ .*?)(?= #|[.,;]? *$|[.,;] )/gm);
+
+  return [...lines]
+    .filter(([, , line = '']) => !READS_ONLY.test(line) && !NOT_FOLLOWED.test(line))
+    .map(([, host, line = '']) => ({ host, commands: line.split(' && ') }));
 }
 
 async function runAdvice(run: Run, host: string, command: string): Promise<void> {
   const [program, ...words] = command.split(' ');
   const subject = words.at(-1)?.split('.')[0];
 
-  if (command === 'gnt-ha resume') await run.gntHa(host, 'resume --yes');
+  if (/^gnt-ha (resume|fence)/.test(command)) await run.gntHa(host, `${words.join(' ')} --yes`);
   else if (program === 'gnt-ha') await run.gntHa(host, words.join(' '));
   else if (command.startsWith('gnt-node add --readd ')) run.type(`readd ${subject}`);
   else if (command.startsWith('gnt-node modify -C yes ')) run.type(`promote ${subject}`);

@@ -1,7 +1,7 @@
 // A history is a list of steps, each with the pause that follows it. This file names histories, and plays them.
 
 import { parseDuration } from '../simulator/scenario/cluster.ts';
-import { bringNodesBack, followAdvice } from './advice.ts';
+import { followAdvice } from './advice.ts';
 import { askPrediction, checkPrediction, type Prediction, RECOVERY_MS } from './prediction.ts';
 import type { Run } from './run.ts';
 import { isStepName, listTargets, type Step, takeStep } from './steps.ts';
@@ -80,9 +80,6 @@ export async function playMove(run: Run, move: Move): Promise<void> {
 
 /** Returns the failures of a history that has been played. If it has none so far, the advice is tried. */
 export async function concludeHistory(run: Run): Promise<readonly string[]> {
-  if (run.listFailures(true).length === 0) {
-    await bringNodesBack(run);
-    await followAdvice(run);
-  }
+  if (run.listFailures(true).length === 0) await followAdvice(run);
   return run.listFailures(true);
 }

@@ -11,7 +11,7 @@ import type { Run } from './run.ts';
 /** The files that decide votes and the fate of mirrors after a boot. Logs and caches are no part of the state. */
 const FILES = [
   `${DATA_DIR}/ssconf_master_node`,
-  `${DATA_DIR}/ssconf_master_candidates`,
+  `${DATA_DIR}/ssconf_master_candidates_certs`,
   `${DATA_DIR}/ssconf_offline_nodes`,
   '/var/lib/ganeti-ha/drbd.json',
 ];

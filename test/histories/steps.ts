@@ -120,7 +120,7 @@ function mayCarryOn(run: Run, host: SimHost): boolean {
   if (pacemaker.hasQuorum(host.name)) return missing.some(({ name }) => !ganeti.isOffline(name));
 
   // Without a majority, the manual asks for "a node that was running when the others failed".
-  const isUpToDate = ganeti.configOf(host.name)?.serial_no === ganeti.newestConfig().serial_no;
+  const isUpToDate = ganeti.configOf(host.name)?.serial_no === ganeti.validConfig().serial_no;
   return world.hosts.length === 2 || (isUpToDate && !ganeti.isOffline(host.name));
 }
 
