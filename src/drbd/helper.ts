@@ -10,7 +10,10 @@ import { FENCING_POLICY } from './rules/device.ts';
 
 const PARAMETER = '/sys/module/drbd/parameters/usermode_helper';
 
-/** modprobe reads its files in the order of their names, and the last value of a parameter counts. */
+/**
+ * modprobe reads its files in the order of their names, and the last value of a parameter counts. While this file exists,
+ * packaging/drbdsetup-84 gives each device the fencing policy, and lets nobody remove it.
+ */
 const MODPROBE_FILE = '/etc/modprobe.d/zz-ganeti-ha.conf';
 
 /** Ganeti's default. */
@@ -81,10 +84,10 @@ export async function disableHandler(env: Env, devices: readonly ConfiguredDrbdD
   const fencing = devices.filter(({ hasPolicy }) => hasPolicy);
   // Each device is resumed, because it may have lost its peer after its state was read.
   const steps = [
+    () => env.files.remove(MODPROBE_FILE),
     () => setPolicy(env, fencing, 'dont-care'),
     () => runOnEach(env, fencing, (minor) => ['resume-io', minor]),
     () => setKernelHelper(env, siteHelper),
-    () => env.files.remove(MODPROBE_FILE),
     () => env.files.remove(DRBD_HELPER),
   ];
   for (const step of steps) {

@@ -125,6 +125,8 @@ export interface ObservedMirror {
   readonly apart?: 'no-device' | 'stand-alone';
   /** Its primary node is dead, but DRBD on its secondary node has not been told that yet. */
   readonly isSecondaryConnected?: true;
+  /** It uses protocol A, so the secondary copy may lack the last writes when the primary node dies. */
+  readonly isAsynchronous?: true;
   /** How far its resync is, in whole percent. Missing without a resync. */
   readonly resyncPercent?: number;
 }

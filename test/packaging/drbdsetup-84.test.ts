@@ -10,6 +10,8 @@ import { scriptRoot } from '../src/env/scripts.ts';
 
 const SCRIPT = readFileSync(join(import.meta.dirname, '../../packaging/drbdsetup-84'), 'utf8');
 
+const MODPROBE_FILE = '/etc/modprobe.d/zz-ganeti-ha.conf';
+
 const REFUSED = { status: 17, stderr: 'Need access to UpToDate data\n' };
 
 const PROMOTED = { status: 0, stderr: '' };
@@ -19,12 +21,14 @@ function makeNode(states: readonly string[], refusals: number) {
   const { root, script, lines } = scriptRoot();
   script('/wrapper', SCRIPT.replaceAll(/([ =])\/(lib|etc|proc)\//g, `$1${root}/$2/`));
   script(DRBD_HELPER, '');
+  script(MODPROBE_FILE, '');
   for (const [index, state] of states.entries())
     script(`/proc/drbd${index || ''}`, ` 1: cs:${state} ro:Secondary\n11: cs:Connected ro:Secondary`);
   script('/bin/sleep', 'echo pause >>calls; cp proc/drbd$(grep -c pause calls) proc/drbd 2>/dev/null');
   script(
     '/lib/drbd/drbdsetup-84',
-    `echo "$*" >>calls; [ $(grep -vc pause calls) -le ${refusals} ] || exit 0
+    `[ $1 != show ] || { [ $2 = 7 ] && echo 'resource nfs {' || echo 'resource "resource1" {'; exit; }
+    echo "$*" >>calls; [ $(grep -vc pause calls) -le ${refusals} ] || exit 0
     printf '${REFUSED.stderr}' >&2; exit ${REFUSED.status}`,
   );
   const run = (command: string) => {
@@ -71,4 +75,28 @@ test('nothing is repeated on a node without the handler', () => {
   const { root, run } = makeNode(['Connected'], 1);
   rmSync(root + DRBD_HELPER);
   assert.deepEqual(run('primary 1'), { ...REFUSED, calls: ['primary 1'] });
+});
+
+for (const command of [
+  'attach 1 data meta flexible --al-extents=1237',
+  'attach 1 data meta flexible --fencing dont-care',
+  'disk-options 1 --set-defaults',
+  '/dev/drbd1 disk-options --fencing=resource-only',
+]) {
+  test(`"${command}" gets the fencing policy as its last option`, () => {
+    const { calls, stderr } = makeNode([], 0).run(command);
+    assert.deepEqual(calls, [`${command} --fencing=resource-and-stonith`]);
+    assert.equal(stderr.includes('the fencing policy was not changed'), command.includes('--fencing'));
+  });
+}
+
+test('a resource of the site keeps its own policy', () => {
+  assert.deepEqual(makeNode([], 0).run('attach 7 data').calls, ['attach 7 data']);
+});
+
+test('the policy can be removed while the handler is being disabled', () => {
+  const { root, run } = makeNode([], 0);
+  rmSync(root + MODPROBE_FILE);
+  const command = 'disk-options 1 --fencing=dont-care';
+  assert.deepEqual(run(command).calls, [command]);
 });

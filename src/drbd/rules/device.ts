@@ -48,6 +48,11 @@ export function isInSync({ disk, peerDisk }: Device): boolean {
   return disk === 'UpToDate' && peerDisk === 'UpToDate';
 }
 
+/** With protocol A, a write is acknowledged before it has left the primary node. */
+export function isAsynchronous(device: Device | undefined): boolean {
+  return device?.protocol === 'A';
+}
+
 /** A resync runs, is paused, or is about to begin. */
 export function isResyncing({ connection }: Device): boolean {
   return /Sync|BitMap/.test(connection);

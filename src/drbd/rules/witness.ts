@@ -1,12 +1,14 @@
 // What a node remembers about the connection of each DRBD device. It counts where the handler was not in force.
 
-import { type Device, isConnected } from './device.ts';
+import { type Device, isAsynchronous, isConnected } from './device.ts';
 
 export interface Witness {
   /** When the device was last seen connected, in milliseconds since the epoch. Missing: not since the boot. */
   readonly connectedMs?: number | undefined;
   /** `fenced`: it was still connected when its peer was fenced. `lost`: it was seen without its peer, or not watched. */
   readonly end?: 'fenced' | 'lost' | undefined;
+  /** Its last connection used protocol A. A device that has been disconnected no longer shows its protocol. */
+  readonly wasAsynchronous?: true | undefined;
 }
 
 /** Key: the minor. */
@@ -30,14 +32,22 @@ export function updateWitnesses(
     if (isConnected(device) && !isEnding) return { connectedMs: nowMs, end: undefined };
     return { connectedMs, end };
   };
-  return { ...before, ...Object.fromEntries(devices.map((device) => [device.minor, update(device)])) };
+  const updateWithProtocol = (device: Device): Witness => {
+    const wasAsynchronous =
+      isAsynchronous(device) || (!isConnected(device) && before[device.minor]?.wasAsynchronous);
+    return wasAsynchronous ? { ...update(device), wasAsynchronous } : update(device);
+  };
+  return {
+    ...before,
+    ...Object.fromEntries(devices.map((device) => [device.minor, updateWithProtocol(device)])),
+  };
 }
 
 /** While Pacemaker is stopped no monitor looks at the devices, so each of them may lose its peer unseen. */
 export function endWitnesses(witnesses: Witnesses): Witnesses {
   const entries = Object.entries(witnesses);
   return Object.fromEntries(
-    entries.map(([minor, { connectedMs, end = 'lost' }]) => [minor, { connectedMs, end }]),
+    entries.map(([minor, witness]) => [minor, { ...witness, end: witness.end ?? 'lost' }]),
   );
 }
 

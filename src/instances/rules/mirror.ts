@@ -1,6 +1,6 @@
 // The one rule that says whether a DRBD copy is good. Its inputs are what DRBD reports now, and the cluster's records.
 
-import { hasFailed, isConnected, isInSync, isResyncing } from '../../drbd/rules/device.ts';
+import { hasFailed, isAsynchronous, isConnected, isInSync, isResyncing } from '../../drbd/rules/device.ts';
 import { type DrbdRecords, findRecord, isGuarded } from '../../drbd/rules/records.ts';
 import { hasMetPeer } from '../../drbd/rules/witness.ts';
 import { formatTime } from '../../env/format.ts';
@@ -77,6 +77,8 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
       records.siteHelper !== undefined && peer === undefined && !hasAllRecords(facts, node);
     return mayHaveMissed && !isInUse ? { kind: 'doubtful', sinceMs: undefined } : GOOD;
   }
+  if (mayLackUnsentWrites(own, facts.isActive))
+    return { kind: 'doubtful', sinceMs: own.witness?.connectedMs };
   if (isGuarded(records, volume, other) && hasAllRecords(facts, node)) return GOOD;
   return hasStayedConnected(own, facts.isActive, peer !== undefined)
     ? GOOD
@@ -84,6 +86,15 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
 }
 
 const GOOD = { kind: 'good' } as const;
+
+/**
+ * Whether acknowledged writes may have died with the primary node although the mirror was connected. No promise covers
+ * those. Scenario: `an-asynchronous-mirror-fails-over-only-with-consent`.
+ */
+function mayLackUnsentWrites({ device, witness }: DrbdEnd, isActive: boolean): boolean {
+  const wasStoppedInOrder = !isActive && witness?.end === undefined;
+  return !wasStoppedInOrder && (isAsynchronous(device) || witness?.wasAsynchronous === true);
+}
 
 /**
  * Without a majority, a node must have met a peer since its boot. Otherwise the absent nodes may have run without it.
@@ -136,6 +147,7 @@ export function observeMirror(facts: MirrorFacts, isRunning: boolean): ObservedM
   return {
     mirror: decideState(),
     ...(badCopies.length > 0 && { badCopies }),
+    ...(devices.some(isAsynchronous) && { isAsynchronous: true }),
     ...(givenUp && { givenUp: { node: givenUp.node, sinceMs: givenUp.sinceMs } }),
     ...(ends.every((end) => end !== undefined) && ends.length > 0 && findBreak(ends)),
     ...(isDead && devices.some((device) => device && isConnected(device)) && { isSecondaryConnected: true }),

@@ -129,6 +129,7 @@ function findEvidentRisk(instance: RepairInstance, policy: Policy, facts: Repair
   if (instance.undeclared !== undefined) return 'undeclared-storage';
   const ofSecondary = template === 'drbd' ? findSecondaryRisk(instance, facts) : undefined;
   if (ofSecondary !== undefined) return ofSecondary;
+  if (observed.isAsynchronous && mayUseOldCopy !== true) return 'mirror-behind';
   const isAccepted = (bad: BadCopy): boolean => mayUseOldCopy === true && isOnlyOld(bad);
   const hasBadCopy = observed.givenUp !== undefined || observed.badCopies?.every(isAccepted) === false;
   return hasBadCopy || observed.mirror === 'syncing' ? 'mirror-behind' : undefined;

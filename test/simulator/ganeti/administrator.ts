@@ -101,6 +101,7 @@ interface GuestActions {
   rebootAndExit(name: string): void;
   /** `host`: Pacemaker name. */
   failDisk(name: string, host: string): void;
+  changeDrbd(change: Partial<Pick<Ganeti['drbd'], 'hasPolicy' | 'protocol'>>): void;
   /** Cuts the network for DRBD of these hosts, and joins that of all others. */
   cutMirrors(hosts: readonly string[]): void;
 }
@@ -240,6 +241,7 @@ function guestActions(ganeti: Ganeti): GuestActions {
   };
   return {
     failDisk: (name, host) => failDisk(ganeti, hostOf(ganeti, host), name),
+    changeDrbd: (change) => Object.assign(ganeti.drbd, change),
     cutMirrors: (hosts) => {
       ganeti.faults.cutMirrors = hosts;
       settleMirrors(ganeti);

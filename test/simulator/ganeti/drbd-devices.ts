@@ -45,10 +45,16 @@ export function readDiskState(on: GanetiHost, name: string): string {
   return device?.isOnlyConsistent === false ? 'UpToDate' : 'Consistent';
 }
 
+/** Whether the wrapper packaging/drbdsetup-84 adds the fencing policy to the options of each disk. */
+export function isPolicyEnforced({ host }: GanetiHost): boolean {
+  return host.disk.read('/etc/modprobe.d/zz-ganeti-ha.conf').kind === 'text';
+}
+
 /** What noded's `blockdev_assemble` does for a secondary. A boot creates no device. Call `settleMirrors` afterwards. */
 export function activateDrbd(ganeti: Ganeti, on: GanetiHost, name: string): void {
   if (!on.copies.has(name) || ganeti.mirrors.get(name)?.length !== 2) return;
-  const { hasPolicy, minors } = ganeti.drbd;
+  const { minors } = ganeti.drbd;
+  const hasPolicy = ganeti.drbd.hasPolicy || isPolicyEnforced(on);
   const found = on.drbd.get(name);
   if (found?.isStandAlone === true) Object.assign(found, { isStandAlone: false, allowsTwoPrimaries: false });
   if (found !== undefined) return;

@@ -8,6 +8,7 @@ import {
   type End,
   findEnd,
   findPeerHost,
+  isPolicyEnforced,
   loseConnection,
   readDiskState,
   resumeIo,
@@ -57,7 +58,7 @@ export function formatDevices(ganeti: Ganeti, on: GanetiHost): readonly string[]
       peerDisk: on.peerOutdated.has(name) ? 'Outdated' : 'DUnknown',
     };
     const states = `cs:${connection} ro:${role}/${peerRole} ds:${readDiskState(on, name)}/${peerDisk}`;
-    const flags = `${isStandAlone ? ' ' : 'C'} ${isSuspended ? 's' : 'r'}-----`;
+    const flags = `${isStandAlone ? ' ' : ganeti.drbd.protocol} ${isSuspended ? 's' : 'r'}-----`;
     const percent = connection.startsWith('Sync') ? (findResyncPercent(ganeti, name) ?? 0) : undefined;
     const progress = percent === undefined ? [] : [`\t[>....] sync'ed: ${percent.toFixed(1)}% (1/1)M`];
     return [`${String(ganeti.drbd.minors.get(name)).padStart(2)}: ${states} ${flags}`, ...progress];
@@ -103,7 +104,8 @@ async function runDrbdsetup(ganeti: Ganeti, on: GanetiHost, args: readonly strin
   );
   if (end === undefined) return exited(10, '', `${object}: Failure: (158) Unknown resource`);
   const { name, device } = end;
-  if (command === 'disk-options') device.hasPolicy = option === `--fencing=${FENCING_POLICY}`;
+  if (command === 'disk-options')
+    device.hasPolicy = isPolicyEnforced(on) || option === `--fencing=${FENCING_POLICY}`;
   else if (command === 'outdate') outdate(ganeti, on, name);
   else if (command === 'resume-io') resumeIo(ganeti, end);
   else if (command === 'disconnect' && args.includes('--force')) {

@@ -61,6 +61,7 @@ export function addGaneti(world: World, options: GanetiOptions = {}): SimGaneti 
     mirrors: new Map(),
     drbd: {
       minors: new Map(options.instances?.map(({ name }, minor) => [name, minor])),
+      protocol: 'C',
       hasPolicy: options.hasDrbdPolicy ?? false,
       waitsForHandshake: options.waitsForHandshake ?? false,
     },

@@ -244,7 +244,9 @@ export interface Ganeti {
     /** Key: instance name. Both ends have the same minor. */
     readonly minors: ReadonlyMap<string, number>;
     /** Ganeti gives each new device the fencing policy. */
-    readonly hasPolicy: boolean;
+    hasPolicy: boolean;
+    /** The protocol that all devices show. The simulator always replicates as with C. */
+    protocol: string;
     /** As in Ganeti's master branch: an activation waits for the handshake of the secondary. */
     readonly waitsForHandshake: boolean;
   };

@@ -146,6 +146,16 @@ export const instanceVerbs: Verbs = {
     description: 'cuts only the DRBD network of these hosts; with no host, restores it',
     act: ({ world, ganeti }, hosts) => ganeti.cutMirrors(hosts.map((host) => hostOf(world, host).name)),
   },
+  'drop-drbd-policy': {
+    usage: '',
+    description: 'Ganeti no longer asks for the fencing policy, as after a change of drbd:disk-custom',
+    act: ({ ganeti }) => ganeti.changeDrbd({ hasPolicy: false }),
+  },
+  'drbd-protocol': {
+    usage: 'A|B|C',
+    description: 'all DRBD devices show this protocol from now on',
+    act: ({ ganeti }, [protocol = 'C']) => ganeti.changeDrbd({ protocol }),
+  },
   'fail-disk': {
     usage: 'INSTANCE HOST',
     description: 'the volume backing its DRBD device on this host fails',

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { NO_RECORDS } from '../../../../src/drbd/rules/records.ts';
+import { endWitnesses, updateWitnesses } from '../../../../src/drbd/rules/witness.ts';
 import type { DrbdEnd, NodeAnswer, ObservedMirror } from '../../../../src/instances/facts.ts';
 import {
   describeBadCopy,
@@ -324,5 +325,35 @@ describe('a mirror', () => {
       /^its copy on b may lack the writes since 2023-11-1/,
     );
     assert.match(describeBadCopy({ node: 'b', kind: 'doubtful' }), /since before the last boot of b$/);
+  });
+});
+
+describe('the secondary copy of a mirror with protocol A', () => {
+  const device = { ...deviceOf('secondary'), protocol: 'A' };
+  const connected = updateWitnesses({}, [device], [], CONNECTED_MS);
+  const witnessAfter = (state: DeviceState) =>
+    endWitnesses(updateWitnesses(connected, [deviceOf(state)], [], SINCE_MS))[device.minor];
+  const stopped = { a: 'dead', b: 'no device', isActive: false } as const;
+
+  judgeAll('b', [
+    ['although the dead node had promised', { ...DEAD, witness: witnessAfter('waiting') }, 'doubtful'],
+    [
+      'if the guest was stopped only after the loss',
+      { ...stopped, witness: witnessAfter('waiting') },
+      'doubtful',
+    ],
+    ['if the guest was stopped in order', { ...stopped, witness: connected[device.minor] }, 'good'],
+    ['once it has been connected with protocol C', { ...DEAD, witness: witnessAfter('secondary') }, 'good'],
+    ['with consent', { ...DEAD, ...GIVEN_UP, witness: witnessAfter('waiting') }, 'good'],
+  ]);
+
+  it('is doubtful before its node has noted the protocol', () => {
+    const answers = new Map([
+      ...factsOf(DEAD).answers,
+      ['b', answerOf('secondary', { device, witness: undefined })],
+    ]);
+    const { badCopies, isAsynchronous } = observeMirror(factsOf({ ...DEAD, answers }), false);
+    assert.equal(badCopies?.[0]?.kind, 'doubtful');
+    assert.equal(isAsynchronous, true);
   });
 });
