@@ -8,8 +8,8 @@ const CHECKS = {
     '[Configure fencing](../how-to/fencing.md). A warning is expected in observe mode.',
   ],
   'fencing-device': [
-    'Each node has a fence device that another member can use, or runs sbd.',
-    'Create or correct the device, or remove the constraint that bans it.',
+    'Each node has a fence device that another member can use, or runs sbd. No device is known to be wrong.',
+    'Create or correct the device, reset a faulty BMC, or remove your constraint that bans it.',
   ],
   'fencing-answer': [
     'Each fence device responds in time when queried from two other members.',

@@ -66,7 +66,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
     ['Ends the jobs of a node after `daemon-util stop-master`.', paths.DAEMON_UTIL_HOOK],
     ['The hook programs.', paths.SHIPPED_HOOKS_DIR],
     [
-      'A wrapper that `drbdsetup` calls. In an armed cluster it retries a refused promotion once the mirror has connected.',
+      'A wrapper that `drbdsetup` calls. In an armed cluster it keeps the fencing policy on each disk, and retries a refused promotion once the mirror has connected.',
       '/usr/sbin/drbdsetup-84',
     ],
     [
@@ -190,7 +190,7 @@ export function filesPage(): string {
     '## nftables tables',
     definitions(['table', 'purpose'], NFT_TABLES),
     '## State in Pacemaker',
-    'The property set `ganeti-ha-orders` holds cluster-wide records, such as pauses and outdated DRBD copies. ganeti-ha also uses these node attributes:',
+    'The property set `ganeti-ha-orders` holds cluster-wide records, such as pauses and outdated DRBD copies. Each constraint `ganeti-ha-distrust-*` records a fence device that is known to be wrong. ganeti-ha also uses these node attributes:',
     definitions(['attribute', 'meaning'], CIB_ENTRIES),
   );
 }

@@ -15,6 +15,7 @@ import {
   scoreOf,
 } from '../pacemaker/cib.ts';
 import { readClusterProperties } from '../pacemaker/cluster-properties.ts';
+import { readDistrust } from '../pacemaker/distrust.ts';
 import { MAX_ATTEMPTS } from '../pacemaker/holds.ts';
 import { childOf, childrenOf, queryXml, type XmlElement } from '../pacemaker/tools.ts';
 
@@ -50,6 +51,7 @@ export async function readSetup(env: Env, timeoutMs: number) {
     fencesForNodeAgent: agents.some((agent) => agent.type === 'ganeti-node' && isFencedAfterStop(agent)),
     constraints: constraintSetup(childOf(configuration, 'constraints'), agents),
     fencing: readFencingSetup(configuration),
+    distrusted: readDistrust(env),
     /** Fence devices that Pacemaker never asks whether they answer. */
     unmonitored: listFenceResources(configuration).flatMap((device) =>
       hasMonitor(device) ? [] : [device.id],

@@ -10,6 +10,7 @@ import { readSimulations, type Simulations } from '../ocf/simulation.ts';
 import { readStoredConfiguration } from '../pacemaker/cib.ts';
 import { readWatchdogSeconds } from '../pacemaker/cluster-properties.ts';
 import { type ClusterState, hasRemoteNodes, queryClusterState } from '../pacemaker/crm-mon.ts';
+import { readDistrust } from '../pacemaker/distrust.ts';
 import { corosyncMembers, readRingAgeMs, ringSequence } from '../pacemaker/membership.ts';
 import { withLock } from '../state/lock.ts';
 import { hasFields, isNumber, isObject, isOptional, readStateFile } from '../state/state-file.ts';
@@ -70,13 +71,22 @@ async function recordAnswer(
   const corosync = members?.kind === 'ok' ? toListed(members.value) : undefined;
   const notifiedFenced = toListed(request.notifiedFenced);
   const watchdogSeconds = readWatchdogSeconds(await readStoredConfiguration(env, '-watchdog-timeout"'));
-  const facts = { ...state, ring, corosyncMembers: corosync, notifiedFenced, watchdogSeconds };
+  const distrusted = watchdogSeconds === undefined ? [] : readDistrust(env);
+  const brokenWatchdogs = distrusted.filter(({ fault }) => fault === 'no-reset').map(({ node }) => node);
+  const facts = {
+    ...state,
+    ring,
+    corosyncMembers: corosync,
+    notifiedFenced,
+    watchdogSeconds,
+    brokenWatchdogs,
+  };
   const observeNow = (): Observations => {
     const ringAgeMs = watchdogSeconds === undefined ? undefined : readRingAgeMs(env);
     return addObservation(storedObservations(env), { ...facts, ringAgeMs }, env.clock.now());
   };
   const observations = request.remember ? await updateObservations(env, observeNow) : observeNow();
-  return { corosyncMembers: corosync, observations, notifiedFenced };
+  return { corosyncMembers: corosync, observations, notifiedFenced, brokenWatchdogs };
 }
 
 /**

@@ -1,6 +1,7 @@
 // The task that cleans up what a failure has left behind in Pacemaker: stopped fence devices, blocked agents, lost monitors.
 
 import type { Env } from '../env/env.ts';
+import { retryDistrustedDevices } from '../fencing/distrust.ts';
 import { restartAnsweringDevices } from '../fencing/restart.ts';
 import { cleanUpResources } from '../pacemaker/changes/cleanup.ts';
 import { isInPacemaker, queryPlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
@@ -52,6 +53,7 @@ export class CleanupTask implements Task {
     else await this.#restartMonitors(placement);
     for (const id of await restartAnsweringDevices(env, placement))
       env.log('info', `the fence device ${id} answers again, so Pacemaker was told to start it`);
+    await retryDistrustedDevices(env);
     return true;
   }
 

@@ -144,7 +144,7 @@ export function findSharedTarget(devices: readonly ResolvedDevice[]): string | u
     ...Map.groupBy(all, describeTarget).values(),
   ]);
   const shared = groups.map((group) => new Set(group.map(({ node }) => node))).find(({ size }) => size > 1);
-  const nodes = shared && [...shared].join(' and ');
+  const nodes = shared && [...shared].sort().join(' and ');
   return nodes && `${nodes} have the same fence device and plug, so a healthy node would be switched off`;
 }
 
@@ -259,7 +259,7 @@ export function formatTrial(device: FenceDevice): string {
 /** The exit code of `status` for a machine without power (ClusterLabs, FenceAgentAPI.md). */
 const EXIT_OFF = 2;
 
-/** Only the devices of nodes that have just answered are tried. So `off` proves that a device belongs to another machine. */
+/** Returns the power status that a fence agent has reported. */
 export function readTrial(outcome: Outcome): 'on' | 'off' | 'no-answer' {
   if (outcome.kind !== 'exited') return 'no-answer';
   if (outcome.code === 0) return 'on';

@@ -104,7 +104,7 @@ export interface PowerStatus {
 }
 
 /** A BMC that works answers within seconds. */
-const STATUS_TIMEOUT_MS = 10_000;
+export const STATUS_TIMEOUT_MS = 10_000;
 
 /** Asks all devices with which this member would cut the power of a node. `node`: Pacemaker's name. */
 export async function askPowerStatus(env: Env, node: string): Promise<PowerStatus> {

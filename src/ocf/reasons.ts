@@ -140,6 +140,7 @@ const MEANINGS = {
   GNH386: { severity: 'critical', title: 'a missing node is not known to be off', origin: 'monitor', is: ['absence'] },
   GNH387: { severity: 'warning', title: 'a node is shunned', origin: 'daemon' },
   GNH388: { severity: 'warning', title: 'a node might not be blocking a shunned node', origin: 'daemon' },
+  GNH389: { severity: 'critical', title: 'a fence device is known to be wrong', origin: 'view', is: ['fails-check'] },
 
   GNH400: { severity: 'critical', title: 'repairs cannot be checked', origin: 'daemon', is: ['stops-repairs', 'of-passes'], afterMs: 60_000 },
   GNH401: { severity: 'warning', title: 'repair failed', origin: 'daemon' },

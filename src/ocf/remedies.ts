@@ -84,6 +84,7 @@ export const REMEDIES: Readonly<Record<ReasonCode, string>> = {
   GNH386: 'Start Pacemaker there. Only if it is powered off, run: gnt-ha recover NODE',
   GNH387: 'Fix and reboot NODE, then run: gnt-node power on NODE',
   GNH388: 'Check that ganeti-noded runs there, and that nftables is installed.',
+  GNH389: 'Reset the BMC if it is faulty, or correct the device. Then run: gnt-ha check',
 
   GNH400: 'If this lasts, read /var/log/ganeti-ha/maintd.log on the master.',
   GNH401: 'Fix the cause, then run: gnt-ha repair --retry INSTANCE',

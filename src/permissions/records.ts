@@ -9,6 +9,7 @@ export {
   setNodeMark,
   setPromotionScore,
 } from '../pacemaker/changes/attributes.ts';
+export { deleteDistrust, storeDistrust } from '../pacemaker/changes/distrust.ts';
 export {
   deleteProperties,
   deleteProperty,

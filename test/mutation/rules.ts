@@ -9,11 +9,12 @@ export const SAFETY_RULES = [
   'src/instances/rules/{gate,mirror}.ts',
   'src/repair/rules/{decide,node-state,blocking-jobs}.ts',
   'src/maintenance/rules/recover.ts',
+  'src/check/rules/wrong-devices.ts',
   'src/drbd/rules/*.ts',
 ];
 
 export const TESTS =
-  'test/src/{cluster,permissions,master,nodes,instances,repair,maintenance,drbd}/rules/*.test.ts';
+  'test/src/{check,cluster,permissions,master,nodes,instances,repair,maintenance,drbd}/rules/*.test.ts';
 
 /** Each survivor would need seconds for the random tests, and minutes for the scenarios. So neither counts. */
 export const LEFT_OUT = ['**/*.slow.test.ts', '**/*-properties.test.ts'];

@@ -16,9 +16,8 @@ import { runFiles } from './run-files.ts';
 const HEAVY =
   `fork drbd-deaths power-cycle history failovers backups keeps-power broken-mirrors watchdog repair drbd-fencing
   offline-member reboots gate crashes drbd-suspension migrations observe-only drbd-setup upgrades maintenance file-server
-  shunning told drift volume-groups ipv6 unfenced uneven intruders no-majority drbd-planned replaced-master`.split(
-    /\s+/,
-  );
+  shunning told drift volume-groups ipv6 unfenced uneven intruders no-majority drbd-planned replaced-master
+  wrong-devices drbd-policy`.split(/\s+/);
 
 const [LOG_FILE, TIMES_FILE] = ['build/drills.log', 'build/drill-times.tsv'];
 

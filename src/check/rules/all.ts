@@ -104,7 +104,8 @@ export function toVerdict(
   const failed = listCauses(report).filter(({ status }) => status === 'critical');
   // Nobody can fence the last member.
   const isAlone = listMembers(facts.snapshot).length < 2;
-  const isUntold = ({ id }: Cause): boolean => {
+  const isUntold = ({ id, isDistrust }: Cause): boolean => {
+    if (isDistrust) return false;
     const codes = INDEPENDENT[id];
     return (
       codes !== undefined && !facts.problems.some(hasCode(...codes)) && !(isAlone && id === 'fencing-device')
@@ -113,11 +114,15 @@ export function toVerdict(
   const own = failed.filter(isUntold);
   // The check has tried the lock itself. The daemon tells of it only after a minute.
   const told = facts.problems.filter(({ code }) => code !== 'GNH411');
-  const isExplained = own.length > 0 || told.some(is('fails-check', 'stops-repairs'));
+  const isExplained =
+    own.length > 0 ||
+    failed.some(({ isDistrust }) => isDistrust) ||
+    told.some(is('fails-check', 'stops-repairs'));
   const recoveries = facts.schedules.flatMap((failure) => predictRecovery(facts, failure).instances ?? []);
   const isPredicted = facts.schedules.some((failure) => predictFailure(facts, failure).risk !== undefined);
   const failsAll = report.results.some(
-    ({ id, status }) => status === 'critical' && !(isPredicted && PER_NODE.includes(id)),
+    ({ id, status, isDistrust }) =>
+      status === 'critical' && !isDistrust && !(isPredicted && PER_NODE.includes(id)),
   );
   const good = isForbiddenByMode(facts.snapshot.ssconf.clusterTags, 'fence') ? 'after-recover' : 'protected';
   const due = report.results.filter(({ isDue }) => isDue);

@@ -36,7 +36,7 @@ export function assessDrbd({ master, snapshot }: FactsOnMaster): Finding {
   const ofNewDevices =
     isLasting || isObserving
       ? undefined
-      : warning('Ganeti gives new DRBD devices no fencing policy', RUN_SETUP);
+      : warning('the disk parameter drbd:disk-custom has no fencing policy', RUN_SETUP);
   const exception = exempt.length === 0 ? '' : ', except for instances that prefer availability';
   const good = isObserving
     ? 'DRBD has no fence-peer handler while ganeti-ha only observes, so a person decides about each failover'

@@ -9,13 +9,16 @@ import {
   type FencingSetup,
   isWaitDevice,
 } from '../../fencing/devices.ts';
-import { aimAt, cutsPower, findAmbiguousTarget, findForeignBmc, isInsideNode } from '../../fencing/rules.ts';
-import { SBD_SETTINGS, WATCHDOG } from '../../fencing/watchdog.ts';
+import { aimAt, cutsPower, isInsideNode, maySwitchNode } from '../../fencing/rules.ts';
+import { WATCHDOG } from '../../fencing/watchdog.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import { type Distrust, describeDistrust } from '../../pacemaker/distrust.ts';
+import type { PacemakerSetup } from '../read-cib.ts';
 import { CORRECT_DEVICE } from './advice.ts';
-import { type FactsOnMaster, listMembers } from './facts.ts';
+import { type FactsOnMaster, listMembers, listPacemakerNodes } from './facts.ts';
 import { critical, type Finding, findWorst, unknown, warning } from './finding.ts';
 import { splitAnswers } from './question.ts';
+import { type FencingMethods, listWrongDevices, type WrongDevice } from './wrong-devices.ts';
 
 /** Names are Pacemaker's. */
 export interface FencingPlan {
@@ -33,11 +36,30 @@ export interface FencingPlan {
 type FencingFacts = ReturnType<typeof collectFencingFacts>;
 
 /** `readiness` has the nodes that answered, by Pacemaker's name. `silenceRemedy` says what to do about the others. */
-export function collectFencingFacts({ snapshot, master }: FactsOnMaster, setup: FencingSetup) {
+export function collectFencingFacts(
+  { snapshot, master }: FactsOnMaster,
+  { fencing: setup, distrusted }: PacemakerSetup,
+) {
   const { known, unresponsive } = splitAnswers(master.readiness);
   const nameOf = (node: string): string => findNode(snapshot.cluster, node).pacemaker?.name ?? node;
+  const findMethods = (target: PacemakerNode): FencingMethods => {
+    const usable = known.flatMap((answer) => answer.usable[target.name] ?? []);
+    const banned = distrusted.filter(({ node }) => node === target.name).map(({ device }) => device);
+    const levels = listLevels(setup, target);
+    return {
+      // A level with a distrusted device is examined even if no fencer has answered, so that its fault is still found.
+      levels: listCandidateLevels(levels, [...usable, ...banned]).filter(
+        (level) => level.every((id) => usable.includes(id)) || level.some((id) => banned.includes(id)),
+      ),
+      hasWatchdog: reliesOnWatchdog(setup, target, levels),
+    };
+  };
+  const up = listPacemakerNodes(snapshot).filter(({ online }) => online);
+
   return {
     setup,
+    distrusted,
+    methods: new Map(up.map((node) => [node.name, findMethods(node)])),
     members: listMembers(snapshot),
     readiness: new Map(known.map((answer) => [nameOf(answer.node), answer])),
     silenceRemedy: unresponsive?.remedy,
@@ -56,18 +78,22 @@ export function planFencing(
   const others = members.filter((member) => member !== name && !failing.includes(member));
   const usableBy = (member: string): readonly string[] | undefined => readiness.get(member)?.usable[name];
   const usable = [...new Set(others.flatMap((member) => usableBy(member) ?? []))];
-  const levels = setup.levels.filter((level) => isLevelOf(level, target)).map(({ devices }) => devices);
+  const levels = listLevels(setup, target);
   const devices = (levels.length > 0 ? [...new Set(levels.flat())] : usable).filter(
-    (id) => !isWaitDevice(id),
+    (id) => !isWaitDevice(id) && !facts.distrusted.some(({ device }) => device === id),
   );
-  const usableLevels = (levels.length > 0 ? levels : usable.map((id) => [id])).filter((level) =>
+  const usableLevels = listCandidateLevels(levels, usable).filter((level) =>
     level.every((id) => usable.includes(id)),
   );
   const isReset = reliesOnWatchdog(setup, target, levels);
   const by = others.filter((member) => isReset || devices.some((id) => usableBy(member)?.includes(id)));
+  const isInUse = ({ device, fault }: WrongDevice): boolean =>
+    fault === 'no-reset' || usableLevels.flat().includes(device);
   const harm = findWorst([
-    ...usableLevels.map((level) => findHarm(facts, name, level)),
-    isReset ? assessSbd(facts, name) : undefined,
+    ...listWrongDevices(facts, name)
+      .filter(isInUse)
+      .map(({ text, remedy }) => critical(text, remedy)),
+    isReset ? findSilentSbd(facts, name) : undefined,
   ]);
   const useful = usableLevels.filter((level) => canSwitchOff(listDevices(setup, level)));
   const unresponsive = others.filter((member) => usableBy(member) === undefined);
@@ -97,26 +123,23 @@ function reliesOnWatchdog(
   return setup.hasWatchdog && type === 'member' && listed.includes(name) && isLevel;
 }
 
-/** Pacemaker only waits, and then assumes that the node has reset itself. */
-function assessSbd({ readiness, silenceRemedy }: FencingFacts, name: string): Finding | undefined {
-  const answer = readiness.get(name);
-  if (answer?.sbd.isRunning === undefined)
-    return unknown(
-      `${name} did not report whether sbd runs`,
-      silenceRemedy ?? 'Run there: systemctl status sbd',
-    );
-  const { isRunning, device, path } = answer.sbd;
-  if (!isRunning)
-    return critical(
-      `Pacemaker relies on sbd, which does not run on ${name}, so its instances could run twice`,
-      'Run there: systemctl enable sbd # Then restart Corosync on that node',
-    );
-  return device === undefined
-    ? critical(
-        `sbd on ${name} uses ${path}, which is not a watchdog. If that node hangs, its instances could run twice`,
-        `Load the driver of its watchdog, and set SBD_WATCHDOG_DEV in ${SBD_SETTINGS}. Then restart Corosync there`,
-      )
-    : undefined;
+function findSilentSbd({ readiness, silenceRemedy }: FencingFacts, name: string): Finding | undefined {
+  if (readiness.get(name)?.sbd.isRunning !== undefined) return undefined;
+  return unknown(
+    `${name} did not report whether sbd runs`,
+    silenceRemedy ?? 'Run there: systemctl status sbd',
+  );
+}
+
+type Levels = FencingMethods['levels'];
+
+function listLevels(setup: FencingSetup, target: PacemakerNode): Levels {
+  return setup.levels.filter((level) => isLevelOf(level, target)).map(({ devices }) => devices);
+}
+
+/** Without configured levels, each device of a node counts as a fencing on its own. */
+function listCandidateLevels(levels: Levels, devices: readonly string[]): Levels {
+  return levels.length > 0 ? levels : [...new Set(devices)].map((id) => [id]);
 }
 
 function isLevelOf({ target }: FencingLevel, { name, attributes }: PacemakerNode): boolean {
@@ -140,7 +163,22 @@ function canSwitchOff(level: readonly ConfiguredDevice[]): boolean {
   return hasSwitch && !level.some(({ agent }) => agent === 'fence_kdump');
 }
 
-function describeMissing({ silenceRemedy }: FencingFacts, name: string, silent: readonly string[]): Finding {
+/** Returns the finding for a device that Pacemaker has been told not to use. */
+export function reportDistrust(record: Distrust): Finding {
+  const remedy = 'Reset the BMC if it is faulty, or correct the device. See: gnt-ha why GNH389';
+  return { ...critical(`${describeDistrust(record)}, so it does not count`, remedy), isDistrust: true };
+}
+
+function describeMissing(
+  { setup, distrusted, silenceRemedy }: FencingFacts,
+  name: string,
+  silent: readonly string[],
+): Finding {
+  const banned = distrusted.find(({ device }) =>
+    listDevices(setup, [device]).some((found) => maySwitchNode(found, name)),
+  );
+  if (banned !== undefined) return reportDistrust(banned);
+
   return silent.length > 0
     ? unknown(
         `the fencer of ${listSome(silent)} did not report whether it could fence ${name}`,
@@ -150,38 +188,6 @@ function describeMissing({ silenceRemedy }: FencingFacts, name: string, silent: 
         `no other member has a fence device, or a complete level, for ${name}`,
         'If one is disabled or banned: gnt-ha resume # To add one: gnt-ha setup --fence AGENT --user NAME --password-file FILE',
       );
-}
-
-/** These succeed only if the node is down anyway, or never alone. */
-const HARMLESS_AGENTS = ['fence_kdump', 'fence_watchdog'];
-
-/** `level`: devices whose success together counts as a fencing. */
-function findHarm(
-  { setup, readiness, bmcAddresses }: FencingFacts,
-  name: string,
-  level: readonly string[],
-): Finding | undefined {
-  const devices = listDevices(setup, level).filter(({ agent }) => !HARMLESS_AGENTS.includes(agent));
-  const [first] = devices;
-  if (first !== undefined && !devices.some(cutsPower))
-    return critical(
-      `${first.id} does not cut the power, so the instances of ${name} could run twice`,
-      CORRECT_DEVICE,
-    );
-  const trials = [...readiness.values()].flatMap((answer) => answer.trials);
-  return findWorst(
-    devices.filter(cutsPower).map((configured) => {
-      const { id } = configured;
-      const isOff = trials.some(
-        ({ target, device, result }) => target === name && device === id && result.kind === 'off',
-      );
-      const text = isOff
-        ? `${id} says that ${name} is off, but it runs: the device belongs to another machine`
-        : (findAmbiguousTarget(configured) ??
-          findForeignBmc(name, bmcAddresses.get(id) ?? [], readiness.get(name)?.bmcAddresses ?? []));
-      return text === undefined ? undefined : critical(text, CORRECT_DEVICE);
-    }),
-  );
 }
 
 /** A fencing asks for the status, switches, and asks again. */

@@ -4,21 +4,15 @@ import { RUN_CLEANUP } from '../../cluster/rules/successors.ts';
 import { formatCount, formatMinute, listSome } from '../../env/format.ts';
 import { DOCS_DIR } from '../../env/paths.ts';
 import { canHoldFencing } from '../../fencing/devices.ts';
-import {
-  aimAt,
-  cutsPower,
-  findExposedSecret,
-  findLoggedSecret,
-  findSharedTarget,
-} from '../../fencing/rules.ts';
+import { findExposedSecret, findLoggedSecret } from '../../fencing/rules.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
 import { adviseFencingByHand, findLastFencing } from '../../pacemaker/fencing.ts';
 import { HOLD_TEXTS, MAX_ATTEMPTS } from '../../pacemaker/holds.ts';
 import { isObserveOnly, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
-import { adviseSetting, CORRECT_DEVICE, SEE_PACEMAKER } from './advice.ts';
+import { adviseSetting, SEE_PACEMAKER } from './advice.ts';
 import { type CheckFacts, type FactsOnMaster, listPacemakerNodes } from './facts.ts';
-import { collectFencingFacts, type FencingPlan, planFencing } from './fencing-plan.ts';
+import { collectFencingFacts, type FencingPlan, planFencing, reportDistrust } from './fencing-plan.ts';
 import { critical, type Finding, findWorst, ok, unknown, warning, warningUnlessAccepted } from './finding.ts';
 import { CIB_UNREADABLE, hasCode, noPacemaker, onMaster, type Question, selectProblems } from './question.ts';
 
@@ -75,7 +69,7 @@ interface PlannedFacts extends FactsOnMaster {
 function withPlans(assess: (facts: PlannedFacts) => Finding): Question {
   return onMaster((facts) =>
     withFencing(facts, (_, setup) => {
-      const known = collectFencingFacts(facts, setup.fencing);
+      const known = collectFencingFacts(facts, setup);
       const up = listPacemakerNodes(facts.snapshot).filter(({ online }) => online);
       const plans = new Map(up.map((node) => [node.name, planFencing(known, node, [])]));
       return assess({ ...facts, setup, plans });
@@ -83,21 +77,10 @@ function withPlans(assess: (facts: PlannedFacts) => Finding): Question {
   );
 }
 
-function assessDevices({ plans, setup: { fencing }, master: { bmcAddresses } }: PlannedFacts): Finding {
-  const aimed = [...plans].flatMap(([node, { devices }]) =>
-    fencing.devices.flatMap((device) =>
-      devices.includes(device.id) && cutsPower(device)
-        ? [{ ...aimAt(device, node), addresses: bmcAddresses.get(device.id) ?? [] }]
-        : [],
-    ),
-  );
-  const shared = findSharedTarget(aimed);
-  return (
-    findWorst([
-      shared !== undefined && critical(shared, CORRECT_DEVICE),
-      ...[...plans.values()].map(({ deviceProblem }) => deviceProblem),
-    ]) ?? ok('another member could cut the power of each node')
-  );
+function assessDevices({ plans, setup }: PlannedFacts): Finding {
+  const ofPlans = [...plans.values()].map(({ deviceProblem }) => deviceProblem);
+  const ofRecords = setup.distrusted.filter(({ node }) => plans.has(node)).map(reportDistrust);
+  return findWorst([...ofPlans, ...ofRecords]) ?? ok('another member could cut the power of each node');
 }
 
 /** The cause of a warning that also appears between the creation of a device and its start. */

@@ -22,6 +22,8 @@ export interface Finding {
   readonly cause?: { readonly key: string; readonly subject: string };
   /** It only follows from a line that has failed. */
   readonly isConsequence?: true;
+  /** It is about a fence device that is no longer used. The health has a problem of its own for that. */
+  readonly isDistrust?: true;
   /** A warning that the health tells, too: one command ends it, and somebody has forgotten that command. */
   readonly isDue?: true;
 }

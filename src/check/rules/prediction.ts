@@ -134,7 +134,7 @@ function predictFencing(
     return unfenced(critical(`Pacemaker would not fence ${node}`, SEE_SETTINGS));
   const failing = failed.flatMap((name) => findNode(cluster, name).pacemaker?.name ?? []);
   const { by, devices, deviceProblem, answerProblem } = planFencing(
-    collectFencingFacts(facts, setup.fencing),
+    collectFencingFacts(facts, setup),
     target,
     failing,
   );

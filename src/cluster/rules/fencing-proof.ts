@@ -5,6 +5,7 @@ import type { FenceEvent, PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { findRequesterOf } from '../../pacemaker/fencing.ts';
 import {
   afterUnseenLeave,
+  distrustWatchdog,
   findWatchdogDoubt,
   rememberWatchdog,
   WATCHDOG_DOUBT,
@@ -87,6 +88,8 @@ export interface FencingSnapshot {
   readonly notifiedFenced?: readonly string[] | undefined;
   /** See `readWatchdogSeconds`. */
   readonly watchdogSeconds?: number | undefined;
+  /** Pacemaker names of the nodes whose watchdog is known not to work. */
+  readonly brokenWatchdogs?: readonly string[] | undefined;
   /** How long ago Corosync's membership last changed. Only needed with a watchdog. */
   readonly ringAgeMs?: number | undefined;
 }
@@ -287,7 +290,8 @@ function updateNode(
   const kept = (memory?.events ?? []).map((event) => withDoubt(event, doubt));
   const known = new Set([...(memory?.olderEvents ?? []), ...kept.map(({ id }) => id)]);
   const hasLeftUnseen = memory?.member === true && presence === 'gone' && !isRemote;
-  const watched = hasLeftUnseen ? afterUnseenLeave(memory.watchdog, snapshot) : memory?.watchdog;
+  const recalled = hasLeftUnseen ? afterUnseenLeave(memory.watchdog, snapshot) : memory?.watchdog;
+  const watched = snapshot.brokenWatchdogs?.includes(name) ? distrustWatchdog(recalled) : recalled;
   const arrived = snapshot.fenceEvents
     .filter((event) => isSuccessfulFencing(event, name) && !known.has(event.id))
     .map((event) =>

@@ -38,6 +38,7 @@ export type StateRule =
   | 'power-cycled'
   | 'fenced-but-unclean'
   | 'fencing-not-observed'
+  | 'watchdog-broken'
   | 'notified-without-event'
   | 'fence-history-not-known'
   | 'gone-unfenced'
@@ -82,6 +83,7 @@ export interface NodeFacts {
   readonly openFencing: UnfinishedFencing | undefined;
   /** The notification of this call reports that the node was fenced (key_operation `stonith`). */
   readonly notifiedFenced: boolean;
+  readonly hasBrokenWatchdog?: boolean | undefined;
   /** The simulation file `fencing-unproven` exists. It can only remove a proof, never create one. */
   readonly simulatedUnproven: boolean;
 }
@@ -162,7 +164,12 @@ function determineUnfenced(
   // A successful fencing would have cleared both flags, so all fencings in the history are older.
   if (seen.unclean || seen.expectedUp) return determineLost(facts, seen, cluster);
   if (fencing.kind === 'contradicted') return unknownState(node, 'gone-but-answers', fencing.text);
-  if (fencing.kind === 'not-observed') return unknownState(node, 'fencing-not-observed', fencing.text);
+  if (fencing.kind === 'not-observed') {
+    const reasons: StateReason[] = [{ rule: 'fencing-not-observed', text: fencing.text }];
+    if (facts.hasBrokenWatchdog)
+      reasons.push({ rule: 'watchdog-broken', text: 'its watchdog does not work' });
+    return { node, state: 'unknown', reasons };
+  }
   if (facts.notifiedFenced) {
     const open = facts.openFencing === undefined ? '' : `; ${facts.openFencing.text}`;
     return unknownState(
@@ -281,6 +288,7 @@ export function isUnproven(observed: ObservedNodeState): boolean {
     'maintenance',
     'gone-without-quorum',
     'fenced-but-unclean',
+    'watchdog-broken',
     'remote-disconnected',
     'membership-not-known',
   );
@@ -310,6 +318,8 @@ export interface NodeStateInput {
   readonly observations: Observations | undefined;
   /** Pacemaker names of the nodes that were fenced according to the notification of this call. */
   readonly notifiedFenced: readonly string[];
+  /** Pacemaker names of the nodes whose watchdog is known not to work. */
+  readonly brokenWatchdogs?: readonly string[];
   readonly simulatedUnproven: boolean;
 }
 
@@ -337,6 +347,7 @@ export function collectNodeFacts(node: string, input: NodeStateInput): NodeFacts
     fencing: limitRemoteEvidence(findFencingEvidence(input.observations, name), seen),
     openFencing: state === undefined ? undefined : findUnfinishedFencing(name, state.fenceEvents),
     notifiedFenced: input.notifiedFenced.includes(name),
+    hasBrokenWatchdog: input.brokenWatchdogs?.includes(name),
     simulatedUnproven: input.simulatedUnproven,
   };
 }

@@ -52,7 +52,12 @@ export function afterUnseenLeave(
   { watchdogSeconds = 0, ringAgeMs = Number.POSITIVE_INFINITY }: WatchdogSnapshot,
 ): WatchdogMemory | undefined {
   const isRecent = ringAgeMs < Math.max(watchdogSeconds * 1_000, MONITOR_MS);
-  return isRecent ? before : { ...before, isArmed: false };
+  return isRecent ? before : distrustWatchdog(before);
+}
+
+/** Returns what holds for a node that its watchdog may not reset. Only a device or a person can prove it off. */
+export function distrustWatchdog(before: WatchdogMemory | undefined): WatchdogMemory {
+  return { ...before, isArmed: false };
 }
 
 /** The delegate of `stonith_admin --confirm` (fenced_remote.c, fenced_handle_manual_confirmation). */

@@ -22,6 +22,7 @@ import {
 import { is, type ReasonCode } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
 import type { ResourcePlacement } from '../../pacemaker/cib.ts';
+import { type Distrust, describeDistrust, distrustId } from '../../pacemaker/distrust.ts';
 import { keyOf } from '../../state/problems.ts';
 import { isOverdue, type RepairState } from '../../state/repair-state.ts';
 import type { Inspection } from '../inspect.ts';
@@ -63,6 +64,8 @@ export interface HealthFacts extends Pick<Inspection, 'snapshot' | 'plan'>, Publ
   readonly placement: ResourcePlacement | undefined;
   /** The fence devices that Pacemaker has stopped. */
   readonly brokenDevices: readonly Pick<ConfiguredDevice, 'id' | 'options'>[];
+  /** The fence devices that are known to be wrong. */
+  readonly distrusted: readonly Distrust[];
   /** Monitors that may no longer run. */
   readonly lostMonitors: readonly string[] | null;
   readonly repairs: Pick<RepairState, 'open' | 'reasons' | 'waits'> | undefined;
@@ -154,6 +157,7 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
     ...listSicknesses(snapshot, facts.successors).map(
       (sick) => reasons.find((reason) => keyOf(reason) === keyOf(sick)) ?? sick,
     ),
+    ...listDistrusted(facts),
     ...listRedundancyProblems(facts),
     ...listFencingProblems(facts),
     ...findLostMonitors(facts),
@@ -258,6 +262,16 @@ function findUnmanaged({ cluster }: Inspection['snapshot'], node: string): Probl
   if (state !== 'member' || pacemaker?.maintenance !== true) return undefined;
   const text = `${node} is in the maintenance mode of Pacemaker, so its failure would not be handled.`;
   return { code: 'GNH335', node, text, remedy: 'When the work is done, run: gnt-ha resume', isPublic: true };
+}
+
+/** Reports each wrong fence device for as long as its record lasts, also while its node is away. */
+function listDistrusted({ snapshot, distrusted }: HealthFacts): readonly Problem[] {
+  if (!isFencingOn(snapshot.cluster)) return [];
+
+  return distrusted.map((record) => ({
+    ...publicProblem('GNH389', `Fencing may fail: ${describeDistrust(record)}, so it does not count.`),
+    topic: distrustId(record),
+  }));
 }
 
 /** The BMC of a node that is down may have no power either. That is no second problem. */

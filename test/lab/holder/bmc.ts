@@ -21,7 +21,7 @@ import type { Power } from './power.ts';
 const CHASSIS_ANSWER_MS = 600;
 
 export class Bmc {
-  state: BmcState = { fail: false, delaySeconds: 0, dead: [] };
+  state: BmcState = { fail: false, delaySeconds: 0, dead: [], saysOff: [] };
   readonly #simulators = new Map<string, ChildProcess>();
   readonly #power: Power;
 
@@ -71,7 +71,10 @@ export class Bmc {
   }
 
   async #chassis(command: string, host: string): Promise<string> {
-    if (command === 'get power') return `power:${this.#power.hasPower(host) ? 1 : 0}`;
+    if (command === 'get power') {
+      const saysOn = this.#power.hasPower(host) && !this.state.saysOff.includes(host);
+      return `power:${saysOn ? 1 : 0}`;
+    }
     const action = { 'set power 0': 'off', 'set power 1': 'on', 'set reset 1': 'reboot' }[command] ?? command;
     return await Promise.race([this.#act(action, host), sleep(CHASSIS_ANSWER_MS, 'ok')]);
   }

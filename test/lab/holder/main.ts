@@ -42,8 +42,8 @@ async function perform(request: HolderRequest): Promise<boolean> {
       guestReports?.askToShutDown(request.guest);
       return true;
     case 'bmc': {
-      const { fail = bmc.state.fail, delaySeconds = bmc.state.delaySeconds } = request;
-      return bmc.change({ fail, delaySeconds, dead: request.dead ?? bmc.state.dead });
+      const { op: _, ...settings } = request;
+      return bmc.change({ ...bmc.state, ...settings });
     }
   }
 }

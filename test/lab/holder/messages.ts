@@ -7,6 +7,8 @@ export interface BmcState {
   readonly delaySeconds: number;
   /** The hosts whose BMC does not answer at all. */
   readonly dead: readonly string[];
+  /** The hosts whose BMC reports "off" over IPMI, whatever their power is. */
+  readonly saysOff: readonly string[];
 }
 
 export type HolderRequest =

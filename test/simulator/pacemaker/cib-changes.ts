@@ -1,7 +1,7 @@
-// The changes that ganeti-ha makes with cibadmin: several properties at once, and `admin_epoch`.
+// The changes that ganeti-ha makes with cibadmin: several properties at once, constraints, and `admin_epoch`.
 
 import { PROPERTY_SET_ID } from '../../../src/pacemaker/cib.ts';
-import { setProperty, writeCib } from './cib.ts';
+import { CONSTRAINT_SET, setProperty, writeCib } from './cib.ts';
 import { type Cluster, type Member, type Partition, runningMembers } from './model.ts';
 
 const POLL_MS = 50;
@@ -36,6 +36,7 @@ export async function changeCib(
       `cib: ${short}${value === undefined ? ' is deleted' : `: ${value.split(' ')[0]}`}`,
     );
   }
+  changeConstraint(cluster, member, sharing, request);
   const adminEpoch = /admin_epoch="(\d+)"/.exec(request)?.[1];
   if (adminEpoch !== undefined)
     for (const peer of sharing) peer.properties = { ...peer.properties, adminEpoch: Number(adminEpoch) };
@@ -43,4 +44,18 @@ export async function changeCib(
   for (const peer of sharing) writeCib(cluster, peer);
   changed(member.partition);
   return true;
+}
+
+function changeConstraint(
+  { world }: Cluster,
+  { host }: Member,
+  sharing: readonly Member[],
+  request: string,
+): void {
+  const id = /<rsc_location id="(.*?)"/.exec(request)?.[1];
+  if (id === undefined) return;
+
+  const xml = /<constraints>(.*)<\/constraints>/.exec(request)?.[1];
+  setProperty(sharing, CONSTRAINT_SET, id, xml);
+  world.log(host, `cib: ${id.replace(/^ganeti-ha-/, '')} is ${xml === undefined ? 'deleted' : 'added'}`);
 }

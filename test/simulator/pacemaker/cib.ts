@@ -19,12 +19,27 @@ export function cibXml({ configuration, members }: Cluster, member: Member): str
     const pairs = [...(configuration.permanent.get(name) ?? [])];
     return `<node id="${id}" uname="${name}"><instance_attributes id="nodes-${id}">${nvpairs(`nodes-${id}`, pairs)}</instance_attributes></node>`;
   });
-  return `<cib crm_feature_set="3.16.1" epoch="${configuration.epoch + member.properties.version}" num_updates="0" admin_epoch="${member.properties.adminEpoch}"><configuration>${crmConfigXml(configuration, member)}<nodes>${nodes.join('')}</nodes>${resourcesXml(configuration, members)}${configuration.fencingWaits ? levelsXml(members) : ''}${MOVED_RULE}</configuration></cib>\n`;
+  return `<cib crm_feature_set="3.16.1" epoch="${configuration.epoch + member.properties.version}" num_updates="0" admin_epoch="${member.properties.adminEpoch}"><configuration>${crmConfigXml(configuration, member)}<nodes>${nodes.join('')}</nodes>${resourcesXml(configuration, members)}${configuration.fencingWaits ? levelsXml(members) : ''}<constraints>${MOVED_RULE}${listAddedConstraints(member).join('')}</constraints></configuration></cib>\n`;
 }
 
 /** The scheduler has all documented constraints. This one is also read, before a switchover. */
 const MOVED_RULE =
-  '<constraints><rsc_location rsc="ganeti-master"><rule><expression attribute="ganeti-master-moved" operation="eq" value="true"/></rule></rsc_location></constraints>';
+  '<rsc_location rsc="ganeti-master"><rule><expression attribute="ganeti-master-moved" operation="eq" value="true"/></rule></rsc_location>';
+
+/** The constraints that programs add travel between the members like a property set. It maps each id to its XML. */
+export const CONSTRAINT_SET = 'constraints';
+
+function listAddedConstraints({ properties }: Member): readonly string[] {
+  return [...(properties.sets.get(CONSTRAINT_SET)?.values() ?? [])];
+}
+
+/** Whether an added constraint keeps the fencer of this member from using the device. */
+export function isBanned(member: Member, device: string): boolean {
+  return listAddedConstraints(member).some((xml) => {
+    const pattern = /rsc-pattern="(.*?)".* score="-INFINITY"/.exec(xml)?.[1];
+    return pattern !== undefined && new RegExp(pattern).test(device);
+  });
+}
 
 function levelsXml(members: readonly Member[]): string {
   const levels = members.map(
@@ -68,7 +83,9 @@ export function crmConfigXml(configuration: Configuration, { properties }: Membe
     ...(configuration.fencingWaits && { [MAX_ATTEMPTS.property]: String(MAX_ATTEMPTS.value) }),
     ...(configuration.watchdogMs && { 'stonith-watchdog-timeout': `${configuration.watchdogMs / 1_000}s` }),
   };
-  const sets = [...properties.sets].map(([id, set]) => propertySet(id, [...set]));
+  const sets = [...properties.sets]
+    .filter(([id]) => id !== CONSTRAINT_SET)
+    .map(([id, set]) => propertySet(id, [...set]));
   return `<crm_config>${propertySet('cib-bootstrap-options', Object.entries(options))}${sets.join('')}</crm_config>`;
 }
 

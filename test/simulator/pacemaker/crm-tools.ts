@@ -345,7 +345,8 @@ async function runChange({ cluster, member, args, input, changed }: ProgramCall)
 
 function runCibadmin(call: ProgramCall): Outcome | Promise<Outcome> {
   const { cluster, member, partition, args } = call;
-  if (args.includes('--modify') || args.includes('--delete-all')) return runChange(call);
+  if (['--modify', '--delete', '--delete-all'].some((option) => args.includes(option)))
+    return runChange(call);
   if (args.join() === '--query,--no-children')
     return exited(0, `<cib admin_epoch="${member.properties.adminEpoch}"/>`);
   if (args.join() === '--query' && !member.isRemote) return exited(0, cibXml(cluster, member));

@@ -4,6 +4,7 @@ import { holdFencing } from '../../../src/cluster/hold-fencing.ts';
 import { isSameNode } from '../../../src/ganeti/names.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
 import { update } from '../world/world.ts';
+import { isBanned } from './cib.ts';
 import { exited } from './crm-tools.ts';
 import {
   type Cluster,
@@ -123,7 +124,9 @@ async function askLevels(
   { origin, target, action }: FencingOrder,
   attempt: number,
 ): Promise<{ readonly ok: boolean; readonly effect?: boolean }> {
-  const outcome = faults.fence?.(target.name, attempt) ?? { ok: true };
+  const outcome = isBanned(origin, 'bmc')
+    ? { ok: false }
+    : (faults.fence?.(target.name, attempt) ?? { ok: true });
   await world.clock.sleep(outcome.ms ?? (outcome.ok ? fenceMs : Math.max(fenceMs, 1_000)));
   if (outcome.ok || watchdogMs === undefined || action === 'on') return outcome;
   world.log(origin.host, `fencing: the device failed, waiting for the watchdog of ${target.name}`);
@@ -159,14 +162,15 @@ export function addStonithAdmin(cluster: Cluster, watcher: FencingWatcher): void
     ...(cluster.configuration.fencingWaits ? ['ganeti-wait-1'] : []),
   ];
   cluster.world.programs.set('stonith_admin', async (host, { args: [option = '', node, , tag] }) => {
+    const origin = cluster.members.find((member) => member.host === host);
     if (option === '--list')
       return exited(
         0,
         devices()
+          .filter((id) => origin === undefined || !isBanned(origin, id))
           .map((id) => `<item name="device">${id}</item>`)
           .join(''),
       );
-    const origin = cluster.members.find((member) => member.host === host);
     const target = cluster.members.find(({ name }) => name === node);
     const action = { '--fence': 'off', '--unfence': 'on', '--confirm': 'off' }[option];
     if (origin === undefined || target === undefined || action === undefined)

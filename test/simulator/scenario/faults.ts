@@ -76,7 +76,7 @@ export const faultVerbs: Verbs = {
   ),
   'fencing-lies': forEachHost(
     'HOST…',
-    'its fence device reports success, but does nothing',
+    'its fence device always says "off", and so reports success without doing anything',
     ({ faults }, { name }) => faults.fencingLies.add(name),
   ),
   'fencing-works': forEachHost('HOST…', 'its fence device works again', ({ faults }, { name }) => {

@@ -101,6 +101,7 @@ export function clusterView(changes: SnapshotChanges = {}, given: Given = {}): S
     isSetUp: true,
     isRemote: false,
     brokenDevices: [],
+    distrusted: [],
     repairs: undefined,
     found: [],
     me: 'a',

@@ -78,6 +78,7 @@ const SETUP: NonNullable<CheckFacts['setup']> = {
   agents: AGENTS,
   constraints: { colocation: true, order: 'optional', candidates: true, manualFailover: true },
   fencing: { devices: DEVICES, levels: [], hasWatchdog: false },
+  distrusted: [],
   unmonitored: [],
   neverRetried: [],
   hasStartupFencing: true,
@@ -406,7 +407,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'two names of one BMC',
     { master: { ...MASTER, bmcAddresses: new Map(['fence-b', 'fence-c'].map((id) => [id, ['192.0.2.2']])) } },
     'critical',
-    'fencing-device',
+    NO_FENCING,
   ],
   ['BMCs as the only way', BMC_NOT_ACCEPTED, 'warning', 'fencing-power fencing-wait'],
   [
@@ -454,7 +455,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'fencing-answer failover',
   ],
   ['a device that is too slow', deviceOfB({ timeoutSeconds: 3 }), 'critical', 'fencing-answer failover'],
-  ['one BMC for two nodes', deviceOfB({ options: { ip: 'bmc-c' } }), 'critical', 'fencing-device'],
+  ['one BMC for two nodes', deviceOfB({ options: { ip: 'bmc-c' } }), 'critical', NO_FENCING],
   ['a BMC that is not the own one', answering('b', { bmcAddresses: ['192.0.2.3'] }), 'critical', NO_FENCING],
   ['a BMC that is the own one', answering('b', { bmcAddresses: ['192.0.2.2'] }), 'ok'],
   [
@@ -653,6 +654,22 @@ function protectionWith(changes: Changes): string | undefined {
   return verdictOf({ ...HEALTHY, ...changes }).protections[0]?.[1];
 }
 
+describe('an instance on a node whose BMC is distrusted', () => {
+  const distrust = (changes: Changes): Changes => ({
+    ...changes,
+    setup: { ...(changes.setup ?? SETUP), distrusted: [{ fault: 'says-off', node: 'b', device: 'fence-b' }] },
+  });
+
+  it('is not protected without another device', () =>
+    assert.equal(protectionWith(distrust(fencingOfB([]))), 'no-fencing'));
+
+  it('is protected by a watchdog, although the check is critical', () => {
+    const changes = distrust(withSbd({}, [], [['fence-b'], ['watchdog']]));
+    assert.equal(protectionWith(changes), 'protected');
+    assert.equal(answerQuestions({ ...HEALTHY, ...changes }).status, 'critical');
+  });
+});
+
 describe('an instance that the planner would fail over', () => {
   const unfenced = HEALTHY.schedules.map((failure) => ({
     ...failure,
@@ -761,7 +778,11 @@ describe('the line drbd', () => {
       /^warning: drbd4 on b has no fencing policy/,
     ],
     ['warns of a node that promises nothing', { isGuarded: false }, /^warning: b may write alone/],
-    ['warns if new devices get no policy', { options: '' }, /^warning: Ganeti gives new DRBD devices/],
+    [
+      'warns if the disk parameters have no policy',
+      { options: '' },
+      /^warning: the disk parameter drbd:disk-custom has no/,
+    ],
     [
       'warns of a device that gives up any secondary',
       { device: { splitBrainPolicies: ['discard-secondary'] } },

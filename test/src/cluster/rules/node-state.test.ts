@@ -371,3 +371,14 @@ it('only a fenced or a lost node has vanished', () => {
   const states = ['member', 'left', 'fenced', 'lost', 'unknown', undefined] as const;
   assert.deepEqual(states.filter(hasVanished), ['fenced', 'lost']);
 });
+
+it('a doubtful fencing leaves a node unproven only if its watchdog is known not to work', async () => {
+  const input = await inputFrom('fenced', { fencing: 'unobserved' });
+  const listUnproven = (broken: string): readonly string[] =>
+    determineNodeStates({ ...input, brokenWatchdogs: [broken] })
+      .filter(isUnproven)
+      .map(({ node }) => node);
+
+  assert.deepEqual(listUnproven('h3'), ['h3.lab.test']);
+  assert.deepEqual(listUnproven('h2'), []);
+});

@@ -18,7 +18,7 @@ import {
 
 /** The node is gone. Its fencing is asked for after 1 s, and succeeds at `endMs`. */
 function evidenceAfter(
-  node: { expectedUp: boolean; shutdown?: boolean },
+  node: { expectedUp: boolean; shutdown?: boolean; isWatchdogBroken?: boolean },
   endMs: number,
   delegate = 'a',
   isNotified = false,
@@ -34,8 +34,9 @@ function evidenceAfter(
     const nodes = [{ name: 'b', online: false, pending: false, ...flags }];
     const snapshot = { nodes, fenceEvents, fenceHistoryKnown: true, ring: 8, watchdogSeconds: 30 };
     const notifiedFenced = isNotified && nowMs === endMs ? ['b'] : [];
+    const brokenWatchdogs = [node.isWatchdogBroken ? 'b' : 'a'];
     memory = parseObservations(
-      JSON.stringify(addObservation(memory, { ...snapshot, notifiedFenced }, nowMs)),
+      JSON.stringify(addObservation(memory, { ...snapshot, notifiedFenced, brokenWatchdogs }, nowMs)),
     );
   }
   return findFencingEvidence(memory, 'b').kind;
@@ -44,6 +45,13 @@ function evidenceAfter(
 describe('with a watchdog, a fencing', () => {
   it('counts for a node that was lost while Pacemaker ran there', () => {
     assert.equal(evidenceAfter({ expectedUp: true }, 31_000), 'proof');
+  });
+
+  it('needs a device or a person if the watchdog of the node is known not to work', () => {
+    const node = { expectedUp: true, isWatchdogBroken: true };
+    assert.equal(evidenceAfter(node, 31_000, 'a', true), 'not-observed');
+    assert.equal(evidenceAfter(node, 5_000), 'proof');
+    assert.equal(evidenceAfter(node, 31_000, 'a human'), 'proof');
   });
 
   it('does not count for a node that had stopped Pacemaker, or was stopping it', () => {

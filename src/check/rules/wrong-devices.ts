@@ -1,0 +1,196 @@
+// Decides which fence devices are known to be wrong, and when such a device is known to be right again.
+
+import type { ConfiguredDevice, FencingSetup } from '../../fencing/devices.ts';
+import {
+  aimAt,
+  cutsPower,
+  findAmbiguousTarget,
+  findForeignBmc,
+  findSharedTarget,
+  type ResolvedDevice,
+} from '../../fencing/rules.ts';
+import { SBD_SETTINGS, WATCHDOG } from '../../fencing/watchdog.ts';
+import { type DeviceFault, type Distrust, distrustId } from '../../pacemaker/distrust.ts';
+import type { Readiness } from '../node-hook.ts';
+import { CORRECT_DEVICE } from './advice.ts';
+
+/** The ways in which Pacemaker would fence a node if no device were distrusted. */
+export interface FencingMethods {
+  /** Each entry lists the devices whose joint success counts as a fencing. */
+  readonly levels: readonly (readonly string[])[];
+  readonly hasWatchdog: boolean;
+}
+
+/** All names are Pacemaker's. */
+export interface DeviceFacts {
+  readonly setup: Pick<FencingSetup, 'devices'>;
+  /** Has an entry for each node that is up. */
+  readonly methods: ReadonlyMap<string, FencingMethods>;
+  /** Has an entry for each node that has answered. */
+  readonly readiness: ReadonlyMap<string, Pick<Readiness, 'trials' | 'bmcAddresses' | 'sbd'>>;
+  /** The addresses with which each device reaches its BMC. */
+  readonly bmcAddresses: ReadonlyMap<string, readonly string[]>;
+  readonly distrusted: readonly Distrust[];
+}
+
+export interface WrongDevice extends Distrust {
+  readonly text: string;
+  readonly remedy: string;
+}
+
+/** Returns the devices whose success would not prove that this node is off. The node must be up. */
+export function listWrongDevices(facts: DeviceFacts, node: string): readonly WrongDevice[] {
+  const methods = facts.methods.get(node);
+  if (methods === undefined) return [];
+
+  const ofLevels = methods.levels.flatMap((level) => examineLevel(facts, node, level));
+  const ofWatchdog = methods.hasWatchdog ? examineWatchdog(facts, node) : undefined;
+  return ofWatchdog === undefined ? ofLevels : [...ofLevels, ofWatchdog];
+}
+
+/** These succeed only if the node is down anyway, or never alone. */
+const HARMLESS_AGENTS = ['fence_kdump', 'fence_watchdog'];
+
+function listDevices({ setup }: DeviceFacts, ids: readonly string[]): readonly ConfiguredDevice[] {
+  return setup.devices.filter(({ id, agent }) => ids.includes(id) && !HARMLESS_AGENTS.includes(agent));
+}
+
+function examineLevel(facts: DeviceFacts, node: string, level: readonly string[]): readonly WrongDevice[] {
+  const devices = listDevices(facts, level);
+  const switches = devices.filter(cutsPower);
+  if (switches.length > 0) return switches.flatMap((device) => examineSwitch(facts, node, device));
+
+  return devices.map(({ id }) => ({
+    fault: 'no-power-cut',
+    node,
+    device: id,
+    text: `${id} does not cut the power, so the instances of ${node} could run twice`,
+    remedy: CORRECT_DEVICE,
+  }));
+}
+
+function examineSwitch(facts: DeviceFacts, node: string, device: ConfiguredDevice): readonly WrongDevice[] {
+  const { id } = device;
+  const found: WrongDevice[] = [];
+  const note = (fault: DeviceFault, text: string | undefined): void => {
+    if (text !== undefined) found.push({ fault, node, device: id, text, remedy: CORRECT_DEVICE });
+  };
+
+  if (hasReported(facts, { node, device: id }, 'off')) {
+    note(
+      'says-off',
+      `${id} says that ${node} is off, but it runs: the device is faulty, or belongs to another machine`,
+    );
+  }
+  note('unclear-target', findAmbiguousTarget(device) ?? findNodeWithSameTarget(facts, node, device));
+  note('foreign-bmc', findForeignBmc(node, listAddresses(facts, id), listOwnAddresses(facts, node)));
+  return found;
+}
+
+/** Compares a device with those of the other nodes. The records count too, or the fault would end when such a node leaves. */
+function findNodeWithSameTarget(
+  facts: DeviceFacts,
+  node: string,
+  device: ConfiguredDevice,
+): string | undefined {
+  const aim = (target: string, aimed: ConfiguredDevice): ResolvedDevice => ({
+    ...aimAt(aimed, target),
+    addresses: listAddresses(facts, aimed.id),
+  });
+  const aimAll = (target: string, ids: readonly string[]): readonly ResolvedDevice[] =>
+    listDevices(facts, ids)
+      .filter(cutsPower)
+      .map((other) => aim(target, other));
+
+  const own = aim(node, device);
+  const others = [
+    ...[...facts.methods].flatMap(([target, { levels }]) => aimAll(target, levels.flat())),
+    ...facts.distrusted.flatMap((record) => aimAll(record.node, [record.device])),
+  ];
+  return others.map((other) => findSharedTarget([own, other])).find((text) => text !== undefined);
+}
+
+/** Pacemaker only waits for a watchdog, and then assumes that the node has reset itself. */
+function examineWatchdog({ readiness }: DeviceFacts, node: string): WrongDevice | undefined {
+  const sbd = readiness.get(node)?.sbd;
+  if (sbd?.isRunning === undefined) return undefined;
+
+  const record = { fault: 'no-reset', node, device: WATCHDOG } as const;
+  if (!sbd.isRunning) {
+    return {
+      ...record,
+      text: `Pacemaker relies on sbd, which does not run on ${node}, so its instances could run twice`,
+      remedy: 'Run there: systemctl enable sbd # Then restart Corosync on that node',
+    };
+  }
+  if (sbd.device !== undefined) return undefined;
+
+  return {
+    ...record,
+    text: `sbd on ${node} uses ${sbd.path}, which is not a watchdog. If that node hangs, its instances could run twice`,
+    remedy: `Load the driver of its watchdog, and set SBD_WATCHDOG_DEV in ${SBD_SETTINGS}. Then restart Corosync there`,
+  };
+}
+
+function hasReported(
+  { readiness }: DeviceFacts,
+  { node, device }: Omit<Distrust, 'fault'>,
+  power: 'on' | 'off',
+): boolean {
+  const trials = [...readiness.values()].flatMap((answer) => answer.trials);
+  return trials.some(
+    (trial) => trial.target === node && trial.device === device && trial.result.kind === power,
+  );
+}
+
+function listAddresses({ bmcAddresses }: DeviceFacts, device: string): readonly string[] {
+  return bmcAddresses.get(device) ?? [];
+}
+
+function listOwnAddresses({ readiness }: DeviceFacts, node: string): readonly string[] {
+  return readiness.get(node)?.bmcAddresses ?? [];
+}
+
+export interface DistrustPlan {
+  readonly added: readonly WrongDevice[];
+  readonly ended: readonly Distrust[];
+}
+
+/** Returns how the records have to change. `nodes`: all nodes that Pacemaker knows, including those that are down. */
+export function planDistrust(facts: DeviceFacts, nodes: readonly string[]): DistrustPlan {
+  const wrong = nodes.flatMap((node) => listWrongDevices(facts, node));
+  const wrongIds = wrong.map(distrustId);
+  const storedIds = facts.distrusted.map(distrustId);
+  const notFound = facts.distrusted.filter((record) => !wrongIds.includes(distrustId(record)));
+
+  return {
+    added: wrong.filter((record) => !storedIds.includes(distrustId(record))),
+    ended: notFound.filter((record) => !nodes.includes(record.node) || isDisproved(facts, record)),
+  };
+}
+
+/**
+ * Whether a fault that this check has not found is known to be over. A missing answer does not show that.
+ * Scenario: `a-bmc-that-said-off-does-not-fence-until-it-says-on`.
+ */
+function isDisproved(facts: DeviceFacts, record: Distrust): boolean {
+  const { fault, node, device } = record;
+  const isDeleted = fault !== 'no-reset' && listDevices(facts, [device]).length === 0;
+  if (isDeleted) return true;
+  if (!facts.methods.has(node)) return false;
+
+  switch (fault) {
+    case 'no-reset':
+      return facts.readiness.get(node)?.sbd.isRunning !== undefined;
+    case 'says-off':
+      return hasReported(facts, record, 'on');
+    case 'foreign-bmc': {
+      const isOwnBmcUnknown =
+        listAddresses(facts, device).length > 0 && listOwnAddresses(facts, node).length === 0;
+      return hasReported(facts, record, 'on') && !isOwnBmcUnknown;
+    }
+    default:
+      // The other faults are read from the configuration.
+      return true;
+  }
+}

@@ -1,0 +1,43 @@
+// Begins and ends the distrust of a fence device, and logs it.
+
+import type { Env } from '../env/env.ts';
+import { type Distrust, describeDistrust, readDistrust } from '../pacemaker/distrust.ts';
+import { deleteDistrust, storeDistrust } from '../permissions/records.ts';
+import { readLocalFencingSetup, STATUS_TIMEOUT_MS, tryConfiguredDevice } from './trial.ts';
+
+/** Stores the record, and returns whether that has worked. Otherwise the next check tries again. */
+export async function distrustDevice(env: Env, record: Distrust): Promise<boolean> {
+  const stored = await storeDistrust(env, record);
+  const outcome =
+    stored.kind === 'done' ? 'so it no longer counts' : `but Pacemaker may still use it: ${stored.message}`;
+  env.log('warning', `${describeDistrust(record)}, ${outcome}`);
+  return stored.kind === 'done';
+}
+
+/** Deletes the record, and returns whether that has worked. */
+export async function trustDevice(env: Env, record: Distrust): Promise<boolean> {
+  const deleted = await deleteDistrust(env, record);
+  const outcome = deleted.kind === 'done' ? '' : `, but its ban was not lifted: ${deleted.message}`;
+  env.log('info', `the fault of the fence device ${record.device} for ${record.node} has ended${outcome}`);
+  return deleted.kind === 'done';
+}
+
+/**
+ * Asks the devices that have wrongly reported "off", and trusts those that report "on" now. Checks ask only about
+ * members, but an administrator may repair a BMC when its node is already lost.
+ * Scenario: `a-bmc-that-said-off-does-not-fence-until-it-says-on`.
+ */
+export async function retryDistrustedDevices(env: Env): Promise<void> {
+  const records = readDistrust(env).filter(({ fault }) => fault === 'says-off');
+  if (records.length === 0) return;
+
+  const { devices } = await readLocalFencingSetup(env);
+  const retry = async (record: Distrust): Promise<void> => {
+    const device = devices.find(({ id }) => id === record.device);
+    if (device === undefined) return;
+
+    const trial = await tryConfiguredDevice(env, device, record.node, STATUS_TIMEOUT_MS);
+    if (trial.kind === 'on') await trustDevice(env, record);
+  };
+  await Promise.all(records.map(retry));
+}

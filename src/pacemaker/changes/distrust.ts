@@ -1,0 +1,31 @@
+// Stores and deletes the record of a fence device that is known to be wrong.
+
+import { type Attempt, toAttempt } from '../../env/attempt.ts';
+import type { Env } from '../../env/env.ts';
+import { runTool } from '../../env/tools.ts';
+import { escapeXml } from '../../ocf/metadata.ts';
+import { type Distrust, distrustId } from '../distrust.ts';
+import { deleteElement } from '../tools.ts';
+
+const TIMEOUT_MS = 10_000;
+
+/** Bans the device from all members. Succeeds also if the record exists. */
+export async function storeDistrust(env: Env, record: Distrust): Promise<Attempt> {
+  const id = escapeXml(distrustId(record));
+
+  // A pattern, unlike a reference, does not prevent the deletion of the device. Pacemaker's wait for a watchdog cannot
+  // be banned, and a ban of a resource `watchdog` would extend that wait to all nodes. See `distrustWatchdog` instead.
+  const pattern = record.fault === 'no-reset' ? '^$' : `^${record.device.replaceAll('.', '[.]')}$`;
+  const everywhere = `<expression id="expression-${id}" attribute="#uname" operation="defined"/>`;
+  const rule = `<rule id="rule-${id}" score="-INFINITY">${everywhere}</rule>`;
+  const xml = `<constraints><rsc_location id="${id}" rsc-pattern="${escapeXml(pattern)}">${rule}</rsc_location></constraints>`;
+
+  return toAttempt(
+    await runTool(env, ['cibadmin', '--modify', '--scope', 'constraints', '--xml-text', xml], TIMEOUT_MS),
+  );
+}
+
+/** Lets Pacemaker use the device again, unless it has another record. */
+export async function deleteDistrust(env: Env, record: Distrust): Promise<Attempt> {
+  return toAttempt(await runTool(env, deleteElement('rsc_location', distrustId(record)), TIMEOUT_MS));
+}

@@ -1,0 +1,97 @@
+// A fence device is known to be wrong when its node fails. It must not count, so that another device or a person decides.
+
+import assert from 'node:assert/strict';
+import { waitForResources } from '../configure.ts';
+import { addPowerStrips, addWatchdogs, setUp } from '../fencing/hardware.ts';
+import { qemuStates } from '../guests/guests.ts';
+import type { Lab } from '../lab.ts';
+import { waitForLocalStatus } from './drbd-drills.ts';
+import { bringBack } from './drill-lab.ts';
+import { guestDrillsOn, readStatusText, waitForStatus } from './guest-drills.ts';
+
+const { drill } = guestDrillsOn({ hasSlowMigrations: false });
+
+const MAY_FAIL = { check: false, timeoutMs: 240_000 } as const;
+
+/** Runs checks until status reports the device. The daemon's own check would come only after four minutes. */
+async function waitUntilDistrusted(lab: Lab, master: string, device: string): Promise<void> {
+  const isReported = async (): Promise<boolean> => {
+    await lab.exec(master, ['gnt-ha', 'check'], MAY_FAIL);
+    return new RegExp(`^CRITICAL[^]*GNH389 .*device ${device} `).test(await readStatusText(lab, master));
+  };
+  await lab.waitFor(`GNH389 for ${device}`, isReported, 180_000);
+}
+
+async function letBmcSayOff(lab: Lab, master: string, host: string): Promise<void> {
+  await lab.bmc({ saysOff: [host] });
+  await waitUntilDistrusted(lab, master, `fence-${host}`);
+}
+
+drill(
+  'a master whose BMC says "off" keeps its role and its guest until the BMC is right again',
+  { shop: 'master' },
+  async ({ lab, client, master, second }) => {
+    await letBmcSayOff(lab, master, master);
+    await lab.cut(master);
+    await waitForLocalStatus(lab, second, /GNH389 .*its fencing has failed/s, 180_000);
+
+    const { stderr } = await lab.exec(second, ['gnt-ha', 'fence', '--yes', master], MAY_FAIL);
+    assert.match(stderr, /is not known to be off/);
+    assert.deepEqual(await qemuStates(lab, 'shop'), { [master]: 'running' });
+    assert.match((await lab.exec(second, ['gnt-cluster', 'getmaster'])).stdout, new RegExp(`^${master}`));
+
+    await lab.bmc({ saysOff: [] });
+    await lab.exec(second, ['gnt-ha', 'fence', '--yes', master], { timeoutMs: 240_000 });
+    assert.ok(!(await lab.hostsOn()).includes(master));
+    await client.waitUntilHeard('shop', { timeoutMs: 300_000 });
+    await bringBack(lab, master);
+    return { fenced: [master], offlined: [master] };
+  },
+);
+
+drill(
+  'the power strips fence a node whose BMC says "off"',
+  { shop: 'third' },
+  async ({ lab, client, master, third }) => {
+    const strips = await addPowerStrips(lab);
+    await lab.exec(master, 'echo strip-secret >/root/strip');
+    assert.match(await setUp(lab, strips, master), /^Done/m);
+    await letBmcSayOff(lab, master, third);
+
+    await lab.cut(third);
+    await lab.waitFor(
+      `the power cut of ${third}`,
+      async () => !(await lab.hostsOn()).includes(third),
+      180_000,
+    );
+    await client.waitUntilHeard('shop', { timeoutMs: 300_000 });
+    return { fenced: [third], offlined: [third], offlineNow: [third], isLabSpent: true };
+  },
+);
+
+drill(
+  'a person decides if the BMC says "off" and sbd has no watchdog',
+  { shop: 'third' },
+  async ({ lab, client, master, third }) => {
+    await addWatchdogs(lab);
+    assert.match(await setUp(lab, '--set fencing.watchdog=true', master), /^Done/m);
+    await waitForResources(lab);
+    await lab.exec(third, 'echo SBD_WATCHDOG_DEV=/dev/null >>/etc/default/sbd');
+    await letBmcSayOff(lab, master, third);
+    await waitUntilDistrusted(lab, master, 'watchdog');
+
+    await lab.freeze(third);
+    await lab.cut(third);
+    await waitForStatus(lab, /GNH386/, 240_000);
+    assert.match(
+      (await lab.exec(master, ['gnt-ha', 'why', '--verbose', third], MAY_FAIL)).stdout,
+      /its watchdog does not work/,
+    );
+    assert.equal((await lab.exec(master, ['cat', '/var/lib/ganeti/ssconf_offline_nodes'])).stdout.trim(), '');
+
+    await lab.kill(third);
+    await lab.exec(master, ['gnt-ha', 'recover', '--yes', third], { timeoutMs: 300_000 });
+    await client.waitUntilHeard('shop');
+    return { fenced: [third], offlined: [third], offlineNow: [third], isLabSpent: true };
+  },
+);
