@@ -71,7 +71,9 @@ async function askRoleHolder(env: Env, self: Self): Promise<RoleHolder | undefin
 /** Returns Ganeti's name of the only member on which Pacemaker runs the master role, in a partition with quorum. */
 async function findRoleHolder(env: Env, { ssconf: { nodeList } }: Self): Promise<string | undefined> {
   const placement = await queryPlacement(env, PACEMAKER_TIMEOUT_MS);
-  const holders = placement === undefined ? [] : findPacemakerMasters(placement);
+  // Scenario: `a-cold-start-with-a-replaced-master-brings-its-successor-back`.
+  const instances = placement?.instances.filter(({ failed }) => !failed) ?? [];
+  const holders = findPacemakerMasters({ instances });
   if (holders.length !== 1) {
     return undefined;
   }

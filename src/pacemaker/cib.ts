@@ -73,6 +73,8 @@ export interface AgentInstance {
   readonly unmanaged?: true;
   /** Its stop has failed, and Pacemaker leaves it alone until a cleanup. */
   readonly blocked?: true;
+  /** Its last action has failed. Pacemaker shows it as started until it has been stopped. */
+  readonly failed?: true;
   /** Ids of the clones and groups that contain it. A ban of one of them also applies here. */
   readonly containers: readonly string[];
   /** Pacemaker's names of the nodes on which it is active. */
@@ -158,7 +160,10 @@ function readInstances(element: XmlElement, containers: readonly string[] = []):
       child.attributes.managed === 'false' ? ({ disabled, unmanaged: true } as const) : { disabled };
     const { blocked, failed } = child.attributes;
     const block = blocked === 'true' && failed === 'true' && ({ blocked: true } as const);
-    return [{ id, type: agent.slice(AGENT_PREFIX.length), role, ...flags, ...block, containers, nodes }];
+    const failure = failed === 'true' && ({ failed: true } as const);
+    return [
+      { id, type: agent.slice(AGENT_PREFIX.length), role, ...flags, ...block, ...failure, containers, nodes },
+    ];
   });
 }
 

@@ -1,6 +1,7 @@
 // Invariants 3, 4, 5 and 7, checked when an action of an agent ends.
 
 import { MASTER_STEPPED_DOWN } from '../../src/env/paths.ts';
+import { isObserveOnly } from '../../src/permissions/rules/observe-only.ts';
 import type { CallFacts, EndedCall } from '../simulator/pacemaker/model.ts';
 import type { SimHost } from '../simulator/world/world.ts';
 import type { Watched } from './violation.ts';
@@ -132,7 +133,9 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
     // Another node may take the master role and stop luxid here just before this start ends. If the start failed
     // because of that, Pacemaker would ban the node. The next monitor notices the new master.
     if (!after.names && movedMs >= beganMs) return;
-    if (!after.works) report(5, `${description} succeeded, but luxid does not work there`);
+    // In observe mode the role only marks Ganeti's master, and the table of permissions forbids starting its daemons.
+    const mustStartLuxid = !isObserveOnly(ganeti.validConfig().cluster.tags);
+    if (!after.works && mustStartLuxid) report(5, `${description} succeeded, but luxid does not work there`);
     if (!after.names)
       report(5, `${description} succeeded, but the Ganeti configuration there names another master`);
   }

@@ -13,9 +13,10 @@ const LASTING_MS = 120_000;
 /** The health may tell the cause in place of what follows from it. */
 const TOLD_AS: Readonly<Record<string, readonly string[]>> = {
   // A monitor does not ask luxid for the tags of a node that is offline.
-  GNH330: ['GNH420'],
+  GNH330: ['GNH420', 'GNH109'],
+  GNH314: ['GNH109'],
   GNH402: ['GNH303'],
-  GNH421: ['GNH201'],
+  GNH421: ['GNH201', 'GNH109'],
 };
 
 function askHealth({ world }: SimCluster, master: SimHost, use: (health: ClusterHealth) => void): void {

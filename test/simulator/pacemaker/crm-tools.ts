@@ -93,7 +93,8 @@ ${instances.join('\n')}
 function instance(id: ResourceId, agent: string, role: string, location: NodeStatus | undefined): string {
   const head = `<resource id="${id}" resource_agent="ocf:ganeti:${agent}" role="${role}" active="${location !== undefined}"`;
   const isBlocked = location !== undefined && getRecord(location.history, id).stopFailed;
-  const flags = `orphaned="false" blocked="${isBlocked}" managed="true" failed="${isBlocked}" failure_ignored="false" nodes_running_on`;
+  const hasFailed = isBlocked || (location !== undefined && getRecord(location.history, id).failed);
+  const flags = `orphaned="false" blocked="${isBlocked}" managed="true" failed="${hasFailed}" failure_ignored="false" nodes_running_on`;
   if (location === undefined) return `    ${head} ${flags}="0"/>`;
   const { name, id: number } = location.member;
   return `    ${head} ${flags}="1">
