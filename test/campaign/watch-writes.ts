@@ -17,7 +17,8 @@ export function watchWrites({ simCluster, report }: Watched): (text: string) => 
   const spoiled = new Set<string>();
   const isExcused = (name: string, damage: string): boolean => {
     const job = findRunningJob(simCluster, name);
-    if (isOfOthers(job) && !hasGate(simCluster)) return true;
+    const isPlainToSee = damage === DAMAGE_TEXTS['two-writers'] && seesAllProcesses(simCluster, name);
+    if (isOfOthers(job) && !hasGate(simCluster) && !isPlainToSee) return true;
     if (damage === DAMAGE_TEXTS['old-copy'])
       return hasConsent(simCluster, name) || isUnknowable(simCluster, name);
     // Ganeti's own abort, when it has lost contact at the very end of its transfer.
@@ -69,7 +70,22 @@ export function isOfOthers(job: SimJob | undefined): boolean {
   return job !== undefined && JSON.stringify(job.ops).includes('gnt:client:');
 }
 
-/** The gate lets everything pass on a master that Pacemaker does not run, or whose Pacemaker does not answer. */
+/** Whether each master of an armed cluster can ask all nodes that have a process of the instance. */
+function seesAllProcesses({ world, ganeti }: SimCluster, name: string): boolean {
+  const { processes = [] } = ganeti.instances().find(({ entry }) => entry.name === name) ?? {};
+  const masters = ganeti.hostsWithLuxid();
+  const hosts = world.hosts.filter((host) => processes.some(({ on }) => on === host.name));
+
+  const isArmed = !ganeti.validConfig().cluster.tags.includes('ocf:observe-only');
+  const haveNoded = [...masters, ...hosts].every(
+    (host) => ganeti.daemonState(host.name, 'noded') === 'running',
+  );
+  return (
+    isArmed && haveNoded && masters.every((master) => hosts.every((host) => world.connected(master, host)))
+  );
+}
+
+/** On a master that Pacemaker does not run, or whose Pacemaker does not answer, the gate knows only what it sees. */
 function hasGate({ ganeti, pacemaker, faults }: SimCluster): boolean {
   return ganeti
     .hostsWithLuxid()

@@ -2,6 +2,7 @@
 
 import { findProblem } from '../campaign/watch-health.ts';
 import type { Run } from './run.ts';
+import { fingerprint } from './state.ts';
 import { findConsole, listSteps, takeStep } from './steps.ts';
 
 /** The time for the nodes to join, and for the master role to start. */
@@ -18,20 +19,29 @@ const READS_ONLY =
   /^gnt-ha (why|status|report|check|incidents)|--dry-run|^gnt-job (info|list)|^gnt-cluster (getmaster|master-ping)/;
 
 /** Advice for a node that is still missing, or that gives up writes, is wrong when all nodes are back. */
-const NOT_FOLLOWED = /^gnt-ha (recover|fence) [^&]*$|--accept-old-copy/;
+const NOT_FOLLOWED = /^gnt-ha (recover|fence)[^&]*$|--accept-old-copy/;
 
-/** Ends all network cuts and boots all nodes. */
-export async function bringNodesBack(run: Run): Promise<void> {
+/** Ends all network cuts, boots all nodes, and starts Corosync on them. */
+async function bringNodesBack(run: Run): Promise<void> {
   for (const host of run.stopping) run.fail(`shutdown: ${host} is still on`);
-  if (listSteps(run, ['heal', 'boot']).length === 0) return;
+  if (listSteps(run, ['heal', 'boot']).length === 0 && run.withoutCorosync.size === 0) return;
 
   await takeStep(run, { name: 'heal', target: 'all' });
   await takeStep(run, { name: 'boot', target: 'all' });
+  for (const host of run.withoutCorosync) run.type(`start-cluster ${host}`);
+  run.withoutCorosync.clear();
   await run.wait(RETURN_MS);
 }
 
-/** Acts as an administrator who knows only what status prints, until it says OK or has nothing more to offer. */
-export async function followAdvice(run: Run): Promise<void> {
+/**
+ * Acts as an administrator who knows only what status prints, until it says OK or has nothing more to offer. Returns the
+ * states on the way. It stops early at one of `solved`, the states from which the advice has worked before.
+ */
+export async function followAdvice(
+  run: Run,
+  solved: ReadonlySet<string> = new Set(),
+): Promise<readonly string[]> {
+  const states: string[] = [];
   const waitsMs = [...WAITS_MS];
   const tried = new Set<string>();
 
@@ -41,7 +51,15 @@ export async function followAdvice(run: Run): Promise<void> {
 
     const host = findConsole(run)?.name ?? 'h1';
     const status = await run.gntHa(host, 'status --all');
-    if (status.startsWith('OK:')) return checkAllIsWell(run);
+    if (status.startsWith('OK:')) {
+      checkAllIsWell(run);
+      return states;
+    }
+
+    const codes = [...new Set(status.match(/(?<=^ +[A-Z]+ +)GNH\d+/gm))].sort().join(' ');
+    const state = `${fingerprint(run)} ${codes}`;
+    if (solved.has(state)) return states;
+    states.push(state);
 
     const advice = listAdvice(status).find((found) => !tried.has(JSON.stringify(found)));
     if (advice !== undefined) {
@@ -53,8 +71,8 @@ export async function followAdvice(run: Run): Promise<void> {
 
     const waitMs = waitsMs.shift();
     if (waitMs === undefined) {
-      const codes = new Set(status.match(/(?<=^\s+[A-Z]+ +)GNH\d+/gm));
-      return run.fail(`advice: status stays at ${[...codes].sort().join(' ')}`);
+      run.fail(`advice: status stays at ${codes}`);
+      return states;
     }
 
     await run.wait(waitMs);
@@ -83,8 +101,10 @@ async function runAdvice(run: Run, host: string, command: string): Promise<void>
 
   if (/^gnt-ha (resume|fence)/.test(command)) await run.gntHa(host, `${words.join(' ')} --yes`);
   else if (program === 'gnt-ha') await run.gntHa(host, words.join(' '));
+  else if (/^gnt-cluster (redist-conf|activate-master-ip)$/.test(command)) run.type(words.join(' '));
   else if (command.startsWith('gnt-node add --readd ')) run.type(`readd ${subject}`);
   else if (command.startsWith('gnt-node modify -C yes ')) run.type(`promote ${subject}`);
+  else if (command.startsWith('gnt-instance failover ')) run.type(`fail-over-instance ${subject}`);
   else if (command.startsWith('gnt-instance start')) run.type(`start-instance ${subject}`);
   else if (command.startsWith('gnt-instance activate-disks ')) run.type(`activate-disks ${subject}`);
   else run.fail(`advice: the simulator cannot run ${command}`);

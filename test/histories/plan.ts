@@ -25,7 +25,16 @@ export const OUTAGES: readonly StepName[] = [
   'carry-on',
 ];
 
-export function listScopes({ nodes }: HistoryCluster): readonly Scope[] {
+/** Histories after which Ganeti does not know where a guest runs, so that only the gate prevents a second start. */
+const GATE: Scope = {
+  name: 'gate',
+  kinds: ['pause', 'die-migrating', 'boot', 'boot-without-corosync'],
+  steps: 3,
+  hasAll: false,
+  hasShortPauses: false,
+};
+
+export function listScopes({ nodes, isArmed }: HistoryCluster): readonly Scope[] {
   // One of two nodes that boots alone does nothing until the administrator lets it carry on.
   const kinds: readonly StepName[] = nodes === 2 ? ['power-off', 'boot', 'carry-on'] : ['power-off', 'boot'];
   const power = { kinds, hasAll: false };
@@ -36,5 +45,6 @@ export function listScopes({ nodes }: HistoryCluster): readonly Scope[] {
     { name: 'outages', ...outages, hasShortPauses: false, steps: nodes === 5 ? 1 : 3 },
     { name: 'quick-power', ...power, hasShortPauses: true, steps: nodes === 5 ? 2 : 4 },
     { name: 'quick-outages', ...outages, hasShortPauses: true, steps: nodes === 5 ? 1 : 2 },
+    ...(isArmed && nodes === 3 ? [GATE] : []),
   ];
 }

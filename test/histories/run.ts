@@ -25,6 +25,8 @@ export class Run {
   readonly sim: SimCluster;
   /** The hosts that were told to shut down, and are still on. */
   readonly stopping = new Set<string>();
+  /** The hosts on which Corosync does not start. */
+  readonly withoutCorosync = new Set<string>();
   readonly #isExact: boolean;
   readonly #watch: Watch;
   readonly #beganMs: number;

@@ -1,6 +1,6 @@
 // Enumerates the histories of one cluster, shortest first, and extends only those that reach a new state.
 
-import { bringNodesBack, followAdvice } from './advice.ts';
+import { followAdvice } from './advice.ts';
 import { describeFinding, type Finding } from './findings.ts';
 import type { InCopy } from './fork.ts';
 import { formatHistory, type History, LONG_MS, type Move, Pause, playMove, SHORT_MS } from './history.ts';
@@ -18,8 +18,8 @@ interface Visit {
   early?: string;
   recovered?: string;
   settled?: string;
-  /** The state after the return of all nodes, if the advice was tried from there. */
-  returned?: string;
+  /** The states through which the advice has led, if it was tried. */
+  advised?: readonly string[];
   finding?: Finding | undefined;
 }
 
@@ -41,7 +41,7 @@ export class Search {
   /** Maps the state after a recovery to the state after the rest of the long pause. */
   readonly #settlesTo = new Map<string, string>();
   readonly #settled = new Set<string>();
-  readonly #advised = new Set<string>();
+  readonly #solved = new Set<string>();
 
   /** `run` is a healthy cluster. Only copies of it are changed. */
   constructor(run: Run, inCopy: InCopy) {
@@ -69,7 +69,7 @@ export class Search {
         histories: visits.length,
         newStates: frontier.length,
         predictions: visits.reduce((sum, visit) => sum + visit.predictions, 0),
-        adviceRuns: visits.filter(({ returned }) => returned !== undefined).length,
+        adviceRuns: visits.filter(({ advised }) => advised !== undefined).length,
         findings: visits.map(({ finding }) => finding).filter((finding) => finding !== undefined),
       };
     }
@@ -138,19 +138,17 @@ export class Search {
     visit.settled = fingerprint(run);
     if (this.#settled.has(visit.settled)) return visit;
 
-    await bringNodesBack(run);
-    if (this.#advised.has(fingerprint(run))) return end(false);
-    visit.returned = fingerprint(run);
-
-    await followAdvice(run);
+    visit.advised = await followAdvice(run, this.#solved);
     return end(true);
   }
 
   #remember(visit: Visit): void {
-    const { history, recovered, settled, returned } = visit;
+    const { history, recovered, settled, advised = [], finding } = visit;
 
     this.#visits.set(formatHistory(history), visit);
-    if (returned !== undefined) this.#advised.add(returned);
+    if (finding === undefined) {
+      for (const state of advised) this.#solved.add(state);
+    }
     if (recovered !== undefined && settled !== undefined) {
       this.#settlesTo.set(recovered, settled);
       this.#settled.add(settled);

@@ -1,5 +1,6 @@
 // The kinds of steps of which histories are made: where each is possible, and what it does.
 
+import { isPaused } from '../campaign/overrides-truth.ts';
 import type { SimHost } from '../simulator/world/world.ts';
 import type { Run } from './run.ts';
 
@@ -59,6 +60,19 @@ const STEP_KINDS = {
     act: (run, { name }) => run.type(`gnt-ha ${findConsole(run)?.name} readmit ${name}`),
   },
   'carry-on': { isPossible: mayCarryOn, act: carryOn },
+  pause: {
+    isPossible: (run, host) => host === findConsole(run) && !isPaused(host, run.nowMs, 0),
+    act: (run, { name }) => run.type(`gnt-ha ${name} pause --reason history`),
+  },
+  'die-migrating': { isPossible: (run, host) => findMigration(run, host) !== undefined, act: dieMigrating },
+  'boot-without-corosync': {
+    isPossible: (_, { on }) => !on,
+    act: (run, { name }) => {
+      run.withoutCorosync.add(name);
+      run.type(`break-cluster ${name}`);
+      run.type(`power-on ${name}`);
+    },
+  },
 } as const satisfies Readonly<Record<string, StepKind>>;
 
 export type StepName = keyof typeof STEP_KINDS;
@@ -107,6 +121,29 @@ export function findConsole({ sim: { world, ganeti, pacemaker } }: Run): SimHost
 
 function isInService(run: Run, { on, name }: SimHost): boolean {
   return on && !run.stopping.has(name);
+}
+
+/** Returns a guest on shared storage that runs on this host, and a node to which it could migrate. */
+function findMigration(
+  { sim: { world, ganeti } }: Run,
+  host: SimHost,
+): { guest: string; to: string } | undefined {
+  const guest = ganeti
+    .instances()
+    .find(({ entry, runsOn }) => entry.disk_template === 'sharedfile' && runsOn.includes(host.name));
+  const to = world.hosts.find((other) => other !== host && other.on && !ganeti.isOffline(other.name));
+  return guest && to && { guest: guest.entry.name, to: to.name };
+}
+
+/** Cuts the power of a node when its guest has just arrived elsewhere, before Ganeti has recorded that. */
+async function dieMigrating(run: Run, host: SimHost): Promise<void> {
+  const migration = findMigration(run, host);
+  if (migration === undefined) return;
+
+  const limitMs = run.nowMs + 30_000;
+  run.type(`migrate-instance ${migration.guest} ${migration.to}`);
+  while (findMigration(run, host) !== undefined && run.nowMs < limitMs) await run.wait(50);
+  run.type(`power-off ${host.name}`);
 }
 
 /** Whether the manual has a procedure for this host to continue without the nodes that are off. */

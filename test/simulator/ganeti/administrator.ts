@@ -19,7 +19,15 @@ import { killGuest, shutDownFromInside, wakeGuest } from './guests.ts';
 import { listAbleNodes, listRealInstances, type RealInstance } from './instances.ts';
 import { answerLuxi } from './luxi.ts';
 import { failDisk, settleMirrors } from './mirrors.ts';
-import { commit, masterIpOf, readConfig, removeAddress, uuidOf, writeConfigFiles } from './network.ts';
+import {
+  bringUpMasterIp,
+  commit,
+  masterIpOf,
+  readConfig,
+  removeAddress,
+  uuidOf,
+  writeConfigFiles,
+} from './network.ts';
 import { endDaemon, setDaemonState } from './processes.ts';
 import { findDaemon } from './programs.ts';
 import { killJobs } from './queue.ts';
@@ -65,6 +73,7 @@ interface GanetiCommands {
   /** Submits a job that holds the locks of these nodes. If one of them dies, the job waits for an hour. */
   delayJob(seconds: number, nodes?: readonly string[]): number | undefined;
   redistribute(): number | undefined;
+  activateMasterIp(): void;
   drainQueue(isOn: boolean): void;
   readd(node: string): void;
   pauseWatcher(ms: number): void;
@@ -191,6 +200,7 @@ function commands(ganeti: Ganeti): GanetiCommands {
         },
       ]),
     redistribute: () => submitAsAdministrator(ganeti, [{ OP_ID: 'OP_CLUSTER_REDIST_CONF' }]),
+    activateMasterIp: () => activateMasterIp(ganeti),
     drainQueue: (isOn) => void callMasterLuxid(ganeti, 'SetDrainFlag', [isOn]),
     pauseWatcher: (ms) => pauseWatcher(ganeti, ms),
     readd: (name) => readd(ganeti, full(name)),
@@ -331,6 +341,12 @@ function findActingMaster(ganeti: Ganeti): GanetiHost | undefined {
     .filter((ganetiHost) => ganetiHost.host.on && isActingAsMaster(ganetiHost))
     .sort((left, right) => configSerial(right) - configSerial(left));
   return first;
+}
+
+function activateMasterIp(ganeti: Ganeti): void {
+  const master = findActingMaster(ganeti);
+  if (master === undefined) ganeti.world.log(undefined, 'activate-master-ip: no luxid answers');
+  else runInBackground(bringUpMasterIp(ganeti, createTask(ganeti, master)));
 }
 
 function configSerial(ganetiHost: GanetiHost): number {

@@ -263,6 +263,16 @@ const ganetiVerbs: Verbs = {
     ganeti.setCandidate(name, true),
   ),
   readd: forEachHost('HOST…', 'gnt-node add --readd', ({ ganeti }, { name }) => ganeti.readd(name)),
+  'redist-conf': {
+    usage: '',
+    description: 'gnt-cluster redist-conf',
+    act: ({ ganeti }) => ganeti.redistribute(),
+  },
+  'activate-master-ip': {
+    usage: '',
+    description: 'gnt-cluster activate-master-ip',
+    act: ({ ganeti }) => ganeti.activateMasterIp(),
+  },
   'add-tag': {
     usage: 'TAG',
     description: 'gnt-cluster add-tags',
