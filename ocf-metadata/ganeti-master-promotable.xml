@@ -7,9 +7,9 @@ Resource agent for the master role of a Ganeti cluster, as a promotable clone. U
 
 The start action prepares a node for promotion. Each master candidate gets a promotion score, based on the serial number of its configuration and the health of its daemons. Other nodes have no score, so they are never promoted, and need no location rule.
 
-The promote action makes this node the Ganeti master, under the same conditions as the start action of ocf:ganeti:ganeti-master. It requires quorum, and fails if another candidate has a newer configuration. Ganeti's vote is skipped only if too few nodes remain to win it and the old master was fenced.
+The promote action makes this node the Ganeti master, under the same conditions as the start action of ocf:ganeti:ganeti-master. It requires quorum, and fails if another candidate has a newer configuration. Ganeti's vote is skipped only if too few nodes remain to win it, the old master was fenced, and each offline node that is up accepts this node.
 
-The demote action gives up the role. If the node has quorum, it first drains the job queue and waits for running jobs, until 20 seconds before its own timeout. A job that is still running at that point is not killed, but it fails when it next needs the daemons of the old master. The demote timeout must therefore be longer than your longest job. Queued jobs run under the new master, which undrains the queue. If no node takes the role, this node undrains the queue after five minutes. If an administrator had drained the queue, the new master drains it again, unless the old master has failed.
+The demote action gives up the role. If the node has quorum, it first drains the job queue and waits for running jobs, until 20 seconds before its own timeout. A job that is still running at that point is killed when the next master stops the daemons on this node. The demote timeout must therefore be longer than your longest job. Queued jobs run under the new master, which undrains the queue. If no node takes the role, this node undrains the queue after five minutes. If an administrator had drained the queue, the new master drains it again, unless the old master has failed.
 
 The stop action always succeeds and removes the score. Without quorum, stop and demote also stop the master daemons, so that an isolated master does not run alongside the new one.
 

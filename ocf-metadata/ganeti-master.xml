@@ -5,7 +5,7 @@
 <longdesc lang="en">
 Resource agent for the master role of a Ganeti cluster. It runs on one node, together with a clone of ocf:ganeti:ganeti-node on all nodes.
 
-The start action makes this node the Ganeti master. Pacemaker must have quorum, and the node must be a master candidate. The action fails if another candidate has a newer configuration. Ganeti's vote is skipped only if too few nodes remain to win it and the old master was fenced. The action succeeds if this node is the master afterwards.
+The start action makes this node the Ganeti master. Pacemaker must have quorum, and the node must be a master candidate. The action fails if another candidate has a newer configuration. Ganeti's vote is skipped only if too few nodes remain to win it, the old master was fenced, and each offline node that is up accepts this node. The action succeeds if this node is the master afterwards.
 
 The stop action gives up the role on this node, and always succeeds. Without quorum, it also stops the master daemons, so that an isolated master does not run alongside the new one.
 

@@ -18,7 +18,7 @@ import {
 } from '../pacemaker/holds.ts';
 import { ringSequence } from '../pacemaker/membership.ts';
 import { setProperty } from '../permissions/records.ts';
-import { assessSituation } from '../permissions/rules/situation.ts';
+import { assessSituation, type SituationFacts } from '../permissions/rules/situation.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import { readOverrides, toOverrides } from '../permissions/stored-overrides.ts';
 import { decideHold, findHoldReason, findWaitedMs, isMissingSinceRestart } from './rules/hold.ts';
@@ -81,7 +81,7 @@ async function lookAtFencing(env: Env, node: string) {
   const decision = decideHold({
     node,
     state,
-    isPaused: !isAllowed(assessSituation('automatic', { clusterTags, overrides, nowMs }), 'fence-lost'),
+    isPaused: isFencingPaused(env, { clusterTags, overrides, nowMs }),
     isAnswering,
     isAfterRestart: before?.reason === 'restart' || isMissingSinceRestart(node, state, placement),
     isHeld: isHeldNow(before, nowMs),
@@ -111,7 +111,7 @@ export async function predictHold(
 ): Promise<FencingPrediction> {
   const [nowMs, overrides, waitMs] = [env.clock.now(), await readOverrides(env), returnWaitMs(clusterTags)];
   const heldFor = findHoldReason({
-    isPaused: !isAllowed(assessSituation('automatic', { clusterTags, overrides, nowMs }), 'fence-lost'),
+    isPaused: isFencingPaused(env, { clusterTags, overrides, nowMs }),
     canWait: waitMs > 0 && pacemaker?.type === 'member',
     isAfterRestart: noticedMs === null,
     isAnswering: await askIfAnswering(env, primaryIps.get(node)),
@@ -131,4 +131,11 @@ async function askIfAnswering(env: Env, address: string | undefined, before?: Ho
   return isFromNoded(
     await callNoded({ env, address, timeoutMs: ANSWER_MS[hasAnswered ? 'again' : 'first'] }, 'version'),
   );
+}
+
+function isFencingPaused(
+  { clock }: Env,
+  facts: Pick<SituationFacts, 'clusterTags' | 'overrides' | 'nowMs'>,
+): boolean {
+  return !isAllowed(assessSituation('automatic', { ...facts, observedMs: clock.monotonic() }), 'fence-lost');
 }

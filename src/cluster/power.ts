@@ -26,6 +26,12 @@ export async function observeAndFence(
   ]);
   // A rehearsal may have begun hours ago, so the tags are read again.
   const clusterTags = readClusterTags(env.files);
-  const situation = assessSituation(purpose, { clusterTags, cluster, overrides, nowMs: env.clock.now() });
+  const situation = assessSituation(purpose, {
+    clusterTags,
+    cluster,
+    overrides,
+    nowMs: env.clock.now(),
+    observedMs: cluster.observedMs,
+  });
   return await cutPower(env, situation, 'fence', describeTarget(node, { cluster, votes, resting }));
 }

@@ -3,10 +3,10 @@
 import type { Env } from '../env/env.ts';
 import { retryDistrustedDevices } from '../fencing/distrust.ts';
 import { restartAnsweringDevices } from '../fencing/restart.ts';
-import { cleanUpResources } from '../pacemaker/changes/cleanup.ts';
 import { isInPacemaker, queryPlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
 import { hasRestartedMonitor, type MonitorHistory, queryMonitorHistory } from '../pacemaker/lost-monitors.ts';
 import { cibIdentity } from '../pacemaker/membership.ts';
+import { clearResources } from '../permissions/pacemaker.ts';
 import type { LastRun, Task } from '../state/task.ts';
 
 /** A change of Pacemaker's configuration may be the start or the end of its maintenance mode. */
@@ -61,7 +61,7 @@ export class CleanupTask implements Task {
   async #unblock(blocked: ResourcePlacement['instances']): Promise<void> {
     const env = this.#env;
     if (env.clock.monotonic() - this.#unblockedMs < UNBLOCK_INTERVAL_MS) return;
-    const done = await Promise.all(blocked.map(({ id, nodes }) => cleanUpResources(env, [id], nodes[0])));
+    const done = await Promise.all(blocked.map(({ id, nodes }) => clearResources(env, [id], nodes[0])));
     if (!done.includes(true)) return;
     this.#unblockedMs = env.clock.monotonic();
     env.log('info', 'Pacemaker was told to try ganeti-node again where its stop has failed');
@@ -80,7 +80,7 @@ export class CleanupTask implements Task {
     this.#running = new Map([...this.#running, ...history.running]);
     const lost = history.lost.join(', ');
     if (this.#wasUnmanaged || (lost !== '' && lost !== this.#cleanedFor)) {
-      if (!(await cleanUpResources(env, [...new Set(instances.map(({ id }) => id))]))) return;
+      if (!(await clearResources(env, [...new Set(instances.map(({ id }) => id))]))) return;
       env.log('info', 'Pacemaker was told to start the monitors that its maintenance mode may have stopped');
     }
     [this.#wasUnmanaged, this.#cleanedFor] = [false, lost];

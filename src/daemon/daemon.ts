@@ -19,6 +19,7 @@ import { type MaintdView, viewOf } from '../monitoring/daemon-view.ts';
 import { pendingJobs } from '../nodes/rules/jobs.ts';
 import { formatProblem } from '../ocf/result.ts';
 import { ringIdentity } from '../pacemaker/membership.ts';
+import { MAX_SITUATION_AGE_MS } from '../permissions/rules/conditions.ts';
 import { type PassRefusal, type RepairPassReport, runRepairPass } from '../repair/pass.ts';
 import { hasLastingExport } from '../repair/rules/blocking-jobs.ts';
 import { hasWaitingFailovers, nextPassIn, summarizePass } from '../repair/summary.ts';
@@ -46,7 +47,7 @@ const MAX_REST_MS = 20_000;
  * After these times the monitor replaces the daemon. A pass may wait 30 s for each of several answers of luxid. Between
  * passes the promise is renewed after a third of its time.
  */
-const PROGRESS_MS = { pass: 180_000, idle: 60_000 } as const;
+const PROGRESS_MS = { pass: MAX_SITUATION_AGE_MS, idle: 60_000 } as const;
 
 interface DaemonOptions {
   /** The caller has made sure that this node is the master. So the other nodes need not confirm it. */

@@ -1,10 +1,12 @@
 // Reads and changes the DRBD devices of this node, and keeps the witness of their connections.
 
-import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
+import { type Failure, failure } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { DRBD_WITNESS, PACEMAKER_STOPPING } from '../env/paths.ts';
 import { describeOutcome } from '../env/tools.ts';
+import { disconnectPeer } from '../permissions/drbd.ts';
+import { assessMode } from '../permissions/guard.ts';
 import { isObject, readStateFile } from '../state/state-file.ts';
 import {
   type Device,
@@ -45,15 +47,6 @@ export async function queryDevices(
   return { kind: 'ok', devices };
 }
 
-/** Runs `drbdsetup`, and logs a failure. */
-export async function runDrbdsetup(env: Env, ...args: readonly string[]): Promise<Attempt> {
-  const outcome = await env.run({ program: 'drbdsetup', args, timeoutMs: TIMEOUT_MS });
-  if (outcome.kind === 'exited' && outcome.code === 0) return DONE;
-  const message = `drbdsetup ${args.join(' ')}: ${describeOutcome(outcome)}`;
-  env.log('warning', message);
-  return failure(message);
-}
-
 export function readWitnesses(env: Env): Witnesses {
   return readStateFile<{ minors: Witnesses }>(env, DRBD_WITNESS, { minors: isObject })?.minors ?? {};
 }
@@ -86,9 +79,10 @@ export async function disconnectFenced(env: Env, addresses: readonly string[]): 
     queried.devices,
     stale.map(({ minor }) => minor),
   );
+  const situation = assessMode(env);
   await mapLimited(
     stale.flatMap(({ link }) => link ?? []),
     DEVICES_AT_ONCE,
-    ({ local, remote }) => runDrbdsetup(env, 'disconnect', local, remote, '--force'),
+    (link) => disconnectPeer(env, situation, link),
   );
 }

@@ -1,11 +1,11 @@
 // Puts our handler in front of the site's usermode helper, and switches the fencing policy of the running devices.
 
-import { type Attempt, DONE, toAttempt } from '../env/attempt.ts';
+import { type Attempt, DONE } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { DRBD_HELPER } from '../env/paths.ts';
-import { runTool } from '../env/tools.ts';
-import { type ConfiguredDrbdDevice, DEVICES_AT_ONCE, runDrbdsetup } from './devices.ts';
+import { adjustDevice, type DeviceAdjustment, setHelperParameter } from '../permissions/drbd.ts';
+import { type ConfiguredDrbdDevice, DEVICES_AT_ONCE } from './devices.ts';
 import { FENCING_POLICY } from './rules/device.ts';
 
 const PARAMETER = '/sys/module/drbd/parameters/usermode_helper';
@@ -51,11 +51,9 @@ export function readSiteHelper({ files }: Pick<Env, 'files'>): string | undefine
   return /^site=(.+)$/m.exec(files.read(DRBD_HELPER).text ?? '')?.[1];
 }
 
-/** A file of sysfs cannot be replaced, and the kernel would take a line break for a part of the path. */
 async function setKernelHelper(env: Env, path: string): Promise<Attempt> {
   if ([undefined, path].includes(readKernelHelper(env))) return DONE;
-  const written = await runTool(env, ['sh', '-c', 'printf %s "$1" >"$0"', PARAMETER, path], 5_000);
-  return toAttempt(written, `${PARAMETER} was not changed`);
+  return await setHelperParameter(env, PARAMETER, path);
 }
 
 /** Changes only what differs. The helper comes first: with the policy and another helper, I/O would stay suspended. */
@@ -104,10 +102,10 @@ function setPolicy(env: Env, devices: readonly ConfiguredDrbdDevice[], policy: s
 async function runOnEach(
   env: Env,
   devices: readonly ConfiguredDrbdDevice[],
-  toArgs: (minor: string) => readonly string[],
+  toArgs: (minor: string) => DeviceAdjustment,
 ): Promise<Attempt> {
   const attempts = await mapLimited(devices, DEVICES_AT_ONCE, ({ minor }) =>
-    runDrbdsetup(env, ...toArgs(String(minor))),
+    adjustDevice(env, ...toArgs(String(minor))),
   );
   return attempts.find(({ kind }) => kind === 'failed') ?? DONE;
 }

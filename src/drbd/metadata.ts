@@ -2,22 +2,18 @@
 
 import type * as v from 'valibot';
 import { mapLimited } from '../env/concurrency.ts';
-import type { Env, Outcome } from '../env/env.ts';
+import type { Env } from '../env/env.ts';
 import type { COPIES } from '../ganeti/guests-hook.ts';
-import { DEVICES_AT_ONCE, readDevices, runDrbdsetup } from './devices.ts';
+import { onOrder } from '../permissions/orders.ts';
+import { DEVICES_AT_ONCE, readDevices } from './devices.ts';
 import { type Device, isConnected } from './rules/device.ts';
 
 type MetaDisk = v.InferOutput<typeof COPIES>[number];
 
 const TIMEOUT_MS = 3_000;
 
-function runDrbdmeta(
-  env: Env,
-  { minor, metaVolume }: MetaDisk,
-  ...command: readonly string[]
-): Promise<Outcome> {
-  const args = ['--force', String(minor), 'v08', `/dev/${metaVolume}`, 'flex-external', ...command];
-  return env.run({ program: 'drbdmeta', args, timeoutMs: TIMEOUT_MS });
+function toDrbdmetaArgs({ minor, metaVolume }: MetaDisk, ...command: readonly string[]): readonly string[] {
+  return ['--force', String(minor), 'v08', `/dev/${metaVolume}`, 'flex-external', ...command];
 }
 
 /** `dstate` changes nothing, and prints one word. Older versions of drbdmeta add a slash, and the state of the peer. */
@@ -27,7 +23,8 @@ async function readDiskState(
 ): Promise<{ disk: string | undefined; device?: Device }> {
   const device = readDevices(env)?.find(({ minor }) => minor === copy.minor);
   if (device !== undefined) return { disk: device.disk, device };
-  const outcome = await runDrbdmeta(env, copy, 'dstate');
+  const args = toDrbdmetaArgs(copy, 'dstate');
+  const outcome = await env.run({ program: 'drbdmeta', args, timeoutMs: TIMEOUT_MS });
   return { disk: /^(Inconsistent|Outdated)\b/m.exec(outcome.kind === 'exited' ? outcome.stdout : '')?.[1] };
 }
 
@@ -50,8 +47,8 @@ export async function acceptOutdated(env: Env, copies: readonly MetaDisk[]): Pro
   await mapLimited(copies, DEVICES_AT_ONCE, async (copy) => {
     const { disk, device } = await readDiskState(env, copy);
     if (disk !== 'Outdated' || (device !== undefined && isConnected(device))) return;
-    if (device !== undefined) await runDrbdsetup(env, 'down', `resource${copy.minor}`);
-    await runDrbdmeta(env, copy, 'set-gi', '::::1:1');
+    if (device !== undefined) await onOrder.runDrbdsetup(env, ['down', `resource${copy.minor}`]);
+    await onOrder.runDrbdmeta(env, toDrbdmetaArgs(copy, 'set-gi', '::::1:1'));
   });
 }
 
@@ -59,8 +56,8 @@ export async function acceptOutdated(env: Env, copies: readonly MetaDisk[]): Pro
 export async function markOutdated(env: Env, copies: readonly MetaDisk[]): Promise<void> {
   await mapLimited(copies, DEVICES_AT_ONCE, async (copy) => {
     const { disk, device } = await readDiskState(env, copy);
-    if (disk === undefined) await runDrbdmeta(env, copy, 'outdate');
+    if (disk === undefined) await onOrder.runDrbdmeta(env, toDrbdmetaArgs(copy, 'outdate'));
     else if (disk === 'UpToDate' && device?.role === 'Secondary' && !isConnected(device))
-      await runDrbdsetup(env, 'outdate', String(copy.minor));
+      await onOrder.runDrbdsetup(env, ['outdate', String(copy.minor)]);
   });
 }

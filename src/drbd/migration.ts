@@ -4,6 +4,7 @@ import type { Env } from '../env/env.ts';
 import { describeOutcome } from '../env/tools.ts';
 import { askQemu, readQemuPid } from '../ganeti/qmp.ts';
 import { readSsconfLines } from '../ganeti/ssconf.ts';
+import { closeMigrationSocket } from '../permissions/drbd.ts';
 import { type Call, findInstance } from './calls.ts';
 import type { OwnDevice } from './rules/node.ts';
 
@@ -45,7 +46,8 @@ export async function endTransfer(env: Env, device: OwnDevice): Promise<void> {
   for (const line of sockets.filter((socket) => socket.includes(`,pid=${pid},`))) {
     const [, , , local = '', remote = ''] = line.split(/\s+/);
     env.log('warning', `the migration of ${instance} is ended, because its mirror is broken`);
-    await runSs(env, '--kill', 'src', local, 'dst', remote);
+    const closed = await closeMigrationSocket(env, local, remote);
+    if (closed.kind === 'failed') env.log('warning', closed.message);
   }
 }
 

@@ -7,6 +7,7 @@ import type { Env } from '../env/env.ts';
 import { DRBD_LOCK, PACEMAKER_STOPPING } from '../env/paths.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { readProperties } from '../pacemaker/cib.ts';
+import { adjustDevice } from '../permissions/drbd.ts';
 import { deleteProperties } from '../permissions/records.ts';
 import { activePauses, parsePause } from '../permissions/rules/overrides.ts';
 import { isForbiddenByMode } from '../permissions/rules/table.ts';
@@ -18,7 +19,6 @@ import {
   noteConnections,
   queryDevices,
   readDevices,
-  runDrbdsetup,
 } from './devices.ts';
 import { disableHandler, enableHandler, readSiteHelper } from './helper.ts';
 import { readMemory, recallUnrecorded, remember } from './memory.ts';
@@ -212,7 +212,7 @@ async function applyVerdict(
   env.log(verdict.kind === 'allow' ? 'info' : 'warning', `drbd${device.minor} (${device.volume}) ${text}`);
   for (const call of calls.filter(({ minor }) => minor === device.minor)) answerCall(env, call, verdict.kind);
   // No handler waits for it: that was killed, or the kernel has called another helper.
-  if (!device.isAsking) await runDrbdsetup(env, 'resume-io', String(device.minor));
+  if (!device.isAsking) await adjustDevice(env, 'resume-io', String(device.minor));
 }
 
 /** A node promises only after each device has the policy, and all that it has written alone is recorded. */

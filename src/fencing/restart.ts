@@ -1,9 +1,9 @@
 // Has a fence device started again when its BMC is back.
 
 import type { Env } from '../env/env.ts';
-import { applyChange, enableResource, forgetFailedStarts } from '../pacemaker/changes/cleanup.ts';
 import { type ResourcePlacement, readStoredConfiguration } from '../pacemaker/cib.ts';
-import { childOf, childrenOf, deleteElement } from '../pacemaker/tools.ts';
+import { childOf, childrenOf } from '../pacemaker/tools.ts';
+import { clearFailedStarts, enableWaitDevice, unbanWaitDevice } from '../permissions/pacemaker.ts';
 import { type ConfiguredDevice, isWaitDevice } from './devices.ts';
 import { listNamedNodes } from './rules.ts';
 import { canBeTried, readLocalFencingSetup, tryConfiguredDevice } from './trial.ts';
@@ -25,7 +25,7 @@ export async function restartAnsweringDevices(
   if (brokenDevices.length === 0) return [];
   // Pacemaker skips each level with a disabled device. So no node could be fenced.
   for (const id of brokenDevices.filter(isWaitDevice))
-    if (await enableResource(env, id)) env.log('info', `${id} was enabled, because each fencing needs it`);
+    if (await enableWaitDevice(env, id)) env.log('info', `${id} was enabled, because each fencing needs it`);
   const { devices } = await readLocalFencingSetup(env);
   const restart = async (device: ConfiguredDevice): Promise<readonly string[]> => {
     const failed = bans.flatMap(({ resource, kind, node }) =>
@@ -34,7 +34,7 @@ export async function restartAnsweringDevices(
     const [target = failed[0]] = listNamedNodes(device);
     if (target === undefined || failed.length === 0 || !canBeTried(device)) return [];
     const { kind } = await tryConfiguredDevice(env, device, target, TIMEOUT_MS);
-    return kind !== 'no-answer' && (await forgetFailedStarts(env, device.id, failed)) ? [device.id] : [];
+    return kind !== 'no-answer' && (await clearFailedStarts(env, device.id, failed)) ? [device.id] : [];
   };
   return (await Promise.all(devices.filter(({ id }) => brokenDevices.includes(id)).map(restart))).flat();
 }
@@ -43,6 +43,6 @@ export async function restartAnsweringDevices(
 async function freeWaitDevices(env: Env): Promise<void> {
   const constraints = childrenOf(childOf(await readStoredConfiguration(env), 'constraints'), 'rsc_location');
   for (const { id = '', rsc = '' } of constraints.map(({ attributes }) => attributes))
-    if (isWaitDevice(rsc) && (await applyChange(env, deleteElement('rsc_location', id))).kind === 'done')
+    if (isWaitDevice(rsc) && (await unbanWaitDevice(env, id)).kind === 'done')
       env.log('info', `the rule ${id} was deleted, because each fencing needs ${rsc}`);
 }

@@ -1,8 +1,7 @@
 // Ends what a migration has left: transfers to dead nodes, leftover processes, a wrong primary node, a frozen guest.
 
 import { type Attempt, failure } from '../env/attempt.ts';
-import { finalizeTarget } from '../ganeti/changes/noded.ts';
-import { endGuest, orderGuestsHook } from '../permissions/nodes.ts';
+import { completeMigration, endGuest, orderGuestsHook } from '../permissions/nodes.ts';
 import { isAllowed, type Situation } from '../permissions/rules/table.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
 import { type NodeAccess, nodedOf } from './ask-nodes.ts';
@@ -82,7 +81,7 @@ export async function killLeftovers(
   const warn = (text: string): void => access.env.log('warning', `GNH431 ${instance}: ${text}`);
   const source = guests.find(({ activity, hasRuntime }) => activity === 'sent' && hasRuntime === true);
   if (adopt !== undefined && source !== undefined) {
-    const copied = await copyRuntime(access, instance, source.node, adopt);
+    const copied = await copyRuntime(access, situation, instance, source.node, adopt);
     // The guest runs without that file. A source that can be woken is the greater danger.
     if (copied.kind === 'failed') warn(`${adopt} did not get its runtime file: ${copied.message}`);
   }
@@ -101,11 +100,17 @@ export async function killLeftovers(
 
 const NOT_CONFIGURED = failure('config.data does not have the instance or the node');
 
-async function copyRuntime(access: NodeAccess, name: string, from: string, to: string): Promise<Attempt> {
+async function copyRuntime(
+  access: NodeAccess,
+  situation: Situation,
+  name: string,
+  from: string,
+  to: string,
+): Promise<Attempt> {
   const { nodes } = access.config;
   const [instance, source, target] = [access.config.instance(name), nodes.get(from), nodes.get(to)];
   if (instance === undefined || source === undefined || target === undefined) return NOT_CONFIGURED;
-  return await finalizeTarget(nodedOf(access, source), nodedOf(access, target), instance);
+  return await completeMigration(nodedOf(access, source), nodedOf(access, target), situation, instance);
 }
 
 /** Kills the process of an instance on one node, also on a node that is offline. */

@@ -3,13 +3,12 @@
 import { acceptOutdated, inspectCopies, markOutdated } from '../drbd/metadata.ts';
 import type { Env } from '../env/env.ts';
 import { readText } from '../env/process.ts';
-import { closeConnections } from '../ganeti/changes/connections.ts';
-import { continueQemu, endBackup } from '../ganeti/changes/guests.ts';
 import { readDaemonState, VOTING_DAEMONS } from '../ganeti/daemons.ts';
 import { GUESTS_REQUEST, type GuestsAnswer, type GuestsRequest } from '../ganeti/guests-hook.ts';
 import { readHookRequest } from '../ganeti/hooks.ts';
 import { askQemu, KVM_DIR } from '../ganeti/qmp.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
+import { onOrder } from '../permissions/orders.ts';
 
 /** Carries out the request of this call of the hook. Undefined, and nothing is done, if the request is unknown. */
 export async function answerGuestsRequest(
@@ -32,11 +31,11 @@ export async function answerGuestsRequest(
       await markOutdated(env, request.copies);
       return await inspectCopies(env, request.copies);
     case 'close-transfers':
-      return await closeConnections(env, request.addresses, request.port);
+      return await onOrder.closeConnections(env, request.addresses, request.port);
     case 'wake-guest':
-      return { isRunning: await continueQemu(env, request.instance) };
+      return { isRunning: await onOrder.continueQemu(env, request.instance) };
     case 'end-backup':
-      endBackup(env, request.instance);
+      onOrder.endBackup(env, request.instance);
       return {};
     case 'report-master':
       return {

@@ -237,7 +237,7 @@ async function submitAndLog(
     situation: situationFor(job.instance, request),
     ...buildJob(job, nowMs),
   }));
-  const answers = await submitJobs(call, built);
+  const answers = await submitJobs(call, env, built);
   const events = built.flatMap(({ job: { kind, instance }, text }, index): readonly InstanceEvent[] => {
     const answer = answers[index];
     if (answer?.kind === 'submitted')

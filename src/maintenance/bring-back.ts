@@ -5,7 +5,6 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { listSome } from '../env/format.ts';
 import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
-import { observeSituation } from '../permissions/guard.ts';
 import { removeVolume } from '../permissions/nodes.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
 import { loadJobs } from '../repair/load-jobs.ts';
@@ -23,8 +22,8 @@ import {
 import {
   GO_ON,
   type NodeSession,
+  observeSituationOf,
   type Progress,
-  purposeOf,
   repeat,
   stepOnMaster,
   waitingFor,
@@ -156,7 +155,7 @@ async function observeReturn(call: LuxiCall, session: NodeSession) {
     places: await observePlaces(call, env, { observation, cluster }, { name: node, group }, away),
     isOffline: offline,
     refusal:
-      findRefusal(await observeSituation(env, purposeOf(session)), 'move-instance')?.text ??
+      findRefusal(await observeSituationOf(session), 'move-instance')?.text ??
       (isUnrecorded
         ? `the failovers from ${node} have not finished. Run this command again in a minute`
         : undefined) ??
@@ -176,7 +175,7 @@ async function takeReturnStep(
   if (step.kind === 'remove-volumes') {
     const noded = { env, address: ssconf.primaryIps.get(node) ?? '' };
     for (const volume of step.volumes) {
-      const removed = await removeVolume(noded, await observeSituation(env, purposeOf(session)), volume);
+      const removed = await removeVolume(noded, await observeSituationOf(session), volume);
       if (removed.kind === 'failed') return removed;
       const text = `${operator} has removed its old volume ${volume} on ${node}`;
       logEvents(env, 'readmit', [{ event: 'instance', instance, did: 'volume-removed', text }]);

@@ -5,11 +5,12 @@ import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { readNodeUse } from '../ganeti/guest-config.ts';
 import { noClusterText, readSsconf } from '../ganeti/ssconf.ts';
-import { applyChange, cleanUpResources, forgetFailCounts } from '../pacemaker/changes/cleanup.ts';
 import { queryPlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
 import { readCorosyncNodes } from '../pacemaker/corosync-conf.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
 import { isPacemakerIdle } from '../pacemaker/scheduler.ts';
+import { assessMode } from '../permissions/guard.ts';
+import { clearFailCounts, clearResources, configurePacemaker } from '../permissions/pacemaker.ts';
 import { queryConfiguration } from '../setup/observe.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
 import { type Hindrance, listHindrances } from './rules/cleanup.ts';
@@ -44,7 +45,9 @@ export async function endHindrance(env: Env, { change }: Hindrance): Promise<Att
   if (search.kind === 'failed') return search;
   const now = search.found.find((hindrance) => hindrance.change.join() === change.join());
   if (now === undefined) return failure('The setting has changed in the meantime. Run this command again.');
-  return now.obstacle === undefined ? await applyChange(env, change) : failure(now.obstacle);
+  return now.obstacle === undefined
+    ? await configurePacemaker(env, assessMode(env, 'person'), change)
+    : failure(now.obstacle);
 }
 
 /**
@@ -64,7 +67,7 @@ export async function forgetFailures(env: Env, io: CommandIo): Promise<Attempt> 
   ];
   await liftFailureBans(env, placement, ids);
   if (!(await awaitIdle(env, io))) return fail(`is still busy after ${IDLE_TIMEOUT_MS / 60_000} minutes`);
-  if (!(await cleanUpResources(env, ids))) return fail('refused, or is busy again');
+  if (!(await clearResources(env, ids))) return fail('refused, or is busy again');
   io.print('Pacemaker has cleared its failures and tries again. See: gnt-ha status\n');
   return DONE;
 }
@@ -72,7 +75,7 @@ export async function forgetFailures(env: Env, io: CommandIo): Promise<Attempt> 
 /** These come first, so that no start meets the cleanup: see `forgetFailedStarts`. */
 async function liftFailureBans(env: Env, { bans }: ResourcePlacement, ids: readonly string[]): Promise<void> {
   for (const { kind, resource, node } of bans)
-    if (kind === 'failed' && ids.includes(resource)) await forgetFailCounts(env, resource, node);
+    if (kind === 'failed' && ids.includes(resource)) await clearFailCounts(env, resource, node);
 }
 
 /** The timeout of the master role's start. */

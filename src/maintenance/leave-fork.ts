@@ -6,7 +6,7 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { askCandidateCertificates } from '../ganeti/confd.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { followWorkingMaster } from '../master/follow.ts';
-import { observeSituation } from '../permissions/guard.ts';
+import { assessMode } from '../permissions/guard.ts';
 import { giveUpConfiguration } from '../permissions/master.ts';
 import type { NodeSession } from './session.ts';
 
@@ -46,7 +46,7 @@ export async function leaveFork({ env, io, node, options }: NodeSession): Promis
     return DONE;
   }
 
-  const situation = await observeSituation(env, 'person');
+  const situation = assessMode(env, 'person');
   const givenUp = await giveUpConfiguration(env, situation, { master, certificates: certificates.value });
   if (givenUp.kind === 'failed') {
     return failure(

@@ -3,7 +3,7 @@
 import { readSetup } from '../check/read-cib.ts';
 import { pollPeers } from '../cluster/peers.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import { nodesWithState, situationOf } from '../cluster/rules/snapshot.ts';
+import { nodesWithState } from '../cluster/rules/snapshot.ts';
 import { otherOnlineCandidates } from '../cluster/rules/votes.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
@@ -34,7 +34,7 @@ async function tryMove(session: Session, wanted: string | undefined): Promise<Pr
   const view = await viewCluster(env);
   if (view.kind !== 'seen' || !view.snapshot.onMaster) return refuse('This node is no longer the master');
   const { ssconf } = view.snapshot;
-  const situation = situationOf(view.snapshot, 'person');
+  const situation = { ...view.plan.situation, purpose: 'person' } as const;
   const refusal = findRefusal(situation, 'move-master-role');
   if (refusal?.kind === 'observe-only') return refuse(ROLE_STAYS);
   if (refusal !== undefined) return refuse(`It is not allowed now: ${refusal.text}. ${adviseOn(refusal)}`);

@@ -21,12 +21,11 @@ import { writeLastSeen } from '../instances/last-seen.ts';
 import { wakeFrozenGuests } from '../instances/migrations.ts';
 import type { Observation } from '../instances/observe.ts';
 import { describeState } from '../instances/rules/health.ts';
-import { observeSituation } from '../permissions/guard.ts';
 import { submitJob } from '../permissions/jobs.ts';
 import { logEvents } from '../repair/pass.ts';
 import type { Move } from './rules/steps.ts';
 import { movedTag, stoppedTag } from './rules/tags.ts';
-import { awaitEndedJobs, type NodeSession, purposeOf, reasonOf } from './session.ts';
+import { awaitEndedJobs, type NodeSession, observeSituationOf, reasonOf } from './session.ts';
 import { findState, observeGuests } from './steps.ts';
 
 /** Submits one job for each instance, and waits for all. Returns the result of each instance. Throws LuxiError. */
@@ -39,13 +38,14 @@ export async function moveInstances(
   const why = reasonOf(session, node);
   const open = new Map<number, Move>();
   const attempts = new Map<string, Attempt>();
-  const situation = await observeSituation(env, purposeOf(session));
+  const situation = await observeSituationOf(session);
   for (const move of moves) {
     const tags = [movedTag(move.instance), ...(move.kind === 'stop' ? [stoppedTag(move.instance)] : [])];
     const record = move.set.length === 0 ? [] : [setTags({ kind: 'node', name: node }, tags, why)];
     const ops = [...record, ...buildMove(move, options.failover === true, why)];
     const answer = await submitJob(
       call,
+      env,
       situation,
       move.ignoresPolicy === true ? ignoringInstancePolicy(ops) : ops,
     );
@@ -85,7 +85,7 @@ async function observeAfterMove(call: LuxiCall, session: NodeSession): Promise<O
   const cluster = await observeForCommand(env, ssconf.nodeList);
   let observation = await observeGuests(call, env, ssconf, cluster);
   if ([...observation.instances.values()].some(({ state }) => state.kind === 'paused')) {
-    const woken = await wakeFrozenGuests(observation, await observeSituation(env, purposeOf(session)));
+    const woken = await wakeFrozenGuests(observation, await observeSituationOf(session));
     logEvents(env, 'maintenance', woken);
     observation = await observeGuests(call, env, ssconf, cluster);
   }

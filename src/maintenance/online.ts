@@ -3,6 +3,7 @@
 import { forgetUnchanged } from '../cluster/changes.ts';
 import { checkNode } from '../cluster/luxid.ts';
 import { askMasterOf } from '../cluster/peers.ts';
+import { observeSituation } from '../cluster/situation.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { listSome } from '../env/format.ts';
 import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
@@ -11,7 +12,6 @@ import type { GanetiNode } from '../ganeti/queries.ts';
 import { inspect } from '../health/inspect.ts';
 import { submitReadmit } from '../nodes/members.ts';
 import { findReadmitObjections } from '../nodes/rules/readmit.ts';
-import { observeSituation } from '../permissions/guard.ts';
 import { isObserveOnly } from '../permissions/rules/observe-only.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { withPassLock } from '../state/lock.ts';

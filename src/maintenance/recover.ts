@@ -1,5 +1,6 @@
 // The first half of `gnt-ha recover`: checks that a node is silent, and tells Pacemaker that it is off. The agents do the rest.
 
+import { observeForCommand } from '../cluster/observe.ts';
 import { isOff } from '../cluster/rules/dead.ts';
 import { isStaying } from '../cluster/rules/members.ts';
 import { findNode } from '../cluster/rules/node.ts';
@@ -10,7 +11,7 @@ import { hasMajority } from '../drbd/rules/authority.ts';
 import { queryRecords } from '../drbd/store.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
-import { DOCS_DIR } from '../env/paths.ts';
+import { DOCS_DIR, DRAIN_FLAG } from '../env/paths.ts';
 import { operatorName } from '../env/process.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
@@ -18,13 +19,12 @@ import { type ClusterView, viewCluster } from '../health/observe.ts';
 import { askNode, inspectIdleCopies } from '../instances/ask-nodes.ts';
 import { describeDisks } from '../instances/mirrors.ts';
 import { describeBadCopy, findBadCopy, isOnlyOld, observeMirror } from '../instances/rules/mirror.ts';
-import { DRAIN_FLAG } from '../master/queue-drain.ts';
-import { forgetFailedStarts } from '../pacemaker/changes/cleanup.ts';
-import { stopWaitingForSecondNode } from '../pacemaker/changes/power.ts';
 import type { ResourcePlacement } from '../pacemaker/cib.ts';
 import { hasTwoNode } from '../pacemaker/corosync-conf.ts';
 import { formatHold, holdProperty } from '../pacemaker/holds.ts';
-import { confirmOff } from '../permissions/power.ts';
+import { assessMode } from '../permissions/guard.ts';
+import { clearFailedStarts } from '../permissions/pacemaker.ts';
+import { confirmOff, continueAlone } from '../permissions/power.ts';
 import { setProperty } from '../permissions/records.ts';
 import { LIFTED_LIMIT_MS } from '../permissions/rules/overrides.ts';
 import { WRITE_TIMEOUT_MS, writeLiftedLimit } from '../permissions/stored-overrides.ts';
@@ -201,7 +201,7 @@ const AGENT_MS = 90_000;
  * Scenario: `recover-lets-one-of-two-nodes-go-on-that-has-booted-alone`.
  */
 export async function gainQuorum({ env, io, nodes }: RecoverContext): Promise<Attempt> {
-  const alone = await stopWaitingForSecondNode(env);
+  const alone = await continueAlone(env, assessMode(env, 'person'));
   if (alone.kind === 'failed') return alone;
   io.print('Corosync continues with this node alone.\n');
   return await waitForAgents(env, nodes);
@@ -259,10 +259,15 @@ async function confirmNodes(
   const { ssconf, cluster } = view.snapshot;
   if (nodes.includes(ssconf.masterNode))
     for (const { resource, node } of listFailedStarts(view.placement))
-      await forgetFailedStarts(env, resource, [node]);
+      await clearFailedStarts(env, resource, [node]);
+
+  // The search for signs of life may have taken minutes, so the quorum is observed again.
+  const current = await observeForCommand(env, ssconf.nodeList);
+  const situation = situationOf({ ...view.snapshot, cluster: current }, 'person');
+
   for (const node of due) {
     const name = findNode(cluster, node).pacemaker?.name ?? node;
-    const confirmed = await confirmOff(env, situationOf(view.snapshot, 'person'), name);
+    const confirmed = await confirmOff(env, situation, name);
     if (confirmed.kind === 'failed') return confirmed;
     io.print(`${node} now counts as fenced.\n`);
     // Without fencing Pacemaker notifies no agent. With this record the master acts at once, not at its next monitor.

@@ -1,5 +1,6 @@
 // `gnt-ha maintenance --rolling`: empties one node after the other, and runs a command on each.
 
+import { observeSituation } from '../cluster/situation.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { changeTags, removeTags, setTags } from '../ganeti/opcodes.ts';
@@ -8,7 +9,6 @@ import type { Ssconf } from '../ganeti/ssconf.ts';
 import { describeFailureOn, runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
 import { viewCluster } from '../health/observe.ts';
 import { formatProblem } from '../ocf/result.ts';
-import { observeSituation } from '../permissions/guard.ts';
 import { runRollingCommand } from '../permissions/nodes.ts';
 import { checkEmptyingAhead, maintain } from './maintain.ts';
 import { chooseNext, findDoneTags, isAbandoned, isReboot, type RollingNode } from './rules/rolling.ts';

@@ -1,6 +1,7 @@
 // What all planned work shares: its session, its lock, its loop, and how it runs a job.
 
 import { locateMaster } from '../cluster/self.ts';
+import { observeSituation } from '../cluster/situation.ts';
 import { type Attempt, DONE, type Failure, failure, type Result } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { MAINTENANCE_LOCK } from '../env/paths.ts';
@@ -10,9 +11,8 @@ import { type LuxiCall, withLuxi } from '../ganeti/luxi.ts';
 import type { JobReason, Opcode } from '../ganeti/opcodes.ts';
 import { type GanetiNode, queryNodes } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import { observeSituation } from '../permissions/guard.ts';
 import { submitJob } from '../permissions/jobs.ts';
-import type { Purpose } from '../permissions/rules/table.ts';
+import { type Purpose, type Situation, withException } from '../permissions/rules/table.ts';
 import { withLock } from '../state/lock.ts';
 
 /** Ganeti on this host, and the administrator who asked for the maintenance. */
@@ -43,8 +43,14 @@ export interface NodeSession extends Session {
 }
 
 /** The maintenance daemon empties a node that reboots. All other planned work is started by a person. */
-export function purposeOf({ isShutdown, isRehearsal }: MaintenanceCall): Purpose {
+function purposeOf({ isShutdown, isRehearsal }: MaintenanceCall): Purpose {
   return isShutdown ? 'automatic' : isRehearsal ? 'rehearsal' : 'person';
+}
+
+/** Observes the situation for the next step of planned work. */
+export async function observeSituationOf(maintenance: MaintenanceCall): Promise<Situation> {
+  const situation = await observeSituation(maintenance.env, purposeOf(maintenance));
+  return withException(situation, 'reboot', maintenance.isShutdown === true);
 }
 
 const LUXI_TIMEOUT_MS = 30_000;
@@ -161,7 +167,7 @@ export async function runJob(
   ops: readonly Opcode[],
 ): Promise<Attempt> {
   const { env } = maintenance;
-  const answer = await submitJob(call, await observeSituation(env, purposeOf(maintenance)), ops);
+  const answer = await submitJob(call, env, await observeSituationOf(maintenance), ops);
   if (answer.kind === 'refused') return failure(answer.text);
   const { job } = answer;
   const attempt = (await awaitEndedJobs(call, env, [job])).get(job);

@@ -12,16 +12,15 @@ import { queryNodes } from '../ganeti/queries.ts';
 import { readClusterTags, readNodeList } from '../ganeti/ssconf.ts';
 import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { type PacemakerNode, queryClusterState } from '../pacemaker/crm-mon.ts';
-import { observeSituation } from '../permissions/guard.ts';
 import { setAttributeOfAny } from '../permissions/records.ts';
-import { isAllowed } from '../permissions/rules/table.ts';
+import { findRefusal } from '../permissions/rules/table.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { withLock } from '../state/lock.ts';
 import { isInMaintenance, shutdownTag } from '../state/maintenance-tags.ts';
 import type { LastRun, PassOutcome, Task } from '../state/task.ts';
 import { maintainOnce } from './maintain.ts';
 import { listDuties, type ShutdownDuty, type ShutdownNode } from './rules/shutdown.ts';
-import { ROLE_MOVED, type Session, waitingFor, withMaster } from './session.ts';
+import { observeSituationOf, ROLE_MOVED, type Session, waitingFor, withMaster } from './session.ts';
 
 /** No file changes when a node sets an attribute, so Pacemaker has to be asked. */
 const INTERVAL_MS = 5_000;
@@ -81,7 +80,12 @@ export class ShutdownTask implements Task<RepairSnapshot> {
     const isWanted = isMigrationWanted(env);
     const nodes = await this.#observe();
     if (nodes === undefined) return false;
-    const isAllowedNow = isAllowed(await observeSituation(env, 'automatic'), 'move-instance');
+
+    // Two conditions hold for a moment while the master role moves. They are no reason to let a node go with its guests.
+    const refusal = findRefusal(await observeSituationOf(this.#session), 'move-instance');
+    if (refusal?.kind === 'newer-master') return false;
+    const isAllowedNow = refusal === undefined || refusal.kind === 'queue-drained';
+
     const duties = listDuties(nodes, !isAllowedNow).filter(({ node, kind }) =>
       kind === 'off' ? env.clock.monotonic() >= (this.#retryMs.get(node) ?? 0) : isWanted,
     );

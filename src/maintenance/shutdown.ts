@@ -10,13 +10,13 @@ import type { Attempt } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { GOING_DOWN_FILE } from '../env/paths.ts';
-import { describeOutcome } from '../env/tools.ts';
 import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import type { Self } from '../master/rules/role.ts';
 import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
+import { leaveMirror } from '../permissions/drbd.ts';
 import { assessMode } from '../permissions/guard.ts';
-import { changeStandby } from '../permissions/nodes.ts';
+import { standByForShutdown } from '../permissions/nodes.ts';
 import { setAttributeOfAny } from '../permissions/records.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
 import { type DepartureFacts, decideDeparture, listSpareMirrors } from './rules/shutdown.ts';
@@ -49,7 +49,7 @@ interface Shutdown extends Self {
 export async function prepareShutdown(env: Env): Promise<void> {
   const { ssconf } = readSsconf(env.files);
   if (ssconf === undefined) return;
-  const refusal = findRefusal(assessMode(env), 'standby');
+  const refusal = findRefusal(assessMode(env), 'go-down');
   if (refusal !== undefined)
     return env.log('info', `this node goes down without migrating its instances: ${refusal.text}`);
   const me = await findOwnName(env, { onNode: undefined }, ssconf.nodeList);
@@ -71,24 +71,23 @@ async function handOver(env: Env, ssconf: Ssconf, me: string): Promise<void> {
 
 /**
  * Nothing else stops Ganeti's DRBD devices at a shutdown. A guest whose secondary node just vanishes cannot write until
- * DRBD's timeout. Ganeti names each resource after its minor (lib/storage/drbd_cmdgen.py).
+ * DRBD's timeout.
  */
 async function leaveMirrors(env: Env): Promise<void> {
   const minors = listSpareMirrors(readDevices(env) ?? []);
   const endMs = env.clock.monotonic() + MAX_MIRRORS_MS;
   await mapLimited(minors, MIRRORS_AT_ONCE, async (minor) => {
     const timeoutMs = Math.min(TIMEOUT_MS, endMs - env.clock.monotonic());
-    const command = { program: 'drbdsetup', args: ['down', `resource${minor}`], timeoutMs };
-    const outcome = timeoutMs > 0 ? await env.run(command) : undefined;
-    if (outcome?.kind === 'exited' && outcome.code === 0) return;
-    const why = outcome === undefined ? 'the timeout has expired' : describeOutcome(outcome);
+    const left = timeoutMs > 0 ? await leaveMirror(env, assessMode(env), minor, timeoutMs) : undefined;
+    if (left?.kind === 'done') return;
+    const why = left?.message ?? 'the timeout has expired';
     env.log('warning', `drbd${minor} was not disconnected, so its guest may stall for some seconds: ${why}`);
   });
 }
 
 /** Pacemaker forgets both attributes when the node leaves. Standby comes first, so that no maintenance sets a lasting one. */
 async function announce(env: Env, node: string, id: string): Promise<Attempt> {
-  const standby = await changeStandby(env, assessMode(env), node, 'going-down');
+  const standby = await standByForShutdown(env, assessMode(env), node);
   return standby.kind === 'failed' ? standby : await setAttributeOfAny(env, node, GOING_DOWN_ATTRIBUTE, id);
 }
 

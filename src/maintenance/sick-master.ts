@@ -3,8 +3,8 @@
 
 import { readHandoverMark, readSickMark } from '../cluster/rules/marks.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import { readSetting } from '../cluster/rules/setting-tags.ts';
 import type { ClusterSnapshot, Snapshot } from '../cluster/rules/snapshot.ts';
+import { examineDrainFlag } from '../cluster/situation.ts';
 import type { Env } from '../env/env.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
 import { type ClusterView, viewCluster } from '../health/observe.ts';
@@ -19,9 +19,9 @@ import { decideHandover, describeStay, type HandoverDecision } from '../master/r
 import { warnIfFailed } from '../ocf/log.ts';
 import type { Problem } from '../ocf/result.ts';
 import { HANDOVER_ATTRIBUTE, SICK_ATTRIBUTE } from '../pacemaker/attributes.ts';
-import { resumeCibWrites } from '../pacemaker/changes/cleanup.ts';
 import { queryPlacement } from '../pacemaker/cib.ts';
 import { preferSuccessor } from '../permissions/master.ts';
+import { clearFailedCibWrite } from '../permissions/pacemaker.ts';
 import { deleteAttributeOf, setNodeMark } from '../permissions/records.ts';
 import { withConditions } from '../permissions/rules/situation.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
@@ -48,7 +48,7 @@ export async function followSickness(
   const own = findNode(cluster, me).pacemaker;
   const [name = '', before] = [own?.name, readSickMark(own)];
   if (sickness?.part !== before?.word) {
-    if (before?.word === '/var/lib') await resumeCibWrites(env);
+    if (before?.word === '/var/lib') await clearFailedCibWrite(env);
     const changed = await (sickness === undefined
       ? deleteAttributeOf(env, name, SICK_ATTRIBUTE)
       : setNodeMark(env, name, SICK_ATTRIBUTE, { word: sickness.part }));
@@ -91,11 +91,9 @@ async function handOver(
   { problem }: Sickness,
 ): Promise<string | undefined> {
   const { snapshot, plan, successors } = view;
-  const { ssconf, cluster, ganeti } = snapshot;
-  const situation = withConditions(plan.situation, {
-    'queue-drained': ganeti?.queueDrained === true && "Ganeti's job queue is drained",
-    'repairs-off': !readSetting(ssconf.clusterTags, 'repairs.enabled') && 'repairs are switched off',
-  });
+  const { ssconf, cluster } = snapshot;
+  // A sick master may have no luxid that could report the state of the queue.
+  const situation = withConditions(plan.situation, examineDrainFlag(env));
   const refusal = findRefusal(situation, 'move-master-role');
   if (refusal !== undefined) return refusal.text;
   const switchover = await observeSwitchover(env, ssconf);

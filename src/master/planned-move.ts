@@ -5,9 +5,8 @@ import { identifyMaster, identifyNode } from '../cluster/self.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { inBrackets } from '../env/format.ts';
-import { SWITCHOVER_BEGUN } from '../env/paths.ts';
+import { DRAIN_FLAG, SWITCHOVER_BEGUN } from '../env/paths.ts';
 import { readText } from '../env/process.ts';
-import { undrainQueueOn } from '../ganeti/changes/noded.ts';
 import { queryUnfinishedJobs, type UnfinishedJob } from '../ganeti/jobs.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
 import { isSameNode } from '../ganeti/names.ts';
@@ -19,11 +18,11 @@ import { warnIfFailed } from '../ocf/log.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { queryQuorum, ringIdentity } from '../pacemaker/membership.ts';
+import { endOwnDrainOn } from '../permissions/queue.ts';
 import { appendEvents } from '../state/event-log.ts';
 import { noteProblem } from '../state/problems.ts';
 import { readRunState } from '../state/run-state.ts';
 import {
-  DRAIN_FLAG,
   drainQueue,
   publishAdminDrain,
   readDrainRecord,
@@ -129,7 +128,7 @@ async function undrainRemotely(env: Env, { masterNode, primaryIps }: Ssconf): Pr
   const size = await fileSizeOn(noded, DRAIN_FLAG);
   if (size === 'missing' || size === 0) return { kind: 'nothing' };
   if (typeof size !== 'number') return size;
-  return await undrainQueueOn(noded);
+  return await endOwnDrainOn(noded);
 }
 
 const POLL_MS = 500;

@@ -4,24 +4,22 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { GANETI_RUN_DIR } from '../env/paths.ts';
 import { askGuestsHook } from '../ganeti/guests-hook.ts';
 import { fileSizeOn, type Noded } from '../ganeti/noded.ts';
-import { type MasterIp, stopMasterOn } from '../permissions/master.ts';
-import type { Situation } from '../permissions/rules/table.ts';
 
 /** Under systemd the daemons may end after noded has answered. */
 const STOP_WAIT = { pauseMs: 500, limitMs: 3_000 } as const;
 
 /**
  * Stops the master daemons on another node if they may run, and checks that they have ended. noded reports success
- * even if they still run (lib/backend.py, StopMasterDaemons). With `ip`, such a node also gives up the master IP.
+ * even if they still run (lib/backend.py, StopMasterDaemons). `stop` is the action that stops them.
  */
-export async function deposeMaster(noded: Noded, situation: Situation, ip?: MasterIp): Promise<Attempt> {
+export async function deposeMaster(noded: Noded, stop: () => Promise<Attempt>): Promise<Attempt> {
   const { clock } = noded.env;
   const before = await askMasterDaemons(noded);
   if (before === 'stopped') {
     return DONE;
   }
 
-  const stopped = await stopMasterOn(noded, situation, ip);
+  const stopped = await stop();
   if (stopped.kind === 'failed') {
     return stopped;
   }

@@ -1,5 +1,6 @@
 // Follows and cancels the jobs of earlier passes. Also has what all steps need to submit a job.
 
+import type { Env } from '../env/env.ts';
 import { timeOfDay } from '../env/format.ts';
 import type { EndedOutcome } from '../ganeti/job-wait.ts';
 import {
@@ -16,7 +17,8 @@ import { findBlockingFilter, type JobFilter } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { Problem } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
-import { cancelOwnJob, submitJob } from '../permissions/jobs.ts';
+import { submitJob } from '../permissions/jobs.ts';
+import { cancelOwnJob } from '../permissions/queue.ts';
 import type { Situation } from '../permissions/rules/table.ts';
 import type { EventLog } from '../state/event-log.ts';
 import { findDecisionsWithoutJob, isOutdated, type PendingJob, pendingJobs } from './rules/jobs.ts';
@@ -176,6 +178,7 @@ export async function findUnacknowledgedJobs(
 
 /** Who submits the jobs of a pass. */
 export interface Submitter {
+  readonly env: Env;
   readonly call: LuxiCall;
   readonly situation: Situation;
   readonly eventLog: EventLog;
@@ -189,11 +192,11 @@ export interface Submitter {
  * LuxiError if the connection cannot be used any more. `subject`: what is not done without the job.
  */
 export async function submitOrReport(
-  { call, situation, eventLog }: Pick<Submitter, 'call' | 'situation' | 'eventLog'>,
+  { call, env, situation, eventLog }: Pick<Submitter, 'call' | 'env' | 'situation' | 'eventLog'>,
   subject: string,
   ops: readonly Opcode[],
 ): Promise<number | undefined> {
-  const answer = await submitJob(call, situation, ops);
+  const answer = await submitJob(call, env, situation, ops);
   if (answer.kind === 'submitted') return answer.job;
   const text = `${answer.text}; not done: ${subject}. It is tried again.`;
   eventLog.report({ code: 'GNH302', text, remedy: 'See: gnt-cluster queue info' });

@@ -2,6 +2,7 @@
 
 import { ganetiPresence, identifyMaster } from '../cluster/self.ts';
 import { stackOf } from '../env/format.ts';
+import { DRAIN_FLAG } from '../env/paths.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
 import { observeAndDecide } from '../master/observe.ts';
 import {
@@ -13,7 +14,6 @@ import {
   undrainIfOverdue,
 } from '../master/planned-move.ts';
 import {
-  DRAIN_FLAG,
   deleteDrainRecord,
   findAdminDrains,
   readDrainRecord,

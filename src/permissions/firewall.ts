@@ -4,18 +4,18 @@ import type { Failure } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
 import { type CloseResult, closeConnections } from '../ganeti/changes/connections.ts';
 import { ifAllowed } from './guard.ts';
-import type { Situation } from './rules/table.ts';
+import type { SituationFor } from './rules/table.ts';
 
 const NFT_TIMEOUT_MS = 5_000;
 
 /** Loads a ruleset with `nft -f`, as one transaction. */
-export function loadRuleset(
+export function loadRuleset<Action extends 'block-dead-node' | 'block-hung-noded' | 'shun'>(
   env: Env,
-  situation: Situation,
-  action: 'block-dead-node' | 'block-hung-noded' | 'shun',
+  situation: NoInfer<SituationFor<Action>>,
+  action: Action,
   input: string,
 ): Promise<Outcome | Failure> {
-  return ifAllowed(situation, action, () =>
+  return ifAllowed(env, situation, action, () =>
     env.run({ program: 'nft', args: ['-f', '-'], input, timeoutMs: NFT_TIMEOUT_MS }),
   );
 }
@@ -23,8 +23,8 @@ export function loadRuleset(
 /** Closes the connections to the noded at each of these addresses of fenced nodes. */
 export function dropNodedConnections(
   env: Env,
-  situation: Situation,
+  situation: SituationFor<'block-dead-node'>,
   addresses: readonly string[],
 ): Promise<CloseResult> {
-  return ifAllowed(situation, 'block-dead-node', () => closeConnections(env, addresses));
+  return ifAllowed(env, situation, 'block-dead-node', () => closeConnections(env, addresses));
 }

@@ -1,41 +1,42 @@
-// What all actions in this folder share: the observation of the situation, and the question to the table.
+// What all actions in this folder share: the question to the table.
 
 import { type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
-import { isInPacemaker } from '../pacemaker/cib.ts';
-import { queryClusterState } from '../pacemaker/crm-mon.ts';
-import { assessSituation } from './rules/situation.ts';
-import { findRefusal, type GuardedAction, type Purpose, type Situation } from './rules/table.ts';
-import { readOverrides, toOverrides } from './stored-overrides.ts';
+import { assessSituation, type TagCondition } from './rules/situation.ts';
+import {
+  findRefusalAt,
+  type GuardedAction,
+  type Purpose,
+  type Situation,
+  type SituationFor,
+  type UnconditionalAction,
+} from './rules/table.ts';
 
-/** Calls `perform` only if the table allows the action. Otherwise it fails with the clause of the refusal. */
-export async function ifAllowed<Result>(
-  situation: Situation,
-  action: GuardedAction,
+/** Calls `perform` only if the table allows the action now. Otherwise it fails with the clause of the refusal. */
+export async function ifAllowed<Action extends GuardedAction, Result>(
+  { clock }: Pick<Env, 'clock'>,
+  situation: NoInfer<SituationFor<Action>>,
+  action: Action,
   perform: () => Promise<Result>,
 ): Promise<Result | Failure> {
-  const refusal = findRefusal(situation, action);
+  const refusal = findRefusalAt(clock.monotonic(), situation, action);
   return refusal === undefined ? await perform() : failure(refusal.text);
 }
 
-/** The situation of an automatic action, from the cluster tags alone. Each condition that needs Pacemaker holds. */
-export function assessMode({ files, clock }: Pick<Env, 'files' | 'clock'>): Situation {
-  return assessSituation('automatic', { clusterTags: readClusterTags(files), nowMs: clock.now() });
+/** Assigns a call to a row that nothing forbids. This stops compiling as soon as that row gets a condition. */
+export function alwaysAllowed<Call>(_row: UnconditionalAction, call: Call): Call {
+  return call;
 }
 
-const TIMEOUT_MS = 10_000;
-
-/** For callers without a snapshot of the cluster, or with one that may be old. It starts two processes. */
-export async function observeSituation(env: Env, purpose: Purpose): Promise<Situation> {
-  const [answer, overrides] = isInPacemaker(env)
-    ? await Promise.all([queryClusterState(env, TIMEOUT_MS), readOverrides(env)])
-    : [undefined, toOverrides({})];
-  const cluster = answer === undefined ? 'no-pacemaker' : { answer };
+/** Returns the situation as far as the cluster tags show it. It reads one local file, and starts no process. */
+export function assessMode(
+  { files, clock }: Pick<Env, 'files' | 'clock'>,
+  purpose: Purpose = 'automatic',
+): Situation<TagCondition> {
   return assessSituation(purpose, {
-    clusterTags: readClusterTags(env.files),
-    nowMs: env.clock.now(),
-    cluster,
-    overrides,
+    clusterTags: readClusterTags(files),
+    nowMs: clock.now(),
+    observedMs: clock.monotonic(),
   });
 }

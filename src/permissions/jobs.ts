@@ -2,43 +2,57 @@
 
 import { type Attempt, DONE, type Failure } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
-import { cancelJob, killIfWaiting, killJob, sendJob, sendJobs } from '../ganeti/changes/jobs.ts';
-import type { Submission } from '../ganeti/jobs.ts';
+import {
+  addPausingFilter,
+  cancelJob,
+  killIfWaiting,
+  killJob,
+  type PausingFilter,
+  runTrialJob,
+  sendJob,
+  sendJobs,
+} from '../ganeti/changes/jobs.ts';
+import type { JobOutcome, Submission } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import { type Opcode, withoutDependencies } from '../ganeti/opcodes.ts';
 import { ifAllowed } from './guard.ts';
-import { findRefusal, type GuardedAction, isAllowed, type Refusal, type Situation } from './rules/table.ts';
+import { findRefusalAt, type Refusal, type Situation, type SituationFor } from './rules/table.ts';
 
-const ACTIONS_BY_OPCODE: Readonly<Record<string, GuardedAction>> = {
-  OP_OOB_COMMAND: 'power-job',
-  OP_CLUSTER_REDIST_CONF: 'assert-master',
-  OP_CLUSTER_ACTIVATE_MASTER_IP: 'assert-master',
-  OP_TAGS_SET: 'change-tags',
-  OP_TAGS_DEL: 'change-tags',
-  OP_TEST_DELAY: 'change-tags',
-  OP_INSTANCE_STARTUP: 'start-instance',
-  OP_INSTANCE_FAILOVER: 'move-instance',
-  OP_INSTANCE_MIGRATE: 'move-instance',
-  OP_INSTANCE_MOVE: 'move-instance',
-  OP_INSTANCE_SET_PARAMS: 'move-instance',
-  OP_INSTANCE_REPLACE_DISKS: 'move-instance',
-  OP_INSTANCE_RECREATE_DISKS: 'reinstall-instance',
-  OP_INSTANCE_REINSTALL: 'reinstall-instance',
-  OP_INSTANCE_ACTIVATE_DISKS: 'connect-mirror',
-};
+const ACTIONS_BY_OPCODE = new Map(
+  Object.entries({
+    OP_OOB_COMMAND: 'power-job',
+    OP_CLUSTER_REDIST_CONF: 'assert-master',
+    OP_CLUSTER_ACTIVATE_MASTER_IP: 'assert-master',
+    OP_TAGS_SET: 'change-tags',
+    OP_TAGS_DEL: 'change-tags',
+    OP_TEST_DELAY: 'change-tags',
+    OP_INSTANCE_STARTUP: 'start-instance',
+    OP_INSTANCE_FAILOVER: 'move-instance',
+    OP_INSTANCE_MIGRATE: 'move-instance',
+    OP_INSTANCE_MOVE: 'move-instance',
+    OP_INSTANCE_SET_PARAMS: 'move-instance',
+    OP_INSTANCE_REPLACE_DISKS: 'move-instance',
+    OP_INSTANCE_RECREATE_DISKS: 'reinstall-instance',
+    OP_INSTANCE_REINSTALL: 'reinstall-instance',
+    OP_INSTANCE_ACTIVATE_DISKS: 'connect-mirror',
+  } as const),
+);
 
-function findOpcodeRefusal(situation: Situation, op: Opcode): Refusal | undefined {
-  if (op.OP_ID === 'OP_NODE_SET_PARAMS')
-    return findRefusal(
-      situation,
-      op.offline === undefined ? 'drain' : op.offline ? 'mark-offline' : 'readmit',
-    );
-  if (op.OP_ID === 'OP_INSTANCE_SHUTDOWN')
-    return findRefusal(situation, op.admin_state_source === 'user' ? 'housekeeping' : 'stop-instance');
-  const action = ACTIONS_BY_OPCODE[op.OP_ID];
+function findOpcodeRefusal(nowMs: number, situation: Situation, op: Opcode): Refusal | undefined {
+  if (op.OP_ID === 'OP_NODE_SET_PARAMS') {
+    if (op.offline === undefined) return findRefusalAt(nowMs, situation, 'drain');
+    return findRefusalAt(nowMs, situation, op.offline ? 'mark-offline' : 'readmit');
+  }
+
+  if (op.OP_ID === 'OP_INSTANCE_SHUTDOWN') {
+    const isOnlyRecorded = op.admin_state_source === 'user';
+    return findRefusalAt(nowMs, situation, isOnlyRecorded ? 'housekeeping' : 'stop-instance');
+  }
+
+  const action = ACTIONS_BY_OPCODE.get(op.OP_ID);
   return action === undefined
     ? { kind: 'purpose', text: `the table of permissions has no row for ${op.OP_ID}` }
-    : findRefusal(situation, action);
+    : findRefusalAt(nowMs, situation, action);
 }
 
 export interface GuardedJob {
@@ -46,8 +60,8 @@ export interface GuardedJob {
   readonly ops: readonly Opcode[];
 }
 
-function refuseJob({ situation, ops }: GuardedJob): Submission | undefined {
-  const refusal = ops.flatMap((op) => findOpcodeRefusal(situation, op) ?? []).at(0);
+function refuseJob({ clock }: Pick<Env, 'clock'>, { situation, ops }: GuardedJob): Submission | undefined {
+  const refusal = ops.map((op) => findOpcodeRefusal(clock.monotonic(), situation, op)).find(Boolean);
   return refusal && { kind: 'refused', text: refusal.text };
 }
 
@@ -58,11 +72,12 @@ function refuseJob({ situation, ops }: GuardedJob): Submission | undefined {
  */
 export async function submitJob(
   call: LuxiCall,
+  env: Pick<Env, 'clock'>,
   situation: Situation,
   ops: readonly Opcode[],
 ): Promise<Submission> {
   try {
-    return refuseJob({ situation, ops }) ?? { kind: 'submitted', job: await sendJob(call, ops) };
+    return refuseJob(env, { situation, ops }) ?? { kind: 'submitted', job: await sendJob(call, ops) };
   } catch (error) {
     if (!(error instanceof LuxiError) || error.reason !== 'rejected') throw error;
     return { kind: 'refused', text: error.message };
@@ -72,9 +87,10 @@ export async function submitJob(
 /** Submits the allowed jobs in one call. The results are in the order of `jobs`. Throws as `sendJobs` does. */
 export async function submitJobs(
   call: LuxiCall,
+  env: Pick<Env, 'clock'>,
   jobs: readonly GuardedJob[],
 ): Promise<readonly Submission[]> {
-  const refused = jobs.map(refuseJob);
+  const refused = jobs.map((job) => refuseJob(env, job));
   const allowed = jobs.flatMap(({ ops }, index) => (refused[index] === undefined ? [ops] : []));
   const answers = [...(await sendJobs(call, allowed))];
   return refused.flatMap((refusal) => refusal ?? answers.shift() ?? []);
@@ -83,14 +99,14 @@ export async function submitJobs(
 /** Runs `hbal`, which submits its moves itself. */
 export function runHbal(
   env: Env,
-  situation: Situation,
+  situation: SituationFor<'balance'>,
   args: readonly string[],
   timeoutMs: number,
 ): Promise<Outcome | Failure> {
-  return ifAllowed(situation, 'balance', () => env.run({ program: 'hbal', args, timeoutMs }));
+  return ifAllowed(env, situation, 'balance', () => env.run({ program: 'hbal', args, timeoutMs }));
 }
 
-type JobHost = Pick<Env, 'files' | 'host'>;
+type JobHost = Pick<Env, 'files' | 'host' | 'clock'>;
 
 /**
  * Ends a job that holds up a recovery. `cancel`: unless an opcode runs. `unblock`: only while it waits for a lock.
@@ -103,7 +119,7 @@ export async function endJob(
   id: number,
   how: 'cancel' | 'unblock' | 'kill',
 ): ReturnType<typeof cancelJob> {
-  const refusal = findRefusal(situation, 'end-job');
+  const refusal = findRefusalAt(env.clock.monotonic(), situation, 'end-job');
   if (refusal !== undefined) return { done: false, message: refusal.text };
   if (how === 'cancel') return await cancelJob(call, env, id);
   if (how === 'unblock')
@@ -123,32 +139,38 @@ export async function postponeJob(
   return await sendJob(call, withoutDependencies(ops));
 }
 
-/** Adds a job filter that keeps new jobs with this opcode in the queue. `reason`: Ganeti's reason trail. Throws LuxiError. */
+/** Adds a job filter that keeps new jobs with this opcode in the queue. Throws LuxiError. */
 export function holdJobs(
   call: LuxiCall,
-  situation: Situation,
-  filter: { readonly id: string; readonly opId: string; readonly reason: readonly unknown[] },
+  env: Pick<Env, 'clock'>,
+  situation: SituationFor<'end-job'>,
+  filter: PausingFilter,
 ): Promise<Attempt> {
-  return ifAllowed(situation, 'end-job', async () => {
-    await call('ReplaceFilter', [
-      filter.id,
-      0,
-      [['opcode', ['=', 'OP_ID', filter.opId]]],
-      'PAUSE',
-      filter.reason,
-    ]);
+  return ifAllowed(env, situation, 'end-job', async () => {
+    await addPausingFilter(call, filter);
     return DONE;
   });
 }
 
 /** Lets luxid notice that a job has no process any more. Returns whether that was allowed. Throws LuxiError. */
-export async function failDeadJob(call: LuxiCall, situation: Situation, id: number): Promise<boolean> {
-  if (!isAllowed(situation, 'fail-dead-job')) return false;
+export async function failDeadJob(
+  call: LuxiCall,
+  env: Pick<Env, 'clock'>,
+  situation: Situation,
+  id: number,
+): Promise<boolean> {
+  if (findRefusalAt(env.clock.monotonic(), situation, 'fail-dead-job') !== undefined) return false;
   await killJob(call, id);
   return true;
 }
 
-/** Takes back a job of ganeti-ha that has not begun. That needs no permission, because it only prevents an action. */
-export function cancelOwnJob(call: LuxiCall, env: JobHost, id: number): ReturnType<typeof cancelJob> {
-  return cancelJob(call, env, id);
+/** Runs the trial job of `gnt-ha check`. Returns undefined if that is not allowed. Throws LuxiError. */
+export async function tryQueue(
+  call: LuxiCall,
+  env: Env,
+  situation: SituationFor<'try-queue'>,
+  timeoutMs: number,
+): Promise<JobOutcome | undefined> {
+  const refusal = findRefusalAt(env.clock.monotonic(), situation, 'try-queue');
+  return refusal === undefined ? await runTrialJob(call, env, timeoutMs) : undefined;
 }

@@ -11,7 +11,7 @@ import {
 } from '../ganeti/changes/master-daemons.ts';
 import type { DaemonResult } from '../ganeti/daemons.ts';
 import { ifAllowed } from './guard.ts';
-import type { Situation } from './rules/table.ts';
+import type { SituationFor } from './rules/table.ts';
 
 /** `all`: the daemons and the master IP. `starting`: only the daemons that are still starting. */
 export type MasterParts = 'all' | 'daemons' | 'starting' | 'rapi' | 'ip';
@@ -24,11 +24,12 @@ const STOP_STARTING_TIMEOUT_MS = 15_000;
 
 export function stopMasterHere(
   env: Env,
-  situation: Situation,
+  situation: SituationFor<'control-master-daemons'>,
   parts: MasterParts,
   budgetMs: number,
 ): Promise<DaemonResult> {
   return ifAllowed(
+    env,
     situation,
     'control-master-daemons',
     {
@@ -42,6 +43,6 @@ export function stopMasterHere(
 }
 
 /** Kills the jobs that this node has started as master. `daemon-util stop-master` calls this when it ends. */
-export async function endOwnJobs(env: Env, situation: Situation): Promise<void> {
-  await ifAllowed(situation, 'end-own-jobs', async () => killLocalJobs(env));
+export async function endOwnJobs(env: Env, situation: SituationFor<'end-own-jobs'>): Promise<void> {
+  await ifAllowed(env, situation, 'end-own-jobs', async () => killLocalJobs(env));
 }

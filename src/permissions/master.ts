@@ -16,26 +16,26 @@ import type { DaemonResult } from '../ganeti/daemons.ts';
 import type { MasterNetwork, Noded } from '../ganeti/noded.ts';
 import { setAttributeOf } from '../pacemaker/changes/attributes.ts';
 import { ifAllowed } from './guard.ts';
-import type { Situation } from './rules/table.ts';
+import type { SituationFor } from './rules/table.ts';
 
 /** Runs Ganeti's own failover on this node. */
 export function runMasterFailover(
   env: Env,
-  situation: Situation,
+  situation: SituationFor<'take-master-role'>,
   options: FailoverOptions,
 ): Promise<FailoverRun | Failure> {
-  return ifAllowed(situation, 'take-master-role', () => masterFailover(env, options));
+  return ifAllowed(env, situation, 'take-master-role', () => masterFailover(env, options));
 }
 
 /** Starts the master daemons on this node. `all`: stops leftovers first. `missing`: leaves working daemons alone. */
 export function startMasterHere(
   env: Env,
-  situation: Situation,
+  situation: SituationFor<'control-master-daemons'>,
   which: 'all' | 'missing',
   options: { readonly noVoting: boolean; readonly budgetMs: number },
 ): Promise<DaemonResult> {
   const start = which === 'all' ? startMasterDaemons : startMissingMasterDaemons;
-  return ifAllowed(situation, 'control-master-daemons', () => start(env, options));
+  return ifAllowed(env, situation, 'control-master-daemons', () => start(env, options));
 }
 
 export interface MasterIp {
@@ -44,17 +44,30 @@ export interface MasterIp {
 }
 
 /** Stops the master daemons on another node. With `ip`, the node also gives up the master IP. */
-export function stopMasterOn(noded: Noded, situation: Situation, ip?: MasterIp): Promise<Attempt> {
-  return ifAllowed(situation, 'assert-master', async () => {
+export function stopMasterOn(
+  noded: Noded,
+  situation: SituationFor<'assert-master'>,
+  ip?: MasterIp,
+): Promise<Attempt> {
+  return ifAllowed(noded.env, situation, 'assert-master', async () => {
     const stopped = await stopMasterDaemonsOn(noded);
     const removed = ip === undefined ? DONE : await removeMasterIpOn(noded, ip.address, ip.network);
     return stopped.kind === 'failed' ? stopped : removed;
   });
 }
 
+/** Stops the master daemons of an earlier master, before this node starts its own. */
+export function stopPredecessor(noded: Noded, situation: SituationFor<'take-master-role'>): Promise<Attempt> {
+  return ifAllowed(noded.env, situation, 'take-master-role', () => stopMasterDaemonsOn(noded));
+}
+
 /** Makes another node name this one as master, so that it no longer votes for an earlier master. */
-export function claimVoteOf(noded: Noded, situation: Situation, me: string): Promise<Attempt> {
-  return ifAllowed(situation, 'assert-master', () => writeMasterNameOn(noded, me));
+export function claimVoteOf(
+  noded: Noded,
+  situation: SituationFor<'take-master-role'>,
+  me: string,
+): Promise<Attempt> {
+  return ifAllowed(noded.env, situation, 'take-master-role', () => writeMasterNameOn(noded, me));
 }
 
 /** Both steps together must fit into a probe. */
@@ -66,10 +79,10 @@ const FOLLOW_BUDGET_MS = { starting: 6_000, running: 12_000 } as const;
  */
 export function followMaster(
   env: Env,
-  situation: Situation,
+  situation: SituationFor<'follow-master'>,
   { master, wasMaster }: { readonly master: string; readonly wasMaster: boolean },
 ): Promise<Attempt> {
-  return ifAllowed(situation, 'follow-master', async () => {
+  return ifAllowed(env, situation, 'follow-master', async () => {
     const written = writeMasterName(env, master);
     if (!wasMaster) {
       return written;
@@ -85,17 +98,17 @@ export function followMaster(
 /** Sets the configuration of this node aside, and accepts the given master. Returns where the configuration is now. */
 export function giveUpConfiguration(
   env: Env,
-  situation: Situation,
+  situation: SituationFor<'give-up-configuration'>,
   credentials: MasterCredentials,
 ): Promise<Result<string | undefined>> {
-  return ifAllowed(situation, 'give-up-configuration', async () => demoteSelf(env, credentials));
+  return ifAllowed(env, situation, 'give-up-configuration', async () => demoteSelf(env, credentials));
 }
 
 /** Sets the attribute that makes Pacemaker move the master role to `node`, which is a name in Pacemaker. */
 export function preferSuccessor(
   env: Env,
-  situation: Situation,
+  situation: SituationFor<'move-master-role'>,
   { node, name, value }: Readonly<Record<'node' | 'name' | 'value', string>>,
 ): Promise<Attempt> {
-  return ifAllowed(situation, 'move-master-role', () => setAttributeOf(env, node, name, value));
+  return ifAllowed(env, situation, 'move-master-role', () => setAttributeOf(env, node, name, value));
 }

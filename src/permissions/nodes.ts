@@ -3,7 +3,7 @@
 import type { Attempt, Failure } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
 import { restartDaemon } from '../ganeti/changes/daemons.ts';
-import { killGuestOn, removeVolumeOn } from '../ganeti/changes/noded.ts';
+import { finalizeTarget, killGuestOn, removeExportOn, removeVolumeOn } from '../ganeti/changes/noded.ts';
 import type { Daemon, DaemonResult } from '../ganeti/daemons.ts';
 import type { GuestInstance } from '../ganeti/guest-config.ts';
 import { type GuestsOrder, type HookResult, runGuestsHook } from '../ganeti/guests-hook.ts';
@@ -11,43 +11,51 @@ import { runHookOn, toHookVars } from '../ganeti/hooks.ts';
 import type { Noded } from '../ganeti/noded.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
-import { setAttributeOfAny, setConnection, setStandby } from '../pacemaker/changes/attributes.ts';
+import { setConnection, setStandby, setTransientStandby } from '../pacemaker/changes/attributes.ts';
 import { ifAllowed } from './guard.ts';
-import type { GuardedAction, Situation } from './rules/table.ts';
+import type { GuardedAction, Situation, SituationFor } from './rules/table.ts';
 
-/** `going-down`: a standby that ends when the node leaves. `name`: of the node in Pacemaker. */
+/** Changes the standby of a node, or the connection to a remote node. `name`: of the node in Pacemaker. */
 export function changeStandby(
   env: Env,
-  situation: Situation,
+  situation: SituationFor<'standby'>,
   name: string,
-  change: 'standby' | 'unstandby' | 'going-down' | 'connect' | 'disconnect',
+  change: 'standby' | 'unstandby' | 'connect' | 'disconnect',
 ): Promise<Attempt> {
-  return ifAllowed(situation, 'standby', () => {
-    if (change === 'going-down') return setAttributeOfAny(env, name, 'standby', 'on');
+  return ifAllowed(env, situation, 'standby', () => {
     return change === 'connect' || change === 'disconnect'
       ? setConnection(env, name, change === 'connect')
       : setStandby(env, name, change === 'standby');
   });
 }
 
+/** Puts this node into a standby that ends when it leaves the cluster. `name`: its name in Pacemaker. */
+export function standByForShutdown(
+  env: Env,
+  situation: SituationFor<'go-down'>,
+  name: string,
+): Promise<Attempt> {
+  return ifAllowed(env, situation, 'go-down', () => setTransientStandby(env, name));
+}
+
 /** Runs the administrator's command on a node that a rolling maintenance has emptied. */
 export function runRollingCommand(
   env: Env,
-  situation: Situation,
+  situation: SituationFor<'run-on-node'>,
   ssconf: Ssconf,
   command: Parameters<typeof runOnNode>[2],
 ): Promise<Outcome | Failure> {
-  return ifAllowed(situation, 'run-on-node', () => runOnNode(env, ssconf, command));
+  return ifAllowed(env, situation, 'run-on-node', () => runOnNode(env, ssconf, command));
 }
 
 /** Restarts one of Ganeti's daemons on this node. */
 export function restartOwnDaemon(
   env: Env,
-  situation: Situation,
+  situation: SituationFor<'restart-daemon'>,
   daemon: Daemon,
   budgetMs: number,
 ): Promise<DaemonResult> {
-  return ifAllowed(situation, 'restart-daemon', () => restartDaemon(env, daemon, budgetMs));
+  return ifAllowed(env, situation, 'restart-daemon', () => restartDaemon(env, daemon, budgetMs));
 }
 
 /** Kills the QEMU of an instance on a node. */
@@ -57,12 +65,35 @@ export function endGuest(
   action: 'end-guest' | 'end-second-copy',
   instance: GuestInstance,
 ): Promise<Attempt> {
-  return ifAllowed(situation, action, () => killGuestOn(noded, instance));
+  return ifAllowed(noded.env, situation, action, () => killGuestOn(noded, instance));
+}
+
+/** Gives the target of a finished migration the runtime file of its source. */
+export function completeMigration(
+  source: Noded,
+  target: Noded,
+  situation: SituationFor<'end-guest'>,
+  instance: GuestInstance,
+): Promise<Attempt> {
+  return ifAllowed(target.env, situation, 'end-guest', () => finalizeTarget(source, target, instance));
+}
+
+/** Removes what an aborted backup of an instance has left on a node. The last complete backup stays. */
+export function removeIncompleteBackup(
+  noded: Noded,
+  situation: SituationFor<'end-job'>,
+  instance: string,
+): Promise<Attempt> {
+  return ifAllowed(noded.env, situation, 'end-job', () => removeExportOn(noded, `${instance}.new`));
 }
 
 /** `volume`: `GROUP/NAME`. */
-export function removeVolume(noded: Noded, situation: Situation, volume: string): Promise<Attempt> {
-  return ifAllowed(situation, 'remove-volume', () => removeVolumeOn(noded, volume));
+export function removeVolume(
+  noded: Noded,
+  situation: SituationFor<'remove-volume'>,
+  volume: string,
+): Promise<Attempt> {
+  return ifAllowed(noded.env, situation, 'remove-volume', () => removeVolumeOn(noded, volume));
 }
 
 const ACTIONS_BY_ORDER = {
@@ -79,15 +110,16 @@ export function orderGuestsHook<Order extends GuestsOrder>(
   situation: Situation,
   order: Order,
 ): Promise<HookResult<Order['kind']>> {
-  return ifAllowed(situation, ACTIONS_BY_ORDER[order.kind], () => runGuestsHook(noded, order));
+  const kind: GuestsOrder['kind'] = order.kind;
+  return ifAllowed(noded.env, situation, ACTIONS_BY_ORDER[kind], () => runGuestsHook(noded, order));
 }
 
 /** Sends a request to the hook that runs the administrator's repair commands. A query needs no permission. */
 export function callRepairHook(
   noded: Noded,
-  situation: Situation,
+  situation: SituationFor<'react-to-fault'>,
   request: { readonly kind: 'query-command' | 'run-command' },
 ): ReturnType<typeof runHookOn> {
   const send = () => runHookOn(noded, 'maintd-repair', toHookVars(request));
-  return request.kind === 'query-command' ? send() : ifAllowed(situation, 'react-to-fault', send);
+  return request.kind === 'query-command' ? send() : ifAllowed(noded.env, situation, 'react-to-fault', send);
 }

@@ -1,7 +1,6 @@
 // The task of the maintenance daemon that ends or postpones the jobs which block a recovery of guests.
 
 import type { Env } from '../env/env.ts';
-import { removeExportOn } from '../ganeti/changes/noded.ts';
 import { opcodeSource, queryJobs, UNFINISHED } from '../ganeti/job.ts';
 import { findJobProcess, isAgentSource, listRunningOpcodes, queryJobOutcomes } from '../ganeti/jobs.ts';
 import { type LuxiCall, withLuxi } from '../ganeti/luxi.ts';
@@ -12,7 +11,8 @@ import { findHookOf, listRunningHooks } from '../ganeti/running-hooks.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import type { Problem } from '../ocf/result.ts';
 import { endJob, holdJobs, postponeJob } from '../permissions/jobs.ts';
-import { orderGuestsHook } from '../permissions/nodes.ts';
+import { orderGuestsHook, removeIncompleteBackup } from '../permissions/nodes.ts';
+import { releaseHeldJobs } from '../permissions/queue.ts';
 import { forAnyRecovery, type Situation } from '../permissions/rules/table.ts';
 import { noteProblem } from '../state/problems.ts';
 import type { LastRun, PassOutcome, Task } from '../state/task.ts';
@@ -164,7 +164,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     if (heldMs !== undefined && (nowMs - this.#recoveringMs > BOOT_MS || nowMs - heldMs > MAX_HOLD_MS)) {
       // If this fails, the next pass finds the filter again.
       this.#heldMs = undefined;
-      await call('DeleteFilter', [FILTER_ID]);
+      await releaseHeldJobs(call, FILTER_ID);
     }
   }
 
@@ -187,7 +187,11 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     const reason = [
       ['gnt-ha', 'backups wait for the end of a recovery', Math.round(clock.now()) * 1_000_000],
     ];
-    const held = await holdJobs(look.call, look.situation, { id: FILTER_ID, opId: EXPORT, reason });
+    const held = await holdJobs(look.call, this.#env, look.situation, {
+      id: FILTER_ID,
+      opId: EXPORT,
+      reason,
+    });
     if (held.kind === 'done') this.#heldMs ??= clock.monotonic();
     return held.kind === 'done';
   }
@@ -229,7 +233,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
       if (kind !== 'failed') continue;
       const { instance, target } = locate(job, look);
       const isInUse = open.some((other) => other.id !== id && other.running?.OP_ID === EXPORT);
-      if (target !== undefined && !isInUse) await removeExportOn(target, `${instance}.new`);
+      if (target !== undefined && !isInUse) await removeIncompleteBackup(target, look.situation, instance);
       const text = 'its backup was ended, because it held up a recovery. The older backup is kept';
       this.#logGaveWay(instance, id, text);
       const remedy = `To repeat it: gnt-backup export -n NODE ${instance}`;

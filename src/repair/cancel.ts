@@ -2,7 +2,7 @@
 
 import type { Env } from '../env/env.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
-import { cancelOwnJob } from '../permissions/jobs.ts';
+import { cancelOwnJob } from '../permissions/queue.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import type { RepairFacts } from './facts.ts';
 import { findWhyObsolete, isOpenRepairJob } from './rules/jobs.ts';

@@ -40,7 +40,7 @@ export async function leaveOfflineHooks(
   noteProblem(env, { code: 'GNH417', topic: `job-${id}`, job: id, text, remedy: 'Make that hook faster.' });
   for (const job of open.filter((other) => listDependencies(other).includes(id))) {
     if (!job.ops.every((op) => isAgentSource(opcodeSource(op)))) continue;
-    const again = await submitJob(call, forNode, withoutDependencies(job.ops));
+    const again = await submitJob(call, env, forNode, withoutDependencies(job.ops));
     if (again.kind !== 'submitted' || job.ops[0]?.OP_ID !== 'OP_OOB_COMMAND') continue;
     log({
       event: 'job-ended',

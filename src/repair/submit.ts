@@ -1,5 +1,6 @@
 // Turns a repair plan into Ganeti jobs and submits them.
 
+import type { Env } from '../env/env.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import {
   changeTags,
@@ -47,6 +48,7 @@ export interface JobRequest {
  */
 export async function submitAll(
   call: LuxiCall,
+  env: Pick<Env, 'clock'>,
   requests: readonly JobRequest[],
   failing?: ExecuteOptions['failing'],
 ): Promise<readonly PassAttempt[]> {
@@ -63,16 +65,20 @@ export async function submitAll(
       refused.push({ ...of, text: error.message, known: true });
     }
   }
-  return [...(await submitValid(call, [...valid.values()])), ...refused];
+  return [...(await submitValid(call, env, [...valid.values()])), ...refused];
 }
 
 interface BuiltJob extends GuardedJob {
   readonly subjects: readonly JobRequest['of'][];
 }
 
-async function submitValid(call: LuxiCall, jobs: readonly BuiltJob[]): Promise<readonly PassAttempt[]> {
+async function submitValid(
+  call: LuxiCall,
+  env: Pick<Env, 'clock'>,
+  jobs: readonly BuiltJob[],
+): Promise<readonly PassAttempt[]> {
   try {
-    const answers = await submitJobs(call, jobs);
+    const answers = await submitJobs(call, env, jobs);
     return jobs.flatMap(({ subjects }, index) => {
       const answer = answers[index];
       const result =
@@ -87,7 +93,7 @@ async function submitValid(call: LuxiCall, jobs: readonly BuiltJob[]): Promise<r
   }
   // luxid checks all jobs before it accepts any, so one bad job rejects all. One by one, the good jobs are accepted.
   const attempts: PassAttempt[] = [];
-  for (const job of jobs) attempts.push(...(await submitValid(call, [job])));
+  for (const job of jobs) attempts.push(...(await submitValid(call, env, [job])));
   return attempts;
 }
 
@@ -132,6 +138,7 @@ const JOBS_PER_CALL = 8;
  */
 export async function submitPlan(
   call: LuxiCall,
+  env: Pick<Env, 'clock'>,
   { facts, plan, tagging }: Pick<RepairSnapshot, 'facts' | 'plan' | 'tagging'>,
   options: ExecuteOptions,
 ): Promise<readonly PassAttempt[]> {
@@ -140,7 +147,7 @@ export async function submitPlan(
   const submit = async (requests: readonly JobRequest[]): Promise<boolean> => {
     const jobs = [...Map.groupBy(requests, ({ of, shares = of }) => shares).values()];
     for (let first = 0; first < jobs.length; first += JOBS_PER_CALL) {
-      const made = await submitAll(call, jobs.slice(first, first + JOBS_PER_CALL).flat(), failing);
+      const made = await submitAll(call, env, jobs.slice(first, first + JOBS_PER_CALL).flat(), failing);
       attempts.push(...made);
       if (!made.every((attempt) => 'job' in attempt || attempt.known)) return false;
     }

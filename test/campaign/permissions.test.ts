@@ -7,17 +7,13 @@ import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { Worker } from 'node:worker_threads';
 import fc from 'fast-check';
-import {
-  type Condition,
-  type GuardedAction,
-  PERMISSIONS,
-  type Purpose,
-} from '../../src/permissions/rules/table.ts';
+import type { Condition } from '../../src/permissions/rules/conditions.ts';
+import { type GuardedAction, PERMISSIONS, type Purpose } from '../../src/permissions/rules/table.ts';
 import { PROJECT } from '../runner/files.ts';
 import { parseCommands } from '../simulator/scenario/cluster.ts';
 import type { Scenario } from '../simulator/scenario/scenario.ts';
 import { readScenarioFile } from '../simulator/scenario/scenario-file.ts';
-import type { PermissionWatch } from './watch-permissions.ts';
+import type { PermissionWatch, WatchedAction } from './watch-permissions.ts';
 
 const REHEARSAL = 'maintenance/a-rehearsal-fences-a-node-and-repairs-nothing';
 const REPAIR = 'repair/repairs-of-a-killed-process-are-finished-once-by-the-next-run';
@@ -28,9 +24,12 @@ const READMIT = 'nodes/with-stonith-action-reboot-a-failed-node-is-fenced-once-a
 const DRAIN = 'incidents/a-node-that-reports-a-fault-is-emptied-and-marked-offline';
 const TWO_COPIES = 'drbd/a-person-chooses-between-two-copies-with-writes-of-their-own';
 
-/** For each row and purpose, a scenario in which the action happens. Nothing forbids the two rows that only drills reach. */
+/** For each row and purpose, a scenario in which the action happens. No condition forbids the rows that are left out. */
 const SCENARIOS: Readonly<
-  Record<Exclude<GuardedAction, 'shun' | 'end-own-jobs'>, Partial<Record<Purpose, string>>>
+  Record<
+    Exclude<WatchedAction, 'shun' | 'end-own-jobs' | 'configure-pacemaker'>,
+    Partial<Record<Purpose, string>>
+  >
 > = {
   fence: {
     automatic: 'incidents/a-node-that-has-lost-its-storage-is-fenced',
@@ -40,6 +39,10 @@ const SCENARIOS: Readonly<
   'fence-missing': { automatic: 'nodes/a-node-that-is-switched-off-is-fenced-after-the-minutes-of-the-tag' },
   'power-cycle': { automatic: 'nodes/a-power-cycle-recovers-a-node-whose-fence-device-fails' },
   'confirm-off': { person: 'cluster/a-fenced-node-that-answers-is-not-called-down' },
+  'continue-alone': { person: 'cluster/recover-lets-one-of-two-nodes-go-on-that-has-booted-alone' },
+  'try-queue': { rehearsal: REHEARSAL },
+  'drain-queue': { automatic: 'maintenance/gnt-ha-switchover-moves-the-promotable-form-too' },
+  'go-down': { automatic: 'maintenance/the-master-role-moves-before-a-plain-reboot' },
   'power-on': { rehearsal: REHEARSAL },
   'mark-offline': { automatic: READMIT },
   'power-job': { automatic: 'nodes/a-failed-poweroff-job-is-reported-and-the-node-is-marked-offline' },

@@ -4,17 +4,30 @@
 import { GANETI_DATA_DIR } from '../../src/env/paths.ts';
 import { ssconfPath } from '../../src/ganeti/ssconf.ts';
 import { CIB_FILE } from '../../src/pacemaker/cib.ts';
-import { type Condition, type GuardedAction, PERMISSIONS } from '../../src/permissions/rules/table.ts';
+import type { Condition } from '../../src/permissions/rules/conditions.ts';
+import {
+  type GuardedAction,
+  PERMISSIONS,
+  type UnconditionalAction,
+} from '../../src/permissions/rules/table.ts';
 import type { ScenarioCluster, SimCluster } from '../simulator/scenario/cluster.ts';
 import type { Effect, SimHost } from '../simulator/world/world.ts';
 import { isPaused } from './overrides-truth.ts';
 
+/** Nothing forbids the unconditional rows, and the simulator cannot run `gnt-ha setup`. */
+export type WatchedAction = Exclude<GuardedAction, UnconditionalAction | 'set-up'>;
+
 /** Each is matched with `KIND TEXT` of an effect, or with `log TEXT` of a line that the simulator has logged. */
-const EFFECTS: Readonly<Record<GuardedAction, RegExp>> = {
+const EFFECTS: Readonly<Record<WatchedAction, RegExp>> = {
   fence: /^run stonith_admin --fence .*-(fault|rehearsal|person)$/,
   'fence-missing': /^run stonith_admin --fence .*-missing$/,
   'power-cycle': /^(noded \/node_powercycle|run stonith_admin --confirm .*-powercycle$)/,
   'confirm-off': /^run stonith_admin --confirm (?!.*-powercycle$)/,
+  'continue-alone': /^run corosync-cmapctl .*cancel_wait_for_all/,
+  'configure-pacemaker': /^run crm_attribute --name=maintenance-mode --update/,
+  'try-queue': /^opcode .*"gnt-ha-check"/,
+  'drain-queue': /^luxid .*"SetDrainFlag".*true/,
+  'go-down': /^run crm_attribute .*--lifetime=reboot --name=standby/,
   'power-on': /^run stonith_admin --unfence/,
   'mark-offline': /^opcode .*NODE_SET_PARAMS.*"offline":true/,
   'power-job': /^opcode .*"OP_OOB_COMMAND"/,
@@ -150,7 +163,7 @@ export function watchPermissions(
 /** Two rows end a QEMU in the same way. Only `gnt-ha repair --stop-copy` may use the second one. */
 function findActions(text: string, command: Effect['command']): readonly GuardedAction[] {
   const other = command?.includes('--stop-copy') ? 'end-guest' : 'end-second-copy';
-  return (Object.keys(EFFECTS) as GuardedAction[]).filter(
+  return (Object.keys(EFFECTS) as WatchedAction[]).filter(
     (action) => action !== other && EFFECTS[action].test(text),
   );
 }

@@ -1,34 +1,104 @@
 // Tests that the calls which can harm are reached only through src/permissions, whose functions ask the table.
 
 import assert from 'node:assert/strict';
-import { it } from 'node:test';
+import { describe, it } from 'node:test';
 import { readText } from '../docs/project.ts';
 import { filesOf } from '../runner/files.ts';
 
 const CODE = new Map(
-  filesOf('src/**/*.ts').map((file) => [file, readText(file).replace(/^\s*(\*|\/\/|\/\*).*$/gm, '')]),
+  filesOf('src/**/*.ts', 'agents/**/*.ts').map((file) => [
+    file,
+    readText(file).replace(/^\s*(\*|\/\/|\/\*).*$/gm, ''),
+  ]),
 );
 
-it('only src/permissions imports the calls that change something, apart from those without a row', () => {
-  const importers = [...CODE].filter(
-    ([file, code]) => !/\/(changes|permissions)\//.test(file) && code.includes('/changes/'),
+/** These folders hold the calls that change something, and the functions that ask the table before they use them. */
+const BEHIND_THE_DOOR = /^src\/(permissions|(ganeti|pacemaker)\/changes)\//;
+
+/** Returns the other files whose code matches, in the form `FOLDER/NAME`. src/env only implements the primitives. */
+function findUsers(pattern: RegExp): readonly string[] {
+  return [...CODE]
+    .filter(
+      ([file, code]) => !BEHIND_THE_DOOR.test(file) && !file.startsWith('src/env/') && pattern.test(code),
+    )
+    .map(([file]) => file.replace(/^src\/|\.ts$/g, ''))
+    .toSorted();
+}
+
+function assertUsers(pattern: RegExp, ...lists: readonly string[]): void {
+  assert.deepEqual(findUsers(pattern), lists.flatMap((list) => list.split(/\s+/)).toSorted());
+}
+
+it('only src/permissions imports the calls that change something', () => {
+  assertUsers(/\/changes\//);
+});
+
+it('only the writes of our own records leave src/permissions without a row of the table', () => {
+  const reexporting = [...CODE].filter(([, code]) => /^export [^;(]* from '.*\/changes\//m.test(code));
+  assert.deepEqual(
+    reexporting.map(([file]) => file),
+    ['src/permissions/records.ts'],
   );
-  assert.deepEqual(importers.map(([file]) => file).toSorted(), [
-    'src/check/observe.ts',
-    'src/cli/fence.ts',
-    'src/cli/pause.ts',
-    'src/daemon/cleanup-task.ts',
-    'src/fencing/restart.ts',
-    'src/instances/migrations.ts',
-    'src/instances/node-hook.ts',
-    'src/maintenance/cleanup.ts',
-    'src/maintenance/recover.ts',
-    'src/maintenance/sick-master.ts',
-    'src/master/planned-move.ts',
-    'src/master/queue-drain.ts',
-    'src/nodes/missing.ts',
-    'src/repair/blocking-jobs.ts',
-  ]);
+});
+
+it('the actions that nothing forbids are imported only by the code that they are meant for', () => {
+  assertUsers(/permissions\/orders\.ts/, 'drbd/metadata instances/node-hook');
+  assertUsers(
+    /permissions\/drbd\.ts/,
+    'drbd/devices drbd/helper drbd/migration drbd/sync maintenance/shutdown',
+  );
+});
+
+// Any change could be made with one of these primitives. Add a file only if it cannot harm a node, a guest or a job.
+describe('outside src/permissions and the changes folders', () => {
+  it('only the listed files start a process', () => {
+    assertUsers(
+      /\b(runTool|queryXml)\b|\.run\(|\benv\.run\b|Env[,[][^>]*'run'|\brun\(\{|\{[\w, ]*\brun\b[\w, ]*\}(: Env| = \S*env)/,
+      // They only ask questions.
+      `agents/ganeti-shutdown check/node-hook check/programs check/read-cib daemon/options drbd/devices drbd/metadata
+      drbd/migration fencing/trial fencing/watchdog pacemaker/attributes pacemaker/cib pacemaker/crm-mon
+      pacemaker/detection pacemaker/fencing pacemaker/lost-monitors pacemaker/membership pacemaker/quorum
+      pacemaker/scheduler placement/observe setup/observe shunning/program`,
+      // They pass on what their callers give them, or have a `run` of their own.
+      'cli/main daemon/task-runner ganeti/ssh ocf/deadline pacemaker/tools',
+      // They start our own programs, reload our unit files, or deliver our messages.
+      'master/maintd master/no-voting notify/deliver ocf/log setup/hook',
+      // They act for Pacemaker's fencer, or for the master, which has asked the table.
+      'fencing/oob-program incidents/node-hook shunning/lists',
+      // It asks the table before each step.
+      'setup/apply',
+    );
+  });
+
+  it('only the listed files run a command on another node', () => {
+    assertUsers(
+      /\brunOnNode\b/,
+      // They ask questions, or pass a command of gnt-ha on.
+      'cli/maintenance cli/shared maintenance/booting maintenance/recover maintenance/rolling setup/hook setup/observe',
+      'ganeti/ssh setup/apply',
+    );
+  });
+
+  it('only the listed files send a signal, and only to processes of ganeti-ha', () => {
+    assertUsers(/\bsignal\(/, 'cli/maintenance master/maintd');
+  });
+
+  it('only the listed files choose what to send to noded, QEMU or a hook', () => {
+    assertUsers(
+      /\b(httpsPost|connectUnix|callNoded|callFunction|runQmpCommands|runHookOn|askHook|runGuestsHook)\b/,
+      // They are the clients.
+      'ganeti/guests-hook ganeti/hooks ganeti/luxi ganeti/noded ganeti/qmp ocf/deadline',
+      // They only ask questions.
+      `check/ask-nodes cluster/hold-fencing cluster/peers ganeti/needs ganeti/probes health/ask-nodes
+      incidents/ask-nodes instances/ask-nodes repair/hung-nodes report/fencing-reason`,
+      // They exchange our own records.
+      'incidents/kept-reports report/logbook shunning/lists',
+    );
+  });
+
+  it('luxid gets only queries', () => {
+    assertUsers(/\(\s*'(?!Query)([A-Z][a-z]+){2,}',/);
+  });
 });
 
 it('only these files test the mode themselves, to describe it or to choose what counts as proof', () => {
@@ -43,6 +113,8 @@ it('only these files test the mode themselves, to describe it or to choose what 
 });
 
 it('only assessSituation makes a situation, so no caller can invent one without conditions', () => {
-  const found = [...CODE].flatMap(([file, code]) => (/\bconditions: \[/.test(code) ? [file] : []));
+  const found = [...CODE].flatMap(([file, code]) =>
+    /\bconditions: \[|\bexamined: \{/.test(code) ? [file] : [],
+  );
   assert.deepEqual(found, ['src/permissions/rules/situation.ts']);
 });

@@ -77,7 +77,7 @@ export interface MasterFacts {
   readonly repairs: Answer<RepairFacts>;
   readonly maxRunningJobs: Answer<number>;
   /** Undefined in the checks of the maintenance daemon, which must not fill the list of jobs. */
-  readonly trialJob: Answer<JobOutcome> | undefined;
+  readonly trialJob: Answer<JobOutcome | undefined> | undefined;
   readonly queue: Answer<QueueProgress>;
   /** A job filter that may hold back the jobs after a failure. */
   readonly filter: Answer<FoundFilter | undefined>;

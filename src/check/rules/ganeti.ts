@@ -83,7 +83,11 @@ function assessFilter({ uuid, action, isCertain }: FoundFilter): Finding {
     : critical(`the job filter ${uuid} (${action}) holds back the jobs after a failure`, remedy);
 }
 
-function assessTrialJob(outcome: JobOutcome): Finding | undefined {
+function assessTrialJob(outcome: JobOutcome | undefined): Finding | undefined {
+  if (outcome === undefined) {
+    return unknown('no trial job was run, because another node may be the master', 'See: gnt-ha why GNH109');
+  }
+
   const remedy = 'See the check "tags", and /var/log/ganeti/luxi-daemon.log';
   switch (outcome.kind) {
     case 'success':

@@ -1,5 +1,6 @@
 // The table of all cluster-wide settings that are stored as cluster tags. Monitors read it, so it imports nothing.
 
+import { REPAIRS_OFF_TAG } from '../../permissions/rules/situation.ts';
 /**
  * A flag is stored as `tag` itself, any other value as `tag` followed by the value. Ganeti accepts tags that contradict
  * each other. The safest of them counts: the first of `values`, or the number that `safer` names.
@@ -122,7 +123,7 @@ export const SETTINGS = {
     description: 'Reboot a lost node through its noded if it still answers and cannot be fenced.',
   },
   'repairs.enabled': {
-    tag: 'ocf:repair:off',
+    tag: REPAIRS_OFF_TAG,
     type: 'flag',
     default: true,
     tagged: false,

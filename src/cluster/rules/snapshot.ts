@@ -5,8 +5,8 @@ import type { ConfigValues, GanetiNode } from '../../ganeti/queries.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
 import type { Overrides } from '../../permissions/rules/overrides.ts';
-import { assessSituation } from '../../permissions/rules/situation.ts';
-import type { Purpose, Situation } from '../../permissions/rules/table.ts';
+import { assessSituation, type SituationFrom } from '../../permissions/rules/situation.ts';
+import type { Purpose } from '../../permissions/rules/table.ts';
 import type { Evidence, LogEntry } from '../../state/event-log.ts';
 import type { RivalConfiguration } from './forks.ts';
 import type { ConditionRecord } from './members.ts';
@@ -93,8 +93,14 @@ export interface Snapshot {
 export function situationOf(
   { ssconf, cluster, overrides, nowMs }: Pick<Snapshot, 'ssconf' | 'cluster' | 'overrides' | 'nowMs'>,
   purpose: Purpose = 'automatic',
-): Situation {
-  return assessSituation(purpose, { clusterTags: ssconf.clusterTags, cluster, overrides, nowMs });
+): SituationFrom<'cluster' | 'overrides'> {
+  return assessSituation(purpose, {
+    clusterTags: ssconf.clusterTags,
+    cluster,
+    overrides,
+    nowMs,
+    observedMs: cluster.observedMs,
+  });
 }
 
 export function hasQuorum({ answer }: Pick<ClusterSnapshot, 'answer'>): boolean {

@@ -1,7 +1,8 @@
 // Closes the TCP connections in which Ganeti or QEMU waits for a dead node.
 
-import { failure } from '../../env/attempt.ts';
+import { type Attempt, failure, toAttempt } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
+import { runTool } from '../../env/tools.ts';
 import { addressFamily } from '../addresses.ts';
 import { NODED_PORT } from '../noded.ts';
 export type CloseResult =
@@ -41,4 +42,12 @@ export async function closeConnections(
     count += outcome.stdout.split('\n').filter((line) => line.trim() !== '').length;
   }
   return { kind: 'ended', count };
+}
+
+const SOCKET_TIMEOUT_MS = 5_000;
+
+/** Closes one TCP connection of this host. `local` and `remote` have the form `ADDRESS:PORT`. */
+export async function closeSocket(env: Env, local: string, remote: string): Promise<Attempt> {
+  const words = ['ss', '--no-header', '--numeric', '--tcp', '--kill', 'src', local, 'dst', remote] as const;
+  return toAttempt(await runTool(env, words, SOCKET_TIMEOUT_MS));
 }

@@ -143,3 +143,20 @@ export async function runTrialJob(call: LuxiCall, env: Env, timeoutMs: number): 
   );
   return outcome;
 }
+
+export interface PausingFilter {
+  readonly id: string;
+  readonly opId: string;
+  /** Ganeti's reason trail. */
+  readonly reason: readonly unknown[];
+}
+
+/** Adds or replaces a filter that keeps new jobs with one opcode in the queue. Throws LuxiError. */
+export async function addPausingFilter(call: LuxiCall, { id, opId, reason }: PausingFilter): Promise<void> {
+  await call('ReplaceFilter', [id, 0, [['opcode', ['=', 'OP_ID', opId]]], 'PAUSE', reason]);
+}
+
+/** Deletes a job filter. Throws LuxiError. */
+export async function deleteFilter(call: LuxiCall, id: string): Promise<void> {
+  await call('DeleteFilter', [id]);
+}

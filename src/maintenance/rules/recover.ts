@@ -34,6 +34,7 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
   const situation = assessSituation('person', {
     ...snapshot,
     clusterTags: snapshot.ssconf.clusterTags,
+    observedMs: snapshot.cluster.observedMs,
     isTwoNode: facts.isTwoNode,
   });
   if (!isAllowed(situation, 'confirm-off'))
@@ -54,7 +55,7 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
 }
 
 /** The author of a pause may be about to boot the node. Returns one text during a pause, and none otherwise. */
-export function listPauseObstacles({ conditions }: Situation): readonly string[] {
+export function listPauseObstacles({ conditions }: Situation<'pause'>): readonly string[] {
   const pause = conditions.find(({ kind }) => kind === 'pause');
   return pause ? [`No recovery can start now (${pause.text}). To end the pause: gnt-ha resume`] : [];
 }

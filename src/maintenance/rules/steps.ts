@@ -9,7 +9,7 @@ import { describeState, isStopped } from '../../instances/rules/health.ts';
 import { describeBadCopy, findBadCopy } from '../../instances/rules/mirror.ts';
 import { ROLE_STAYS } from '../../permissions/rules/observe-only.ts';
 import { adviseOn } from '../../permissions/rules/situation.ts';
-import { findRefusal, type Refusal, type Situation } from '../../permissions/rules/table.ts';
+import { findRefusal, predictRefusal, type Refusal, type Situation } from '../../permissions/rules/table.ts';
 import type { Placement, PlacementFacts, PlacementRequest } from '../../placement/facts.ts';
 import { breaksPolicy, describeBroken } from '../../placement/rules/broken.ts';
 import { findObjectionsToReturn, placeAll } from '../../placement/rules/place.ts';
@@ -156,9 +156,14 @@ export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
 }
 
 /** A pause refuses a maintenance that has not begun. One that has begun waits, so that no node is left half done. */
-function toStop(refusal: Refusal, { tags }: MaintainedNode): MaintenanceStep {
+function toStop(refusal: Refusal, { tags, isMaster }: MaintainedNode): MaintenanceStep {
   if (refusal.kind === 'observe-only') return { kind: 'refuse', text: ROLE_STAYS };
-  const isRefused = refusal.kind === 'pause' && !refusal.isUnknown && !isInMaintenance(tags);
+
+  // The maintenance of the master moves the role itself. ssconf here names the new master a moment later.
+  const isHandingOver = isMaster && isInMaintenance(tags);
+  const isReplaced = refusal.kind === 'newer-master' && !isHandingOver;
+  const isPausedAtStart = refusal.kind === 'pause' && !isInMaintenance(tags);
+  const isRefused = (isReplaced || isPausedAtStart) && !refusal.isUnknown;
   return { kind: isRefused ? 'refuse' : 'wait', text: `${refusal.text}. ${adviseOn(refusal)}` };
 }
 
@@ -346,7 +351,7 @@ export function decideOff(facts: MaintenanceFacts): MaintenanceStep {
 /** Pacemaker's maintenance mode never expires. A rehearsal or a rolling maintenance still waits, to finish its node. */
 function isWaitingInVain({ situation, node: { tags } }: MaintenanceFacts): boolean {
   const isPartOfRun = tags.some((tag) => tag === rehearsalTag || tag.startsWith(rollingTag('rolling', '')));
-  return !isPartOfRun && findRefusal(situation, 'standby')?.kind === 'maintenance-mode';
+  return !isPartOfRun && predictRefusal(situation, 'standby')?.kind === 'maintenance-mode';
 }
 
 /** After all moves back to the node. */

@@ -7,8 +7,7 @@ import type { MasterDaemon } from '../../ganeti/daemons.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { QuorumAnswer } from '../../pacemaker/membership.ts';
 import type { MasterParts } from '../../permissions/master-daemons.ts';
-import { assessSituation } from '../../permissions/rules/situation.ts';
-import type { Situation } from '../../permissions/rules/table.ts';
+import { assessSituation, type SituationFrom } from '../../permissions/rules/situation.ts';
 import type { RunState } from '../../state/run-state.ts';
 
 /** This node in its Ganeti cluster. */
@@ -118,8 +117,8 @@ export interface StaleMaster extends Contradiction {
 export type Role = (MasterStatus & Self) | Unidentified;
 
 /** The situation for the table of permissions. No row for the master role depends on a pause or on the time. */
-export function assessRole({ clusterTags, cluster }: RoleSnapshot): Situation {
-  return assessSituation('automatic', { clusterTags, cluster, nowMs: 0 });
+export function assessRole({ clusterTags, cluster }: RoleSnapshot): SituationFrom<'cluster'> {
+  return assessSituation('automatic', { clusterTags, cluster, nowMs: 0, observedMs: 0 });
 }
 
 /** Stops parts of the master role on this node. */

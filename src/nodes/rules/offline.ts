@@ -5,13 +5,8 @@ import { OFFLINE_LIMIT_WINDOW_MS, type OfflineLimit } from '../../cluster/rules/
 import { type Snapshot, situationOf } from '../../cluster/rules/snapshot.ts';
 import { timeOfDay } from '../../env/format.ts';
 import { nodesWithLiftedLimit, type Overrides } from '../../permissions/rules/overrides.ts';
-import {
-  causedBy,
-  findRefusal,
-  kindAmong,
-  type Refusal,
-  type Situation,
-} from '../../permissions/rules/table.ts';
+import type { SituationFrom } from '../../permissions/rules/situation.ts';
+import { causedBy, kindAmong, predictRefusal, type Refusal } from '../../permissions/rules/table.ts';
 import { isEmptied } from '../../state/incident-tags.ts';
 import {
   findWaitingRetries,
@@ -103,7 +98,7 @@ function findCandidateBlock(node: string, unfinished: readonly string[], input: 
 
 export interface OfflineInput {
   readonly states: readonly ObservedNodeState[];
-  readonly situation: Situation;
+  readonly situation: SituationFrom<'cluster' | 'overrides'>;
   /** `lost` marks nodes offline without proof that they are down. Only an administrator can choose this. */
   readonly evidenceWanted: 'fenced' | 'lost';
   /** Ganeti's name of the current master. If it is not known, no node is marked offline. */
@@ -221,7 +216,7 @@ function blockerOfUnknown(state: ObservedNodeState): OfflineBlocker {
 
 /** The evidence is sufficient. Checks whether anything else forbids marking the node offline. */
 function decideFailedNode(node: string, because: string, input: OfflineInput): OfflineDecision {
-  const refusal = findRefusal(causedBy(input.situation, node), 'mark-offline');
+  const refusal = predictRefusal(causedBy(input.situation, node), 'mark-offline');
   // A pause does not take back a job, and does not make another node the master.
   if (refusal !== undefined && refusal.kind !== 'pause') return refuse(node, because, refusal);
   if (input.master === undefined) {

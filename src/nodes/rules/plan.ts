@@ -2,12 +2,13 @@
 
 import { isOff } from '../../cluster/rules/dead.ts';
 import { isFullMember } from '../../cluster/rules/members.ts';
+import { examineMaster } from '../../cluster/rules/newer-master.ts';
 import type { ClusterNode } from '../../cluster/rules/node.ts';
 import { applyNetworkAnswers, hasVanished } from '../../cluster/rules/node-state.ts';
 import { type GanetiFacts, hasQuorum, type Snapshot, situationOf } from '../../cluster/rules/snapshot.ts';
 import { candidatesOf, checkPeerAgreement, type PeerAgreement, without } from '../../cluster/rules/votes.ts';
-import { withConditions } from '../../permissions/rules/situation.ts';
-import { causedBy, isAllowed, type Situation } from '../../permissions/rules/table.ts';
+import { examineQueue, withConditions } from '../../permissions/rules/situation.ts';
+import { causedBy, predictRefusal, type Situation } from '../../permissions/rules/table.ts';
 import type { Evidence } from '../../state/event-log.ts';
 import {
   findDecisionsWithoutJob,
@@ -77,13 +78,14 @@ export function decide(snapshot: Snapshot): Plan {
   const toAsk = [...wanted('offline'), ...listLatePowerOffs(states, snapshot)];
   const { ssconf, peers = { peerAnswers: [], mySerial: undefined } } = snapshot;
   const agreement = checkPeerAgreement({ me: ssconf.masterNode, ssconfMaster: ssconf.masterNode, ...peers });
-  const outdated = agreement.outdated.filter(({ master }) =>
-    isAllowed(causedBy(input.situation, master), 'assert-master'),
+  const outdated = agreement.outdated.filter(
+    ({ master }) => predictRefusal(causedBy(input.situation, master), 'assert-master') === undefined,
   );
   const master = { ...agreement, outdated };
   const decisions = {
     situation: withConditions(input.situation, {
-      'newer-master': master.isReplaced && 'another node is the master',
+      ...examineMaster(ssconf.masterNode, snapshot.peers, 'proof'),
+      ...examineQueue(snapshot.ganeti?.queueDrained),
     }),
     master,
     states,
@@ -164,7 +166,9 @@ export function needsMasterIp({ isMasterIpMissing, trigger }: Snapshot): boolean
 
 /** Whether this master may submit any job at all. No job needs less permission than one that changes tags. */
 export function maySubmit({ situation }: Decisions): boolean {
-  return isAllowed(situation, 'change-tags');
+  const refusal = predictRefusal(situation, 'change-tags');
+  // With a drained queue, the pass still reports the jobs that it cannot submit, and frees those that hang.
+  return refusal === undefined || refusal.kind === 'queue-drained';
 }
 
 function planActions(plan: Decisions, snapshot: Snapshot): readonly PassAction[] {
@@ -241,7 +245,7 @@ function planOfflineJobs(plan: Decisions, snapshot: Snapshot, ganeti: GanetiFact
  */
 function listLatePowerOffs(states: readonly ClusterNode[], snapshot: Snapshot): readonly PendingJob[] {
   const { settings, entries, nowMs } = snapshot;
-  if (!settings.usePoweroff || !isAllowed(situationOf(snapshot), 'power-job')) return [];
+  if (!settings.usePoweroff || predictRefusal(situationOf(snapshot), 'power-job')) return [];
   const gone = states.flatMap(({ node, state }) => (hasVanished(state) ? [node] : []));
   return findOfflinesWithoutPowerJob(entries, nowMs).filter(({ node }) => gone.includes(node));
 }

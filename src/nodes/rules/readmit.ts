@@ -8,7 +8,7 @@ import { formatTime } from '../../env/format.ts';
 import { isSkewTooLargeForConfd } from '../../ganeti/confd.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
 import { adviseOn } from '../../permissions/rules/situation.ts';
-import { findRefusal, kindAmong } from '../../permissions/rules/table.ts';
+import { kindAmong, predictRefusal } from '../../permissions/rules/table.ts';
 import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import { hasUnfinishedJob, listEndedJobs, nodesBeingMarked } from './jobs.ts';
 
@@ -93,7 +93,7 @@ function findBlocker(state: ClusterNode, snapshot: Snapshot): ReadmitBlock {
     return { rule: 'job-failed', why: 'the job to set it online has failed' };
   if (settings.onReturn === 'offline')
     return { rule: 'on-return', why: 'the setting nodes.on-return is offline' };
-  const refusal = findRefusal(situationOf(snapshot), 'readmit');
+  const refusal = predictRefusal(situationOf(snapshot), 'readmit');
   if (refusal !== undefined)
     return { rule: kindAmong(refusal, 'no-quorum', 'maintenance-mode', 'pause'), why: refusal.text };
   const node = ganeti?.nodes.find(({ name }) => name === state.node);
@@ -128,7 +128,7 @@ export function findReadmitObjections(node: string, snapshot: Snapshot): readonl
   const check = snapshot.checks.find((nodeCheck) => nodeCheck.node === node);
   // A node that is off has no noded either.
   const isDown = check?.daemons.kind === 'failed' && findNodeState(snapshot.cluster, node) !== 'member';
-  const refusal = findRefusal(situationOf(snapshot, 'person'), 'readmit');
+  const refusal = predictRefusal(situationOf(snapshot, 'person'), 'readmit');
   return [
     ...pacemakerObjections(node, snapshot),
     ...ganetiObjections(node, snapshot),

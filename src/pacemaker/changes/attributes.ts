@@ -34,7 +34,27 @@ export async function setAttributeOf(env: Env, node: string, name: string, value
  * Sets a transient attribute of a node that may be a remote node. `attrd_updater` cannot say that it is one, and
  * Pacemaker 3.0.0 then never writes the value: "node's UUID is unknown". `node`: its name in Pacemaker.
  */
-export function setAttributeOfAny(env: Env, node: string, name: string, value: string): Promise<Attempt> {
+export async function setAttributeOfAny(
+  env: Env,
+  node: string,
+  name: string,
+  value: string,
+): Promise<Attempt> {
+  return refuseForeignAttribute(name) ?? (await setTransientAttribute(env, node, name, value));
+}
+
+/** Puts a node into a standby that ends when it leaves the cluster. `node`: its name in Pacemaker. */
+export function setTransientStandby(env: Env, node: string): Promise<Attempt> {
+  return setTransientAttribute(env, node, 'standby', 'on');
+}
+
+/** Refuses all but our own attributes and promotion scores. Others, such as `terminate`, can have a node fenced. */
+function refuseForeignAttribute(name: string): Attempt | undefined {
+  if (/^(ganeti|master)-/.test(name)) return undefined;
+  return failure(`the node attribute "${name}" does not belong to ganeti-ha and was not changed`);
+}
+
+function setTransientAttribute(env: Env, node: string, name: string, value: string): Promise<Attempt> {
   const args = [`--node=${node}`, '--lifetime=reboot', `--name=${name}`, `--update=${value}`];
   return change(env, `the node attribute ${name}`, ['crm_attribute', ...args]);
 }
@@ -44,12 +64,10 @@ export function deleteAttributeOf(env: Env, node: string, name: string): Promise
   return updateAttribute(env, name, ['--delete', '--node', node]);
 }
 
-function updateAttribute(env: Env, name: string, args: string[]): Promise<Attempt> {
-  return change(
-    env,
-    `the node attribute ${name}`,
-    ['attrd_updater', '--name', name, ...args],
-    ATTRD_TIMEOUT_MS,
+async function updateAttribute(env: Env, name: string, args: string[]): Promise<Attempt> {
+  const words = ['attrd_updater', '--name', name, ...args] as const;
+  return (
+    refuseForeignAttribute(name) ?? (await change(env, `the node attribute ${name}`, words, ATTRD_TIMEOUT_MS))
   );
 }
 

@@ -1,15 +1,18 @@
 // Turns what is observed about the cluster into the conditions that the table of permissions names.
 
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
+import type { Condition, TargetCondition } from './conditions.ts';
 import { isObserveOnly, ONLY_OBSERVES } from './observe-only.ts';
 import { activePauses, type Overrides, pauseText } from './overrides.ts';
-import type { Condition, Purpose, Refusal, Situation } from './table.ts';
+import type { Purpose, Refusal, Situation } from './table.ts';
 
 /** What the caller has observed. Without `cluster` or `overrides`, each action that depends on them is refused. */
 export interface SituationFacts {
   readonly clusterTags: readonly string[];
   /** Milliseconds since the epoch. */
   readonly nowMs: number;
+  /** When the observation began, by the monotonic clock. */
+  readonly observedMs: number;
   /** `no-pacemaker`: this host has none, so Ganeti alone decides. `gnt-ha repair` works there, too. */
   readonly cluster?: PacemakerFacts | 'no-pacemaker' | undefined;
   readonly overrides?: Overrides | undefined;
@@ -22,75 +25,130 @@ interface PacemakerFacts {
   readonly states?: readonly { readonly node: string; readonly state: string }[];
 }
 
+/** The conditions that follow from the cluster tags. */
+export type TagCondition = 'observe-only' | 'repairs-off';
+
+type PacemakerCondition = 'no-quorum' | 'minority' | 'fencing-off' | 'maintenance-mode';
+
+type PauseCondition = 'pause' | 'timed-pause';
+
+/** A situation that was assessed from the cluster tags and from these other facts. */
+export type SituationFrom<Fact extends PropertyKey> = Situation<
+  | TagCondition
+  | (Fact extends 'cluster' ? PacemakerCondition : Fact extends 'overrides' ? PauseCondition : never)
+>;
+
+/** The cluster tag of the setting `repairs.enabled`. */
+export const REPAIRS_OFF_TAG = 'ocf:repair:off';
+
 const NOT_ASKED = 'it was not asked';
 
-export function assessSituation(purpose: Purpose, facts: SituationFacts): Situation {
-  const {
-    clusterTags,
-    nowMs,
-    isTwoNode = false,
-    overrides = { kind: 'unknown', message: NOT_ASKED },
-  } = facts;
-  const { cluster = { answer: { kind: 'unavailable', message: NOT_ASKED } } } = facts;
-  const states = cluster === 'no-pacemaker' ? [] : (cluster.states ?? []);
-  const situation = {
-    purpose,
-    conditions: [
-      ...(cluster === 'no-pacemaker' ? [] : listPacemakerConditions(cluster.answer, isTwoNode)),
-      ...listPauseConditions(overrides, nowMs),
-    ],
-    fenced: states.flatMap(({ node, state }) => (state === 'fenced' ? [node] : [])),
-  };
-  return withMode(situation, clusterTags);
+/** Makes a situation from what the caller has observed. Its type has only the conditions that these facts can show. */
+export function assessSituation<Facts extends SituationFacts>(
+  purpose: Purpose,
+  facts: Facts,
+): SituationFrom<keyof Facts>;
+export function assessSituation(
+  purpose: Purpose,
+  facts: SituationFacts,
+): SituationFrom<'cluster' | 'overrides'> {
+  const { clusterTags, cluster, observedMs } = facts;
+  const states = cluster === 'no-pacemaker' ? [] : (cluster?.states ?? []);
+  const fenced = states.filter(({ state }) => state === 'fenced').map(({ node }) => node);
+
+  const blank: Situation<never> = { purpose, observedMs, fenced, examined: {}, conditions: [] };
+  const findings = { ...examinePacemaker(facts), ...examinePauses(facts) };
+  return withTags(withConditions(blank, findings), clusterTags);
 }
 
-/** Scenario: `observe-only-fences-no-missing-node-although-fencing-is-on`. */
-export function withMode(situation: Situation, clusterTags: readonly string[]): Situation {
-  return withConditions(situation, { 'observe-only': isObserveOnly(clusterTags) && ONLY_OBSERVES });
+/**
+ * Adds the conditions that follow from the cluster tags.
+ * Scenario: `observe-only-fences-no-missing-node-although-fencing-is-on`.
+ */
+export function withTags<Examined extends Condition>(
+  situation: Situation<Examined>,
+  clusterTags: readonly string[],
+): Situation<Examined | TagCondition> {
+  return withConditions(situation, {
+    'observe-only': isObserveOnly(clusterTags) && ONLY_OBSERVES,
+    'repairs-off': clusterTags.includes(REPAIRS_OFF_TAG) && 'repairs are switched off',
+  });
 }
 
-/** The clause of each condition that holds. */
-type Clauses = Partial<Readonly<Record<Condition, string | false | undefined>>>;
+/**
+ * What is known about each of these conditions: a clause if it holds, false if it does not, and undefined if it was
+ * not examined. `unknown` is the clause for a condition that counts as holding because its source does not answer.
+ */
+export type Findings<Examined extends Condition> = Readonly<
+  Record<Examined, string | false | undefined | { readonly unknown: string }>
+>;
 
-/** Adds the conditions that only some callers can know, such as the answers of other master candidates. */
-export function withConditions(situation: Situation, clauses: Clauses): Situation {
-  return { ...situation, conditions: [...situation.conditions, ...toConditions(clauses)] };
-}
+/** Adds conditions to a situation. A condition that already holds continues to hold. */
+export function withConditions<Examined extends Condition, Added extends Condition>(
+  situation: Situation<Examined>,
+  findings: Findings<Added>,
+): Situation<Examined | Added> {
+  const examined = { ...situation.examined } as Record<Examined | Added, boolean>;
+  const conditions = [...situation.conditions];
 
-function toConditions(clauses: Clauses): readonly Refusal[] {
-  return Object.entries(clauses).flatMap(([kind, text]) => (text ? { kind: kind as Condition, text } : []));
-}
-
-function listPacemakerConditions(answer: ClusterAnswer, isTwoNode: boolean): readonly Refusal[] {
-  if (answer.kind !== 'ok') {
-    const text = `Pacemaker does not answer (${answer.message})`;
-    return (['no-quorum', 'minority'] as const).map((kind) => ({ kind, text, isUnknown: true }));
+  for (const kind of Object.keys(findings) as Added[]) {
+    const finding: Findings<Condition>[Condition] = findings[kind];
+    examined[kind] ||= finding !== undefined;
+    if (typeof finding === 'string') conditions.push({ kind, text: finding });
+    if (typeof finding === 'object') conditions.push({ kind, text: finding.unknown, isUnknown: true });
   }
+
+  return { ...situation, examined, conditions };
+}
+
+function examinePacemaker({ cluster, isTwoNode }: SituationFacts): Findings<PacemakerCondition> {
+  if (cluster === 'no-pacemaker') {
+    return { 'no-quorum': false, minority: false, 'fencing-off': false, 'maintenance-mode': false };
+  }
+
+  const answer = cluster?.answer;
+  if (answer?.kind !== 'ok') {
+    const silence = { unknown: `Pacemaker does not answer (${answer?.message ?? NOT_ASKED})` };
+    return {
+      'no-quorum': silence,
+      minority: silence,
+      'fencing-off': undefined,
+      'maintenance-mode': undefined,
+    };
+  }
+
   const { quorum, stonithEnabled, maintenanceMode } = answer.state;
-  return toConditions({
+  return {
     'no-quorum': !quorum && 'this partition has no quorum',
     minority: !quorum && !isTwoNode && 'this partition has no quorum, so the node may be healthy',
     // Scenario: `a-node-with-a-fault-is-not-fenced-while-fencing-is-off`.
     'fencing-off': !stonithEnabled && 'fencing is off',
     'maintenance-mode': maintenanceMode && 'the cluster is in maintenance mode',
-  });
+  };
 }
 
-function listPauseConditions(overrides: Overrides, nowMs: number): readonly Refusal[] {
+function examinePauses({ overrides, nowMs }: SituationFacts): Findings<PauseCondition> {
+  if (overrides === undefined) return { pause: undefined, 'timed-pause': undefined };
+
+  // Pauses that cannot be read have no expiry time, so they must not hold Pacemaker's fencing.
   if (overrides.kind === 'unknown') {
-    const text = `it is not known whether a pause is active: ${overrides.message}`;
-    return [{ kind: 'pause', text, isUnknown: true }];
+    const unknown = `it is not known whether a pause is active: ${overrides.message}`;
+    return { pause: { unknown }, 'timed-pause': false };
   }
+
   const pauses = activePauses(overrides.pauses, nowMs);
   const text = pauses.length > 0 && `paused: ${pauseText(pauses)}`;
-  return toConditions({
-    pause: text,
-    'timed-pause': pauses.some(({ untilMs }) => untilMs !== undefined) && text,
-  });
+  return { pause: text, 'timed-pause': pauses.some(({ untilMs }) => untilMs !== undefined) && text };
+}
+
+/** Describes the state of Ganeti's job queue. `isDrained` is undefined if that state is not known. */
+export function examineQueue(isDrained: boolean | undefined): Findings<'queue-drained'> {
+  return { 'queue-drained': isDrained && 'the job queue is drained (gnt-cluster queue undrain ends that)' };
 }
 
 /** What a person can do about a refusal, as a sentence without its full stop. */
 export function adviseOn({ kind }: Refusal): string {
+  if (kind === 'newer-master') return 'See: gnt-ha why GNH109';
   return kind === 'pause' ? 'Run: gnt-ha resume' : 'See: gnt-ha status';
 }
 
@@ -105,7 +163,10 @@ export interface FencingTarget {
   readonly costsQuorum: boolean;
 }
 
-export function withTarget(situation: Situation, target: FencingTarget): Situation {
+export function withTarget<Examined extends Condition>(
+  situation: Situation<Examined>,
+  target: FencingTarget,
+): Situation<Examined | TargetCondition> {
   return withConditions(situation, {
     'node-unknown': target.unknown,
     'node-in-maintenance': target.isInMaintenance && 'it is in maintenance',

@@ -62,7 +62,7 @@ describe('the simulated Pacemaker', () => {
       (await queryClusterState(env, 5_000)).kind,
       (await corosyncMembers(env, 5_000)).kind,
       (await queryQuorum(env, 5_000)).kind,
-      (await setNodeAttribute(env, 'x', '1')).kind,
+      (await setNodeAttribute(env, 'ganeti-x', '1')).kind,
     ]);
     assert.deepEqual(asked, ['unavailable', 'failed', 'unavailable', 'failed']);
     assert.deepEqual(await cluster.on('h1', (env) => queryQuorum(env, 5_000)), {
@@ -73,15 +73,15 @@ describe('the simulated Pacemaker', () => {
 
   it('keeps transient attributes until their node fails', async () => {
     const cluster = await scriptedCluster(3);
-    await cluster.on('h2', (env) => setNodeAttribute(env, 'own', 'a<b'));
-    await cluster.on('h2', (env) => setAttributeOf(env, 'h3', 'other', 'x'));
+    await cluster.on('h2', (env) => setNodeAttribute(env, 'ganeti-own', 'a<b'));
+    await cluster.on('h2', (env) => setAttributeOf(env, 'h3', 'ganeti-other', 'x'));
     const attributes = async (name: string): Promise<unknown> => {
       const parsed = await parseClusterState(cluster.pacemaker.crmMon('h1') ?? '');
       return parsed.kind === 'ok' && parsed.state.nodes.find((node) => node.name === name)?.attributes;
     };
-    assert.deepEqual(await attributes('h2'), { own: 'a<b' });
-    assert.deepEqual(await attributes('h3'), { other: 'x' });
-    await cluster.on('h1', (env) => deleteAttributeOf(env, 'h3', 'other'));
+    assert.deepEqual(await attributes('h2'), { 'ganeti-own': 'a<b' });
+    assert.deepEqual(await attributes('h3'), { 'ganeti-other': 'x' });
+    await cluster.on('h1', (env) => deleteAttributeOf(env, 'h3', 'ganeti-other'));
     assert.deepEqual(await attributes('h3'), {});
     cluster.world.powerOff(cluster.host('h2'));
     await cluster.run(15_000);

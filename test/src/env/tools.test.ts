@@ -46,7 +46,7 @@ for (const [name, kind] of [
       setStandby(env, name, true),
       setConnection(env, name, true),
       setPromotionScore(env, name, 'h1', 1, 1),
-      deleteAttributeOf(env, name, 'standby'),
+      deleteAttributeOf(env, name, 'ganeti-sick'),
     ]);
     for (const attempt of attempts) assert.equal(attempt.kind, kind);
   });

@@ -5,6 +5,7 @@ import type { HttpsPost } from '../../../src/env/env.ts';
 import type { GanetiNode } from '../../../src/ganeti/queries.ts';
 import { submitReadmit } from '../../../src/nodes/members.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
+import { situationWith } from '../permissions/situations.ts';
 
 const PRESENT = [true, [true, { size: 5 }]];
 const MISSING = [true, [false, {}]];
@@ -53,7 +54,7 @@ for (const [title, hook, pidFile, expected] of [
       env: { ...machine.env, net: { httpsPost }, clock: { monotonic: () => nowMs, sleep } },
       ssconf: { primaryIps: new Map() },
       call: async (method: string) => (method === 'QueryClusterInfo' ? CLUSTER_INFO : 7),
-      situation: { purpose: 'person', conditions: [], fenced: [] },
+      situation: situationWith({}, { purpose: 'person' }),
       eventLog: { add: () => {} },
       source: 'gnt-ha',
       nowMs,

@@ -47,8 +47,8 @@ it('the permanent attribute ganeti-name is unknown when the CIB is truncated, em
 
 it('an attribute is deleted on the named node', async ({ mock }) => {
   const run = mock.fn(async (_: Command) => printed(''));
-  assert.deepEqual(await deleteAttributeOf({ ...machine.env, run }, 'h1', 'moved'), { kind: 'done' });
-  assert.equal(run.mock.calls[0]?.arguments[0].args.join(' '), '--name moved --delete --node h1');
+  assert.deepEqual(await deleteAttributeOf({ ...machine.env, run }, 'h1', 'ganeti-moved'), { kind: 'done' });
+  assert.equal(run.mock.calls[0]?.arguments[0].args.join(' '), '--name ganeti-moved --delete --node h1');
 });
 
 const RECORDED = capture('crm_mon/resources.xml');

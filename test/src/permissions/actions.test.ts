@@ -7,14 +7,19 @@ import type { GuestInstance } from '../../../src/ganeti/guest-config.ts';
 import type { LuxiCall } from '../../../src/ganeti/luxi.ts';
 import { offlineNode, setTags, startup } from '../../../src/ganeti/opcodes.ts';
 import type { Ssconf } from '../../../src/ganeti/ssconf.ts';
+import * as drbd from '../../../src/permissions/drbd.ts';
 import * as firewall from '../../../src/permissions/firewall.ts';
 import * as jobs from '../../../src/permissions/jobs.ts';
 import * as master from '../../../src/permissions/master.ts';
 import { stopMasterHere } from '../../../src/permissions/master-daemons.ts';
 import * as nodes from '../../../src/permissions/nodes.ts';
+import * as pacemaker from '../../../src/permissions/pacemaker.ts';
 import * as power from '../../../src/permissions/power.ts';
+import * as queue from '../../../src/permissions/queue.ts';
+import { setAttributeOf, setAttributeOfAny } from '../../../src/permissions/records.ts';
+import { MAX_SITUATION_AGE_MS } from '../../../src/permissions/rules/conditions.ts';
 import type { Situation } from '../../../src/permissions/rules/table.ts';
-import { situationWith } from './situations.ts';
+import { JUST_OBSERVED, situationWith } from './situations.ts';
 
 const TOUCHED = new Error('the function has reached the world');
 
@@ -22,8 +27,8 @@ function touch(): never {
   throw TOUCHED;
 }
 
-/** Any use of these four throws. */
-const env = new Proxy({}, { get: touch }) as Env;
+/** Any use of these four throws, except for a look at the clock. */
+const env = new Proxy({}, { get: (_, key) => (key === 'clock' ? JUST_OBSERVED.clock : touch()) }) as Env;
 const guest = new Proxy({}, { get: touch }) as GuestInstance;
 const ssconf = new Proxy({}, { get: touch }) as Ssconf;
 const call: LuxiCall = touch;
@@ -48,17 +53,19 @@ const ACTIONS: Readonly<
   powerCycle: [(given) => power.powerCycle(NODED, given, TARGET, { enabled: ['kvm'], parameters: {} })],
   confirmPowerCycle: [(given) => power.confirmPowerCycle(env, given, TARGET)],
   confirmOff: [(given) => power.confirmOff(env, given, 'h2'), 'person'],
-  submitJob: [(given) => jobs.submitJob(call, given, [offlineNode('h2', { autoPromote: false }, WHY)])],
-  submitJobs: [(situation) => jobs.submitJobs(call, [{ situation, ops: [startup('web', WHY)] }])],
+  submitJob: [(given) => jobs.submitJob(call, env, given, [offlineNode('h2', { autoPromote: false }, WHY)])],
+  submitJobs: [(situation) => jobs.submitJobs(call, env, [{ situation, ops: [startup('web', WHY)] }])],
   runHbal: [(given) => jobs.runHbal(env, given, [], 1)],
   endJob: [(given) => jobs.endJob(call, env, given, 1, 'kill')],
   postponeJob: [(given) => jobs.postponeJob(call, env, given, { id: 1, ops: [] })],
-  holdJobs: [(given) => jobs.holdJobs(call, given, { id: '', opId: '', reason: [] })],
-  failDeadJob: [(given) => jobs.failDeadJob(call, given, 1)],
+  holdJobs: [(given) => jobs.holdJobs(call, env, given, { id: '', opId: '', reason: [] })],
+  failDeadJob: [(given) => jobs.failDeadJob(call, env, given, 1)],
   runMasterFailover: [(given) => master.runMasterFailover(env, given, START)],
   startMasterHere: [(given) => master.startMasterHere(env, given, 'all', START)],
   stopMasterOn: [(given) => master.stopMasterOn(NODED, given)],
-  preferSuccessor: [(given) => master.preferSuccessor(env, given, { node: 'h2', name: 'a', value: 'b' })],
+  preferSuccessor: [
+    (given) => master.preferSuccessor(env, given, { node: 'h2', name: 'ganeti-a', value: 'b' }),
+  ],
   stopMasterHere: [(given) => stopMasterHere(env, given, 'all', 1)],
   changeStandby: [(given) => nodes.changeStandby(env, given, 'h2', 'standby')],
   runRollingCommand: [
@@ -70,6 +77,21 @@ const ACTIONS: Readonly<
   removeVolume: [(given) => nodes.removeVolume(NODED, given, 'vg/lv'), 'person'],
   orderGuestsHook: [(given) => nodes.orderGuestsHook(NODED, given, { kind: 'end-backup', instance: 'web' })],
   callRepairHook: [(given) => nodes.callRepairHook(NODED, given, { kind: 'run-command' })],
+  continueAlone: [(given) => power.continueAlone(env, given), 'person'],
+  tryQueue: [(given) => jobs.tryQueue(call, env, given, 1), 'person'],
+  drainForSwitchover: [(given) => queue.drainForSwitchover(call, env, given)],
+  claimVoteOf: [(given) => master.claimVoteOf(NODED, given, 'h1')],
+  giveUpConfiguration: [
+    (given) => master.giveUpConfiguration(env, given, { master: 'h1', certificates: [] }),
+    'person',
+  ],
+  stopPredecessor: [(given) => master.stopPredecessor(NODED, given)],
+  standByForShutdown: [(given) => nodes.standByForShutdown(env, given, 'h2')],
+  completeMigration: [(given) => nodes.completeMigration(NODED, NODED, given, guest)],
+  removeIncompleteBackup: [(given) => nodes.removeIncompleteBackup(NODED, given, 'web')],
+  configurePacemaker: [(given) => pacemaker.configurePacemaker(env, given, ['cibadmin']), 'person'],
+  disconnectPeer: [(given) => drbd.disconnectPeer(env, given, { local: 'a', remote: 'b' })],
+  leaveMirror: [(given) => drbd.leaveMirror(env, given, 0, 1)],
   loadRuleset: [(given) => firewall.loadRuleset(env, given, 'block-dead-node', '')],
   dropNodedConnections: [(given) => firewall.dropNodedConnections(env, given, [NODED.address])],
 };
@@ -80,11 +102,54 @@ for (const [name, [act, purpose = 'automatic']] of Object.entries(ACTIONS))
     await act(situationWith({ 'observe-only': 'it only observes' }));
   });
 
-it('these are all functions of the folder, except for the one that only takes back our own job', () => {
-  const exported = [firewall, jobs, master, nodes, power, { stopMasterHere }].flatMap(Object.keys);
+/** Returns the names of the functions that reach the world in spite of this flaw of their situation. */
+async function listActingDespite(flaw: object): Promise<readonly string[]> {
+  const acting: string[] = [];
+  for (const [name, [act, purpose = 'automatic']] of Object.entries(ACTIONS)) {
+    await act({ ...situationWith({}, { purpose }), ...flaw }).catch(() => acting.push(name));
+  }
+  return acting.toSorted();
+}
+
+/** Their rows name a purpose, but no condition. */
+const WITHOUT_CONDITIONS = ['configurePacemaker', 'continueAlone', 'giveUpConfiguration', 'restorePower'];
+
+it('no function acts on conditions that nobody has examined', async () => {
+  assert.deepEqual(await listActingDespite({ examined: {} }), WITHOUT_CONDITIONS);
+});
+
+it('an old situation permits only the steps with which the master role starts and stops', async () => {
+  const ofRole = [
+    'claimVoteOf',
+    'dropNodedConnections',
+    'loadRuleset',
+    'runMasterFailover',
+    'startMasterHere',
+    'stopMasterHere',
+    'stopPredecessor',
+  ];
+  assert.deepEqual(
+    await listActingDespite({ observedMs: -MAX_SITUATION_AGE_MS - 1 }),
+    [...WITHOUT_CONDITIONS, ...ofRole].toSorted(),
+  );
+});
+
+it("the functions that write records without a permission refuse Pacemaker's own attributes", async () => {
+  for (const set of [setAttributeOf, setAttributeOfAny]) {
+    assert.equal((await set(env, 'h2', 'terminate', 'true')).kind, 'failed');
+    await assert.rejects(set(env, 'h2', 'ganeti-sick', 'true'), TOUCHED);
+  }
+});
+
+it('these are all functions of the folder, except for those that are always allowed', () => {
+  const exported = [drbd, firewall, jobs, master, nodes, pacemaker, power, queue, { stopMasterHere }].flatMap(
+    Object.keys,
+  );
   assert.deepEqual(
     exported.filter((name) => !(name in ACTIONS)),
-    ['cancelOwnJob'],
+    `adjustDevice closeMigrationSocket setHelperParameter followMaster
+      clearFailCounts clearFailedCibWrite clearFailedStarts clearResources enableWaitDevice unbanWaitDevice
+      cancelOwnJob endOwnDrainOn releaseHeldJobs restoreDrainFlag`.split(/\s+/),
   );
 });
 
@@ -94,6 +159,7 @@ it('a job is refused for any of its opcodes, and for one that the table does not
   const lists = [[tags, startup('web', WHY)], [tags], [{ OP_ID: 'OP_INSTANCE_REMOVE' }]];
   const answers = await jobs.submitJobs(
     async () => [[true, 7]],
+    env,
     lists.map((ops) => ({ situation: paused, ops })),
   );
   assert.deepEqual(

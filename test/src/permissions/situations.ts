@@ -1,15 +1,19 @@
 // Situations for tests of planners and actions.
 
-import { assessSituation, withConditions } from '../../../src/permissions/rules/situation.ts';
+import type { Env } from '../../../src/env/env.ts';
+import { type Condition, FORBIDDING_CONDITIONS } from '../../../src/permissions/rules/conditions.ts';
+import { assessSituation, type Findings, withConditions } from '../../../src/permissions/rules/situation.ts';
 import type { Situation } from '../../../src/permissions/rules/table.ts';
 import { NO_OVERRIDES } from '../cluster/rules/small-snapshot.ts';
 
 /** The situation of an automatic action, in which exactly the given conditions hold. */
 export function situationWith(
-  clauses: Parameters<typeof withConditions>[1] = {},
+  clauses: Partial<Findings<Condition>> = {},
   rest: Partial<Situation> = {},
 ): Situation {
-  return withConditions({ purpose: 'automatic', conditions: [], fenced: [], ...rest }, clauses);
+  const none = Object.fromEntries(Object.keys(FORBIDDING_CONDITIONS).map((kind) => [kind, false]));
+  const blank = { purpose: 'automatic', observedMs: 0, examined: {}, conditions: [], fenced: [] } as const;
+  return withConditions({ ...blank, ...rest }, { ...none, ...clauses } as Findings<Condition>);
 }
 
 /** The situation that follows from these pauses, and from the quorum. */
@@ -19,6 +23,16 @@ export function situationFrom({ quorum = true, overrides = NO_OVERRIDES, nowMs =
     cluster: 'no-pacemaker',
     overrides,
     nowMs,
+    observedMs: 0,
   });
-  return withConditions(situation, { 'no-quorum': !quorum && 'this partition has no quorum' });
+  return withConditions(situation, {
+    'newer-master': false,
+    'queue-drained': false,
+    'no-quorum': !quorum && 'this partition has no quorum',
+  });
 }
+
+/** An environment whose clock stands at the moment in which these situations were observed. */
+export const JUST_OBSERVED: Pick<Env, 'clock'> = {
+  clock: { now: () => 0, monotonic: () => 0, sleep: async () => {} },
+};

@@ -11,7 +11,7 @@ import { findTagFailures } from '../../../src/repair/rules/jobs.ts';
 import { planAhead } from '../../../src/repair/rules/plan.ts';
 import { buildStepOpcodes } from '../../../src/repair/step-opcodes.ts';
 import { type JobRequest, submitAll, submitPlan } from '../../../src/repair/submit.ts';
-import { situationWith } from '../permissions/situations.ts';
+import { JUST_OBSERVED, situationWith } from '../permissions/situations.ts';
 import { clusterOf, instance, job, NOW_MS, offliningBy, P, planned } from './small-cluster.ts';
 
 const tags = [`${P}failover`];
@@ -47,7 +47,7 @@ async function submitted(
   };
   const plan = planned(facts, planAhead);
   const options = { reason: undefined, failing: new Map(), isFollowed };
-  await submitPlan(call, { facts, plan, tagging: new Set() }, options);
+  await submitPlan(call, JUST_OBSERVED, { facts, plan, tagging: new Set() }, options);
   return sent;
 }
 
@@ -133,7 +133,7 @@ describe('several jobs', () => {
         [true, 12],
       ];
     };
-    assert.deepEqual(shown(await submitAll(call, ['a', 'b', 'c'].map(jobRequest))), [
+    assert.deepEqual(shown(await submitAll(call, JUST_OBSERVED, ['a', 'b', 'c'].map(jobRequest))), [
       ['a', 11],
       ['b', true, 'no such instance'],
       ['c', 12],
@@ -144,7 +144,9 @@ describe('several jobs', () => {
   it('are submitted without a job that has an invalid instance name', async () => {
     const call: LuxiCall = async (_, [jobs]) =>
       (jobs as readonly unknown[]).map((__, index) => [true, index + 1]);
-    const [first, second] = shown(await submitAll(call, [jobRequest('two names'), jobRequest('b')]));
+    const [first, second] = shown(
+      await submitAll(call, JUST_OBSERVED, [jobRequest('two names'), jobRequest('b')]),
+    );
     assert.deepEqual(first, ['b', 1]);
     assert.match(String(second), /^two names,true,.*Nothing was sent to Ganeti/);
   });
@@ -155,7 +157,7 @@ describe('several jobs', () => {
       if (jobs?.length !== 1 || JSON.stringify(args).includes('"b"')) throw refused(method);
       return [[true, 7]];
     };
-    assert.deepEqual(shown(await submitAll(call, ['a', 'b', 'c'].map(jobRequest))), [
+    assert.deepEqual(shown(await submitAll(call, JUST_OBSERVED, ['a', 'b', 'c'].map(jobRequest))), [
       ['a', 7],
       ['b', true, 'ganeti-luxid refused SubmitManyJobs: GenericError: no'],
       ['c', 7],
@@ -166,7 +168,7 @@ describe('several jobs', () => {
     const call: LuxiCall = async (method) => {
       throw new LuxiError('closed', 'ganeti-luxid closed the connection', method);
     };
-    const attempts = await submitAll(call, ['a', 'b'].map(jobRequest));
+    const attempts = await submitAll(call, JUST_OBSERVED, ['a', 'b'].map(jobRequest));
     assert.deepEqual(
       attempts.map((attempt) => 'known' in attempt && attempt.known),
       [false, false],
@@ -175,7 +177,7 @@ describe('several jobs', () => {
 
   it('cause no call to luxid if there are none', async () => {
     const call: LuxiCall = () => assert.fail('asked');
-    assert.deepEqual(await submitAll(call, []), []);
+    assert.deepEqual(await submitAll(call, JUST_OBSERVED, []), []);
   });
 });
 

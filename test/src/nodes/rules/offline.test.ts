@@ -178,7 +178,13 @@ table('the offline limit', {}, [
 ]);
 
 it('a Pacemaker that does not answer counts as no quorum, not as an unknown pause', () => {
-  const situation = assessSituation('automatic', { clusterTags: [], nowMs: NOW });
+  const situation = assessSituation('automatic', {
+    clusterTags: [],
+    nowMs: NOW,
+    observedMs: 0,
+    cluster: undefined,
+    overrides: undefined,
+  });
   assert.partialDeepStrictEqual(decideOffline({ ...BASE, situation }), [{ rule: 'no-quorum' }]);
 });
 

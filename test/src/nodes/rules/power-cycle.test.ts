@@ -29,7 +29,12 @@ const DUE: Omit<PowerCycleFacts, 'situation'> = {
 
 function decide(changes: Partial<PowerCycleFacts>): string {
   const facts = { ...DUE, ...changes };
-  const situation = assessSituation('automatic', { ...facts, clusterTags: [], overrides: NO_OVERRIDES });
+  const situation = assessSituation('automatic', {
+    ...facts,
+    observedMs: 0,
+    clusterTags: [],
+    overrides: NO_OVERRIDES,
+  });
   return decidePowerCycle({ node: 'b', cause: 'lost', delayMs: 60_000 }, { ...facts, situation }).kind;
 }
 

@@ -2,23 +2,35 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import {
+  type Condition,
+  type Exception,
+  MAX_SITUATION_AGE_MS,
+} from '../../../../src/permissions/rules/conditions.ts';
 import { OBSERVE_ONLY } from '../../../../src/permissions/rules/observe-only.ts';
 import type { Overrides } from '../../../../src/permissions/rules/overrides.ts';
 import {
   adviseOn,
   assessSituation,
+  examineQueue,
   type SituationFacts,
+  withConditions,
   withTarget,
 } from '../../../../src/permissions/rules/situation.ts';
 import {
   causedBy,
   findRefusal,
+  findRefusalAt,
   forAnyRecovery,
   type GuardedAction,
   isAllowed,
   isForbiddenByMode,
   kindAmong,
+  PERMISSIONS,
   type Purpose,
+  predictRefusal,
+  type Situation,
+  withException,
 } from '../../../../src/permissions/rules/table.ts';
 import { clusterOf, NO_OVERRIDES, stateOf } from '../../cluster/rules/small-snapshot.ts';
 
@@ -31,9 +43,22 @@ const STATES = [
 const WELL: SituationFacts = {
   clusterTags: [],
   nowMs: 1_000,
+  observedMs: 500,
   cluster: clusterOf(STATES),
   overrides: NO_OVERRIDES,
 };
+
+/** The conditions that these facts cannot show have been examined, too, and do not hold. */
+function assessAll(purpose: Purpose, facts: SituationFacts): Situation<Condition> {
+  return withConditions(assessSituation(purpose, facts), {
+    'newer-master': false,
+    'queue-drained': false,
+    'node-unknown': false,
+    'node-in-maintenance': false,
+    'node-in-standby': false,
+    'costs-quorum': false,
+  });
+}
 
 const OBSERVING = { clusterTags: [OBSERVE_ONLY] };
 
@@ -68,6 +93,21 @@ const CASES: readonly [string, GuardedAction, Purpose, Partial<SituationFacts>, 
     'person',
     { ...pacemaker({ quorum: false }), isTwoNode: true },
     '',
+  ],
+  [
+    'knows no maintenance mode without an answer',
+    'standby',
+    'person',
+    pacemaker('silent'),
+    'maintenance-mode?',
+  ],
+  ['names a silent Pacemaker before what it hides', 'fence', 'person', pacemaker('silent'), 'minority?'],
+  [
+    'repairs nothing while repairs are off',
+    'move-instance',
+    'automatic',
+    { clusterTags: ['ocf:repair:off'] },
+    'repairs-off',
   ],
   ['refuses during a pause', 'drain', 'person', pausedUntil(1_001), 'pause'],
   ['ignores a pause that has ended', 'drain', 'person', pausedUntil(1_000), ''],
@@ -115,8 +155,7 @@ const CASES: readonly [string, GuardedAction, Purpose, Partial<SituationFacts>, 
 describe('the table of permissions', () => {
   for (const [sentence, action, purpose, facts, expected] of CASES)
     it(sentence, () => {
-      const { kind = '', isUnknown } =
-        findRefusal(assessSituation(purpose, { ...WELL, ...facts }), action) ?? {};
+      const { kind = '', isUnknown } = findRefusal(assessAll(purpose, { ...WELL, ...facts }), action) ?? {};
       assert.equal(`${kind}${isUnknown ? '?' : ''}`, expected);
     });
 
@@ -129,7 +168,7 @@ describe('the table of permissions', () => {
       costsQuorum: false,
     } as const;
     const kindFor = (action: GuardedAction, target: object) =>
-      findRefusal(withTarget(assessSituation('automatic', WELL), { ...free, ...target }), action)?.kind;
+      findRefusal(withTarget(assessAll('automatic', WELL), { ...free, ...target }), action)?.kind;
     assert.deepEqual(
       [{}, { unknown: 'unknown' }, { isInMaintenance: true }, { costsQuorum: true }].map((target) =>
         kindFor('fence', target),
@@ -148,13 +187,14 @@ describe('the table of permissions', () => {
       [kindAmong(pause, 'no-quorum', 'pause'), kindAmong(mode, 'pause')],
       ['pause', 'not-allowed'],
     );
+    assert.match(adviseOn({ kind: 'newer-master', text: '' }), /GNH109/);
     assert.match(adviseOn(pause), /gnt-ha resume/);
     assert.doesNotMatch(adviseOn(mode), /gnt-ha resume/);
   });
 });
 
 describe('observe-only', () => {
-  const situation = assessSituation('automatic', { ...WELL, ...OBSERVING });
+  const situation = assessAll('automatic', { ...WELL, ...OBSERVING });
 
   it('allows an action only for a node that counts as fenced', () => {
     const situations = [
@@ -174,7 +214,7 @@ describe('observe-only', () => {
   });
 
   it('lifts no other condition for a recovery', () => {
-    const paused = assessSituation('automatic', { ...WELL, ...OBSERVING, ...pausedUntil(2_000) });
+    const paused = assessAll('automatic', { ...WELL, ...OBSERVING, ...pausedUntil(2_000) });
     assert.equal(findRefusal(causedBy(paused, 'b'), 'mark-offline')?.kind, 'pause');
   });
 
@@ -186,4 +226,92 @@ describe('observe-only', () => {
     );
     assert.equal(isForbiddenByMode([], 'drain'), false);
   });
+});
+
+describe('a condition that nobody has examined', () => {
+  const partial = assessSituation('person', WELL);
+
+  it('does not compile, and forbids the action', () => {
+    // @ts-expect-error: the facts say nothing about a newer master.
+    assert.equal(findRefusal(partial, 'drain')?.kind, 'newer-master');
+  });
+
+  it('forbids the action until it is found not to hold', () => {
+    const known = withConditions(partial, { 'newer-master': false });
+    const refusals = [undefined, true, false].map((isDrained) =>
+      findRefusal(withConditions(known, examineQueue(isDrained)), 'change-tags'),
+    );
+    assert.deepEqual(
+      refusals.map((refusal) => refusal && [refusal.kind, refusal.isUnknown]),
+      [['queue-drained', true], ['queue-drained', undefined], undefined],
+    );
+  });
+
+  it('is left out of a prediction', () => {
+    assert.equal(predictRefusal(partial, 'drain'), undefined);
+  });
+});
+
+describe('the age of a situation', () => {
+  const lastMs = WELL.observedMs + MAX_SITUATION_AGE_MS;
+  const situation = assessAll('automatic', WELL);
+
+  it('forbids an action after the limit', () => {
+    assert.equal(findRefusalAt(lastMs, situation, 'drain'), undefined);
+    assert.equal(findRefusalAt(lastMs + 1, situation, 'drain')?.kind, 'age');
+  });
+
+  it('forbids neither a stop of the master daemons nor an action without conditions', () => {
+    assert.equal(findRefusalAt(lastMs + 1, situation, 'control-master-daemons'), undefined);
+    assert.equal(findRefusalAt(lastMs + 1, situation, 'shun'), undefined);
+  });
+
+  it('does not hide a condition that holds', () => {
+    const observing = assessAll('automatic', { ...WELL, ...OBSERVING });
+    assert.equal(findRefusalAt(lastMs + 1, observing, 'drain')?.kind, 'observe-only');
+  });
+});
+
+describe('an exception', () => {
+  const observing = assessAll('automatic', { ...WELL, ...OBSERVING });
+  const listGained = (situation: Situation<Condition>, exception: Exception, applies = true) =>
+    (Object.keys(PERMISSIONS) as GuardedAction[]).filter(
+      (action) =>
+        !isAllowed(situation, action) && isAllowed(withException(situation, exception, applies), action),
+    );
+
+  it('lets a replaced master stop its daemons and refuse jobs in observe mode, and nothing else', () => {
+    assert.deepEqual(listGained(observing, 'replaced-master'), ['control-master-daemons', 'refuse-job']);
+    assert.deepEqual(listGained(observing, 'replaced-master', false), []);
+  });
+
+  it('lets guests leave before a reboot while repairs are off, but not in observe mode', () => {
+    const off = assessAll('automatic', { ...WELL, clusterTags: ['ocf:repair:off'] });
+    assert.deepEqual(listGained(off, 'reboot'), [
+      'start-instance',
+      'stop-instance',
+      'move-instance',
+      'connect-mirror',
+      'move-master-role',
+    ]);
+    assert.deepEqual(listGained(observing, 'reboot'), []);
+  });
+});
+
+it('a replaced master may do only what does not rest on its configuration', () => {
+  const listAllowed = (purpose: Purpose) => {
+    const replaced = withConditions(assessAll(purpose, WELL), { 'newer-master': 'b is the master' });
+    const actions = Object.keys(PERMISSIONS) as GuardedAction[];
+    return actions.filter(
+      (action) => PERMISSIONS[action][purpose]?.length !== 0 && isAllowed(replaced, action),
+    );
+  };
+
+  assert.deepEqual(listAllowed('person'), ['fence', 'confirm-off', 'move-master-role']);
+  assert.deepEqual(listAllowed('rehearsal'), ['fence', 'move-master-role']);
+  assert.deepEqual(
+    listAllowed('automatic'),
+    `fence fence-missing power-cycle drain-queue take-master-role control-master-daemons go-down restart-daemon
+    block-dead-node fence-lost refuse-job control-drbd`.split(/\s+/),
+  );
 });

@@ -1,0 +1,60 @@
+// Observes the situation for the table of permissions, for callers that have no recent snapshot of the cluster.
+
+import type { Env } from '../env/env.ts';
+import { DRAIN_FLAG } from '../env/paths.ts';
+import { readClusterTags, readSsconf } from '../ganeti/ssconf.ts';
+import { isInPacemaker } from '../pacemaker/cib.ts';
+import { queryClusterState } from '../pacemaker/crm-mon.ts';
+import { assessMode } from '../permissions/guard.ts';
+import {
+  assessSituation,
+  examineQueue,
+  type Findings,
+  withConditions,
+} from '../permissions/rules/situation.ts';
+import type { Purpose, Situation } from '../permissions/rules/table.ts';
+import { readOverrides, toOverrides } from '../permissions/stored-overrides.ts';
+import { askOnlineCandidates } from './peers.ts';
+import { examineMaster } from './rules/newer-master.ts';
+
+const TIMEOUT_MS = 10_000;
+
+/** Examines all conditions of the cluster. It starts two processes, and waits a second if a candidate is silent. */
+export async function observeSituation(env: Env, purpose: Purpose): Promise<Situation> {
+  const observedMs = env.clock.monotonic();
+  const hasPacemaker = isInPacemaker(env);
+  const [answer, overrides, master] = await Promise.all([
+    hasPacemaker ? queryClusterState(env, TIMEOUT_MS) : undefined,
+    hasPacemaker ? readOverrides(env) : toOverrides({}),
+    askForNewerMaster(env),
+  ]);
+
+  const situation = assessSituation(purpose, {
+    clusterTags: readClusterTags(env.files),
+    nowMs: env.clock.now(),
+    observedMs,
+    cluster: answer === undefined ? 'no-pacemaker' : { answer },
+    overrides,
+  });
+  return withConditions(situation, { ...master, ...examineDrainFlag(env) });
+}
+
+/** Examines the file by which luxid decides whether the queue is drained. */
+export function examineDrainFlag({ files }: Env): Findings<'queue-drained'> {
+  const { kind } = files.stat(DRAIN_FLAG);
+  return examineQueue(kind === 'unreadable' ? undefined : kind !== 'missing');
+}
+
+/** Examines only whether the master has been replaced, for commands that must work without Pacemaker. */
+export async function observeMastership(env: Env): Promise<Situation<'newer-master'>> {
+  return withConditions(assessMode(env, 'person'), await askForNewerMaster(env));
+}
+
+/** Scenario: `a-replaced-master-refuses-a-maintenance`. */
+async function askForNewerMaster(env: Env): Promise<Findings<'newer-master'>> {
+  const { ssconf } = readSsconf(env.files);
+  if (ssconf === undefined) return { 'newer-master': undefined };
+
+  const peers = await askOnlineCandidates(env, ssconf, new Set(ssconf.nodeList));
+  return examineMaster(ssconf.masterNode, peers);
+}

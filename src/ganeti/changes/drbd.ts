@@ -1,0 +1,34 @@
+// Changes the DRBD devices that Ganeti has set up on this node, and their metadata.
+
+import { type Attempt, DONE, failure, toAttempt } from '../../env/attempt.ts';
+import type { Env } from '../../env/env.ts';
+import { describeOutcome, runTool } from '../../env/tools.ts';
+
+const TIMEOUT_MS = 5_000;
+
+const METADATA_TIMEOUT_MS = 3_000;
+
+/** Runs `drbdsetup`, and logs a failure. */
+export async function runDrbdsetup(
+  env: Env,
+  args: readonly string[],
+  timeoutMs = TIMEOUT_MS,
+): Promise<Attempt> {
+  const outcome = await env.run({ program: 'drbdsetup', args, timeoutMs });
+  if (outcome.kind === 'exited' && outcome.code === 0) return DONE;
+
+  const message = `drbdsetup ${args.join(' ')}: ${describeOutcome(outcome)}`;
+  env.log('warning', message);
+  return failure(message);
+}
+
+/** Runs `drbdmeta`. The caller reads the metadata afterwards to learn the result. */
+export async function runDrbdmeta(env: Env, args: readonly string[]): Promise<void> {
+  await runTool(env, ['drbdmeta', ...args], METADATA_TIMEOUT_MS);
+}
+
+/** Sets a parameter of the kernel module. A file of sysfs cannot be replaced, and a line break would become part of it. */
+export async function writeModuleParameter(env: Env, file: string, value: string): Promise<Attempt> {
+  const written = await runTool(env, ['sh', '-c', 'printf %s "$1" >"$0"', file, value], TIMEOUT_MS);
+  return toAttempt(written, `${file} was not changed`);
+}

@@ -1,0 +1,47 @@
+// The actions that clear failures in Pacemaker, or change its configuration.
+
+import type { Attempt } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import type { CommandLine } from '../env/tools.ts';
+import {
+  applyChange,
+  cleanUpResources,
+  enableResource,
+  forgetFailCounts,
+  forgetFailedStarts,
+  resumeCibWrites,
+} from '../pacemaker/changes/cleanup.ts';
+import { deleteElement } from '../pacemaker/tools.ts';
+import { alwaysAllowed, ifAllowed } from './guard.ts';
+import type { SituationFor } from './rules/table.ts';
+
+/** Runs a command of Pacemaker that a person has asked for with `gnt-ha pause` or `gnt-ha resume`. */
+export function configurePacemaker(
+  env: Env,
+  situation: SituationFor<'configure-pacemaker'>,
+  change: CommandLine,
+): Promise<Attempt> {
+  return ifAllowed(env, situation, 'configure-pacemaker', () => applyChange(env, change));
+}
+
+/** Has Pacemaker probe resources again where they have failed, unless it is busy. Returns whether it was done. */
+export const clearResources = alwaysAllowed('clear-failures', cleanUpResources);
+
+/** Lets a resource start again on the nodes where its start has failed. */
+export const clearFailedStarts = alwaysAllowed('clear-failures', forgetFailedStarts);
+
+/** Deletes all fail counts of a resource on one node. */
+export const clearFailCounts = alwaysAllowed('clear-failures', forgetFailCounts);
+
+/** Makes Pacemaker store its configuration on this node again, after a write has failed. */
+export const clearFailedCibWrite = alwaysAllowed('clear-failures', resumeCibWrites);
+
+/** Enables a device that delays fencing. Returns whether it was done. */
+export const enableWaitDevice = alwaysAllowed('free-wait-device', enableResource);
+
+/** Deletes a location constraint of a device that delays fencing. */
+export const unbanWaitDevice = alwaysAllowed(
+  'free-wait-device',
+  (env: Env, constraint: string): Promise<Attempt> =>
+    applyChange(env, deleteElement('rsc_location', constraint)),
+);

@@ -1,0 +1,33 @@
+// The actions that drain Ganeti's job queue, or take back what ganeti-ha has done to it.
+
+import { type Attempt, DONE } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { cancelJob, deleteFilter, setQueueDrained } from '../ganeti/changes/jobs.ts';
+import { undrainQueueOn } from '../ganeti/changes/noded.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
+import { alwaysAllowed, ifAllowed } from './guard.ts';
+import type { SituationFor } from './rules/table.ts';
+
+/** Drains the queue before the master role moves. Throws LuxiError. */
+export function drainForSwitchover(
+  call: LuxiCall,
+  env: Env,
+  situation: SituationFor<'drain-queue'>,
+): Promise<Attempt> {
+  return ifAllowed(env, situation, 'drain-queue', async () => {
+    await setQueueDrained(call, true);
+    return DONE;
+  });
+}
+
+/** Gives the drain flag the value that it had before a switchover. Throws LuxiError. */
+export const restoreDrainFlag = alwaysAllowed('restore-queue', setQueueDrained);
+
+/** Ends the drain of a failed switchover on another node. */
+export const endOwnDrainOn = alwaysAllowed('restore-queue', undrainQueueOn);
+
+/** Deletes the filter of `holdJobs`. Throws LuxiError. */
+export const releaseHeldJobs = alwaysAllowed('restore-queue', deleteFilter);
+
+/** Takes back a job of ganeti-ha that has not begun. Throws LuxiError. */
+export const cancelOwnJob = alwaysAllowed('restore-queue', cancelJob);

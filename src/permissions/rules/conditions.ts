@@ -1,0 +1,47 @@
+// The terms of the table of permissions: the conditions that forbid actions, and the exceptions that lift them.
+
+/** What can forbid an action. `assessSituation` finds out which of these hold. */
+export const FORBIDDING_CONDITIONS = {
+  'no-quorum': 'This partition has no quorum, or Pacemaker does not answer.',
+  minority: 'Like `no-quorum`, except that one of two nodes may continue alone.',
+  'newer-master': 'Another master candidate has a newer configuration, with a different master.',
+  'observe-only': 'The cluster has the tag `ocf:observe-only`.',
+  pause: 'A pause is active, or the pauses cannot be read.',
+  'timed-pause': 'A pause with an expiry time is active. Other pauses could block fencing forever.',
+  'maintenance-mode': "Pacemaker's maintenance mode is on.",
+  'fencing-off': 'Fencing is switched off in Pacemaker.',
+  'queue-drained': "Ganeti's job queue is drained. Ganeti itself then refuses every new job.",
+  'repairs-off': 'The cluster has the tag `ocf:repair:off`.',
+  'node-unknown': 'Pacemaker does not know the node.',
+  'node-in-maintenance': 'The node is in maintenance, or in a rehearsal.',
+  'node-in-standby': 'The node is in standby.',
+  'costs-quorum': 'The node is up, and the cluster may have no quorum without it.',
+} as const;
+
+export type Condition = keyof typeof FORBIDDING_CONDITIONS;
+
+/** The conditions that describe a node which is to be fenced. */
+export type TargetCondition = 'node-unknown' | 'node-in-maintenance' | 'node-in-standby' | 'costs-quorum';
+
+/** The conditions that describe the cluster as a whole. */
+export type ClusterCondition = Exclude<Condition, TargetCondition>;
+
+/** Circumstances that lift one condition, in the rows that name them. */
+export const EXCEPTIONS = {
+  'replaced-master': {
+    lifts: 'observe-only',
+    when: 'This node still acts as the master, although it was fenced or another node has replaced it.',
+  },
+  reboot: {
+    lifts: 'repairs-off',
+    when: 'A node is being emptied because it is shutting down, or its instances are returning afterwards.',
+  },
+} as const;
+
+export type Exception = keyof typeof EXCEPTIONS;
+
+/**
+ * An older observation permits nothing. This is also how long a pass of the maintenance daemon may take before the
+ * daemon is replaced, so the limit cannot keep a slow pass from submitting its failovers.
+ */
+export const MAX_SITUATION_AGE_MS = 180_000;
