@@ -63,11 +63,7 @@ const SHARED = { device: { options: { ip: 'bmc-a' } } };
 
 const FAULTS: readonly (readonly [string, Given, DeviceFault])[] = [
   ['a BMC that tells one member "off"', { answers: ['on', 'off'] }, 'says-off'],
-  [
-    'a device that only cuts the storage',
-    { device: { agent: 'fence_scsi', options: { ip: 'bmc-a', plug: '' } } },
-    'no-power-cut',
-  ],
+  ['a device that may not switch', { device: { options: { ip: 'bmc-a', privlvl: 'user' } } }, 'no-power-cut'],
   ['a device with two addresses', { device: { options: { ip: 'x', ipaddr: 'y' } } }, 'unclear-target'],
   ['a device with the address of another BMC', { ownAddresses: ['10.0.9.7'] }, 'foreign-bmc'],
   ['a watchdog without sbd', { sbd: { isRunning: false } }, 'no-reset'],
@@ -124,6 +120,9 @@ describe('a record', () => {
     it(`of ${fault} does not end because the ${who} is silent`, () =>
       assert.deepEqual(plan(given, recordOf(fault)), NO_CHANGE));
   }
+
+  it('of "off" ends with "on", also if the node does not know the address of its BMC', () =>
+    assert.equal(plan({ ownAddresses: [] }, recordOf('says-off')).ended.length, 1));
 
   it('ends when its device is deleted', () =>
     assert.equal(plan({ state: 'away', device: { id: 'new' } }, recordOf('says-off')).ended.length, 1));

@@ -330,22 +330,34 @@ describe('a mirror', () => {
 
 describe('the secondary copy of a mirror with protocol A', () => {
   const device = { ...deviceOf('secondary'), protocol: 'A' };
-  const connected = updateWitnesses({}, [device], [], CONNECTED_MS);
-  const witnessAfter = (state: DeviceState) =>
-    endWitnesses(updateWitnesses(connected, [deviceOf(state)], [], SINCE_MS))[device.minor];
   const stopped = { a: 'dead', b: 'no device', isActive: false } as const;
 
-  judgeAll('b', [
-    ['although the dead node had promised', { ...DEAD, witness: witnessAfter('waiting') }, 'doubtful'],
-    [
-      'if the guest was stopped only after the loss',
-      { ...stopped, witness: witnessAfter('waiting') },
-      'doubtful',
-    ],
-    ['if the guest was stopped in order', { ...stopped, witness: connected[device.minor] }, 'good'],
-    ['once it has been connected with protocol C', { ...DEAD, witness: witnessAfter('secondary') }, 'good'],
-    ['with consent', { ...DEAD, ...GIVEN_UP, witness: witnessAfter('waiting') }, 'good'],
-  ]);
+  /** `later`: the state in which its node sees the device next, before Pacemaker stops there. */
+  const judge = (given: Given, later?: DeviceState): string => {
+    const connected = updateWitnesses({}, [device], [], CONNECTED_MS);
+    const witnesses = later
+      ? endWitnesses(updateWitnesses(connected, [deviceOf(later)], [], SINCE_MS))
+      : connected;
+    return judgeCopy(factsOf({ ...given, witness: witnesses[device.minor] }), 'b').kind;
+  };
+
+  it('is doubtful although the dead node had promised', () =>
+    assert.equal(judge(DEAD, 'waiting'), 'doubtful'));
+
+  it('is good if the guest was stopped before the loss of the peer, but not after it', () => {
+    assert.equal(judge(stopped), 'good');
+    assert.equal(judge(stopped, 'waiting'), 'doubtful');
+  });
+
+  it('is good once it has been connected with protocol C', () =>
+    assert.equal(judge(DEAD, 'secondary'), 'good'));
+
+  it('is not assumed for a device that its node has never seen connected', () => {
+    const witness = updateWitnesses({}, [deviceOf('waiting')], [], SINCE_MS)[device.minor];
+    assert.equal(judgeCopy(factsOf({ ...DEAD, witness }), 'b').kind, 'good');
+  });
+
+  it('is good with consent', () => assert.equal(judge({ ...DEAD, ...GIVEN_UP }, 'waiting'), 'good'));
 
   it('is doubtful before its node has noted the protocol', () => {
     const answers = new Map([
