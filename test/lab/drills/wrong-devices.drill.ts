@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { waitForResources } from '../configure.ts';
-import { addPowerStrips, addWatchdogs, setUp } from '../fencing/hardware.ts';
+import { addPowerStrips, addWatchdogs, pullPlug, setUp } from '../fencing/hardware.ts';
 import { qemuStates } from '../guests/guests.ts';
 import type { Lab } from '../lab.ts';
 import { waitForLocalStatus } from './drbd-drills.ts';
@@ -89,7 +89,7 @@ drill(
     );
     assert.equal((await lab.exec(master, ['cat', '/var/lib/ganeti/ssconf_offline_nodes'])).stdout.trim(), '');
 
-    await lab.kill(third);
+    await pullPlug(lab, third);
     await lab.exec(master, ['gnt-ha', 'recover', '--yes', third], { timeoutMs: 300_000 });
     await client.waitUntilHeard('shop');
     return { fenced: [third], offlined: [third], offlineNow: [third], isLabSpent: true };
