@@ -1,4 +1,4 @@
-// Reads and changes the DRBD devices of this node, and keeps the witness of their connections.
+// Reads the DRBD devices of this node, disconnects fenced peers, and keeps the witness of their connections.
 
 import { type Failure, failure } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';

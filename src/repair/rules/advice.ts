@@ -2,6 +2,7 @@
 
 import { DOCS_DIR } from '../../env/paths.ts';
 import { findBadCopy, isOnlyOld } from '../../instances/rules/mirror.ts';
+import { adviseOn } from '../../permissions/rules/situation.ts';
 import type { Refusal } from '../../permissions/rules/table.ts';
 import type { BrokenDiagnosis, InstancePlan, Policy, RepairFacts } from '../facts.ts';
 import { AUTOREPAIR_PREFIX } from '../tags.ts';
@@ -70,9 +71,7 @@ function adviseOnRepair(line: InstancePlan, nodes: RepairNodes, stop: Refusal | 
   }
   if (lack !== undefined) return 'Provide what is missing on that node. The repair then continues.';
   if (wait === 'no-resources') return 'Bring a node back, or stop instances that you do not need.';
-  // Scenario: `in-observe-mode-the-advice-starts-a-guest-whose-node-is-back`.
-  if (wait === 'stopped' && stop?.kind === 'observe-only') return `Run: gnt-ha repair ${name}`;
-  if (wait === 'stopped') return 'Fix what stops the repairs. To end a pause, run: gnt-ha resume';
+  if (wait === 'stopped') return adviseOnStop(name, stop);
   if (wait === 'node-return')
     return `When ${secondary} is up, run: gnt-ha readmit --bring-back ${secondary} # To create a new mirror now, run: gnt-ha repair ${name}`;
   return state === 'failed' || wait === 'retry-later'
@@ -86,4 +85,14 @@ function advisePolicy(policy: Policy, { type }: BrokenDiagnosis): string {
   return from?.object === 'instance' || from?.object === 'group'
     ? `To allow this repair, change the policy tag of ${from.object} ${from.name} to ${AUTOREPAIR_PREFIX}${type}`
     : `To allow such repairs, run: gnt-ha setup --set repairs.policy=${type}`;
+}
+
+/** Returns the advice for a repair that the table of permissions forbids. */
+function adviseOnStop(instance: string, stop: Refusal | undefined): string {
+  // Scenario: `in-observe-mode-the-advice-starts-a-guest-whose-node-is-back`.
+  const isLeftToPerson = stop?.kind === 'observe-only' || stop?.kind === 'repairs-off';
+  if (isLeftToPerson) return `Run: gnt-ha repair ${instance}`;
+  if (stop?.kind === 'newer-master') return adviseOn(stop);
+
+  return 'Fix what stops the repairs. To end a pause, run: gnt-ha resume';
 }
