@@ -65,8 +65,16 @@ export type NodeAnswer =
     }
   /** The node does not answer and `isDead` holds, so nothing runs there. */
   | { readonly kind: 'dead' }
-  /** `isOff`: it has left the cluster cleanly, and its host gives no sign of life. That is no proof. */
-  | { readonly kind: 'no-reply'; readonly message: string; readonly isOff?: true };
+  | {
+      readonly kind: 'no-reply';
+      readonly message: string;
+      /** It has left the cluster cleanly, and its host gives no sign of life. That is no proof. */
+      readonly isOff?: true;
+      /** Its noded runs, but rejects this master. */
+      readonly isRefused?: true;
+      /** It may run any guest for another master: see `mayServeOtherMaster`. */
+      readonly servesOtherMaster?: true;
+    };
 
 /** How an interrupted migration or start is ended. The steps are done in this order. */
 export interface Remedy {

@@ -20,7 +20,7 @@ const ROUND_MS = 8_000;
 /** What the rounds know about who answers. With it a pass does not wait for nodes that are down. */
 export interface Reachability {
   /** Nodes whose last round got no answer, and why. */
-  readonly noReply: ReadonlyMap<string, string>;
+  readonly noReply: ReadonlyMap<string, NodeAnswer>;
   /** Nodes that answered although they were offline in Ganeti. */
   readonly returned: ReadonlySet<string>;
 }
@@ -41,7 +41,7 @@ export class InstanceTask implements Task<{ readonly observation: PassAnswers }>
   readonly name = 'instances';
   /** Grows with each round in which an answer differs from the one before. */
   changes = 0;
-  readonly noReply = new Map<string, string>();
+  readonly noReply = new Map<string, NodeAnswer>();
   readonly returned = new Set<string>();
   readonly #env: Env;
   readonly #lastAnswers = new Map<string, string>();
@@ -136,7 +136,7 @@ export class InstanceTask implements Task<{ readonly observation: PassAnswers }>
   }
 
   #note({ name, offline }: GuestNode, answer: NodeAnswer): void {
-    if (answer.kind === 'no-reply') this.noReply.set(name, answer.message);
+    if (answer.kind === 'no-reply') this.noReply.set(name, answer);
     else this.noReply.delete(name);
     if (offline && answer.kind === 'answered') this.returned.add(name);
     else this.returned.delete(name);

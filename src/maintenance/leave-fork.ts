@@ -21,9 +21,9 @@ export async function leaveFork({ env, io, node, options }: NodeSession): Promis
     return undefined;
   }
 
-  // The node agent normally does this, but it does not run on a node in standby.
+  // The node agent normally does this, but not in standby, and not while guests run here.
   if (!options.dryRun) {
-    await followWorkingMaster(env, self, 'join');
+    await followWorkingMaster(env, self, 'readmit');
   }
 
   const { ssconf } = readSsconf(env.files);

@@ -4,6 +4,8 @@ import { askPeers, readOwnSerial } from '../cluster/peers.ts';
 import { findPacemakerNode } from '../cluster/rules/node.ts';
 import { listReports } from '../cluster/rules/votes.ts';
 import type { Env } from '../env/env.ts';
+import { readGuestConfig } from '../ganeti/guest-config.ts';
+import { listGuestsOn } from '../ganeti/noded.ts';
 import { readMasterNode } from '../ganeti/ssconf.ts';
 import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
@@ -11,7 +13,7 @@ import { assessMode } from '../permissions/guard.ts';
 import { followMaster } from '../permissions/master.ts';
 import { noteProblem } from '../state/problems.ts';
 import { isRoleStarting, readRunState, rememberOffline } from '../state/run-state.ts';
-import { mustFollow, type Occasion, type RoleHolder } from './rules/follow.ts';
+import { type FollowOccasion, isOfflineThere, mustFollow, type RoleHolder } from './rules/follow.ts';
 import type { Self } from './rules/role.ts';
 
 const PACEMAKER_TIMEOUT_MS = 5_000;
@@ -23,9 +25,16 @@ const PACEMAKER_TIMEOUT_MS = 5_000;
  *
  * @returns Whether the name was changed and no master daemon is left.
  */
-export async function followWorkingMaster(env: Env, self: Self, occasion: Occasion): Promise<boolean> {
+export async function followWorkingMaster(env: Env, self: Self, occasion: FollowOccasion): Promise<boolean> {
   const holder = await askRoleHolder(env, self);
   if (holder === undefined || !mustFollow(self, holder, occasion)) {
+    return false;
+  }
+
+  // The holder cannot see the guests of this node, and would start them again once this node has given way.
+  const isHiddenFromHolder = isOfflineThere(holder) && !self.ssconf.masterCandidates.includes(holder.node);
+  const hidesGuests = isHiddenFromHolder && occasion !== 'readmit' && (await runsGuests(env, self));
+  if (hidesGuests) {
     return false;
   }
 
@@ -49,6 +58,14 @@ export async function followWorkingMaster(env: Env, self: Self, occasion: Occasi
 
   env.log('warning', `this node now names ${holder.node} as master, in place of ${self.ssconf.masterNode}`);
   return true;
+}
+
+/** Whether noded here lists a guest. Only a master candidate can ask it. */
+async function runsGuests(env: Env, { me, ssconf }: Self): Promise<boolean> {
+  const config = readGuestConfig(env);
+  const noded = { env, address: ssconf.primaryIps.get(me) ?? me };
+  const listed = config.kind === 'known' ? await listGuestsOn(noded, config.hypervisors) : undefined;
+  return listed?.kind === 'ok' && listed.value.length > 0;
 }
 
 /** Asks the holder of the role about this node. Undefined if there is none, or if ssconf here names it already. */

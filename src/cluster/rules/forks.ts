@@ -1,20 +1,11 @@
 // Recognizes a fork: two nodes have been master in turn, and the later one lacked the changes of the earlier one.
 
-import type { RoleAnswer } from '../../ganeti/confd.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { Problem } from '../../ocf/result.ts';
 import { CANDIDATE_ATTRIBUTE } from '../../pacemaker/attributes.ts';
-import { findNode } from './node.ts';
+import { type ClusterNode, findNode } from './node.ts';
 import type { Snapshot } from './snapshot.ts';
-
-/** A member that has never followed this master, and whose configuration names another master. */
-export interface RivalConfiguration {
-  readonly node: string;
-  /** How far its serial is above the serial here. Negative if it is below. */
-  readonly lead: number;
-  /** The role of this master in that configuration. */
-  readonly role: RoleAnswer;
-}
+import type { RivalConfiguration } from './votes.ts';
 
 /**
  * Whether noded here rejects the master that ssconf names. Ganeti always lists the master as a candidate, so this state
@@ -22,6 +13,25 @@ export interface RivalConfiguration {
  */
 export function rejectsOwnMaster({ masterNode, masterCandidates }: Ssconf): boolean {
   return masterCandidates.length > 0 && !masterCandidates.includes(masterNode);
+}
+
+/** A node that follows the working master bans itself from the role. */
+function hasGivenWay({ pacemaker }: ClusterNode): boolean {
+  return pacemaker?.attributes[CANDIDATE_ATTRIBUTE] === 'false';
+}
+
+/**
+ * Whether an offline node that rejects this master may run guests that another master has started. A member gives way
+ * only while it runs none. A node that has been fenced has lost its guests, and its gate refuses new ones.
+ * Scenario: `no-guest-starts-while-the-other-side-of-a-fork-may-run-it`.
+ */
+export function mayServeOtherMaster(node: ClusterNode | undefined): boolean {
+  if (node === undefined) {
+    return false;
+  }
+  return node.state === 'member'
+    ? !hasGivenWay(node)
+    : !node.fencings.some(({ status }) => status === 'success');
 }
 
 type ForkFacts = Pick<Snapshot, 'cluster' | 'ssconf' | 'ganeti' | 'rivals'>;
@@ -41,8 +51,7 @@ export function listForks(facts: ForkFacts): readonly Problem[] {
   };
 
   return rivals.filter(isFork).map((rival) => {
-    const hasGivenWay = findNode(cluster, rival.node).pacemaker?.attributes[CANDIDATE_ATTRIBUTE] === 'false';
-    return isMasterWorking || hasGivenWay
+    return isMasterWorking || hasGivenWay(findNode(cluster, rival.node))
       ? describeFork(rival.node, ssconf.masterNode)
       : describeUndecidedFork(rival, ssconf.masterNode);
   });

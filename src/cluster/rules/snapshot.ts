@@ -8,12 +8,11 @@ import type { Overrides } from '../../permissions/rules/overrides.ts';
 import { assessSituation, type SituationFrom } from '../../permissions/rules/situation.ts';
 import type { Purpose } from '../../permissions/rules/table.ts';
 import type { Evidence, LogEntry } from '../../state/event-log.ts';
-import type { RivalConfiguration } from './forks.ts';
 import type { ConditionRecord } from './members.ts';
 import { type ClusterNode, findNode } from './node.ts';
 import type { NetworkAnswer, NodeStateName } from './node-state.ts';
 import type { Settings } from './pass-settings.ts';
-import type { Configurations } from './votes.ts';
+import type { Configurations, RivalConfiguration } from './votes.ts';
 
 /** The cluster at one moment: Pacemaker's answer, and the resulting state of each Ganeti node. */
 export interface ClusterSnapshot {

@@ -37,6 +37,15 @@ export type Configurations = Pick<PeerAgreementInput, 'peerAnswers' | 'mySerial'
 
 export type Poll = Configurations & Peers;
 
+/** A member that has never followed this master, and whose configuration names another master. */
+export interface RivalConfiguration {
+  readonly node: string;
+  /** How far its serial is above the serial here. Negative if it is below. */
+  readonly lead: number;
+  /** The role of this master in that configuration. */
+  readonly role: RoleAnswer;
+}
+
 /** The master that noded on `node` names. Undefined if it did not answer, or rejected our certificate. */
 export function masterByNoded({ noded }: Pick<Peers, 'noded'>, node: string): string | undefined {
   const answer = noded.get(node);

@@ -191,16 +191,26 @@ export function hasSilentTarget(sighting: Sighting): boolean {
   return listUnseenNodes({ ...sighting, guests: [] }).some((node) => node !== sighting.instance.primary);
 }
 
+/** Returns the nodes whose answers are needed. The other side of a fork may run any guest that was not found. */
+function listPossibleNodes(sighting: Sighting, owners: readonly Guest[]): readonly string[] {
+  const { instance, answers, unanswered } = sighting;
+  if (owners.length > 0) {
+    return [instance.primary];
+  }
+
+  const forked = unanswered.filter((node) => {
+    const answer = answers.get(node);
+    return answer?.kind === 'no-reply' && answer.servesOtherMaster === true;
+  });
+  return [...listKnownPlaces(sighting), ...forked];
+}
+
 /**
- * Returns the nodes whose answers are needed. Only a migration takes a guest to another node behind Ganeti's back.
- * Without a trace of one, a node that is switched off must not hold up all failovers.
+ * Returns the nodes to which this master may have sent the guest. Only a migration takes a guest to another node behind
+ * Ganeti's back. Without a trace of one, a node that is switched off must not hold up all failovers.
  */
-function listPossibleNodes(
-  { instance, guests, unanswered, failedMigration }: Sighting,
-  owners: readonly Guest[],
-): readonly string[] {
+function listKnownPlaces({ instance, guests, unanswered, failedMigration }: Sighting): readonly string[] {
   const { primary, secondaries, adminState, template } = instance;
-  if (owners.length > 0) return [primary];
   const hasTrace = guests.length > 0 || failedMigration !== undefined;
   if (!hasTrace) return adminState === 'up' ? [primary] : [];
   if (template === 'drbd') return [primary, ...secondaries];

@@ -10,21 +10,27 @@ import type { Self } from './role.ts';
 /**
  * Why this node looks for the working master.
  * - `claim`: Pacemaker probes the master role here, and Ganeti's files would let this node claim it.
- * - `join`: this node has just joined the cluster, or an administrator readmits it.
+ * - `join`: this node has just joined the cluster.
+ * - `readmit`: an administrator runs `gnt-ha readmit` here.
  * - `routine`: any later pass.
  */
-export type Occasion = 'claim' | 'join' | 'routine';
+export type FollowOccasion = 'claim' | 'join' | 'readmit' | 'routine';
 
 /** The other node on which Pacemaker runs the master role, and what its ConfD and noded have answered. */
 export interface RoleHolder extends Peers {
   readonly node: string;
 }
 
+/** Whether the holder's configuration has this node offline. */
+export function isOfflineThere({ role }: RoleHolder): boolean {
+  return role.kind === 'known' && role.role === 'offline';
+}
+
 /**
  * Whether this node must record the holder of the role as its master, and stop its own master daemons.
  * Scenario: `a-returning-master-with-its-voter-follows-the-working-master-of-a-fork`.
  */
-export function mustFollow({ me, ssconf }: Self, holder: RoleHolder, occasion: Occasion): boolean {
+export function mustFollow({ me, ssconf }: Self, holder: RoleHolder, occasion: FollowOccasion): boolean {
   const noded = holder.noded.get(holder.node);
   const [configuration] = listReports(holder.peerAnswers);
 
@@ -35,8 +41,7 @@ export function mustFollow({ me, ssconf }: Self, holder: RoleHolder, occasion: O
     return false;
   }
 
-  const isOfflineThere = holder.role.kind === 'known' && holder.role.role === 'offline';
-  if (isOfflineThere) {
+  if (isOfflineThere(holder)) {
     return true;
   }
 

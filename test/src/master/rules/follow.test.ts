@@ -4,10 +4,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { MasterAnswer } from '../../../../src/ganeti/noded.ts';
 import type { Ssconf } from '../../../../src/ganeti/ssconf.ts';
-import { mustFollow, type Occasion, type RoleHolder } from '../../../../src/master/rules/follow.ts';
+import { type FollowOccasion, mustFollow, type RoleHolder } from '../../../../src/master/rules/follow.ts';
 import { snapshotOf } from '../../cluster/rules/small-snapshot.ts';
 
-const OCCASIONS: readonly Occasion[] = ['claim', 'join', 'routine'];
+const OCCASIONS: readonly FollowOccasion[] = ['claim', 'join', 'routine'];
 
 const noded = (answer: MasterAnswer) => ({ noded: new Map([['b', answer]]) });
 const confd = (master: string): Pick<RoleHolder, 'peerAnswers'> => ({
@@ -23,49 +23,55 @@ const WORKING: RoleHolder = {
 const OFFLINE = { role: { kind: 'known', role: 'offline', serial: 1 } } as const;
 const SILENT = noded({ kind: 'no-reply' });
 
-const CASES: readonly (readonly [string, Partial<Ssconf>, Partial<RoleHolder>, readonly Occasion[]])[] = [
-  ['an old master that is still online follows only instead of claiming the role', {}, {}, ['claim']],
-  ['an offline node always follows', {}, OFFLINE, OCCASIONS],
-  ['an offline node follows although noded on the holder is down', {}, { ...OFFLINE, ...SILENT }, OCCASIONS],
+const CASES: readonly (readonly [string, Partial<Ssconf>, Partial<RoleHolder>, readonly FollowOccasion[]])[] =
   [
-    'a rejected certificate shows that the holder is up',
-    {},
-    { peerAnswers: [], ...noded({ kind: 'rejects-certificate' }) },
-    ['claim'],
-  ],
-  ['a holder without noded may have missed a manual failover', {}, SILENT, []],
-  ['a holder that was not asked is not followed', {}, { noded: new Map() }, []],
-  [
-    'a holder whose noded names another master is not followed',
-    {},
-    { ...OFFLINE, ...noded({ kind: 'names', master: 'c' }) },
-    [],
-  ],
-  [
-    'a holder whose ConfD alone answers, with another master, is not followed',
-    {},
-    { ...OFFLINE, ...SILENT, ...confd('c') },
-    [],
-  ],
-  ['a node that Ganeti will update leaves that to Ganeti', { masterNode: 'c' }, {}, []],
-  [
-    'a node that rejects the holder follows when it joins',
-    { masterNode: 'c', masterCandidates: ['a', 'c'] },
-    {},
-    ['claim', 'join'],
-  ],
-  [
-    'a node that has given way in a fork also follows the next master',
-    { masterNode: 'c', masterCandidates: ['a'] },
-    {},
-    OCCASIONS,
-  ],
-];
+    ['an old master that is still online follows only instead of claiming the role', {}, {}, ['claim']],
+    ['an offline node always follows', {}, OFFLINE, OCCASIONS],
+    [
+      'an offline node follows although noded on the holder is down',
+      {},
+      { ...OFFLINE, ...SILENT },
+      OCCASIONS,
+    ],
+    [
+      'a rejected certificate shows that the holder is up',
+      {},
+      { peerAnswers: [], ...noded({ kind: 'rejects-certificate' }) },
+      ['claim'],
+    ],
+    ['a holder without noded may have missed a manual failover', {}, SILENT, []],
+    ['a holder that was not asked is not followed', {}, { noded: new Map() }, []],
+    [
+      'a holder whose noded names another master is not followed',
+      {},
+      { ...OFFLINE, ...noded({ kind: 'names', master: 'c' }) },
+      [],
+    ],
+    [
+      'a holder whose ConfD alone answers, with another master, is not followed',
+      {},
+      { ...OFFLINE, ...SILENT, ...confd('c') },
+      [],
+    ],
+    ['a node that Ganeti will update leaves that to Ganeti', { masterNode: 'c' }, {}, []],
+    [
+      'a node that rejects the holder follows when it joins',
+      { masterNode: 'c', masterCandidates: ['a', 'c'] },
+      {},
+      ['claim', 'join'],
+    ],
+    [
+      'a node that has given way in a fork also follows the next master',
+      { masterNode: 'c', masterCandidates: ['a'] },
+      {},
+      OCCASIONS,
+    ],
+  ];
 
 for (const [title, files, holder, expected] of CASES) {
   test(title, () => {
     const ssconf = { ...snapshotOf().ssconf, masterNode: 'a', masterCandidates: ['a', 'b', 'c'], ...files };
-    const follows = (occasion: Occasion) =>
+    const follows = (occasion: FollowOccasion) =>
       mustFollow({ me: 'a', ssconf }, { ...WORKING, ...holder }, occasion);
     assert.deepEqual(OCCASIONS.filter(follows), expected);
   });
