@@ -21,7 +21,7 @@ import type { Self } from './role.ts';
 /** Whether luxid and wconfd need to start without Ganeti's vote (`--no-voting --yes-do-it`), and whether they may. */
 export type NoVoting =
   | { readonly kind: 'not-needed' }
-  /** `strayVoters`: offline nodes that are up, and must first be made to name this node. */
+  /** `strayVoters`: nodes without a vote that are up, and must first be made to name this node. */
   | { readonly kind: 'needed'; readonly because: string; readonly strayVoters?: readonly string[] }
   | { readonly kind: 'refused'; readonly reason: Problem };
 
@@ -30,22 +30,25 @@ export type NoVotingProposal =
   | Exclude<NoVoting, { kind: 'needed' }>
   | (Extract<NoVoting, { kind: 'needed' }> & NodesWithoutVote);
 
-const CANNOT_STORE = 'cannot store the name of a new master';
-
 /**
  * Ganeti's daemons vote at every start, and offline nodes still count in the total. If half of all nodes are dead,
  * nobody can win that vote (Daemon/Utils.hs:57). It may be skipped only with quorum, and only if no other node can be
  * master. For the old master, only fencing proves this.
+ *
+ * @param outdated Nodes that have missed the last failover, and therefore vote for an earlier master.
  */
-export function decideNoVoting(view: ClusterSnapshot, ssconf: Ssconf, me: string): NoVotingProposal {
+export function decideNoVoting(
+  view: ClusterSnapshot,
+  ssconf: Ssconf,
+  me: string,
+  outdated: readonly string[] = [],
+): NoVotingProposal {
   const members = view.states.filter(({ state }) => state === 'member').map(({ node }) => node);
-  const voters = filterVoters([me, ...members], view, ssconf, me);
+  const voters = filterVoters([me, ...without(members, ...outdated)], view, ssconf, me);
   const nodeCount = ssconf.nodeList.length;
   if (canWinVote(nodeCount, voters.size)) return { kind: 'not-needed' };
-  const offlineMembers = members.filter((node) => !voters.has(node));
-  const excuses = offlineMembers.map(
-    (node) => `${node} ${ssconf.offlineNodes.includes(node) ? 'offline in Ganeti' : CANNOT_STORE}`,
-  );
+  const nonVoters = members.filter((node) => !voters.has(node));
+  const excuses = nonVoters.map((node) => `${node} ${explainMissingVote(node, ssconf, outdated)}`);
   const offlineText = excuses.length === 0 ? '' : ` (${excuses.join(', ')})`;
   const counted = `${voters.size} of ${nodeCount} nodes are up${offlineText}, too few for Ganeti's vote`;
   if (!hasQuorum(view)) {
@@ -66,9 +69,16 @@ export function decideNoVoting(view: ClusterSnapshot, ssconf: Ssconf, me: string
   const nonMembers = view.states.flatMap(({ node, state }) =>
     node === me || state === 'member' || state === 'fenced' ? [] : [node],
   );
-  const unwritable = offlineMembers.filter((node) => !canStoreName(view, node));
+  const unwritable = nonVoters.filter((node) => !canStoreName(view, node));
   const living = new Set([me, ...members]);
-  return { kind: 'needed', because: counted, offlineMembers, unwritable, living, nonMembers };
+  return { kind: 'needed', because: counted, nonVoters, unwritable, living, nonMembers };
+}
+
+function explainMissingVote(node: string, { offlineNodes }: Ssconf, outdated: readonly string[]): string {
+  if (offlineNodes.includes(node)) {
+    return 'offline in Ganeti';
+  }
+  return outdated.includes(node) ? 'names an earlier master' : 'cannot store the name of a new master';
 }
 
 function canStoreName(view: ClusterSnapshot, node: string): boolean {
@@ -103,8 +113,8 @@ export function countReachableVoters(view: ClusterSnapshot, ssconf: Ssconf, me: 
 /** Nodes that have no vote, but may still run Ganeti's master daemons. */
 interface NodesWithoutVote {
   /** Members without a vote: see `filterVoters`. If the ssconf here is old, such a node may be the master now. */
-  readonly offlineMembers: readonly string[];
-  /** Those of `offlineMembers` that cannot store the name of a new master. */
+  readonly nonVoters: readonly string[];
+  /** Those of `nonVoters` that cannot store the name of a new master. */
   readonly unwritable: readonly string[];
   /** Not in the cluster, but not proven dead. After a clean shutdown of Pacemaker, master daemons still run there. */
   readonly nonMembers: readonly string[];
@@ -132,7 +142,7 @@ const BRING_NEWEST = 'Bring the newest master back.';
 const NON_MEMBER_TIMEOUT_MS = 1_000;
 
 export function excludedVoters(proposal: NoVotingProposal): readonly string[] {
-  return proposal.kind === 'needed' ? [...proposal.offlineMembers, ...proposal.nonMembers] : [];
+  return proposal.kind === 'needed' ? [...proposal.nonVoters, ...proposal.nonMembers] : [];
 }
 
 /** Nodes without a vote are asked before the vote is skipped, because one of them may be the master. */
@@ -143,7 +153,7 @@ export function voterQuestions(proposal: NoVotingProposal): readonly PeerQuestio
 
   return [
     { ask: 'confd', nodes: excludedVoters(proposal) },
-    { ask: 'noded', nodes: proposal.offlineMembers },
+    { ask: 'noded', nodes: proposal.nonVoters },
     { ask: 'noded', nodes: proposal.nonMembers, timeoutMs: NON_MEMBER_TIMEOUT_MS },
   ];
 }
@@ -175,8 +185,8 @@ export function checkExcludedVoters(proposal: NoVotingProposal, poll: VoterPoll,
   }
 
   const answering = reports.filter(({ noded }) => noded.kind === 'names').map(({ peer }) => peer);
-  const offline = answering.filter((node) => self.ssconf.offlineNodes.includes(node));
-  return { kind: 'needed', because, strayVoters: without(offline, ...unwritable) };
+  const strayVoters = without(answering, ...listInService(proposal, self), ...unwritable);
+  return { kind: 'needed', because, strayVoters };
 }
 
 function toVoterReport(peer: string, { peerAnswers, noded }: VoterPoll): VoterReport {
@@ -229,7 +239,7 @@ function findVoterObjection(
   self: Self,
 ): NoVotingObjection | undefined {
   const { peer, noded } = voter;
-  const isMember = proposal.offlineMembers.includes(peer);
+  const isMember = proposal.nonVoters.includes(peer);
   const inService = listInService(proposal, self);
 
   // This node could neither stop a master there, nor see which guests run there.

@@ -76,6 +76,8 @@ export interface AskedFacts {
   readonly allNodes: Poll;
   /** The nodes that could object to a start here. */
   readonly objectors: Poll;
+  /** The nodes without a vote, if some members have turned out to vote for an earlier master. */
+  readonly outdatedVoters: Poll;
 }
 
 /** Everything on which start, stop, monitor and a pass decide about the master role. Plain data. */
@@ -88,7 +90,7 @@ export type Missing =
   | { readonly missing: 'cluster' | 'parts'; readonly ssconf: Ssconf }
   | { readonly missing: PollName; readonly ssconf: Ssconf; readonly questions: readonly PeerQuestion[] };
 
-type PollName = 'candidates' | 'recentCandidates' | 'allNodes' | 'objectors' | 'ownRole';
+type PollName = 'candidates' | 'recentCandidates' | 'allNodes' | 'objectors' | 'outdatedVoters' | 'ownRole';
 
 export function isMissing(decision: unknown): decision is Missing {
   return typeof decision === 'object' && decision !== null && 'missing' in decision;

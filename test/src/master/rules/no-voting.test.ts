@@ -26,7 +26,7 @@ const ALONE = {
   kind: 'needed',
   because: 'few',
   offline: [],
-  offlineMembers: [],
+  nonVoters: [],
   unwritable: [],
   nonMembers: [],
   living: new Set(['h1']),
@@ -122,7 +122,7 @@ objections('--no-voting beside an offline node that is no member', { nonMembers:
   ],
 ]);
 
-const OFFLINE_MEMBER = { offlineMembers: ['h2'], offline: ['h2'], living: new Set(['h1', 'h2']) };
+const OFFLINE_MEMBER = { nonVoters: ['h2'], offline: ['h2'], living: new Set(['h1', 'h2']) };
 objections('--no-voting beside a member that is offline in this ssconf', OFFLINE_MEMBER, [
   ['it does not answer', { h2: NO_REPLY }, /does not report which node is master/],
   ['it rejects the certificate', { h2: REJECTS }, NOT_ACCEPTED],
@@ -159,7 +159,7 @@ objections('--no-voting beside a member that is offline in this ssconf', OFFLINE
   ['its serial is newer', { h2: names('h2', 13) }, /^GNH103 h2 .*; Bring the newest master back\.$/],
 ]);
 
-const FULL = { offlineMembers: ['h2', 'h3'], unwritable: ['h2', 'h3'] };
+const FULL = { nonVoters: ['h2', 'h3'], unwritable: ['h2', 'h3'] };
 objections('--no-voting beside members that cannot store the name of a new master', FULL, [
   [
     'they and the fenced master are a majority',
@@ -179,7 +179,7 @@ objections('--no-voting beside members that cannot store the name of a new maste
 it('the start claims the vote of each offline node that answers and can store a name', () => {
   const reports = { h2: names('h4'), h3: names('h4'), h5: names('h4'), h6: NO_REPLY, h7: names('h4') };
   const excluded = {
-    offlineMembers: ['h2', 'h3'],
+    nonVoters: ['h2', 'h3'],
     unwritable: ['h3'],
     nonMembers: ['h5', 'h6', 'h7'],
     offline: ['h2', 'h3', 'h5', 'h6'],

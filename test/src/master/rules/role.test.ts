@@ -317,6 +317,28 @@ table('a start beside a member that is offline in Ganeti', start, OFFLINE_MEMBER
   ['takes its vote from the dead master', { noded: { c: 'b' } }, WITH_CLAIM],
 ]);
 
+const OUTDATED: Case = { ...DEAD_MASTER, confd: { c: ['c', 9] }, noded: { c: 'c' } };
+const UNCONFIRMED: Case = { ...NO_LUXID, ssconf: {}, parts: { essentialParts: ['luxid'], optional: [] } };
+table('a start beside a member that has missed the last failover', start, OUTDATED, [
+  ['claims its vote to take the role from a fenced master', {}, WITH_CLAIM],
+  ['is refused if its noded does not answer', { noded: {} }, /^GNH105 c .*\(c names an earlier master\)/],
+  [
+    "keeps Ganeti's vote while the master is up",
+    { nodes: { b: 'member', c: 'member', d: 'fenced' }, confd: { b: ['b', 10], c: ['c', 9] } },
+    FAILOVER,
+  ],
+  [
+    'claims its vote to restart its own daemons',
+    UNCONFIRMED,
+    'claim-votes skip-vote start-master-daemons --no-voting',
+  ],
+  [
+    'does not ask it while a simulation hides the votes',
+    { ...UNCONFIRMED, local: { simulated: { votesUnreachable: 'hidden' } } },
+    /^GNH110/,
+  ],
+]);
+
 it('the reachable voters are this node, and the members that are online in Ganeti', () => {
   const states = [stateOf('a', 'lost online'), stateOf('b', 'member standby'), stateOf('c', 'lost online')];
   const count = (offlineNodes: string[], pacemaker?: 'silent') =>
