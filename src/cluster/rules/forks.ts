@@ -3,6 +3,7 @@
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { Problem } from '../../ocf/result.ts';
 import { CANDIDATE_ATTRIBUTE } from '../../pacemaker/attributes.ts';
+import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import { type ClusterNode, findNode } from './node.ts';
 import type { Snapshot } from './snapshot.ts';
 import type { RivalConfiguration } from './votes.ts';
@@ -53,7 +54,7 @@ export function listForks(facts: ForkFacts): readonly Problem[] {
   return rivals.filter(isFork).map((rival) => {
     return isMasterWorking || hasGivenWay(findNode(cluster, rival.node))
       ? describeFork(rival.node, ssconf.masterNode)
-      : describeUndecidedFork(rival, ssconf.masterNode);
+      : describeUndecidedFork(rival, ssconf);
   });
 }
 
@@ -77,16 +78,20 @@ export function describeFork(node: string, master: string): Problem {
 }
 
 /** Both sides give the same advice, which is to keep the copy with more changes. */
-function describeUndecidedFork({ node, lead }: RivalConfiguration, me: string): Problem {
+function describeUndecidedFork({ node, lead }: RivalConfiguration, ssconf: Ssconf): Problem {
+  const me = ssconf.masterNode;
   const isRivalKept = lead > 0 || (lead === 0 && node < me);
   const kept = isRivalKept ? node : me;
   const dropped = isRivalKept ? me : node;
+  const switchOff = isObserveOnly(ssconf.clusterTags)
+    ? `power off ${dropped}, then run on ${kept}: gnt-ha recover ${dropped}`
+    : `run on ${kept}: gnt-ha fence ${dropped}`;
 
   return {
     code: 'GNH109',
     node,
     topic: 'fork',
     text: `Ganeti's configuration has forked: ${me} and ${node} have marked each other offline, so neither becomes master.`,
-    remedy: `To compare the copies, see: gnt-ha why GNH109 # To keep the one with more changes, run on ${kept}: gnt-ha fence ${dropped} && gnt-ha resume`,
+    remedy: `To compare the copies, see: gnt-ha why GNH109 # To keep the one with more changes, ${switchOff} && gnt-ha resume`,
   };
 }

@@ -1,0 +1,52 @@
+// Which configurations the master `a` reports as a fork, and what it advises.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { listForks } from '../../../../src/cluster/rules/forks.ts';
+import type { RivalConfiguration } from '../../../../src/cluster/rules/votes.ts';
+import { OBSERVE_ONLY } from '../../../../src/permissions/rules/observe-only.ts';
+import { snapshotOf } from './small-snapshot.ts';
+
+const OFFLINE = { kind: 'known', role: 'offline', serial: 1 } as const;
+const CANDIDATE = { ...OFFLINE, role: 'candidate' } as const;
+
+function advise(
+  rival: Omit<RivalConfiguration, 'node'>,
+  master: 'works' | 'stopped',
+  clusterTags: string[] = [],
+): string {
+  const { cluster, ssconf, ganeti } = snapshotOf();
+  const [fork] = listForks({
+    cluster,
+    ssconf: { ...ssconf, offlineNodes: ['b'], clusterTags },
+    ganeti: master === 'works' ? ganeti : undefined,
+    rivals: [{ ...rival, node: 'b' }],
+  });
+  return fork?.remedy ?? 'no fork';
+}
+
+test('an old master with an earlier copy is no fork', () => {
+  assert.equal(advise({ lead: -3, role: CANDIDATE }, 'works'), 'no fork');
+});
+
+test('a copy that has the working master offline is a fork, whatever its serial is', () => {
+  for (const lead of [-3, 0, 3]) {
+    assert.match(advise({ lead, role: OFFLINE }, 'works'), /run on b: gnt-ha readmit b$/);
+  }
+});
+
+test('an offline node with more changes than the working master is a fork', () => {
+  assert.match(advise({ lead: 3, role: CANDIDATE }, 'works'), /gnt-ha readmit b$/);
+});
+
+test('without a working master the advice keeps the copy with more changes', () => {
+  assert.match(advise({ lead: 3, role: OFFLINE }, 'stopped'), /run on b: gnt-ha fence a /);
+  assert.match(advise({ lead: -3, role: OFFLINE }, 'stopped'), /run on a: gnt-ha fence b /);
+});
+
+test('in observe mode the administrator switches the other side off', () => {
+  assert.match(
+    advise({ lead: 3, role: OFFLINE }, 'stopped', [OBSERVE_ONLY]),
+    /power off a, then run on b: gnt-ha recover a /,
+  );
+});
