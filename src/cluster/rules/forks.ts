@@ -40,10 +40,12 @@ type ForkFacts = Pick<Snapshot, 'cluster' | 'ssconf' | 'ganeti' | 'rivals'>;
 /**
  * Returns one critical problem for each member whose configuration the master cannot simply replace.
  * Scenario: `the-working-master-of-two-nodes-keeps-its-role-in-a-fork`.
+ *
+ * @param hasRole Pacemaker runs the master role here. A slow luxid must not lead to the advice to fence this node.
  */
-export function listForks(facts: ForkFacts): readonly Problem[] {
+export function listForks(facts: ForkFacts, hasRole: boolean): readonly Problem[] {
   const { cluster, ssconf, ganeti, rivals = [] } = facts;
-  const isMasterWorking = ganeti !== undefined;
+  const isMasterWorking = hasRole || ganeti !== undefined;
 
   const isFork = ({ node, lead, role }: RivalConfiguration): boolean => {
     const hasMasterOffline = role.kind === 'known' && role.role === 'offline';

@@ -149,7 +149,7 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
   const { quorum } = answer.state;
   const isDrained = snapshot.ganeti?.queueDrained === true;
   const overdue = (repairs?.waits ?? []).filter((wait) => isOverdue(wait, snapshot.nowMs));
-  const forks = quorum ? listForks(snapshot) : [];
+  const forks = quorum ? listForks(snapshot, facts.mastersAgree === true) : [];
   const all = [
     ...secondCopies,
     ...forks,

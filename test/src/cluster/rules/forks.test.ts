@@ -12,16 +12,19 @@ const CANDIDATE = { ...OFFLINE, role: 'candidate' } as const;
 
 function advise(
   rival: Omit<RivalConfiguration, 'node'>,
-  master: 'works' | 'stopped',
+  master: 'works' | 'slow' | 'stopped',
   clusterTags: string[] = [],
 ): string {
   const { cluster, ssconf, ganeti } = snapshotOf();
-  const [fork] = listForks({
-    cluster,
-    ssconf: { ...ssconf, offlineNodes: ['b'], clusterTags },
-    ganeti: master === 'works' ? ganeti : undefined,
-    rivals: [{ ...rival, node: 'b' }],
-  });
+  const [fork] = listForks(
+    {
+      cluster,
+      ssconf: { ...ssconf, offlineNodes: ['b'], clusterTags },
+      ganeti: master === 'works' ? ganeti : undefined,
+      rivals: [{ ...rival, node: 'b' }],
+    },
+    master === 'slow',
+  );
   return fork?.remedy ?? 'no fork';
 }
 
@@ -49,4 +52,8 @@ test('in observe mode the administrator switches the other side off', () => {
     advise({ lead: 3, role: OFFLINE }, 'stopped', [OBSERVE_ONLY]),
     /power off a, then run on b: gnt-ha recover a /,
   );
+});
+
+test('a master whose luxid is only slow is still the working one', () => {
+  assert.match(advise({ lead: 3, role: OFFLINE }, 'slow'), /gnt-ha readmit b$/);
 });
