@@ -1,8 +1,9 @@
 // Changes which master this node names and accepts. Ganeti itself sends no such update to an offline node.
 
-import type { Attempt, Result } from '../../env/attempt.ts';
+import { type Attempt, DONE, type Result } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
 import { GANETI_DATA_DIR } from '../../env/paths.ts';
+import { readText } from '../../env/process.ts';
 import { ssconfPath } from '../ssconf.ts';
 
 /** Ganeti's SS_FILE_PERMS. */
@@ -50,6 +51,36 @@ export function demoteSelf(
     return trusted;
   }
 
+  const authorized = authorizeCandidates(env, certificates);
+  if (authorized.kind === 'failed') {
+    return authorized;
+  }
+
   const listed = writeSsconf(env, 'master_candidates', [master]);
   return listed.kind === 'failed' ? listed : { kind: 'ok', value: savedPath };
+}
+
+const AUTHORIZED_KEYS = '/root/.ssh/authorized_keys';
+
+/**
+ * Lets the master candidates log in again. Ganeti removes the SSH key of a node that it marks offline, and the master
+ * would need that very login to restore it (observed with Ganeti 3.0.2). The keys are still in `ganeti_pub_keys`, as
+ * lines of the form `UUID KEY`. A cluster that manages its own SSH keys has none there.
+ */
+function authorizeCandidates(env: Env, certificates: readonly string[]): Attempt {
+  const candidates = certificates.map((line) => line.split('=')[0]);
+  const authorized = readText(env, AUTHORIZED_KEYS);
+
+  const missing: string[] = [];
+  for (const line of readText(env, `${GANETI_DATA_DIR}/ganeti_pub_keys`).split('\n')) {
+    const [uuid, type, key = '', ...comment] = line.trim().split(' ');
+    if (candidates.includes(uuid) && !authorized.includes(key)) {
+      missing.push([type, key, ...comment].join(' '));
+    }
+  }
+
+  const separator = authorized === '' || authorized.endsWith('\n') ? '' : '\n';
+  return missing.length === 0
+    ? DONE
+    : env.files.append(AUTHORIZED_KEYS, `${separator}${missing.join('\n')}\n`);
 }
