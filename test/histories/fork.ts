@@ -5,18 +5,21 @@
 // collect or compile in the background.
 
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
+import { fstatSync, ftruncateSync, mkdtempSync, openSync, readSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { deserialize, serialize, setFlagsFromString } from 'node:v8';
 
-/** Only the first flag is required. The others keep each copy from repeating compilations and page faults. */
+/** Only the first flag is required. The others keep each copy from repeating compilations and full garbage collections. */
 const NODE_FLAGS = [
   '--single-threaded',
   '--no-flush-bytecode',
   '--always-sparkplug',
-  '--max-semi-space-size=2',
+  '--no-memory-reducer',
+  '--no-incremental-marking',
+  '--min-semi-space-size=8',
+  '--max-semi-space-size=8',
   '--initial-old-space-size=512',
 ];
 
@@ -37,16 +40,19 @@ export function restartForCopies(): void {
 /** Compiles fork.c, and returns the function that makes copies. */
 export function prepareCopies(): InCopy {
   const folder = mkdtempSync(join(tmpdir(), 'histories-'));
-  process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
   const forkAndWait = compileAddon(join(folder, 'fork.node'));
-  // Each parent waits for its child, so one file serves all generations.
-  const answerFile = join(folder, 'answer');
+  rmSync(folder, { recursive: true });
+
+  // Each parent waits for its child, so one file serves all generations. It is in memory, because a disk would be slow.
+  const path = join('/dev/shm', basename(folder));
+  const answers = openSync(path, 'ax+', 0o600);
+  rmSync(path);
 
   return async (work) => {
     const status = forkAndWait();
-    if (status === undefined) await answerAndDie(work, answerFile);
+    if (status === undefined) await answerAndDie(work, answers);
 
-    const answer = takeAnswer(answerFile, status);
+    const answer = readAnswer(answers, status);
     if ('error' in answer) throw answer.error;
     return answer.result;
   };
@@ -70,9 +76,9 @@ function compileAddon(addon: string): () => number | undefined {
   return createRequire(import.meta.url)(addon);
 }
 
-async function answerAndDie(work: () => Promise<unknown>, answerFile: string): Promise<void> {
+async function answerAndDie(work: () => Promise<unknown>, answers: number): Promise<void> {
   const end = (answer: object): void => {
-    writeFileSync(answerFile, serialize(answer));
+    writeFileSync(answers, serialize(answer));
     // A normal exit would wait for threads that the copy lacks, and process.pid still names the original.
     process.kill(Number(readlinkSync('/proc/self')), 'SIGKILL');
   };
@@ -87,12 +93,12 @@ async function answerAndDie(work: () => Promise<unknown>, answerFile: string): P
   );
 }
 
-function takeAnswer(answerFile: string, status: number | undefined) {
-  try {
-    const answer = deserialize(readFileSync(answerFile));
-    rmSync(answerFile);
-    return answer;
-  } catch (cause) {
-    throw new Error(`A copy of this process ended without an answer (wait status ${status}).`, { cause });
-  }
+/** Reads the answer of a copy, and empties the file for the next one. */
+function readAnswer(answers: number, status: number | undefined) {
+  const bytes = Buffer.alloc(fstatSync(answers).size);
+  if (bytes.length === 0) throw new Error(`A copy of this process ended without an answer (wait status ${status}).`);
+
+  readSync(answers, bytes, { position: 0 });
+  ftruncateSync(answers);
+  return deserialize(bytes);
 }

@@ -41,10 +41,10 @@ export function listScopes({ nodes, isArmed }: HistoryCluster): readonly Scope[]
   const outages = { kinds: OUTAGES, hasAll: true };
 
   return [
-    { name: 'power', ...power, hasShortPauses: false, steps: nodes === 5 ? 3 : 6 },
-    { name: 'outages', ...outages, hasShortPauses: false, steps: nodes === 5 ? 1 : 3 },
     { name: 'quick-power', ...power, hasShortPauses: true, steps: nodes === 5 ? 2 : 4 },
     { name: 'quick-outages', ...outages, hasShortPauses: true, steps: nodes === 5 ? 1 : 2 },
     ...(isArmed && nodes === 3 ? [GATE] : []),
+    { name: 'power', ...power, hasShortPauses: false, steps: nodes === 5 ? 3 : 6 },
+    { name: 'outages', ...outages, hasShortPauses: false, steps: nodes === 5 ? 1 : 3 },
   ];
 }

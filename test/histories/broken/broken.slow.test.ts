@@ -18,7 +18,7 @@ async function search(
   folder: string,
 ): Promise<string | undefined> {
   const args = ['--import', REDIRECT, MAIN, '--cluster', cluster, '--only', scope, '--output', folder];
-  const env = { ...process.env, BROKEN_VARIANT: name, TMPDIR: folder };
+  const env = { ...process.env, BROKEN_VARIANT: name };
   const child = spawn(process.execPath, args, { env, stdio: ['ignore', 'pipe', 'inherit'] });
   const exited = once(child, 'exit');
 
