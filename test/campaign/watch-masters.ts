@@ -33,10 +33,12 @@ export function watchMasters(
   const quorumMs = new Map<string, number>();
   /**
    * Whether the agents cannot stop a master without quorum on this host. If Pacemaker does not answer, they do not
-   * know about the quorum. If Pacemaker gave up fencing the host, it no longer runs a stop there.
+   * know about the quorum. If Pacemaker gave up fencing the host, it no longer runs a stop there. In observe
+   * mode nothing takes over without an administrator, and the daemons are left alone.
    */
   const isExcused = (host: SimHost): boolean =>
     isInMaintenance(host) ||
+    ganeti.validConfig().cluster.tags.includes('ocf:observe-only') ||
     faults.hangingPacemaker.has(host.name) ||
     isGivenUp(world.lines, host.name, quorumMs.get(host.name));
   /**

@@ -99,7 +99,13 @@ async function runAdvice(run: Run, host: string, command: string): Promise<void>
   const [program, ...words] = command.split(' ');
   const subject = words.at(-1)?.split('.')[0];
 
-  if (/^gnt-ha (resume|fence)/.test(command)) await run.gntHa(host, `${words.join(' ')} --yes`);
+  // The advice to recover a node that is back includes switching it off.
+  if (command.startsWith('gnt-ha recover ')) {
+    run.type(`power-off ${subject}`);
+    await run.wait(EFFECT_MS);
+  }
+
+  if (/^gnt-ha (resume|fence|recover)/.test(command)) await run.gntHa(host, `${words.join(' ')} --yes`);
   else if (program === 'gnt-ha') await run.gntHa(host, words.join(' '));
   else if (/^gnt-cluster (redist-conf|activate-master-ip)$/.test(command)) run.type(words.join(' '));
   else if (command.startsWith('gnt-node add --readd ')) run.type(`readd ${subject}`);

@@ -5,10 +5,10 @@
 // collect or compile in the background.
 
 import { execFileSync } from 'node:child_process';
-import { fstatSync, ftruncateSync, mkdtempSync, openSync, readSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
+import { fstatSync, mkdtempSync, openSync, readSync, readlinkSync, rmSync, writeSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { deserialize, serialize, setFlagsFromString } from 'node:v8';
 
 /** Only the first flag is required. The others keep each copy from repeating compilations and full garbage collections. */
@@ -41,12 +41,9 @@ export function restartForCopies(): void {
 export function prepareCopies(): InCopy {
   const folder = mkdtempSync(join(tmpdir(), 'histories-'));
   const forkAndWait = compileAddon(join(folder, 'fork.node'));
+  // Each parent waits for its child, so one file serves all. It is only overwritten, because freeing blocks can be slow.
+  const answers = openSync(join(folder, 'answers'), 'w+');
   rmSync(folder, { recursive: true });
-
-  // Each parent waits for its child, so one file serves all generations. It is in memory, because a disk would be slow.
-  const path = join('/dev/shm', basename(folder));
-  const answers = openSync(path, 'ax+', 0o600);
-  rmSync(path);
 
   return async (work) => {
     const status = forkAndWait();
@@ -78,7 +75,7 @@ function compileAddon(addon: string): () => number | undefined {
 
 async function answerAndDie(work: () => Promise<unknown>, answers: number): Promise<void> {
   const end = (answer: object): void => {
-    writeFileSync(answers, serialize(answer));
+    writeSync(answers, serialize(answer), { position: 0 });
     // A normal exit would wait for threads that the copy lacks, and process.pid still names the original.
     process.kill(Number(readlinkSync('/proc/self')), 'SIGKILL');
   };
@@ -93,12 +90,12 @@ async function answerAndDie(work: () => Promise<unknown>, answers: number): Prom
   );
 }
 
-/** Reads the answer of a copy, and empties the file for the next one. */
+/** Reads the answer of a copy, and spoils its header, so that it cannot be taken for the answer of the next copy. */
 function readAnswer(answers: number, status: number | undefined) {
   const bytes = Buffer.alloc(fstatSync(answers).size);
-  if (bytes.length === 0) throw new Error(`A copy of this process ended without an answer (wait status ${status}).`);
-
   readSync(answers, bytes, { position: 0 });
-  ftruncateSync(answers);
+  if (!bytes[0]) throw new Error(`A copy of this process ended without an answer (wait status ${status}).`);
+
+  writeSync(answers, Buffer.of(0), { position: 0 });
   return deserialize(bytes);
 }

@@ -41,7 +41,7 @@ export function listScopes({ nodes, isArmed }: HistoryCluster): readonly Scope[]
   const outages = { kinds: OUTAGES, hasAll: true };
 
   return [
-    { name: 'quick-power', ...power, hasShortPauses: true, steps: nodes === 5 ? 2 : 4 },
+    { name: 'quick-power', ...power, hasShortPauses: true, steps: { 2: 4, 3: 3 }[nodes] ?? 2 },
     { name: 'quick-outages', ...outages, hasShortPauses: true, steps: nodes === 5 ? 1 : 2 },
     ...(isArmed && nodes === 3 ? [GATE] : []),
     { name: 'power', ...power, hasShortPauses: false, steps: nodes === 5 ? 3 : 6 },
