@@ -178,13 +178,21 @@ function hasObsoleteRecord(
 function isSuspendedWrongly(simCluster: SimCluster, { runsOn, suspendedOn, copies }: RealInstance): boolean {
   const isNewest = (host: string): boolean =>
     copies.some(({ on, copy }) => on === host && copy.state === 'good');
-  return suspendedOn.some((host) => runsOn.includes(host) && isNewest(host) && isAtWork(simCluster, host) && !awaitsFencing(simCluster, host));
+  return suspendedOn.some(
+    (host) =>
+      runsOn.includes(host) &&
+      isNewest(host) &&
+      isAtWork(simCluster, host) &&
+      !awaitsFencing(simCluster, host),
+  );
 }
 
 /** Whether the host has quorum without a majority, as both of two nodes do, and the other half is not fenced yet. */
 function awaitsFencing({ world, pacemaker }: SimCluster, host: string): boolean {
   const members = world.hosts.filter(({ name }) => pacemaker.isMember(name, host));
-  return members.length * 2 <= world.hosts.length && pacemaker.crmMon(host)?.includes('unclean="true"') === true;
+  return (
+    members.length * 2 <= world.hosts.length && pacemaker.crmMon(host)?.includes('unclean="true"') === true
+  );
 }
 
 /** Whether a migration has left something that could be ended now. Every node answers, or is off and offline. */

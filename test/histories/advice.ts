@@ -1,6 +1,7 @@
 // Checks that the advice works: when all nodes are back, running the commands that status prints leads to OK.
 
 import { findProblem } from '../campaign/watch-health.ts';
+import { withoutDomain } from './clusters.ts';
 import type { Run } from './run.ts';
 import { fingerprint } from './state.ts';
 import { findConsole, listSteps, takeStep } from './steps.ts';
@@ -20,6 +21,18 @@ const READS_ONLY =
 
 /** Advice for a node that is still missing, or that gives up writes, is wrong when all nodes are back. */
 const NOT_FOLLOWED = /^gnt-ha (recover|fence)[^&]*$|--accept-old-copy/;
+
+/** Ganeti's commands, and the commands of a scenario that stand for them. */
+const GANETI_COMMANDS = {
+  'gnt-cluster activate-master-ip': 'activate-master-ip',
+  'gnt-cluster redist-conf': 'redist-conf',
+  'gnt-instance activate-disks': 'activate-disks',
+  'gnt-instance failover': 'fail-over-instance',
+  'gnt-instance reboot': 'reboot-instance',
+  'gnt-instance startup': 'start-instance',
+  'gnt-node add --readd': 'readd',
+  'gnt-node modify -C yes': 'promote',
+};
 
 /** Ends all network cuts, boots all nodes, and starts Corosync on them. */
 async function bringNodesBack(run: Run): Promise<void> {
@@ -87,7 +100,7 @@ interface Advice {
 }
 
 /** Returns the command lines in the output of status that change something, in their order. */
-export function listAdvice(status: string): readonly Advice[] {
+function listAdvice(status: string): readonly Advice[] {
   const lines = status.matchAll(/(?:un on (h\d+)\S*)?: (gnt-\w+ .*?)(?= #|[.,;]? *$|[.,;] )/gm);
 
   return [...lines]
@@ -96,24 +109,24 @@ export function listAdvice(status: string): readonly Advice[] {
 }
 
 async function runAdvice(run: Run, host: string, command: string): Promise<void> {
-  const [program, ...words] = command.split(' ');
-  const subject = words.at(-1)?.split('.')[0];
+  if (command.startsWith('gnt-ha ')) return await runOwnCommand(run, host, command.slice('gnt-ha '.length));
 
+  const known = Object.entries(GANETI_COMMANDS).find(([start]) => command.startsWith(start));
+  if (known === undefined) return run.fail(`advice: the simulator cannot run ${command}`);
+
+  const [start, verb] = known;
+  run.type(withoutDomain(command.replace(start, verb)));
+}
+
+async function runOwnCommand(run: Run, host: string, args: string): Promise<void> {
   // The advice to recover a node that is back includes switching it off.
-  if (command.startsWith('gnt-ha recover ')) {
-    run.type(`power-off ${subject}`);
+  if (args.startsWith('recover ')) {
+    run.type(withoutDomain(args.replace('recover', 'power-off')));
     await run.wait(EFFECT_MS);
   }
 
-  if (/^gnt-ha (resume|fence|recover)/.test(command)) await run.gntHa(host, `${words.join(' ')} --yes`);
-  else if (program === 'gnt-ha') await run.gntHa(host, words.join(' '));
-  else if (/^gnt-cluster (redist-conf|activate-master-ip)$/.test(command)) run.type(words.join(' '));
-  else if (command.startsWith('gnt-node add --readd ')) run.type(`readd ${subject}`);
-  else if (command.startsWith('gnt-node modify -C yes ')) run.type(`promote ${subject}`);
-  else if (command.startsWith('gnt-instance failover ')) run.type(`fail-over-instance ${subject}`);
-  else if (command.startsWith('gnt-instance start')) run.type(`start-instance ${subject}`);
-  else if (command.startsWith('gnt-instance activate-disks ')) run.type(`activate-disks ${subject}`);
-  else run.fail(`advice: the simulator cannot run ${command}`);
+  const asksFirst = /^(resume|fence|recover)/.test(args);
+  await run.gntHa(host, asksFirst ? `${args} --yes` : args);
 }
 
 /** Compares the OK with the real state. */

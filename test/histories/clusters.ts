@@ -32,3 +32,8 @@ export const CLUSTERS: readonly HistoryCluster[] = [2, 3, 5].flatMap((nodes) => 
   makeCluster(nodes, 'armed'),
   makeCluster(nodes, 'observing'),
 ]);
+
+/** Shortens the names of all nodes and guests in a text. */
+export function withoutDomain(text: string): string {
+  return text.replaceAll('.lab.test', '');
+}

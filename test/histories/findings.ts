@@ -2,11 +2,12 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { type HistoryCluster, withoutDomain } from './clusters.ts';
 import { formatHistory, type History } from './history.ts';
 import type { Run } from './run.ts';
 
 export interface Finding {
-  readonly cluster: string;
+  readonly cluster: HistoryCluster;
   readonly history: History;
   readonly failures: readonly string[];
   /** The text of a scenario file, with the complete log. */
@@ -28,14 +29,14 @@ export function describeFinding(
     '',
     ...failures,
   ];
-  return { cluster: run.cluster.name, history, failures, scenario: run.toScenario(description.join('\n')) };
+  return { cluster: run.cluster, history, failures, scenario: run.toScenario(description.join('\n')) };
 }
 
 /** Returns the first failure without its names, numbers and details. */
 function kindOf({ failures: [first = ''] }: Finding): string {
-  return first
+  return withoutDomain(first)
     .replace(/ \(.*\)/, '')
-    .replaceAll('.lab.test', '')
+
     .replaceAll(/\bh\d\b/g, 'NODE')
     .replaceAll(/(?<!invariant )\b\d+/g, 'N');
 }
@@ -62,7 +63,7 @@ export class Findings {
     const folder = join(this.#folder, toFileName(kindOf(finding)));
     const file = join(
       folder,
-      `${toFileName(`${history.length} steps ${cluster} ${formatHistory(history)}`)}.txt`,
+      `${toFileName(`${history.length} steps ${cluster.name} ${formatHistory(history)}`)}.txt`,
     );
 
     mkdirSync(folder, { recursive: true });
@@ -80,7 +81,7 @@ export class Findings {
       `${kind} (${findings.length} in ${join(this.#folder, toFileName(kind))})`,
       ...findings
         .slice(0, SHOWN_PER_KIND)
-        .map(({ cluster, history }) => `  --cluster ${cluster} --replay '${formatHistory(history)}'`),
+        .map(({ cluster, history }) => `  --cluster ${cluster.name} --replay '${formatHistory(history)}'`),
     ]);
   }
 }

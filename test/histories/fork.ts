@@ -5,7 +5,7 @@
 // collect or compile in the background.
 
 import { execFileSync } from 'node:child_process';
-import { fstatSync, mkdtempSync, openSync, readSync, readlinkSync, rmSync, writeSync } from 'node:fs';
+import { fstatSync, mkdtempSync, openSync, readlinkSync, readSync, rmSync, writeSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -24,6 +24,9 @@ import { Search } from './search.ts';
 
 restartForCopies();
 
+/** Code that this process has never run would be compiled again by each copy. */
+const WARM_UP = parseHistory('shutdown h2, boot h2, power-off h1, boot h1, unplug h2');
+
 const options = readOptions();
 const clusters = CLUSTERS.filter(({ name }) => options.cluster?.includes(name) ?? true);
 const folder = resolve(
@@ -116,8 +119,12 @@ async function runAll(): Promise<boolean> {
   }
 
   for (const cluster of clusters) {
+    const scopes = listScopes(cluster).filter(({ name }) => isSelected(cluster, name));
+    if (scopes.length === 0) continue;
+    if (!isSelected(cluster, 'samples')) await replay(cluster, WARM_UP);
+
     const search = new Search(await Run.start(cluster, options.exact), inCopy);
-    for (const scope of listScopes(cluster).filter(({ name }) => isSelected(cluster, name))) {
+    for (const scope of scopes) {
       await runScope(cluster, search, { ...scope, steps: options.steps ?? scope.steps });
     }
   }
