@@ -75,7 +75,7 @@ function compileAddon(addon: string): () => number | undefined {
 
 async function answerAndDie(work: () => Promise<unknown>, answers: number): Promise<void> {
   const end = (answer: object): void => {
-    writeSync(answers, serialize(answer), { position: 0 });
+    writeSync(answers, serialize(answer), 0, undefined, 0);
     // A normal exit would wait for threads that the copy lacks, and process.pid still names the original.
     process.kill(Number(readlinkSync('/proc/self')), 'SIGKILL');
   };
@@ -96,6 +96,6 @@ function readAnswer(answers: number, status: number | undefined) {
   readSync(answers, bytes, { position: 0 });
   if (!bytes[0]) throw new Error(`A copy of this process ended without an answer (wait status ${status}).`);
 
-  writeSync(answers, Buffer.of(0), { position: 0 });
+  writeSync(answers, Buffer.of(0), 0, undefined, 0);
   return deserialize(bytes);
 }
