@@ -9,6 +9,7 @@ import { deadlineIn } from '../ocf/deadline.ts';
 import { type ActionResult, actionFailure, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { assessMode } from '../permissions/guard.ts';
+import { findRefusal } from '../permissions/rules/table.ts';
 import { appendEvents } from '../state/event-log.ts';
 import { markSteppedDown, readRunState } from '../state/run-state.ts';
 import { noteUnrecordedStop } from './publish.ts';
@@ -34,8 +35,12 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   let done = '';
   for (const action of actions)
     done = await applyStop(context, assessMode(context.env), action, deadline.left());
-  if (why === undefined)
-    record(`this partition has quorum; ${done || 'the daemons run until the next failover stops them'}`);
+  if (why === undefined) {
+    // A stop that may not touch the daemons has not asked for the quorum.
+    const refusal = findRefusal(assessMode(env), 'control-master-daemons');
+    const because = refusal?.text ?? 'this partition has quorum';
+    record(`${because}; ${done || 'the daemons run until the next failover stops them'}`);
+  }
   return SUCCESS;
 }
 
