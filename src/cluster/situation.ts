@@ -1,7 +1,7 @@
 // Observes the situation for the table of permissions, for callers that have no recent snapshot of the cluster.
 
 import type { Env } from '../env/env.ts';
-import { DRAIN_FLAG } from '../env/paths.ts';
+import { DRAIN_FLAG } from '../ganeti/jobs.ts';
 import { readClusterTags, readSsconf } from '../ganeti/ssconf.ts';
 import { isInPacemaker } from '../pacemaker/cib.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';

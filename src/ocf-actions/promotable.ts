@@ -2,7 +2,7 @@
 
 import { ganetiPresence, identifyMaster } from '../cluster/self.ts';
 import { stackOf } from '../env/format.ts';
-import { DRAIN_FLAG } from '../env/paths.ts';
+import { DRAIN_FLAG } from '../ganeti/jobs.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
 import { observeAndDecide } from '../master/observe.ts';
 import {

@@ -2,7 +2,8 @@
 
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
-import type { SimHost, Timer, World } from '../world/world.ts';
+import type { Timer } from '../world/time.ts';
+import type { SimHost, World } from '../world/world.ts';
 import type { Configuration } from './config.ts';
 
 export const DATA_DIR = '/var/lib/ganeti';

@@ -1,8 +1,8 @@
 // The simulated corosync: memberships, their timeouts, and quorum.
 
 import { COROSYNC_CONF } from '../../../src/pacemaker/corosync-conf.ts';
-import type { SimHost, Timer, World } from '../world/world.ts';
-import { update } from '../world/world.ts';
+import type { Timer } from '../world/time.ts';
+import { type SimHost, update, type World } from '../world/world.ts';
 
 /** The quorum section of corosync.conf, see votequorum(5). */
 interface VoteOptions {

@@ -1,7 +1,8 @@
 // The state that all parts of the simulated Pacemaker share, its options and its faults.
 
 import type { Agent } from '../../../src/ocf/run-agent.ts';
-import type { SimHost, SimProcess, Timer, World } from '../world/world.ts';
+import type { Timer } from '../world/time.ts';
+import type { SimHost, SimProcess, World } from '../world/world.ts';
 
 export type ResourceId = 'ganeti-node' | 'ganeti-master';
 

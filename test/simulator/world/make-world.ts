@@ -3,7 +3,8 @@
 import { makeDisk } from './disk.ts';
 import { Polling } from './polling.ts';
 import { SCENARIO_START_MS, startProcess, type TrackedProcess } from './process.ts';
-import type { Hooks, LogLine, SimHost, Timer, VirtualClock, World } from './world.ts';
+import type { Timer, VirtualClock } from './time.ts';
+import type { Hooks, LogLine, SimHost, World } from './world.ts';
 
 interface ScheduledCall {
   readonly ms: number;

@@ -1,6 +1,6 @@
 // The timers of loops that only look for changes. Slowing them down makes an idle cluster cheap to simulate.
 
-import type { Timer, VirtualClock } from './world.ts';
+import type { Timer, VirtualClock } from './time.ts';
 
 /** After news, all loops keep their pace for this long, which is more than a monitor interval. */
 const ALERT_MS = 23_000;

@@ -4,6 +4,7 @@ import type { Command, Env, NetResult, Outcome, Stream } from '../../../src/env/
 import type { Disk } from './disk.ts';
 import type { EffectKind } from './effects.ts';
 import type { Polling } from './polling.ts';
+import type { VirtualClock } from './time.ts';
 
 /**
  * The real agents run in the world, with an `Env` that reaches nothing outside. Pacemaker and Ganeti are added to it
@@ -46,18 +47,6 @@ export interface LogLine {
   readonly ms: number;
   readonly host: string | undefined;
   readonly text: string;
-}
-
-export interface VirtualClock {
-  /** Milliseconds since the scenario began. */
-  now(): number;
-  /** Calls back after this many milliseconds. Callbacks for the same time run in the order of request. */
-  after(ms: number, call: () => void): Timer;
-  sleep(ms: number): Promise<void>;
-}
-
-export interface Timer {
-  cancel(): void;
 }
 
 export interface SimHost {

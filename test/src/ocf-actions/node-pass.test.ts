@@ -169,6 +169,7 @@ it('a new master asks the living node once a round who is master, and never the 
       'confd 192.0.2.13', // the preconditions
       'gnt-cluster',
       'confd 192.0.2.13', // the pass during the failover
+      'confd 192.0.2.13', // which candidates have yet to follow
       'confd 192.0.2.13', // the pass after it
       'noded 192.0.2.13', // before leftover daemons there are stopped
     ],

@@ -6,13 +6,22 @@ import { assessSituation, type Findings, withConditions } from '../../../src/per
 import type { Situation } from '../../../src/permissions/rules/table.ts';
 import { NO_OVERRIDES } from '../cluster/rules/small-snapshot.ts';
 
+/** Some tests use the real clock, and must not depend on how long their process has been running. */
+const NEVER_EXPIRES = Number.MAX_SAFE_INTEGER;
+
 /** The situation of an automatic action, in which exactly the given conditions hold. */
 export function situationWith(
   clauses: Partial<Findings<Condition>> = {},
   rest: Partial<Situation> = {},
 ): Situation {
   const none = Object.fromEntries(Object.keys(FORBIDDING_CONDITIONS).map((kind) => [kind, false]));
-  const blank = { purpose: 'automatic', observedMs: 0, examined: {}, conditions: [], fenced: [] } as const;
+  const blank = {
+    purpose: 'automatic',
+    observedMs: NEVER_EXPIRES,
+    examined: {},
+    conditions: [],
+    fenced: [],
+  } as const;
   return withConditions({ ...blank, ...rest }, { ...none, ...clauses } as Findings<Condition>);
 }
 
@@ -23,7 +32,7 @@ export function situationFrom({ quorum = true, overrides = NO_OVERRIDES, nowMs =
     cluster: 'no-pacemaker',
     overrides,
     nowMs,
-    observedMs: 0,
+    observedMs: NEVER_EXPIRES,
   });
   return withConditions(situation, {
     'newer-master': false,
@@ -32,7 +41,7 @@ export function situationFrom({ quorum = true, overrides = NO_OVERRIDES, nowMs =
   });
 }
 
-/** An environment whose clock stands at the moment in which these situations were observed. */
+/** An environment whose clock stands at zero. */
 export const JUST_OBSERVED: Pick<Env, 'clock'> = {
   clock: { now: () => 0, monotonic: () => 0, sleep: async () => {} },
 };

@@ -6,6 +6,7 @@ import { BlockingJobTask } from '../../../src/repair/blocking-jobs.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
 import { answerFrame, env as realEnv, scriptedLuxid, tableOf } from '../ganeti/scripted-luxid.ts';
+import { situationWith } from '../permissions/situations.ts';
 
 const FAILOVER = { OP_ID: 'OP_INSTANCE_FAILOVER', instance_name: 'web', reason: [['gnt-ha', '', 1]] };
 
@@ -28,7 +29,7 @@ async function stallFailover(machine: Machine, conditions: readonly Refusal[] = 
   task.follow({
     kind: 'done',
     facts: {
-      situation: { purpose: 'automatic', conditions, fenced: [] },
+      situation: { ...situationWith(), conditions },
       instances: [{ name: 'web', adminState: 'up', observed: { state: { kind: 'down' } } }],
       nodes: new Map(),
       jobs: [],
