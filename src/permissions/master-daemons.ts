@@ -2,7 +2,6 @@
 
 import type { Env } from '../env/env.ts';
 import { stopDaemon } from '../ganeti/changes/daemons.ts';
-import { killLocalJobs } from '../ganeti/changes/jobs.ts';
 import {
   deactivateMasterIp,
   endStartingDaemons,
@@ -44,5 +43,6 @@ export function stopMasterHere(
 
 /** Kills the jobs that this node has started as master. `daemon-util stop-master` calls this when it ends. */
 export async function endOwnJobs(env: Env, situation: SituationFor<'end-own-jobs'>): Promise<void> {
+  const { killLocalJobs } = await import('../ganeti/changes/jobs.ts');
   await ifAllowed(env, situation, 'end-own-jobs', async () => killLocalJobs(env));
 }

@@ -289,7 +289,12 @@ test('each hook puts itself under a time limit before it does anything else', ()
   const cwd = join(import.meta.dirname, '../../packaging');
   const hooks = globSync(['hooks/*/*', '*-hook'], { cwd });
   assert.ok(hooks.length >= 12);
-  for (const path of hooks) {
+
+  // daemon-util sources this file, so it cannot replace the shell. It limits its only command instead.
+  const sourced = 'daemon-util-hook';
+  assert.match(readFileSync(join(cwd, sourced), 'utf8'), /^ *trap 'timeout -s KILL \d+ /m);
+
+  for (const path of hooks.filter((hook) => hook !== sourced)) {
     const first = readFileSync(join(cwd, path), 'utf8').match(/^[^#\n].*/m)?.[0] ?? '';
     assert.match(first, /^(\[ "\$1" = limited \] \|\| )?exec timeout -s KILL \d+ /, path);
   }

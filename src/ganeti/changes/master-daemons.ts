@@ -18,7 +18,6 @@ import {
 import { asList, asRecord, parseJson } from '../json.ts';
 import { ssconfPath } from '../ssconf.ts';
 import { runDaemonUtil, stopDaemon } from './daemons.ts';
-import { killLocalJobs } from './jobs.ts';
 
 const POLL_MS = 100;
 
@@ -124,6 +123,9 @@ export async function stopLeftoverMasterDaemons(env: Env, budgetMs = 16_000): Pr
   for (const daemon of MASTER_DAEMONS) {
     results.push(await stopDaemon(env, daemon, budgetMs / MASTER_DAEMONS.length));
   }
+
+  // Most stops of the role leave the daemons running, and must not pay for loading this module.
+  const { killLocalJobs } = await import('./jobs.ts');
   killLocalJobs(env);
   return combineResults(results);
 }
