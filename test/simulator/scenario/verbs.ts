@@ -311,6 +311,19 @@ const ganetiVerbs: Verbs = {
     act: ({ world, ganeti }, [name, key = '']) =>
       ganeti.corruptSsconf(hostOf(world, name).name, key, '\u0000\u0001'),
   },
+  'name-master': {
+    usage: 'MASTER HOST…',
+    description: "ssconf on these hosts names MASTER again, as after a late write by that node's wconfd",
+    act: ({ world, ganeti }, [master, ...names]) => {
+      for (const name of names) {
+        ganeti.corruptSsconf(
+          hostOf(world, name).name,
+          'master_node',
+          `${hostOf(world, master).ganetiName}\n`,
+        );
+      }
+    },
+  },
   'remove-ssconf': {
     usage: 'HOST FILE',
     description: 'this ssconf file is removed',
