@@ -21,9 +21,9 @@ export async function leaveFork({ env, io, node, options }: NodeSession): Promis
     return undefined;
   }
 
-  // The node agent normally does this, but not in standby, and not while guests run here.
+  // The node agent normally does this, but it does not run on a node in standby.
   if (!options.dryRun) {
-    await followWorkingMaster(env, self, 'readmit');
+    await followWorkingMaster(env, self, 'join');
   }
 
   const { ssconf } = readSsconf(env.files);

@@ -1,19 +1,25 @@
 // Makes a node that has missed a change of master follow the working master.
 
 import { askPeers, readOwnSerial } from '../cluster/peers.ts';
+import { rejectsOwnMaster } from '../cluster/rules/forks.ts';
 import { findPacemakerNode } from '../cluster/rules/node.ts';
 import { listReports } from '../cluster/rules/votes.ts';
 import type { Env } from '../env/env.ts';
+import { readDaemonState, VOTING_DAEMONS } from '../ganeti/daemons.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
 import { listGuestsOn } from '../ganeti/noded.ts';
-import { readMasterNode } from '../ganeti/ssconf.ts';
+import { KVM_DIR } from '../ganeti/qmp.ts';
+import { listSsconfLines, readMasterNode } from '../ganeti/ssconf.ts';
+import { warnIfFailed } from '../ocf/log.ts';
+import { GIVEN_WAY_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
-import { queryClusterState } from '../pacemaker/crm-mon.ts';
+import { type PacemakerNode, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { assessMode } from '../permissions/guard.ts';
 import { followMaster } from '../permissions/master.ts';
+import { deleteAttributeOf, setNodeAttribute } from '../permissions/records.ts';
 import { noteProblem } from '../state/problems.ts';
 import { isRoleStarting, readRunState, rememberOffline } from '../state/run-state.ts';
-import { type FollowOccasion, isOfflineThere, mustFollow, type RoleHolder } from './rules/follow.ts';
+import { type FollowOccasion, mustFollow, type RoleHolder } from './rules/follow.ts';
 import type { Self } from './rules/role.ts';
 
 const PACEMAKER_TIMEOUT_MS = 5_000;
@@ -28,13 +34,6 @@ const PACEMAKER_TIMEOUT_MS = 5_000;
 export async function followWorkingMaster(env: Env, self: Self, occasion: FollowOccasion): Promise<boolean> {
   const holder = await askRoleHolder(env, self);
   if (holder === undefined || !mustFollow(self, holder, occasion)) {
-    return false;
-  }
-
-  // The holder cannot see the guests of this node, and would start them again once this node has given way.
-  const isHiddenFromHolder = isOfflineThere(holder) && !self.ssconf.masterCandidates.includes(holder.node);
-  const hidesGuests = isHiddenFromHolder && occasion !== 'readmit' && (await runsGuests(env, self));
-  if (hidesGuests) {
     return false;
   }
 
@@ -60,33 +59,61 @@ export async function followWorkingMaster(env: Env, self: Self, occasion: Follow
   return true;
 }
 
-/** Whether noded here lists a guest. Only a master candidate can ask it. */
-async function runsGuests(env: Env, { me, ssconf }: Self): Promise<boolean> {
+/**
+ * Keeps the attribute current with which this node tells a master that it rejects that nothing runs here.
+ *
+ * @param own This node in Pacemaker, if that is known.
+ */
+export async function publishGivenWay(env: Env, self: Self, own: PacemakerNode | undefined): Promise<void> {
+  const hasGivenWay = rejectsOwnMaster(self.ssconf) && (await isIdle(env, self));
+  const published = own?.attributes[GIVEN_WAY_ATTRIBUTE];
+
+  if (hasGivenWay && published !== self.ssconf.masterNode) {
+    warnIfFailed(env, await setNodeAttribute(env, GIVEN_WAY_ATTRIBUTE, self.ssconf.masterNode));
+  } else if (!hasGivenWay && own !== undefined && published !== undefined) {
+    warnIfFailed(env, await deleteAttributeOf(env, own.name, GIVEN_WAY_ATTRIBUTE));
+  }
+}
+
+/** Whether this node is known to run neither a master daemon nor a guest. */
+async function isIdle(env: Env, { me, ssconf }: Self): Promise<boolean> {
+  if (VOTING_DAEMONS.some((daemon) => readDaemonState(env, daemon).kind !== 'stopped')) {
+    return false;
+  }
+
   const config = readGuestConfig(env);
-  const noded = { env, address: ssconf.primaryIps.get(me) ?? me };
-  const listed = config.kind === 'known' ? await listGuestsOn(noded, config.hypervisors) : undefined;
-  return listed?.kind === 'ok' && listed.value.length > 0;
+  if (config.kind === 'known' && ssconf.masterCandidates.includes(me)) {
+    const listed = await listGuestsOn({ env, address: ssconf.primaryIps.get(me) ?? me }, config.hypervisors);
+    return listed.kind === 'ok' && listed.value.length === 0;
+  }
+
+  // Only a master candidate may call noded. KVM's pid files show the same.
+  const hasOnlyKvm = listSsconfLines(env.files, 'hypervisor_list').every((name) => name === 'kvm');
+  return hasOnlyKvm && env.files.list(`${KVM_DIR}/pid`).length === 0;
 }
 
 /** Asks the holder of the role about this node. Undefined if there is none, or if ssconf here names it already. */
 async function askRoleHolder(env: Env, self: Self): Promise<RoleHolder | undefined> {
   const { me, ssconf } = self;
-  const node = await findRoleHolder(env, self);
-  if (node === undefined || node === me || node === ssconf.masterNode) {
+  const holder = await findRoleHolder(env, self);
+  if (holder === undefined || holder.node === me || holder.node === ssconf.masterNode) {
     return undefined;
   }
 
-  const nodes = [node];
+  const nodes = [holder.node];
   const answers = await askPeers(env, ssconf, [
     { ask: 'confd', nodes },
     { ask: 'noded', nodes },
     { ask: 'role', nodes, of: me },
   ]);
-  return { ...answers, node };
+  return { ...answers, ...holder };
 }
 
-/** Returns Ganeti's name of the only member on which Pacemaker runs the master role, in a partition with quorum. */
-async function findRoleHolder(env: Env, { ssconf: { nodeList } }: Self): Promise<string | undefined> {
+/** Returns the only member on which Pacemaker runs the master role, in a partition with quorum. */
+async function findRoleHolder(
+  env: Env,
+  { ssconf: { nodeList } }: Self,
+): Promise<Pick<RoleHolder, 'node' | 'isMonitored'> | undefined> {
   const placement = await queryPlacement(env, PACEMAKER_TIMEOUT_MS);
   // Scenario: `a-cold-start-with-a-replaced-master-brings-its-successor-back`.
   const instances = placement?.instances.filter(({ failed }) => !failed) ?? [];
@@ -101,5 +128,7 @@ async function findRoleHolder(env: Env, { ssconf: { nodeList } }: Self): Promise
   }
 
   const holder = answer.state.nodes.filter(({ name, online }) => online && holders.includes(name));
-  return nodeList.find((node) => findPacemakerNode(holder, nodeList, node) !== undefined);
+  const node = nodeList.find((name) => findPacemakerNode(holder, nodeList, name) !== undefined);
+  const isInMaintenance = answer.state.maintenanceMode || holder.some(({ maintenance }) => maintenance);
+  return node === undefined ? undefined : { node, isMonitored: !isInMaintenance };
 }

@@ -23,7 +23,7 @@ import { limitWaitFor } from '../env/process.ts';
 import { isSameNode, resolveName } from '../ganeti/names.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { keepDefaultsBlock } from '../master/defaults.ts';
-import { followWorkingMaster } from '../master/follow.ts';
+import { followWorkingMaster, publishGivenWay } from '../master/follow.ts';
 import { endNoVoting, keepNoVoting, mayControlMasterDaemons } from '../master/no-voting.ts';
 import { observeAndDecide } from '../master/observe.ts';
 import type { Self } from '../master/rules/role.ts';
@@ -127,6 +127,7 @@ async function runBoundedPass(
     return options.trigger === 'notify' ? [] : await runRemotePass(pass);
   }
   const [{ reasons, needsRecheck, view }] = await Promise.all([runFullPass(pass), disconnecting]);
+  await publishGivenWay(env, pass, view && findNode(view, me.name).pacemaker);
   // A notification names only one of two nodes that were fenced together.
   if (notified.length > 0 && view !== undefined)
     await disconnectMirrors(env, ssconf, [...nodesWithState(view, 'fenced')]);
@@ -299,6 +300,7 @@ async function runPassForRole(pass: NodePass, role: PassRolePlan): Promise<PassR
  */
 async function runRemotePass(pass: NodePass): Promise<readonly Problem[]> {
   await publishCandidateAttribute(pass, false, undefined);
+  await publishGivenWay(pass.env, pass, undefined);
   return await checkOwnOffline(pass);
 }
 

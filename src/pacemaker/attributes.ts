@@ -6,6 +6,9 @@ import { runTool } from '../env/tools.ts';
 /** A location rule on this node attribute keeps the master role away from nodes that are no candidates. */
 export const CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
 
+/** A node that rejects the master cannot be asked. With this it says that it follows that master, and runs no guest. */
+export const GIVEN_WAY_ATTRIBUTE = 'ganeti-given-way-to';
+
 /** A node sets this after `reboot` or `poweroff`. The value identifies that shutdown. */
 export const GOING_DOWN_ATTRIBUTE = 'ganeti-going-down';
 

@@ -1,8 +1,9 @@
 // Recognizes a fork: two nodes have been master in turn, and the later one lacked the changes of the earlier one.
 
+import type { RoleAnswer } from '../../ganeti/confd.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { Problem } from '../../ocf/result.ts';
-import { CANDIDATE_ATTRIBUTE } from '../../pacemaker/attributes.ts';
+import { GIVEN_WAY_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import { type ClusterNode, findNode } from './node.ts';
 import type { Snapshot } from './snapshot.ts';
@@ -16,23 +17,27 @@ export function rejectsOwnMaster({ masterNode, masterCandidates }: Ssconf): bool
   return masterCandidates.length > 0 && !masterCandidates.includes(masterNode);
 }
 
-/** A node that follows the working master bans itself from the role. */
-function hasGivenWay({ pacemaker }: ClusterNode): boolean {
-  return pacemaker?.attributes[CANDIDATE_ATTRIBUTE] === 'false';
+/** Whether the node says that it follows one of these masters, and that it runs no guest. */
+export function hasGivenWay({ pacemaker }: ClusterNode, ...masters: readonly string[]): boolean {
+  return masters.some((master) => pacemaker?.attributes[GIVEN_WAY_ATTRIBUTE] === master);
 }
 
 /**
- * Whether an offline node that rejects this master may run guests that another master has started. A member gives way
- * only while it runs none. A node that has been fenced has lost its guests, and its gate refuses new ones.
+ * Whether a node that rejects this master may run guests that another master has started. A node that has been fenced
+ * has lost its guests, and its gate refuses new ones.
  * Scenario: `no-guest-starts-while-the-other-side-of-a-fork-may-run-it`.
+ *
+ * @param role The role of this master in the node's configuration. Only master candidates have one.
  */
-export function mayServeOtherMaster(node: ClusterNode | undefined): boolean {
-  if (node === undefined) {
-    return false;
-  }
-  return node.state === 'member'
-    ? !hasGivenWay(node)
-    : !node.fencings.some(({ status }) => status === 'success');
+export function mayServeOtherMaster(node: ClusterNode, role: RoleAnswer, ssconf: Ssconf): boolean {
+  const isMember = node.state === 'member';
+  const mayBeForked =
+    role.kind === 'known' ? role.role === 'offline' : isMember && ssconf.offlineNodes.includes(node.node);
+  const isKnownEmpty = isMember
+    ? hasGivenWay(node, ...ssconf.nodeList)
+    : node.fencings.some(({ status }) => status === 'success');
+
+  return mayBeForked && !isKnownEmpty;
 }
 
 type ForkFacts = Pick<Snapshot, 'cluster' | 'ssconf' | 'ganeti' | 'rivals'>;
@@ -54,7 +59,7 @@ export function listForks(facts: ForkFacts, hasRole: boolean): readonly Problem[
   };
 
   return rivals.filter(isFork).map((rival) => {
-    return isMasterWorking || hasGivenWay(findNode(cluster, rival.node))
+    return isMasterWorking || hasGivenWay(findNode(cluster, rival.node), ssconf.masterNode)
       ? describeFork(rival.node, ssconf.masterNode)
       : describeUndecidedFork(rival, ssconf);
   });

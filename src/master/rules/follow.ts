@@ -10,19 +10,20 @@ import type { Self } from './role.ts';
 /**
  * Why this node looks for the working master.
  * - `claim`: Pacemaker probes the master role here, and Ganeti's files would let this node claim it.
- * - `join`: this node has just joined the cluster.
- * - `readmit`: an administrator runs `gnt-ha readmit` here.
+ * - `join`: this node has just joined the cluster, or an administrator readmits it.
  * - `routine`: any later pass.
  */
-export type FollowOccasion = 'claim' | 'join' | 'readmit' | 'routine';
+export type FollowOccasion = 'claim' | 'join' | 'routine';
 
 /** The other node on which Pacemaker runs the master role, and what its ConfD and noded have answered. */
 export interface RoleHolder extends Peers {
   readonly node: string;
+  /** False in Pacemaker's maintenance mode, where the placement stays as it was before any manual failover. */
+  readonly isMonitored: boolean;
 }
 
 /** Whether the holder's configuration has this node offline. */
-export function isOfflineThere({ role }: RoleHolder): boolean {
+function isOfflineThere({ role }: RoleHolder): boolean {
   return role.kind === 'known' && role.role === 'offline';
 }
 
@@ -51,5 +52,6 @@ export function mustFollow({ me, ssconf }: Self, holder: RoleHolder, occasion: F
   const hasBeenAway = occasion !== 'routine' || rejectsOwnMaster(ssconf);
   const getsNoUpdates = hasBeenAway && !ssconf.masterCandidates.includes(holder.node);
 
-  return isNodedUp && (isRival || getsNoUpdates);
+  // Scenario: `a-manual-failover-in-maintenance-mode-is-not-undone-by-a-probe`.
+  return holder.isMonitored && isNodedUp && (isRival || getsNoUpdates);
 }

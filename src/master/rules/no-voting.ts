@@ -1,5 +1,6 @@
 // When luxid and wconfd need to start without Ganeti's vote, and when they may.
 
+import { hasGivenWay } from '../../cluster/rules/forks.ts';
 import { findUnwritable } from '../../cluster/rules/marks.ts';
 import { findNode } from '../../cluster/rules/node.ts';
 import { type ClusterSnapshot, hasQuorum } from '../../cluster/rules/snapshot.ts';
@@ -69,9 +70,11 @@ export function decideNoVoting(
   const nonMembers = view.states.flatMap(({ node, state }) =>
     node === me || state === 'member' || state === 'fenced' ? [] : [node],
   );
-  const unwritable = nonVoters.filter((node) => !canStoreName(view, node));
+  // Scenario: `the-working-master-of-a-fork-can-restart-its-daemons`.
+  const toAsk = nonVoters.filter((node) => !hasGivenWay(findNode(view, node), me, ssconf.masterNode));
+  const unwritable = toAsk.filter((node) => !canStoreName(view, node));
   const living = new Set([me, ...members]);
-  return { kind: 'needed', because: counted, nonVoters, unwritable, living, nonMembers };
+  return { kind: 'needed', because: counted, nonVoters: toAsk, unwritable, living, nonMembers };
 }
 
 function explainMissingVote(node: string, { offlineNodes }: Ssconf, outdated: readonly string[]): string {
@@ -248,26 +251,26 @@ function findVoterObjection(
     const what = `${peer} does not accept ${self.me} as a master candidate`;
     return { code: 'GNH105', what, remedy: `Readmit ${peer}. If there is no master, see: gnt-ha why GNH109` };
   }
+  // It votes for this node already, so it need not obey.
+  if (masterNamedIn(voter) === self.me) {
+    return undefined;
+  }
   if (isMember && noded.kind === 'no-reply') {
-    const remedy = `Run on ${peer}: /usr/lib/ganeti/daemon-util start ganeti-noded`;
+    const remedy = `Run on ${peer}: systemctl restart ganeti`;
     return { code: 'GNH105', what: `${peer} does not report which node is master`, remedy };
   }
 
   const what = isMember
-    ? findMemberObjection(voter, self.me, proposal.living)
+    ? findMemberObjection(voter, proposal.living)
     : findNonMemberObjection(voter, inService);
   const remedy = inService.includes(peer) ? `Start Pacemaker on ${peer}.` : BRING_NEWEST;
   return what === undefined ? undefined : { code: 'GNH105', what, remedy };
 }
 
-/** A member that does not report its serial may know a newer master, unless it names this node or a dead one. */
-function findMemberObjection(
-  voter: VoterReport,
-  me: string,
-  living: ReadonlySet<string>,
-): string | undefined {
-  const master = masterNamedIn(voter) ?? me;
-  const namesLivingRival = master !== me && living.has(master);
+/** A member that does not report its serial may know a newer master, unless it names a dead one. */
+function findMemberObjection(voter: VoterReport, living: ReadonlySet<string>): string | undefined {
+  const master = masterNamedIn(voter);
+  const namesLivingRival = [...living].some((node) => node === master);
 
   return namesLivingRival && voter.report.kind !== 'answered'
     ? `${voter.peer} names ${master} as master, but does not report its serial`

@@ -16,6 +16,7 @@ const confd = (master: string): Pick<RoleHolder, 'peerAnswers'> => ({
 
 const WORKING: RoleHolder = {
   node: 'b',
+  isMonitored: true,
   role: { kind: 'known', role: 'candidate', serial: 1 },
   ...confd('b'),
   ...noded({ kind: 'names', master: 'b' }),
@@ -40,6 +41,7 @@ const CASES: readonly (readonly [string, Partial<Ssconf>, Partial<RoleHolder>, r
       ['claim'],
     ],
     ['a holder without noded may have missed a manual failover', {}, SILENT, []],
+    ['a holder in maintenance mode may have missed it, too', {}, { isMonitored: false }, []],
     ['a holder that was not asked is not followed', {}, { noded: new Map() }, []],
     [
       'a holder whose noded names another master is not followed',

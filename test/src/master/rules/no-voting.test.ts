@@ -11,7 +11,7 @@ import {
   type NoVotingProposal,
   voterQuestions,
 } from '../../../../src/master/rules/no-voting.ts';
-import { SICK_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
+import { GIVEN_WAY_ATTRIBUTE, SICK_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
 import { clusterOf, pacemakerNode, snapshotOf, stateOf } from '../../cluster/rules/small-snapshot.ts';
 
 type Report = { readonly report: CandidateReport; readonly noded: MasterAnswer };
@@ -131,6 +131,11 @@ objections('--no-voting beside a member that is offline in this ssconf', OFFLINE
     { h2: { ...names('h2', 11), noded: REJECTS.noded } },
     NOT_ACCEPTED,
   ],
+  [
+    'its noded hangs, but its ConfD names this node',
+    { h2: { ...names('h1', 11), noded: NO_REPLY.noded } },
+    ALLOWED,
+  ],
   ['it was not asked', {}, /does not report which node is master/],
   [
     'it names itself without a serial',
@@ -203,4 +208,19 @@ it('a member with a full disk has no vote, and is asked like an offline member',
     ['confd h2,h3', 'noded h2,h3', 'noded '],
   );
   assert.deepEqual(voterQuestions({ kind: 'not-needed' }), []);
+});
+
+it('an offline member is not asked if it has given way to this master', () => {
+  const givenWayTo: Record<string, string> = { h2: 'h1', h3: 'h4' };
+  const nodes = SSCONF.nodeList.map((name) =>
+    pacemakerNode(name, { attributes: { [GIVEN_WAY_ATTRIBUTE]: givenWayTo[name] ?? '' } }),
+  );
+  const cluster = clusterOf(
+    SSCONF.nodeList.map((name) => stateOf(name, 'member online')),
+    { nodes },
+  );
+
+  const proposal = decideNoVoting(cluster, { ...SSCONF, masterNode: 'h1', offlineNodes: ['h2', 'h3'] }, 'h1');
+
+  assert.deepEqual(proposal.kind === 'needed' && proposal.nonVoters, ['h3']);
 });
