@@ -283,7 +283,7 @@ export const PERMISSIONS: Readonly<Record<GuardedAction, Permission>> = TABLE;
 type NamedIn<Row> = Row extends unknown ? Extract<Row[keyof Row], readonly Condition[]>[number] : never;
 
 /** The conditions that the row of an action names, for any purpose. */
-export type ConditionOf<Action extends GuardedAction> = NamedIn<(typeof TABLE)[Action]>;
+type ConditionOf<Action extends GuardedAction> = NamedIn<(typeof TABLE)[Action]>;
 
 /** A situation in which everything that can forbid the action has been examined. */
 export type SituationFor<Action extends GuardedAction> = Situation<ConditionOf<Action>>;

@@ -76,7 +76,7 @@ interface PidOwner {
 export type Program = (host: SimHost, command: Command) => Promise<Outcome> | Outcome;
 
 /** A service in the network. A request goes to the first service that does not return undefined. */
-export interface Service {
+interface Service {
   /** Opens a unix socket on its own host. `failed`: the socket exists, but nobody listens on it. */
   unix?(host: SimHost, path: string): NetResult<Stream> | undefined;
   /** The answer to a datagram, and after how many milliseconds it comes. Undefined: no answer. */
