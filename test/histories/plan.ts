@@ -14,6 +14,7 @@ export interface Scope {
   readonly hasShortPauses: boolean;
 }
 
+/** The kinds of steps that need neither a pause of the cluster nor a job. */
 export const OUTAGES: readonly StepName[] = [
   'power-off',
   'unplug',
@@ -34,6 +35,7 @@ const GATE: Scope = {
   hasShortPauses: false,
 };
 
+/** Returns the scopes of the default run. Each further step multiplies the time by three, or by ten with all outages. */
 export function listScopes({ nodes, isArmed }: HistoryCluster): readonly Scope[] {
   // One of two nodes that boots alone does nothing until the administrator lets it carry on.
   const kinds: readonly StepName[] = nodes === 2 ? ['power-off', 'boot', 'carry-on'] : ['power-off', 'boot'];

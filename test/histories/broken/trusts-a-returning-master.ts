@@ -1,11 +1,14 @@
-// A deliberate mistake: a returning master does not give way, and a rejected certificate is no objection to its start.
+// A deliberate mistake: a returning master does not give way, and a rejected certificate raises no doubt.
 
+import type * as forks from '../../../src/cluster/rules/forks.ts';
 import type * as follow from '../../../src/master/rules/follow.ts';
 import type * as noVoting from '../../../src/master/rules/no-voting.ts';
 import type * as status from '../../../src/master/rules/status.ts';
 import type { Broken } from '../../campaign/broken/replace.ts';
 
 export const mustFollow: Broken<typeof follow.mustFollow> = () => () => false;
+
+export const mayServeOtherMaster: Broken<typeof forks.mayServeOtherMaster> = () => () => false;
 
 export const needsStart: Broken<typeof status.needsStart> = () => () => false;
 

@@ -14,7 +14,12 @@ interface Variant {
 export const VARIANTS: readonly Variant[] = [
   {
     name: 'trusts-a-returning-master',
-    replaces: ['master/rules/follow.ts', 'master/rules/status.ts', 'master/rules/no-voting.ts'],
+    replaces: [
+      'cluster/rules/forks.ts',
+      'master/rules/follow.ts',
+      'master/rules/status.ts',
+      'master/rules/no-voting.ts',
+    ],
     cluster: '2-armed',
     scope: 'power',
     finds: /^invariant 9: /m,
