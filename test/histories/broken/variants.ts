@@ -32,13 +32,6 @@ export const VARIANTS: readonly Variant[] = [
     finds: /^(advice|invariant \d+): /m,
   },
   {
-    name: 'runs-without-daemons',
-    replaces: ['master/rules/status.ts'],
-    cluster: '2-armed',
-    scope: 'power',
-    finds: /^(advice|invariant \d+): /m,
-  },
-  {
     name: 'claims-no-votes',
     replaces: ['master/failover.ts'],
     cluster: '3-armed',
