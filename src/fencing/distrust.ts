@@ -24,20 +24,23 @@ export async function trustDevice(env: Env, record: Distrust): Promise<boolean> 
 
 /**
  * Asks the devices that have wrongly reported "off", and trusts those that report "on" now. Checks ask only about
- * members, but an administrator may repair a BMC when its node is already lost.
+ * members, but an administrator may repair a BMC when its node is already lost. Returns whether a ban has ended.
  * Scenario: `a-bmc-that-said-off-does-not-fence-until-it-says-on`.
  */
-export async function retryDistrustedDevices(env: Env): Promise<void> {
+export async function retryDistrustedDevices(env: Env): Promise<boolean> {
   const records = readDistrust(env).filter(({ fault }) => fault === 'says-off');
-  if (records.length === 0) return;
+  if (records.length === 0) return false;
 
   const { devices } = await readLocalFencingSetup(env);
-  const retry = async (record: Distrust): Promise<void> => {
+  const retry = async (record: Distrust): Promise<boolean> => {
     const device = devices.find(({ id }) => id === record.device);
-    if (device === undefined) return;
+    if (device === undefined) return false;
 
     const trial = await tryConfiguredDevice(env, device, record.node, STATUS_TIMEOUT_MS);
-    if (trial.kind === 'on') await trustDevice(env, record);
+    if (trial.kind !== 'on') return false;
+
+    return await trustDevice(env, record);
   };
-  await Promise.all(records.map(retry));
+  const results = await Promise.all(records.map(retry));
+  return results.includes(true);
 }

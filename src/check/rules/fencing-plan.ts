@@ -18,7 +18,12 @@ import { CORRECT_DEVICE } from './advice.ts';
 import { type FactsOnMaster, listMembers, listPacemakerNodes } from './facts.ts';
 import { critical, type Finding, findWorst, unknown, warning } from './finding.ts';
 import { splitAnswers } from './question.ts';
-import { type FencingMethods, listWrongDevices, type WrongDevice } from './wrong-devices.ts';
+import {
+  type FencingMethods,
+  isStillConfigured,
+  listWrongDevices,
+  type WrongDevice,
+} from './wrong-devices.ts';
 
 /** Names are Pacemaker's. */
 export interface FencingPlan {
@@ -44,7 +49,9 @@ export function collectFencingFacts(
   const nameOf = (node: string): string => findNode(snapshot.cluster, node).pacemaker?.name ?? node;
   const findMethods = (target: PacemakerNode): FencingMethods => {
     const usable = known.flatMap((answer) => answer.usable[target.name] ?? []);
-    const banned = distrusted.filter(({ node }) => node === target.name).map(({ device }) => device);
+    const banned = distrusted
+      .filter((record) => record.node === target.name && isStillConfigured(setup, record))
+      .map(({ device }) => device);
     const levels = listLevels(setup, target);
     return {
       // A level with a distrusted device is examined even if no fencer has answered, so that its fault is still found.

@@ -7,6 +7,7 @@ import {
   findAmbiguousTarget,
   findForeignBmc,
   findSharedTarget,
+  maySwitchNode,
   type ResolvedDevice,
 } from '../../fencing/rules.ts';
 import { SBD_SETTINGS, WATCHDOG } from '../../fencing/watchdog.ts';
@@ -82,9 +83,29 @@ function examineSwitch(facts: DeviceFacts, node: string, device: ConfiguredDevic
       `${id} says that ${node} is off, but it runs: the device is faulty, or belongs to another machine`,
     );
   }
-  note('unclear-target', findAmbiguousTarget(device) ?? findNodeWithSameTarget(facts, node, device));
+
+  // If only this node reports the BMC as its own, the device of the other node is the wrong one.
+  const isConfirmed = listOwners(facts, id).join() === node;
+  const shared = isConfirmed ? undefined : findNodeWithSameTarget(facts, node, device);
+  note('unclear-target', findAmbiguousTarget(device) ?? shared);
   note('foreign-bmc', findForeignBmc(node, listAddresses(facts, id), listOwnAddresses(facts, node)));
   return found;
+}
+
+/** Returns the nodes that report the address of this device as that of their own BMC. */
+function listOwners(facts: DeviceFacts, device: string): readonly string[] {
+  const addresses = listAddresses(facts, device);
+  return [...facts.readiness.keys()].filter((node) =>
+    listOwnAddresses(facts, node).some((own) => addresses.includes(own)),
+  );
+}
+
+/** Whether the device of a record still exists, and is still configured for the node of that record. */
+export function isStillConfigured(
+  { devices }: DeviceFacts['setup'],
+  { fault, node, device }: Distrust,
+): boolean {
+  return fault === 'no-reset' || devices.some((found) => found.id === device && maySwitchNode(found, node));
 }
 
 /** Compares a device with those of the other nodes. The records count too, or the fault would end when such a node leaves. */
@@ -105,7 +126,9 @@ function findNodeWithSameTarget(
   const own = aim(node, device);
   const others = [
     ...[...facts.methods].flatMap(([target, { levels }]) => aimAll(target, levels.flat())),
-    ...facts.distrusted.flatMap((record) => aimAll(record.node, [record.device])),
+    ...facts.distrusted
+      .filter((record) => isStillConfigured(facts.setup, record))
+      .flatMap((record) => aimAll(record.node, [record.device])),
   ];
   return others.map((other) => findSharedTarget([own, other])).find((text) => text !== undefined);
 }
@@ -163,8 +186,12 @@ export function planDistrust(facts: DeviceFacts, nodes: readonly string[]): Dist
   const storedIds = facts.distrusted.map(distrustId);
   const notFound = facts.distrusted.filter((record) => !wrongIds.includes(distrustId(record)));
 
+  // An address that no node reports may still lead to the right BMC, through a proxy or NAT.
+  const isProven = ({ fault, device }: Distrust): boolean =>
+    fault !== 'foreign-bmc' || listOwners(facts, device).length > 0;
+
   return {
-    added: wrong.filter((record) => !storedIds.includes(distrustId(record))),
+    added: wrong.filter((record) => isProven(record) && !storedIds.includes(distrustId(record))),
     ended: notFound.filter((record) => !nodes.includes(record.node) || isDisproved(facts, record)),
   };
 }
@@ -175,8 +202,7 @@ export function planDistrust(facts: DeviceFacts, nodes: readonly string[]): Dist
  */
 function isDisproved(facts: DeviceFacts, record: Distrust): boolean {
   const { fault, node, device } = record;
-  const isDeleted = fault !== 'no-reset' && listDevices(facts, [device]).length === 0;
-  if (isDeleted) return true;
+  if (!isStillConfigured(facts.setup, record)) return true;
   if (!facts.methods.has(node)) return false;
 
   switch (fault) {

@@ -59,13 +59,17 @@ function recordOf(fault: DeviceFault, node = 'b'): Distrust {
   return { fault, node, device: fault === 'no-reset' ? 'watchdog' : `bmc-${node}` };
 }
 
-const SHARED = { device: { options: { ip: 'bmc-a' } } };
+const SHARED = { ownAddresses: [], device: { options: { ip: 'bmc-a' } } };
 
 const FAULTS: readonly (readonly [string, Given, DeviceFault])[] = [
   ['a BMC that tells one member "off"', { answers: ['on', 'off'] }, 'says-off'],
   ['a device that may not switch', { device: { options: { ip: 'bmc-a', privlvl: 'user' } } }, 'no-power-cut'],
   ['a device with two addresses', { device: { options: { ip: 'x', ipaddr: 'y' } } }, 'unclear-target'],
-  ['a device with the address of another BMC', { ownAddresses: ['10.0.9.7'] }, 'foreign-bmc'],
+  [
+    'a device with the address of another BMC',
+    { resolved: ['10.0.9.1'], ownAddresses: ['10.0.9.7'] },
+    'foreign-bmc',
+  ],
   ['a watchdog without sbd', { sbd: { isRunning: false } }, 'no-reset'],
   ['sbd without a watchdog', { sbd: { device: undefined } }, 'no-reset'],
 ];
@@ -96,6 +100,7 @@ for (const [title, given, fault] of FAULTS) {
 
 describe('no device is distrusted', () => {
   const cases: readonly (readonly [string, Given])[] = [
+    ['whose address no node reports, as behind NAT', { ownAddresses: ['10.0.9.7'] }],
     ['because it does not answer', { answers: ['no-answer'] }],
     ['because it says "off" for a node that is away', { state: 'away', answers: ['off'] }],
     ['that cuts the storage beside a power switch', { level: ['scsi', 'bmc-b'] }],
@@ -132,6 +137,20 @@ describe('a record', () => {
 });
 
 describe('two devices with the same BMC', () => {
+  it('are not both distrusted if one node reports that BMC as its own', () => {
+    const { added } = plan({ ...SHARED, ownAddresses: ['10.0.8.2', '10.0.9.2'] });
+    assert.deepEqual(
+      added.map(({ device }) => device),
+      ['bmc-a'],
+    );
+  });
+
+  it('are trusted again when one of them is no longer configured for its node', () => {
+    const { added } = plan(SHARED);
+    const corrected = { device: { options: { ip: 'bmc-a', pcmk_host_list: 'a' } }, state: 'away' } as const;
+    assert.deepEqual(plan(corrected, ...added).ended, added);
+  });
+
   it('are both distrusted', () =>
     assert.deepEqual(
       plan(SHARED).added.map(({ device }) => device),
