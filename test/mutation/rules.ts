@@ -13,8 +13,10 @@ export const SAFETY_RULES = [
   'src/drbd/rules/*.ts',
 ];
 
-export const TESTS =
-  'test/src/{check,cluster,permissions,master,nodes,instances,repair,maintenance,drbd}/rules/*.test.ts';
+export const TESTS = [
+  'test/src/{cluster,permissions,master,nodes,instances,repair,maintenance,drbd}/rules/*.test.ts',
+  'test/src/check/rules/wrong-devices.test.ts',
+];
 
 /** Each survivor would need seconds for the random tests, and minutes for the scenarios. So neither counts. */
 export const LEFT_OUT = ['**/*.slow.test.ts', '**/*-properties.test.ts'];
