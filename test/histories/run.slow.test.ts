@@ -19,8 +19,10 @@ const HISTORIES = [
   ['3-armed', 'power-off h2, boot h2, power-off h1'],
   ['3-armed', 'unplug h3, cut h1, heal h1, boot h3'],
   ['3-armed', 'shutdown all, boot h2 12s, boot h3'],
-  ['3-observing', 'power-off h1, carry-on h2, boot h1'],
-  ['5-armed', 'power-off h1 12s, power-off h2 40s, boot h1 40s, power-off h3'],
+  // With a dead master, the candidate whose monitor runs first would take over, and skipping changes that order.
+  ['3-observing', 'power-off h3, carry-on h1, boot h3'],
+  // The offline limit and its cooldown take 20 minutes together, and skipping delays the end of each.
+  ['5-armed', 'power-off h1 12s, power-off h2 40s, boot h1 40s, power-off h3 30m'],
 ] as const;
 
 function start(name: string, isExact: boolean): Promise<Run> {
