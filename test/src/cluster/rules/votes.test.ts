@@ -10,6 +10,7 @@ import {
   findNewerConfigurations,
   isDeposed,
   listReports,
+  masterReportText,
   mayBeReplaced,
   otherOnlineCandidates,
   type PeerAgreement,
@@ -241,4 +242,9 @@ describe('a candidate that has not followed this master since its role started',
     assert.deepEqual(listOutdated([returning(empty), returning(noReply('h3'))]), ['h2']);
     assert.deepEqual(listOutdated([empty]), []);
   });
+});
+
+it('the text about another master agrees with the number of its voters', () => {
+  assert.equal(masterReportText({ by: ['h2'], master: 'h3' }), 'h2 names h3');
+  assert.equal(masterReportText({ by: ['h1', 'h2'], master: 'h3' }), 'h1, h2 name h3');
 });

@@ -136,6 +136,11 @@ objections('--no-voting beside a member that is offline in this ssconf', OFFLINE
     { h2: { ...names('h1', 11), noded: NO_REPLY.noded } },
     ALLOWED,
   ],
+  [
+    'only another node reports a serial',
+    { h3: names('h4', 11), h2: names('h2') },
+    /does not report its serial/,
+  ],
   ['it was not asked', {}, /does not report which node is master/],
   [
     'it names itself without a serial',
