@@ -27,9 +27,7 @@ drill(
     await bootAndWait(lab, master);
     await runWatcher(lab, master);
     const failed = [third, master];
-    for (const host of failed) {
-      await readmit(lab, host);
-    }
+    await readmit(lab, ...failed);
     return { fenced: failed, offlined: failed, limit: { kind: 'count', count: 2 }, isLabSpent: true };
   },
 );
