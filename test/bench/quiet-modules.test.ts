@@ -51,7 +51,7 @@ const NEEDED = filesOf(
   'src/pacemaker/membership.ts',
   'src/pacemaker/tools.ts',
   'src/ganeti/json.ts',
-  'src/permissions/rules/table.ts',
+  'src/permissions/rules/{table,conditions}.ts',
   'src/state/problems.ts',
   'src/state/progress.ts',
   'src/state/repair-state.ts',

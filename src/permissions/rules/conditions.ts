@@ -45,3 +45,6 @@ export type Exception = keyof typeof EXCEPTIONS;
  * daemon is replaced, so the limit cannot keep a slow pass from submitting its failovers.
  */
 export const MAX_SITUATION_AGE_MS = 180_000;
+
+/** The cluster tag of the setting `repairs.enabled`. */
+export const REPAIRS_OFF_TAG = 'ocf:repair:off';

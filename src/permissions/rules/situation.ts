@@ -2,6 +2,7 @@
 
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
 import type { Condition, TargetCondition } from './conditions.ts';
+import { REPAIRS_OFF_TAG } from './conditions.ts';
 import { isObserveOnly, ONLY_OBSERVES } from './observe-only.ts';
 import { activePauses, type Overrides, pauseText } from './overrides.ts';
 import type { Purpose, Refusal, Situation } from './table.ts';
@@ -37,9 +38,6 @@ export type SituationFrom<Fact extends PropertyKey> = Situation<
   | TagCondition
   | (Fact extends 'cluster' ? PacemakerCondition : Fact extends 'overrides' ? PauseCondition : never)
 >;
-
-/** The cluster tag of the setting `repairs.enabled`. */
-export const REPAIRS_OFF_TAG = 'ocf:repair:off';
 
 const NOT_ASKED = 'it was not asked';
 
