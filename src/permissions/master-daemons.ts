@@ -41,7 +41,10 @@ export function stopMasterHere(
   );
 }
 
-/** Kills the jobs that this node has started as master. `daemon-util stop-master` calls this when it ends. */
+/**
+ * Kills the jobs that this node has started as master. `daemon-util stop-master` calls this when it ends.
+ * Scenario: `a-backup-ends-with-its-master-in-observe-mode`.
+ */
 export async function endOwnJobs(env: Env, situation: SituationFor<'end-own-jobs'>): Promise<void> {
   const { killLocalJobs } = await import('../ganeti/changes/jobs.ts');
   await ifAllowed(env, situation, 'end-own-jobs', async () => killLocalJobs(env));

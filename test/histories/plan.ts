@@ -35,6 +35,15 @@ const GATE: Scope = {
   hasShortPauses: false,
 };
 
+/** Histories in which a job could outlive its master, and start a guest that has moved since. */
+const JOBS: Scope = {
+  name: 'jobs',
+  kinds: ['take-over-in-backup', 'migrate', 'power-off'],
+  steps: 2,
+  hasAll: false,
+  hasShortPauses: false,
+};
+
 /** Returns the scopes of the default run. Each further step multiplies the time by three, or by ten with all outages. */
 export function listScopes({ nodes, isArmed }: HistoryCluster): readonly Scope[] {
   // One of two nodes that boots alone does nothing until the administrator lets it carry on.
@@ -46,6 +55,7 @@ export function listScopes({ nodes, isArmed }: HistoryCluster): readonly Scope[]
     { name: 'quick-power', ...power, hasShortPauses: true, steps: { 2: 4, 3: 3 }[nodes] ?? 2 },
     { name: 'quick-outages', ...outages, hasShortPauses: true, steps: nodes === 5 ? 1 : 2 },
     ...(isArmed && nodes === 3 ? [GATE] : []),
+    ...(nodes === 3 ? [JOBS] : []),
     { name: 'power', ...power, hasShortPauses: false, steps: nodes === 5 ? 3 : 6 },
     { name: 'outages', ...outages, hasShortPauses: false, steps: nodes === 5 ? 1 : 3 },
   ];

@@ -65,6 +65,8 @@ const STEP_KINDS = {
     act: (run, { name }) => run.type(`gnt-ha ${name} pause --reason history`),
   },
   'die-migrating': { isPossible: (run, host) => findMigration(run, host) !== undefined, act: dieMigrating },
+  migrate: { isPossible: (run, host) => findMigration(run, host) !== undefined, act: startMigration },
+  'take-over-in-backup': { isPossible: mayTakeOver, act: takeOverInBackup },
   'boot-without-corosync': {
     isPossible: (_, { on }) => !on,
     act: (run, { name }) => {
@@ -135,13 +137,31 @@ function findMigration(
   return guest && to && { guest: guest.entry.name, to: to.name };
 }
 
+function startMigration(run: Run, host: SimHost): void {
+  const migration = findMigration(run, host);
+  if (migration !== undefined) {
+    run.type(`migrate-instance ${migration.guest} ${migration.to}`);
+  }
+}
+
+function mayTakeOver(run: Run, host: SimHost): boolean {
+  const { ganeti } = run.sim;
+  const isOnline = host.on && !ganeti.isOffline(host.name);
+  return isOnline && host !== findConsole(run) && ganeti.hostsWithLuxid().length > 0;
+}
+
+/** Moves the master role to this host by hand, during a backup that would end after the next step. */
+async function takeOverInBackup(run: Run, { name }: SimHost): Promise<void> {
+  run.type(`export-instance web ${name} 22m`);
+  await run.wait(10_000);
+  run.type(`master-failover ${name}`);
+}
+
 /** Cuts the power of a node when its guest has just arrived elsewhere, before Ganeti has recorded that. */
 async function dieMigrating(run: Run, host: SimHost): Promise<void> {
-  const migration = findMigration(run, host);
-  if (migration === undefined) return;
-
   const limitMs = run.nowMs + 30_000;
-  run.type(`migrate-instance ${migration.guest} ${migration.to}`);
+
+  startMigration(run, host);
   while (findMigration(run, host) !== undefined && run.nowMs < limitMs) await run.wait(50);
   run.type(`power-off ${host.name}`);
 }

@@ -1,5 +1,6 @@
 // `gnt-backup export --long-sleep`, in the order of lib/cmdlib/backup.py.
 
+import type { Configuration } from './config.ts';
 import { passGate } from './gate.ts';
 import { stopGuest } from './guests.ts';
 import { callOrFail, checkNotDrained, checkOnline, instanceOf, nodeEntryOf } from './instances.ts';
@@ -23,10 +24,11 @@ export async function exportInstance(operation: Operation): Promise<null> {
     await callOrFail(operation, source, `Could not shutdown instance ${name}`, (to) =>
       stopGuest(ganeti, to, name),
     );
+  const cached = operation.config();
   const startAgain = async (): Promise<void> => {
     if (!stops || entry.admin_state !== 'up') return;
     operation.log(`Starting instance ${name}`);
-    await startOnPrimary(operation, entry, { needsSecondary: false });
+    await startOnPrimary(withCachedConfig(operation, cached), entry, { needsSecondary: false });
   };
   const hasSnapshots = entry.disk_template === 'drbd' || entry.disk_template === 'plain';
   if (hasSnapshots) await startAgain();
@@ -52,4 +54,10 @@ export async function exportInstance(operation: Operation): Promise<null> {
       'Export failed, errors in export finalization, disk export: disk(s) 0',
     );
   return null;
+}
+
+/** A job has its own copy of the configuration, so an export also starts its guest from a node that is no longer the master. */
+function withCachedConfig(operation: Operation, cached: Configuration): Operation {
+  const hasWconfd = operation.task.ganetiHost.memory !== undefined;
+  return hasWconfd ? operation : { ...operation, config: () => cached, save: async () => {} };
 }

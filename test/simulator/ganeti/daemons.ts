@@ -1,7 +1,9 @@
 // How Ganeti's daemons start and stop, and the vote on who is master.
 
-import { NO_VOTING } from '../../../src/env/paths.ts';
+import { DAEMON_UTIL_HOOK, NO_VOTING } from '../../../src/env/paths.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
+import { assessMode } from '../../../src/permissions/guard.ts';
+import { endOwnJobs } from '../../../src/permissions/master-daemons.ts';
 import { bringUpMasterIp, callNode, LIMIT_MS, masterIpOf, readConfig, readSsconfMaster } from './network.ts';
 import { addDaemonProcess, addStartingProcess, endDaemon, removeStartingProcess } from './processes.ts';
 import { resumeQueue } from './queue.ts';
@@ -252,9 +254,22 @@ export async function startMaster(ganeti: Ganeti, task: Task, args: StartArgs): 
   return OK;
 }
 
+/** The limit in packaging/daemon-util-hook. */
+const HOOK_TIMEOUT_MS = 20_000;
+
+/** `daemon-util stop-master`, with the hook that the agents add to `/etc/default/ganeti`. */
 export async function stopMaster(ganeti: Ganeti, task: Task): Promise<ProgramResult> {
   for (const daemon of ['ganeti-rapi', 'ganeti-luxid', 'ganeti-wconfd'] as const) {
     await stopDaemon(ganeti, task, daemon);
+  }
+
+  const { host } = task.ganetiHost;
+  if (host.disk.read('/etc/default/ganeti').text?.includes(DAEMON_UTIL_HOOK)) {
+    ganeti.world.start(host, {
+      vars: {},
+      timeoutMs: HOOK_TIMEOUT_MS,
+      run: (env) => endOwnJobs(env, assessMode(env)),
+    });
   }
   return OK;
 }

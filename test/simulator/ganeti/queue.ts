@@ -194,13 +194,17 @@ function rereadJobs(ganeti: Ganeti, ganetiHost: GanetiHost): void {
 
 /**
  * Handles this host's jobs when a daemon has ended. Without luxid no queued job starts. The next luxid will start it.
- * Without wconfd the running jobs fail.
+ * Without wconfd the running jobs fail, except for an export, which needs only noded until it has started its guest again.
  */
 export function handleDaemonEnd(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon): void {
   for (const [id, process] of [...ganetiHost.running]) {
     const job = ganetiHost.jobs.get(id);
     const isQueued = job?.status === 'queued';
     if (daemon !== (isQueued ? 'ganeti-luxid' : 'ganeti-wconfd')) continue;
+
+    const isExporting = job?.ops[job.opstatus.indexOf('running')]?.OP_ID === 'OP_BACKUP_EXPORT';
+    if (isExporting) continue;
+
     process.cancelled = true;
     ganetiHost.running.delete(id);
     releaseLocks(ganetiHost, id);
