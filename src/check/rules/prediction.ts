@@ -1,5 +1,6 @@
 // The prediction for one failure: who fences, where the master role goes, what is marked offline, where instances start.
 
+import { examineMaster } from '../../cluster/rules/newer-master.ts';
 import { assumeState, findNode, ganetiNameOf } from '../../cluster/rules/node.ts';
 import { keepsQuorumWithout, listMayBeOff } from '../../cluster/rules/quorum.ts';
 import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
@@ -238,7 +239,7 @@ export function assessCandidate({ snapshot, master }: FactsOnMaster, node: strin
   const answer = readiness.get(node) ?? { kind: 'unknown', message: 'it was not asked' };
   if (answer.kind === 'unknown') return unknown(`${node}: ${answer.message}`, adviseSilent([answer]));
   if (needs === undefined) return GANETI_UNREADABLE;
-  const { obstacles, doubts, missing: lacking, serial = needs.serial } = answer.value;
+  const { obstacles, doubts, dissenters = [], missing: lacking, serial = needs.serial } = answer.value;
   const missing = lacking.filter((path) => MASTER_AGENTS.includes(path) || needs.ofMaster.includes(path));
   const [obstacle] = [...obstacles, ...missing.map((path) => `has no ${path}`)];
   const answers = snapshot.peers?.peerAnswers ?? [];
@@ -254,9 +255,27 @@ export function assessCandidate({ snapshot, master }: FactsOnMaster, node: strin
       ...critical(`${node} has an old copy of Ganeti's configuration`, 'Run: gnt-cluster redist-conf'),
       fix: ['gnt-cluster', 'redist-conf'],
     };
+  if (dissenters.length > 0) return describeDissent(snapshot, node, dissenters);
   if (doubts.length > 0)
     return unknown(`${node} ${doubts.join(', and ')}`, 'Check its load and its firewall');
-  // A new master asks all other candidates for their serial, and does not start without it (GNH104).
+  return findSilentCandidates(snapshot, node);
+}
+
+/**
+ * Describes nodes that disagree about the master. Unless this master has been replaced, one of them has missed a failover.
+ * Scenario: `in-observe-mode-the-advice-updates-a-node-that-missed-a-failover`.
+ */
+function describeDissent({ ssconf, peers }: Snapshot, node: string, dissenters: readonly string[]): Finding {
+  const isRightfulMaster = examineMaster(ssconf.masterNode, peers)['newer-master'] === false;
+  return critical(
+    `${node} disagrees with ${listSome(dissenters)} about which node is the master`,
+    isRightfulMaster ? 'Run: gnt-cluster redist-conf' : 'See: gnt-ha why GNH109',
+  );
+}
+
+/** A new master asks all other candidates for their serial, and does not start without it (GNH104). */
+function findSilentCandidates(snapshot: Snapshot, node: string): Finding | undefined {
+  const answers = snapshot.peers?.peerAnswers ?? [];
   const silent = answers.filter(
     ({ peer, report }) =>
       report.kind === 'no-reply' &&
