@@ -35,7 +35,7 @@ export const GUESTS_REQUEST = v.variant('kind', [
   v.object({ kind: v.literal('wake-guest'), instance: v.pipe(v.string(), v.regex(/^\w[\w.-]*$/)) }),
   // Ends the transfers that write a backup of the instance to this node.
   v.object({ kind: v.literal('end-backup'), instance: v.string() }),
-  // Reports whether luxid and wconfd have ended.
+  // Reports whether luxid and wconfd have ended, and whether the node has the master IP.
   v.object({ kind: v.literal('report-master') }),
 ]);
 
@@ -78,7 +78,7 @@ const GUESTS_ANSWERS = {
   ]),
   'wake-guest': v.object({ isRunning: v.boolean() }),
   'end-backup': v.object({}),
-  'report-master': v.object({ isMasterStopped: v.boolean() }),
+  'report-master': v.object({ isMasterStopped: v.boolean(), hasMasterIp: v.optional(v.boolean()) }),
 } satisfies Record<GuestsRequest['kind'], v.GenericSchema>;
 
 export type GuestsAnswer<K extends GuestsRequest['kind']> = v.InferOutput<(typeof GUESTS_ANSWERS)[K]>;

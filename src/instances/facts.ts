@@ -145,6 +145,6 @@ export interface ObservedInstance extends ObservedMirror {
   readonly guests: readonly Guest[];
   /** The nodes on which it may have a process, and that did not answer. */
   readonly unseenOn: readonly string[];
-  /** A migration has failed, and its target does not answer. So nobody could prove the guest gone if its node died. */
+  /** The target of a failed migration, or the other side of a fork, does not answer. That would block a failover. */
   readonly hasSilentTarget?: true;
 }

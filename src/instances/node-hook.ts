@@ -40,6 +40,7 @@ export async function answerGuestsRequest(
     case 'report-master':
       return {
         isMasterStopped: VOTING_DAEMONS.every((daemon) => readDaemonState(env, daemon).kind === 'stopped'),
+        hasMasterIp: env.host.addresses().includes(readSsconf(env.files).ssconf?.masterIp ?? ''),
       };
   }
 }

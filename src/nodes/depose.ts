@@ -10,7 +10,8 @@ const STOP_WAIT = { pauseMs: 500, limitMs: 3_000 } as const;
 
 /**
  * Stops the master daemons on another node if they may run, and checks that they have ended. noded reports success
- * even if they still run (lib/backend.py, StopMasterDaemons). `stop` is the action that stops them.
+ * even if they still run (lib/backend.py, StopMasterDaemons). `stop` is the action that stops them. It is also
+ * called if only the master IP is left, so that it can remove that address.
  */
 export async function deposeMaster(noded: Noded, stop: () => Promise<Attempt>): Promise<Attempt> {
   const { clock } = noded.env;
@@ -27,7 +28,7 @@ export async function deposeMaster(noded: Noded, stop: () => Promise<Attempt>): 
   const untilMs = clock.monotonic() + STOP_WAIT.limitMs;
   for (;;) {
     const state = await askMasterDaemons(noded);
-    if (state === 'stopped') {
+    if (state === 'stopped' || state === 'only-ip') {
       return DONE;
     }
     if (clock.monotonic() >= untilMs) {
@@ -38,10 +39,14 @@ export async function deposeMaster(noded: Noded, stop: () => Promise<Attempt>): 
 }
 
 /** A killed daemon leaves its pid file, so the hook looks at the processes. Without the hook, only the file tells. */
-async function askMasterDaemons(noded: Noded): Promise<'running' | 'stopped' | 'unknown'> {
+async function askMasterDaemons(noded: Noded): Promise<'running' | 'only-ip' | 'stopped' | 'unknown'> {
   const reported = await askGuestsHook(noded, { kind: 'report-master' });
   if (reported.kind === 'ok') {
-    return reported.value.isMasterStopped ? 'stopped' : 'running';
+    const { isMasterStopped, hasMasterIp } = reported.value;
+    if (!isMasterStopped) {
+      return 'running';
+    }
+    return hasMasterIp ? 'only-ip' : 'stopped';
   }
 
   const pidFile = await fileSizeOn(noded, `${GANETI_RUN_DIR}/ganeti-wconfd.pid`);

@@ -5,6 +5,7 @@ import { isFullMode } from '../cluster/rules/pass-settings.ts';
 import { ganetiPresence, readSelf } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
 import { EVENT_LOG_FILE, GANETI_RUN_DIR, NODE_STARTED } from '../env/paths.ts';
+import { VOTING_DAEMONS } from '../ganeti/daemons.ts';
 import { isSameNode } from '../ganeti/names.ts';
 import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
 import { fencedByNotification, readNotification } from '../ocf/call.ts';
@@ -59,11 +60,6 @@ function removeTemporaryFiles({ files, host }: Env): void {
 }
 
 /**
- * Without a pid file of either daemon this node is not master. Then stop skips the slow check for an isolated master.
- */
-const VOTING_DAEMONS = ['ganeti-luxid', 'ganeti-wconfd'];
-
-/**
  * Stops the node role. Ganeti's daemons and instances keep running, except the master daemons on an isolated node.
  * Succeeds in every state of the host, because without `on-fail=block` a failed stop gets the node fenced.
  */
@@ -71,6 +67,8 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   const { env, simulations } = context;
   const simulated = simulations.active('stop-fails');
   if (simulated !== undefined) return actionFailure('GNH009', simulated);
+
+  // Without a pid file of either daemon this node is not the master, and the slow check for isolation is skipped.
   if (VOTING_DAEMONS.some((daemon) => env.files.stat(`${GANETI_RUN_DIR}/${daemon}.pid`).kind === 'file')) {
     const { stopMasterWithoutQuorum } = await import('./master-stop.ts');
     await stopMasterWithoutQuorum(context);

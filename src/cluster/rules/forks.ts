@@ -26,18 +26,24 @@ export function hasGivenWay({ pacemaker }: ClusterNode, ...masters: readonly str
  * Whether a node that rejects this master may run guests that another master has started. A node that has been fenced
  * has lost its guests, and its gate refuses new ones.
  * Scenario: `no-guest-starts-while-the-other-side-of-a-fork-may-run-it`.
+ * Scenario: `a-fenced-node-that-missed-new-certificates-blocks-no-failover`.
  *
  * @param role The role of this master in the node's configuration. Only master candidates have one.
  */
 export function mayServeOtherMaster(node: ClusterNode, role: RoleAnswer, ssconf: Ssconf): boolean {
   const isMember = node.state === 'member';
-  const mayBeForked =
-    role.kind === 'known' ? role.role === 'offline' : isMember && ssconf.offlineNodes.includes(node.node);
-  const isKnownEmpty = isMember
-    ? hasGivenWay(node, ...ssconf.nodeList)
-    : node.fencings.some(({ status }) => status === 'success');
+  const wasFenced = node.fencings.some(({ status }) => status === 'success');
+  const isKnownEmpty = isMember ? hasGivenWay(node, ...ssconf.nodeList) : wasFenced;
 
-  return mayBeForked && !isKnownEmpty;
+  if (isKnownEmpty) {
+    return false;
+  }
+  if (role.kind === 'known') {
+    return role.role === 'offline';
+  }
+
+  // Nothing shows a fork. The node may only have missed `gnt-cluster renew-crypto`, and then it never gives way.
+  return isMember && ssconf.offlineNodes.includes(node.node) && !wasFenced;
 }
 
 type ForkFacts = Pick<Snapshot, 'cluster' | 'ssconf' | 'ganeti' | 'rivals'>;

@@ -1,6 +1,7 @@
-// The table of all cluster-wide settings that are stored as cluster tags. Monitors read it, so it imports nothing.
+// The table of all cluster-wide settings that are stored as cluster tags. Monitors read it, so it imports only constants.
 
 import { REPAIRS_OFF_TAG } from '../../permissions/rules/conditions.ts';
+
 /**
  * A flag is stored as `tag` itself, any other value as `tag` followed by the value. Ganeti accepts tags that contradict
  * each other. The safest of them counts: the first of `values`, or the number that `safer` names.

@@ -5,6 +5,7 @@ import type { Env } from '../../env/env.ts';
 import { runTool } from '../../env/tools.ts';
 import { addressFamily } from '../addresses.ts';
 import { NODED_PORT } from '../noded.ts';
+
 export type CloseResult =
   /** Number of closed connections. */
   | { readonly kind: 'ended'; readonly count: number }

@@ -3,6 +3,7 @@
 import type { Env } from '../../env/env.ts';
 import { readText } from '../../env/process.ts';
 import { askQemu, runQmpCommands } from '../qmp.ts';
+
 /**
  * Lets a guest with the status `paused` go on, and returns whether it runs then. QEMU's `cont` would also wake the old
  * memory that a migration has left on its source, so no other status is touched.

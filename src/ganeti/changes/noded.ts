@@ -4,6 +4,7 @@ import * as v from 'valibot';
 import { type Attempt, toAttempt } from '../../env/attempt.ts';
 import type { GuestInstance, Hypervisors } from '../guest-config.ts';
 import { callFunction, type MasterNetwork, type Noded, SLOW_CALL_MS } from '../noded.ts';
+
 /** Stops the master daemons on a node, as a failover does on the old master. If none runs, this does no harm. */
 export async function stopMasterDaemonsOn(noded: Noded): Promise<Attempt> {
   return await callProcedure(noded, 'node_stop_master', []);

@@ -129,8 +129,16 @@ export function describeInstanceBasis({
   hasLastingExport,
 }: RepairFacts): string {
   return JSON.stringify([
-    instances.map(({ name, primary, secondary, tags, memory, observed: { state, mirror, isAsynchronous } }) =>
-      [name, primary, secondary, tags, memory, state.kind, mirror, isAsynchronous].join(),
+    instances.map(
+      ({
+        name,
+        primary,
+        secondary,
+        tags,
+        memory,
+        observed: { state, mirror, isAsynchronous, hasSilentTarget },
+      }) =>
+        [name, primary, secondary, tags, memory, state.kind, mirror, isAsynchronous, hasSilentTarget].join(),
     ),
     [...nodes.values()].map(({ name, state }) => name + state),
     [...groups.values()].map(({ tags }) => tags),

@@ -185,9 +185,12 @@ export function listUnseenNodes(sighting: Sighting): readonly string[] {
   return unanswered.filter((node) => node === instance.primary || possible.includes(node));
 }
 
-/** Whether the death of its primary node would leave the guest unknown. Scenario: `a-silent-target-of-a-migration-ends-the-protection`. */
+/**
+ * Whether the death of its primary node would leave the guest unknown, because another node that may run it is silent.
+ * Scenario: `a-silent-target-of-a-migration-ends-the-protection`.
+ * Scenario: `a-node-that-may-serve-another-master-ends-the-protection`.
+ */
 export function hasSilentTarget(sighting: Sighting): boolean {
-  if (sighting.failedMigration === undefined) return false;
   return listUnseenNodes({ ...sighting, guests: [] }).some((node) => node !== sighting.instance.primary);
 }
 

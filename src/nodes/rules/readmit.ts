@@ -173,7 +173,7 @@ function nodeObjections({ node, daemons, confd, primaries }: NodeCheck): readonl
     return [
       {
         text: `noded on ${node} did not answer this master: ${daemons.message}`,
-        remedy: `Restart ganeti-noded there. If it runs but rejects this master, run on ${node}: gnt-ha readmit ${node}`,
+        remedy: `Restart ganeti-noded there. If it runs but rejects this master, run on ${node}: gnt-ha readmit ${node} # If it has missed a renewal of the certificates, run here: gnt-node add --readd ${node}`,
       },
     ];
   }

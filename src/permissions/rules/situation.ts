@@ -1,8 +1,7 @@
 // Turns what is observed about the cluster into the conditions that the table of permissions names.
 
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
-import type { Condition, TargetCondition } from './conditions.ts';
-import { REPAIRS_OFF_TAG } from './conditions.ts';
+import { type Condition, REPAIRS_OFF_TAG, type TargetCondition } from './conditions.ts';
 import { isObserveOnly, ONLY_OBSERVES } from './observe-only.ts';
 import { activePauses, type Overrides, pauseText } from './overrides.ts';
 import type { Purpose, Refusal, Situation } from './table.ts';

@@ -311,6 +311,11 @@ const ganetiVerbs: Verbs = {
     act: ({ world, ganeti }, [name, key = '']) =>
       ganeti.corruptSsconf(hostOf(world, name).name, key, '\u0000\u0001'),
   },
+  'miss-new-certificates': forEachHost(
+    'HOST…',
+    'it was offline during gnt-cluster renew-crypto --new-node-certificates, and accepts no candidate',
+    ({ ganeti }, { name }) => ganeti.corruptSsconf(name, 'master_candidates_certs', 'old=old\n'),
+  ),
   'name-master': {
     usage: 'MASTER HOST…',
     description: "ssconf on these hosts names MASTER again, as after a late write by that node's wconfd",

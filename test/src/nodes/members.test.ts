@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import type { HttpsPost } from '../../../src/env/env.ts';
 import type { GanetiNode } from '../../../src/ganeti/queries.ts';
 import { submitReadmit } from '../../../src/nodes/members.ts';
+import type { Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
 import { situationWith } from '../permissions/situations.ts';
 
@@ -40,24 +41,54 @@ for (const [title, hook, pidFile, expected] of [
   ['nothing can be seen after the stop', FAILS, FAILS, 'blocked'],
 ] as const)
   onMachine(`a readmission is ${expected} if ${title}`, async (machine) => {
-    machine.put('/var/lib/ganeti/server.pem', 'a certificate');
-    let [nowMs, wasStopped] = [0, false];
-    const httpsPost = async ({ path }: HttpsPost) => {
-      wasStopped ||= path === '/node_stop_master';
-      const answer = { '/hooks_runner': hook, '/get_file_info': wasStopped ? pidFile : PRESENT }[path];
-      return { kind: 'ok', value: { status: 200, body: JSON.stringify(answer ?? [true, null]) } };
-    };
-    const sleep = async (ms: number) => {
-      nowMs += ms;
-    };
-    const submitter = {
-      env: { ...machine.env, net: { httpsPost }, clock: { monotonic: () => nowMs, sleep } },
-      ssconf: { primaryIps: new Map() },
-      call: async (method: string) => (method === 'QueryClusterInfo' ? CLUSTER_INFO : 7),
-      situation: situationWith({}, { purpose: 'person' }),
-      eventLog: { add: () => {} },
-      source: 'gnt-ha',
-      nowMs,
-    } as unknown as Parameters<typeof submitReadmit>[0];
-    assert.equal((await submitReadmit(submitter, NODE, 'a test')).kind, expected);
+    assert.equal((await readmit(machine, hook, pidFile)).kind, expected);
   });
+
+onMachine(
+  'a readmission removes the master IP from a node without daemons, but only if it is there',
+  async (machine) => {
+    for (const hasMasterIp of [true, false]) {
+      const { kind, calls } = await readmit(
+        machine,
+        hookSays({ isMasterStopped: true, hasMasterIp }),
+        MISSING,
+      );
+
+      assert.equal(kind, 'submitted');
+      assert.equal(calls.includes('/node_deactivate_master_ip'), hasMasterIp);
+    }
+  },
+);
+
+/** Readmits a node whose noded gives these answers. Returns the outcome, and the calls that noded has received. */
+async function readmit(
+  machine: Machine,
+  hook: unknown,
+  pidFile: unknown,
+): Promise<{ kind: string; calls: string[] }> {
+  machine.put('/var/lib/ganeti/server.pem', 'a certificate');
+  let nowMs = 0;
+  const calls: string[] = [];
+
+  const httpsPost = async ({ path }: HttpsPost) => {
+    calls.push(path);
+    const wasStopped = calls.includes('/node_stop_master');
+    const answer = { '/hooks_runner': hook, '/get_file_info': wasStopped ? pidFile : PRESENT }[path];
+    return { kind: 'ok', value: { status: 200, body: JSON.stringify(answer ?? [true, null]) } };
+  };
+  const sleep = async (ms: number) => {
+    nowMs += ms;
+  };
+  const submitter = {
+    env: { ...machine.env, net: { httpsPost }, clock: { monotonic: () => nowMs, sleep } },
+    ssconf: { primaryIps: new Map() },
+    call: async (method: string) => (method === 'QueryClusterInfo' ? CLUSTER_INFO : 7),
+    situation: situationWith({}, { purpose: 'person' }),
+    eventLog: { add: () => {} },
+    source: 'gnt-ha',
+    nowMs,
+  } as unknown as Parameters<typeof submitReadmit>[0];
+
+  const { kind } = await submitReadmit(submitter, NODE, 'a test');
+  return { kind, calls };
+}
