@@ -45,4 +45,18 @@ export const VARIANTS: readonly Variant[] = [
     scope: 'gate',
     finds: /^invariant 9: /m,
   },
+  {
+    name: 'lets-jobs-outlive-their-master',
+    replaces: ['ganeti/changes/jobs.ts'],
+    cluster: '3-observing',
+    scope: 'jobs',
+    finds: /^invariant 9: /m,
+  },
+  {
+    name: 'reports-no-fork',
+    replaces: ['cluster/rules/forks.ts'],
+    cluster: '2-armed',
+    scope: 'power',
+    finds: /^advice: /m,
+  },
 ];
