@@ -106,7 +106,13 @@ export type InstanceState =
   | { readonly kind: 'interrupted'; readonly because: string; readonly remedy: Remedy | undefined }
   | { readonly kind: 'twice'; readonly because: string; readonly nodes: readonly string[] }
   /** A node did not answer, or the answers allow no safe conclusion. With `isNodeOff` it counts as down, but nothing acts on that. */
-  | { readonly kind: 'unknown'; readonly because: string; readonly isNodeOff?: true };
+  | {
+      readonly kind: 'unknown';
+      readonly because: string;
+      readonly isNodeOff?: true;
+      /** The node that may run it for another master. */
+      readonly rejectedBy?: string;
+    };
 
 /** Whether both copies have all writes. `none`: the instance has no mirror, or nothing writes to it. */
 export type MirrorState = 'none' | 'in-sync' | 'syncing' | 'behind' | 'unknown';

@@ -4,6 +4,7 @@ import { askPeers, readOwnSerial } from '../cluster/peers.ts';
 import { rejectsOwnMaster } from '../cluster/rules/forks.ts';
 import { findPacemakerNode } from '../cluster/rules/node.ts';
 import { listReports } from '../cluster/rules/votes.ts';
+import { readSelf } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
 import { readDaemonState, VOTING_DAEMONS } from '../ganeti/daemons.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
@@ -11,8 +12,9 @@ import { listGuestsOn } from '../ganeti/noded.ts';
 import { KVM_DIR } from '../ganeti/qmp.ts';
 import { listSsconfLines, readMasterNode } from '../ganeti/ssconf.ts';
 import { warnIfFailed } from '../ocf/log.ts';
+import type { ActionContext } from '../ocf/run-agent.ts';
 import { GIVEN_WAY_ATTRIBUTE } from '../pacemaker/attributes.ts';
-import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
+import { findWorkingMasters, queryPlacement } from '../pacemaker/cib.ts';
 import { type PacemakerNode, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { assessMode } from '../permissions/guard.ts';
 import { followMaster } from '../permissions/master.ts';
@@ -75,6 +77,17 @@ export async function publishGivenWay(env: Env, self: Self, own: PacemakerNode |
   }
 }
 
+/**
+ * Publishes the attribute from a probe. In standby or in maintenance mode, Pacemaker calls no other action here.
+ * Scenario: `a-forked-node-that-boots-in-standby-keeps-no-guest-down`.
+ */
+export async function publishGivenWayInProbe(context: ActionContext): Promise<void> {
+  const self = await readSelf(context);
+  if (self !== undefined) {
+    await publishGivenWay(context.env, self, undefined);
+  }
+}
+
 /** Whether this node is known to run neither a master daemon nor a guest. */
 async function isIdle(env: Env, { me, ssconf }: Self): Promise<boolean> {
   if (VOTING_DAEMONS.some((daemon) => readDaemonState(env, daemon).kind !== 'stopped')) {
@@ -84,11 +97,13 @@ async function isIdle(env: Env, { me, ssconf }: Self): Promise<boolean> {
   const config = readGuestConfig(env);
   if (config.kind === 'known' && ssconf.masterCandidates.includes(me)) {
     const listed = await listGuestsOn({ env, address: ssconf.primaryIps.get(me) ?? me }, config.hypervisors);
-    return listed.kind === 'ok' && listed.value.length === 0;
+    if (listed.kind === 'ok') {
+      return listed.value.length === 0;
+    }
   }
 
-  // Only a master candidate may call noded. KVM's pid files show the same.
-  const hasOnlyKvm = listSsconfLines(env.files, 'hypervisor_list').every((name) => name === 'kvm');
+  // Only a master candidate may call noded, and after a boot noded may not run yet. KVM's pid files show the same.
+  const hasOnlyKvm = listSsconfLines(env.files, 'hypervisor_list').join() === 'kvm';
   return hasOnlyKvm && env.files.list(`${KVM_DIR}/pid`).length === 0;
 }
 
@@ -114,10 +129,7 @@ async function findRoleHolder(
   env: Env,
   { ssconf: { nodeList } }: Self,
 ): Promise<Pick<RoleHolder, 'node' | 'isMonitored'> | undefined> {
-  const placement = await queryPlacement(env, PACEMAKER_TIMEOUT_MS);
-  // Scenario: `a-cold-start-with-a-replaced-master-brings-its-successor-back`.
-  const instances = placement?.instances.filter(({ failed }) => !failed) ?? [];
-  const holders = findPacemakerMasters({ instances });
+  const holders = findWorkingMasters(await queryPlacement(env, PACEMAKER_TIMEOUT_MS));
   if (holders.length !== 1) {
     return undefined;
   }

@@ -84,9 +84,12 @@ export async function examineMasterRole(
   }
   if (context.call.probe && state !== 'started' && mayClaimRole(role)) {
     // Any result but "not running" would make Pacemaker stop the role on the working master, too.
-    const { followWorkingMaster } = await import('../master/follow.ts');
+    const { followWorkingMaster, publishGivenWayInProbe } = await import('../master/follow.ts');
     const hasGivenWay = await followWorkingMaster(context.env, role, 'claim');
-    if (hasGivenWay) return NOT_RUNNING;
+    if (hasGivenWay) {
+      await publishGivenWayInProbe(context);
+      return NOT_RUNNING;
+    }
   }
   return await reportRole(context, role, state);
 }

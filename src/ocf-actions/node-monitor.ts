@@ -4,6 +4,7 @@ import { unresolvedProblems } from '../cluster/changes.ts';
 import type { DaemonProblems } from '../cluster/own-daemons.ts';
 import { isFullMode } from '../cluster/rules/pass-settings.ts';
 import { ganetiPresence, readSelf } from '../cluster/self.ts';
+import { KNOWN_OFFLINE } from '../env/paths.ts';
 import { isDaemonActive } from '../ganeti/daemons.ts';
 import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
 import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';
@@ -53,7 +54,7 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   const deadline = deadlineIn(env.clock, call.timeoutMs, MARGIN_MS);
   const readable = checkRunStateReadable(env);
   if (readable.kind === 'failed') return failRunState('read', readable.message);
-  if (!isNodeStarted(env)) return answerNotStarted(context);
+  if (!isNodeStarted(env)) return await answerNotStarted(context);
   const fails = simulations.active('monitor-fails');
   if (fails !== undefined) return actionFailure('GNH009', fails);
   const ssconfProblems = findSsconfProblems(context);
@@ -95,9 +96,18 @@ async function runMonitorPass(
   return await runNodePass(context, { trigger: 'monitor', notifiedFenced: [], passWaitMs: 0, sickness });
 }
 
-function answerNotStarted({ env }: ActionContext): ActionResult {
-  if (ganetiPresence(env) !== 'not-installed') return NOT_RUNNING;
-  return notInstalled('the role cannot run here');
+async function answerNotStarted(context: ActionContext): Promise<ActionResult> {
+  const { env } = context;
+  if (ganetiPresence(env) === 'not-installed') {
+    return notInstalled('the role cannot run here');
+  }
+
+  const mayHaveGivenWay = env.files.stat(KNOWN_OFFLINE).kind === 'file';
+  if (mayHaveGivenWay) {
+    const { publishGivenWayInProbe } = await import('../master/follow.ts');
+    await publishGivenWayInProbe(context);
+  }
+  return NOT_RUNNING;
 }
 
 /** Problems with this node's copy of ssconf. Reads only one file, because every monitor calls it. */

@@ -25,7 +25,7 @@ export const REMEDIES: Readonly<Record<ReasonCode, string>> = {
   GNH107: 'Read their logs in /var/log/ganeti, then run: gnt-ha resume',
   GNH108: 'Next time run: gnt-ha switchover NODE',
   GNH109: 'Run on each candidate: gnt-cluster getmaster',
-  GNH110: 'Run on the other candidates: daemon-util start ganeti-confd',
+  GNH110: 'Run on the other candidates: /usr/lib/ganeti/daemon-util start ganeti-confd',
   GNH111: 'If this happens again, read its log in /var/log/ganeti.',
   GNH113: 'Restart it with /usr/lib/ganeti/daemon-util.',
   GNH114: 'Run: gnt-cluster activate-master-ip',

@@ -343,3 +343,11 @@ export function parseSeconds(interval: string | undefined): number | undefined {
   const seconds = Number(number) * (SECONDS_BY_UNIT[unit] ?? Number.NaN);
   return Number.isNaN(seconds) ? undefined : seconds;
 }
+
+/**
+ * Returns the nodes with the master role, except for those on which it has failed and is about to be stopped.
+ * Scenario: `a-cold-start-with-a-replaced-master-brings-its-successor-back`.
+ */
+export function findWorkingMasters(placement: ResourcePlacement | undefined): readonly string[] {
+  return findPacemakerMasters({ instances: placement?.instances.filter(({ failed }) => !failed) ?? [] });
+}

@@ -17,5 +17,5 @@ export function adviseSetting(change: string): string {
 /** Returns the remedy for the nodes that have not given these answers. */
 export function adviseSilent(answers: Iterable<Answer<unknown>>): string {
   const [known] = [...answers].flatMap((answer) => (answer.kind === 'unknown' && answer.remedy) || []);
-  return known ?? 'If that node is not just busy, run there: daemon-util start ganeti-noded';
+  return known ?? 'If that node is not just busy, run there: /usr/lib/ganeti/daemon-util start ganeti-noded';
 }

@@ -1,7 +1,8 @@
 // All questions of `gnt-ha check` in one table, and the overall status of their answers.
 
-import type { CheckVerdict } from '../../health/rules/instances.ts';
+import type { AtRisk, CheckVerdict } from '../../health/rules/instances.ts';
 import { is, type ReasonCode } from '../../ocf/reasons.ts';
+import type { Problem } from '../../ocf/result.ts';
 import { isForbiddenByMode } from '../../permissions/rules/table.ts';
 import { type CheckFacts, type FactsOnMaster, listMembers } from './facts.ts';
 import { FAILOVER_QUESTIONS } from './failover.ts';
@@ -96,6 +97,20 @@ function toProblem({ id, text, remedy, isDue }: CheckResult): CheckVerdict['prob
   return { code: 'GNH382', topic: id, text: told, remedy: remedy || undefined };
 }
 
+/** Returns the known problems that can stand for a failed check. */
+function listExplanations(
+  { problems }: FactsOnMaster,
+  risks: readonly (AtRisk | undefined)[],
+): readonly Problem[] {
+  return problems.filter(({ code }) => {
+    // The check has tried the lock itself. The daemon reports it only after a minute.
+    const isLock = code === 'GNH411';
+    // A node that is back but offline normally prevents no master failover, so an administrator would not expect that.
+    const hidesLostMaster = code === 'GNH330' && risks.includes('no-master');
+    return !isLock && !hidesLostMaster;
+  });
+}
+
 /** What the health takes from a check of the failure of each node. */
 export function toVerdict(
   facts: FactsOnMaster,
@@ -112,14 +127,14 @@ export function toVerdict(
     );
   };
   const own = failed.filter(isUntold);
-  // The check has tried the lock itself. The daemon tells of it only after a minute.
-  const told = facts.problems.filter(({ code }) => code !== 'GNH411');
+  const risks = facts.schedules.map((failure) => predictFailure(facts, failure).risk);
+  const told = listExplanations(facts, risks);
   const isExplained =
     own.length > 0 ||
     failed.some(({ isDistrust }) => isDistrust) ||
     told.some(is('fails-check', 'stops-repairs'));
   const recoveries = facts.schedules.flatMap((failure) => predictRecovery(facts, failure).instances ?? []);
-  const isPredicted = facts.schedules.some((failure) => predictFailure(facts, failure).risk !== undefined);
+  const isPredicted = risks.some((risk) => risk !== undefined);
   const failsAll = report.results.some(
     ({ id, status, isDistrust }) =>
       status === 'critical' && !isDistrust && !(isPredicted && PER_NODE.includes(id)),

@@ -52,10 +52,16 @@ type ForkFacts = Pick<Snapshot, 'cluster' | 'ssconf' | 'ganeti' | 'rivals'>;
  * Returns one critical problem for each member whose configuration the master cannot simply replace.
  * Scenario: `the-working-master-of-two-nodes-keeps-its-role-in-a-fork`.
  *
- * @param hasRole Pacemaker runs the master role here. A slow luxid must not lead to the advice to fence this node.
+ * @param me This node.
+ * @param holders The nodes on which Pacemaker runs the master role. The advice must never be to fence one of them.
  */
-export function listForks(facts: ForkFacts, hasRole: boolean): readonly Problem[] {
+export function listForks(facts: ForkFacts, me: string, holders: readonly string[]): readonly Problem[] {
   const { cluster, ssconf, ganeti, rivals = [] } = facts;
+  if (rejectsOwnMaster(ssconf)) {
+    return [describeFork(me, ssconf.masterNode)];
+  }
+
+  const hasRole = holders.includes(ssconf.masterNode);
   const isMasterWorking = hasRole || ganeti !== undefined;
 
   const isFork = ({ node, lead, role }: RivalConfiguration): boolean => {
@@ -64,7 +70,15 @@ export function listForks(facts: ForkFacts, hasRole: boolean): readonly Problem[
     return hasMasterOffline || hasOwnChanges;
   };
 
-  return rivals.filter(isFork).map((rival) => {
+  const forked = rivals.filter(isFork);
+
+  // This node has returned, and has not given way yet.
+  const [holder] = holders;
+  if (forked.length > 0 && holder !== undefined && !hasRole) {
+    return [describeFork(me, holder)];
+  }
+
+  return forked.map((rival) => {
     return isMasterWorking || hasGivenWay(findNode(cluster, rival.node), ssconf.masterNode)
       ? describeFork(rival.node, ssconf.masterNode)
       : describeUndecidedFork(rival, ssconf);

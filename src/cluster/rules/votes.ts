@@ -62,7 +62,7 @@ export function explainSilence(silent: readonly PeerAnswer[]): { cause?: string;
     ];
   });
   return causes.length === 0
-    ? { remedy: 'Run there: daemon-util start ganeti-confd' }
+    ? { remedy: 'Run there: /usr/lib/ganeti/daemon-util start ganeti-confd' }
     : { cause: causes.join(', and '), remedy: 'Correct the wrong clock: timedatectl' };
 }
 

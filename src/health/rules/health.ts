@@ -1,7 +1,7 @@
 // The one answer about the cluster. Status, the page, the metrics and the notifications show it, and decide nothing.
 
-import { followsFromFork, listForks } from '../../cluster/rules/forks.ts';
-import { findNode } from '../../cluster/rules/node.ts';
+import { followsFromFork, listForks, rejectsOwnMaster } from '../../cluster/rules/forks.ts';
+import { findNode, ganetiNameOf } from '../../cluster/rules/node.ts';
 import { describeDrainedQueue, findFencingOff } from '../../cluster/rules/protection.ts';
 import { listIgnoredTags } from '../../cluster/rules/setting-tags.ts';
 import { findNodeState, hasQuorum, isFencingOn, nodesWithState } from '../../cluster/rules/snapshot.ts';
@@ -21,7 +21,7 @@ import {
 } from '../../nodes/rules/problems.ts';
 import { is, type ReasonCode } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
-import type { ResourcePlacement } from '../../pacemaker/cib.ts';
+import { findWorkingMasters, type ResourcePlacement } from '../../pacemaker/cib.ts';
 import { type Distrust, describeDistrust, distrustId } from '../../pacemaker/distrust.ts';
 import { keyOf } from '../../state/problems.ts';
 import { isOverdue, type RepairState } from '../../state/repair-state.ts';
@@ -149,7 +149,9 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
   const { quorum } = answer.state;
   const isDrained = snapshot.ganeti?.queueDrained === true;
   const overdue = (repairs?.waits ?? []).filter((wait) => isOverdue(wait, snapshot.nowMs));
-  const forks = quorum ? listForks(snapshot, facts.mastersAgree === true) : [];
+  const forks = quorum ? listForks(snapshot, facts.me, listWorkingHolders(facts)) : [];
+  // After this node has given way, its ssconf still has the node flags of the other history.
+  const areNodesKnown = quorum && !rejectsOwnMaster(snapshot.ssconf);
   const all = [
     ...secondCopies,
     ...forks,
@@ -165,13 +167,18 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
     ...snapshot.ssconf.nodeList.flatMap((node) => findUnmanaged(snapshot, node) ?? []),
     ...listPauses(snapshot.overrides, snapshot.nowMs),
     ...(isDrained ? [describeDrainedQueue()] : []),
-    ...(quorum ? listNodeProblems(snapshot, plan) : []),
+    ...(areNodesKnown ? listNodeProblems(snapshot, plan) : []),
     ...reasons,
     ...listIgnoredTags(snapshot.ssconf.clusterTags, snapshot.ssconf.nodeList.length),
     ...(quorum && facts.mayFail === 0 ? [LAST_VOTE] : []),
   ];
   const causes = all.filter((problem) => !followsFromFork(problem, forks));
   return dropRepetitions(causes, new Set(overdue.map(({ instance }) => instance)));
+}
+
+/** Returns Ganeti's names of the nodes on which the master role runs and has not failed. */
+function listWorkingHolders({ snapshot, placement }: HealthFacts): readonly string[] {
+  return findWorkingMasters(placement).map((name) => ganetiNameOf(snapshot.cluster, name) ?? name);
 }
 
 /**

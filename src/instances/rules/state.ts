@@ -165,6 +165,13 @@ function findMissingAnswer(sighting: Sighting, owners: readonly Guest[]): Instan
   for (const node of listPossibleNodes(sighting, owners)) {
     const answer = answers.get(node);
     if (answer?.kind !== 'no-reply') continue;
+    if (answer.servesOtherMaster === true) {
+      return {
+        kind: 'unknown',
+        because: `it may run on ${node}, which rejects this master`,
+        rejectedBy: node,
+      };
+    }
     if (answer.isOff === true && guests.length === 0 && failedMigration === undefined)
       return { kind: 'unknown', because: `its node ${node} is powered off`, isNodeOff: true };
     const migration =

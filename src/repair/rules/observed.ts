@@ -73,7 +73,11 @@ function diagnoseByState(
     case 'unknown':
       return state.isNodeOff
         ? block('node-off', state.because, `Boot ${primary.name}. ${adviseProof(primary.name)}`)
-        : block('not-observed', state.because, CHECK_NODED);
+        : block(
+            'not-observed',
+            state.because,
+            state.rejectedBy ? `Run: gnt-ha readmit ${state.rejectedBy}` : CHECK_NODED,
+          );
     case 'busy':
       // A broken instance waits for the job anyway, and keeps its free resources meanwhile.
       return expected.kind === 'broken'

@@ -12,7 +12,7 @@ const CANDIDATE = { ...OFFLINE, role: 'candidate' } as const;
 
 function advise(
   rival: Omit<RivalConfiguration, 'node'>,
-  master: 'works' | 'slow' | 'stopped',
+  master: 'works' | 'slow' | 'stopped' | 'on-b',
   clusterTags: string[] = [],
 ): string {
   const { cluster, ssconf, ganeti } = snapshotOf();
@@ -23,7 +23,8 @@ function advise(
       ganeti: master === 'works' ? ganeti : undefined,
       rivals: [{ ...rival, node: 'b' }],
     },
-    master === 'slow',
+    'a',
+    { works: [], stopped: [], slow: ['a'], 'on-b': ['b'] }[master],
   );
   return fork?.remedy ?? 'no fork';
 }
@@ -56,4 +57,8 @@ test('in observe mode the administrator switches the other side off', () => {
 
 test('a master whose luxid is only slow is still the working one', () => {
   assert.match(advise({ lead: 3, role: OFFLINE }, 'slow'), /gnt-ha readmit b$/);
+});
+
+test('a returning node does not advise fencing the working master, even if it has more changes', () => {
+  assert.match(advise({ lead: -3, role: OFFLINE }, 'on-b'), /run on a: gnt-ha readmit a$/);
 });
