@@ -1,5 +1,6 @@
 // Decides whether an opcode would run a guest twice, or wake old memory or an old DRBD copy.
 
+import { without } from '../../cluster/rules/votes.ts';
 import type { ConfiguredInstance } from '../../ganeti/instances.ts';
 import type { Opcode } from '../../ganeti/opcodes.ts';
 import type { ObservedInstance } from '../facts.ts';
@@ -55,19 +56,35 @@ export function findDanger(facts: GateFacts): Danger | undefined {
     return ofProcesses;
   }
 
-  const unproven = facts.unseenOn.find((node) => !isHandledByGaneti(node, facts));
-  if (unproven !== undefined) {
-    return { because: `it may still run on ${unproven}, which does not answer and is not fenced`, unproven };
-  }
-  return findCopyDanger(facts);
+  return findSilentNode(facts) ?? findCopyDanger(facts);
 }
 
 /**
- * Finds the dangers that follow from the processes that the nodes have reported. Only these count while Pacemaker does
- * not answer, because then no silent node can be proven dead, and the records of DRBD cannot be read.
+ * Finds the dangers that count while Pacemaker does not answer. No node can be proven dead then, and the records of DRBD
+ * cannot be read. The administrator is therefore trusted about the primary node and about the `offline` nodes.
  * Scenario: `the-gate-refuses-a-second-copy-without-pacemaker`.
+ * Scenario: `without-pacemaker-the-gate-waits-for-the-silent-target-of-a-migration`.
  */
-export function findProcessDanger(facts: GateFacts): Danger | undefined {
+export function findDangerWithoutPacemaker(facts: GateFacts, offline: readonly string[]): Danger | undefined {
+  const ofProcesses = findProcessDanger(facts);
+  if (ofProcesses !== undefined || facts.operation === 'cleanup') {
+    return ofProcesses;
+  }
+
+  const unseenOn = without(facts.unseenOn, facts.instance.primary, ...offline);
+  return findSilentNode({ ...facts, unseenOn });
+}
+
+function findSilentNode(facts: GateFacts): Danger | undefined {
+  const unproven = facts.unseenOn.find((node) => !isHandledByGaneti(node, facts));
+  if (unproven === undefined) {
+    return undefined;
+  }
+  return { because: `it may still run on ${unproven}, which does not answer and is not fenced`, unproven };
+}
+
+/** Finds the dangers that follow from the processes that the nodes have reported. */
+function findProcessDanger(facts: GateFacts): Danger | undefined {
   const { operation, instance, guests } = facts;
   if (operation === 'cleanup') {
     return findCleanupDanger(facts);

@@ -105,6 +105,33 @@ drill(
 );
 
 drill(
+  'without Pacemaker nobody starts a guest that may run on the target of its migration',
+  { shop: 'third' },
+  async ({ lab, client, master, second, third }) => {
+    // In maintenance mode the master role stays where it is when Pacemaker stops.
+    await lab.exec(master, 'gnt-ha pause --for 1h --maintenance-mode --reason drill', SLOW);
+    await lab.exec(master, 'systemctl stop pacemaker', SLOW);
+
+    await migrateByHand(lab, master, 'shop', second);
+    await waitForTransfer(lab, third);
+    await killJobs(lab, master);
+    await client.waitUntilHeard('shop', { on: second });
+    await killQemu(lab, third, 'shop');
+
+    const start = 'gnt-instance startup shop';
+    await assertRefused(lab, master, start, new RegExp(`has a process on ${second}`));
+    await lab.exec(second, '/usr/lib/ganeti/daemon-util stop ganeti-noded', SLOW);
+    await assertRefused(lab, master, start, new RegExp(`may still run on ${second}`));
+
+    await lab.exec(second, '/usr/lib/ganeti/daemon-util start ganeti-noded', SLOW);
+    await lab.exec(master, 'systemctl start pacemaker', SLOW);
+    await waitForStatus(lab, /3 of 3 nodes in the cluster/);
+    await lab.exec(master, 'gnt-ha resume --yes', SLOW);
+    return {};
+  },
+);
+
+drill(
   'an offline node that was not fenced keeps its guests',
   { shop: 'third' },
   async ({ lab, client, master, second, third }) => {

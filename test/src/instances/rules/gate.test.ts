@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import type { Activity, BadCopy, Guest } from '../../../../src/instances/facts.ts';
 import {
   findDanger,
+  findDangerWithoutPacemaker,
   type GateFacts,
   isDoubtful,
   readOperation,
@@ -146,3 +147,22 @@ const DOUBTS: readonly (readonly [string, Partial<GateFacts>, boolean])[] = [
 for (const [what, facts, expected] of DOUBTS)
   test(`the hook ${expected ? 'asks' : 'need not ask'} the gate about a guest that ${what}`, () =>
     assert.equal(isDoubtful({ ...START, state: { kind: 'down' }, ...facts }, 'h1'), expected));
+
+test('without Pacemaker the gate refuses for a process elsewhere, and for a silent target that is online', () => {
+  assert.match(
+    findDangerWithoutPacemaker({ ...START, guests: [on('h2', 'running')] }, [])?.because ?? '',
+    /process on h2/,
+  );
+  assert.equal(findDangerWithoutPacemaker({ ...START, unseenOn: ['h2'] }, [])?.unproven, 'h2');
+});
+
+test('without Pacemaker an administrator can still recover from a dead node', () => {
+  const failover = { ...START, operation: 'failover', unseenOn: ['h1'], skipsPrimary: true } as const;
+
+  assert.equal(findDangerWithoutPacemaker(failover, []), undefined);
+  assert.equal(findDangerWithoutPacemaker({ ...START, unseenOn: ['h2'] }, ['h2']), undefined);
+  assert.equal(
+    findDangerWithoutPacemaker({ ...START, operation: 'cleanup', unseenOn: ['h2'] }, []),
+    undefined,
+  );
+});
