@@ -118,6 +118,13 @@ drill(
     await client.waitUntilHeard('shop', { on: second });
     await killQemu(lab, third, 'shop');
 
+    // Without the maintenance daemon, the dead job would keep its locks for five minutes.
+    await lab.exec(
+      master,
+      'gnt-job cancel --kill --yes-do-it $(gnt-job list --running --no-headers -o id)',
+      SLOW,
+    );
+
     const start = 'gnt-instance startup shop';
     await assertRefused(lab, master, start, new RegExp(`has a process on ${second}`));
     await lab.exec(second, '/usr/lib/ganeti/daemon-util stop ganeti-noded', SLOW);
