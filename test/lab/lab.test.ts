@@ -153,10 +153,10 @@ test('a command that still runs in a host does not hold up its shutdown', async 
 });
 
 test('fence_ipmilan switches the power off, unless it is set to fail', async () => {
-  const device = `-a ${bmcAddress} -u ${bmcPort('h2')} -l u -p p -P -C 3 --power-wait=0 --power-timeout=2`;
+  const device = `-a ${bmcAddress} -u ${bmcPort('h2')} -l u -p p -P -C 3 --power-wait=0`;
   const fence = (action: string) => lab.exec('h1', `fence_ipmilan ${device} -o ${action}`, { check: false });
   await lab.bmc({ fail: true });
-  assert.equal((await fence('off')).code, 1);
+  assert.equal((await fence('off --power-timeout=2')).code, 1);
   assert.equal((await fence('status')).code, 0);
   await lab.bmc({ fail: false, delaySeconds: 0.5 });
   const off = await fence('off');
