@@ -152,5 +152,5 @@ export interface ObservedInstance extends ObservedMirror {
   /** The nodes on which it may have a process, and that did not answer. */
   readonly unseenOn: readonly string[];
   /** The target of a failed migration, or the other side of a fork, does not answer. That would block a failover. */
-  readonly hasSilentTarget?: true;
+  readonly mayRunOnSilentNode?: true;
 }

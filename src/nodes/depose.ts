@@ -12,8 +12,13 @@ const STOP_WAIT = { pauseMs: 500, limitMs: 3_000 } as const;
  * Stops the master daemons on another node if they may run, and checks that they have ended. noded reports success
  * even if they still run (lib/backend.py, StopMasterDaemons). `stop` is the action that stops them. It is also
  * called if only the master IP is left, so that it can remove that address.
+ *
+ * @returns `keeps-ip` if the daemons have ended, but the node still has the master IP.
  */
-export async function deposeMaster(noded: Noded, stop: () => Promise<Attempt>): Promise<Attempt> {
+export async function deposeMaster(
+  noded: Noded,
+  stop: () => Promise<Attempt>,
+): Promise<Attempt | { readonly kind: 'keeps-ip' }> {
   const { clock } = noded.env;
   const before = await askMasterDaemons(noded);
   if (before === 'stopped') {
@@ -28,8 +33,11 @@ export async function deposeMaster(noded: Noded, stop: () => Promise<Attempt>): 
   const untilMs = clock.monotonic() + STOP_WAIT.limitMs;
   for (;;) {
     const state = await askMasterDaemons(noded);
-    if (state === 'stopped' || state === 'only-ip') {
+    if (state === 'stopped') {
       return DONE;
+    }
+    if (state === 'only-ip') {
+      return { kind: 'keeps-ip' };
     }
     if (clock.monotonic() >= untilMs) {
       return failure(state === 'running' ? 'they did not stop' : 'their state is unknown');

@@ -56,9 +56,23 @@ export function stopMasterOn(
   });
 }
 
-/** Stops the master daemons of an earlier master, before this node starts its own. */
-export function stopPredecessor(noded: Noded, situation: SituationFor<'take-master-role'>): Promise<Attempt> {
-  return ifAllowed(noded.env, situation, 'take-master-role', () => stopMasterDaemonsOn(noded));
+/**
+ * Stops the master daemons of an earlier master, before this node starts its own, and tries to remove its master IP.
+ *
+ * @returns The result of the stop alone.
+ */
+export function stopPredecessor(
+  noded: Noded,
+  situation: SituationFor<'take-master-role'>,
+  ip?: MasterIp,
+): Promise<Attempt> {
+  return ifAllowed(noded.env, situation, 'take-master-role', async () => {
+    const stopped = await stopMasterDaemonsOn(noded);
+    if (stopped.kind === 'done' && ip !== undefined) {
+      await removeMasterIpOn(noded, ip.address, ip.network);
+    }
+    return stopped;
+  });
 }
 
 /** Makes another node name this one as master, so that it no longer votes for an earlier master. */

@@ -107,9 +107,7 @@ function listExplanations(
     const isLock = code === 'GNH411';
     // A node that is back but offline normally prevents no master failover, so an administrator would not expect that.
     const hidesLostMaster = code === 'GNH330' && risks.includes('no-master');
-    // This very check may have lifted the ban of a fence device. Its own findings have the bans that are left.
-    const isBan = code === 'GNH389';
-    return !isLock && !hidesLostMaster && !isBan;
+    return !isLock && !hidesLostMaster;
   });
 }
 

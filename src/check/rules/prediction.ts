@@ -5,7 +5,7 @@ import { assumeState, findNode, ganetiNameOf } from '../../cluster/rules/node.ts
 import { keepsQuorumWithout, listMayBeOff } from '../../cluster/rules/quorum.ts';
 import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, successorsOf } from '../../cluster/rules/successors.ts';
-import { explainSilence } from '../../cluster/rules/votes.ts';
+import { explainSilence, listReports, otherOnlineCandidates } from '../../cluster/rules/votes.ts';
 import { listSome } from '../../env/format.ts';
 import { ALL_RISKS, type AtRisk, type Protection } from '../../health/rules/instances.ts';
 import { checkExcludedVoters, decideNoVoting, type NoVoting } from '../../master/rules/no-voting.ts';
@@ -266,7 +266,11 @@ export function assessCandidate({ snapshot, master }: FactsOnMaster, node: strin
  * Scenario: `in-observe-mode-the-advice-updates-a-node-that-missed-a-failover`.
  */
 function describeDissent({ ssconf, peers }: Snapshot, node: string, dissenters: readonly string[]): Finding {
-  const isRightfulMaster = examineMaster(ssconf.masterNode, peers)['newer-master'] === false;
+  // `redist-conf` overwrites the configuration of every candidate, and that of a silent one may be the newest.
+  const answered = listReports(peers?.peerAnswers ?? []).map(({ peer }) => peer);
+  const hasHeardAll = otherOnlineCandidates(ssconf).every((candidate) => answered.includes(candidate));
+  const isRightfulMaster = hasHeardAll && examineMaster(ssconf.masterNode, peers)['newer-master'] === false;
+
   return critical(
     `${node} disagrees with ${listSome(dissenters)} about which node is the master`,
     isRightfulMaster ? 'Run: gnt-cluster redist-conf' : 'See: gnt-ha why GNH109',

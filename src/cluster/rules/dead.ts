@@ -4,6 +4,9 @@
 import type { BootAnswer } from '../../ganeti/noded.ts';
 import { hasReason, type ObservedNodeState } from './node-state.ts';
 
+/** The offline job and the jobs that follow it change a node within this time. */
+export const OFFLINING_MS = 120_000;
+
 /** A node that does not answer. */
 export interface SilentNode {
   /** Undefined without Pacemaker. */

@@ -5,6 +5,7 @@ import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { Problem } from '../../ocf/result.ts';
 import { GIVEN_WAY_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
+import { OFFLINING_MS } from './dead.ts';
 import { type ClusterNode, findNode } from './node.ts';
 import type { Snapshot } from './snapshot.ts';
 import type { RivalConfiguration } from './votes.ts';
@@ -29,10 +30,17 @@ export function hasGivenWay({ pacemaker }: ClusterNode, ...masters: readonly str
  * Scenario: `a-fenced-node-that-missed-new-certificates-blocks-no-failover`.
  *
  * @param role The role of this master in the node's configuration. Only master candidates have one.
+ * @param changedMs When the node was last changed in this master's configuration, if that is known.
  */
-export function mayServeOtherMaster(node: ClusterNode, role: RoleAnswer, ssconf: Ssconf): boolean {
+export function mayServeOtherMaster(
+  node: ClusterNode,
+  role: RoleAnswer,
+  ssconf: Ssconf,
+  changedMs: number | undefined,
+): boolean {
   const isMember = node.state === 'member';
-  const wasFenced = node.fencings.some(({ status }) => status === 'success');
+  const isOffline = ssconf.offlineNodes.includes(node.node);
+  const wasFenced = node.state === 'fenced' || (isOffline && isUnchangedSinceFencing(node, changedMs));
   const isKnownEmpty = isMember ? hasGivenWay(node, ...ssconf.nodeList) : wasFenced;
 
   if (isKnownEmpty) {
@@ -43,7 +51,18 @@ export function mayServeOtherMaster(node: ClusterNode, role: RoleAnswer, ssconf:
   }
 
   // Nothing shows a fork. The node may only have missed `gnt-cluster renew-crypto`, and then it never gives way.
-  return isMember && ssconf.offlineNodes.includes(node.node) && !wasFenced;
+  return isMember && isOffline && !wasFenced;
+}
+
+/**
+ * Whether Ganeti has not changed the node since it was fenced and marked offline. The fencing of an earlier outage
+ * proves nothing, because the node has been readmitted since.
+ * Scenario: `the-fencing-of-an-earlier-outage-does-not-clear-a-node-that-rejects-the-master`.
+ */
+function isUnchangedSinceFencing({ fencings }: ClusterNode, changedMs = Infinity): boolean {
+  return fencings.some(({ status, completedMs = 0 }) => {
+    return status === 'success' && changedMs < completedMs + OFFLINING_MS;
+  });
 }
 
 type ForkFacts = Pick<Snapshot, 'cluster' | 'ssconf' | 'ganeti' | 'rivals'>;

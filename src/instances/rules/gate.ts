@@ -51,12 +51,8 @@ export interface Danger {
  * Scenario: `nobody-starts-a-guest-whose-migration-was-interrupted`.
  */
 export function findDanger(facts: GateFacts): Danger | undefined {
-  const ofProcesses = findProcessDanger(facts);
-  if (ofProcesses !== undefined || facts.operation === 'cleanup') {
-    return ofProcesses;
-  }
-
-  return findSilentNode(facts) ?? findCopyDanger(facts);
+  const isCleanup = facts.operation === 'cleanup';
+  return findSecondWriter(facts, facts.unseenOn) ?? (isCleanup ? undefined : findCopyDanger(facts));
 }
 
 /**
@@ -66,13 +62,16 @@ export function findDanger(facts: GateFacts): Danger | undefined {
  * Scenario: `without-pacemaker-the-gate-waits-for-the-silent-target-of-a-migration`.
  */
 export function findDangerWithoutPacemaker(facts: GateFacts, offline: readonly string[]): Danger | undefined {
-  const ofProcesses = findProcessDanger(facts);
-  if (ofProcesses !== undefined || facts.operation === 'cleanup') {
-    return ofProcesses;
+  return findSecondWriter(facts, without(facts.unseenOn, facts.instance.primary, ...offline));
+}
+
+/** Finds a reason why the guest could run twice. `unseenOn` lists the silent nodes that count for a start. */
+function findSecondWriter(facts: GateFacts, unseenOn: readonly string[]): Danger | undefined {
+  if (facts.operation === 'cleanup') {
+    return findCleanupDanger(facts);
   }
 
-  const unseenOn = without(facts.unseenOn, facts.instance.primary, ...offline);
-  return findSilentNode({ ...facts, unseenOn });
+  return findProcessDanger(facts) ?? findSilentNode({ ...facts, unseenOn });
 }
 
 function findSilentNode(facts: GateFacts): Danger | undefined {
@@ -86,9 +85,6 @@ function findSilentNode(facts: GateFacts): Danger | undefined {
 /** Finds the dangers that follow from the processes that the nodes have reported. */
 function findProcessDanger(facts: GateFacts): Danger | undefined {
   const { operation, instance, guests } = facts;
-  if (operation === 'cleanup') {
-    return findCleanupDanger(facts);
-  }
 
   const other = guests.find(({ node, isUnlisted }) => !isHandledByGaneti(node, facts) || isUnlisted);
   if (other !== undefined) {

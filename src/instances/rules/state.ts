@@ -197,7 +197,7 @@ export function listUnseenNodes(sighting: Sighting): readonly string[] {
  * Scenario: `a-silent-target-of-a-migration-ends-the-protection`.
  * Scenario: `a-node-that-may-serve-another-master-ends-the-protection`.
  */
-export function hasSilentTarget(sighting: Sighting): boolean {
+export function mayRunOnSilentNode(sighting: Sighting): boolean {
   return listUnseenNodes({ ...sighting, guests: [] }).some((node) => node !== sighting.instance.primary);
 }
 

@@ -117,7 +117,7 @@ function findRisk(
   if (action.kind !== 'repair' || action.step !== 'failover') return 'blocked';
   if (facts.hasLastingExport === true) return 'backup-runs';
   const isUnknown = observed.state.kind === 'unknown' || observed.mirror === 'unknown';
-  return isUnknown || observed.hasSilentTarget === true ? 'unknown' : undefined;
+  return isUnknown || observed.mayRunOnSilentNode === true ? 'unknown' : undefined;
 }
 
 /** The risks that need no plan, and no answer of a node beyond those of each pass. */

@@ -22,6 +22,8 @@ interface ClusterEntry {
   readonly master_node: string;
   readonly master_ip: string;
   readonly master_netdev: string;
+  readonly master_netmask: number;
+  readonly primary_ip_family: number;
   readonly candidate_pool_size: number;
   /** Empty if there is none. */
   readonly default_iallocator: string;

@@ -90,6 +90,8 @@ export function createInitialConfiguration(world: World, options: GanetiOptions)
       master_node: uuidOf({ host: master }),
       master_ip: options.masterIp ?? MASTER_IP,
       master_netdev: 'eth0',
+      master_netmask: 32,
+      primary_ip_family: 2,
       candidate_pool_size: poolSize,
       default_iallocator: options.iallocator ?? 'hail',
       enabled_hypervisors: ['kvm'],

@@ -38,6 +38,7 @@ for (const [title, hook, pidFile, expected] of [
   ['the hook still sees a daemon', hookSays({ isMasterStopped: false }), MISSING, 'blocked'],
   ['an older hook does not say, and the pid file is gone', hookSays({}), MISSING, 'submitted'],
   ['an older hook does not say, and the pid file stays', hookSays({}), PRESENT, 'blocked'],
+  ['the master IP stays', hookSays({ isMasterStopped: true, hasMasterIp: true }), MISSING, 'blocked'],
   ['nothing can be seen after the stop', FAILS, FAILS, 'blocked'],
 ] as const)
   onMachine(`a readmission is ${expected} if ${title}`, async (machine) => {
@@ -52,6 +53,7 @@ onMachine(
         machine,
         hookSays({ isMasterStopped: true, hasMasterIp }),
         MISSING,
+        hookSays({ isMasterStopped: true, hasMasterIp: false }),
       );
 
       assert.equal(kind, 'submitted');
@@ -65,6 +67,7 @@ async function readmit(
   machine: Machine,
   hook: unknown,
   pidFile: unknown,
+  hookAfterStop = hook,
 ): Promise<{ kind: string; calls: string[] }> {
   machine.put('/var/lib/ganeti/server.pem', 'a certificate');
   let nowMs = 0;
@@ -73,7 +76,10 @@ async function readmit(
   const httpsPost = async ({ path }: HttpsPost) => {
     calls.push(path);
     const wasStopped = calls.includes('/node_stop_master');
-    const answer = { '/hooks_runner': hook, '/get_file_info': wasStopped ? pidFile : PRESENT }[path];
+    const answer = {
+      '/hooks_runner': wasStopped ? hookAfterStop : hook,
+      '/get_file_info': wasStopped ? pidFile : PRESENT,
+    }[path];
     return { kind: 'ok', value: { status: 200, body: JSON.stringify(answer ?? [true, null]) } };
   };
   const sleep = async (ms: number) => {
