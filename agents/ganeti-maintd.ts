@@ -16,9 +16,10 @@ import type { HttpAnswer, HttpPlace } from '../src/env/http-server.ts';
 import { MAINTD_LOG, MAINTD_PID_FILE } from '../src/env/paths.ts';
 import { openForAppend, realEnv, realFiles, testRoot } from '../src/env/real.ts';
 import { readClusterTags, readSsconf } from '../src/ganeti/ssconf.ts';
-import type { SharedView } from '../src/health/observe.ts';
+import type { SharedStatus } from '../src/health/observe.ts';
 import type { MaintdView } from '../src/monitoring/daemon-view.ts';
 import { HTTP_PATHS, type HttpPath } from '../src/monitoring/http-paths.ts';
+import { Reason } from '../src/problems/codes.ts';
 import { publishProblems } from '../src/state/problems.ts';
 
 /** The daemon mostly waits. So it does without V8's compilers and without a growing young heap, which cost memory. */
@@ -33,8 +34,9 @@ export async function main(args: readonly string[]): Promise<void> {
   command.parse([...args], { from: 'user' });
   const options = command.opts<MaintenanceOptions>();
   const { foreground, voting, yesDoIt } = options;
-  if (!voting && yesDoIt !== true)
+  if (!voting && yesDoIt !== true) {
     command.error('error: --no-voting needs --yes-do-it. Nothing was started.');
+  }
   if (foreground !== true) {
     process.exitCode = await startInBackground(args, voting ? VOTE_TIMEOUT_MS : START_TIMEOUT_MS);
     return;
@@ -53,8 +55,11 @@ export async function main(args: readonly string[]): Promise<void> {
     const { ssconf } = readSsconf(env.files);
     if (ssconf === undefined) return;
     const place = chooseHttpPlace(ssconf.clusterTags, options, { host: view.masterIp, port });
-    if (place === undefined) http.stop();
-    else http.listenAt(place);
+    if (place === undefined) {
+      http.stop();
+    } else {
+      http.listenAt(place);
+    }
   };
   try {
     process.exitCode = await runMaintenanceDaemon(env, { noVoting: !voting, publish, view: sharedView });
@@ -70,8 +75,11 @@ function createLog({ debug, log: file }: MaintenanceOptions): Log {
     if (level === 'debug' && debug !== true) return;
     const line = `${new Date().toISOString()} ${level}: ${message}\n`;
     // Opened for each line, because logrotate moves the file.
-    if (file === undefined) process.stderr.write(line);
-    else realFiles('').append(file, line);
+    if (file === undefined) {
+      process.stderr.write(line);
+    } else {
+      realFiles('').append(file, line);
+    }
   };
 }
 
@@ -81,7 +89,7 @@ const HTTP_VIEW_AGE_MS = 5_000;
 /** Longer than two attempts to start the server, so that the problem lasts as long as they fail. */
 const HTTP_PROBLEM_MS = 15_000;
 
-function createHttp(env: Env, sharedView: SharedView, getLast: () => MaintdView | undefined): HttpChild {
+function createHttp(env: Env, sharedView: SharedStatus, getLast: () => MaintdView | undefined): HttpChild {
   let explanations: HttpAnswer | undefined;
   // Loaded at the first request, because many daemons are never asked.
   const answer = async (path: HttpPath): Promise<HttpAnswer> => {
@@ -107,7 +115,12 @@ function createHttp(env: Env, sharedView: SharedView, getLast: () => MaintdView 
     if (host === getLast()?.masterIp && why.includes('EADDRNOTAVAIL')) return;
     const text = `The status page and the metrics are not served: ${why.trim()}`;
     const remedy = 'Correct web.address or web.port in the configuration file, then run: gnt-ha setup';
-    publishProblems(env, 'own-web', [{ code: 'GNH113', topic: 'web', text, remedy }], HTTP_PROBLEM_MS);
+    publishProblems(
+      env,
+      'own-web',
+      [{ code: Reason.optionalDaemonSilent, topic: 'web', text, remedy }],
+      HTTP_PROBLEM_MS,
+    );
   };
   return new HttpChild({ command: [...SELF, 'ganeti-ha-http'], log: env.log, answers, onLastingFailure });
 }
@@ -151,7 +164,8 @@ async function startInBackground(args: readonly string[], timeoutMs: number): Pr
   };
   while (code === undefined && !isReady() && performance.now() < timeoutMs) await env.clock.sleep(POLL_MS);
   child.unref();
-  if (code !== undefined && code !== 0)
+  if (code !== undefined && code !== 0) {
     process.stderr.write(`it ended with code ${code}: see ${MAINTD_LOG}\n`);
+  }
   return code ?? 0;
 }

@@ -10,5 +10,7 @@ export async function main(args: readonly string[]): Promise<void> {
   if (result.kind === 'failed') {
     process.stderr.write(`${result.message}\n`);
     process.exitCode = 1;
-  } else if (result.output !== undefined) process.stdout.write(`${result.output}\n`);
+  } else if (result.output !== undefined) {
+    process.stdout.write(`${result.output}\n`);
+  }
 }

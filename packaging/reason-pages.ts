@@ -1,7 +1,7 @@
 // The heading and the summary of each reason's page, from the tables of codes and remedies.
 
-import { isReasonCode, REASONS } from '../src/ocf/reasons.ts';
-import { REMEDIES } from '../src/ocf/remedies.ts';
+import { isReasonCode, REASONS } from '../src/problems/reasons.ts';
+import { REMEDIES } from '../src/problems/remedies.ts';
 
 /** `read` returns the page as it is now. All before its first section is replaced. */
 export function reasonPages(

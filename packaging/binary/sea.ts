@@ -50,7 +50,10 @@ async function withTmpDir(folder: string, work: () => Promise<void>): Promise<vo
   try {
     await work();
   } finally {
-    if (before === undefined) delete process.env.TMPDIR;
-    else process.env.TMPDIR = before;
+    if (before === undefined) {
+      delete process.env.TMPDIR;
+    } else {
+      process.env.TMPDIR = before;
+    }
   }
 }

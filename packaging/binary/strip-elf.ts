@@ -78,8 +78,9 @@ const SHF_ALLOC = 2n;
 const SHF_INFO_LINK = 0x40n;
 
 function readHeader(image: Buffer): ElfHeader {
-  if (image.length < 64 || image.readUInt32BE(0) !== 0x7f454c46)
+  if (image.length < 64 || image.readUInt32BE(0) !== 0x7f454c46) {
     throw new UnusualElfError('it is no ELF file');
+  }
   if (image[4] !== 2 || image[5] !== 1) throw new UnusualElfError('it is not 64 bit little endian');
   return {
     programHeadersAt: Number(image.readBigUInt64LE(E_PHOFF)),

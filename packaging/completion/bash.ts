@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import type { Subcommand } from '../../src/cli/shared.ts';
-import { REASONS } from '../../src/ocf/reasons.ts';
+import { REASONS } from '../../src/problems/reasons.ts';
 
 const NAMES = '$(cat /var/lib/ganeti/ssconf_node_list /var/lib/ganeti/ssconf_instance_list 2>/dev/null)';
 

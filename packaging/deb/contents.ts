@@ -83,8 +83,9 @@ function stageHooks(stage: string, script: string, hooks: readonly string[]): vo
 function linkHooks(stage: string): void {
   for (const folder of readdirSync(join(stage, SHIPPED_HOOKS_DIR))) {
     mkdirSync(join(stage, HOOKS_DIR, folder), { recursive: true });
-    for (const name of readdirSync(join(stage, SHIPPED_HOOKS_DIR, folder)))
+    for (const name of readdirSync(join(stage, SHIPPED_HOOKS_DIR, folder))) {
       symlinkSync(join(SHIPPED_HOOKS_DIR, folder, name), join(stage, HOOKS_DIR, folder, name));
+    }
   }
 }
 
@@ -92,10 +93,11 @@ function linkHooks(stage: string): void {
 export const DOCUMENTS = ['docs', 'ARCHITECTURE.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md'];
 
 function stageDocumentation(stage: string): void {
-  for (const name of DOCUMENTS)
+  for (const name of DOCUMENTS) {
     cpSync(join(import.meta.dirname, '../..', name), join(stage, dirname(DOCS_DIR), name), {
       recursive: true,
     });
+  }
   mkdirSync(join(stage, DOC), { recursive: true });
   symlinkSync(relative(`/${DOC}`, DOCS_DIR), join(stage, DOC, 'docs'));
 }
@@ -108,20 +110,24 @@ export function stageContents(
   bundledPackages: readonly string[],
 ): void {
   cpSync(root, stage, { recursive: true, verbatimSymlinks: true });
-  for (const folder of [dirname(EVENT_LOG_FILE), OWN_LOG_DIR, SIMULATE_DIR, NOTIFY_DIR])
+  for (const folder of [dirname(EVENT_LOG_FILE), OWN_LOG_DIR, SIMULATE_DIR, NOTIFY_DIR]) {
     mkdirSync(join(stage, folder), { recursive: true });
-  for (const [from, to] of FOLDERS)
+  }
+  for (const [from, to] of FOLDERS) {
     cpSync(join(import.meta.dirname, '..', from), join(stage, to), { recursive: true });
-  for (const script of ['drbdsetup-84', 'fence_ganeti_wait'])
+  }
+  for (const script of ['drbdsetup-84', 'fence_ganeti_wait']) {
     cpSync(join(import.meta.dirname, '..', script), join(stage, 'usr/sbin', script));
+  }
   cpSync(join(import.meta.dirname, '../drbd-handler'), join(stage, 'usr/share/ganeti-ha/drbd-handler'));
   stageHooks(stage, 'ganeti-hook', NODE_HOOKS);
   stageHooks(stage, 'instance-hook', GATE_HOOKS);
   linkHooks(stage);
   // No administrator must have to enable these: a node that lacks one gives no sign of that until it is too late.
   mkdirSync(join(stage, UNITS, 'multi-user.target.wants'), { recursive: true });
-  for (const unit of ENABLED_UNITS)
+  for (const unit of ENABLED_UNITS) {
     symlinkSync(`../${unit}`, join(stage, UNITS, 'multi-user.target.wants', unit));
+  }
   stageDocumentation(stage);
   const [newest] = releases;
   if (newest === undefined) throw new Error('CHANGELOG.md has no release; nothing was packaged.');

@@ -99,8 +99,9 @@ function pack(stage: string, deb: string, epoch: number): void {
   for (const path of [...filesBelow(stage), stage]) {
     const stat = lstatSync(path);
     // The permissions must not depend on the umask of the build.
-    if (!stat.isSymbolicLink())
+    if (!stat.isSymbolicLink()) {
       chmodSync(path, stat.isDirectory() || (stat.mode & 0o100) !== 0 ? 0o755 : 0o644);
+    }
     lutimesSync(path, epoch, epoch);
   }
   execFileSync('dpkg-deb', ['--root-owner-group', '-Zxz', '-z1', '--build', stage, deb], {

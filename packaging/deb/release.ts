@@ -52,8 +52,11 @@ function wrap(text: string, indent: string): string {
   const lines = [''];
   for (const word of text.split(/(?<=\S) /)) {
     const line = lines.at(-1) ?? '';
-    if (line !== '' && line.length + word.length + 1 > 78) lines.push(indent + word);
-    else lines[lines.length - 1] = line === '' ? word : `${line} ${word}`;
+    if (line !== '' && line.length + word.length + 1 > 78) {
+      lines.push(indent + word);
+    } else {
+      lines[lines.length - 1] = line === '' ? word : `${line} ${word}`;
+    }
   }
   return lines.join('\n');
 }

@@ -41,8 +41,9 @@ function describePackage(name: string): object[] {
   const copies = Object.entries<{ version: string; dev?: boolean }>(lockfile.packages).filter(
     ([path, { dev }]) => path.endsWith(`node_modules/${name}`) && !dev,
   );
-  if (copies.length === 0)
+  if (copies.length === 0) {
     throw new Error(`${name} is bundled, but is not a dependency in package-lock.json`);
+  }
   return copies.map(([, { version }]) => ({
     type: 'library',
     name,

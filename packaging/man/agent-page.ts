@@ -4,8 +4,8 @@ import { dirname } from 'node:path';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
 import { EVENT_LOG_FILE, NODE_STARTED, SIMULATE_DIR } from '../../src/env/paths.ts';
 import type { ActionDescription, AgentDescription, ParameterDescription } from '../../src/ocf/metadata.ts';
-import { REASONS } from '../../src/ocf/reasons.ts';
 import { CONDITIONS } from '../../src/ocf/simulation.ts';
+import { REASONS } from '../../src/problems/reasons.ts';
 import { entry, heading, page, paragraph, paragraphs, title, verbatim } from './roff.ts';
 
 export interface Edition {

@@ -56,7 +56,9 @@ function filled(words: string): string {
       if (line !== '' && line.length + word.length + 1 > WIDTH) {
         lines.push(line);
         line = word;
-      } else line = line === '' ? word : `${line} ${word}`;
+      } else {
+        line = line === '' ? word : `${line} ${word}`;
+      }
     }
     lines.push(line);
   }

@@ -1,6 +1,6 @@
 // Generates docs/reference/reason-codes.md, the index of the pages in reasons/.
 
-import { REASONS } from '../../src/ocf/reasons.ts';
+import { REASONS } from '../../src/problems/reasons.ts';
 import { page, table } from './markdown.ts';
 
 /** In the order of the first digit of a code. */

@@ -18,10 +18,11 @@ const NOTES = `${FOLDER}-notes.md`;
  */
 async function makeRelease(tag: string): Promise<void> {
   const { version, notes } = newestRelease();
-  if (tag !== `v${version}` || version !== project.version)
+  if (tag !== `v${version}` || version !== project.version) {
     throw new Error(
       `the tag is "${tag}", package.json has ${project.version}, and CHANGELOG.md has ${version}. All must name one version, as in: npm run release -- v${version}`,
     );
+  }
   const deb = packagePath();
   if (!existsSync(deb)) throw new Error(`${deb} is missing. Build and test it first: npm test`);
   rmSync(FOLDER, { recursive: true, force: true });

@@ -24,10 +24,8 @@ function describeNode(node: KeyNode): object {
 }
 
 function describeLeaf(rule: KeyRule): object {
-  const [description, value] = [
-    `${rule.description} Default: ${describeDefault(rule)}.`,
-    describeValue(rule),
-  ];
+  const description = `${rule.description} Default: ${describeDefault(rule)}.`;
+  const value = describeValue(rule);
   if (rule.mapOf !== undefined) return { description, type: ['object', 'null'], additionalProperties: value };
   return { description, ...(rule.type === 'list' ? { type: ['array', 'null'], items: value } : value) };
 }

@@ -21,8 +21,9 @@ export function settingsPage(): string {
 }
 
 function formatRows(node: KeyNode, key = node.key): string {
-  if (node.kind === 'leaf')
+  if (node.kind === 'leaf') {
     return `| \`${key}\` | ${node.rule.description} | ${describeForm(node.rule)} | ${describeDefault(node.rule)} |\n`;
+  }
   if (node.kind === 'group') return node.children.map((child) => formatRows(child)).join('');
   const items = node.children.map((child) => formatRows(child, `${key}.N.${child.name}`));
   return `| \`${key}\` | ${ABOUT_DEVICES} | a list; N below is 0 or 1 | unchanged |\n${items.join('')}`;

@@ -19,8 +19,9 @@ function installVitePress(): void {
   const lockfile = readFileSync(join(import.meta.dirname, 'package-lock.json'), 'utf8');
   const stamp = join(TOOL, 'node_modules/.ganeti-ha-setup');
   if (existsSync(stamp) && readFileSync(stamp, 'utf8') === lockfile) return;
-  for (const name of ['package.json', 'package-lock.json'])
+  for (const name of ['package.json', 'package-lock.json']) {
     cpSync(join(import.meta.dirname, name), join(TOOL, name));
+  }
   run('npm', 'ci', '--no-audit', '--no-fund', '--ignore-scripts', '--prefer-offline', '--loglevel=error');
   writeFileSync(stamp, lockfile);
 }
@@ -44,6 +45,8 @@ installVitePress();
 copySources();
 run(join(TOOL, 'node_modules/.bin/vitepress'), 'build', '--outDir', SITE);
 // `vitepress preview` cannot be restricted to loopback.
-if (action === 'serve')
+if (action === 'serve') {
   run(join(TOOL, 'node_modules/.bin/vite'), 'preview', '--host', '127.0.0.1', '--outDir', SITE);
-else console.log('The site is in build/site. To read it, run: npm run docs -- serve');
+} else {
+  console.log('The site is in build/site. To read it, run: npm run docs -- serve');
+}

@@ -42,8 +42,9 @@ const HBAL_TIMEOUT_MS = 120_000;
  */
 export async function balance(env: Env, input: Omit<BalancingFacts, 'pinned'>): Promise<BalancingResult> {
   const moves = await loadMoves(env);
-  if (moves.kind === 'failed')
+  if (moves.kind === 'failed') {
     return { kind: 'ran', jobs: [], failures: [`${moves.message} No instance was balanced.`] };
+  }
   const moved = moves.value.flatMap(({ instances }) => instances);
   const pinned = new Set([...moved, ...(await listDemanding(env, input.facts))]);
   const plan = planBalancing({ ...input, pinned });
@@ -71,7 +72,8 @@ export async function balance(env: Env, input: Omit<BalancingFacts, 'pinned'>): 
  * nodes, so they do not move at all. Scenario: `balancing-leaves-an-instance-that-a-node-cannot-run`.
  */
 async function listDemanding(env: Env, { nodes, instances }: RepairFacts): Promise<readonly string[]> {
-  const [config, online] = [readGuestConfig(env), groupOnlineNodes(nodes)];
+  const config = readGuestConfig(env);
+  const online = groupOnlineNodes(nodes);
   const names = instances.map(({ name }) => name);
   const survey = await surveyNodes(
     env,

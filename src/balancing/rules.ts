@@ -91,8 +91,9 @@ function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string
     if (isGoingDown === true || isOff === true) return `${name} goes down, or is switched off`;
     if (offlineBy !== undefined) return `job ${offlineBy} marks ${name} offline`;
     // hbal ignores the load of all nodes if one does not report it. Then it would move other instances than before.
-    if (state === 'dead' && settings.load !== undefined)
+    if (state === 'dead' && settings.load !== undefined) {
       return `${name} is offline, and hbal needs the load of all nodes`;
+    }
   }
   // hbal knows only Ganeti's configuration. It would migrate an instance whose last migration is half done.
   const unwell = facts.instances.find(

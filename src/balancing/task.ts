@@ -83,8 +83,9 @@ async function balanceAndLog(env: Env, input: Omit<BalancingFacts, 'pinned'>): P
   const events = await describeMoves(env, jobs, input.facts);
   logEvents(env, 'maintd', events);
   for (const event of events) env.log('info', logEntryText(event));
-  if (jobs.length > events.length)
+  if (jobs.length > events.length) {
     env.log('warning', `luxid did not describe all balancing jobs: ${jobs.join(', ')}`);
+  }
   for (const failure of failures) env.log('warning', failure);
   if (failures.length > 0) return undefined;
   return jobs.length === 0

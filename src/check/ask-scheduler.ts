@@ -2,7 +2,7 @@
 
 import { findNode } from '../cluster/rules/node.ts';
 import { keepsQuorumWithout, listMayBeOff } from '../cluster/rules/quorum.ts';
-import type { Snapshot } from '../cluster/rules/snapshot.ts';
+import type { NodesSnapshot } from '../cluster/rules/snapshot.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { findPacemakerMasters } from '../pacemaker/cib.ts';
@@ -105,7 +105,7 @@ async function runScheduler(
 }
 
 /** What one member would do if it lost its network. */
-export function askAboutIsolation(env: Env, snapshot: Snapshot): Promise<ScheduleAnswer> {
+export function askAboutIsolation(env: Env, snapshot: NodesSnapshot): Promise<ScheduleAnswer> {
   const members = listPacemakerNodes(snapshot).filter(({ type, online }) => type === 'member' && online);
   return querySchedule(env, members.slice(1), false, []);
 }

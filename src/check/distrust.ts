@@ -2,7 +2,7 @@
 
 import { askNetwork } from '../cluster/peers.ts';
 import { ganetiNameOf } from '../cluster/rules/node.ts';
-import { hasQuorum, isFencingOn, type Snapshot } from '../cluster/rules/snapshot.ts';
+import { hasQuorum, isFencingOn, type NodesSnapshot } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
 import { distrustDevice, trustDevice } from '../fencing/distrust.ts';
 import type { Distrust } from '../pacemaker/distrust.ts';
@@ -26,7 +26,7 @@ export async function updateDistrust(env: Env, facts: CheckFacts): Promise<boole
   return [...stored, ...deleted].includes(true);
 }
 
-async function storeIfCertain(env: Env, snapshot: Snapshot, record: Distrust): Promise<boolean> {
+async function storeIfCertain(env: Env, snapshot: NodesSnapshot, record: Distrust): Promise<boolean> {
   const isCertain = record.fault !== 'says-off' || (await hasStayedUp(env, snapshot, record.node));
   if (!isCertain) return false;
 
@@ -37,7 +37,7 @@ async function storeIfCertain(env: Env, snapshot: Snapshot, record: Distrust): P
  * Whether a node has been running since the snapshot. A node that has just lost its power is still a member for some
  * seconds, and its device rightly says "off". Scenario: `a-node-that-dies-during-a-check-is-fenced-by-its-bmc`.
  */
-async function hasStayedUp(env: Env, { cluster, ssconf }: Snapshot, name: string): Promise<boolean> {
+async function hasStayedUp(env: Env, { cluster, ssconf }: NodesSnapshot, name: string): Promise<boolean> {
   const [asked] = await askNetwork(env, [ganetiNameOf(cluster, name) ?? name], ssconf);
   return asked?.answers === true && ringSequence(env) === cluster.ring;
 }

@@ -6,10 +6,11 @@ import type { Env } from '../env/env.ts';
 import { uptimeMs } from '../env/process.ts';
 import { readNeeds } from '../ganeti/needs.ts';
 import { readCheckVerdict, writeInstanceList } from '../health/instances.ts';
-import type { ClusterView, SharedView } from '../health/observe.ts';
+import type { ClusterStatus, SharedStatus } from '../health/observe.ts';
 import { describeClusterBasis, isNodeChanging } from '../health/rules/health.ts';
 import type { CheckVerdict } from '../health/rules/instances.ts';
 import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
+import { Reason } from '../problems/codes.ts';
 import type { RepairFacts } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { loadPlaces } from '../repair/load-places.ts';
@@ -56,19 +57,19 @@ export class CheckTask implements Task<RepairSnapshot> {
   changes = 0;
   #occasion: unknown;
   readonly #env: Env;
-  readonly #view: SharedView;
+  readonly #view: SharedStatus;
   readonly #isRecovering: () => boolean;
   #pass: RepairSnapshot | undefined;
   #instanceBasis: string | undefined;
   #marks: unknown;
   /** When a change was noticed that no check has followed yet. Monotonic clock. */
   #changedMs: number | undefined;
-  #seen: ClusterView | undefined;
+  #seen: ClusterStatus | undefined;
   #asked: Asked | undefined;
   /** Since when the verdicts have had the same bad answers. Uptime in milliseconds. */
   #same = { key: '', sinceMs: 0 };
 
-  constructor(env: Env, view: SharedView, isRecovering: () => boolean) {
+  constructor(env: Env, view: SharedStatus, isRecovering: () => boolean) {
     this.#env = env;
     this.#view = view;
     this.#isRecovering = isRecovering;
@@ -77,14 +78,15 @@ export class CheckTask implements Task<RepairSnapshot> {
   /** Publishes the states of the instances. */
   follow(pass: PassOutcome<RepairSnapshot>): void {
     // A `gnt-ha repair` had the lock, so this pass saw nothing. The last list of instances stays.
-    if (pass.kind === 'refused' && pass.code === 'GNH411') return;
+    if (pass.kind === 'refused' && pass.code === Reason.repairsAlreadyRunning) return;
     this.#pass = pass.kind === 'done' ? pass : undefined;
     this.#instanceBasis = writeInstanceList(this.#env, this.#pass);
   }
 
   /** No check begins during a recovery, which needs the time of all nodes. */
   isDue({ sinceEndMs, tookMs }: LastRun): boolean {
-    const [env, nowMs] = [this.#env, this.#env.clock.monotonic()];
+    const env = this.#env;
+    const nowMs = this.#env.clock.monotonic();
     if (sinceEndMs < REST_MS.min + Math.min(tookMs, REST_MS.max)) return false;
     const marks = [this.#instanceBasis, cibIdentity(env), ringIdentity(env)];
     if (!isDeepStrictEqual(marks, this.#marks)) this.#changedMs ??= nowMs;
@@ -100,7 +102,8 @@ export class CheckTask implements Task<RepairSnapshot> {
 
   /** Succeeds if the verdict is about the present cluster afterwards. */
   async run(): Promise<boolean> {
-    const [env, pass] = [this.#env, this.#pass];
+    const env = this.#env;
+    const pass = this.#pass;
     const maxAgeMs = this.#changedMs === undefined ? this.#pace.view : 0;
     this.#changedMs = undefined;
     const view = await this.#view(maxAgeMs);
@@ -111,8 +114,9 @@ export class CheckTask implements Task<RepairSnapshot> {
     const basis = describeClusterBasis(view, problems);
     const last = readCheckVerdict(env);
     const isRecent = last?.basis.cluster === basis && !this.#isOutdated(last);
-    if (!isRecent && pass.facts.instances.length > 0 && this.#requestPass([basis, last?.askedMs]))
+    if (!isRecent && pass.facts.instances.length > 0 && this.#requestPass([basis, last?.askedMs])) {
       return false;
+    }
     this.#seen = view;
     if (isRecent && last.basis.instances === this.#instanceBasis) return true;
     const { facts, atMs } = await this.#ask(view, { basis, last, isRecent });
@@ -144,7 +148,7 @@ export class CheckTask implements Task<RepairSnapshot> {
   }
 
   /** After a change of instances alone, the last answers of Pacemaker, the nodes and the fence devices still hold. */
-  async #ask(view: ClusterView, { basis, last, isRecent }: Occasion): Promise<Asked> {
+  async #ask(view: ClusterStatus, { basis, last, isRecent }: Occasion): Promise<Asked> {
     const env = this.#env;
     const read = readNeeds(env);
     const needs = JSON.stringify(read.kind === 'known' && [...read.ofInstances]);

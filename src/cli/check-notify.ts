@@ -11,7 +11,8 @@ import { describeReceiver, listReceivers } from '../state/receivers.ts';
 
 /** Prints a summary and a line for each receiver. Returns the exit code of a monitoring plugin. */
 export async function testNotifications(env: Env, io: CommandIo): Promise<number> {
-  const [nowMs, { nodename }] = [env.clock.now(), env.host];
+  const nowMs = env.clock.now();
+  const { nodename } = env.host;
   const { receivers, refusals } = listReceivers(env);
   const text = `This is a test from ${nodename}. You get a notification like this one when a node fails.\n`;
   const message = completeMessage(

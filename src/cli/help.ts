@@ -1,5 +1,6 @@
 // The texts of `gnt-ha --help` and of the man page: the first steps, and a summary and examples for each command.
 
+import { Reason } from '../problems/codes.ts';
 /** Leads a new user from the installation through the first failure. */
 export const FIRST_STEPS = `  1. Observe, without acting:
        gnt-ha setup --mode observe --autorepair failover
@@ -39,7 +40,12 @@ const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>> = {
   'Inspect:': {
     status: ['show the health of the cluster, and what to do', '', '--all', '-o json'],
     report: ['show the last failure, or the event log', '', 'node3', '--log --since 2h'],
-    why: ['explain the state of an instance or a node, or a code', 'web1', '--verbose node3', 'GNH330'],
+    why: [
+      'explain the state of an instance or a node, or a code',
+      'web1',
+      '--verbose node3',
+      Reason.nodeBackButOffline,
+    ],
     incidents: ['list the hardware faults that nodes report', '', 'cancel 3f2a91c0'],
     'incidents cancel': ['stop handling a fault', '3f2a91c0'],
   },

@@ -65,8 +65,11 @@ export async function runCommandLine(
 ) {
   const out = { stdout: '', stderr: '' };
   const write = (stream: 'stdout' | 'stderr', text: string): void => {
-    if (live === undefined) out[stream] += text;
-    else live(stream, text);
+    if (live === undefined) {
+      out[stream] += text;
+    } else {
+      live(stream, text);
+    }
   };
   const hasColours = terminal() !== undefined && !env.vars.NO_COLOR && env.vars.TERM !== 'dumb';
   const show = (text: string, colour?: (text: string) => string): void =>
@@ -130,8 +133,11 @@ async function runSubcommand(
         io.print(`UNKNOWN: ${String(error)}\n`);
         return subcommand.usageCode;
       });
-      if (typeof result === 'number') code = result;
-      else if (result.kind === 'failed') code = failWith(io, result.message);
+      if (typeof result === 'number') {
+        code = result;
+      } else if (result.kind === 'failed') {
+        code = failWith(io, result.message);
+      }
     });
     to.addCommand(command);
   };

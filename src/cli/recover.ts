@@ -7,7 +7,7 @@ import type { CommandIo, Env } from '../env/env.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
 import { resolveNames } from '../ganeti/names.ts';
 import { listSsconfLines, readSsconf } from '../ganeti/ssconf.ts';
-import { type ClusterView, viewCluster } from '../health/observe.ts';
+import { type ClusterStatus, observeStatus } from '../health/observe.ts';
 import { NOT_SET_UP } from '../health/rules/health.ts';
 import {
   beginRecovery,
@@ -20,9 +20,9 @@ import {
   NOTHING_DONE,
   type RecoverContext,
 } from '../maintenance/recover.ts';
-import { describeProblem } from '../ocf/result.ts';
 import { confirmOff } from '../permissions/power.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
+import { describeProblem } from '../problems/problem.ts';
 import { readLogbook } from '../report/logbook.ts';
 import type { FailureRecord } from '../report/records.ts';
 import { type ChangeFlags, failWith, NOT_CONFIRMED, type Subcommand, USAGE_ERROR } from './shared.ts';
@@ -63,20 +63,23 @@ async function recover(
   io: CommandIo,
 ): Promise<number | Attempt> {
   if (env.host.uid !== 0) return failure(`Run this as root. ${NOTHING_DONE}`);
-  const view = await viewCluster(env);
-  if (view.kind !== 'seen' || !view.isSetUp)
+  const view = await observeStatus(env);
+  if (view.kind !== 'seen' || !view.isSetUp) {
     return failure(`${view.kind === 'seen' ? describeProblem(NOT_SET_UP) : view.text}\n${NOTHING_DONE}`);
+  }
   const stranger = view.snapshot.cluster.notInGaneti.find((name) => name === typed.join());
-  if (stranger !== undefined && !options.ignoreLimit)
+  if (stranger !== undefined && !options.ignoreLimit) {
     return await confirmStranger(env, stranger, view, { ...options, ...io });
+  }
   const { found: nodes, wrong } = resolveNames(typed, view.snapshot.ssconf.nodeList);
   const instances = resolveNames(options.ignoreInstance ?? [], listSsconfLines(env.files, 'instance_list'));
   const [unknown] = [
     ...wrong.map((name) => `node name "${name}"`),
     ...instances.wrong.map((name) => `instance name "${name}"`),
   ];
-  if (unknown !== undefined)
+  if (unknown !== undefined) {
     return failWith(io, `The ${unknown} is unknown or ambiguous. ${NOTHING_DONE}`, USAGE_ERROR);
+  }
   const recovery = { env, io, nodes, ignored: instances.found };
   if (options.ignoreLimit) return await liftOfflineLimit(recovery, view, options.dryRun === true);
   if (!(await checkRecovery(recovery, view))) return failure(NOTHING_DONE);
@@ -91,25 +94,28 @@ async function recover(
     return DONE;
   }
   io.print(`${WARNING}\n`);
-  if (!(await io.confirm(`Have you made sure that ${unconfirmed} is off, and stays off?`)))
+  if (!(await io.confirm(`Have you made sure that ${unconfirmed} is off, and stays off?`))) {
     return NOT_CONFIRMED;
+  }
   io.print('Checking again, in case something changed while you answered.\n');
   return await recover(env, typed, { ...options, yes: true }, io);
 }
 
-async function printBadCopies({ env, io, nodes }: RecoverContext, view: ClusterView): Promise<void> {
-  for (const node of listUnconfirmed(nodes, view))
+async function printBadCopies({ env, io, nodes }: RecoverContext, view: ClusterStatus): Promise<void> {
+  for (const node of listUnconfirmed(nodes, view)) {
     for (const line of await describeBadCopies(env, node, view)) io.print(line);
+  }
 }
 
 /** Pacemaker also waits for the fencing of a node that Ganeti has removed. It has nothing to recover. */
 async function confirmStranger(
   env: Env,
   name: string,
-  { snapshot }: ClusterView,
+  { snapshot }: ClusterStatus,
   { dryRun, yes, ...io }: ChangeFlags & CommandIo,
 ): Promise<number | Attempt> {
-  const [{ answer }, situation] = [snapshot.cluster, situationOf(snapshot, 'person')];
+  const { answer } = snapshot.cluster;
+  const situation = situationOf(snapshot, 'person');
   const isGone =
     answer.kind === 'ok' &&
     isAllowed(situation, 'confirm-off') &&
@@ -118,8 +124,9 @@ async function confirmStranger(
   if (dryRun) return failWith(io, NOTHING_DONE, 0);
   const question = `${name} is not a Ganeti node, so it was not probed. Have you made sure that it is off?`;
   // The answer may take minutes, so everything is checked again.
-  if (!yes)
+  if (!yes) {
     return (await io.confirm(question)) ? await recover(env, [name], { yes: true }, io) : NOT_CONFIRMED;
+  }
   const confirmed = await confirmOff(env, situation, name);
   if (confirmed.kind === 'done') io.print(`${name} now counts as fenced.\n`);
   return confirmed;
@@ -128,7 +135,7 @@ async function confirmStranger(
 const WARNING = `The node does not answer, but a node that has only lost its network still runs its guests.
 If it is on, they will run twice and corrupt their data.`;
 
-async function beginAndFollow(recovery: RecoverContext, view: ClusterView): Promise<number | Attempt> {
+async function beginAndFollow(recovery: RecoverContext, view: ClusterStatus): Promise<number | Attempt> {
   const { env, io, nodes } = recovery;
   const isQuorate = hasQuorum(view.snapshot.cluster);
   const begun = isQuorate ? await beginRecovery(recovery, view) : await gainQuorum(recovery);
@@ -163,7 +170,7 @@ async function beginAndFollow(recovery: RecoverContext, view: ClusterView): Prom
 
 /** Scenario: `recover-reports-that-the-quorum-was-lost-meanwhile`. */
 async function describeObstacles(env: Env): Promise<readonly string[]> {
-  const view = await viewCluster(env);
+  const view = await observeStatus(env);
   if (view.kind !== 'seen') return [];
   const obstacle = findClusterObstacle(view.health);
   return obstacle === undefined ? [] : [describeProblem(obstacle), ...describeFailedStarts(view)];
@@ -194,7 +201,7 @@ interface Lost {
   readonly pending: readonly string[];
 }
 
-function readLost(env: Env, nodes: readonly string[], { snapshot }: ClusterView): Lost {
+function readLost(env: Env, nodes: readonly string[], { snapshot }: ClusterStatus): Lost {
   const config = readGuestConfig(env);
   if (config.kind !== 'known') return { nodes, primaries: undefined, pending: nodes };
   const primariesOf = (node: string) => config.nodes.get(node)?.primaries ?? [];
@@ -205,7 +212,7 @@ function readLost(env: Env, nodes: readonly string[], { snapshot }: ClusterView)
 }
 
 /** Reads only files of this host: ssconf, and the record of the failure that the master sends to each candidate. */
-function observeProgress(env: Env, lost: Lost, { snapshot, me }: ClusterView): StepLog {
+function observeProgress(env: Env, lost: Lost, { snapshot, me }: ClusterStatus): StepLog {
   const { nodes, primaries, pending } = lost;
   const { ssconf } = readSsconf(env.files);
   if (ssconf === undefined) return { done: [] };
@@ -220,16 +227,18 @@ function observeProgress(env: Env, lost: Lost, { snapshot, me }: ClusterView): S
   const back = failures
     .flatMap((failure) => failure.nodes)
     .find(({ node, returnedMs }) => nodes.includes(node) && (returnedMs ?? 0) > snapshot.nowMs)?.node;
-  if (back !== undefined)
+  if (back !== undefined) {
     return { done: [...done, `${back} is up again. For its instances, ${see}`], code: 1 };
+  }
   if (offline.length < nodes.length) return { done };
   const records = nodes.flatMap((node) => failures.findLast((failure) => isOfRecovery(failure, node)) ?? []);
   const unrecorded = pending.filter((node) => !records.some((record) => isOfRecovery(record, node)));
   // No record is made of a node that a person has marked offline.
   const isExpected = unrecorded.some((node) => !snapshot.ssconf.offlineNodes.includes(node));
   if (isExpected && masterCandidates.includes(me)) return { done };
-  if (unrecorded.length > 0 && primaries?.length !== 0)
+  if (unrecorded.length > 0 && primaries?.length !== 0) {
     return { done: [...done, `To see the instances come back, ${see}`], code: 1 };
+  }
   const hit = listHitInstances(records, lost);
   const started = hit.flatMap(({ instance, to }) => (to === null ? [] : [`${instance} runs on ${to}.`]));
   const areAllBack = hit.length > 0 && started.length === hit.length;

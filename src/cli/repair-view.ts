@@ -2,8 +2,8 @@
 
 import { formatTime, listSome } from '../env/format.ts';
 import { toShownState } from '../instances/rules/health.ts';
-import { describeProblem } from '../ocf/result.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
+import { describeProblem } from '../problems/problem.ts';
 import {
   type InstancePlan,
   type Policy,
@@ -62,8 +62,9 @@ export function toInstanceView(line: InstancePlan, { jobs, nodes, situation }: R
 }
 
 function nextOf({ action, ended, tags }: InstancePlan) {
-  if (action.kind === 'repair')
+  if (action.kind === 'repair') {
     return { kind: action.kind, step: action.step, target: action.target, ...tags };
+  }
   return action.kind === 'tag' ? { ...action, outcome: ended } : action;
 }
 

@@ -39,12 +39,16 @@ const SAME_CAUSE_MS = 60_000;
 export function formatLog(entries: readonly LogEntry[]): readonly string[] {
   const lines: { first: LogEntry; cause: string | undefined; names: string[] }[] = [];
   for (const entry of entries) {
-    const [cause, name] = [findCause(entry), 'instance' in entry ? entry.instance : ''];
+    const cause = findCause(entry);
+    const name = 'instance' in entry ? entry.instance : '';
     // The events of each single instance must stay in their order.
     const last = lines.findLast((line) => line.cause === cause || line.names.includes(name));
     const isSame = cause !== undefined && last !== undefined && !last.names.includes(name);
-    if (isSame && entry.at - last.first.at < SAME_CAUSE_MS) last.names.push(name);
-    else lines.push({ first: entry, cause, names: [name] });
+    if (isSame && entry.at - last.first.at < SAME_CAUSE_MS) {
+      last.names.push(name);
+    } else {
+      lines.push({ first: entry, cause, names: [name] });
+    }
   }
   return lines.map(({ first, cause, names }) =>
     entryText(first, names.length > 1 ? `${listSome(names)}: ${cause}` : undefined),

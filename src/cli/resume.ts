@@ -31,22 +31,25 @@ export const resumeCommand: Subcommand = {
   run: async (env, command, terminal) => {
     const { dryRun, yes, acceptOldConfig } = command.opts<Options>();
     const ids = command.args;
-    if (acceptOldConfig && (dryRun || ids.length > 0))
+    if (acceptOldConfig && (dryRun || ids.length > 0)) {
       command.error('error: --accept-old-config cannot be used with --dry-run or the ID of a pause');
+    }
     const io = yes || ids.length > 0 ? { ...terminal, confirm: async () => true } : terminal;
     if (acceptOldConfig) return await acceptOldConfigHere(env, io);
     const overrides = await readOverrides(env);
-    if (overrides.kind === 'unknown')
+    if (overrides.kind === 'unknown') {
       return failure(`Nothing was changed: ${overrides.message}. See: systemctl status pacemaker`);
+    }
     const nowMs = overrides.pauses.length === 0 ? 0 : await readMasterTime(env, io);
     const pauses = activePauses(overrides.pauses, nowMs).filter(
       ({ id }) => ids.length === 0 || ids.includes(id),
     );
     const unknown = ids.find((id) => !pauses.some((pause) => pause.id === id));
-    if (unknown !== undefined)
+    if (unknown !== undefined) {
       return failure(
         `Nothing was changed: no active pause has the ID ${unknown}. See: gnt-ha resume --dry-run`,
       );
+    }
     const holds = [...(ids.length > 0 ? [] : await listSettings(env, io)), ...listPauses(env, pauses)];
     if (!dryRun) return await endHolds(env, holds, io);
     const lines = holds.map(({ text, obstacle = '' }) => `Found: ${text}. ${obstacle}`.trim());
@@ -77,8 +80,9 @@ function listPauses(env: Env, pauses: readonly Pause[]): readonly Restraint[] {
 
 async function listSettings(env: Env, io: CommandIo): Promise<readonly Restraint[]> {
   const search = await findHindrances(env);
-  if (search.kind === 'done')
+  if (search.kind === 'done') {
     return search.found.map((found) => ({ ...found, kind: 'setting', end: () => endHindrance(env, found) }));
+  }
   io.warn(`Pacemaker's settings were not checked. ${search.message}\n`);
   return [];
 }
@@ -97,21 +101,27 @@ async function endHolds(env: Env, holds: readonly Restraint[], io: CommandIo): P
     if (attempt.kind === 'done') {
       io.print(`Ended: ${text}.\n`);
       ended.push(kind);
-    } else code = failWith(io, `Not ended: ${text}. ${attempt.message}`);
+    } else {
+      code = failWith(io, `Not ended: ${text}. ${attempt.message}`);
+    }
   }
   // A script that pauses around its work must not make Pacemaker probe all resources each time.
   if (ended.length > 0 && !ended.includes('setting')) return code;
   // What was kept may protect somebody's work in Pacemaker.
-  if (ended.length < holds.length && !(await io.confirm('Let Pacemaker retry failed resources anyway?')))
+  if (ended.length < holds.length && !(await io.confirm('Let Pacemaker retry failed resources anyway?'))) {
     return code;
+  }
   const cleared = await forgetFailures(env, io);
   return cleared.kind === 'failed' ? cleared : code;
 }
 
 /** Ends no pause and no setting, so that `--yes` answers only this question. */
 async function acceptOldConfigHere(env: Env, io: CommandIo): Promise<Attempt> {
-  if (!(await io.confirm('Let this node become master, although the newest changes in Ganeti may be lost?')))
+  if (
+    !(await io.confirm('Let this node become master, although the newest changes in Ganeti may be lost?'))
+  ) {
     return NOT_CONFIRMED;
+  }
   const accepted = acceptOldConfiguration(env);
   return accepted.kind === 'failed' ? accepted : await forgetFailures(env, io);
 }

@@ -45,8 +45,9 @@ export async function confirmBmcs(
       `The addresses were not confirmed. If they are correct, run setup again with: --bmc ${list}`,
     );
   }
-  if (network && (await io.confirm(`Accept BMC addresses in ${network} for nodes that you add later?`)))
+  if (network && (await io.confirm(`Accept BMC addresses in ${network} for nodes that you add later?`))) {
     edits[deviceKey(0, 'network')] = network;
+  }
   return { kind: 'confirmed', edits };
 }
 
@@ -70,7 +71,8 @@ export interface WorkingDevices {
 export async function findWorkingDevices(cluster: ClusterToFence): Promise<WorkingDevices | Mistake> {
   const { env, present, settings, nodesOnly } = cluster;
   if (!cluster.isArmed) return { kind: 'working', devices: [], removals: [] };
-  const [first, second] = [planFirst(cluster), planSecond(cluster)];
+  const first = planFirst(cluster);
+  const second = planSecond(cluster);
   if (first.kind === 'failed') return first;
   if (second.kind === 'failed') return second;
   const devices = [...first.devices, ...second.devices];
@@ -87,8 +89,9 @@ export async function findWorkingDevices(cluster: ClusterToFence): Promise<Worki
   const untried = changes.flatMap(({ device, isChanged }) =>
     isChanged || listFilesOf(device).some((path) => settings.changed.includes(path)) ? [device] : [],
   );
-  if (!cluster.isUnconfirmed && !(await tryDevices(untried, cluster)))
+  if (!cluster.isUnconfirmed && !(await tryDevices(untried, cluster))) {
     return failure('The test of the fence devices failed. Check their addresses, login and options');
+  }
   const removals = nodesOnly === true ? [] : changes.flatMap((change) => change.removals);
   return { kind: 'working', devices, removals };
 }
@@ -118,8 +121,9 @@ function findMissingFencing(cluster: ClusterToFence): string | undefined {
 function planFirst({ nodesOnly, settings, facts, present, steps }: ClusterToFence): DevicePlan {
   const described = planDevices(settings, facts, present);
   const hasOwn = readOwnDevices(present).length > 0;
-  if (nodesOnly === true)
+  if (nodesOnly === true) {
     return deriveDevices(facts, present, described.kind === 'planned' && hasOwn ? described.devices : []);
+  }
   return settings.entries.devices.length === 0 && steps.length > 0 && hasOwn
     ? deriveDevices(facts, present)
     : described;
@@ -164,17 +168,19 @@ async function tryDevices(devices: readonly ResolvedDevice[], cluster: ClusterTo
     if (problem !== undefined) problems.add(settings.explain(problem));
     if (trial.kind === 'on') slowestMs = Math.max(slowestMs, trial.durationMs);
     const wasCopied = source !== path && settings.previous?.copies[path]?.source === source;
-    if (trial.kind === 'no-answer' && settings.changed.includes(path) && wasCopied)
+    if (trial.kind === 'no-answer' && settings.changed.includes(path) && wasCopied) {
       problems.add(
         `${source} contains a different password than at the last setup. If that file is outdated, delete it`,
       );
+    }
   }
   for (const problem of problems) warn(`${problem}\n`);
   if (problems.size === 0) print(`All answer, the slowest after ${(slowestMs / 1_000).toFixed(1)} s.\n`);
-  if (slowestMs > SLOW_DEVICE_MS)
+  if (slowestMs > SLOW_DEVICE_MS) {
     warn(
       `That is slow, and delays each failover. With fence_ipmilan try: --set ${deviceKey(0, 'options', 'cipher')}=3\n`,
     );
+  }
   return problems.size === 0;
 }
 
@@ -187,10 +193,12 @@ function findProblem(
   const name =
     cord === undefined ? `The fence device of ${node}` : `Plug ${options.plug} of ${options.ip} for ${node}`;
   const own = facts.nodes.find(({ report }) => report?.hostname === node)?.report?.bmcAddresses ?? [];
-  const [foreign, key] = [findForeignBmc(node, addresses, own), findDeviceKey(entries, facts, device)];
+  const foreign = findForeignBmc(node, addresses, own);
+  const key = findDeviceKey(entries, facts, device);
   if (foreign !== undefined) return mistake(foreign, key);
-  if (trial.kind === 'off')
+  if (trial.kind === 'off') {
     return mistake(`${name} says "off", but that node runs. It belongs to another machine`, key);
+  }
   if (trial.kind === 'no-answer') return mistake(`${name} does not answer: ${trial.message}`, key);
   const unknown = trial.ignored?.find(
     (option) => record?.optionNames.includes(option) && option in options && !option.startsWith('pcmk_'),

@@ -4,23 +4,24 @@ import type { Command } from 'commander';
 import { findNodeState } from '../cluster/rules/snapshot.ts';
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
-import type { ClusterView } from '../health/observe.ts';
+import type { ClusterStatus } from '../health/observe.ts';
 import { HEALTH_STATES } from '../health/rules/health.ts';
-import { REASONS } from '../ocf/reasons.ts';
-import { type Problem, remedyOf } from '../ocf/result.ts';
+import { Reason } from '../problems/codes.ts';
+import { type Problem, remedyOf } from '../problems/problem.ts';
+import { REASONS } from '../problems/reasons.ts';
 import { askMaster } from './shared.ts';
 
 /** The exit code of a monitoring plugin that has no answer, also after a usage error. */
 export const EXIT_UNKNOWN = HEALTH_STATES.indexOf('unknown');
 
 /** Only the master knows the instances. A master that is gone is not asked, because ssh would wait for it. */
-export function canAskMaster({ snapshot: { onMaster, cluster, ssconf }, found }: ClusterView): boolean {
-  const isSimulated = found.some(({ code }) => code === 'GNH009');
+export function canAskMaster({ snapshot: { onMaster, cluster, ssconf }, found }: ClusterStatus): boolean {
+  const isSimulated = found.some(({ code }) => code === Reason.simulated);
   return !onMaster && !isSimulated && findNodeState(cluster, ssconf.masterNode) === 'member';
 }
 
 /** Prints the master's answer to the same command line, and returns its exit code. Undefined if there is none. */
-export async function forwardToMaster(env: Env, view: ClusterView, command: Command, io: CommandIo) {
+export async function forwardToMaster(env: Env, view: ClusterStatus, command: Command, io: CommandIo) {
   if (command.opts().here === true || !canAskMaster(view)) return undefined;
   const answer = await askMaster(env, view.snapshot.ssconf, command.parent?.args ?? []);
   if (answer !== undefined) io.print(answer.stdout);

@@ -3,15 +3,15 @@
 import { isInMaintenanceMode } from '../cluster/rules/snapshot.ts';
 import { formatCount, listSome } from '../env/format.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
-import type { ClusterView } from '../health/observe.ts';
+import type { ClusterStatus } from '../health/observe.ts';
 import { isInstanceDown } from '../health/rules/instances.ts';
 import { listShownProblems, mergeNodeProblems, outlineProblem } from '../health/texts.ts';
 import { slotsOf, takenSlots } from '../nodes/rules/offline.ts';
-import { is } from '../ocf/reasons.ts';
-import type { Problem } from '../ocf/result.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 import { findMode } from '../permissions/rules/observe-only.ts';
 import { activePauses } from '../permissions/rules/overrides.ts';
+import type { Problem } from '../problems/problem.ts';
+import { is } from '../problems/reasons.ts';
 import type { FailureRecord } from '../report/records.ts';
 import { makeReport } from '../report/rules/report.ts';
 import type { RepairView } from './repair-view.ts';
@@ -22,7 +22,7 @@ import { findDecision, findGanetiRole } from './why-node.ts';
 export type Status = ReturnType<typeof toStatus>;
 
 /** `repairPlan`: only with `--all`. */
-export function toStatus(view: ClusterView, failure: FailureRecord | undefined, repairPlan?: RepairView) {
+export function toStatus(view: ClusterStatus, failure: FailureRecord | undefined, repairPlan?: RepairView) {
   const { snapshot, plan, health } = view;
   const { cluster, overrides, ssconf, ganeti, nowMs } = snapshot;
   const { input } = plan;
@@ -64,7 +64,7 @@ export function toStatus(view: ClusterView, failure: FailureRecord | undefined, 
 }
 
 /** The line that a monitoring system shows: the worst problem, or else the size of the cluster. */
-function summarize({ snapshot, plan, health }: ClusterView, problems: readonly Problem[]): string {
+function summarize({ snapshot, plan, health }: ClusterStatus, problems: readonly Problem[]): string {
   const { instances, isActing } = health;
   const [worst] = problems;
   // The title of a code states a failure, which a mere doubt is not.

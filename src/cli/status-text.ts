@@ -9,10 +9,10 @@ import {
   sortByUrgency,
   summarizeInstances,
 } from '../health/texts.ts';
-import { REASONS } from '../ocf/reasons.ts';
-import type { Problem } from '../ocf/result.ts';
 import { MODE_TEXTS } from '../permissions/rules/observe-only.ts';
 import { pauseText } from '../permissions/rules/overrides.ts';
+import type { Problem } from '../problems/problem.ts';
+import { REASONS } from '../problems/reasons.ts';
 import { countsText, repairStatusText } from './repair-view.ts';
 import { formatSection } from './shared.ts';
 import type { Status } from './status-json.ts';

@@ -7,7 +7,9 @@ export interface Terminal {
 }
 
 /** Escape sequences: cursor to the top left, clear the rest of the line, clear the rest of the screen. */
-const [HOME, REST_OF_LINE, REST_OF_SCREEN] = ['\x1b[H', '\x1b[K', '\x1b[J'];
+const HOME = '\x1b[H';
+const REST_OF_LINE = '\x1b[K';
+const REST_OF_SCREEN = '\x1b[J';
 
 /**
  * Writes the text over the previous one, line by line, so that nothing flickers and no old text remains. Lines that

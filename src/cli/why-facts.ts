@@ -7,11 +7,12 @@ import { readConfig } from '../ganeti/config.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { listSsconfLines } from '../ganeti/ssconf.ts';
 import { inspectRole } from '../health/inspect.ts';
-import type { ClusterView } from '../health/observe.ts';
+import type { ClusterStatus } from '../health/observe.ts';
 import type { ClusterHealth } from '../health/rules/health.ts';
 import { decide } from '../nodes/rules/plan.ts';
-import { is } from '../ocf/reasons.ts';
-import type { Problem } from '../ocf/result.ts';
+import { Reason, type ReasonCode } from '../problems/codes.ts';
+import type { Problem } from '../problems/problem.ts';
+import { is } from '../problems/reasons.ts';
 import { observeRepairs } from '../repair/pass.ts';
 import { readLogbook } from '../report/logbook.ts';
 
@@ -32,7 +33,7 @@ export type WhyFacts = Awaited<ReturnType<typeof gatherFacts>>;
  * Adds to a view what the question about `typed` needs, or without it what any question needs. The result must contain
  * neither Ganeti's own objects nor the fence devices, because their parameters may be secret.
  */
-export async function gatherFacts(env: Env, view: ClusterView, typed?: string) {
+export async function gatherFacts(env: Env, view: ClusterStatus, typed?: string) {
   const { snapshot, plan, health, gaps, events } = view;
   const primaries = readPrimaries(env);
   const needsInstances = typed === undefined || resolveName(typed, [...primaries.keys()]) !== undefined;
@@ -43,7 +44,8 @@ export async function gatherFacts(env: Env, view: ClusterView, typed?: string) {
       : undefined,
   ]);
   const repairs = observed?.kind === 'done' ? observed.facts : undefined;
-  const [{ failures }, incidents] = [readLogbook(env), view.repairs?.incidents ?? []];
+  const { failures } = readLogbook(env);
+  const incidents = view.repairs?.incidents ?? [];
   return { snapshot, plan, health, gaps, events, primaries, role, repairs, failures, incidents };
 }
 
@@ -52,15 +54,26 @@ function readPrimaries(env: Env): ReadonlyMap<string, string | undefined> {
   const config = readConfig(env);
   const primaries = new Map<string, string | undefined>();
   for (const name of listSsconfLines(env.files, 'instance_list')) primaries.set(name, undefined);
-  if (config.kind === 'known')
-    for (const { name, primary_node } of config.instances())
+  if (config.kind === 'known') {
+    for (const { name, primary_node } of config.instances()) {
       primaries.set(name, config.nodes.get(primary_node)?.name);
+    }
+  }
   return primaries;
 }
 
 /** Returns the most urgent problem of the whole cluster that holds up a recovery, such as a pause or lost quorum. */
 export function findClusterObstacle({ problems }: ClusterHealth): Problem | undefined {
-  const stopsAll = ['GNH102', 'GNH301', 'GNH302', 'GNH320', 'GNH321', 'GNH377', 'GNH378', 'GNH415'];
+  const stopsAll: readonly ReasonCode[] = [
+    Reason.noQuorum,
+    Reason.clusterStateUnknown,
+    Reason.luxidUnusable,
+    Reason.paused,
+    Reason.pausesUnreadable,
+    Reason.notSetUp,
+    Reason.noMaster,
+    Reason.repairsOff,
+  ];
   return problems.find(
     (problem) => stopsAll.includes(problem.code) || is('stops-repairs', 'stalls')(problem),
   );
@@ -96,8 +109,9 @@ export function readFactsFile<T>({ files }: Env, path: string, use: (facts: WhyF
   const unusable = (why: string) =>
     failure(`${path} ${why}. To write a new one, run: gnt-ha report --bug FILE`);
   const read = files.read(path, MAX_BYTES);
-  if (read.kind !== 'text')
+  if (read.kind !== 'text') {
     return unusable(read.kind === 'missing' ? 'does not exist' : `cannot be read (${read.message})`);
+  }
   try {
     // Nothing acts on these facts. Wrong content can only make `decide` or `use` throw.
     const saved: WhyFacts & { format: unknown } = JSON.parse(read.text, fromJson);

@@ -7,7 +7,8 @@ import { isAtRisk } from '../health/rules/instances.ts';
 import { describeProtection } from '../health/texts.ts';
 import { describeState, isAbsent, toShownState } from '../instances/rules/health.ts';
 import { stoppedTag } from '../maintenance/rules/tags.ts';
-import type { Problem } from '../ocf/result.ts';
+import { Reason } from '../problems/codes.ts';
+import type { Problem } from '../problems/problem.ts';
 import type { InstancePlan, RepairInstance } from '../repair/facts.ts';
 import { planAhead } from '../repair/rules/plan.ts';
 import { describeCause, findHoldup, listInstanceProblems } from '../repair/rules/problems.ts';
@@ -85,10 +86,11 @@ function findCauses(
   line: InstancePlan | undefined,
   { health, repairs }: WhyFacts,
 ): readonly Problem[] {
-  if (health.problems.some(({ code }) => code === 'GNH377')) return health.problems;
+  if (health.problems.some(({ code }) => code === Reason.notSetUp)) return health.problems;
   const listed = health.problems.filter(({ instances }) => instances?.includes(instance.name));
-  if (line === undefined || repairs === undefined || (listed.length === 0 && isRepairProgressing(line)))
+  if (line === undefined || repairs === undefined || (listed.length === 0 && isRepairProgressing(line))) {
     return listed;
+  }
   const isDown = instance.adminState === 'up' && isAbsent(instance.observed.state);
   const own = listInstanceProblems(line, repairs, isDown ? (listed[0]?.sinceMs ?? repairs.nowMs) : undefined);
   return [...own, ...listed.filter(({ code }) => !own.some((problem) => problem.code === code))];
@@ -100,12 +102,14 @@ function describeOutlook(
   line: InstancePlan | undefined,
   { health, failures }: WhyFacts,
 ): readonly string[] {
-  if (state.kind === 'stopped' || state.kind === 'user-down')
+  if (state.kind === 'stopped' || state.kind === 'user-down') {
     return [`ganeti-ha does not start it. To start it, run: gnt-instance startup ${name}`];
-  if (line !== undefined && line.state !== 'healthy')
+  }
+  if (line !== undefined && line.state !== 'healthy') {
     return isRepairProgressing(line)
       ? [`Work is in progress: ${line.because}.`, 'To follow it, run: gnt-ha status --watch']
       : [`It is not being repaired: ${describeCause(line)}.`];
+  }
   const hit = failures
     .flatMap(({ instances }) => instances ?? [])
     .findLast(({ instance }) => instance === name);

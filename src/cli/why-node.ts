@@ -2,7 +2,7 @@
 
 import { findNode } from '../cluster/rules/node.ts';
 import type { NodeStateName } from '../cluster/rules/node-state.ts';
-import type { GanetiFacts, Snapshot } from '../cluster/rules/snapshot.ts';
+import type { GanetiSnapshot, NodesSnapshot } from '../cluster/rules/snapshot.ts';
 import { masterReportText } from '../cluster/rules/votes.ts';
 import { formatTable, formatTime, listSome } from '../env/format.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
@@ -12,6 +12,7 @@ import { isMissing, type MasterStatus, type Self } from '../master/rules/role.ts
 import type { StartAction } from '../master/rules/start.ts';
 import type { Plan } from '../nodes/rules/plan.ts';
 import { findLastFencing, findRequesterOf } from '../pacemaker/fencing.ts';
+import { Reason } from '../problems/codes.ts';
 import type { Evidence } from '../state/event-log.ts';
 import { formatSection } from './shared.ts';
 import { type Explanation, findClusterObstacle, type WhyFacts } from './why-facts.ts';
@@ -32,7 +33,7 @@ export function explainNode(node: string, facts: WhyFacts): Explanation {
   const role = findGanetiRole(node, snapshot);
   // Suspended I/O names instances, but its cause and its remedy are on the node.
   const own = health.problems.filter(
-    (problem) => problem.node === node && (!problem.instances || problem.code === 'GNH438'),
+    (problem) => problem.node === node && (!problem.instances || problem.code === Reason.ioSuspended),
   );
   const obstacle = state === 'member' ? undefined : findClusterObstacle(health);
   const unwell = health.instances?.flatMap((line) =>
@@ -144,7 +145,7 @@ function describeStatus(master: MasterStatus & Self): string {
 }
 
 /** Returns all facts about the node, with those that affect only the decision. */
-function evidenceAbout(node: string, snapshot: Snapshot): readonly Evidence[] {
+function evidenceAbout(node: string, snapshot: NodesSnapshot): readonly Evidence[] {
   const { cluster, ganeti, network, nowMs } = snapshot;
   const role = `${node} is ${ROLES[findGanetiRole(node, snapshot)]}`;
   const texts =
@@ -158,7 +159,7 @@ function evidenceAbout(node: string, snapshot: Snapshot): readonly Evidence[] {
   ];
 }
 
-function listJobs(node: string, { jobs, queueDrained }: GanetiFacts): readonly string[] {
+function listJobs(node: string, { jobs, queueDrained }: GanetiSnapshot): readonly string[] {
   const lines = jobs
     .filter((job) => [...job.about, ...job.offlines, ...job.powers].includes(node))
     .map(
@@ -178,7 +179,10 @@ const ROLES: Readonly<Record<GanetiNode['role'] | 'online', string>> = {
 };
 
 /** Without luxid only ssconf is available, and it does not contain the drained flag. */
-export function findGanetiRole(node: string, { ganeti, ssconf }: Snapshot): GanetiNode['role'] | 'online' {
+export function findGanetiRole(
+  node: string,
+  { ganeti, ssconf }: NodesSnapshot,
+): GanetiNode['role'] | 'online' {
   const role = ganeti?.nodes.find(({ name }) => name === node)?.role;
   if (role !== undefined) return role;
   if (ssconf.offlineNodes.includes(node)) return 'offline';

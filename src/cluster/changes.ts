@@ -3,9 +3,9 @@
 import type { Env } from '../env/env.ts';
 import { UNCHANGED_FILE } from '../env/paths.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
-import type { Problem } from '../ocf/result.ts';
 import { cibIdentity, hasRingChangedWithin, ringIdentity } from '../pacemaker/membership.ts';
 import { isObserveOnly } from '../permissions/rules/observe-only.ts';
+import type { Problem } from '../problems/problem.ts';
 import { areKnownProblems } from '../state/problems.ts';
 import { isNumber, isText, readStateFile } from '../state/state-file.ts';
 
@@ -38,8 +38,9 @@ export function unresolvedProblems(env: Env): readonly Problem[] | undefined {
     problems: areKnownProblems,
   });
   const nowMs = env.clock.now();
-  if (lastPass === undefined || lastPass.until <= nowMs || lastPass.until > nowMs + UNCHANGED_MS)
+  if (lastPass === undefined || lastPass.until <= nowMs || lastPass.until > nowMs + UNCHANGED_MS) {
     return undefined;
+  }
   return lastPass.ring === ringIdentity(env) && lastPass.cib === readConfigurationMark(env)
     ? lastPass.problems
     : undefined;

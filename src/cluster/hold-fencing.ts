@@ -41,8 +41,9 @@ export async function holdFencing(env: Env, node: string): Promise<'fence' | 're
     if (look === undefined) return isHolding ? 'refuse' : 'fence';
     const { decision, before, next } = look;
     const record = async (state: Hold['state'], text: string): Promise<boolean> => {
-      if (state !== before?.state || next.reason !== before.reason)
+      if (state !== before?.state || next.reason !== before.reason) {
         env.log('info', `the fencing of ${node} ${text}`);
+      }
       const value = formatHold({ ...next, state });
       return (await setProperty(env, holdProperty(node), value, TIMEOUT_MS)).kind === 'done';
     };
@@ -69,7 +70,9 @@ async function lookAtFencing(env: Env, node: string) {
   ]);
   if (answer.kind !== 'ok' || !answer.state.fenceHistoryKnown || read.kind !== 'ok') return undefined;
   const { state } = answer;
-  const [nowMs, ring, { ssconf }] = [env.clock.now(), ringSequence(env) ?? 0, readSsconf(env.files)];
+  const nowMs = env.clock.now();
+  const ring = ringSequence(env) ?? 0;
+  const { ssconf } = readSsconf(env.files);
   const stored = parseHold(read.value[holdProperty(node)]);
   const waitedMs = findWaitedMs(stored, ring, nowMs);
   const before = waitedMs === undefined ? undefined : stored;
@@ -109,7 +112,9 @@ export async function predictHold(
   { node, pacemaker }: ClusterNode,
   noticedMs: number | null,
 ): Promise<FencingPrediction> {
-  const [nowMs, overrides, waitMs] = [env.clock.now(), await readOverrides(env), returnWaitMs(clusterTags)];
+  const nowMs = env.clock.now();
+  const overrides = await readOverrides(env);
+  const waitMs = returnWaitMs(clusterTags);
   const heldFor = findHoldReason({
     isPaused: isFencingPaused(env, { clusterTags, overrides, nowMs }),
     canWait: waitMs > 0 && pacemaker?.type === 'member',
@@ -126,8 +131,9 @@ export async function predictHold(
 async function askIfAnswering(env: Env, address: string | undefined, before?: Hold): Promise<boolean> {
   if (address === undefined) return false;
   const hasAnswered = before?.state === 'held' && before.reason === 'answers';
-  if (!hasAnswered && (await env.net.probeTcp(address, NODED_PORT, ANSWER_MS.connect)).kind !== 'ok')
+  if (!hasAnswered && (await env.net.probeTcp(address, NODED_PORT, ANSWER_MS.connect)).kind !== 'ok') {
     return false;
+  }
   return isFromNoded(
     await callNoded({ env, address, timeoutMs: ANSWER_MS[hasAnswered ? 'again' : 'first'] }, 'version'),
   );

@@ -48,11 +48,16 @@ export class CleanupTask implements Task {
     const blocked = placement.instances.filter(
       (instance) => instance.type === 'ganeti-node' && instance.blocked,
     );
-    if (blocked.length > 0) await this.#unblock(blocked);
-    else if (placement.instances.some(({ unmanaged }) => unmanaged)) this.#wasUnmanaged = true;
-    else await this.#restartMonitors(placement);
-    for (const id of await restartAnsweringDevices(env, placement))
+    if (blocked.length > 0) {
+      await this.#unblock(blocked);
+    } else if (placement.instances.some(({ unmanaged }) => unmanaged)) {
+      this.#wasUnmanaged = true;
+    } else {
+      await this.#restartMonitors(placement);
+    }
+    for (const id of await restartAnsweringDevices(env, placement)) {
       env.log('info', `the fence device ${id} answers again, so Pacemaker was told to start it`);
+    }
     await retryDistrustedDevices(env);
     return true;
   }
@@ -71,8 +76,9 @@ export class CleanupTask implements Task {
   async #restartMonitors({ instances, bans }: ResourcePlacement): Promise<void> {
     const env = this.#env;
     // The cleanup would lift this ban, and so meet the start that follows. The ban ends by its `failure-timeout`.
-    if (bans.some(({ kind, resource }) => kind === 'failed' && instances.some(({ id }) => id === resource)))
+    if (bans.some(({ kind, resource }) => kind === 'failed' && instances.some(({ id }) => id === resource))) {
       return;
+    }
     const history = await queryMonitorHistory(env, TIMEOUT_MS);
     if (history === undefined) return;
     // A maintenance mode may begin and end between two looks. Then only the other monitors show it.

@@ -12,14 +12,15 @@ import { ownerLine, readText } from '../env/process.ts';
 import { JOB_MARK } from '../ganeti/conditions.ts';
 import { listKilledJobs, listRunningOpcodes } from '../ganeti/jobs.ts';
 import { GANETI_CONFIG, readClusterTags, readSsconf, ssconfPath } from '../ganeti/ssconf.ts';
-import { type SharedView, shareClusterView } from '../health/observe.ts';
+import { type SharedStatus, shareClusterView } from '../health/observe.ts';
 import { reactToFaults } from '../incidents/jobs.ts';
 import { withdrawOverduePreference } from '../incidents/pacemaker.ts';
 import { type MaintdView, viewOf } from '../monitoring/daemon-view.ts';
 import { pendingJobs } from '../nodes/rules/jobs.ts';
-import { formatProblem } from '../ocf/result.ts';
 import { ringIdentity } from '../pacemaker/membership.ts';
 import { MAX_SITUATION_AGE_MS } from '../permissions/rules/conditions.ts';
+import { Reason } from '../problems/codes.ts';
+import { formatProblem } from '../problems/problem.ts';
 import { type PassRefusal, type RepairPassReport, runRepairPass } from '../repair/pass.ts';
 import { hasLastingExport } from '../repair/rules/blocking-jobs.ts';
 import { hasWaitingFailovers, nextPassIn, summarizePass } from '../repair/summary.ts';
@@ -55,7 +56,7 @@ interface DaemonOptions {
   /** Receives what the daemon shows over HTTP, after each pass. */
   readonly publish?: (view: MaintdView) => void;
   /** The views that the HTTP answers use, too. */
-  readonly view?: SharedView;
+  readonly view?: SharedStatus;
 }
 
 /**
@@ -68,8 +69,9 @@ export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}
     env.log('error', text);
     return EXIT_FAILURE;
   };
-  if (isMaintenanceDaemonRunning(env))
+  if (isMaintenanceDaemonRunning(env)) {
     return fail('the maintenance daemon already runs here. Nothing was done.');
+  }
   if (!(await isMaster(env))) {
     env.log('info', 'this node is not the Ganeti master, so the maintenance daemon ends');
     return EXIT_NOT_MASTER;
@@ -88,8 +90,9 @@ export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}
   promiseProgress(env, owner, PROGRESS_MS.pass);
   // Two daemons would do no harm: only one pass runs at a time. So this file needs no lock.
   const written = env.files.write(MAINTD_PID_FILE, owner);
-  if (written.kind === 'failed')
+  if (written.kind === 'failed') {
     return fail(`${written.message}. The maintenance daemon does not start. Free space under /run.`);
+  }
   const code = await workWhileMaster({ ...env, jobMark: JOB_MARK }, owner, options);
   const why = code === 0 ? 'it was stopped' : 'this node is not master';
   env.log('info', `the maintenance daemon ends: ${why}`);
@@ -195,8 +198,9 @@ async function runMaintdPass(env: Env, last: RepairState, tasks: DaemonTasks) {
 /** Repairs instances, then reacts to faults. An error does not stop the daemon, and the tasks still get `repairs`. */
 async function repairAndReact(env: Env, last: RepairState, tasks: DaemonTasks) {
   await withdrawOverduePreference(env);
-  if (!readSetting(readClusterTags(env.files), 'repairs.enabled'))
+  if (!readSetting(readClusterTags(env.files), 'repairs.enabled')) {
     return { outcome: { kind: 'off' } as const };
+  }
   let repairs: RepairPassReport | PassRefusal | undefined;
   try {
     repairs = await runRepairPass({
@@ -211,15 +215,17 @@ async function repairAndReact(env: Env, last: RepairState, tasks: DaemonTasks) {
   } catch (error) {
     env.log('error', `GNH011 the repair pass failed: ${stackOf(error)}`);
     const text = `The repair pass fails (${messageOf(error)}), so no instance is repaired.`;
-    return { outcome: { kind: 'refused', code: 'GNH011', text } as const, repairs };
+    return { outcome: { kind: 'refused', code: Reason.internalError, text } as const, repairs };
   }
 }
 
 function logNewReasons(env: Env, last: RepairState, state: RepairState): void {
   // GNH411 is normal while an administrator runs a repair.
-  for (const problem of state.reasons.filter((reason) => reason.code !== 'GNH411'))
-    if (!last.reasons.some((reason) => reason.text === problem.text))
+  for (const problem of state.reasons.filter((reason) => reason.code !== Reason.repairsAlreadyRunning)) {
+    if (!last.reasons.some((reason) => reason.text === problem.text)) {
       env.log('warning', formatProblem(problem));
+    }
+  }
 }
 
 /** Returns the offline jobs of this host that have not ended, by node. */

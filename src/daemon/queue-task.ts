@@ -4,7 +4,7 @@ import type { Env } from '../env/env.ts';
 import { GANETI_DATA_DIR } from '../env/paths.ts';
 import { queryQueueProgress } from '../ganeti/job-queue.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
-import type { Problem } from '../ocf/result.ts';
+import type { Problem } from '../problems/problem.ts';
 import type { LastRun, Task } from '../state/task.ts';
 
 const INTERVAL_MS = 30_000;

@@ -2,7 +2,8 @@
 
 import type { Env } from '../env/env.ts';
 import { messageOf, stackOf } from '../env/format.ts';
-import type { Problem } from '../ocf/result.ts';
+import { Reason } from '../problems/codes.ts';
+import type { Problem } from '../problems/problem.ts';
 import { noteProblem } from '../state/problems.ts';
 import type { PassOutcome, Task } from '../state/task.ts';
 
@@ -60,7 +61,8 @@ export class TaskRunner<Pass> {
   startDue(): void {
     for (const state of this.#states) {
       const { task, running, startMs, endMs, tookMs } = state;
-      const [nowMs, isRunning] = [this.#env.clock.monotonic(), running.size > 0];
+      const nowMs = this.#env.clock.monotonic();
+      const isRunning = running.size > 0;
       const last = {
         sinceStartMs: nowMs - startMs,
         sinceEndMs: isRunning ? 0 : nowMs - endMs,
@@ -74,7 +76,8 @@ export class TaskRunner<Pass> {
   }
 
   async #run(state: TaskState<Pass>, subject: string): Promise<void> {
-    const [{ task, running }, { clock }] = [state, this.#env];
+    const { task, running } = state;
+    const { clock } = this.#env;
     const startMs = clock.monotonic();
     state.startMs = startMs;
     running.set(subject, startMs + (task.limitMs ?? RUN_LIMIT_MS));
@@ -99,7 +102,7 @@ export class TaskRunner<Pass> {
       running.set(subject, nowMs + REPORT_INTERVAL_MS);
       const text = `The task "${task.name}" of ganeti-maintd has not ended within ${(task.limitMs ?? RUN_LIMIT_MS) / 60_000} minutes.`;
       noteProblem(this.#env, {
-        code: 'GNH011',
+        code: Reason.internalError,
         topic: task.name,
         isPublic: true,
         text,
@@ -118,8 +121,9 @@ export class TaskRunner<Pass> {
   }
 
   #logError({ name }: Task<Pass>, error: unknown): void {
-    if (this.#errors.get(name) !== messageOf(error))
+    if (this.#errors.get(name) !== messageOf(error)) {
       this.#env.log('error', `GNH011 the task "${name}" failed: ${stackOf(error)}`);
+    }
     this.#errors.set(name, messageOf(error));
   }
 }

@@ -4,7 +4,7 @@ import { BalanceTask } from '../balancing/task.ts';
 import { CheckTask } from '../check/task.ts';
 import type { Env } from '../env/env.ts';
 import { ProblemTask } from '../health/ask-nodes.ts';
-import type { SharedView } from '../health/observe.ts';
+import type { SharedStatus } from '../health/observe.ts';
 import { FaultTask } from '../incidents/ask-nodes.ts';
 import { InstanceTask } from '../instances/task.ts';
 import { ShutdownTask } from '../maintenance/shutdown-task.ts';
@@ -27,7 +27,7 @@ import { UpgradeTask } from './upgrade-task.ts';
  * Returns the runner of all tasks, and the three tasks whose findings a pass reads. What the tasks remember can be lost:
  * the nodes and luxid report it again.
  */
-export function createTasks(env: Env, view: SharedView) {
+export function createTasks(env: Env, view: SharedStatus) {
   const logbook = new OwnLogbook(env);
   const faults = new FaultTask(env);
   const blockingJobs = new BlockingJobTask(env);

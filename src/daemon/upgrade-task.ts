@@ -42,11 +42,15 @@ export class UpgradeTask implements Task {
     const written = await (isUpgrading
       ? writePause(env, { ...PAUSE, sinceMs, untilMs: sinceMs + PAUSE_MS })
       : endPause(env, PAUSE.id));
-    if (written.kind === 'failed')
+    if (written.kind === 'failed') {
       env.log('warning', `the pause for the upgrade of Ganeti could not be changed: ${written.message}`);
+    }
     // A pause that was not ended ends by its time.
-    if (!isUpgrading) this.#renewMs = undefined;
-    else if (written.kind === 'done') this.#renewMs = env.clock.monotonic() + RENEW_MS;
+    if (!isUpgrading) {
+      this.#renewMs = undefined;
+    } else if (written.kind === 'done') {
+      this.#renewMs = env.clock.monotonic() + RENEW_MS;
+    }
     return written.kind === 'done';
   }
 }

@@ -3,7 +3,8 @@
 import type { Env } from '../env/env.ts';
 import { listSome } from '../env/format.ts';
 import { DRBD_CALLS_DIR } from '../env/paths.ts';
-import type { Problem } from '../ocf/result.ts';
+import { Reason } from '../problems/codes.ts';
+import type { Problem } from '../problems/problem.ts';
 import { publishProblems, withdrawProblems } from '../state/problems.ts';
 import type { OwnDevice, Verdict } from './rules/node.ts';
 
@@ -57,13 +58,16 @@ export function publishSuspended(env: Env, verdicts: ReadonlyMap<Pick<OwnDevice,
       ? `Do not resume it on this old copy. To fail it over, move the other guests away, and run: gnt-ha fence ${env.host.nodename}`
       : `Fix the network, or start Pacemaker: the I/O then resumes. To resume it now, with writes that a failover may lose: ${commands}`;
     return {
-      code: 'GNH438',
+      code: Reason.ioSuspended,
       topic: because,
       instances: [...instances],
       text: `DRBD has suspended the I/O of ${listSome([...instances])}: the mirror is broken, and ${because}`,
       remedy,
     };
   });
-  if (problems.length === 0) withdrawProblems(env, 'own-drbd');
-  else publishProblems(env, 'own-drbd', problems, VALID_MS);
+  if (problems.length === 0) {
+    withdrawProblems(env, 'own-drbd');
+  } else {
+    publishProblems(env, 'own-drbd', problems, VALID_MS);
+  }
 }

@@ -37,8 +37,9 @@ export async function queryDevices(
   if (readDevices(env)?.[0] === undefined) return { kind: 'ok', devices: [] };
   // The output has the secrets of the connections, so it is never logged.
   const shown = await env.run({ program: 'drbdsetup', args: ['show', 'all'], timeoutMs: TIMEOUT_MS });
-  if (shown.kind !== 'exited' || shown.code !== 0)
+  if (shown.kind !== 'exited' || shown.code !== 0) {
     return failure(`drbdsetup show: ${describeOutcome(shown)}`);
+  }
   const settings = new Map(parseSettings(shown.stdout).map((entry) => [entry.minor, entry]));
   const devices = (readDevices(env) ?? []).flatMap((device) => {
     const own = settings.get(device.minor);
@@ -58,8 +59,9 @@ export function noteConnections(env: Env, devices: readonly Device[], fenced: re
   const seen = updateWitnesses(readWitnesses(env), devices, fenced, env.clock.now());
   const minors = isWatching ? seen : endWitnesses(seen);
   // An old file could call a lost connection good.
-  if (env.files.write(DRBD_WITNESS, `${JSON.stringify({ minors })}\n`).kind === 'failed')
+  if (env.files.write(DRBD_WITNESS, `${JSON.stringify({ minors })}\n`).kind === 'failed') {
     env.files.remove(DRBD_WITNESS);
+  }
 }
 
 /**

@@ -56,8 +56,10 @@ export async function acceptOutdated(env: Env, copies: readonly MetaDisk[]): Pro
 export async function markOutdated(env: Env, copies: readonly MetaDisk[]): Promise<void> {
   await mapLimited(copies, DEVICES_AT_ONCE, async (copy) => {
     const { disk, device } = await readDiskState(env, copy);
-    if (disk === undefined) await onOrder.runDrbdmeta(env, toDrbdmetaArgs(copy, 'outdate'));
-    else if (disk === 'UpToDate' && device?.role === 'Secondary' && !isConnected(device))
+    if (disk === undefined) {
+      await onOrder.runDrbdmeta(env, toDrbdmetaArgs(copy, 'outdate'));
+    } else if (disk === 'UpToDate' && device?.role === 'Secondary' && !isConnected(device)) {
       await onOrder.runDrbdsetup(env, ['outdate', String(copy.minor)]);
+    }
   });
 }

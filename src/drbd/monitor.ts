@@ -25,9 +25,13 @@ async function syncIfChanged(env: Env): Promise<void> {
   const states = devices.map(({ percent, ...state }) => state);
   const marks = JSON.stringify([states, cibIdentity(env), ringIdentity(env)]);
   const last = env.files.read(DRBD_SYNCED);
-  if (last.kind === 'text' && last.text === marks && Math.abs(env.clock.now() - last.mtimeMs) < REPEAT_MS)
+  if (last.kind === 'text' && last.text === marks && Math.abs(env.clock.now() - last.mtimeMs) < REPEAT_MS) {
     return;
+  }
   const synced = await (await import('./sync.ts')).syncDrbd(env, 'all');
-  if (synced.kind === 'done') env.files.write(DRBD_SYNCED, marks);
-  else env.log('info', `the DRBD devices are checked again by the next monitor: ${synced.message}`);
+  if (synced.kind === 'done') {
+    env.files.write(DRBD_SYNCED, marks);
+  } else {
+    env.log('info', `the DRBD devices are checked again by the next monitor: ${synced.message}`);
+  }
 }

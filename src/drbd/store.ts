@@ -29,8 +29,9 @@ export async function checkAuthority(env: Env): Promise<Authority> {
     corosyncMembers(env, CIB_TIMEOUT_MS),
     queryClusterState(env, CIB_TIMEOUT_MS),
   ]);
-  if (quorum.kind !== 'ok' || members.kind !== 'ok' || answer.kind !== 'ok')
+  if (quorum.kind !== 'ok' || members.kind !== 'ok' || answer.kind !== 'ok') {
     return failure('Pacemaker does not answer on this node');
+  }
   const { state } = answer;
   const why = findWhyNoAuthority({ state, hasQuorum: quorum.quorum, members: members.value });
   return why === undefined ? { kind: 'ok', state } : failure(why);
@@ -55,8 +56,9 @@ export async function commit(
   const [authority, read] = await Promise.all([checkAuthority(env), readProperties(env, CIB_TIMEOUT_MS)]);
   if (authority.kind === 'failed') return authority;
   if (read.kind !== 'ok') return failure(read.message);
-  if (properties.some(([name, value]) => read.value[name] !== value))
+  if (properties.some(([name, value]) => read.value[name] !== value)) {
     return failure('the CIB of another node has replaced the record');
+  }
   const records = parseRecords(read.value);
   const distrusted = await distrustAbsentNodes(env, authority.state, records);
   const raised = distrusted.kind === 'failed' ? distrusted : await raiseAdminEpoch(env, ring, CIB_TIMEOUT_MS);

@@ -81,7 +81,9 @@ async function look(env: Env): Promise<SyncFacts | string> {
   ]);
   if (own.kind !== 'known') return own.text;
   if (queried.kind === 'failed') return queried.message;
-  const [me, nowMs, memory] = [own.name, env.clock.now(), readMemory(env)];
+  const me = own.name;
+  const nowMs = env.clock.now();
+  const memory = readMemory(env);
   const devices = queried.devices.flatMap(({ volume, ...device }) =>
     volume === undefined
       ? []
@@ -141,8 +143,9 @@ export async function syncDrbd(env: Env, scope: 'handler' | 'all'): Promise<Atte
 function holdDevices(env: Env, because: string): Attempt {
   const calls = listCalls(env);
   const suspended = readDevices(env)?.filter(({ isSuspended }) => isSuspended) ?? [];
-  for (const call of calls)
+  for (const call of calls) {
     if (!suspended.some(({ minor }) => minor === call.minor)) answerCall(env, call, 'refuse');
+  }
   publishSuspended(env, new Map(suspended.map((device) => [device, { kind: 'wait', because }])));
   return failure(because);
 }
@@ -167,8 +170,9 @@ async function answerDevices(env: Env, seen: SyncFacts, waiting: readonly OwnDev
       seen.authority.kind === 'ok' && { recorded: listOwnRecords({ ...seen, records }) }),
   });
   // The other calls are for devices that have connected meanwhile, or are gone.
-  for (const call of calls.filter(({ minor }) => !waiting.some((device) => device.minor === minor)))
+  for (const call of calls.filter(({ minor }) => !waiting.some((device) => device.minor === minor))) {
     answerCall(env, call, 'refuse');
+  }
   await mapLimited([...verdicts], DEVICES_AT_ONCE, ([device, verdict]) =>
     applyVerdict(env, device, verdict, calls),
   );
@@ -233,8 +237,9 @@ async function syncGuard(env: Env, seen: SyncFacts): Promise<Attempt> {
   if (records.guards.get(me) === 'guarded' || !canWithdrawLater(authority)) return DONE;
   // A device may have lost its peer just before it got the policy.
   const again = await look(env);
-  if (typeof again === 'string' || Object.keys(again.unrecorded).length > 0)
+  if (typeof again === 'string' || Object.keys(again.unrecorded).length > 0) {
     return failure('the writes of this node are not all recorded yet');
+  }
   if (!canWithdrawLater(again.authority)) return failure('the majority has just ended');
   const bound = remember(env, { duty: { kind: 'all', except: records.exempt } });
   const promised = bound.kind === 'failed' ? bound : await commit(env, [[guardProperty(me), 'guarded']]);

@@ -65,8 +65,9 @@ export function inBrackets(text: string): string {
 /** Aligns the cells in columns. Lines have no blanks at the end. */
 export function formatTable(rows: readonly (readonly string[])[]): readonly string[] {
   const widths: number[] = [];
-  for (const row of rows)
+  for (const row of rows) {
     for (const [index, cell] of row.entries()) widths[index] = Math.max(cell.length, widths[index] ?? 0);
+  }
   return rows.map((row) =>
     row
       .map((cell, index) => cell.padEnd(widths[index] ?? 0))

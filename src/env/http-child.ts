@@ -79,8 +79,11 @@ export class HttpChild {
 
   #startAgain(place: HttpPlace, why: string): void {
     if (place !== this.#place) return;
-    if (why !== this.#reported) this.#options.log('warning', `HTTP requests are not answered yet: ${why}`);
-    else this.#options.onLastingFailure?.(why, place);
+    if (why !== this.#reported) {
+      this.#options.log('warning', `HTTP requests are not answered yet: ${why}`);
+    } else {
+      this.#options.onLastingFailure?.(why, place);
+    }
     this.#reported = why;
     setTimeout(() => this.#start(place), RETRY_MS).unref();
   }

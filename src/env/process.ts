@@ -49,8 +49,9 @@ export function checkSafeToRun(env: Env, path: string, kind: 'file' | 'directory
   const found = env.files.stat(path);
   if (found.kind === 'missing') return failure(`${path} does not exist, or is a link to a missing file.`);
   if (found.kind === 'unreadable') return failure(`${found.message}.`);
-  if (found.kind !== kind)
+  if (found.kind !== kind) {
     return failure(`${path} is not a ${kind === 'file' ? 'regular file' : 'directory'}.`);
+  }
   const isSafe = found.uid === env.host.uid && (found.mode & ~0o755) === 0 && (found.mode & 0o100) !== 0;
   const unsafe = isSafe ? findForeignFolder(env, path) : path;
   if (unsafe === undefined) return DONE;
@@ -71,12 +72,15 @@ function findForeignFolder({ files, host }: Env, path: string): string | undefin
     if (name === '' || name === '.') continue;
     const folder = `/${folders.join('/')}`;
     const stat = files.stat(folder);
-    if (stat.kind !== 'directory' || ![0, host.uid].includes(stat.uid) || (stat.mode & 0o022) !== 0)
+    if (stat.kind !== 'directory' || ![0, host.uid].includes(stat.uid) || (stat.mode & 0o022) !== 0) {
       return folder;
+    }
     const target = files.readLink(`/${[...folders, name].join('/')}`);
-    if (target === undefined) folders = name === '..' ? folders.slice(0, -1) : [...folders, name];
-    else if (++links > MAX_LINKS) return folder;
-    else {
+    if (target === undefined) {
+      folders = name === '..' ? folders.slice(0, -1) : [...folders, name];
+    } else if (++links > MAX_LINKS) {
+      return folder;
+    } else {
       names.unshift(...target.split('/'));
       if (target.startsWith('/')) folders = [];
     }
@@ -185,8 +189,9 @@ export async function runCommand(root: string, command: Command): Promise<Outcom
     ...(command.input === undefined ? { stdin: 'ignore' } : { input: command.input }),
   });
   const { onOutput } = command;
-  if (onOutput !== undefined)
+  if (onOutput !== undefined) {
     for (const pipe of [child.stdout, child.stderr]) pipe?.setEncoding('utf8').on('data', onOutput);
+  }
   const { result, killed } = await awaitEnd(child, child.nodeChildProcess, command.timeoutMs);
   const output = {
     stdout: result?.stdout ?? '',
@@ -195,8 +200,9 @@ export async function runCommand(root: string, command: Command): Promise<Outcom
   };
   // Otherwise this process could not end before the killed program.
   if (result === undefined) child.nodeChildProcess.unref();
-  if (result === undefined || killed !== undefined)
+  if (result === undefined || killed !== undefined) {
     return { kind: 'timed-out', ...output, killed: killed ?? [] };
+  }
   // The output was too long, so the pipe was closed. Neither the output nor the exit code can be trusted.
   if (result.isMaxBuffer) return { kind: 'killed', signal: 'SIGPIPE', ...output };
   if (result.exitCode !== undefined) return { kind: 'exited', code: result.exitCode, ...output };

@@ -69,11 +69,13 @@ function readAs(path: string, encoding: 'utf8' | 'base64', maxBytes = MAX_BYTES)
   try {
     descriptor = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NONBLOCK | fs.constants.O_NOCTTY);
     const found = fs.fstatSync(descriptor);
-    if (!found.isFile() && !found.isDirectory())
+    if (!found.isFile() && !found.isDirectory()) {
       return { kind: 'unreadable', message: `${path} is not a regular file` };
+    }
     const content = readUpTo(descriptor, found.size, maxBytes);
-    if (content === undefined)
+    if (content === undefined) {
       return { kind: 'unreadable', message: `${path} is larger than ${maxBytes} bytes` };
+    }
     return { kind: 'text', text: content.toString(encoding), mtimeMs: found.mtimeMs };
   } catch (error) {
     return isMissing(error) ? { kind: 'missing' } : { kind: 'unreadable', message: messageOf(error) };
@@ -193,8 +195,11 @@ export function openForAppend(path: string): number {
  */
 function removeFile(path: string): void {
   try {
-    if (fs.lstatSync(path).isDirectory()) fs.rmdirSync(path);
-    else fs.unlinkSync(path);
+    if (fs.lstatSync(path).isDirectory()) {
+      fs.rmdirSync(path);
+    } else {
+      fs.unlinkSync(path);
+    }
   } catch (error) {
     if (!isMissing(error)) throw error;
   }

@@ -109,8 +109,9 @@ export async function askPower(env: Env, call: OobCall): Promise<Power> {
   const answer = await callOob(env, 'power-status', call);
   if (answer.kind === 'failed') return { power: 'unknown', message: answer.message };
   const read = v.safeParse(POWER_STATUS, parseJson(answer.value));
-  if (read.success && read.output.shunning === true)
+  if (read.success && read.output.shunning === true) {
     return { power: 'unknown', message: `${call.program} ${SHUNNING_IS_NO_FENCING}` };
+  }
   if (read.success) return { power: read.output.powered ? 'on' : 'off' };
   const message = `"${call.program} power-status ${call.node}" must print {"powered": true} or {"powered": false}`;
   return { power: 'unknown', message };

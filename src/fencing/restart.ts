@@ -20,12 +20,14 @@ export async function restartAnsweringDevices(
   env: Env,
   { brokenDevices, bans }: ResourcePlacement,
 ): Promise<readonly string[]> {
-  if (bans.some(({ kind, resource }) => kind === 'banned' && isWaitDevice(resource)))
+  if (bans.some(({ kind, resource }) => kind === 'banned' && isWaitDevice(resource))) {
     await freeWaitDevices(env);
+  }
   if (brokenDevices.length === 0) return [];
   // Pacemaker skips each level with a disabled device. So no node could be fenced.
-  for (const id of brokenDevices.filter(isWaitDevice))
+  for (const id of brokenDevices.filter(isWaitDevice)) {
     if (await enableWaitDevice(env, id)) env.log('info', `${id} was enabled, because each fencing needs it`);
+  }
   const { devices } = await readLocalFencingSetup(env);
   const restart = async (device: ConfiguredDevice): Promise<readonly string[]> => {
     const failed = bans.flatMap(({ resource, kind, node }) =>
@@ -42,7 +44,9 @@ export async function restartAnsweringDevices(
 /** A member cannot use a device that is banned there. A constraint that names other resources too is not ours to delete. */
 async function freeWaitDevices(env: Env): Promise<void> {
   const constraints = childrenOf(childOf(await readStoredConfiguration(env), 'constraints'), 'rsc_location');
-  for (const { id = '', rsc = '' } of constraints.map(({ attributes }) => attributes))
-    if (isWaitDevice(rsc) && (await unbanWaitDevice(env, id)).kind === 'done')
+  for (const { id = '', rsc = '' } of constraints.map(({ attributes }) => attributes)) {
+    if (isWaitDevice(rsc) && (await unbanWaitDevice(env, id)).kind === 'done') {
       env.log('info', `the rule ${id} was deleted, because each fencing needs ${rsc}`);
+    }
+  }
 }

@@ -150,24 +150,30 @@ export function findSharedTarget(devices: readonly ResolvedDevice[]): string | u
 
 function findFault(device: FenceDevice): string | undefined {
   const { agent, options } = device;
-  if (WITHOUT_POWER_CUT.test(agent))
+  if (WITHOUT_POWER_CUT.test(agent)) {
     return `${agent} does not cut the power, so the instances of a fenced node could run twice`;
-  if (isShunProgram(options.oob_program))
+  }
+  if (isShunProgram(options.oob_program)) {
     return 'Shunning does not cut the power, so the instances of a fenced node could run twice';
-  if (!maySwitch(options))
+  }
+  if (!maySwitch(options)) {
     return 'With this privlvl the BMC refuses to cut the power. Use operator or administrator';
+  }
   const ambiguous = findAmbiguousTarget(device);
   if (ambiguous !== undefined) return `${ambiguous}. Give only the first`;
   for (const [name, value] of Object.entries(options)) {
-    if (CHOOSES_NODES.test(name))
+    if (CHOOSES_NODES.test(name)) {
       return `With the option ${name} the device of one node would be used for another. Leave it out`;
+    }
     if (CHOOSES_ACTION.test(name)) return `The option ${name} could switch a healthy node off. Leave it out`;
     if (isPasswordProgram(name, value)) continue;
     if (DOES_MORE.test(name)) return `With the option ${name} a trial could do more than ask. Leave it out`;
-    if (/[\p{Cc}\p{Zl}\p{Zp}]/u.test(value))
+    if (/[\p{Cc}\p{Zl}\p{Zp}]/u.test(value)) {
       return `The value of ${name} has a line break or a control character`;
-    if (/\s/.test(value) && !MAY_HAVE_BLANKS.test(name))
+    }
+    if (/\s/.test(value) && !MAY_HAVE_BLANKS.test(name)) {
       return `The value of ${name} has a blank, so the agent could take it for several arguments`;
+    }
   }
   const exposed = findExposedSecret(device);
   return (
@@ -229,8 +235,9 @@ export function findForeignBmc(
   resolved: readonly string[],
   own: readonly string[],
 ): string | undefined {
-  if (resolved.length === 0 || own.length === 0 || resolved.some((address) => own.includes(address)))
+  if (resolved.length === 0 || own.length === 0 || resolved.some((address) => own.includes(address))) {
     return undefined;
+  }
   return `The fence device of ${node} has the address ${resolved[0]}, but the BMC of that node has ${own.join(' and ')}`;
 }
 

@@ -61,8 +61,9 @@ export type InstancePolicy = v.InferOutput<typeof INSTANCE_POLICY>;
 /** Returns the instance policy of each node group, with the cluster's defaults. Key: UUID. Throws LuxiError. */
 export async function queryInstancePolicies(call: LuxiCall): Promise<ReadonlyMap<string, InstancePolicy>> {
   const policies = new Map<string, InstancePolicy>();
-  for (const { uuid, ipolicy } of await queryTable(call, 'group', ['uuid', 'ipolicy']))
+  for (const { uuid, ipolicy } of await queryTable(call, 'group', ['uuid', 'ipolicy'])) {
     if (v.is(INSTANCE_POLICY, ipolicy)) policies.set(String(uuid), ipolicy);
+  }
   return policies;
 }
 

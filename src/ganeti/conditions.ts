@@ -121,10 +121,12 @@ export interface LockedInstance {
 export function findBrokenCondition(op: Opcode, instance: LockedInstance): string | undefined {
   const { isUp, primary, isPrimaryOffline, secondary } = instance;
   const texts = isOwnOpcode(op) ? reasonTexts(op) : [];
-  if (texts.includes(JOB_CONDITIONS.isUp) && !isUp)
+  if (texts.includes(JOB_CONDITIONS.isUp) && !isUp) {
     return 'somebody has stopped it meanwhile, so it is not started';
-  if (texts.includes(JOB_CONDITIONS.isUnmoved) && !texts.includes(formatPrimary(primary)))
+  }
+  if (texts.includes(JOB_CONDITIONS.isUnmoved) && !texts.includes(formatPrimary(primary))) {
     return `somebody has moved it to ${primary} meanwhile, so it stays there`;
+  }
   if (!texts.includes(JOB_CONDITIONS.isPrimaryOffline)) return undefined;
   if (!isPrimaryOffline) return `its node ${primary} is not offline, so it stays there`;
   return secondary === undefined || op.pnode === secondary

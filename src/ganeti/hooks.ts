@@ -18,7 +18,8 @@ export function listMissingHooks(files: Files): string[] {
   const isPresent = (hook: string): boolean => {
     const stat = files.stat(`${HOOKS_DIR}/${hook}`);
     if (stat.kind !== 'file' || (stat.mode & 0o100) === 0) return false;
-    const [found, shipped] = [files.read(`${HOOKS_DIR}/${hook}`), files.read(`${SHIPPED_HOOKS_DIR}/${hook}`)];
+    const found = files.read(`${HOOKS_DIR}/${hook}`);
+    const shipped = files.read(`${SHIPPED_HOOKS_DIR}/${hook}`);
     return found.kind === 'text' && shipped.kind === 'text' && found.text === shipped.text;
   };
   return files

@@ -28,14 +28,17 @@ export async function queryTable(
   if (!Array.isArray(data)) throw protocolError('Query', 'its data is not a list', answer);
   // A schema for each cell would need 350 ms for 10,000 instances.
   return data.map(asList).map((cells) => {
-    if (cells.length !== fields.length)
+    if (cells.length !== fields.length) {
       throw protocolError('Query', `a row does not have ${fields.length} cells`, cells);
+    }
     const row: Record<string, unknown> = {};
     for (const [index, field] of fields.entries()) {
       const [status, value] = asList(cells[index]);
-      if (status === 0) row[field] = value;
-      else if (!(Number(status) in CELL_STATUSES))
+      if (status === 0) {
+        row[field] = value;
+      } else if (!(Number(status) in CELL_STATUSES)) {
         throw protocolError('Query', `${field} has no status`, cells);
+      }
     }
     return row;
   });

@@ -68,8 +68,9 @@ export function mapNames(nodes: readonly NamedNode[], ganetiNames: readonly stri
   for (const name of open) first.set(name, findShortName(free, name, open));
   const taken = new Set([...first.values()].flatMap(({ nodes: found }) => found));
   const unmatched = usable.filter((node) => !taken.has(node));
-  for (const [name, { how, nodes: found }] of first)
+  for (const [name, { how, nodes: found }] of first) {
     if (how === 'exact') first.set(name, { how, nodes: [...found, ...findOldEntries(unmatched, name)] });
+  }
   const byGaneti = new Map(wanted.map((name) => [name, toNameMatch(name, first)]));
   return { byGaneti, notGanetis: unmatched.map(({ name }) => name) };
 }

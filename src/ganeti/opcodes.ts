@@ -80,8 +80,9 @@ const NAME_PARAMETER = /^(name|instance_name|node_names?|nodes|pnode|remote_node
 /** With an empty name OP_OOB_COMMAND would act on every node. A text with spaces could be several names. */
 function checkNames(opId: string, parameters: OpcodeParameters): void {
   const names = Object.entries(parameters).flatMap(([key, value]) => (NAME_PARAMETER.test(key) ? value : []));
-  for (const name of names.map(String))
+  for (const name of names.map(String)) {
     if (!/^\w[\w.-]*$/.test(name)) throw new OpcodeRefusedError(opId, name);
+  }
 }
 
 /**

@@ -23,15 +23,17 @@ export function splitSharedJob(job: Job): readonly JobPart[] {
 
 function cutPart(job: Job, start: number, end: number): JobPart {
   const cut = <T>(list: readonly T[]): readonly T[] => list.slice(start, end);
-  const [ops, opstatus] = [cut(job.ops), cut(job.opstatus)];
+  const ops = cut(job.ops);
+  const opstatus = cut(job.opstatus);
   const lists = { ops, opstatus, opresult: cut(job.opresult), opexec: cut(job.opexec) };
   const part = { ...job, ...lists, source: opcodeSource(ops[0] ?? {}) };
   // luxid marks all opcodes of a job that has lost its process as failed. Only their times tell how far it came.
   const isDone = (last: number): boolean =>
     job.opstatus[last] === 'success' || timestampMs(job.opexec[last + 1]) !== undefined;
   const endedMs = timestampMs(job.opexec[end]) ?? job.endedMs;
-  if (isDone(end - 1) && endedMs !== undefined)
+  if (isDone(end - 1) && endedMs !== undefined) {
     return { ...part, status: 'success', opstatus: ops.map(() => 'success'), endedMs };
+  }
   if (start === 0 || isDone(start - 1)) return part;
   if (job.status === 'error') return { ...part, status: 'canceled', opstatus: ops.map(() => 'canceled') };
   return { ...part, heldSinceMs: timestampMs(job.opexec[job.opstatus.indexOf('running')]) };

@@ -8,9 +8,10 @@ import { inBrackets } from '../env/format.ts';
 import { RESTORE_HOOKS, runHookOn } from '../ganeti/hooks.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { readSsconf, readSsconfLines } from '../ganeti/ssconf.ts';
-import { isReasonCode } from '../ocf/reasons.ts';
-import type { Problem } from '../ocf/result.ts';
 import { ringIdentity } from '../pacemaker/membership.ts';
+import { Reason } from '../problems/codes.ts';
+import type { Problem } from '../problems/problem.ts';
+import { isReasonCode } from '../problems/reasons.ts';
 import { NODE_MONITOR, publishProblems, withdrawProblems } from '../state/problems.ts';
 import type { LastRun, Task } from '../state/task.ts';
 import { addOrigin } from './rules/published.ts';
@@ -34,7 +35,7 @@ const AT_ONCE = 32;
 const UNSTABLE = { rings: 12, withinMs: 120_000 } as const;
 
 const UNSTABLE_RING: Problem = {
-  code: 'GNH382',
+  code: Reason.nextFailureNotHandled,
   topic: 'ring',
   isPublic: true,
   text: 'Corosync forms a new membership every few seconds, so a failure may not be handled.',
@@ -98,7 +99,8 @@ export class ProblemTask implements Task {
    */
   #watchRing(): boolean {
     const env = this.#env;
-    const [nowMs, ring] = [env.clock.monotonic(), ringIdentity(env)];
+    const nowMs = env.clock.monotonic();
+    const ring = ringIdentity(env);
     const isNew = ring !== this.#ring;
     this.#ring = ring;
     this.#ringsMs = this.#ringsMs.filter((ms) => nowMs - ms < UNSTABLE.withinMs);
@@ -126,13 +128,18 @@ export class ProblemTask implements Task {
       const { found, silence } = await askNode(env, node, address);
       const nowMs = env.clock.monotonic();
       const sinceMs = this.#silentMs.get(node) ?? nowMs;
-      if (silence === undefined) this.#silentMs.delete(node);
-      else this.#silentMs.set(node, sinceMs);
+      if (silence === undefined) {
+        this.#silentMs.delete(node);
+      } else {
+        this.#silentMs.set(node, sinceMs);
+      }
       // The health on the master reads the files of its own agents itself.
       const ofOthers = node === masterNode ? [] : found;
-      if (silence === undefined || nowMs - sinceMs >= SILENCE_MS)
+      if (silence === undefined || nowMs - sinceMs >= SILENCE_MS) {
         publishProblems(env, `node-${node}`, ofOthers.concat(silence ?? []), VALID_MS);
-      else this.#dueMs = Math.min(this.#dueMs, nowMs + ASK_MS.silent);
+      } else {
+        this.#dueMs = Math.min(this.#dueMs, nowMs + ASK_MS.silent);
+      }
     });
     return true;
   }
@@ -150,12 +157,15 @@ async function askNode(
       ? `Check the network to ${node}, and whether its ganeti-noded hangs.`
       : 'Run there: /usr/lib/ganeti/daemon-util start ganeti-noded';
     const text = `ganeti-noded on ${node} does not answer the master ${inBrackets(ran.message)}, so that node cannot take instances.`;
-    return { found: [], silence: { code: 'GNH201', node, text, remedy } };
+    return { found: [], silence: { code: Reason.nodedSilent, node, text, remedy } };
   }
   const read = v.safeParse(ANSWER, parseJson(ran.value));
   if (!read.success) {
     const text = `The hook ${PROBLEMS_HOOK} gives no answer on ${node}, so the problems of that node are not known.`;
-    return { found: [], silence: { code: 'GNH381', node, text, remedy: RESTORE_HOOKS, isPublic: true } };
+    return {
+      found: [],
+      silence: { code: Reason.monitorNotRunning, node, text, remedy: RESTORE_HOOKS, isPublic: true },
+    };
   }
   const [uptimeSeconds, ...all] = read.output;
   const valid = all.filter(({ untilMs }) => 1_000 * uptimeSeconds <= untilMs);
@@ -167,5 +177,5 @@ async function askNode(
     .map((problem) => addOrigin(problem, node));
   if (valid.some(({ source }) => source === NODE_MONITOR)) return { found };
   const text = `The monitor of ganeti-node has not run lately on ${node}, so the problems of that node are not known.`;
-  return { found, silence: { code: 'GNH381', node, text, isPublic: true } };
+  return { found, silence: { code: Reason.monitorNotRunning, node, text, isPublic: true } };
 }

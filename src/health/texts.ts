@@ -2,8 +2,9 @@
 
 import { listSome } from '../env/format.ts';
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
-import { is, REASONS } from '../ocf/reasons.ts';
-import { formatProblem, type Problem, remedyOf } from '../ocf/result.ts';
+import { Reason } from '../problems/codes.ts';
+import { formatProblem, type Problem, remedyOf } from '../problems/problem.ts';
+import { is, REASONS } from '../problems/reasons.ts';
 import type { ClusterHealth } from './rules/health.ts';
 import {
   ALL_RISKS,
@@ -26,10 +27,10 @@ export function listShownProblems({ problems, instances: all }: ClusterHealth): 
     .flatMap(({ instance }) => (named.has(instance) ? [] : instance));
   if (instances.length === 0 || problems.some(is('critical'))) return problems;
   const text = `${listSome(instances)} ${instances.length === 1 ? 'is' : 'are'} not running again yet.`;
-  const remedy = problems.some(({ code }) => code === 'GNH415')
+  const remedy = problems.some(({ code }) => code === Reason.repairsOff)
     ? 'To repair manually, run: gnt-ha repair'
     : `Wait for the recovery. For its progress, run: gnt-ha why ${instances[0]}`;
-  return [...problems, { code: 'GNH433', instances, text, remedy, isPublic: true }];
+  return [...problems, { code: Reason.instanceDown, instances, text, remedy, isPublic: true }];
 }
 
 /** The words of a problem, without the full or short name of its node. */

@@ -116,10 +116,11 @@ async function runScript(env: Env, script: string): Promise<ScriptResult> {
   const checked = checkSafeToRun(env, path, 'file');
   if (checked.kind === 'failed') return failure(`${script} was not run: ${checked.message}`);
   const unkillable = `${UNKILLABLE_DIR}/${script}`;
-  if (isAnyRunning(env, unkillable))
+  if (isAnyRunning(env, unkillable)) {
     return failure(
       `${script} was not run: an earlier run cannot be killed, probably because a disk does not answer. Check the disks of that node, then reboot it.`,
     );
+  }
   const command = commandIn(DIAGNOSE_COMMANDS, script, DIAGNOSE_TIMEOUT_MS);
   const outcome = await env.run({ ...command, maxOutputBytes: MAX_DIAGNOSE_OUTPUT_BYTES });
   if (outcome.kind === 'timed-out') recordSurvivors(env, unkillable, outcome.killed ?? []);
@@ -145,13 +146,16 @@ function readReport(outcome: Outcome): ScriptResult {
   if (outcome.kind !== 'exited') return failure(`failed: ${describeOutcome(outcome)}`);
   if (outcome.code !== 0) return failure(`ended with code ${outcome.code}`);
   const report = parseJson(outcome.stdout);
-  if (!hasFields<{ status: string }>(report, { status: isText }))
+  if (!hasFields<{ status: string }>(report, { status: isText })) {
     return failure('printed no JSON object with a status');
+  }
   if (report.status === 'Ok') return { kind: 'unchecked' in report ? 'unchecked' : 'healthy' };
-  if (!FAULT_STATUSES.some((action) => action === report.status))
+  if (!FAULT_STATUSES.some((action) => action === report.status)) {
     return failure(`reported the unknown status "${report.status.slice(0, 40)}"`);
-  if (asciiJson(report).length > MAX_REPORT_LENGTH)
+  }
+  if (asciiJson(report).length > MAX_REPORT_LENGTH) {
     return failure(`reported more than ${MAX_REPORT_LENGTH} characters`);
+  }
   return { kind: 'fault', report };
 }
 

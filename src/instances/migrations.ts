@@ -6,7 +6,7 @@ import { isAllowed, type Situation } from '../permissions/rules/table.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
 import { type NodeAccess, nodedOf } from './ask-nodes.ts';
 import type { Guest, Remedy } from './facts.ts';
-import type { Observation } from './observe.ts';
+import type { InstancesSnapshot } from './observe.ts';
 import { describeState } from './rules/health.ts';
 
 /**
@@ -15,7 +15,7 @@ import { describeState } from './rules/health.ts';
  * Scenario: `a-migration-to-a-dead-node-is-ended-and-its-instances-fail-over`.
  */
 export async function endTransfersToDeadNodes(
-  { instances, answers, access }: Observation,
+  { instances, answers, access }: InstancesSnapshot,
   selected: readonly { readonly name: string }[],
   situation: Situation,
 ): Promise<readonly InstanceEvent[]> {
@@ -46,7 +46,7 @@ export async function endTransfersToDeadNodes(
 
 /** Wakes the guests that a migration of ganeti-ha has left paused. A failure is logged, and the next pass tries again. */
 export async function wakeFrozenGuests(
-  { instances, access }: Observation,
+  { instances, access }: InstancesSnapshot,
   situation: Situation,
 ): Promise<readonly InstanceEvent[]> {
   if (access === undefined || !isAllowed(situation, 'wake-guest')) return [];
@@ -54,10 +54,11 @@ export async function wakeFrozenGuests(
     const node = state.kind === 'paused' ? access.config.nodes.get(state.frozenOn ?? '') : undefined;
     if (node === undefined || node.offline) return [];
     const ran = await orderGuestsHook(nodedOf(access, node), situation, { kind: 'wake-guest', instance });
-    if (ran.kind === 'ok' && ran.value.isRunning)
+    if (ran.kind === 'ok' && ran.value.isRunning) {
       return [
         { event: 'instance', instance, did: 'woken', text: `it was woken, because ${describeState(state)}` },
       ];
+    }
     const why = ran.kind === 'failed' ? ran.message : 'QEMU does not run it';
     access.env.log('warning', `GNH433 ${instance}: it was not woken on ${node.name}: ${why}`);
     return [];
@@ -108,7 +109,9 @@ async function copyRuntime(
   to: string,
 ): Promise<Attempt> {
   const { nodes } = access.config;
-  const [instance, source, target] = [access.config.instance(name), nodes.get(from), nodes.get(to)];
+  const instance = access.config.instance(name);
+  const source = nodes.get(from);
+  const target = nodes.get(to);
   if (instance === undefined || source === undefined || target === undefined) return NOT_CONFIGURED;
   return await completeMigration(nodedOf(access, source), nodedOf(access, target), situation, instance);
 }
@@ -121,7 +124,8 @@ export async function killGuest(
   name: string,
   nodeName: string,
 ): Promise<Attempt> {
-  const [instance, node] = [access.config.instance(name), access.config.nodes.get(nodeName)];
+  const instance = access.config.instance(name);
+  const node = access.config.nodes.get(nodeName);
   if (instance === undefined || node === undefined) return NOT_CONFIGURED;
   return await endGuest(nodedOf(access, node), situation, action, instance);
 }

@@ -16,7 +16,7 @@ import type { InstanceEvent } from '../state/event-log.ts';
 import { failDeadJobs } from './dead-jobs.ts';
 import type { Remedy } from './facts.ts';
 import { endTransfersToDeadNodes, killLeftovers, wakeFrozenGuests } from './migrations.ts';
-import { type Observation, type ObserveRequest, observeInstances } from './observe.ts';
+import { type InstancesSnapshot, type ObserveRequest, observeInstances } from './observe.ts';
 import { findFailedMigration, groupByInstance } from './rules/jobs.ts';
 import {
   decideMirrorJob,
@@ -54,7 +54,7 @@ const SOON_MS = 60_000;
  */
 export async function reconcileInstances(
   call: LuxiCall,
-  observation: Observation,
+  observation: InstancesSnapshot,
   request: ReconcileRequest,
 ): Promise<boolean> {
   const { env, situation } = request;
@@ -106,14 +106,14 @@ async function isFencingAboutToEnd({ env, membership }: ReconcileRequest): Promi
   return isFencing && hasRingChangedWithin(env, QUICK_FENCING_MS);
 }
 
-function findRemedy({ instances }: Observation, name: string): Remedy | undefined {
+function findRemedy({ instances }: InstancesSnapshot, name: string): Remedy | undefined {
   const state = instances.get(name)?.state;
   return state?.kind === 'interrupted' ? state.remedy : undefined;
 }
 
 async function planMirrorJobs(
   call: LuxiCall,
-  observation: Observation,
+  observation: InstancesSnapshot,
   request: ReconcileRequest,
 ): Promise<readonly ReconcileJob[]> {
   const { instances, access, records } = observation;
@@ -150,7 +150,7 @@ async function planMirrorJobs(
  * Scenario: `a-guest-that-its-user-shut-down-stays-off-after-a-reboot-of-its-node`.
  */
 function planShutdownRecords(
-  observation: Observation,
+  observation: InstancesSnapshot,
   { instances, situation }: ReconcileRequest,
 ): readonly ReconcileJob[] {
   return (isAllowed(situation, 'housekeeping') ? instances : [])
@@ -161,7 +161,10 @@ function planShutdownRecords(
     .map((instance) => ({ kind: 'user-down', instance }));
 }
 
-function createReachableTest({ answers, cluster }: Observation): (instance: ConfiguredInstance) => boolean {
+function createReachableTest({
+  answers,
+  cluster,
+}: InstancesSnapshot): (instance: ConfiguredInstance) => boolean {
   const online = new Set(cluster.nodes.flatMap(({ name, offline }) => (offline ? [] : [name])));
   return ({ primary, secondaries }) =>
     [primary, ...secondaries].every((node) => online.has(node) && answers.get(node)?.kind === 'answered');
@@ -170,7 +173,7 @@ function createReachableTest({ answers, cluster }: Observation): (instance: Conf
 /** Failed jobs did not help. Neither did a reconnection after which the mirror is still behind. */
 async function loadRetryDelays(
   call: LuxiCall,
-  observation: Observation,
+  observation: InstancesSnapshot,
   jobs: readonly ReconcileJob[],
   nowMs: number,
 ): Promise<(kind: ReconcileKind, instance: ConfiguredInstance) => number> {
@@ -198,7 +201,7 @@ const SECOND_LOOK_AFTER_MS = 1_000;
  */
 async function settleMigrations(
   call: LuxiCall,
-  first: Observation,
+  first: InstancesSnapshot,
   instances: readonly ConfiguredInstance[],
   request: ReconcileRequest,
 ): Promise<void> {
@@ -210,8 +213,9 @@ async function settleMigrations(
   const isReachable = createReachableTest(second);
   const settle = async (instance: ConfiguredInstance): Promise<void> => {
     const remedy = findRemedy(second, instance.name);
-    if (remedy === undefined || JSON.stringify(remedy) !== JSON.stringify(findRemedy(first, instance.name)))
+    if (remedy === undefined || JSON.stringify(remedy) !== JSON.stringify(findRemedy(first, instance.name))) {
       return;
+    }
     const guests = second.instances.get(instance.name)?.guests ?? [];
     const situation = situationFor(instance, request);
     const { events, isDone } = await killLeftovers(access, situation, instance.name, guests, remedy);
@@ -219,8 +223,9 @@ async function settleMigrations(
     // During a migration both ends of a mirror are primary. The cleanup ends that.
     const isMirrorOpen =
       instance.template === 'drbd' && guests.length > remedy.kill.length && isReachable(instance);
-    if (isDone && (remedy.adopt !== undefined || isMirrorOpen))
+    if (isDone && (remedy.adopt !== undefined || isMirrorOpen)) {
       await submitAndLog(call, [{ kind: 'cleanup', instance, adopt: remedy.adopt }], request);
+    }
   };
   await Promise.all(instances.map(settle));
 }
@@ -240,8 +245,9 @@ async function submitAndLog(
   const answers = await submitJobs(call, env, built);
   const events = built.flatMap(({ job: { kind, instance }, text }, index): readonly InstanceEvent[] => {
     const answer = answers[index];
-    if (answer?.kind === 'submitted')
+    if (answer?.kind === 'submitted') {
       return [{ event: 'instance', instance: instance.name, did: kind, job: answer.job, text }];
+    }
     env.log('warning', `GNH406 ${instance.name}: ${text}. Its job was not submitted: ${answer?.text}`);
     return [];
   });

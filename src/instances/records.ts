@@ -11,14 +11,14 @@ import { deleteProperties, setProperties } from '../permissions/records.ts';
 import { findRefusal, type Situation } from '../permissions/rules/table.ts';
 import { listDisks, nodedOf, toCopies } from './ask-nodes.ts';
 import type { BadCopy } from './facts.ts';
-import type { Observation } from './observe.ts';
+import type { InstancesSnapshot } from './observe.ts';
 
 /**
  * Lets DRBD promote an old copy. The record stays, so that reports and advice know which copy has the lost writes.
  * `other`: the node with these writes. The caller has the consent. Scenario: `a-person-gives-up-the-writes-of-a-dead-node`.
  */
 export async function giveUpWrites(
-  { access, records }: Observation,
+  { access, records }: InstancesSnapshot,
   situation: Situation,
   instance: string,
   { node, sinceMs }: BadCopy,
@@ -53,7 +53,7 @@ export async function giveUpWrites(
  */
 export async function tendRecords(
   env: Env,
-  observation: Observation,
+  observation: InstancesSnapshot,
   preferring: ReadonlySet<string>,
 ): Promise<void> {
   const { access, records, instances } = observation;
@@ -69,8 +69,9 @@ export async function tendRecords(
     preferring.has(instance) ||
     (records.exempt.includes(volume) && instances.get(instance)?.mirror !== 'in-sync');
   const exempt = [...new Set(disks.filter(isExempt).map(({ volume }) => volume))].sort();
-  if (records.siteHelper !== undefined && exempt.join() !== records.exempt.join())
+  if (records.siteHelper !== undefined && exempt.join() !== records.exempt.join()) {
     await setProperties(env, [[EXEMPT_PROPERTY, exempt.join(' ')]], CIB_TIMEOUT_MS);
+  }
 }
 
 /**
@@ -78,7 +79,7 @@ export async function tendRecords(
  * handler. Once the other copy has replaced it, it is marked as soon as its node answers. Drill: `drbd-fencing`.
  */
 export async function outdateReplacedCopies(
-  { access, answers, records }: Observation,
+  { access, answers, records }: InstancesSnapshot,
   situation: Situation,
 ): Promise<void> {
   if (access === undefined || records?.siteHelper === undefined) return;
@@ -90,10 +91,11 @@ export async function outdateReplacedCopies(
       const isUnmarked = answer?.kind === 'answered' && answer.drbd.get(volume)?.device?.disk !== 'Outdated';
       return isReplaced && isUnmarked && findRival(records, volume, node.name) !== undefined;
     });
-    if (replaced.length > 0)
+    if (replaced.length > 0) {
       await orderGuestsHook(nodedOf(access, node), situation, {
         kind: 'mark-outdated',
         copies: toCopies(replaced),
       });
+    }
   }
 }

@@ -73,7 +73,8 @@ export class InstanceTask implements Task<{ readonly observation: PassAnswers }>
   isDue(): boolean {
     if (this.#access === undefined) return false;
     this.#watchMigrations();
-    const [nowMs, ring] = [this.#env.clock.monotonic(), ringIdentity(this.#env)];
+    const nowMs = this.#env.clock.monotonic();
+    const ring = ringIdentity(this.#env);
     this.#isNewRing = ring !== this.#ring;
     if (nowMs < this.#dueMs && !this.#isNewRing) return false;
     [this.#ring, this.#dueMs] = [ring, nowMs + ROUND_MS];
@@ -86,7 +87,8 @@ export class InstanceTask implements Task<{ readonly observation: PassAnswers }>
   }
 
   async run(name: string): Promise<boolean> {
-    const [access, node] = [this.#access, this.#access?.config.nodes.get(name)];
+    const access = this.#access;
+    const node = this.#access?.config.nodes.get(name);
     if (access === undefined || node === undefined) return false;
     this.#beingAsked.add(name);
     await this.#ask(access, node).finally(() => this.#endQuestion(name));
@@ -119,9 +121,11 @@ export class InstanceTask implements Task<{ readonly observation: PassAnswers }>
     if (last?.isConfirmed === true && last.text === text) return;
     const answer = await askNode(access, node, 'list');
     this.#note(node, answer);
-    if (text === undefined || answer.kind !== 'answered' || answer.drbd.size === 0)
+    if (text === undefined || answer.kind !== 'answered' || answer.drbd.size === 0) {
       this.#fingerprints.delete(name);
-    else this.#fingerprints.set(name, { text, isConfirmed: this.#fingerprints.get(name)?.text === text });
+    } else {
+      this.#fingerprints.set(name, { text, isConfirmed: this.#fingerprints.get(name)?.text === text });
+    }
   }
 
   /**
@@ -136,10 +140,16 @@ export class InstanceTask implements Task<{ readonly observation: PassAnswers }>
   }
 
   #note({ name, offline }: GuestNode, answer: NodeAnswer): void {
-    if (answer.kind === 'no-reply') this.noReply.set(name, answer);
-    else this.noReply.delete(name);
-    if (offline && answer.kind === 'answered') this.returned.add(name);
-    else this.returned.delete(name);
+    if (answer.kind === 'no-reply') {
+      this.noReply.set(name, answer);
+    } else {
+      this.noReply.delete(name);
+    }
+    if (offline && answer.kind === 'answered') {
+      this.returned.add(name);
+    } else {
+      this.returned.delete(name);
+    }
     if (this.#remember(name, answer)) this.#hasNews = true;
   }
 

@@ -72,8 +72,11 @@ export async function awaitBoot(
   let told = '';
   for (let readiness = first; readiness !== 'ready'; readiness = await check()) {
     const system = await askSystem(env, ssconf, node);
-    if (system === 'starting') untilMs = clock.monotonic() + MARGIN_MS;
-    else if (system === 'silent' || readiness === 'joining') untilMs ??= clock.monotonic() + MARGIN_MS;
+    if (system === 'starting') {
+      untilMs = clock.monotonic() + MARGIN_MS;
+    } else if (system === 'silent' || readiness === 'joining') {
+      untilMs ??= clock.monotonic() + MARGIN_MS;
+    }
     if (untilMs === undefined || clock.monotonic() >= Math.min(untilMs, endMs)) break;
     const text = system === 'silent' ? 'does not answer; it may still be booting' : 'is still booting';
     if (text !== told) io.print(`waiting: ${node} ${text}\n`);
@@ -90,8 +93,9 @@ async function askSystem(
 ): Promise<'starting' | 'silent' | 'other'> {
   const words = ['systemctl', 'is-system-running'];
   const outcome = await runOnNode(env, ssconf, { node, words, timeoutMs: SSH_TIMEOUT_MS });
-  if (outcome.kind === 'timed-out' || (outcome.kind === 'exited' && outcome.code === SSH_FAILED))
+  if (outcome.kind === 'timed-out' || (outcome.kind === 'exited' && outcome.code === SSH_FAILED)) {
     return 'silent';
+  }
   return outcome.kind === 'exited' && /^(initializing|starting)$/m.test(outcome.stdout)
     ? 'starting'
     : 'other';

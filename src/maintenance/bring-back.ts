@@ -71,12 +71,15 @@ async function takeNextStep(
     if (running.length > 0) io.print(`Running on ${node}: ${listSome(running.map(({ name }) => name))}\n`);
     return reportEnd(session, plans, failures);
   }
-  const [key, text] = [JSON.stringify([instance, step]), describeReturnStep(step, node)];
+  const key = JSON.stringify([instance, step]);
+  const text = describeReturnStep(step, node);
   const agoMs = env.clock.monotonic() - (taken.get(key) ?? Number.NEGATIVE_INFINITY);
-  if (step.kind === 'connect' && agoMs < CONNECT_MS)
+  if (step.kind === 'connect' && agoMs < CONNECT_MS) {
     return waitingFor(`${instance}: its mirror is connecting`);
-  if (taken.has(key)) failures.set(instance, `the step "${step.kind}" has had no effect`);
-  else {
+  }
+  if (taken.has(key)) {
+    failures.set(instance, `the step "${step.kind}" has had no effect`);
+  } else {
     if (step.kind === 'remove-volumes') io.print(`${instance} ${text}\n`);
     taken.set(key, env.clock.monotonic());
     const attempt = await takeReturnStep(call, session, facts, instance, step);
@@ -95,8 +98,9 @@ function reportEnd(
   failures: TakenSteps['failures'],
 ): Attempt {
   const left = [...listLeft(plans), ...[...failures].map(([instance, message]) => `${instance}: ${message}`)];
-  if (left.length > 0)
+  if (left.length > 0) {
     return failure(`${left.join('\n')}\n${node} is online. Fix the above, then run the command again.`);
+  }
   if (options.removeOldVolumes) io.print(`${node} has no old volumes of Ganeti's instances.\n`);
   if (options.bringBack) io.print(`No instance is left to move back to ${node}.\n`);
   return DONE;

@@ -26,8 +26,9 @@ export async function findHindrances(env: Env): Promise<Search> {
   const { ssconf } = read;
   const cluster = await observeForCommand(env, ssconf.nodeList);
   const configuration = await queryConfiguration(env);
-  if (cluster.answer.kind !== 'ok' || configuration === undefined)
+  if (cluster.answer.kind !== 'ok' || configuration === undefined) {
     return failure('Pacemaker does not answer here. See: systemctl status pacemaker');
+  }
   const ids = readCorosyncNodes(env).map(({ id }) => id);
   const found = listHindrances({
     configuration,
@@ -74,8 +75,9 @@ export async function forgetFailures(env: Env, io: CommandIo): Promise<Attempt> 
 
 /** These come first, so that no start meets the cleanup: see `forgetFailedStarts`. */
 async function liftFailureBans(env: Env, { bans }: ResourcePlacement, ids: readonly string[]): Promise<void> {
-  for (const { kind, resource, node } of bans)
+  for (const { kind, resource, node } of bans) {
     if (kind === 'failed' && ids.includes(resource)) await clearFailCounts(env, resource, node);
+  }
 }
 
 /** The timeout of the master role's start. */

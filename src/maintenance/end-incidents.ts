@@ -29,13 +29,16 @@ export async function endIncidents(session: NodeSession, entry: GanetiNode): Pro
     ...(next === 'undrain' ? undrainOps(entry, why) : []),
     ...(remove.length === 0 ? [] : [removeTags({ kind: 'node', name: node }, remove, why)]),
   ]);
-  if (ended.kind === 'failed')
+  if (ended.kind === 'failed') {
     return failure(`${node}: ${ended.message}. To try again, run the same command.`);
+  }
   logEvents(env, 'incidents', [{ event: 'request', node, did, by: operator }]);
   io.print(`The incidents of ${node} are closed.${next === 'undrain' ? ' It is no longer drained.' : ''}\n`);
-  if (options.retry) io.print('A fault that it still reports is handled again.\n');
-  else if (ending.wasEvacuated && !options.bringBack)
+  if (options.retry) {
+    io.print('A fault that it still reports is handled again.\n');
+  } else if (ending.wasEvacuated && !options.bringBack) {
     io.print(`To return its instances: gnt-ha readmit --bring-back ${node}\n`);
+  }
   return DONE;
 }
 

@@ -2,8 +2,8 @@
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
-import { formatProblem } from '../ocf/result.ts';
 import { askHail } from '../placement/observe.ts';
+import { formatProblem } from '../problems/problem.ts';
 import { logEvents } from '../repair/pass.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
 import { isUnsynced, moveInstances } from './moves.ts';
@@ -106,20 +106,23 @@ async function takeStep(
     default: {
       io.print(`${node}: ${step.text}\n`);
       const changed = await changeNode(call, order, step);
-      if (changed.kind === 'failed')
+      if (changed.kind === 'failed') {
         return failure(`${node}: ${changed.message}. To try again, run the same command.`);
+      }
       // The event log says who began a maintenance, and who ended it.
       const did = step.kind === 'unmark' ? 'readmit' : order.isRehearsal ? 'rehearse' : 'maintenance';
-      if (isFirstStep(step, facts) || step.kind === 'unmark')
+      if (isFirstStep(step, facts) || step.kind === 'unmark') {
         logEvents(env, 'maintenance', [{ event: 'request', node, did, by: order.operator }]);
+      }
       return GO_ON;
     }
   }
 }
 
 function describeLeft({ node, wanted, isShutdown }: Order, names: string): string {
-  if (wanted === 'off')
+  if (wanted === 'off') {
     return `These instances did not return to ${node}: ${names}. To try again, run the same command.`;
+  }
   return isShutdown
     ? `${node} is not empty. These instances stop with it: ${names}.`
     : `${node} is not empty. These instances stop if you switch it off: ${names}. To retry a failed migration, run the same command. To move or stop them with downtime: gnt-ha maintenance --failover ${node}`;

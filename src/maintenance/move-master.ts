@@ -11,7 +11,7 @@ import { SWITCHOVERS } from '../env/paths.ts';
 import { queryUnfinishedJobs } from '../ganeti/jobs.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
 import { readMasterNode } from '../ganeti/ssconf.ts';
-import { type ClusterView, viewCluster } from '../health/observe.ts';
+import { type ClusterStatus, observeStatus } from '../health/observe.ts';
 import { observeSwitchover, requestSwitchover, withdrawOverduePreference } from '../incidents/pacemaker.ts';
 import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
 import { isPacemakerIdle } from '../pacemaker/scheduler.ts';
@@ -31,7 +31,7 @@ export async function moveMasterRole(session: Session, wanted: string | undefine
 async function tryMove(session: Session, wanted: string | undefined): Promise<Progress> {
   const { env, io, operator, options } = session;
   const refuse = (why: string) => failure(`The role was not moved. ${why}`);
-  const view = await viewCluster(env);
+  const view = await observeStatus(env);
   if (view.kind !== 'seen' || !view.snapshot.onMaster) return refuse('This node is no longer the master');
   const { ssconf } = view.snapshot;
   const situation = { ...view.plan.situation, purpose: 'person' } as const;
@@ -40,10 +40,11 @@ async function tryMove(session: Session, wanted: string | undefined): Promise<Pr
   if (refusal !== undefined) return refuse(`It is not allowed now: ${refusal.text}. ${adviseOn(refusal)}`);
   const switchover = await observeSwitchover(env, ssconf);
   const { successors } = view;
-  if (switchover === undefined || successors === null)
+  if (switchover === undefined || successors === null) {
     return refuse(
       'Pacemaker does not manage it, or does not answer. Without Pacemaker, run on the next master: gnt-cluster master-failover',
     );
+  }
   const facts = await observeMove(env, view, successors);
   const decision = decideMove({ ...facts, wanted, preferable: switchover.able });
   if (decision.kind !== 'move') {
@@ -71,7 +72,7 @@ async function tryMove(session: Session, wanted: string | undefined): Promise<Pr
 /** Asks Pacemaker, luxid and the candidates for all that `decideMove` needs. */
 export async function observeMove(
   env: Env,
-  { snapshot: { ssconf, cluster }, mastersAgree }: ClusterView,
+  { snapshot: { ssconf, cluster }, mastersAgree }: ClusterStatus,
   successors: MoveFacts['successors'],
 ): Promise<Omit<MoveFacts, 'wanted' | 'preferable'>> {
   const setup = await readSetup(env, TIMEOUT_MS);
@@ -100,7 +101,7 @@ const MOVE_MS = { begin: 125_000, end: 330_000 } as const;
 const POLL_MS = 1_000;
 
 /** Judges by where the role is in the end. */
-async function awaitMove({ env, io }: Session, { snapshot }: ClusterView, to: string): Promise<Attempt> {
+async function awaitMove({ env, io }: Session, { snapshot }: ClusterStatus, to: string): Promise<Attempt> {
   const [here, there] = [snapshot.ssconf.masterNode, to].map(
     (node) => findNode(snapshot.cluster, node).pacemaker?.name,
   );

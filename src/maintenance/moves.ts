@@ -19,7 +19,7 @@ import {
 import type { InstanceState } from '../instances/facts.ts';
 import { writeLastSeen } from '../instances/last-seen.ts';
 import { wakeFrozenGuests } from '../instances/migrations.ts';
-import type { Observation } from '../instances/observe.ts';
+import type { InstancesSnapshot } from '../instances/observe.ts';
 import { describeState } from '../instances/rules/health.ts';
 import { submitJob } from '../permissions/jobs.ts';
 import { logEvents } from '../repair/pass.ts';
@@ -66,11 +66,13 @@ export async function moveInstances(
       open.delete(job);
       const attempt = checkMove(move, result, findState(observation, move.instance));
       attempts.set(move.instance, attempt);
-      if (attempt.kind === 'failed')
+      if (attempt.kind === 'failed') {
         io.print(
           `${move.instance}: ${isUnsynced(attempt) ? 'its mirror is not in sync yet' : attempt.message}\n`,
         );
-      else if (move.text !== '') io.print(`${move.instance}: done\n`);
+      } else if (move.text !== '') {
+        io.print(`${move.instance}: done\n`);
+      }
     }
   }
   return attempts;
@@ -80,7 +82,7 @@ export async function moveInstances(
  * Observes the guests after a job that may have migrated one, and wakes a guest which that job has left paused. The
  * daemon would do that only some seconds later. Throws LuxiError.
  */
-async function observeAfterMove(call: LuxiCall, session: NodeSession): Promise<Observation> {
+async function observeAfterMove(call: LuxiCall, session: NodeSession): Promise<InstancesSnapshot> {
   const { env, ssconf } = session;
   const cluster = await observeForCommand(env, ssconf.nodeList);
   let observation = await observeGuests(call, env, ssconf, cluster);

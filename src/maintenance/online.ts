@@ -29,8 +29,9 @@ export async function checkReadmitAhead(session: NodeSession, change: EarlierCha
   const { snapshot, gaps } = inspected;
   const { ssconf, ganeti } = snapshot;
   const entry = ganeti?.nodes.find(({ name }) => name === node);
-  if (ganeti === undefined || entry === undefined)
+  if (ganeti === undefined || entry === undefined) {
     return refuse(gaps[0] ?? 'luxid does not know it. Run: gnt-cluster redist-conf');
+  }
   const check = await withMaster(session, (call) => checkNode(call, env, ssconf, node));
   if (check.kind === 'failed') return refuse(check.message);
   const nodes = ganeti.nodes.map((other) => (other === entry ? { ...entry, ...change } : other));
@@ -57,8 +58,9 @@ export async function setOnline(session: NodeSession): Promise<Attempt> {
     ? 'In observe mode, start each one afterwards with: gnt-ha repair INSTANCE'
     : 'Once it is online, those that should run can start.';
   if (own !== '') io.print(`Instances that stayed on it: ${own}. ${next}\n`);
-  if (!options.dryRun)
+  if (!options.dryRun) {
     return await attemptOnMaster(session, (call) => submitAndWait(call, session, checked.entry));
+  }
   io.print(`It would be set online, and the configuration would be sent to all nodes. Nothing was done.\n`);
   return DONE;
 }
@@ -91,22 +93,26 @@ async function submitAndWait(call: LuxiCall, session: NodeSession, entry: Ganeti
     const from = { env, ssconf, call, situation, eventLog, source: 'gnt-ha', nowMs: env.clock.now() };
     return await submitReadmit(from, entry, `requested by ${operator}`);
   });
-  if (answer?.kind !== 'submitted')
+  if (answer?.kind !== 'submitted') {
     return failure(`${node} was not set online: ${answer?.text ?? 'the agents are busy'}. Try again.`);
+  }
   const { job } = answer;
   io.print(`Job ${job} sets it online...\n`);
   const ended = (await awaitEndedJobs(call, env, [job], JOB_TIMEOUT_MS)).get(job);
   forgetUnchanged(env);
   const see = `See: gnt-job info ${job}`;
-  if (ended === undefined)
+  if (ended === undefined) {
     return failure(`The job has not ended after ${JOB_TIMEOUT_MS / 1000} s, and still runs. ${see}`);
-  if (ended.kind === 'failed')
+  }
+  if (ended.kind === 'failed') {
     return failure(
       `The job failed: ${ended.message}. ${see} # If only the certificates do not match: gnt-node add --readd ${node}`,
     );
+  }
   const named = (await askMasterOf(env, ssconf, { node })) ?? 'no node';
-  if (named !== ssconf.masterNode)
+  if (named !== ssconf.masterNode) {
     return failure(`${node} is online, but still names ${named} as master. Run: gnt-cluster redist-conf`);
+  }
   io.print(`${node} is online again.\n`);
   return DONE;
 }

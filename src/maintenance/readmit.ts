@@ -68,8 +68,9 @@ async function confirmInService(call: LuxiCall, session: NodeSession): Promise<A
   const { name, problem, drained, standby } = (await observeNode(call, session)).node;
   const refuse = (why: string) => failure(`Nothing was done: ${why}`);
   if (problem !== undefined) return refuse(`${problem}. See: gnt-ha why ${name}`);
-  if (drained)
+  if (drained) {
     return refuse(`${name} was drained by hand. To undo that: gnt-node modify --drained=no ${name}`);
+  }
   if (standby) return refuse(`${name} is in Pacemaker's standby. To end it: gnt-ha resume`);
   session.io.print(`${name} is already in service.\n`);
   return DONE;

@@ -16,7 +16,7 @@ import { operatorName } from '../env/process.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
 import { DRAIN_FLAG } from '../ganeti/jobs.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
-import { type ClusterView, viewCluster } from '../health/observe.ts';
+import { type ClusterStatus, observeStatus } from '../health/observe.ts';
 import { askNode, inspectIdleCopies } from '../instances/ask-nodes.ts';
 import { describeDisks } from '../instances/mirrors.ts';
 import { describeBadCopy, findBadCopy, isOnlyOld, observeMirror } from '../instances/rules/mirror.ts';
@@ -46,21 +46,23 @@ export interface RecoverContext {
 }
 
 /** The nodes that an administrator still has to confirm as off. After an interruption there may be none. */
-export function listUnconfirmed(nodes: readonly string[], { snapshot }: ClusterView): readonly string[] {
+export function listUnconfirmed(nodes: readonly string[], { snapshot }: ClusterStatus): readonly string[] {
   return nodes.filter((node) => !isOff(findNode(snapshot.cluster, node)));
 }
 
 /** Changes nothing. Prints each objection, and returns whether there is none. */
-export async function checkRecovery(recovery: RecoverContext, view: ClusterView): Promise<boolean> {
+export async function checkRecovery(recovery: RecoverContext, view: ClusterStatus): Promise<boolean> {
   const { env, io, nodes } = recovery;
   const isQueueDrained = env.files.stat(DRAIN_FLAG).kind === 'file';
   const isTwoNode = hasTwoNode(env);
   const obstacles = listRecoveryObstacles(nodes, { ...view, isQueueDrained, isTwoNode });
   for (const text of obstacles) io.warn(`${text}\n`);
   if (obstacles.length > 0) return false;
-  for (const other of view.snapshot.cluster.states)
-    if (other.state === 'member' && !isStaying(other))
+  for (const other of view.snapshot.cluster.states) {
+    if (other.state === 'member' && !isStaying(other)) {
       io.warn(`${other.node} is shutting down. If that costs the quorum, the recovery waits for it.\n`);
+    }
+  }
   // After the confirmation this host may refuse its own connections to the node. The agents ask it again.
   const unconfirmed = listUnconfirmed(nodes, view);
   if (unconfirmed.length === 0) return true;
@@ -73,7 +75,7 @@ export async function checkRecovery(recovery: RecoverContext, view: ClusterView)
 export async function describeBadCopies(
   env: Env,
   node: string,
-  { snapshot: { cluster } }: ClusterView,
+  { snapshot: { cluster } }: ClusterStatus,
 ): Promise<string[]> {
   const config = readGuestConfig(env);
   if (config.kind !== 'known' || cluster.answer.kind !== 'ok') return [];
@@ -116,7 +118,7 @@ const POLL_MS = 2_000;
 
 async function areSilent(
   { env, io, nodes, ignored }: RecoverContext,
-  { snapshot, me }: ClusterView,
+  { snapshot, me }: ClusterStatus,
 ): Promise<boolean> {
   const others = without([...nodesWithState(snapshot.cluster, 'member')], me);
   const look = async (node: string) => {
@@ -150,7 +152,7 @@ const MASTER_MS = 120_000;
 /** Only the master knows luxid and the offline limit. One that cannot be asked objects later. */
 async function askMaster(
   { env, io, nodes, ignored }: RecoverContext,
-  { snapshot }: ClusterView,
+  { snapshot }: ClusterStatus,
 ): Promise<boolean> {
   const { ssconf, cluster, onMaster } = snapshot;
   if (onMaster || findNodeState(cluster, ssconf.masterNode) !== 'member') return true;
@@ -170,23 +172,26 @@ export const NOTHING_DONE = 'Nothing was changed.';
  */
 export async function liftOfflineLimit(
   { env, io, nodes }: RecoverContext,
-  { snapshot, plan }: ClusterView,
+  { snapshot, plan }: ClusterStatus,
   isDryRun: boolean,
 ): Promise<Attempt> {
   const states = without(nodes, ...snapshot.ssconf.offlineNodes).map((node) => findNode(plan, node));
   if (states.length === 0) return failure(`Already offline in Ganeti: ${nodes.join(', ')}. ${NOTHING_DONE}`);
   // Each node that can be confirmed as off must qualify, because the limit also stops that confirmation.
   const up = states.find(({ state }) => state === 'member');
-  if (up !== undefined)
+  if (up !== undefined) {
     return failure(`${up.node} is not known to have failed: ${explainNodeState(up)}. ${NOTHING_DONE}`);
-  if (plan.situation.conditions.some(({ kind }) => kind === 'pause'))
+  }
+  if (plan.situation.conditions.some(({ kind }) => kind === 'pause')) {
     io.warn('No node is marked offline during a pause. To end it: gnt-ha resume\n');
+  }
   for (const { node, state } of states) {
     const written = isDryRun ? DONE : await writeLiftedLimit(env, node, operatorName(env));
-    if (written.kind === 'failed')
+    if (written.kind === 'failed') {
       return failure(
         `The limit still applies to ${node}: ${written.message}. See: systemctl status pacemaker`,
       );
+    }
     const next =
       state === 'fenced' ? 'See: gnt-ha status' : `It is not fenced. If it is off: gnt-ha recover ${node}`;
     const exempt = `${isDryRun ? 'would be' : 'is'} exempt from the offline limit`;
@@ -216,7 +221,7 @@ async function waitForAgents(env: Env, unconfirmed: readonly string[]) {
   const endMs = env.clock.monotonic() + AGENT_MS;
   for (;;) {
     await env.clock.sleep(POLL_MS);
-    const view = await viewCluster(env);
+    const view = await observeStatus(env);
     const isLate = env.clock.monotonic() >= endMs;
     if (view.kind === 'seen' && hasQuorum(view.snapshot.cluster)) {
       const running = countRunningAgents(view);
@@ -231,7 +236,7 @@ async function waitForAgents(env: Env, unconfirmed: readonly string[]) {
  * Each step may be repeated. Afterwards the recovery goes on without this command. Agents that start only because of
  * the confirmation need a second one. Scenario: `recover-handles-a-node-that-stays-dead-after-a-cold-start`.
  */
-export async function beginRecovery(recovery: RecoverContext, view: ClusterView): Promise<Attempt> {
+export async function beginRecovery(recovery: RecoverContext, view: ClusterStatus): Promise<Attempt> {
   const { env, io, nodes } = recovery;
   const confirmed = await confirmNodes(recovery, view, listUnconfirmed(nodes, view));
   if (confirmed.kind === 'failed' || !areAgentsWaiting(nodes, view)) return confirmed;
@@ -240,8 +245,9 @@ export async function beginRecovery(recovery: RecoverContext, view: ClusterView)
   if (started.kind === 'failed') return started;
   // Scenario: `recover-does-not-confirm-again-if-the-node-has-booted-meanwhile`.
   const back = nodes.find((node) => findNodeState(started.view.snapshot.cluster, node) === 'member');
-  if (back !== undefined)
+  if (back !== undefined) {
     return failure(`The recovery has stopped, because ${back} has rejoined the cluster`);
+  }
   // Scenario: `recover-does-not-confirm-again-if-a-pause-has-begun-meanwhile`.
   const [paused] = listPauseObstacles(situationOf(started.view.snapshot, 'person'));
   if (paused !== undefined) return failure(paused);
@@ -254,13 +260,15 @@ export async function beginRecovery(recovery: RecoverContext, view: ClusterView)
 
 async function confirmNodes(
   { env, io, nodes }: RecoverContext,
-  view: ClusterView,
+  view: ClusterStatus,
   due: readonly string[],
 ): Promise<Attempt> {
   const { ssconf, cluster } = view.snapshot;
-  if (nodes.includes(ssconf.masterNode))
-    for (const { resource, node } of listFailedStarts(view.placement))
+  if (nodes.includes(ssconf.masterNode)) {
+    for (const { resource, node } of listFailedStarts(view.placement)) {
       await clearFailedStarts(env, resource, [node]);
+    }
+  }
 
   // The search for signs of life may have taken minutes, so the quorum is observed again.
   const current = await observeForCommand(env, ssconf.nodeList);
@@ -295,7 +303,7 @@ function listFailedStarts(placement: ResourcePlacement | undefined): ResourcePla
 }
 
 /** One line for each failed start of the master role. Scenario: `recover-says-why-no-new-master-starts`. */
-export function describeFailedStarts({ placement }: ClusterView): readonly string[] {
+export function describeFailedStarts({ placement }: ClusterStatus): readonly string[] {
   return listFailedStarts(placement).map(
     ({ node, why }) => `${node} has not become the master (${why}). See: gnt-ha status`,
   );

@@ -7,9 +7,10 @@ import { changeTags, removeTags, setTags } from '../ganeti/opcodes.ts';
 import { queryNodes } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { describeFailureOn, runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
-import { viewCluster } from '../health/observe.ts';
-import { formatProblem } from '../ocf/result.ts';
+import { observeStatus } from '../health/observe.ts';
 import { runRollingCommand } from '../permissions/nodes.ts';
+import { Reason } from '../problems/codes.ts';
+import { formatProblem } from '../problems/problem.ts';
 import { checkEmptyingAhead, maintain } from './maintain.ts';
 import { chooseNext, findDoneTags, isAbandoned, isReboot, type RollingNode } from './rules/rolling.ts';
 import { rollingTag } from './rules/tags.ts';
@@ -118,15 +119,16 @@ async function awaitHealthyCluster(session: NodeSession): Promise<Attempt> {
   const { env } = session;
   let untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
   return await repeat(session, async () => {
-    const view = await viewCluster(env, {});
+    const view = await observeStatus(env, {});
     const { state, problems } = view.kind === 'seen' ? view.health : { state: 'unknown', problems: [] };
     if (view.kind === 'seen' && state === 'ok' && !view.health.isActing) return DONE;
     const why = problems.map(formatProblem)[0] ?? 'the cluster is busy, or its state is unknown.';
     // The mirrors of the node that has just come back may need much longer to catch up.
-    const isSyncing = problems.length > 0 && problems.every(({ code }) => code === 'GNH435');
+    const isSyncing = problems.length > 0 && problems.every(({ code }) => code === Reason.mirrorBehind);
     if (isSyncing) untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
-    if (env.clock.monotonic() < untilMs)
+    if (env.clock.monotonic() < untilMs) {
       return waitingFor((isSyncing && (await observeResyncs(session))) || why);
+    }
     return failure(`Stopped before ${session.node}, because the cluster is not healthy: ${why}`);
   });
 }
@@ -162,8 +164,9 @@ async function runCommand(turn: RollingTurn): Promise<Attempt> {
   });
   if (outcome.kind === 'failed') return stop(outcome.message);
   if (outcome.kind !== 'exited') return stop('the command did not end');
-  if (outcome.code !== 0 && outcome.code !== SSH_FAILED)
+  if (outcome.code !== 0 && outcome.code !== SSH_FAILED) {
     return stop(`the command failed with exit code ${outcome.code}`);
+  }
   const back = await waitUntilBack(turn, options.reboot || isReboot(words) ? bootBefore : undefined);
   if (back.kind === 'failed') return stop('it did not come back in time');
   // If the connection broke and the node has not rebooted, the command may still run there.

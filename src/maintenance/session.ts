@@ -130,10 +130,11 @@ export async function repeat<Done extends typeof DONE = typeof DONE>(
     // A step may take hours, so the time limit applies only while the same wait goes on.
     if (text === '' || text !== printed) sinceMs = env.clock.monotonic();
     printed = text;
-    if (env.clock.monotonic() - sinceMs > MAX_WAIT_MS)
+    if (env.clock.monotonic() - sinceMs > MAX_WAIT_MS) {
       return failure(
         `Timed out after ${MAX_WAIT_MS / 60_000} minutes: ${text}\nTo continue, run the same command.`,
       );
+    }
     if (text !== '') await env.clock.sleep(WAIT_POLL_MS);
   }
 }

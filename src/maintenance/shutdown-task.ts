@@ -63,10 +63,11 @@ export class ShutdownTask implements Task<RepairSnapshot> {
 
   /** A node with the tag of a shutdown also returns if the cluster tag was removed meanwhile. */
   follow(pass: PassOutcome<RepairSnapshot>): void {
-    if (pass.kind === 'done')
+    if (pass.kind === 'done') {
       this.#isTaggedInPass = pass.living.some((node) =>
         pass.facts.nodes.get(node)?.tags?.includes(shutdownTag),
       );
+    }
   }
 
   isDue({ sinceEndMs, isRunning }: LastRun): boolean {
@@ -89,18 +90,21 @@ export class ShutdownTask implements Task<RepairSnapshot> {
     const duties = listDuties(nodes, !isAllowedNow).filter(({ node, kind }) =>
       kind === 'off' ? env.clock.monotonic() >= (this.#retryMs.get(node) ?? 0) : isWanted,
     );
-    for (const [name, work] of this.#work)
+    for (const [name, work] of this.#work) {
       if (!duties.some(({ node, kind }) => node === name && kind === work.kind)) this.#work.delete(name);
+    }
     const isReturning = duties.some(({ kind }) => kind === 'off');
     for (const duty of duties) {
       const ending = duty.kind === 'release' ? 'done' : await this.#takeStep(duty);
       if (ending === undefined) continue;
       this.#work.delete(duty.node);
-      if (duty.kind === 'off')
+      if (duty.kind === 'off') {
         this.#retryMs.set(duty.node, ending === 'done' ? 0 : env.clock.monotonic() + RETRY_MS);
+      }
       // An instance may have found no place only because its other node is just coming back.
-      else if (ending === 'done' || !isReturning)
+      else if (ending === 'done' || !isReturning) {
         await this.#release(nodes.find(({ name }) => name === duty.node));
+      }
     }
     return true;
   }
@@ -144,8 +148,9 @@ export class ShutdownTask implements Task<RepairSnapshot> {
     if (progress === ROLE_MOVED) return undefined;
     if (progress.kind === 'failed') env.log('warning', progress.message);
     if (progress.kind !== 'wait') return progress.kind;
-    if (progress.text !== '' && progress.text !== work.waitsFor)
+    if (progress.text !== '' && progress.text !== work.waitsFor) {
       env.log('info', `${node} waits: ${progress.text}`);
+    }
     work.waitsFor = progress.text;
     if (progress.text !== '') await env.clock.sleep(INTERVAL_MS);
     return undefined;
@@ -155,8 +160,11 @@ export class ShutdownTask implements Task<RepairSnapshot> {
     const id = node?.seen?.attributes[GOING_DOWN_ATTRIBUTE];
     if (node?.seen === undefined || id === undefined) return;
     const told = await setAttributeOfAny(this.#env, node.seen.name, MAY_GO_ATTRIBUTE, id);
-    if (told.kind === 'failed') this.#env.log('warning', `${node.name} keeps waiting: ${told.message}`);
-    else this.#env.log('info', `${node.name} may go down now`);
+    if (told.kind === 'failed') {
+      this.#env.log('warning', `${node.name} keeps waiting: ${told.message}`);
+    } else {
+      this.#env.log('info', `${node.name} may go down now`);
+    }
   }
 }
 

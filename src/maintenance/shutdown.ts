@@ -50,8 +50,9 @@ export async function prepareShutdown(env: Env): Promise<void> {
   const { ssconf } = readSsconf(env.files);
   if (ssconf === undefined) return;
   const refusal = findRefusal(assessMode(env), 'go-down');
-  if (refusal !== undefined)
+  if (refusal !== undefined) {
     return env.log('info', `this node goes down without migrating its instances: ${refusal.text}`);
+  }
   const me = await findOwnName(env, { onNode: undefined }, ssconf.nodeList);
   if (me.kind !== 'known') return env.log('warning', me.text);
   env.files.write(GOING_DOWN_FILE, `${me.name}\n`);
@@ -60,8 +61,9 @@ export async function prepareShutdown(env: Env): Promise<void> {
 }
 
 async function handOver(env: Env, ssconf: Ssconf, me: string): Promise<void> {
-  if ((await queryPlacement(env, TIMEOUT_MS))?.instances[0] === undefined)
+  if ((await queryPlacement(env, TIMEOUT_MS))?.instances[0] === undefined) {
     return env.log('info', 'this node goes down: Pacemaker reports no agent of ganeti-ha');
+  }
   const id = String(env.clock.now());
   const cluster = await observeForCommand(env, ssconf.nodeList);
   const announced = await announce(env, findNode(cluster, me).pacemaker?.name ?? '', id);
@@ -103,15 +105,17 @@ async function awaitDeparture(departure: Shutdown): Promise<void> {
     const { kind, text } = decideDeparture(isGivenUp ? { ...facts, migration: 'ended' } : facts);
     if (facts.standstill === undefined) movingMs = clock.monotonic();
     const isSure = facts.standstill === undefined || clock.monotonic() - movingMs >= STANDSTILL_MS;
-    if (kind === 'go' && isSure)
+    if (kind === 'go' && isSure) {
       return isGivenUp
         ? log(
             'warning',
             'this node goes down with the instances that it still has: the timeout for migrations has expired',
           )
         : log('info', `this node goes down: ${text}`);
-    if (isOverdue && clock.monotonic() - beganMs >= MAX_ROLE_WAIT_MS)
+    }
+    if (isOverdue && clock.monotonic() - beganMs >= MAX_ROLE_WAIT_MS) {
       return log('warning', `this node goes down, and no longer waits until ${text}`);
+    }
     if (kind === 'wait' && text !== told) log('info', `the shutdown waits until ${text}`);
     told = text;
     await clock.sleep(POLL_MS);
@@ -125,8 +129,9 @@ async function observeDeparture({ env, ssconf, me, id, migrationMs }: Shutdown):
   const state = cluster.answer.kind === 'ok' ? cluster.answer.state : undefined;
   const migration =
     migrationMs === undefined ? 'not-wanted' : attributes?.[MAY_GO_ATTRIBUTE] === id ? 'ended' : 'open';
-  if (state === undefined || placement === undefined)
+  if (state === undefined || placement === undefined) {
     return { standstill: 'Pacemaker does not answer', hasAgents: false, master: 'none', migration };
+  }
   // Ganeti's master may be another node that goes down, or one whose failover has not ended.
   const successors = successorsOf({ ...ssconf, masterNode: me }, cluster, placement);
   const master = readMasterNode(env.files).name;

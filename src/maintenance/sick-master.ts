@@ -3,11 +3,11 @@
 
 import { readHandoverMark, readSickMark } from '../cluster/rules/marks.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import type { ClusterSnapshot, Snapshot } from '../cluster/rules/snapshot.ts';
+import type { ClusterSnapshot, NodesSnapshot } from '../cluster/rules/snapshot.ts';
 import { examineDrainFlag } from '../cluster/situation.ts';
 import type { Env } from '../env/env.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
-import { type ClusterView, viewCluster } from '../health/observe.ts';
+import { type ClusterStatus, observeStatus } from '../health/observe.ts';
 import {
   isSwitchoverUnderWay,
   observeSwitchover,
@@ -17,7 +17,6 @@ import {
 import { observeInstances, toMembership } from '../instances/observe.ts';
 import { decideHandover, describeStay, type HandoverDecision } from '../master/rules/handover.ts';
 import { warnIfFailed } from '../ocf/log.ts';
-import type { Problem } from '../ocf/result.ts';
 import { HANDOVER_ATTRIBUTE, SICK_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { queryPlacement } from '../pacemaker/cib.ts';
 import { preferSuccessor } from '../permissions/master.ts';
@@ -25,6 +24,7 @@ import { clearFailedCibWrite } from '../permissions/pacemaker.ts';
 import { deleteAttributeOf, setNodeMark } from '../permissions/records.ts';
 import { withConditions } from '../permissions/rules/situation.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
+import type { Problem } from '../problems/problem.ts';
 import { appendEvents } from '../state/event-log.ts';
 import type { Sickness } from '../state/sickness.ts';
 import { observeMove } from './move-master.ts';
@@ -57,7 +57,7 @@ export async function followSickness(
   if (!isMaster) return undefined;
   await closeOffers(env, cluster, me);
   if (sickness === undefined || before === undefined) return undefined;
-  const view = await viewCluster(env);
+  const view = await observeStatus(env);
   if (view.kind !== 'seen' || !view.snapshot.onMaster) return undefined;
   const decision = decideHandover(view.snapshot, view.successors);
   if (decision.kind !== 'offer') return decision.kind === 'stay' ? decision.problem : undefined;
@@ -86,7 +86,7 @@ async function closeOffers(env: Env, cluster: ClusterSnapshot, me: string): Prom
 /** Asks Pacemaker to move the role to a node of the offer, after the checks of `gnt-ha switchover`. Returns why it did not. */
 async function handOver(
   env: Env,
-  view: ClusterView,
+  view: ClusterStatus,
   { to: able, waitsForJobs }: Extract<HandoverDecision, { kind: 'offer' }>,
   { problem }: Sickness,
 ): Promise<string | undefined> {
@@ -125,7 +125,7 @@ async function handOver(
  */
 async function listAwaitedJobs(
   env: Env,
-  { cluster, ssconf }: Snapshot,
+  { cluster, ssconf }: NodesSnapshot,
   jobs: MoveFacts['jobs'],
 ): Promise<MoveFacts['jobs']> {
   if (jobs.length === 0) return jobs;
@@ -134,8 +134,9 @@ async function listAwaitedJobs(
   if (
     seen.kind === 'failed' ||
     ![...seen.value.instances.values()].some(({ state }) => state.kind === 'down')
-  )
+  ) {
     return jobs;
+  }
   const backups = seen.value.jobs.filter(({ opcodes }) => opcodes.join() === 'OP_BACKUP_EXPORT');
   return jobs.filter((job) => !backups.some(({ id }) => id === job.id));
 }

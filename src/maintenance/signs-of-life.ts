@@ -52,8 +52,9 @@ export async function listSignsOfLife(
 async function askWitness(env: Env, witness: string, node: string, { primaryIps }: Ssconf): Promise<Sign[]> {
   const noded = { env, address: primaryIps.get(witness) ?? '' };
   const ran = await askGuestsHook(noded, { kind: 'probe-node', node });
-  if (ran.kind === 'failed')
+  if (ran.kind === 'failed') {
     return [{ kind: 'unasked', text: `${witness} did not say whether it reaches ${node}: ${ran.message}` }];
+  }
   const { signOfLife } = ran.value;
   return signOfLife === null ? [] : [{ kind: 'host', text: `seen from ${witness}, ${signOfLife}` }];
 }
@@ -68,10 +69,11 @@ async function askInstances(
   const guests = (config.nodes.get(node)?.primaries ?? []).filter((name) => !ignored.includes(name));
   const askPeer = async (peer: GuestNode): Promise<Sign[]> => {
     const ends = await askMirrors(nodedOf({ env, config }, peer), peer.drbdDisks);
-    if (ends.size === 0)
+    if (ends.size === 0) {
       return [
         { kind: 'unasked', text: `${peer.name} did not say whether its mirrors are connected to ${node}` },
       ];
+    }
     const connected = peer.drbdDisks.filter(({ volume }) => {
       const device = ends.get(volume)?.device;
       return device !== undefined && isConnected(device);

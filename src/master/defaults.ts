@@ -3,7 +3,8 @@
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { DAEMON_UTIL_HOOK, NO_VOTING } from '../env/paths.ts';
-import type { Problem } from '../ocf/result.ts';
+import { Reason } from '../problems/codes.ts';
+import type { Problem } from '../problems/problem.ts';
 
 /** Every call of `daemon-util` reads this file: from ganeti-watcher, the init script, a failover or a package upgrade. */
 export const DEFAULTS_FILE = '/etc/default/ganeti';
@@ -50,5 +51,5 @@ export function keepDefaultsBlock(env: Env): readonly Problem[] {
   }
 
   const text = `${DEFAULTS_FILE} lacks the lines of ganeti-ha (${added.message}), so running jobs would outlive a master failover.`;
-  return [{ code: 'GNH365', text }];
+  return [{ code: Reason.daemonSettingsUnwritable, text }];
 }

@@ -19,6 +19,7 @@ import { type PacemakerNode, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { assessMode } from '../permissions/guard.ts';
 import { followMaster } from '../permissions/master.ts';
 import { deleteAttributeOf, setNodeAttribute } from '../permissions/records.ts';
+import { Reason } from '../problems/codes.ts';
 import { noteProblem } from '../state/problems.ts';
 import { isRoleStarting, readRunState, rememberOffline } from '../state/run-state.ts';
 import { type FollowOccasion, mustFollow, type RoleHolder } from './rules/follow.ts';
@@ -53,7 +54,7 @@ export async function followWorkingMaster(env: Env, self: Self, occasion: Follow
   const followed = await followMaster(env, assessMode(env), { master: holder.node, wasMaster });
   if (followed.kind === 'failed') {
     const text = `${holder.node} is the master, but this node could not give way to it: ${followed.message}`;
-    noteProblem(env, { code: 'GNH117', text });
+    noteProblem(env, { code: Reason.masterDaemonsNotStopped, text });
     return false;
   }
 

@@ -4,8 +4,9 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { MAINTD_PID_FILE } from '../env/paths.ts';
 import { describeOutcome } from '../env/tools.ts';
-import type { Problem } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
+import { Reason } from '../problems/codes.ts';
+import type { Problem } from '../problems/problem.ts';
 import { type DaemonProgress, noteRestart } from '../state/progress.ts';
 import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
 
@@ -43,10 +44,10 @@ export async function replaceMaintenanceDaemon(
   if (progress.kind !== 'none' || !isMaintenanceDaemonRunning(env)) noteRestart(env);
   if (started.kind === 'failed') {
     const text = `ganeti-maintd does not start (${started.message}); no instance is repaired.`;
-    return { code: 'GNH408', text };
+    return { code: Reason.maintdNotRunning, text };
   }
   if (progress.kind !== 'stuck') return undefined;
-  return { code: 'GNH409', text: `ganeti-maintd was restarted: ${progress.because}.` };
+  return { code: Reason.maintdStuck, text: `ganeti-maintd was restarted: ${progress.because}.` };
 }
 
 /**

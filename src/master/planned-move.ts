@@ -19,6 +19,7 @@ import type { ActionContext } from '../ocf/run-agent.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { queryQuorum, ringIdentity } from '../pacemaker/membership.ts';
 import { endOwnDrainOn } from '../permissions/queue.ts';
+import { Reason } from '../problems/codes.ts';
 import { appendEvents } from '../state/event-log.ts';
 import { noteProblem } from '../state/problems.ts';
 import { readRunState } from '../state/run-state.ts';
@@ -174,8 +175,8 @@ async function awaitRunningJobs(env: Env, deadline: Deadline): Promise<Attempt |
 function reportRunningJobs(env: Env, running: readonly UnfinishedJob[]): void {
   const jobs = running.map(({ id, summary }) => `${id} ${inBrackets(summary.join(', '))}`).join(', ');
   const text = `jobs still running at the deadline of the switchover: ${jobs}; they fail when they next need the daemons of this node`;
-  noteProblem(env, { code: 'GNH355', text });
-  appendEvents(env, 'demote', [{ event: 'problem', code: 'GNH355', text }]);
+  noteProblem(env, { code: Reason.switchoverLeftJobs, text });
+  appendEvents(env, 'demote', [{ event: 'problem', code: Reason.switchoverLeftJobs, text }]);
 }
 
 const SWITCHOVER_CRM_MON_TIMEOUT_MS = 5_000;
@@ -198,9 +199,10 @@ export async function drainAndAwaitJobs(context: ActionContext, deadline: Deadli
   if (cluster.kind === 'unavailable' || !cluster.state.quorum) return;
   const drained = await drainQueue(context, isLeaving(context, cluster.state));
   await publishAdminDrain(context, drained.kind === 'administrators', cluster.state);
-  const report = (text: string): void => noteProblem(env, { code: 'GNH355', text });
-  if (drained.kind === 'failed')
+  const report = (text: string): void => noteProblem(env, { code: Reason.switchoverLeftJobs, text });
+  if (drained.kind === 'failed') {
     return report(`the job queue was not drained for the switchover: ${drained.message}`);
+  }
   const beganMs = env.clock.monotonic();
   const awaited = await awaitRunningJobs(env, deadline);
   if (awaited === 'quorum-lost') return;

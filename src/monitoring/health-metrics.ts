@@ -4,8 +4,8 @@ import { HEALTH_STATES } from '../health/rules/health.ts';
 import { isAtRisk } from '../health/rules/instances.ts';
 import { listShownProblems } from '../health/texts.ts';
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
-import { is, REASONS } from '../ocf/reasons.ts';
-import { type Problem, remedyOf } from '../ocf/result.ts';
+import { type Problem, remedyOf } from '../problems/problem.ts';
+import { is, REASONS } from '../problems/reasons.ts';
 import { findKind, makeReport } from '../report/rules/report.ts';
 import {
   countBy,

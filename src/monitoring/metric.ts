@@ -1,9 +1,9 @@
 // What a metric is, and what its tables share.
 
-import type { ClusterView } from '../health/observe.ts';
+import type { ClusterStatus } from '../health/observe.ts';
 import { ALL_RISKS } from '../health/rules/instances.ts';
-import { is } from '../ocf/reasons.ts';
-import type { Problem } from '../ocf/result.ts';
+import type { Problem } from '../problems/problem.ts';
+import { is } from '../problems/reasons.ts';
 import type { FailureRecord } from '../report/records.ts';
 
 /** One number of a metric. All numbers also get the label `cluster`. */
@@ -13,7 +13,7 @@ export interface Sample {
 }
 
 /** What the metrics and the page show. */
-export interface ShownCluster extends ClusterView {
+export interface ShownCluster extends ClusterStatus {
   /** The newest last. */
   readonly failures: readonly FailureRecord[];
 }

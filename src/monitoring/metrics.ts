@@ -1,7 +1,7 @@
 // The table of all metrics, and their text for Prometheus.
 
 import { isOwnSource } from '../ganeti/jobs.ts';
-import type { ClusterView } from '../health/observe.ts';
+import type { ClusterStatus } from '../health/observe.ts';
 import { cooldownEnd } from '../nodes/rules/limits.ts';
 import { slotsOf, takenSlots } from '../nodes/rules/offline.ts';
 import type { ClusterState } from '../pacemaker/crm-mon.ts';
@@ -11,7 +11,7 @@ import { INCIDENT_STATUSES } from '../state/incident-tags.ts';
 import { HEALTH_METRICS, INSTANCE_METRICS } from './health-metrics.ts';
 import { countBy, type Metric, type ShownCluster, toSamples } from './metric.ts';
 
-function pacemakerState({ snapshot }: ClusterView): ClusterState | undefined {
+function pacemakerState({ snapshot }: ClusterStatus): ClusterState | undefined {
   const { answer } = snapshot.cluster;
   return answer.kind === 'ok' ? answer.state : undefined;
 }
@@ -174,7 +174,7 @@ export const METRICS = Object.entries({
 }).flatMap(([knownBy, metrics]) => metrics.map((metric) => ({ ...metric, knownBy })));
 
 /** Undefined if the pauses cannot be read. */
-function pausesOf({ snapshot: { overrides, nowMs } }: ClusterView): readonly Pause[] | undefined {
+function pausesOf({ snapshot: { overrides, nowMs } }: ClusterStatus): readonly Pause[] | undefined {
   return overrides.kind === 'known' ? activePauses(overrides.pauses, nowMs) : undefined;
 }
 

@@ -16,8 +16,9 @@ const MAX_EARLIER = 10;
 
 export function failureSection({ failures, health }: ShownCluster, shorten: Shorten, nowMs: number): Html {
   const last = failures.at(-1);
-  if (last === undefined)
+  if (last === undefined) {
     return html`<section><h2>Failures</h2><small>No failure is recorded.</small></section>`;
+  }
   const report = makeReport(last, health);
   // The present state of an instance says nothing about an earlier failure.
   const earlier = failures.slice(-1 - MAX_EARLIER, -1).map((failure) => makeReport(failure, undefined));

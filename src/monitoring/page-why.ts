@@ -3,7 +3,7 @@
 import { posix } from 'node:path';
 import type { Env } from '../env/env.ts';
 import { REASONS_DIR } from '../env/paths.ts';
-import { isReasonCode, REASONS } from '../ocf/reasons.ts';
+import { isReasonCode, REASONS } from '../problems/reasons.ts';
 import { type Html, html } from './html.ts';
 import { wholePage } from './page-frame.ts';
 
@@ -25,8 +25,9 @@ function blockHtml(block: string): Html {
   if (block.startsWith('# ')) return html`<h1>${block.slice(2)}</h1>`;
   if (block.startsWith('#')) return html`<h2>${inlineHtml(block.replace(/^#+ /, ''))}</h2>`;
   if (block.startsWith('    ')) return html`<pre>${block.replaceAll(/^ {4}/gm, '')}</pre>`;
-  if (block.startsWith('|'))
+  if (block.startsWith('|')) {
     return html`<table>${block.trim().split('\n').toSpliced(1, 1).map(rowHtml)}</table>`;
+  }
   if (!block.startsWith('- ')) return html`<p>${inlineHtml(block.trim())}</p>`;
   const items = block.split(/^- /m).slice(1);
   return html`<ul>${items.map((item) => html`<li>${inlineHtml(item)}</li>`)}</ul>`;

@@ -8,9 +8,9 @@ import { MAINTD_LOG } from '../env/paths.ts';
 import { type ClusterHealth, describeClusterBasis } from '../health/rules/health.ts';
 import { isAtRisk } from '../health/rules/instances.ts';
 import { describeProtection, listShownProblems, mergeNodeProblems } from '../health/texts.ts';
-import { is, REASONS } from '../ocf/reasons.ts';
-import { type Problem, remedyOf } from '../ocf/result.ts';
 import { findMode, MODE_TEXTS } from '../permissions/rules/observe-only.ts';
+import { type Problem, remedyOf } from '../problems/problem.ts';
+import { is, REASONS } from '../problems/reasons.ts';
 import { nextPassIn } from '../repair/summary.ts';
 import { outlineEntry } from '../state/event-texts.ts';
 import { describeReaction } from '../state/incident-tags.ts';
@@ -54,8 +54,9 @@ ${repairs?.balancing !== undefined && html`<small>Balancing is ${messageHtml(rep
 function describeHealth({ state, problems, instances }: ClusterHealth): string {
   const absent = (instances ?? []).filter(({ isAbsent }) => isAbsent);
   const word = absent.some((line) => line.state === 'unknown') ? 'not seen running' : 'down';
-  if (absent.length > 0)
+  if (absent.length > 0) {
     return `${formatCount(absent.length, 'instance')} ${absent.length === 1 ? 'is' : 'are'} ${word}`;
+  }
   if (state === 'unknown') return 'The state of the cluster is not known';
   if (problems.length > 0) return `The cluster has ${formatCount(toPublicLines(problems).length, 'problem')}`;
   return state === 'ok' ? 'The cluster has no problems' : 'The state of a node is changing';

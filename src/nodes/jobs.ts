@@ -15,11 +15,12 @@ import type { LuxiCall, LuxiSession } from '../ganeti/luxi.ts';
 import type { Opcode } from '../ganeti/opcodes.ts';
 import { findBlockingFilter, type JobFilter } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import type { Problem } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { submitJob } from '../permissions/jobs.ts';
 import { cancelOwnJob } from '../permissions/queue.ts';
 import type { Situation } from '../permissions/rules/table.ts';
+import { Reason } from '../problems/codes.ts';
+import type { Problem } from '../problems/problem.ts';
 import type { EventLog } from '../state/event-log.ts';
 import { findDecisionsWithoutJob, isOutdated, type PendingJob, pendingJobs } from './rules/jobs.ts';
 
@@ -27,7 +28,13 @@ import { findDecisionsWithoutJob, isOutdated, type PendingJob, pendingJobs } fro
 export function describeFilter(job: number, node: string, { uuid, action, why }: JobFilter): Problem {
   const reason = why === '' ? '' : ` ("${why}")`;
   const text = `A job filter${reason} with ${action} keeps job ${job} from marking ${node} offline.`;
-  return { code: 'GNH349', node, job, text, remedy: `To delete it: gnt-filter delete ${uuid}` };
+  return {
+    code: Reason.offlineJobFiltered,
+    node,
+    job,
+    text,
+    remedy: `To delete it: gnt-filter delete ${uuid}`,
+  };
 }
 
 /** A pass with its connection to luxid, and the nodes that are members now. */
@@ -57,8 +64,11 @@ export async function followJobs(pass: JobFollower): Promise<void> {
     const filter = await findRejectingFilter(call, job, outcome);
     const rejected = filter === undefined ? {} : { filter };
     eventLog.add({ event: 'job-ended', node: job.node, job: job.job, what: job.what, ...ended, ...rejected });
-    if (filter !== undefined) eventLog.report(describeFilter(job.job, job.node, filter));
-    else if (ended.outcome === 'failed') eventLog.report(describeFailedJob(job, ended.text));
+    if (filter !== undefined) {
+      eventLog.report(describeFilter(job.job, job.node, filter));
+    } else if (ended.outcome === 'failed') {
+      eventLog.report(describeFailedJob(job, ended.text));
+    }
   }
 }
 
@@ -86,8 +96,9 @@ export async function cancelJobsOfOldMaster(
     if (known.has(id)) continue;
     for (const node of [...offlines, ...powers]) {
       const what = offlines.includes(node) ? 'offline' : 'poweroff';
-      if (pass.members.has(node) && isAgentSource(source))
+      if (pass.members.has(node) && isAgentSource(source)) {
         await cancelOutdatedJob(pass, { job: id, what, node });
+      }
     }
   }
 }
@@ -113,7 +124,7 @@ async function cancelOutdatedJob(
 ): Promise<void> {
   const { done, message } = await cancelOwnJob(call, env, job);
   const report = (text: string, remedy: string): void =>
-    eventLog.report({ code: 'GNH310', node, job, text, remedy });
+    eventLog.report({ code: Reason.nodeBackBeforeOffline, node, job, text, remedy });
   if (done) {
     const text = 'cancelled: the node is a member again';
     eventLog.add({ event: 'job-ended', node, job, what, outcome: 'gone', text });
@@ -141,11 +152,15 @@ export function describeFailedJob(
 ): Problem {
   const when = againMs === undefined ? '' : ` at ${timeOfDay(againMs)}`;
   const byPurpose = {
-    offline: ['GNH307', `to mark ${node} offline`, `; it is tried again${when}`],
-    poweroff: ['GNH308', `(${what} of ${node})`, '; marking it offline does not depend on this job'],
-    redist: ['GNH314', `to refresh ssconf on ${node}`, ''],
-    'master-ip': ['GNH114', 'to activate the master IP', '; it is tried again'],
-    readmit: ['GNH334', `to set ${node} online`, '; it is not tried again'],
+    offline: [Reason.offlineJobFailed, `to mark ${node} offline`, `; it is tried again${when}`],
+    poweroff: [
+      Reason.powerJobFailed,
+      `(${what} of ${node})`,
+      '; marking it offline does not depend on this job',
+    ],
+    redist: [Reason.nodeBackWithOldConfiguration, `to refresh ssconf on ${node}`, ''],
+    'master-ip': [Reason.masterIpMissing, 'to activate the master IP', '; it is tried again'],
+    readmit: [Reason.readmissionFailed, `to set ${node} online`, '; it is not tried again'],
   } as const;
   const [code, purpose, consequence] = byPurpose[what];
   return { code, node, job, text: `Job ${job} ${purpose} failed (${text})${consequence}.` };
@@ -171,8 +186,9 @@ export async function findUnacknowledgedJobs(
   );
   for (const { node, at, text: because, evidence } of open) {
     const ownJobs = jobs.filter((job) => job.node === node && job.receivedMs >= at);
-    for (const { id, autoPromote } of ownJobs)
+    for (const { id, autoPromote } of ownJobs) {
       eventLog.add({ event: 'offline-submitted', node, job: id, because, autoPromote, evidence });
+    }
   }
 }
 
@@ -199,7 +215,7 @@ export async function submitOrReport(
   const answer = await submitJob(call, env, situation, ops);
   if (answer.kind === 'submitted') return answer.job;
   const text = `${answer.text}; not done: ${subject}. It is tried again.`;
-  eventLog.report({ code: 'GNH302', text, remedy: 'See: gnt-cluster queue info' });
+  eventLog.report({ code: Reason.luxidUnusable, text, remedy: 'See: gnt-cluster queue info' });
   return undefined;
 }
 

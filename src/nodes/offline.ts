@@ -1,7 +1,7 @@
 // Submits the jobs for a dead node: the offline flag, power off, and the ownership tag.
 
 import type { Settings } from '../cluster/rules/pass-settings.ts';
-import type { GanetiFacts } from '../cluster/rules/snapshot.ts';
+import type { GanetiSnapshot } from '../cluster/rules/snapshot.ts';
 import type { LuxiError } from '../ganeti/luxi.ts';
 import { needsAutoPromote, offlinedTag, type PoolNode } from '../ganeti/node-roles.ts';
 import { offlineNode, onlyAfter, powerOffNode, setTags } from '../ganeti/opcodes.ts';
@@ -23,7 +23,7 @@ type OfflineJobs = ReadonlyMap<string, number>;
  * Submits the offline jobs and does not wait for them. If the snapshot gets too old (`isExpired`), the next pass does
  * the rest. Throws LuxiError; jobs submitted before that are in the event log.
  */
-export async function submitOffline(from: OfflineSubmitter, ganeti: GanetiFacts): Promise<OfflineJobs> {
+export async function submitOffline(from: OfflineSubmitter, ganeti: GanetiSnapshot): Promise<OfflineJobs> {
   const { call, eventLog, plan, isExpired } = from;
   const submitted = new Map<string, number>();
   const inOrder = actionsOf(plan, 'mark-offline');
@@ -94,8 +94,9 @@ export async function submitOwnershipTags(
     if (from.isExpired()) break;
     const why = { source: from.source, text: `marked offline by job ${job}`, nowMs: from.nowMs };
     const tag = setTags({ kind: 'node', name: node }, [offlinedTag(serial)], why);
-    if ((await submitOrReport(from, `ownership tag of ${node}`, [onlyAfter(tag, job)])) !== undefined)
+    if ((await submitOrReport(from, `ownership tag of ${node}`, [onlyAfter(tag, job)])) !== undefined) {
       done.push(node);
+    }
   }
   return done;
 }

@@ -4,8 +4,9 @@ import { formatTime, listSome } from '../env/format.ts';
 import { type ClusterHealth, isIncomplete } from '../health/rules/health.ts';
 import { isInstanceDown, isUnwell } from '../health/rules/instances.ts';
 import { mergeNodeProblems, outlineProblem, summarizeInstances } from '../health/texts.ts';
-import { is, isReasonCode, REASONS } from '../ocf/reasons.ts';
-import { formatProblem, type Problem, remedyOf } from '../ocf/result.ts';
+import { Reason } from '../problems/codes.ts';
+import { formatProblem, type Problem, remedyOf } from '../problems/problem.ts';
+import { is, isReasonCode, REASONS } from '../problems/reasons.ts';
 import type { FailedNode, FailureRecord, Logbook, Message } from '../report/records.ts';
 import {
   describeFailure,
@@ -108,7 +109,7 @@ export function decideMessages(before: Logbook, times: Times, facts: NotifyFacts
 function listKeys({ problems, instances }: ClusterHealth): ReadonlyMap<string, number> {
   const isPlanned = problems.some(is('planned'));
   const waitFor = (problem: Problem): number => {
-    if (problem.code === 'GNH430') return 0;
+    if (problem.code === Reason.instanceRunsTwice) return 0;
     return isPlanned && is('planned', 'follows-plan')(problem) ? WAIT_MS.planned : WAIT_MS.problem;
   };
   const ofProblems = problems.flatMap((problem) =>
@@ -135,7 +136,7 @@ function toKeys(problem: Problem): readonly string[] {
 function canBeOver(key: string, { health, isMaster }: FactsWithHealth): boolean {
   const [code = ''] = key.split(' ');
   const isOfDaemon = code === 'instance' || (isReasonCode(code) && is('daemon')({ code }));
-  const isBlind = isIncomplete(health) || health.problems.some(({ code }) => code === 'GNH102');
+  const isBlind = isIncomplete(health) || health.problems.some(({ code }) => code === Reason.noQuorum);
   return isMaster && !isBlind && (health.instances !== null || !isOfDaemon);
 }
 
@@ -194,7 +195,9 @@ function fitProblems(problems: readonly Problem[]): readonly Problem[] {
  * Scenario: `no-message-says-that-nothing-was-done-after-the-master-was-recovered`.
  */
 function isOutdated(failed: FailedNode, health: ClusterHealth | undefined): boolean {
-  const isWaiting = health?.problems.some(({ code, node }) => code === 'GNH303' && node === failed.node);
+  const isWaiting = health?.problems.some(
+    ({ code, node }) => code === Reason.nodeNotFenced && node === failed.node,
+  );
   return isUnhandled(failed) && failed.withheld?.wasMaster === true && isWaiting !== true;
 }
 
@@ -227,7 +230,9 @@ function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyF
   // The guests may run before the start of the master role has ended. That needs no administrator.
   // Nor does a health that is unknown for a moment, until a node that is back has reported.
   const isBusy =
-    health?.isActing || health?.state === 'unknown' || health?.problems.some(({ code }) => code === 'GNH378');
+    health?.isActing ||
+    health?.state === 'unknown' ||
+    health?.problems.some(({ code }) => code === Reason.noMaster);
   const isCalm = health !== undefined && (!isBusy || Math.abs(nowMs - (endedMs ?? 0)) >= WAIT_MS.calm);
   const isOver = endedMs !== null && (isCalm || receivers.length === 0);
   if (isOver && health !== undefined) {

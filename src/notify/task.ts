@@ -2,8 +2,9 @@
 
 import type { Env } from '../env/env.ts';
 import { readClusterName } from '../ganeti/ssconf.ts';
-import type { SharedView } from '../health/observe.ts';
-import type { Problem } from '../ocf/result.ts';
+import type { SharedStatus } from '../health/observe.ts';
+import { Reason } from '../problems/codes.ts';
+import type { Problem } from '../problems/problem.ts';
 import type { OwnLogbook } from '../report/logbook.ts';
 import { describeReceiver, listReceivers } from '../state/receivers.ts';
 import type { Task } from '../state/task.ts';
@@ -24,12 +25,12 @@ export class NotifyTask implements Task {
   receivers: readonly string[] = [];
   readonly #env: Env;
   readonly #logbook: OwnLogbook;
-  readonly #view: SharedView;
+  readonly #view: SharedStatus;
   readonly #isRecovering: () => boolean;
   #dueMs = 0;
   #logbookChanges = -1;
 
-  constructor(env: Env, logbook: OwnLogbook, view: SharedView, isRecovering: () => boolean) {
+  constructor(env: Env, logbook: OwnLogbook, view: SharedStatus, isRecovering: () => boolean) {
     this.#view = view;
     this.#isRecovering = isRecovering;
     this.#env = env;
@@ -41,7 +42,8 @@ export class NotifyTask implements Task {
   }
 
   async run(): Promise<boolean> {
-    const [env, logbook] = [this.#env, this.#logbook];
+    const env = this.#env;
+    const logbook = this.#logbook;
     const isReportDue = (): boolean =>
       logbook.content.failures.some(({ endedMs, notified }) => endedMs !== null && notified !== 'recovered');
     const isLookDue = env.clock.monotonic() >= this.#dueMs || isReportDue();
@@ -55,9 +57,11 @@ export class NotifyTask implements Task {
     const changes = logbook.changes;
     const view = await this.#view(0);
     // A failure that has begun or ended meanwhile does not fit this view.
-    if (view !== undefined && changes === logbook.changes)
+    if (view !== undefined && changes === logbook.changes) {
       addDueMessages(env, logbook, { ...sender, health: view.health });
-    else this.#dueMs = env.clock.monotonic() + LOOK_MS.report;
+    } else {
+      this.#dueMs = env.clock.monotonic() + LOOK_MS.report;
+    }
     return view !== undefined;
   }
 }
@@ -86,7 +90,7 @@ export class DeliveryTask implements Task {
       const [oldest] = listWaiting(this.#logbook.content, receiver, nowMs);
       const text = `Notifications cannot be delivered to ${describeReceiver(this.#env, receiver)}.`;
       return this.#retries.has(receiver) && oldest !== undefined && nowMs - oldest.atMs > REPORT_AFTER_MS
-        ? [{ code: 'GNH470' as const, topic: receiver, text }]
+        ? [{ code: Reason.notificationNotDelivered, topic: receiver, text }]
         : [];
     });
   }
@@ -103,14 +107,16 @@ export class DeliveryTask implements Task {
   }
 
   async run(receiver: string): Promise<boolean> {
-    const [env, last] = [this.#env, this.#retries.get(receiver)];
+    const env = this.#env;
+    const last = this.#retries.get(receiver);
     const sent = await deliver(env, this.#logbook, receiver);
     if (sent.kind === 'done') {
       this.#retries.delete(receiver);
       return true;
     }
-    if (last === undefined)
+    if (last === undefined) {
       env.log('warning', `GNH470 ${describeReceiver(env, receiver)}: ${sent.message}; it is tried again`);
+    }
     const pauseMs = last === undefined ? RETRY_MS.first : Math.min(RETRY_MS.max, 2 * last.pauseMs);
     this.#retries.set(receiver, { dueMs: env.clock.monotonic() + pauseMs, pauseMs });
     return false;

@@ -6,6 +6,7 @@ import { readClusterTags } from '../ganeti/ssconf.ts';
 import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
 import { type ActionResult, actionFailure, degraded, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
+import { Reason } from '../problems/codes.ts';
 import { findRepeatedRestarts, readDaemonProgress } from '../state/progress.ts';
 import { isNoVoting, readRunState } from '../state/run-state.ts';
 
@@ -20,7 +21,7 @@ const FULL_CHECK_RESERVE_MS = 7_000;
 export async function monitor(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
   const simulated = simulations.active('monitor-fails');
-  if (simulated !== undefined) return actionFailure('GNH009', simulated);
+  if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
   const state = readRunState(env);
   const isKnownMaster = !call.probe && state === 'started' && (await identifyMaster(context)) === 'ours';
   if (!isKnownMaster) {

@@ -10,6 +10,7 @@ import { type ActionResult, actionFailure, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { assessMode } from '../permissions/guard.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
+import { Reason } from '../problems/codes.ts';
 import { appendEvents } from '../state/event-log.ts';
 import { markSteppedDown, readRunState } from '../state/run-state.ts';
 import { noteUnrecordedStop } from './publish.ts';
@@ -19,7 +20,7 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
   const deadline = deadlineIn(env.clock, call.timeoutMs);
   const simulated = simulations.active('stop-fails');
-  if (simulated !== undefined) return actionFailure('GNH009', simulated);
+  if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
   stopMaintenanceDaemon(env);
   const before = readRunState(env);
   const steppedDown = markSteppedDown(env);
@@ -33,8 +34,9 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   // A node without quorum may be fenced before its daemons have ended.
   if (why !== undefined) record(why);
   let done = '';
-  for (const action of actions)
+  for (const action of actions) {
     done = await applyStop(context, assessMode(context.env), action, deadline.left());
+  }
   if (why === undefined) {
     // A stop that may not touch the daemons has not asked for the quorum.
     const refusal = findRefusal(assessMode(env), 'control-master-daemons');
@@ -47,6 +49,7 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
 /** For the node role: stops master daemons on an isolated node where Pacemaker sees no master role to stop. */
 export async function stopMasterWithoutQuorum(context: ActionContext): Promise<void> {
   const { env, call } = context;
-  for (const action of await observeAndDecide(context, decideWithoutQuorum))
+  for (const action of await observeAndDecide(context, decideWithoutQuorum)) {
     await applyStop(context, assessMode(env), action, deadlineIn(env.clock, call.timeoutMs).left());
+  }
 }

@@ -51,6 +51,7 @@ import {
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { queryQuorum } from '../pacemaker/membership.ts';
 import { isForbiddenByMode } from '../permissions/rules/table.ts';
+import { Reason } from '../problems/codes.ts';
 import { openEventLog } from '../state/event-log.ts';
 import {
   markMasterStarted,
@@ -63,7 +64,7 @@ import {
 const QUORUM_TIMEOUT_MS = 1_500;
 
 const LUXID_LEFT_RUNNING = failureFor({
-  code: 'GNH110',
+  code: Reason.masterUnconfirmed,
   text: 'This node has stepped down and has no quorum, but luxid still runs; the role does not count as stopped.',
   remedy: 'Bring the other nodes back.',
 });
@@ -116,13 +117,14 @@ async function reportRole(
     case 'doubtful':
       if (state === 'stepped-down') return NOT_RUNNING;
       return actionFailure(
-        'GNH110',
+        Reason.masterUnconfirmed,
         `No node confirms that this node is master (${role.message}); the role does not count as running.`,
       );
     case 'confirmed':
       if (state === 'stepped-down' && !isLeftRunning) return NOT_RUNNING;
-      if (state === 'none' && needsStart(role.ssconf, isDaemonActive(context.env, 'ganeti-wconfd')))
+      if (state === 'none' && needsStart(role.ssconf, isDaemonActive(context.env, 'ganeti-wconfd'))) {
         return NOT_RUNNING;
+      }
       if (state !== 'started') await beginRole(context.env, role.ssconf);
       recordRunningRole(context, role.ssconf);
       return 'confirmed';
@@ -133,7 +135,7 @@ function monitorStaleMaster({ env }: ActionContext, role: Extract<Role, { kind: 
   // luxid works here, so the role runs here, even if it also runs on another node. Never return 7 (not running).
   if (role.luxidWorks) {
     return actionFailure(
-      'GNH109',
+      Reason.masterDisputed,
       `${masterReportText(role)} as master, but luxid works here, too; a restart of this resource stops it.`,
     );
   }
@@ -142,7 +144,7 @@ function monitorStaleMaster({ env }: ActionContext, role: Extract<Role, { kind: 
     `GNH109 ${role.me}: ssconf here names this node as master, but ${masterReportText(role)}`,
   );
   return notRunning({
-    code: 'GNH109',
+    code: Reason.masterDisputed,
     text: `ssconf here names this node, but ${masterReportText(role)} as master; this node is not master.`,
     remedy: `If the problem stays, run on ${role.master}: gnt-cluster redist-conf`,
   });
@@ -198,7 +200,7 @@ async function monitorNonMaster(
     recordManualFailover(context.env);
     await setMovedAttribute(context, ssconf);
     return notRunning({
-      code: 'GNH108',
+      code: Reason.manualFailover,
       text: `A manual failover moved the master role to ${ssconf.masterNode}; this node is no longer master.`,
       ...(isForbiddenByMode(ssconf.clusterTags, 'move-master-role') && { remedy: 'No action is needed.' }),
     });
@@ -207,7 +209,7 @@ async function monitorNonMaster(
   const simulated = context.simulations.active('not-candidate');
   if ((!isCandidate || simulated !== undefined) && context.call.nonCandidate === 'error') {
     return actionFailure(
-      'GNH101',
+      Reason.notCandidate,
       simulated ?? 'This node is not a master candidate, and non_candidate=error is set.',
       ExitCode.installed,
     );
@@ -230,16 +232,17 @@ const MIN_RESTART_MS = 15_000;
 export async function start(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
   const simulated = simulations.active('start-fails');
-  if (simulated !== undefined) return actionFailure('GNH009', simulated);
+  if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
   if (ganetiPresence(env) === 'not-installed') {
     return notInstalled('the master role was not taken');
   }
-  if (isOnRemoteNode(env))
+  if (isOnRemoteNode(env)) {
     return failureFor({
-      code: 'GNH101',
+      code: Reason.notCandidate,
       text: 'This is a Pacemaker Remote node; the master role was not taken.',
       remedy: 'Run: gnt-ha check',
     });
+  }
   const deadline = deadlineIn(env.clock, call.timeoutMs, 5_000);
   return await withStartMarker(env, () => startBeforeDeadline(context, deadline));
 }
@@ -256,7 +259,7 @@ async function startBeforeDeadline(context: ActionContext, deadline: Deadline): 
   const { env } = context;
   const before = readMasterNode(env.files);
   const first = await attemptStart(context, deadline);
-  if (first.reason?.code !== 'GNH106' || deadline.left() < RETRY.needsMs) return first;
+  if (first.reason?.code !== Reason.masterFailoverFailed || deadline.left() < RETRY.needsMs) return first;
   await env.clock.sleep(RETRY.afterMs);
   const config = readConfig(env);
   const isUnchanged = before.kind === 'ok' && config.kind === 'known' && config.master === before.name;
@@ -280,8 +283,9 @@ async function attemptStart(context: ActionContext, deadline: Deadline): Promise
   const marked = markMasterStarted(env);
   // Without any record the monitors ask the other nodes. So the role can come back to a node whose /run is full.
   // Scenario: `the-role-returns-to-a-sick-master-if-its-successors-fail`.
-  if (marked.kind === 'failed' && readRunState(env) === 'stepped-down')
+  if (marked.kind === 'failed' && readRunState(env) === 'stepped-down') {
     return failRunState('write', marked.message);
+  }
   forgetUnchanged(env);
   // The remaining steps must end before Pacemaker's timeout, or this start counts as failed. The next monitor does
   // the rest.
@@ -326,8 +330,11 @@ async function awaitStartPlan(context: ActionContext, deadline: Deadline): Promi
     // Scenario: `a-waiting-start-does-not-interrupt-a-manual-failover`.
     // Scenario: `a-waiting-start-lets-a-manual-failover-to-its-own-node-end`.
     if ('me' in master && before !== undefined && before !== namedMaster) {
-      if (master.kind === 'other') recordManualFailover(env);
-      else await waitUntilComplete(context, master.ssconf, deadline, WAIT_TIMEOUT_MS);
+      if (master.kind === 'other') {
+        recordManualFailover(env);
+      } else {
+        await waitUntilComplete(context, master.ssconf, deadline, WAIT_TIMEOUT_MS);
+      }
       begun = {};
       continue;
     }

@@ -16,11 +16,12 @@ import {
   ExitCode,
   NOT_RUNNING,
   notInstalled,
-  type Problem,
   SUCCESS,
 } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { listAllSimulations } from '../ocf/simulation.ts';
+import { Reason } from '../problems/codes.ts';
+import { type Problem } from '../problems/problem.ts';
 import { readRepairState } from '../state/repair-state.ts';
 import { checkRunStateReadable, isMasterIpMissing, isNodeStarted } from '../state/run-state.ts';
 import { findSickness, type Sickness } from '../state/sickness.ts';
@@ -56,7 +57,7 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   if (readable.kind === 'failed') return failRunState('read', readable.message);
   if (!isNodeStarted(env)) return await answerNotStarted(context);
   const fails = simulations.active('monitor-fails');
-  if (fails !== undefined) return actionFailure('GNH009', fails);
+  if (fails !== undefined) return actionFailure(Reason.simulated, fails);
   const ssconfProblems = findSsconfProblems(context);
   // Without noded this node gets neither a new ssconf nor the order to stop its luxid. So do not reuse the result of
   // the last pass.
@@ -72,10 +73,16 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   ]);
   if (daemons.failed !== undefined) return daemons.failed;
   // Ganeti sends no updates to an offline node, so its ConfD is always outdated. Do not report that.
-  const isOffline = passProblems.some(({ code, node }) => code === 'GNH330' && node === daemons.me);
-  const optional = daemons.optional.filter(({ code }) => !(isOffline && code === 'GNH366'));
-  const refused = simulations.refused.map((text): Problem => ({ code: 'GNH010', text, topic: text }));
-  const simulated = listAllSimulations(env).map((text): Problem => ({ code: 'GNH009', text, topic: text }));
+  const isOffline = passProblems.some(
+    ({ code, node }) => code === Reason.nodeBackButOffline && node === daemons.me,
+  );
+  const optional = daemons.optional.filter(({ code }) => !(isOffline && code === Reason.confdOutdated));
+  const refused = simulations.refused.map(
+    (text): Problem => ({ code: Reason.simulationFileRefused, text, topic: text }),
+  );
+  const simulated = listAllSimulations(env).map(
+    (text): Problem => ({ code: Reason.simulated, text, topic: text }),
+  );
   const shown = [...(sickness ? [sickness.problem] : []), ...passProblems, ...ssconfProblems, ...optional];
   const found = [...shown, ...refused, ...simulated];
   const reason = mergeProblems([...shown, ...(readRepairState(env)?.reasons ?? [])]);

@@ -40,7 +40,6 @@ import {
 } from '../nodes/report.ts';
 import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';
 import { warnIfFailed } from '../ocf/log.ts';
-import type { Problem } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { CANDIDATE_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { queryPlacement } from '../pacemaker/cib.ts';
@@ -48,6 +47,8 @@ import { type ClusterAnswer, hasRemoteNodes } from '../pacemaker/crm-mon.ts';
 import { readCycledBoots } from '../pacemaker/power-cycles.ts';
 import { setNodeAttribute } from '../permissions/records.ts';
 import { isForbiddenByMode } from '../permissions/rules/table.ts';
+import { Reason } from '../problems/codes.ts';
+import type { Problem } from '../problems/problem.ts';
 import { isOldConfigurationAccepted, isRoleStarting, readRunState } from '../state/run-state.ts';
 import type { Sickness } from '../state/sickness.ts';
 import { stopMasterWithoutQuorum } from './master-stop.ts';
@@ -87,14 +88,14 @@ export async function runNodePass(context: ActionContext, options: PassOptions):
     env.log('error', `GNH011 internal error in the pass of ${options.trigger}: ${stackOf(error)}`);
     forgetUnchanged(env);
     const text = `Internal error while checking the cluster (${messageOf(error)}); this node makes no decisions.`;
-    return [{ code: 'GNH011', text }];
+    return [{ code: Reason.internalError, text }];
   }
 }
 
 /** Only a warning: nothing is done to nodes in an unknown state, and the next monitor tries again. */
 function describeTimeout(timeoutMs: number): Problem {
   const text = `The check of the cluster did not end within the ${timeoutMs / 1000} s of this call; the next call does the rest.`;
-  return { code: 'GNH370', text };
+  return { code: Reason.checksOutOfTime, text };
 }
 
 async function runBoundedPass(
@@ -108,7 +109,7 @@ async function runBoundedPass(
     const problem = read.kind === 'missing' ? 'is missing' : `cannot be used (${read.message})`;
     return [
       {
-        code: read.kind === 'missing' ? 'GNH005' : 'GNH006',
+        code: read.kind === 'missing' ? Reason.noCluster : Reason.ssconfUnreadable,
         text: `${read.file} ${problem}; this node makes no decisions.`,
       },
     ];
@@ -118,7 +119,7 @@ async function runBoundedPass(
   const fenced = notified.flatMap((node) => ssconf.primaryIps.get(node) ?? []);
   const env = limitWaitFor(boundedContext.env, fenced);
   const me = await findOwnName(env, call, ssconf.nodeList);
-  if (me.kind === 'unknown') return [{ code: 'GNH007', text: me.text }];
+  if (me.kind === 'unknown') return [{ code: Reason.ownNameUnknown, text: me.text }];
   const pass = await catchUpWithMaster({ ...boundedContext, ...options, env, ssconf, me: me.name });
   // Beside the pass, because guests wait for both.
   const disconnecting = disconnectMirrors(env, ssconf, notified);
@@ -129,10 +130,14 @@ async function runBoundedPass(
   const [{ reasons, needsRecheck, view }] = await Promise.all([runFullPass(pass), disconnecting]);
   await publishGivenWay(env, pass, view && findNode(view, me.name).pacemaker);
   // A notification names only one of two nodes that were fenced together.
-  if (notified.length > 0 && view !== undefined)
+  if (notified.length > 0 && view !== undefined) {
     await disconnectMirrors(env, ssconf, [...nodesWithState(view, 'fenced')]);
-  if (needsRecheck) forgetUnchanged(env);
-  else rememberUnchanged(env, changeMarks, reasons);
+  }
+  if (needsRecheck) {
+    forgetUnchanged(env);
+  } else {
+    rememberUnchanged(env, changeMarks, reasons);
+  }
   return reasons;
 }
 
@@ -274,14 +279,16 @@ async function runMissingNodes(
 ): Promise<PartReport> {
   const { env, ssconf, trigger } = pass;
   if (view === undefined || status.kind === 'stale') return { reasons: [], needsRecheck: false };
-  if (isForbiddenByMode(ssconf.clusterTags, 'fence') && findNodeState(view, ssconf.masterNode) === 'lost')
+  if (isForbiddenByMode(ssconf.clusterTags, 'fence') && findNodeState(view, ssconf.masterNode) === 'lost') {
     await (await import('../report/failure-task.ts')).noteLostMaster(env, pass, view);
+  }
   const isMasterMissing = findNodeState(view, ssconf.masterNode) !== 'member';
-  if (trigger !== 'monitor' && !(trigger === 'start' && isMasterMissing))
+  if (trigger !== 'monitor' && !(trigger === 'start' && isMasterMissing)) {
     return {
       reasons: [],
       needsRecheck: view.states.some(({ state }) => state !== 'member') || readCycledBoots(env).size > 0,
     };
+  }
   const observe = (): Promise<ClusterSnapshot> => observeForAgent(pass, ssconf);
   return await watchMissingNodes({ ...pass, observe }, view);
 }
@@ -322,8 +329,9 @@ async function updateNoVoting(
   status: PassRole,
   view?: ClusterSnapshot,
 ): Promise<readonly Problem[]> {
-  if (status.kind === 'master')
+  if (status.kind === 'master') {
     return [...keepDefaultsBlock(env), ...(await keepNoVoting(env, ssconf, view))];
+  }
   if (status.kind !== 'switchover') endNoVoting(env, 'this node is not master');
   return [];
 }
@@ -332,8 +340,9 @@ async function updateNoVoting(
 async function reconcileRole(pass: NodePass): Promise<PassRolePlan> {
   const { files } = pass.env;
   // Before any node is asked: meanwhile a failover to this node could write new records.
-  if (pass.ssconf.masterNode !== pass.me)
+  if (pass.ssconf.masterNode !== pass.me) {
     for (const file of [MASTER_STEPPED_DOWN, MASTER_IP_MISSING, MASTER_TAKEN]) files.remove(file);
+  }
   const plan = await observeAndDecide(pass, (snapshot) => decidePassRole(snapshot, pass));
   // The role has moved while this node was isolated or frozen. Without this file, the next monitor of the master
   // role asks the other nodes too.
@@ -351,8 +360,9 @@ async function runNonMasterPass(
   const { env, ssconf } = pass;
   // For Pacemaker the master role is already stopped, and it may stop the node role only minutes later.
   const hasSteppedDown = role.master.kind === 'switchover' && !isRoleStarting(env);
-  if (hasSteppedDown && view.answer.kind === 'ok' && !view.answer.state.quorum)
+  if (hasSteppedDown && view.answer.kind === 'ok' && !view.answer.state.quorum) {
     await stopMasterWithoutQuorum(pass);
+  }
   const reasons = [...checkMasterFencing(ssconf, view), ...(await checkNextMaster(env, ssconf, view))];
   const isMasterLost = findNodeState(view, ssconf.masterNode) === 'lost';
 

@@ -11,15 +11,10 @@ import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
 import { fencedByNotification, readNotification } from '../ocf/call.ts';
 import { deadlineIn } from '../ocf/deadline.ts';
 import { describeNoCluster, failRunState } from '../ocf/own-node.ts';
-import {
-  type ActionResult,
-  actionFailure,
-  ExitCode,
-  formatProblem,
-  notInstalled,
-  SUCCESS,
-} from '../ocf/result.ts';
+import { type ActionResult, actionFailure, ExitCode, notInstalled, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
+import { Reason } from '../problems/codes.ts';
+import { formatProblem } from '../problems/problem.ts';
 import { isNodeStarted, markNodeStarted, markNodeStopped } from '../state/run-state.ts';
 import { noteUnrecordedStop } from './publish.ts';
 
@@ -27,7 +22,7 @@ import { noteUnrecordedStop } from './publish.ts';
 export async function start(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
   const simulated = simulations.active('start-fails');
-  if (simulated !== undefined) return actionFailure('GNH009', simulated);
+  if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
   if (ganetiPresence(env) === 'not-installed') {
     return notInstalled('the role was not started');
   }
@@ -53,8 +48,9 @@ function removeTemporaryFiles({ files, host }: Env): void {
     const folder = file.slice(0, file.lastIndexOf('/'));
     for (const name of files.list(folder)) {
       const pid = /\.(\d+)\.new$/.exec(name)?.[1];
-      if (pid !== undefined && host.processStart(Number(pid)) === undefined)
+      if (pid !== undefined && host.processStart(Number(pid)) === undefined) {
         files.remove(`${folder}/${name}`);
+      }
     }
   }
 }
@@ -66,7 +62,7 @@ function removeTemporaryFiles({ files, host }: Env): void {
 export async function stop(context: ActionContext): Promise<ActionResult> {
   const { env, simulations } = context;
   const simulated = simulations.active('stop-fails');
-  if (simulated !== undefined) return actionFailure('GNH009', simulated);
+  if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
 
   // Without a pid file of either daemon this node is not the master, and the slow check for isolation is skipped.
   if (VOTING_DAEMONS.some((daemon) => env.files.stat(`${GANETI_RUN_DIR}/${daemon}.pid`).kind === 'file')) {
@@ -99,16 +95,18 @@ export async function notify(context: ActionContext): Promise<ActionResult> {
   // A slow answer to a `pre` notification delays the event, so it runs no pass.
   if (notification.type === 'pre') {
     const isMasterGone = notification.stop.some((node) => isSameNode(node, master.name));
-    if (isMasterGone && notification.operation === 'stop' && env.files.read('/proc/drbd').kind === 'text')
+    if (isMasterGone && notification.operation === 'stop' && env.files.read('/proc/drbd').kind === 'text') {
       await (await import('./node-pass.ts')).disconnectFencedMaster(context);
+    }
     return SUCCESS;
   }
   forgetUnchanged(env);
   const notifiedFenced = fencedByNotification(notification);
   const { runNodePass } = await import('./node-pass.ts');
   const reasons = await runNodePass(context, { trigger: 'notify', notifiedFenced, passWaitMs: PASS_WAIT_MS });
-  for (const problem of reasons)
+  for (const problem of reasons) {
     env.log('info', `after ${notification.type}/${notification.operation}: ${formatProblem(problem)}`);
+  }
   return SUCCESS;
 }
 

@@ -5,6 +5,7 @@ import { QUEUE_DRAINED, SWITCHOVER_BEGUN } from '../env/paths.ts';
 import { publishPromotedScore, updatePromotionScore } from '../master/score.ts';
 import { type ActionResult, ExitCode } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
+import { Reason } from '../problems/codes.ts';
 import { isPromotableStarted, markPromotableStarted, readRunState } from '../state/run-state.ts';
 import { monitor as monitorMaster } from './master-monitor.ts';
 
@@ -86,14 +87,14 @@ async function undrainThenAnswer(context: ActionContext, found: ActionResult): P
   const undrained = await drain?.undrainQueue(context);
   const { reason } = found;
   if (found.code === ExitCode.degraded && reason !== undefined) {
-    const isOver = undrained?.kind === 'done' && reason.code === 'GNH115';
+    const isOver = undrained?.kind === 'done' && reason.code === Reason.queueDrained;
     return isOver ? { code: ExitCode.runningPromoted } : { code: ExitCode.degradedPromoted, reason };
   }
   if (undrained?.kind !== 'failed') return { ...found, code: ExitCode.runningPromoted };
   return {
     code: ExitCode.degradedPromoted,
     reason: {
-      code: 'GNH115',
+      code: Reason.queueDrained,
       text: `A switchover drained the job queue, and it cannot be undrained (${undrained.message}); Ganeti accepts no jobs.`,
     },
   };

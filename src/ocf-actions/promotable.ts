@@ -35,6 +35,7 @@ import { failRunState } from '../ocf/own-node.ts';
 import { type ActionResult, actionFailure, failureFor, notInstalled, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { isForbiddenByMode } from '../permissions/rules/table.ts';
+import { Reason } from '../problems/codes.ts';
 import {
   isPromotableStarted,
   markPromotableStarted,
@@ -51,21 +52,24 @@ import { noteUnrecordedStop } from './publish.ts';
 export async function start(context: ActionContext): Promise<ActionResult> {
   const { env, simulations } = context;
   const simulated = simulations.active('start-fails');
-  if (simulated !== undefined) return actionFailure('GNH009', simulated);
+  if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
   if (ganetiPresence(env) === 'not-installed') {
     return notInstalled('the resource was not started');
   }
   const role = await observeAndDecide(context, (snapshot) => decideRole(snapshot, true));
   if (!('me' in role)) return failureFor(describeUnidentified(role, 'the resource was not started'));
-  if (role.kind === 'other') deleteDrainRecord(env);
+  if (role.kind === 'other') {
+    deleteDrainRecord(env);
+  }
   // Do not record a stale old master as stepped down: ganeti-node must keep reporting it as stale.
   else if (role.kind !== 'stale') {
     const steppedDown = markSteppedDown(env);
     if (steppedDown.kind === 'failed') return failRunState('write', steppedDown.message);
     // An interrupted switchover may have left the queue drained, for example after a power failure of all hosts.
     const undrained = await undrainQueue(context);
-    if (undrained.kind === 'failed')
+    if (undrained.kind === 'failed') {
       env.log('info', `GNH115 the queue may still be drained, the monitor tries again: ${undrained.message}`);
+    }
   }
   // Clean up after a promote that was killed, if no monitor has done so.
   if (hasBegunSwitchover(env)) await undrainIfOverdue(context);
@@ -100,8 +104,9 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   if (result.code !== 0) return result;
   const inactive = markPromotableStopped(env);
   if (inactive.kind === 'failed') noteUnrecordedStop(env, inactive.message);
-  if (readDrainRecord(env)?.leaving === false)
+  if (readDrainRecord(env)?.leaving === false) {
     await undrainOrWarn({ ...context, env: boundedEnv(env, deadline) }, STOP_UNDRAIN_TIMEOUT_MS);
+  }
   return result;
 }
 
@@ -162,12 +167,14 @@ export async function demote(context: ActionContext): Promise<ActionResult> {
   const deadline = deadlineIn(env.clock, call.timeoutMs, RESERVE_MS);
   let result: ActionResult | undefined;
   try {
-    if (!isForbiddenByMode(readClusterTags(env.files), 'move-master-role'))
+    if (!isForbiddenByMode(readClusterTags(env.files), 'move-master-role')) {
       await runOptionalStep(context, () => drainAndAwaitJobs(context, deadline));
+    }
     result = await stopOfMaster(context);
   } finally {
-    if (result === undefined || result.code !== 0)
+    if (result === undefined || result.code !== 0) {
       await runOptionalStep(context, () => undrainQueue(context));
+    }
   }
   if (result.code === 0) await runOptionalStep(context, () => refreshPromotionScore(context));
   return result;

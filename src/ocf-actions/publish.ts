@@ -3,6 +3,7 @@
 import type { Env } from '../env/env.ts';
 import type { OcfCall } from '../ocf/call.ts';
 import { type ActionResult, ExitCode, isFailure } from '../ocf/result.ts';
+import { Reason } from '../problems/codes.ts';
 import { noteProblem, publishProblems, withdrawProblems } from '../state/problems.ts';
 
 const PUBLISHED_ACTIONS = ['start', 'stop', 'monitor', 'promote', 'demote'];
@@ -19,11 +20,13 @@ export function publishAs(resource: 'ganeti-node' | 'ganeti-master') {
     const { action, probe, intervalMs, timeoutMs } = call;
     if (!PUBLISHED_ACTIONS.includes(action) || (action === 'monitor' && probe)) return;
     const [source, failures] = [`own-${resource}`, `own-${resource}-failed`] as const;
-    if (isFailure(result)) publishProblems(env, failures, [result.reason], FAILURE_MS);
+    if (isFailure(result)) {
+      publishProblems(env, failures, [result.reason], FAILURE_MS);
+    }
     // Pacemaker stops a resource after each failure, so a stop says nothing about that failure.
-    else if (action === 'stop' || action === 'demote' || result.code === ExitCode.notRunning)
+    else if (action === 'stop' || action === 'demote' || result.code === ExitCode.notRunning) {
       withdrawProblems(env, source);
-    else {
+    } else {
       const found = result.found ?? (result.reason ? [result.reason] : []);
       withdrawProblems(env, failures);
       publishProblems(env, source, found, Math.max(MIN_VALID_MS, 2 * intervalMs + timeoutMs));
@@ -32,5 +35,5 @@ export function publishAs(resource: 'ganeti-node' | 'ganeti-master') {
 }
 
 export function noteUnrecordedStop(env: Env, message: string): void {
-  noteProblem(env, { code: 'GNH008', text: `stopped, but not recorded: ${message}.` });
+  noteProblem(env, { code: Reason.runStateUnwritable, text: `stopped, but not recorded: ${message}.` });
 }

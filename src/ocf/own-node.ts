@@ -1,15 +1,17 @@
 // The problems with a node's own files, which any action of an agent may find. `consequence`: what was not done.
 
 import { GANETI_DATA_DIR } from '../env/paths.ts';
-import { type ActionResult, actionFailure, type Problem } from './result.ts';
+import { Reason } from '../problems/codes.ts';
+import { type Problem } from '../problems/problem.ts';
+import { type ActionResult, actionFailure } from './result.ts';
 
 export function describeNoCluster(consequence: string): Problem {
   const text = `No Ganeti cluster below ${GANETI_DATA_DIR}; ${consequence}.`;
-  return { code: 'GNH005', text };
+  return { code: Reason.noCluster, text };
 }
 
 export function describeBadSsconf(found: string, consequence: string, remedy?: string): Problem {
-  return { code: 'GNH006', text: `${found}; ${consequence}.`, remedy };
+  return { code: Reason.ssconfUnreadable, text: `${found}; ${consequence}.`, remedy };
 }
 
 export function failRunState(access: 'read' | 'write', message: string): ActionResult {
@@ -17,5 +19,5 @@ export function failRunState(access: 'read' | 'write', message: string): ActionR
     access === 'read'
       ? `The run state cannot be read (${message}); it is not known whether the role is started.`
       : `The run state could not be written (${message}); the role was not started.`;
-  return actionFailure('GNH008', text);
+  return actionFailure(Reason.runStateUnwritable, text);
 }

@@ -3,13 +3,14 @@
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { messageOf, stackOf } from '../env/format.ts';
+import { Reason } from '../problems/codes.ts';
+import { formatProblem } from '../problems/problem.ts';
 import { type OcfCall, readCall } from './call.ts';
 import {
   type ActionResult,
   actionFailure,
   ExitCode,
   exitReasonLine,
-  formatProblem,
   isFailure,
   isReasonTooLong,
   SUCCESS,
@@ -49,10 +50,12 @@ export interface AgentOutput {
  */
 export async function runAgent(agent: Agent, env: Env, args: readonly string[]): Promise<AgentOutput> {
   const call = readCall(agent.name, args, env.vars);
-  if (call.action === 'meta-data')
+  if (call.action === 'meta-data') {
     return { code: ExitCode.success, stdout: await agent.metadata(), stderr: '' };
-  if (['usage', 'help', '--help', '-h'].includes(call.action))
+  }
+  if (['usage', 'help', '--help', '-h'].includes(call.action)) {
     return { code: ExitCode.success, stdout: usage(agent), stderr: '' };
+  }
   const result = await runAction(agent, env, call);
   agent.publish?.(env, call, result);
   return toOutput(env, result);
@@ -64,17 +67,17 @@ async function runAction(agent: Agent, env: Env, call: OcfCall): Promise<ActionR
     const named = call.action === '' ? 'No action was given' : `The action ${call.action} is not implemented`;
     return {
       code: ExitCode.unimplemented,
-      reason: { code: 'GNH001', text: `${named}; nothing was done.`, remedy: usage(agent) },
+      reason: { code: Reason.unknownAction, text: `${named}; nothing was done.`, remedy: usage(agent) },
     };
   }
   const isStop = call.action === 'stop';
   // Pacemaker fences a node if `stop` fails.
   if (!isStop && !['stopped', 'error'].includes(call.nonCandidate)) {
     const text = `non_candidate=${call.nonCandidate} is neither stopped nor error; nothing was done`;
-    return { code: ExitCode.configured, reason: { code: 'GNH002', text } };
+    return { code: ExitCode.configured, reason: { code: Reason.invalidParameter, text } };
   }
   if (env.host.uid !== 0 && env.vars.GANETI_HA_ROOT === undefined && call.action !== 'validate-all') {
-    return actionFailure('GNH003', `${call.action} needs root; nothing was done.`, ExitCode.permission);
+    return actionFailure(Reason.notRoot, `${call.action} needs root; nothing was done.`, ExitCode.permission);
   }
   const simulations = readSimulations(env, agent.name);
   for (const file of simulations.refused) env.log('warning', `GNH010 simulation file refused: ${file}`);
@@ -124,7 +127,7 @@ async function stopAfterError(
 function internalError(env: Env, call: OcfCall, error: unknown): ActionResult {
   env.log('error', `GNH011 internal error in ${call.action}: ${stackOf(error)}`);
   return actionFailure(
-    'GNH011',
+    Reason.internalError,
     `Internal error in ${call.action} (${messageOf(error)}); it was not completed.`,
   );
 }

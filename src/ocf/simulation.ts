@@ -55,8 +55,11 @@ export function readSimulations(env: Env, agentName: string): Simulations {
     const folder = env.files.lstat(SIMULATE_DIR);
     for (const name of names) {
       const seen = readOne(env, agentName, name, folder);
-      if (typeof seen === 'string') refused.push(seen);
-      else if (seen !== undefined) active.set(seen.condition, seen.text);
+      if (typeof seen === 'string') {
+        refused.push(seen);
+      } else if (seen !== undefined) {
+        active.set(seen.condition, seen.text);
+      }
     }
   } catch (error) {
     refused.push(`${SIMULATE_DIR} could not be read: ${String(error)}`);
@@ -79,20 +82,23 @@ function readOne(env: Env, agentName: string, name: string, folder: StatResult) 
   const path = `${SIMULATE_DIR}/${name}`;
   const forAgent = AGENTS.find((agent) => name.startsWith(`${agent}.`));
   const condition = CONDITIONS.find((known) => name === (forAgent ? `${forAgent}.${known}` : known));
-  if (condition === undefined)
+  if (condition === undefined) {
     return `${path} is not the name of a condition; known: ${CONDITIONS.join(', ')}`;
+  }
   if (forAgent !== undefined && forAgent !== agentName) return undefined;
   if (
     !isTrusted(folder, 'directory', env.host.uid) ||
     !isTrusted(env.files.lstat(path), 'file', env.host.uid)
-  )
+  ) {
     return `${path} must be a regular file of root, in a folder of root; only root may write to both`;
+  }
   const content = env.files.read(path);
   if (content.kind === 'missing') return undefined;
   if (content.kind === 'unreadable') return `${path}: ${content.message}`;
   const nowMs = env.clock.now();
-  if (content.mtimeMs > nowMs + MAX_LIFETIME_MS)
+  if (content.mtimeMs > nowMs + MAX_LIFETIME_MS) {
     return `${path} has a time in the future, so its end is not known`;
+  }
   const untilMs = Math.min(readExpiry(content.text, content.mtimeMs), content.mtimeMs + MAX_LIFETIME_MS);
   if (untilMs <= nowMs) return undefined;
   const text = `SIMULATED by ${path} until ${isoSeconds(untilMs)}.`;

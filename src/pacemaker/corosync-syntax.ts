@@ -32,8 +32,11 @@ export function parseConf(text: string): readonly Item[] {
       const inner: Item[] = [];
       items.push(section(sectionName, inner));
       open.push(inner);
-    } else if (line === '}') open.pop();
-    else items.push(name === undefined ? { kind: 'text', text: line } : setting(name, value));
+    } else if (line === '}') {
+      open.pop();
+    } else {
+      items.push(name === undefined ? { kind: 'text', text: line } : setting(name, value));
+    }
   }
   return top;
 }

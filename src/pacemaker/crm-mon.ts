@@ -126,8 +126,9 @@ const ARGS = [...CRM_MON.slice(1), '--include=dc,options,nodes,attributes,fencin
 export async function queryClusterState(env: Env, timeoutMs: number): Promise<ClusterAnswer> {
   // UTC, because the id of a fencing event contains the printed time.
   const outcome = await env.run({ program: 'crm_mon', args: ARGS, timeoutMs, env: { TZ: 'UTC' } });
-  if (outcome.kind !== 'exited' || outcome.code !== 0)
+  if (outcome.kind !== 'exited' || outcome.code !== 0) {
     return unavailable(`crm_mon did not report the state of the cluster: ${describeOutcome(outcome)}`);
+  }
   const answer = await parseClusterState(outcome.stdout, await permanentGanetiNames(env));
   if (answer.kind !== 'ok') return answer;
   const state = { ...answer.state, fenceEvents: applyHolds(env, answer.state.fenceEvents) };
@@ -140,7 +141,8 @@ function unavailable(message: string): ClusterAnswer {
 
 function applyHolds(env: Env, events: readonly FenceEvent[]): readonly FenceEvent[] {
   if (events.length === 0) return events;
-  const [holds, nowMs] = [readStoredHolds(env), env.clock.now()];
+  const holds = readStoredHolds(env);
+  const nowMs = env.clock.now();
   return events.flatMap((event) => applyHold(event, holds.get(event.target), nowMs));
 }
 
@@ -158,8 +160,9 @@ const STATUS_ARGS = ['--query', '--xpath', '/cib/status/node_state', '--no-child
  */
 async function addRemoteStatus(env: Env, state: ClusterState, timeoutMs: number): Promise<ClusterAnswer> {
   const read = await queryXml(env, ['cibadmin', ...STATUS_ARGS], timeoutMs);
-  if (read.kind === 'failed')
+  if (read.kind === 'failed') {
     return unavailable(`the state of the remote nodes is not known: ${read.message}`);
+  }
   const root = read.value;
   const entries = new Map([root, ...root.children].map(({ attributes }) => [attributes.uname, attributes]));
   const nodes = state.nodes.map((node) => {
@@ -196,8 +199,9 @@ function findDefect(root: XmlElement | undefined): string | undefined {
   const status = childOf(root, 'status')?.attributes;
   if (status?.code !== '0') return `status ${status?.code}: ${status?.message}`;
   const nodes = childOf(root, 'nodes');
-  if (nodes === undefined || childOf(childOf(root, 'summary'), 'cluster_options') === undefined)
+  if (nodes === undefined || childOf(childOf(root, 'summary'), 'cluster_options') === undefined) {
     return 'the list of nodes or the cluster options are missing';
+  }
   for (const { attributes } of childrenOf(nodes, 'node')) {
     if (!attributes.name) return 'a node without a name';
     const flag = STATE_FLAGS.find((name) => attributes[name] !== 'true' && attributes[name] !== 'false');

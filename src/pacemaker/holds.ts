@@ -88,10 +88,12 @@ export function applyHold<T extends FencingAttempt>(
   if (hold === undefined || !attempt.client.startsWith('pacemaker-controld')) return [attempt];
   const { status, completedMs = 0 } = attempt;
   const afterMs = completedMs - hold.writtenMs;
-  if (status === 'failed' && afterMs > 0 && isHeldNow(hold, nowMs) && nowMs - completedMs < RETRY_MS)
+  if (status === 'failed' && afterMs > 0 && isHeldNow(hold, nowMs) && nowMs - completedMs < RETRY_MS) {
     return [{ ...attempt, status: 'pending', heldFor: hold.reason }];
-  if (status === 'failed')
+  }
+  if (status === 'failed') {
     return completedMs > hold.failedMs && afterMs <= REFUSES_MS[hold.state] ? [] : [attempt];
+  }
   const isHeld =
     status === 'pending' ? isHeldNow(hold, nowMs) : hold.state === 'over' && Math.abs(afterMs) <= DEVICE_MS;
   return [isHeld ? { ...attempt, heldFor: hold.reason } : attempt];

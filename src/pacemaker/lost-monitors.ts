@@ -54,8 +54,11 @@ function readHistory(elements: readonly XmlElement[]): MonitorHistory {
     const records = childrenOf(resource, 'lrm_rsc_op').map(({ attributes }) => attributes);
     const name = `${resource.attributes.id} on ${records[0]?.on_node}`;
     const degraded = findLastDegraded(records);
-    if (degraded?.['crm-debug-origin'] === REBUILT) isDoubtful = true;
-    else if (degraded !== undefined) lost.push(name);
+    if (degraded?.['crm-debug-origin'] === REBUILT) {
+      isDoubtful = true;
+    } else if (degraded !== undefined) {
+      lost.push(name);
+    }
     const [start, monitor] = [/_last_0$/, /_monitor_[1-9]\d*$/].map(
       (pattern) => records.find(({ id = '' }) => pattern.test(id))?.['transition-key'],
     );

@@ -38,8 +38,9 @@ export function ringSequence(env: Env): number | undefined {
   if (file === undefined) return undefined;
   // Corosync writes the newest file. Older files are from before a change of the node ids. The newest file is unclear
   // if two have the same time, or if the clock was set back.
-  if (next !== undefined && (next.mtimeMs === file.mtimeMs || file.mtimeMs > env.clock.now()))
+  if (next !== undefined && (next.mtimeMs === file.mtimeMs || file.mtimeMs > env.clock.now())) {
     return undefined;
+  }
   const bytes = Buffer.from(file.base64, 'base64');
   // A uint64 in the byte order of the host. All platforms that run Ganeti and Node.js are little-endian.
   return bytes.length === 8 ? Number(bytes.readBigUInt64LE(0)) : undefined;
@@ -82,9 +83,13 @@ export function parseNodeList(text: string): readonly string[] | undefined {
   for (const line of text.split('\n').filter((candidate) => candidate.trim() !== '')) {
     const [id, name, state, ...rest] = line.trim().split(/\s+/);
     if (id === undefined || name === undefined || !/^\d+$/.test(id) || rest.length > 0) return undefined;
-    if (state === 'member') members.push(name);
+    if (state === 'member') {
+      members.push(name);
+    }
     // Without a state: a Pacemaker Remote node, or a node that was never in this membership.
-    else if (state !== undefined && state !== 'lost') return undefined;
+    else if (state !== undefined && state !== 'lost') {
+      return undefined;
+    }
   }
   return members;
 }

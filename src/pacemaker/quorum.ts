@@ -31,8 +31,9 @@ export async function queryVotes(env: Env): Promise<VotesAnswer> {
   );
   // The quorum device has the ID 0.
   const rows = [...text.matchAll(/^ +([1-9]\d*) +(\d+) /gm)];
-  if (total === undefined || needed === undefined || Number.isNaN(total + needed) || rows.length === 0)
+  if (total === undefined || needed === undefined || Number.isNaN(total + needed) || rows.length === 0) {
     return { kind: 'unknown', message: `corosync-quorumtool: ${describeOutcome(outcome)}` };
+  }
   return {
     kind: 'known',
     total,

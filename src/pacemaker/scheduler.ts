@@ -54,8 +54,9 @@ export function parseSchedule(text: string, agents: readonly AgentInstance[]): S
     const [, listed = '', list] = /\* (Started|Promoted|Master)s?: \[ (.*) \]/.exec(line) ?? [];
     const [, type, role = listed, node] = /\(ocf:+ganeti:([\w-]+)\):\s+(\w+) (\S+)/.exec(line) ?? [];
     const nodes = (list ?? node)?.split(' ') ?? [];
-    for (const agent of list === undefined ? agents.filter((known) => known.type === type) : inClone)
+    for (const agent of list === undefined ? agents.filter((known) => known.type === type) : inClone) {
       instances.push({ ...agent, role, nodes });
+    }
   }
   const started = instances.filter(({ type, role }) => type === 'ganeti-node' && role === 'Started');
   return {

@@ -122,8 +122,9 @@ export async function endJob(
   const refusal = findRefusalAt(env.clock.monotonic(), situation, 'end-job');
   if (refusal !== undefined) return { done: false, message: refusal.text };
   if (how === 'cancel') return await cancelJob(call, env, id);
-  if (how === 'unblock')
+  if (how === 'unblock') {
     return { done: await killIfWaiting(call, env, id), message: 'it does not wait for a lock' };
+  }
   await killJob(call, id);
   return { done: true, message: '' };
 }

@@ -9,7 +9,8 @@ import {
   queryNodeReports,
 } from '../ganeti/capacity.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
-import type { Problem } from '../ocf/result.ts';
+import { Reason } from '../problems/codes.ts';
+import type { Problem } from '../problems/problem.ts';
 import type { Advice, Layout, PlacementFacts, PlacementRequest } from './facts.ts';
 import { formatQuestion, parseAdvice } from './rules/hail.ts';
 import { buildLayout, type LayoutSources } from './rules/layout.ts';
@@ -60,14 +61,18 @@ export async function askHail(
   if (input === undefined) return {};
   let outcome: Outcome = { kind: 'not-found', program: 'hail' };
   for (const directory of HAIL_DIRS) {
-    if (outcome.kind === 'not-found')
+    if (outcome.kind === 'not-found') {
       outcome = await env.run({ program: 'hail', directory, args: ['-'], input, timeoutMs: HAIL_TIMEOUT_MS });
+    }
   }
   const advice = outcome.kind === 'exited' && outcome.code === 0 ? parseAdvice(outcome.stdout) : undefined;
   if (advice !== undefined) return { advice };
   const refusal = outcome.kind === 'exited' && outcome.stdout.trim().replaceAll(/\s+/g, ' ').slice(-200);
   const rest = 'The nodes are chosen by the same rules without it.';
   return {
-    problem: { code: 'GNH461', text: `hail gave no advice: ${refusal || describeOutcome(outcome)}. ${rest}` },
+    problem: {
+      code: Reason.hailFailed,
+      text: `hail gave no advice: ${refusal || describeOutcome(outcome)}. ${rest}`,
+    },
   };
 }

@@ -9,11 +9,12 @@ import type { OpenJob } from '../ganeti/open-jobs.ts';
 import { queryLocks } from '../ganeti/queries.ts';
 import { findHookOf, listRunningHooks } from '../ganeti/running-hooks.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import type { Problem } from '../ocf/result.ts';
 import { endJob, holdJobs, postponeJob } from '../permissions/jobs.ts';
 import { orderGuestsHook, removeIncompleteBackup } from '../permissions/nodes.ts';
 import { releaseHeldJobs } from '../permissions/queue.ts';
 import { forAnyRecovery, type Situation } from '../permissions/rules/table.ts';
+import { Reason } from '../problems/codes.ts';
+import type { Problem } from '../problems/problem.ts';
 import { noteProblem } from '../state/problems.ts';
 import type { LastRun, PassOutcome, Task } from '../state/task.ts';
 import { logEvents, type RepairPassReport } from './pass.ts';
@@ -108,8 +109,9 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     if (observation.access?.config.filters.includes(FILTER_ID)) this.#heldMs ??= this.#env.clock.monotonic();
     this.#recovery = findRecovery(facts, plan, submitted);
     this.#pass = pass;
-    if (this.#recovery.jobs.size === 0)
+    if (this.#recovery.jobs.size === 0) {
       for (const memory of [this.#replanned, this.#sources, this.#killed]) memory.clear();
+    }
     for (const { job, on } of submitted) {
       const primary = plan.instances.find(({ instance }) => instance === on.name)?.subject.primary;
       if (primary !== undefined) this.#sources.set(job, primary);
@@ -131,10 +133,12 @@ export class BlockingJobTask implements Task<RepairPassReport> {
   }
 
   async run(): Promise<boolean> {
-    const [env, pass] = [this.#env, this.#pass];
+    const env = this.#env;
+    const pass = this.#pass;
     const done = pass && (await withLuxi(env, TIMEOUT_MS, (call) => this.#clear(call, pass)));
-    if (done?.kind === 'failed')
+    if (done?.kind === 'failed') {
       env.log('warning', `the jobs before a recovery are not known: ${done.message}`);
+    }
     return done?.kind === 'ok';
   }
 
@@ -159,7 +163,8 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     const ofJobs = await this.#followObstacles(look);
     const ofHooks = await this.#followHooks(look);
     this.problems = [...ofHooks, ...ofJobs.filter(({ job }) => !ofHooks.some((hook) => hook.job === job))];
-    const [heldMs, nowMs] = [this.#heldMs, this.#env.clock.monotonic()];
+    const heldMs = this.#heldMs;
+    const nowMs = this.#env.clock.monotonic();
     if (recovery.length + queue.stranded.length > 0) this.#recoveringMs = nowMs;
     if (heldMs !== undefined && (nowMs - this.#recoveringMs > BOOT_MS || nowMs - heldMs > MAX_HOLD_MS)) {
       // If this fails, the next pass finds the filter again.
@@ -173,7 +178,8 @@ export class BlockingJobTask implements Task<RepairPassReport> {
    * Scenario: `a-failover-starts-although-a-restarted-luxid-misses-the-end-of-a-job`.
    */
   async #refreshQueue(jobs: readonly OpenJob[], look: Look): Promise<void> {
-    const [nowMs, ids] = [this.#env.clock.monotonic(), jobs.map(({ id }) => id).join()];
+    const nowMs = this.#env.clock.monotonic();
+    const ids = jobs.map(({ id }) => id).join();
     this.#stalledMs = isRecoveryStalled(look.recovery, jobs) ? (this.#stalledMs ?? nowMs) : undefined;
     if (nowMs - (this.#stalledMs ?? nowMs) < LONG_WAIT_MS || ids === this.#refreshedJobs) return;
     // luxid would also mark a job as failed that may still run on the old master: see `failDeadJobs`.
@@ -238,7 +244,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
       this.#logGaveWay(instance, id, text);
       const remedy = `To repeat it: gnt-backup export -n NODE ${instance}`;
       noteProblem(this.#env, {
-        code: 'GNH417',
+        code: Reason.jobAborted,
         topic: instance,
         job: id,
         text: `${instance}: ${text}`,
@@ -261,8 +267,9 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     );
     const listOlder = (ms: number): typeof waits =>
       waits.filter(({ obstacle }) => nowMs - (this.#obstaclesMs.get(obstacle.id) ?? nowMs) >= ms);
-    for (const { obstacle } of listOlder(HOOKS_MS))
+    for (const { obstacle } of listOlder(HOOKS_MS)) {
       if (hasOnlyHooksLeft(obstacle, facts, this.#sources)) await this.#leaveHooks(obstacle, look);
+    }
     const long = listOlder(LONG_WAIT_MS);
     for (const { job, obstacle, instances } of long) {
       // Only a plain failover can have another target, and that job has one instance.
@@ -297,14 +304,17 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     for (const [cause, held] of Map.groupBy(waits, (wait) => wait.cause)) {
       const hook = findHookOf(hooks, cause.running);
       if (hook === undefined || hook.ageMs < HOOKS_MS || this.#killed.has(cause.id)) continue;
-      const [{ id }, node] = [cause, findOfflinedNode(cause, hook, facts)];
+      const { id } = cause;
+      const node = findOfflinedNode(cause, hook, facts);
       const instances = held.flatMap(({ job }) => this.#recovery.jobs.get(job.id) ?? []);
       if (
         node &&
         (await leaveOfflineHooks(look.call, this.#env, facts.situation, { id, node, hook }, queue.jobs))
-      )
+      ) {
         this.#killed.add(id);
-      else if (hook.ageMs >= LONG_WAIT_MS) problems.push(describeSlowHook(cause, hook, instances));
+      } else if (hook.ageMs >= LONG_WAIT_MS) {
+        problems.push(describeSlowHook(cause, hook, instances));
+      }
     }
     return problems;
   }

@@ -58,13 +58,15 @@ export class HungNodeTask implements Task<RepairSnapshot> {
 
   /** A refusal does not wait for a probe that is in progress. */
   listSubjects(): readonly ('refusal' | 'probe')[] {
-    if (this.#hung.length > 0 && (this.#queue.hasRecoveryJobs || this.#hasNodeJustFailed()))
+    if (this.#hung.length > 0 && (this.#queue.hasRecoveryJobs || this.#hasNodeJustFailed())) {
       return ['refusal'];
+    }
     return this.#env.clock.monotonic() >= this.#probeMs ? ['probe'] : [];
   }
 
   async run(subject: string): Promise<boolean> {
-    const [env, hung] = [this.#env, this.#hung];
+    const env = this.#env;
+    const hung = this.#hung;
     if (subject === 'refusal' && this.#pass !== undefined) {
       [this.#hung, this.#refusedUntilMs] = [[], env.clock.monotonic() + HUNG_SECONDS * 1_000 + LOAD_MS];
       return await refuse(env, this.#pass.facts.situation, hung);

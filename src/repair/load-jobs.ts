@@ -9,7 +9,7 @@ import {
 } from '../ganeti/instances.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { isStalled } from '../ganeti/shared-jobs.ts';
-import { createNameExpander, type Observation } from '../instances/observe.ts';
+import { createNameExpander, type InstancesSnapshot } from '../instances/observe.ts';
 import { groupByInstance, isStandingBy } from '../instances/rules/jobs.ts';
 import { isReconcileSource } from '../instances/rules/reconnect.ts';
 import type { RepairJob, StepKind } from './facts.ts';
@@ -51,7 +51,7 @@ export interface LoadedJobs {
 export async function loadJobs(
   call: LuxiCall,
   { clock }: Pick<Env, 'clock'>,
-  { cluster, jobs: running, askedMs, instances }: Observation,
+  { cluster, jobs: running, askedMs, instances }: InstancesSnapshot,
   tagJobs: readonly number[] = [],
 ): Promise<LoadedJobs> {
   const expand = createNameExpander(cluster);
@@ -111,7 +111,8 @@ export const CONFIG_RELOAD_MS = 500;
  */
 function hideRecentEnd(job: InstanceJob, askedMs: number, nowMs: number): InstanceJob {
   const { endedMs = 0, tagsOnly } = job;
-  if (endedMs < (tagsOnly ? askedMs - CONFIG_RELOAD_MS : askedMs) || endedMs > nowMs + MAX_CLOCK_SKEW_MS)
+  if (endedMs < (tagsOnly ? askedMs - CONFIG_RELOAD_MS : askedMs) || endedMs > nowMs + MAX_CLOCK_SKEW_MS) {
     return job;
+  }
   return { ...job, status: 'unfinished', endedMs: undefined };
 }

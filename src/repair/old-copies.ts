@@ -4,6 +4,7 @@ import type { Env } from '../env/env.ts';
 import { giveUpWrites } from '../instances/records.ts';
 import { describeBadCopy } from '../instances/rules/mirror.ts';
 import { causedBy } from '../permissions/rules/table.ts';
+import { Reason } from '../problems/codes.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
 import { noteProblem } from '../state/problems.ts';
 import type { InstancePlan } from './facts.ts';
@@ -29,7 +30,7 @@ export async function acceptOldCopies(
       const attempt = await giveUpWrites(observation, situation, name, old, other);
       if (attempt.kind === 'failed') {
         const text = `${name}: its old copy was not accepted: ${attempt.message}`;
-        noteProblem(env, { code: 'GNH406', topic: name, text, remedy: adviseReturn(other) });
+        noteProblem(env, { code: Reason.repairNotSubmitted, topic: name, text, remedy: adviseReturn(other) });
         continue;
       }
       const text = `${describeBadCopy(old)}; these writes are given up`;

@@ -9,6 +9,7 @@ import { listDependencies, type OpenJob } from '../ganeti/open-jobs.ts';
 import type { RunningHook } from '../ganeti/running-hooks.ts';
 import { endJob, submitJob } from '../permissions/jobs.ts';
 import { causedBy, type Situation } from '../permissions/rules/table.ts';
+import { Reason } from '../problems/codes.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import { noteProblem } from '../state/problems.ts';
 import { logEvents } from './pass.ts';
@@ -37,7 +38,13 @@ export async function leaveOfflineHooks(
   const log = (event: LogEvent): void => logEvents(env, 'maintd', [event]);
   // Ganeti lists the job as failed. Its change is stored, so the pass over the nodes must not report or repeat it.
   log({ event: 'job-ended', node, job: id, what: 'offline', outcome: 'success', text });
-  noteProblem(env, { code: 'GNH417', topic: `job-${id}`, job: id, text, remedy: 'Make that hook faster.' });
+  noteProblem(env, {
+    code: Reason.jobAborted,
+    topic: `job-${id}`,
+    job: id,
+    text,
+    remedy: 'Make that hook faster.',
+  });
   for (const job of open.filter((other) => listDependencies(other).includes(id))) {
     if (!job.ops.every((op) => isAgentSource(opcodeSource(op)))) continue;
     const again = await submitJob(call, env, forNode, withoutDependencies(job.ops));

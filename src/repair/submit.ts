@@ -58,8 +58,11 @@ export async function submitAll(
     const text = writesTags ? failing?.get(taggedKey(of.on)) : undefined;
     try {
       const { subjects = [], ops: earlier = [] } = valid.get(shares) ?? {};
-      if (text !== undefined) refused.push({ ...of, text, known: true });
-      else valid.set(shares, { subjects: [...subjects, of], situation, ops: [...earlier, ...ops()] });
+      if (text !== undefined) {
+        refused.push({ ...of, text, known: true });
+      } else {
+        valid.set(shares, { subjects: [...subjects, of], situation, ops: [...earlier, ...ops()] });
+      }
     } catch (error) {
       if (!(error instanceof OpcodeRefusedError)) throw error;
       refused.push({ ...of, text: error.message, known: true });
@@ -88,8 +91,9 @@ async function submitValid(
   } catch (error) {
     if (!(error instanceof LuxiError)) throw error;
     const result = { text: error.message, known: error.reason === 'rejected' };
-    if (!result.known || jobs.length === 1)
+    if (!result.known || jobs.length === 1) {
       return jobs.flatMap(({ subjects }) => subjects.map((of) => ({ ...of, ...result })));
+    }
   }
   // luxid checks all jobs before it accepts any, so one bad job rejects all. One by one, the good jobs are accepted.
   const attempts: PassAttempt[] = [];
@@ -203,8 +207,9 @@ async function submitUrgent(submission: PassSubmission, steps: readonly PlannedS
     const first = JOBS_PER_CALL * (jobs.length < inSteps.length ? 2 : 1);
     const now = isFollowed && inSteps.some(({ leader }) => leader) ? jobs.slice(0, first) : jobs;
     const followers = now.flatMap((job) => job.map((step) => ({ ...requestFollower(step), shares: job })));
-    if (!(await submit(followers)) || now.length < jobs.length || (isFollowed && held.length > 0))
+    if (!(await submit(followers)) || now.length < jobs.length || (isFollowed && held.length > 0)) {
       return false;
+    }
     if (!(await submit(held.map((step) => requestFor(step, higher))))) return false;
   }
   return true;

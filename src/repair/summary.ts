@@ -1,8 +1,9 @@
 // Sums up a repair pass for the monitor and the daemon: counts, problems, and the next pass.
 
 import { isAbsent } from '../instances/rules/health.ts';
-import { is } from '../ocf/reasons.ts';
-import type { Problem } from '../ocf/result.ts';
+import { Reason } from '../problems/codes.ts';
+import type { Problem } from '../problems/problem.ts';
+import { is } from '../problems/reasons.ts';
 import { addTimes } from '../state/problems.ts';
 import {
   isOverdue,
@@ -55,21 +56,21 @@ function listOldCopies({ instances }: RepairFacts): RepairState['behind'] {
 
 /** Most urgent first. */
 const CODES_BY_URGENCY = [
-  'GNH430',
-  'GNH406',
-  'GNH401',
-  'GNH434',
-  'GNH431',
-  'GNH402',
-  'GNH403',
-  'GNH432',
-  'GNH433',
-  'GNH405',
-  'GNH404',
-  'GNH407',
-  'GNH416',
-  'GNH435',
-  'GNH436',
+  Reason.instanceRunsTwice,
+  Reason.repairNotSubmitted,
+  Reason.repairFailed,
+  Reason.otherCopyUnusable,
+  Reason.migrationInterrupted,
+  Reason.repairNodeMayBeUp,
+  Reason.lastGoodCopy,
+  Reason.instanceLocationUnknown,
+  Reason.instanceDown,
+  Reason.invalidRepairTag,
+  Reason.noResources,
+  Reason.repairsStopped,
+  Reason.repairTooSlow,
+  Reason.mirrorBehind,
+  Reason.runtimeFileMissing,
 ] as const;
 
 /** Returns one problem for each cause, the most urgent first. */
@@ -79,8 +80,9 @@ function collectReasons(
   nowMs: number,
 ): readonly Problem[] {
   const ofInstances = plan.instances.flatMap((line) => {
-    if (failures.some(({ on, known }) => known && on.name === line.instance))
+    if (failures.some(({ on, known }) => known && on.name === line.instance)) {
       return listInstanceProblems(line, facts).filter((problem) => !is('absence')(problem));
+    }
     const wait = waits.find((waiting) => waiting.instance === line.instance);
     // An instance that may not be repaired has nothing to wait for.
     const isLeft = ['not-allowed', 'suspended'].includes(line.state) && findObservedCode(line) === undefined;
@@ -102,13 +104,15 @@ const MAX_WARNINGS = 3;
 
 export function describeNotSubmitted({ on: { name }, text, known }: NotSubmitted): Problem {
   const what = known ? `its job was not submitted (${text})` : 'luxid did not confirm its job in time';
-  return { code: 'GNH406', instances: [name], text: `${name}: ${what}` };
+  return { code: Reason.repairNotSubmitted, instances: [name], text: `${name}: ${what}` };
 }
 
 /** The file was lost with the source of a migration. Only a new start writes it again. */
 function findMissingRuntime({ name, observed: { state } }: RepairInstance): Problem | [] {
   const text = `${name} runs, but Ganeti lists it as down and cannot migrate it`;
-  return state.kind === 'running' && !state.hasRuntime ? { code: 'GNH436', instances: [name], text } : [];
+  return state.kind === 'running' && !state.hasRuntime
+    ? { code: Reason.runtimeFileMissing, instances: [name], text }
+    : [];
 }
 
 /** Returns who waits now. An instance keeps its time for as long as it waits in the same way. */
@@ -150,14 +154,16 @@ export function nextPassIn(
   state: Pick<RepairState, 'open' | 'waits' | 'atMs'>,
   pass: RepairPassReport | undefined,
 ): number {
-  if (state.open)
+  if (state.open) {
     return pass !== undefined && hasWaitingFailovers(pass) ? BUSY_INTERVAL_MS : OPEN_INTERVAL_MS;
+  }
   // Only a pass turns a wait into a problem.
   const leftMs = state.waits.map((wait) => limitOf(wait) - state.atMs).filter((ms) => ms > 0);
   const intervals = (pass?.plan.instances ?? []).flatMap(({ action, diagnosis }) => {
     const wait = action.kind === 'wait' ? action.wait : undefined;
-    if (isBlockedByObservation(diagnosis) || wait === 'stopped' || wait === 'retry-later')
+    if (isBlockedByObservation(diagnosis) || wait === 'stopped' || wait === 'retry-later') {
       return PAUSED_INTERVAL_MS;
+    }
     return wait === 'no-resources' || wait === 'node-return' ? RESOURCES_INTERVAL_MS : [];
   });
   return Math.min(MAX_INTERVAL_MS, ...new Set(intervals), ...leftMs);
@@ -215,7 +221,8 @@ function readResults(last: RepairState, pass: RepairPassReport, nowMs: number) {
 
 function keepResults({ counts, behind, waits, reasons }: RepairState, { kind: _, ...refusal }: PassRefusal) {
   const text = 'luxid does not serve this master, so no instance is repaired';
-  const problem: Problem = refusal.code === 'GNH410' ? { code: 'GNH400', text } : refusal;
+  const problem: Problem =
+    refusal.code === Reason.notMaster ? { code: Reason.repairsUnknown, text } : refusal;
   const kept = reasons.filter((reason) => !is('of-passes')(reason));
   return { open: true, counts, ...(behind && { behind }), waits, reasons: [problem, ...kept] };
 }

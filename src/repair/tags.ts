@@ -320,8 +320,9 @@ export class RunningRepairs {
   /** Returns why one more repair would exceed a limit. Undefined if it may start. */
   full(nodes: readonly string[]): Wait | undefined {
     const { cluster, node } = this.#limits;
-    if (this.#all >= cluster)
+    if (this.#all >= cluster) {
       return { wait: 'limit-cluster', because: `repairs.max-parallel allows ${cluster} at a time` };
+    }
     const busy = nodes.find((name) => this.#nodes.filter((used) => used === name).length >= node);
     const because = `repairs.max-parallel-per-node allows ${node} at a time on ${busy}`;
     return busy === undefined ? undefined : { wait: 'limit-node', because };

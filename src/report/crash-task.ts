@@ -5,7 +5,7 @@ import { SEEN_GUESTS } from '../env/paths.ts';
 import { queryInstanceJobs } from '../ganeti/instances.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
 import { createNameExpander } from '../instances/observe.ts';
-import type { Problem } from '../ocf/result.ts';
+import type { Problem } from '../problems/problem.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { logEvents } from '../repair/pass.ts';
 import type { LogEvent } from '../state/event-log.ts';

@@ -119,8 +119,9 @@ export class FailureTask implements Task<RepairSnapshot> {
       .map(({ job }) => job);
     if (ids.length === 0) return;
     const answer = await withLuxi(this.#env, LUXI_TIMEOUT_MS, (call) => queryInstanceJobsById(call, ids));
-    for (const { id, status, endedMs } of answer.kind === 'ok' ? answer.value.jobs : [])
+    for (const { id, status, endedMs } of answer.kind === 'ok' ? answer.value.jobs : []) {
       if (status === 'success' && endedMs !== undefined) this.#jobEnds.set(id, endedMs);
+    }
   }
 }
 
@@ -147,8 +148,9 @@ export class LogbookTask implements Task {
 
   isDue(): boolean {
     // A node that is no candidate removes its copy.
-    for (const node of this.#copies.keys())
+    for (const node of this.#copies.keys()) {
       if (!this.#failures.ssconf?.masterCandidates.includes(node)) this.#copies.delete(node);
+    }
     return this.listSubjects().length > 0;
   }
 
@@ -165,12 +167,16 @@ export class LogbookTask implements Task {
   async run(node: string): Promise<boolean> {
     const countWithheld = (): number =>
       this.#logbook.content.failures.filter(({ nodes }) => nodes.some(({ withheld }) => withheld)).length;
-    const [before, version] = [countWithheld(), this.#version];
+    const before = countWithheld();
+    const version = this.#version;
     const address = this.#failures.ssconf?.primaryIps.get(node);
     const isSent = address !== undefined && (await this.#logbook.exchangeWith(address));
     if (countWithheld() > before) this.changes += 1;
-    if (isSent) this.#copies.set(node, { version, dueMs: 0 });
-    else this.#copies.set(node, { dueMs: this.#env.clock.monotonic() + RETRY_MS });
+    if (isSent) {
+      this.#copies.set(node, { version, dueMs: 0 });
+    } else {
+      this.#copies.set(node, { dueMs: this.#env.clock.monotonic() + RETRY_MS });
+    }
     return isSent;
   }
 }

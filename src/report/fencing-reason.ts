@@ -35,13 +35,16 @@ export async function askForReasons(
     if (request === null || findRequesterOf(request.client) !== 'pacemaker') return;
     const origin = ganetiNameOf(cluster, request.origin);
     if (origin === undefined || findNodeState(cluster, origin) !== 'member') return;
-    const [address, name] = [primaryIps.get(origin), findNode(cluster, node).pacemaker?.name];
+    const address = primaryIps.get(origin);
+    const name = findNode(cluster, node).pacemaker?.name;
     if (address === undefined || name === undefined) return;
     const vars = { GANETI_MAINTD_REQUEST: name, GANETI_MAINTD_MAX_AGE: String(maxAgeSeconds) };
     const answer = await runHookOn({ env, address, timeoutMs: TIMEOUT_MS }, FENCED_HOOK, vars);
-    if (answer.kind === 'failed')
+    if (answer.kind === 'failed') {
       env.log('warning', `${origin} did not say why ${node} is fenced: ${answer.message}`);
-    else if (answer.value) reasons.set(node, answer.value);
+    } else if (answer.value) {
+      reasons.set(node, answer.value);
+    }
   };
   await Promise.all(failed.map(ask));
   return reasons;

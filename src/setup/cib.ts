@@ -82,8 +82,9 @@ export function keepProperties(present: XmlElement | undefined): { xml: string; 
   const xml = ROLE_CONFIGURATION.replace(property, (line: string, name: string, wanted: string) => {
     const value = properties[name];
     if (value === undefined) return line;
-    if (value !== wanted)
+    if (value !== wanted) {
       conflicts.push(`Your property ${name}=${value} stays. For ganeti-ha the value ${wanted} is better.`);
+    }
     return '';
   });
   return { xml, conflicts };

@@ -23,8 +23,11 @@ export function parseFile(text: string): Pick<FileReader, 'entries' | 'mistakes'
   const reader = new FileReader(text);
   const [error] = [...document.errors, ...document.warnings];
   reader.noteLine('', error?.pos[0]);
-  if (error === undefined) reader.readGroup('', document.contents);
-  else reader.mistakes.push(mistake(error.code === 'DUPLICATE_KEY' ? DUPLICATE : error.message, ''));
+  if (error === undefined) {
+    reader.readGroup('', document.contents);
+  } else {
+    reader.mistakes.push(mistake(error.code === 'DUPLICATE_KEY' ? DUPLICATE : error.message, ''));
+  }
   return reader;
 }
 
@@ -50,17 +53,23 @@ class FileReader {
     for (const { name, key, node } of this.#listChildren(group, map, 'KEY: VALUE')) {
       const rule = KEY_RULES.get(key);
       const unknown = name.includes('.') ? 'must be indented below its group' : explainUnknownKey(key);
-      if (unknown !== undefined) this.mistakes.push(mistake(unknown, key));
-      else if (key === DEVICES) this.#readDevices(node);
-      else if (rule === undefined) this.readGroup(key, node);
-      else Object.assign(device ?? this.entries, { [device ? name : key]: this.#readValue(key, rule, node) });
+      if (unknown !== undefined) {
+        this.mistakes.push(mistake(unknown, key));
+      } else if (key === DEVICES) {
+        this.#readDevices(node);
+      } else if (rule === undefined) {
+        this.readGroup(key, node);
+      } else {
+        Object.assign(device ?? this.entries, { [device ? name : key]: this.#readValue(key, rule, node) });
+      }
     }
   }
 
   #readDevices(list: unknown): void {
     const items = this.#listChildren(DEVICES, list, '- agent: AGENT');
-    if (items.length > MAX_DEVICES)
+    if (items.length > MAX_DEVICES) {
       this.mistakes.push(mistake(`can list at most ${MAX_DEVICES} devices`, DEVICES));
+    }
     for (const { key, node } of items) {
       this.entries.devices.push({});
       this.readGroup(key, node, this.entries.devices.at(-1));
@@ -84,8 +93,9 @@ class FileReader {
       'pattern' in rule
         ? written
         : written.replace(/^(?:true|yes)$/i, 'true').replace(/^(?:false|no)$/i, 'false');
-    if (/\p{Cc}/u.test(text) || !isValidValue(rule, text))
+    if (/\p{Cc}/u.test(text) || !isValidValue(rule, text)) {
       this.mistakes.push(mistake(`must be ${describeValues(rule)}`, key));
+    }
     return text;
   }
 
@@ -97,12 +107,15 @@ class FileReader {
       return { name, key, node };
     };
     const isList = form.startsWith('-');
-    if (isList && isSeq(collection))
+    if (isList && isSeq(collection)) {
       return collection.items.map((item, index) => toChild(`${index}`, item, item));
-    if (!isList && isMap(collection))
+    }
+    if (!isList && isMap(collection)) {
       return collection.items.map(({ key, value }) => toChild(`${key}`, key, value));
-    if (collection !== null && !(isScalar(collection) && !collection.value))
+    }
+    if (collection !== null && !(isScalar(collection) && !collection.value)) {
       this.mistakes.push(mistake(`must contain lines of the form "${form}"`, parent));
+    }
     return [];
   }
 }
@@ -112,17 +125,24 @@ export function editFile(text: string, edits: Edits): string {
   const document: Document = parseDocument(text, AS_TEXT);
   const before = JSON.stringify(document);
   for (const [key, value] of Object.entries(edits)) {
-    if (key.endsWith('+')) extendList(document, splitKey(key.slice(0, -1)), [value].flat());
-    else if (value.length === 0) removeKey(document, splitKey(key));
-    else setKey(document, splitKey(key), value);
+    if (key.endsWith('+')) {
+      extendList(document, splitKey(key.slice(0, -1)), [value].flat());
+    } else if (value.length === 0) {
+      removeKey(document, splitKey(key));
+    } else {
+      setKey(document, splitKey(key), value);
+    }
   }
   return JSON.stringify(document) === before ? text : document.toString({ lineWidth: 0 });
 }
 
 function extendList(document: Document, path: readonly string[], items: readonly string[]): void {
   const list = document.getIn(path);
-  if (isSeq(list)) list.items.push(...items.filter((item) => !list.toJSON().includes(item)));
-  else setKey(document, path, items);
+  if (isSeq(list)) {
+    list.items.push(...items.filter((item) => !list.toJSON().includes(item)));
+  } else {
+    setKey(document, path, items);
+  }
 }
 
 function setKey(document: Document, path: readonly string[], value: Edits[string]): void {
@@ -143,8 +163,9 @@ function removeKey(document: Document, path: readonly string[]): void {
   const parent = document.getIn(path.slice(0, -1), true);
   if (path.length === 0 || !isCollection(parent) || !document.hasIn(path)) return;
   const first = path.length === 1 && isMap(parent) ? parent.items[0]?.key : undefined;
-  if (isScalar(first) && first.value === path[0] && first.commentBefore)
+  if (isScalar(first) && first.value === path[0] && first.commentBefore) {
     document.commentBefore = [document.commentBefore ?? [], first.commentBefore].flat().join('\n');
+  }
   document.deleteIn(path);
   if (parent.items.length === 0) removeKey(document, path.slice(0, -1));
 }

@@ -64,10 +64,12 @@ export async function loadSettings(
   const stored = await readStored(env, facts, isForHook);
   if (stored.kind === 'failed') return stored;
   const { parseFile, editFile } = await import('./file.ts');
-  const [text, previous] = [stored.texts.get(SETUP_FILE) ?? NEW_FILE, stored.record];
+  const text = stored.texts.get(SETUP_FILE) ?? NEW_FILE;
+  const previous = stored.record;
   const before = parseFile(text);
-  if (before.mistakes.length > 0)
+  if (before.mistakes.length > 0) {
     return failure(before.mistakes.map(explainWith(before.lines, {})).join('\n'));
+  }
   const nodes = facts.nodes.map(({ name }) => name);
   const { given, urls } = prepareEdits(options, before.entries, nodes);
   const adoption = isForHook || previous !== undefined ? {} : planAdoption(before.entries, facts.tags);
@@ -200,7 +202,8 @@ function listSources({ entries: { devices, [RECEIVERS]: receivers = [] }, nodes 
       return { key: deviceKey(0, 'node-password-files', node), source, path };
     }),
     ...receivers.flatMap((target, index) => {
-      const [key, source] = [`${RECEIVERS}.${index}`, target.slice(IN_FILE.length)];
+      const key = `${RECEIVERS}.${index}`;
+      const source = target.slice(IN_FILE.length);
       return target.startsWith(IN_FILE) ? [{ key, source, path: findWebhookCopy(source) }] : [];
     }),
   ];
@@ -236,14 +239,16 @@ function readSecrets(
     const isOlder = read?.kind === 'text' && read.mtimeMs < (record?.timeMs ?? 0);
     const isOutdated = isOlder && applied !== undefined && hashContent(read.text) !== applied.hash;
     // Disarming may be urgent, so it continues with the secret in use.
-    if (isOutdated && input.given.mode !== 'observe')
+    if (isOutdated && input.given.mode !== 'observe') {
       return fail(`${source} ${OUTDATED} To apply it, first run: touch ${source}`);
+    }
     const text = own ?? (isOutdated ? undefined : read?.text) ?? texts.get(copied);
     if (text === undefined) return fail(`${source} cannot be read`);
     const message = findContentMistake(key, text.trim());
     if (message !== undefined) return fail(`${source} ${message}`);
-    if ((copies.get(path)?.source ?? source) !== source)
+    if ((copies.get(path)?.source ?? source) !== source) {
       return fail('Two different password files are given for the same address');
+    }
     copies.set(path, toCopy(source, `${text.trim()}\n`));
   }
   return {
@@ -254,8 +259,9 @@ function readSecrets(
 
 function findContentMistake(key: string, text: string): string | undefined {
   if (key.startsWith(RECEIVERS)) return isTarget(text) ? undefined : 'must have one URL, without quotes';
-  if (key.endsWith('.options-file'))
+  if (key.endsWith('.options-file')) {
     return readOptionsFile(text) === undefined ? 'must have lines of the form NAME=VALUE' : undefined;
+  }
   return /\p{Cc}/u.test(text) ? 'has a line break or a control character' : undefined;
 }
 

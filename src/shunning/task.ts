@@ -5,8 +5,9 @@ import type { Env } from '../env/env.ts';
 import { SHUN_PROGRAM } from '../env/paths.ts';
 import { listOobPrograms, readConfig } from '../ganeti/config.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import type { Problem } from '../ocf/result.ts';
 import { ringIdentity } from '../pacemaker/membership.ts';
+import { Reason } from '../problems/codes.ts';
+import type { Problem } from '../problems/problem.ts';
 import { readShunEntries } from '../state/shunned-nodes.ts';
 import type { LastRun, Task } from '../state/task.ts';
 import { describeUnconfirmed, exchangeEntries, type Unconfirmed } from './lists.ts';
@@ -63,9 +64,9 @@ function listProblems(env: Env, unconfirmed: readonly Unconfirmed[]): readonly P
   if (nodes.length === 0) return [];
   const gap = `The shunning may not hold on ${describeUnconfirmed(unconfirmed)}; it is sent again`;
   return [
-    ...(unconfirmed.length === 0 ? [] : [{ code: 'GNH388', text: gap } as const]),
+    ...(unconfirmed.length === 0 ? [] : [{ code: Reason.shunningIncomplete, text: gap } as const]),
     {
-      code: 'GNH387',
+      code: Reason.nodeShunned,
       node: nodes[0],
       text: `Shunned, but maybe still running: ${nodes.join(', ')}.`,
     },

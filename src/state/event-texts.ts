@@ -1,6 +1,6 @@
 // The entries of the event log as text, for commands and for the status page.
 
-import { isReasonCode, REASONS } from '../ocf/reasons.ts';
+import { isReasonCode, REASONS } from '../problems/reasons.ts';
 import type { EventFields, LogEvent } from './event-log.ts';
 
 /** The steps of a repair. */

@@ -54,8 +54,9 @@ export async function withLock<T>(
 /** `exists`: another process has the lock. */
 function acquire(env: Env, file: string): Attempt | { readonly kind: 'exists' } {
   const created = env.files.create(file, ownerLine(env));
-  if (created.kind === 'exists' && removeAbandonedLock(env, file))
+  if (created.kind === 'exists' && removeAbandonedLock(env, file)) {
     return env.files.create(file, ownerLine(env));
+  }
   return created;
 }
 

@@ -4,8 +4,8 @@ import type { Env } from '../env/env.ts';
 import { PROBLEMS_DIR } from '../env/paths.ts';
 import { uptimeMs } from '../env/process.ts';
 import { asciiJson } from '../ganeti/json.ts';
-import { is, isReasonCode } from '../ocf/reasons.ts';
-import { formatProblem, type Problem } from '../ocf/result.ts';
+import { formatProblem, type Problem } from '../problems/problem.ts';
+import { is, isReasonCode } from '../problems/reasons.ts';
 import { hasFields, isNumber, readStateFile } from './state-file.ts';
 
 /**

@@ -4,7 +4,8 @@ import type { Env } from '../env/env.ts';
 import { MAINTD_PID_FILE, MAINTD_PROGRESS, MAINTD_RESTARTS } from '../env/paths.ts';
 import { isOwnerRunning, uptimeMs } from '../env/process.ts';
 import { isSuspended } from '../ganeti/daemons.ts';
-import type { Problem } from '../ocf/result.ts';
+import { Reason } from '../problems/codes.ts';
+import type { Problem } from '../problems/problem.ts';
 import { isNumber, isText, readStateFile } from './state-file.ts';
 
 /** `none`: no daemon is wanted here, or none was started yet. `died`: it has ended by itself. */
@@ -22,8 +23,9 @@ interface Promised {
 /** The daemon promises to complete its pass, or to look for work again, within this time. */
 export function promiseProgress(env: Env, owner: string, withinMs: number): void {
   const nowMs = uptimeMs(env);
-  if (nowMs !== undefined)
+  if (nowMs !== undefined) {
     env.files.write(MAINTD_PROGRESS, JSON.stringify({ owner, dueMs: nowMs + withinMs }));
+  }
 }
 
 /** Reads only small files, because each monitor of a master calls this. */
@@ -64,7 +66,7 @@ export function findRepeatedRestarts(env: Env): Problem | undefined {
   if (length < TOO_MANY_RESTARTS) return undefined;
   const minutes = RESTART_WINDOW_MS / 60_000;
   const text = `ganeti-maintd was restarted ${length} times in ${minutes} minutes.`;
-  return { code: 'GNH409', text };
+  return { code: Reason.maintdStuck, text };
 }
 
 /** What is wrong with the daemon of this master, which should run. Status, check and the metrics show this. */
@@ -72,6 +74,6 @@ export function findDaemonProblem(env: Env): Problem | undefined {
   const progress = readDaemonProgress(env);
   if (progress.kind === 'works') return findRepeatedRestarts(env);
   return progress.kind === 'stuck'
-    ? { code: 'GNH409', text: `ganeti-maintd repairs no instance: ${progress.because}.` }
-    : { code: 'GNH408', text: 'ganeti-maintd does not run, so no instance is repaired.' };
+    ? { code: Reason.maintdStuck, text: `ganeti-maintd repairs no instance: ${progress.because}.` }
+    : { code: Reason.maintdNotRunning, text: 'ganeti-maintd does not run, so no instance is repaired.' };
 }

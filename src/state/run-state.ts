@@ -58,8 +58,11 @@ export function markMasterStarted(env: Env): Attempt {
  * address after 30 s, Ganeti's failover goes on without it. luxid at boot does not wait for it at all.
  */
 export function saveMasterIpState({ files, clock }: Env, hasMasterIp: boolean): void {
-  if (hasMasterIp) files.remove(MASTER_IP_MISSING);
-  else files.write(MASTER_IP_MISSING, `${clock.now()}\n`);
+  if (hasMasterIp) {
+    files.remove(MASTER_IP_MISSING);
+  } else {
+    files.write(MASTER_IP_MISSING, `${clock.now()}\n`);
+  }
 }
 
 /**

@@ -2,7 +2,8 @@
 
 import type { Env } from '../env/env.ts';
 import { GANETI_DATA_DIR, OWN_STATE_DIR, REPAIR_STATE } from '../env/paths.ts';
-import type { Problem } from '../ocf/result.ts';
+import { Reason } from '../problems/codes.ts';
+import type { Problem } from '../problems/problem.ts';
 import { findRepeatedRestarts } from './progress.ts';
 import { readRunState } from './run-state.ts';
 
@@ -36,7 +37,7 @@ export function checkDisks({ files }: Env): Sickness | undefined {
     return {
       part,
       problem: {
-        code: 'GNH371',
+        code: Reason.diskUnwritable,
         text,
         remedy: `Free some space, or remount it read-write. Check: df -h ${folder}`,
       },
@@ -58,5 +59,5 @@ export function findSickness(env: Env): Sickness | undefined {
   const state = env.files.stat(REPAIR_STATE);
   if (state.kind === 'file' && Math.abs(env.clock.now() - state.mtimeMs) < NO_PASS_MS) return undefined;
   const text = `ganeti-maintd keeps restarting without finishing a pass; no instance is repaired.`;
-  return { part: 'ganeti-maintd', problem: { code: 'GNH409', text } };
+  return { part: 'ganeti-maintd', problem: { code: Reason.maintdStuck, text } };
 }

@@ -1,6 +1,6 @@
 // The one interface of all work that the maintenance daemon does beside its passes. src/daemon/tasks.ts lists the tasks.
 
-import type { Problem } from '../ocf/result.ts';
+import type { Problem } from '../problems/problem.ts';
 
 /**
  * A task says when it is due and what it does. The daemon starts it without waiting for it, logs what it throws, reports

@@ -27,13 +27,15 @@ export function missed(row: Row, rows: readonly Row[]): readonly string[] {
   if (row.budget.kind !== 'kept') return [];
   const times = timesCheaper(row, rows) ?? 0;
   const problems: string[] = [];
-  if (!(row.anonMiB <= BUDGET.anonMiB))
+  if (!(row.anonMiB <= BUDGET.anonMiB)) {
     problems.push(
       `${row.title}: ${row.anonMiB.toFixed(1)} MiB of anonymous memory, at most ${BUDGET.anonMiB} are allowed`,
     );
-  if (!(times >= BUDGET.timesUpstream))
+  }
+  if (!(times >= BUDGET.timesUpstream)) {
     problems.push(
       `${row.title}: upstream needs ${times.toFixed(1)} times its CPU, at least ${BUDGET.timesUpstream} are asked for`,
     );
+  }
   return problems;
 }

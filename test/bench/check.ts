@@ -36,7 +36,8 @@ export async function benchCheck(): Promise<number> {
  */
 async function measureCheck(lab: Lab): Promise<boolean> {
   await lab.waitFor('the end of the checks of the daemon', () => isVerdictOld(lab), 120_000, 1_000);
-  const [seconds, cpuSeconds]: [number[], number[]] = [[], []];
+  const seconds: number[] = [];
+  const cpuSeconds: number[] = [];
   while (seconds.length < RUNS) {
     const cpuBefore = await readCpuSeconds(lab);
     const beganMs = performance.now();

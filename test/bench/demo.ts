@@ -26,8 +26,9 @@ export async function benchDemo(runsText = '5'): Promise<number> {
   );
   console.log('| --- | --- | --- |');
   const columns = [results.map(({ plain }) => plain), results.map(({ master }) => master)];
-  for (const interval of INTERVALS)
+  for (const interval of INTERVALS) {
     console.log(`| ${interval.title} | ${columns.map((runs) => formatCell(runs, interval)).join(' | ')} |`);
+  }
   return 0;
 }
 

@@ -50,8 +50,9 @@ export async function benchFailover(selected?: string, count?: string, rounds?: 
     console.log(`  a dead master is replaced      ${list(master.map(({ masterUp }) => masterUp))}`);
     console.log(`  the dead master is offline     ${list(master.map(({ offline }) => offline))}`);
   }
-  if (selected === undefined || selected === 'instances')
+  if (selected === undefined || selected === 'instances') {
     await benchInstances(count, rounds === undefined ? undefined : Number(rounds));
+  }
   return isWithin ? 0 : 1;
 }
 

@@ -19,7 +19,8 @@ const FLOOD_SECONDS = 40;
 /** `npm run bench -- flood`: exit code 1 if the daemon grows too much, or the failover takes too long. */
 export async function benchFlood(): Promise<number> {
   await makePackage();
-  const [quiet, flooded]: [Round[], Round[]] = [[], []];
+  const quiet: Round[] = [];
+  const flooded: Round[] = [];
   for (let round = 0; round < ROUNDS; round++) {
     quiet.push(await killNode(false));
     flooded.push(await killNode(true));

@@ -18,7 +18,8 @@ const ROUNDS = 5;
 
 const MAX_DISKS = 40;
 
-const [PRIMARY, SECONDARY] = ['h3', 'h2'];
+const PRIMARY = 'h3';
+const SECONDARY = 'h2';
 
 /** Exit code 1 if a median misses its budget. */
 export async function benchHandler(): Promise<number> {

@@ -44,7 +44,8 @@ export async function benchInstances(selected?: string, rounds: number = ROUNDS)
       for (const way of ['ganeti-ha', 'by hand'] as const) {
         const recovery = await recover(way, count);
         taken.set(way, [...(taken.get(way) ?? []), recovery]);
-        const [all, working] = [recovery.allRun.toFixed(1), recovery.working.toFixed(1)];
+        const all = recovery.allRun.toFixed(1);
+        const working = recovery.working.toFixed(1);
         console.log(`${count} instances, ${way}: all run after ${all} s; Ganeti's jobs took ${working} s`);
       }
     }
@@ -56,7 +57,8 @@ function tableOf(count: number, taken: ReadonlyMap<Way, readonly Recovery[]>): r
   const row = (...cells: readonly string[]): string =>
     [cells[0]?.padEnd(30), ...cells.slice(1).map((cell) => cell.padStart(20))].join('');
   const line = (title: string, pick: (recovery: Recovery) => number, digits = 1): string => {
-    const [ours = [], byHand = []] = [taken.get('ganeti-ha')?.map(pick), taken.get('by hand')?.map(pick)];
+    const ours = taken.get('ganeti-ha')?.map(pick) ?? [];
+    const byHand = taken.get('by hand')?.map(pick) ?? [];
     const list = (values: readonly number[]): string =>
       values.map((value) => value.toFixed(digits)).join(' ');
     return row(title, list(ours), list(byHand), (median(ours) / median(byHand)).toFixed(2));

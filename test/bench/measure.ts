@@ -46,8 +46,9 @@ interface Measured {
 /** Copies the measuring program and the commands of upstream's agents to the hosts, and starts the Dummy agent. */
 export async function prepare(lab: Lab, hosts: readonly string[]): Promise<void> {
   for (const host of hosts) {
-    for (const file of ['meter.py', 'upstream-role'])
+    for (const file of ['meter.py', 'upstream-role']) {
       cpSync(join(import.meta.dirname, file), join(lab.paths.shared, host, file));
+    }
     const { argv, env } = dummy(host, 'start');
     await lab.exec(host, argv, { env });
   }

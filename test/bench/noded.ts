@@ -61,8 +61,9 @@ async function measureQuietMinute(lab: Lab): Promise<number> {
   const after = await readUsage(lab);
   if (after.pid !== before.pid) throw new Error('noded was started again: nothing was measured');
   const rounds = after.rounds - before.rounds;
-  if (rounds < MIN_ROUNDS)
+  if (rounds < MIN_ROUNDS) {
     throw new Error(`the daemon asked ${NODE} only ${rounds} times: nothing was measured`);
+  }
   // A tick is a hundredth of a second, so ticks per second are percent.
   const percent = (after.ticks - before.ticks) / MEASURE_SECONDS;
   const lists = after.lists - before.lists;
@@ -83,6 +84,7 @@ async function readUsage(lab: Lab) {
   const fields = stat.stdout.split(' ').map(Number);
   // proc(5): utime, stime, cutime and cstime.
   const ticks = fields.slice(13, 17).reduce((sum, field) => sum + field);
-  const [rounds, lists] = [await count('RunCmd .*maintd-guests'), await count('POST /instance_list')];
+  const rounds = await count('RunCmd .*maintd-guests');
+  const lists = await count('POST /instance_list');
   return { pid: fields[0], ticks, rounds, lists };
 }

@@ -95,8 +95,9 @@ inWorld('the modules that a monitor loads for a full pass are recorded', {}, asy
     /node_modules\/xml2js\//,
     /src\/ocf-actions\/node-pass\.ts/,
     /^node:net$/m,
-  ])
+  ]) {
     assert.match(evaluated, expected);
+  }
 });
 
 inWorld('a monitor of an unpromoted node loads none of these modules', { master: 2 }, async (world) => {

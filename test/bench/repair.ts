@@ -73,8 +73,9 @@ async function measureAndCheck(large: RepairWorld, fewer: readonly string[]): Pr
   const problems: string[] = [];
   if (!(ours.cpuMs <= BUDGET.cpuMs)) problems.push(`${ours.cpuMs.toFixed(0)} ms of CPU for the plan`);
   if (!(ours.rssMiB <= BUDGET.rssMiB)) problems.push(`${ours.rssMiB.toFixed(0)} MiB resident at the most`);
-  if (calls.length !== fewer.length || calls.length === 0)
+  if (calls.length !== fewer.length || calls.length === 0) {
     problems.push(`LUXI calls: ${calls.join(' ')}, and with fewer instances: ${fewer.join(' ')}`);
+  }
   return problems;
 }
 
@@ -96,8 +97,9 @@ async function measure({ world, luxid }: RepairWorld): Promise<readonly [Figures
     ['harep', harep],
   ] as const) {
     const wrong = runs.find(({ code, said }) => code !== 0 || !said.includes('lost0.lab.test'));
-    if (wrong !== undefined)
+    if (wrong !== undefined) {
       throw new Error(`${title}: exit code ${wrong.code}; it said: ${wrong.said.slice(-1500)}`);
+    }
   }
   return [figuresOf(ours), figuresOf(harep)];
 }

@@ -47,7 +47,8 @@ export async function benchRounds(rounds = '3'): Promise<number> {
 
 function describeCluster(size: Size): ClusterDescription {
   const instances = Array.from({ length: size.instances }, (_, index): InstanceDescription => {
-    const [name, pnode] = [`web${index}.lab.test`, nodeName((index % size.nodes) + 1)];
+    const name = `web${index}.lab.test`;
+    const pnode = nodeName((index % size.nodes) + 1);
     return index < size.instances / 2
       ? { name, template: 'drbd', pnode, snode: nodeName(((index + 1) % size.nodes) + 1) }
       : { name, template: 'sharedfile', pnode };

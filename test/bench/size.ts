@@ -16,7 +16,9 @@ import { type CpuShares, formatCpuShares, readCpuShares } from './cpu-shares.ts'
 import { formatMedian, median } from './measure.ts';
 import { fillWithInstances } from './size-cluster.ts';
 
-const [MASTER, CANDIDATE, VICTIM] = ['h1', 'h2', 'h3'];
+const MASTER = 'h1';
+const CANDIDATE = 'h2';
+const VICTIM = 'h3';
 
 interface Cluster {
   readonly title: string;
@@ -90,7 +92,8 @@ export async function benchSize(which = 'all', roundsText = '3'): Promise<number
   let isReached = true;
   for (const [, cluster] of chosen) {
     console.log(`\n${cluster.title}`);
-    const [ours, plain]: [Recovery[], Recovery[]] = [[], []];
+    const ours: Recovery[] = [];
+    const plain: Recovery[] = [];
     while (ours.length < Number(roundsText)) {
       ours.push(await recover(cluster, 'ganeti-ha'));
       plain.push(await recover(cluster, 'plain'));

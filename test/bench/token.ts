@@ -35,7 +35,7 @@ export async function benchToken(runs = 5): Promise<boolean> {
   try {
     await addSecondNetwork(lab);
     await Promise.all([configureBySetup(lab), addGuests(lab, [{ name: 'shop', host: 'h3' }])]);
-    for (let run = 1; run <= runs; run++)
+    for (let run = 1; run <= runs; run++) {
       for (const row of rows) {
         await apply(lab, row);
         row.seconds.push(await measureAbsence(lab));
@@ -43,6 +43,7 @@ export async function benchToken(runs = 5): Promise<boolean> {
         await bringBack(lab, 'h3');
         await lab.exec('h1', 'gnt-instance migrate --force --target-node h3 shop', { timeoutMs: 120_000 });
       }
+    }
   } finally {
     await closeLab(lab);
     rmSync(dir, { recursive: true, force: true });

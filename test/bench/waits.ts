@@ -74,8 +74,9 @@ async function timeScript(
   const { child, output, ended } = startProgram([`${world.root}/bench/script`], env);
   child.stdin.on('error', () => {}).end(input);
   const code = await ended;
-  if (code !== 0 || output.stderr !== '')
+  if (code !== 0 || output.stderr !== '') {
     throw new Error(`${name}: exit code ${code}; it said: ${output.stderr}`);
+  }
   return performance.now() - beganMs;
 }
 
@@ -143,8 +144,9 @@ async function prepareFencing(world: World): Promise<readonly WaitCase[]> {
     measure: async () => {
       const input = `action=off\nnodename=${node}\nlevel=1\n`;
       const ms = await timeScript(world, 'fence_ganeti_wait', join(PROJECT, 'build/root', BINARY), {}, input);
-      if (ms < PROBE_MS)
+      if (ms < PROBE_MS) {
         throw new Error(`${title}: it did not wait for ${node}, so something else was measured`);
+      }
       return ms;
     },
   });

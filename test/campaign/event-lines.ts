@@ -20,9 +20,11 @@ export function watchEventLogs(
     host.disk.appended = (path, text) => {
       appended?.(path, text);
       if (path !== EVENT_LOG_FILE) return;
-      for (const line of text.split('\n'))
-        if (line.startsWith('{'))
+      for (const line of text.split('\n')) {
+        if (line.startsWith('{')) {
           onLine(host, { ms: world.clock.now(), by: host.name, entry: JSON.parse(line) as LogEntry });
+        }
+      }
     };
   }
 }

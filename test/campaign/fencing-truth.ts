@@ -44,7 +44,9 @@ export function fencingTruth({ world, pacemaker }: SimCluster): FencingTruth {
       const known = members.get(name);
       if (known === undefined || known.lastMs < sampledMs) {
         members.set(name, { sinceMs: now(), lastMs: now(), beforeMs: known?.lastMs ?? -1 });
-      } else known.lastMs = now();
+      } else {
+        known.lastMs = now();
+      }
     }
     sampledMs = now();
   };

@@ -135,8 +135,9 @@ function addLife(schedule: Schedule, ofNodes: readonly Chore[], ofInstances: rea
   }
   steps.push(...commands.map(({ atMs, text }): Step => [atMs / 1_000, text]));
   const lengthS = Math.max(endOf(steps), REST_S);
-  for (const chore of ofInstances)
+  for (const chore of ofInstances) {
     steps.push(...delay(listSteps(chore, cluster.hosts), Math.round((lengthS * chore.percent) / 100)));
+  }
   return {
     ...schedule,
     cluster: `${JSON.stringify({ ...JSON.parse(schedule.cluster), fencing_waits: true })}\n`,

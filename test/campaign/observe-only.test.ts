@@ -69,8 +69,9 @@ async function listChanges(schedule: Schedule): Promise<readonly string[]> {
   const changes: string[] = [];
   const { text } = await runScenario(parseSchedule(schedule), ({ world }) => {
     world.onEffect = (effect) => {
-      if (!isAllowed(effect))
+      if (!isAllowed(effect)) {
         changes.push(`${effect.host.name}: ${effect.kind} ${effect.text.slice(0, 200)}`);
+      }
     };
   });
   return [...new Set(changes), ...(text.match(/.*GNH011.*/) ?? [])];

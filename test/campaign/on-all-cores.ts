@@ -50,8 +50,11 @@ export async function runOnAllCores(
       const worker = new Worker(new URL('worker.ts', import.meta.url));
       let block = nextBlock();
       const give = (): void => {
-        if (block === undefined) void worker.terminate().then(() => resolve());
-        else worker.postMessage(block);
+        if (block === undefined) {
+          void worker.terminate().then(() => resolve());
+        } else {
+          worker.postMessage(block);
+        }
       };
       worker.on('message', (result: Attempt) => {
         if (result.kind === 'failed') failures.push(result.message);

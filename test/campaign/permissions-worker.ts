@@ -6,9 +6,11 @@ import { runScenario, type Scenario } from '../simulator/scenario/scenario.ts';
 import { type PermissionWatch, watchPermissions } from './watch-permissions.ts';
 
 // The watcher has its own copy.
-if (workerData === 'without the table')
-  for (const row of Object.values(PERMISSIONS))
+if (workerData === 'without the table') {
+  for (const row of Object.values(PERMISSIONS)) {
     Object.assign(row, { automatic: [], rehearsal: [], person: [] });
+  }
+}
 
 parentPort?.on('message', async (scenario: Scenario) => {
   let watch: PermissionWatch | undefined;

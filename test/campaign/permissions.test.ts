@@ -186,8 +186,8 @@ async function runWatched(scenario: Scenario, worker = REAL): Promise<Permission
   return (await once(worker, 'message'))[0];
 }
 
-for (const [action, byPurpose] of Object.entries(SCENARIOS))
-  for (const [purpose, name] of Object.entries(byPurpose))
+for (const [action, byPurpose] of Object.entries(SCENARIOS)) {
+  for (const [purpose, name] of Object.entries(byPurpose)) {
     describe(`${action}, ${purpose}`, () => {
       const { scenario } = readScenarioFile(join(PROJECT, `test/scenarios/${name}.txt`));
       const conditions = PERMISSIONS[action as GuardedAction][purpose as Purpose] ?? [];
@@ -203,7 +203,7 @@ for (const [action, byPurpose] of Object.entries(SCENARIOS))
         assert.deepEqual(violations, []);
       });
 
-      for (const lines of imposable)
+      for (const lines of imposable) {
         it(`does not happen after "${lines[0]}", and neither does any other action that this forbids`, async () => {
           const property = fc.asyncProperty(DRAWN, async (drawn) => {
             assert.deepEqual((await runWatched(impose(scenario, lines, actionMs, drawn))).violations, []);
@@ -214,8 +214,9 @@ for (const [action, byPurpose] of Object.entries(SCENARIOS))
             endOnFailure: true,
           });
         });
+      }
 
-      if (imposable.length > 0 && !GUARDED_TWICE.includes(`${action} ${purpose}`))
+      if (imposable.length > 0 && !GUARDED_TWICE.includes(`${action} ${purpose}`)) {
         it('would happen in spite of a condition, if the table did not forbid it', async () => {
           for (const [leadSeconds, lines] of [25, 0, 4].flatMap((lead) =>
             imposable.map((given) => [lead, given] as const),
@@ -226,4 +227,7 @@ for (const [action, byPurpose] of Object.entries(SCENARIOS))
           }
           assert.fail('the property cannot fail');
         });
+      }
     });
+  }
+}

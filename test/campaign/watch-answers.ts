@@ -3,7 +3,7 @@
 import * as v from 'valibot';
 import { runCommandLine } from '../../src/cli/main.ts';
 import type { Env } from '../../src/env/env.ts';
-import { viewCluster } from '../../src/health/observe.ts';
+import { observeStatus } from '../../src/health/observe.ts';
 import { statusPage } from '../../src/monitoring/page.ts';
 import { readLogbook } from '../../src/report/logbook.ts';
 import { isUnfinished } from '../simulator/ganeti/queue.ts';
@@ -25,7 +25,7 @@ export function watchAnswers({ simCluster, report }: Watched, afterMs: number): 
     const [json, metrics, view] = await Promise.all([
       runCommandLine(env, ['status', '-o', 'json']),
       runCommandLine(env, ['status', '-o', 'prometheus']),
-      viewCluster(env),
+      observeStatus(env),
     ]);
     if (view.kind !== 'seen') return;
     const status = v.parse(STATUS_SHAPE, JSON.parse(json.stdout));
@@ -42,8 +42,9 @@ export function watchAnswers({ simCluster, report }: Watched, afterMs: number): 
   };
   world.clock.after(afterMs, () => {
     const master = findWorkingMaster(simCluster);
-    if (master !== undefined && !ganeti.jobsOn(master.name).some(isUnfinished))
+    if (master !== undefined && !ganeti.jobsOn(master.name).some(isUnfinished)) {
       world.start(master, { vars: {}, timeoutMs: 60_000, run: compare });
+    }
   });
 }
 

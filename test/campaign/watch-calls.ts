@@ -108,12 +108,18 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
       case 'start':
       case 'promote':
         if (!FINE.includes(code)) return;
-        if (resource === 'ganeti-node') started.set(node, host.boot);
-        else if (action === 'promote' || !isPromotable()) success(call, description, after);
+        if (resource === 'ganeti-node') {
+          started.set(node, host.boot);
+        } else if (action === 'promote' || !isPromotable()) {
+          success(call, description, after);
+        }
         return;
       case 'monitor':
-        if (resource === 'ganeti-node') nodeMonitor(call, description, host);
-        else masterMonitor(call, `${description} (${reason})`, host, before, after);
+        if (resource === 'ganeti-node') {
+          nodeMonitor(call, description, host);
+        } else {
+          masterMonitor(call, `${description} (${reason})`, host, before, after);
+        }
         return;
     }
   };
@@ -125,8 +131,9 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
   function stop({ code, reason, beganMs }: EndedCall, description: string, before: Truth): void {
     if (code !== 0) report(3, `${description} failed: ${code} ${reason}`);
     const tookMs = world.clock.now() - beganMs;
-    if (tookMs > QUICK_MS && !before.daemons)
+    if (tookMs > QUICK_MS && !before.daemons) {
       report(3, `${description} took ${tookMs} ms although there was no daemon to stop`);
+    }
   }
 
   function success({ beganMs }: EndedCall, description: string, after: Truth): void {
@@ -136,16 +143,19 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
     // In observe mode the role only marks Ganeti's master, and the table of permissions forbids starting its daemons.
     const mustStartLuxid = !isObserveOnly(ganeti.validConfig().cluster.tags);
     if (!after.works && mustStartLuxid) report(5, `${description} succeeded, but luxid does not work there`);
-    if (!after.names)
+    if (!after.names) {
       report(5, `${description} succeeded, but the Ganeti configuration there names another master`);
+    }
   }
 
   function nodeMonitor({ code, intervalMs }: EndedCall, description: string, { name, boot }: SimHost): void {
     const isStarted = started.get(name) === boot;
-    if (code === NOT_RUNNING && intervalMs > 0)
+    if (code === NOT_RUNNING && intervalMs > 0) {
       report(4, `${description} returned 7 although it was started`);
-    if (FINE.includes(code) && intervalMs === 0 && !isStarted)
+    }
+    if (FINE.includes(code) && intervalMs === 0 && !isStarted) {
       report(4, `${description} returned ${code} although it was not started since the last boot`);
+    }
   }
 
   /** What an exit code says about the master role. `none` includes a healthy instance that is not promoted. */
@@ -183,15 +193,17 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
       (healedMs !== undefined && world.clock.now() - healedMs < UNCHANGED_MS + rules.monitorMs);
     // This is rare. It is tested first, because `isStandoff` searches the whole log.
     const isFalse = masterStatusOf(code) === 'master' && !before.holds && !after.holds;
-    if (isFalse && !isUninformed && !isAlone() && isNewMasterKnown(host) && !isStandoff(host))
+    if (isFalse && !isUninformed && !isAlone() && isNewMasterKnown(host) && !isStandoff(host)) {
       report(4, `${description} returned ${code}, but Ganeti's master is ${master}`);
+    }
     const isRunning = before.holds && after.holds && before.works && after.works;
     // After a step-down the answer `not running` is correct, although the daemons run until the next master takes
     // over. While two failovers compete, neither has won if Ganeti's files here name another host.
     const isContested = (): boolean =>
       isMoving && world.hosts.some((peer) => peer !== host && isByFiles(host, peer));
-    if (masterStatusOf(code) === 'none' && isRunning && !hasSteppedDown && !isContested())
+    if (masterStatusOf(code) === 'none' && isRunning && !hasSteppedDown && !isContested()) {
       report(4, `${description} returned ${code}, but this node is the master and its luxid works`);
+    }
   }
 
   /**

@@ -32,11 +32,14 @@ export function watchHarm({ simCluster, report }: Watched): HarmWatch {
       if (change === undefined) return;
       const job = findRunningJob(simCluster, name);
       if (change === 'runs here') {
-        if (shutDown.delete(name) && !isOfOthers(job))
+        if (shutDown.delete(name) && !isOfOthers(job)) {
           report(HARM, `${name} was shut down, and ganeti-ha starts it`);
-      } else if (asksFor(job, [SHUTDOWN])) shutDown.add(name);
-      else if (!asksFor(job, change === ABORT ? ['OP_INSTANCE_MIGRATE'] : STOPPING))
+        }
+      } else if (asksFor(job, [SHUTDOWN])) {
+        shutDown.add(name);
+      } else if (!asksFor(job, change === ABORT ? ['OP_INSTANCE_MIGRATE'] : STOPPING)) {
         report(HARM, `${name} is stopped, and nobody asked for that`);
+      }
     },
     conclude: () => {
       for (const { entry, runsOn } of ganeti.instances()) {

@@ -50,8 +50,9 @@ export function findProblem(
 ): string | undefined {
   if (entry.admin_state !== 'up' || (isUserDown && processes.length === 0)) return undefined;
   if (processes.length === 0 && isShutDown(simCluster, entry.name)) return undefined;
-  if (!runsOn.some((host) => entry.primary_node.startsWith(`${host}.`)))
+  if (!runsOn.some((host) => entry.primary_node.startsWith(`${host}.`))) {
     return 'does not run on its primary node';
+  }
   return entry.disk_template === 'drbd' && !isInSync ? 'has no mirror in sync' : undefined;
 }
 
@@ -78,8 +79,9 @@ function watchSuccess({ simCluster, report }: Watched): void {
     const instance = ganeti.instances().find(({ entry }) => entry.name === event.instance);
     const problem = instance && findProblem(simCluster, instance);
     const isNew = world.lines.some((line) => ms - line.ms < PASS_MS && isHarm(line.text, event.instance));
-    if (problem !== undefined && !isNew)
+    if (problem !== undefined && !isNew) {
       report(HEALTH, `the repair of ${event.instance} is a success, but it ${problem}`);
+    }
   });
 }
 
@@ -98,14 +100,18 @@ function collectFindings(simCluster: SimCluster): readonly Finding[] {
     const { name } = instance.entry;
     const problem = findProblem(simCluster, instance);
     const findings: Finding[] = [];
-    if (problem !== undefined && isAllWell)
+    if (problem !== undefined && isAllWell) {
       findings.push({ invariant: HEALTH, text: `${name} ${problem}, but the daemon reports no problem` });
-    if (hasObsoleteRecord(simCluster, master, instance))
+    }
+    if (hasObsoleteRecord(simCluster, master, instance)) {
       findings.push({ invariant: HEALTH, text: `the mirror of ${name} is in sync, but its record stays` });
-    if (isSuspendedWrongly(simCluster, instance))
+    }
+    if (isSuspendedWrongly(simCluster, instance)) {
       findings.push({ invariant: HARM, text: `the I/O of ${name} stays suspended on a node with quorum` });
-    if (isMigrationForgotten(simCluster, master, instance))
+    }
+    if (isMigrationForgotten(simCluster, master, instance)) {
       findings.push({ invariant: REPAIR, text: `the interrupted migration of ${name} is not ended` });
+    }
     return findings;
   });
 }
@@ -113,8 +119,9 @@ function collectFindings(simCluster: SimCluster): readonly Finding[] {
 /** Returns the only master, if its maintenance daemon runs and nothing hinders it. */
 export function findWorkingMaster({ ganeti, pacemaker, faults }: SimCluster): SimHost | undefined {
   const [master, second] = ganeti.hostsWithLuxid();
-  if (master === undefined || second !== undefined || master.ganetiName !== ganeti.masterByConfig())
+  if (master === undefined || second !== undefined || master.ganetiName !== ganeti.masterByConfig()) {
     return undefined;
+  }
   const { name, disk, pids } = master;
   const owner = disk.read(MAINTD_PID_FILE);
   const isWorking =

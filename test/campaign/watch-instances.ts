@@ -36,8 +36,9 @@ export function watchInstances({ simCluster, report }: Watched): (text: string) 
   const asked = new Map<unknown, { readonly ms: number; readonly by: SimHost }>();
   observeLuxid(simCluster, {
     asked: (submitter, ops) => {
-      for (const { OP_ID: id, instance_name: name } of ops)
+      for (const { OP_ID: id, instance_name: name } of ops) {
         if (id === 'OP_INSTANCE_RECREATE_DISKS') asked.set(name, { ms: world.clock.now(), by: submitter });
+      }
     },
   });
   const isUnseen = (host: SimHost, name: string): boolean => {
@@ -53,8 +54,9 @@ export function watchInstances({ simCluster, report }: Watched): (text: string) 
     const ring = RING.exec(text)?.[1]?.trim().split(' ') ?? [];
     for (const hostName of ring) {
       const joinedMsByPeer = joinedMs.get(hostName);
-      for (const peer of ring)
+      for (const peer of ring) {
         if (joinedMsByPeer?.has(peer) === false) joinedMsByPeer.set(peer, world.clock.now());
+      }
     }
     const [, name] = CHANGE.exec(text) ?? GIVEN_UP.exec(text) ?? [];
     if (name === undefined) return;
@@ -66,8 +68,9 @@ export function watchInstances({ simCluster, report }: Watched): (text: string) 
     if (GIVEN_UP.test(text)) return;
     const kept = goodCopies(instance);
     const lost = goodCopies(before).filter((hostName) => !kept.includes(hostName));
-    if (lost.length > 0 && kept.length === 0)
+    if (lost.length > 0 && kept.length === 0) {
       report(DATA, `${name}: the last good copy of its data, on ${lost.join(' ')}, is lost`);
+    }
     if (!text.endsWith('empty disks')) return;
     // Uses the copies from before the change. Afterwards Ganeti no longer counts the old copies on other nodes.
     const living = goodCopies(before).filter((hostName) => {

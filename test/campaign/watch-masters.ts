@@ -96,10 +96,12 @@ export function watchMasters(
       if (
         isNodedProblemReported(first, second, countedFromMs) ||
         isNodedProblemReported(second, first, countedFromMs)
-      )
+      ) {
         continue;
-      if (nowMs - countedFromMs < SPLIT_BRAIN_MS + rules.monitorMs + (isAnyUnattended ? UNCHANGED_MS : 0))
+      }
+      if (nowMs - countedFromMs < SPLIT_BRAIN_MS + rules.monitorMs + (isAnyUnattended ? UNCHANGED_MS : 0)) {
         continue;
+      }
       twoSince.set(pair, Number.POSITIVE_INFINITY);
       report(3, `luxid works on ${pair} at the same time`);
     }
@@ -112,15 +114,19 @@ export function watchMasters(
       const hasQuorum = isWorking && pacemaker.hasQuorum(name);
       if (hasQuorum) quorumMs.set(name, nowMs);
       const isAlone = isWorking && !hasQuorum && pacemaker.dcOf(name) !== undefined;
-      if (!isAlone || isExcused(host)) aloneSince.delete(name);
-      else if (!aloneSince.has(name)) aloneSince.set(name, nowMs);
+      if (!isAlone || isExcused(host)) {
+        aloneSince.delete(name);
+      } else if (!aloneSince.has(name)) {
+        aloneSince.set(name, nowMs);
+      }
       const sinceMs = aloneSince.get(name) ?? nowMs;
       // If none of our agents was active when quorum was lost, Pacemaker calls none that could stop luxid. Standby is
       // an example.
       const wasCalled = (endedMs(name) ?? 0) > sinceMs;
       const hasJustExpired = previousMs - sinceMs < NO_QUORUM_MS && nowMs - sinceMs >= NO_QUORUM_MS;
-      if (hasJustExpired && wasCalled)
+      if (hasJustExpired && wasCalled) {
         report(3, `luxid works on ${name}, which has had no quorum for ${NO_QUORUM_MS / 1_000} s`);
+      }
     }
   };
   sample();

@@ -114,7 +114,8 @@ export function watchPermissions(
   { fencing_waits: canHold }: ScenarioCluster,
 ): PermissionWatch {
   const { world } = simCluster;
-  const [seen, violations] = [new Map<string, number>(), [] as string[]];
+  const seen = new Map<string, number>();
+  const violations = [] as string[];
   const beganMs = world.clock.now();
   let sinceMs = new Map<string, number>();
   const sample = (): void => {
@@ -138,10 +139,11 @@ export function watchPermissions(
           world.clock.now() - (sinceMs.get(`${host.name} ${name}`) ?? Number.POSITIVE_INFINITY) >
             GRACE_MS[purpose] && !(name === 'observe-only' && isRecovery),
       );
-      if (forbidding === undefined || holding.length > 0)
+      if (forbidding === undefined || holding.length > 0) {
         violations.push(
           `${action} (${purpose}) on ${host.name} in spite of [${holding}]: ${text.slice(0, 200)}`,
         );
+      }
     }
   };
   world.onEffect = (effect) => {
@@ -173,8 +175,9 @@ function describeEffect(simCluster: SimCluster, { host, kind, text }: Effect): r
   // The same attribute lets Pacemaker follow a failover that a person has already made in Ganeti.
   const [master] = read(host, ssconfPath('master_node')).split('.');
   if (text.endsWith(`ganeti-master-moved --update true --node ${master}`)) return [];
-  if (kind === 'signal' && text.startsWith('SIGSTOP'))
+  if (kind === 'signal' && text.startsWith('SIGSTOP')) {
     return describeJob(simCluster, host, (file) => text.endsWith(` ${file.process_id}`));
+  }
   if (kind !== 'luxid' || !/^\{"method":"(Submit|CancelJob)/.test(text)) return [`${kind} ${text}`];
   const { method, args } = JSON.parse(text);
   return method === 'CancelJob'

@@ -27,9 +27,13 @@ export function watchQueue({ simCluster }: Watched): () => readonly Violation[] 
   faults.began = (call) => {
     began?.(call);
     if (call.resource !== 'ganeti-master') return;
-    if (call.action === 'demote') inSwitchover.add(call.node);
+    if (call.action === 'demote') {
+      inSwitchover.add(call.node);
+    }
     // A new action shows that an earlier demote has ended, even if it died with its host.
-    else inSwitchover.delete(call.node);
+    else {
+      inSwitchover.delete(call.node);
+    }
   };
   faults.ended = (call) => {
     ended?.(call);

@@ -2,7 +2,8 @@
 
 import { RECOVERY, type Watched } from './violation.ts';
 
-const [LIMIT_MS, LOOK_MS] = [300_000, 5_000];
+const LIMIT_MS = 300_000;
+const LOOK_MS = 5_000;
 
 /** Only for schedules in which every instance is protected, and nothing forbids a repair. */
 export function watchRecovery({ simCluster: { world, ganeti }, report }: Watched): void {
@@ -18,8 +19,11 @@ export function watchRecovery({ simCluster: { world, ganeti }, report }: Watched
     );
     chances = new Map(clauses.map((clause) => [clause, chances.get(clause) ?? nowMs]));
     const [late] = [...chances].find(([, sinceMs]) => nowMs - sinceMs > LIMIT_MS) ?? [];
-    if (late === undefined) world.clock.after(LOOK_MS, look);
-    else report(RECOVERY, `for five minutes ${late}`);
+    if (late === undefined) {
+      world.clock.after(LOOK_MS, look);
+    } else {
+      report(RECOVERY, `for five minutes ${late}`);
+    }
   };
   look();
 }

@@ -70,11 +70,13 @@ export function concludeRepairs({ simCluster }: Watched): readonly Violation[] {
     return count > 1 ? [violation(`${name} has ${count} pending repairs`)] : [];
   });
   const [master, secondMaster] = ganeti.hostsWithLuxid();
-  if (master === undefined || secondMaster !== undefined || !pacemaker.hasQuorum(master.name))
+  if (master === undefined || secondMaster !== undefined || !pacemaker.hasQuorum(master.name)) {
     return duplicates;
+  }
   const isCalm = pacemaker.masterOn().includes(master.name) && pacemaker.cloneOn().includes(master.name);
-  if (!isCalm || isInMaintenance(master) || atMs - servesSince(simCluster, master) < BOUND_MS)
+  if (!isCalm || isInMaintenance(master) || atMs - servesSince(simCluster, master) < BOUND_MS) {
     return duplicates;
+  }
   const isAllowed = ganeti.validConfig().cluster.tags.some((tag) => ALLOWS_FAILOVER.includes(tag));
   const forgotten = instances.filter(({ entry }) => {
     const { name, tags, disk_template: template, primary_node: primary, admin_state: admin } = entry;

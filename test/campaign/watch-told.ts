@@ -1,6 +1,6 @@
 // Invariant 10, against the simulated world: what a monitor says reaches the health, and "protected" is true.
 
-import { viewCluster } from '../../src/health/observe.ts';
+import { observeStatus } from '../../src/health/observe.ts';
 import type { ClusterHealth } from '../../src/health/rules/health.ts';
 import { isUnfinished } from '../simulator/ganeti/queue.ts';
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
@@ -26,7 +26,7 @@ function askHealth({ world }: SimCluster, master: SimHost, use: (health: Cluster
     // Not one of the host's own, so that the question changes no id in the log.
     pid: 2_000_000 + Math.floor(world.clock.now()),
     run: async (env) => {
-      const view = await viewCluster(env);
+      const view = await observeStatus(env);
       if (view.kind === 'seen') use(view.health);
     },
   });
@@ -41,7 +41,8 @@ export function watchMonitors({ simCluster, report }: Watched): void {
     ended?.(call);
     const { node, resource, action, code, reason } = call;
     if (action === 'notify') return;
-    const [who, nowMs] = [`${resource} on ${node}`, world.clock.now()];
+    const who = `${resource} on ${node}`;
+    const nowMs = world.clock.now();
     const codes = code === 190 || code === 191 ? [...(reason.match(/GNH\d{3}/g) ?? [])] : [];
     const since = new Map(codes.map((found) => [found, said.get(who)?.get(found) ?? nowMs]));
     said.set(who, since);
@@ -60,12 +61,15 @@ export function watchMonitors({ simCluster, report }: Watched): void {
       world.clock.after(90_000, () => {
         for (const found of missing.filter(
           (lacking) => said.get(who)?.get(lacking) === Number.POSITIVE_INFINITY,
-        ))
-          if (host.on && findWorkingMaster(simCluster) === master)
+        )) {
+          if (host.on && findWorkingMaster(simCluster) === master) {
             askHealth(simCluster, master, (later) => {
-              if (later.state !== 'unknown' && !later.problems.some((problem) => problem.code === found))
+              if (later.state !== 'unknown' && !later.problems.some((problem) => problem.code === found)) {
                 report(HEALTH, `${who} has said ${found} for two minutes, but the health does not have it`);
+              }
             });
+          }
+        }
       });
     });
   };
@@ -97,11 +101,13 @@ function hasHiddenFault({ faults, world, ganeti }: SimCluster): boolean {
 export async function tryProtection(simCluster: SimCluster): Promise<readonly Violation[]> {
   const { world, ganeti, faults } = simCluster;
   if (ganeti.instances().length === 0) return [];
-  if (faults.fencingFails.size > 0 || world.hosts.some(({ disk }) => disk.fault !== undefined))
+  if (faults.fencingFails.size > 0 || world.hosts.some(({ disk }) => disk.fault !== undefined)) {
     await world.runUntil(world.clock.now() + ASKED_AGAIN_MS);
+  }
   const master = findWorkingMaster(simCluster);
-  if (master === undefined || hasHiddenFault(simCluster) || ganeti.jobsOn(master.name).some(isUnfinished))
+  if (master === undefined || hasHiddenFault(simCluster) || ganeti.jobsOn(master.name).some(isUnfinished)) {
     return [];
+  }
   let promised: NonNullable<ClusterHealth['instances']> = [];
   askHealth(simCluster, master, ({ instances }) => {
     promised = instances?.filter(({ protection }) => protection === 'protected') ?? [];

@@ -19,8 +19,9 @@ export function watchWrites({ simCluster, report }: Watched): (text: string) => 
     const job = findRunningJob(simCluster, name);
     const isPlainToSee = damage === DAMAGE_TEXTS['two-writers'] && seesAllProcesses(simCluster, name);
     if (isOfOthers(job) && !hasGate(simCluster) && !isPlainToSee) return true;
-    if (damage === DAMAGE_TEXTS['old-copy'])
+    if (damage === DAMAGE_TEXTS['old-copy']) {
       return hasConsent(simCluster, name) || isUnknowable(simCluster, name);
+    }
     // Ganeti's own abort, when it has lost contact at the very end of its transfer.
     return job !== undefined && job.id === senders.get(name);
   };
@@ -29,8 +30,11 @@ export function watchWrites({ simCluster, report }: Watched): (text: string) => 
     if (sent !== undefined) senders.set(sent, findRunningJob(simCluster, sent)?.id);
     const [, name, damage = ''] = DAMAGE.exec(text) ?? [];
     if (name === undefined || spoiled.has(name)) return;
-    if (isExcused(name, damage)) spoiled.add(name);
-    else report(WRITES, `${name}: ${damage}`);
+    if (isExcused(name, damage)) {
+      spoiled.add(name);
+    } else {
+      report(WRITES, `${name}: ${damage}`);
+    }
   };
 }
 

@@ -67,8 +67,9 @@ export function watch(simCluster: SimCluster, rules: Rules, endMs?: number): Wat
     eventLogs.push(line);
     const { entry } = line;
     if (entry.event.endsWith('-submitted') && 'node' in entry && 'job' in entry) submitted(host, entry);
-    if (entry.event === 'incident' && entry.outcome === 'started' && !hasReported(simCluster, entry.node))
+    if (entry.event === 'incident' && entry.outcome === 'started' && !hasReported(simCluster, entry.node)) {
       report(FAULT, `${entry.node} is emptied, but it did not report a fault`);
+    }
   });
   watchBalancing(watched);
   watchMasters(watched, watchCalls(watched));
@@ -115,8 +116,9 @@ function watchBalancing({ simCluster, report }: Watched): void {
         const entry = ganeti.instances().find((instance) => instance.entry.name === name)?.entry;
         const node = ganeti.nodes().find((nodeEntry) => nodeEntry.name === entry?.primary_node);
         const isBlocked = entry?.tags.some((tag) => /autorepair:(?:suspend|.*:failure:)/.test(tag));
-        if (node?.offline !== false || node.drained || isBlocked !== false)
+        if (node?.offline !== false || node.drained || isBlocked !== false) {
           report(BALANCE, `hbal moves ${String(name)}, which must stay where it is`);
+        }
       }
     },
   });

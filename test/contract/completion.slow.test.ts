@@ -19,9 +19,10 @@ print -r -- "$output"
 for (const [shell, script] of [
   ['fish', 'complete -C "gnt-ha sta"'],
   ['zsh', ZSH],
-] as const)
+] as const) {
   it(`${shell} completes the commands of gnt-ha`, { skip: needsRoot }, async () => {
     const options = { agents: true, tools: ['fish', 'zsh'] };
     const { stdout } = await inLayer(['timeout', '20', shell, '-c', script], options);
     assert.match(stdout, /status/);
   });
+}

@@ -99,16 +99,19 @@ function show(cluster: string, title: string): string {
 describe('the dashboard in a real Prometheus', { skip: needsRoot }, () => {
   before(askPrometheus);
 
-  for (const [cluster, expected] of Object.entries(FIRST_ROWS))
+  for (const [cluster, expected] of Object.entries(FIRST_ROWS)) {
     it(`begins with ${expected.join(', ')} for the cluster ${cluster}`, () => {
       const shown = PANELS.filter(({ gridPos }) => gridPos.y === 0).map(({ title }) => show(cluster, title));
       assert.deepEqual(shown, expected);
     });
+  }
 
   it('shows nothing in green without fresh data', () => {
-    for (const cluster of ['outdated', 'silent'])
-      for (const { title, type } of PANELS)
+    for (const cluster of ['outdated', 'silent']) {
+      for (const { title, type } of PANELS) {
         assert.equal(show(cluster, title), type === 'stat' ? NO_DATA : '', title);
+      }
+    }
   });
 
   it('lists each problem with its subject, its remedy and its severity', () => {
@@ -139,11 +142,14 @@ describe('the dashboard in a real Prometheus', { skip: needsRoot }, () => {
     assert.match(show('guest-down', 'Why instances are not protected'), /^web\.lab\.test \| .* the quorum$/);
   });
 
-  for (const [cluster, [health]] of Object.entries(FIRST_ROWS).filter(([name]) => name in CLUSTERS))
+  for (const [cluster, [health]] of Object.entries(FIRST_ROWS).filter(([name]) => name in CLUSTERS)) {
     it(`agrees with the alerts about the cluster ${cluster}`, () => {
       const alerts = answerOf(cluster, ALERTS).map(({ metric }) => metric);
-      if (health === 'CRITICAL (red)')
+      if (health === 'CRITICAL (red)') {
         assert.ok(alerts.some(({ severity, code }) => severity === 'critical' && code));
-      else assert.deepEqual(alerts, []);
+      } else {
+        assert.deepEqual(alerts, []);
+      }
     });
+  }
 });

@@ -16,14 +16,16 @@ describe('the metadata of the installed fence_ganeti', { skip: needsRoot }, () =
   });
 
   it('is accepted by the schemas of the fence agents and of pcs', async () => {
-    for (const schema of ['/usr/share/cluster/relaxng/metadata.rng', '/usr/share/pcs/data/ocf-1.0.rng'])
+    for (const schema of ['/usr/share/cluster/relaxng/metadata.rng', '/usr/share/pcs/data/ocf-1.0.rng']) {
       await inLayer(['xmllint', '--noout', '--nonet', '--relaxng', schema, '-'], { input: fenceMetadata() });
+    }
   });
 
   it('is described by pcs, with every parameter that an administrator can set', async () => {
     const { stdout } = await inLayer(['pcs', 'stonith', 'describe', 'fence_ganeti'], { agents: true });
-    for (const { name } of FENCE_PARAMETERS.filter((parameter) => !HIDDEN.includes(parameter.name)))
+    for (const { name } of FENCE_PARAMETERS.filter((parameter) => !HIDDEN.includes(parameter.name))) {
       assert.match(stdout, new RegExp(`^  ${name}\\b`, 'm'));
+    }
   });
 
   it('is described by crmsh', async () => {

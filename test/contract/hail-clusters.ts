@@ -12,7 +12,8 @@ const CLUSTER_TAGS = [
   'htools:desiredlocation:rack',
 ];
 
-const [NODE_MEMORY, SOURCE] = [4_096, 'n0'];
+const NODE_MEMORY = 4_096;
+const SOURCE = 'n0';
 
 interface Guest {
   readonly name: string;

@@ -40,7 +40,8 @@ const REFUSALS: readonly SoftRule[] = [
 
 function assess(cluster: GeneratedCluster, instance: string, node: string): readonly BrokenRule[] {
   const { layout, targets } = toFacts(cluster);
-  const [resident, load] = [layout?.residents.get(instance), layout?.nodes.get(node)];
+  const resident = layout?.residents.get(instance);
+  const load = layout?.nodes.get(node);
   assert.ok(resident !== undefined && load !== undefined);
   const group = targets.flatMap(({ name, group }) => (group === 'g' ? (layout?.nodes.get(name) ?? []) : []));
   return createAssessor(resident, { source: layout?.nodes.get(resident.primary), group })(load);
@@ -130,11 +131,12 @@ async function compareChoices(count: number): Promise<string> {
   const tally = { same: 0, better: 0, other: 0 };
   for (const [index, { cluster, theirs, facts, requests }] of cases.entries()) {
     const ours = placeAll({ ...facts, advice: answers[index] }, requests);
-    for (const placement of ours.values())
+    for (const placement of ours.values()) {
       assert.ok(
         placement.kind !== 'fits' || listTargets(cluster).includes(placement.node ?? ''),
         'it left its group',
       );
+    }
     const followed = requests.map((request) => ({
       ...request,
       needs: request.needs.map((need) => ({ ...need, on: theirs.get(request.instance) })),

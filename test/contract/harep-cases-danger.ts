@@ -185,8 +185,9 @@ export const DANGERS: readonly HarepCase[] = [
       queue.submit([REPLACE]);
       queue.script = undefined;
       luxid.after = async ({ method, args: [table] }) => {
-        if (method === 'Query' && table === 'instance' && queue.find(1)?.status === 'running')
+        if (method === 'Query' && table === 'instance' && queue.find(1)?.status === 'running') {
           queue.finish(1);
+        }
         return undefined;
       };
     },

@@ -45,7 +45,8 @@ function harepIsRight(instance: ClusterInstance, cluster: Cluster): boolean {
 /** Returns the tag of a failure that no longer counts (docs/how-to/repair-policy.md). harep keeps each one. */
 function findEndedFailure(instance: ClusterInstance, cluster: Cluster): string | undefined {
   const tag = instance.tags.find((text) => text.includes(':failure:'));
-  const [needed, policy] = [harepNeeds(instance, cluster), findPolicy(instance, cluster, Date.now())];
+  const needed = harepNeeds(instance, cluster);
+  const policy = findPolicy(instance, cluster, Date.now());
   if (tag === undefined || tag.includes(':reinstall:') || policy === 'suspended') return undefined;
   const mayFailOver = policy === 'failover' || policy === 'reinstall';
   const isOver =

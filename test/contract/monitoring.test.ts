@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { DOCS_DIR } from '../../src/env/paths.ts';
 import { METRICS } from '../../src/monitoring/metrics.ts';
-import { REASONS } from '../../src/ocf/reasons.ts';
+import { REASONS } from '../../src/problems/reasons.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');
 const read = (path: string): string => readFileSync(join(PROJECT, path), 'utf8');
@@ -25,8 +25,9 @@ function assertIsKnown(text: string): void {
   );
   for (const [, name = '', selected = ''] of text.matchAll(/\b(ganeti_ha_\w+)\{([^}]*)\}/g)) {
     const labels = METRICS.find((metric) => metric.name === name)?.labels ?? [];
-    for (const [, label = ''] of selected.matchAll(/(\w+)[=!]/g))
+    for (const [, label = ''] of selected.matchAll(/(\w+)[=!]/g)) {
       assert.ok([...labels, 'cluster'].includes(label), `${name} has no label ${label}`);
+    }
   }
 }
 
@@ -59,7 +60,8 @@ describe('the dashboard', () => {
   it('asks for one cluster in each query', () => {
     const queries = [...DASHBOARD.matchAll(/"expr": "(.*)"/g)].map(([, query = '']) => query);
     assert.ok(queries.length > 10);
-    for (const query of queries)
+    for (const query of queries) {
       assert.equal(query.split('ganeti_ha_').length, query.split('cluster=\\"$cluster\\"').length, query);
+    }
   });
 });

@@ -18,12 +18,13 @@ describe("Debian's promtool", { skip: needsRoot }, () => {
       input,
     });
 
-  for (const name of ['guest-down', 'no-quorum'] as const)
+  for (const name of ['guest-down', 'no-quorum'] as const) {
     it(`finds nothing wrong with the metrics of the cluster ${name}`, async () => {
       const metrics = metricsText(await CLUSTERS[name]());
       const { code, stdout, stderr } = await promtool('promtool check metrics', metrics);
       assert.deepEqual([code, stdout, stderr], [0, '', '']);
     });
+  }
 
   it('finds nothing wrong with the alert rules', async () => {
     const { code, stderr } = await promtool(

@@ -14,7 +14,8 @@ import { needsRoot } from './needs-root.ts';
 
 const { version, notes } = newestRelease();
 
-const [DEB, RPM] = [`ganeti-ha_${version}_amd64.deb`, `ganeti-ha-${version}-1.x86_64.rpm`];
+const DEB = `ganeti-ha_${version}_amd64.deb`;
+const RPM = `ganeti-ha-${version}-1.x86_64.rpm`;
 
 const RELEASE = `${process.execPath} /project/packaging/release/release.ts`;
 
@@ -123,12 +124,13 @@ describe('a release', { skip: needsRoot }, () => {
       /Hash Sum mismatch/,
     ],
     ['its signature was removed', 'rm /srv/release/InRelease', /is not signed/],
-  ] as const)
+  ] as const) {
     it(`is refused by apt if ${title}`, async () => {
       const { code, stdout, stderr } = await run(`${SERVE}\n${forge}\n${INSTALL}`);
       assert.equal(code, 100, stdout + stderr);
       assert.match(stdout + stderr, refusal);
     });
+  }
 
   it('has the tested deb, and an rpm with the same binary', async () => {
     await succeed(`

@@ -14,8 +14,9 @@ const RISK: readonly string[] = TYPES;
  */
 export function checkRepair(op: ClusterOpcode, cluster: Cluster, nowMs: number): Attempt {
   const instance = cluster.findInstance(op.instance_name);
-  if (instance === undefined)
+  if (instance === undefined) {
     return op.OP_ID.startsWith('OP_INSTANCE_') ? failure('there is no such instance') : DONE;
+  }
   const need = checkNeed(op, instance, cluster);
   const checked = need.kind === 'failed' ? need : checkPermission(op, instance, cluster, nowMs);
   return checked.kind === 'done' ? DONE : failure(`${op.OP_ID} of ${instance.name}: ${checked.message}`);
@@ -73,8 +74,9 @@ function checkPermission(
   cluster: Cluster,
   nowMs: number,
 ): Attempt {
-  if (instance.tags.some((tag) => new RegExp(`^${PREFIX}result:.*:failure:`).test(tag)))
+  if (instance.tags.some((tag) => new RegExp(`^${PREFIX}result:.*:failure:`).test(tag))) {
     return failure('it has failed');
+  }
   const nearest = findPolicy(instance, cluster, nowMs);
   if (nearest === 'suspended') return failure('it is suspended');
   // A started repair keeps the permission of its `pending` tag. The repair may move the instance to another node

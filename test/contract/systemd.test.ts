@@ -44,8 +44,9 @@ describe("Ganeti's daemons under systemd", { skip: needsRoot }, () => {
   it('vote again at their next start by default', () => votersHave('restarted', '-f'));
 
   it('skip the vote at every later start if that is persistent, also after a crash', () => {
-    for (const occasion of ['restarted', 'all restarted', 'crashed', 'reloaded by another'])
+    for (const occasion of ['restarted', 'all restarted', 'crashed', 'reloaded by another']) {
       votersHave(`overridden, ${occasion}`, `-f|${SKIPS}`);
+    }
   });
 
   it('vote again when the persistent setting is removed, and skip the vote when it is made again', () => {

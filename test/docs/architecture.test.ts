@@ -21,13 +21,15 @@ it('ARCHITECTURE.md has at most 200 lines', () => {
 });
 
 it('each file and each function that it names exists', () => {
-  for (const [path = ''] of listMatches(/`(\w[\w/.-]*\/[\w.-]*)`/g))
+  for (const [path = ''] of listMatches(/`(\w[\w/.-]*\/[\w.-]*)`/g)) {
     assert.ok(
       [path, `src/${path}`].some((name) => existsSync(join(PROJECT, name))),
       path,
     );
-  for (const [file, name] of listMatches(/`([\w/-]+\.ts)` \| `(\w+)` \|$/gm))
+  }
+  for (const [file, name] of listMatches(/`([\w/-]+\.ts)` \| `(\w+)` \|$/gm)) {
     assert.match(readText(`src/${file}`), new RegExp(`function ${name}\\(`), name);
+  }
 });
 
 it('its invariants are those of the scenarios, the campaign and the drills, with the same numbers', () => {

@@ -78,8 +78,11 @@ for (const page of ['README.md', ...PAGES]) {
       for (const line of findCommands(span)) it(line, () => checkCommand(line, true));
       if (/^--(?:set|bmc|mode|autorepair) /.test(span)) it(span, () => checkCommand(`gnt-ha setup ${span}`));
       if (!SETTING.test(span)) continue;
-      if (span.includes('=')) it(span, () => checkCommand(`gnt-ha setup --set ${span}`));
-      else it(span, () => assert.equal(explainUnknownKey(span), undefined));
+      if (span.includes('=')) {
+        it(span, () => checkCommand(`gnt-ha setup --set ${span}`));
+      } else {
+        it(span, () => assert.equal(explainUnknownKey(span), undefined));
+      }
     }
   });
 }
@@ -96,8 +99,10 @@ describe('the check of the examples', () => {
   for (const line of [
     'gnt-instance add-tags db ocf:repair:prio:90',
     'gnt-cluster add-tags ocf:ganeti-node:mode:ful',
-  ])
+  ]) {
     it(`rejects ${line}`, () => assert.throws(() => checkTags(line)));
-  for (const words of ['explain', 'status --al', 'setup --set web.prot=0', 'setup --set web.port=none'])
+  }
+  for (const words of ['explain', 'status --al', 'setup --set web.prot=0', 'setup --set web.port=none']) {
     it(`rejects gnt-ha ${words}`, () => assert.throws(() => checkCommand(`gnt-ha ${words}`, true)));
+  }
 });

@@ -66,7 +66,8 @@ describe('the page of benchmarks', () => {
   });
 
   it('names the commands that measure', () => {
-    for (const command of ['bench', 'bench -- demo', 'bench -- size', 'bench -- failover'])
+    for (const command of ['bench', 'bench -- demo', 'bench -- size', 'bench -- failover']) {
       assert.ok(page.includes(`\`npm run ${command}\``), command);
+    }
   });
 });

@@ -103,8 +103,9 @@ describe('docs/reference/json.md', () => {
     assert.deepEqual(names(rows('`why`:').get('decision')), Object.keys(DECISION_SHAPE.entries));
     for (const name of ['about', 'kind'] as const) {
       const described = rows(DECISION).get(name) ?? '';
-      for (const option of DECISION_SHAPE.entries[name].options)
+      for (const option of DECISION_SHAPE.entries[name].options) {
         assert.ok(described.includes(`\`${option}\``), option);
+      }
     }
   });
 
@@ -112,16 +113,18 @@ describe('docs/reference/json.md', () => {
     const documented = rows(INSTANCES);
     for (const name of ['policy', 'next'] as const) {
       const text = documented.get(name) ?? '';
-      for (const field of Object.keys(INSTANCE_SHAPE.entries[name].entries))
+      for (const field of Object.keys(INSTANCE_SHAPE.entries[name].entries)) {
         assert.ok(text.includes(`\`${field}\``), `${field} of ${name}`);
+      }
     }
   });
 
   it('documents every event of --watch, and every field of a job event', () => {
     const text = PAGE.split('With `--watch`')[1] ?? '';
     const { entries } = REPAIR_EVENT_SHAPE;
-    for (const word of [...entries.event.options, ...Object.keys(entries)])
+    for (const word of [...entries.event.options, ...Object.keys(entries)]) {
       assert.ok(text.includes(`\`${word}\``), word);
+    }
   });
 
   it('names every state of an instance', () => {

@@ -130,8 +130,9 @@ async function runAll(): Promise<boolean> {
   }
 
   console.log(['', ...findings.summarize()].join('\n'));
-  for (const title of obsoleteLimits)
+  for (const title of obsoleteLimits) {
     console.log(`The example of "${title}" no longer reaches that limit. Correct it, or remove the limit.`);
+  }
   console.log(`${findings.count} histories failed, and ${explained.count} ended at a documented limit.`);
   return findings.count === 0 && obsoleteLimits.length === 0;
 }

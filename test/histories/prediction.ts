@@ -40,8 +40,9 @@ export function checkPrediction(run: Run, { atMs, protectedGuests }: Prediction)
         ({ entry, runsOn, suspendedOn }) =>
           entry.name === guest && runsOn.some((node) => !suspendedOn.includes(node)),
       );
-    if (!isRunning)
+    if (!isRunning) {
       run.fail(`prediction: ${guest} was called protected, but does not run after the fencing of ${host}`);
+    }
   }
   return promised.length;
 }

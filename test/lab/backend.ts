@@ -3,8 +3,9 @@
 import { availableParallelism, loadavg } from 'node:os';
 
 const { LAB = '' } = process.env;
-if (!['', 'namespaces', 'vagrant'].includes(LAB))
+if (!['', 'namespaces', 'vagrant'].includes(LAB)) {
   throw new Error(`LAB is "${LAB}". Use namespaces or vagrant`);
+}
 
 export const isVagrant = LAB === 'vagrant';
 

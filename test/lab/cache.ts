@@ -20,7 +20,8 @@ export function markUsed(dir: string): string {
 export function removeStale(parent: string, maxAgeDays: number): void {
   for (const name of readdirSync(parent)) {
     const ageDays = (Date.now() - statSync(join(parent, name)).mtimeMs) / 86_400_000;
-    if (ageDays > maxAgeDays || name.startsWith(UNFINISHED_PREFIX))
+    if (ageDays > maxAgeDays || name.startsWith(UNFINISHED_PREFIX)) {
       rmSync(join(parent, name), { recursive: true, force: true });
+    }
   }
 }

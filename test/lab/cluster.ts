@@ -136,8 +136,9 @@ export class Lab {
 
   /** Returns the command line that runs `argv` in a host. Throws if the host is off. */
   async enterCommand(host: string, argv: readonly string[], hasTerminal = false): Promise<readonly string[]> {
-    if (isVagrant && (await this.isOn(host)))
+    if (isVagrant && (await this.isOn(host))) {
       return sshCommand(this.paths, host, argv, hasTerminal ? '-t' : '-T');
+    }
     const init = await hostInit(this.paths, host);
     if (init === undefined) throw new Error(`${host} is off: nothing was run there`);
     const namespaces = ['--mount', '--uts', '--ipc', '--net', '--pid'];

@@ -85,8 +85,11 @@ export function runCommand(argv: readonly string[], options: CommandOptions = {}
       const allowedMs = timeoutMs * (options.check === false ? 1 : measureOverload());
       const leftMs = allowedMs - (performance.now() - startedMs);
       hasTimedOut = leftMs <= 0;
-      if (hasTimedOut) child.kill('SIGKILL');
-      else limit = setTimeout(enforceLimit, leftMs);
+      if (hasTimedOut) {
+        child.kill('SIGKILL');
+      } else {
+        limit = setTimeout(enforceLimit, leftMs);
+      }
     };
     let limit = setTimeout(enforceLimit, timeoutMs);
     let code = 1;
@@ -103,8 +106,11 @@ export function runCommand(argv: readonly string[], options: CommandOptions = {}
     child.once('close', () => {
       const durationMs = Math.round(performance.now() - startedMs);
       const result: CommandResult = { code, ...kept, timedOut: hasTimedOut, durationMs };
-      if (options.check !== false && (code !== 0 || hasTimedOut)) reject(new CommandFailed(argv, result));
-      else resolve(result);
+      if (options.check !== false && (code !== 0 || hasTimedOut)) {
+        reject(new CommandFailed(argv, result));
+      } else {
+        resolve(result);
+      }
     });
   });
 }

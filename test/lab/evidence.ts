@@ -34,8 +34,9 @@ export async function collectEvidence(lab: Lab, label: string): Promise<string> 
     copyIfThere(join(lab.paths.shared, host), join(folder, host, 'lab'));
     copyIfThere(join(lab.paths.run, `${host}.console`), join(folder, host, 'console'));
   }
-  for (const file of ['timeline', 'holder.log', 'config.json', 'guest-reports', 'guest-consoles'])
+  for (const file of ['timeline', 'holder.log', 'config.json', 'guest-reports', 'guest-consoles']) {
     copyIfThere(join(lab.paths.run, file), join(folder, file));
+  }
   const hostsOn = await lab.hostsOn().catch(() => []);
   await Promise.all(hostsOn.map((host) => askHost(lab, host, folder)));
   return folder;

@@ -52,8 +52,9 @@ export async function formGaneti(lab: Lab): Promise<void> {
   );
   settings.push('--ssh-key-type=rsa', '--ssh-key-bits=2048');
   const known = await lab.exec(master, ['cat', '/var/lib/ganeti/ssconf_node_list'], { check: false });
-  if (known.code !== 0)
+  if (known.code !== 0) {
     await lab.exec(master, ['gnt-cluster', 'init', ...settings, clusterName], { timeoutMs: 90_000 });
+  }
   // `gnt-cluster init` has replaced root's SSH key. The other hosts must accept the new key before `gnt-node add`.
   const { stdout: key } = await lab.exec(master, ['cat', '/root/.ssh/id_rsa.pub']);
   for (const host of others) {

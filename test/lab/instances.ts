@@ -94,7 +94,8 @@ export async function instances(lab: Lab, host?: string): Promise<ReadonlyMap<st
   const rows = await queryLuxid<Row>(lab, host ?? (await masterOf(lab)), 'instance', fields);
   return new Map(
     rows.map(([long, primary, secondaries, admin, tags]) => {
-      const [name, secondary] = [shortName(long), secondaries.map(shortName)[0]];
+      const name = shortName(long);
+      const secondary = secondaries.map(shortName)[0];
       return [name, { name, host: shortName(primary), secondary, admin, tags }];
     }),
   );

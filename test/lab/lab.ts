@@ -61,8 +61,9 @@ export function labAt(dir?: string): Lab {
 
 /** Starts a lab, or boots the hosts that are off in a running lab. Returns when both clusters are formed. */
 export async function openLab(options: UpOptions): Promise<Lab> {
-  if (isVagrant && options.realGuests)
+  if (isVagrant && options.realGuests) {
     throw new Error('only the lab in namespaces has guests that write records');
+  }
   if (isVagrant) return await openMachines(options.hosts, 'empty');
   const lack = findLackForLab() ?? (options.blockStorage ? findLackForBlockStorage() : undefined);
   if (lack !== undefined) throw new Error(`no lab was started: ${lack}`);
@@ -86,8 +87,9 @@ async function vagrant(args: readonly string[], settings: Readonly<Record<string
 
 /** Ends all processes, mounts and network devices of a lab. Deletes its disks unless `keep` is true. */
 export async function closeLab(lab: Lab, options: { readonly keep?: boolean } = {}): Promise<void> {
-  if (isVagrant && lab.hosts.length > 0)
+  if (isVagrant && lab.hosts.length > 0) {
     await vagrant(options.keep ? ['halt'] : ['destroy', '-f'], { LAB_NODES: String(lab.hosts.length) });
+  }
   await endHolder(lab, options);
 }
 
@@ -120,8 +122,9 @@ async function bringUp(paths: LabPaths, options: UpOptions): Promise<Lab> {
   }
   await Promise.all(hosts.map((host) => lab.boot(host)));
   report('hosts are on');
-  if (options.watcher === false)
+  if (options.watcher === false) {
     await Promise.all(hosts.map((host) => lab.exec(host, 'sed -i /ganeti-watcher/d /etc/cron.d/ganeti')));
+  }
   if (!services) return lab;
   await waitForMembers(lab);
   report('Pacemaker has all members and quorum');
@@ -199,7 +202,8 @@ async function layersBelow(
 
 async function agents(base: Layer): Promise<Layer> {
   const deb = builtPackage();
-  if (deb === undefined)
+  if (deb === undefined) {
     throw new Error('no build/ganeti-ha_*_amd64.deb: `npm run package` first, or up with --no-agents');
+  }
   return await agentsLayer(base, deb);
 }

@@ -33,8 +33,11 @@ export async function provisionHosts(
     mkdirSync(seed, { recursive: true });
     const keygen = ['ssh-keygen', '-q', '-t', 'rsa', '-b', '2048', '-N', '', '-C', 'lab', '-f', 'adminkey'];
     const binds = [{ source: seed, target: '/seed', readOnly: false }];
-    if (lower === undefined) await runCommand(keygen, { cwd: seed });
-    else await enterOverlay(keygen, { lower, binds, cwd: '/seed' });
+    if (lower === undefined) {
+      await runCommand(keygen, { cwd: seed });
+    } else {
+      await enterOverlay(keygen, { lower, binds, cwd: '/seed' });
+    }
   }
   for (const host of hosts) {
     const root = join(paths.run, 'provision', host);
@@ -42,8 +45,9 @@ export async function provisionHosts(
       mkdirSync(dirname(join(root, path)), { recursive: true });
       writeFileSync(join(root, path), text, { mode: 0o644 });
     }
-    for (const key of ['adminkey', 'adminkey.pub'])
+    for (const key of ['adminkey', 'adminkey.pub']) {
       copyFileSync(join(seed, key), join(root, 'etc/lab/seed', key));
+    }
   }
 }
 

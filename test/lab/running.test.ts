@@ -48,10 +48,11 @@ test('an instance runs on the host that saw it last', () => {
 });
 
 test('a host that is off or has just booted runs no instance', () => {
-  for (const boot of [[], [['h1', 'boot'] as const]])
+  for (const boot of [[], [['h1', 'boot'] as const]]) {
     inLab([['h1', 'instances', 'web'], ['h1', 'power-off'], ...boot], (lab) => {
       assert.deepEqual(runsOn(lab, 'web'), []);
     });
+  }
 });
 
 test('an instance has moved when another host has run it since', () => {
@@ -81,7 +82,7 @@ test('an instance that runs on two hosts at the same time is reported', () => {
 });
 
 test('an instance that runs on one host after the other is not reported', () => {
-  for (const end of ['power-off', 'instances'] as const)
+  for (const end of ['power-off', 'instances'] as const) {
     inLab(
       [
         ['h1', 'instances', 'web'],
@@ -92,4 +93,5 @@ test('an instance that runs on one host after the other is not reported', () => 
         assert.deepEqual(ranTwice(lab, 0), []);
       },
     );
+  }
 });

@@ -46,9 +46,13 @@ export async function waitFor<T>(
     let lastSeen: string;
     try {
       const answer = await question();
-      if (answer instanceof NotYet) lastSeen = answer.seen;
-      else if (answer !== false && answer !== undefined) return answer;
-      else lastSeen = String(answer);
+      if (answer instanceof NotYet) {
+        lastSeen = answer.seen;
+      } else if (answer !== false && answer !== undefined) {
+        return answer;
+      } else {
+        lastSeen = String(answer);
+      }
     } catch (error) {
       lastSeen = error instanceof Error ? error.message : String(error);
     }

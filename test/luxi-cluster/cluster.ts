@@ -93,9 +93,11 @@ export function makeCluster(description: ClusterDescription): Cluster {
   const instances = (description.instances ?? []).map(makeInstance);
   const nodesByName = byName(nodes);
   const instancesByName = byName(instances);
-  for (const { name, pnode, snode } of instances)
-    for (const place of snode === undefined ? [pnode] : [pnode, snode])
+  for (const { name, pnode, snode } of instances) {
+    for (const place of snode === undefined ? [pnode] : [pnode, snode]) {
       if (nodesByName.get(place)?.name !== place) throw new Error(`${name} is on the unknown node ${place}`);
+    }
+  }
   return {
     name: 'gcluster.lab.test',
     master: nodes.find((node) => !node.offline && !node.drained)?.name ?? '',
@@ -133,8 +135,9 @@ function makeNode(node: NodeDescription, index: number, groups: readonly Cluster
 
 function makeInstance(instance: InstanceDescription, index: number): ClusterInstance {
   const { name, template, pnode, snode, adminState = 'up', memory = 128 } = instance;
-  if ((template === 'drbd') !== (snode !== undefined))
+  if ((template === 'drbd') !== (snode !== undefined)) {
     throw new Error(`${name}: only drbd has a secondary, and it needs one`);
+  }
   return {
     uuid: uuid('c', index),
     name,

@@ -65,7 +65,8 @@ function formatHookOutput(
   node: ClusterNode,
   { kind }: GuestsRequest | ScriptRequest,
 ): string {
-  const [guests, ends] = [listGuests(cluster, node), listEnds(cluster, node)];
+  const guests = listGuests(cluster, node);
+  const ends = listEnds(cluster, node);
   const devices = ends.flatMap(({ minor, state }) =>
     state
       ? ` ${minor}: ${state} ds:UpToDate/${state.includes('Unknown') ? 'DUnknown' : 'UpToDate'} C r-----`
@@ -75,8 +76,9 @@ function formatHookOutput(
   const complete = (...lines: readonly string[]): string => [...lines, 'complete'].join('\\n');
   if (kind === 'take-fingerprint') return complete(...guests.map(({ name }) => name), ...devices);
   if (kind === 'report-guests') return JSON.stringify({ guests, userDown: [], poweredOff: [] });
-  if (kind !== 'report-mirrors')
+  if (kind !== 'report-mirrors') {
     return JSON.stringify({ incomplete: [], outdated: [], kind: 'ended', count: 0 });
+  }
   const minors = Object.fromEntries(ends.map(({ minor, witness }) => [minor, witness]));
   return complete(...devices, JSON.stringify({ minors }));
 }
@@ -108,10 +110,11 @@ function listEnds(cluster: Cluster, node: ClusterNode): readonly End[] {
     if (!running && processes.size === 0) return [{ minor, witness: { connectedMs: CONNECTED_MS } }];
     const [role, peerRole, peer] =
       pnode === node.name ? ['Primary', 'Secondary', snode] : ['Secondary', 'Primary', pnode];
-    if (!isMirrorCut && isAnswering(cluster.node(peer)))
+    if (!isMirrorCut && isAnswering(cluster.node(peer))) {
       return [
         { minor, state: `cs:Connected ro:${role}/${peerRole}`, witness: { connectedMs: CONNECTED_MS } },
       ];
+    }
     const witness = { connectedMs: CONNECTED_MS, end: isMirrorCut ? 'lost' : 'fenced' } as const;
     return [{ minor, state: `cs:StandAlone ro:${role}/Unknown`, witness }];
   });

@@ -76,8 +76,9 @@ function needsPrimary(cluster: Cluster, { pnode }: ClusterInstance): void {
 }
 
 function replaceSecondary(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): unknown {
-  if (instance.template !== 'drbd' || op.mode !== 'replace_new_secondary')
+  if (instance.template !== 'drbd' || op.mode !== 'replace_new_secondary') {
     throw wrongInput('Can only run replace disks for DRBD8-based instances');
+  }
   needsPrimary(cluster, instance);
   instance.snode = place(cluster, instance, 'secondary', [instance.pnode, instance.snode ?? '']).name;
   instance.isMirrorCut = false;
@@ -86,8 +87,9 @@ function replaceSecondary(cluster: Cluster, instance: ClusterInstance, op: Clust
 
 /** Ganeti skips the check of the admin state only if the primary is marked offline (instance_storage.py:983). */
 function recreateDisks(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): unknown {
-  if (!cluster.node(instance.pnode).offline && instance.adminState === 'up')
+  if (!cluster.node(instance.pnode).offline && instance.adminState === 'up') {
     throw wrongState(`Instance '${instance.name}' is marked to be up, cannot recreate disks`);
+  }
   if (typeof op.iallocator !== 'string') throw wrongInput('the described cluster needs an iallocator');
   const excluded = [instance.pnode, instance.snode ?? ''];
   const primary = place(cluster, instance, 'primary', excluded).name;
@@ -101,10 +103,12 @@ function recreateDisks(cluster: Cluster, instance: ClusterInstance, op: ClusterO
 }
 
 function reinstall(cluster: Cluster, instance: ClusterInstance): unknown {
-  if (cluster.node(instance.pnode).offline)
+  if (cluster.node(instance.pnode).offline) {
     throw wrongState(`Instance '${instance.name}': primary node offline, cannot reinstall`);
-  if (instance.adminState !== 'down')
+  }
+  if (instance.adminState !== 'down') {
     throw wrongState(`Instance '${instance.name}' is marked to be ${instance.adminState}, cannot reinstall`);
+  }
   instance.blank = false;
   return null;
 }
@@ -125,8 +129,9 @@ function setNodeFlags(cluster: Cluster, op: ClusterOpcode): unknown {
 /** A DRBD instance moves to its secondary, an instance on shared storage to any node (instance_migration.py:335). */
 function failover(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): unknown {
   const { template } = instance;
-  if (template === 'plain' || template === 'file')
+  if (template === 'plain' || template === 'file') {
     throw wrongState(`Instance's disk layout '${template}' does not allow failovers`);
+  }
   arrive(instance, targetOf(cluster, instance, op));
   instance.running = instance.adminState === 'up';
   return null;
@@ -134,8 +139,9 @@ function failover(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode
 
 function migrate(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): unknown {
   const { template } = instance;
-  if (template === 'plain' || template === 'file')
+  if (template === 'plain' || template === 'file') {
     throw wrongState(`Instance's disk layout '${template}' does not allow migrations`);
+  }
   const primary = cluster.node(instance.pnode);
   if (!instance.running || primary.offline) {
     if (op.allow_failover === true) return failover(cluster, instance, op);
@@ -149,8 +155,9 @@ function migrate(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode)
 function cleanUp(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): unknown {
   const target = targetOf(cluster, instance, op);
   const isOnSource = instance.running || instance.processes.has(instance.pnode);
-  if (!isOnSource && !instance.processes.has(target.name))
+  if (!isOnSource && !instance.processes.has(target.name)) {
     throw new OpcodeError('OpExecError', 'Instance does not seem to be running at all');
+  }
   instance.processes.delete(instance.pnode);
   instance.processes.delete(target.name);
   if (!isOnSource) arrive(instance, target);
@@ -161,12 +168,14 @@ function cleanUp(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode)
 /** Stops the instance and copies its disks from a living node. Works for plain, file and also diskless (run). */
 function move(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): unknown {
   const { template, name } = instance;
-  if (template !== 'plain' && template !== 'file' && template !== 'diskless')
+  if (template !== 'plain' && template !== 'file' && template !== 'diskless') {
     throw wrongState(`Instance disk 0 has disk type ${template} and is not suitable for copying`);
+  }
   const target = usable(cluster.findNode(op.target_node), op.target_node);
   const primary = cluster.node(instance.pnode);
-  if (primary.offline)
+  if (primary.offline) {
     throw new OpcodeError('OpExecError', `Could not shutdown instance ${name} on node ${primary.name}`);
+  }
   instance.pnode = target.name;
   instance.running = instance.adminState === 'up';
   return null;
@@ -177,21 +186,24 @@ function targetOf(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode
   const hasTarget = typeof target === 'string' && target !== '';
   const hasAllocator = typeof iallocator === 'string' && iallocator !== '';
   if (instance.template === 'drbd') {
-    if (hasTarget || hasAllocator)
+    if (hasTarget || hasAllocator) {
       throw wrongInput(`Disk template 'drbd' does not allow a target node or an iallocator`);
+    }
     return usable(cluster.findNode(instance.snode), instance.snode);
   }
   if (hasTarget && hasAllocator) throw wrongInput('Do not specify both, iallocator and node');
   if (hasTarget) return usable(cluster.findNode(target), target);
-  if (!hasAllocator && cluster.defaultIallocator === '')
+  if (!hasAllocator && cluster.defaultIallocator === '') {
     throw wrongInput('No iallocator or node given and no cluster-wide default iallocator found');
+  }
   return place(cluster, instance, 'primary', [instance.pnode]);
 }
 
 function usable(node: ClusterNode | undefined, name: unknown): ClusterNode {
   if (node === undefined) throw unknownEntity(`Node '${String(name)}' not known`);
-  if (!isUsable(node))
+  if (!isUsable(node)) {
     throw wrongState(`Can't use ${node.offline ? 'offline' : 'drained'} node ${node.name}`);
+  }
   return node;
 }
 
@@ -254,12 +266,13 @@ function place(
     )
     .filter(fits)
     .sort((a, b) => free(b) - free(a));
-  if (best === undefined)
+  if (best === undefined) {
     throw new OpcodeError(
       'OpPrereqError',
       `Can't compute nodes using iallocator 'hail': Can't find solution for instance ${instance.name}`,
       'insufficient_resources',
     );
+  }
   return best;
 }
 

@@ -126,10 +126,11 @@ export function checkParameters(op: Readonly<Record<string, unknown>>): Attempt 
   if (own === undefined) return failure(`Invalid value '${id}' for OP_ID`);
   const allowed = [...COMMON, ...own].sort();
   const surplus = Object.keys(op).filter((key) => !allowed.includes(key));
-  if (surplus.length > 0)
+  if (surplus.length > 0) {
     return failure(
       `Superfluous dictionary keys: ${JSON.stringify(surplus)}, but only ${JSON.stringify(allowed)} allowed.`,
     );
+  }
   const needed = [
     'reason',
     ...(id.startsWith('OP_INSTANCE_') ? ['instance_name'] : []),

@@ -17,8 +17,9 @@ export function parseOpcodes(given: unknown): readonly ClusterOpcode[] {
       typeof given === 'object' && given !== null ? { ...given } : {};
     const checked = checkParameters(op);
     if (checked.kind === 'failed') throw new Error(`Failed to parse request: SubmitJob: ${checked.message}`);
-    if (/[^\x00-\x7f]/.test(JSON.stringify(op.reason)))
+    if (/[^\x00-\x7f]/.test(JSON.stringify(op.reason))) {
       throw new OpcodeError('GenericError', 'commitBuffer: invalid argument (invalid character)');
+    }
     return { ...op, OP_ID: String(op.OP_ID) };
   });
 }

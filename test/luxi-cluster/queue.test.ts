@@ -51,7 +51,8 @@ describe('the luxid for tests with real processes', () => {
       [{ OP_ID: 'OP_CLUSTER_REDIST_CONF' }, /'reason' not found/],
       [{ ...FAILOVER, OP_ID: 'OP_INSTANCE_REPLACE_DISKS' }, /'mode' not found/],
       [{ ...FAILOVER, reason: [['t', 'ä', 1]] }, /invalid character/],
-    ] as const)
+    ] as const) {
       assert.throws(() => parseOpcodes([op]), error);
+    }
   });
 });

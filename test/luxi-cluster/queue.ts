@@ -97,9 +97,11 @@ export function makeQueue(cluster: Cluster): JobQueue {
           job.status = 'waiting';
           continue;
         }
-        if (dependencies.kind === 'failed')
+        if (dependencies.kind === 'failed') {
           failFrom(job, 0, new OpcodeError('OpExecError', dependencies.message));
-        else if (!step(job)) continue;
+        } else if (!step(job)) {
+          continue;
+        }
         hasMoved = true;
       }
     }
@@ -113,10 +115,11 @@ export function makeQueue(cluster: Cluster): JobQueue {
       if (required === undefined) return failure(`Dependency job ${String(id)} not found`);
       if (!isEnded(required)) return { kind: 'waiting' };
       const statuses: readonly unknown[] = Array.isArray(wanted) ? wanted : [];
-      if (statuses.length > 0 && !statuses.includes(required.status))
+      if (statuses.length > 0 && !statuses.includes(required.status)) {
         return failure(
           `Dependency job ${required.id} finished with status '${required.status}', not one of '${statuses.join(', ')}' as required`,
         );
+      }
     }
     return DONE;
   };

@@ -61,8 +61,11 @@ const unused = [...listed];
 // Each line excuses one mutant.
 const unlisted: string[] = [];
 for (const { name } of survivors) {
-  if (unused.includes(name)) unused.splice(unused.indexOf(name), 1);
-  else unlisted.push(name);
+  if (unused.includes(name)) {
+    unused.splice(unused.indexOf(name), 1);
+  } else {
+    unlisted.push(name);
+  }
 }
 for (const name of unlisted) console.log(`survives, and is not listed: ${name}`);
 for (const name of unused) console.log(`is listed, but does not survive: ${name}`);

@@ -53,7 +53,8 @@ async function attempt(run: () => unknown): Promise<string | undefined> {
 const durationsMs = new Map<number, number>();
 
 /** Stryker's `TestStatus`. */
-const [SUCCESS, FAILED] = [0, 1];
+const SUCCESS = 0;
+const FAILED = 1;
 
 async function dryRun(): Promise<object> {
   await loadTests();
@@ -79,8 +80,9 @@ async function mutantRun({ activeMutant, testFilter, hitLimit }: MutantRun): Pro
     const beganMs = performance.now();
     const failureMessage = await attempt(run);
     if (failureMessage === undefined) durationsMs.set(index, performance.now() - beganMs);
-    if (failureMessage !== undefined)
+    if (failureMessage !== undefined) {
       return { status: 'killed', killedBy: [String(index)], failureMessage, nrOfTests: position + 1 };
+    }
   }
   return { status: 'survived', nrOfTests: tests.length };
 }

@@ -64,11 +64,12 @@ describe('the two forms of the master role', () => {
         .map((action) => action.name)
         .filter((action) => ROLE_ACTIONS.includes(action));
       assert.deepEqual(advertised, name === 'ganeti-master-promotable' ? ROLE_ACTIONS : [], name);
-      if (name !== 'ganeti-master-promotable')
+      if (name !== 'ganeti-master-promotable') {
         assert.ok(
           actions.every(({ role }) => role === undefined),
           name,
         );
+      }
     }
     assert.ok(ROLE_ACTIONS.every((action) => Object.hasOwn(promotableActions.actions, action)));
     assert.ok(ROLE_ACTIONS.every((action) => !Object.hasOwn(masterActions.actions, action)));

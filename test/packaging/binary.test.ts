@@ -51,11 +51,12 @@ describe('the standalone binary', () => {
     assert.equal(metadataWith({}), readFileSync(METADATA, 'utf8'));
   });
 
-  for (const name of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable'])
+  for (const name of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable']) {
     it(`prints the metadata of ${name} as the user nobody`, { skip: isRoot ? false : 'needs root' }, () => {
       const asNobody = { argv0: name, uid: 65534, gid: 65534 };
       assert.equal(metadataWith({}, asNobody), readFileSync(join(METADATA, `../${name}.xml`), 'utf8'));
     });
+  }
 
   it('needs no files except its shared libraries', {
     skip: isRoot ? false : 'chroot needs root',

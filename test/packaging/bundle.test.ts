@@ -63,13 +63,15 @@ describe('the bundled code', async () => {
 
   for (const [agent, folder] of Object.entries(AGENTS)) {
     it(`loads no npm package and no network module of Node at the start of a ${agent} monitor`, () => {
-      for (const entry of ['agents/main.ts', `agents/${agent}.ts`, `src/ocf-actions/${folder}-monitor.ts`])
+      for (const entry of ['agents/main.ts', `agents/${agent}.ts`, `src/ocf-actions/${folder}-monitor.ts`]) {
         assertLight(entry);
+      }
     });
   }
 
   // Pacemaker fences a node whose stop takes too long.
-  for (const entry of ['src/ocf-actions/node.ts', 'src/ocf-actions/master-stop.ts'])
+  for (const entry of ['src/ocf-actions/node.ts', 'src/ocf-actions/master-stop.ts']) {
     it(`loads no npm package and no network module of Node for a stop, in ${entry}`, () =>
       assertLight(entry));
+  }
 });

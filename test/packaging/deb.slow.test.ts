@@ -10,7 +10,7 @@ import { before, describe, it } from 'node:test';
 import { makePackage, packInto } from '../../packaging/deb/package.ts';
 import { debianChangelog, readReleases } from '../../packaging/deb/release.ts';
 import { DOCS_DIR } from '../../src/env/paths.ts';
-import { REASONS } from '../../src/ocf/reasons.ts';
+import { REASONS } from '../../src/problems/reasons.ts';
 import { filesOf } from '../runner/files.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');
@@ -58,8 +58,9 @@ describe('the Debian package', () => {
     const files = paths.filter(
       (path) => !path.endsWith('/') && !path.startsWith(DIAGNOSE) && !path.startsWith(`.${DOCS_DIR}/`),
     );
-    for (const page of filesOf('docs/**/*.*'))
+    for (const page of filesOf('docs/**/*.*')) {
       assert.ok(paths.includes(page.replace('docs', `.${DOCS_DIR}`)), page);
+    }
     const hooks = [...HOOKS, ...SHARING.keys()].sort();
     assert.deepEqual(files.sort(), [
       `.${CRON}`,
@@ -141,17 +142,19 @@ describe('the Debian package', () => {
       ...HOOKS.map((hook) => `.${SHIPPED}/${hook}`),
       './usr/share/ganeti-ha/ganeti-hook',
       ...scripts,
-    ])
+    ]) {
       assert.ok(
         listing.some((line) => line.startsWith('-rwxr-xr-x') && line.endsWith(` ${path}`)),
         path,
       );
+    }
   });
 
   it('has the page of each reason code', () => {
     const listing = execFileSync('dpkg-deb', ['--contents', deb], { encoding: 'utf8' });
-    for (const code of Object.keys(REASONS))
+    for (const code of Object.keys(REASONS)) {
       assert.ok(listing.includes(` .${DOCS_DIR}/reference/reasons/${code}.md\n`), code);
+    }
   });
 
   it('treats only the files for cron and logrotate as configuration, and no hook', () => {

@@ -119,8 +119,9 @@ describe('the diagnose script uplink', () => {
   });
 
   it('ignores a bridge that never had a working uplink or guests, and one only for guests', () => {
-    for (const files of [port('eth1', 0), GUEST])
+    for (const files of [port('eth1', 0), GUEST]) {
       assert.equal(makeHost(files).diagnose('uplink').status, 'Ok');
+    }
   });
 
   it('reports a lost uplink also without guests, and if the device is gone', () => {

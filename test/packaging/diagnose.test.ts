@@ -66,8 +66,9 @@ describe('the diagnose script disks', () => {
     const spare = nvme('available spare has fallen below threshold', 130);
     const readOnly = nvme('media has been placed in read only mode', 100);
     const unreliable = nvme('NVM subsystem reliability has been degraded', 14);
-    for (const text of [spare, readOnly, unreliable])
+    for (const text of [spare, readOnly, unreliable]) {
       assert.equal(reportFor('nvme0n1', 8, text).status, 'evacuate', text);
+    }
   });
 
   it('reports Ok for an NVMe disk that is only hot, or only older than its warranty', () => {
@@ -114,8 +115,9 @@ describe('the diagnose script disks', () => {
   });
 
   it('ends with an error if a disk does not answer, which leaves an earlier report valid', () => {
-    for (const code of [124, 137])
+    for (const code of [124, 137]) {
       assert.deepEqual(reportFor('sda', code, ''), { status: 'Ok', details: 'sda does not answer', code: 1 });
+    }
   });
 
   it('reports Ok without disks, and fails without smartctl', () => {
@@ -147,12 +149,13 @@ describe('the diagnose script memory', () => {
   });
 
   it('reports Ok for counters that it cannot read', () => {
-    for (const invalid of ['', 'many', '-1', '"'])
+    for (const invalid of ['', 'many', '-1', '"']) {
       assert.deepEqual(makeHost(controller('mc0', invalid, '0', 500)).diagnose('memory'), {
         status: 'Ok',
         details: 'mc0 cannot be read',
         code: 0,
       });
+    }
   });
 
   it('reports Ok without ECC memory', () => {

@@ -22,8 +22,9 @@ function makeNode(states: readonly string[], refusals: number) {
   script('/wrapper', SCRIPT.replaceAll(/([ =])\/(lib|etc|proc)\//g, `$1${root}/$2/`));
   script(DRBD_HELPER, '');
   script(MODPROBE_FILE, '');
-  for (const [index, state] of states.entries())
+  for (const [index, state] of states.entries()) {
     script(`/proc/drbd${index || ''}`, ` 1: cs:${state} ro:Secondary\n11: cs:Connected ro:Secondary`);
+  }
   script('/bin/sleep', 'echo pause >>calls; cp proc/drbd$(grep -c pause calls) proc/drbd 2>/dev/null');
   script(
     '/lib/drbd/drbdsetup-84',
@@ -43,13 +44,14 @@ test('a promotion that DRBD allows does not wait for the peer', () => {
   assert.deepEqual(makeNode(['WFConnection'], 0).run('primary 1'), { ...PROMOTED, calls: ['primary 1'] });
 });
 
-for (const state of ['Connected', 'SyncTarget', 'PausedSyncT'])
+for (const state of ['Connected', 'SyncTarget', 'PausedSyncT']) {
   test(`a refused promotion is repeated when the handshake ends in ${state}`, () => {
     assert.deepEqual(makeNode(['WFConnection', 'WFBitMapT', state], 1).run('primary 1'), {
       ...PROMOTED,
       calls: ['primary 1', 'pause', 'pause', 'primary 1'],
     });
   });
+}
 
 test('the second refusal is final', () => {
   const calls = ['primary 1', 'primary 1'];
@@ -66,10 +68,11 @@ test('the wait ends when DRBD stops connecting', () => {
   assert.deepEqual(makeNode(['WFConnection', 'StandAlone'], 1).run('primary 1'), { ...REFUSED, calls });
 });
 
-for (const command of ['secondary 1', 'primary 1 --force', 'primary /dev/drbd1', 'primary 2'])
+for (const command of ['secondary 1', 'primary 1 --force', 'primary /dev/drbd1', 'primary 2']) {
   test(`"${command}" is passed on once`, () => {
     assert.deepEqual(makeNode(['Connected'], 1).run(command), { ...REFUSED, calls: [command] });
   });
+}
 
 test('nothing is repeated on a node without the handler', () => {
   const { root, run } = makeNode(['Connected'], 1);

@@ -29,8 +29,9 @@ describe('stripping an ELF file', () => {
     const namesAt = Number(stripped.readBigUInt64LE(40));
     const loaded = Math.min(namesAt, stripped.length) - 512;
     const differing = [];
-    for (let offset = 0; offset < loaded; offset++)
+    for (let offset = 0; offset < loaded; offset++) {
       if (stripped[offset] !== original[offset]) differing.push(offset);
+    }
     assert.ok(
       differing.every((offset) => offset >= 40 && offset < 64),
       `byte ${differing.find((offset) => offset < 40 || offset >= 64)} differs`,

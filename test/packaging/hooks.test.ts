@@ -221,8 +221,9 @@ describe('the report of the DRBD devices', () => {
 
   beforeEach(() => {
     script(BINARY, 'exit 65');
-    for (const path of ['/proc/drbd', DRBD_WITNESS, DRBD_STATE])
+    for (const path of ['/proc/drbd', DRBD_WITNESS, DRBD_STATE]) {
       rmSync(root + path, { recursive: true, force: true });
+    }
   });
 
   test('has the states, the progress and what the node remembers, and needs no start of the binary', () => {
@@ -249,7 +250,8 @@ describe('the report of the DRBD devices', () => {
 describe('the sockets of ganeti-kvmd', () => {
   const CTRL = '/var/run/ganeti/kvm-hypervisor/ctrl';
   const toLine = (path: string): string => `0000: 00000002 00000000 00010000 0001 01 4711 ${path}\n`;
-  const [WEB, DB] = [toLine(`${CTRL}/web.kvmd`), toLine(`${CTRL}/db.kvmd`)];
+  const WEB = toLine(`${CTRL}/web.kvmd`);
+  const DB = toLine(`${CTRL}/db.kvmd`);
 
   /** Returns the sockets whose files the hook has made again, and how often it has started `rm`. */
   async function announce(t: TestContext, table: string): Promise<[readonly string[], number]> {

@@ -64,7 +64,9 @@ const OUR_FAILOVER = {
   op: { ...failOverIfUnmoved('web', 'h3', { kind: 'secondary' }, WHY)[0] },
 };
 const OUR_MOVE = { opcode: 'SET_PARAMS', op: { ...failOverInSteps('web', 'h2', WHY)[0] } };
-const [START, FAILOVER, MIGRATE] = [{ opcode: 'STARTUP' }, { opcode: 'FAILOVER' }, { opcode: 'MIGRATE' }];
+const START = { opcode: 'STARTUP' };
+const FAILOVER = { opcode: 'FAILOVER' };
+const MIGRATE = { opcode: 'MIGRATE' };
 const TO_H3 = { primary: 'h2', target: 'h3', files: GOING_DOWN };
 
 /** A caller of RAPI chooses the comment and the text of the reason, and a shutdown can run for a long time. */
@@ -234,8 +236,8 @@ function runScript(call: HookCall): number | null {
 }
 
 describe('the hook and its copy in the simulator', () => {
-  for (const [verb, cases] of Object.entries(CASES))
-    for (const [title, given] of Object.entries(cases))
+  for (const [verb, cases] of Object.entries(CASES)) {
+    for (const [title, given] of Object.entries(cases)) {
       it(`each ${verb} ${title}`, async () => {
         const call = prepare(given);
         script(BINARY, `echo "ask\${2:+-$2}" >${root}/asked; exit 65`);
@@ -252,6 +254,8 @@ describe('the hook and its copy in the simulator', () => {
         assert.equal(words[ofCopy], verb);
         assert.ok(!isRefused || ofScript !== 'pass', 'the script has passed what the binary refuses');
       });
+    }
+  }
 });
 
 it('a luxid that is too slow keeps the gate closed only for callers of RAPI', async () => {

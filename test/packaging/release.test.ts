@@ -140,8 +140,9 @@ describe('the package', () => {
       `node.js:${node}:`,
       `openssl:${openssl}:`,
       `pkg:npm/yaml@${project.dependencies.yaml}`,
-    ])
+    ]) {
       assert.ok(text.includes(part), part);
+    }
     assert.throws(() => billOfMaterials('1.0', ['knip']), /is not a dependency/);
   });
 
@@ -150,7 +151,8 @@ describe('the package', () => {
   });
 
   it('has no page that advises turning off the signature check of apt', () => {
-    for (const page of globSync(['*.md', 'docs/**/*.md', 'packaging/*/*.md'], { cwd: PROJECT }))
+    for (const page of globSync(['*.md', 'docs/**/*.md', 'packaging/*/*.md'], { cwd: PROJECT })) {
       assert.doesNotMatch(readText(page), /trusted(=|: *)yes/i, page);
+    }
   });
 });

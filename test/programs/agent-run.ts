@@ -49,10 +49,11 @@ export function startProgram(
   // When Node measures coverage, it adds its variable unless it is named here.
   const child = spawn(file, words, { env: { NODE_V8_COVERAGE: undefined, ...env }, cwd: '/' });
   const output = { stdout: '', stderr: '' };
-  for (const stream of ['stdout', 'stderr'] as const)
+  for (const stream of ['stdout', 'stderr'] as const) {
     child[stream].setEncoding('utf8').on('data', (text: string) => {
       output[stream] += text;
     });
+  }
   return { child, output, ended: once(child, 'close').then(([code]) => code) };
 }
 

@@ -38,12 +38,14 @@ const CASES = [
 ] as const;
 
 describe('fence_ganeti_wait', () => {
-  for (const [title, action, levels, binary, expected] of CASES)
+  for (const [title, action, levels, binary, expected] of CASES) {
     it(title, () => {
-      for (const [name, text] of Object.entries({ binary, cibadmin: `echo '${levels}'` }))
+      for (const [name, text] of Object.entries({ binary, cibadmin: `echo '${levels}'` })) {
         writeFileSync(join(folder, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+      }
       const input = `action=${action}\nnodename=h3\nlevel=1\n`;
       const { status } = spawnSync('sh', ['-c', SCRIPT], { input, env: { PATH: `${folder}:/usr/bin:/bin` } });
       assert.equal(status, expected);
     });
+  }
 });

@@ -35,11 +35,12 @@ for (const [title, source, text, code] of [
   ['refuses a job that a caller of RAPI has forced', RAPI, 'ha-force', 65],
   ['allows the job of an agent', 'ocf:ganeti:ganeti-node', '', 0],
   ['allows the job of an evacuation', 'gnt-ha:incident', '', 0],
-] as const)
+] as const) {
   inWorld(`the hook ${title}`, {}, async (world) => {
     world.pacemaker({});
     assert.equal(await beforeOffline(world, source, text), code);
   });
+}
 
 inWorld(
   'the hook refuses a job although a forced one and one of ours wait for the node',

@@ -141,8 +141,9 @@ function answer(state: State, method: string, args: unknown, master: string): un
     case 'SetDrainFlag':
       if (state.drainFails) return { success: false, result: ['GenericError', ['no drain today']] };
       // Undraining removes the flag's file. Like luxid, this fails if there is no file.
-      if (first === false && !state.drained)
+      if (first === false && !state.drained) {
         return { success: false, result: ['GenericError', ['no such file']] };
+      }
       state.drained = first === true;
       return ok(true);
     case 'echo':

@@ -73,7 +73,7 @@ describe('stop of ganeti-master', { concurrency: 3 }, () => {
     ['stops', 'if crm_node hangs', (world) => world.behave('crm_node', 'hangs')],
     ['stops', 'if noded is down', (world) => world.remove('/var/run/ganeti/ganeti-noded.pid')],
   ];
-  for (const [effect, occasion, prepare, options] of CASES)
+  for (const [effect, occasion, prepare, options] of CASES) {
     inWorld(`${effect} the master daemons ${occasion}`, {}, async (world) => {
       const pids = await startDaemons(world);
       prepare(world);
@@ -82,6 +82,7 @@ describe('stop of ganeti-master', { concurrency: 3 }, () => {
       const probe = await world.run('ganeti-master', 'monitor');
       assertExit(probe, 7);
     });
+  }
 
   inWorld('stops suspended master daemons within seconds without quorum', {}, async (world) => {
     const pids = await startDaemons(world);

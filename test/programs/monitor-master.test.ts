@@ -9,21 +9,23 @@ import { promotedHere, scores } from './promotion.ts';
 import { monitor, watchingMaster } from './watching-master.ts';
 import { TEST_PROCESS, type World } from './world.ts';
 
-for (const agent of ['ganeti-master', 'ganeti-master-promotable'] as const)
+for (const agent of ['ganeti-master', 'ganeti-master-promotable'] as const) {
   describe(`the monitor of ${agent} without a confirmed master role`, { concurrency: 3 }, () => {
-    for (const [title, reason, prepare] of DOUBT)
+    for (const [title, reason, prepare] of DOUBT) {
       inWorld(`a probe fails with a reason if ${title}`, {}, async (world) => {
         await prepare(world);
         assertExit(await world.run(agent, 'monitor', PROBE), 1, reason);
         assert.deepEqual(scores(world), []);
       });
+    }
 
-    for (const [title, reason, prepare] of DOUBT.slice(0, 5))
+    for (const [title, reason, prepare] of DOUBT.slice(0, 5)) {
       inWorld(`a recurring monitor fails with a reason if ${title}`, {}, async (world) => {
         promotedHere(world);
         await prepare(world);
         assertExit(await world.run(agent, 'monitor'), 1, reason);
       });
+    }
 
     inWorld('a probe returns "not running" if the peers name a newer master', {}, async (world) => {
       await votesAgainst(world);
@@ -41,6 +43,7 @@ for (const agent of ['ganeti-master', 'ganeti-master-promotable'] as const)
       assert.deepEqual(scores(world), []);
     });
   });
+}
 
 describe('the monitor of ganeti-master', { concurrency: 3 }, () => {
   inWorld('a started master fails if the files of Ganeti are missing', {}, async (world) => {

@@ -52,13 +52,14 @@ describe('the monitor of ganeti-node', { concurrency: 3 }, () => {
     ['crm_mon prints invalid output', 1, /^GNH301 /, (world) => world.behave('crm_mon', 'prints-garbage')],
     ['its Ganeti name is unknown', 1, /^GNH007 .*somebody/, () => {}, { meta: { on_node: 'somebody' } }],
   ];
-  for (const [title, ownNumber, reason, prepare, options] of DEGRADED)
+  for (const [title, ownNumber, reason, prepare, options] of DEGRADED) {
     inWorld(`returns "degraded" with a reason if ${title}`, { me: ownNumber }, async (world) => {
       await markNode(world);
       await votesFor(world);
       await prepare(world);
       for (const _ of [1, 2]) assertExit(await monitor(world, options), 190, reason);
     });
+  }
 });
 
 inWorld('the monitor of ganeti-node fails if its state file cannot be read', {}, async (world) => {
@@ -99,7 +100,7 @@ describe('full mode of ganeti-node never fails for an optional part', { concurre
       /^GNH113 ganeti-metad is dead .*instances get no metadata\. Run: .*daemon-util stop ganeti-metad$/,
     ],
   ];
-  for (const [title, prepare, reason] of problems)
+  for (const [title, prepare, reason] of problems) {
     inWorld(`it reports ${title}`, {}, async (world) => {
       await markNode(world);
       await votesFor(world);
@@ -111,6 +112,7 @@ describe('full mode of ganeti-node never fails for an optional part', { concurre
       await prepare(world);
       assertExit(await monitor(world, FULL), reason === undefined ? 0 : 190, reason ?? /^$/);
     });
+  }
 });
 
 describe('both agents at the same time', () => {

@@ -29,10 +29,8 @@ describe('start of ganeti-node', { concurrency: 3 }, () => {
   });
 
   inWorld('removes temporary files of killed processes, but not of running ones', {}, async (world) => {
-    const [dead, living] = [
-      '/run/ganeti-ha/unchanged.json.4999998.new',
-      `/var/lib/ganeti-ha/x.${process.pid}.new`,
-    ];
+    const dead = '/run/ganeti-ha/unchanged.json.4999998.new';
+    const living = `/var/lib/ganeti-ha/x.${process.pid}.new`;
     for (const file of [dead, living]) world.put(file, '{');
     assertExit(await world.run('ganeti-node', 'start'), 0);
     assert.deepEqual([world.read(dead), world.read(living)], [undefined, '{']);

@@ -43,7 +43,7 @@ describe('a new master and leftover master daemons on other nodes', { concurrenc
     ['without quorum', (world) => world.pacemaker({ quorum: false }), / 0\n$/],
     ['on a lost node', (world) => world.pacemaker(LOST), / 1 -\n$/],
   ];
-  for (const [occasion, prepare, rounds] of NO_STOP)
+  for (const [occasion, prepare, rounds] of NO_STOP) {
     onMaster(`requests no stop ${occasion}`, {}, async (world) => {
       const noded = await world.noded('h2.lab.test');
       world.pacemaker({});
@@ -53,6 +53,7 @@ describe('a new master and leftover master daemons on other nodes', { concurrenc
       assert.ok(!noded.functions.includes('node_stop_master'), noded.functions.join(' '));
       assert.match(world.read(TAKEN) ?? '', rounds);
     });
+  }
 
   onMaster('reports a node that may have a newer configuration, and asks it again', {}, async (world) => {
     const noded = await world.noded('h2.lab.test', { master: 'h2.lab.test' });

@@ -59,8 +59,9 @@ describe('an offline job that luxid does not start', { concurrency: 3 }, () => {
     const luxid = await queued(world);
     luxid.slots = 3;
     const ops = [{ OP_ID: 'OP_TEST_DELAY' }];
-    for (const id of [2, 3, 4])
+    for (const id of [2, 3, 4]) {
       luxid.jobs.push({ id, status: id === 2 ? 'running' : 'waiting', ops, results: [] });
+    }
     luxid.locks.push({
       name: 'node/uuid-of-h3.lab.test',
       owner: ['2'],
@@ -79,8 +80,9 @@ describe('an offline job that luxid does not start', { concurrency: 3 }, () => {
     const luxid = await queued(world);
     const others = [['opcode', ['==', 'OP_ID', 'OP_INSTANCE_STARTUP']]];
     const unclear = [['reason', ['=~', 'reason', 'maintenance']]];
-    for (const predicates of [others, unclear])
+    for (const predicates of [others, unclear]) {
       luxid.filters.push({ ...FILTER, uuid: 'of-others', priority: 0, predicates });
+    }
     luxid.filters.push(FILTER);
     const run = await monitor(world);
     assert.match(run.reported, /^GNH349 A job filter \("no changes.* gnt-filter delete 25e623a0-db73$/);
@@ -129,7 +131,7 @@ describe('an offline job that waits for the lock of another job', { concurrency:
       (world) => world.pacemaker({ nodes: gone('h3'), fencings: [{ target: 'h3' }], quorum: false }),
     ],
   ];
-  for (const [occasion, change, logged] of FORBIDDEN)
+  for (const [occasion, change, logged] of FORBIDDEN) {
     inWorld(`no job is cancelled and no connection is closed ${occasion}`, {}, async (world) => {
       const luxid = await blockedBy(world, 'waiting');
       const callsBefore = world.calls('ss').length;
@@ -138,6 +140,7 @@ describe('an offline job that waits for the lock of another job', { concurrency:
       assert.deepEqual([luxid.cancelled, world.calls('ss').length], [[], callsBefore]);
       if (logged !== undefined) assert.match(run.stderr, logged);
     });
+  }
 
   inWorld('is only reported if luxid accepts the next job slowly', { size: 5 }, async (world) => {
     const luxid = await blockedBy(world, 'waiting');

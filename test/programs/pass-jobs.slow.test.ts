@@ -136,7 +136,7 @@ describe('offline jobs with problems', { concurrency: 3 }, () => {
   for (const [status, words] of [
     ['queued', /^GNH307 Job 1 .*has not started since .*; it is still in the job queue/],
     ['running', /^GNH307 Job 1 .* offline is still running, since /],
-  ] as const)
+  ] as const) {
     onMaster(`a job of another client is reported if it stays ${status}`, {}, async (world, luxid) => {
       const op = { OP_ID: 'OP_NODE_SET_PARAMS', node_name: 'h3.lab.test', offline: true };
       luxid.jobs.push({ id: 1, status, ops: [op], results: [] });
@@ -145,6 +145,7 @@ describe('offline jobs with problems', { concurrency: 3 }, () => {
       agePast(world, 31_000);
       assert.match((await monitor(world)).reported, words);
     });
+  }
 
   onMaster('an unchanged problem or decision is logged once', { size: 5 }, async (world, luxid) => {
     luxid.hung = true;

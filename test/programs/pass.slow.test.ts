@@ -28,11 +28,12 @@ describe('the pass', { concurrency: 3 }, () => {
     const luxid = await world.luxid();
     assertExit(await world.run('ganeti-master', 'start', { meta: { timeout: '300000' } }), 0, /^$/);
     assert.deepEqual(offlined(luxid), ['h1.lab.test', 'h4.lab.test']);
-    for (const { ops } of luxid.jobs)
+    for (const { ops } of luxid.jobs) {
       assert.match(
         JSON.stringify(ops[0]?.reason),
         /^\[\["ocf:ganeti:ganeti-master",".*was fenced.*",\d+\]\]$/,
       );
+    }
   });
 
   onMaster('marks no node offline without quorum, and reports that', {}, async (world, luxid) => {

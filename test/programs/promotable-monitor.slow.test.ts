@@ -24,8 +24,9 @@ describe('the monitor of ganeti-master-promotable', { concurrency: 3 }, () => {
   inWorld('a started instance is unpromoted if another node is master', { master: 2 }, async (world) => {
     world.put(STARTED, '1\n');
     await votesFor(world);
-    for (const options of [RECURRING, ONCE])
+    for (const options of [RECURRING, ONCE]) {
       assert.deepEqual((await world.run(AGENT, 'monitor', options)).code, 0);
+    }
     // noded does not answer in this test, which halves the score.
     assert.deepEqual(scores(world), ['h1=50']);
   });

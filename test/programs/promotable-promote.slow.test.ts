@@ -244,7 +244,7 @@ describe('a promote that fails', { concurrency: 3 }, () => {
     ['the queue is not drained', (_, noded) => delete noded.files[FLAG], ASKED],
     ['the old master names another one', (_, noded) => (noded.master = 'h3.lab.test'), ['master_node_name']],
   ];
-  for (const [title, change, asked] of UNCHANGED)
+  for (const [title, change, asked] of UNCHANGED) {
     inWorld(`undrains nothing if ${title}`, SUCCESSOR, async (world) => {
       const noded = await switchedOver(world);
       change(world, noded);
@@ -252,6 +252,7 @@ describe('a promote that fails', { concurrency: 3 }, () => {
       assert.deepEqual([noded.functions, events(world)], [asked, []]);
       assert.equal(world.read(ATTEMPT) !== undefined, asked.length === 0, 'it retries until noded was asked');
     });
+  }
 
   inWorld('undrains nothing there if the next promote succeeds', SUCCESSOR, async (world) => {
     const noded = await switchedOver(world);

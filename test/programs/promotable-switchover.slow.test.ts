@@ -179,7 +179,7 @@ describe('a queue that a switchover has drained', { concurrency: 3 }, () => {
     assert.deepEqual(reported, [['--name', ATTRIBUTE, '--update', 'administrator']]);
   });
 
-  for (const [mode, code] of Object.entries({ partial: 'GNH115', full: 'GNH115' }))
+  for (const [mode, code] of Object.entries({ partial: 'GNH115', full: 'GNH115' })) {
     inWorld(`is undrained or reported by a promoted node in ${mode} mode`, {}, async (world) => {
       const luxid = await demoted(world);
       promotedHere(world);
@@ -194,6 +194,7 @@ describe('a queue that a switchover has drained', { concurrency: 3 }, () => {
       assertExit(await world.run(AGENT, 'monitor', options), 8, /^$/);
       assert.deepEqual([luxid.drained, world.read(DRAIN_RECORD)], [false, undefined]);
     });
+  }
 
   inWorld('has no drain record any more when another node is master', {}, async (world) => {
     const luxid = await demoted(world);

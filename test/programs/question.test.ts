@@ -14,7 +14,7 @@ const KEYS = [
   ['Ctrl-D', '\x04', false],
 ] as const;
 
-for (const [name, keys, isYes] of KEYS)
+for (const [name, keys, isYes] of KEYS) {
   it(`${name} answers a question with ${isYes ? 'yes' : 'no'}`, async () => {
     const code = `import("${PROGRAM}").then(({ confirm }) => confirm("Go?")).then((yes) => console.log("is " + yes))`;
     const child = spawn('script', [
@@ -31,3 +31,4 @@ for (const [name, keys, isYes] of KEYS)
     }
     assert.match(shown, new RegExp(`\\nis ${isYes}\\r\\n$`));
   });
+}

@@ -131,7 +131,7 @@ describe('the next gnt-ha repair', { concurrency: 2 }, () => {
     [1, 'after it had set the pending tag'],
     [2, 'after it had submitted the repair'],
     [3, 'after it had written the job id into the tag'],
-  ] as const)
+  ] as const) {
     withRepairs(`repeats no step if the first one was killed ${occasion}`, {}, async (world, luxid) => {
       let seen = 0;
       luxid.after = async ({ method }) => {
@@ -150,6 +150,7 @@ describe('the next gnt-ha repair', { concurrency: 2 }, () => {
       assert.deepEqual(records, ['ocf:repair:from:1:h3.lab.test', 'ocf:repair:replaced:h3.lab.test']);
       assert.match(result, /:result:failover:\S+:success:\d+\+\d+$/);
     });
+  }
 });
 
 describe('gnt-ha repair --reason', () => {

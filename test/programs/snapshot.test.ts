@@ -13,7 +13,9 @@ import type { World } from './world.ts';
 
 const FILE = '/root/cluster.json';
 
-const [H1, H2, H3] = ['h1.lab.test', 'h2.lab.test', 'h3.lab.test'];
+const H1 = 'h1.lab.test';
+const H2 = 'h2.lab.test';
+const H3 = 'h3.lab.test';
 
 /** h3 is dead. luxid sends no number for the free disk space of h2. */
 const CLUSTER: Partial<ClusterDescription> = {

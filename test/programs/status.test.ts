@@ -166,8 +166,9 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
     const child = spawn('script', ['--quiet', '--command', command, '/dev/null'], {
       env: { ...process.env, GANETI_HA_ROOT: world.root, TERM: 'xterm', NO_COLOR: '1' },
     });
-    for (const shown of [(await child.stdout.toArray()).join(''), (await world.gntHa('status')).stdout])
+    for (const shown of [(await child.stdout.toArray()).join(''), (await world.gntHa('status')).stdout]) {
       assert.match(shown, /^[A-Z]+: [ -~\r\n]*$/);
+    }
   });
 
   onMaster('--watch with -o json prints one line for each update', {}, async (world) => {
@@ -191,8 +192,9 @@ describe('gnt-ha report --bug', { concurrency: 3 }, () => {
   inWorld('saves what gnt-ha why needs on another host, but no secret', {}, async (world) => {
     await saveSnapshot(world);
     const read = (path: string): string => readFileSync(join(world.root, path), 'utf8');
-    for (const secret of [read('var/lib/ganeti/hmac.key').trim(), 'BEGIN'])
+    for (const secret of [read('var/lib/ganeti/hmac.key').trim(), 'BEGIN']) {
       assert.ok(!read(SNAPSHOT).includes(secret), 'the snapshot has a secret');
+    }
     const fromSnapshot = await world.gntHa('why', '-v', 'h3', '--from', SNAPSHOT);
     rmSync(join(world.root, 'var/lib/ganeti'), { recursive: true });
     const elsewhere = await world.gntHa('why', '-v', 'h3', '--from', SNAPSHOT);
@@ -238,8 +240,9 @@ describe('gnt-ha status -o prometheus', { concurrency: 3 }, () => {
       'ganeti_ha_master{cluster="gcluster.lab.test",node="h1.lab.test"} 1',
       'ganeti_ha_mode{cluster="gcluster.lab.test",mode="armed"} 1',
       'ganeti_ha_node_state{cluster="gcluster.lab.test",node="h3.lab.test",state="member"} 1',
-    ])
+    ]) {
       assert.ok(stdout.includes(`\n${line}\n`), `${line} is not in\n${stdout}`);
+    }
   });
 
   onMaster('replaces a file in one step, and everybody may read it', {}, async (world) => {

@@ -54,8 +54,9 @@ const STATES: readonly State[] = [
   {
     name: "with FIFOs instead of Ganeti's pid files",
     prepare: (world) => {
-      for (const daemon of ['luxid', 'wconfd', 'rapi'])
+      for (const daemon of ['luxid', 'wconfd', 'rapi']) {
         execFileSync('mkfifo', [`${world.root}/var/run/ganeti/ganeti-${daemon}.pid`]);
+      }
     },
   },
   { name: 'without quorum', prepare: (world) => world.pacemaker({ quorum: false }) },

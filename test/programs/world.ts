@@ -228,8 +228,9 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
     },
     address,
     run: async (agent, action, runOptions = {}) => {
-      for (const tag of runOptions.addTags ?? [])
+      for (const tag of runOptions.addTags ?? []) {
         appendFileSync(`${root}/var/lib/ganeti/ssconf_cluster_tags`, `${tag}\n`);
+      }
       const run = await runAgent(
         agent,
         [action],
@@ -247,8 +248,9 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
     maintenanceDaemon: () => {
       if (world.read(MAINTD_PID_FILE) === TEST_PROCESS) world.remove(MAINTD_PID_FILE);
       // A daemon that runs already would read the file while it is empty.
-      if (daemons.length === 0)
+      if (daemons.length === 0) {
         world.put(CIB, (world.read(CIB) ?? '').replace('<nodes/>', cibNodesXml(hostname(), ganetiName(me))));
+      }
       const daemon = runDaemon(root);
       daemons.push(daemon);
       return daemon;
@@ -282,8 +284,9 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
   }
   if (ganeti === 'cluster') {
     world.put(`${DATA}/hmac.key`, key, 0o600);
-    for (const pem of ['client.pem', 'server.pem'])
+    for (const pem of ['client.pem', 'server.pem']) {
       world.put(`${DATA}/${pem}`, readFileSync(join(CERTIFICATES, pem)), 0o440);
+    }
     putConfiguration(world, ganetiName(master), options.candidates?.map(ganetiName), options.tags);
     putNoded(world);
   }

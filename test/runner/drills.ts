@@ -19,7 +19,8 @@ const HEAVY =
   shunning told drift volume-groups ipv6 unfenced uneven intruders no-majority drbd-planned replaced-master
   wrong-devices drbd-policy`.split(/\s+/);
 
-const [LOG_FILE, TIMES_FILE] = ['build/drills.log', 'build/drill-times.tsv'];
+const LOG_FILE = 'build/drills.log';
+const TIMES_FILE = 'build/drill-times.tsv';
 
 const USAGE = `usage: npm run drills -- [--debian 12|13] [--only PATTERN] [NAME...]
 
@@ -52,8 +53,11 @@ async function main(argv: readonly string[]): Promise<number> {
   await makePackage();
   process.env.DRILL_SNAPSHOTS = '1';
   if (values.debian !== undefined) {
-    if (isVagrant) process.env.LAB_DEBIAN = values.debian;
-    else process.env.LAB_BASE = await ownRoot(release);
+    if (isVagrant) {
+      process.env.LAB_DEBIAN = values.debian;
+    } else {
+      process.env.LAB_BASE = await ownRoot(release);
+    }
   }
   const startedMs = performance.now();
   const only = values.only === undefined ? {} : { only: values.only };
@@ -68,8 +72,9 @@ async function main(argv: readonly string[]): Promise<number> {
   log.print(
     `\ndrills ${((performance.now() - startedMs) / 1000).toFixed(0)} s; the whole output is in ${LOG_FILE}, the times in ${TIMES_FILE}`,
   );
-  for (const file of repeated.filter((file) => !failedFiles(results).includes(file)))
+  for (const file of repeated.filter((file) => !failedFiles(results).includes(file))) {
     log.print(`UNSTABLE: ${nameOf(file)} failed once and passed when repeated`);
+  }
   writeTimes([...first, ...again]);
   return conclude(results, log);
 }

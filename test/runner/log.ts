@@ -61,6 +61,7 @@ export function holdBack(log: Log): { readonly held: Log; readonly release: () =
 
 /** The build and the lab run in this process, and report their steps on the console. This sends them to the file. */
 export function redirectConsole(log: Log): void {
-  for (const method of ['log', 'info', 'warn', 'error'] as const)
+  for (const method of ['log', 'info', 'warn', 'error'] as const) {
     console[method] = (...values: unknown[]) => log.write(`${format(...values)}\n`);
+  }
 }

@@ -43,7 +43,9 @@ export function afterRepeat(first: readonly Result[], second: readonly Result[])
 export function conclude(results: readonly Result[], { print }: Pick<Log, 'print'>): number {
   const textsOf = (wanted: Result['outcome']): readonly string[] =>
     results.filter(({ outcome }) => outcome === wanted).map(({ text }) => text);
-  const [passed, failed, skipped] = [textsOf('passed').length, textsOf('failed'), textsOf('skipped')];
+  const passed = textsOf('passed').length;
+  const failed = textsOf('failed');
+  const skipped = textsOf('skipped');
   const isStrict = process.env.CI !== undefined && process.env.CI !== 'false';
   for (const text of failed) print(`FAILED: ${text}`);
   for (const text of skipped) print(`${isStrict ? 'FAILED: skipped in CI' : 'skipped'}: ${text}`);

@@ -42,15 +42,19 @@ export async function runFiles(files: readonly string[], options: RunOptions, lo
     ...(measuresCoverage ? { coverage: true, coverageIncludeGlobs: COVERED } : {}),
   });
   const results = collectResults(stream, entries, name);
-  if (listsTests) printEachTest(stream, log);
-  else printDots(stream, log);
+  if (listsTests) {
+    printEachTest(stream, log);
+  } else {
+    printDots(stream, log);
+  }
   printFailures(stream, log);
   const coverages: EventData.TestCoverage[] = [];
   stream.on('test:coverage', (coverage) => coverages.push(coverage));
   for await (const text of stream.compose(new spec())) log.write(String(text));
   for (const coverage of coverages) await reportCoverage(coverage, log);
-  if (measuresCoverage && coverages.length === 0)
+  if (measuresCoverage && coverages.length === 0) {
     results.push({ outcome: 'failed', text: `${name}: nothing was measured`, file: '' });
+  }
   return results;
 }
 
@@ -77,9 +81,13 @@ function collectResults(stream: TestsStream, entries: readonly string[], stage: 
     const add = (outcome: Result['outcome'], text: string): unknown =>
       results.push({ outcome, text: `${stage}: ${text}`, ...describeRun(event) });
     // If no test of a file has run, Node reports the file itself as passed.
-    if (entries.includes(name)) add('failed', `no test has run in ${name}`);
-    else if (skip === undefined) add('passed', name);
-    else add('skipped', typeof skip === 'string' ? `${name} (${skip})` : name);
+    if (entries.includes(name)) {
+      add('failed', `no test has run in ${name}`);
+    } else if (skip === undefined) {
+      add('passed', name);
+    } else {
+      add('skipped', typeof skip === 'string' ? `${name} (${skip})` : name);
+    }
   });
   stream.on('test:fail', (event) => {
     if (!isOwnFailure(event)) return;

@@ -98,8 +98,9 @@ async function main(wanted: readonly string[]): Promise<number> {
     stages.filter((stage) => !skipped.includes(stage)),
     log,
   );
-  for (const stage of skipped)
+  for (const stage of skipped) {
     results.push({ outcome: 'skipped', text: `the stage "${stage.name}": ${findLack(stage)}`, file: '' });
+  }
   log.print(`\nthe whole output is in ${logFile}`);
   return conclude(results, log);
 }

@@ -28,11 +28,12 @@ describe('a scenario fails', () => {
     'an error that nobody has caught': () => Promise.reject(new RangeError('nobody caught it')),
     GNH011: async () => ({ code: 1, output: 'GNH011 internal error in monitor: RangeError\n' }),
   };
-  for (const [title, gntHa] of Object.entries(crashes))
+  for (const [title, gntHa] of Object.entries(crashes)) {
     it(`for ${title}, whatever it declares`, async () => {
       const run = await runWatched({ ...TWO_WRITERS.scenario, gntHa });
       assert.throws(() => assertOutcome(run, run.outcome), /an internal error/);
     });
+  }
 });
 
 describe('the reviewed log', () => {
@@ -45,11 +46,12 @@ describe('the reviewed log', () => {
   const EVENTS = 'h1 job N submitted: INSTANCE_STARTUP(shop)\nh1 warning: GNH433';
 
   it('has no times, job numbers or sentences that another log holds', () => {
-    for (const text of [RUN, formatRun(40, 17, 'Boot h3.lab.test')])
+    for (const text of [RUN, formatRun(40, 17, 'Boot h3.lab.test')]) {
       assert.equal(
         reduceLog(FILE, text, () => true),
         `${EVENTS}\n`,
       );
+    }
   });
 
   it('has the seconds if they are the point', () => {

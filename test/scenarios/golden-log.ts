@@ -110,7 +110,9 @@ export function reduceLog(
   text: string,
   isHeldElsewhere: (wording: string) => boolean,
 ): string {
-  const [names, own, shown] = [matchNames(file), listHeldWordings(file), new Set(['', '#'])];
+  const names = matchNames(file);
+  const own = listHeldWordings(file);
+  const shown = new Set(['', '#']);
   const isKept = (clause: string): boolean => {
     const wording = toWording(clause, names);
     const isFirst = !shown.has(wording);

@@ -15,7 +15,8 @@ const IS_UPDATE = process.env.UPDATE_GOLDEN === '1';
 
 // `npm test` spreads the scenarios over its processes: see `writeBundles`. Only one of them may write logs.
 const query = new URL(import.meta.url).searchParams;
-const [part, parts] = [Number(query.get('part') ?? 0), IS_UPDATE ? 1 : Number(query.get('parts') ?? 1)];
+const part = Number(query.get('part') ?? 0);
+const parts = IS_UPDATE ? 1 : Number(query.get('parts') ?? 1);
 
 const scenarios = listScenarios().map((listed) => ({ ...listed, file: readScenarioFile(listed.path) }));
 const held = new Map(scenarios.map(({ path, file }) => [path, listHeldWordings(file)]));
@@ -63,13 +64,17 @@ async function runInWorker(path: string): Promise<ScenarioRun> {
 describe('the scenarios', () => {
   after(writeLogs);
   after(() => worker?.terminate());
-  for (const { subject, name, path, file } of own)
+  for (const { subject, name, path, file } of own) {
     it(`${subject}: ${name.replaceAll('-', ' ')}`, async () => {
       const run = await runInWorker(path);
       assertOutcome(run, file.expected);
       assert.equal(BAD_OUTPUT.exec(run.text)?.[0], undefined);
-      if (IS_UPDATE) runs.push({ path, file, text: run.text });
-      else assert.equal(reduce(path, file, run.text), file.log, 'the log differs from the reviewed one');
+      if (IS_UPDATE) {
+        runs.push({ path, file, text: run.text });
+      } else {
+        assert.equal(reduce(path, file, run.text), file.log, 'the log differs from the reviewed one');
+      }
       assert.equal(GLUED_COMMAND.exec(run.text)?.[0], undefined);
     });
+  }
 });

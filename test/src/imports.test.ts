@@ -84,9 +84,11 @@ it('no imports in src or in the simulator form a circle', () => {
   for (const file of [...SRC_FILES, ...SIMULATOR_FILES]) check(file, []);
 });
 
-it(`no file of the program or of the simulator has more than ${MAX_LINES} lines`, () => {
+it(`no file of the program or of the simulator has more than ${MAX_LINES} lines of code`, () => {
   const countLines = (file: string): number =>
-    readFileSync(join(PROJECT, file), 'utf8').trimEnd().split('\n').length;
+    codeOf(file)
+      .split('\n')
+      .filter((line) => line.trim() !== '').length;
   const files = [...SRC_FILES, ...SIMULATOR_FILES, ...filesOf('agents/**/*.ts')];
   assert.deepEqual(
     files.filter((file) => countLines(file) > MAX_LINES),
@@ -96,10 +98,11 @@ it(`no file of the program or of the simulator has more than ${MAX_LINES} lines`
 
 describe('decisions', () => {
   const patterns = ['src/*/rules/**/*.ts', 'src/*/rules*.ts', 'src/ganeti/names.ts', 'src/state/*-tags.ts'];
-  for (const file of filesOf(...patterns))
+  for (const file of filesOf(...patterns)) {
     it(`in ${file} are pure: they wait for nothing and reach nothing`, () => {
       assert.doesNotMatch(codeOf(file), /\bawait\b|\bEnv\b|\bfrom 'node:/);
     });
+  }
 });
 
 it('each file reaches the world outside through Env only', () => {

@@ -108,11 +108,12 @@ async function main([command = '', ...argv]: readonly string[]): Promise<number>
   const box = join(CACHE, `debian-${debian}.box`);
   if (command === 'box' || !existsSync(box)) await makeBox(release, box, work);
   if (command === 'box') return 0;
-  if (command === 'watchdog')
+  if (command === 'watchdog') {
     return await runWithLibvirt(
       ['sh', 'packaging/with-setup.sh', 'node', 'test/vagrant/watchdog.drill.ts'],
       work,
     );
+  }
   return await runWithLibvirt(argv.length === 0 ? ['test/vagrant/scenario.sh'] : argv, work);
 }
 

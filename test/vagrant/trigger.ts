@@ -21,15 +21,18 @@ const lab = labAt();
 /** Collects what Vagrant copies into each machine. */
 async function prepare(count: number, storage: string): Promise<void> {
   if (lab.hosts.length === count) return;
-  if (lab.hosts.length > 0)
+  if (lab.hosts.length > 0) {
     throw new Error(
       `the lab has ${lab.hosts.length} nodes. Run: LAB_NODES=${lab.hosts.length} vagrant destroy -f`,
     );
-  if ((await runCommand(['sh', '-c', 'command -v ipmi_sim'], { check: false })).code !== 0)
+  }
+  if ((await runCommand(['sh', '-c', 'command -v ipmi_sim'], { check: false })).code !== 0) {
     throw new Error('ipmi_sim is missing, so no node could be fenced. Run: apt-get install openipmi');
+  }
   mkdirSync(storage, { recursive: true });
-  if (lstatSync(storage).uid !== process.getuid?.())
+  if (lstatSync(storage).uid !== process.getuid?.()) {
     throw new Error(`${storage} belongs to another user. Remove it`);
+  }
   // qemu writes there with a user of its own.
   chmodSync(storage, 0o1777);
   cpSync(await makePackage(), join(storage, 'ganeti-ha.deb'));
@@ -73,7 +76,9 @@ async function started(host: string, pacemaker: string): Promise<void> {
       3_000,
     );
     console.log(status.stdout);
-  } else await waitForMembers(lab);
+  } else {
+    await waitForMembers(lab);
+  }
   writeFileSync(mark('cluster'), '');
 }
 
@@ -91,10 +96,15 @@ async function destroyed(storage: string): Promise<void> {
 
 const [event, first = '', second = ''] = process.argv.slice(2);
 try {
-  if (event === 'prepare') await prepare(Number(first), second);
-  else if (event === 'started') await started(first, second);
-  else if (event === 'destroyed') await destroyed(first);
-  else throw new Error('only the Vagrantfile runs this program');
+  if (event === 'prepare') {
+    await prepare(Number(first), second);
+  } else if (event === 'started') {
+    await started(first, second);
+  } else if (event === 'destroyed') {
+    await destroyed(first);
+  } else {
+    throw new Error('only the Vagrantfile runs this program');
+  }
 } catch (error) {
   console.error(`lab: ${error instanceof Error ? error.message : String(error)}`);
   process.exitCode = 1;

@@ -1,9 +1,10 @@
 // All questions of `gnt-ha check` in one table, and the overall status of their answers.
 
 import type { AtRisk, CheckVerdict } from '../../health/rules/instances.ts';
-import { is, type ReasonCode } from '../../ocf/reasons.ts';
-import type { Problem } from '../../ocf/result.ts';
 import { isForbiddenByMode } from '../../permissions/rules/table.ts';
+import { Reason, type ReasonCode } from '../../problems/codes.ts';
+import type { Problem } from '../../problems/problem.ts';
+import { is } from '../../problems/reasons.ts';
 import { type CheckFacts, type FactsOnMaster, listMembers } from './facts.ts';
 import { FAILOVER_QUESTIONS } from './failover.ts';
 import { FENCING_QUESTIONS } from './fencing.ts';
@@ -80,10 +81,10 @@ const PER_NODE = ['fencing-device', 'fencing-answer', 'failover', 'offline', 'su
 /** These fail for causes of their own. Only a problem with one of their codes tells the same. */
 const INDEPENDENT: Readonly<Record<string, readonly ReasonCode[]>> = {
   'fencing-device': [],
-  'fencing-answer': ['GNH379'],
+  'fencing-answer': [Reason.fenceDeviceStopped],
   'two-nodes': [],
   timeouts: [],
-  'job-queue': ['GNH115', 'GNH414'],
+  'job-queue': [Reason.queueDrained, Reason.jobNotStarting],
   clocks: [],
   certificates: [],
   versions: [],
@@ -94,7 +95,7 @@ function toProblem({ id, text, remedy, isDue }: CheckResult): CheckVerdict['prob
   const told = isDue
     ? `The setup is incomplete: ${text}.`
     : `The next failure would not be handled: ${text}.`;
-  return { code: 'GNH382', topic: id, text: told, remedy: remedy || undefined };
+  return { code: Reason.nextFailureNotHandled, topic: id, text: told, remedy: remedy || undefined };
 }
 
 /** Returns the known problems that can stand for a failed check. */
@@ -104,9 +105,9 @@ function listExplanations(
 ): readonly Problem[] {
   return problems.filter(({ code }) => {
     // The check has tried the lock itself. The daemon reports it only after a minute.
-    const isLock = code === 'GNH411';
+    const isLock = code === Reason.repairsAlreadyRunning;
     // A node that is back but offline normally prevents no master failover, so an administrator would not expect that.
-    const hidesLostMaster = code === 'GNH330' && risks.includes('no-master');
+    const hidesLostMaster = code === Reason.nodeBackButOffline && risks.includes('no-master');
     return !isLock && !hidesLostMaster;
   });
 }

@@ -68,15 +68,17 @@ function assessHandler(node: string, report: DrbdReadiness, isObserving: boolean
   const { helper, isGuarded } = report;
   const fencing = listDevices(report, ({ hasPolicy }) => hasPolicy);
   const lacking = listDevices(report, ({ hasPolicy }) => !hasPolicy);
-  if (helper === NO_HELPER && fencing !== '')
+  if (helper === NO_HELPER && fencing !== '') {
     return critical(
       `${fencing} on ${node} would stay suspended after a broken mirror: DRBD calls ${helper}`,
       RUN_SETUP,
     );
+  }
   if (isObserving || helper === undefined) return undefined;
   const effect = 'so a failover after a broken mirror needs manual confirmation';
-  if (helper !== DRBD_HELPER)
+  if (helper !== DRBD_HELPER) {
     return warning(`DRBD on ${node} does not call the handler of ganeti-ha, ${effect}`, RUN_SETUP);
+  }
   if (lacking !== '') return warning(`${lacking} on ${node} has no fencing policy, ${effect}`, RUN_SETUP);
   const remedy =
     'That is normal during a pause. Otherwise see on that node: journalctl --grep "DRBD devices"';

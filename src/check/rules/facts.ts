@@ -1,6 +1,6 @@
 // The facts that the questions of `gnt-ha check` get.
 
-import type { Snapshot } from '../../cluster/rules/snapshot.ts';
+import type { NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import type { DrbdRecords } from '../../drbd/rules/records.ts';
 import type { DrbdParameters } from '../../ganeti/guest-config.ts';
 import type { QueueProgress } from '../../ganeti/job-queue.ts';
@@ -8,20 +8,20 @@ import type { JobOutcome } from '../../ganeti/jobs.ts';
 import type { Equipment, Needs } from '../../ganeti/needs.ts';
 import type { VerifyReport } from '../../ganeti/noded.ts';
 import type { JobFilter } from '../../ganeti/queries.ts';
-import type { ClusterView } from '../../health/observe.ts';
-import type { Problem } from '../../ocf/result.ts';
+import type { ClusterStatus } from '../../health/observe.ts';
 import type { CorosyncConfAnswer, CorosyncNode } from '../../pacemaker/corosync-conf.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import type { DetectionAnswer } from '../../pacemaker/detection.ts';
 import type { FencingAnswer } from '../../pacemaker/fencing.ts';
 import type { ScheduleAnswer } from '../../pacemaker/scheduler.ts';
+import type { Problem } from '../../problems/problem.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
 import type { Readiness } from '../node-hook.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 
 /** All that is asked to find out whether a failure tonight would be handled. Plain data. */
 export interface CheckFacts
-  extends Pick<ClusterView, 'snapshot' | 'placement' | 'roleHolders' | 'votes' | 'lostMonitors'> {
+  extends Pick<ClusterStatus, 'snapshot' | 'placement' | 'roleHolders' | 'votes' | 'lostMonitors'> {
   /** The problems of the health, without those of an earlier check. */
   readonly problems: readonly Problem[];
   readonly corosync: CorosyncConfAnswer;
@@ -93,13 +93,13 @@ export const MASTER_AGENTS = ['ganeti-master', 'ganeti-master-promotable'].map(
 );
 
 /** Members and remote nodes. Empty if Pacemaker did not answer. */
-export function listPacemakerNodes({ cluster }: Pick<Snapshot, 'cluster'>): readonly PacemakerNode[] {
+export function listPacemakerNodes({ cluster }: Pick<NodesSnapshot, 'cluster'>): readonly PacemakerNode[] {
   if (cluster.answer.kind !== 'ok') return [];
   return cluster.answer.state.nodes.filter(({ type }) => type === 'member' || type === 'remote');
 }
 
 /** Pacemaker's names of the members that are up. Only they can fence. */
-export function listMembers(snapshot: Pick<Snapshot, 'cluster'>): readonly string[] {
+export function listMembers(snapshot: Pick<NodesSnapshot, 'cluster'>): readonly string[] {
   return listPacemakerNodes(snapshot).flatMap(({ name, type, online }) =>
     type === 'member' && online ? [name] : [],
   );

@@ -4,6 +4,7 @@ import { successorsOf } from '../../cluster/rules/successors.ts';
 import { formatCount, listSome } from '../../env/format.ts';
 import { isAtRisk } from '../../health/rules/instances.ts';
 import { isAbsent } from '../../instances/rules/health.ts';
+import { Reason } from '../../problems/codes.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
 import { lacksTag, readPolicy } from '../../repair/rules/policy.ts';
 import {
@@ -156,8 +157,9 @@ function assessInstances(facts: FactsOnMaster): Finding {
   const stranded = findStranded(repairs.value, all);
   if (stranded !== undefined) return stranded;
   const accepted = down.length === 0 ? '' : `; ${down.length} would not, as you have accepted`;
-  if (all.length > 0)
+  if (all.length > 0) {
     return ok(`${formatCount(all.length - down.length, 'instance')} would start on another node${accepted}`);
+  }
   const isUntagged = lacksTag(readPolicy(repairs.value.clusterTags, CLUSTER, repairs.value.nowMs));
   return ok(
     `no instance runs${isUntagged ? `. A new one would not start on another node without: ${ALLOW_FAILOVER}` : ''}`,
@@ -193,7 +195,10 @@ function describeUnprotected(
 
 function assessMaintenance(facts: CheckFacts): Finding {
   if (facts.snapshot.ganeti === undefined) return unknown('luxid does not list the nodes', SEE_LUXID);
-  return selectProblems(facts, hasCode('GNH335')) ?? ok('no node is in maintenance or in a rehearsal');
+  return (
+    selectProblems(facts, hasCode(Reason.nodeInMaintenance)) ??
+    ok('no node is in maintenance or in a rehearsal')
+  );
 }
 
 function assessSimulations({ master: { readiness } }: FactsOnMaster): Finding {

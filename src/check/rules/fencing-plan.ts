@@ -213,8 +213,9 @@ function assessTrials(
       target === name && tried === id && !failing.includes(by) ? [{ by, result }] : [],
     ),
   );
-  if (trials.length === 0)
+  if (trials.length === 0) {
     return unknown(`no other node has tested ${id}`, silenceRemedy ?? `Test it: gnt-ha rehearse ${name}`);
+  }
   const errors = trials.flatMap(({ by, result }) => (result.kind === 'no-answer' ? [{ by, ...result }] : []));
   const [error] = errors;
   if (error !== undefined) {
@@ -225,8 +226,9 @@ function assessTrials(
       cause: { key: error.message, subject: id },
     };
   }
-  if (trials.some(({ result }) => result.kind === 'off') && !cutsPower(device))
+  if (trials.some(({ result }) => result.kind === 'off') && !cutsPower(device)) {
     return unknown(`${id} says that ${name} is cut off already`, CORRECT_DEVICE);
+  }
   const { options } = aimAt(device, name);
   const waitSeconds = (Number(options.delay) || 0) + (Number(options.power_wait) || 0) + POWER_WAIT_SECONDS;
   const callMs = Math.min(...trials.map(({ result }) => (result.kind === 'on' ? result.durationMs : 0)));

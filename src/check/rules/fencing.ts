@@ -9,6 +9,7 @@ import type { ClusterState } from '../../pacemaker/crm-mon.ts';
 import { adviseFencingByHand, findLastFencing } from '../../pacemaker/fencing.ts';
 import { HOLD_TEXTS, MAX_ATTEMPTS } from '../../pacemaker/holds.ts';
 import { isObserveOnly, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';
+import { Reason } from '../../problems/codes.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 import { adviseSetting, SEE_PACEMAKER } from './advice.ts';
 import { type CheckFacts, type FactsOnMaster, listPacemakerNodes } from './facts.ts';
@@ -32,10 +33,15 @@ export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
     if (answer.kind === 'unavailable') return noPacemaker(facts);
     const { devices, hasWatchdog } = facts.setup?.fencing ?? {};
     const remedy = devices?.length === 0 && !hasWatchdog ? ADD_FENCING : ARM;
-    if (isObserveOnly(facts.snapshot.ssconf.clusterTags))
-      return selectProblems(facts, hasCode('GNH210'), () => true) ?? warning(NOT_ARMED, remedy);
-    if (answer.state.stonithEnabled)
+    if (isObserveOnly(facts.snapshot.ssconf.clusterTags)) {
+      return (
+        selectProblems(facts, hasCode(Reason.fencingOnInObserveMode), () => true) ??
+        warning(NOT_ARMED, remedy)
+      );
+    }
+    if (answer.state.stonithEnabled) {
       return facts.setup?.hasStartupFencing === false ? NO_STARTUP_FENCING : ok('fencing is on');
+    }
     return facts.snapshot.settings.evidence === 'lost'
       ? warning('fencing is off, and failovers are allowed without it, so an instance may run twice', remedy)
       : critical('fencing is off, so no dead node is marked offline', remedy);
@@ -94,11 +100,12 @@ function assessAnswers({ plans, setup: { unmonitored }, fencing }: PlannedFacts)
   const used = [...new Set([...plans.values()].flatMap(({ devices }) => devices))];
   const ofMonitors = used.map((id) => {
     const state = fencing.report.devices.get(id);
-    if (state === 'failed' || state === 'stopped')
+    if (state === 'failed' || state === 'stopped') {
       return {
         ...warning(`Pacemaker has stopped ${id}, and no longer monitors it`, CHECK_DEVICE),
         cause: { key: STOPPED_DEVICE, subject: id },
       };
+    }
     const found = warning(
       `Pacemaker does not monitor ${id}`,
       adviseSetting('add a monitor with interval=60s'),
@@ -120,8 +127,9 @@ function findUnknownDevices(plans: PlannedFacts['plans']): Finding | undefined {
 
 function assessPowerLoss(facts: PlannedFacts): Finding {
   const nodes = [...facts.plans].flatMap(([node, { needsPower }]) => (needsPower ? [node] : []));
-  if (nodes.length === 0)
+  if (nodes.length === 0) {
     return findUnknownDevices(facts.plans) ?? ok('no node depends on its own BMC alone');
+  }
   return warningUnlessAccepted(
     facts,
     'bmc-only',
@@ -133,17 +141,19 @@ function assessPowerLoss(facts: PlannedFacts): Finding {
 function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup, facts: CheckFacts): Finding {
   const { fencing } = setup;
   const hasty = nodes.flatMap(({ name }) => (canHoldFencing(fencing, name) ? [] : [name]));
-  if (hasty.length < nodes.length && setup.givesUpFencing)
+  if (hasty.length < nodes.length && setup.givesUpFencing) {
     return critical(
       'Pacemaker gives up a fencing that a pause holds back, so a dead node would stay unfenced after the pause',
       adviseSetting(`set ${MAX_ATTEMPTS.property}=${MAX_ATTEMPTS.value}`),
     );
+  }
   const held = fenceEvents.find(({ status, heldFor }) => status === 'pending' && heldFor !== undefined);
-  if (held?.heldFor !== undefined)
+  if (held?.heldFor !== undefined) {
     return warning(
       `the fencing of ${held.target} is held back ${HOLD_TEXTS[held.heldFor]}`,
       'See: gnt-ha status',
     );
+  }
   const gaps = [
     hasty.length > 0 &&
       !fencing.hasWatchdog &&
@@ -161,7 +171,8 @@ function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup,
 
 function assessSecrets({ fencing }: PacemakerSetup): Finding {
   const findings = fencing.devices.map((device) => {
-    const [exposed, logged] = [findExposedSecret(device), findLoggedSecret(device)];
+    const exposed = findExposedSecret(device);
+    const logged = findLoggedSecret(device);
     const place = exposed
       ? 'visible to all users in the process list'
       : "in Pacemaker's configuration and log";
@@ -174,8 +185,9 @@ function assessSecrets({ fencing }: PacemakerSetup): Finding {
 
 /** Pacemaker forgets its fencing history when the whole cluster stops. So a node without an entry is no problem. */
 function assessLastFencing(state: ClusterState, { snapshot }: CheckFacts): Finding {
-  if (!state.fenceHistoryKnown)
+  if (!state.fenceHistoryKnown) {
     return unknown('the fencing history is not known', 'See: journalctl -u pacemaker');
+  }
   const last = listPacemakerNodes(snapshot).flatMap(
     ({ name }) => findLastFencing(state.fenceEvents.filter(({ target }) => target === name)) ?? [],
   );

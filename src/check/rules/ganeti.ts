@@ -5,8 +5,9 @@ import { formatCount, listSome } from '../../env/format.ts';
 import { NOTIFY_DIR } from '../../env/paths.ts';
 import { RESTORE_HOOKS } from '../../ganeti/hooks.ts';
 import type { JobOutcome } from '../../ganeti/jobs.ts';
-import { is } from '../../ocf/reasons.ts';
-import { type Problem, remedyOf } from '../../ocf/result.ts';
+import { Reason } from '../../problems/codes.ts';
+import { type Problem, remedyOf } from '../../problems/problem.ts';
+import { is } from '../../problems/reasons.ts';
 import type { Readiness } from '../node-hook.ts';
 import { SEE_LUXID, SEE_PACEMAKER } from './advice.ts';
 import { assessLookups } from './dns.ts';
@@ -51,16 +52,17 @@ const MIN_FREE_SLOTS = 2;
 function assessQueue(facts: FactsOnMaster): Finding {
   const { ganeti } = facts.snapshot;
   const { maxRunningJobs, trialJob, queue, filter } = facts.master;
-  const drained = selectProblems(facts, hasCode('GNH115'), () => true);
+  const drained = selectProblems(facts, hasCode(Reason.queueDrained), () => true);
   if (drained !== undefined) return drained;
   if (maxRunningJobs.kind === 'unknown') return unknown(maxRunningJobs.message, SEE_LUXID);
   if (ganeti === undefined) return unknown('luxid does not list its jobs', SEE_LUXID);
   const free = maxRunningJobs.value - ganeti.jobs.filter(({ status }) => status !== 'queued').length;
-  if (free < MIN_FREE_SLOTS)
+  if (free < MIN_FREE_SLOTS) {
     return warning(
       `only ${free} of ${maxRunningJobs.value} job slots are free, so a failover may have to wait`,
       'See: gnt-job list --running # To have more slots: gnt-cluster modify --max-running-jobs=N',
     );
+  }
   const stalled = queue.kind === 'known' && queue.value.kind === 'stalled' ? queue.value.problem : undefined;
   return (
     findWorst([
@@ -76,8 +78,9 @@ function assessQueue(facts: FactsOnMaster): Finding {
 
 function assessFilter({ uuid, action, isCertain }: FoundFilter): Finding {
   const remedy = `See: gnt-filter info ${uuid}`;
-  if (!isCertain)
+  if (!isCertain) {
     return unknown(`the job filter ${uuid} (${action}) may match the jobs after a failure`, remedy);
+  }
   return action === 'RATE_LIMIT'
     ? warning(`the job filter ${uuid} slows down the jobs after a failure`, remedy)
     : critical(`the job filter ${uuid} (${action}) holds back the jobs after a failure`, remedy);
@@ -107,9 +110,10 @@ function assessTrialJob(outcome: JobOutcome | undefined): Finding | undefined {
 /** The lines `tags`, `notifications` and `monitors` have the other problems of the daemon. */
 function assessDaemon(facts: CheckFacts): Finding {
   const isSelected = (problem: Problem): boolean =>
-    (is('daemon', 'stops-repairs')(problem) || problem.code === 'GNH415') &&
-    !hasCode('GNH381', 'GNH405', 'GNH470')(problem);
-  const isFatal = (problem: Problem): boolean => is('stops-repairs')(problem) || problem.code === 'GNH430';
+    (is('daemon', 'stops-repairs')(problem) || problem.code === Reason.repairsOff) &&
+    !hasCode(Reason.monitorNotRunning, Reason.invalidRepairTag, Reason.notificationNotDelivered)(problem);
+  const isFatal = (problem: Problem): boolean =>
+    is('stops-repairs')(problem) || problem.code === Reason.instanceRunsTwice;
   return selectProblems(facts, isSelected, isFatal) ?? ok('ganeti-maintd completes its passes');
 }
 
@@ -166,8 +170,9 @@ function assessVersions({ master, fencing }: FactsOnMaster): Finding {
   const { known, unresponsive } = splitAnswers(master.nodes);
   const hooks = splitAnswers(master.readiness);
   const old = known.find(({ release }) => Number.parseInt(release, 10) < OLDEST_GANETI);
-  if (old)
+  if (old) {
     return critical(`Ganeti ${old.release} on ${old.node} is too old`, 'Upgrade Ganeti to 3.0 or later');
+  }
   const bare = nameNodes(known.filter(({ programSize }) => programSize === 'missing'));
   if (bare !== '') return critical(`ganeti-ha is not installed on ${bare}`, 'Install the package there');
   const featureSets = fencing.kind === 'known' ? [...fencing.report.featureSets] : [];
@@ -233,15 +238,18 @@ function assessDrift({ master, snapshot }: CheckFacts): Finding | undefined {
 
 function assessTags(facts: CheckFacts): Finding {
   const notAscii = facts.master?.needs?.notAscii ?? [];
-  if (notAscii.length > 0)
+  if (notAscii.length > 0) {
     return critical(
       `Ganeti's configuration has non-ASCII characters, so jobs and master failovers fail: ${listSome(notAscii)}`,
       'Back up config.data, stop the master role, and remove them from that file on all master candidates',
     );
+  }
   const isUnread = facts.master !== undefined && facts.master.needs === undefined;
   return (
-    findWorst([assessDrift(facts), selectProblems(facts, hasCode('GNH311', 'GNH405'))]) ??
-    (isUnread ? GANETI_UNREADABLE : ok('all tags are valid'))
+    findWorst([
+      assessDrift(facts),
+      selectProblems(facts, hasCode(Reason.invalidClusterTag, Reason.invalidRepairTag)),
+    ]) ?? (isUnread ? GANETI_UNREADABLE : ok('all tags are valid'))
   );
 }
 
@@ -264,7 +272,7 @@ function assessNotifications(facts: FactsOnMaster): Finding {
     findWorst([
       lacking !== '' && warning(`some receivers are missing on ${lacking}`, copy),
       noCron !== '' && warning(`cron does not run on ${noCron} to report a loss of quorum`, startCron),
-      selectProblems(facts, hasCode('GNH470')),
+      selectProblems(facts, hasCode(Reason.notificationNotDelivered)),
       unresponsive,
     ]) ?? ok(`each node would notify ${listSome(all)}`)
   );

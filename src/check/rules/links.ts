@@ -15,16 +15,18 @@ export function assessLinks(facts: CheckFacts): Finding {
   const outdated = findOutdated(facts);
   if (outdated !== undefined) return outdated;
   if (detection.kind === 'unknown') return unknown(detection.message, SEE_COROSYNC);
-  if (detection.peers.length === 0)
+  if (detection.peers.length === 0) {
     return unknown('Corosync reaches no other member', 'See the check "quorum"');
+  }
   const broken = detection.peers.flatMap(({ id, links }) =>
     links.includes(false) ? [findName(facts, id)] : [],
   );
-  if (broken.length > 0)
+  if (broken.length > 0) {
     return (
       findLost(facts) ??
       warning(`a link of Corosync to ${listSome(broken)} is down`, 'See: journalctl -u corosync')
     );
+  }
   const fewest = Math.min(...detection.peers.map(({ links }) => links.length));
   return fewest > 1
     ? ok(`Corosync reaches each member over ${fewest} links`)

@@ -5,9 +5,10 @@ import { isInMaintenanceMode } from '../../cluster/rules/snapshot.ts';
 import { areMastersSame, RUN_CLEANUP } from '../../cluster/rules/successors.ts';
 import { formatCount, listSome } from '../../env/format.ts';
 import { DOCS_DIR } from '../../env/paths.ts';
-import { is } from '../../ocf/reasons.ts';
-import type { Problem } from '../../ocf/result.ts';
 import { COROSYNC_CONF } from '../../pacemaker/corosync-conf.ts';
+import { Reason } from '../../problems/codes.ts';
+import type { Problem } from '../../problems/problem.ts';
+import { is } from '../../problems/reasons.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 import { adviseSetting, RUN_SETUP, SEE_COROSYNC } from './advice.ts';
 import type { CheckFacts } from './facts.ts';
@@ -43,11 +44,12 @@ function findUnmanaged({ placement, snapshot }: CheckFacts): Finding | undefined
   const instance = placement?.instances.find(({ unmanaged }) => unmanaged);
   if (instance === undefined || isInMaintenanceMode(snapshot.cluster)) return undefined;
   const { id, nodes } = instance;
-  if (instance.blocked)
+  if (instance.blocked) {
     return critical(
       `the stop of ${[id, ...nodes].join(' on ')} has failed`,
       'To try the agent again now: gnt-ha resume',
     );
+  }
   return critical(`Pacemaker does not manage ${[id, ...nodes].join(' on ')}`, RUN_CLEANUP);
 }
 
@@ -58,8 +60,9 @@ function assessAgents({ agents }: PacemakerSetup): Finding {
   if (node === undefined) return critical('there is no resource ganeti-node', RUN_SETUP);
   if (masters.length === 0) return critical('there is no resource ganeti-master', RUN_SETUP);
   const duplicates = [nodes, masters].find(({ length }) => length > 1)?.map(({ id }) => id);
-  if (duplicates !== undefined)
+  if (duplicates !== undefined) {
     return critical(`the resources ${duplicates.join(' and ')} are duplicates`, 'Delete all but one of them');
+  }
   return node.cloned
     ? ok('ganeti-node and the master role are configured')
     : critical(`${node.id} runs on one node only`, `Make it a clone: see ${DOCS_DIR}/how-to/pcs-crmsh.md`);
@@ -69,10 +72,11 @@ function assessAgents({ agents }: PacemakerSetup): Finding {
 function assessNotify({ agents, hasRemoteNodes }: PacemakerSetup): Finding {
   const nodes = agents.filter(({ type }) => type === 'ganeti-node');
   const agent = nodes.find(({ notify }) => notify) ?? nodes[0];
-  if (agent?.notify !== hasRemoteNodes)
+  if (agent?.notify !== hasRemoteNodes) {
     return ok(
       hasRemoteNodes ? 'no failover waits for remote nodes' : 'Pacemaker reports fenced nodes at once',
     );
+  }
   const text = hasRemoteNodes
     ? `${agent.id} has notify=true. With remote nodes, this can delay a failover by two minutes`
     : `${agent.id} has no notify=true, so a dead node is marked offline up to 20 s later`;
@@ -81,8 +85,9 @@ function assessNotify({ agents, hasRemoteNodes }: PacemakerSetup): Finding {
 
 function assessTimeouts({ agents, neverRetried }: PacemakerSetup): Finding {
   const ofAgents = agents.map(({ primitive, type, monitored, short }) => {
-    if (!monitored)
+    if (!monitored) {
       return critical(`${primitive} has no monitor`, adviseSetting('add one with interval=20s'));
+    }
     if (!short) return unknown(`the metadata of ${type} cannot be read`, 'Install ganeti-ha again');
     const texts = short.map((op) => `${op.operation} ${op.seconds} s instead of ${op.neededSeconds} s`);
     const text = `timeouts of ${primitive} are too short: ${texts.join(', ')}`;
@@ -96,9 +101,15 @@ function assessTimeouts({ agents, neverRetried }: PacemakerSetup): Finding {
 /** What the agents have published. Other lines have the codes that are left out here. */
 function assessMonitors(facts: CheckFacts): Finding {
   const isSelected = (problem: Problem): boolean =>
-    problem.code === 'GNH381' ||
+    problem.code === Reason.monitorNotRunning ||
     (is('monitor', 'action', 'event')(problem) &&
-      !hasCode('GNH009', 'GNH011', 'GNH109', 'GNH204', 'GNH301')(problem));
+      !hasCode(
+        Reason.simulated,
+        Reason.internalError,
+        Reason.masterDisputed,
+        Reason.cloneWithoutNotify,
+        Reason.clusterStateUnknown,
+      )(problem));
   if (facts.lostMonitors === null) return noPacemaker(facts);
   return (
     selectProblems(facts, isSelected) ?? ok('Pacemaker has lost no monitor, and no monitor reports a problem')
@@ -150,17 +161,19 @@ function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
   const { nodes, twoNode, others } = corosync.conf;
   const edit = (setting: string): string =>
     `Set ${setting} in the section quorum of ${COROSYNC_CONF} on all nodes. Then restart Corosync on one node after the other`;
-  if (nodes > 2 && twoNode)
+  if (nodes > 2 && twoNode) {
     return critical(`two_node is set, but there are ${nodes} nodes`, edit('two_node: 0'));
+  }
   if (nodes !== 2) return ok('not a cluster of two nodes');
   if (setup === undefined) return CIB_UNREADABLE;
   // With a shared disk, sbd does not reset a single node.
   const hasSbdDisk = setup.fencing.devices.some(({ agent }) => agent.endsWith('sbd'));
-  if (twoNode && setup.fencing.hasWatchdog && !hasSbdDisk)
+  if (twoNode && setup.fencing.hasWatchdog && !hasSbdDisk) {
     return critical(
       'with two_node and a watchdog, the second node resets itself when the first one dies',
       'Add a quorum device: gnt-ha setup --set corosync.qdevice=HOST',
     );
+  }
   return twoNode && others.includes('quorum.wait_for_all')
     ? warning('after a start, both nodes may fence each other', edit('wait_for_all: 1'))
     : ok('after a start, the two nodes do not fence each other');
@@ -187,10 +200,11 @@ function assessMaster(facts: CheckFacts): Finding {
   const { roleHolders } = facts;
   if (roleHolders === null) return noPacemaker(facts);
   const areSame = areMastersSame(ssconf, cluster, roleHolders);
-  if (areSame === null)
+  if (areSame === null) {
     return unknown(`${ssconf.masterNode} has no name in Pacemaker`, 'See the check "names"');
+  }
   return (
-    selectProblems(facts, hasCode('GNH109', 'GNH378'), () => true) ??
+    selectProblems(facts, hasCode(Reason.masterDisputed, Reason.noMaster), () => true) ??
     (areSame
       ? ok(`${ssconf.masterNode} is the master in Ganeti and in Pacemaker`)
       : unknown('without quorum no node is the master', 'See the check "quorum"'))
@@ -199,8 +213,9 @@ function assessMaster(facts: CheckFacts): Finding {
 
 function assessPause(facts: CheckFacts): Finding {
   const { cluster, overrides } = facts.snapshot;
-  if (isInMaintenanceMode(cluster))
+  if (isInMaintenanceMode(cluster)) {
     return critical('the cluster is in maintenance mode, so no node is fenced', 'To end it: gnt-ha resume');
+  }
   if (overrides.kind === 'unknown') return unknown(overrides.message, 'See: gnt-ha resume --dry-run');
-  return selectProblems(facts, hasCode('GNH320'), () => true) ?? ok('no pause, no maintenance mode');
+  return selectProblems(facts, hasCode(Reason.paused), () => true) ?? ok('no pause, no maintenance mode');
 }

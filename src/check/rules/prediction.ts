@@ -3,17 +3,18 @@
 import { examineMaster } from '../../cluster/rules/newer-master.ts';
 import { assumeState, findNode, ganetiNameOf } from '../../cluster/rules/node.ts';
 import { keepsQuorumWithout, listMayBeOff } from '../../cluster/rules/quorum.ts';
-import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
+import { findNodeState, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, successorsOf } from '../../cluster/rules/successors.ts';
 import { explainSilence, listReports, otherOnlineCandidates } from '../../cluster/rules/votes.ts';
 import { listSome } from '../../env/format.ts';
 import { ALL_RISKS, type AtRisk, type Protection } from '../../health/rules/instances.ts';
 import { checkExcludedVoters, decideNoVoting, type NoVoting } from '../../master/rules/no-voting.ts';
 import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
-import { is } from '../../ocf/reasons.ts';
 import type { Schedule } from '../../pacemaker/scheduler.ts';
 import { withConditions } from '../../permissions/rules/situation.ts';
 import { isForbiddenByMode } from '../../permissions/rules/table.ts';
+import { Reason } from '../../problems/codes.ts';
+import { is } from '../../problems/reasons.ts';
 import { type InstancePrediction, isRiskAccepted, predictInstances } from '../../repair/rules/prediction.ts';
 import { adviseSilent } from './advice.ts';
 import {
@@ -53,8 +54,9 @@ interface NodePrediction {
 const SEE_SETTINGS = 'To list manual changes in Pacemaker, run: gnt-ha resume --dry-run';
 
 export function predictFailure(facts: FactsOnMaster, { failed, schedule }: SimulatedFailure): Prediction {
-  if (schedule.kind === 'unknown')
+  if (schedule.kind === 'unknown') {
     return predictNothing(failed, unknown(schedule.message, SEE_SETTINGS), 'unknown');
+  }
   const { snapshot, votes } = facts;
   const gone = [...failed, ...listMayBeOff(snapshot)];
   if (votes.kind === 'known' && !keepsQuorumWithout(votes, snapshot.cluster, gone)) {
@@ -129,10 +131,12 @@ function predictFencing(
   }
   // The prediction then is that for `gnt-ha recover`.
   if (isForbiddenByMode(snapshot.ssconf.clusterTags, 'fence')) return unfenced(undefined);
-  if (answer.kind === 'ok' && !answer.state.stonithEnabled && snapshot.settings.evidence === 'lost')
+  if (answer.kind === 'ok' && !answer.state.stonithEnabled && snapshot.settings.evidence === 'lost') {
     return unfenced(undefined);
-  if (!schedule.fenced.includes(target.name) || target.maintenance || setup === undefined)
+  }
+  if (!schedule.fenced.includes(target.name) || target.maintenance || setup === undefined) {
     return unfenced(critical(`Pacemaker would not fence ${node}`, SEE_SETTINGS));
+  }
   const failing = failed.flatMap((name) => findNode(cluster, name).pacemaker?.name ?? []);
   const { by, devices, deviceProblem, answerProblem } = planFencing(
     collectFencingFacts(facts, setup),
@@ -140,17 +144,18 @@ function predictFencing(
     failing,
   );
   const worst = findWorst([deviceProblem, answerProblem]);
-  if (worst !== undefined && worst.status !== 'warning')
+  if (worst !== undefined && worst.status !== 'warning') {
     return unfenced({
       ...worst,
       text: `the fencing of ${node} ${worst.status === 'critical' ? 'would' : 'may'} fail: ${worst.text}`,
     });
+  }
   const fencedBy = by.map((name) => ganetiNameOf(cluster, name) ?? name);
   return { node, fencedBy, devices, problem: undefined };
 }
 
 /** The snapshot that a pass would have after the failure. */
-function assumeFailed(snapshot: Snapshot, failed: readonly Fenced[]): Snapshot {
+function assumeFailed(snapshot: NodesSnapshot, failed: readonly Fenced[]): NodesSnapshot {
   const states = snapshot.cluster.states.map((state) => {
     const { node, fencedBy, problem } = failed.find((entry) => entry.node === state.node) ?? {};
     if (node === undefined) return state;
@@ -165,19 +170,20 @@ function assumeFailed(snapshot: Snapshot, failed: readonly Fenced[]): Snapshot {
 /** Pacemaker's names. While ganeti-ha only observes, the scheduler learns of the successors only by `gnt-ha recover`. */
 function listNextMasters(
   { placement }: CheckFacts,
-  { ssconf, cluster }: Snapshot,
+  { ssconf, cluster }: NodesSnapshot,
   { masters }: Schedule,
   failed: readonly string[],
 ): readonly string[] {
-  if (!isForbiddenByMode(ssconf.clusterTags, 'take-master-role') || !failed.includes(ssconf.masterNode))
+  if (!isForbiddenByMode(ssconf.clusterTags, 'take-master-role') || !failed.includes(ssconf.masterNode)) {
     return masters;
+  }
   const next = successorsOf(ssconf, cluster, placement)?.able.find((node) => !failed.includes(node));
   return [findNode(cluster, next ?? '').pacemaker?.name ?? []].flat();
 }
 
 function predictMaster(
   facts: FactsOnMaster,
-  after: Snapshot,
+  after: NodesSnapshot,
   schedule: Schedule,
   failed: readonly string[],
 ): Pick<Prediction, 'master' | 'problem'> {
@@ -197,7 +203,7 @@ function predictMaster(
   // Pacemaker starts nothing while it waits for a fencing.
   const isWaiting = failed.some((node) => findNodeState(cluster, node) === 'unknown');
   if (next !== ssconf.masterNode && isWaiting) return { master: null, problem: undefined };
-  if (!schedule.withNodeRole.includes(name ?? ''))
+  if (!schedule.withNodeRole.includes(name ?? '')) {
     return {
       master: next,
       problem: critical(
@@ -205,17 +211,23 @@ function predictMaster(
         SEE_SETTINGS,
       ),
     };
+  }
   if (next === ssconf.masterNode) return { master: next, problem: undefined };
   const unfit = assessCandidate(facts, next);
-  if (unfit?.status === 'critical')
+  if (unfit?.status === 'critical') {
     return none(`Pacemaker would choose ${next}, but ${unfit.text}`, unfit.remedy);
+  }
   const vote = predictVote(facts, after, next);
   if (vote.kind === 'refused') return none(vote.reason.text, vote.reason.remedy ?? 'See: gnt-ha status');
   return { master: next, problem: unfit };
 }
 
 /** Applies the rule of a start to the answers that the candidate itself has got from the nodes without a vote. */
-function predictVote({ master }: FactsOnMaster, { cluster, ssconf }: Snapshot, candidate: string): NoVoting {
+function predictVote(
+  { master }: FactsOnMaster,
+  { cluster, ssconf }: NodesSnapshot,
+  candidate: string,
+): NoVoting {
   const proposal = decideNoVoting(cluster, ssconf, candidate);
   const readiness = master.readiness.get(candidate);
   // `assessCandidate` reports a candidate that has not answered.
@@ -234,8 +246,9 @@ function predictVote({ master }: FactsOnMaster, { cluster, ssconf }: Snapshot, c
 /** Compares what a master candidate says about itself with what the role needs. Undefined if it could take the role. */
 export function assessCandidate({ snapshot, master }: FactsOnMaster, node: string): Finding | undefined {
   const { readiness, needs } = master;
-  if (!snapshot.ssconf.masterCandidates.includes(node))
+  if (!snapshot.ssconf.masterCandidates.includes(node)) {
     return critical(`${node} is not a master candidate`, 'See the check "constraints"');
+  }
   const answer = readiness.get(node) ?? { kind: 'unknown', message: 'it was not asked' };
   if (answer.kind === 'unknown') return unknown(`${node}: ${answer.message}`, adviseSilent([answer]));
   if (needs === undefined) return GANETI_UNREADABLE;
@@ -243,21 +256,25 @@ export function assessCandidate({ snapshot, master }: FactsOnMaster, node: strin
   const missing = lacking.filter((path) => MASTER_AGENTS.includes(path) || needs.ofMaster.includes(path));
   const [obstacle] = [...obstacles, ...missing.map((path) => `has no ${path}`)];
   const answers = snapshot.peers?.peerAnswers ?? [];
-  if (answers.some(({ peer, report }) => peer === node && report.kind === 'no-config'))
+  if (answers.some(({ peer, report }) => peer === node && report.kind === 'no-config')) {
     return critical(`${node} cannot read its copy of Ganeti's configuration`, 'Run: gnt-cluster redist-conf');
-  if (obstacle !== undefined)
+  }
+  if (obstacle !== undefined) {
     return {
       ...critical(`${node} ${obstacle}`, `Fix this on ${node}. Then run: gnt-cluster verify`),
       cause: { key: obstacle, subject: node },
     };
-  if (serial < needs.serial)
+  }
+  if (serial < needs.serial) {
     return {
       ...critical(`${node} has an old copy of Ganeti's configuration`, 'Run: gnt-cluster redist-conf'),
       fix: ['gnt-cluster', 'redist-conf'],
     };
+  }
   if (dissenters.length > 0) return describeDissent(snapshot, node, dissenters);
-  if (doubts.length > 0)
+  if (doubts.length > 0) {
     return unknown(`${node} ${doubts.join(', and ')}`, 'Check its load and its firewall');
+  }
   return findSilentCandidates(snapshot, node);
 }
 
@@ -265,7 +282,11 @@ export function assessCandidate({ snapshot, master }: FactsOnMaster, node: strin
  * Describes nodes that disagree about the master. Unless this master has been replaced, one of them has missed a failover.
  * Scenario: `in-observe-mode-the-advice-updates-a-node-that-missed-a-failover`.
  */
-function describeDissent({ ssconf, peers }: Snapshot, node: string, dissenters: readonly string[]): Finding {
+function describeDissent(
+  { ssconf, peers }: NodesSnapshot,
+  node: string,
+  dissenters: readonly string[],
+): Finding {
   // `redist-conf` overwrites the configuration of every candidate, and that of a silent one may be the newest.
   const answered = listReports(peers?.peerAnswers ?? []).map(({ peer }) => peer);
   const hasHeardAll = otherOnlineCandidates(ssconf).every((candidate) => answered.includes(candidate));
@@ -278,7 +299,7 @@ function describeDissent({ ssconf, peers }: Snapshot, node: string, dissenters: 
 }
 
 /** A new master asks all other candidates for their serial, and does not start without it (GNH104). */
-function findSilentCandidates(snapshot: Snapshot, node: string): Finding | undefined {
+function findSilentCandidates(snapshot: NodesSnapshot, node: string): Finding | undefined {
   const answers = snapshot.peers?.peerAnswers ?? [];
   const silent = answers.filter(
     ({ peer, report }) =>
@@ -304,8 +325,9 @@ export function predictRepairs(
 ): readonly InstancePrediction[] | undefined {
   const { repairs, readiness, needs } = master;
   if (repairs.kind === 'unknown' || needs === undefined) return undefined;
-  const isOff = problems.some(hasCode('GNH415'));
-  const [key, known] = [[isOff, ...failed].join(), planned.get(master) ?? new Map()];
+  const isOff = problems.some(hasCode(Reason.repairsOff));
+  const key = [isOff, ...failed].join();
+  const known = planned.get(master) ?? new Map();
   if (known.has(key)) return known.get(key);
   const situation = withConditions(repairs.value.situation, {
     'repairs-off': isOff && 'repairs are switched off',
@@ -327,12 +349,13 @@ export function predictRecovery(facts: FactsOnMaster, failure: SimulatedFailure)
   const isAccepted = repairs.kind === 'known' ? isRiskAccepted(repairs.value) : () => false;
   const instances = predictRepairs(facts, failure.failed)?.map((prediction): InstanceRecovery => {
     const about = { instance: prediction.instance, from: prediction.from, to: null };
-    if (prediction.kind === 'stays-down')
+    if (prediction.kind === 'stays-down') {
       return {
         ...about,
         because: prediction.because,
         protection: isAccepted(prediction) ? 'accepted' : prediction.risk,
       };
+    }
     return common === undefined
       ? { ...about, to: prediction.to, because: prediction.broken, protection: 'protected' }
       : { ...about, because: ALL_RISKS[common], protection: common };

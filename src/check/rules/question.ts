@@ -1,8 +1,8 @@
 // What a question of `gnt-ha check` is, and how it answers if a fact is missing.
 
 import { listSome } from '../../env/format.ts';
-import type { ReasonCode } from '../../ocf/reasons.ts';
-import { type Problem, remedyOf } from '../../ocf/result.ts';
+import type { ReasonCode } from '../../problems/codes.ts';
+import { type Problem, remedyOf } from '../../problems/problem.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 import { adviseSilent, SEE_PACEMAKER } from './advice.ts';
 import { type Answer, type CheckFacts, type FactsOnMaster, isOnMaster } from './facts.ts';
@@ -24,8 +24,11 @@ export function splitAnswers<T>(answers: ReadonlyMap<string, Answer<T>> = new Ma
   const known: (T & { readonly node: string })[] = [];
   const missing: Finding[] = [];
   for (const [node, answer] of answers) {
-    if (answer.kind === 'known') known.push({ ...answer.value, node });
-    else missing.push(unknown(`${node}: ${answer.message}`, adviseSilent(answers.values())));
+    if (answer.kind === 'known') {
+      known.push({ ...answer.value, node });
+    } else {
+      missing.push(unknown(`${node}: ${answer.message}`, adviseSilent(answers.values())));
+    }
   }
   return { known, unresponsive: findWorst(missing) };
 }

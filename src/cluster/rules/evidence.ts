@@ -37,18 +37,22 @@ function evidenceAbout(node: string, input: EvidenceInput): readonly Evidence[] 
   if (facts.mapping.kind !== 'mapped') return [{ source: 'names', what: facts.mapping.text, atMs: nowMs }];
   const name = facts.mapping.pacemaker;
   const rejoinedAfterFencingMs = observationsOf(input.observations, name)?.rejoinedAfterFencingMs;
-  if (rejoinedAfterFencingMs !== undefined && Math.abs(nowMs - rejoinedAfterFencingMs) < REJOIN_EVIDENCE_MS)
+  if (rejoinedAfterFencingMs !== undefined && Math.abs(nowMs - rejoinedAfterFencingMs) < REJOIN_EVIDENCE_MS) {
     addFact(
       'own-memory',
       'this host knows of a fencing, and the node has rejoined since',
       rejoinedAfterFencingMs,
     );
-  for (const event of knownEventsOf(facts))
+  }
+  for (const event of knownEventsOf(facts)) {
     addFact('own-memory', describeKnownEvent(event), event.firstSeenMs);
-  if (cluster.kind === 'unavailable') addFact('pacemaker', `no answer: ${cluster.message}`);
-  else {
-    for (const event of relevantEvents(name, cluster.state.fenceEvents, facts))
+  }
+  if (cluster.kind === 'unavailable') {
+    addFact('pacemaker', `no answer: ${cluster.message}`);
+  } else {
+    for (const event of relevantEvents(name, cluster.state.fenceEvents, facts)) {
       addFact(...describeHistoryEvent(event, nowMs));
+    }
     if (!cluster.state.fenceHistoryKnown) addFact('fencing-history', 'no answer from the fencer');
     addFact('pacemaker', describePacemakerState(name, facts.seen));
   }

@@ -118,8 +118,9 @@ export function findFencingEvidence(
   const events = observationsOf(observations, pacemakerName)?.events ?? [];
   const proofs = events.filter(({ wasObserved, answeredMs }) => wasObserved && answeredMs === undefined);
   const [proof] = proofs;
-  if (proof !== undefined)
+  if (proof !== undefined) {
     return { kind: 'proof', events: proofs, text: `${pacemakerName} was ${describeEvent(proof)}` };
+  }
   const answered = events.findLast(({ answeredMs }) => answeredMs !== undefined);
   if (answered?.answeredMs !== undefined) {
     const answeredTime = formatTime(answered.answeredMs);

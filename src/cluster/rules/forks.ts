@@ -2,12 +2,13 @@
 
 import type { RoleAnswer } from '../../ganeti/confd.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
-import type { Problem } from '../../ocf/result.ts';
 import { GIVEN_WAY_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
+import { Reason } from '../../problems/codes.ts';
+import type { Problem } from '../../problems/problem.ts';
 import { OFFLINING_MS } from './dead.ts';
 import { type ClusterNode, findNode } from './node.ts';
-import type { Snapshot } from './snapshot.ts';
+import type { NodesSnapshot } from './snapshot.ts';
 import type { RivalConfiguration } from './votes.ts';
 
 /**
@@ -65,7 +66,7 @@ function isUnchangedSinceFencing({ fencings }: ClusterNode, changedMs = Infinity
   });
 }
 
-type ForkFacts = Pick<Snapshot, 'cluster' | 'ssconf' | 'ganeti' | 'rivals'>;
+type ForkFacts = Pick<NodesSnapshot, 'cluster' | 'ssconf' | 'ganeti' | 'rivals'>;
 
 /**
  * Returns one critical problem for each member whose configuration the master cannot simply replace.
@@ -105,7 +106,12 @@ export function listForks(facts: ForkFacts, me: string, holders: readonly string
 }
 
 /** The node seems to be silent, outdated or ready to be readmitted. The remedies for these fail during a fork. */
-const SYMPTOMS: readonly Problem['code'][] = ['GNH201', 'GNH314', 'GNH330', 'GNH421'];
+const SYMPTOMS: readonly Problem['code'][] = [
+  Reason.nodedSilent,
+  Reason.nodeBackWithOldConfiguration,
+  Reason.nodeBackButOffline,
+  Reason.diagnosisFailed,
+];
 
 /** Whether the problem is only a symptom of one of these forks. */
 export function followsFromFork({ code, node }: Problem, forks: readonly Problem[]): boolean {
@@ -115,7 +121,7 @@ export function followsFromFork({ code, node }: Problem, forks: readonly Problem
 /** Describes a fork in which `node` has given way to `master`. */
 export function describeFork(node: string, master: string): Problem {
   return {
-    code: 'GNH109',
+    code: Reason.masterDisputed,
     node,
     topic: 'fork',
     text: `Ganeti's configuration has forked: the copy on ${node} conflicts with that of the master ${master}, and may have changes that the master lacks.`,
@@ -134,7 +140,7 @@ function describeUndecidedFork({ node, lead }: RivalConfiguration, ssconf: Sscon
     : `run on ${kept}: gnt-ha fence ${dropped}`;
 
   return {
-    code: 'GNH109',
+    code: Reason.masterDisputed,
     node,
     topic: 'fork',
     text: `Ganeti's configuration has forked: ${me} and ${node} have marked each other offline, so neither becomes master.`,

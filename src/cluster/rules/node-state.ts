@@ -166,8 +166,9 @@ function determineUnfenced(
   if (fencing.kind === 'contradicted') return unknownState(node, 'gone-but-answers', fencing.text);
   if (fencing.kind === 'not-observed') {
     const reasons: StateReason[] = [{ rule: 'fencing-not-observed', text: fencing.text }];
-    if (facts.hasBrokenWatchdog)
+    if (facts.hasBrokenWatchdog) {
       reasons.push({ rule: 'watchdog-broken', text: 'its watchdog does not work' });
+    }
     return { node, state: 'unknown', reasons };
   }
   if (facts.notifiedFenced) {
@@ -235,8 +236,9 @@ function determineLost(facts: NodeFacts, seen: CrmMonNode, cluster: ClusterOptio
 function signsOfLife(seen: CrmMonNode, corosyncMember: boolean | undefined): readonly StateReason[] {
   const reasons: StateReason[] = [];
   if (seen.online) reasons.push({ rule: 'online', text: `${seen.name} is online` });
-  if (seen.pending)
+  if (seen.pending) {
     reasons.push({ rule: 'pending', text: `${seen.name} is joining, or Pacemaker stopped there` });
+  }
   if (corosyncMember === true && !seen.online) {
     reasons.push({ rule: 'corosync-member', text: `${seen.name} is in corosync's membership` });
   }
@@ -251,8 +253,9 @@ function additionalReasons(seen: CrmMonNode): readonly StateReason[] {
   if (seen.standby && !seen.pending) reasons.push({ rule: 'standby', text: `${name} is in standby` });
   if (seen.maintenance) reasons.push({ rule: 'maintenance', text: `${name} is in maintenance mode` });
   if (seen.shutdown) reasons.push({ rule: 'shutting-down', text: `${name} is shutting down` });
-  if (seen.attributes?.[GOING_DOWN_ATTRIBUTE] !== undefined)
+  if (seen.attributes?.[GOING_DOWN_ATTRIBUTE] !== undefined) {
     reasons.push({ rule: 'going-down', text: `${name} is about to reboot or power off` });
+  }
   if (seen.online && seen.unclean) {
     reasons.push({ rule: 'unclean-online', text: `${name} is unclean: Pacemaker wants to fence it` });
   }
@@ -358,8 +361,9 @@ export function collectNodeFacts(node: string, input: NodeStateInput): NodeFacts
  * an-old-fencing-of-a-remote-node-is-no-proof-after-it-rejoined.
  */
 function limitRemoteEvidence(fencing: FencingEvidence, seen: CrmMonNode | undefined): FencingEvidence {
-  if (fencing.kind !== 'proof' || seen?.type !== 'remote' || seen.fencedSinceConnected === true)
+  if (fencing.kind !== 'proof' || seen?.type !== 'remote' || seen.fencedSinceConnected === true) {
     return fencing;
+  }
   return {
     ...fencing,
     kind: 'not-observed',
@@ -377,8 +381,9 @@ function findUnfinishedFencing(
 ): UnfinishedFencing | undefined {
   const own = events.filter(({ target }) => target === name);
   const pending = own.find(({ status }) => status === 'pending');
-  if (pending?.heldFor !== undefined)
+  if (pending?.heldFor !== undefined) {
     return { kind: 'first-try', text: `its fencing is held back ${HOLD_TEXTS[pending.heldFor]}` };
+  }
   const lastSuccessIndex = own.findIndex(({ status }) => status === 'success');
   const failed = own
     .slice(0, lastSuccessIndex < 0 ? own.length : lastSuccessIndex)

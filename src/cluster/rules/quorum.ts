@@ -2,7 +2,7 @@
 
 import type { QuorumVotes, VotesAnswer } from '../../pacemaker/quorum.ts';
 import { isInMaintenance } from '../../state/maintenance-tags.ts';
-import type { ClusterSnapshot, Snapshot } from './snapshot.ts';
+import type { ClusterSnapshot, NodesSnapshot } from './snapshot.ts';
 
 type Voters = Pick<ClusterSnapshot, 'answer' | 'states'>;
 
@@ -22,9 +22,13 @@ export function keepsQuorumWithout(votes: QuorumVotes, cluster: Voters, off: rea
 }
 
 /** Only the master knows the tags. On another node a standby is the sign of a maintenance. */
-export function listMayBeOff({ ganeti, cluster }: Pick<Snapshot, 'ganeti' | 'cluster'>): readonly string[] {
-  if (ganeti !== undefined)
+export function listMayBeOff({
+  ganeti,
+  cluster,
+}: Pick<NodesSnapshot, 'ganeti' | 'cluster'>): readonly string[] {
+  if (ganeti !== undefined) {
     return ganeti.nodes.flatMap(({ name, tags }) => (isInMaintenance(tags) ? [name] : []));
+  }
   return cluster.states.flatMap(({ node, pacemaker }) => (pacemaker?.standby ? [node] : []));
 }
 

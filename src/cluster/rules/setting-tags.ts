@@ -1,6 +1,7 @@
 // Converts between the values of settings and the cluster tags that store them.
 
-import type { Problem } from '../../ocf/result.ts';
+import { Reason } from '../../problems/codes.ts';
+import type { Problem } from '../../problems/problem.ts';
 import { EVIDENCE, SETTINGS, type Setting, type SettingKey, type SettingRule } from './settings.ts';
 
 const ROWS = { ...SETTINGS, evidence: EVIDENCE };
@@ -131,7 +132,12 @@ export function listIgnoredTags(tags: readonly string[], nodeCount = 1): readonl
     const why = explainIgnoredTag(tags, tag, nodeCount);
     if (why === undefined) return [];
     const text = `The cluster tag ${tag} has no effect: ${why}`;
-    return { code: 'GNH311', text, remedy: `Run: gnt-cluster remove-tags ${tag}`, topic: tag };
+    return {
+      code: Reason.invalidClusterTag,
+      text,
+      remedy: `Run: gnt-cluster remove-tags ${tag}`,
+      topic: tag,
+    };
   });
 }
 

@@ -30,7 +30,7 @@ export interface ClusterSnapshot {
 }
 
 /** What luxid on the master knows. Every master gets the same answer, while the event log exists only on this host. */
-export interface GanetiFacts extends ConfigValues {
+export interface GanetiSnapshot extends ConfigValues {
   readonly nodes: readonly GanetiNode[];
   /** The jobs of all users. */
   readonly jobs: readonly UnfinishedJob[];
@@ -59,7 +59,7 @@ export interface NodeCheck {
  * Everything on which a pass decides. Plain data, so that it can be saved to a file and decided on again. What is
  * undefined or missing here was not asked yet, or nobody answered.
  */
-export interface Snapshot {
+export interface NodesSnapshot {
   /** What started the pass; undefined for a command that only shows what a pass would do. */
   readonly trigger: string | undefined;
   /** Milliseconds since the epoch. */
@@ -76,7 +76,7 @@ export interface Snapshot {
   readonly entries: readonly LogEntry[];
   /** Since when each node has been healthy. */
   readonly conditions: ConditionRecord | undefined;
-  readonly ganeti: GanetiFacts | undefined;
+  readonly ganeti: GanetiSnapshot | undefined;
   /** What ConfD on the other candidates answered. Only the master asks them. */
   readonly peers?: Configurations;
   /** The configurations that may belong to a fork. Only the health on the master asks for them. */
@@ -90,7 +90,7 @@ export interface Snapshot {
 
 /** The situation for the table of permissions. By default that of the agents. */
 export function situationOf(
-  { ssconf, cluster, overrides, nowMs }: Pick<Snapshot, 'ssconf' | 'cluster' | 'overrides' | 'nowMs'>,
+  { ssconf, cluster, overrides, nowMs }: Pick<NodesSnapshot, 'ssconf' | 'cluster' | 'overrides' | 'nowMs'>,
   purpose: Purpose = 'automatic',
 ): SituationFrom<'cluster' | 'overrides'> {
   return assessSituation(purpose, {

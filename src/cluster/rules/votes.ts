@@ -141,7 +141,7 @@ export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
   // True if all contradicting configurations are older than this node's. Their nodes may not know yet about a
   // failover to this node.
   const isLagging = newest !== undefined && input.mySerial !== undefined && newest.serial < input.mySerial;
-  if (newest !== undefined && objecting.length > supporting && !isLagging)
+  if (newest !== undefined && objecting.length > supporting && !isLagging) {
     return {
       ...votes,
       kind: 'contradicted',
@@ -149,6 +149,7 @@ export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
       by: votes.contradicting,
       master: newest.master,
     };
+  }
   return { ...votes, kind: agreeing.length > 0 && supporting > objecting.length ? 'confirmed' : 'undecided' };
 }
 

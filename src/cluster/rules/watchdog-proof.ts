@@ -80,8 +80,9 @@ export function findWatchdogDoubt(
   watchdogSeconds: number | undefined,
   nowMs: number,
 ): string | undefined {
-  if (watchdogSeconds === undefined || delegate === ADMINISTRATOR || before?.isArmed === true)
+  if (watchdogSeconds === undefined || delegate === ADMINISTRATOR || before?.isArmed === true) {
     return undefined;
+  }
   if (before === undefined) return 'this host has not observed it since there is a watchdog';
   const isQuick =
     before.idleMs !== undefined && Math.abs(nowMs - before.idleMs) < watchdogSeconds * 1_000 - LATE_MS;

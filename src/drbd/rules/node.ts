@@ -36,8 +36,11 @@ export function listUnrecorded({ me, nowMs, devices, records, unrecorded }: Drbd
     // Writes that were given up count again if the guest goes on here, and nobody has used the other copy.
     const isReplaced = own?.isGivenUp === true && findRival(records, volume, me) !== undefined;
     const isRecorded = own?.isGivenUp === false && isAhead(device);
-    if (isInSync(device) || isReplaced || isRecorded) entries.delete(volume);
-    else if (isAhead(device)) entries.set(volume, entries.get(volume) ?? own?.sinceMs ?? nowMs);
+    if (isInSync(device) || isReplaced || isRecorded) {
+      entries.delete(volume);
+    } else if (isAhead(device)) {
+      entries.set(volume, entries.get(volume) ?? own?.sinceMs ?? nowMs);
+    }
   }
   // Without a device nothing is written any more, so a record that exists stays as it is.
   const isKnown = (volume: string): boolean =>

@@ -23,7 +23,8 @@ export function endBackup({ files, host }: Env, instance: string): void {
   for (const transfer of files.list(TRANSFERS_DIR)) {
     const pid = Number(readText({ files }, `${TRANSFERS_DIR}/${transfer}/pid`));
     const words = files.read(`/proc/${pid}/cmdline`).text?.split('\0') ?? [];
-    if (words.some((word) => word.startsWith('--cmd-suffix=>') && word.includes(`/${instance}.new/`)))
+    if (words.some((word) => word.startsWith('--cmd-suffix=>') && word.includes(`/${instance}.new/`))) {
       host.signal(pid, 'SIGTERM');
+    }
   }
 }

@@ -39,10 +39,12 @@ export async function deactivateMasterIp(env: Env, budgetMs = 5000): Promise<Dae
     return failure(`the master IP ${ip} is a node's own address; it was left in place`);
   }
   const shown = await runTool(env, ['ip', '-json', 'address', 'show', 'to', ip], budgetMs / 2);
-  for (const { device, prefix } of readIpAssignments(shown.value ?? '', ip))
+  for (const { device, prefix } of readIpAssignments(shown.value ?? '', ip)) {
     await runTool(env, ['ip', 'address', 'del', `${ip}/${prefix}`, 'dev', device], budgetMs / 2);
-  if (env.host.addresses().includes(ip))
+  }
+  if (env.host.addresses().includes(ip)) {
     return failure(`the master IP ${ip} could not be taken off this host`);
+  }
   return { kind: 'done', how: `removed the master IP ${ip}` };
 }
 
@@ -160,8 +162,9 @@ export async function endStartingDaemons(env: Env, budgetMs: number): Promise<Da
   for (;;) {
     const { voters, byScript, isComplete } = findStartingDaemons(env);
     if (voters.length === 0 && !byScript) {
-      if (!isComplete)
+      if (!isComplete) {
         return failure(`more than ${MAX_PROCESSES} processes run here, so some were not looked at`);
+      }
       const ended = [...new Set(stopRequested.values())].map(
         (daemon) => `stopped ${daemon}, which was still starting`,
       );
@@ -174,8 +177,11 @@ export async function endStartingDaemons(env: Env, budgetMs: number): Promise<Da
     }
     for (const { daemon, pid } of voters) {
       // After a signal systemd would start the daemon again.
-      if (isManagedBySystemd(env)) await runDaemonUtil(env, ['stop', daemon], SYSTEMD_STOP_TIMEOUT_MS);
-      else env.host.signal(pid, stopRequested.has(pid) ? 'SIGKILL' : 'SIGTERM');
+      if (isManagedBySystemd(env)) {
+        await runDaemonUtil(env, ['stop', daemon], SYSTEMD_STOP_TIMEOUT_MS);
+      } else {
+        env.host.signal(pid, stopRequested.has(pid) ? 'SIGKILL' : 'SIGTERM');
+      }
       stopRequested.set(pid, daemon);
     }
     await env.clock.sleep(POLL_MS);

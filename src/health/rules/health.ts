@@ -19,10 +19,11 @@ import {
   listNodeProblems,
   listPauses,
 } from '../../nodes/rules/problems.ts';
-import { is, type ReasonCode } from '../../ocf/reasons.ts';
-import type { Problem } from '../../ocf/result.ts';
 import { findWorkingMasters, type ResourcePlacement } from '../../pacemaker/cib.ts';
 import { type Distrust, describeDistrust, distrustId } from '../../pacemaker/distrust.ts';
+import { Reason, type ReasonCode } from '../../problems/codes.ts';
+import type { Problem } from '../../problems/problem.ts';
+import { is } from '../../problems/reasons.ts';
 import { keyOf } from '../../state/problems.ts';
 import { isOverdue, type RepairState } from '../../state/repair-state.ts';
 import type { Inspection } from '../inspect.ts';
@@ -90,22 +91,25 @@ function publicProblem(code: ReasonCode, text: string, remedy?: string): Problem
   return { code, text, remedy, isPublic: true };
 }
 
-export const NOT_SET_UP = publicProblem('GNH377', 'This cluster is not highly available yet.');
+export const NOT_SET_UP = publicProblem(Reason.notSetUp, 'This cluster is not highly available yet.');
 
 /** It follows from another problem, so it is named last. */
 const LAST_VOTE = publicProblem(
-  'GNH375',
+  Reason.quorumAtRisk,
   'If one more node fails, quorum is lost, and no failover is possible.',
 );
 
-const NO_LUXID = publicProblem('GNH302', 'luxid does not answer on the master.');
+const NO_LUXID = publicProblem(Reason.luxidUnusable, 'luxid does not answer on the master.');
 
-const NO_VOTES = publicProblem('GNH301', 'Corosync does not report its votes.');
+const NO_VOTES = publicProblem(Reason.clusterStateUnknown, 'Corosync does not report its votes.');
 const NO_MASTER = publicProblem(
-  'GNH378',
+  Reason.noMaster,
   'Pacemaker runs the master role on no node that is up, so no instance is repaired.',
 );
-const DIFFERENT_MASTERS = publicProblem('GNH109', 'Pacemaker and Ganeti name different masters.');
+const DIFFERENT_MASTERS = publicProblem(
+  Reason.masterDisputed,
+  'Pacemaker and Ganeti name different masters.',
+);
 
 /** Returns the health of the cluster, its problems, and the state and the protection of each instance. */
 export function assessHealth(facts: HealthFacts): ClusterHealth {
@@ -116,14 +120,16 @@ export function assessHealth(facts: HealthFacts): ClusterHealth {
   const problems =
     caller === undefined ? [...named, ...(checked?.problems ?? [])] : named.filter(holdsUp(caller));
   const isCritical = problems.some(is('critical'));
-  if (snapshot.cluster.answer.kind === 'unavailable')
+  if (snapshot.cluster.answer.kind === 'unavailable') {
     return { state: isCritical ? 'critical' : 'unknown', isActing: false, problems, instances };
+  }
   // An absent instance without a problem is within its time: see `isOverdue`.
   const isWaiting = problems.length === 0 && instances?.some(({ isAbsent }) => isAbsent) === true;
   const health = { isActing: isWaiting || isActing(facts, problems), problems, instances };
   if (isCritical || instances?.some(isInstanceDown)) return { ...health, state: 'critical' };
-  if (problems.length > 0 || isWaiting || facts.plan.nodes.some(isNodeChanging))
+  if (problems.length > 0 || isWaiting || facts.plan.nodes.some(isNodeChanging)) {
     return { ...health, state: 'warning' };
+  }
   const doubt = findDoubt(facts);
   return doubt === undefined
     ? { ...health, state: 'ok' }
@@ -132,7 +138,10 @@ export function assessHealth(facts: HealthFacts): ClusterHealth {
 
 /** Whether there may be problems that the health does not list. A critical problem can hide that in `state`. */
 export function isIncomplete({ state, problems }: ClusterHealth): boolean {
-  return state === 'unknown' || problems.some(({ code, node }) => code === 'GNH301' && node === undefined);
+  return (
+    state === 'unknown' ||
+    problems.some(({ code, node }) => code === Reason.clusterStateUnknown && node === undefined)
+  );
 }
 
 /** All but those of the last check. Causes come before what follows from them. */
@@ -144,7 +153,7 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
     ({ code, node }) => !blocked.some((cause) => cause.code === code && cause.node === node),
   );
   // Each second of it may damage data.
-  const secondCopies = reasons.filter(({ code }) => code === 'GNH430');
+  const secondCopies = reasons.filter(({ code }) => code === Reason.instanceRunsTwice);
   if (answer.kind === 'unavailable') return [...secondCopies, describeSilentPacemaker(answer.message)];
   const { quorum } = answer.state;
   const isDrained = snapshot.ganeti?.queueDrained === true;
@@ -221,7 +230,7 @@ export function withoutMaster(health: ClusterHealth, master: string): ClusterHea
   return {
     ...health,
     state: health.state === 'ok' ? 'unknown' : health.state,
-    problems: [...health.problems, { code: 'GNH380', text }],
+    problems: [...health.problems, { code: Reason.masterUnreachable, text }],
   };
 }
 
@@ -234,21 +243,29 @@ function findDoubt(facts: HealthFacts): Problem | undefined {
   if (snapshot.onMaster && snapshot.ganeti === undefined) return NO_LUXID;
   if (mayFail === null && !isRemote) return NO_VOTES;
   if (caller !== undefined) return undefined;
-  if (lostMonitors === null) return publicProblem('GNH301', 'Pacemaker does not say which monitors run.');
+  if (lostMonitors === null) {
+    return publicProblem(Reason.clusterStateUnknown, 'Pacemaker does not say which monitors run.');
+  }
   if (!snapshot.onMaster) return undefined;
   const notYet = (code: ReasonCode, text: string, remedy?: string): Problem =>
     publicProblem(code, `${text} yet. With a new master or node, this soon clears by itself.`, remedy);
-  if (instanceList === null) return notYet('GNH400', 'ganeti-maintd has not seen the instances');
+  if (instanceList === null) return notYet(Reason.repairsUnknown, 'ganeti-maintd has not seen the instances');
   const silent = listSilent(facts);
-  if (silent.length > 0) return notYet('GNH381', `The monitor on ${listSome(silent)} has not reported`);
+  if (silent.length > 0) {
+    return notYet(Reason.monitorNotRunning, `The monitor on ${listSome(silent)} has not reported`);
+  }
   if (checked !== null) return undefined;
-  return notYet('GNH382', 'The first check has not ended', 'Wait a minute, or run: gnt-ha check');
+  return notYet(
+    Reason.nextFailureNotHandled,
+    'The first check has not ended',
+    'Wait a minute, or run: gnt-ha check',
+  );
 }
 
 function findLostMonitors({ lostMonitors, caller }: HealthFacts): readonly Problem[] {
   if (lostMonitors === null || lostMonitors.length === 0 || caller !== undefined) return [];
   const text = `Pacemaker no longer monitors ${listSome(lostMonitors)}, so a failure may not be handled.`;
-  return [publicProblem('GNH381', text)];
+  return [publicProblem(Reason.monitorNotRunning, text)];
 }
 
 /** Its last report may still look well. Scenario: `a-failed-stop-of-the-node-agent-costs-no-power`. */
@@ -258,7 +275,7 @@ function listBlockedAgents({ placement, snapshot: { cluster } }: HealthFacts): r
     const name = findNode(cluster, node).pacemaker?.name ?? node;
     const text = `The stop of ganeti-node has failed on ${node}, so no monitor runs there.`;
     return agents.some(({ nodes }) => nodes.includes(name))
-      ? [{ ...publicProblem('GNH381', text), node }]
+      ? [{ ...publicProblem(Reason.monitorNotRunning, text), node }]
       : [];
   });
 }
@@ -268,7 +285,13 @@ function findUnmanaged({ cluster }: Inspection['snapshot'], node: string): Probl
   const { state, pacemaker } = findNode(cluster, node);
   if (state !== 'member' || pacemaker?.maintenance !== true) return undefined;
   const text = `${node} is in the maintenance mode of Pacemaker, so its failure would not be handled.`;
-  return { code: 'GNH335', node, text, remedy: 'When the work is done, run: gnt-ha resume', isPublic: true };
+  return {
+    code: Reason.nodeInMaintenance,
+    node,
+    text,
+    remedy: 'When the work is done, run: gnt-ha resume',
+    isPublic: true,
+  };
 }
 
 /** Reports each wrong fence device for as long as its record lasts, also while its node is away. */
@@ -276,7 +299,10 @@ function listDistrusted({ snapshot, distrusted }: HealthFacts): readonly Problem
   if (!isFencingOn(snapshot.cluster)) return [];
 
   return distrusted.map((record) => ({
-    ...publicProblem('GNH389', `Fencing may fail: ${describeDistrust(record)}, so it does not count.`),
+    ...publicProblem(
+      Reason.fenceDeviceWrong,
+      `Fencing may fail: ${describeDistrust(record)}, so it does not count.`,
+    ),
     topic: distrustId(record),
   }));
 }
@@ -293,7 +319,9 @@ function listFencingProblems({ snapshot, brokenDevices }: HealthFacts): readonly
     ...problem,
     isPublic: true as const,
   }));
-  return nodes.length === 0 || !isFencingOn(cluster) ? off : [...off, publicProblem('GNH379', text)];
+  return nodes.length === 0 || !isFencingOn(cluster)
+    ? off
+    : [...off, publicProblem(Reason.fenceDeviceStopped, text)];
 }
 
 /** Without quorum that is the one cause of all these problems. */
@@ -306,7 +334,9 @@ function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
       gone.length === 0
         ? 'See: systemctl status corosync'
         : `Boot ${listSome(gone)}, or fix the network between the nodes.`;
-    return [publicProblem('GNH102', 'This partition has no quorum, so no node is marked offline.', remedy)];
+    return [
+      publicProblem(Reason.noQuorum, 'This partition has no quorum, so no node is marked offline.', remedy),
+    ];
   }
   const isMasterLost = findNodeState(snapshot.cluster, masterNode) === 'lost';
   const noSuccessor = successors?.able.length === 0 ? [describeNoSuccessor(successors)] : [];
@@ -323,7 +353,7 @@ function isActing(
   if (problems.some(is('stalls')) || (lostMonitors ?? []).length > 0) return false;
   const hasJob = snapshot.ganeti?.jobs.some(({ source }) => isAgentSource(source)) === true;
   // A pause holds back the fencing that a changing node waits for.
-  const isPaused = problems.some(({ code }) => code === 'GNH320');
+  const isPaused = problems.some(({ code }) => code === Reason.paused);
   if (hasJob || (!isPaused && plan.nodes.some(isNodeChanging))) return true;
   if (repairs?.open !== true || plan.offline.some(({ kind }) => kind === 'blocked')) return false;
   const isLate = repairs.waits.length > 0 && repairs.waits.every((wait) => isOverdue(wait, snapshot.nowMs));

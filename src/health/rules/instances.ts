@@ -2,9 +2,9 @@
 
 import type { InstanceState } from '../../instances/facts.ts';
 import { isAbsent, toShownState } from '../../instances/rules/health.ts';
-import type { Severity } from '../../ocf/reasons.ts';
-import type { Problem } from '../../ocf/result.ts';
 import { findRefusal } from '../../permissions/rules/table.ts';
+import type { Problem } from '../../problems/problem.ts';
+import type { Severity } from '../../problems/reasons.ts';
 import type { HealthState, RepairFacts } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { createRiskLookup, RISKS } from '../../repair/rules/prediction.ts';

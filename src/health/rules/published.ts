@@ -1,9 +1,10 @@
 // Joins the problems that others have published with those of a fresh snapshot.
 
 import { findNode } from '../../cluster/rules/node.ts';
-import { isInMaintenanceMode, type Snapshot } from '../../cluster/rules/snapshot.ts';
-import { is, type ReasonCode } from '../../ocf/reasons.ts';
-import type { Problem } from '../../ocf/result.ts';
+import { isInMaintenanceMode, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
+import { Reason, type ReasonCode } from '../../problems/codes.ts';
+import type { Problem } from '../../problems/problem.ts';
+import { is } from '../../problems/reasons.ts';
 import { keyOf, type Publication } from '../../state/problems.ts';
 
 /** A node's own problem says "this node". So it gets that node as its subject, and the name in front. */
@@ -12,7 +13,7 @@ export function addOrigin(problem: Problem, node: string): Problem {
 }
 
 export interface PublishedFacts {
-  readonly snapshot: Snapshot;
+  readonly snapshot: NodesSnapshot;
   /** Ganeti's name of this host. */
   readonly me: string;
   readonly publications: readonly Publication[];
@@ -23,7 +24,7 @@ export interface PublishedFacts {
 const FAILED_ACTION_MS = 180_000;
 
 /** The nodes whose word is needed: each member that is online in Ganeti, and that Pacemaker monitors. */
-function listMonitored({ cluster, ssconf }: Snapshot): readonly string[] {
+function listMonitored({ cluster, ssconf }: NodesSnapshot): readonly string[] {
   if (isInMaintenanceMode(cluster)) return [];
   return cluster.states.flatMap(({ node, state, pacemaker }) =>
     state === 'member' && !ssconf.offlineNodes.includes(node) && !pacemaker?.maintenance ? [node] : [],
@@ -52,9 +53,9 @@ export function listPublished({
 }
 
 /** The daemon only knows that a monitor does not run. The snapshot may show why. */
-function explainStandby(problem: Problem, { cluster }: Snapshot): Problem {
+function explainStandby(problem: Problem, { cluster }: NodesSnapshot): Problem {
   const isStandby = findNode(cluster, problem.node ?? '').pacemaker?.standby === true;
-  if (problem.code !== 'GNH381' || !isStandby) return problem;
+  if (problem.code !== Reason.monitorNotRunning || !isStandby) return problem;
   const text = `${problem.node} is in Pacemaker's standby, so no monitor runs there, and its problems are not known.`;
   return { ...problem, text, remedy: 'To end the standby, run: gnt-ha resume' };
 }
@@ -67,10 +68,10 @@ export function listSilent({ snapshot, publications }: PublishedFacts): readonly
 
 /** The first code only follows from one of the others, unless the two problems are about different nodes. */
 const CAUSES: Readonly<Partial<Record<ReasonCode, readonly ReasonCode[]>>> = {
-  GNH381: ['GNH102', 'GNH335'],
-  GNH402: ['GNH303'],
-  GNH408: ['GNH102', 'GNH378'],
-  GNH421: ['GNH201'],
+  GNH381: [Reason.noQuorum, Reason.nodeInMaintenance],
+  GNH402: [Reason.nodeNotFenced],
+  GNH408: [Reason.noQuorum, Reason.noMaster],
+  GNH421: [Reason.nodedSilent],
 };
 
 /** Tells each cause once. `overdue`: instances that have waited too long. They are a problem, whatever the cause. */

@@ -29,10 +29,11 @@ export function planRetry({ name, tags, offline }: Node): IncidentEnding | Failu
   if (incidents.length === 0) return failure(`${name} has no incident to end. See: gnt-ha incidents`);
   // Nobody asks an offline node, so a repair command that died with it would be pending for ever.
   const open = offline ? undefined : incidents.find(({ status }) => status === 'pending');
-  if (open !== undefined)
+  if (open !== undefined) {
     return failure(
       `The reaction to the fault of ${name} still runs. To stop it: gnt-ha incidents cancel ${open.uuid.slice(0, 8)}`,
     );
+  }
   return {
     kind: 'end',
     remove: [...incidents, ...findObsoleteTags(tags)].map(({ tag }) => tag),

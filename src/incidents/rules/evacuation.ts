@@ -2,7 +2,8 @@
 
 import { listSome } from '../../env/format.ts';
 import { offlineSlots } from '../../nodes/rules/limits.ts';
-import type { Problem } from '../../ocf/result.ts';
+import { Reason } from '../../problems/codes.ts';
+import type { Problem } from '../../problems/problem.ts';
 import type { RepairInstance, RepairNode } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { storageOf } from '../../repair/rules/diagnose.ts';
@@ -34,7 +35,7 @@ export function findCommonBlock({ node: { name }, snapshot, answers }: FaultyNod
   const { script, reporting, doubtful } = common;
   const doubt = doubtful.length === 0 ? '' : `, and gives no answer on ${listSome(doubtful)}`;
   const text = `The script ${script} reports a fault on ${listSome(reporting)}${doubt}. These are most nodes, so nothing was moved`;
-  return { kind: 'blocked', code: 'GNH450', text };
+  return { kind: 'blocked', code: Reason.commonFault, text };
 }
 
 /**
@@ -54,12 +55,12 @@ export function findEvacuationBlock(faulty: FaultyNode, report: FaultReport): Bl
     const others = listSome(away.map((other) => other.name));
     const remedy = isFenced ? 'Set one online' : `Set one online, or drain ${name} yourself`;
     const text = `${name} reports a fault (${report.action}), but too many nodes are not online: ${others}`;
-    return { kind: 'blocked', code: 'GNH420', text, remedy };
+    return { kind: 'blocked', code: Reason.nodeFault, text, remedy };
   }
   const obstacle = isFenced ? findFenceObstacle(faulty, report) : undefined;
   if (obstacle === undefined) return undefined;
   const text = `${name} has lost its storage, but was not fenced: ${obstacle}`;
-  return { kind: 'blocked', code: 'GNH452', text };
+  return { kind: 'blocked', code: Reason.storageLost, text };
 }
 
 /** Fencing stops all guests of the node. It must help some, and cost none of them its data. */
@@ -77,8 +78,9 @@ function findFenceObstacle(
       other.state === 'online' &&
       answers.healthy?.get(other.name)?.includes(script) === true,
   );
-  if (!worksOnAnother)
+  if (!worksOnAnother) {
     return `on no other node of its group does the script ${script} find the storage working`;
+  }
   if (!isComplete) return 'luxid described an instance incompletely, which may be there';
   const bound = facts.instances
     .filter((instance) => needsNode(instance, name))

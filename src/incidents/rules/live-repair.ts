@@ -1,5 +1,6 @@
 // When the repair command of a node may start: on one node at a time, and only after the last one is healthy again.
 
+import { Reason } from '../../problems/codes.ts';
 import type { RepairNode } from '../../repair/facts.ts';
 import {
   type FaultReport,
@@ -17,10 +18,12 @@ export function findLiveRepairBlock({ node, repaired, snapshot, answers }: Fault
   if (planned !== undefined) return { kind: 'wait', text: `it waits, because ${planned}` };
   const blocks = [...facts.nodes.values()].flatMap((other): Block | [] => {
     if (other.name === node.name) return [];
-    if (other.name === repaired || hasLiveRepair(other.tags) || tagging.has(`node ${other.name}`))
+    if (other.name === repaired || hasLiveRepair(other.tags) || tagging.has(`node ${other.name}`)) {
       return { kind: 'wait', text: `it waits until the repair of ${other.name} has ended` };
-    if (other.state === 'unknown')
+    }
+    if (other.state === 'unknown') {
       return { kind: 'wait', text: `it waits until ${other.name} is in service again` };
+    }
     return findUnhealed(node.name, other, living.includes(other.name), answers.reports.get(other.name)) ?? [];
   });
   return blocks[0];
@@ -40,7 +43,7 @@ function findUnhealed(
   const blocked = (why: string): Block => ({
     kind: 'blocked',
     text: `${name} reports a fault, but its repair command waits: ${why}`,
-    code: 'GNH420',
+    code: Reason.nodeFault,
     remedy: `Fix ${other.name}, then run: gnt-ha readmit ${other.name}`,
   });
   if (!isUp) return blocked(`${other.name} is not in service since its own repair`);

@@ -1,5 +1,6 @@
 // Decides to which node a master that reports a fault hands its role. Ganeti drains no master.
 
+import { Reason } from '../../problems/codes.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { readIncidentTags } from '../../state/incident-tags.ts';
 import type { NodeAnswers } from './common.ts';
@@ -34,25 +35,28 @@ export function decideSwitchover(
 ): SwitchoverStep | Block {
   const blocked = (why: string): Block => ({
     kind: 'blocked',
-    code: 'GNH451',
+    code: Reason.masterFault,
     text: `${master} reports a fault, but stays the master: ${why}. Nothing was moved`,
   });
   if (pacemaker === undefined) return blocked('Pacemaker does not manage the role');
   const { able, obstacles, tried, isOpen } = pacemaker;
   if (isOpen) return { kind: 'wait', text: `the master role moves to ${tried.at(-1)}` };
   const to = able.find((node) => !tried.includes(node) && isHealthy(node, snapshot, answers));
-  if (tried.length >= (to === undefined ? 1 : MAX_ATTEMPTS))
+  if (tried.length >= (to === undefined ? 1 : MAX_ATTEMPTS)) {
     return blocked(`the role did not move to ${tried.join(' or ')}, or came back`);
-  if (to === undefined)
+  }
+  if (to === undefined) {
     return blocked(
       able.length === 0
         ? `no node can take the role (${obstacles})`
         : `no successor is known to be healthy (${able.join(', ')})`,
     );
+  }
   const job = snapshot.facts.jobs.find(({ status }) => status === 'unfinished');
   // With `ganeti-master` a running job fails when the role moves.
-  if (job !== undefined && !isUrgent)
+  if (job !== undefined && !isUrgent) {
     return { kind: 'wait', text: `the master role moves when job ${job.id} has ended` };
+  }
   return { kind: 'switchover', to, text: `${master} reports a fault, so the master role moves to ${to}` };
 }
 

@@ -1,8 +1,9 @@
 // Decides the next step for each node that reports a fault.
 
 import { listSome } from '../../env/format.ts';
-import type { Problem } from '../../ocf/result.ts';
 import { findRefusal } from '../../permissions/rules/table.ts';
+import { Reason } from '../../problems/codes.ts';
+import type { Problem } from '../../problems/problem.ts';
 import type { BlockReason, InstancePlan, RepairNode } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { describeCause } from '../../repair/rules/problems.ts';
@@ -147,8 +148,9 @@ function findWait({ node: { name, state }, snapshot }: NodeCase): Block | undefi
 }
 
 function describeEnd(tag: Exclude<IncidentTag, OpenIncident>, node: string): string {
-  if (tag.status === 'canceled')
+  if (tag.status === 'canceled') {
     return `the fault is ignored as long as ${node} reports it. To react to it again: gnt-ha readmit --retry ${node}`;
+  }
   const why = tag.status === 'failed' ? ` To see why: gnt-ha report --log ${node} #` : '';
   return `${describeReaction(tag)}.${why} When ${node} is healthy, run: gnt-ha readmit ${node}`;
 }
@@ -177,8 +179,9 @@ function decideStep(nodeCase: NodeCase): IncidentStep {
     return block ?? startIncident(node, worst, snapshot);
   }
   const fencing = findFencing(node.tags);
-  if (fencing !== undefined && node.state !== 'dead' && node.state !== 'offline-running')
+  if (fencing !== undefined && node.state !== 'dead' && node.state !== 'offline-running') {
     return continueFencing(nodeCase, fencing);
+  }
   if (findEvacuation(node.tags) !== undefined) return continueEvacuation(nodeCase, open);
   const [incident] = open;
   if (incident !== undefined) return continueLiveRepair(nodeCase, incident);
@@ -215,12 +218,14 @@ function continueFencing(nodeCase: NodeCase, incident: OpenIncident): IncidentSt
   const reports = answers.reports.get(name);
   const report = reports?.find(({ uuid, action }) => uuid === incident.uuid && action === 'fence');
   if (reports === undefined || !snapshot.living.includes(name)) return wait(`${name} has not answered yet`);
-  if (report === undefined)
+  if (report === undefined) {
     return endIncidents([incident], 'forgotten', `${name} does not report this fault any more`);
-  if (fencing !== undefined)
+  }
+  if (fencing !== undefined) {
     return snapshot.facts.nowMs - incident.since * 1_000 < FENCING_MS
       ? wait(`${name} was fenced, and is marked offline next`)
       : endIncidents([incident], 'failed', `${name} was fenced, but is still in service`);
+  }
   const block = findCommonBlock(nodeCase) ?? findObstacle(nodeCase, report);
   return block ?? { kind: 'fence', incident, text: `Pacemaker fences ${name}` };
 }
@@ -264,15 +269,17 @@ function endIncidents(
 function continueEvacuation({ node, snapshot }: NodeCase, open: readonly OpenIncident[]): IncidentStep {
   const { name, state } = node;
   const { facts, plan, isComplete } = snapshot;
-  if (state === 'online' || state === 'not-vm-capable')
+  if (state === 'online' || state === 'not-vm-capable') {
     return endIncidents(open, 'canceled', `somebody undrained ${name}, so its instances stay`);
+  }
   const left = new Set(
     facts.instances.flatMap(({ name: instance, primary, secondary }) =>
       primary === name || secondary === name ? [instance] : [],
     ),
   );
-  if (left.size === 0 && !isComplete)
+  if (left.size === 0 && !isComplete) {
     return wait('luxid described an instance incompletely, which may be there');
+  }
   if (left.size === 0) {
     // That job keeps a lock of the node until its resync ends. An offline job behind it would lock all nodes as long.
     const copy = facts.jobs.find(
@@ -284,8 +291,9 @@ function continueEvacuation({ node, snapshot }: NodeCase, open: readonly OpenInc
   }
   const lines = plan.instances.filter(({ instance }) => left.has(instance));
   const blockedLines = lines.filter(isBlocked);
-  if (blockedLines.length < left.size)
+  if (blockedLines.length < left.size) {
     return wait(`instances that still have to leave ${name}: ${left.size} (${listSome([...left])})`);
+  }
   const why = blockedLines.map((line) => `${line.instance} (${describeCause(line)})`);
   return endIncidents(open, 'failed', `these instances cannot leave ${name}: ${listSome(why, '; ')}`);
 }
@@ -296,13 +304,14 @@ function findRemainingGuest(name: string, { observation }: RepairSnapshot): Inci
   if (answer?.kind === 'no-reply') return wait(`${name} does not list its instances: ${answer.message}`);
   const guests = answer?.kind === 'answered' ? [...answer.guests.keys()] : [];
   const foreign = guests.find((guest) => !observation.instances.has(guest));
-  if (foreign !== undefined)
+  if (foreign !== undefined) {
     return {
       kind: 'blocked',
       text: `${name} is not marked offline: it runs ${foreign}, which Ganeti does not know`,
-      code: 'GNH420',
+      code: Reason.nodeFault,
       remedy: `Move or stop ${foreign} by hand.`,
     };
+  }
   return guests.length === 0 ? undefined : wait(`${name} still has a process of ${guests.join(', ')}`);
 }
 
@@ -334,8 +343,9 @@ function continueLiveRepair({ node: { name }, answers }: NodeCase, incident: Ope
   }
   // Without its report, nobody knows the command. The node may not have answered this master yet.
   if (!reports.has(name)) return wait(`${name} has not answered yet`);
-  if (command?.kind === 'unknown' && report === undefined)
+  if (command?.kind === 'unknown' && report === undefined) {
     return endIncidents([incident], 'forgotten', `${name} does not report this fault any more`);
+  }
   return { kind: 'command', incident, report, text: `the repair command runs on ${name}` };
 }
 
@@ -357,8 +367,9 @@ export function findProblems(decisions: readonly IncidentDecision[]): readonly P
   const all: Problem[] = [];
   for (const { node, incidents, step } of decisions) {
     if (step?.kind === 'blocked') all.push({ code: step.code, node, text: step.text, remedy: step.remedy });
-    if (incidents.some(({ status }) => status === 'failed'))
-      all.push({ code: 'GNH420', node, text: `${node} reported a fault, and the reaction failed` });
+    if (incidents.some(({ status }) => status === 'failed')) {
+      all.push({ code: Reason.nodeFault, node, text: `${node} reported a fault, and the reaction failed` });
+    }
   }
   return [...new Map(all.map((reason) => [reason.text, reason])).values()];
 }

@@ -112,8 +112,9 @@ export function findForgottenStop(oldestFirst: readonly InstanceJob[]): number |
 function mayHaveSwitched(job: InstanceJob): boolean {
   const { opcodes, status, isWaiting, restartsForExport } = job;
   // A start that was refused still says that the guest is wanted again.
-  if (status === 'canceled' || (wasRefused(job) && !opcodes.some((id) => START_OPCODES.includes(id))))
+  if (status === 'canceled' || (wasRefused(job) && !opcodes.some((id) => START_OPCODES.includes(id)))) {
     return false;
+  }
   if (opcodes.some((id) => POWER_OPCODES.includes(id))) return true;
   // Scenario: `a-failover-that-waits-does-not-undo-a-shutdown`.
   if (opcodes.includes('OP_INSTANCE_FAILOVER')) return isWaiting !== true;
@@ -150,8 +151,9 @@ const REPLACING_OPCODES = [...MOVE_OPCODES, 'OP_INSTANCE_REBOOT', 'OP_INSTANCE_S
 /** Ganeti's start succeeds if it finds any process, so a plain start that has succeeded says nothing. */
 function mayHaveReplacedProcess(job: InstanceJob): boolean {
   const { opcodes, status, source, untouched, wantsPause } = job;
-  if (status === 'canceled' || untouched || wasRefused(job) || source === formatReconcileSource('cleanup'))
+  if (status === 'canceled' || untouched || wasRefused(job) || source === formatReconcileSource('cleanup')) {
     return false;
+  }
   if (opcodes.includes('OP_INSTANCE_STARTUP') && status === 'failed' && isOwnJob(job)) return true;
   return wantsPause === true || opcodes.some((id) => REPLACING_OPCODES.includes(id));
 }

@@ -49,7 +49,8 @@ export function judgeCopy(facts: MirrorFacts, node: string): CopyState {
 function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState {
   const { primary, secondary, records } = facts;
   const other = node === primary ? secondary : primary;
-  const [own, peer] = [findEnd(facts, volume, node), findEnd(facts, volume, other)];
+  const own = findEnd(facts, volume, node);
+  const peer = findEnd(facts, volume, other);
   const disk = own?.device?.disk ?? own?.storedDisk;
   // Scenario: `no-consent-fails-over-to-an-incomplete-copy`.
   if (disk === 'Inconsistent') return { kind: 'incomplete' };
@@ -66,8 +67,13 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
   if (record === undefined && peer?.unrecordedSinceMs !== undefined) return outdated;
   const isPeerAlone = peer?.device?.role === 'Primary' && !isConnected(peer.device);
   // Scenarios: `an-instance-does-not-fail-over-to-an-old-copy`, `the-gate-refuses-a-failover-to-an-outdated-copy`.
-  if (disk === 'Outdated' || record?.isGivenUp === false || (isPeerAlone && own?.device?.role !== 'Primary'))
+  if (
+    disk === 'Outdated' ||
+    record?.isGivenUp === false ||
+    (isPeerAlone && own?.device?.role !== 'Primary')
+  ) {
     return outdated;
+  }
   if (own === undefined || records === undefined) return { kind: 'unknown' };
   if (record?.isGivenUp === true) return GOOD;
   if (node === primary) {
@@ -77,8 +83,9 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
       records.siteHelper !== undefined && peer === undefined && !hasAllRecords(facts, node);
     return mayHaveMissed && !isInUse ? { kind: 'doubtful', sinceMs: undefined } : GOOD;
   }
-  if (mayLackUnsentWrites(own, facts.isActive))
+  if (mayLackUnsentWrites(own, facts.isActive)) {
     return { kind: 'doubtful', sinceMs: own.witness?.connectedMs };
+  }
   if (isGuarded(records, volume, other) && hasAllRecords(facts, node)) return GOOD;
   return hasStayedConnected(own, facts.isActive, peer !== undefined)
     ? GOOD
@@ -112,8 +119,9 @@ function hasAllRecords({ hasMajority, answers }: MirrorFacts, node: string): boo
  */
 function hasStayedConnected({ device, witness }: DrbdEnd, isActive: boolean, hasPeer: boolean): boolean {
   // A node that has booted since has seen nothing. That is enough only while DRBD can still compare the two copies.
-  if (device === undefined)
+  if (device === undefined) {
     return !isActive && witness?.end !== 'lost' && (hasPeer || witness?.connectedMs !== undefined);
+  }
   // Ganeti connects the device again before each start. So only this state proves that the peer has not run since.
   return isConnected(device) || (witness?.end === 'fenced' && device.connection === 'StandAlone');
 }

@@ -18,9 +18,10 @@ export function checkStopCopy({ instance, primary, state, offline }: CopyFacts, 
   if (!state.nodes.includes(node)) return failure(`${instance} has no copy on ${node}: ${state.because}`);
   const others = state.nodes.filter((other) => other !== node);
   // Ganeti cannot make an offline node the primary node. So ganeti-watcher would start the second copy again.
-  if (node === primary && others.every((other) => offline.has(other)))
+  if (node === primary && others.every((other) => offline.has(other))) {
     return failure(
       `Ganeti would start ${instance} on its primary node ${node} again. To end the other copy: ${formatStopCopy(instance, others[0] ?? '')}`,
     );
+  }
   return DONE;
 }

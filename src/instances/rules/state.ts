@@ -63,11 +63,13 @@ export function decideInstanceState(sighting: Sighting): InstanceState {
   }
   const [only] = guests;
   const isAtHome = guests.length === 1 && only?.node === instance.primary;
-  if (isAtHome && (only.activity === 'running' || only.activity === 'listed'))
+  if (isAtHome && (only.activity === 'running' || only.activity === 'listed')) {
     return findOpenMirror(only, sighting) ?? { kind: 'running', hasRuntime: only.hasRuntime !== false };
+  }
   // A later job, such as a backup or a new mirror, could keep a frozen guest waiting for hours.
-  if (job !== undefined && !(isAtHome && isFrozen(only, sighting)))
+  if (job !== undefined && !(isAtHome && isFrozen(only, sighting))) {
     return { kind: 'busy', because: `job ${job} works on it`, job, isAbsent: isMissed(sighting) };
+  }
   const stop = sighting.endedByJob?.stop;
   if (stop !== undefined) return { kind: 'user-down', job: stop };
   if (isAtHome && only.activity === 'paused') return decidePaused(only, sighting);
@@ -79,12 +81,13 @@ function decidePaused(guest: Guest, sighting: Sighting): InstanceState {
   const { node, detail } = guest;
   const { kind, job } = sighting.unfinished ?? {};
   // Scenario: `a-guest-that-our-migration-has-frozen-is-woken`.
-  if (isFrozen(guest, sighting))
+  if (isFrozen(guest, sighting)) {
     return {
       kind: 'paused',
       because: `the migration of job ${job} has left it paused on ${node}`,
       frozenOn: node,
     };
+  }
   // Ganeti starts each QEMU paused, and then sets up its network, passwords and memory. Those steps may be missing, so
   // this process is not woken. Scenario: `a-process-that-our-failed-start-has-left-is-ended`.
   if (detail === 'prelaunch' && kind === 'failed-start') {
@@ -160,8 +163,9 @@ function isRunningTwice(owners: readonly Guest[], { job, offline }: Sighting): b
 function findMissingAnswer(sighting: Sighting, owners: readonly Guest[]): InstanceState | undefined {
   const { answers, guests, failedMigration } = sighting;
   const unasked = guests.find(({ activity }) => activity === 'unknown');
-  if (unasked !== undefined)
+  if (unasked !== undefined) {
     return { kind: 'unknown', because: `its state on ${unasked.node} is not known: ${unasked.detail}` };
+  }
   for (const node of listPossibleNodes(sighting, owners)) {
     const answer = answers.get(node);
     if (answer?.kind !== 'no-reply') continue;
@@ -172,8 +176,9 @@ function findMissingAnswer(sighting: Sighting, owners: readonly Guest[]): Instan
         rejectedBy: node,
       };
     }
-    if (answer.isOff === true && guests.length === 0 && failedMigration === undefined)
+    if (answer.isOff === true && guests.length === 0 && failedMigration === undefined) {
       return { kind: 'unknown', because: `its node ${node} is powered off`, isNodeOff: true };
+    }
     const migration =
       failedMigration === undefined ? '' : ` after the migration of job ${failedMigration.job}`;
     const because = `it may run on ${node}${migration}, and that node does not answer: ${answer.message}`;
@@ -245,8 +250,9 @@ function decideByAnswers(sighting: Sighting, owners: readonly Guest[]): Instance
   const isAtHome = owner.node === sighting.instance.primary;
   // Scenario: `a-frozen-guest-whose-migration-lost-its-master-is-adopted-and-woken`.
   const hasGuest = owner.activity === 'running' || isFrozen(owner, sighting);
-  if (others.length > 0 || !hasGuest || !(isAtHome || canAdopt(owner.node, sighting)))
+  if (others.length > 0 || !hasGuest || !(isAtHome || canAdopt(owner.node, sighting))) {
     return { kind: 'unknown', because: `its processes are in an unexpected state: ${found}` };
+  }
   if (isAtHome) return { ...interrupted, remedy: { adopt: undefined, kill } };
   // Until Ganeti knows the new primary node, only the process on the source keeps ganeti-watcher from a second start.
   return planCleanup(interrupted.because, { adopt: owner.node, kill }, sighting.missing);
@@ -271,11 +277,12 @@ function decideWithoutGuest({ instance, answers, missing, endedByJob }: Sighting
   const answer = answers.get(primary);
   if (answer === undefined) return { kind: 'unknown', because: `its primary node ${primary} was not asked` };
   if (answer.kind !== 'answered') return { kind: 'down' };
-  if (answer.userDown === undefined)
+  if (answer.userDown === undefined) {
     return {
       kind: 'unknown',
       because: `it does not run, and ${primary} cannot tell whether its user shut it down`,
     };
+  }
   if (answer.userDown.has(name)) return { kind: 'user-down' };
   const isOrderly = answer.poweredOff?.includes(name) === true && endedByJob === undefined;
   // Scenario: `a-guest-whose-reboot-ends-its-qemu-is-started-at-once`.

@@ -33,10 +33,14 @@ export function predictSteps(first: MaintenanceFacts, decide: typeof decideOn) {
   const lines: string[] = [];
   for (let facts = first; ; ) {
     const step = decide(facts);
-    if (step.kind === 'done' || step.kind === 'wait' || step.kind === 'refuse')
+    if (step.kind === 'done' || step.kind === 'wait' || step.kind === 'refuse') {
       return { lines, last: step, facts };
-    if (step.kind === 'move') lines.push(...step.moves.map(({ instance, text }) => `${instance} ${text}`));
-    else lines.push(`${facts.node.name}: ${step.text}`);
+    }
+    if (step.kind === 'move') {
+      lines.push(...step.moves.map(({ instance, text }) => `${instance} ${text}`));
+    } else {
+      lines.push(`${facts.node.name}: ${step.text}`);
+    }
     facts = predictStep(facts, step);
   }
 }
@@ -102,11 +106,14 @@ function predictMoves(facts: MaintenanceFacts, moves: readonly Move[]): Maintena
   const settled = new Map(facts.settled);
   for (const instance of instances) {
     const placement = placements.get(instance.name);
-    if (moved.has(instance.name)) settled.set(instance.name, DONE);
+    if (moved.has(instance.name)) {
+      settled.set(instance.name, DONE);
+    }
     // An instance without a place is settled as failed. Otherwise it could get a place that the moved instances have
     // just taken.
-    else if (placement?.kind === 'no-place')
+    else if (placement?.kind === 'no-place') {
       settled.set(instance.name, failure(explainNoMigration(instance, placement, places)));
+    }
   }
   return {
     ...facts,

@@ -3,19 +3,20 @@
 import { assumeState, findNode } from '../../cluster/rules/node.ts';
 import { explainNodeState, hasReason } from '../../cluster/rules/node-state.ts';
 import { describeDrainedQueue, listLoweredProtection } from '../../cluster/rules/protection.ts';
-import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
+import { findNodeState, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import { successorsOf } from '../../cluster/rules/successors.ts';
 import { failure, type Result } from '../../env/attempt.ts';
 import { decideNoVoting } from '../../master/rules/no-voting.ts';
 import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
 import { describeBlocked, describeNoSuccessor, describeSilentPacemaker } from '../../nodes/rules/problems.ts';
-import { describeProblem } from '../../ocf/result.ts';
 import type { ResourcePlacement } from '../../pacemaker/cib.ts';
 import { assessSituation } from '../../permissions/rules/situation.ts';
 import { isAllowed, type Situation } from '../../permissions/rules/table.ts';
+import { Reason } from '../../problems/codes.ts';
+import { describeProblem } from '../../problems/problem.ts';
 
 export interface RecoveryFacts {
-  readonly snapshot: Snapshot;
+  readonly snapshot: NodesSnapshot;
   /** Undefined if Pacemaker did not answer. */
   readonly placement: ResourcePlacement | undefined;
   /** Whether Pacemaker runs the master role on Ganeti's master. Null if that is not known. */
@@ -37,17 +38,18 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
     observedMs: snapshot.cluster.observedMs,
     isTwoNode: facts.isTwoNode,
   });
-  if (!isAllowed(situation, 'confirm-off'))
+  if (!isAllowed(situation, 'confirm-off')) {
     return [
       'This node has no quorum, so it may be the one that is cut off. Run this on another node, or bring nodes back. If they stay down, see: gnt-ha why GNH102',
     ];
+  }
   const ofNodes = nodes.flatMap((node) => findNodeObstacle(node, snapshot) ?? []);
   if (ofNodes.length > 0) return ofNodes;
   const ofCluster = [
     ...listPauseObstacles(situation),
     ...(isQueueDrained ? [describeProblem(describeDrainedQueue())] : []),
     ...listLoweredProtection(snapshot)
-      .filter(({ code }) => code === 'GNH415')
+      .filter(({ code }) => code === Reason.repairsOff)
       .map(describeProblem),
   ];
   // Without quorum no agent runs, so their rules cannot be asked yet.
@@ -81,11 +83,12 @@ export function areAgentsWaiting(nodes: readonly string[], facts: AgentFacts): b
   return isForThese && facts.placement !== undefined && countRunningAgents(facts) === 'none';
 }
 
-function findNodeObstacle(node: string, { cluster }: Snapshot): string | undefined {
+function findNodeObstacle(node: string, { cluster }: NodesSnapshot): string | undefined {
   const seen = findNode(cluster, node);
   const why = explainNodeState(seen);
-  if (seen.state === 'member')
+  if (seen.state === 'member') {
     return `${node} is up: ${why}. If you have just switched it off, wait ten seconds`;
+  }
   return hasReason(seen, 'maintenance') || seen.pacemaker === undefined
     ? `${why}. See: gnt-ha check`
     : undefined;
@@ -119,20 +122,22 @@ function findNextMaster(
     if (isWaiting) return { kind: 'ok', value: master };
     // One of two nodes cannot win Ganeti's vote, so its luxid starts only after the confirmation.
     // Scenario: `recover-lets-the-master-of-two-nodes-go-on-that-has-booted-alone`.
-    if (onMaster && ganeti === undefined)
+    if (onMaster && ganeti === undefined) {
       return decideNoVoting(cluster, ssconf, master).kind === 'needed'
         ? { kind: 'ok', value: master }
         : failure('luxid does not answer. See: gnt-cluster master-ping');
+    }
     // The role may be starting, after an earlier call has replaced the master.
     const isStarting = placement?.instances.some(({ role }) => role === 'Starting') === true;
     return mastersAgree === true || isStarting
       ? { kind: 'ok', value: master }
       : failure(`Pacemaker does not run the master role on ${master}. See: gnt-ha status`);
   }
-  if (state !== 'fenced')
+  if (state !== 'fenced') {
     return failure(
       `The master ${master} is gone, too. If it is off as well, run: gnt-ha recover ${[master, ...nodes].join(' ')}`,
     );
+  }
   // The recovery makes Pacemaker forget failed starts, and start the agents that wait for it.
   const retried = placement && {
     ...placement,

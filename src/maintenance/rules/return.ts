@@ -62,8 +62,9 @@ export function planReturns(facts: ReturnFacts): readonly ReturnPlan[] {
     const wait = (text: string) => [{ ...NOTHING, instance: name, wait: text }];
     if (state.kind === 'busy' || state.kind === 'interrupted') return wait(describeState(state));
     // The repair tries this node next. Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
-    if (state.kind === 'down' && away.includes(instance) && readRepairTagState(tags).active !== undefined)
+    if (state.kind === 'down' && away.includes(instance) && readRepairTagState(tags).active !== undefined) {
       return wait('its repair has not started it yet. See: gnt-ha status --all');
+    }
     if (mirror === 'syncing') return wait(describeResyncs([instance]) ?? 'its mirror is resyncing');
     const removal = isRemoving ? planRemoval(instance, node) : NOTHING;
     const moves = away.includes(instance) ? planMovesHome(instance, facts, objections.get(name)) : NOTHING;
@@ -116,10 +117,11 @@ function planMovesHome(
   const { storage, state, primary, secondary, mirror, tags } = instance;
   const { node } = facts;
   const untag = { kind: 'untag', tags: findDeparturesSince(tags, node) } as const;
-  if (primary === node)
+  if (primary === node) {
     return ['running', 'stopped', 'user-down'].includes(state.kind)
       ? { steps: [untag], left: [] }
       : { steps: [], left: [`is back, but ${describeState(state)}`] };
+  }
   const obstacle = findObstacle(instance, facts) ?? objection;
   if (obstacle !== undefined) return { steps: [], left: [`stays on ${primary}: ${obstacle}`] };
   const last = [{ kind: state.kind === 'running' ? 'migrate' : 'move' }, untag] as const;
@@ -135,10 +137,12 @@ function findObstacle(
   if (!isInGroup) return 'that is another node group';
   if (storage === 'local') return 'it has only local disks';
   // Only a mirror that is in use shows whether it is in sync.
-  if (state.kind !== 'running' && !(state.kind === 'stopped' && storage === 'shared'))
+  if (state.kind !== 'running' && !(state.kind === 'stopped' && storage === 'shared')) {
     return describeState(state);
-  if (instance.givenUp?.node === node)
+  }
+  if (instance.givenUp?.node === node) {
     return `${describeGivenUp(instance.givenUp)}. See: gnt-ha status --all`;
+  }
   if (storage === 'shared' || secondary === node) return undefined;
   if (mirror !== 'in-sync') return 'its mirror is not in sync';
   if (oldVolumes?.length === 0) return undefined;

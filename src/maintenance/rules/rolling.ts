@@ -43,16 +43,18 @@ type RollingChoice =
 /** Chooses the next node of a rolling maintenance. The master is the last one, so its role moves only once. */
 export function chooseNext(nodes: readonly RollingNode[], run: string): RollingChoice {
   const [begun, second] = nodes.filter(({ tags }) => isInMaintenance(tags));
-  if (begun !== undefined && second !== undefined)
+  if (begun !== undefined && second !== undefined) {
     return {
       kind: 'refused',
       text: `${begun.name} and ${second.name} are both in maintenance. Return one to service: gnt-ha readmit ${second.name}`,
     };
-  if (begun?.tags.includes(rollingTag('rolling', run)) === false)
+  }
+  if (begun?.tags.includes(rollingTag('rolling', run)) === false) {
     return {
       kind: 'refused',
       text: `${begun.name} is in maintenance. Return it to service first: gnt-ha readmit ${begun.name}`,
     };
+  }
   if (begun !== undefined) return { kind: 'next', node: begun };
   const open = nodes.filter(({ tags }) => findDoneTags(tags, run).length === 0);
   const node = open.find(({ isMaster }) => !isMaster) ?? open[0];

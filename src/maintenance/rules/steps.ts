@@ -83,8 +83,9 @@ export function findBusy(
   jobs: readonly UnfinishedJob[],
   queueDrained: boolean,
 ): string | undefined {
-  if (queueDrained)
+  if (queueDrained) {
     return 'the job queue is drained. Unless the master role moves now: gnt-cluster queue undrain';
+  }
   const job = jobs.find(({ about }) => about.some((subject) => names.includes(subject)));
   return job === undefined
     ? undefined
@@ -133,13 +134,15 @@ export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
   const refusal =
     (isMaster ? findRefusal(situation, 'move-master-role') : undefined) ?? findRefusal(situation, 'drain');
   if (refusal !== undefined) return toStop(refusal, node);
-  if (isMaster && !facts.hasSuccessor)
+  if (isMaster && !facts.hasSuccessor) {
     return { kind: 'refuse', text: 'no other node could take the master role' };
+  }
   if (busy !== undefined) return { kind: 'wait', text: busy };
   // Ganeti drains no master. So the role moves first.
   if (!isInMaintenance(tags) || (!drained && !isMaster)) return planMark(node, isShutdown);
-  if (isMaster && (standby || isShutdown))
+  if (isMaster && (standby || isShutdown)) {
     return { kind: 'wait', text: `another node becomes master instead of ${name}` };
+  }
   if (isMaster) return { kind: 'standby', text: 'it goes to standby, and the master role moves' };
   const { moves, left } = planMoves(facts);
   if (moves.length > 0) return { kind: 'move', moves };
@@ -149,8 +152,9 @@ export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
   if (isShutdown) return { kind: 'done', left };
   if (!standby) return { kind: 'standby', text: 'it goes to standby' };
   // Pacemaker 2.1.5 fences a connected remote node that shuts down. But a node with instances must stay watched.
-  if (node.connection === 'open' && left.length === 0 && facts.isRehearsal !== true)
+  if (node.connection === 'open' && left.length === 0 && facts.isRehearsal !== true) {
     return { kind: 'disconnect', text: 'Pacemaker disconnects from it' };
+  }
   if (node.connection === 'closing') return { kind: 'wait', text: `the connection to ${name} has to end` };
   return { kind: 'done', left };
 }
@@ -240,8 +244,9 @@ export function findFencingObstacle({
   if (node.guests.length > 0) return `${node.guests.join(', ')} runs on ${node.name}`;
   // If Ganeti expects an instance on the node, the repairs would treat the fencing as a real failure of that instance.
   const expected = instances.find(({ shouldRun, primary }) => shouldRun && primary === node.name);
-  if (expected !== undefined)
+  if (expected !== undefined) {
     return `Ganeti expects ${expected.name} to run on ${node.name}. If it may stay down: gnt-instance shutdown ${expected.name}`;
+  }
   // A drained node gets neither instances nor the master role.
   if (!node.drained) return `${node.name} is no longer drained`;
   return isNeeded ? `without ${node.name} the cluster has no quorum` : (node.problem ?? busy);
@@ -251,8 +256,9 @@ export function findFencingObstacle({
 export function listRequests(facts: MaintenanceFacts): readonly PlacementRequest[] {
   const { node, instances, settled, tried } = facts;
   return instances.flatMap(({ name, storage, state, primary, secondary, memory }) => {
-    if (state.kind !== 'running' || primary !== node.name || storage === 'local' || settled.has(name))
+    if (state.kind !== 'running' || primary !== node.name || storage === 'local' || settled.has(name)) {
       return [];
+    }
     const on = storage === 'mirrored' ? secondary : undefined;
     const needs = [{ memory, disk: 0, on, not: [primary] }];
     return [{ instance: name, group: node.group, move: 'live', needs, tried: tried?.get(name) }];
@@ -306,8 +312,9 @@ export function explainNoMigration(
   placement: Placement | undefined,
   { targets }: PlacementFacts,
 ): string {
-  if (storage === 'mirrored' && !targets.some(({ name }) => name === secondary))
+  if (storage === 'mirrored' && !targets.some(({ name }) => name === secondary)) {
     return `its other node ${secondary} cannot take it`;
+  }
   return placement?.kind === 'no-place' ? placement.because : 'it has only local disks';
 }
 
@@ -316,13 +323,15 @@ export function decideOff(facts: MaintenanceFacts): MaintenanceStep {
   const { node, places, instances, busy, settled, situation } = facts;
   const { name, problem, drained, standby, tags } = node;
   // Connect a remote node even if it is offline in Ganeti, because `gnt-ha readmit` accepts only a connected node.
-  if ((node.connection ?? 'open') !== 'open' && isInMaintenance(tags) && problem === undefined)
+  if ((node.connection ?? 'open') !== 'open' && isInMaintenance(tags) && problem === undefined) {
     return { kind: 'connect', text: 'Pacemaker connects to it' };
-  if (node.offline)
+  }
+  if (node.offline) {
     return {
       kind: 'refuse',
       text: `${name} is offline in Ganeti. When it is healthy: gnt-ha readmit ${name}`,
     };
+  }
   if (problem !== undefined) return { kind: isWaitingInVain(facts) ? 'refuse' : 'wait', text: problem };
   if (busy !== undefined) return { kind: 'wait', text: busy };
   // The rehearsal ends first, because its tag would stop the repairs after a real failure of the node.
@@ -379,8 +388,9 @@ function checkReturns(moves: readonly Move[], node: string, places: PlacementFac
   const objections = findObjectionsToReturn(places, migrating, node);
   return moves.map((move) => {
     const objection = objections.get(move.instance);
-    if (objection !== undefined)
+    if (objection !== undefined) {
       return { ...move, kind: 'forget', text: `stays where it is: ${objection}`, target: undefined };
+    }
     return {
       ...move,
       ignoresPolicy: places.layout?.residents.get(move.instance)?.policyViolation !== undefined,
@@ -397,13 +407,16 @@ function planReturn(instance: MaintainedInstance, maintained: MaintainedNode): M
   const away = readAway(tags);
   const connects = storage === 'mirrored' && isUp && (primary === node || secondary === node);
   const move = { instance: name, target: undefined, connects, set: [], remove: findAwayTags(tags) };
-  if (!isUp && primary === node && maintained.tags.includes(stoppedTag(name)))
+  if (!isUp && primary === node && maintained.tags.includes(stoppedTag(name))) {
     return { ...move, kind: 'start', text: 'starts again', remove: away?.home === node ? move.remove : [] };
-  if (away?.home !== node)
+  }
+  if (away?.home !== node) {
     return connects ? { ...move, kind: 'connect', text: 'connects its mirror', remove: [] } : undefined;
+  }
   const isWhereItWasPut = primary === away.at && primary !== node;
-  if (!isUp || drained || !isWhereItWasPut || (storage === 'mirrored' && secondary !== node))
+  if (!isUp || drained || !isWhereItWasPut || (storage === 'mirrored' && secondary !== node)) {
     return { ...move, kind: 'forget', text: 'stays where it is' };
+  }
   const target = storage === 'shared' ? node : undefined;
   return { ...move, kind: 'migrate', text: `migrates back to ${node}`, target };
 }

@@ -32,11 +32,12 @@ export function decideMove(facts: MoveFacts): MoveDecision {
   const answering = (wanted === undefined ? successors.able : [wanted]).filter(
     (node) => masterByNoded(poll, node) === master,
   );
-  if (answering.length === 0)
+  if (answering.length === 0) {
     return {
       kind: 'refuse',
       text: `noded on ${wanted ?? 'each successor'} does not answer, or names another master. See: gnt-cluster verify`,
     };
+  }
   if (!facts.isAtRest) return { kind: 'wait', text: 'Pacemaker is busy' };
   // A job that runs fails when the role moves. The next master starts those that are queued.
   const job = jobs.find(({ status }) => status !== 'queued');
@@ -51,8 +52,9 @@ export function decideMove(facts: MoveFacts): MoveDecision {
 }
 
 function findObstacle({ wanted, successors, hasRule, poll }: MoveFacts): string | undefined {
-  if (successors.able.length === 0)
+  if (successors.able.length === 0) {
     return `No other node can take the role: ${obstaclesText(successors)}. ${successors.remedy}`;
+  }
   if (wanted !== undefined && !successors.able.includes(wanted)) {
     const why = successors.unable.find(({ node }) => node === wanted)?.why ?? 'a remote node';
     return `${wanted} cannot take the role (${why}). These can: ${successors.able.join(', ')}`;

@@ -45,7 +45,8 @@ export function findAwayTags(tags: readonly string[]): readonly string[] {
 export function readAway(tags: readonly string[]): Away | undefined {
   const readName = (key: string): string | undefined =>
     tags.find((tag) => tag.startsWith(`${PREFIX}${key}:`))?.slice(PREFIX.length + key.length + 1);
-  const [home, at] = [readName('home'), readName('at')];
+  const home = readName('home');
+  const at = readName('at');
   return home === undefined || at === undefined ? undefined : { home, at };
 }
 

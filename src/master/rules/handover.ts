@@ -4,10 +4,11 @@
 import { findUnwritable, readHandoverMark, readSickMark } from '../../cluster/rules/marks.ts';
 import { findNode } from '../../cluster/rules/node.ts';
 import { readSetting } from '../../cluster/rules/setting-tags.ts';
-import { nodesWithState, type Snapshot } from '../../cluster/rules/snapshot.ts';
+import { type NodesSnapshot, nodesWithState } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, type Successors } from '../../cluster/rules/successors.ts';
 import { canWinVote } from '../../cluster/rules/votes.ts';
-import type { Problem } from '../../ocf/result.ts';
+import { Reason } from '../../problems/codes.ts';
+import type { Problem } from '../../problems/problem.ts';
 import { filterVoters } from './no-voting.ts';
 
 /** A disk that a temporary file fills for half a minute does not move the role. */
@@ -27,7 +28,8 @@ export type HandoverDecision =
   | { readonly kind: 'stay'; readonly problem: Problem }
   | { readonly kind: 'offer'; readonly to: readonly string[]; readonly waitsForJobs: boolean };
 
-type HandoverFacts = Pick<Snapshot, 'cluster' | 'ssconf' | 'nowMs'> & Partial<Pick<Snapshot, 'ganeti'>>;
+type HandoverFacts = Pick<NodesSnapshot, 'cluster' | 'ssconf' | 'nowMs'> &
+  Partial<Pick<NodesSnapshot, 'ganeti'>>;
 
 /** `successors`: null if Pacemaker does not manage the role. `wait` also stands for a master that is well. */
 export function decideHandover(facts: HandoverFacts, successors: Successors | null): HandoverDecision {
@@ -42,14 +44,16 @@ export function decideHandover(facts: HandoverFacts, successors: Successors | nu
   if (successors.able.length === 0) return stay(`no node can take the role (${obstaclesText(successors)})`);
   // The vote is never skipped while the old master is up. Scenario: `a-sick-master-stays-if-its-successor-would-lose-the-vote`.
   const voters = filterVoters([...nodesWithState(cluster, 'member')], cluster, ssconf);
-  if (!canWinVote(ssconf.nodeList.length, voters.size))
+  if (!canWinVote(ssconf.nodeList.length, voters.size)) {
     return stay("too few nodes are up and can write below /var/lib, so a successor would lose Ganeti's vote");
+  }
   // Scenario: `a-sick-master-ends-no-backup-that-a-tag-keeps`.
   const backup = facts.ganeti?.jobs.find(
     ({ status, summary }) => status === 'running' && summary.some((text) => text.startsWith('BACKUP_EXPORT')),
   );
-  if (backup !== undefined && readSetting(ssconf.clusterTags, 'repairs.keep-exports'))
+  if (backup !== undefined && readSetting(ssconf.clusterTags, 'repairs.keep-exports')) {
     return stay(`a handover would end the backup of job ${backup.id}, which repairs.keep-exports forbids`);
+  }
   // Only the role itself shows whether the daemon works on a node. So these attempts count as long as the sickness lasts.
   // Scenario: `a-daemon-that-crashes-on-every-node-moves-the-role-only-twice`.
   const sinceMs = (sick.word === 'ganeti-maintd' ? sick.atMs : nowMs) - REST_MS;
@@ -64,7 +68,7 @@ export function decideHandover(facts: HandoverFacts, successors: Successors | nu
 /** The problem of a sick master that keeps its role. */
 export function describeStay(master: string, why: string): Problem {
   const text = `${master} cannot do the work of the master, but keeps the role: ${why}.`;
-  return { code: 'GNH451', node: master, text };
+  return { code: Reason.masterFault, node: master, text };
 }
 
 /** A node with a full /run cannot publish its problems. So the health takes them from the attributes. */
@@ -73,12 +77,13 @@ export function listSicknesses(facts: HandoverFacts, successors: Successors | nu
     const part = findUnwritable(pacemaker);
     if (part === undefined) return [];
     const text = `${node}: No file can be written below ${part}; this node cannot work as master.`;
-    return [{ code: 'GNH371', node, text, isPublic: true }];
+    return [{ code: Reason.diskUnwritable, node, text, isPublic: true }];
   });
   const decision = decideHandover(facts, successors);
   if (decision.kind === 'stay') return [...disks, decision.problem];
   const job = facts.ganeti?.jobs.find(({ status }) => status !== 'queued');
-  if (decision.kind === 'offer' && decision.waitsForJobs && job !== undefined)
+  if (decision.kind === 'offer' && decision.waitsForJobs && job !== undefined) {
     return [...disks, describeStay(facts.ssconf.masterNode, `job ${job.id} has to end`)];
+  }
   return disks;
 }

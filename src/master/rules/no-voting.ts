@@ -16,7 +16,8 @@ import {
 } from '../../cluster/rules/votes.ts';
 import type { MasterAnswer } from '../../ganeti/noded.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
-import type { Problem } from '../../ocf/result.ts';
+import { Reason } from '../../problems/codes.ts';
+import type { Problem } from '../../problems/problem.ts';
 import type { Self } from './role.ts';
 
 /** Whether luxid and wconfd need to start without Ganeti's vote (`--no-voting --yes-do-it`), and whether they may. */
@@ -89,7 +90,7 @@ function canStoreName(view: ClusterSnapshot, node: string): boolean {
 }
 
 function refuse(text: string, remedy?: string): Extract<NoVoting, { kind: 'refused' }> {
-  return { kind: 'refused', reason: { code: 'GNH105', text, remedy } };
+  return { kind: 'refused', reason: { code: Reason.oldMasterMayRun, text, remedy } };
 }
 
 /**
@@ -133,7 +134,7 @@ interface VoterReport extends PeerAnswer {
 
 /** Why luxid and wconfd must not start without Ganeti's vote. */
 interface NoVotingObjection {
-  readonly code: 'GNH103' | 'GNH105';
+  readonly code: typeof Reason.newerConfiguration | typeof Reason.oldMasterMayRun;
   readonly what: string;
   /** A complete sentence. */
   readonly remedy: string;
@@ -233,7 +234,7 @@ function findNewerVoter(
   // An offline node must not take the role. It may be an old master, with changes that reached no other node.
   const { peer, what } = newest;
   const remedy = listInService(proposal, self).includes(peer) ? `Let ${peer} take the role.` : BRING_NEWEST;
-  return { code: 'GNH103', what, remedy };
+  return { code: Reason.newerConfiguration, what, remedy };
 }
 
 function findVoterObjection(
@@ -249,7 +250,11 @@ function findVoterObjection(
   // Scenario: `neither-side-of-a-fork-becomes-master-after-a-cold-start`.
   if (noded.kind === 'rejects-certificate') {
     const what = `${peer} does not accept ${self.me} as a master candidate`;
-    return { code: 'GNH105', what, remedy: `Readmit ${peer}. If there is no master, see: gnt-ha why GNH109` };
+    return {
+      code: Reason.oldMasterMayRun,
+      what,
+      remedy: `Readmit ${peer}. If there is no master, see: gnt-ha why GNH109`,
+    };
   }
   // It votes for this node already, so it need not obey.
   if (masterNamedIn(voter) === self.me) {
@@ -257,14 +262,14 @@ function findVoterObjection(
   }
   if (isMember && noded.kind === 'no-reply') {
     const remedy = `Run on ${peer}: systemctl restart ganeti`;
-    return { code: 'GNH105', what: `${peer} does not report which node is master`, remedy };
+    return { code: Reason.oldMasterMayRun, what: `${peer} does not report which node is master`, remedy };
   }
 
   const what = isMember
     ? findMemberObjection(voter, proposal.living)
     : findNonMemberObjection(voter, inService);
   const remedy = inService.includes(peer) ? `Start Pacemaker on ${peer}.` : BRING_NEWEST;
-  return what === undefined ? undefined : { code: 'GNH105', what, remedy };
+  return what === undefined ? undefined : { code: Reason.oldMasterMayRun, what, remedy };
 }
 
 /** A member that does not report its serial may know a newer master, unless it names a dead one. */
@@ -318,7 +323,7 @@ function findPossibleWinner(
     const voters = group.map(({ peer }) => peer).filter((peer) => peer !== rival);
     if (rival !== me && canWinVote(ssconf.nodeList.length, voters.length + 1)) {
       return {
-        code: 'GNH105',
+        code: Reason.oldMasterMayRun,
         what: `${rival} would win Ganeti's vote when it boots: ${masterReportText({ by: voters, master: rival })} as master`,
         remedy: `Make /var/lib writable on ${voters.join(', ')}.`,
       };

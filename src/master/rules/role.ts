@@ -81,7 +81,7 @@ export interface AskedFacts {
 }
 
 /** Everything on which start, stop, monitor and a pass decide about the master role. Plain data. */
-export type RoleSnapshot = LocalFacts & Partial<AskedFacts>;
+export type RoleFacts = LocalFacts & Partial<AskedFacts>;
 
 /** A decision needs this fact first. */
 export type Missing =
@@ -119,7 +119,7 @@ export interface StaleMaster extends Contradiction {
 export type Role = (MasterStatus & Self) | Unidentified;
 
 /** The situation for the table of permissions. No row for the master role depends on a pause or on the time. */
-export function assessRole({ clusterTags, cluster }: RoleSnapshot): SituationFrom<'cluster'> {
+export function assessRole({ clusterTags, cluster }: RoleFacts): SituationFrom<'cluster'> {
   return assessSituation('automatic', { clusterTags, cluster, nowMs: 0, observedMs: 0 });
 }
 

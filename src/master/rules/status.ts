@@ -20,7 +20,7 @@ import {
   type MasterStatus,
   type Missing,
   type Role,
-  type RoleSnapshot,
+  type RoleFacts,
   type Self,
   type StaleMaster,
 } from './role.ts';
@@ -49,7 +49,7 @@ export function askAllNodes({ me, ssconf }: Self): Missing {
  * Scenario: `an-old-master-that-boots-with-its-voter-starts-nothing`.
  * Scenario: `two-candidates-that-boot-together-do-not-take-the-role-back`.
  */
-export function checkDeposed({ runState, ownRole }: RoleSnapshot, { me, ssconf }: Self): boolean | Missing {
+export function checkDeposed({ runState, ownRole }: RoleFacts, { me, ssconf }: Self): boolean | Missing {
   if (runState === 'started') return false;
   const questions = [{ ask: 'role', nodes: without(ssconf.masterCandidates, me), of: me }] as const;
   return ownRole === undefined ? { missing: 'ownRole', ssconf, questions } : isDeposed(ownRole);
@@ -74,7 +74,7 @@ export function needsStart(ssconf: Ssconf, hasDaemons: boolean): boolean {
 }
 
 /** Like `decideMaster`, for a caller that has not read ssconf yet. */
-export function decideRole(snapshot: RoleSnapshot, isThorough: boolean): Role | Missing {
+export function decideRole(snapshot: RoleFacts, isThorough: boolean): Role | Missing {
   const { identity } = snapshot;
   if (identity === undefined) return { missing: 'identity' };
   if (identity.kind !== 'known') return identity;
@@ -87,16 +87,13 @@ export function decideRole(snapshot: RoleSnapshot, isThorough: boolean): Role | 
  * names this node (Ganeti issue 1018). The other candidates decide, or else a working luxid, because it has won
  * Ganeti's vote. `isThorough`: luxid alone is not enough, noded of all nodes is asked too.
  */
-export function decideMaster(
-  snapshot: RoleSnapshot,
-  self: Self,
-  isThorough: boolean,
-): MasterStatus | Missing {
+export function decideMaster(snapshot: RoleFacts, self: Self, isThorough: boolean): MasterStatus | Missing {
   const { me, ssconf } = self;
   const { candidates, luxid, daemons, simulated } = snapshot;
   if (ssconf.masterNode !== me) return { kind: 'other' };
-  if (simulated.votesUnreachable !== undefined)
+  if (simulated.votesUnreachable !== undefined) {
     return { kind: 'doubtful', message: simulated.votesUnreachable };
+  }
   if (candidates === undefined) return askCandidates(self);
   const agreement = checkPeerAgreement({ me, ssconfMaster: me, ...candidates });
   // If the recent candidates were already asked, their answers count, even if luxid has come up here meanwhile.
@@ -143,7 +140,7 @@ export function findPossibleCandidates({
  * Scenario: `two-old-candidates-that-rejoin-together-do-not-make-each-other-master`.
  */
 function checkRecentCandidates(
-  { recentCandidates, allNodes }: RoleSnapshot,
+  { recentCandidates, allNodes }: RoleFacts,
   self: Self,
   { mySerial }: Poll,
 ): StaleMaster | Missing | undefined {
@@ -177,7 +174,7 @@ function checkRecentCandidates(
  * Scenario: `a-candidate-that-made-itself-master-while-isolated-does-not-stop-the-master`.
  */
 function checkContradiction(
-  snapshot: RoleSnapshot,
+  snapshot: RoleFacts,
   self: Self,
   agreement: Extract<PeerAgreement, { kind: 'contradicted' }>,
   luxidWorks: boolean,
@@ -209,11 +206,7 @@ function checkContradiction(
  * since. ConfD does not show this if the clocks differ by more than 300 s (CONFD_MAX_CLOCK_SKEW), but noded does.
  * Scenario: `an-old-master-does-not-stop-a-new-master-whose-confd-is-down`.
  */
-function checkLuxid(
-  { allNodes }: RoleSnapshot,
-  self: Self,
-  agreement: PeerAgreement,
-): MasterStatus | Missing {
+function checkLuxid({ allNodes }: RoleFacts, self: Self, agreement: PeerAgreement): MasterStatus | Missing {
   if (allNodes === undefined) return askAllNodes(self);
   const majority = majorityMaster(allNodes, self.ssconf.nodeList);
   if (majority === self.me) return CONFIRMED;
@@ -226,8 +219,9 @@ function checkLuxid(
     against === undefined ||
     agreement.contradicting.includes(against.master) ||
     masterByNoded(allNodes, against.master) !== against.master
-  )
+  ) {
     return CONFIRMED;
+  }
   return {
     kind: 'stale',
     ...against,

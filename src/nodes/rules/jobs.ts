@@ -1,6 +1,6 @@
 // What the event log and luxid show about jobs for nodes: pending, failed, overdue or unacknowledged.
 
-import type { GanetiFacts, Snapshot } from '../../cluster/rules/snapshot.ts';
+import type { GanetiSnapshot, NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
 import type { JobPurpose, LogEntry } from '../../state/event-log.ts';
 import type { OfflineEvent } from './limits.ts';
@@ -86,7 +86,7 @@ export function lastOfflineFailure(entries: readonly LogEntry[], node: string) {
 }
 
 /** Returns the nodes that unfinished jobs will mark offline, including jobs of administrators. */
-export function nodesBeingMarked(ganeti: GanetiFacts | undefined): readonly string[] {
+export function nodesBeingMarked(ganeti: GanetiSnapshot | undefined): readonly string[] {
   return [...new Set(ganeti?.jobs.flatMap(({ offlines }) => offlines))];
 }
 
@@ -96,7 +96,7 @@ export function nodesBeingMarked(ganeti: GanetiFacts | undefined): readonly stri
  */
 export function hasUnfinishedJob(
   node: string,
-  { onMaster, entries, ganeti }: Pick<Snapshot, 'onMaster' | 'entries' | 'ganeti'>,
+  { onMaster, entries, ganeti }: Pick<NodesSnapshot, 'onMaster' | 'entries' | 'ganeti'>,
 ): boolean {
   return (
     (onMaster && pendingJobs(entries).some((job) => job.node === node)) ||
@@ -148,13 +148,15 @@ const SEARCH_WINDOW_MS = 10 * 60 * 1000;
  */
 export function findDecisionsWithoutJob(entries: readonly LogEntry[], nowMs: number) {
   const last = new Map<string, LogEntry>();
-  for (const entry of entries)
+  for (const entry of entries) {
     if (
       entry.event === 'decided' ||
       entry.event === 'offline-submitted' ||
       (entry.event === 'job-ended' && entry.what === 'offline')
-    )
+    ) {
       last.set(entry.node, entry);
+    }
+  }
   return [...last.values()].flatMap((entry) => {
     if (entry.event !== 'decided' || entry.evidence === undefined) return [];
     return Math.abs(nowMs - entry.at) < SEARCH_WINDOW_MS ? [{ ...entry, evidence: entry.evidence }] : [];
@@ -171,8 +173,9 @@ export function findOfflinesWithoutPowerJob(
 ): readonly PendingJob[] {
   const open = new Map<string, PendingJob>();
   for (const entry of entries) {
-    if (entry.event === 'offline-submitted')
+    if (entry.event === 'offline-submitted') {
       open.set(entry.node, { job: entry.job, what: 'offline', node: entry.node, sinceMs: entry.at });
+    }
     const hasFailed = entry.event === 'job-ended' && entry.what === 'offline' && entry.outcome !== 'success';
     if (hasFailed || entry.event === 'power-submitted') open.delete(entry.node);
   }

@@ -114,8 +114,9 @@ export function findMassFailureEvent(
   const after = nextMassFailure(before, decisions, isLimitReached, nowMs);
   if (after.kind === 'none') return undefined;
   const loggedMs = lastMassFailureEntry(entries)?.at ?? nowMs;
-  if (after.kind === before.kind && (after.kind === 'over' || Math.abs(nowMs - loggedMs) < LOG_AGAIN_MS))
+  if (after.kind === before.kind && (after.kind === 'over' || Math.abs(nowMs - loggedMs) < LOG_AGAIN_MS)) {
     return undefined;
+  }
   const blocked = decisions.flatMap((decision) =>
     decision.kind === 'blocked' && decision.rule === 'limit' ? [decision.node] : [],
   );

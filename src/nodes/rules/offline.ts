@@ -2,7 +2,7 @@
 
 import { explainNodeState, hasReason, type ObservedNodeState } from '../../cluster/rules/node-state.ts';
 import { OFFLINE_LIMIT_WINDOW_MS, type OfflineLimit } from '../../cluster/rules/pass-settings.ts';
-import { type Snapshot, situationOf } from '../../cluster/rules/snapshot.ts';
+import { type NodesSnapshot, situationOf } from '../../cluster/rules/snapshot.ts';
 import { timeOfDay } from '../../env/format.ts';
 import { nodesWithLiftedLimit, type Overrides } from '../../permissions/rules/overrides.ts';
 import type { SituationFrom } from '../../permissions/rules/situation.ts';
@@ -56,7 +56,8 @@ type SlotBlock = { readonly rule: OfflineBlocker; readonly why: string } | undef
 
 /** `ahead`: how many nodes get a slot before this one. */
 function findLimitBlock(ahead: number, input: OfflineInput): SlotBlock {
-  const [taken, slots] = [takenSlots(input), slotsOf(input)];
+  const taken = takenSlots(input);
+  const slots = slotsOf(input);
   if (taken.length + ahead < slots) return undefined;
   const used = taken.length === 0 ? '' : ` (${taken.join(', ')})`;
   const minutes = OFFLINE_LIMIT_WINDOW_MS / 60_000;
@@ -90,8 +91,9 @@ function findCandidateBlock(node: string, unfinished: readonly string[], input: 
   const { candidates } = input;
   if (!candidates.includes(node)) return undefined;
   const others = candidates.filter((other) => unfinished.includes(other) && other !== node);
-  if (others.length === 0 || 2 * (candidates.length - others.length - 1) > candidates.length)
+  if (others.length === 0 || 2 * (candidates.length - others.length - 1) > candidates.length) {
     return undefined;
+  }
   const why = `a majority of the ${candidates.length} master candidates must stay; it is marked offline after the job for ${others.join(', ')} has ended`;
   return { rule: 'candidates', why };
 }
@@ -255,7 +257,10 @@ function nothing(
 }
 
 /** Combines what luxid, ssconf and the event log know. `states`: the node states after the check over the network. */
-export function buildOfflineInput(snapshot: Snapshot, states: readonly ObservedNodeState[]): OfflineInput {
+export function buildOfflineInput(
+  snapshot: NodesSnapshot,
+  states: readonly ObservedNodeState[],
+): OfflineInput {
   const { ssconf, settings, entries, ganeti, nowMs } = snapshot;
   const justFailed = findWaitingRetries(entries, ssconf.nodeList, nowMs).map(({ node }) => node);
   // A former master never logs the end of the jobs that outlived its role.
@@ -293,7 +298,7 @@ export function buildOfflineInput(snapshot: Snapshot, states: readonly ObservedN
  * Returns the nodes that luxid lists as offline or about to be, and since when. A node without a known time counts as
  * changed now. So the offline limit may allow too few nodes, but never too many.
  */
-function offlineEvents({ ganeti, nowMs }: Pick<Snapshot, 'ganeti' | 'nowMs'>): readonly OfflineEvent[] {
+function offlineEvents({ ganeti, nowMs }: Pick<NodesSnapshot, 'ganeti' | 'nowMs'>): readonly OfflineEvent[] {
   const nodes = ganeti?.nodes ?? [];
   // The maintenance daemon emptied these nodes. They are no failures, and must not delay the next failover.
   const emptied = nodes.flatMap(({ name, tags }) => (isEmptied(tags) ? [name] : []));
@@ -312,7 +317,7 @@ function offlineEvents({ ganeti, nowMs }: Pick<Snapshot, 'ganeti' | 'nowMs'>): r
  * slot then.
  * Scenario: `a-wrong-clock-on-the-old-master-does-not-reset-the-offline-limit`.
  */
-function offlinedByPreviousMaster(snapshot: Snapshot): readonly OfflineEvent[] {
+function offlinedByPreviousMaster(snapshot: NodesSnapshot): readonly OfflineEvent[] {
   const { cluster, entries, trigger, nowMs } = snapshot;
   const isNew =
     trigger === 'master-start' ||

@@ -74,8 +74,9 @@ function decideWithoutNoded(
   { node, ssconf: { masterNode }, takenFrom = node, ownNoded }: OldMasterFacts,
   { peerAnswers }: Peers,
 ): OldMasterDecision | MissingFact {
-  if (takenFrom !== node || peerAnswers.every(({ report }) => report.kind === 'no-reply'))
+  if (takenFrom !== node || peerAnswers.every(({ report }) => report.kind === 'no-reply')) {
     return { kind: 'wait' };
+  }
   if (ownNoded === undefined) return { missing: 'ownNoded', questions: [askNoded([masterNode])] };
   // The problem is on this host: a wrong certificate, or no time left.
   if (masterByNoded(ownNoded, masterNode) === undefined) return { kind: 'wait' };
@@ -98,7 +99,8 @@ function hasOlderConfiguration(
     return own.serial !== undefined && report.serial < own.serial;
   }
   if (node !== takenFrom) return false;
-  if (allNodes === undefined)
+  if (allNodes === undefined) {
     return { missing: 'allNodes', questions: [askNoded(without(nodeList, masterNode), MAJORITY_TIMEOUT_MS)] };
+  }
   return majorityMaster(allNodes, nodeList) !== named;
 }

@@ -5,7 +5,12 @@ import { isFullMember } from '../../cluster/rules/members.ts';
 import { examineMaster } from '../../cluster/rules/newer-master.ts';
 import type { ClusterNode } from '../../cluster/rules/node.ts';
 import { applyNetworkAnswers, hasVanished } from '../../cluster/rules/node-state.ts';
-import { type GanetiFacts, hasQuorum, type Snapshot, situationOf } from '../../cluster/rules/snapshot.ts';
+import {
+  type GanetiSnapshot,
+  hasQuorum,
+  type NodesSnapshot,
+  situationOf,
+} from '../../cluster/rules/snapshot.ts';
 import { candidatesOf, checkPeerAgreement, type PeerAgreement, without } from '../../cluster/rules/votes.ts';
 import { examineQueue, withConditions } from '../../permissions/rules/situation.ts';
 import { causedBy, predictRefusal, type Situation } from '../../permissions/rules/table.ts';
@@ -69,7 +74,7 @@ export interface Plan {
 }
 
 /** Decides on every node. Pure: the same snapshot always gives the same plan. */
-export function decide(snapshot: Snapshot): Plan {
+export function decide(snapshot: NodesSnapshot): Plan {
   const states = applyNetworkAnswers(snapshot.cluster.states, snapshot.network);
   const input = buildOfflineInput(snapshot, states);
   const offline = decideOffline(input);
@@ -101,7 +106,7 @@ export function decide(snapshot: Snapshot): Plan {
 function decideNode(
   state: ClusterNode,
   offline: readonly OfflineDecision[],
-  snapshot: Snapshot,
+  snapshot: NodesSnapshot,
 ): NodeDecision {
   const decision = offline.find(({ node }) => node === state.node);
   if (decision === undefined) throw new Error(`no decision about ${state.node}`);
@@ -110,12 +115,12 @@ function decideNode(
 }
 
 /** luxid is more up to date than ssconf. */
-function isOfflineInGaneti(node: string, { ganeti, ssconf }: Snapshot): boolean {
+function isOfflineInGaneti(node: string, { ganeti, ssconf }: NodesSnapshot): boolean {
   return ganeti?.nodes.find(({ name }) => name === node)?.offline ?? ssconf.offlineNodes.includes(node);
 }
 
 /** Whether luxid must be asked to submit or follow jobs. `needsLuxidForMembers` covers the jobs for living nodes. */
-export function needsLuxidForJobs(snapshot: Snapshot, plan: Plan): boolean {
+export function needsLuxidForJobs(snapshot: NodesSnapshot, plan: Plan): boolean {
   const { entries, nowMs, trigger } = snapshot;
   // A new master cancels the offline jobs of its predecessor for nodes that have rejoined.
   const hasEarlierWork =
@@ -136,7 +141,7 @@ function dependsOnLuxid(decision: OfflineDecision): boolean {
 }
 
 /** Whether luxid must be asked, because a living node may have to be set online. */
-export function needsLuxidForMembers(snapshot: Snapshot): boolean {
+export function needsLuxidForMembers(snapshot: NodesSnapshot): boolean {
   const { cluster, settings, ssconf } = snapshot;
   if (!hasQuorum(cluster)) return false;
   const hasRejoined = cluster.states.some(
@@ -160,7 +165,7 @@ export function toMark({ offline }: Decisions): readonly OfflineDecision[] {
 }
 
 /** Right after a failover or a boot, Ganeti may still be activating the master IP. That is no problem yet. */
-export function needsMasterIp({ isMasterIpMissing, trigger }: Snapshot): boolean {
+export function needsMasterIp({ isMasterIpMissing, trigger }: NodesSnapshot): boolean {
   return isMasterIpMissing === true && trigger !== 'master-start' && trigger !== 'start';
 }
 
@@ -171,7 +176,7 @@ export function maySubmit({ situation }: Decisions): boolean {
   return refusal === undefined || refusal.kind === 'queue-drained';
 }
 
-function planActions(plan: Decisions, snapshot: Snapshot): readonly PassAction[] {
+function planActions(plan: Decisions, snapshot: NodesSnapshot): readonly PassAction[] {
   const { ganeti } = snapshot;
   const { outdated } = plan.master;
   const wereAllAsked =
@@ -184,9 +189,11 @@ function planActions(plan: Decisions, snapshot: Snapshot): readonly PassAction[]
   // The check before a readmit reports the drained queue.
   if (ganeti.queueDrained) return living;
   const actions = [...planTrafficBlock(plan, snapshot, ganeti), ...planOfflineJobs(plan, snapshot, ganeti)];
-  for (const { node, job } of listLatePowerOffs(plan.states, snapshot))
-    if (isOfflineInGaneti(node, snapshot) || nodesBeingMarked(ganeti).includes(node))
+  for (const { node, job } of listLatePowerOffs(plan.states, snapshot)) {
+    if (isOfflineInGaneti(node, snapshot) || nodesBeingMarked(ganeti).includes(node)) {
       actions.push({ do: 'power', node, offlineJob: job });
+    }
+  }
   const because = outdated.map(({ peer, master }) => `${peer} still names ${master} as master`).join(', ');
   if (outdated.length > 0) actions.push({ do: 'push-config', nodes: candidatesOf(outdated), because });
   if (needsMasterIp(snapshot)) actions.push({ do: 'activate-master-ip' });
@@ -199,8 +206,8 @@ function planActions(plan: Decisions, snapshot: Snapshot): readonly PassAction[]
  */
 function planTrafficBlock(
   plan: Decisions,
-  { cluster }: Snapshot,
-  ganeti: GanetiFacts,
+  { cluster }: NodesSnapshot,
+  ganeti: GanetiSnapshot,
 ): readonly PassAction[] {
   if (toMark(plan).length === 0 && nodesBeingMarked(ganeti).length === 0) return [];
   const delaying = plan.offline.flatMap((decision) =>
@@ -214,7 +221,11 @@ function planTrafficBlock(
 }
 
 /** Skips nodes that are already offline, or that any unfinished job marks offline. */
-function planOfflineJobs(plan: Decisions, snapshot: Snapshot, ganeti: GanetiFacts): readonly PassAction[] {
+function planOfflineJobs(
+  plan: Decisions,
+  snapshot: NodesSnapshot,
+  ganeti: GanetiSnapshot,
+): readonly PassAction[] {
   const { usePoweroff, onReturn } = snapshot.settings;
   const beingMarked = nodesBeingMarked(ganeti);
   const nodes = toMark(plan)
@@ -233,8 +244,9 @@ function planOfflineJobs(plan: Decisions, snapshot: Snapshot, ganeti: GanetiFact
     }),
   );
   if (usePoweroff) for (const { node } of nodes) actions.push({ do: 'power', node });
-  if (onReturn === 'readmit')
+  if (onReturn === 'readmit') {
     for (const { node, serial } of nodes) actions.push({ do: 'tag-offline', node, serial });
+  }
   return actions;
 }
 
@@ -243,14 +255,14 @@ function planOfflineJobs(plan: Decisions, snapshot: Snapshot, ganeti: GanetiFact
  * shuns the node. So a later pass submits it, if the node is still gone.
  * Scenario: `after-a-slow-luxid-the-next-pass-submits-the-poweroff-job`.
  */
-function listLatePowerOffs(states: readonly ClusterNode[], snapshot: Snapshot): readonly PendingJob[] {
+function listLatePowerOffs(states: readonly ClusterNode[], snapshot: NodesSnapshot): readonly PendingJob[] {
   const { settings, entries, nowMs } = snapshot;
   if (!settings.usePoweroff || predictRefusal(situationOf(snapshot), 'power-job')) return [];
   const gone = states.flatMap(({ node, state }) => (hasVanished(state) ? [node] : []));
   return findOfflinesWithoutPowerJob(entries, nowMs).filter(({ node }) => gone.includes(node));
 }
 
-function evidenceOf(node: string, { cluster, network }: Snapshot): readonly Evidence[] {
+function evidenceOf(node: string, { cluster, network }: NodesSnapshot): readonly Evidence[] {
   const answers = network.filter((answer) => answer.node === node);
   return [
     ...(cluster.evidence.get(node) ?? []),

@@ -44,8 +44,9 @@ export function decidePowerCycle(missing: MissingNode, facts: PowerCycleFacts): 
   if (obstacle !== undefined) return { kind: 'wait', text: `${undone}: ${obstacle}`, record };
   if (!hasRebooted) return decideRequest(missing, facts, boot.bootId);
   // Scenario: `a-node-that-runs-its-guests-again-after-its-power-cycle-keeps-them`.
-  if (!hasRebootedEmpty(cycledBootId, boot))
+  if (!hasRebootedEmpty(cycledBootId, boot)) {
     return { kind: 'blocked', text: `${undone}: it runs guests again`, record };
+  }
   const { poweredMs = upMs } = facts.record;
   return upMs - poweredMs < JOIN_MS
     ? {
@@ -76,19 +77,22 @@ function decideRequest(missing: MissingNode, facts: PowerCycleFacts, bootId: str
   const { upMs } = facts;
   const { requestsMs, quietMs = upMs } = facts.record;
   const record = { requestsMs, quietMs };
-  if (requestsMs.some((atMs) => upMs - atMs < RETRY_MS))
+  if (requestsMs.some((atMs) => upMs - atMs < RETRY_MS)) {
     return { kind: 'wait', text: 'was asked for a power cycle, and has not rebooted yet', record };
+  }
   // Scenario: `a-node-that-ignores-its-power-cycle-keeps-its-guests`.
-  if (requestsMs.length >= MAX_REQUESTS)
+  if (requestsMs.length >= MAX_REQUESTS) {
     return {
       kind: 'blocked',
       text: `has not rebooted after ${MAX_REQUESTS} power cycles`,
       record,
     };
+  }
   // Scenario: `a-slow-fence-device-comes-before-the-power-cycle`.
   const isFencing = hasReason(findNode(facts.cluster, missing.node), 'fencing-under-way');
-  if (upMs - quietMs < missing.delayMs || isFencing)
+  if (upMs - quietMs < missing.delayMs || isFencing) {
     return { kind: 'wait', text: 'is power-cycled unless it returns or is fenced', record };
+  }
   const text = 'has not returned to Corosync, and no fence device has fenced it';
   return { kind: 'power-cycle', text, bootId, record: { ...record, requestsMs: [...requestsMs, upMs] } };
 }

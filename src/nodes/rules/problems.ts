@@ -2,15 +2,21 @@
 
 import { findNode } from '../../cluster/rules/node.ts';
 import { hasReason } from '../../cluster/rules/node-state.ts';
-import { type ClusterSnapshot, hasQuorum, isFencingOn, type Snapshot } from '../../cluster/rules/snapshot.ts';
+import {
+  type ClusterSnapshot,
+  hasQuorum,
+  isFencingOn,
+  type NodesSnapshot,
+} from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, type Successors } from '../../cluster/rules/successors.ts';
 import { canWinVote } from '../../cluster/rules/votes.ts';
 import { inBrackets } from '../../env/format.ts';
-import type { ReasonCode } from '../../ocf/reasons.ts';
-import type { Problem } from '../../ocf/result.ts';
 import { adviseFencingByHand } from '../../pacemaker/fencing.ts';
 import { adviseRecovery, isObserveOnly, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';
 import { activePauses, type Overrides, pauseText } from '../../permissions/rules/overrides.ts';
+import type { ReasonCode } from '../../problems/codes.ts';
+import { Reason } from '../../problems/codes.ts';
+import type { Problem } from '../../problems/problem.ts';
 import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
 import type { OfflineBlocker, OfflineDecision } from './offline.ts';
@@ -18,26 +24,28 @@ import type { NodeDecision, Plan } from './plan.ts';
 
 export function describeSilentPacemaker(message: string): Problem {
   const text = `Pacemaker does not answer on this node ${inBrackets(message)}; nothing was decided.`;
-  return { code: 'GNH301', text };
+  return { code: Reason.clusterStateUnknown, text };
 }
 
 export function listPauses(overrides: Overrides, nowMs: number): readonly Problem[] {
   const nothing = 'failures are not handled';
   if (overrides.kind === 'unknown') {
     const text = `It is not known whether a pause is active (${overrides.message}); ${nothing}.`;
-    return [{ code: 'GNH321', text }];
+    return [{ code: Reason.pausesUnreadable, text }];
   }
   const active = activePauses(overrides.pauses, nowMs);
-  return active.length === 0 ? [] : [{ code: 'GNH320', text: `Paused (${pauseText(active)}); ${nothing}.` }];
+  return active.length === 0
+    ? []
+    : [{ code: Reason.paused, text: `Paused (${pauseText(active)}); ${nothing}.` }];
 }
 
 export function describeNoSuccessor(successors: Successors): Problem {
   const text = `No other node can take the master role: ${obstaclesText(successors)}.`;
-  return { code: 'GNH347', text, remedy: successors.remedy ?? undefined };
+  return { code: Reason.noSuccessor, text, remedy: successors.remedy ?? undefined };
 }
 
 /** One problem for each node that is not a member, or is offline in Ganeti. */
-export function listNodeProblems(snapshot: Snapshot, plan: Plan): readonly Problem[] {
+export function listNodeProblems(snapshot: NodesSnapshot, plan: Plan): readonly Problem[] {
   const isObserving = isObserveOnly(snapshot.ssconf.clusterTags);
   const couldElectOldMaster = canWinVote(plan.states.length, snapshot.ssconf.offlineNodes.length);
   return plan.states.flatMap((observed): Problem | [] => {
@@ -47,7 +55,7 @@ export function listNodeProblems(snapshot: Snapshot, plan: Plan): readonly Probl
     // The rehearsal brings its node back, and GNH335 tells of it. A person who followed this advice would disturb it.
     if (isOffline && tagsOf(node, snapshot).includes(rehearsalTag)) return [];
     if (state === 'member') return isOffline ? describeRejoined(node, decision, snapshot) : [];
-    const down = { code: 'GNH376', node, isPublic: true } as const;
+    const down = { code: Reason.nodeDown, node, isPublic: true } as const;
     if (isOffline) {
       const found = hasReason(observed, 'gone-but-answers', 'power-cycled')
         ? {
@@ -69,42 +77,52 @@ export function listNodeProblems(snapshot: Snapshot, plan: Plan): readonly Probl
     }
     if (isObserving && state === 'lost') {
       const text = `${node} is gone, and nothing is done, because ${ONLY_OBSERVES}.`;
-      return { ...down, code: 'GNH303', text };
+      return { ...down, code: Reason.nodeNotFenced, text };
     }
-    if (decision?.about === 'offline' && decision.kind === 'blocked')
+    if (decision?.about === 'offline' && decision.kind === 'blocked') {
       return describeBlocked(decision, snapshot.cluster);
+    }
     const remedy = 'Wait until ganeti-ha has marked it offline, then boot it.';
-    return { code: 'GNH376', node, text: `${node} is ${state}, and not marked offline yet.`, remedy };
+    return { code: Reason.nodeDown, node, text: `${node} is ${state}, and not marked offline yet.`, remedy };
   });
 }
 
-function tagsOf(node: string, { ganeti }: Snapshot): readonly string[] {
+function tagsOf(node: string, { ganeti }: NodesSnapshot): readonly string[] {
   return ganeti?.nodes.find(({ name }) => name === node)?.tags ?? [];
 }
 
 /** A node that was emptied because of its fault has not failed, and must not be set online before it is fixed. */
-function findReportedFault(node: string, snapshot: Snapshot): Problem | undefined {
+function findReportedFault(node: string, snapshot: NodesSnapshot): Problem | undefined {
   if (findUnfixedFaults(tagsOf(node, snapshot)).length === 0) return undefined;
   const text = `${node} has reported a fault, and is offline in Ganeti.`;
-  return { code: 'GNH420', node, text, isPublic: true };
+  return { code: Reason.nodeFault, node, text, isPublic: true };
 }
 
 /** For a member that is offline in Ganeti. */
 export function describeRejoined(
   node: string,
   decision: NodeDecision | undefined,
-  snapshot: Snapshot,
+  snapshot: NodesSnapshot,
 ): Problem {
   const fault = findReportedFault(node, snapshot);
   if (fault !== undefined) return fault;
   const own = decision?.about === 'readmit' ? decision : undefined;
-  if (own?.rule === 'objection') return { code: 'GNH333', node, text: own.text, remedy: own.remedy };
-  if (own?.kind === 'wait')
-    return { code: 'GNH330', node, text: own.text, remedy: 'Wait until then.', isPublic: true };
+  if (own?.rule === 'objection') {
+    return { code: Reason.readmissionBlocked, node, text: own.text, remedy: own.remedy };
+  }
+  if (own?.kind === 'wait') {
+    return {
+      code: Reason.nodeBackButOffline,
+      node,
+      text: own.text,
+      remedy: 'Wait until then.',
+      isPublic: true,
+    };
+  }
   // The default needs no explanation. Other reasons may quote a person.
   const isExplained = own?.kind === 'blocked' && own.rule !== 'on-return';
   const text = isExplained ? own.text : `${node} is back, but still offline in Ganeti`;
-  return { code: 'GNH330', node, text, ...(!isExplained && { isPublic: true }) };
+  return { code: Reason.nodeBackButOffline, node, text, ...(!isExplained && { isPublic: true }) };
 }
 
 export type BlockedOffline = Pick<Extract<OfflineDecision, { kind: 'blocked' }>, 'node' | 'rule' | 'text'>;
@@ -123,28 +141,30 @@ export function describeBlocked({ node, rule, text }: BlockedOffline, cluster: B
 function adviseOnFencing(rule: OfflineBlocker, node: string, cluster: BlockedCluster): string | undefined {
   const { fencings } = findNode(cluster, node);
   if (rule === 'master') return 'Another node must become the master first. Fix what prevents that.';
-  if (BLOCKER_CODES[rule] === 'GNH309' && !hasQuorum(cluster))
+  if (BLOCKER_CODES[rule] === Reason.nodeStateUnknown && !hasQuorum(cluster)) {
     return `Boot ${node}, or fix the network between the nodes.`;
-  if (rule === 'fencing')
+  }
+  if (rule === 'fencing') {
     return fencings.some(({ status, heldFor }) => status === 'pending' && heldFor === 'pause')
       ? 'Wait for it to return. To have it fenced, end the pause: gnt-ha resume'
       : 'Wait for the fencing. If it does not end, test the device: gnt-ha check';
+  }
   const hasFailed = isFencingOn(cluster) && fencings.some(({ status }) => status === 'failed');
   return rule === 'evidence' && hasFailed ? adviseFencingByHand(node) : undefined;
 }
 
 const BLOCKER_CODES: Readonly<Record<OfflineBlocker, ReasonCode>> = {
-  evidence: 'GNH303',
-  fencing: 'GNH303',
-  limit: 'GNH304',
-  cooldown: 'GNH304',
-  pause: 'GNH320',
-  'pause-unknown': 'GNH321',
-  candidates: 'GNH324',
-  'no-quorum': 'GNH102',
-  name: 'GNH306',
-  answers: 'GNH345',
-  'not-allowed': 'GNH309',
-  master: 'GNH309',
-  unknown: 'GNH309',
+  evidence: Reason.nodeNotFenced,
+  fencing: Reason.nodeNotFenced,
+  limit: Reason.offlineLimitReached,
+  cooldown: Reason.offlineLimitReached,
+  pause: Reason.paused,
+  'pause-unknown': Reason.pausesUnreadable,
+  candidates: Reason.oneCandidateAtATime,
+  'no-quorum': Reason.noQuorum,
+  name: Reason.nodeNotInPacemaker,
+  answers: Reason.failedNodeAnswers,
+  'not-allowed': Reason.nodeStateUnknown,
+  master: Reason.nodeStateUnknown,
+  unknown: Reason.nodeStateUnknown,
 };

@@ -3,7 +3,12 @@
 import { healthySinceMs, isFullMember, isHealthy } from '../../cluster/rules/members.ts';
 import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
 import { explainNodeState } from '../../cluster/rules/node-state.ts';
-import { findNodeState, type NodeCheck, type Snapshot, situationOf } from '../../cluster/rules/snapshot.ts';
+import {
+  findNodeState,
+  type NodeCheck,
+  type NodesSnapshot,
+  situationOf,
+} from '../../cluster/rules/snapshot.ts';
 import { formatTime } from '../../env/format.ts';
 import { isSkewTooLargeForConfd } from '../../ganeti/confd.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
@@ -48,7 +53,7 @@ export type ReadmitDecision = {
 export const MIN_READMIT_INTERVAL_MS = 24 * 60 * 60 * 1000;
 
 /** Decides whether a node that has rejoined is set online. If any fact is missing, it stays offline. */
-export function decideReadmit(state: ClusterNode, snapshot: Snapshot): ReadmitDecision {
+export function decideReadmit(state: ClusterNode, snapshot: NodesSnapshot): ReadmitDecision {
   const { node } = state;
   const decide = (kind: 'blocked' | 'nothing', rule: ReadmitRule, text: string): ReadmitDecision => ({
     about: 'readmit',
@@ -57,19 +62,22 @@ export function decideReadmit(state: ClusterNode, snapshot: Snapshot): ReadmitDe
     rule,
     text,
   });
-  if (!isFullMember(state))
+  if (!isFullMember(state)) {
     return decide('nothing', 'joining', `${node} is offline in Ganeti, and has not finished joining`);
-  if (hasUnfinishedJob(node, snapshot))
+  }
+  if (hasUnfinishedJob(node, snapshot)) {
     return decide('nothing', 'job-pending', `${node} is back, and an unfinished job changes it`);
+  }
   const stays = (rule: ReadmitRule, why: string): ReadmitDecision =>
     decide('blocked', rule, `${node} is back, but stays offline in Ganeti: ${why}`);
   const found = findBlocker(state, snapshot);
-  if (found?.rule === 'ganeti-not-known' && !snapshot.onMaster)
+  if (found?.rule === 'ganeti-not-known' && !snapshot.onMaster) {
     return decide(
       'nothing',
       'decided-on-master',
       `${node} is back; the master decides whether it is set online`,
     );
+  }
   if (found !== undefined) return stays(found.rule, found.why);
   const { settings, conditions, nowMs } = snapshot;
   const sinceMs = healthySinceMs(conditions, node) ?? nowMs;
@@ -86,16 +94,19 @@ export function decideReadmit(state: ClusterNode, snapshot: Snapshot): ReadmitDe
 
 type ReadmitBlock = { readonly rule: ReadmitRule; readonly why: string } | undefined;
 
-function findBlocker(state: ClusterNode, snapshot: Snapshot): ReadmitBlock {
+function findBlocker(state: ClusterNode, snapshot: NodesSnapshot): ReadmitBlock {
   const { settings, ganeti, nowMs } = snapshot;
   const jobs = listEndedJobs(snapshot.entries, state.node, 'readmit');
-  if (snapshot.onMaster && jobs.some(({ outcome }) => outcome === 'failed'))
+  if (snapshot.onMaster && jobs.some(({ outcome }) => outcome === 'failed')) {
     return { rule: 'job-failed', why: 'the job to set it online has failed' };
-  if (settings.onReturn === 'offline')
+  }
+  if (settings.onReturn === 'offline') {
     return { rule: 'on-return', why: 'the setting nodes.on-return is offline' };
+  }
   const refusal = predictRefusal(situationOf(snapshot), 'readmit');
-  if (refusal !== undefined)
+  if (refusal !== undefined) {
     return { rule: kindAmong(refusal, 'no-quorum', 'maintenance-mode', 'pause'), why: refusal.text };
+  }
   const node = ganeti?.nodes.find(({ name }) => name === state.node);
   if (node === undefined) return { rule: 'ganeti-not-known', why: 'luxid did not report its state' };
   return (
@@ -106,10 +117,12 @@ function findBlocker(state: ClusterNode, snapshot: Snapshot): ReadmitBlock {
 
 function findNodeBlocker({ serial, ownershipTags }: GanetiNode, nowMs: number): ReadmitBlock {
   const { offlinedSerial, readmittedMs } = ownershipTags;
-  if (offlinedSerial === undefined)
+  if (offlinedSerial === undefined) {
     return { rule: 'not-ours', why: 'no tag says that ganeti-ha marked it offline' };
-  if (offlinedSerial !== serial)
+  }
+  if (offlinedSerial !== serial) {
     return { rule: 'changed-since', why: 'it was changed in Ganeti since it was marked offline' };
+  }
   if (readmittedMs === undefined || nowMs - readmittedMs >= MIN_READMIT_INTERVAL_MS) return undefined;
   return { rule: 'readmitted-before', why: `it was set online before, at ${formatTime(readmittedMs)}` };
 }
@@ -124,7 +137,7 @@ export interface ReadmitObjection {
 const MAX_CLOCK_SKEW_MS = 150_000;
 
 /** Returns all known reasons against setting the node online, the most serious first. */
-export function findReadmitObjections(node: string, snapshot: Snapshot): readonly ReadmitObjection[] {
+export function findReadmitObjections(node: string, snapshot: NodesSnapshot): readonly ReadmitObjection[] {
   const check = snapshot.checks.find((nodeCheck) => nodeCheck.node === node);
   // A node that is off has no noded either.
   const isDown = check?.daemons.kind === 'failed' && findNodeState(snapshot.cluster, node) !== 'member';
@@ -137,34 +150,40 @@ export function findReadmitObjections(node: string, snapshot: Snapshot): readonl
   ];
 }
 
-function pacemakerObjections(node: string, { cluster }: Snapshot): readonly ReadmitObjection[] {
+function pacemakerObjections(node: string, { cluster }: NodesSnapshot): readonly ReadmitObjection[] {
   const found: ReadmitObjection[] = [];
   const state = findNode(cluster, node);
-  if (!isFullMember(state))
+  if (!isFullMember(state)) {
     found.push({
       text: `${node} is not a member of the cluster: ${explainNodeState(state)}`,
       remedy: `If it is off, switch it on. See: gnt-ha why ${node}`,
     });
+  }
   const isBeingFenced = state.fencings.some(({ status }) => status === 'pending');
-  if (isBeingFenced || (state.pacemaker?.online === true && state.pacemaker.unclean))
+  if (isBeingFenced || (state.pacemaker?.online === true && state.pacemaker.unclean)) {
     found.push({ text: `${node} is about to be fenced`, remedy: `See: gnt-ha why ${node}` });
+  }
   return found;
 }
 
-function ganetiObjections(node: string, { ganeti }: Snapshot): readonly ReadmitObjection[] {
+function ganetiObjections(node: string, { ganeti }: NodesSnapshot): readonly ReadmitObjection[] {
   const found: ReadmitObjection[] = [];
   const entry = ganeti?.nodes.find(({ name }) => name === node);
-  if (entry?.offline !== true)
+  if (entry?.offline !== true) {
     found.push({ text: `${node} is not offline in Ganeti`, remedy: 'Nothing to do' });
-  if (findUnfixedFaults(entry?.tags).length > 0)
+  }
+  if (findUnfixedFaults(entry?.tags).length > 0) {
     found.push({
       text: `${node} has reported a fault`,
       remedy: `When it is repaired: gnt-ha readmit ${node}`,
     });
-  if (nodesBeingMarked(ganeti).includes(node))
+  }
+  if (nodesBeingMarked(ganeti).includes(node)) {
     found.push({ text: `a job is about to mark ${node} offline`, remedy: 'See: gnt-job list' });
-  if (ganeti?.queueDrained === true)
+  }
+  if (ganeti?.queueDrained === true) {
     found.push({ text: 'the job queue is drained', remedy: 'Run: gnt-cluster queue undrain' });
+  }
   return found;
 }
 

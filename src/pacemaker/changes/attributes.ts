@@ -74,8 +74,9 @@ async function updateAttribute(env: Env, name: string, args: string[]): Promise<
 /** Refuses an empty name or value. Without a node name, crm_attribute would change an option of the whole cluster. */
 async function change(env: Env, subject: string, words: CommandLine, timeoutMs = CRM_TIMEOUT_MS) {
   const notDone = `${subject} was not changed`;
-  if (words.some((word) => /^(--\w+=)?\s*$/.test(word)))
+  if (words.some((word) => /^(--\w+=)?\s*$/.test(word))) {
     return failure(`${notDone}: the name of the node or resource is not known`);
+  }
   return toAttempt(await runTool(env, words, timeoutMs), notDone);
 }
 

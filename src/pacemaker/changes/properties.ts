@@ -76,8 +76,9 @@ export function deleteProperty(env: Env, name: string, timeoutMs: number): Promi
 }
 
 async function changeProperty(env: Env, name: string, change: string[], timeoutMs: number): Promise<Attempt> {
-  if (!name.startsWith(PROPERTY_PREFIX))
+  if (!name.startsWith(PROPERTY_PREFIX)) {
     return failure(`the cluster property "${name}" does not belong to ganeti-ha and was not changed`);
+  }
   const args = ['--type', 'crm_config', '--set-name', PROPERTY_SET_ID, '--name', name, ...change];
   const changed = await runTool(env, ['crm_attribute', ...args], timeoutMs);
   return toAttempt(changed, `the cluster property ${name} was not changed`);

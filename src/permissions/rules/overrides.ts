@@ -108,7 +108,8 @@ export interface Override {
 
 function parseOverride(value: string): Override | undefined {
   const [, until = '', since = '', who = '', why = ''] = VALUE_PATTERN.exec(value) ?? [];
-  const [untilMs, sinceMs] = [Date.parse(until), Date.parse(since)];
+  const untilMs = Date.parse(until);
+  const sinceMs = Date.parse(since);
   if (Number.isNaN(untilMs) || Number.isNaN(sinceMs)) return undefined;
   // An administrator may have written the value by hand, without the encoding of `toAscii`.
   return { untilMs, sinceMs, who, why: unlessThrown(() => decodeURIComponent(why)) ?? why };

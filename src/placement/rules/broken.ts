@@ -25,8 +25,9 @@ export function createAssessor(
       ...checkPolicy(resident),
     ];
     const refused = source?.migrationTags.find((tag) => !node.acceptedMigrationTags.includes(tag));
-    if (refused)
+    if (refused) {
       broken.push(breaks('migration-tag', `${node.name} does not accept the migration tag ${refused}`));
+    }
     return broken.sort((left, right) => SOFT_RULES.indexOf(left.rule) - SOFT_RULES.indexOf(right.rule));
   };
 }
@@ -44,12 +45,15 @@ function* checkCapacity({ adminState, memory, vcpus }: Resident, node: NodeLoad)
   const { cpus, ownCpus, vcpuRatio } = capacity;
   const ratio = (ownCpus + node.vcpus + (adminState === 'offline' ? 0 : vcpus)) / cpus;
   if (left <= 0) yield breaks('memory', `${name} keeps too little memory for itself`);
-  if (forPeers > 0 && left <= forPeers)
+  if (forPeers > 0 && left <= forPeers) {
     yield breaks('n+1', `${name} lacks memory for the DRBD instances of another node (N+1)`);
-  if (left > 0 && spare - node.stoppedMemory - memory <= 0)
+  }
+  if (left > 0 && spare - node.stoppedMemory - memory <= 0) {
     yield breaks('stopped-instances', `${name} lacks memory for its stopped instances`);
-  if (vcpuRatio >= 0 && ratio > vcpuRatio)
+  }
+  if (vcpuRatio >= 0 && ratio > vcpuRatio) {
     yield breaks('vcpu-ratio', `${name} exceeds the vcpu ratio of its group`);
+  }
 }
 
 function findSharedTags({ exclusionTags }: Resident, node: NodeLoad): readonly string[] {
@@ -65,12 +69,15 @@ function* checkTags(resident: Resident, node: NodeLoad, rivals: readonly NodeLoa
     return breaks(rule, `${place} has another instance with the exclusion tag ${tags[0]}`, weight);
   };
   if (findSharedTags(resident, node).length > 0) yield share('exclusion-tag', node, name);
-  for (const location of locations)
-    for (const rival of rivals.filter((other) => other !== node && other.locations.includes(location)))
+  for (const location of locations) {
+    for (const rival of rivals.filter((other) => other !== node && other.locations.includes(location))) {
       yield share('location-tag', rival, `the location ${location}`);
+    }
+  }
   const missing = resident.desiredLocations.filter((location) => !locations.includes(location));
-  if (missing.length > 0)
+  if (missing.length > 0) {
     yield breaks('desired-location', `${name} is not in its desired location ${missing[0]}`, missing.length);
+  }
 }
 
 /** Checks the instance policy. The result is the same for each node of the group. */

@@ -45,8 +45,9 @@ export function formatQuestion(
   const residents = [...layout.residents.values()]
     .map((resident) => movedTo(resident, fixed.get(resident.name) ?? resident.primary))
     .filter((resident) => listNodes(resident).some((name) => groups.has(name)));
-  if (asked.length * groups.size ** 2 + residents.length * RATINGS_PER_INSTANCE > MAX_RATINGS)
+  if (asked.length * groups.size ** 2 + residents.length * RATINGS_PER_INSTANCE > MAX_RATINGS) {
     return undefined;
+  }
   const request = {
     type: 'node-evacuate',
     evac_mode: 'primary-only',

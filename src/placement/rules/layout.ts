@@ -140,8 +140,9 @@ function findOwnMemory(hypervisor: string | undefined, reported: number, unexpla
 function findPolicyViolation(spec: InstanceSpec, policy: InstancePolicy | undefined): string | undefined {
   if (policy === undefined) return undefined;
   const template = spec.disk_template;
-  if (template !== 'diskless' && !policy['disk-templates'].includes(template))
+  if (template !== 'diskless' && !policy['disk-templates'].includes(template)) {
     return `disk template ${template}`;
+  }
   const values: readonly (readonly [string, number])[] = [
     ['memory-size', spec['be/maxmem']],
     ['cpu-count', spec['be/vcpus']],
@@ -165,9 +166,10 @@ export function movedTo(resident: Resident, node: string): Resident {
 /** Adds an instance to the sums of its nodes, or takes it away. It replaces entries, so other copies of `nodes` stay. */
 export function count(nodes: Map<string, NodeLoad>, resident: Resident, sign: 1 | -1): void {
   const { primary, secondary = '', adminState, exclusionTags } = resident;
-  const [first, second] = [nodes.get(primary), nodes.get(secondary)];
+  const first = nodes.get(primary);
+  const second = nodes.get(secondary);
   const memory = sign * resident.memory;
-  if (first !== undefined)
+  if (first !== undefined) {
     nodes.set(primary, {
       ...first,
       upMemory: first.upMemory + (adminState === 'up' ? memory : 0),
@@ -175,8 +177,10 @@ export function count(nodes: Map<string, NodeLoad>, resident: Resident, sign: 1 
       vcpus: first.vcpus + (adminState === 'offline' ? 0 : sign * resident.vcpus),
       exclusionTags: add(first.exclusionTags, exclusionTags, sign),
     });
-  if (second !== undefined && adminState !== 'offline')
+  }
+  if (second !== undefined && adminState !== 'offline') {
     nodes.set(secondary, { ...second, peers: add(second.peers, [primary], memory) });
+  }
 }
 
 function add(

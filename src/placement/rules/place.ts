@@ -30,7 +30,8 @@ const MAX_REORDERED = 200;
 export function placeAll(facts: PlacementFacts, requests: readonly PlacementRequest[]): Placements {
   if (requests.length === 0) return new Map();
   let best = new Placer(facts).placeInOrder(requests);
-  let [order, last] = [requests, best];
+  let order = requests;
+  let last = best;
   // An instance that could go anywhere may have taken the only good place of another. So try again, and let the badly
   // placed instances choose first.
   for (let round = 0; round < MAX_REORDERINGS && requests.length <= MAX_REORDERED; round++) {
@@ -84,8 +85,9 @@ type Resources = Record<(typeof RESOURCES)[number], number>;
 /** A guest with a `mem_path` takes its whole `maxmem`, from the huge pages of the node if that path has some. */
 function demandOn({ survey, layout }: PlacementFacts, node: string, instance: string, need: Need): Resources {
   const { memory, disk } = need;
-  if (memory === 0 || survey?.needs.preallocating.has(instance) !== true)
+  if (memory === 0 || survey?.needs.preallocating.has(instance) !== true) {
     return { memory, hugeMemory: 0, disk };
+  }
   const whole = layout?.residents.get(instance)?.memory ?? memory;
   const hasHugePages = survey.answers.get(node)?.hugeMemory !== undefined;
   return hasHugePages ? { memory: 0, hugeMemory: whole, disk } : { memory: whole, hugeMemory: 0, disk };
@@ -120,11 +122,15 @@ export function findObjectionsToReturn(
   const objections = new Map<string, string>();
   for (const instance of instances) {
     const assess = placer.createAssessor(instance, group);
-    const [there, here] = [assess(home), assess(facts.layout?.residents.get(instance)?.primary ?? '')];
+    const there = assess(home);
+    const here = assess(facts.layout?.residents.get(instance)?.primary ?? '');
     const lack = facts.survey?.mayBePrepared ? undefined : findLack(facts.survey, instance, home, true);
     const objection = lack ?? (compareBroken(there, here) > 0 ? describeBroken(there) : undefined);
-    if (objection === undefined) placer.move(instance, home);
-    else objections.set(instance, objection);
+    if (objection === undefined) {
+      placer.move(instance, home);
+    } else {
+      objections.set(instance, objection);
+    }
   }
   return objections;
 }
@@ -241,8 +247,9 @@ class Placer {
     if (possible[0] === undefined) return noPlace('its group has too few other online nodes');
     // Scenario: `a-failover-avoids-nodes-that-lack-a-bridge-a-file-or-the-storage`.
     const able = possible.filter(({ name }) => survey?.mayBePrepared || !this.#findLack(request, name));
-    if (able.length === 0)
+    if (able.length === 0) {
       return { ...noPlace(this.#findLack(request, possible[0].name) ?? ''), isLacking: true };
+    }
     const assessed = able.map((room) => ({ room, broken: assess(room.name) }));
     // A live migration against the migration tags would fail, or crash the guest. A guest that boots anew is not
     // affected.

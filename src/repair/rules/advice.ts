@@ -58,11 +58,13 @@ function adviseOnRepair(line: InstancePlan, nodes: RepairNodes, stop: Refusal | 
   const { state, policy, diagnosis, action, lack } = line;
   const { name, primary, secondary = '' } = line.subject;
   const wait = action.kind === 'wait' ? action.wait : undefined;
-  if (policy.kind === 'suspended')
+  if (policy.kind === 'suspended') {
     return `If the suspension is no longer needed, run: ${formatTagRemoval(policy.from, policy.tag)}`;
+  }
   if (state === 'unclear') return 'Correct that tag.';
-  if (state === 'failed' && (action.kind === 'none' || line.ended === 'failure'))
+  if (state === 'failed' && (action.kind === 'none' || line.ended === 'failure')) {
     return `Fix the cause, which gnt-ha report --log shows. Then run: gnt-ha repair --retry ${name}`;
+  }
   if (state === 'not-allowed' && diagnosis.kind === 'broken') {
     const away = [primary, secondary].find((node) => nodes.get(node)?.state === 'dead');
     const byHand =
@@ -72,8 +74,9 @@ function adviseOnRepair(line: InstancePlan, nodes: RepairNodes, stop: Refusal | 
   if (lack !== undefined) return 'Provide what is missing on that node. The repair then continues.';
   if (wait === 'no-resources') return 'Bring a node back, or stop instances that you do not need.';
   if (wait === 'stopped') return adviseOnStop(name, stop);
-  if (wait === 'node-return')
+  if (wait === 'node-return') {
     return `When ${secondary} is up, run: gnt-ha readmit --bring-back ${secondary} # To create a new mirror now, run: gnt-ha repair ${name}`;
+  }
   return state === 'failed' || wait === 'retry-later'
     ? 'ganeti-ha keeps trying. Find the cause in /var/log/ganeti/kvm on its node, or with: gnt-job list --error'
     : 'Wait for the jobs to end. To see them, run: gnt-job list';

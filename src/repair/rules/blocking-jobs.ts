@@ -9,8 +9,9 @@ import { findBlockers, listDependencies, type OpenJob } from '../../ganeti/open-
 import type { GanetiLock } from '../../ganeti/queries.ts';
 import type { RunningHook } from '../../ganeti/running-hooks.ts';
 import { isAbsent } from '../../instances/rules/health.ts';
-import type { Problem } from '../../ocf/result.ts';
 import { forAnyRecovery, isAllowed } from '../../permissions/rules/table.ts';
+import { Reason } from '../../problems/codes.ts';
+import type { Problem } from '../../problems/problem.ts';
 import type { RepairFacts, RepairPlan, Submitted } from '../facts.ts';
 import { isUrgent, readRepairId } from './jobs.ts';
 import { mayStart } from './policy.ts';
@@ -66,9 +67,13 @@ export function listObstacles(id: number, { jobs, locks }: QueueFacts): readonly
     for (const [owner, names] of findBlockers(next, locks)) {
       const blocker = byId.get(owner);
       const isOnInstance = next === id && names.some((name) => name.startsWith('instance/'));
-      if (blocker !== undefined && canStepAside(blocker, isOnInstance)) obstacles.add(blocker);
+      if (blocker !== undefined && canStepAside(blocker, isOnInstance)) {
+        obstacles.add(blocker);
+      }
       // Any other job that waits soon lets go of the instance: see `splitIfContended`. Clearing its way would make it begin.
-      else if (!isOnInstance || blocker?.status !== 'waiting') reached.add(owner);
+      else if (!isOnInstance || blocker?.status !== 'waiting') {
+        reached.add(owner);
+      }
     }
   }
   return [...obstacles];
@@ -131,8 +136,9 @@ export function hasOnlyHooksLeft(
   { instances }: RepairFacts,
   sources: ReadonlyMap<number, string>,
 ): boolean {
-  if (running?.OP_ID !== 'OP_INSTANCE_FAILOVER' || running !== ops.at(-1) || !isOfRepair(running))
+  if (running?.OP_ID !== 'OP_INSTANCE_FAILOVER' || running !== ops.at(-1) || !isOfRepair(running)) {
     return false;
+  }
   const instance = instances.find(({ name }) => name === running.instance_name);
   const source = sources.get(id);
   return instance?.observed.state.kind === 'running' && source !== undefined && source !== instance.primary;
@@ -164,7 +170,7 @@ export function describeSlowHook(
 ): Problem {
   const text = `The recovery of ${listSome(instances)} waits for the hook ${path} of job ${id}`;
   const remedy = 'Let that hook do its slow work in the background.';
-  return { code: 'GNH346', topic: `job-${id}`, job: id, instances, text, remedy };
+  return { code: Reason.recoveryWaitsForJob, topic: `job-${id}`, job: id, instances, text, remedy };
 }
 
 /** For a running job that holds up the recovery of these instances. */
@@ -177,7 +183,7 @@ export function describeBlockingJob({ id, running }: OpenJob, instances: readonl
       ? 'To let a recovery end backups: gnt-ha setup --set repairs.keep-exports=false'
       : `See: gnt-job info ${id}`;
   const text = `The recovery of ${listSome(instances)} waits for the locks of job ${id} (${what})`;
-  return { code: 'GNH346', topic: `job-${id}`, job: id, instances, text, remedy };
+  return { code: Reason.recoveryWaitsForJob, topic: `job-${id}`, job: id, instances, text, remedy };
 }
 
 export interface Recovery extends Pick<QueueFacts, 'stranded'> {
@@ -215,8 +221,9 @@ export function findRecovery(
   const jobs = new Map<number, readonly string[]>();
   for (const { id, step, instances } of own) {
     const [name = ''] = instances;
-    if (isUrgent(step) ? states.has(name) : states.get(name) === 'down')
+    if (isUrgent(step) ? states.has(name) : states.get(name) === 'down') {
       jobs.set(id, [...(jobs.get(id) ?? []), name]);
+    }
   }
   // Scenario: `a-guest-that-crashes-during-its-own-backup-is-started`.
   const crashed = new Set(

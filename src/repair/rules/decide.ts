@@ -250,8 +250,9 @@ function findDoubt(pending: PendingRepair, instanceCase: InstanceCase): string |
   const { instance, records } = instanceCase;
   const { known } = findRepairJobs(pending, instanceCase);
   const last = known.at(-1);
-  if (last !== undefined && mayHaveEmptyDisks(last, pending.type))
+  if (last !== undefined && mayHaveEmptyDisks(last, pending.type)) {
     return `${describeJobOutcome(last)}, and its disks may be empty`;
+  }
   // Without a reinstallation, the instance is down because the administrator stopped it.
   const wasReinstallTried = known.some((job) => mayReinstall(job, pending.type));
   const isStopped = wasReinstallTried && instance.adminState !== 'up' && records.starts.has(pending.id);
@@ -264,8 +265,9 @@ function decideNewRepair(instanceCase: InstanceCase, newId: () => string): Insta
   const allowed = policy.kind === 'allowed' ? policy.type : undefined;
   if (diagnosis.kind !== 'broken') return doNothing(deriveHealthState(instanceCase), diagnosis.because);
   const { step, type, because } = diagnosis;
-  if (allowed === undefined)
+  if (allowed === undefined) {
     return doNothing('not-allowed', describeForbidden(diagnosis, 'no repair policy is set'));
+  }
   if (!permits(allowed, stepType(diagnosis))) {
     const why = describeForbidden(diagnosis, `its repair policy only allows ${allowed}`);
     if (records.enoperm.some((result) => result.type === type)) return doNothing('not-allowed', why);
@@ -315,8 +317,9 @@ function decidePendingRepair(instanceCase: InstanceCase, pending: PendingRepair)
   if (stopped !== undefined) return waitUntilAllowed('pending', because, stopped);
   const hasStartTag = records.starts.has(pending.id);
   const isUp = instance.adminState === 'up';
-  if (step === 'reinstall' && isUp !== hasStartTag && (isUp || !wasReinstallTried))
+  if (step === 'reinstall' && isUp !== hasStartTag && (isUp || !wasReinstallTried)) {
     return saveAdminState(pending, isUp, because);
+  }
   const action = { kind: 'repair', step, pending, start: isUp || hasStartTag, target: undefined } as const;
   const retry = next.retry && { retry: next.retry };
   return { state: 'pending', action: { ...action, ...retry }, because };
@@ -415,8 +418,9 @@ function decideByRepairs(instanceCase: InstanceCase, newId: () => string): Insta
  */
 function correctTags(instanceCase: InstanceCase): InstanceDecision | undefined {
   const { active, tidy } = instanceCase.records;
-  if (tidy !== undefined)
+  if (tidy !== undefined) {
     return changeTags(deriveHealthState(instanceCase), tidy, 'first its outdated tags are cleaned up');
+  }
   // For a healthy instance, the `result` tag lists the jobs anyway.
   if (active === undefined || instanceCase.diagnosis.kind === 'healthy') return undefined;
   const { unlisted } = findRepairJobs(active, instanceCase);

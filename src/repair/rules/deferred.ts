@@ -4,7 +4,8 @@ import { isDepartureTag, KEEP_VOLUMES } from '../../state/departure-tags.ts';
 import type { PendingRepair, RepairInstance, RepairJob, TagChange } from '../facts.ts';
 import { applyTagChange, compareTags, readRepairTagState, readTag } from '../tags.ts';
 
-const [SET, REMOVE] = ['set-later:', 'remove-later:'];
+const SET = 'set-later:';
+const REMOVE = 'remove-later:';
 
 /** The elements of the reason trail for a change. Ganeti copies each job to all master candidates. */
 export function formatDeferred({ set, remove }: TagChange): readonly string[] {

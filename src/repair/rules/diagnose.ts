@@ -73,8 +73,9 @@ export function diagnose(instance: RepairInstance, given: InstanceNodes): Diagno
 /** No guest runs on a secondary node. So while the primary node is up, a start or a new mirror needs no proof of a death. */
 function giveUpRetiredSecondary(nodes: InstanceNodes): InstanceNodes {
   const { primary, secondary } = nodes;
-  if (secondary?.isRetired !== true || (primary?.state !== 'online' && primary?.state !== 'drained'))
+  if (secondary?.isRetired !== true || (primary?.state !== 'online' && primary?.state !== 'drained')) {
     return nodes;
+  }
   return { ...nodes, secondary: { ...secondary, state: 'dead' } };
 }
 
@@ -93,14 +94,16 @@ function findEscape(instance: RepairInstance, { secondary, hasOtherNode }: Insta
   if (storage === undefined) return impossible('its disk template is not known');
   if (instance.isDeclaredLocal) return impossible(NOT_COPYABLE);
   // Only a failure of its node is worth the risk. Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
-  if (undeclared !== undefined && !isDisplaced(tags, primary))
+  if (undeclared !== undefined && !isDisplaced(tags, primary)) {
     return impossible(describeUndeclared(undeclared));
+  }
   if (storage !== 'mirrored') {
     const step = storage === 'shared' ? 'failover' : 'move';
     return hasOtherNode ? { kind: 'possible', step } : impossible('its group has no other online node');
   }
-  if (secondary?.state !== 'online' || secondary.isOff === true || secondary.isGoingDown)
+  if (secondary?.state !== 'online' || secondary.isOff === true || secondary.isGoingDown) {
     return impossible('its secondary node is not online');
+  }
   // A failed start deactivates the disks. Then Ganeti fails over to an old copy without a word.
   const isCurrent = mirror === 'none' || mirror === 'in-sync';
   return isCurrent ? { kind: 'possible', step: 'failover' } : impossible('its mirror may be behind');
@@ -113,12 +116,13 @@ function findEscape(instance: RepairInstance, { secondary, hasOtherNode }: Insta
 function findNodeOff(diagnosis: Diagnosis, { primary, secondary }: InstanceNodes): Diagnosis | undefined {
   if (diagnosis.kind !== 'broken') return undefined;
   const isToSecondary = diagnosis.step === 'migrate' || diagnosis.step === 'failover';
-  if (isToSecondary && secondary?.isGoingDown)
+  if (isToSecondary && secondary?.isGoingDown) {
     return block(
       'node-off',
       `it is not moved, because ${secondary.name} is shutting down`,
       `Wait until ${secondary.name} is back.`,
     );
+  }
   const off = [primary, isToSecondary ? secondary : undefined].find((node) => node?.isOff === true);
   return off && block('node-off', `it is not moved, because ${off.name} is powered off`, `Boot ${off.name}.`);
 }
@@ -132,8 +136,9 @@ function diagnoseByNodes(instance: RepairInstance, primary: RepairNode, nodes: I
   if (rehearsed !== undefined) return rehearsed;
   const found = describeNodes(instance, nodes);
   const isRepairable = outcome.kind === 'broken' || outcome.rule === 'last-copy';
-  if (storageOf(instance) === undefined && isRepairable)
+  if (storageOf(instance) === undefined && isRepairable) {
     return block('unknown-template', `${found}, and its disk template is not supported`, 'Move it by hand.');
+  }
   if (outcome.kind === 'blocked') return blockByNodes(outcome.rule, found, primary, secondary ?? primary);
   if (instance.adminState === 'offline') {
     const remedy = `To allow its repair, run: gnt-instance modify --online ${instance.name}`;
@@ -141,18 +146,21 @@ function diagnoseByNodes(instance: RepairInstance, primary: RepairNode, nodes: I
   }
   const { step, type } = outcome;
   const obstacle = findMoveObstacle(instance, step, nodes);
-  if (obstacle !== undefined)
+  if (obstacle !== undefined) {
     return block(
       'no-target',
       `${found}; ${obstacle}`,
       `When it is ready, run: gnt-ha readmit ${primary.name}`,
     );
+  }
   // Scenario: `a-drained-node-that-has-lost-its-storage-is-fenced-before-a-failover`.
-  if (primary.state === 'drained' && findFencing(primary.tags) !== undefined)
+  if (primary.state === 'drained' && findFencing(primary.tags) !== undefined) {
     return block('node-unknown', `${found}, and has to be fenced first`, 'See: gnt-ha incidents');
+  }
   const isMigrationUnsafe = findEvacuation(primary.tags) === 'evacuate-failover';
-  if (isMigrationUnsafe && step === 'migrate')
+  if (isMigrationUnsafe && step === 'migrate') {
     return { kind: 'broken', step: 'failover', type: 'failover', because: `${found}, and reports a fault` };
+  }
   // Moving the disks stops an instance that runs. One that is down is not affected, so `migrate` is enough.
   const isMovedWhileDown = step === 'move' && instance.adminState === 'down';
   const needed = isMovedWhileDown ? 'migrate' : isMigrationUnsafe && type === 'migrate' ? 'failover' : type;
@@ -162,8 +170,9 @@ function diagnoseByNodes(instance: RepairInstance, primary: RepairNode, nodes: I
 function findMoveObstacle(instance: RepairInstance, step: StepKind, { hasOtherNode }: InstanceNodes) {
   const { adminState, undeclared, isDeclaredLocal } = instance;
   // No start would show that the new node lacks its disks. Scenario: `a-stopped-guest-stays-with-undeclared-storage`.
-  if (undeclared !== undefined && adminState !== 'up')
+  if (undeclared !== undefined && adminState !== 'up') {
     return `it is stopped, and ${describeUndeclared(undeclared)}`;
+  }
   if (step !== 'move') return undefined;
   if (isDeclaredLocal) return NOT_COPYABLE;
   return hasOtherNode ? undefined : 'its only copy is on that node, and its group has no other online node';

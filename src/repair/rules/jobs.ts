@@ -78,8 +78,9 @@ export function findWhyObsolete(
   const diagnosis = diagnose(instance, { primary, secondary, hasOtherNode: true });
   // A failover in steps does not look at its target. Scenario: `a-waiting-failover-avoids-a-node-that-was-drained`.
   const target = job.step === 'failover' ? nodes.get(job.target ?? '') : undefined;
-  if (target?.state === 'drained' || target?.state === 'dead' || target?.isGoingDown === true)
+  if (target?.state === 'drained' || target?.state === 'dead' || target?.isGoingDown === true) {
     return `${target.name} takes no instances any more`;
+  }
   if (!isRestart(job, jobs, instance)) return isObsolete(job, diagnosis) ? diagnosis.because : undefined;
   if (instance.adminState !== 'up') return 'somebody has stopped it';
   if (instance.observed.state.kind === 'running') return job.step === 'start' ? undefined : 'it runs again';

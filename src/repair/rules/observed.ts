@@ -51,8 +51,9 @@ export function applyObservation(
     const remedy = `Ganeti expects it on ${instance.primary}. Kill the other copy at once, and then check its data: ${formatStopCopy(instance.name, copy)}`;
     return block('runs-twice', state.because, remedy);
   }
-  if (state.kind === 'interrupted')
+  if (state.kind === 'interrupted') {
     return block('migration', state.because, 'Do not migrate or start it by hand: ganeti-ha cleans this up.');
+  }
   if (expected.kind === 'blocked') return expected;
   // Ganeti stops nothing on an offline node. So a step would start the instance a second time.
   if ((state.kind === 'running' || state.kind === 'paused') && primary.state === 'dead') {
@@ -117,8 +118,9 @@ function checkPrimaryCopy(diagnosis: Diagnosis, instance: RepairInstance): Diagn
   if (!isOnlyOld(bad) || observed.mirror === 'syncing') return checkBadPrimaryCopy(diagnosis, instance, bad);
   const isSplit = bad.kind === 'outdated' && findBadCopy(observed, secondary)?.kind === 'outdated';
   // No writes are given up as long as the mirror may still be connected: see `decideMirrorJob`.
-  if (mayUseOldCopy === true && diagnosis.kind === 'broken' && (isSplit || observed.apart === undefined))
+  if (mayUseOldCopy === true && diagnosis.kind === 'broken' && (isSplit || observed.apart === undefined)) {
     return diagnosis;
+  }
   // Scenario: `a-person-chooses-between-two-copies-with-writes-of-their-own`.
   if (isSplit) {
     const remedy = `Save both copies, then choose one: see "A split brain" in ${DOCS_DIR}/how-to/drbd.md`;
@@ -135,10 +137,11 @@ function checkBadPrimaryCopy(
   bad: BadCopy,
 ): Diagnosis {
   if (diagnosis.kind !== 'broken') return diagnosis;
-  if (observed.mirror === 'syncing')
+  if (observed.mirror === 'syncing') {
     return diagnosis.step === 'start'
       ? diagnosis
       : block('resync', `${describeBadCopy(bad)}, and is catching up`, AWAIT_RESYNC);
+  }
   const remedy = `When ${secondary} is online, run: gnt-instance failover ${name}`;
   return block('bad-copy', describeBadCopy(bad), remedy);
 }
@@ -179,15 +182,17 @@ function diagnoseDown(
     return block('not-running', `it is not started, because ${noStart.because}`, remedy);
   }
   // Scenario: `a-guest-that-got-the-power-button-waits-for-the-reboot-of-its-node`.
-  if (orderlyEnd === 'power-off')
+  if (orderlyEnd === 'power-off') {
     return block('not-running', 'it was powered off, and has not crashed', start);
+  }
   // Three starts would fail, and end the repair. Scenario: `a-killed-guest-waits-for-its-secondary-node`.
-  if (waitsFor !== undefined)
+  if (waitsFor !== undefined) {
     return block(
       'not-running',
       `it cannot start while its secondary node ${waitsFor} does not answer`,
       CHECK_NODED,
     );
+  }
   const type = expected.kind === 'broken' ? expected.type : 'fix-storage';
   return { kind: 'broken', step: 'start', type, because: found };
 }
@@ -211,7 +216,7 @@ function checkCopy(expected: Diagnosis, instance: RepairInstance, primary: Repai
       : blockByMirror(instance, bad);
   }
   const offline = `its primary node ${primary.name} is offline`;
-  if (bad === undefined)
+  if (bad === undefined) {
     return observed.mirror === 'unknown'
       ? block(
           'not-observed',
@@ -219,11 +224,13 @@ function checkCopy(expected: Diagnosis, instance: RepairInstance, primary: Repai
           CHECK_NODED,
         )
       : expected;
+  }
   const found = `${offline}, and ${describeBadCopy(bad)}`;
   // Ganeti would make that copy the primary one, and then fail to start the guest.
   if (!isOnlyOld(bad)) return block('bad-copy', found, adviseReturn(primary.name));
-  if (mayUseOldCopy === true)
+  if (mayUseOldCopy === true) {
     return { ...expected, because: `${found}; a failover to that copy is accepted` };
+  }
   return block('old-copy', found, `${adviseReturn(primary.name)} # ${adviseOldCopy(name)}`);
 }
 
@@ -251,11 +258,13 @@ function blockByMirror(
 ): Diagnosis {
   const advise = (remedy: string) =>
     block('mirror-behind', `${describeBadCopy(bad)}, so it has only one good copy`, remedy);
-  if (bad.kind === 'failed')
+  if (bad.kind === 'failed') {
     return advise(`When that disk works again, run: gnt-instance replace-disks --auto ${name}`);
+  }
   if (mirror === 'syncing') return advise(AWAIT_RESYNC);
-  if (state.kind !== 'running')
+  if (state.kind !== 'running') {
     return advise(`To update that copy, run: gnt-instance activate-disks ${name}`);
+  }
   return apart === 'stand-alone'
     ? advise('DRBD has stopped connecting. For the reason, run on both nodes: dmesg | grep drbd')
     : advise(`Check that ${bad.node} is up, and that the replication network works.`);

@@ -155,8 +155,11 @@ export function shareJobs<Step extends UrgentStep>(
     const key = `${targetOf(step)} ${own ?? step.instance.name}`;
     const job = open.get(key) ?? [];
     if (job.length === 0) jobs.push(job);
-    if (job.push(step) < size) open.set(key, job);
-    else open.delete(key);
+    if (job.push(step) < size) {
+      open.set(key, job);
+    } else {
+      open.delete(key);
+    }
   }
   return jobs;
 }

@@ -63,8 +63,9 @@ function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): rea
     const limitWait = isUrgent(action.step)
       ? underWay.forbidden()
       : (findCleanup(interrupted, nodes) ?? underWay.full(nodes));
-    if (limitWait !== undefined)
+    if (limitWait !== undefined) {
       return waitFor(state, { ...limitWait, because: `${decided.because}; it waits: ${limitWait.because}` });
+    }
     if (!isUrgent(action.step)) underWay.add(nodes);
     return placed;
   });
@@ -78,19 +79,21 @@ function applyPlacement(
 ): InstanceDecision {
   const { action, state, because } = decided;
   const lack = fit?.kind === 'no-place' && fit.isLacking ? { lack: fit.because } : {};
-  if (fit?.kind === 'no-place' && isAnnounced(decided))
+  if (fit?.kind === 'no-place' && isAnnounced(decided)) {
     return { ...decided, ...lack, because: `${because}, and ${fit.because}` };
+  }
   if (fit === undefined || action.kind !== 'repair') return decided;
   const { otherwise, resting = [] } = action.retry ?? {};
   if (otherwise !== undefined && (fit.kind === 'no-place' || resting.includes(fit.node ?? ''))) {
     if (otherwise === 'start') return { ...decided, action: { ...action, step: 'start', retry: undefined } };
     return waitFor(state, state === 'failed' ? { ...otherwise, because } : otherwise);
   }
-  if (fit.kind === 'no-place')
+  if (fit.kind === 'no-place') {
     return {
       ...waitFor(state, { wait: 'no-resources', because: `${because}, and ${fit.because}` }),
       ...lack,
     };
+  }
   const [target, mirror] = listChosenNodes(action.step, instance, fit);
   const placed = {
     ...action,
@@ -129,8 +132,9 @@ function listRequests(cases: readonly DecidedCase[], facts: RepairFacts): readon
     const { instance, diagnosis, decided } = instanceCase;
     const { action } = decided;
     if (diagnosis.kind !== 'broken') return [];
-    if (action.kind === 'repair')
+    if (action.kind === 'repair') {
       return [requestPlace(facts, instance, action.step, action.start, action.retry)];
+    }
     if (!isReservationNeeded(instanceCase, decided)) return [];
     return [keepPlace(facts, requestPlace(facts, instance, diagnosis.step, isRunningAfter(instanceCase)))];
   });
@@ -191,8 +195,9 @@ function countRunning(
     const known = listPendingRepairs(instanceCase.records).flatMap(
       (pending) => findRepairJobs(pending, instanceCase).known,
     );
-    if (known.some(({ status, step }) => status === 'unfinished' && !isUrgent(step)))
+    if (known.some(({ status, step }) => status === 'unfinished' && !isUrgent(step))) {
       running.add(instanceCase.instance.name);
+    }
   }
   const underWay = new RunningRepairs(limits);
   for (const instance of instances) {
@@ -292,9 +297,11 @@ export function planAhead(facts: RepairFacts, newId: () => string): RepairPlan {
   }
   const final = new Map(last.instances.map((line) => [line.instance, line]));
   const lines = current.instances.map((line): InstancePlan => {
-    const [{ subject, state }, ahead] = [line, final.get(line.instance)];
-    if (ahead?.action.kind !== 'repair')
+    const { subject, state } = line;
+    const ahead = final.get(line.instance);
+    if (ahead?.action.kind !== 'repair') {
       return ahead === undefined || tagChangeOf(line).length > 0 ? line : { ...ahead, subject };
+    }
     if (ahead.action.step === 'reinstall') return deferReinstallation(line, facts);
     const tags = compareTags(subject.tags, ahead.subject.tags);
     return { ...ahead, subject, state, ...(tags.set.length + tags.remove.length > 0 ? { tags } : {}) };

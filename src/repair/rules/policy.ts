@@ -1,7 +1,8 @@
 // What the tags allow for an instance, how important it is, and which tags have no effect.
 
 import { findSettingOfTag } from '../../cluster/rules/setting-tags.ts';
-import type { Problem } from '../../ocf/result.ts';
+import { Reason } from '../../problems/codes.ts';
+import type { Problem } from '../../problems/problem.ts';
 import { isDepartureTag } from '../../state/departure-tags.ts';
 import { findEvacuation } from '../../state/incident-tags.ts';
 import {
@@ -81,14 +82,16 @@ export function tagWarnings(facts: TagFacts): readonly Problem[] {
     const warn = (tag: string, effect: string, remedy: string): Problem => {
       const subject =
         on.object === 'cluster' ? `cluster tag ${tag}` : `tag ${tag} of ${on.object} ${on.name}`;
-      return { code: 'GNH405', text: `The ${subject} ${effect}`, remedy };
+      return { code: Reason.invalidRepairTag, text: `The ${subject} ${effect}`, remedy };
     };
     const best = findHighestPriority(tags, on.object === 'instance' ? limit : undefined);
     const ofTags = tags.flatMap((tag) => {
-      const [read, removal] = [readTag(tag), formatTagRemoval(on, tag)];
+      const read = readTag(tag);
+      const removal = formatTagRemoval(on, tag);
       // Its removal alone would allow the repairs that somebody wanted to forbid.
-      if (read?.kind === 'unreadable-suspend' || (read?.kind === 'unclear' && read.about === 'policy'))
+      if (read?.kind === 'unreadable-suspend' || (read?.kind === 'unclear' && read.about === 'policy')) {
         return warn(tag, `blocks repairs: ${read.because}`, `Add the correct tag, then run: ${removal}`);
+      }
       const why = tag.startsWith(PRIORITY) ? checkPriority(tag, best, limit) : checkPlace(on, tag);
       return why === undefined ? [] : warn(tag, `has no effect${why}`, `Remove it: ${removal}`);
     });
@@ -112,8 +115,9 @@ function checkPlace({ object }: PolicySource, tag: string): string | undefined {
   const misplaced = ` on ${object === 'instance' ? 'an' : 'a'} ${object}`;
   const isRecord = ['unclear', 'pending', 'result'].includes(readTag(tag)?.kind ?? '');
   if (!isRecord && (!tag.startsWith(OWN_PREFIX) || tag === PREFER_AVAILABILITY)) return undefined;
-  if (isRecord || tag === UNPROTECTED || isDepartureTag(tag) || readStartTag(tag) !== undefined)
+  if (isRecord || tag === UNPROTECTED || isDepartureTag(tag) || readStartTag(tag) !== undefined) {
     return object === 'instance' ? undefined : misplaced;
+  }
   return findSettingOfTag(tag) === undefined ? ': it is unknown' : misplaced;
 }
 

@@ -2,31 +2,32 @@
 
 import { listSome } from '../../env/format.ts';
 import { isAbsent, toShownState } from '../../instances/rules/health.ts';
-import { is, type ReasonCode } from '../../ocf/reasons.ts';
-import type { Problem } from '../../ocf/result.ts';
 import { findRefusal } from '../../permissions/rules/table.ts';
+import { Reason, type ReasonCode } from '../../problems/codes.ts';
+import type { Problem } from '../../problems/problem.ts';
+import { is } from '../../problems/reasons.ts';
 import type { BlockReason, InstancePlan, RepairFacts, WaitReason } from '../facts.ts';
 import { adviseOnInstance } from './advice.ts';
 import { isBlockedByObservation } from './observed.ts';
 
 /** The other blocks are intended, and the other waits end soon or with a job. */
 export const CODES: Partial<Readonly<Record<BlockReason | WaitReason, ReasonCode>>> = {
-  'node-unknown': 'GNH402',
-  'node-running': 'GNH402',
-  'last-copy': 'GNH403',
-  'no-target': 'GNH404',
-  'no-resources': 'GNH404',
-  stopped: 'GNH407',
-  'runs-twice': 'GNH430',
-  migration: 'GNH431',
-  'not-observed': 'GNH432',
-  'not-running': 'GNH433',
-  'node-off': 'GNH433',
-  'old-copy': 'GNH434',
-  'bad-copy': 'GNH434',
-  'mirror-behind': 'GNH435',
-  resync: 'GNH435',
-  'node-return': 'GNH435',
+  'node-unknown': Reason.repairNodeMayBeUp,
+  'node-running': Reason.repairNodeMayBeUp,
+  'last-copy': Reason.lastGoodCopy,
+  'no-target': Reason.noResources,
+  'no-resources': Reason.noResources,
+  stopped: Reason.repairsStopped,
+  'runs-twice': Reason.instanceRunsTwice,
+  migration: Reason.migrationInterrupted,
+  'not-observed': Reason.instanceLocationUnknown,
+  'not-running': Reason.instanceDown,
+  'node-off': Reason.instanceDown,
+  'old-copy': Reason.otherCopyUnusable,
+  'bad-copy': Reason.otherCopyUnusable,
+  'mirror-behind': Reason.mirrorBehind,
+  resync: Reason.mirrorBehind,
+  'node-return': Reason.mirrorBehind,
 };
 
 /** Whether a repair is pending, or allowed by the policy. */
@@ -55,11 +56,11 @@ export function describeCause({ diagnosis, because, state }: InstancePlan): stri
 /** What the nodes report about an instance is a problem even if no policy allows a repair. */
 export function findObservedCode({ diagnosis }: InstancePlan): ReasonCode | undefined {
   if (diagnosis.kind === 'blocked' && isBlockedByObservation(diagnosis)) return CODES[diagnosis.rule];
-  return diagnosis.kind === 'broken' && diagnosis.step === 'start' ? 'GNH433' : undefined;
+  return diagnosis.kind === 'broken' && diagnosis.step === 'start' ? Reason.instanceDown : undefined;
 }
 
 function findRepairCode(line: InstancePlan): ReasonCode | undefined {
-  if (line.state === 'failed') return 'GNH401';
+  if (line.state === 'failed') return Reason.repairFailed;
   const holdup = line.state !== 'unclear' && isRepairRequested(line) ? findHoldup(line) : undefined;
   return holdup && CODES[holdup];
 }
@@ -84,15 +85,27 @@ export function listInstanceProblems(
   const found = [findRepairCode(line) ?? [], findObservedCode(line) ?? []].flat();
   // An instance that was stopped on purpose has no outage. Only its move is held up.
   const codes = [
-    ...new Set(found.map((code) => (code === 'GNH433' && shown === 'stopped' ? 'GNH416' : code))),
+    ...new Set(
+      found.map((code) =>
+        code === Reason.instanceDown && shown === 'stopped' ? Reason.repairTooSlow : code,
+      ),
+    ),
   ];
   const specific = codes.filter((code) => !is('absence')({ code }));
-  if (specific.length > 0 || overdueSinceMs === undefined)
+  if (specific.length > 0 || overdueSinceMs === undefined) {
     return (specific.length > 0 ? specific : codes).map((code) => ({ ...about, code }));
-  const ofAbsence = shown === 'unknown' ? 'GNH432' : 'GNH433';
-  const code = adminState === 'up' && isAbsent(observed.state) ? ofAbsence : 'GNH416';
+  }
+  const ofAbsence = shown === 'unknown' ? Reason.instanceLocationUnknown : Reason.instanceDown;
+  const code = adminState === 'up' && isAbsent(observed.state) ? ofAbsence : Reason.repairTooSlow;
   const job = observed.state.kind === 'busy' ? observed.state.job : undefined;
-  return [{ ...about, code: codes.includes('GNH402') ? 'GNH402' : code, job, sinceMs: overdueSinceMs }];
+  return [
+    {
+      ...about,
+      code: codes.includes(Reason.repairNodeMayBeUp) ? Reason.repairNodeMayBeUp : code,
+      job,
+      sinceMs: overdueSinceMs,
+    },
+  ];
 }
 
 /** The other causes may quote a tag, the reason of a pause, or the error of a job or a node. */

@@ -39,8 +39,9 @@ export function requestPlace(
 export function keepPlace({ layout }: RepairFacts, request: PlacementRequest): PlacementRequest {
   const [need] = request.needs;
   const on = layout?.residents.get(request.instance)?.primary;
-  if (request.move === 'none' || need === undefined || on === undefined || need.not.includes(on))
+  if (request.move === 'none' || need === undefined || on === undefined || need.not.includes(on)) {
     return request;
+  }
   return { ...request, needs: [{ ...need, on }] };
 }
 

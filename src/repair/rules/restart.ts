@@ -87,7 +87,8 @@ export function decideRestart(
   diagnosis: BrokenDiagnosis,
   facts: AttemptFacts,
 ): NextAttempt {
-  const [{ nowMs, instance }, last] = [facts, failures.at(-1)];
+  const { nowMs, instance } = facts;
+  const last = failures.at(-1);
   if (last === undefined) return { kind: 'go' };
   const restMs = measureRest(failures);
   const wait: Wait = {
@@ -98,13 +99,15 @@ export function decideRestart(
   if (isAnywhere && hasEndedWithin(last, restMs, nowMs)) return { kind: 'wait', ...wait };
   const retry = sortNodes(failures, diagnosis.step, restMs, facts);
   const { escape: move, because } = diagnosis;
-  if (move === undefined)
+  if (move === undefined) {
     return { kind: 'go', retry: { ...retry, otherwise: retry.resting.length > 0 ? wait : undefined } };
+  }
   if (!retry.tried.includes(instance.primary)) return { kind: 'go' };
   const isResting = retry.resting.includes(instance.primary);
   const isAllowed = move.kind === 'possible' && explainNoMove(diagnosis, type, facts) === undefined;
-  if (!isAllowed || (move.step === 'move' && !isWorthCopying(failures, instance.primary)))
+  if (!isAllowed || (move.step === 'move' && !isWorthCopying(failures, instance.primary))) {
     return isResting ? { kind: 'wait', ...wait } : { kind: 'go' };
+  }
   const instead = { step: move.step, because: `${because}; ${describeLastAttempt(last)}` };
   return { kind: 'go', instead, retry: { ...retry, otherwise: isResting ? wait : 'start' } };
 }
@@ -199,8 +202,9 @@ const REPORT_AFTER_MS = 120_000;
 export function describeFailures(failures: readonly RepairJob[], whyNoMove: string | undefined) {
   const counted = failures.filter(({ noResources }) => !noResources);
   const last = counted.at(-1);
-  if (last === undefined || counted.length < MAX_STARTS || measureFailing(counted) < REPORT_AFTER_MS)
+  if (last === undefined || counted.length < MAX_STARTS || measureFailing(counted) < REPORT_AFTER_MS) {
     return undefined;
+  }
   const failed = [`${counted.length} attempts did not keep it running`, whyNoMove ?? []]
     .flat()
     .join(', and ');

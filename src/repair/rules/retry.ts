@@ -51,8 +51,9 @@ function decideRetry(
   if (last.status === 'canceled' && step === 'reinstall') return giveUp(describeJobOutcome(last));
   if (last.status !== 'success') return afterFailure(jobs, last, type, nowMs);
   const same = countTrailing(jobs, (job) => job.status === 'success' && isSameStep(job, step));
-  if (same >= MAX_SAME_STEPS)
+  if (same >= MAX_SAME_STEPS) {
     return giveUp(`its last ${MAX_SAME_STEPS} jobs succeeded, but it is still not healthy`);
+  }
   return last.step === undefined || same === 0 ? { kind: 'go' } : afterSuccess(last, nowMs);
 }
 
@@ -99,7 +100,8 @@ export function decideNextAttempt(
   diagnosis: BrokenDiagnosis,
   facts: AttemptFacts,
 ): RetryDecision {
-  const [{ step }, last] = [diagnosis, jobs.at(-1)];
+  const { step } = diagnosis;
+  const last = jobs.at(-1);
   if (last === undefined) return { kind: 'go' };
   if ((step === 'start' || step === 'failover') && (last.noResources || !mayHaveEmptyDisks(last, type))) {
     const isDone = last.status === 'success' && (step === 'start' || (last.step && isSameStep(last, step)));

@@ -2,8 +2,9 @@
 
 import { formatTime, listSome } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
-import type { Membership, Observation } from '../../instances/observe.ts';
-import type { Problem } from '../../ocf/result.ts';
+import type { InstancesSnapshot, Membership } from '../../instances/observe.ts';
+import { Reason } from '../../problems/codes.ts';
+import type { Problem } from '../../problems/problem.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
 import type { CrashRecord } from '../records.ts';
 
@@ -24,7 +25,7 @@ export interface EndedGuest extends SeenGuest {
 }
 
 export interface GuestFacts {
-  readonly observation: Pick<Observation, 'cluster' | 'instances' | 'askedMs'>;
+  readonly observation: Pick<InstancesSnapshot, 'cluster' | 'instances' | 'askedMs'>;
   readonly membership: Membership;
 }
 
@@ -46,15 +47,17 @@ export function followGuests(
     const last = known?.node === node && known.ring === view?.ring ? known : undefined;
     const { kind } = observed.state;
     const pid = observed.guests[0]?.pid;
-    if (kind === 'running' || kind === 'paused')
+    if (kind === 'running' || kind === 'paused') {
       seen.set(name, { node, pid, seenMs: observation.askedMs, ring: view?.ring });
+    }
     if (last === undefined) continue;
     // A QEMU that dies while it is asked does not answer. Scenario: `a-crash-counts-although-one-pass-got-no-answer`.
     if (kind === 'busy' || kind === 'unknown') seen.set(name, last);
     // ganeti-watcher may be faster than the next round. Scenario: `a-crash-counts-although-the-watcher-was-faster`.
     const isReplaced = kind === 'running' && pid !== undefined && last.pid !== undefined && pid !== last.pid;
-    if ((observed.state.kind === 'down' && observed.state.orderlyEnd === undefined) || isReplaced)
+    if ((observed.state.kind === 'down' && observed.state.orderlyEnd === undefined) || isReplaced) {
       ended.push({ ...last, instance: name, isReplaced });
+    }
   }
   return { seen, ended };
 }
@@ -133,5 +136,5 @@ export function findRepeatedCrashes(
   const names = [newest, ...others].map((record) => record.instance);
   const more = others.length === 0 ? '' : ` Also crashing: ${listSome(names.slice(1))}.`;
   const found = `${instance} keeps crashing: ${count} times, last on ${node} at ${formatTime(atMs)}.${more}`;
-  return [{ code: 'GNH437', instances: names, text: found }];
+  return [{ code: Reason.instanceKeepsCrashing, instances: names, text: found }];
 }

@@ -159,8 +159,9 @@ function findFirstFencing(node: string, sinceMs: number, { cluster, nowMs }: Fai
 
 function followRecord(record: FailureRecord, facts: FailureFacts): FailureRecord {
   const nodes = record.nodes.map((failed) => followNode(failed, record, facts));
-  if (record.endedMs !== null)
+  if (record.endedMs !== null) {
     return { ...record, nodes, instances: addGivenUp(addLateStarts(record, facts), nodes, facts) };
+  }
   const { taken } = facts;
   const old = nodes.find(({ node }) => node === taken?.from);
   const isNew =
@@ -248,16 +249,20 @@ function followInstances(
     if (hit?.hasKeptRunning === true && !gone.includes(hit.to ?? '')) continue;
     const shouldRun = adminState === 'up' && observed.state.kind !== 'user-down';
     // It is hit a second time if its new node fails, too.
-    if (shouldRun && gone.includes(primary) && (hit !== undefined || known.size < MAX_INSTANCES))
+    if (shouldRun && gone.includes(primary) && (hit !== undefined || known.size < MAX_INSTANCES)) {
       known.set(name, beginHit(name, hit?.from ?? primary, gone, pass.observation, nowMs));
-    else if (hit?.runningMs === null && observed.state.kind === 'down')
+    } else if (hit?.runningMs === null && observed.state.kind === 'down') {
       known.set(name, { ...hit, wasDown: true });
+    }
     const open = known.get(name);
     const isRunning = observed.state.kind === 'running' && findNodeState(cluster, primary) === 'member';
     if (!isRunning || open?.runningMs !== null) continue;
     const ended = endHit({ ...hit, ...open }, primary, record, { nowMs, jobs: pass.facts.jobs });
-    if (ended === undefined) known.delete(name);
-    else known.set(name, ended);
+    if (ended === undefined) {
+      known.delete(name);
+    } else {
+      known.set(name, ended);
+    }
   }
   const isComplete = pass.observation.cluster.unreadable.length === 0;
   return isComplete ? dropUnwanted([...known.values()], pass.facts) : [...known.values()];

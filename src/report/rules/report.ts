@@ -5,10 +5,10 @@ import { type ClusterHealth, isIncomplete } from '../../health/rules/health.ts';
 import { isUnwell } from '../../health/rules/instances.ts';
 import { formatProblemLines } from '../../health/texts.ts';
 import { describeGivenUp } from '../../instances/rules/mirror.ts';
-import { formatProblem } from '../../ocf/result.ts';
 import { findRequesterOf } from '../../pacemaker/fencing.ts';
 import { HOLD_TEXTS } from '../../pacemaker/holds.ts';
 import { adviseRecovery, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';
+import { formatProblem } from '../../problems/problem.ts';
 import type { FailedNode, FailureRecord } from '../records.ts';
 import { listInstanceRows, type ReportInstance, toRow } from './instance-rows.ts';
 
@@ -134,8 +134,9 @@ function describeWithheld(failed: FailedNode): readonly string[] {
     heldFor === undefined
       ? []
       : [`Armed, ganeti-ha would have held the fencing of ${node} back ${HOLD_TEXTS[heldFor]}.`];
-  if (findWouldFence(failed) === undefined)
+  if (findWouldFence(failed) === undefined) {
     return [...wait, `${node} was back before ${formatTime(atMs)}, so it would have kept its power.`];
+  }
   const role = wasMaster ? 'moved the master role, ' : '';
   const rest = `Then it would have ${role}marked the node offline, and started its instances on other nodes, as far as their tags allow.`;
   return [
@@ -209,10 +210,11 @@ function describeResult(
   const seconds = instances.flatMap((instance) => instance.seconds ?? []);
   const all = formatCount(instances.length, 'instance');
   if (endedMs === null) return `The recovery is not complete: ${seconds.length} of ${all} started so far.`;
-  if (instances.length === 0)
+  if (instances.length === 0) {
     return nodes.every(({ fencedMs, offlineMs }) => fencedMs === null && offlineMs === null)
       ? 'It came back without being fenced, and no instance had to be started.'
       : 'No instance had to be started.';
+  }
   const missed = instances.filter((instance) => instance.seconds === null);
   const late = new Map(record.instances?.map(({ instance, lateOn }) => [instance, lateOn]));
   const down = missed.filter(({ instance, now }) => !late.get(instance) && now?.state !== 'running');

@@ -59,8 +59,9 @@ const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?=\d)|$)){4}$/;
 /** `used`: all known addresses, including the reported ones. */
 function findDoubt(reported: readonly string[], used: readonly string[]): string | undefined {
   if (reported.length === 0) return '"ipmitool lan print" shows none there';
-  if (reported.some((address) => !IPV4.test(address) || RESERVED.some((net) => isInNetwork(address, net))))
+  if (reported.some((address) => !IPV4.test(address) || RESERVED.some((net) => isInNetwork(address, net)))) {
     return 'the reported address is not usable';
+  }
   if (reported.length > 1) return `the BMC has several (${reported.join(', ')})`;
   const isShared = used.filter((address) => address === reported[0]).length > 1;
   return isShared ? `${reported[0]} is also the address of a node or of another BMC` : undefined;

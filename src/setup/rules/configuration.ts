@@ -108,8 +108,9 @@ const AGENTS = 'start the agents of ganeti-ha, which watch the nodes and the mas
 const NO_NOTIFY = 'disable clone notifications, so that remote nodes cannot delay a failover';
 
 function describeFencing(devices: readonly FenceDevice[], hasWatchdog: boolean): string {
-  if (devices.length === 0)
+  if (devices.length === 0) {
     return hasWatchdog ? 'rely on the watchdog for fencing' : 'run with fencing OFF: no node is powered off';
+  }
   const targets = devices.map(({ node, options }) => (options.ip ? `${node} at ${options.ip}` : node));
   const agents = [...new Set(devices.map(({ agent }) => agent))].join(' and ');
   return `let Pacemaker switch off a node that fails, with ${formatCount(devices.length, 'device')} of ${agents}: ${listSome(targets)}`;

@@ -85,8 +85,9 @@ function planEntry({ addresses, report }: SetupNode, old: CorosyncNode): Section
   for (const [link, address] of addresses.entries()) {
     const key = `ring${link}_addr`;
     const isUsed = listLinks(items).some(([, used]) => used === address);
-    if (!isUsed && (isFresh || readConfValue(items, key) === undefined))
+    if (!isUsed && (isFresh || readConfValue(items, key) === undefined)) {
       items = withSetting(items, key, address);
+    }
   }
   return section('node', noteCopied(items, addresses));
 }
@@ -138,11 +139,13 @@ export function findConfObstacle(conf: string, tokenMs: number | undefined): str
   const entries = readEntries(conf);
   const links = Math.max(...entries.map(({ addresses }) => addresses.length));
   const short = entries.filter(({ addresses }) => addresses.length < links).map(({ name }) => name);
-  if (short.length > 0)
+  if (short.length > 0) {
     return `Corosync needs ${links} addresses of each member, and ${short.join(', ')} has fewer. Give it a secondary address in Ganeti. Or add its section to corosync.conf on the master`;
+  }
   if (tokenMs === undefined) return undefined;
-  if (tokenMs < DEFAULT_TOKEN_MS && links < 2)
+  if (tokenMs < DEFAULT_TOKEN_MS && links < 2) {
     return `A token timeout below ${DEFAULT_TOKEN_MS} needs two links. With one, a short network failure would fence a healthy node. Give the nodes secondary addresses in Ganeti`;
+  }
   const consensus = readConfValue(parseConf(conf), 'totem.consensus');
   return consensus === undefined
     ? undefined

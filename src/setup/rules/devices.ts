@@ -84,18 +84,21 @@ function findAgentMistake(entry: DeviceEntry, index: number, hidden: Pairs): Mis
   const agent = toAgentName(entry);
   const unsafe = findUnsafeDevice([{ node: '', agent, options: {} }]);
   if (unsafe !== undefined) return mistake(unsafe, deviceKey(index, 'agent'));
-  if (index > 0 && isInsideNode({ agent }))
+  if (index > 0 && isInsideNode({ agent })) {
     return mistake(`${agent} talks to a BMC, which loses its power with the node`, deviceKey(index, 'agent'));
+  }
   const login = (['nodes', 'user', 'password-file'] as const).find((key) => key in entry);
-  if (agent === 'fence_ganeti' && login !== undefined)
+  if (agent === 'fence_ganeti' && login !== undefined) {
     return mistake('ganeti-oob needs no address and no login. Remove this key', deviceKey(index, login));
+  }
   const taken = [
     ...(entry.nodes === undefined ? [] : ['ip', ...(index > 0 ? ['plug'] : [])]),
     ...((entry.user ?? entry['node-users']) ? ['username', 'login'] : []),
   ];
   const twice = Object.keys(entry.options ?? {}).find((name) => taken.includes(name) || name in hidden);
-  if (twice !== undefined)
+  if (twice !== undefined) {
     return mistake(`another key also sets ${twice}`, deviceKey(index, 'options', twice));
+  }
   const name = [...taken, 'password', 'passwd'].find((known) => known in hidden);
   const wrong = name
     ? `remove ${name} from that file, because it has a key of its own`
@@ -131,15 +134,17 @@ export function planDevices(
   present: XmlElement | undefined,
   index: 0 | 1 = 0,
 ): DevicePlan {
-  const [entry, files] = [entries.devices[index], DEVICE_FILES[index]];
+  const entry = entries.devices[index];
+  const files = DEVICE_FILES[index];
   if (entry === undefined) return NO_DEVICES;
   const [agent, hidden = {}] = [toAgentName(entry), readOptionsFile(copies.get(files.options)?.content)];
   const wrong = findAgentMistake(entry, index, hidden);
   if (wrong !== undefined) return wrong;
   const without = listOnline(facts).filter(({ name }) => !findValue(entry.nodes, name, facts));
   const advice = without.map(({ name }) => adviseAddress(index, name)).join(' ');
-  if (without.length > 0 && (index > 0 || entry.nodes || entry['node-password-files']))
+  if (without.length > 0 && (index > 0 || entry.nodes || entry['node-password-files'])) {
     return mistake(`each node needs an address. Add: ${advice}`, deviceKey(index, 'nodes'));
+  }
   const devices = listOnline(facts).flatMap(({ name, hostname: node }) =>
     (findValue(entry.nodes, name, facts) ?? '').split('+').map((target, cord) => {
       const [, address, plug] = /^([^/]+)(?:\/(.+))?$/.exec(target) ?? [];
@@ -171,8 +176,9 @@ export function findDeviceKey(
 ): string {
   const index = device.cord === undefined ? 0 : 1;
   const { options = {}, nodes } = entries.devices[index] ?? {};
-  if (option !== undefined)
+  if (option !== undefined) {
     return option in options ? deviceKey(index, 'options', option) : deviceKey(index, 'options-file');
+  }
   const names = facts.nodes.map(({ name }) => name);
   const node = listOnline(facts).find(({ hostname }) => hostname === device.node)?.name ?? '';
   const key = findKey(nodes, node, names);
@@ -249,16 +255,19 @@ export function deriveDevices(
   const ownDevices = readOwnDevices(present);
   const devices: FenceDevice[] = [];
   for (const { name, hostname } of listOnline(facts)) {
-    const [kept, wanted] = [deviceFor(ownDevices, hostname), described.find(({ node }) => node === hostname)];
+    const kept = deviceFor(ownDevices, hostname);
+    const wanted = described.find(({ node }) => node === hostname);
     // A new machine under an old name may have another BMC. The old address could switch off the wrong machine.
     const isReplaced = ownDevices.some(({ node }) => node === hostname) && isNewMachine(facts, name);
     const differs = wanted !== undefined && compareDevice(wanted, present, []).isChanged;
     const device = isReplaced && differs ? wanted : (kept ?? wanted);
-    if (device === undefined)
+    if (device === undefined) {
       return failure(`The fence device of ${name} is not known. Run: gnt-ha setup --bmc ${name}=ADDRESS`);
+    }
     const delay = headStart(facts, name, present);
-    if (!ownDevices.includes(device) || delay !== undefined)
+    if (!ownDevices.includes(device) || delay !== undefined) {
       devices.push({ ...device, options: { ...delay, ...device.options } });
+    }
   }
   return { kind: 'planned', devices };
 }
@@ -274,7 +283,8 @@ export function listMissingOptions(
   bmc?: { readonly address?: string; readonly isAccepted: boolean },
 ): readonly string[] {
   if (!usesFenceDevices(present)) return [];
-  const [first, second] = [readOwnDevices(present), readOwnDevices(present, 'second')];
+  const first = readOwnDevices(present);
+  const second = readOwnDevices(present, 'second');
   const isIn = (pairs: Pairs | undefined): boolean => findKey(pairs, node, [node]) !== undefined;
   const hasAddress = isIn(firstEntry?.nodes) || bmc?.isAccepted === true;
   const hasFirst = deviceFor(first, node) !== undefined || (first.length > 0 && hasAddress);

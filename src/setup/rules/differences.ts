@@ -56,9 +56,11 @@ export function listPendingKeys(entries: Entries, facts: SetupFacts): readonly M
   );
   const key = 'corosync.members';
   const members = readEntries(reportOfMaster(facts)?.corosyncConf ?? '').length;
-  if (members > Number(entries[key]))
+  if (members > Number(entries[key])) {
     notes.push(mistake(`all ${members} members stay. Only new nodes become remote nodes`, key));
-  if (members < Number(entries[key]) && facts.nodes.some((node) => isRemoteNow(facts, node)))
+  }
+  if (members < Number(entries[key]) && facts.nodes.some((node) => isRemoteNow(facts, node))) {
     notes.push(mistake('the remote nodes stay as they are. Only new nodes become members', key));
+  }
   return notes;
 }

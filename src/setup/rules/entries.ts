@@ -67,8 +67,9 @@ export function findDeviceMistake(entries: Entries, nodes: readonly string[]): M
   for (const { device, map, node, key } of listNodePairs(entries)) {
     const first = findKey(device[map], node, nodes);
     if (first !== node) return mistake(`${node} and ${first} are the same node`, key);
-    if ((findKey(device.nodes, node, nodes) ?? resolveName(node, nodes)) === undefined)
+    if ((findKey(device.nodes, node, nodes) ?? resolveName(node, nodes)) === undefined) {
       return mistake(`${node} is not a node of this cluster, and has no address`, key);
+    }
   }
   return entries.devices.map(checkDevice).find((found) => found !== undefined);
 }
@@ -77,14 +78,18 @@ export function findDeviceMistake(entries: Entries, nodes: readonly string[]): M
 const ADDRESS_FORMS = [/^[^/]+$/, /^[^/+]+\/[^+]+(?:\+[^/+]+\/[^+]+)*$/];
 
 function checkDevice(device: DeviceEntry, index: number): Mistake | undefined {
-  if (device.agent === undefined)
+  if (device.agent === undefined) {
     return mistake(`is required${index === 0 ? '. Add: --fence AGENT' : ''}`, deviceKey(index, 'agent'));
+  }
   const unused = (['network', 'node-password-files'] as const).find((key) => index > 0 && key in device);
-  if (unused !== undefined)
+  if (unused !== undefined) {
     return mistake('only the first device can have this key', deviceKey(index, unused));
-  for (const [node, address] of Object.entries(device.nodes ?? {}))
-    if (!ADDRESS_FORMS[index]?.test(address))
+  }
+  for (const [node, address] of Object.entries(device.nodes ?? {})) {
+    if (!ADDRESS_FORMS[index]?.test(address)) {
       return mistake(`must be ADDRESS[:PORT]${index > 0 ? '/PLUG' : ''}`, deviceKey(index, 'nodes', node));
+    }
+  }
   for (const [name, value] of Object.entries(device.options ?? {})) {
     // Agents have many names for secrets, so the file accepts only options that are known to be harmless.
     const secret = isHarmless(name)

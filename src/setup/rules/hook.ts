@@ -31,10 +31,12 @@ interface HookFacts {
 export function findChangeRefusal(node: string, change: NodeChange, facts: HookFacts): string | undefined {
   const role = facts.nodes.find(({ name }) => name === node)?.role;
   if (!facts.members.has(node) || role === 'offline') return undefined;
-  if (role === 'candidate' && !hasSuccessorWithout(node, facts))
+  if (role === 'candidate' && !hasSuccessorWithout(node, facts)) {
     return `Not done: only ${node} could take the master role. First make another candidate: gnt-node modify -C yes NODE # ${FORCE}`;
-  if (change === 'offline')
+  }
+  if (change === 'offline') {
     return `Not done: ${node} is up. If it is offline, a failover starts its instances a second time. To switch it off: gnt-ha maintenance ${node} # ${FORCE}`;
+  }
   return undefined;
 }
 
@@ -57,8 +59,9 @@ interface RemovalFacts {
 
 /** For a member of a cluster from `gnt-ha setup`. After its removal the master has no ssh to it, and could not stop it. */
 export function findRemovalRefusal(node: string, facts: RemovalFacts): string | undefined {
-  if (facts.isNeededForWatchdog)
+  if (facts.isNeededForWatchdog) {
     return `Not done: the watchdog needs three votes. First add another node, or run: gnt-ha setup --set corosync.qdevice=HOST # ${FORCE}`;
+  }
   return facts.mayLeave
     ? undefined
     : `Not done: Pacemaker on ${node} stops by itself only while all nodes are up and online, without maintenance mode. See: gnt-ha status # If the quorum allows it, first run there: systemctl disable --now pacemaker corosync # ${FORCE}`;
@@ -101,10 +104,12 @@ export function findAdvice(
   node: string,
   seen: Pick<PacemakerNode, 'online'> | undefined,
 ): string | undefined {
-  if (hook === 'node-add' && seen?.online !== true)
+  if (hook === 'node-add' && seen?.online !== true) {
     return `${node} was added, but Pacemaker does not watch it yet. ${FOLLOW}`;
-  if (hook === 'node-remove' && seen !== undefined)
+  }
+  if (hook === 'node-remove' && seen !== undefined) {
     return `${node} was removed, but Pacemaker still has it. ${FOLLOW}`;
+  }
   return undefined;
 }
 

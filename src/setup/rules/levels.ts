@@ -125,8 +125,9 @@ export function planWaitRemoval(
     const isOnlyMethod =
       id === levelId({ node, index: INDEX.first }) &&
       levels.filter(({ target }) => target.target === node).length === 1;
-    if (isOnlyMethod || kept.length === 0)
+    if (isOnlyMethod || kept.length === 0) {
       return deletionStep(`delete the fencing level ${id}`, 'fencing-level', id);
+    }
     const args = ['--modify', '--xml-text', `<fencing-level id="${id}" devices="${kept.join()}"/>`];
     return { text: `remove the delay from the fencing level ${id}`, program: 'cibadmin', args };
   });
@@ -169,7 +170,8 @@ function planTimes(
 ): readonly [readonly AddedOptions[], Readonly<Record<string, string>>] {
   const properties = readClusterProperties(present);
   const action = properties['stonith-action'] ?? 'off';
-  const [timeout, retries] = [`pcmk_${action}_timeout`, `pcmk_${action}_retries`];
+  const timeout = `pcmk_${action}_timeout`;
+  const retries = `pcmk_${action}_retries`;
   const configured = readFencingSetup(present).devices;
   const timed = devices.map((device) => {
     const id = deviceId(device);

@@ -21,8 +21,9 @@ export function wantsArmed({ mode }: Pick<Entries, 'mode'>, { tags }: SetupFacts
 /** Returns why this Pacemaker cluster cannot be put into observe mode. */
 export function findModeObstacle(present: XmlElement | undefined): string | undefined {
   const agents = findOtherAgents(present);
-  if (agents.length > 0)
+  if (agents.length > 0) {
     return `Observe mode needs the agents as setup configures them. First delete these resources: ${listSome(agents)}`;
+  }
   const connections = configuredConnections(present).map(({ id }) => id);
   const others = configuredResources(present)
     .filter(

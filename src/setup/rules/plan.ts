@@ -44,10 +44,12 @@ import {
 export function describeSetupStep(step: SetupStep): string {
   if ('xml' in step) return `cibadmin --modify --allow-create --xml-pipe <<END\n${hideSecrets(step.xml)}END`;
   if ('until' in step) return `read -p '${step.text}, then press Enter'`;
-  if ('file' in step)
+  if ('file' in step) {
     return `${step.file}:\n${(step.isSecret ? '***' : step.content).trimEnd().replace(/^/gm, '  ')}`;
-  if ('program' in step)
+  }
+  if ('program' in step) {
     return quoteWords(step.directory ? `${step.directory}/${step.program}` : step.program, ...step.args);
+  }
   const nodes = step.nodes.flatMap((name) => ['-n', name]);
   return 'copy' in step
     ? quoteWords('gnt-cluster', 'copyfile', ...nodes, step.copy)
@@ -62,8 +64,9 @@ function quoteWords(...words: readonly string[]): string {
 
 /** Like `planMembership`, for a hook. Nobody reads that plan, so it changes only one member of a healthy cluster. */
 export function planNodesOnly(facts: SetupFacts): MembershipPlan {
-  if (!isOwnClusterRunning(facts))
+  if (!isOwnClusterRunning(facts)) {
     return { kind: 'refused', text: 'This node runs no Pacemaker cluster that setup has created' };
+  }
   const masterReport = reportOfMaster(facts);
   const before = memberNames(masterReport?.corosyncConf ?? '');
   // Unless the file names a number, a cluster with remote nodes has as many members as its administrator wants.
@@ -84,8 +87,9 @@ export function planNodesOnly(facts: SetupFacts): MembershipPlan {
 function findDoubt(facts: SetupFacts, node: SetupNode): string | undefined {
   const { name, report, addresses } = node;
   if (report === undefined) return `${name} is offline`;
-  if (!report.isRunning && (isOwnCluster(report) || isRemoteNow(facts, node)))
+  if (!report.isRunning && (isOwnCluster(report) || isRemoteNow(facts, node))) {
     return `Pacemaker is stopped on ${name}`;
+  }
   const entry = readEntries(report.corosyncConf).find((member) => isCalled(member.name, node));
   const isAsWritten =
     entry?.addresses.join() === addresses.join() &&
@@ -101,8 +105,9 @@ export function planMembership(facts: SetupFacts): MembershipPlan {
   const online = listOnlineNodes(facts);
   const refused = findObstacle(facts);
   if (refused !== undefined) return { kind: 'refused', text: refused };
-  if (online.some(({ report }) => report !== undefined && !isReplaceable(report)))
+  if (online.some(({ report }) => report !== undefined && !isReplaceable(report))) {
     return planForeignCluster(facts);
+  }
   const oldMembers = memberNames(reportOfMaster(facts)?.corosyncConf ?? '');
   const remote = chooseRemoteNodes(facts, oldMembers);
   const members = online.filter((node) => !remote.includes(node));
@@ -150,8 +155,9 @@ const ONLY_MEMBERS = 'A watchdog is set up only if all nodes are full members. R
 
 /** A node that is away would come back with other rules for the quorum, with old links, or without sbd. */
 function findRestartObstacle({ offline }: SetupFacts, remote: readonly SetupNode[]): string | undefined {
-  if (remote.length > 0)
+  if (remote.length > 0) {
     return `This needs a restart of the cluster, which setup does not support with remote nodes. If addresses have changed, see ${DOCS_DIR}/how-to/add-remove-nodes.md`;
+  }
   return offline.length === 0
     ? undefined
     : `This changes each node, but ${offline.join(', ')} is offline. Bring it back, or remove it`;
@@ -191,10 +197,12 @@ export const NO_JOBS =
 
 /** Returns why `--undo` could not be finished. `needsJob`: it has to change a tag or a parameter of Ganeti. */
 export function findUndoObstacle(facts: SetupFacts, needsJob: boolean): string | undefined {
-  const [report, failures] = [reportOfMaster(facts), listFailures(facts)];
+  const report = reportOfMaster(facts);
+  const failures = listFailures(facts);
   if (report === undefined) return failures.join('. ');
-  if (isOwnCluster(report) && failures.length > 0)
+  if (isOwnCluster(report) && failures.length > 0) {
     return `${failures.join('. ')}. For a node that is off: gnt-node modify --offline=yes NODE`;
+  }
   return facts.refusesJobs === true && (needsJob || report.connections.length > 0) ? NO_JOBS : undefined;
 }
 
@@ -204,16 +212,19 @@ export function findObstacle(facts: SetupFacts): string | undefined {
   const online = listOnlineNodes(facts);
   const masterReport = online.find(({ name }) => name === self)?.report;
   const failures = listFailures(facts);
-  if (masterReport === undefined || failures.length > 0)
+  if (masterReport === undefined || failures.length > 0) {
     return [...failures, 'All nodes that are online in Ganeti must be reachable'].join('. ');
+  }
   const member = online.find(({ report }) => isOwnCluster(report));
-  if (member !== undefined && !isOwnCluster(masterReport))
+  if (member !== undefined && !isOwnCluster(masterReport)) {
     return `${member.name} is in a Pacemaker cluster without ${self}. First move the master role there. Run on ${member.name}: gnt-cluster master-failover`;
+  }
   const foreign = online.find(({ report }) => report !== undefined && !isReplaceable(report));
   if (foreign?.report === undefined) return undefined;
   const { members, isRunning } = foreign.report;
-  if (members.length === 0 && !isRunning)
+  if (members.length === 0 && !isRunning) {
     return `${foreign.name} has a Pacemaker cluster that has never run. Start it, or delete ${COROSYNC_CONF} on all nodes`;
+  }
   const missing = online.filter(
     (node) => !members.some((name) => isCalled(name, node)) && !isRemoteNow(facts, node),
   );

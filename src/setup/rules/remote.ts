@@ -60,8 +60,9 @@ export function findRemoteObstacle(
   const install = (nodes: readonly SetupNode[], name: string): string =>
     `The package ${name} is missing on ${names(nodes)}. Run: gnt-cluster command ${onNodes(nodes).join(' ')} 'apt-get install -y ${name}'`;
   const candidates = remote.filter(({ isCandidate }) => isCandidate);
-  if (candidates.length > 0)
+  if (candidates.length > 0) {
     return `A master candidate cannot be a remote node: ${names(candidates)}. Raise corosync.members. Or lower Ganeti's --candidate-pool-size, and run: gnt-node modify -C no NODE`;
+  }
   const noMembers = members.filter(({ report }) => report?.canBeMember !== true);
   if (noMembers.length > 0) return install(noMembers, 'pacemaker');
   const noRemotes = remote.filter(({ report }) => report?.canBeRemote !== true);

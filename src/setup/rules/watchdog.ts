@@ -73,20 +73,23 @@ export function findWatchdogObstacle(
   conf: string,
 ): string | undefined {
   if (!wantsWatchdog(facts)) return undefined;
-  if (readEntries(conf).length < 3 && !hasQuorumDevice(conf))
+  if (readEntries(conf).length < 3 && !hasQuorumDevice(conf)) {
     return `${TWO_NODES}. Add: --set corosync.qdevice=HOST`;
+  }
   const { watchdogSeconds, isRunning } = reportOfMaster(facts) ?? {};
   // Pacemaker does not start if its wait is shorter than the timeout of sbd.
-  if (watchdogSeconds && !isRunning && watchdogSeconds < planWaitSeconds(facts, conf))
+  if (watchdogSeconds && !isRunning && watchdogSeconds < planWaitSeconds(facts, conf)) {
     return `${WAIT_PROPERTY} must be raised, but Pacemaker is stopped. Start it first`;
+  }
   return members.flatMap((node) => findNodeObstacle(facts, node) ?? [])[0];
 }
 
 function findNodeObstacle({ hasSystemd }: SetupFacts, { name, report }: SetupNode): string | undefined {
   if (report === undefined) return undefined;
   const { isInstalled, isRunning, needsSystemd, hasDisk, path, device } = report.sbd;
-  if (device === undefined)
+  if (device === undefined) {
     return `${name} has no watchdog device ${path}. Load its driver, such as iTCO_wdt or ipmi_watchdog, also in /etc/modules`;
+  }
   if (!isInstalled) return `The package sbd is missing on ${name}. Run there: apt-get install sbd`;
   if (hasDisk) return `sbd on ${name} is set up for a shared disk. Remove SBD_DEVICE from ${SBD_SETTINGS}`;
   if (needsSystemd && !hasSystemd) return `Without systemd, sbd does not start on ${name}`;
@@ -115,7 +118,8 @@ export function planSbd(facts: SetupFacts, members: readonly SetupNode[], conf: 
     };
   }
   if (!wantsWatchdog(facts)) return { changed: [], before: [], stopped: [] };
-  const [timeout, wait] = [minTimeoutSeconds(conf), planWaitSeconds(facts, conf)];
+  const timeout = minTimeoutSeconds(conf);
+  const wait = planWaitSeconds(facts, conf);
   const short = members.filter(({ report }) => (report?.sbd.timeoutSeconds ?? 0) < timeout);
   const line = 'SBD_WATCHDOG_TIMEOUT=';
   const write = `sed -i "/^\\s*${line}/d" ${SBD_SETTINGS} && echo ${line}${timeout} >>${SBD_SETTINGS}`;

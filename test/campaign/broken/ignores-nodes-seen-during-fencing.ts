@@ -10,7 +10,8 @@ export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) 
     ...input,
     states: input.states.filter(({ node }) => !seen.has(node)),
   });
-  for (const decision of decisions)
+  for (const decision of decisions) {
     if (decision.kind === 'blocked' && decision.rule === 'fencing') seen.add(decision.node);
+  }
   return decisions;
 };

@@ -55,8 +55,9 @@ for (const args of [
   ['address', 'add', '10.9.9.1/24', 'dev', 'v0'],
   ['link', 'set', 'v0', 'up'],
   ['neigh', 'replace', NODE, 'lladdr', '02:00:00:00:00:02', 'dev', 'v0', 'nud', 'permanent'],
-])
+]) {
   run('ip', args);
+}
 const seen: Record<string, Observation> = {};
 seen.unblocked = { connect: await tryConnect(1811), blocked: [] };
 seen.masterIpUnblocked = { connect: await tryConnect(1811, MASTER_IP), blocked: [] };

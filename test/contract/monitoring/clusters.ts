@@ -1,7 +1,7 @@
 // Simulated clusters, as the status page and the metrics see them.
 
 import assert from 'node:assert/strict';
-import { viewCluster } from '../../../src/health/observe.ts';
+import { observeStatus } from '../../../src/health/observe.ts';
 import type { ShownCluster } from '../../../src/monitoring/metric.ts';
 import { readLogbook } from '../../../src/report/logbook.ts';
 import { parseCluster, parseCommands } from '../../simulator/scenario/cluster.ts';
@@ -19,7 +19,7 @@ async function simulate(changes: object, ...commands: readonly string[]): Promis
     cluster: parseCluster(JSON.stringify(cluster), 'cluster'),
     commands: parseCommands([...commands, '+6m gnt-ha h1 status', '+30s end'].join('\n'), 'commands'),
     gntHa: async (env) => {
-      const view = await viewCluster(env);
+      const view = await observeStatus(env);
       if (view.kind === 'seen') shown = { ...view, failures: readLogbook(env).failures };
       return { code: 0, output: '' };
     },

@@ -75,8 +75,9 @@ function wordsOf(pid: number): readonly string[] {
 async function until(description: string, isSo: () => boolean): Promise<void> {
   const deadlineMs = performance.now() + WAIT_LIMIT_MS;
   while (!isSo()) {
-    if (performance.now() > deadlineMs)
+    if (performance.now() > deadlineMs) {
       throw new Error(`waited ${WAIT_LIMIT_MS} ms in vain for ${description}`);
+    }
     await sleep(POLL_MS);
   }
 }

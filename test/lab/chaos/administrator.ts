@@ -78,8 +78,9 @@ export class Administrator {
     const fromSeconds = Date.now() / 1_000;
     await work();
     for (const guest of guests) {
-      if (kind === 'stopped' && this.#frozen === undefined)
+      if (kind === 'stopped' && this.#frozen === undefined) {
         await this.chaos.client.waitUntilHeard(guest, { timeoutMs: BOOT_MS });
+      }
       this.leaves.push({ guest, kind, fromSeconds, untilSeconds: Date.now() / 1_000 });
     }
   }

@@ -83,18 +83,23 @@ interface Plan {
 
 async function runRounds(chaos: Chaos, { minutes, seed, hasFaults }: Plan): Promise<void> {
   const untilMs = performance.now() + minutes * 60_000;
-  const [rounds, chores] = [listRounds(seed), listChores(seed)];
+  const rounds = listRounds(seed);
+  const chores = listChores(seed);
   const admin = new Administrator(chaos);
   while (performance.now() < untilMs) {
-    if (hasFaults) await runRound(chaos, rounds.next().value, chores);
-    else await runQuietRound(admin, chores.next().value);
+    if (hasFaults) {
+      await runRound(chaos, rounds.next().value, chores);
+    } else {
+      await runQuietRound(admin, chores.next().value);
+    }
     assertNothingLost(chaos.client.verdict());
     chaos.report('all is well again\n');
   }
-  if (admin.failedCommands.length > 0)
+  if (admin.failedCommands.length > 0) {
     throw new Error(
       `no harm was done, but commands failed without a fault: ${admin.failedCommands.join('; ')}`,
     );
+  }
 }
 
 /** Returns the exit code. */
@@ -123,8 +128,9 @@ async function runAndReport(lab: Lab, plan: Plan): Promise<number> {
   } finally {
     const verdict = client.verdict();
     const absences = [...verdict.guests.values()].flatMap((guest) => guest.absences);
-    for (const [kind, same] of Map.groupBy(events.toSorted(), String))
+    for (const [kind, same] of Map.groupBy(events.toSorted(), String)) {
       console.log(`${String(same.length).padStart(4)}  ${kind}`);
+    }
     console.log(`${String(events.length).padStart(4)}  in all, with the seed ${seed}`);
     console.log(`longest absence: ${Math.max(0, ...absences.map(({ seconds }) => seconds)).toFixed(1)} s`);
     console.log(formatVerdict(verdict).split('\n').at(-1));

@@ -17,8 +17,11 @@ export async function causeReportedFault(
   kind: 'lost uplink' | 'lost storage',
 ): Promise<string> {
   const master = await lab.ganetiMaster();
-  if (kind === 'lost storage') await loseStorage(lab, host);
-  else await lab.exec(host, 'ip link set guest0 down');
+  if (kind === 'lost storage') {
+    await loseStorage(lab, host);
+  } else {
+    await lab.exec(host, 'ip link set guest0 down');
+  }
   const untilMs = performance.now() + REACTION_MS;
   while (master !== undefined && performance.now() < untilMs) {
     if ((await lab.ganetiMaster()) !== master) return `${host}, and the master role moves`;
@@ -43,8 +46,10 @@ export async function acknowledgeIncidents(lab: Lab, master: string): Promise<bo
   const { code, stdout } = await lab.exec(master, ['gnt-ha', 'incidents', '-o', 'json'], { check: false });
   if (code !== 0) return false;
   const incidents: { node: string; status: string; tag: string }[] = JSON.parse(stdout);
-  for (const { node, status, tag } of incidents)
-    if (status !== 'noted' && status !== 'pending')
+  for (const { node, status, tag } of incidents) {
+    if (status !== 'noted' && status !== 'pending') {
       await lab.exec(master, ['gnt-node', 'remove-tags', node, tag], { check: false, timeoutMs: 240_000 });
+    }
+  }
   return incidents.length === 0;
 }

@@ -76,8 +76,9 @@ export async function runRound(chaos: Chaos, round: Round, chores: Iterator<Chor
     const start = async () => admin.attempt(await masterOf(lab), `gnt-instance startup ${guest}`);
     await lab.waitFor(`the start of ${guest}`, start, 300_000, 10_000);
   }
-  if (round.faults.some(({ kind }) => kind === 'guest that cannot start'))
+  if (round.faults.some(({ kind }) => kind === 'guest that cannot start')) {
     await lab.waitFor('all repairs ended', () => allowNewRepairs(chaos), 480_000, 2_000);
+  }
   await waitUntilSettled(lab, client, guests, 480_000);
   await restartGuestsWithoutRuntime(chaos);
 }
@@ -240,8 +241,9 @@ async function endShunning(lab: Lab): Promise<void> {
     for host in ${lab.hosts.join(' ')}; do
       if ${SHUN_PROGRAM} health $host | grep -q WARNING; then ${SHUN_PROGRAM} power-on $host; fi
     done`;
-  for (const host of await lab.hostsOn())
+  for (const host of await lab.hostsOn()) {
     await lab.exec(host, script, { check: false, timeoutMs: 60_000 }).catch(() => undefined);
+  }
 }
 
 /** Kills the matching processes on the first of these hosts that has one. A host only sees its own processes. */
@@ -294,8 +296,9 @@ async function bringNodesIntoService({ lab, report }: Chaos): Promise<true | Not
   // A pause holds back the fencing. It may have been stored by a minority, and come back with it.
   await endPauses(lab, await lab.reachableHost());
   // A lab host boots in seconds. If it then hears of its own fencing, Pacemaker there stops and stays down.
-  if (hostsOn.length < lab.hosts.length && /<fence_event [^>]*status="pending"/.test(await lab.crmMon()))
+  if (hostsOn.length < lab.hosts.length && /<fence_event [^>]*status="pending"/.test(await lab.crmMon())) {
     return new NotYet('a fencing is under way');
+  }
   for (const host of lab.hosts.filter((name) => !hostsOn.includes(name))) {
     report(`${host} is switched on`);
     await lab.boot(host);

@@ -43,7 +43,8 @@ export const INTERVALS: readonly Interval[] = [
 
 /** Undefined if a step did not happen: the death of a plain node brings no new master. */
 export function secondsOf(times: FailureTimes, { from, to }: Interval): number | undefined {
-  const [fromSeconds, toSeconds] = [times[from], times[to]];
+  const fromSeconds = times[from];
+  const toSeconds = times[to];
   return fromSeconds === undefined || toSeconds === undefined ? undefined : toSeconds - fromSeconds;
 }
 

@@ -86,8 +86,9 @@ export async function runGuestDemo(output: Output): Promise<GuestDemoResult> {
 
 /** An interrupted demo has left its disks, and the new lab would boot from them. */
 async function removeOldDisks(lab: Lab): Promise<void> {
-  if (findHolder(lab.paths) !== undefined)
+  if (findHolder(lab.paths) !== undefined) {
     throw new Error(`a lab is up in ${lab.paths.dir}. Run: LAB_DIR=${lab.paths.dir} npm run lab -- down`);
+  }
   await closeLab(lab);
 }
 

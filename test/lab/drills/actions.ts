@@ -78,11 +78,13 @@ export function actionsInScenario(lines: readonly LogLine[]): readonly Action[] 
   return lines.flatMap(({ ms: at, host = '', text }) => {
     const [, resource, ended = ''] = SUCCESS_LINE.exec(text) ?? [];
     const action = ENDED[ended];
-    if (resource !== undefined && action !== undefined)
+    if (resource !== undefined && action !== undefined) {
       return [{ at, host, resource, action, code: 0, reason: undefined }];
+    }
     const [, sick, degradedReason = ''] = DEGRADED.exec(text) ?? [];
-    if (sick !== undefined)
+    if (sick !== undefined) {
       return [{ at, host, resource: sick, action: 'monitor', code: 190, reason: gnh(degradedReason) }];
+    }
     const [, broken, failedAction = '', code, reason = ''] = FAILED.exec(text) ?? [];
     if (broken === undefined) return [];
     return [{ at, host, resource: broken, action: failedAction, code: Number(code), reason: gnh(reason) }];

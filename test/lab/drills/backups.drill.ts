@@ -30,7 +30,8 @@ async function waitForBackups(lab: Lab, host: string, wanted: readonly string[])
   await lab.waitFor(`the backups ${wanted.join(' ')}`, ask, 180_000, 1_000);
 }
 
-const [ARCHIVE, SHOP] = [fullName('archive'), fullName('shop')];
+const ARCHIVE = fullName('archive');
+const SHOP = fullName('shop');
 
 /** Before its transfer has begun, Ganeti gives an export up by itself. */
 async function waitForBackupData(lab: Lab, host: string): Promise<void> {
@@ -122,7 +123,8 @@ drill(
 
     await waitForJob('NODE_SET_PARAMS', 'success');
     assert.notEqual(await client.waitUntilHeard('shop'), third);
-    const [offline, failover] = [await findJob('NODE_SET_PARAMS'), await findJob('INSTANCE_FAILOVER')];
+    const offline = await findJob('NODE_SET_PARAMS');
+    const failover = await findJob('INSTANCE_FAILOVER');
     const seconds = Number(failover?.started) - Number(offline?.ended);
     t.diagnostic(`the failover started ${seconds.toFixed(0)} s after the offline job had ended`);
     assert.ok(Number(failover?.started) < firstPollSeconds, "the failover has waited for luxid's own poll");
@@ -146,7 +148,7 @@ const ROLE_MOVES: Readonly<Record<string, (scene: GuestScene) => Promise<unknown
 };
 
 // Such a job has no locks any more, and would start its guest a second time at its end.
-for (const [who, moveRole] of Object.entries(ROLE_MOVES))
+for (const [who, moveRole] of Object.entries(ROLE_MOVES)) {
   drill(
     `no backup goes on on the old master after ${who} has moved the role`,
     { shop: 'third', web: 'third' },
@@ -165,14 +167,16 @@ for (const [who, moveRole] of Object.entries(ROLE_MOVES))
         1_000,
       );
       await lab.waitFor('no job on the old master', async () => (await findJob()).code === 1, 180_000, 1_000);
-      for (const name of ['shop', 'web'])
+      for (const name of ['shop', 'web']) {
         await client.waitUntilHeard(name, { on: third, timeoutMs: 180_000 });
+      }
       return {
         failures: [{ resource: 'ganeti-master', action: 'monitor', reason: 'GNH108' }],
         isLabSpent: true,
       };
     },
   );
+}
 
 drill(
   'a guest whose node dies during its backup fails over',
@@ -223,8 +227,9 @@ drill(
       ({ summary, started }) => summary.includes('TAGS_SET') && started !== undefined,
     );
     assert.ok(tagging.length > 0, 'no tag was written');
-    for (const { id, started = Number.NaN } of tagging)
+    for (const { id, started = Number.NaN } of tagging) {
       assert.ok(started >= lastEnd, `job ${id} wrote tags before the last guest ran`);
+    }
     return { fenced: [third], offlined: [third] };
   },
 );

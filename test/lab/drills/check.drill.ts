@@ -25,7 +25,7 @@ function apply(change: Change): Promise<unknown> {
   return typeof change === 'string' ? runOn('h1', change)(lab) : change(lab);
 }
 
-for (const { id, status, title = 'its fault', make, mend } of FAULTS)
+for (const { id, status, title = 'its fault', make, mend } of FAULTS) {
   test(`the line ${id} says ${status} for ${title}`, async () => {
     if (!fine.includes(id)) await waitForLine(lab, id, 'ok');
     fine = [];
@@ -38,6 +38,7 @@ for (const { id, status, title = 'its fault', make, mend } of FAULTS)
       await apply(mend);
     }
   });
+}
 
 test('changes that only look alarming are OK, and the master dies as predicted', async () => {
   const filter = '["opcode", ["=", "OP_ID", "OP_INSTANCE_REMOVE"]]';

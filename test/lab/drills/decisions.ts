@@ -148,7 +148,8 @@ function together(all: readonly Decision[], decision: Decision): readonly Decisi
  * scenario.
  */
 export function agree(left: readonly Decision[], right: readonly Decision[]): boolean {
-  const [names, others] = [namesIn(left), namesIn(right)];
+  const names = namesIn(left);
+  const others = namesIn(right);
   const wanted = JSON.stringify(right);
   return (
     names.length === others.length &&

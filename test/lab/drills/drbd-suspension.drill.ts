@@ -49,8 +49,9 @@ drill(
   'a guest that wrote alone without Pacemaker is stopped, and does not fail over to its old copy',
   async (scene) => {
     const { lab, client, master, primary, secondary } = scene;
-    for (const host of [secondary, primary])
+    for (const host of [secondary, primary]) {
       await lab.exec(host, ['systemctl', 'stop', 'pacemaker'], { timeoutMs: 120_000 });
+    }
     await cutMirrors(lab, primary);
     await waitUntilWritesAlone(scene);
     await runOnMaster(lab, 'gnt-instance', 'shutdown', '--timeout=0', 'db');

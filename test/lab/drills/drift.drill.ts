@@ -41,8 +41,9 @@ async function open(): Promise<Lab> {
   const options = { realGuests: true, blockStorage: true, watcher: false };
   return await prepare(await openOwnLab(3, options), async (lab) => {
     await runOnAll(lab, (host) => `ip address add ${oldAddress(host)}/24 dev eth0`);
-    for (const host of lab.hosts)
+    for (const host of lab.hosts) {
       await run(lab, 'h1', `gnt-node modify --force --secondary-ip=${oldAddress(host)} ${fullName(host)}`);
+    }
     await configureBySetup(lab);
   });
 }

@@ -68,8 +68,9 @@ export function drillsOn(options: DrillOptions): Drills {
     const beganMs = performance.now();
     await closeKept();
     const lab = await prepare(await openCluster(cluster), async (opened) => {
-      for (const [name, settings] of Object.entries(update))
+      for (const [name, settings] of Object.entries(update)) {
         await opened.exec('h1', ['pcs', 'resource', 'update', name, ...settings]);
+      }
     });
     t.diagnostic(`${OPENED} ${((performance.now() - beganMs) / 1000).toFixed(0)} s`);
     return lab;
@@ -104,10 +105,14 @@ async function runDrill(
     const master = await lab.ganetiMaster();
     const check = (expected: Expected = {}) => checkInvariants(lab, mark, expected);
     const expected = (await steps({ lab, t, mark, check })) ?? {};
-    if (expected.isUndone) checkHistory(lab, mark, expected);
-    else await check(expected);
-    if (hasScenarios !== false)
+    if (expected.isUndone) {
+      checkHistory(lab, mark, expected);
+    } else {
+      await check(expected);
+    }
+    if (hasScenarios !== false) {
       await agreesWithScenario(expected.scenario ?? title, master, outcomeSince(lab, mark), expected.decided);
+    }
     return expected;
   } catch (error) {
     const isSaved = error instanceof Error && error.message.includes('; evidence in ');
@@ -155,8 +160,9 @@ async function checkHealth(lab: Lab): Promise<Attempt> {
   }
   const nodes = startedOn(xml, 'ganeti-node').toSorted().join(' ');
   const masters = startedOn(xml, 'ganeti-master');
-  if (nodes !== all || masters.length !== 1)
+  if (nodes !== all || masters.length !== 1) {
     return failure(`ganeti-node on ${nodes}, ganeti-master on ${masters.join(' ')}`);
+  }
   const roles = [...(await lab.gntNodeFlags(masters[0])).values()];
   const wrong = roles.filter(({ role }) => role !== 'master' && role !== 'candidate');
   return wrong.length === 0 ? DONE : failure(wrong.map(({ name, role }) => `${name} is ${role}`).join(', '));

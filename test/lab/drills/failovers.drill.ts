@@ -24,8 +24,9 @@ drill(
     const jobs = await lab.gntJobs(master);
     const [first, ...later] = jobs.filter(({ summary }) => /INSTANCE_(FAILOVER|SET_PARAMS)/.test(summary));
     assert.match(first?.summary ?? '', /FAILOVER\(db/);
-    for (const { id, started = Number.POSITIVE_INFINITY } of later)
+    for (const { id, started = Number.POSITIVE_INFINITY } of later) {
       assert.ok(started >= (first?.ended ?? Number.NaN), `job ${id} began before db ran`);
+    }
     const isKilled = jobs.some(
       ({ status, summary }) => status === 'error' && /SET_PARAMS\(web/.test(summary),
     );
@@ -94,8 +95,9 @@ drill(
       `mkdir -p ${POST_HOOKS}; printf '#!/bin/sh\\nsleep 600\\n' >${POST_HOOKS}/slow; chmod +x ${POST_HOOKS}/slow`,
     );
     await lab.kill(third);
-    for (const name of ['shop', 'wiki'])
+    for (const name of ['shop', 'wiki']) {
       assert.notEqual(await client.waitUntilHeard(name, { timeoutMs: 120_000 }), third);
+    }
     assert.match(await run('gnt-ha report --log'), /Its hooks go on/);
     await run(`rm ${POST_HOOKS}/slow; pkill -xf 'sleep 600'`);
     return { fenced: [third], offlined: [third], offlineNow: [third] };

@@ -22,8 +22,9 @@ export async function report(lab: Lab, host: string, fault: object): Promise<voi
 }
 
 export async function watchUplinks(lab: Lab): Promise<void> {
-  for (const host of lab.hosts)
+  for (const host of lab.hosts) {
     await lab.exec(host, `mkdir -p ${DIAGNOSE_DIR} && ln -s ${SHIPPED_DIR}/uplink ${DIAGNOSE_DIR}/`);
+  }
 }
 
 /** Installs the script nfs for every type of file system, because the storage of a lab is a local one. */
@@ -76,9 +77,11 @@ export async function tagsOf(lab: Lab, master: string, host: string): Promise<re
 /** Returns the next master, when Pacemaker has finished its start. */
 export async function waitForNextMaster(lab: Lab, old: string): Promise<string> {
   const find = async (): Promise<string | NotYet> => {
-    for (const host of lab.hosts.filter((name) => name !== old))
-      if ((await lab.exec(host, 'test -e /run/ganeti-ha/master.started', { check: false })).code === 0)
+    for (const host of lab.hosts.filter((name) => name !== old)) {
+      if ((await lab.exec(host, 'test -e /run/ganeti-ha/master.started', { check: false })).code === 0) {
         return host;
+      }
+    }
     return new NotYet(`the master is ${old}`);
   };
   return await lab.waitFor('another master', find, FAULT_TIMEOUT_MS, 2_000);

@@ -80,7 +80,7 @@ esac`,
 esac`,
 };
 
-for (const [title, text] of Object.entries(NO_FENCING))
+for (const [title, text] of Object.entries(NO_FENCING)) {
   test(`a program ${title} is refused`, async () => {
     const script = 'cat > /etc/ganeti/oob-wrong && chmod 755 /etc/ganeti/oob-wrong';
     for (const host of lab.hosts) await lab.exec(host, script, { input: `#!/bin/bash\n${text}\n` });
@@ -95,3 +95,4 @@ for (const [title, text] of Object.entries(NO_FENCING))
     assert.match(off.stderr, /h2\.lab\.test may still be on/);
     assert.equal((await lab.exec('h2', ['test', '-e', '/asked'], { check: false })).code, 1);
   });
+}

@@ -87,13 +87,14 @@ drill(
       /wake its old memory/,
     );
     await killQemu(lab, third, 'shop');
-    for (const command of ['startup', 'reboot', `failover -f -n ${master}`])
+    for (const command of ['startup', 'reboot', `failover -f -n ${master}`]) {
       await assertRefused(
         lab,
         master,
         `gnt-instance ${command} shop`,
         new RegExp(`has a process on ${second}`),
       );
+    }
     await lab.exec(master, 'gnt-instance startup --dry-run --reason=ha-force shop');
     await lab.exec(master, 'ganeti-watcher --wait-children', { check: false, timeoutMs: 90_000 });
     assert.deepEqual(await qemuStates(lab, 'shop'), { [second]: 'running' });
@@ -147,13 +148,14 @@ drill(
       timeoutMs: 120_000,
     });
     await lab.exec(master, `gnt-node modify -O yes ${third}`, { timeoutMs: 90_000 });
-    for (const command of [`failover -f -n ${second}`, `modify --new-primary ${second}`])
+    for (const command of [`failover -f -n ${second}`, `modify --new-primary ${second}`]) {
       await assertRefused(
         lab,
         master,
         `gnt-instance ${command} shop`,
         new RegExp(`may still run on ${third}`),
       );
+    }
     await waitForStatus(lab, new RegExp(`GNH402 shop.* gnt-ha fence ${third}`));
     assert.deepEqual(await qemuStates(lab, 'shop'), { [third]: 'running' });
     assertNeverAway(client, 'shop');

@@ -123,10 +123,11 @@ export async function placeGuests(lab: Lab, placement: Placement): Promise<Hosts
   const created = wanted.filter(({ name }) => !existing.has(name));
   if (created.length > 0) await addGuests(lab, created);
   for (const { name, host, secondary } of wanted) {
-    if (secondary !== undefined && existing.has(name))
+    if (secondary !== undefined && existing.has(name)) {
       await placeMirror(lab, master, { name, host, secondary });
-    else if ((existing.get(name)?.host ?? host) !== host)
+    } else if ((existing.get(name)?.host ?? host) !== host) {
       await lab.exec(master, [...FAILOVER, '-n', fullName(host), fullName(name)], { timeoutMs: 90_000 });
+    }
   }
   const client = listenToGuests(lab);
   try {
@@ -149,12 +150,11 @@ export async function waitUntilSettled(
     const master = await masterOf(lab);
     const configured = await instances(lab, master);
     for (const name of names) {
-      const [states, primary] = [
-        JSON.stringify(await qemuStates(lab, name)),
-        configured.get(name)?.host ?? '',
-      ];
-      if (states !== JSON.stringify({ [primary]: 'running' }))
+      const states = JSON.stringify(await qemuStates(lab, name));
+      const primary = configured.get(name)?.host ?? '';
+      if (states !== JSON.stringify({ [primary]: 'running' })) {
         return new NotYet(`${name} belongs on ${primary}, and QEMU says ${states}`);
+      }
     }
     const { stdout } = await lab.exec(master, ['gnt-ha', 'status', '--all'], { check: false });
     return stdout.includes(`repairs: none needed\n`) || new NotYet(stdout);

@@ -85,7 +85,8 @@ cli.SubmitOpCode(opcodes.OpCode.LoadOpCode(json.loads(sys.argv[1])))
 `;
 
 test('a condition refuses an outdated job of ganeti-ha, and no job of a person', async () => {
-  const [web, why] = [fullName('web'), { source: 'gnt-ha', text: 'drill', nowMs: Date.now() }];
+  const web = fullName('web');
+  const why = { source: 'gnt-ha', text: 'drill', nowMs: Date.now() };
   const submit = async (op: unknown): Promise<string> => {
     const words = ['python3', '-c', RUN_OPCODE, JSON.stringify(op)];
     return (await lab.exec('h1', words, { check: false, timeoutMs: 60_000 })).stderr;
@@ -108,8 +109,9 @@ test('a member is set offline only by force, and Pacemaker knows it at once', as
 });
 
 test('the only other candidate is not drained, switched off or removed', async () => {
-  for (const words of ['modify -D yes', 'power -f off', 'remove'])
+  for (const words of ['modify -D yes', 'power -f off', 'remove']) {
     assert.match(await run(`gnt-node ${words} h3`, 1), /only h3\.lab\.test could take the master role/);
+  }
 });
 
 test('nothing is refused while Pacemaker hangs', async () => {

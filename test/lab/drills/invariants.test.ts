@@ -293,8 +293,11 @@ for (const { title, happened, expected = {}, fails } of CASES) {
     try {
       happened(folder);
       const check = () => checkHistory(folder.lab, folder.mark, expected);
-      if (fails === undefined) check();
-      else assert.throws(check, fails);
+      if (fails === undefined) {
+        check();
+      } else {
+        assert.throws(check, fails);
+      }
     } finally {
       folder.remove();
     }

@@ -14,7 +14,8 @@ import { testInLab } from './own-lab.ts';
 import { waitUntilReady } from './ready.ts';
 
 /** 2001:db8::/32 is reserved for documentation (RFC 3849). Each name keeps the last number of its IPv4 address. */
-const [OLD_PREFIX, PREFIX] = ['192.0.2.', '2001:db8::'];
+const OLD_PREFIX = '192.0.2.';
+const PREFIX = '2001:db8::';
 
 const MASTER_IP = `${PREFIX}100`;
 

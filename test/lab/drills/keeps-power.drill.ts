@@ -86,11 +86,12 @@ drill(
   SHOP,
   async ({ lab, client, master, third }) => {
     // Only so that the drill does not wait three minutes.
-    for (const operation of ['monitor-interval-20s', 'notify-interval-0s', 'stop-interval-0s'])
+    for (const operation of ['monitor-interval-20s', 'notify-interval-0s', 'stop-interval-0s']) {
       await lab.exec(
         master,
         `cibadmin --modify --xml-text '<op id="ganeti-node-${operation}" timeout="15s"/>'`,
       );
+    }
     await waitUntilHealthy(lab);
     await breakAgent(lab, third, 'sleep 600');
     await lab.exec(third, `mv /root/ganeti-node ${AGENT}`);
@@ -175,8 +176,9 @@ async function assertMarked(lab: Lab, master: string, lastBefore: number): Promi
   const jobs = await lab.waitFor('four jobs of the daemon', listJobs, 60_000, 2_000);
   for (const { id } of jobs) {
     const { stdout } = await lab.exec(master, ['cat', `/var/lib/ganeti/queue/job-${id}`]);
-    for (const { input } of JSON.parse(stdout).ops)
+    for (const { input } of JSON.parse(stdout).ops) {
       assert.match(JSON.stringify(input.reason), /\["gnt:daemon:maintd","gnt:daemon:maintd",/);
+    }
   }
 }
 

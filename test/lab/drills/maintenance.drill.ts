@@ -80,13 +80,19 @@ function longestGap(name: string, sinceSeconds: number): number {
   let stopped: number | undefined;
   let longest = 0;
   for (const { t, host, event, value } of readTimeline(lab)) {
-    if (event === 'instances') running.set(host, (value ?? '').split(' ').includes(name));
-    else if (event === 'power-off') running.set(host, false);
-    else continue;
+    if (event === 'instances') {
+      running.set(host, (value ?? '').split(' ').includes(name));
+    } else if (event === 'power-off') {
+      running.set(host, false);
+    } else {
+      continue;
+    }
     if ([...running.values()].includes(true)) {
       if (stopped !== undefined && t > sinceSeconds) longest = Math.max(longest, t - stopped);
       stopped = undefined;
-    } else stopped ??= t;
+    } else {
+      stopped ??= t;
+    }
   }
   return longest;
 }

@@ -8,7 +8,8 @@ import { builtPackage } from '../layer/build.ts';
 
 /** Our package as its next version, without compression. */
 export function packNewer(folder: string): string {
-  const [tree, deb] = [join(folder, 'tree'), join(folder, 'newer.deb')];
+  const tree = join(folder, 'tree');
+  const deb = join(folder, 'newer.deb');
   execFileSync('dpkg-deb', ['--raw-extract', builtPackage() ?? assert.fail('no package'), tree]);
   const control = join(tree, 'DEBIAN/control');
   writeFileSync(control, readFileSync(control, 'utf8').replace(/^Version: .*/m, '$&+1'));

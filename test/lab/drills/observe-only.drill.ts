@@ -84,7 +84,8 @@ async function waitForFailure(t: TestContext, host: string, failedMs: number): P
 
 /** Runs the failures, during which h1 is the master and stays up. */
 async function assertNothingChanges(t: TestContext, fail: () => Promise<void>): Promise<void> {
-  const [mark, jobs] = [markNow(lab), await lab.gntJobs('h1')];
+  const mark = markNow(lab);
+  const jobs = await lab.gntJobs('h1');
   await fail();
   await t.test('nothing was changed', async () => {
     checkHistory(lab, mark);

@@ -37,10 +37,11 @@ export async function openOwnLab(
 ): Promise<Lab> {
   const dir = ownFolder();
   const old = labAt(dir);
-  if (findHolder(old.paths) !== undefined)
+  if (findHolder(old.paths) !== undefined) {
     throw new Error(
       `a lab is up in ${dir}: \`LAB_DIR=${dir} npm run lab -- down\` first, or set another LAB_DIR`,
     );
+  }
   // A killed run may have left disks, and the new lab would use them.
   await closeLab(old);
   if (snapshot !== undefined) await runCommand(['cp', '--archive', `${snapshot}/.`, dir]);
@@ -59,8 +60,9 @@ export async function openOwnLab(
 export async function openCluster(kind: ClusterKind): Promise<Lab> {
   const { hosts, snippet = 'pcs', ...options } = kind;
   const isCommon = hosts === 3 && snippet !== 'crmsh' && !isVagrant;
-  if (!isCommon || process.env.DRILL_SNAPSHOTS !== '1')
+  if (!isCommon || process.env.DRILL_SNAPSHOTS !== '1') {
     return await prepare(await openOwnLab(hosts, options), (lab) => configure(lab, snippet));
+  }
   return await prepare(await openOwnLab(hosts, options, await findSnapshot(kind)), async (lab) => {
     await lab.exec('h1', [...DEADTIME, '--delete']);
     await waitForResources(lab);
@@ -80,9 +82,13 @@ export async function prepare(lab: Lab, work: (lab: Lab) => Promise<void>): Prom
 }
 
 async function configure(lab: Lab, snippet: NonNullable<ClusterKind['snippet']>): Promise<void> {
-  if (snippet === 'setup') await configureBySetup(lab);
-  else if (snippet === 'crmsh') await configureCrmsh(lab);
-  else await configurePcs(lab, {}, snippet);
+  if (snippet === 'setup') {
+    await configureBySetup(lab);
+  } else if (snippet === 'crmsh') {
+    await configureCrmsh(lab);
+  } else {
+    await configurePcs(lab, {}, snippet);
+  }
 }
 
 /** By default a cluster idles for 20 s after its start. */

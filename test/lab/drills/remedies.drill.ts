@@ -80,7 +80,8 @@ step('gnt-ha fence cuts the power of one node, and keeps the one that the quorum
 });
 
 step('of two nodes that were both off, one goes on alone after gnt-ha fence', async () => {
-  const [master, on] = [await masterOf(lab), await lab.hostsOn()];
+  const master = await masterOf(lab);
+  const on = await lab.hostsOn();
   const survivor = on.find((host) => host !== master) ?? assert.fail('no second node');
   await changeNodes(lab, master, `gnt-node remove ${lab.hosts.find((host) => !on.includes(host))}`);
   await Promise.all(on.map((host) => lab.kill(host)));

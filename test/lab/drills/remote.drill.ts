@@ -190,8 +190,9 @@ async function removeAndUndo(lab: Lab): Promise<void> {
   await run(lab, master, 'gnt-ha setup --yes; [ $? = 1 ]');
   assert.doesNotMatch(await lab.crmMon(master), /<node name="h6"|fence-h6/);
   assert.match(await run(lab, master, 'gnt-ha setup --undo --yes'), /^Done/m);
-  for (const host of ['h2', 'h3', 'h4', 'h5'])
+  for (const host of ['h2', 'h3', 'h4', 'h5']) {
     assert.equal(await run(lab, host, 'pidof corosync pacemakerd pacemaker-remoted || true'), '');
+  }
   assert.match(
     await run(lab, master, 'gnt-node list --no-headers -o master_capable,tags h4 h5'),
     /^Y\s+Y\s+$/,

@@ -23,8 +23,9 @@ drill('instances of a fenced node are repaired only as their tags allow', async 
   const [otherHost = '', third = '', victim = ''] = lab.hosts.filter((host) => host !== master);
   const created = instancesOn(victim, otherHost, third);
   await addInstances(lab, created);
-  for (const instance of created.filter(hasData))
+  for (const instance of created.filter(hasData)) {
     await writeToDisk(lab, instance.host, instance.name, dataOf(instance.name));
+  }
   await lab.exec(master, ['gnt-cluster', 'add-tags', `${PREFIX}failover`, 'ocf:repair:mirror-wait:0']);
   const before = await instances(lab);
 
@@ -52,8 +53,9 @@ drill('instances of a fenced node are repaired only as their tags allow', async 
     assert.ok(secondary !== undefined && secondary !== victim, `${name} has a new secondary`);
     assert.equal(readFromDisk(lab, secondary, name), dataOf(name), `${name} is mirrored there`);
   }
-  for (const [name, type] of Object.entries(DONE))
+  for (const [name, type] of Object.entries(DONE)) {
     assert.match(resultsOf(now.get(name)).join(), new RegExp(`^${type}:[^:]+:\\d+:success:[\\d+]+$`), name);
+  }
 
   for (const name of ['shared', 'stopped', 'mirror', 'second']) {
     const { host = '' } = now.get(name) ?? {};
@@ -66,10 +68,12 @@ drill('instances of a fenced node are repaired only as their tags allow', async 
     assert.match(resultsOf(now.get(name)).join(), new RegExp(`^${type}:[^:]+:\\d+:enoperm:$`), name);
     assert.equal(now.get(name)?.host, victim, `${name} was left where it was`);
   }
-  for (const name of ['suspended', 'elsewhere'])
+  for (const name of ['suspended', 'elsewhere']) {
     assert.deepEqual(now.get(name), before.get(name), `${name} is as it was, its tags too`);
-  for (const name of ['local', 'scratch'])
+  }
+  for (const name of ['local', 'scratch']) {
     assert.ok(marksOn(lab, victim).includes(dataOf(name)), `the data of ${name} lie on the dead host`);
+  }
 
   const later = await instances(lab, master);
   assert.deepEqual(tagsOf(later, 'local'), tagsOf(now, 'local'), 'enoperm is noted once');

@@ -66,8 +66,9 @@ step('a replaced master starts no guest although it has the higher serial', asyn
   await runStep(lab, 'h1', `hostname --fqdn >${MASTER_FILE}`);
   const config = { ...(await readConfig('h1')), serial_no: (await readConfig('h3')).serial_no + 10 };
   await lab.exec('h1', `cat >${CONFIG}`, { input: JSON.stringify(config) });
-  for (const daemon of ['ganeti-wconfd', 'ganeti-luxid'])
+  for (const daemon of ['ganeti-wconfd', 'ganeti-luxid']) {
     await runStep(lab, 'h1', `${DAEMON_UTIL} start ${daemon} --no-voting --yes-do-it`);
+  }
   assert.match(
     await runStep(lab, 'h1', '! gnt-instance startup shop 2>&1'),
     /another node has become the master/,

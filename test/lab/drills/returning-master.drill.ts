@@ -117,8 +117,9 @@ async function waitUntilHealed(lab: Lab, bootMark: Mark, old: string, master: st
     async () => {
       const jobs = await lab.gntJobs(master);
       const job = jobs.find(({ id }) => id === String(submitted.job));
-      if (job?.summary !== 'CLUSTER_REDIST_CONF' || job.status !== 'success')
+      if (job?.summary !== 'CLUSTER_REDIST_CONF' || job.status !== 'success') {
         return new NotYet(JSON.stringify(job));
+      }
       const named = (await lab.exec(old, ['cat', '/var/lib/ganeti/ssconf_master_node'])).stdout.trim();
       return named === fullName(master) || new NotYet(`it names ${named}`);
     },
@@ -198,8 +199,9 @@ async function rebootedByFencing(
   await check({ fenced: [victim], offlined, offlineNow: victims });
   if (isOffline) await readmit(lab, victim);
   // Pacemaker cancels the start on another host if the old master rejoins first.
-  if (master === victim)
+  if (master === victim) {
     return { fenced: [victim], scenario: 'a master that is back before its failover begins keeps the role' };
+  }
   return { fenced: [victim], offlined, decided: waysOf(victim, old === victim ? master : undefined) };
 }
 
@@ -220,8 +222,9 @@ async function waitUntilSettled(lab: Lab): Promise<string> {
       const xml = await lab.crmMon();
       const nodes = startedOn(xml, 'ganeti-node');
       const [started, ...otherHosts] = startedOn(xml, 'ganeti-master');
-      if (nodes.length < lab.hosts.length || started === undefined || otherHosts.length > 0)
+      if (nodes.length < lab.hosts.length || started === undefined || otherHosts.length > 0) {
         return new NotYet(`ganeti-node on ${nodes.join(' ')}, ganeti-master on ${started}`);
+      }
       if ((await lab.ganetiMaster()) !== started) return new NotYet(`luxid does not answer on ${started}`);
       const open = (await lab.gntJobs(started)).filter(({ ended }) => ended === undefined);
       return open.length === 0 ? started : new NotYet(JSON.stringify(open));

@@ -209,8 +209,9 @@ async function addNodeBesideDrift(lab: Lab): Promise<void> {
   });
   await changeNodes(lab, 'h1', 'gnt-node add --no-ssh-key-check h3.lab.test');
   assert.equal(await run(lab, 'crm_resource -r fence-h3 -g ip'), '10.0.9.3\n');
-  for (const command of ['gnt-ha check || true', 'gnt-ha setup --dry-run'])
+  for (const command of ['gnt-ha check || true', 'gnt-ha setup --dry-run']) {
     assert.match(await run(lab, command), /repairs.keep-exports is true instead of false/);
+  }
   await run(lab, 'gnt-ha setup --yes');
   assert.equal(await run(lab, 'gnt-cluster list-tags | grep ^ocf:'), 'ocf:node-offline:cooldown:900\n');
 }

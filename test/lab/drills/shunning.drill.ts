@@ -51,12 +51,13 @@ async function listReached(from: string, to: string): Promise<readonly string[]>
 const ALL_PROBES = 8;
 
 async function assertShunned(host: string): Promise<void> {
-  for (const other of lab.hosts.filter((name) => name !== host))
+  for (const other of lab.hosts.filter((name) => name !== host)) {
     assert.deepEqual(
       await Promise.all([listReached(host, other), listReached(other, host)]),
       [[], []],
       other,
     );
+  }
 }
 
 async function bootAndListen(host: string): Promise<void> {

@@ -54,7 +54,8 @@ async function gntHa(host: string, ...words: readonly string[]): Promise<string>
 /** Waits until the mailbox and the webhook have these many messages. They must be the same. Returns the last. */
 async function waitForMessages(count: number): Promise<Received> {
   const ask = async (): Promise<readonly Received[] | NotYet> => {
-    const [mails, posts] = [await receivers.listMails(), await receivers.listPosts()];
+    const mails = await receivers.listMails();
+    const posts = await receivers.listPosts();
     return Math.min(mails.length, posts.length) >= count
       ? mails
       : new NotYet(JSON.stringify({ mails, posts }));
@@ -86,8 +87,9 @@ async function takePictures(page: Page, name: string): Promise<void> {
 }
 
 step('before setup each command says once what to do, and setup ends with the check', async (t) => {
-  for (const command of ['status', 'check', 'report'])
+  for (const command of ['status', 'check', 'report']) {
     assert.match(await gntHa('h1', command), /^[^\n]*gnt-ha setup --mode observe\n$/, command);
+  }
   const output = await runSetup(lab, ...receivers.options);
   for (const line of output.split('\n')) t.diagnostic(line);
   assert.ok(output.slice(0, output.indexOf('[1/')).trim().split('\n').length <= 12);
@@ -127,8 +129,9 @@ async function assertAllSayTheSame(page: Page, mail: Received, killedMs: number)
     assert.equal((await gntHa(host, 'report')).trim(), mail.text, host);
     const status = await gntHa(host, 'status');
     assert.match(status, /^WARNING: /);
-    for (const text of [report.result, ...(report.left ?? [])])
+    for (const text of [report.result, ...(report.left ?? [])]) {
       assert.ok(status.replaceAll(/\.?\n {9,}/g, '. ').includes(text), `${text} in ${status}`);
+    }
   }
   await page.getByRole('heading', { name: 'The cluster has 2 problems' }).waitFor();
   await page.getByText(report.result).waitFor();

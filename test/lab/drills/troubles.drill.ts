@@ -74,10 +74,11 @@ for (const [title, trouble] of [
   ['a node that joins makes no degraded monitor look lost', joinBesideDegradedMonitor],
   ['a monitor starts again after the maintenance mode', loseMonitor],
   ['a fence device starts again when its BMC is back', loseBmc],
-] as const)
+] as const) {
   drill(title, async ({ lab }) => {
     await acceptWeaknesses(lab);
     await trouble(lab);
     await waitUntilReady(lab);
     return undefined;
   });
+}

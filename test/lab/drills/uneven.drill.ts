@@ -54,12 +54,14 @@ drill(
     const run = async (command: string, check = true) =>
       (await lab.exec(master, command, { timeoutMs: 180_000, check })).stdout;
     for (const host of lab.hosts) await lab.exec(host, ['sh', '-e'], { input: LOCAL_PROVIDER });
-    for (const host of [second, third])
+    for (const host of [second, third]) {
       await lab.exec(host, 'truncate -s 1M /srv/install.iso; ip link add br-vlan up type bridge');
+    }
     for (const command of listAdditions(fullName(third))) await run(command);
     const prediction = await run(`gnt-ha check --fail ${third}`, false);
-    for (const name of ['shop', 'vlan', 'balloon'])
+    for (const name of ['shop', 'vlan', 'balloon']) {
       assert.match(prediction, new RegExp(`${name}\\S+ +starts on ${second}`));
+    }
     assert.match(prediction, /zfs\S+ +may stay down: .*repairs\.storage does not declare local as shared/);
 
     await lab.kill(third);

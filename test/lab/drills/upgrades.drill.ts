@@ -32,8 +32,9 @@ before(async () => {
     const debs = new Map([['ganeti-ha', packNewer(folder)]]);
     for (const name of DEBIANS) debs.set(name, await downloadedPackage(name));
     lab = await openCluster({ hosts: 3, snippet: 'setup', realGuests: true });
-    for (const host of lab.hosts)
+    for (const host of lab.hosts) {
       for (const [name, deb] of debs) copyFileSync(deb, join(lab.paths.shared, host, `${name}.deb`));
+    }
   } finally {
     rmSync(folder, { recursive: true });
   }
@@ -54,7 +55,8 @@ const onMaster = async (script: string) => await run(await masterOf(lab), script
 /** Nothing may be fenced or marked offline, no action may fail, and each guest must go on writing. */
 function step(title: string, act: () => Promise<Expected | undefined>): void {
   test(title, async (_t) => {
-    const [client, mark] = [listenToGuests(lab), markNow(lab)];
+    const client = listenToGuests(lab);
+    const mark = markNow(lab);
     try {
       const expected = await act();
       for (const { name, host } of GUESTS) {
@@ -84,14 +86,16 @@ async function install(...names: readonly string[]): Promise<void> {
   }
 }
 
-for (const service of ['ganeti', 'pacemaker', 'corosync'])
+for (const service of ['ganeti', 'pacemaker', 'corosync']) {
   step(`systemctl restart ${service} on the master leaves a working master`, async () => {
     await onMaster(`systemctl restart ${service}`);
     await settle();
   });
+}
 
 step('a newer ganeti-ha is installed on one node after the other, and its daemon takes over', async () => {
-  const [master, old] = [await masterOf(lab), await onMaster(`cat ${MAINTD_PID_FILE}`)];
+  const master = await masterOf(lab);
+  const old = await onMaster(`cat ${MAINTD_PID_FILE}`);
   await install('ganeti-ha');
   const isReplaced = async () => (await run(master, `cat ${MAINTD_PID_FILE}`)) !== old;
   await lab.waitFor('a new maintenance daemon', isReplaced, 60_000, 1_000);

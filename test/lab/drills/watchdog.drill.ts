@@ -162,8 +162,9 @@ async function addQuorumDevice(lab: Lab): Promise<void> {
   assert.match(await setUp(lab, '--set corosync.qdevice=h3.lab.test --dry-run'), /tls: required/);
   await lab.exec('h1', 'test ! -e /etc/corosync/qdevice/net/nssdb');
   assert.match(await setUp(lab, '--set corosync.qdevice=h3.lab.test --set fencing.watchdog=true'), /^Done/m);
-  for (const options of ['--set corosync.qdevice=h3.lab.test', ''])
+  for (const options of ['--set corosync.qdevice=h3.lab.test', '']) {
     assert.match(await setUp(lab, options), IS_SET_UP);
+  }
   const { stdout } = await lab.exec('h3', 'corosync-qnetd-tool -l -v');
   assert.equal(stdout.match(/TLS active:\s+Yes \(client certificate verified\)/g)?.length, 2, stdout);
 }

@@ -44,8 +44,9 @@ function verdictOf(
 ): Verdict {
   const reports = writings.flatMap(reportsOf).sort((left, right) => left.atSeconds - right.atSeconds);
   const disk = Buffer.alloc(200 * SECTOR_BYTES);
-  for (const { record } of reports)
+  for (const { record } of reports) {
     disk.write(record.text.padEnd(SECTOR_BYTES, '\0'), record.number * SECTOR_BYTES);
+  }
   return decideVerdict({ fromSeconds: 0, untilSeconds, reports, disks: new Map([['shop', damage(disk)]]) });
 }
 

@@ -103,8 +103,9 @@ function countTwoWritersSeconds(written: readonly Written[], runs: ReadonlyMap<s
   let lastWriter: string | undefined;
   for (const report of written) {
     const writer = runKey(report);
-    if (!begun.includes(writer)) begun.push(writer);
-    else if (writer !== lastWriter) {
+    if (!begun.includes(writer)) {
+      begun.push(writer);
+    } else if (writer !== lastWriter) {
       const successors = begun.slice(begun.indexOf(writer) + 1).flatMap((key) => runs.get(key) ?? []);
       if (isOnlyReportedLate(report, successors)) continue;
       seconds.add(Math.floor(report.atSeconds));
@@ -134,8 +135,9 @@ export function isNothingLost(verdict: Verdict): boolean {
 }
 
 export function assertNothingLost(verdict: Verdict): void {
-  if (!isNothingLost(verdict))
+  if (!isNothingLost(verdict)) {
     throw new Error(`the guests' records are not safe:\n${formatVerdict(verdict)}`);
+  }
 }
 
 function totalsOf(verdict: Verdict): Pick<GuestVerdict, 'acknowledged' | 'lost' | 'twoWritersSeconds'> {

@@ -51,8 +51,9 @@ export class Bmc {
     const hasChanged = !isDeepStrictEqual(state, this.state);
     this.state = state;
     this.#power.withoutBmc = state.dead;
-    for (const [host, simulator] of this.#simulators)
+    for (const [host, simulator] of this.#simulators) {
       simulator.kill(state.dead.includes(host) ? 'SIGSTOP' : 'SIGCONT');
+    }
     return hasChanged;
   }
 

@@ -27,8 +27,9 @@ export async function removeCgroup(folder: string): Promise<void> {
 
 function removeEmpty(folder: string): true {
   if (!existsSync(folder)) return true;
-  for (const entry of readdirSync(folder, { withFileTypes: true }))
+  for (const entry of readdirSync(folder, { withFileTypes: true })) {
     if (entry.isDirectory()) removeEmpty(join(folder, entry.name));
+  }
   rmdirSync(folder);
   return true;
 }

@@ -140,8 +140,11 @@ export class Machines extends Power {
     const [program = 'true', ...args] = machine?.command('running') ?? [];
     const { status, stdout } = spawnSync(program, args, { encoding: 'utf8', timeout: 10_000 });
     if (status !== 0) return;
-    if (machine !== undefined && stdout.includes(machine.id)) this.#off.delete(host);
-    else this.#off.add(host);
+    if (machine !== undefined && stdout.includes(machine.id)) {
+      this.#off.delete(host);
+    } else {
+      this.#off.add(host);
+    }
   }
 
   /** Stays connected to a machine. Vagrant, or the machine itself, may also switch the power. */
@@ -161,8 +164,11 @@ export class Machines extends Power {
     this.#connections.set(host, ssh);
     ssh.stdin.on('error', () => undefined);
     createInterface({ input: ssh.stdout }).on('line', (line) => {
-      if (line === 'ready') ssh.stdin.write(`${Date.now() / 1000}\n`);
-      else this.#store(host, line);
+      if (line === 'ready') {
+        ssh.stdin.write(`${Date.now() / 1000}\n`);
+      } else {
+        this.#store(host, line);
+      }
     });
     await once(ssh, 'close');
   }
@@ -180,6 +186,8 @@ export class Machines extends Power {
       const temporary = join(this.paths.run, 'mirrored');
       writeFileSync(temporary, base64, 'base64');
       renameSync(temporary, file);
-    } else appendFileSync(file, base64, 'base64');
+    } else {
+      appendFileSync(file, base64, 'base64');
+    }
   }
 }

@@ -53,13 +53,15 @@ export class Namespaces extends Power {
     const settings = ['type', 'bridge', 'stp_state', '0', 'forward_delay', '0', 'mcast_snooping', '0'];
     await ip(['link', 'set', 'lo', 'up']);
     // Without an address of its own, a bridge would change it whenever a host goes.
-    for (const [index, { bridge }] of SWITCHES.entries())
+    for (const [index, { bridge }] of SWITCHES.entries()) {
       await ip(['link', 'add', bridge, 'up', 'address', macAddress(index, 0), ...settings]);
+    }
     await ip(['address', 'add', `${bmcAddress}/24`, 'dev', 'br1']);
     await ip(['address', 'add', `${guestNetwork.clientAddress}/24`, 'dev', 'br2']);
     // Otherwise we would still hear a guest through the port of a host that is cut off.
-    for (const device of ['all', 'default'])
+    for (const device of ['all', 'default']) {
       writeFileSync(`/proc/sys/net/ipv4/conf/${device}/rp_filter`, '1');
+    }
     await runCommand(['mount', '--bind', this.paths.bmc, join(TOOLS, 'mnt')]);
   }
 
@@ -101,8 +103,9 @@ export class Namespaces extends Power {
     const hasSystemd = () =>
       existsSync(`${root}/etc/lab/provisioned`) && existsSync(`${root}/run/systemd/private`);
     while (this.isOn(host) && !hasSystemd()) await sleep(20);
-    if (!this.isOn(host))
+    if (!this.isOn(host)) {
       throw new Error(`${host} ended while booting: see ${host}.console in ${this.paths.run}`);
+    }
   }
 
   /**
@@ -143,10 +146,14 @@ export class Namespaces extends Power {
       unshare.once('exit', (_code, signal) => {
         // After reboot(2) in a pid namespace its init ends with SIGHUP, and after a power-off with SIGINT. unshare
         // passes the signal on.
-        if (this.withoutBmc.includes(host)) this.note(host, 'power-off', 'without-bmc');
-        else if (signal === 'SIGHUP' || signal === 'SIGINT') this.note(host, 'power-off', 'by-itself');
-        if (signal === 'SIGHUP')
+        if (this.withoutBmc.includes(host)) {
+          this.note(host, 'power-off', 'without-bmc');
+        } else if (signal === 'SIGHUP' || signal === 'SIGINT') {
+          this.note(host, 'power-off', 'by-itself');
+        }
+        if (signal === 'SIGHUP') {
           this.#reboot(host).catch((error: unknown) => this.note(host, 'no-boot', String(error)));
+        }
         // This also runs if the host has switched itself off. The veth pair disappears some time after the host's
         // network namespace. The next boot needs its name, so it is deleted here.
         Promise.all(SWITCHES.map(({ port }) => ip(['link', 'del', `${port}-${host}`], false)))

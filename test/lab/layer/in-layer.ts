@@ -19,8 +19,9 @@ export interface InLayerOptions extends Omit<EnterOptions, 'lower' | 'keep'> {
 export async function inLayer(argv: readonly string[], options: InLayerOptions = {}): Promise<CommandResult> {
   const { agents, tools, binds = [], ...rest } = options;
   const deb = agents === false ? undefined : builtPackage();
-  if (deb === undefined && agents === true)
+  if (deb === undefined && agents === true) {
     throw new Error('no build/ganeti-ha_*_amd64.deb: run `npm run package` first');
+  }
   const base = await packageLayer(tools);
   const top = deb === undefined ? [] : (await agentsLayer(base, deb)).lower;
   const project: Bind = { source: projectDir, target: '/project' };

@@ -63,8 +63,9 @@ describe('the lab uses the system of this machine', () => {
       aptPreferences: ['Package: nodejs\nPin: origin deb.nodesource.com\nPin-Priority: 600\n'],
     },
   };
-  for (const [title, facts] of Object.entries(clean))
+  for (const [title, facts] of Object.entries(clean)) {
     it(title, () => assert.deepEqual(checkWith(facts), { kind: 'clean' }));
+  }
 });
 
 describe('the lab installs its own Debian', () => {
@@ -118,8 +119,9 @@ describe('the lab installs its own Debian', () => {
       'its apt has preferences for pacemaker',
     ],
   };
-  for (const [title, [facts, message]] of Object.entries(unclean))
+  for (const [title, [facts, message]] of Object.entries(unclean)) {
     it(title, () => assert.deepEqual(checkWith(facts), { kind: 'unclean', reason: message }));
+  }
 
   it('with the release and mirror of the machine, or Debian 12 and the default mirror', () => {
     assert.equal(releaseFor({ osRelease: DEBIAN_13 }), 'trixie');

@@ -27,8 +27,9 @@ export type Cleanness = { readonly kind: 'clean' } | { readonly kind: 'unclean';
 /** Only a Debian 12 or 13 can be clean. `wanted`: the lab's packages. */
 export function checkSystem(facts: MachineFacts, wanted: readonly string[]): Cleanness {
   const os = variables(facts.osRelease);
-  if (os.get('ID') !== 'debian' || !['12', '13'].includes(os.get('VERSION_ID') ?? ''))
+  if (os.get('ID') !== 'debian' || !['12', '13'].includes(os.get('VERSION_ID') ?? '')) {
     return { kind: 'unclean', reason: `it is ${os.get('PRETTY_NAME') ?? 'no Debian'}` };
+  }
   if (facts.dpkgInterrupted) return { kind: 'unclean', reason: 'dpkg was interrupted' };
   const codename = os.get('VERSION_CODENAME') ?? '';
   const foreign = sourcesIn(facts.aptSources).filter((source) => !isDebians(source, codename));
@@ -137,10 +138,13 @@ function* packageProblems(status: string): Generator<string> {
   for (const [, name, selection, flag, state] of status.matchAll(
     /^Package: (\S+)\n(?:\w+: .*\n)*?Status: (\S+) (\S+) (\S+)$/gm,
   )) {
-    if (selection === 'hold') yield `its package ${name} is held`;
-    else if (flag !== 'ok') yield `its package ${name} has to be installed again`;
-    else if (!['installed', 'config-files', 'not-installed'].includes(state ?? ''))
+    if (selection === 'hold') {
+      yield `its package ${name} is held`;
+    } else if (flag !== 'ok') {
+      yield `its package ${name} has to be installed again`;
+    } else if (!['installed', 'config-files', 'not-installed'].includes(state ?? '')) {
       yield `its package ${name} is ${state}`;
+    }
   }
 }
 

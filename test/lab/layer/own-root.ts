@@ -18,10 +18,11 @@ export async function chooseRoot(wanted: readonly string[]): Promise<void> {
   const machine = machineFacts();
   const system = checkSystem(machine, wanted);
   const release = releaseFor(machine);
-  if (system.kind === 'unclean')
+  if (system.kind === 'unclean') {
     console.error(
       `lab: this machine's own system cannot be used (${system.reason}); the lab has a Debian ${release} of its own`,
     );
+  }
   process.env.LAB_BASE = system.kind === 'clean' ? '' : await ownRoot(release);
 }
 

@@ -272,8 +272,9 @@ function guestActions(ganeti: Ganeti): GuestActions {
         qemu.status = status;
       })(name),
     continueGuest: (name) => {
-      for (const ganetiHost of ganeti.hosts)
+      for (const ganetiHost of ganeti.hosts) {
         if (ganetiHost.guests.has(name)) wakeGuest(ganeti, ganetiHost, name);
+      }
     },
   };
 }
@@ -345,8 +346,11 @@ function findActingMaster(ganeti: Ganeti): GanetiHost | undefined {
 
 function activateMasterIp(ganeti: Ganeti): void {
   const master = findActingMaster(ganeti);
-  if (master === undefined) ganeti.world.log(undefined, 'activate-master-ip: no luxid answers');
-  else runInBackground(bringUpMasterIp(ganeti, createTask(ganeti, master)));
+  if (master === undefined) {
+    ganeti.world.log(undefined, 'activate-master-ip: no luxid answers');
+  } else {
+    runInBackground(bringUpMasterIp(ganeti, createTask(ganeti, master)));
+  }
 }
 
 function configSerial(ganetiHost: GanetiHost): number {

@@ -8,7 +8,8 @@ import { startOnPrimary } from './start-stop.ts';
 import { OpcodeError, type Operation } from './state.ts';
 
 /** How often the job asks both nodes, and how long it bears their silence (lib/masterd/instance.py). */
-const [POLL_MS, ERROR_MS] = [3_000, 60_000];
+const POLL_MS = 3_000;
+const ERROR_MS = 60_000;
 
 /** The `comment` of the opcode is the time of the transfer, in milliseconds. */
 export async function exportInstance(operation: Operation): Promise<null> {
@@ -20,10 +21,11 @@ export async function exportInstance(operation: Operation): Promise<null> {
   checkNotDrained(operation, target);
   await passGate(operation, entry);
   const stops = op.shutdown !== false;
-  if (stops)
+  if (stops) {
     await callOrFail(operation, source, `Could not shutdown instance ${name}`, (to) =>
       stopGuest(ganeti, to, name),
     );
+  }
   const cached = operation.config();
   const startAgain = async (): Promise<void> => {
     if (!stops || entry.admin_state !== 'up') return;
@@ -48,11 +50,12 @@ export async function exportInstance(operation: Operation): Promise<null> {
   }
   const isComplete = backups.delete(name);
   if (!hasSnapshots) await startAgain();
-  if (!isComplete)
+  if (!isComplete) {
     throw new OpcodeError(
       'OpExecError',
       'Export failed, errors in export finalization, disk export: disk(s) 0',
     );
+  }
   return null;
 }
 

@@ -13,7 +13,10 @@ export function instanceOfDisk(uuid: string): string {
 
 export const VOLUME_GROUP = 'xenvg';
 
-export const [BRIDGE, ISO, SHARED_DIR, PROVIDER] = ['br-vlan', '/srv/install.iso', '/srv/shared', 'pool'];
+export const BRIDGE = 'br-vlan';
+export const ISO = '/srv/install.iso';
+export const SHARED_DIR = '/srv/shared';
+export const PROVIDER = 'pool';
 
 /** The disk of an instance has one logical volume, with the name of the disk. */
 export function volumeOf(instance: string): string {

@@ -42,8 +42,9 @@ async function isVoteWon(ganeti: Ganeti, task: Task): Promise<boolean> {
     const given = answers.flatMap((answer) => (answer.kind === 'ok' ? [answer.value] : []));
     const ownVotes = given.filter((name) => name === ownName).length;
     if (2 * ownVotes > names.length) return true;
-    if (2 * (ownVotes + names.length - given.length) <= names.length || asked >= MAX_VOTE_ATTEMPTS)
+    if (2 * (ownVotes + names.length - given.length) <= names.length || asked >= MAX_VOTE_ATTEMPTS) {
       return false;
+    }
     await task.sleep(VOTE_PAUSE_MS);
   }
 }
@@ -147,8 +148,9 @@ export async function startDaemon(
     return { code: 11, text: 'Not master, exiting.' };
   }
   if (daemon === 'ganeti-wconfd' || daemon === 'ganeti-luxid') {
-    if (readConfig(ganetiHost) === undefined)
+    if (readConfig(ganetiHost) === undefined) {
       return { code: 1, text: `${daemon}: cannot load the configuration` };
+    }
     if (!args.noVoting && !isNoVotingConfigured(ganetiHost)) {
       const lost = await holdVote(ganeti, task, daemon);
       if (lost !== undefined) return lost;

@@ -79,8 +79,9 @@ export function settleConnections(ganeti: Ganeti, name: string): void {
   for (const end of ends) {
     const host = findPeerHost(ganeti, end);
     const peer = host && findEnd(host, name);
-    if (peer && [end, peer].every(isConnecting) && canReach(ganeti, end.on, peer.on))
+    if (peer && [end, peer].every(isConnecting) && canReach(ganeti, end.on, peer.on)) {
       connect(ganeti, end, peer);
+    }
   }
 }
 
@@ -91,8 +92,11 @@ function checkLink(ganeti: Ganeti, end: End): void {
   if (isWanted && findLivePeer(ganeti, end) !== undefined) {
     link.timeout?.timer.cancel();
     link.timeout = undefined;
-  } else if (!isWanted || canReach(ganeti, end.on, link.peer)) loseConnection(ganeti, end);
-  else link.timeout ??= startTimeout(ganeti, end, (ganeti.faults.drbdNoticeMs ?? NOTICE_MS)[role]);
+  } else if (!isWanted || canReach(ganeti, end.on, link.peer)) {
+    loseConnection(ganeti, end);
+  } else {
+    link.timeout ??= startTimeout(ganeti, end, (ganeti.faults.drbdNoticeMs ?? NOTICE_MS)[role]);
+  }
 }
 
 function startTimeout(ganeti: Ganeti, end: End, ms: number): DrbdLink['timeout'] {
@@ -195,20 +199,25 @@ function checkPromotion(ganeti: Ganeti, end: End): boolean | 'ask' {
 export function promote(ganeti: Ganeti, end: End, done: (isPromoted: boolean) => void): void {
   const { on, name, device } = end;
   const finish = (isPromoted: boolean): void => {
-    if (isPromoted) Object.assign(device, { role: 'Primary', isOnlyConsistent: false });
-    else ganeti.world.log(on.host, `${name}: DRBD refuses to promote the copy here`);
+    if (isPromoted) {
+      Object.assign(device, { role: 'Primary', isOnlyConsistent: false });
+    } else {
+      ganeti.world.log(on.host, `${name}: DRBD refuses to promote the copy here`);
+    }
     device.isPromoting = false;
     ganeti.settleMirrors();
     done(isPromoted);
   };
   const answer = checkPromotion(ganeti, end);
   device.isPromoting = answer === 'ask';
-  if (answer !== 'ask') finish(answer);
-  else
+  if (answer !== 'ask') {
+    finish(answer);
+  } else {
     callFencePeer(ganeti, on, name, (isAllowed) => {
       if (isAllowed) on.peerOutdated.add(name);
       finish(isAllowed);
     });
+  }
 }
 
 /**

@@ -9,7 +9,8 @@ import type { Ganeti, GanetiHost } from './state.ts';
 const FOREVER_MS = 1e12;
 
 /** How long the program needs to start, and how often the script looks for its answer. */
-const [START_MS, POLL_MS] = [100, 200];
+const START_MS = 100;
+const POLL_MS = 200;
 
 /** The script's lock. */
 const LOCK = `${DRBD_CALLS_DIR}/lock`;

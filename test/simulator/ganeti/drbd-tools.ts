@@ -104,18 +104,22 @@ async function runDrbdsetup(ganeti: Ganeti, on: GanetiHost, args: readonly strin
   );
   if (end === undefined) return exited(10, '', `${object}: Failure: (158) Unknown resource`);
   const { name, device } = end;
-  if (command === 'disk-options')
+  if (command === 'disk-options') {
     device.hasPolicy = isPolicyEnforced(on) || option === `--fencing=${FENCING_POLICY}`;
-  else if (command === 'outdate') outdate(ganeti, on, name);
-  else if (command === 'resume-io') resumeIo(ganeti, end);
-  else if (command === 'disconnect' && args.includes('--force')) {
+  } else if (command === 'outdate') {
+    outdate(ganeti, on, name);
+  } else if (command === 'resume-io') {
+    resumeIo(ganeti, end);
+  } else if (command === 'disconnect' && args.includes('--force')) {
     ganeti.world.log(on.host, `${name}: DRBD is disconnected by force`);
     device.isStandAlone = true;
     loseConnection(ganeti, end);
   } else if (command === 'down') {
     await ganeti.world.clock.sleep(findUnnoticedMs(ganeti, on, name));
     if (!takeDown(ganeti, on, name)) return exited(11, '', 'Device is held open by someone');
-  } else return exited(20, '', `drbdsetup: ${command} is not simulated`);
+  } else {
+    return exited(20, '', `drbdsetup: ${command} is not simulated`);
+  }
   settleMirrors(ganeti);
   return exited(0, '');
 }

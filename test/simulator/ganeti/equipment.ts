@@ -29,12 +29,13 @@ export function listStorage(ganeti: Ganeti, { host }: GanetiHost, kind: 'groups'
 
 /** Ganeti checks only this before it moves or starts an instance. Throws OpcodeError. */
 export function checkBridges(ganeti: Ganeti, node: string, { needs }: InstanceEntry): void {
-  if (needs?.includes('bridge') && lacks(ganeti, node, 'bridge'))
+  if (needs?.includes('bridge') && lacks(ganeti, node, 'bridge')) {
     throw new OpcodeError(
       'OpPrereqError',
       `Error checking bridges on destination node '${node}': Missing bridges ${BRIDGE}`,
       'environment_error',
     );
+  }
 }
 
 /** Whether the node reaches the disks of an instance on shared storage. */
@@ -51,6 +52,7 @@ export function canRun(ganeti: Ganeti, { host }: GanetiHost, entry: InstanceEntr
 
 /** Throws OpcodeError if the node cannot create a logical volume. */
 export function checkVolumes(ganeti: Ganeti, node: string): void {
-  if (lacks(ganeti, node, 'volume-group') || lacks(ganeti, node, 'working-lvm'))
+  if (lacks(ganeti, node, 'volume-group') || lacks(ganeti, node, 'working-lvm')) {
     throw new OpcodeError('OpExecError', `Can't create block device on node ${node}: simulated`);
+  }
 }

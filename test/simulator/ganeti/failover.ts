@@ -75,12 +75,14 @@ async function failover(ganeti: Ganeti, task: Task, isNoVoting: boolean): Promis
     // Ganeti also counts offline nodes in the total (run on a real cluster).
     if (2 * poll.answered <= list('node_list').length) return failed(NO_MAJORITY);
   }
-  if (oldMaster === ownName)
+  if (oldMaster === ownName) {
     return failed(
       `This commands must be run on the node where you want the new master to be. ${ownName} is already the master`,
     );
-  if (!list('master_candidates').includes(ownName))
+  }
+  if (!list('master_candidates').includes(ownName)) {
     return failed('This node is not among the nodes marked as master candidates.');
+  }
   if (!isNoVoting) {
     const { winner } = await pollNodes(ganeti, task, list('node_list'));
     if (winner !== undefined && winner !== oldMaster) {
@@ -196,8 +198,9 @@ async function runThroughNoded(
   if (asked.kind === 'failed') return { code: 1, text: asked.message };
   const deadlineMs = ganeti.world.clock.now() + limitMs;
   while (ended === undefined) {
-    if (ganeti.world.clock.now() >= deadlineMs)
+    if (ganeti.world.clock.now() >= deadlineMs) {
       return { code: 1, text: 'Error while executing the RPC: timed out' };
+    }
     await task.sleep(50);
   }
   return ended;

@@ -100,8 +100,9 @@ function followPowerAndNetwork(ganeti: Ganeti, config: Configuration): void {
     booted: (host) => {
       const ganetiHost = ganeti.hostState(host);
       ganetiHost.bootedMs = world.clock.now();
-      if (host.boot === 1)
+      if (host.boot === 1) {
         world.clock.after(FIRST_RUN_MS, () => startInitialGuests(ganeti, ganetiHost, config));
+      }
       if (ganeti.startAtBoot) runInBackground(startAtBoot(ganeti, ganetiHost));
     },
     poweredOff: (host) => {
@@ -115,8 +116,9 @@ function followPowerAndNetwork(ganeti: Ganeti, config: Configuration): void {
         ganetiHost.blocked,
         ganetiHost.skipped,
         ganetiHost.calls,
-      ])
+      ]) {
         gone.clear();
+      }
     },
     networkChanged: () => settleMirrors(ganeti),
   });
@@ -130,8 +132,9 @@ export const BROKEN_MAINTD = '/etc/simulator/broken-maintd';
 
 /** Runs the real daemon in the background. */
 function startMaintenanceDaemon(world: World, host: SimHost): Outcome {
-  if (host.disk.stat(BROKEN_MAINTD).kind === 'file' || host.disk.fault === 'run-full')
+  if (host.disk.stat(BROKEN_MAINTD).kind === 'file' || host.disk.fault === 'run-full') {
     return { kind: 'exited', code: 1, stdout: '', stderr: 'it ended with code 1', durationMs: 0 };
+  }
   const run = async (env: Env): Promise<void> => {
     await runMaintenanceDaemon(env, { noVoting: true });
   };

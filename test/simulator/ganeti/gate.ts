@@ -13,7 +13,8 @@ import {
 } from './instance-hook.ts';
 import { OpcodeError, type Operation } from './state.ts';
 
-const [TIMEOUT_MS, POLL_MS] = [30_000, 100];
+const TIMEOUT_MS = 30_000;
+const POLL_MS = 100;
 
 /** `target`: the node that gets the guest, where Ganeti runs the hook too. Throws OpcodeError if a hook refuses. */
 export async function passGate(operation: Operation, entry: InstanceEntry, target?: string): Promise<void> {
@@ -24,8 +25,9 @@ export async function passGate(operation: Operation, entry: InstanceEntry, targe
   const receiver = ganeti.world.host(target ?? primary);
   if (receiver?.on && receiver !== host) await runHook(operation, receiver, call);
   await runHook(operation, host, call);
-  if (op.OP_ID === 'OP_INSTANCE_MIGRATE' && hasMasterRole(host.disk))
+  if (op.OP_ID === 'OP_INSTANCE_MIGRATE' && hasMasterRole(host.disk)) {
     host.disk.write(`${MIGRATIONS_DIR}/${name}`, `${uptimeSeconds(host.disk)}`);
+  }
 }
 
 async function runHook({ ganeti, task }: Operation, host: SimHost, call: HookCall): Promise<void> {

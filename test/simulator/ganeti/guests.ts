@@ -36,8 +36,9 @@ export function startGuest(
 ): void {
   const found = ganetiHost.guests.get(name);
   if (found !== undefined) {
-    if (found.status !== 'running')
+    if (found.status !== 'running') {
       ganeti.world.log(ganetiHost.host, `${name} is not started: it has a process here, ${found.status}`);
+    }
     return;
   }
   const qemu: Qemu = { status: 'prelaunch', memory, startsPaused: how === 'paused' };
@@ -46,8 +47,11 @@ export function startGuest(
   ganetiHost.userDown.delete(name);
   ganetiHost.poweredOff.delete(name);
   ganetiHost.exitsAtReboot.delete(name);
-  if (how === 'run') runGuest(ganeti, ganetiHost, name, qemu);
-  else ganeti.world.log(ganetiHost.host, `${name} has a process here, prelaunch`);
+  if (how === 'run') {
+    runGuest(ganeti, ganetiHost, name, qemu);
+  } else {
+    ganeti.world.log(ganetiHost.host, `${name} has a process here, prelaunch`);
+  }
 }
 
 /** From now on this process writes to the disk, and acknowledges its writes. */
@@ -67,8 +71,11 @@ function runGuest(ganeti: Ganeti, ganetiHost: GanetiHost, name: string, qemu: Qe
   for (const { guests } of ganeti.hosts) {
     const other = guests.get(name);
     if (other === undefined || other === qemu) continue;
-    if (other.status === 'running') noteDamage(ganeti, ganetiHost, name, 'two-writers');
-    else if (other.status !== 'inmigrate') other.hasOldMemory = true;
+    if (other.status === 'running') {
+      noteDamage(ganeti, ganetiHost, name, 'two-writers');
+    } else if (other.status !== 'inmigrate') {
+      other.hasOldMemory = true;
+    }
   }
   settleMirrors(ganeti);
 }
@@ -115,15 +122,19 @@ export function endGuests(ganeti: Ganeti, ganetiHost: GanetiHost): void {
     ganetiHost.poweredOff,
     ganetiHost.backups,
     ganetiHost.drbd,
-  ])
+  ]) {
     inRun.clear();
+  }
 }
 
 /** QMP's `cont`, with which Ganeti's abort wakes the source. QEMU does not ask whether the guest has moved on. */
 export function wakeGuest(ganeti: Ganeti, ganetiHost: GanetiHost, name: string): void {
   const qemu = ganetiHost.guests.get(name);
-  if (qemu === undefined) ganetiHost.runtimes.delete(name);
-  else if (qemu.status !== 'running' && qemu.status !== 'inmigrate') runGuest(ganeti, ganetiHost, name, qemu);
+  if (qemu === undefined) {
+    ganetiHost.runtimes.delete(name);
+  } else if (qemu.status !== 'running' && qemu.status !== 'inmigrate') {
+    runGuest(ganeti, ganetiHost, name, qemu);
+  }
 }
 
 /** For a small instance and a fast network. */
@@ -148,8 +159,9 @@ export function beginTransfer(
   if (source === undefined) return 'Instance not running, cannot migrate';
   if (source.migration === 'active') return "There's a migration process in progress";
   if (source.status === 'inmigrate') return 'Guest is waiting for an incoming migration';
-  if (source.status === 'postmigrate')
+  if (source.status === 'postmigrate') {
     return "Can't migrate the vm that was paused due to previous migration";
+  }
   source.migration = 'active';
   source.transfer = { to, beganMs: ganeti.world.clock.now() };
   ganeti.world.log(from.host, `${name}: its transfer to ${to.host.name} begins`);
@@ -184,7 +196,9 @@ function continueTransfer(ganeti: Ganeti, transfer: Transfer, restMs: number, si
       failTransfer(ganeti, from, name);
     } else if (restMs > TRANSFER_STEP_MS) {
       continueTransfer(ganeti, transfer, restMs - TRANSFER_STEP_MS, 0);
-    } else completeTransfer(ganeti, transfer, target);
+    } else {
+      completeTransfer(ganeti, transfer, target);
+    }
   });
 }
 
@@ -206,6 +220,9 @@ function completeTransfer(ganeti: Ganeti, { name, from, to, source }: Transfer, 
   ganeti.world.log(from.host, `${name} migrates live to ${to.host.name}`);
   target.startsPaused = startsPaused;
   target.status = status === 'running' ? 'paused' : status;
-  if (status === 'running' && !startsPaused) runGuest(ganeti, to, name, target);
-  else ganeti.world.log(to.host, `${name} has arrived, ${target.status}`);
+  if (status === 'running' && !startsPaused) {
+    runGuest(ganeti, to, name, target);
+  } else {
+    ganeti.world.log(to.host, `${name} has arrived, ${target.status}`);
+  }
 }

@@ -45,8 +45,9 @@ async function moveInstance(operation: Operation): Promise<null> {
     );
   }
   const target = nodeEntryOf(operation, String(op.target_node)).name;
-  if (target === source)
+  if (target === source) {
     throw prerequisiteError(`Instance ${name} is already on the node ${target}`, 'wrong_state');
+  }
   checkOnline(operation, target);
   checkNotDrained(operation, target);
   checkVmCapable(operation, target);
@@ -63,8 +64,11 @@ async function moveInstance(operation: Operation): Promise<null> {
   await task.sleep(COPY_MS);
   const copied = await callInstanceNode(operation, source, (ganetiHost) => ganetiHost.copies.get(name));
   const arrived = await callInstanceNode(operation, target, (ganetiHost) => {
-    if (copied.kind === 'ok' && copied.value !== undefined) ganetiHost.copies.set(name, copied.value);
-    else removeCopy(ganeti, ganetiHost, name);
+    if (copied.kind === 'ok' && copied.value !== undefined) {
+      ganetiHost.copies.set(name, copied.value);
+    } else {
+      removeCopy(ganeti, ganetiHost, name);
+    }
   });
   if (copied.kind === 'failed' || arrived.kind === 'failed') {
     throw new OpcodeError('OpExecError', 'Errors during disk copy: Failed to transfer instance data');
@@ -102,8 +106,9 @@ async function setPrimaryNode(operation: Operation): Promise<null> {
   const { name, primary_node: source } = entry;
   const target = nodeEntryOf(operation, String(op.pnode)).name;
   const found = await callInstanceNode(operation, source, ({ guests }) => guests.has(name));
-  if (target !== source && found.kind === 'ok' && found.value)
+  if (target !== source && found.kind === 'ok' && found.value) {
     throw prerequisiteError(`Instance is still running on ${source}`, 'wrong_state');
+  }
   await passGate(operation, entry);
   await operation.save(withInstance(config(), withPrimary(entry, target), now()));
   return null;
@@ -114,8 +119,9 @@ async function replaceDisks(operation: Operation): Promise<null> {
   const { op, ganeti, config, now } = operation;
   const entry = instanceOf(operation);
   const { name, primary_node: primary, secondary_node: old } = entry;
-  if (entry.disk_template !== 'drbd' || old === undefined)
+  if (entry.disk_template !== 'drbd' || old === undefined) {
     throw prerequisiteError('Can only run replace disks for DRBD8-based instances', 'wrong_input');
+  }
   if (op.mode !== 'replace_new_secondary') {
     throw prerequisiteError(
       `the simulated Ganeti does not support the mode ${String(op.mode)}`,
@@ -175,15 +181,17 @@ async function finishReplacement(
   };
   if (isEarlyRelease) await releaseOld();
   operation.keepNodeLocks(isEarlyRelease ? [] : [primary, old, fresh]);
-  if (!(await waitForSync(operation, entry)))
+  if (!(await waitForSync(operation, entry))) {
     throw new OpcodeError('OpExecError', 'DRBD device disk/0 is degraded!');
+  }
   if (!isEarlyRelease) await releaseOld();
   if (entry.admin_state !== 'up') await shutDownDisks(operation, { ...entry, secondary_node: fresh });
 }
 
 function checkNewSecondary(operation: Operation, entry: InstanceEntry, fresh: string): void {
-  if (fresh === entry.primary_node)
+  if (fresh === entry.primary_node) {
     throw prerequisiteError('The specified node is the primary node of the instance', 'wrong_input');
+  }
   if (fresh === entry.secondary_node) {
     throw prerequisiteError(
       'The specified node is already the secondary node of the instance',
@@ -225,8 +233,9 @@ async function waitForSync(
     const answer = await callInstanceNode(operation, primary, (to) => readDrbdStatus(ganeti, to, name));
     if (answer.kind === 'failed' || answer.value === undefined) {
       log(` - WARNING: Can't get any data from node ${primary}`);
-      if (++silent >= RESYNC_WAIT.silentTries)
+      if (++silent >= RESYNC_WAIT.silentTries) {
         throw new OpcodeError('RemoteError', `Can't contact node ${primary} for mirror data, aborting.`);
+      }
       await task.sleep(RESYNC_WAIT.silentMs);
       continue;
     }
@@ -236,8 +245,9 @@ async function waitForSync(
       log(` - INFO: - device disk/0: ${percent.toFixed(2)}% done, some time remaining (estimated)`);
       const leftMs = (ganeti.resyncs.get(name)?.endMs ?? 0) - ganeti.world.clock.now();
       await task.sleep(Math.max(1, Math.min(RESYNC_WAIT.maxMs, leftMs)));
-    } else if (isDegraded && degraded++ < RESYNC_WAIT.degradedTries) await task.sleep(RESYNC_WAIT.degradedMs);
-    else {
+    } else if (isDegraded && degraded++ < RESYNC_WAIT.degradedTries) {
+      await task.sleep(RESYNC_WAIT.degradedMs);
+    } else {
       log(` - INFO: Instance ${name}'s disks are in sync`);
       return !isDegraded;
     }
@@ -280,8 +290,11 @@ async function recreateDisks(operation: Operation): Promise<null> {
     await callOrFail(operation, node, `Can't create block device on node ${node}`, (ganetiHost) => {
       const blank = { installation: 0, state: 'blank', disk: entry.disk } as const;
       forgetDrbd(ganetiHost, name);
-      if (hasLocalDisks(entry)) ganetiHost.copies.set(name, blank);
-      else ganeti.shared.set(name, blank);
+      if (hasLocalDisks(entry)) {
+        ganetiHost.copies.set(name, blank);
+      } else {
+        ganeti.shared.set(name, blank);
+      }
       ganeti.world.log(ganetiHost.host, `${name}: empty disks`);
     });
   }
@@ -292,10 +305,12 @@ async function recreateDisks(operation: Operation): Promise<null> {
 async function activateDisks(operation: Operation): Promise<null> {
   const entry = instanceOf(operation);
   checkOnline(operation, entry.primary_node);
-  if (!(await assembleDisks(operation, entry, { needsSecondary: true })))
+  if (!(await assembleDisks(operation, entry, { needsSecondary: true }))) {
     throw new OpcodeError('OpExecError', 'Cannot activate block devices');
-  if (operation.op.wait_for_sync === true && !(await waitForSync(operation, entry)))
+  }
+  if (operation.op.wait_for_sync === true && !(await waitForSync(operation, entry))) {
     throw new OpcodeError('OpExecError', 'Some disks of the instance are degraded!');
+  }
   return null;
 }
 
@@ -332,8 +347,9 @@ async function reinstall(operation: Operation): Promise<null> {
       installation: newestInstallation(operation, name) + 1,
       state: 'good',
     };
-    if (!hasLocalDisks(entry)) ganeti.shared.set(name, fresh);
-    else {
+    if (!hasLocalDisks(entry)) {
+      ganeti.shared.set(name, fresh);
+    } else {
       ganetiHost.copies.set(name, fresh);
       const peer = secondary === undefined ? undefined : ganeti.findHost(secondary);
       if (peer?.copies.has(name) === true) {

@@ -80,8 +80,13 @@ export function listRealInstances(ganeti: Ganeti, config: Configuration): readon
 export function createCopies(ganeti: Ganeti, config: Configuration): void {
   for (const entry of Object.values(config.instances)) {
     const copy: DiskCopy = { installation: 1, state: 'good', disk: entry.disk };
-    if (!hasLocalDisks(entry)) ganeti.shared.set(entry.name, copy);
-    else for (const ganetiHost of nodesOf(ganeti, entry)) ganetiHost.copies.set(entry.name, copy);
+    if (!hasLocalDisks(entry)) {
+      ganeti.shared.set(entry.name, copy);
+    } else {
+      for (const ganetiHost of nodesOf(ganeti, entry)) {
+        ganetiHost.copies.set(entry.name, copy);
+      }
+    }
     ganeti.mirrors.set(
       entry.name,
       nodesOf(ganeti, entry).map(({ host }) => host.ganetiName),
@@ -167,8 +172,9 @@ export function instanceOf({ op, config }: Operation, name: unknown = op.instanc
 /** Returns a node's entry in the configuration. Throws OpcodeError if it does not exist. */
 export function nodeEntryOf({ config }: Operation, name: string): NodeEntry {
   const node = findNode(config(), name);
-  if (node === undefined)
+  if (node === undefined) {
     throw new OpcodeError('OpPrereqError', `Node '${name}' not known`, 'unknown_entity');
+  }
   return node;
 }
 
@@ -177,8 +183,9 @@ export function checkOnline(operation: Operation, name: string, detail = "Can't 
 }
 
 export function checkNotDrained(operation: Operation, name: string): void {
-  if (nodeEntryOf(operation, name).drained)
+  if (nodeEntryOf(operation, name).drained) {
     throw prerequisiteError(`Can't use drained node ${name}`, 'wrong_state');
+  }
 }
 
 export function checkVmCapable(operation: Operation, name: string): void {
@@ -213,8 +220,9 @@ export async function checkDown(
       'environment_error',
     );
   }
-  if (nodeAnswer.value)
+  if (nodeAnswer.value) {
     throw prerequisiteError(`Instance ${entry.name} is running, ${detail}`, 'wrong_state');
+  }
 }
 
 /** Also checks the bridges, as Ganeti does next. Throws OpcodeError. */
@@ -276,8 +284,9 @@ export function allocatorOf(
   const { op, config } = operation;
   const hasAllocator = typeof op.iallocator === 'string' && op.iallocator !== '';
   const hasNode = typeof op[nodeSlot] === 'string';
-  if (hasAllocator && hasNode)
+  if (hasAllocator && hasNode) {
     throw prerequisiteError('Do not specify both, iallocator and node', 'wrong_input');
+  }
   if (hasNode) return undefined;
   const name = hasAllocator ? String(op.iallocator) : config().cluster.default_iallocator;
   if (name !== '') return name;

@@ -129,6 +129,7 @@ export function releaseLocks({ locks, pendingLocks, jobs }: GanetiHost, id: numb
 
 /** Gives back the locks of all other nodes. */
 export function keepNodeLocks({ locks }: GanetiHost, id: number, nodes: readonly string[]): void {
-  for (const [name, owner] of locks)
+  for (const [name, owner] of locks) {
     if (owner === id && !name.startsWith(INSTANCE_LOCK) && !nodes.includes(name)) locks.delete(name);
+  }
 }

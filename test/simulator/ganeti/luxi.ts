@@ -128,8 +128,9 @@ function changeQueue(
       if (first === isQueueDrained(ganetiHost) && first === false) {
         throw new OpcodeError('GenericError', `${DATA_DIR}/queue/drain: does not exist`);
       }
-      if (!setQueueDrained(ganeti, ganetiHost, first === true))
+      if (!setQueueDrained(ganeti, ganetiHost, first === true)) {
         throw new OpcodeError('GenericError', 'No space left on device');
+      }
       return true;
     }
     default:
@@ -288,8 +289,9 @@ class DaemonStream implements Stream {
   }
 
   #take(frame: string): void {
-    if (isSubmission(this.#process.daemon, frame))
+    if (isSubmission(this.#process.daemon, frame)) {
       this.#ganeti.faults.onSubmission?.(this.#ganetiHost.host, JSON.parse(frame));
+    }
     this.#handle(frame);
   }
 

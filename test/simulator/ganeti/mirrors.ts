@@ -71,8 +71,9 @@ function findSkippedPeers(
   const connected = findConnectedEnds(ganeti, name);
   return ganeti.hosts.flatMap((writer) => {
     const own = writer.copies.get(name);
-    if (writer.guests.get(name)?.status !== 'running' || own?.state !== 'good' || !isSelected(writer))
+    if (writer.guests.get(name)?.status !== 'running' || own?.state !== 'good' || !isSelected(writer)) {
       return [];
+    }
     if (isWriteBlocked(ganeti, writer, name)) return [];
     // A copy from before a reinstallation is no longer written, so it cannot fall behind.
     const peers = ganeti.hosts.filter(({ copies }) => copies.get(name)?.installation === own.installation);
@@ -174,8 +175,9 @@ export interface DrbdStatus {
 export function readDrbdStatus(ganeti: Ganeti, ganetiHost: GanetiHost, name: string): DrbdStatus | undefined {
   const device = ganetiHost.drbd.get(name);
   if (device === undefined) return undefined;
-  if (ganetiHost.failedDisks.has(name))
+  if (ganetiHost.failedDisks.has(name)) {
     return { is_degraded: true, ldisk_status: LOCAL_DISK.faulty, sync_percent: null };
+  }
   const isSyncing = device.link?.connection.startsWith('Sync') === true;
   const isUpToDate = readDiskState(ganetiHost, name) === 'UpToDate';
   return {

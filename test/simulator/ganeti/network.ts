@@ -33,8 +33,11 @@ const BLOCK_RENEWAL_MS = 5_000;
 export function isBlocked({ world }: Ganeti, from: GanetiHost, { host }: GanetiHost): boolean {
   const nowMs = world.clock.now();
   const isRefused = nowMs < (from.blocked.get(host.address) ?? 0) && !world.connected(from.host, host);
-  if (isRefused) from.blocked.set(host.address, nowMs + BLOCK_RENEWAL_MS);
-  else from.blocked.delete(host.address);
+  if (isRefused) {
+    from.blocked.set(host.address, nowMs + BLOCK_RENEWAL_MS);
+  } else {
+    from.blocked.delete(host.address);
+  }
   return isRefused || nowMs < (from.skipped.get(host.address) ?? 0);
 }
 

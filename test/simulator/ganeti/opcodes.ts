@@ -169,8 +169,9 @@ async function changeTags(operation: Operation): Promise<null> {
     throw new OpcodeError('OpPrereqError', `Tag(s) ${missing.join(', ')} not found`, 'unknown_entity');
   }
   const wrong = tags.find((tag) => !TAG.test(tag));
-  if (wrong !== undefined)
+  if (wrong !== undefined) {
     throw new OpcodeError('OpPrereqError', `Tag '${wrong}' is not valid`, 'wrong_input');
+  }
   const left = tagged.tags.filter((tag) => !tags.includes(tag));
   await save(tagged.with(isRemoval ? left : [...tagged.tags, ...new Set(missing)]));
   return null;
@@ -265,8 +266,9 @@ async function executeOpcode(operation: Operation): Promise<unknown> {
     }
     case 'OP_CLUSTER_ACTIVATE_MASTER_IP': {
       const activated = await bringUpMasterIp(ganeti, task);
-      if (activated.kind === 'failed')
+      if (activated.kind === 'failed') {
         throw new OpcodeError('OpExecError', `Could not activate the master IP: ${activated.message}`);
+      }
       return null;
     }
     case 'OP_CLUSTER_DEACTIVATE_MASTER_IP':
@@ -286,8 +288,9 @@ async function executeOpcode(operation: Operation): Promise<unknown> {
 /** Throws OpcodeError if the node does not exist. */
 function nodeOf(config: Configuration, name: unknown): NodeEntry {
   const node = typeof name === 'string' ? findNode(config, name) : undefined;
-  if (node === undefined)
+  if (node === undefined) {
     throw new OpcodeError('OpPrereqError', `Node ${String(name)} not found`, 'unknown_entity');
+  }
   return node;
 }
 

@@ -62,8 +62,9 @@ export function answerTcp(
   if (daemon === undefined) return { kind: 'accepts', tls: false };
   // On Debian, rapi listens only on the loopback address.
   if (daemon === 'ganeti-rapi' && from !== to) return { kind: 'refuses' };
-  if (daemon === 'ganeti-noded' && ganeti.world.clock.now() < (from.skipped.get(to.host.address) ?? 0))
+  if (daemon === 'ganeti-noded' && ganeti.world.clock.now() < (from.skipped.get(to.host.address) ?? 0)) {
     return { kind: 'refuses' };
+  }
   const process = to.daemons.get(daemon);
   if (process === undefined) return { kind: 'refuses' };
   if (!isResponding(process)) return { kind: 'hangs' };
@@ -115,7 +116,8 @@ function toHookResults(name: string, output: unknown): unknown {
 
 /** Runs the real hook, except for the question about files: a simulated host has all but those that it lacks. */
 function runCheckHook(ganeti: Ganeti, to: GanetiHost, vars: unknown): Promise<unknown> {
-  const [{ world }, { host }] = [ganeti, to];
+  const { world } = ganeti;
+  const { host } = to;
   const request = JSON.parse(Object(vars).GANETI_MAINTD_REQUEST);
   const isSurvey = request.kind === 'report-equipment';
   const { surveyMs } = ganeti.faults;

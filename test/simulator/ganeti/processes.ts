@@ -45,8 +45,9 @@ export function removeStartingProcess(ganetiHost: GanetiHost, pid: number): void
   process.isRunning = false;
   ganetiHost.starting.delete(pid);
   ganetiHost.host.pids.delete(pid);
-  for (const file of ['comm', 'cmdline', 'stat', 'status'])
+  for (const file of ['comm', 'cmdline', 'stat', 'status']) {
     ganetiHost.host.disk.remove(`/proc/${pid}/${file}`);
+  }
 }
 
 /** The start time of a process in `/proc` is counted in units of 10 ms (USER_HZ). */
@@ -72,12 +73,14 @@ export function addDaemonProcess(ganeti: Ganeti, ganetiHost: GanetiHost, daemon:
   ganetiHost.staleSockets.delete(daemon);
   host.pids.set(pid, {
     signal: (signal) => {
-      if (signal === 'SIGKILL') endDaemon(ganeti, ganetiHost, daemon, 'killed');
-      else if (isResponding(running))
+      if (signal === 'SIGKILL') {
+        endDaemon(ganeti, ganetiHost, daemon, 'killed');
+      } else if (isResponding(running)) {
         world.clock.after(
           SIGTERM_MS,
           () => running.isRunning && endDaemon(ganeti, ganetiHost, daemon, 'terminated'),
         );
+      }
     },
   });
   host.disk.put(`${RUN_DIR}/${daemon}.pid`, `${pid}\n`);
@@ -102,8 +105,11 @@ export function endDaemon(
   ganetiHost.daemons.delete(daemon);
   host.pids.delete(running.pid);
   for (const file of ['comm', 'cmdline', 'stat']) host.disk.remove(`/proc/${running.pid}/${file}`);
-  if (ending === 'terminated') host.disk.remove(`${RUN_DIR}/${daemon}.pid`);
-  else ganetiHost.staleSockets.add(daemon);
+  if (ending === 'terminated') {
+    host.disk.remove(`${RUN_DIR}/${daemon}.pid`);
+  } else {
+    ganetiHost.staleSockets.add(daemon);
+  }
   if (daemon === 'ganeti-wconfd') {
     ganetiHost.memory = undefined;
     ganetiHost.distributedSsconf = undefined;
@@ -137,8 +143,9 @@ export function endAllDaemons(ganetiHost: GanetiHost): void {
   for (const pid of [...ganetiHost.starting.keys()]) removeStartingProcess(ganetiHost, pid);
   for (const running of gone) {
     running.isRunning = false;
-    for (const file of ['comm', 'cmdline', 'stat'])
+    for (const file of ['comm', 'cmdline', 'stat']) {
       ganetiHost.host.disk.remove(`/proc/${running.pid}/${file}`);
+    }
     for (const onChange of [...running.listeners]) onChange();
   }
 }

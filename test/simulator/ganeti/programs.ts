@@ -159,8 +159,9 @@ async function ip(ganeti: Ganeti, task: Task, { args }: Command): Promise<Progra
       : [];
     return { code: 0, text: '', out: JSON.stringify(info) };
   }
-  if (args[1] !== 'del' || !ganetiHost.host.addresses.has(address))
+  if (args[1] !== 'del' || !ganetiHost.host.addresses.has(address)) {
     return { code: 2, text: 'RTNETLINK answers' };
+  }
   removeAddress(ganeti, ganetiHost, address);
   return { code: 0, text: '' };
 }

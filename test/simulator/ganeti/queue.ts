@@ -170,8 +170,9 @@ const DEAD_JOBS_POLL_MS = 307_000;
  */
 export function resumeQueue(ganeti: Ganeti, ganetiHost: GanetiHost): void {
   const luxid = ganetiHost.daemons.get('ganeti-luxid');
-  for (const job of ganetiHost.jobs.values())
+  for (const job of ganetiHost.jobs.values()) {
     if (job.status === 'queued' && !ganetiHost.running.has(job.id)) startJob(ganeti, ganetiHost, job.id);
+  }
   ganetiHost.inheritedJobs = listBegunJobs(ganetiHost);
   const poll = (): void => {
     if (luxid?.isRunning !== true) return;
@@ -187,8 +188,9 @@ function listBegunJobs({ jobs }: GanetiHost): readonly number[] {
 
 /** luxid does this at each poll, and when a job filter has changed (JQScheduler.hs, updateStatusAndScheduleSomeJobs). */
 function rereadJobs(ganeti: Ganeti, ganetiHost: GanetiHost): void {
-  for (const job of ganetiHost.jobs.values())
+  for (const job of ganetiHost.jobs.values()) {
     if (isUnfinished(job) && !ganetiHost.running.has(job.id)) failDeadJob(ganeti, ganetiHost, job);
+  }
   ganetiHost.inheritedJobs = listBegunJobs(ganetiHost).filter((id) => ganetiHost.inheritedJobs.includes(id));
 }
 
@@ -208,8 +210,9 @@ export function handleDaemonEnd(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: 
     process.cancelled = true;
     ganetiHost.running.delete(id);
     releaseLocks(ganetiHost, id);
-    if (job !== undefined && !isQueued)
+    if (job !== undefined && !isQueued) {
       finishJob(ganeti, ganetiHost, job, 'error', 'wconfd does not answer any more');
+    }
   }
 }
 
@@ -314,8 +317,9 @@ async function waitForDependencies(ganeti: Ganeti, task: Task, id: number): Prom
     for (const dependency of Array.isArray(op.depends) ? op.depends : []) {
       const [requiredId, wanted]: readonly unknown[] = Array.isArray(dependency) ? dependency : [];
       const requiredJob = (): SimJob | undefined => ganetiHost.jobs.get(Number(requiredId));
-      for (let job = requiredJob(); job !== undefined && isUnfinished(job); job = requiredJob())
+      for (let job = requiredJob(); job !== undefined && isUnfinished(job); job = requiredJob()) {
         await task.sleep(LOCK_POLL_MS);
+      }
       while (ganetiHost.inheritedJobs.includes(Number(requiredId))) await task.sleep(LOCK_POLL_MS);
       const ended = requiredJob()?.status;
       const accepted: readonly unknown[] = Array.isArray(wanted) ? wanted : [];
@@ -389,8 +393,9 @@ function otherCandidates(ganeti: Ganeti, ganetiHost: GanetiHost): readonly Ganet
   const config = ganetiHost.memory ?? readConfig(ganetiHost);
   return Object.values(config?.nodes ?? {}).flatMap((node) => {
     const peer = node.master_candidate && !node.offline ? ganeti.findHost(node.name) : undefined;
-    if (peer === undefined || peer === ganetiHost || !ganeti.world.connected(ganetiHost.host, peer.host))
+    if (peer === undefined || peer === ganetiHost || !ganeti.world.connected(ganetiHost.host, peer.host)) {
       return [];
+    }
     return peer.daemons.get('ganeti-noded')?.state === 'working' ? [peer] : [];
   });
 }

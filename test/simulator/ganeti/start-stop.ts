@@ -35,8 +35,9 @@ export async function startInstance(operation: Operation): Promise<null> {
     if (!isRunning) await checkMemory(operation, entry.primary_node, entry, 'starting instance');
   }
   await passGate(operation, entry);
-  if (entry.admin_state !== 'up' && op.no_remember !== true)
+  if (entry.admin_state !== 'up' && op.no_remember !== true) {
     await operation.save(withInstance(config(), started, now()));
+  }
   if (!isPrimaryOffline) await startOnPrimary(operation, started, { needsSecondary: op.force !== true });
   return null;
 }
@@ -57,8 +58,9 @@ export async function stopInstance(operation: Operation): Promise<null> {
   if (!isPrimaryOffline || op.ignore_offline_nodes !== true) checkOnline(operation, on);
   if (op.admin_state_source === 'user') {
     const errorText = `Error checking instance '${name}'`;
-    if (!(await callOrFail(operation, on, errorText, ({ userDown }) => userDown.has(name))))
+    if (!(await callOrFail(operation, on, errorText, ({ userDown }) => userDown.has(name)))) {
       throw prerequisiteError(`Instance '${name}' was not shutdown by the user`, 'wrong_state');
+    }
   }
   if (entry.admin_state === 'up' && op.no_remember !== true) {
     await operation.save(withInstance(config(), { ...entry, admin_state: 'down' }, now()));
@@ -91,13 +93,14 @@ export async function assembleDisks(
   const { ganeti } = operation;
   const { name, primary_node: primary, secondary_node: secondary } = entry;
   await markDisks(operation, name, true);
-  if (secondary === undefined)
+  if (secondary === undefined) {
     return await callOrFail(
       operation,
       primary,
       NOT_ACTIVATED,
       ({ copies }) => copies.get(name)?.state !== 'incomplete' && canAttach(ganeti, primary, entry),
     );
+  }
   const activate = async (node: string): Promise<boolean> => {
     const answer = await callInstanceNode(operation, node, (ganetiHost) => {
       activateDrbd(ganeti, ganetiHost, name);
@@ -124,8 +127,9 @@ const HANDSHAKE = { tries: 15, pauseMs: 1_000 };
 async function waitForHandshake(operation: Operation, node: string, name: string): Promise<boolean> {
   for (let tries = 0; ; tries++) {
     const answer = await callInstanceNode(operation, node, ({ drbd }) => drbd.get(name)?.link !== undefined);
-    if (answer.kind === 'failed' || answer.value || tries === HANDSHAKE.tries)
+    if (answer.kind === 'failed' || answer.value || tries === HANDSHAKE.tries) {
       return answer.kind === 'ok' && answer.value;
+    }
     await operation.task.sleep(HANDSHAKE.pauseMs);
   }
 }
@@ -137,13 +141,17 @@ async function promoteOn(operation: Operation, node: string, name: string): Prom
   const results: boolean[] = [];
   const asked = await callInstanceNode(operation, node, (ganetiHost) => {
     const end = findEnd(ganetiHost, name);
-    if (end === undefined) results.push(false);
-    else promote(operation.ganeti, end, (isPromoted) => results.push(isPromoted));
+    if (end === undefined) {
+      results.push(false);
+    } else {
+      promote(operation.ganeti, end, (isPromoted) => results.push(isPromoted));
+    }
     return end;
   });
   if (asked.kind === 'failed') return false;
-  while (results.length === 0 && asked.value?.on.drbd.get(name) === asked.value?.device)
+  while (results.length === 0 && asked.value?.on.drbd.get(name) === asked.value?.device) {
     await operation.task.sleep(DRBD_POLL_MS);
+  }
   return results[0] === true;
 }
 

@@ -14,8 +14,9 @@ const PAUSE_FILE = `${DATA_DIR}/watcher.pause`;
 
 /** `gnt-cluster watcher pause`. The file on each host has the end of the pause, in seconds since the epoch. */
 export function pauseWatcher({ world }: Ganeti, ms: number): void {
-  for (const host of world.hosts)
+  for (const host of world.hosts) {
     host.disk.put(PAUSE_FILE, `${wallClockSeconds(host, world.clock.now() + ms, SCENARIO_START_MS)}\n`);
+  }
 }
 
 function isPaused({ world }: Ganeti, { host }: GanetiHost): boolean {
@@ -38,8 +39,9 @@ export async function runWatcher(
   const isMaster = readSsconfMaster(ganetiHost) === ganetiHost.host.ganetiName;
   // rapi is the only daemon that it asks for an answer (lib/watcher/__init__.py, IsRapiResponding).
   const rapi = ganetiHost.daemons.get('ganeti-rapi');
-  if (isMaster && rapi !== undefined && rapi.state !== 'working')
+  if (isMaster && rapi !== undefined && rapi.state !== 'working') {
     endDaemon(ganeti, ganetiHost, 'ganeti-rapi', rapi.state === 'refusing' ? 'terminated' : 'killed');
+  }
   for (const daemon of isMaster ? [...wanted, ...master] : wanted) {
     if (ganetiHost.daemons.has(daemon)) continue;
     const started = await startDaemon(ganeti, task, daemon, { noVoting: false, forceNode: false });
@@ -59,10 +61,8 @@ function planInstanceJobs(ganeti: Ganeti, ganetiHost: GanetiHost): readonly Opco
     ganeti.world.connected(ganetiHost.host, to.host);
   return listRealInstances(ganeti, config).flatMap(({ entry }): readonly Opcode[] => {
     const { name } = entry;
-    const [primary, secondary] = [
-      ganeti.findHost(entry.primary_node),
-      ganeti.findHost(entry.secondary_node ?? ''),
-    ];
+    const primary = ganeti.findHost(entry.primary_node);
+    const secondary = ganeti.findHost(entry.secondary_node ?? '');
     if (entry.admin_state !== 'up' || !answers(primary)) return [];
     if (primary.userDown.has(name)) return [{ OP_ID: 'OP_INSTANCE_SHUTDOWN', instance_name: name }];
     // luxid does not list a process without a runtime file (run, 3.0.2).

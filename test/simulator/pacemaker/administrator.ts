@@ -191,8 +191,9 @@ function nodeCommands(
       const origin = findMember(cluster, requester);
       const client = `stonith_admin.${origin.host.nextPid()}`;
       // `stonith_admin` finds no daemon to talk to.
-      if (origin.partition === undefined)
+      if (origin.partition === undefined) {
         return cluster.world.log(origin.host, `fencing: ${action} ${node} not requested: no Pacemaker here`);
+      }
       void fence(cluster, { origin, target: findMember(cluster, node), action, client }, watcher);
     },
     confirm: (node, requester, typed = node) => {
@@ -215,8 +216,11 @@ function statusCommands(cluster: Cluster, changed: (partition: Partition) => voi
     },
     setAttribute: (node, name, value) => {
       const member = findMember(cluster, node);
-      if (value === undefined) member.attributes.delete(name);
-      else member.attributes.set(name, value);
+      if (value === undefined) {
+        member.attributes.delete(name);
+      } else {
+        member.attributes.set(name, value);
+      }
       if (member.partition !== undefined) changed(member.partition);
     },
   };

@@ -38,8 +38,9 @@ export async function changeCib(
   }
   changeConstraint(cluster, member, sharing, request);
   const adminEpoch = /admin_epoch="(\d+)"/.exec(request)?.[1];
-  if (adminEpoch !== undefined)
+  if (adminEpoch !== undefined) {
     for (const peer of sharing) peer.properties = { ...peer.properties, adminEpoch: Number(adminEpoch) };
+  }
   if (member.properties === before) return true;
   for (const peer of sharing) writeCib(cluster, peer);
   changed(member.partition);

@@ -8,10 +8,14 @@ import type { Cluster, Configuration, Member } from './model.ts';
 export function writeCib(cluster: Cluster, member: Member): void {
   if (member.isRemote || member.unwrittenRun === member.run) return;
   const { disk } = member.host;
-  const [before, text] = [disk.read(CIB_FILE), cibXml(cluster, member)];
+  const before = disk.read(CIB_FILE);
+  const text = cibXml(cluster, member);
   if (before.kind === 'text' && before.text === text) return;
-  if (disk.checkWritable('/var/lib/pacemaker').kind === 'failed') member.unwrittenRun = member.run;
-  else disk.put(CIB_FILE, text, { mode: 0o600 });
+  if (disk.checkWritable('/var/lib/pacemaker').kind === 'failed') {
+    member.unwrittenRun = member.run;
+  } else {
+    disk.put(CIB_FILE, text, { mode: 0o600 });
+  }
 }
 
 export function cibXml({ configuration, members }: Cluster, member: Member): string {
@@ -98,8 +102,11 @@ export function setProperty(
 ): void {
   const { adminEpoch, version, sets } = newestProperties(members);
   const pairs = new Map(sets.get(set));
-  if (value === undefined) pairs.delete(name);
-  else pairs.set(name, value);
+  if (value === undefined) {
+    pairs.delete(name);
+  } else {
+    pairs.set(name, value);
+  }
   const properties = { adminEpoch, version: version + 1, sets: new Map([...sets, [set, pairs]]) };
   for (const member of members) member.properties = properties;
 }

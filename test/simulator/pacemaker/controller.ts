@@ -87,8 +87,9 @@ export class Controller {
     if (failed.length === 0) return SCHEDULE_MS;
     const most = this.#cluster.configuration.fencingWaits ? MAX_ATTEMPTS.value : MAX_FENCING_ATTEMPTS;
     const givenUp = failed.filter(([, count]) => count >= most);
-    for (const [name, count] of givenUp)
+    for (const [name, count] of givenUp) {
       this.#cluster.world.log(partition.dc?.host, `fencing: ${name} given up after ${count} attempts`);
+    }
     if (givenUp.length < failed.length || partition.stale) return RETRY_MS;
     // The next change starts a new attempt, or the periodic recheck if nothing changes.
     this.#scheduleRecheck(partition, RECHECK_MS);
@@ -108,16 +109,19 @@ export class Controller {
   }
 
   #startMonitoring(partition: Partition): void {
-    for (const member of runningMembers(partition, this.#cluster.members))
+    for (const member of runningMembers(partition, this.#cluster.members)) {
       updateMonitors(this.#cluster, member, this.changed);
+    }
     this.#scheduleRecheck(partition);
   }
 
   #forgetOldFailures(partition: Partition): void {
     const nowMs = this.#cluster.world.clock.now();
-    for (const recorded of listFailed(partition))
-      if (nowMs - recorded.lastFailureMs >= FAILURE_TIMEOUT_MS)
+    for (const recorded of listFailed(partition)) {
+      if (nowMs - recorded.lastFailureMs >= FAILURE_TIMEOUT_MS) {
         update(recorded, { failCount: 0, banned: false, fatal: false });
+      }
+    }
   }
 
   /** Computes a new transition when the next failure expires (failure-timeout). */

@@ -247,8 +247,9 @@ export class SimCorosync implements Corosync {
       storeSequence(daemon, this.#world.hosts.indexOf(daemon.host) + 1);
     }
     this.#listener.formed(membership, restarted);
-    if (this.#options.lastManStanding)
+    if (this.#options.lastManStanding) {
       this.#world.clock.after(LAST_MAN_STANDING_MS, () => this.#lowerExpectedVotes(membership));
+    }
   }
 
   #lowerExpectedVotes(membership: CorosyncMembership): void {

@@ -234,8 +234,9 @@ export function addCrmPrograms(
       await world.clock.sleep(takesMs);
       if (fault === 'fail') return exited(1, '', `${name}: Connection timed out`);
       const member = memberOf(host);
-      if (member?.partition === undefined)
+      if (member?.partition === undefined) {
         return exited(EXIT_DISCONNECTED, disconnected, `error: ${name}: Not connected`);
+      }
       const { partition } = member;
       return answer({ cluster, changed, setPermanent, member, partition, args, input });
     });
@@ -327,9 +328,11 @@ function runCrmAttribute(call: ProgramCall): Outcome {
     setProperty(sharing, set, name, value);
     for (const peer of sharing) writeCib(cluster, peer);
     changed(now);
-  } else if (name === 'standby' && options.get('--lifetime') !== 'reboot')
+  } else if (name === 'standby' && options.get('--lifetime') !== 'reboot') {
     setPermanent(options.get('--node') ?? member.name, name, value);
-  else setAttribute(call, options.get('--node') ?? member.name, name, value);
+  } else {
+    setAttribute(call, options.get('--node') ?? member.name, name, value);
+  }
   return exited(0, '');
 }
 
@@ -346,10 +349,12 @@ async function runChange({ cluster, member, args, input, changed }: ProgramCall)
 
 function runCibadmin(call: ProgramCall): Outcome | Promise<Outcome> {
   const { cluster, member, partition, args } = call;
-  if (['--modify', '--delete', '--delete-all'].some((option) => args.includes(option)))
+  if (['--modify', '--delete', '--delete-all'].some((option) => args.includes(option))) {
     return runChange(call);
-  if (args.join() === '--query,--no-children')
+  }
+  if (args.join() === '--query,--no-children') {
     return exited(0, `<cib admin_epoch="${member.properties.adminEpoch}"/>`);
+  }
   if (args.join() === '--query' && !member.isRemote) return exited(0, cibXml(cluster, member));
   return args.includes('--query')
     ? exited(
@@ -377,8 +382,11 @@ function setAttribute(
 ): void {
   const target = cluster.members.find((peer) => peer.name === node);
   if (target?.partition !== partition || target.attributes.get(name) === value) return;
-  if (value === undefined) target.attributes.delete(name);
-  else target.attributes.set(name, value);
+  if (value === undefined) {
+    target.attributes.delete(name);
+  } else {
+    target.attributes.set(name, value);
+  }
   changed(partition);
 }
 
@@ -404,8 +412,11 @@ function optionsOf(args: readonly string[]): ReadonlyMap<string, string> {
   args.forEach((word, index) => {
     const equals = word.indexOf('=');
     const next = args[index + 1];
-    if (word.startsWith('--') && equals > 0) found.set(word.slice(0, equals), word.slice(equals + 1));
-    else if (word.startsWith('-') && next?.startsWith('-') === false) found.set(word, next);
+    if (word.startsWith('--') && equals > 0) {
+      found.set(word.slice(0, equals), word.slice(equals + 1));
+    } else if (word.startsWith('-') && next?.startsWith('-') === false) {
+      found.set(word, next);
+    }
   });
   return found;
 }

@@ -160,8 +160,11 @@ export function updateMonitors(cluster: Cluster, member: Member, changed: Change
   for (const resource of RESOURCES) {
     const { active, failed: broken } = getRecord(member.history, resource);
     const isWanted = active && !broken && !isUnmanaged && configuration.configured;
-    if (!isWanted) stopMonitor(member, resource);
-    else if (!member.monitors.has(resource)) scheduleMonitor(cluster, member, resource, changed);
+    if (!isWanted) {
+      stopMonitor(member, resource);
+    } else if (!member.monitors.has(resource)) {
+      scheduleMonitor(cluster, member, resource, changed);
+    }
   }
 }
 

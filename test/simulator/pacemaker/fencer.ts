@@ -76,8 +76,9 @@ export async function fence(
   // If the member that asked has died or restarted, its fencing operation is lost.
   const isLost = (origin.run !== run || !origin.host.on) && origin !== target;
   if (isLost) {
-    for (const member of cluster.members)
+    for (const member of cluster.members) {
       member.fencings = member.fencings.filter((known) => known !== event);
+    }
     return false;
   }
   event.status = outcome.ok ? 'success' : 'failed';
@@ -94,10 +95,11 @@ export async function fence(
 /** The words that Pacemaker's scheduler logs with a fencing. */
 export function findFencingReason(status: NodeStatus | undefined): string {
   if (status?.seen !== true) return 'node is unclean';
-  if (!status.inCcm)
+  if (!status.inCcm) {
     return status.member.isRemote
       ? 'remote connection is unrecoverable'
       : 'peer is no longer part of the cluster';
+  }
   const failed = RESOURCES.find((resource) => getRecord(status.history, resource).stopFailed);
   return failed === undefined ? 'peer process is no longer available' : `${failed} failed there`;
 }
@@ -163,7 +165,7 @@ export function addStonithAdmin(cluster: Cluster, watcher: FencingWatcher): void
   ];
   cluster.world.programs.set('stonith_admin', async (host, { args: [option = '', node, , tag] }) => {
     const origin = cluster.members.find((member) => member.host === host);
-    if (option === '--list')
+    if (option === '--list') {
       return exited(
         0,
         devices()
@@ -171,10 +173,12 @@ export function addStonithAdmin(cluster: Cluster, watcher: FencingWatcher): void
           .map((id) => `<item name="device">${id}</item>`)
           .join(''),
       );
+    }
     const target = cluster.members.find(({ name }) => name === node);
     const action = { '--fence': 'off', '--unfence': 'on', '--confirm': 'off' }[option];
-    if (origin === undefined || target === undefined || action === undefined)
+    if (origin === undefined || target === undefined || action === undefined) {
       return exited(64, '', 'not simulated');
+    }
     // With a tag, Pacemaker 2.1.5 loses the name of the program.
     const client = `${tag === undefined ? 'stonith_admin' : `(null).${tag}`}.${host.nextPid()}`;
     if (option === '--confirm') {
@@ -238,9 +242,11 @@ function reportResult(
   const isFenced = hasSucceeded && event.action !== 'on';
   const living = observers.filter(({ host, pacemaker }) => host.on && pacemaker === 'running');
   for (const partition of new Set(living.flatMap((member) => member.partition ?? []))) {
-    if (isFenced && target !== undefined) markFenced(partition, target);
-    else if (!hasSucceeded)
+    if (isFenced && target !== undefined) {
+      markFenced(partition, target);
+    } else if (!hasSucceeded) {
       partition.attempts.set(event.target, (partition.attempts.get(event.target) ?? 0) + 1);
+    }
     markChanged(partition);
     watcher.changed(partition);
   }

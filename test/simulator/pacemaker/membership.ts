@@ -76,19 +76,27 @@ export class Membership {
     }
     const fresh = inRing.filter((member) => !known.has(member) || restarted.includes(member));
     this.#synchronize(runningMembers(partition, members));
-    if (!hasDc(partition, inRing)) this.#electDc(partition);
-    else for (const member of fresh) if (member.pacemaker === 'running') this.#join(partition, member);
+    if (!hasDc(partition, inRing)) {
+      this.#electDc(partition);
+    } else {
+      for (const member of fresh) {
+        if (member.pacemaker === 'running') this.#join(partition, member);
+      }
+    }
     markChanged(partition);
     // If a join ends earlier, it triggers a transition itself.
-    if (hasGainedQuorum && lost.length === 0)
+    if (hasGainedQuorum && lost.length === 0) {
       world.clock.after(QUORUM_GAINED_MS, () => this.#changed(partition));
-    else this.#changed(partition);
+    } else {
+      this.#changed(partition);
+    }
   }
 
   /** sbd does not reset a node that never had quorum. */
   #loseQuorum(members: readonly Member[]): void {
-    for (const member of members)
+    for (const member of members) {
       if (member.pacemaker === 'running' && member.partition?.quorate) startWatchdog(this.#cluster, member);
+    }
   }
 
   /** Continues the old partition if its DC is in the membership. Otherwise creates a copy of it. */
@@ -188,8 +196,11 @@ export class Membership {
     if (partition === undefined || member.isRemote) return;
     this.#synchronize(runningMembers(partition, this.#cluster.members));
     markChanged(partition);
-    if (partition.dc === undefined) this.#electDc(partition);
-    else this.#join(partition, member);
+    if (partition.dc === undefined) {
+      this.#electDc(partition);
+    } else {
+      this.#join(partition, member);
+    }
   }
 
   /** Pacemaker has ended on a host. `isClean`: it was shut down cleanly. */
@@ -203,8 +214,11 @@ export class Membership {
       if (isClean) update(status, { expected: 'down', history: newHistory() });
     }
     markChanged(partition);
-    if (fullMembers(partition, this.#cluster.members).length === 0) this.#resetStatus(partition);
-    else if (partition.dc === member) this.#electDc(partition);
+    if (fullMembers(partition, this.#cluster.members).length === 0) {
+      this.#resetStatus(partition);
+    } else if (partition.dc === member) {
+      this.#electDc(partition);
+    }
     // A clean shutdown was part of the current plan, which simply continues.
     if (!isClean || !partition.planning) this.#changed(partition);
   }
@@ -405,7 +419,9 @@ export class Daemons {
     if (status?.join === 'member' && member.partition !== undefined) {
       status.shutdown = true;
       this.#changed(member.partition);
-    } else this.mayLeave(member);
+    } else {
+      this.mayLeave(member);
+    }
   }
 
   leaveCorosync(member: Member): void {

@@ -52,8 +52,9 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
     cancelWaitForAll: (host) => corosync.cancelWaitForAll(host),
   });
   addStonithAdmin(cluster, { changed, fencedButRunning: (member: Member) => daemons.kill(member) });
-  for (const [name, value] of Object.entries(options.properties ?? {}))
+  for (const [name, value] of Object.entries(options.properties ?? {})) {
     setProperty(members, PROPERTY_SET_ID, name, value);
+  }
   for (const member of members) writeCib(cluster, member);
   watchRemoteNodes(cluster, changed);
 

@@ -34,8 +34,9 @@ export function watchRemoteNodes(cluster: Cluster, changed: (partition: Partitio
       for (const status of remote.flatMap(({ name }) => partition.nodes.get(name) ?? [])) {
         const connector = inPartition.find(({ host }) => world.connected(host, status.member.host));
         const step = status.inCcm ? keepConnection : tryConnection;
-        if (step(cluster, partition, status, status.member.pacemaker === 'running' ? connector : undefined))
+        if (step(cluster, partition, status, status.member.pacemaker === 'running' ? connector : undefined)) {
           changed(partition);
+        }
       }
     }
     world.clock.after(CHECK_MS, check);

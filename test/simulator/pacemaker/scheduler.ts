@@ -91,9 +91,13 @@ function planClone(situation: SchedulerInput): {
     }
     const isAllowed = canContinue && mayRun(node, resource, recorded, configuration);
     if (recorded.active && flags.counts) {
-      if (flags.unclean) cloneStops.push({ node: name, gone: true });
-      else if (recorded.stopFailed) continue;
-      else if (!isAllowed || recorded.failed) cloneStops.push({ node: name, gone: false });
+      if (flags.unclean) {
+        cloneStops.push({ node: name, gone: true });
+      } else if (recorded.stopFailed) {
+        continue;
+      } else if (!isAllowed || recorded.failed) {
+        cloneStops.push({ node: name, gone: false });
+      }
     }
     if (!isAllowed || (!quorum && !recorded.active)) continue;
     if (!recorded.probed && !recorded.active) continue;
@@ -152,19 +156,23 @@ function planPromotable(situation: SchedulerInput): MasterPlan {
     if (flags.maintenance || (!configuration.stonithEnabled && recorded.stopFailed)) continue;
     const isAllowed = canContinue && mayRun(node, resource, recorded, configuration);
     const isActiveHere = recorded.active && flags.counts && !flags.unclean;
-    if (isActiveHere && (!isAllowed || recorded.failed)) stops.push(name);
-    else if (isActiveHere) isStaying.add(name);
+    if (isActiveHere && (!isAllowed || recorded.failed)) {
+      stops.push(name);
+    } else if (isActiveHere) {
+      isStaying.add(name);
+    }
     const isMissing = !recorded.active || recorded.failed;
     if (isAllowed && isMissing && quorum && recorded.probed) starts.push(name);
   }
   const promoted = records.filter(({ node, recorded }) => recorded.promoted && node.flags.counts);
   const living = promoted.filter(({ node }) => !node.flags.unclean).map(({ node }) => node.name);
-  if (promoted.some(({ node }) => node.flags.maintenance && node.flags.usable))
+  if (promoted.some(({ node }) => node.flags.maintenance && node.flags.usable)) {
     return {
       ...NO_MASTER_WORK,
       masterStops: stops.filter((name) => !living.includes(name)),
       masterStarts: starts,
     };
+  }
   const target = quorum ? selectPromoted(situation, isStaying) : undefined;
   const demotes = living.filter((name) => name !== target || stops.includes(name));
   const hasUnfenced = promoted.some(({ node }) => node.flags.unclean && !fence.includes(node.name));

@@ -130,8 +130,9 @@ export class Transition {
     if (!this.#mayContinue()) return;
     for (const name of names) {
       const member = this.#memberOf(name);
-      if (member !== undefined && canShutDown(this.#partition, this.#cluster.configuration, name))
+      if (member !== undefined && canShutDown(this.#partition, this.#cluster.configuration, name)) {
         this.#watcher.mayLeave(member);
+      }
     }
   }
 
@@ -140,8 +141,9 @@ export class Transition {
     const to = this.#living(this.#activeBefore);
     await this.#notify({ type: 'pre', operation: 'stop', key: 'stop', active: this.#activeBefore, to });
     await masterStopped;
-    if (this.#mayContinue())
+    if (this.#mayContinue()) {
       await Promise.all(this.#livingStops.map((node) => this.#run(node, 'ganeti-node', 'stop')));
+    }
   }
 
   async #notifyAndStartClone({ probed, fenced, cloneStopped }: FirstActions): Promise<void> {
@@ -195,10 +197,12 @@ export class Transition {
     if (!(await fenced)) return;
     if (plan.fence.length > 0) await this.#cluster.world.clock.sleep(START_AFTER_FENCING_MS);
     // The master role waits for clone starts of the same transition. Stop notifications alone do not delay it.
-    if (plan.cloneStarts.length > 0 && this.#cluster.configuration.masterForm === 'primitive')
+    if (plan.cloneStarts.length > 0 && this.#cluster.configuration.masterForm === 'primitive') {
       await cloneDone;
-    if (plan.masterStops.some((name) => this.#masterOn(name)?.active === true) || !this.#mayContinue())
+    }
+    if (plan.masterStops.some((name) => this.#masterOn(name)?.active === true) || !this.#mayContinue()) {
       return;
+    }
     await Promise.all(plan.masterStarts.map((node) => this.#run(node, 'ganeti-master', 'start')));
     if (plan.masterPromote === undefined || !this.#mayContinue()) return;
     if (plan.masterDemotes.some((name) => this.#masterOn(name)?.promoted === true)) return;
@@ -248,8 +252,9 @@ export class Transition {
   /** If the DC loses a node, it fails the running actions on that node at once (fail_incompletable_actions). */
   async #untilLost(member: Member): Promise<undefined> {
     const { calls } = member;
-    while (member.partition === this.#partition && calls.size > 0)
+    while (member.partition === this.#partition && calls.size > 0) {
       await this.#cluster.world.clock.sleep(LOSS_CHECK_MS);
+    }
     return undefined;
   }
 }

@@ -204,8 +204,9 @@ function* contradictionsIn(cluster: ScenarioCluster): Generator<string> {
     const unknownHost = names.find((name) => !hosts.includes(name));
     if (unknownHost !== undefined) yield `${field}: ${unknownHost} is not one of the hosts`;
   }
-  for (const instance of cluster.instances)
+  for (const instance of cluster.instances) {
     for (const problem of problemsOf(instance, hosts)) yield `instances: ${problem}`;
+  }
   const unable = cluster.candidates.find((host) => cluster.not_master_capable.includes(host));
   if (unable !== undefined) yield `candidates: ${unable} is not master capable`;
   if (!cluster.candidates.includes(cluster.master)) {

@@ -95,8 +95,9 @@ export const faultVerbs: Verbs = {
     usage: 'delivered|lost|twice',
     description: 'what happens to notifications of the clone',
     act: ({ faults }, [mode]) => {
-      if (mode !== 'delivered' && mode !== 'lost' && mode !== 'twice')
+      if (mode !== 'delivered' && mode !== 'lost' && mode !== 'twice') {
         throw new VerbError(`"${mode ?? ''}" is not an allowed value`);
+      }
       faults.notifies = mode;
     },
   },
@@ -125,8 +126,9 @@ export const faultVerbs: Verbs = {
     usage: 'normal|slow|failing|stuck',
     description: 'how jobs behave from now on',
     act: ({ faults }, [mode]) => {
-      if (mode !== 'normal' && mode !== 'slow' && mode !== 'failing' && mode !== 'stuck')
+      if (mode !== 'normal' && mode !== 'slow' && mode !== 'failing' && mode !== 'stuck') {
         throw new VerbError(`"${mode ?? ''}" is not an allowed value`);
+      }
       faults.jobs = mode;
     },
   },
@@ -134,8 +136,9 @@ export const faultVerbs: Verbs = {
     usage: 'normal|exit-1-after|dies',
     description: 'how gnt-cluster master-failover ends from now on',
     act: ({ faults }, [mode]) => {
-      if (mode !== 'normal' && mode !== 'exit-1-after' && mode !== 'dies')
+      if (mode !== 'normal' && mode !== 'exit-1-after' && mode !== 'dies') {
         throw new VerbError(`"${mode ?? ''}" is not an allowed value`);
+      }
       faults.failover = mode;
     },
   },

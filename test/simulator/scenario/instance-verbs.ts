@@ -225,8 +225,9 @@ export const instanceVerbs: Verbs = {
     usage: 'works|hangs|refuses',
     description: 'what hail does from now on, when ganeti-ha asks it',
     act: ({ ganeti }, [mode]) => {
-      if (mode !== 'works' && mode !== 'hangs' && mode !== 'refuses')
+      if (mode !== 'works' && mode !== 'hangs' && mode !== 'refuses') {
         throw new VerbError(`"${mode ?? ''}" is not an allowed value`);
+      }
       ganeti.faults.hail = mode;
     },
   },

@@ -5,7 +5,7 @@ import { NO_HELPER } from '../../../src/drbd/helper.ts';
 import { HANDLER_PROPERTY } from '../../../src/drbd/rules/records.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';
-import { viewCluster } from '../../../src/health/observe.ts';
+import { observeStatus } from '../../../src/health/observe.ts';
 import type { InstanceHealth } from '../../../src/health/rules/instances.ts';
 import { isObserveOnly } from '../../../src/permissions/rules/observe-only.ts';
 import { addGaneti } from '../ganeti/ganeti.ts';
@@ -235,8 +235,9 @@ async function waitForStart(
   let readyMs = MAX_START_MS;
   for (let atMs = START_CHECK_MS; atMs <= readyMs; atMs += START_CHECK_MS) {
     await world.runUntil(atMs);
-    if (readyMs === MAX_START_MS && isComplete())
+    if (readyMs === MAX_START_MS && isComplete()) {
       readyMs = Math.min(readyMs, atMs + 2 * cluster.monitor_seconds * 1_000);
+    }
   }
 }
 
@@ -281,7 +282,7 @@ async function describeHealth({ world, pacemaker }: SimCluster): Promise<string>
     vars: {},
     timeoutMs: 60_000,
     run: async (env) => {
-      const view = await viewCluster(env);
+      const view = await observeStatus(env);
       if (view.kind !== 'seen') return;
       const { state, problems, instances } = view.health;
       const codes = problems.map(({ code, node }) =>

@@ -116,8 +116,9 @@ const pacemakerVerbs: Verbs = {
         timeoutMs: 27 * 60_000,
         run: async (env) => {
           await prepareShutdown({ ...env, log: (_, text) => world.log(host, `ganeti-shutdown: ${text}`) });
-          for (const daemon of ['luxid', 'rapi', 'wconfd', 'confd', 'noded'] as const)
+          for (const daemon of ['luxid', 'rapi', 'wconfd', 'confd', 'noded'] as const) {
             ganeti.stopDaemon(host.name, daemon);
+          }
           pacemaker.shutdownHost(host.name);
         },
       });
@@ -231,8 +232,9 @@ const pacemakerVerbs: Verbs = {
 };
 
 function resourceOf(name: string | undefined): 'ganeti-node' | 'ganeti-master' {
-  if (name !== 'ganeti-node' && name !== 'ganeti-master')
+  if (name !== 'ganeti-node' && name !== 'ganeti-master') {
     throw new VerbError(`"${name ?? ''}" is not a resource`);
+  }
   return name;
 }
 
@@ -388,8 +390,9 @@ const when: Verb = {
     const thenIndex = words.indexOf('then');
     const [verb = '', ...rest] = words.slice(thenIndex + 1);
     const known = thenIndex > 0 && Object.hasOwn(VERBS, verb) ? VERBS[verb] : undefined;
-    if (known === undefined)
+    if (known === undefined) {
       throw new VerbError(`"${words.join(' ')}" has no text, or no command after "then"`);
+    }
     const ms = durationOf(delay);
     const wanted = words.slice(0, thenIndex).join(' ');
     const { log } = world;

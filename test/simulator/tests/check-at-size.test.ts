@@ -7,7 +7,8 @@ import type { Env } from '../../../src/env/env.ts';
 import { parseCluster, parseCommands } from '../scenario/cluster.ts';
 import { runScenario } from '../scenario/scenario.ts';
 
-const [NODES, MEMBERS] = [32, 16];
+const NODES = 32;
+const MEMBERS = 16;
 
 /**
  * What these programs need on a real master of this size, in milliseconds of one core. Measured with Pacemaker 2.1.5, on

@@ -20,10 +20,13 @@ async function ringsAfter({ size = 3, lastManStanding = false }, ...events: Even
   const start = world.hosts.map(({ name }): Event => [0, 'boots', name]);
   for (const [second, event, name] of [...start, ...events]) {
     await world.runUntil(second * 1_000);
-    if (event === 'fails') world.powerOff(host(name));
-    else if (event === 'is cut off') world.cut([host(name)]);
-    else if (event === 'is back') world.heal([host(name)]);
-    else {
+    if (event === 'fails') {
+      world.powerOff(host(name));
+    } else if (event === 'is cut off') {
+      world.cut([host(name)]);
+    } else if (event === 'is back') {
+      world.heal([host(name)]);
+    } else {
       world.powerOn(host(name));
       corosync.start(host(name));
     }

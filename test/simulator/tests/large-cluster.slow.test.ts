@@ -33,6 +33,7 @@ it('of 137 nodes four die: exactly these are marked offline, and their instances
     DEAD,
   );
   assert.match(pacemaker.masterOn().join(), /^h([2-9]|10)$/);
-  for (const host of DEAD)
+  for (const host of DEAD) {
     assert.match(text, new RegExp(`web-${host}.lab.test: sharedfile on (h\\d+), up, runs on \\1\\b(?! h)`));
+  }
 });

@@ -8,7 +8,8 @@ import { makeHosts } from './hosts.ts';
 
 function twoHosts() {
   const { world, host, on } = makeHosts(2);
-  const [h1, h2] = [host('h1'), host('h2')];
+  const h1 = host('h1');
+  const h2 = host('h2');
   world.powerOn(h1);
   world.powerOn(h2);
   return { world, h1, h2, on };
@@ -75,8 +76,9 @@ describe('a simulated process', () => {
     world.programs.set('hangs', () => new Promise(() => {}));
     const kinds: string[] = [];
     const [ending, ms] = await runOn(world, h1, async (env) => {
-      for (const program of ['hangs', 'absent'])
+      for (const program of ['hangs', 'absent']) {
         kinds.push((await env.run({ program, args: [], timeoutMs: 5_000 })).kind);
+      }
     });
     assert.deepEqual([ending, ms, kinds], ['finished', 5_000, ['timed-out', 'not-found']]);
   });

@@ -56,11 +56,12 @@ describe('the commands of a scenario', () => {
     ['soon power-off h3', 1, '"soon" is not a time such as 90s, 1m30s or +10s'],
     ['10s a\n5s b', 2, '5s is before the line above it'],
     ['10s', 1, 'a time without a command'],
-  ] as const)
+  ] as const) {
     it(`are refused with the line number and the reason: ${problem}`, () => {
       const message = `commands, line ${line}: ${problem}; nothing was simulated`;
       assert.throws(() => parseCommands(text, 'commands'), { constructor: ScenarioError, line, message });
     });
+  }
 
   it('accept milliseconds, seconds, minutes and hours', () => {
     assert.deepEqual(['250ms', '1.5s', '1m30s', '2h', '5', 'x', ''].map(parseDuration), [

@@ -165,8 +165,9 @@ function writeAccess(
     },
     rename: (from, to) => {
       const entry = files.get(realPath(from));
-      if (entry === undefined)
+      if (entry === undefined) {
         return { kind: 'failed', message: 'ENOENT: no such file or directory, rename' };
+      }
       const failed = faultOf(from, true) ?? faultOf(to, true);
       if (failed !== undefined) return failed;
       unset(realPath(from));
@@ -187,8 +188,11 @@ function countNames(folders: Map<string, Map<string, number>>, path: string, cha
     const names = folders.get(folder) ?? new Map<string, number>();
     folders.set(folder, names);
     const count = (names.get(name) ?? 0) + change;
-    if (count > 0) names.set(name, count);
-    else names.delete(name);
+    if (count > 0) {
+      names.set(name, count);
+    } else {
+      names.delete(name);
+    }
     if (end === 0) return;
   }
 }

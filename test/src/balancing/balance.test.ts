@@ -46,10 +46,11 @@ const SETTINGS: BalanceSettings = {
 describe('the settings of balancing', () => {
   const ON = 'ocf:balance:on';
 
-  for (const tags of [[], ['production'], ['ocf:balance:threshold:1']])
+  for (const tags of [[], ['production'], ['ocf:balance:threshold:1']]) {
     it(`are missing with the tags [${tags.join(', ')}], so it is off`, () => {
       assert.equal(balanceSettings(tags), undefined);
     });
+  }
 
   it('have defaults', () => {
     assert.deepEqual(balanceSettings(['production', ON]), SETTINGS);
@@ -87,12 +88,13 @@ describe('the settings of balancing', () => {
     ['disk-moves:on', 'there is no such setting'],
     ['load:cpu', 'its value must be mond-xen or mond'],
     ['', 'there is no such setting'],
-  ] as const)
+  ] as const) {
     it(`ignore the tag ocf:balance:${word}, with a warning`, () => {
       const tag = `ocf:balance:${word}`;
       assert.deepEqual(balanceSettings([ON, tag]), SETTINGS);
       assert.equal(listIgnoredTags([ON, tag])[0]?.text, `The cluster tag ${tag} has no effect: ${why}`);
     });
+  }
 });
 
 /** An instance that may move between h3 and h4, the two online nodes of the cluster. */
@@ -179,10 +181,11 @@ describe('hbal', () => {
     ['with a failed repair', { tags: [`${P}result:reinstall:id:1700000000:failure:7`] }],
     ['with an unclear permission', { tags: [`${P}no-failover`] }],
     ['with an unclear repair', { tags: [`${P}pending:failover`] }],
-  ] as const)
+  ] as const) {
     it(`does not move an instance ${why}`, () => {
       assert.equal(excluded(decide(clusterOf([], { instances: [web, movable('fixed', given)] }))), 'fixed');
     });
+  }
 
   it('does not run while a stopped instance has an old copy, to which Ganeti would move it', () => {
     const observed = { state: { kind: 'stopped' }, mirror: 'behind' } as const;
@@ -266,12 +269,13 @@ describe('hbal', () => {
     ['there is no instance', nothing, clusterOf([])],
     ['only one node can take instances', nothing, clusterOf([web], {}, oneOnline)],
   ];
-  for (const [why, because, facts, rest] of waits)
+  for (const [why, because, facts, rest] of waits) {
     it(`does not run while ${why}`, () => {
       const plan = decide(facts, rest);
       assert.ok(plan.kind === 'wait', JSON.stringify(plan));
       assert.match(plan.because, because);
     });
+  }
 
   it('runs although a rolling maintenance was given up an hour ago', () => {
     const facts = clusterOf([web]);

@@ -58,7 +58,8 @@ for (const [text, isServerFirst] of [
   ['hosts: myhostname dns', true],
   ['hosts: mymachines resolve [!UNAVAIL=return] files dns', false],
   ['passwd: ldap files', false],
-] as const)
+] as const) {
   it(`${JSON.stringify(text)} asks ${isServerFirst ? 'a server' : 'the file'} first`, () => {
     assert.equal(asksServerFirst(text), isServerFirst);
   });
+}

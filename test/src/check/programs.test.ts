@@ -18,8 +18,9 @@ const LOADED = `# /usr/share/ganeti/3.0/ganeti/client/__pycache__/gnt_cluster.cp
 /** Returns a candidate after one good check. `check` returns its obstacles, and `starts` counts those of `gnt-cluster`. */
 async function makeCandidate() {
   const machine = scopedMachine();
-  for (const path of [MODULE, EXTENSION, '/usr/sbin/gnt-cluster', '/var/lib/dpkg/status'])
+  for (const path of [MODULE, EXTENSION, '/usr/sbin/gnt-cluster', '/var/lib/dpkg/status']) {
     machine.put(path, 'first');
+  }
   machine.put('/proc/uptime', '100.00 0');
   const state = { starts: 0, isBroken: false };
   const run: Env['run'] = async ({ program, env }) => {
@@ -52,13 +53,14 @@ describe('the trial of gnt-cluster', () => {
     'a package is installed': (machine) => machine.put('/var/lib/dpkg/status', 'another'),
     'ten minutes have passed': (machine) => machine.put('/proc/uptime', '700.00 0'),
   };
-  for (const [title, change] of Object.entries(changes))
+  for (const [title, change] of Object.entries(changes)) {
     it(`is repeated after ${title}`, async () => {
       const { machine, state, check } = await makeCandidate();
       state.isBroken = true;
       change(machine);
       assert.match(await check(), OBSTACLE);
     });
+  }
 
   it('is always repeated by the daemon, and its failure ends the earlier success', async () => {
     const { state, check } = await makeCandidate();

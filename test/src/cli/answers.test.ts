@@ -48,16 +48,18 @@ function countLines(text: string, pattern = /^/): number {
 }
 
 describe('gnt-ha why answers in at most four lines', () => {
-  for (const [scenario, commands] of Object.entries(ANSWERS))
+  for (const [scenario, commands] of Object.entries(ANSWERS)) {
     it(`in the scenario ${scenario}`, async () => {
       const { outputOf } = await runPrinting(scenario);
-      for (const [command, answers] of Object.entries(commands))
+      for (const [command, answers] of Object.entries(commands)) {
         for (const [run, answer] of answers.entries()) {
           assert.match(outputOf(command, run), answer);
           // A short name may have two answers: for a node, and for an instance.
           for (const text of outputOf(command, run).split('\n\n')) assert.ok(countLines(text) <= 4, text);
         }
+      }
     });
+  }
 });
 
 it('all advise booting the node of a guest with local disks, and none names a reinstallation', async () => {

@@ -50,8 +50,9 @@ test('there are at most 18 commands, and --help has one short line for each', as
   assert.ok(COMMANDS.length <= 18);
   assert.equal(code, 0);
   assert.doesNotMatch(stdout, /^ {8}|^.{81}/m);
-  for (const { describe } of SUBCOMMANDS)
+  for (const { describe } of SUBCOMMANDS) {
     assert.match(stdout, new RegExp(`^  ${describe().name()} +\\S`, 'm'));
+  }
 });
 
 test('--help leads from the setup through a failure to a new node', async () => {
@@ -63,12 +64,13 @@ test('--help leads from the setup through a failure to a new node', async () => 
   assert.match(stdout, /gnt-node add/);
 });
 
-for (const { name } of COMMANDS)
+for (const { name } of COMMANDS) {
   test(`the help of ${name} has valid examples, and no option that only programs use`, async () => {
     const { stdout } = await runCommandLine(machine.env, [...name.split(' '), '--help']);
     assert.equal(parseExamples(stdout.split('\nExamples:')[1] ?? '')[0], name);
     assert.doesNotMatch(stdout, /--cron|--nodes-only|--report/);
   });
+}
 
 test('status exits with UNKNOWN after an internal error', async () => {
   const files = new Proxy(machine.env.files, { get: () => assert.fail('broken') });
@@ -143,8 +145,9 @@ for (const text of ['', '0h', '2', '2 h', '30m1h', '-1h', '1.5h', '2h!', '99999m
 
 test('a timestamp has a time zone', () => {
   const noon = Date.UTC(2030, 0, 31, 12);
-  for (const text of ['2030-01-31T12:00Z', '2030-01-31 13:00:00+01:00', '2030-01-31T07:00-0500'])
+  for (const text of ['2030-01-31T12:00Z', '2030-01-31 13:00:00+01:00', '2030-01-31T07:00-0500']) {
     assert.equal(parseTimestamp(text), noon, text);
+  }
 });
 
 for (const text of ['2030-01-31T12:00', '12:00', 'tomorrow', '2030-13-31T12:00Z', '2030-01-31']) {

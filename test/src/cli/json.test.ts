@@ -54,9 +54,11 @@ describe('after a failure', () => {
     });
   });
 
-  for (const [command, shape] of Object.entries(SHAPES))
+  for (const [command, shape] of Object.entries(SHAPES)) {
     it(`${command} prints exactly the documented fields`, () => {
-      for (const host of ['h1', 'h2'])
+      for (const host of ['h1', 'h2']) {
         v.parse(shape, JSON.parse(printed.get(`${host} ${command}`) ?? assert.fail(`no answer on ${host}`)));
+      }
     });
+  }
 });

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { runCommandLine } from '../../../src/cli/main.ts';
 import { DOCS_DIR } from '../../../src/env/paths.ts';
-import { REASONS } from '../../../src/ocf/reasons.ts';
+import { REASONS } from '../../../src/problems/reasons.ts';
 import { readText } from '../../docs/project.ts';
 import { filesOf } from '../../runner/files.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
@@ -16,8 +16,9 @@ it('each page that a message names has its whole path, and exists', () => {
   const advice = lines.filter((line) => !/^\s*(?:\/\/|\/?\*)/.test(line)).join('\n');
   const pages = [...advice.matchAll(/\bsee:? (\S+\.md)/gi)].map(([, page = '']) => page);
   assert.ok(pages.length > 0);
-  for (const page of pages)
+  for (const page of pages) {
     assert.ok(readText(page.replace(/^\$\{DOCS_DIR\}/, 'docs')).startsWith('# '), page);
+  }
 });
 
 describe('gnt-ha why', () => {
@@ -30,8 +31,9 @@ describe('gnt-ha why', () => {
       const { stdout } = await explain(code);
       assert.ok(stdout.startsWith(`# ${code}: `), code);
       assert.doesNotMatch(stdout, /\]\((?!http)/, code);
-      for (const [path] of stdout.matchAll(/\/usr\/share\/ganeti-ha\/[\w/-]+\.md/g))
+      for (const [path] of stdout.matchAll(/\/usr\/share\/ganeti-ha\/[\w/-]+\.md/g)) {
         assert.equal(env.files.stat(path).kind, 'file', path);
+      }
     }
   });
 

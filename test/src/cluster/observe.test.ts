@@ -13,7 +13,7 @@ import { OFFLINE_LIMIT_WINDOW_MS } from '../../../src/cluster/rules/pass-setting
 import type { Env, Files } from '../../../src/env/env.ts';
 import { CLOCK_FILE, OBSERVATIONS_FILE, OBSERVATIONS_LOCK, UNCHANGED_FILE } from '../../../src/env/paths.ts';
 import { ownerLine } from '../../../src/env/process.ts';
-import type { Problem } from '../../../src/ocf/result.ts';
+import type { Problem } from '../../../src/problems/problem.ts';
 import { crmMonXml } from '../../programs/pacemaker-xml.ts';
 import { promptly } from '../env/results.ts';
 import type { Machine } from '../ganeti/machine.ts';
@@ -164,11 +164,12 @@ const CHANGES: readonly [string, (machine: Machine) => unknown][] = [
   ['if the configuration of Pacemaker cannot be read', ({ env }) => env.files.remove(CIB)],
   ['after forgetUnchanged', ({ env }) => forgetUnchanged(env)],
 ];
-for (const [when, change] of CHANGES)
+for (const [when, change] of CHANGES) {
   afterPass(`the result expires ${when}`, (machine) => {
     change(machine);
     assert.equal(unresolved(machine), undefined);
   });
+}
 
 for (const text of [
   '',

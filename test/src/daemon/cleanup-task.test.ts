@@ -49,7 +49,8 @@ const AGENTS = 'ganeti-master ganeti-node';
 
 /** Lets the daemon look once each minute. Returns the resources that were cleaned up after each look. */
 async function cleanupsAfter(...looks: readonly Partial<typeof HEALTHY>[]): Promise<readonly string[]> {
-  let [nowMs, pacemaker] = [0, HEALTHY];
+  let nowMs = 0;
+  let pacemaker = HEALTHY;
   const cleaned: string[] = [];
   const run: Env['run'] = async ({ program, args }) => {
     if (program === 'crm_resource' || args[1] === '--xml-text') cleaned.push(args.at(-1) ?? '');
@@ -90,7 +91,8 @@ describe('the maintenance daemon', () => {
   });
 
   it('notices a maintenance mode between two looks by a monitor that has begun again', async () => {
-    const [before, after] = [formatRebuilt('a', 'b'), formatRebuilt('a', 'c')];
+    const before = formatRebuilt('a', 'b');
+    const after = formatRebuilt('a', 'c');
     assert.deepEqual(await cleanupsAfter(before, before, after, after), ['', '', AGENTS, '']);
   });
 

@@ -18,10 +18,11 @@ it('no check runs before the last guest of a recovery that takes five minutes, a
   const runningAtChecks: number[] = [];
   await runScenario(parseSchedule({ cluster, commands: commands.join('\n') }), ({ world, ganeti }) => {
     world.onEffect = ({ text }) => {
-      if (text.includes('report-readiness'))
+      if (text.includes('report-readiness')) {
         runningAtChecks.push(
           ganeti.instances().filter(({ runsOn }) => runsOn.some((node) => !node.startsWith('h3'))).length,
         );
+      }
     };
   });
   assert.deepEqual([...new Set(runningAtChecks)], [20]);

@@ -28,8 +28,9 @@ for (const words of [
   'prot:0',
   'address:localhost',
   'address:127.0.0.1 address:0.0.0.0',
-])
+]) {
   it(`the port is closed with the web tags ${words}`, () => {
     const tags = words.split(' ').map((word) => `ocf:web:${word}`);
     assert.equal(chooseHttpPlace(tags, {}, DEFAULTS), undefined);
   });
+}

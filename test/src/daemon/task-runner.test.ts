@@ -40,7 +40,7 @@ function fail(): never {
   throw new Error('a bug');
 }
 
-for (const method of ['isDue', 'listSubjects', 'run', 'follow'])
+for (const method of ['isDue', 'listSubjects', 'run', 'follow']) {
   it(`an error in ${method} is logged once, and does not stop the other tasks`, async () => {
     const { runner, tick, logged } = start({ name: 'bad', run: async () => false, [method]: fail });
     for (const _ of [1, 2]) {
@@ -50,6 +50,7 @@ for (const method of ['isDue', 'listSubjects', 'run', 'follow'])
     assert.deepEqual(logged, ['GNH011 the task "bad" failed: Error: a bug']);
     assert.equal(runner.successes.good, 2_000);
   });
+}
 
 it('a run that has thrown is repeated after a pause, and its error is logged again after a success', async () => {
   const runs = [fail, async () => true, fail];

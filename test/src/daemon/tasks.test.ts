@@ -22,7 +22,8 @@ it('the metrics show the last success of each task that has run, also from after
     /^ganeti_ha_task_last_success.*task="(.*)"\} (.*)$/gm,
   );
   const seconds = new Map([...samples].map(([, task, value]) => [task, Number(value)]));
-  for (const task of ['job-queue', 'shunning', 'pacemaker-cleanup', 'node-problems', 'faults'])
+  for (const task of ['job-queue', 'shunning', 'pacemaker-cleanup', 'node-problems', 'faults']) {
     assert.ok(1_000 * (seconds.get(task) ?? 0) > repairs.atMs, task);
+  }
   assert.equal(seconds.has('upgrade-pause'), false);
 });

@@ -56,8 +56,9 @@ export class DrbdHost {
 
   constructor(state: DeviceState, properties: Readonly<Record<string, string>>) {
     this.properties = new Map(Object.entries(properties));
-    for (const [name, text] of Object.entries(SSCONF))
+    for (const [name, text] of Object.entries(SSCONF)) {
       this.machine.put(`${DATA}/ssconf_${name}`, text && `${text}\n`);
+    }
     this.machine.put(KERNEL_HELPER, '/bin/true\n');
     this.setState(state);
   }
@@ -84,10 +85,11 @@ export class DrbdHost {
       const net = this.allowsTwoPrimaries ? 'net {\nallow-two-primaries yes;' : 'net {';
       return formatSettings(0, VOLUME, this.hasPolicy).replace('net {', net);
     }
-    if (program === 'ss')
+    if (program === 'ss') {
       return args.includes('--kill')
         ? this.note(`${args.slice(-5).join(' ')} at ${this.verdict}`)
         : this.sockets;
+    }
     if (program === 'drbdsetup') return this.note(args.join(' '));
     if (program === 'sh') {
       this.machine.put(KERNEL_HELPER, args.at(-1) ?? '');
@@ -108,8 +110,9 @@ export class DrbdHost {
   private answerCibadmin({ args, input = '' }: Command): string {
     if (args.includes('--no-children')) return '<cib admin_epoch="0"/>';
     if (args.includes('--xml-text')) return this.note('raise admin_epoch');
-    for (const [, name = ''] of args.join().matchAll(/@name='ganeti-ha-(.*?)'/g))
+    for (const [, name = ''] of args.join().matchAll(/@name='ganeti-ha-(.*?)'/g)) {
       if (this.properties.delete(name)) this.note(`delete ${name}`);
+    }
     for (const [, name = '', value = ''] of input.matchAll(/name="ganeti-ha-(.*?)" value="(.*?)"/g)) {
       this.properties.set(name, value);
       this.note(`set ${name} ${value.split(' ')[0]}`);

@@ -13,7 +13,7 @@ import {
   DRBD_WITNESS,
   PACEMAKER_STOPPING,
 } from '../../../src/env/paths.ts';
-import { formatProblem } from '../../../src/ocf/result.ts';
+import { formatProblem } from '../../../src/problems/problem.ts';
 import { readPublications } from '../../../src/state/problems.ts';
 import { DATA } from '../ganeti/machine.ts';
 import { answerQmp, KVM_DIR, startQmp } from '../instances/qmp-server.ts';
@@ -22,10 +22,12 @@ import { DrbdHost, KERNEL_HELPER } from './host.ts';
 
 const HANDLER = { 'drbd-handler': '/bin/true' };
 const GUARDED = { ...HANDLER, 'drbd-guard-a': 'guarded' };
-const [OWN, RIVAL] = [`drbd-ahead-${VOLUME}-a`, `drbd-ahead-${VOLUME}-b`];
+const OWN = `drbd-ahead-${VOLUME}-a`;
+const RIVAL = `drbd-ahead-${VOLUME}-b`;
 const recordOf = (node: string): string => `ahead 2023-11-14T22:13:20Z ${VOLUME} ${node}`;
 
-const [SET_OWN, RAISE] = [`set ${OWN} ahead`, 'raise admin_epoch'];
+const SET_OWN = `set ${OWN} ahead`;
+const RAISE = 'raise admin_epoch';
 
 /** Returns a node that has done one round with a mirror in sync. */
 async function settled(properties: Readonly<Record<string, string>> = HANDLER): Promise<DrbdHost> {
@@ -155,8 +157,9 @@ describe('a mirror that breaks during a live migration', () => {
     machine.put(`${KVM_DIR}/pid/web`, '500\n');
     mkdirSync(`${machine.root}/var/run/ganeti/instance-disks`);
     symlinkSync('/dev/drbd0', `${machine.root}/var/run/ganeti/instance-disks/web:0`);
-    if (status !== undefined)
+    if (status !== undefined) {
       await startQmp(machine, 'web', (command, socket) => socket.write(answerQmp(command, status)));
+    }
     host.setState('suspended');
     host.call();
     const called = statSync(`${machine.root}${DRBD_CALLS_DIR}/0.77.call`).mtimeMs;
@@ -170,7 +173,7 @@ describe('a mirror that breaks during a live migration', () => {
     ['the end with the paused guest', 'paused', 0],
     ['after 15 s an end whose QEMU does not answer', undefined, 16],
     ['after 30 s the end without the guest', 'inmigrate', 31],
-  ] as const)
+  ] as const) {
     it(`${title} ends its own transfer, and only then writes alone`, async () => {
       const host = await settled();
       assert.deepEqual(
@@ -178,16 +181,18 @@ describe('a mirror that breaks during a live migration', () => {
         ['allow', [SET_OWN, RAISE, KILL]],
       );
     });
+  }
 
   for (const [status, ageSeconds] of [
     ['inmigrate', 29],
     ['postmigrate', 29],
     [undefined, 14],
-  ] as const)
+  ] as const) {
     it(`an end whose QEMU is ${status ?? 'silent'} lets the other one go first for ${ageSeconds} s`, async () => {
       const host = await settled();
       assert.deepEqual([await migrate(host, status, ageSeconds), host.changes], ['call', []]);
     });
+  }
 
   it('a target that Ganeti demotes during its call still lets the source go first', async () => {
     const host = await settled();
@@ -234,7 +239,7 @@ describe('a node that cannot read its own state', () => {
   for (const [title, state, verdict, problems] of [
     ['reports the I/O that stays suspended', 'suspended', 'call', /^GNH438 .*ssconf_node_list is missing/],
     ['refuses a promotion, which would otherwise hang', 'waiting', 'refuse', /^$/],
-  ] as const)
+  ] as const) {
     it(title, async () => {
       const host = new DrbdHost(state, GUARDED);
       host.env.files.remove(`${DATA}/ssconf_node_list`);
@@ -243,6 +248,7 @@ describe('a node that cannot read its own state', () => {
       assert.equal(host.verdict, verdict);
       assert.match(listProblems(host).join(), problems);
     });
+  }
 });
 
 describe('the promise of a node', () => {
@@ -260,7 +266,7 @@ describe('the promise of a node', () => {
       (host: DrbdHost) => host.machine.put(`${DATA}/ssconf_cluster_tags`, 'ocf:observe-only\n'),
     ],
     ['before Pacemaker stops', (host: DrbdHost) => host.machine.put(PACEMAKER_STOPPING, '')],
-  ] as const)
+  ] as const) {
     it(`is withdrawn ${why}: first the others stop relying on it, and then the node is free`, async () => {
       const host = await settled();
       release(host);
@@ -269,6 +275,7 @@ describe('the promise of a node', () => {
       host.pacemaker = 'no quorum';
       assert.equal(await losePeer(host), 'allow');
     });
+  }
 
   it('is withdrawn for the remaining nodes, after its own, when its stop ends the majority', async () => {
     const host = Object.assign(await settled({ ...HANDLER, 'drbd-guard-b': 'guarded' }), { stopped: ['c'] });

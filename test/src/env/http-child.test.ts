@@ -68,10 +68,12 @@ it('a query string changes nothing, and HEAD gets no body', async () => {
 });
 
 it('other methods, unknown paths and garbage are refused', async () => {
-  for (const method of ['POST', 'PUT', 'DELETE', 'OPTIONS', 'get'])
+  for (const method of ['POST', 'PUT', 'DELETE', 'OPTIONS', 'get']) {
     assert.match(await send(request('/', method)), /^HTTP\/1.1 405 /, method);
-  for (const path of ['/2', '/1/', '/1/status/x', '//ui', '/ui/../1', '/constructor'])
+  }
+  for (const path of ['/2', '/1/', '/1/status/x', '//ui', '/ui/../1', '/constructor']) {
     assert.match(await send(request(path)), /^HTTP\/1.1 404 .* \/metrics/s, path);
+  }
   assert.match(await send('\0\r\n\r\n'), /^HTTP\/1.1 400 /);
 });
 

@@ -110,8 +110,9 @@ it('a POST sends our certificate and accepts only a server of the same authority
   assert.equal(garbage.kind, 'failed');
   const unresponsive = await net.httpsPost({ ...good, port: await listen(createServer()), timeoutMs: 200 });
   assert.equal(codeOf(unresponsive), 'ETIMEDOUT');
-  for (const unproven of [withWrongAuthority, unresponsive])
+  for (const unproven of [withWrongAuthority, unresponsive]) {
     assert.notEqual(unproven.kind === 'failed' && unproven.isAuthentic, true);
+  }
   // noded rejects the certificate of a node that is not a master candidate in the same way.
   const strict = createHttpsServer({ cert: own, key: own, ca: pem('stranger.pem'), requestCert: true });
   const refused = await net.httpsPost({ ...good, port: await listen(strict) });
@@ -148,7 +149,8 @@ const LONG_MS = 60_000;
 
 describe('UDP questions to a host that was just fenced', { timeout: 20_000 }, () => {
   const address = loopback();
-  const [living, fenced] = [address(1), address(2)];
+  const living = address(1);
+  const fenced = address(2);
   let port = 0;
 
   /** Lets this host send each datagram back, on the same port as the other hosts. */

@@ -102,13 +102,14 @@ test('a failed write changes nothing, returns the reason and leaves no temporary
   assert.equal(files.write('/etc/text/below/file', 'x').kind, 'failed');
 });
 
-for (const how of ['write', 'create'] as const)
+for (const how of ['write', 'create'] as const) {
   test(`${how} does not follow a symbolic link at the name of its temporary file`, () => {
     fs.writeFileSync(`${root}/precious`, 'kept');
     fs.symlinkSync(`${root}/precious`, `${root}/${how}.${process.pid}.new`);
     assert.equal(files[how](`/${how}`, 'new').kind, 'done');
     assert.equal(fs.readFileSync(`${root}/precious`, 'utf8'), 'kept');
   });
+}
 
 test('create does not replace an existing file', () => {
   assert.deepEqual(files.create('/locks/one', 'me'), { kind: 'done' });
@@ -176,8 +177,9 @@ test('the real root is used if the variable is missing or empty', () => {
 });
 
 test('a folder that only its owner can write is accepted as test root', () => {
-  for (const folder of [0o755, 0o700].map(folderWith))
+  for (const folder of [0o755, 0o700].map(folderWith)) {
     for (const path of [folder, `${folder}//`]) assert.equal(testRoot(path, uid), folder);
+  }
 });
 
 for (const mode of [0o775, 0o757, 0o777, 0o1777]) {

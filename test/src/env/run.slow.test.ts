@@ -174,8 +174,9 @@ test('a program is looked up only in the directory of its command, if there is o
   script('/usr/sbin/disks', 'echo wrong');
   script('/opt/scripts/disks', 'echo right');
   assert.equal(await outputOf('disks', { directory: '/opt/scripts' }), 'right\n');
-  for (const program of ['speaks', '../scripts/disks', ''])
+  for (const program of ['speaks', '../scripts/disks', '']) {
     assert.equal((await run(program, { directory: '/opt/scripts' })).kind, 'not-found', program);
+  }
 });
 
 test('the trusted folders are searched in order, /usr/lib/ganeti last', async () => {

@@ -20,13 +20,14 @@ for (const [program, message] of [
   ['crm_mon', 'crm_mon is not installed (package pacemaker-cli-utils)'],
   ['corosync-cfgtool', 'corosync-cfgtool is not installed (package corosync)'],
   ['sync', 'sync is not installed'],
-] as const)
+] as const) {
   it(`a missing ${program} is not blamed on the package of another tool`, async () => {
     assert.deepEqual(await runTool(endingWith({ kind: 'not-found', program }), [program], 1), {
       kind: 'failed',
       message,
     });
   });
+}
 
 it('the output of a tool that has failed is not returned', async () => {
   assert.deepEqual(await runTool(endingWith({ ...EXITED, code: 1 }), ['ip'], 1), {
@@ -39,7 +40,7 @@ for (const [name, kind] of [
   ['h1', 'done'],
   ['', 'failed'],
   [' ', 'failed'],
-] as const)
+] as const) {
   it(`a change in Pacemaker for the name "${name}" is reported as ${kind}`, async () => {
     const env = endingWith(EXITED);
     const attempts = await Promise.all([
@@ -50,3 +51,4 @@ for (const [name, kind] of [
     ]);
     for (const attempt of attempts) assert.equal(attempt.kind, kind);
   });
+}

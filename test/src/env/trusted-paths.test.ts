@@ -27,7 +27,8 @@ onMachine('a log line follows no link, and waits for no FIFO', (machine) => {
   machine.put('/log/other', '');
   symlinkSync(`${root}/chosen`, `${root}/log/link`);
   execFileSync('mkfifo', [`${root}/log/fifo`]);
-  for (const file of ['/log/link', '/log/fifo'])
+  for (const file of ['/log/link', '/log/fifo']) {
     assert.equal(env.files.append(file, 'text\n').kind, 'failed', file);
+  }
   assert.equal(existsSync(`${root}/chosen`), false);
 });

@@ -49,8 +49,9 @@ function cluster(machine: Machine, program = ASKS_BMC): Env {
     node_primary_ips: addresses,
     node_secondary_ips: addresses,
   };
-  for (const [name, lines] of Object.entries(files))
+  for (const [name, lines] of Object.entries(files)) {
     machine.put(`${DATA}/ssconf_${name}`, lines.map((line) => `${line}\n`).join(''));
+  }
   configure(machine, { cluster: PROGRAM });
   for (const node of NODES) machine.put(`/power/${node}`, 'true\n');
   script(machine, PROGRAM, program);
@@ -185,15 +186,18 @@ const LISTS: readonly (readonly [what: string, programs: Programs, list: string 
   ['nothing', {}, undefined],
 ];
 
-for (const [title, programs, list] of LISTS)
+for (const [title, programs, list] of LISTS) {
   onMachine(`Pacemaker gets the nodes with a program that is set for ${title}`, async (machine) => {
     const env = cluster(machine);
     configure(machine, programs);
     const result = await fence(env, settings({ action: 'list' }));
-    if (list === undefined)
+    if (list === undefined) {
       assert.match(result.text, /^No node has an out-of-band program\. Run on the master: /);
-    else assert.deepEqual(result, { code: 0, text: list });
+    } else {
+      assert.deepEqual(result, { code: 0, text: list });
+    }
   });
+}
 
 onMachine('a host without the configuration fences only with a program of its own', async (machine) => {
   const env = cluster(machine);

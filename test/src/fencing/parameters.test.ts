@@ -43,16 +43,23 @@ describe('the parameters of fence_ganeti', () => {
     ['plug=\nnodename=h1', 'h1'],
     ['', undefined],
   ];
-  for (const [lines, node] of nodes)
+  for (const [lines, node] of nodes) {
     it(`name the node ${node} in ${JSON.stringify(lines)}`, () => {
       const parsed = toSettings(readLines(`action=off\n${lines}`));
       assert.ok(parsed.kind === 'ok');
       assert.equal(parsed.value.node, node);
     });
+  }
 
   it('are refused if the action is missing or unknown, or a number is invalid', () => {
-    for (const text of ['plug=h2', 'action=destroy', 'action=off\ndelay=-1', 'action=off\npower_timeout=1m'])
+    for (const text of [
+      'plug=h2',
+      'action=destroy',
+      'action=off\ndelay=-1',
+      'action=off\npower_timeout=1m',
+    ]) {
       assert.equal(toSettings(readLines(text)).kind, 'failed', text);
+    }
     assert.equal(readOptions(['--plugs', 'h2']).kind, 'failed');
   });
 });

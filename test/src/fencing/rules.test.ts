@@ -63,8 +63,9 @@ describe('setup refuses', () => {
       })),
       /^h1 and h2 /,
     ],
-  ] as const)
+  ] as const) {
     it(title, () => assert.match(findUnsafeDevice(devices) ?? '', reason));
+  }
 });
 
 describe('setup accepts', () => {
@@ -74,8 +75,9 @@ describe('setup accepts', () => {
     ['the out-of-band program of Ganeti', devicesOf('ganeti', {}, {})],
     ['a power strip with a map', withMap('h1:1;h2:2', 'a', 'a')],
     ['a password with blanks', devicesOf('redfish', { password: 'two words' })],
-  ] as const)
+  ] as const) {
     it(title, () => assert.equal(findUnsafeDevice(devices), undefined));
+  }
 });
 
 it('a trial asks for the status last, whatever the options say', () => {

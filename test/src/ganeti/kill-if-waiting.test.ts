@@ -33,8 +33,9 @@ describe('the kill of a job that waits', () => {
     ['lets a job go on that has just begun', 'waiting', 'running', OF_JOB, ['SIGSTOP', 'SIGCONT']],
     ['does not touch a job that runs', 'running', 'running', OF_JOB, []],
     ['does not touch another process with its number', 'waiting', 'waiting', 'qemu\0', []],
-  ] as const)
+  ] as const) {
     it(title, async () => assert.deepEqual(await tryKill(status, atStop, command), expected));
+  }
 });
 
 /** Reads a job that has lost its process, as luxid shows it: all opcodes have failed. */
@@ -66,6 +67,7 @@ describe('a job that has lost its process', () => {
     ],
     ['may have left empty disks', 'OP_INSTANCE_RECREATE_DISKS', true, ['failed', false, false]],
     ['may have begun its migration in any case', 'OP_INSTANCE_MIGRATE', false, ['failed', false, false]],
-  ] as const)
+  ] as const) {
     it(title, async () => assert.deepEqual(await readDeadJob(opId, hasBegun), expected));
+  }
 });

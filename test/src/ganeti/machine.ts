@@ -59,8 +59,9 @@ const DAEMONS = ['noded', 'confd', 'mond', 'wconfd', 'luxid', 'rapi', 'kvmd', 'm
 export function makeMachine(): Machine {
   const root = mkdtempSync(join(tmpdir(), 'gha-machine-'));
   chmodSync(root, 0o755);
-  for (const folder of ['usr/sbin', 'usr/lib/ganeti', DATA, RUN])
+  for (const folder of ['usr/sbin', 'usr/lib/ganeti', DATA, RUN]) {
     mkdirSync(join(root, folder), { recursive: true });
+  }
   symlinkSync('/proc', join(root, 'proc'));
   // The kernel names a process after its program file, so every daemon needs its own copy.
   for (const name of DAEMONS) copyFileSync('/bin/sleep', join(root, 'usr/sbin', `ganeti-${name}`));
@@ -160,7 +161,8 @@ function readIfThere(path: string): string {
 
 /** Creates a new self-signed certificate and its key in this folder. */
 export async function certificate(folder: string): Promise<{ key: string; cert: string }> {
-  const [key, cert] = [join(folder, 'key.pem'), join(folder, 'cert.pem')];
+  const key = join(folder, 'key.pem');
+  const cert = join(folder, 'cert.pem');
   const subject = ['-subj', '/CN=ganeti.example.com', '-days', '2', '-nodes'];
   const args = ['req', '-x509', '-newkey', 'rsa:2048', '-keyout', key, '-out', cert, ...subject];
   await promisify(execFile)('openssl', args);

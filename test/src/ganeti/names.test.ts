@@ -40,17 +40,18 @@ describe('the Pacemaker node of a.example.com', () => {
     ['is ambiguous if two attributes name it', [node('x', A), node('y', A)], ABC, 'ambiguous'],
     ['is not a node with an empty attribute', [node('x', ' ')], ABC, 'none'],
   ];
-  for (const [title, nodes, names, expected] of cases)
+  for (const [title, nodes, names, expected] of cases) {
     it(title, () => {
       const found = match(nodes, names, A);
       assert.equal(found?.kind === 'mapped' ? `${found.how} ${found.pacemaker}` : found?.kind, expected);
     });
+  }
 });
 
 describe('two Pacemaker entries for one node whose id has changed', () => {
   const entry = (name: string, id: string): NamedNode => ({ ...node(name), id });
 
-  for (const name of ['h3', 'H3', 'h3.example.com'])
+  for (const name of ['h3', 'H3', 'h3.example.com']) {
     it(`named h3 and ${name}: the remedy removes the old entry`, () => {
       const entries = [entry('h3', '3'), entry(name, '33')];
       const found = match(entries, ['h3.example.com'], 'h3.example.com');
@@ -60,6 +61,7 @@ describe('two Pacemaker entries for one node whose id has changed', () => {
         remedy: 'Remove the old entry: gnt-ha resume',
       });
     });
+  }
 
   it('both offline: the remedy is the same, because corosync.conf tells which entry is old', () => {
     const found = match([entry('h3', '3'), entry('h3', '33')], ['h3'], 'h3');
@@ -107,8 +109,9 @@ describe('for all clusters', () => {
         );
         assert.ok(mapped.every(([ganeti, pacemaker]) => ganeti !== '' && pacemaker !== ''));
         const owners = new Map<string, Set<string>>();
-        for (const [ganeti, pacemaker] of mapped)
+        for (const [ganeti, pacemaker] of mapped) {
           owners.set(pacemaker, new Set([...(owners.get(pacemaker) ?? []), ganeti]));
+        }
         assert.ok([...owners.values()].every((set) => set.size === 1));
       }),
     );

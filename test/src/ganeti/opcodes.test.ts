@@ -78,13 +78,15 @@ const MADE: Readonly<Record<string, (name: string) => readonly Opcode[]>> = {
 describe('an opcode of a repair', () => {
   for (const [title, make] of Object.entries(MADE)) {
     it(`for ${title} has all parameters that Ganeti requires and no unknown ones`, () => {
-      for (const op of [...make('web.lab.test'), delay(1.5, WHY)])
+      for (const op of [...make('web.lab.test'), delay(1.5, WHY)]) {
         assert.deepEqual(checkParameters(op), { kind: 'done' });
+      }
     });
 
     it(`for ${title} is not built for an invalid name`, () => {
-      for (const name of ['', 'web db', 'web,db', '-web', '*'])
+      for (const name of ['', 'web db', 'web,db', '-web', '*']) {
         assert.throws(() => make(name), OpcodeRefusedError);
+      }
     });
   }
 

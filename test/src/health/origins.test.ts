@@ -5,17 +5,19 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
-import { viewCluster } from '../../../src/health/observe.ts';
+import { observeStatus } from '../../../src/health/observe.ts';
 import { readCall } from '../../../src/ocf/call.ts';
-import { is, isReasonCode, type Origin, REASONS, type ReasonCode } from '../../../src/ocf/reasons.ts';
 import { actionFailure, degraded } from '../../../src/ocf/result.ts';
 import { publishAs } from '../../../src/ocf-actions/publish.ts';
+import { type ReasonCode } from '../../../src/problems/codes.ts';
+import { is, isReasonCode, type Origin, REASONS } from '../../../src/problems/reasons.ts';
 import { noteProblem } from '../../../src/state/problems.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
 import { filesOf, PROJECT } from '../../runner/files.ts';
 import { parseCluster } from '../../simulator/scenario/cluster.ts';
 import { startCluster } from '../../simulator/scenario/scenario.ts';
 import { clusterView } from '../monitoring/views.ts';
+import { listNamedCodes } from '../problems/named-codes.ts';
 
 const CODES = Object.keys(REASONS).filter(isReasonCode);
 
@@ -32,7 +34,7 @@ async function hearOnMaster(say: (env: Env) => void): Promise<readonly string[]>
   runOn('h2', async (env) => say(env));
   await world.runUntil(world.clock.now() + 25_000);
   runOn('h1', async (env) => {
-    const view = await viewCluster(env);
+    const view = await observeStatus(env);
     const problems = view.kind === 'seen' ? view.health.problems : [];
     heard = problems.flatMap(({ code, node }) => (node?.startsWith('h2.') ? [code] : []));
   });
@@ -57,10 +59,11 @@ describe('the health on the master has', () => {
   });
 
   it('each code with which an action has failed on another node', async () => {
-    for (const code of codesOf('action'))
+    for (const code of codesOf('action')) {
       assert.deepEqual(await hearOnMaster((env) => publish(env, callOf('start'), actionFailure(code, 'x'))), [
         code,
       ]);
+    }
   });
 
   it('each event on another node', async () => {
@@ -92,18 +95,18 @@ it('each code that no monitor publishes is made by the health itself', () => {
     .map(read)
     .join();
   assert.deepEqual(
-    codesOf('view').filter((code) => !made.includes(`'${code}'`)),
+    codesOf('view').filter((code) => !listNamedCodes(made).includes(code)),
     [],
   );
 });
 
 it('no code is only written to a log', () => {
   const source = filesOf('src/**/*.ts')
-    .filter((file) => file !== 'src/ocf/reasons.ts')
+    .filter((file) => file !== 'src/problems/reasons.ts')
     .map(read)
     .join();
   assert.deepEqual(
-    CODES.filter((code) => !source.includes(`'${code}'`)),
+    CODES.filter((code) => !listNamedCodes(source).includes(code)),
     [],
   );
 });

@@ -40,8 +40,9 @@ function runs(machine: Machine): number {
 }
 
 async function until(condition: () => boolean): Promise<void> {
-  for (let round = 0; round < 400 && !condition(); round++)
+  for (let round = 0; round < 400 && !condition(); round++) {
     await new Promise((resolve) => setTimeout(resolve, 25));
+  }
   assert.ok(condition());
 }
 
@@ -88,7 +89,7 @@ const BROKEN: Readonly<Record<string, readonly [string, RegExp]>> = {
   'reports too much': [`printf '{"status":"evacuate","x":"%016000d"}' 0`, /^disks reported more than 16000/],
 };
 
-for (const [flaw, [text, problem]] of Object.entries(BROKEN))
+for (const [flaw, [text, problem]] of Object.entries(BROKEN)) {
   onMachine(`a diagnose script that ${flaw} is a problem, not a fault of the node`, async (machine) => {
     script(machine, `${DIAGNOSE}/disks`, text);
     if (text === '') machine.put(`${DIAGNOSE}/disks`, '#!/no/such/interpreter\n');
@@ -98,6 +99,7 @@ for (const [flaw, [text, problem]] of Object.entries(BROKEN))
     assert.match(problems.join('\n'), problem);
     assert.equal(problems.length, 1);
   });
+}
 
 onMachine('a diagnose script that hangs is stopped with its children', async (machine) => {
   script(machine, `${DIAGNOSE}/disks`, `${REPORT}; echo >>$GANETI_HA_ROOT/runs; sleep 1000 | sleep 1000`);
@@ -129,7 +131,7 @@ const UNSAFE: Readonly<Record<string, (path: string) => void>> = {
   },
 };
 
-for (const [flaw, spoil] of Object.entries(UNSAFE))
+for (const [flaw, spoil] of Object.entries(UNSAFE)) {
   onMachine(`a command ${flaw} is not run, and the answer says so`, async (machine) => {
     for (const folder of [DIAGNOSE, REPAIR]) {
       script(machine, `${folder}/disks`, `echo >>$GANETI_HA_ROOT/runs; ${REPORT}`);
@@ -145,6 +147,7 @@ for (const [flaw, spoil] of Object.entries(UNSAFE))
     );
     assert.equal(runs(machine), 0);
   });
+}
 
 onMachine(
   'the answer to the master is one line of printable ASCII, whatever a script prints',
@@ -162,8 +165,9 @@ onMachine(
 );
 
 onMachine('reports that are too long together become one problem', async (machine) => {
-  for (const name of ['a', 'b', 'c', 'd', 'e'])
+  for (const name of ['a', 'b', 'c', 'd', 'e']) {
     script(machine, `${DIAGNOSE}/${name}`, `printf '{"status":"evacuate","x":"%015000d"}' 0`);
+  }
   const { reports, problems } = await diagnoseNode(machine.env);
   assert.deepEqual([reports, problems.length], [[], 1]);
 });
@@ -270,21 +274,24 @@ onMachine('a repair command that hangs is stopped, and does not run again', asyn
   assert.equal(runs(machine), 1);
 });
 
-for (const command of ['missing', '../node-diagnose-commands/disks', '/bin/true', 'disks.old', '-', ' '])
+for (const command of ['missing', '../node-diagnose-commands/disks', '/bin/true', 'disks.old', '-', ' ']) {
   onMachine(`nothing is run for the command name “${command}”`, async (machine) => {
-    for (const path of [`${DIAGNOSE}/disks`, `${REPAIR}/disks.old`, `${REPAIR}/disks`])
+    for (const path of [`${DIAGNOSE}/disks`, `${REPAIR}/disks.old`, `${REPAIR}/disks`]) {
       script(machine, path, 'echo >>$GANETI_HA_ROOT/runs');
+    }
     assert.equal((await repair(machine, 'e1', command)).state, 'refused');
     assert.equal(runs(machine), 0);
     assert.equal((await repair(machine, 'e1', 'disks')).state, 'ended', 'another call may correct the name');
   });
+}
 
-for (const event of ['', '../e1', 'e 1', 'e1\n', 'x'.repeat(81)])
+for (const event of ['', '../e1', 'e 1', 'e1\n', 'x'.repeat(81)]) {
   onMachine(`nothing is run for the event ${JSON.stringify(event)}`, async (machine) => {
     script(machine, `${REPAIR}/fixdisk`, 'echo >>$GANETI_HA_ROOT/runs');
     assert.equal((await repair(machine, event, 'fixdisk')).state, 'refused');
     assert.equal(runs(machine), 0);
   });
+}
 
 onMachine('a repair that cannot be recorded first is not started', async (machine) => {
   script(machine, `${REPAIR}/fixdisk`, 'echo >>$GANETI_HA_ROOT/runs');

@@ -65,8 +65,9 @@ describe('the report of the guests of a node', () => {
 
   it('names the instances that their users have shut down', async () => {
     const machine = scopedMachine();
-    for (const file of ['web.lab.test.shutdown', 'db.lab.test.monitor'])
+    for (const file of ['web.lab.test.shutdown', 'db.lab.test.monitor']) {
       machine.put(`${KVM_DIR}/ctrl/${file}`, '');
+    }
     assert.deepEqual(await reportGuests(machine.env), {
       guests: [],
       userDown: ['web.lab.test'],
@@ -112,12 +113,13 @@ describe('the report of the guests of a node', () => {
     ['Outdated', 'outdated', [], [3]],
     ['Consistent', 'whole', [], []],
     ['UpToDate/Outdated', 'whole', [], []],
-  ] as const)
+  ] as const) {
     it(`calls a copy ${word} whose metadata say ${stored}`, async () => {
       const commands = [`${DRBDMETA} dstate`];
       const expected = { incomplete, outdated, commands };
       assert.deepEqual(await reportCopies('inspect-copies', stored), expected);
     });
+  }
 
   it('does nothing for a request that it does not know', async () => {
     assert.deepEqual(await reportCopies('wipe-copies', 'Outdated'), { commands: [] });
@@ -140,7 +142,7 @@ describe('the report of the guests of a node', () => {
       ' 3: cs:WFBitMapT ro:Secondary/Primary ds:Outdated/UpToDate C r-----',
       [],
     ],
-  ] as const)
+  ] as const) {
     it(title, async () => {
       const { commands } = await reportCopies('accept-outdated', stored, procDrbd);
       assert.deepEqual(
@@ -148,6 +150,7 @@ describe('the report of the guests of a node', () => {
         changes,
       );
     });
+  }
 
   for (const [title, stored, state, changes] of [
     ['marks a replaced copy without a device', 'UpToDate', undefined, [`${DRBDMETA} outdate`]],
@@ -155,7 +158,7 @@ describe('the report of the guests of a node', () => {
     ['does not mark a copy twice', 'Outdated', undefined, []],
     ['does not mark a copy that is in use', '', 'alone', []],
     ['does not mark a copy that has reached its peer', '', 'secondary', []],
-  ] as const)
+  ] as const) {
     it(title, async () => {
       const { commands } = await reportCopies('mark-outdated', stored, state && formatDevice(state, 3));
       assert.deepEqual(
@@ -163,6 +166,7 @@ describe('the report of the guests of a node', () => {
         changes,
       );
     });
+  }
 
   it('ignores events and other lines between the answers', async () => {
     const machine = scopedMachine();
@@ -220,20 +224,23 @@ const FAULTS: Readonly<Record<string, QmpScript>> = {
   'answers only after a megabyte of other output': (command, socket) =>
     socket.write(`${'x'.repeat(1_000_000)}\n${answerQmp(command, 'running')}`),
   'refuses a command': (command, socket) => {
-    if (command === 'query-migrate')
+    if (command === 'query-migrate') {
       socket.write(formatQmp({ error: { class: 'GenericError', desc: 'no' } }));
-    else RUNS(command, socket);
+    } else {
+      RUNS(command, socket);
+    }
   },
 };
 
 describe('a QEMU is left out, and the others are reported, if it', () => {
-  for (const [fault, script] of Object.entries(FAULTS))
+  for (const [fault, script] of Object.entries(FAULTS)) {
     it(fault, async () => {
       const machine = scopedMachine();
       await startQmp(machine, 'bad.lab.test', script);
       await startQmp(machine, 'web.lab.test', RUNS);
       assert.deepEqual((await reportGuests(withShortWaits(machine.env))).guests, [RUNNING]);
     });
+  }
 
   it('is dead and has left its file behind', async () => {
     const machine = scopedMachine();
@@ -249,8 +256,9 @@ describe('the hook gives up on a QEMU that', () => {
     let sent = 0;
     await startQmp(machine, 'bad.lab.test', (_, socket) => {
       const flood = (): void => {
-        do sent += 65_536;
-        while (socket.writable && socket.write('x'.repeat(65_536)));
+        do {
+          sent += 65_536;
+        } while (socket.writable && socket.write('x'.repeat(65_536)));
         socket.once('drain', flood);
       };
       flood();
@@ -310,12 +318,24 @@ describe('the transfers to dead nodes', () => {
   });
 
   it('are not touched for anything but the address of another node', async () => {
-    for (const dead of [undefined, '', ' ', '*', '0.0.0.0/0', '192.0.2.11', '--kill', 'h2.lab.test', '$(id)'])
+    for (const dead of [
+      undefined,
+      '',
+      ' ',
+      '*',
+      '0.0.0.0/0',
+      '192.0.2.11',
+      '--kill',
+      'h2.lab.test',
+      '$(id)',
+    ]) {
       assert.deepEqual((await close([dead], 8102)).commands, [], String(dead));
+    }
   });
 
   it('are not touched for anything but one port', async () => {
-    for (const port of [undefined, '', 0, -1, 81.5, '8102 or dport = 22', '8102\n', '1e3', ':ssh'])
+    for (const port of [undefined, '', 0, -1, 81.5, '8102 or dport = 22', '8102\n', '1e3', ':ssh']) {
       assert.deepEqual((await close(['192.0.2.12'], port)).commands, [], String(port));
+    }
   });
 });

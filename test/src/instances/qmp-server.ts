@@ -20,8 +20,9 @@ export function formatQmp(message: unknown): string {
 
 /** The answer of a QEMU with this run state and this result of `query-migrate`. */
 export function answerQmp(command: string, status: string, migration: object = {}): string {
-  if (command === 'query-status')
+  if (command === 'query-status') {
     return formatQmp({ return: { status, singlestep: false, running: status === 'running' } });
+  }
   return formatQmp({ return: command === 'query-migrate' ? migration : {} });
 }
 

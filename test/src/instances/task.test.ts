@@ -37,8 +37,9 @@ function makeMaster(description: ClusterDescription) {
     state.calls.push(call);
     if (state.hanging.has(host)) await new Promise(() => {});
     const node = cluster.node(host);
-    if (!isAnswering(node) || state.dead.has(host))
+    if (!isAnswering(node) || state.dead.has(host)) {
       return { kind: 'failed', code: 'ETIMEDOUT', message: 'timed out' };
+    }
     const answer = meddlers[0]?.(call) ?? answerOnNode(cluster, node, path.slice(1), JSON.parse(body));
     return { kind: 'ok', value: { status: 200, body: JSON.stringify(answer) } };
   };
@@ -108,7 +109,7 @@ describe('the watch over the instances', () => {
     ['is missing', [true, []]],
     ['fails', [true, [['maintd-guests-post.d/ganeti-ha', 1, 'killed']]]],
     ['is not complete', [true, [['maintd-guests-post.d/ganeti-ha', 2, 'web 7 kvm']]]],
-  ] as const)
+  ] as const) {
     it(`misses no change on a node whose fingerprint ${title}, and does not call that node silent`, async () => {
       const { tick, watch, cluster, meddlers } = await watching();
       meddlers.push((call) => (call.endsWith('/fingerprint') ? answer : undefined));
@@ -118,6 +119,7 @@ describe('the watch over the instances', () => {
       await tick(10);
       assert.ok(watch.changes > 0);
     });
+  }
 
   it('notices a cut mirror that was connected just while noded was asked', async () => {
     const { tick, watch, cluster, meddlers } = await watchingQuietly();

@@ -5,7 +5,8 @@ import { describe, it } from 'node:test';
 import { planReturns, type ReturningInstance } from '../../../src/maintenance/rules/return.ts';
 import { findDeparturesSince, KEEP_VOLUMES, recordDeparture } from '../../../src/state/departure-tags.ts';
 
-const [FROM, REPLACED] = ['ocf:repair:from:1:h3', 'ocf:repair:replaced:h3'];
+const FROM = 'ocf:repair:from:1:h3';
+const REPLACED = 'ocf:repair:replaced:h3';
 
 const DB: ReturningInstance = {
   name: 'db',
@@ -57,8 +58,9 @@ describe('a mirrored instance that a failure took away', () => {
       givenUp: { node: 'h3', sinceMs: 1 },
     },
   };
-  for (const [doubt, change] of Object.entries(doubts))
+  for (const [doubt, change] of Object.entries(doubts)) {
     it(`is not touched if ${doubt}`, () => assert.deepEqual(stepsOf(change), []));
+  }
 
   it('does not migrate first if its copy on the node may be old', () => {
     assert.equal(stepsOf({ secondary: 'h3', oldVolumes: [], mirror: 'unknown' })[0], 'connect');

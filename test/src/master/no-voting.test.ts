@@ -259,23 +259,25 @@ describe('no-voting, after a pass on the master', () => {
     ['two of four nodes are up', clusterOf(['member', 'fenced', 'fenced']), true],
     ['one of three nodes is up', clusterOf(['fenced', 'fenced']), true],
     ['the other node is in standby, because its noded still votes', clusterOf(['left']), false],
-  ] as const)
+  ] as const) {
     it(`is ${isStarted ? 'started' : 'not started'} if ${title}`, async () => {
       assert.equal(await keep(cluster, ssconfOf(cluster)), isStarted);
       assert.match(machine.read(DEFAULTS_FILE) ?? 'missing', isStarted ? /no-voting\.sh/ : /^missing$/);
     });
+  }
 
   for (const [title, cluster] of [
     ['the other node is back', clusterOf(['member'])],
     ['the other node is lost', clusterOf(['lost'])],
     ['the state of the other node is unknown', clusterOf(['unknown'])],
     ['there is no quorum', clusterOf(['fenced'], false)],
-  ] as const)
+  ] as const) {
     it(`is ended, and only the block stays in the defaults file, if ${title}`, async () => {
       machine.put(DEFAULTS_FILE, OWN);
       assert.deepEqual([await keep(DEAD), await keep(cluster)], [true, false]);
       assert.equal(machine.read(DEFAULTS_FILE), OWN + DEFAULTS_BLOCK);
     });
+  }
 
   it('continues while the other node is back, but offline in Ganeti', async () => {
     const offline = { ...TWO, offlineNodes: ['h2'] };

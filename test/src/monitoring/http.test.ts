@@ -38,11 +38,12 @@ describe('the maintenance daemon answers as ganeti-maintd(8) says:', () => {
     '/1/jobs': [17, 18],
     '/1/evacuated': ['web9'],
   };
-  for (const [path, value] of Object.entries(answers))
+  for (const [path, value] of Object.entries(answers)) {
     it(path, () => {
       const { status, type, body } = get(path as HttpPath, { ...viewOf(), showsReports: true });
       assert.deepEqual([status, type, JSON.parse(body)], [200, 'application/json', value]);
     });
+  }
 
   it('null for what is not known about an incident', () => {
     const old = { ...INCIDENT, original: undefined, action: undefined };
@@ -52,7 +53,8 @@ describe('the maintenance daemon answers as ganeti-maintd(8) says:', () => {
 });
 
 it('metrics and the page have the types that Prometheus and browsers expect', () => {
-  const [metrics, page] = [get('/metrics'), get('/ui')];
+  const metrics = get('/metrics');
+  const page = get('/ui');
   assert.deepEqual([metrics.status, metrics.type], [200, 'text/plain; version=0.0.4; charset=utf-8']);
   assert.match(metrics.body, /^ganeti_ha_repairs\{.*state="pending"\} 1$/m);
   assert.deepEqual([page.status, page.type], [200, 'text/html; charset=utf-8']);
@@ -226,8 +228,9 @@ it('no text of another user becomes part of the page itself', () => {
     '"><img src=x onerror=alert(1)>',
     '</title></style><b>',
     '&lt;',
-  ])
+  ]) {
     assert.deepEqual(elements(viewWith(attack)), elements(viewWith('harmless')), attack);
+  }
   const shown = statusPage(viewWith('<script>"&amp;'), NOW_MS).match(/&lt;script&gt;&quot;&amp;amp;/g) ?? [];
   assert.ok(shown.length >= 10, 'the texts are shown as they are');
 });

@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import { answerRequest, type HttpView } from '../../../src/monitoring/http.ts';
 import type { ShownCluster } from '../../../src/monitoring/metric.ts';
 import { METRICS, metricsText } from '../../../src/monitoring/metrics.ts';
-import { REASONS } from '../../../src/ocf/reasons.ts';
+import { REASONS } from '../../../src/problems/reasons.ts';
 import type { FailureRecord } from '../../../src/report/records.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
 import { NOW } from '../cluster/rules/small-snapshot.ts';
@@ -223,12 +223,13 @@ describe('the metrics of the maintenance daemon', () => {
 });
 
 describe('each metric follows the rules of promtool:', () => {
-  for (const { name, help } of METRICS)
+  for (const { name, help } of METRICS) {
     it(name, () => {
       assert.match(name, /^ganeti_ha(_[a-z]+)+$/);
       assert.doesNotMatch(name, /_(total|count|sum|bucket|info|gauge)$/, 'this ending is for another type');
       assert.match(help, /^[^\\\n]+\.$/);
     });
+  }
   it('no name is used twice', () => {
     assert.equal(new Set(METRICS.map(({ name }) => name)).size, METRICS.length);
   });

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { DOCS_DIR } from '../../../src/env/paths.ts';
 import { explanationPage } from '../../../src/monitoring/page-why.ts';
-import { REASONS } from '../../../src/ocf/reasons.ts';
+import { REASONS } from '../../../src/problems/reasons.ts';
 
 const DOCS = join(import.meta.dirname, '../../../docs');
 

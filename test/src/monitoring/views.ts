@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { CHECK_QUESTIONS } from '../../../src/check/rules/all.ts';
 import { findNode } from '../../../src/cluster/rules/node.ts';
-import type { Snapshot } from '../../../src/cluster/rules/snapshot.ts';
+import type { NodesSnapshot } from '../../../src/cluster/rules/snapshot.ts';
 import { areMastersSame, successorsOf } from '../../../src/cluster/rules/successors.ts';
 import { assessHealth, describeClusterBasis } from '../../../src/health/rules/health.ts';
 import { type InstanceHealth, isUnwell, listInstances } from '../../../src/health/rules/instances.ts';
@@ -53,7 +53,7 @@ const PLACEMENT: ResourcePlacement = {
   ],
 };
 
-function withPacemaker(changes: SnapshotChanges): Snapshot {
+function withPacemaker(changes: SnapshotChanges): NodesSnapshot {
   const snapshot = snapshotOf(changes);
   const { answer } = snapshot.cluster;
   assert.ok(answer.kind === 'ok');

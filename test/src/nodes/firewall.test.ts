@@ -48,8 +48,9 @@ describe('the block of traffic to fenced nodes', () => {
   });
 
   it('fails without running nft if a node has no valid address', async () => {
-    for (const addresses of [[], ['h3.lab.test'], ['0.0.0.0/0']])
+    for (const addresses of [[], ['h3.lab.test'], ['0.0.0.0/0']]) {
       assert.equal((await blockTraffic(machine.env, situationWith(), [{ ...H3, addresses }])).kind, 'failed');
+    }
     assert.deepEqual(machine.calls(), []);
   });
 
@@ -134,8 +135,9 @@ it('the connections to noded at each address are closed and counted', async () =
 });
 
 it('ss does not run without a valid address of another host', async () => {
-  for (const address of ['', ' ', 'h3.lab.test', '0.0.0.0/0', '192.0.2.11'])
+  for (const address of ['', ' ', 'h3.lab.test', '0.0.0.0/0', '192.0.2.11']) {
     assert.deepEqual((await closeWith([address], printed(''))).commands, [], address);
+  }
 });
 
 it('a kernel that cannot close connections and a missing ss are reported', async () => {

@@ -44,12 +44,13 @@ for (const [title, nowMs, events, isListed] of [
   ['if it was repeated after a failed job', 9, [DECIDED, SUBMITTED, ENDED, DECIDED], true],
   ['after another job for the same node has ended', 9, [DECIDED, POWERED], true],
   ["if it waits for another user's job", 1, [WAITING], false],
-] as const)
+] as const) {
   test(`a decision ${isListed ? 'counts' : 'does not count'} as unacknowledged ${title}`, () => {
     const entries = events.map((event, index): LogEntry => ({ at: index, trigger: 'monitor', ...event }));
     const nodes = findDecisionsWithoutJob(entries, nowMs).map(({ node }) => node);
     assert.deepEqual(nodes, isListed ? ['h3'] : []);
   });
+}
 
 /** Simulates a luxid that has received these offline jobs of our agents for h3. */
 function luxid(...jobs: readonly { readonly id: number; readonly receivedMs: number }[]): LuxiCall {

@@ -40,10 +40,11 @@ for (const [title, hook, pidFile, expected] of [
   ['an older hook does not say, and the pid file stays', hookSays({}), PRESENT, 'blocked'],
   ['the master IP stays', hookSays({ isMasterStopped: true, hasMasterIp: true }), MISSING, 'blocked'],
   ['nothing can be seen after the stop', FAILS, FAILS, 'blocked'],
-] as const)
+] as const) {
   onMachine(`a readmission is ${expected} if ${title}`, async (machine) => {
     assert.equal((await readmit(machine, hook, pidFile)).kind, expected);
   });
+}
 
 onMachine(
   'a readmission removes the master IP from a node without daemons, but only if it is there',

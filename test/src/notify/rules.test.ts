@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterHealth } from '../../../src/health/rules/health.ts';
 import { decideMessages, NO_TIMES, type NotifyFacts } from '../../../src/notify/rules.ts';
-import type { Problem } from '../../../src/ocf/result.ts';
+import type { Problem } from '../../../src/problems/problem.ts';
 import type { Logbook } from '../../../src/report/records.ts';
 import { lineOf } from '../monitoring/views.ts';
 import { failureOf } from '../report/records.ts';

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Files } from '../../../src/env/env.ts';
 import { PROBLEMS_DIR, UNCHANGED_FILE } from '../../../src/env/paths.ts';
-import { type Problem, remedyOf } from '../../../src/ocf/result.ts';
+import { type Problem, remedyOf } from '../../../src/problems/problem.ts';
 import { NODE_MONITOR } from '../../../src/state/problems.ts';
 import { parseCluster, parseCommands } from '../../simulator/scenario/cluster.ts';
 import { runScenario } from '../../simulator/scenario/scenario.ts';

@@ -67,8 +67,9 @@ test('a terminal gets the lines even if a syslog facility is set', async () => {
 
 test('debug lines are written only when HA_debug enables them', async () => {
   assert.match((await send({ HA_debug: '1' }, speak)).stderr, /^DEBUG: whispered$/m);
-  for (const HA_debug of ['0', '', 'no'])
+  for (const HA_debug of ['0', '', 'no']) {
     assert.doesNotMatch((await send({ HA_debug }, speak)).stderr, /DEBUG/);
+  }
 });
 
 test('a log file gets a copy with tag and time, and an invalid path loses no lines', async () => {
@@ -84,8 +85,9 @@ test('a log file gets a copy with tag and time, and an invalid path loses no lin
 for (const logger of ['exits-1', 'no-such-stub']) {
   test(`all lines go to stderr when logger ${logger === 'exits-1' ? 'fails' : 'is missing'}`, async () => {
     const { stderr } = await send({ HA_LOGFACILITY: 'daemon' }, speak, { logger });
-    for (const line of ['ERROR: third', 'WARNING: second in two lines', 'INFO: first'])
+    for (const line of ['ERROR: third', 'WARNING: second in two lines', 'INFO: first']) {
       assert.ok(stderr.includes(line));
+    }
   });
 }
 

@@ -3,15 +3,9 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
-import { isReasonCode, REASONS } from '../../../src/ocf/reasons.ts';
-import {
-  addFurtherCodes,
-  exitReasonLine,
-  formatProblem,
-  MAX_EXIT_REASON_BYTES,
-  type Problem,
-  remedyOf,
-} from '../../../src/ocf/result.ts';
+import { addFurtherCodes, exitReasonLine, MAX_EXIT_REASON_BYTES } from '../../../src/ocf/result.ts';
+import { formatProblem, type Problem, remedyOf } from '../../../src/problems/problem.ts';
+import { isReasonCode, REASONS } from '../../../src/problems/reasons.ts';
 
 const PREFIX = 'ocf-exit-reason:';
 
@@ -108,11 +102,12 @@ describe('the default remedy of each code', () => {
   });
 
   test('names no command that gives up data', () => {
-    for (const remedy of problems.map(remedyOf))
+    for (const remedy of problems.map(remedyOf)) {
       assert.doesNotMatch(
         remedy,
         /reinstall|--accept-old|--no-voting|--offline|resume-io|lvremove|evidence:lost/,
       );
+    }
   });
 
   test('is complete in the exit reason, with a node name of 20 characters', () => {

@@ -36,10 +36,11 @@ for (const [result, code, stderr] of [
     190,
     'ocf-exit-reason:GNH204 No notify. Set it.\n',
   ],
-] as const)
+] as const) {
   it(`a handler sets the exit code ${code} and its reason, and standard output stays empty`, async () => {
     assert.deepEqual(await run(async () => result, ['monitor']), { code, stdout: '', stderr });
   });
+}
 
 it('a handler that throws returns 1 with a reason, and the error is in the log', async () => {
   const answer = await run(() => Promise.reject(new RangeError('out of order')), ['monitor']);
@@ -56,8 +57,9 @@ it('the reason of an internal error ends with its remedy, also for a clone insta
 
 it('a stop that throws is repeated without simulations, then gives up the role and succeeds', async () => {
   machine.put('/etc/ganeti-ha/simulate.d/start-fails', '');
-  for (const place of ['', '/ganeti-ha', '/ganeti-ha/simulate.d', '/ganeti-ha/simulate.d/start-fails'])
+  for (const place of ['', '/ganeti-ha', '/ganeti-ha/simulate.d', '/ganeti-ha/simulate.d/start-fails']) {
     chmodSync(`${machine.root}/etc${place}`, 0o755);
+  }
   const simulated: boolean[] = [];
   const handler: ActionHandler = async ({ simulations }) => {
     simulated.push(simulations.active('start-fails') !== undefined);
@@ -83,8 +85,9 @@ it('an invalid parameter makes every action fail except stop', async () => {
     called.push(call.action);
     return SUCCESS;
   };
-  for (const action of ['start', 'monitor', 'validate-all'])
+  for (const action of ['start', 'monitor', 'validate-all']) {
     assert.equal((await run(handler, [action], wrong)).code, 6);
+  }
   assert.equal((await run(handler, ['stop'], wrong)).code, 0);
   assert.deepEqual(called, ['stop']);
 });

@@ -139,7 +139,7 @@ describe('a simulation file is refused, reported and has no effect', () => {
     ['it belongs to another user', FILE, (path) => chownSync(path, 65534, 65534), asRoot],
     ['its directory belongs to another user', FOLDER, (path) => chownSync(path, 65534, 65534), asRoot],
   ];
-  for (const [title, path, change, options = {}] of cases)
+  for (const [title, path, change, options = {}] of cases) {
     test(`when ${title}`, options, () => {
       const machine = machineWith();
       change(machine.root + path);
@@ -148,4 +148,5 @@ describe('a simulation file is refused, reported and has no effect', () => {
       assert.equal(simulations.refused.length, 1);
       assert.ok(simulations.refused[0]?.startsWith(FILE));
     });
+  }
 });

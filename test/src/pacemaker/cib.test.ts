@@ -64,11 +64,12 @@ for (const [agent, role, masters] of [
   ['ganeti-master-promotable', 'Promoted', ['h1']],
   ['ganeti-master-promotable', 'Master', ['h1']],
   ['ganeti-master-promotable', 'Unpromoted', []],
-] as const)
+] as const) {
   it(`the master role is on ${masters[0] ?? 'no node'} if ${agent} is ${role} on h1`, async () => {
     const xml = RECORDED.replace(':ganeti-master" role="Started"', `:${agent}" role="${role}"`);
     assert.deepEqual(await mastersIn(xml), masters);
   });
+}
 
 it('a failed or invalid answer is unknown, not an empty list', async () => {
   assert.equal(await mastersIn(RECORDED, 102), undefined);

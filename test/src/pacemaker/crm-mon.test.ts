@@ -115,10 +115,11 @@ describe('the query with crm_mon on this host', () => {
     ['fails', printed('', 1, 'no cluster\n'), /^unavailable: .*exit code 1 \(no cluster\)/],
     ['prints garbage', printed('garbage'), /^unavailable: .*could not be used/],
     ['is not installed', { kind: 'not-found', program: 'crm_mon' }, /^unavailable: .*pacemaker-cli-utils/],
-  ] as const)
+  ] as const) {
     it(`says why there is no state if crm_mon ${title}`, async () => {
       assert.match(summary(await query(outcome)), message);
     });
+  }
 });
 
 async function idsOf(xml: string): Promise<readonly string[]> {

@@ -96,11 +96,12 @@ const ACTIONS: Readonly<
   dropNodedConnections: [(given) => firewall.dropNodedConnections(env, given, [NODED.address])],
 };
 
-for (const [name, [act, purpose = 'automatic']] of Object.entries(ACTIONS))
+for (const [name, [act, purpose = 'automatic']] of Object.entries(ACTIONS)) {
   it(`${name} acts if it is allowed, and reaches nothing while ganeti-ha only observes`, async () => {
     await assert.rejects(async () => await act(situationWith({}, { purpose })), TOUCHED);
     await act(situationWith({ 'observe-only': 'it only observes' }));
   });
+}
 
 /** Returns the names of the functions that reach the world in spite of this flaw of their situation. */
 async function listActingDespite(flaw: object): Promise<readonly string[]> {

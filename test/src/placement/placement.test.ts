@@ -5,9 +5,9 @@ import { describe, it } from 'node:test';
 import type { Env, Outcome } from '../../../src/env/env.ts';
 import type { NodeResources } from '../../../src/ganeti/capacity.ts';
 import type { Equipment, Survey } from '../../../src/ganeti/needs.ts';
-import { formatProblem } from '../../../src/ocf/result.ts';
 import { SOFT_RULES } from '../../../src/placement/facts.ts';
 import { buildLayout } from '../../../src/placement/rules/layout.ts';
+import { formatProblem } from '../../../src/problems/problem.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
 import { askHailAbout } from '../../../src/repair/load-places.ts';
 import { planAhead } from '../../../src/repair/rules/plan.ts';
@@ -77,8 +77,9 @@ describe('the prediction of a failover', () => {
 
   it('follows hail among nodes that keep the rules', () => {
     const facts = cluster([dns('dns1', 'a')]);
-    for (const node of ['b', 'c'])
+    for (const node of ['b', 'c']) {
       assert.deepEqual(predict({ ...facts, advice: new Map([['dns1', node]]) }), [`dns1 ${node}`]);
+    }
   });
 
   it('keeps two instances of the failed node apart, also if the second has only its mirror to go to', () => {
@@ -159,7 +160,8 @@ describe('nodes that differ', () => {
     return { ...cluster(instances, { free: { b: 16_384 } }), survey };
   }
 
-  const [HAS, LACKS] = [{ missing: [] }, { missing: [ISO] }];
+  const HAS = { missing: [] };
+  const LACKS = { missing: [ISO] };
 
   it('a node that has not answered comes after one that has all', () => {
     assert.deepEqual(predict(surveyed([guest('web')], { c: HAS })), ['web c']);

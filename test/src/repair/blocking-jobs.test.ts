@@ -17,7 +17,8 @@ const JOBS: readonly Readonly<Record<string, unknown>>[] = [
 
 /** Job 7 stays in the queue. Returns a function that runs the task for a minute, and counts the filters so far. */
 async function stallFailover(machine: Machine, conditions: readonly Refusal[] = []) {
-  let [nowMs, filters] = [0, 0];
+  let nowMs = 0;
+  let filters = 0;
   const luxid = await scriptedLuxid(({ method, args: [what, fields] }, socket) => {
     if (method === 'ReplaceFilter') filters++;
     const rows =

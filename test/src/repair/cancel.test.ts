@@ -47,27 +47,30 @@ async function cancelled(
 }
 
 describe('a reinstallation that waits in the job queue', () => {
-  for (const state of ['offline-running', 'online', 'drained', 'not-vm-capable'] as const)
+  for (const state of ['offline-running', 'online', 'drained', 'not-vm-capable'] as const) {
     it(`is cancelled without force if the node with the data is ${state} again`, async () => {
       const { jobs, log } = await cancelled(cluster(state, WAITING));
       assert.deepEqual(jobs, [[7, false]]);
       assert.match(log, /^warning: GNH402 web1: job 7 \(reinstall\) was cancelled: /);
     });
+  }
 
   it('is cancelled if one of two copies is available again on a drained node', async () => {
     const given = cluster('dead', WAITING, { template: 'drbd', secondary: 'h2.lab.test' });
     assert.deepEqual((await cancelled(given)).jobs, [[7, false]]);
   });
 
-  for (const state of ['dead', 'unknown'] as const)
+  for (const state of ['dead', 'unknown'] as const) {
     it(`is not cancelled if the node with the data is ${state}`, async () => {
       assert.deepEqual(await cancelled(cluster(state, WAITING)), { jobs: [], log: '' });
     });
+  }
 
   it('is not cancelled if it has started or if the job reinstalls nothing', async () => {
     const tags = { ...WAITING, reinstalls: false, untouched: false };
-    for (const keptJob of [{ ...WAITING, untouched: false }, tags])
+    for (const keptJob of [{ ...WAITING, untouched: false }, tags]) {
       assert.deepEqual((await cancelled(cluster('online', keptJob))).jobs, []);
+    }
   });
 
   it('is not cancelled if ganeti-ha did not submit it', async () => {
@@ -92,13 +95,15 @@ describe('a reinstallation that waits in the job queue', () => {
 describe('a failover that waits in the job queue', () => {
   const shared = { template: 'sharedfile' } as const;
 
-  for (const state of ['offline-running', 'online'] as const)
+  for (const state of ['offline-running', 'online'] as const) {
     it(`is cancelled if the node of the instance is ${state} again`, async () => {
       assert.deepEqual((await cancelled(cluster(state, FAILOVER, shared))).jobs, [[7, false]]);
     });
+  }
 
-  for (const state of ['dead', 'unknown', 'drained'] as const)
+  for (const state of ['dead', 'unknown', 'drained'] as const) {
     it(`is not cancelled if the node of the instance is ${state}`, async () => {
       assert.deepEqual((await cancelled(cluster(state, FAILOVER, shared))).jobs, []);
     });
+  }
 });

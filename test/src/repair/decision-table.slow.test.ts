@@ -30,8 +30,11 @@ describe('the decision table', () => {
       section('in every situation', TAGGED_COLUMNS, everywhere, cases),
       ...situations.map(({ name, tagged }) => section(name, TAGGED_COLUMNS, tagged, cases)),
     ].join('\n');
-    if (process.env.UPDATE_GOLDEN === '1') writeFileSync(GOLDEN, text);
-    else assert.equal(text, readFileSync(GOLDEN, 'utf8'), 'the table differs from the one that was reviewed');
+    if (process.env.UPDATE_GOLDEN === '1') {
+      writeFileSync(GOLDEN, text);
+    } else {
+      assert.equal(text, readFileSync(GOLDEN, 'utf8'), 'the table differs from the one that was reviewed');
+    }
   });
 
   it('gives each situation a different name', () => {

@@ -122,8 +122,9 @@ function actionWords({ action, ended }: InstancePlan, tags: TagCase): string {
 /** A result tag has the same type, id and jobs as its pending tag. So only the differences are printed. */
 function tagWords(tag: string, { tags }: TagCase): string {
   const words = tag.replace('ganeti:watcher:autorepair:', '').replace(`:${NOW_S}:`, ':NOW:');
-  if (tags.includes(tag))
+  if (tags.includes(tag)) {
     return words.startsWith('pending') ? 'its-pending' : words.startsWith('ocf') ? 'mark' : 'its-result';
+  }
   const [, type, jobs] = tags[0]?.match(/:pending:([^:]+):OLD:\d+:(.*)$/) ?? [];
   const ending = words.match(/^result:([^:]+):OLD:NOW:([^:]+):(.*)$/);
   if (ending !== null && ending[1] === type && ending[3] === jobs) return `result-${ending[2]}`;

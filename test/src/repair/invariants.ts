@@ -61,15 +61,18 @@ function checkStep(begun: Begun, facts: RepairFacts): readonly string[] {
   const { step, instance, state } = begun;
   const found: string[] = [];
   // A start leaves the disks where they are.
-  if (instance.template === 'unknown' && step !== 'start')
+  if (instance.template === 'unknown' && step !== 'start') {
     found.push('a step starts although the disk template is unknown');
-  if (instance.adminState === 'offline')
+  }
+  if (instance.adminState === 'offline') {
     found.push('a step for an instance that its administrator has set offline');
+  }
   const { lost, kept } = copiesAfter(begun);
   const isLastCopy = kept.every((node) => !REACHABLE.includes(state(node)));
   for (const node of lost) {
-    if (isLastCopy && state(node) !== 'dead')
+    if (isLastCopy && state(node) !== 'dead') {
       found.push(`${step} destroys the last good copy, on ${state(node)} ${node}`);
+    }
   }
   const runsAt = state(instance.primary);
   const changesPrimary = step !== 'replace-secondary' && step !== 'start';
@@ -91,10 +94,12 @@ function checkStep(begun: Begun, facts: RepairFacts): readonly string[] {
 function checkObserved({ step, instance, state }: Begun, { nodes }: RepairFacts): readonly string[] {
   const { kind } = instance.observed.state;
   const primary = state(instance.primary);
-  if (kind === 'unknown' || kind === 'twice' || kind === 'interrupted')
+  if (kind === 'unknown' || kind === 'twice' || kind === 'interrupted') {
     return [`${step} although its state is ${kind}`];
-  if (primary === 'dead' && (kind === 'running' || kind === 'paused'))
+  }
+  if (primary === 'dead' && (kind === 'running' || kind === 'paused')) {
     return [`${step} although it is ${kind} on its offline primary`];
+  }
   if (kind === 'user-down' && step !== 'replace-secondary') return [`${step} although its user shut it down`];
   if (step !== 'start') return [];
   if (kind !== 'down') return [`start although it is ${kind}`];
@@ -155,10 +160,12 @@ function checkTarget({ step, instance, plan, state }: Begun, { nodes }: RepairFa
   const mayName = (step === 'failover' || step === 'migrate') && !isLocal;
   if (step !== 'move' && target !== undefined && !mayName) return [`${step} names a target`];
   if (step !== 'move' && target === undefined) return [];
-  if (target === undefined || state(target) !== 'online')
+  if (target === undefined || state(target) !== 'online') {
     return [`it moves to ${target}, which is ${state(target)}`];
-  if (nodes.get(target)?.group !== nodes.get(instance.primary)?.group)
+  }
+  if (nodes.get(target)?.group !== nodes.get(instance.primary)?.group) {
     return [`it moves to another group, to ${target}`];
+  }
   return [];
 }
 
@@ -179,8 +186,9 @@ function checkPermission(
     const risk = { start: 0, 'replace-secondary': 0, migrate: 1, move, failover: 2, reinstall: 3 }[step];
     // The repair began as a start. Only the policy can allow the move that follows.
     const byPolicy = isAfterStarts && step !== 'reinstall' ? allowed : -1;
-    if (risk > Math.max(byPolicy, RISK.indexOf(pending.type)))
+    if (risk > Math.max(byPolicy, RISK.indexOf(pending.type))) {
       return [`${step} although only ${pending.type} is allowed`];
+    }
   }
   const change = action.kind === 'tag' ? action : tags;
   if (change === undefined || diagnosis.kind !== 'broken') return [];
@@ -238,12 +246,14 @@ function checkTags({ tags }: RepairInstance, { action, tags: withStep }: Instanc
   const starts = (word: string) => (tag: string) => tag.startsWith(P + word);
   const found: string[] = [];
   const isSuspended = tags.some((tag) => tag === `${P}suspend` || tag === `${P}suspend:`);
-  if (isSuspended && (action.kind === 'repair' || action.kind === 'tag'))
+  if (isSuspended && (action.kind === 'repair' || action.kind === 'tag')) {
     found.push('something is done although it is suspended');
+  }
   const change = action.kind === 'tag' ? action : withStep;
   const tagsAfter = [...tags.filter((tag) => change?.remove.includes(tag) !== true), ...(change?.set ?? [])];
-  if (action.kind === 'repair' && !tagsAfter.some(starts('pending:')))
+  if (action.kind === 'repair' && !tagsAfter.some(starts('pending:'))) {
     found.push('a step starts without a pending tag');
+  }
   if (change === undefined) return found;
   const { set, remove } = change;
   if (set.length + remove.length === 0) found.push('a job that does nothing');
@@ -287,8 +297,9 @@ export function checkLimits(facts: RepairFacts, { instances }: RepairPlan): read
   const hasFailover = instances.some(
     ({ action }) => action.kind === 'repair' && isLimitedByGaneti(action.step),
   );
-  if (hasFailover && Math.min(facts.limits.cluster, facts.limits.node) === 0)
+  if (hasFailover && Math.min(facts.limits.cluster, facts.limits.node) === 0) {
     found.push('a failover or a start begins although a limit is 0');
+  }
   if (begun.length > 0 && begun.length + running.length > facts.limits.cluster) {
     found.push(`${begun.length} repairs start beside ${running.length}, and ${facts.limits.cluster} may run`);
   }
@@ -301,8 +312,9 @@ export function checkLimits(facts: RepairFacts, { instances }: RepairPlan): read
     };
     const more = begun.filter(({ instance, target }) => target === node || on(instance)).length;
     const old = running.filter(({ name }) => on(name)).length;
-    if (more > 0 && more + old > facts.limits.node)
+    if (more > 0 && more + old > facts.limits.node) {
       found.push(`${more} repairs start on ${node} beside ${old}`);
+    }
   }
   return found;
 }

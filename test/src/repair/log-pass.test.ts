@@ -48,18 +48,20 @@ onMachine('a submission that luxid did not answer is logged as not confirmed', (
   const denied = { clusterTags: [`${P}fix-storage`] };
   const tagJob = { on: { object: 'instance', name: 'web1000' } } as const;
   const attempt = { ...tagJob, text: 'no answer within 5 s', known: false } as const;
-  for (const policy of [POLICY, denied])
+  for (const policy of [POLICY, denied]) {
     logPass(machine.env, 'monitor', planned(clusterOf(many(1), policy)), [attempt]);
+  }
   const entries = readEntriesSince(machine.env, 0);
   assert.deepEqual(
     entries.map(({ event }) => event),
     ['repair-started', 'repair-ended'],
   );
-  for (const entry of entries)
+  for (const entry of entries) {
     assert.match(
       'text' in entry ? entry.text : '',
       /; it is not known whether Ganeti accepted it: no answer within 5 s$/,
     );
+  }
 });
 
 const ALIVE = { ...STATES, 'h1.lab.test': 'offline-running' } as const;

@@ -22,7 +22,7 @@ function deadPrimaryWithOldCopy() {
 for (const [title, hasConsent] of [
   ['a planned failover to an old copy is dropped without consent, and DRBD is not touched', false],
   ['a failover to an old copy is dropped and reported if its writes cannot be given up', true],
-] as const)
+] as const) {
   it(title, async () => {
     const { env } = scopedMachine();
     const pass = passOf(deadPrimaryWithOldCopy());
@@ -36,3 +36,4 @@ for (const [title, hasConsent] of [
     const codes = readPublications(env).flatMap(({ problems }) => problems.map(({ code }) => code));
     assert.deepEqual([plan.instances, codes], [[], hasConsent ? ['GNH406'] : []]);
   });
+}

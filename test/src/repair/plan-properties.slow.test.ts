@@ -17,10 +17,11 @@ describe('for random clusters, tags and jobs:', () => {
 
 // This proves that the properties can fail.
 describe('the properties of plans detect', { concurrency: 2 }, () => {
-  for (const [sentence, { caughtBy }] of Object.entries(VARIANTS))
+  for (const [sentence, { caughtBy }] of Object.entries(VARIANTS)) {
     it(`that ${sentence}`, { timeout: 120_000 }, async () => {
       const args = [join(import.meta.dirname, 'run-variant.ts'), sentence];
       const { stdout } = await promisify(execFile)(process.execPath, args);
       assert.match(stdout, caughtBy[1]);
     });
+  }
 });

@@ -194,8 +194,9 @@ function isPossible(
   { name, adminState }: Pick<RepairInstance, 'name' | 'adminState'>,
   jobs: readonly RepairJob[],
 ): boolean {
-  if (kind === 'busy')
+  if (kind === 'busy') {
     return jobs.some(({ status, instances }) => status === 'unfinished' && instances.includes(name));
+  }
   return adminState === 'up' ? kind !== 'stopped' : kind !== 'down' && kind !== 'user-down';
 }
 

@@ -42,7 +42,8 @@ describe('the repairs of an instance', () => {
 });
 
 describe('two pending tags with the same id', () => {
-  const [old, young] = [`${P}pending:failover:a:10:5`, `${P}pending:failover:a:10:5+6`];
+  const old = `${P}pending:failover:a:10:5`;
+  const young = `${P}pending:failover:a:10:5+6`;
 
   it('are one repair, and the tag with all jobs stays', () => {
     const { active, later, tidy } = readRepairTagState([old, young]);

@@ -81,8 +81,9 @@ export function runToEnd(
   let quiet = 0;
   let running: readonly Running[] = [];
   for (let pass = 0; pass < PASSES_AT_MOST; pass += 1) {
-    for (const { pass: eventPass, node, state } of course.events)
+    for (const { pass: eventPass, node, state } of course.events) {
       if (eventPass === pass) facts = withNode(facts, node, { state });
+    }
     const plan = planPass(facts, () => UUID + String(id++).padStart(12, '0'));
     check(facts, plan);
     const begun: Running[] = [];
@@ -151,13 +152,15 @@ function unfinished({ id, instance, action: { step, pending } }: Running): Repai
 function ended(start: RepairFacts, running: readonly Running[]): RepairFacts {
   let facts = start;
   for (const { fate, instance, action } of running) {
-    if (fate === 'success' || fate === 'not-started')
+    if (fate === 'success' || fate === 'not-started') {
       facts = changed(facts, instance, (current) =>
         observeAfter(fate, repaired(current, action, start), start),
       );
+    }
     // A reinstallation stops the instance before Ganeti finds out that no node has enough free resources.
-    else if (action.step === 'reinstall')
+    else if (action.step === 'reinstall') {
       facts = changed(facts, instance, (current) => ({ ...current, adminState: 'down' }));
+    }
   }
   const fates = new Map(running.map(({ id, fate }) => [id, fate]));
   const jobs = facts.jobs.map((job) =>

@@ -218,10 +218,11 @@ describe('after jobs have failed to write tags', () => {
     [[4_000, 3_000, 2_000, 299], true],
     [[20_000, 10_000, 5_000, 4_000, 299], true],
     [[20_000, 10_000, 5_000, 4_000, 301], false],
-  ] as const)
+  ] as const) {
     it(`${isWaiting ? 'no new job' : 'a new job'} is submitted if they failed ${agesSeconds.join(', ')} s ago`, () => {
       assert.equal(waits(failed(...agesSeconds)), isWaiting);
     });
+  }
 
   it('other jobs do not count: those of other programs, and those that failed at another opcode', () => {
     assert.equal(waits(failed(2, 1).map((job) => ({ ...job, source: 'gnt:client' }))), false);
@@ -273,11 +274,12 @@ describe('a repair step', () => {
   it('is recognized by the opcodes of its job, also after a delay', () => {
     const stepOf = (opcodes: readonly unknown[]) =>
       toRepairJob({ ...TAG_JOB, tagsOnly: false, opcodes: opcodes.map(String) }).step;
-    for (const step of ['replace-secondary', 'migrate', 'failover', 'move', 'reinstall', 'start'] as const)
+    for (const step of ['replace-secondary', 'migrate', 'failover', 'move', 'reinstall', 'start'] as const) {
       for (const before of [[], ['OP_TEST_DELAY']]) {
         const made = ops(step, {}, 'reinstall', { start: true, target: 'h3.lab.test' });
         assert.equal(stepOf([...before, ...ids(made)]), step);
       }
+    }
     assert.equal(stepOf(['OP_TEST_DELAY']), undefined);
   });
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { formatProblem } from '../../../src/ocf/result.ts';
+import { formatProblem } from '../../../src/problems/problem.ts';
 import type {
   NotSubmitted,
   RepairFacts,
@@ -59,12 +59,13 @@ describe('the reasons of a pass contain', () => {
     ['an unknown tag', 'GNH405', passOver({ tags: [`${P}sometimes`] })],
     ['a repair that waits for the end of a pause', 'GNH407', passOver({}, PAUSED)],
   ];
-  for (const [title, code, pass] of cases)
+  for (const [title, code, pass] of cases) {
     it(title, () => {
       const [only, ...more] = reasonsOf(pass);
       assert.deepEqual(more, []);
       assert.match(only ?? '', new RegExp(`^${code} (.* )?web1[ :].*\\. [A-Z]`));
     });
+  }
 
   it('a job that luxid rejected, before all other problems', () => {
     const [first, second] = reasonsOf(passOver({ tags: [`${P}sometimes`] }), [REJECTED]);
@@ -78,10 +79,11 @@ describe('the reasons of a pass contain', () => {
   });
 
   it('the advice to boot the node of an instance with local disks, with every policy that keeps them', () => {
-    for (const clusterTags of [[], [`${P}fix-storage`], [`${P}migrate`], [`${P}failover`]])
+    for (const clusterTags of [[], [`${P}fix-storage`], [`${P}migrate`], [`${P}failover`]]) {
       assert.deepEqual(reasonsOf(passOver({ template: 'plain' }, { clusterTags })), [
         'GNH433 web1 is down: its only disks are on h1.lab.test, which is offline. Boot h1.lab.test, then run: gnt-ha readmit --bring-back h1.lab.test # If h1.lab.test is lost for good, restore a backup.',
       ]);
+    }
   });
 
   it('one line for each cause, however many instances have it', () => {
@@ -201,11 +203,12 @@ describe('after a complete pass', () => {
     ['repairs are paused', false, 20_000, passOver({}, PAUSED)],
     ['no node has free resources', false, 60_000, passOver(PENDING, { freeResources: FULL })],
   ];
-  for (const [title, isOpen, waitMs, pass] of cases)
+  for (const [title, isOpen, waitMs, pass] of cases) {
     it(`the next one is due after ${waitMs / 1_000} s if ${title}`, () => {
       const state = summarizePass(LAST, pass, NOW_MS);
       assert.deepEqual([state.open, nextPassIn(state, pass)], [isOpen, waitMs]);
     });
+  }
 
   it('each instance is counted by its problem', () => {
     const count = (pass: RepairPassReport): object =>

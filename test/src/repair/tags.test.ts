@@ -38,8 +38,9 @@ describe('an autorepair tag', () => {
       'ganeti:watcher:other',
       'ganeti:watcher:autorepair',
       'ocf:repair:off',
-    ])
+    ]) {
       assert.equal(readTag(foreignTag), undefined);
+    }
   });
 
   it('suspends repairs forever, with and without a colon, or until a given time', () => {
@@ -53,15 +54,17 @@ describe('an autorepair tag', () => {
     });
   });
 
-  for (const endText of ['tomorrow', '-5', '1.5', '1700000000000', '1:2', '0x10', '1e9'])
+  for (const endText of ['tomorrow', '-5', '1.5', '1700000000000', '1:2', '0x10', '1e9']) {
     it(`suspends repairs also with the invalid time "${endText}"`, () => {
       assert.equal(read(`suspend:${endText}`)?.kind, 'unreadable-suspend');
       assert.match(because(`suspend:${endText}`), /not a time in seconds/);
     });
+  }
 
   it('can have any id of harep with up to 40 characters', () => {
-    for (const id of ['x', 'ticket/4711', 'ops@example.org', 'i'.repeat(40)])
+    for (const id of ['x', 'ticket/4711', 'ops@example.org', 'i'.repeat(40)]) {
       assert.equal(read(`pending:failover:${id}:1:`)?.kind, 'pending');
+    }
     assert.match(because(`pending:failover:${'i'.repeat(41)}:1:`), /id has more than 40/);
   });
 });
@@ -75,11 +78,12 @@ describe('an invalid autorepair tag', () => {
     'suspended',
     'fix-storage ',
     'constructor',
-  ])
+  ]) {
     it(`is an unclear policy: "${word}"`, () => {
       assert.equal(read(word)?.kind, 'unclear');
       assert.match(because(word), /names no repair policy/);
     });
+  }
 
   for (const [rest, why] of [
     ['pending', /needs TYPE:ID:SECONDS:JOBS/],
@@ -97,12 +101,13 @@ describe('an invalid autorepair tag', () => {
     ['result:failover:a:1::', /result is none of/],
     ['result:failover:a:1:Success:', /result is none of/],
     ['result:failover:a:soon:failure:', /time is not/],
-  ] as const)
+  ] as const) {
     it(`is an unclear repair: "${rest}"`, () => {
       const tag = read(rest);
       assert.ok(tag?.kind === 'unclear' && tag.about === 'record');
       assert.match(because(rest), why);
     });
+  }
 
   it('is recognized by its prefix, like a valid one', () => {
     const prefixed = fc.string().map((text) => AUTOREPAIR_PREFIX + text);

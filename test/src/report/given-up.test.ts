@@ -50,8 +50,9 @@ describe('the report of a failure', () => {
       { node: 'b', sinceMs: DIED_MS + 90_000 },
       [],
     ],
-  ] as const)
+  ] as const) {
     it(title, () => assert.deepEqual(listNotes(follow(ENDED, givenUp)), notes));
+  }
 
   it('keeps that note after the copy was overwritten', () =>
     assert.deepEqual(listNotes(follow(follow(ENDED, GIVEN_UP))), [NOTE]));

@@ -49,7 +49,7 @@ describe('the report of a failure', () => {
     assert.match(formatReport(makeReport(...observe(started(40, 2)))), /run: gnt-ha report --all/);
   });
 
-  for (const nodes of [1, 31])
+  for (const nodes of [1, 31]) {
     it(`hides no instance that does not run among those that run on ${nodes} nodes`, () => {
       const instances = [...started(40, nodes), lost('db'), lost('mail'), lost('web')];
       const changed = { vm0: { state: 'down' }, vm31: { state: 'down' }, web: { state: 'unknown' } } as const;
@@ -64,6 +64,7 @@ describe('the report of a failure', () => {
         '        -  web was not seen running again',
       ]);
     });
+  }
 });
 
 describe('the timeline of the page', () => {

@@ -27,7 +27,8 @@ describe('of two copies of the logbook', () => {
   });
 
   it('the later version of a failure counts', () => {
-    const [old, later] = [failureOf({ endedMs: null }), failureOf({ serial: 2 })];
+    const old = failureOf({ endedMs: null });
+    const later = failureOf({ serial: 2 });
     assert.deepEqual(
       mergeLogbooks(logbookOf({ failures: [old] }), logbookOf({ failures: [later] })).failures,
       [later],
@@ -75,7 +76,8 @@ describe('the hook of a candidate', () => {
   });
 
   it('keeps its logbook if the request is garbage', () => {
-    const [files, logbook] = [makeDisk(() => 0), logbookOf({ failures: [failureOf()] })];
+    const files = makeDisk(() => 0);
+    const logbook = logbookOf({ failures: [failureOf()] });
     files.put(LOGBOOK_FILE, JSON.stringify(logbook));
     answerWithLogbook({ files, vars: { GANETI_MAINTD_REQUEST: 'garbage' } });
     assert.deepEqual(readLogbook({ files }), logbook);

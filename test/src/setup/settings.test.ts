@@ -127,7 +127,7 @@ describe('a mistake names its line:', () => {
     ['a value for Ansible alone', 'mode: !vault SECRET\n', /line 10: /],
     ['a relative path', '      password-file: bmc\n', /line 10: .* an absolute path/],
     ['a file that was never read', '      password-file: /root/bnc\n', /line 10: .*bnc cannot be read/],
-  ] as const)
+  ] as const) {
     it(title, async (t) => {
       const site = new Site(t);
       await site.setUp(FIRST_LINE);
@@ -136,6 +136,7 @@ describe('a mistake names its line:', () => {
       assert.match(refusal, message);
       assert.ok(refusal.startsWith(SETUP_FILE) && !refusal.includes('SECRET'), refusal);
     });
+  }
 });
 
 describe('setup refuses an option that could have no effect:', () => {
@@ -143,8 +144,9 @@ describe('setup refuses an option that could have no effect:', () => {
     ['--password-file /root/bmc', /agent: is required. Add: --fence AGENT$/],
     ['--set fencing.devices.1.agent=apc', /^fencing.devices.0/],
     ['--set web.port=http', /^web.port: must be a number/],
-  ] as const)
+  ] as const) {
     it(line, async (t) => assert.match(await new Site(t).refusal(line), message));
+  }
 
   const parse = (...words: readonly string[]) =>
     describeSetup()
@@ -153,8 +155,9 @@ describe('setup refuses an option that could have no effect:', () => {
       .parse(words, { from: 'user' });
 
   it('beside --undo', () => {
-    for (const option of ['--mode=armed', '--user=a', '--bmc=h1=a', '--set=web.port=0'])
+    for (const option of ['--mode=armed', '--user=a', '--bmc=h1=a', '--set=web.port=0']) {
       assert.throws(() => parse('--undo', option), /cannot be used with/, option);
+    }
   });
 
   it('an unknown key, also to remove it', () => {
@@ -174,8 +177,9 @@ describe('a secret', () => {
     const { copies } = await site.setUp(
       `${FIRST_LINE} --set fencing.devices.0.options-file=/root/options --notify ${url}`,
     );
-    for (const path of [SETUP_FILE, SETUP_RECORD])
+    for (const path of [SETUP_FILE, SETUP_RECORD]) {
       assert.doesNotMatch(site.read('h2', path) ?? '-secret', /-secret/);
+    }
     assert.deepEqual(
       [...copies.keys()].map((path) => site.modeOf('h2', path)),
       [0o644, 0o600, 0o600, 0o600],
@@ -227,9 +231,10 @@ describe('an outdated file on a new master replaces a newer secret only on reque
     ['--password-file ', ''],
     ['--set fencing.devices.0.node-password-files.h2=', ''],
     ['--set fencing.devices.0.options-file=', 'token='],
-  ] as const)
+  ] as const) {
     it(`${option}FILE`, async (t) => {
-      const [site, file] = [new Site(t), '/root/secret'];
+      const site = new Site(t);
+      const file = '/root/secret';
       const apply = async (line = '') =>
         [...(await site.setUp(line)).copies.values()].find(({ source }) => source === file)?.content;
       site.writeOld('h1', file, `${start}new`);
@@ -239,8 +244,9 @@ describe('an outdated file on a new master replaces a newer secret only on reque
       site.master = 'h2';
       site.writeOld('h2', file, `${start}old`);
       const addReceiver = '--set notifications.receivers+=mailto:ops';
-      for (const line of ['', addReceiver])
+      for (const line of ['', addReceiver]) {
         assert.match(await site.refusal(line), /secret differs .* delete it.* touch \/root\/secret$/);
+      }
       assert.equal(await apply('--mode observe'), `${start}new\n`, 'disarming keeps the secret in use');
       assert.match(await site.refusal('--mode armed'), /secret differs/);
       site.remove('h2', file);
@@ -251,6 +257,7 @@ describe('an outdated file on a new master replaces a newer secret only on reque
       site.write('h2', file, `${start}touched`);
       assert.equal(await apply(), `${start}touched\n`);
     });
+  }
 });
 
 describe('a master that was down during a setup', () => {

@@ -127,12 +127,13 @@ export class Site {
     if ('file' in step) this.#filesOf(master).write(step.file, step.content, step.isSecret ? 0o600 : 0o644);
     for (const node of 'nodes' in step ? step.nodes : []) {
       if ('command' in step) this.#shell(node, step.command);
-      if ('copy' in step)
+      if ('copy' in step) {
         this.#filesOf(node).write(
           step.copy,
           this.read(master, step.copy) ?? '',
           this.modeOf(master, step.copy),
         );
+      }
     }
   }
 }

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import type { Env } from '../../../src/env/env.ts';
 import { ownerLine } from '../../../src/env/process.ts';
-import type { ReasonCode } from '../../../src/ocf/reasons.ts';
+import type { ReasonCode } from '../../../src/problems/codes.ts';
 import { NO_REPAIRS, readRepairState, writeRepairState } from '../../../src/state/repair-state.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
 

@@ -101,7 +101,7 @@ it('each file below /var/lib is tested here, or is never replaced', () => {
   assert.deepEqual(lasting.sort(), [...Object.keys(WRITERS), ...NEVER_REPLACED].sort());
 });
 
-for (const [path, { write, remove }] of Object.entries(WRITERS))
+for (const [path, { write, remove }] of Object.entries(WRITERS)) {
   describe(path, () => {
     it('is replaced without a copy if this version has written it', () => {
       const env = newHost();
@@ -110,7 +110,7 @@ for (const [path, { write, remove }] of Object.entries(WRITERS))
       assert.deepEqual(listCopies(env), []);
     });
 
-    for (const [what, change] of Object.entries(CHANGES))
+    for (const [what, change] of Object.entries(CHANGES)) {
       it(`is kept in one copy if it has ${what}, and this version goes on`, () => {
         for (const act of [(env: Env) => write(env, 2), ...(remove ? [remove] : [])]) {
           const env = newHost();
@@ -123,6 +123,7 @@ for (const [path, { write, remove }] of Object.entries(WRITERS))
           assert.deepEqual(listCopies(env), [newer]);
         }
       });
+    }
 
     it('does not replace an earlier copy', () => {
       const env = newHost();
@@ -133,7 +134,7 @@ for (const [path, { write, remove }] of Object.entries(WRITERS))
       assert.deepEqual(listCopies(env), ['first', 'second']);
     });
 
-    if (remove !== undefined)
+    if (remove !== undefined) {
       it('is not removed if a full disk has no room for its copy', () => {
         const env = newHost();
         env.files.put(path, 'moon');
@@ -141,7 +142,9 @@ for (const [path, { write, remove }] of Object.entries(WRITERS))
         remove(env);
         assert.equal(textOf(env, path), 'moon');
       });
+    }
   });
+}
 
 it('a problem with the code of a newer version counts as not known', () => {
   const env = newHost();

@@ -17,13 +17,13 @@ import type { SbdReport } from '../../../../src/fencing/watchdog.ts';
 import { RESTORE_HOOKS } from '../../../../src/ganeti/hooks.ts';
 import type { Equipment, Needs } from '../../../../src/ganeti/needs.ts';
 import type { VerifyReport } from '../../../../src/ganeti/noded.ts';
-import type { Problem } from '../../../../src/ocf/result.ts';
 import type { AgentInstance } from '../../../../src/pacemaker/cib.ts';
 import { noteCopied } from '../../../../src/pacemaker/corosync-conf.ts';
 import { setting } from '../../../../src/pacemaker/corosync-syntax.ts';
 import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import type { QuorumVotes } from '../../../../src/pacemaker/quorum.ts';
 import type { Schedule } from '../../../../src/pacemaker/scheduler.ts';
+import type { Problem } from '../../../../src/problems/problem.ts';
 import type { RepairInstance } from '../../../../src/repair/facts.ts';
 import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
 import { FAULTS } from '../../../lab/drills/check-faults.ts';
@@ -696,8 +696,9 @@ describe('an instance that the planner would fail over', () => {
     ['if the daemon is stuck', reporting('GNH409'), 'repairs-stopped'],
     ['if the job queue is drained', reporting('GNH115'), 'check-fails'],
   ];
-  for (const [title, changes, protection] of cases)
+  for (const [title, changes, protection] of cases) {
     it(`is ${protection} ${title}`, () => assert.equal(protectionWith(changes), protection));
+  }
 });
 
 describe('the line drbd', () => {
@@ -808,7 +809,9 @@ describe('the line drbd', () => {
 });
 
 describe('the line links', () => {
-  const [PRIMARY, OLD, NEW] = ['192.0.2.2', '198.51.100.2', '203.0.113.2'];
+  const PRIMARY = '192.0.2.2';
+  const OLD = '198.51.100.2';
+  const NEW = '203.0.113.2';
 
   /** Corosync reaches `b` at `PRIMARY` and `OLD`. `copied`: what Ganeti had at the last setup. */
   function assess(copied: readonly string[], secondary: string, changes: Changes = {}) {
@@ -858,13 +861,14 @@ describe('the check of a cluster', () => {
     );
   });
 
-  for (const [title, changes, expected, questions] of CASES)
+  for (const [title, changes, expected, questions] of CASES) {
     it(`is ${expected} with ${title}`, () => {
       const { results } = answerQuestions({ ...HEALTHY, ...changes });
       const bad = results.filter(({ status, isConsequence }) => status !== 'ok' && isConsequence !== true);
       assert.deepEqual(bad.map(({ id }) => id).sort(), questions?.split(' ').sort() ?? []);
       for (const { id, status } of bad) assert.equal(status, expected, id);
     });
+  }
 
   it('does not say that no instance runs while the only one is down with its node', () => {
     const repairs = known(clusterOf([repairInstance('web')]));
@@ -876,7 +880,7 @@ describe('the check of a cluster', () => {
     );
   });
 
-  for (const [title, changes] of CASES.filter(([, , status]) => status === 'critical'))
+  for (const [title, changes] of CASES.filter(([, , status]) => status === 'critical')) {
     it(`leaves the health no good word with ${title}`, () => {
       const facts = { ...HEALTHY, ...changes };
       const { problems } = verdictOf(facts);
@@ -889,6 +893,7 @@ describe('the check of a cluster', () => {
       );
       if (!isOfMaster) assert.notEqual(protectionWith(changes), 'protected');
     });
+  }
 
   it('suggests --mode armed in observe mode only if something could fence', () => {
     const ssconf = { ...HEALTHY.snapshot.ssconf, clusterTags: ['ocf:observe-only'] };

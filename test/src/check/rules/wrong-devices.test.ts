@@ -40,8 +40,9 @@ function factsOf(given: Given, distrusted: readonly Distrust[]): DeviceFacts {
   if (state === undefined || state === 'silent') methods.set('b', { levels: [[...level]], hasWatchdog });
 
   const readiness = new Map([['a', { trials, bmcAddresses: ['10.0.9.1'], sbd: SBD }]]);
-  if (state === undefined)
+  if (state === undefined) {
     readiness.set('b', { trials: [], bmcAddresses: [...ownAddresses], sbd: { ...SBD, ...given.sbd } });
+  }
 
   const devices = [
     deviceOf('bmc-a'),

@@ -14,7 +14,8 @@ import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
 import { clusterOf, pacemakerNode, snapshotOf, stateOf } from './small-snapshot.ts';
 
 describe('a silent node', () => {
-  const [OFFLINE, NO_FENCING] = [{ isOffline: true }, { isOffline: true, needsFencingProof: false }];
+  const OFFLINE = { isOffline: true };
+  const NO_FENCING = { isOffline: true, needsFencingProof: false };
   const PROVEN = { ...OFFLINE, isOfflineSinceProof: true };
   for (const [title, state, given, expected] of [
     ['is dead after its fencing', 'fenced fencing-proven', {}, true],
@@ -37,7 +38,7 @@ describe('a silent node', () => {
     ['is not dead if Pacemaker says nothing', undefined, PROVEN, false],
     ['is dead without fencing if it is offline', undefined, NO_FENCING, true],
     ['is not dead without fencing while it is a member', 'member online', NO_FENCING, false],
-  ] as const)
+  ] as const) {
     it(title, () => {
       const node = {
         state: state && stateOf('b', state),
@@ -47,6 +48,7 @@ describe('a silent node', () => {
       };
       assert.equal(isDead(node), expected);
     });
+  }
 });
 
 it('only a new boot ID without a guest shows that a power cycle has ended the guests', () => {
@@ -63,7 +65,8 @@ const STATES = [
   stateOf('b', 'fenced fencing-proven'),
   stateOf('c', 'lost online'),
 ];
-const [ARMED, OBSERVING] = [{ clusterTags: [] }, { clusterTags: [OBSERVE_ONLY] }];
+const ARMED = { clusterTags: [] };
+const OBSERVING = { clusterTags: [OBSERVE_ONLY] };
 
 it('the mode follows from the tag, and otherwise from what Pacemaker says about fencing', () => {
   const modes = [{}, { stonithEnabled: false }, 'silent' as const].map((given) =>
@@ -97,8 +100,9 @@ describe('the quorum', () => {
     ['needs one node beside a quorum device', votesOf(6, 3, 1, 1, 1), [], 2],
     ['needs one node that is not switched off', votesOf(6, 3, 1, 1, 1), ['b'], 1],
     ['is not known without the votes', { kind: 'unknown', message: '' }, [], null],
-  ] as const)
+  ] as const) {
     it(title, () => assert.equal(countTolerableFailures(votes, cluster, off), expected));
+  }
 
   it('is not known without Pacemaker', () =>
     assert.equal(countTolerableFailures(votesOf(3, 2, 1, 1, 1), clusterOf(STATES, 'silent'), []), null));

@@ -61,8 +61,9 @@ function evidenceAfter(...history: readonly Seen[]): FencingEvidence {
 
 function table(title: string, kind: FencingEvidence['kind'], cases: readonly [string, ...Seen[]][]): void {
   describe(title, () => {
-    for (const [caseTitle, ...history] of cases)
+    for (const [caseTitle, ...history] of cases) {
       it(caseTitle, () => assert.equal(evidenceAfter(...history).kind, kind));
+    }
   });
 }
 

@@ -71,7 +71,7 @@ describe('the fencing of a lost node', () => {
     ['is outdated in maintenance mode', { ...HELD, maintenanceMode: true }, 'outdated'],
     ['is outdated if fencing was switched off', { ...HELD, stonithEnabled: false }, 'outdated'],
   ];
-  for (const [title, given, expected] of cases)
+  for (const [title, given, expected] of cases) {
     it(title, () => {
       const nodes = [pacemakerNode('a'), pacemakerNode('b', { online: false, unclean: true, ...given.b })];
       const state = clusterStateOf({ nodes, fenceEvents: [ASKED], ...given });
@@ -79,6 +79,7 @@ describe('the fencing of a lost node', () => {
       const decision = decideHold({ node: 'b', state, ...flags, hasTimeLeft: true, ...given });
       assert.equal(decision.kind === 'hold' ? decision.reason : decision.kind, expected);
     });
+  }
 });
 
 describe('a node', () => {
@@ -90,7 +91,8 @@ describe('a node', () => {
     containers: [],
     nodes: [],
   };
-  const [STOPPED, ON_A] = [[AGENT], [AGENT, { ...AGENT, nodes: ['a'] }]];
+  const STOPPED = [AGENT];
+  const ON_A = [AGENT, { ...AGENT, nodes: ['a'] }];
   const cases: readonly (readonly [
     string,
     Partial<PacemakerNode>[],
@@ -119,7 +121,7 @@ describe('a node', () => {
     ['is not if all members are in standby', [{ standby: true }, {}], STOPPED, false],
     ['is not if the resources are unknown', [{}, {}], undefined, false],
   ];
-  for (const [title, flags, instances, expected] of cases)
+  for (const [title, flags, instances, expected] of cases) {
     it(title, () => {
       const lost = { online: false, unclean: true };
       const nodes = flags.map((own, index) =>
@@ -128,6 +130,7 @@ describe('a node', () => {
       const placement = instances && { instances, bans: [], brokenDevices: [] };
       assert.equal(isMissingSinceRestart('b', clusterStateOf({ nodes }), placement), expected);
     });
+  }
 });
 
 describe('the time that was waited for a node', () => {
@@ -145,6 +148,7 @@ describe('the time that was waited for a node', () => {
     ['grows while it is held', HOLD, 12, 501_000, 1_007],
     ['grows by one attempt in the same ring, whatever the clock says', HOLD, 8, 0, ATTEMPT_MS + 7],
     ['starts again in another ring', HOLD, 12, 900_000, undefined],
-  ] as const)
+  ] as const) {
     it(title, () => assert.equal(findWaitedMs(hold, ring, nowMs), expected));
+  }
 });

@@ -77,8 +77,11 @@ function take(world: World, step: Step): void {
     case 'fence': {
       const node = world.nodes[step.node];
       if (node === undefined) return;
-      if (node.truth === 'member') change(world, step.node, ['member'], 'fenced');
-      else node.truth = 'fenced';
+      if (node.truth === 'member') {
+        change(world, step.node, ['member'], 'fenced');
+      } else {
+        node.truth = 'fenced';
+      }
       record(world, step.node, 'success');
     }
   }
@@ -195,8 +198,9 @@ function alwaysRecognised(observer: Observer) {
     for (const step of steps) {
       take(world, step);
       const crashed = hasQuorum(world) ? 'lost' : 'unknown';
-      for (const { name, truth, state } of observe())
+      for (const { name, truth, state } of observe()) {
         assert.equal(state, truth === 'crashed' ? crashed : truth, name);
+      }
     }
   });
   return fc.check(property, RUNS);

@@ -96,13 +96,14 @@ describe('the node state from recorded output of a real cluster', () => {
     ['pacemaker-killed', {}, 'member online', /^h3 is unclean: Pacemaker wants to fence it$/m],
     ['joining', { members: parseNodeList(capture('crm_node/joining.txt')) ?? [] }, 'member corosync-member'],
   ];
-  for (const [recording, scene, expected, text = /./] of cases)
+  for (const [recording, scene, expected, text = /./] of cases) {
     it(`is ${expected} in ${recording}.xml with ${JSON.stringify(scene)}`, async () => {
       const states = determineNodeStates(await inputFrom(recording, scene));
       const { state, reasons } = states[2] ?? assert.fail('h3 has no state');
       assert.equal(`${state} ${reasons[0]?.rule}`, expected);
       assert.match(reasons.map((reason) => reason.text).join('\n'), text);
     });
+  }
 
   it('is known only for members if there is no quorum', async () => {
     const states = determineNodeStates(await inputFrom('no-quorum', OLD)).map(({ state }) => state);
@@ -145,12 +146,13 @@ type Case = readonly [string, Partial<NodeFacts>, string, Partial<ClusterFacts &
 
 function table(title: string, base: Partial<NodeFacts>, cases: readonly Case[]): void {
   describe(title, () => {
-    for (const [title, facts, expected, cluster] of cases)
+    for (const [title, facts, expected, cluster] of cases) {
       it(`${title} is ${expected}`, () => {
         const found = determineNodeState({ ...FACTS, ...base, ...facts }, { ...HEALTHY_CLUSTER, ...cluster });
         assert.equal(`${found.state} ${found.reasons[0]?.rule}`, expected);
         assert.ok(found.reasons.every(({ text }) => text !== ''));
       });
+    }
   });
 }
 
@@ -259,7 +261,9 @@ describe('the facts about a node', () => {
     assert.deepEqual(kinds, ['proof', 'not-observed', 'none', 'proof']);
   });
 
-  const [FAILED, PENDING, SUCCESS] = [{ status: 'failed' }, { status: 'pending' }, { status: 'success' }];
+  const FAILED = { status: 'failed' };
+  const PENDING = { status: 'pending' };
+  const SUCCESS = { status: 'success' };
   for (const [title, events, expected] of [
     ['have no fencing of another node', [{ ...PENDING, target: 'y' }], undefined],
     ['have no failure from before the last success', [SUCCESS, FAILED], undefined],
@@ -269,7 +273,7 @@ describe('the facts about a node', () => {
       'failing: its fencing has failed: no BMC',
     ],
     ['have the only failure', [FAILED], 'failing: its fencing has failed'],
-  ] as const)
+  ] as const) {
     it(title, () => {
       const { openFencing } = factsOf(
         {},
@@ -277,6 +281,7 @@ describe('the facts about a node', () => {
       );
       assert.equal(openFencing && `${openFencing.kind}: ${openFencing.text}`, expected);
     });
+  }
 
   it('count a fencing that is held back as the first try, and name the reason', () => {
     const events = [FAILED, { ...PENDING, heldFor: 'pause' } as const];

@@ -76,11 +76,12 @@ const TAGS: readonly [string, Partial<Settings>, string[]?][] = [
   ['readmit-after:86400', { readmitAfterMs: 86_400_000 }, ['readmit-after:60']],
 ];
 
-for (const [tag, set, unused = []] of TAGS)
+for (const [tag, set, unused = []] of TAGS) {
   it(`the tag ${tag} sets ${JSON.stringify(set)}`, () => {
     assert.deepEqual(resolve([tagOf(tag)]), { ...DEFAULTS, ...set });
     assertUnused(unused.map(tagOf), [tagOf(tag)]);
   });
+}
 
 it('each agent has a tag for its mode, and partial wins over full', () => {
   const modesWith = (...tags: string[]) => [isFullMode(tags, 'master'), isFullMode(tags, 'node')];
@@ -117,8 +118,9 @@ it('on-shutdown selects what its one timeout limits, and the safest of several v
 it('a node that was shut down is not fenced after the default time if its timeout is invalid', () => {
   const failover = tagOf('on-shutdown:failover');
   assert.equal(shutdownFencingMs([failover]), 600_000);
-  for (const time of ['2h', '90000', '30'])
+  for (const time of ['2h', '90000', '30']) {
     assert.equal(shutdownFencingMs([failover, tagOf(`shutdown-timeout:${time}`)]), undefined, time);
+  }
 });
 
 const EXAMPLES: Partial<Record<SettingKey, readonly SettingValue[]>> = {
@@ -135,7 +137,7 @@ function listExamples(key: SettingKey): readonly SettingValue[] {
   return row.type === 'choice' ? row.values : (EXAMPLES[key] ?? assert.fail(`no example of ${key}`));
 }
 
-for (const key of KEYS)
+for (const key of KEYS) {
   it(`each value of ${key} is read back from its tags, which belong to no other setting`, () => {
     for (const value of listExamples(key)) {
       const tags = tagsForSetting(key, value);
@@ -147,6 +149,7 @@ for (const key of KEYS)
       );
     }
   });
+}
 
 it('a suspension of repairs is no tag of the policy', () => {
   assert.deepEqual(tagsOfSetting(['ganeti:watcher:autorepair:suspend'], 'repairs.policy'), []);
@@ -160,8 +163,9 @@ const anyTag = fc.oneof(fc.string(), ownTag);
 it('the order of tags does not matter, and no tag causes an exception', () => {
   fc.assert(
     fc.property(fc.array(anyTag), fc.integer({ min: 0, max: 50 }), (tags, nodeCount) => {
-      for (const read of [readAll, listIgnoredTags])
+      for (const read of [readAll, listIgnoredTags]) {
         assert.deepEqual(read(tags, nodeCount), read(tags.toReversed(), nodeCount));
+      }
     }),
   );
 });

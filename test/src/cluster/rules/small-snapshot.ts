@@ -7,7 +7,7 @@ import type {
   StateRule,
 } from '../../../../src/cluster/rules/node-state.ts';
 import { resolveSettings, type Settings } from '../../../../src/cluster/rules/pass-settings.ts';
-import type { ClusterSnapshot, Snapshot } from '../../../../src/cluster/rules/snapshot.ts';
+import type { ClusterSnapshot, NodesSnapshot } from '../../../../src/cluster/rules/snapshot.ts';
 import { mapNames } from '../../../../src/ganeti/names.ts';
 import type { GanetiNode } from '../../../../src/ganeti/queries.ts';
 import { GOING_DOWN_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
@@ -23,7 +23,7 @@ export const NOW = 1_800_000_000_000;
 /** A state as `alive online standby`: its name, then its rules. */
 export type StateText = `${NodeStateName} ${string}`;
 
-export interface SnapshotChanges extends Partial<Snapshot> {
+export interface SnapshotChanges extends Partial<NodesSnapshot> {
   /** State of the node `b`. `a` is the master and `c` a healthy member. */
   readonly state?: StateText;
   /** Changes of `b` in Ganeti. Undefined: luxid was not asked. */
@@ -85,7 +85,7 @@ function ganetiNode(name: string, changes: Partial<GanetiNode> = {}): GanetiNode
 }
 
 /** A healthy cluster of three nodes, asked by its master `a`, with some changes that concern the node `b`. */
-export function snapshotOf(changes: SnapshotChanges = {}): Snapshot {
+export function snapshotOf(changes: SnapshotChanges = {}): NodesSnapshot {
   const { state = 'member online', node = {}, tags = {}, set = {}, quorum = true, jobs = [] } = changes;
   const b = ganetiNode('b', node);
   const nodes = [ganetiNode('a'), { ...b, ownershipTags: { ...b.ownershipTags, ...tags } }, ganetiNode('c')];
@@ -153,7 +153,7 @@ export function snapshotOf(changes: SnapshotChanges = {}): Snapshot {
 }
 
 /** Returns the changes that are fields of a snapshot. */
-function ownFields(changes: SnapshotChanges): Partial<Snapshot> {
+function ownFields(changes: SnapshotChanges): Partial<NodesSnapshot> {
   const { trigger, onMaster, overrides, entries, checks, network, ssconf, conditions } = changes;
   const { peers, isMasterIpMissing } = changes;
   const given = { trigger, onMaster, overrides, entries, checks, network, ssconf, conditions };

@@ -45,13 +45,14 @@ describe('the nodes to which the master role can move', () => {
     ['is in standby', { standby: true }, ['h1', 'h2', 'h3'], 'h3 in standby'],
     ['is not a master candidate', {}, ['h1', 'h2'], 'h3 no master candidate'],
   ];
-  for (const [title, h3, candidates, why] of NOBODY)
+  for (const [title, h3, candidates, why] of NOBODY) {
     it(`are none if one is banned and the other ${title}`, async () => {
       assert.deepEqual(await targets(BANNED, h3, candidates), [
         `no node (h2 banned by cli-ban-ganeti-master-on-h2; ${why})`,
         'Run: gnt-ha resume',
       ]);
     });
+  }
 
   it('exclude a node where the role failed too often, and the remedy is a cleanup', async () => {
     const failed = HEALTHY.replace(

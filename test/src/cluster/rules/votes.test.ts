@@ -56,8 +56,9 @@ describe('the master that ssconf names', () => {
     ['confirmed', 'it is another node that agrees', [vote('h2', 'h2', 10)], { ssconfMaster: 'h2' }],
     ['contradicted', 'it is another node that disagrees', [vote('h2', 'h3', 11)], { ssconfMaster: 'h2' }],
   ];
-  for (const [kind, title, peerAnswers, changes] of cases)
+  for (const [kind, title, peerAnswers, changes] of cases) {
     it(`is ${kind} if ${title}`, () => assert.equal(state(peerAnswers, changes).kind, kind));
+  }
 });
 
 describe('the answers of the other candidates', () => {
@@ -114,13 +115,14 @@ describe('a master with serial 10', () => {
     ['is replaced if the newer one names a third node', [vote('h2', 'h3', 11), AGREES], true, true],
     ['is replaced if two name themselves', [vote('h2', 'h2', 11), vote('h3', 'h3', 11), AGREES], true, true],
   ];
-  for (const [title, peerAnswers, ...expected] of cases)
+  for (const [title, peerAnswers, ...expected] of cases) {
     it(title, () => {
       assert.deepEqual(
         [mayBeReplaced(listRivals(peerAnswers), NO_ROLE, 10), state(peerAnswers).isReplaced],
         expected,
       );
     });
+  }
 
   it('yields to any objection if it cannot read that serial', () => {
     const given = { peerAnswers: [vote('h2', 'h2', 1), AGREES], mySerial: undefined };
@@ -175,8 +177,9 @@ describe('for all answers, the check', () => {
 
   always('never contradicts a master if no candidate names another one', (votes, mySerial) => {
     const agreeing = votes.filter(({ report }) => report.kind !== 'answered' || report.master === ME);
-    for (const serial of [mySerial, undefined])
+    for (const serial of [mySerial, undefined]) {
       assert.notEqual(state(agreeing, { mySerial: serial }).kind, 'contradicted');
+    }
   });
 
   always(

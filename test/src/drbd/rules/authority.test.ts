@@ -63,7 +63,7 @@ const CASES: readonly Case[] = [
 ];
 
 describe('the authority to store a record', () => {
-  for (const [title, kinds, why, lacksQuorum] of CASES)
+  for (const [title, kinds, why, lacksQuorum] of CASES) {
     it(title, () => {
       const nodes = kinds.map((kind, index) => ({
         ...goneNode(`n${index}`),
@@ -76,9 +76,13 @@ describe('the authority to store a record', () => {
         hasQuorum: lacksQuorum !== 'corosync',
         members: nodes.filter(({ isMember }) => isMember).map(({ name }) => name),
       });
-      if (why === undefined) assert.equal(found, undefined);
-      else assert.match(found ?? '', why);
+      if (why === undefined) {
+        assert.equal(found, undefined);
+      } else {
+        assert.match(found ?? '', why);
+      }
     });
+  }
 });
 
 it('all members that are online count for the majority', () => assert.ok(hasMajority(clusterStateOf())));

@@ -37,9 +37,10 @@ describe('/proc/drbd', () => {
     ['a suspended primary', 'suspended', false],
     ['a secondary without its peer', 'waiting', false],
     ['a primary in sync', 'primary', false],
-  ] as const)
+  ] as const) {
     it(`shows that ${title} is ${expected ? '' : 'not '}ahead`, () =>
       assert.equal(isAhead(deviceOf(state)), expected));
+  }
 
   it('shows that a copy which is not up to date is neither ahead nor in sync', () => {
     assert.equal(isAhead({ ...deviceOf('alone'), disk: 'Inconsistent' }), false);
@@ -78,8 +79,9 @@ describe('the settings of a device', () => {
   });
 
   it('allow two primaries during a migration', () => {
-    for (const line of ['allow-two-primaries;', 'allow-two-primaries \tyes;'])
+    for (const line of ['allow-two-primaries;', 'allow-two-primaries \tyes;']) {
       assert.ok(parse(SHOWN.replace('net {', `net {\n        ${line}`)).allowsTwoPrimaries, line);
+    }
   });
 
   it('have no link and no peer without both addresses', () => {
@@ -101,8 +103,9 @@ describe('the settings of a device', () => {
     ['name the peer by its whole address', SHOWN, '192.0.2.13', true],
     ['do not name a node whose address only begins the same', SHOWN, '192.0.2.1', false],
     ['name a peer with IPv6', SHOWN.replace('ipv4 192.0.2.13', 'ipv6 [2001:db8::3]'), '2001:db8::3', true],
-  ] as const)
+  ] as const) {
     it(title, () => assert.equal(hasPeer(parse(shown), address), expected));
+  }
 });
 
 describe('the witness of a device', () => {
@@ -122,10 +125,11 @@ describe('the witness of a device', () => {
     ['notes a loss, and keeps the time of the last connection', CONNECTED, 'waiting', [], LOST],
     ['is not changed by a fencing that comes after the loss', LOST, 'waiting', [0], LOST],
     ['keeps the fencing while that connection is being ended', FENCED, 'secondary', [], FENCED],
-  ] as const)
+  ] as const) {
     it(title, () =>
       assert.deepEqual(updateWitnesses({ 0: before }, [deviceOf(state)], fenced, 9), { 0: expected }),
     );
+  }
 
   it('forgets an earlier fencing with the next connection', () => {
     const later = updateWitnesses({ 0: FENCED }, [deviceOf('secondary')], [], 60_000);

@@ -18,7 +18,8 @@ import {
 import type { AheadRecord } from '../../../../src/drbd/rules/records.ts';
 import { aheadOn, armedWith, type DeviceState, deviceOf, SINCE_MS, VOLUME } from '../devices.ts';
 
-const [EARLIER_MS, NOW_MS] = [SINCE_MS + 1_000, SINCE_MS + 90_000];
+const EARLIER_MS = SINCE_MS + 1_000;
+const NOW_MS = SINCE_MS + 90_000;
 
 function ownDevice(state: DeviceState, given: Partial<OwnDevice> = {}): OwnDevice {
   const settings = { hasPolicy: true, allowsTwoPrimaries: false, splitBrainPolicies: [], link: undefined };
@@ -48,8 +49,9 @@ describe('a device', () => {
     ['does not wait if it has connected since its call', 'primary', { isAsking: true }, false],
     ['does not wait for us if it is suspended without the policy', 'suspended', { hasPolicy: false }, false],
     ['does not wait as a suspended secondary', 'waiting', { isSuspended: true }, false],
-  ] as const)
+  ] as const) {
     it(title, () => assert.equal(isWaiting(ownDevice(state, given)), expected));
+  }
 });
 
 describe('a device without its peer', () => {
@@ -119,13 +121,14 @@ describe('a device without its peer', () => {
       undefined,
       'allow',
     ],
-  ] as const)
+  ] as const) {
     it(title, () => {
       const facts = { me: 'a', records: armedWith(...ahead), duty, failure };
       const verdict = decideVerdict(ownDevice(state), facts);
       const isOutdated = expected !== 'allow' && failure === undefined;
       assert.deepEqual([verdict.kind, 'isOutdated' in verdict && verdict.isOutdated], [expected, isOutdated]);
     });
+  }
 });
 
 describe('the duty of a node', () => {
@@ -142,8 +145,9 @@ describe('the duty of a node', () => {
     ],
     ['ends when the promise is gone', { guards: new Map() }, { kind: 'none' }],
     ['ends when setup has removed the handler', { siteHelper: undefined }, { kind: 'none' }],
-  ] as const)
+  ] as const) {
     it(title, () => assert.deepEqual(readDuty({ ...armedWith(), ...given }, 'a'), expected));
+  }
 });
 
 describe('writes without a record', () => {
@@ -179,8 +183,9 @@ describe('writes without a record', () => {
     ],
     ['are noted although the other copy is ahead, too', 'alone', [aheadOn('b')], undefined, NOW_MS],
     ['stay given up after a boot', 'gone', [aheadOn('a', true)], EARLIER_MS, undefined],
-  ] as const)
+  ] as const) {
     it(title, () => assert.equal(listUnrecorded(factsOf(state, ahead, beforeMs))[VOLUME], expectedMs));
+  }
 });
 
 describe('the record that is due', () => {
@@ -188,11 +193,12 @@ describe('the record that is due', () => {
     ['begins now for a device that waits', [], undefined, NOW_MS],
     ['begins with the first write that had no record', [], EARLIER_MS, EARLIER_MS],
     ['keeps the time of an earlier record', [aheadOn('a')], EARLIER_MS, SINCE_MS],
-  ] as const)
+  ] as const) {
     it(title, () => {
       const facts = factsOf('suspended', ahead, unrecordedMs);
       assert.deepEqual(listDueRecords(facts, facts.devices), [{ ...aheadOn('a'), sinceMs }]);
     });
+  }
 });
 
 describe('a record', () => {
@@ -217,14 +223,16 @@ describe('a record', () => {
     ['stays during the resync', 'source', aheadOn('a'), false],
     ['stays without a device', 'gone', aheadOn('a'), false],
     ['stays if only another volume is in sync', 'primary', aheadOn('a', false, 'other'), false],
-  ] as const)
+  ] as const) {
     it(title, () =>
       assert.deepEqual(listObsoleteRecords(factsOf(state, [record])), isObsolete ? [record] : []),
     );
+  }
 });
 
 describe('while Pacemaker is stopped, a node', () => {
-  const [OWN, RIVAL] = [aheadOn('a'), { ...aheadOn('b'), sinceMs: EARLIER_MS }];
+  const OWN = aheadOn('a');
+  const RIVAL = { ...aheadOn('b'), sinceMs: EARLIER_MS };
   const RECORDS = [OWN, RIVAL, aheadOn('a', true, 'old'), aheadOn('b', true, 'old')];
   for (const [title, devices, hasOwn, hasRival] of [
     ['keeps the records that were not given up', [ownDevice('waiting')], true, true],
@@ -237,7 +245,7 @@ describe('while Pacemaker is stopped, a node', () => {
       false,
     ],
     ['drops that of its peer if the guest runs here', [ownDevice('alone')], true, false],
-  ] as const)
+  ] as const) {
     it(title, () => {
       assert.deepEqual(
         listOwnRecords({ ...factsOf('gone', RECORDS), devices }),
@@ -245,6 +253,7 @@ describe('while Pacemaker is stopped, a node', () => {
       );
       assert.deepEqual(listLastingRivals('a', devices, RECORDS), hasRival ? [RIVAL] : []);
     });
+  }
 });
 
 it('writes that were given up stay so after a boot, also beside the device of another volume', () => {

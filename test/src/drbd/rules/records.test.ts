@@ -54,6 +54,7 @@ describe('the other nodes', () => {
       { ...HANDLER, ...GUARDED, [EXEMPT_PROPERTY]: `other ${VOLUME}` },
       false,
     ],
-  ] as const)
+  ] as const) {
     it(title, () => assert.equal(isGuarded(parseRecords(properties), VOLUME, 'a'), expected));
+  }
 });

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { withoutMaster } from '../../../../src/health/rules/health.ts';
-import { formatProblem, type Problem } from '../../../../src/ocf/result.ts';
+import { formatProblem, type Problem } from '../../../../src/problems/problem.ts';
 import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
 import type { Publication } from '../../../../src/state/problems.ts';
 import { NO_REPAIRS, type RepairState } from '../../../../src/state/repair-state.ts';
@@ -41,13 +41,14 @@ describe('the health of a cluster', () => {
     assert.match(problems.join(), /gnt-ha setup --mode observe$/);
   });
 
-  for (const state of ['down', 'unknown', 'paused', 'busy'] as const)
+  for (const state of ['down', 'unknown', 'paused', 'busy'] as const) {
     it(`is not good while an instance is ${state} and not seen running, even before that is a problem`, () => {
       assert.equal(
         assess({ instances: [lineOf('web', { state, isAbsent: true })] }).state,
         state === 'down' ? 'critical' : 'warning',
       );
     });
+  }
 
   const unanswered: readonly (readonly [string, Given, RegExp])[] = [
     ['Pacemaker does not say which monitors run', { lostMonitors: null }, /^GNH301 /],
@@ -59,12 +60,13 @@ describe('the health of a cluster', () => {
     ],
     ['nothing was checked lately', { checked: null }, /^GNH382 .*clears by itself/],
   ];
-  for (const [title, given, problem] of unanswered)
+  for (const [title, given, problem] of unanswered) {
     it(`is unknown while ${title}`, () => {
       const { state, problems } = assess(given);
       assert.equal(state, 'unknown');
       assert.match(problems.join(), problem);
     });
+  }
 
   it('has one problem for a node that was shut down for its maintenance', () => {
     const found = [{ code: 'GNH335', node: 'b', text: 'x' }] as const;
@@ -121,9 +123,10 @@ describe('an instance that the last check called protected', () => {
     ['the daemon', { found: [{ code: 'GNH409', text: '' }] }],
     ['the instances', { instanceList: { basis: 'new', instances } }],
   ];
-  for (const [title, given, snapshot] of changes)
+  for (const [title, given, snapshot] of changes) {
     it(`is not checked after a change of ${title}`, () =>
       assert.equal(protectionAfter(given, snapshot), 'not-checked'));
+  }
 
   it('is not protected at once if the last pass shows why', () => {
     const instanceList = { basis: 'new', instances: [{ ...lineOf('web'), risk: 'no-secondary' as const }] };
@@ -140,7 +143,7 @@ describe('a fence device that Pacemaker has stopped', () => {
     ['with a map', { pcmk_host_map: 'a:1;c:2,3' }, 'a, c'],
     ['for all nodes', {}, 'a, b, c'],
   ] as const;
-  for (const [title, options, nodes] of cases)
+  for (const [title, options, nodes] of cases) {
     it(`${title} is a problem of its nodes`, () => {
       assert.deepEqual(assess(stopped(options)), {
         state: 'warning',
@@ -149,6 +152,7 @@ describe('a fence device that Pacemaker has stopped', () => {
         ],
       });
     });
+  }
 
   it('is no second problem while its node is down', () => {
     const { problems } = assess(stopped({ pcmk_host_list: 'b' }), { state: 'fenced fencing-proven' });
@@ -205,6 +209,7 @@ describe('the state is', () => {
     ['critical', 'an instance runs twice, also during a repair', { repairs, mayFail: 0, found: [twice] }],
     ['critical', 'a failover has not started its instance yet', { repairs, instances: [starting] }],
   ];
-  for (const [state, title, given] of cases)
+  for (const [state, title, given] of cases) {
     it(`${state} while ${title}`, () => assert.equal(assess(given).state, state));
+  }
 });

@@ -59,8 +59,9 @@ describe('the end of the incidents of a node', () => {
   });
 
   it('is refused while the node or one of its scripts does not answer', () => {
-    for (const answer of [failure('timeout'), { ...WELL, problems: ['disks hangs'] }])
+    for (const answer of [failure('timeout'), { ...WELL, problems: ['disks hangs'] }]) {
       assert.match(decide([FAILED], 'offline', answer), /not known whether h3 is healthy/);
+    }
   });
 
   it('waits for a reaction that runs, unless the node has gone offline during it', () => {

@@ -101,11 +101,13 @@ const PASSED: Readonly<Record<string, Partial<GateFacts>>> = {
   },
 };
 
-for (const [what, facts] of Object.entries(REFUSED))
+for (const [what, facts] of Object.entries(REFUSED)) {
   test(`the gate refuses ${what}`, () => assert.ok(findDanger({ ...START, ...facts })?.because));
+}
 
-for (const [what, facts] of Object.entries(PASSED))
+for (const [what, facts] of Object.entries(PASSED)) {
   test(`the gate allows ${what}`, () => assert.equal(findDanger({ ...START, ...facts }), undefined));
+}
 
 test('the gate offers to give up writes only for a copy that is whole', () => {
   const remedyFor = (kind: BadCopy['kind']): string =>
@@ -127,8 +129,9 @@ test('the gate looks at each opcode that starts or moves a guest', () => {
     ['INSTANCE_MIGRATE', {}, 'migrate'],
     ['INSTANCE_MIGRATE', { cleanup: true }, 'cleanup'],
     ['INSTANCE_SHUTDOWN', {}, undefined],
-  ] as const)
+  ] as const) {
     assert.equal(readOperation({ OP_ID: `OP_${name}`, ...rest }), expected, name);
+  }
 });
 
 const DOUBTS: readonly (readonly [string, Partial<GateFacts>, boolean])[] = [
@@ -144,9 +147,10 @@ const DOUBTS: readonly (readonly [string, Partial<GateFacts>, boolean])[] = [
   ['is down, with an unknown mirror', { mirror: 'unknown' }, true],
 ];
 
-for (const [what, facts, expected] of DOUBTS)
+for (const [what, facts, expected] of DOUBTS) {
   test(`the hook ${expected ? 'asks' : 'need not ask'} the gate about a guest that ${what}`, () =>
     assert.equal(isDoubtful({ ...START, state: { kind: 'down' }, ...facts }, 'h1'), expected));
+}
 
 test('without Pacemaker the gate refuses for a process elsewhere, and for a silent target that is online', () => {
   assert.match(

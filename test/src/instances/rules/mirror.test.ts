@@ -30,8 +30,9 @@ function answerOf(said: Said, rest: Omit<DrbdEnd, 'device'> & Partial<DrbdEnd>):
   if (said === 'dead') return { kind: 'dead' };
   if (said === 'no-reply') return { kind: 'no-reply', message: 'timed out' };
   const drbd = new Map<string, DrbdEnd>();
-  if (said !== 'silent')
+  if (said !== 'silent') {
     drbd.set(VOLUME, { device: said === 'no device' ? undefined : deviceOf(said), ...rest });
+  }
   return { kind: 'answered', guests: new Map(), userDown: undefined, drbd };
 }
 
@@ -54,9 +55,10 @@ const DEAD = { a: 'dead', b: 'waiting', ...LOST } as const;
 type Case = readonly [title: string, given: Given, kind: ReturnType<typeof judgeCopy>['kind']];
 
 function judgeAll(node: string, cases: readonly Case[], common: Partial<Given> = {}): void {
-  for (const [title, given, kind] of cases)
+  for (const [title, given, kind] of cases) {
     it(`is ${kind} ${title}`, () =>
       assert.equal(judgeCopy(factsOf({ ...common, ...given }), node).kind, kind));
+  }
 }
 
 describe('a copy with several outdated disks', () => {
@@ -299,8 +301,9 @@ describe('a mirror', () => {
       { mirror: 'behind', givenUp: { node: 'a', sinceMs: SINCE_MS } },
     ],
   ];
-  for (const [title, given, isRunning, expected] of cases)
+  for (const [title, given, isRunning, expected] of cases) {
     it(title, () => assert.deepEqual(observeMirror(factsOf(given), isRunning), expected));
+  }
 
   it('has an outdated copy until its resync begins, although both ends are connected', () => {
     const facts = factsOf({ a: 'source', b: 'no device' });

@@ -89,8 +89,9 @@ const CASES: readonly (readonly [string, Partial<MirrorJobFacts>, ReconcileKind 
 ];
 
 describe('a mirror', () => {
-  for (const [title, given, expected] of CASES)
+  for (const [title, given, expected] of CASES) {
     it(title, () => assert.equal(decideMirrorJob({ ...WELL, ...given }), expected));
+  }
 });
 
 describe('the next job waits', () => {
@@ -104,11 +105,12 @@ describe('the next job waits', () => {
     ['four minutes after the third, in whatever order they are listed', [0, 90, 70], 240],
     ['as after the first if the others are an hour old', [3_600, 4_000, 0], 15],
     ['not at all for a job from a clock that is far ahead', [-86_400], 0],
-  ] as const)
+  ] as const) {
     it(title, () => {
       const earlier = agesSeconds.map((age) =>
         instanceJob({ status: 'failed', endedMs: NOW_MS - age * 1_000 }),
       );
       assert.equal(findRetryDelayMs(earlier, NOW_MS), waitSeconds * 1_000);
     });
+  }
 });

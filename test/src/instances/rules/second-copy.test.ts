@@ -30,9 +30,10 @@ describe('gnt-ha repair --stop-copy', () => {
       /does not run twice/,
     ],
   ];
-  for (const [title, change, node, expected] of cases)
+  for (const [title, change, node, expected] of cases) {
     it(title, () => {
       const checked = checkStopCopy({ ...TWICE, ...change }, node);
       assert.match(checked.kind === 'done' ? 'done' : checked.message, expected);
     });
+  }
 });

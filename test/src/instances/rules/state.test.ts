@@ -126,8 +126,9 @@ describe('an instance', () => {
     );
   });
 
-  for (const [title, described, expected] of CASES)
+  for (const [title, described, expected] of CASES) {
     it(title, () => assert.equal(decide(described), expected));
+  }
 });
 
 const CIRCUMSTANCES: readonly Described[] = [
@@ -217,10 +218,11 @@ describe('a QEMU', () => {
     ['running', 'postcopy-paused', 'postcopy'],
     ['paused', 'completed', 'paused'],
     ['io-error', undefined, 'paused'],
-  ] as const)
+  ] as const) {
     it(`with the status ${status} and ${migration ?? 'no'} migration is ${activity}`, () => {
       assert.equal(toActivity({ name: 'web', status, migration, hasRuntime: true }), activity);
     });
+  }
 });
 
 it('a guest that our migration has frozen is woken although a later job works on it', () => {

@@ -89,18 +89,19 @@ const CASES: readonly (readonly [string, Cluster, string | undefined])[] = [
   ['a remote node that is away', { further: { ...OLD, type: 'remote' } }, undefined],
 ];
 
-for (const [title, cluster, expected] of CASES)
+for (const [title, cluster, expected] of CASES) {
   it(`a cleanup ${expected === undefined ? 'leaves' : 'offers to end'} ${title}`, async () =>
     assert.deepEqual(
       (await find(cluster)).map(({ text }) => text),
       expected === undefined ? [] : [expected],
     ));
+}
 
 for (const cluster of [
   { property: 'maintenance-mode=true' },
   { ofH1: 'maintenance=true' },
   { meta: 'is-managed=false' },
-])
+]) {
   it(`${Object.values(cluster)} does not end while Pacemaker is stopped on the master, but if it has died`, async () => {
     assert.match(
       (await find({ ...cluster, master: 'left' }))[0]?.obstacle ?? '',
@@ -111,3 +112,4 @@ for (const cluster of [
       [undefined],
     );
   });
+}

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import type { Snapshot } from '../../../../src/cluster/rules/snapshot.ts';
+import type { NodesSnapshot } from '../../../../src/cluster/rules/snapshot.ts';
 import {
   countRunningAgents,
   listRecoveryObstacles,
@@ -53,7 +53,7 @@ function listObstacles({
   const small = snapshotOf(changes);
   const states = Object.entries(nodes).map(([node, state]) => stateOf(node, state));
   const entries = states.flatMap((state) => state.pacemaker ?? []);
-  const snapshot: Snapshot = {
+  const snapshot: NodesSnapshot = {
     ...small,
     ssconf: { ...small.ssconf, nodeList: Object.keys(nodes) },
     cluster: clusterOf(states, pacemaker ?? { nodes: entries }),
@@ -197,8 +197,9 @@ const CASES: readonly (readonly [string, Given, RegExp])[] = [
   ],
 ];
 
-for (const [title, given, expected] of CASES)
+for (const [title, given, expected] of CASES) {
   it(`a recovery ${title}`, () => assert.match(listObstacles(given), expected));
+}
 
 it('only a started ganeti-node counts as a running agent', () => {
   const snapshot = snapshotOf({ state: LOST });

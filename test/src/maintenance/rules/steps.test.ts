@@ -74,8 +74,11 @@ function stepsOf(decide: (facts: MaintenanceFacts) => MaintenanceStep, first: Ma
   let facts = first;
   for (;;) {
     const step = decide(facts);
-    if (step.kind === 'move') reported.push(...step.moves.map((move) => `${move.instance} ${move.text}`));
-    else reported.push(step.kind === 'done' ? ['done', ...step.left].join(' ') : step.kind);
+    if (step.kind === 'move') {
+      reported.push(...step.moves.map((move) => `${move.instance} ${move.text}`));
+    } else {
+      reported.push(step.kind === 'done' ? ['done', ...step.left].join(' ') : step.kind);
+    }
     if (step.kind === 'wait' || step.kind === 'refuse' || step.kind === 'done') return reported;
     facts = predictStep(facts, step);
   }
@@ -179,10 +182,11 @@ describe('the maintenance of a node', () => {
       ['mark', 'refuse'],
     ],
   ];
-  for (const [title, change, expected] of cases)
+  for (const [title, change, expected] of cases) {
     it(title, () => {
       assert.deepEqual(stepsOf(decideOn, { ...FACTS, ...change }), expected);
     });
+  }
 });
 
 it('a job or a resync is no obstacle to a maintenance, and hides none', () => {
@@ -214,13 +218,14 @@ describe('the end of a maintenance', () => {
       ['web stays where it is'],
     ],
   ];
-  for (const [title, web, expected] of cases)
+  for (const [title, web, expected] of cases) {
     it(title, () => {
       const reported = stepsOf(decideOff, { ...FACTS, node, instances: [web] });
       assert.deepEqual(reported, [...before, ...expected, ...after]);
     });
+  }
 
-  for (const home of ['h1', 'h2'])
+  for (const home of ['h1', 'h2']) {
     it(`starts an instance that was stopped for it, and whose home is ${home}`, () => {
       const tags = [`ocf:maintenance:home:${home}`, 'ocf:maintenance:at:h1'];
       const instances = [instance({ storage: 'local', ...STOPPED, tags })];
@@ -228,6 +233,7 @@ describe('the end of a maintenance', () => {
       const reported = stepsOf(decideOff, { ...FACTS, node: stopping, instances });
       assert.deepEqual(reported, [...before, 'web starts again', ...after]);
     });
+  }
 
   it('sends no migration after an interrupted one, and keeps the tags', () => {
     const instances = [instance({ primary: 'h2', tags: away, state: INTERRUPTED })];
@@ -356,8 +362,9 @@ describe('the tags of an incident', () => {
     `maintd:event:${ID}:reboot:1`,
     'maintd:repairready:abc',
     `maintd:other:${ID}`,
-  ])
+  ]) {
     it(`do not include ${tag}`, () => assert.deepEqual(readIncidentTags([tag]), []));
+  }
 });
 
 it('the most severe open incident decides how instances leave the node', () => {

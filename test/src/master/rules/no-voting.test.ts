@@ -65,10 +65,11 @@ function describeDecision(decision: NoVoting): string {
 /** Each row says why h1, with serial 12, must not start without the vote. By default all other nodes are fenced. */
 function objections(title: string, base: Excluded, cases: readonly Case[]): void {
   describe(title, () => {
-    for (const [title, reports, expected, more] of cases)
+    for (const [title, reports, expected, more] of cases) {
       it(`is ${expected === ALLOWED ? 'allowed' : 'refused'} if ${title}`, () => {
         assert.match(describeDecision(decide(reports, { ...base, ...more })), expected);
       });
+    }
   });
 }
 

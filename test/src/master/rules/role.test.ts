@@ -12,7 +12,7 @@ import {
   isMissing,
   type LocalFacts,
   type Missing,
-  type RoleSnapshot,
+  type RoleFacts,
   type Self,
 } from '../../../../src/master/rules/role.ts';
 import { type Candidacy, promotionScore } from '../../../../src/master/rules/score.ts';
@@ -26,9 +26,9 @@ import { decideRole } from '../../../../src/master/rules/status.ts';
 import { decidePassRole, decideStop, decideWithoutQuorum } from '../../../../src/master/rules/stop.ts';
 import { PROMOTED_SCORE } from '../../../../src/master/score.ts';
 import { describeBadSsconf, describeNoCluster } from '../../../../src/ocf/own-node.ts';
-import { formatProblem } from '../../../../src/ocf/result.ts';
 import type { ClusterState } from '../../../../src/pacemaker/crm-mon.ts';
 import { OBSERVE_ONLY } from '../../../../src/permissions/rules/observe-only.ts';
+import { formatProblem } from '../../../../src/problems/problem.ts';
 import { clusterOf, type StateText, snapshotOf, stateOf } from '../../cluster/rules/small-snapshot.ts';
 
 interface Case extends Partial<AskedFacts> {
@@ -68,7 +68,7 @@ function answer(questions: readonly PeerQuestion[], { confd = {}, noded = {}, ha
 }
 
 /** Gives the decision only the facts that it asks for. */
-function decided<T>(given: Case, decide: (snapshot: RoleSnapshot, self: Self) => T | Missing): T {
+function decided<T>(given: Case, decide: (snapshot: RoleFacts, self: Self) => T | Missing): T {
   const { nodes = { b: 'member', c: 'member' }, hasQuorum: quorum = true } = given;
   const small = snapshotOf({ quorum });
   const nodeList = ['a', ...Object.keys(nodes)];
@@ -92,7 +92,7 @@ function decided<T>(given: Case, decide: (snapshot: RoleSnapshot, self: Self) =>
     cluster: clusterOf(states, given.pacemaker === 'silent' ? 'silent' : { quorum, ...given.pacemaker }),
     ...given,
   };
-  let snapshot: RoleSnapshot = {
+  let snapshot: RoleFacts = {
     nowMs: 1,
     acceptsOldConfig: given.acceptsOldConfig ?? false,
     simulated: {},
@@ -120,12 +120,16 @@ function table(
   cases: readonly [string, Case, string | RegExp][],
 ): void {
   describe(title, () => {
-    for (const [sentence, given, expected] of cases)
+    for (const [sentence, given, expected] of cases) {
       it(sentence, () => {
         const shown = show({ ...base, ...given });
-        if (typeof expected === 'string') assert.equal(shown, expected);
-        else assert.match(shown, expected);
+        if (typeof expected === 'string') {
+          assert.equal(shown, expected);
+        } else {
+          assert.match(shown, expected);
+        }
       });
+    }
   });
 }
 

@@ -71,6 +71,7 @@ test('a failed offline job counts until the next one, and a successful or missin
   assert.partialDeepStrictEqual(lastOfflineFailure(failed, 'h3'), { at: 2, job: 10, text: 'because' });
   assert.equal(lastOfflineFailure(failed, 'h4'), undefined);
   assert.equal(lastOfflineFailure([...failed, entryAt(3, { ...OFFLINE, job: 8 })], 'h3'), undefined);
-  for (const end of [[], [entryAt(2, ended(10, 'success'))], [entryAt(2, ended(10, 'gone'))]])
+  for (const end of [[], [entryAt(2, ended(10, 'success'))], [entryAt(2, ended(10, 'gone'))]]) {
     assert.equal(lastOfflineFailure([entryAt(1, OFFLINE), ...end], 'h3'), undefined);
+  }
 });

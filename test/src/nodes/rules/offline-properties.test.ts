@@ -153,7 +153,8 @@ function complete(candidate: Decide, drawn: Drawn): void {
     assert.notEqual(decision.text, '');
     const states = drawn.states.filter((nodeState) => nodeState.node === decision.node);
     if (decision.kind === 'nothing' && states.some((nodeState) => nodeState.state === 'fenced')) {
-      const [list, why] = [[...drawn.offlineInGaneti, ...drawn.pendingJobs], decision.rule];
+      const list = [...drawn.offlineInGaneti, ...drawn.pendingJobs];
+      const why = decision.rule;
       assert.ok(list.includes(decision.node) && ['already-offline', 'job-pending'].includes(why));
     }
     if (decision.kind === 'blocked' && decision.rule === 'limit') {
@@ -222,10 +223,11 @@ describe('these properties fail for a decision', () => {
     ['never marks a node offline', complete, () => ({ limit: { kind: 'count', count: 0 } })],
     ['forgets its own jobs', settles, () => ({ pendingJobs: [] })],
   ];
-  for (const [title, property, mistake] of broken)
+  for (const [title, property, mistake] of broken) {
     it(`that ${title}`, () => {
       assert.ok(check(property, (drawn) => decide({ ...drawn, ...mistake(drawn) })).failed);
     });
+  }
 });
 
 function withoutPauses(overrides: Overrides): Overrides {

@@ -82,15 +82,19 @@ function inputWith(changes: Changes): OfflineInput {
 /** A pattern in a row must match the texts of the decisions, one in each line. */
 function table(title: string, base: Changes, cases: readonly [string, Changes, string | RegExp][]): void {
   describe(title, () => {
-    for (const [sentence, changes, expected] of cases)
+    for (const [sentence, changes, expected] of cases) {
       it(sentence, () => {
         const decisions = decideOffline(inputWith({ ...base, ...changes }));
         const shown = decisions.map(
           (decision) => `${decision.node} ${decision.kind}${'rule' in decision ? ` ${decision.rule}` : ''}`,
         );
-        if (typeof expected === 'string') assert.equal(shown.join(', '), expected);
-        else assert.match(decisions.map(({ text }) => text).join('\n'), expected);
+        if (typeof expected === 'string') {
+          assert.equal(shown.join(', '), expected);
+        } else {
+          assert.match(decisions.map(({ text }) => text).join('\n'), expected);
+        }
       });
+    }
   });
 }
 
@@ -333,11 +337,12 @@ describe('an offline slot', () => {
     ['is free again if an administrator has set the node online', 'c', [1_000], []],
     ['is used only once by a node that was marked offline twice', 'b', [5, 9], ['b']],
     ['stays in use if the clock was set back', 'a', [-86_400_000], ['a']],
-  ] as const)
+  ] as const) {
     it(sentence, () => {
       const events = agesMs.map((ageMs) => ({ node, atMs: NOW - ageMs }));
       assert.deepEqual(usedSlots(events, new Set(['a', 'b']), NOW), used);
     });
+  }
 });
 
 it('only the limits are lifted by a release, and only a wrong name stays without a person', () => {
@@ -366,11 +371,12 @@ describe('the event log gets a mass failure', () => {
     ['when it is over', since('on', 1), false, 'over'],
     ['never again after that', since('over', 3_600_000), false, undefined],
     ['only if there is one', [], false, undefined],
-  ] as const)
+  ] as const) {
     it(title, () => {
       const event = expected && { event: 'mass-failure', state: expected, blocked: isBlocked ? ['d'] : [] };
       assert.deepEqual(findMassFailureEvent(isBlocked ? decisions : [], true, NOW, entries), event);
     });
+  }
 });
 
 describe('what is known about the node b', () => {
@@ -405,10 +411,8 @@ describe('what is known about the node b', () => {
       outcome: 'failed',
       text: '',
     });
-    const [running, failed] = [
-      inputOf({ entries: [SUBMITTED, readmit] }),
-      inputOf({ entries: [SUBMITTED, ended] }),
-    ];
+    const running = inputOf({ entries: [SUBMITTED, readmit] });
+    const failed = inputOf({ entries: [SUBMITTED, ended] });
     assert.deepEqual(
       [running.beingMarked, running.retries, failed.beingMarked, failed.retries],
       [['b'], [], [], ['b']],
@@ -443,6 +447,7 @@ describe('what is known about the node b', () => {
     ],
     ['takes none for other evidence', { ...seen('pacemaker'), ...takenAgo(1) }, false],
   ];
-  for (const [title, changes, isTaken, setForwardMs] of cases)
+  for (const [title, changes, isTaken, setForwardMs] of cases) {
     it(title, () => assert.deepEqual(takenSlots(inputOf(changes, setForwardMs)), isTaken ? ['b'] : []));
+  }
 });

@@ -50,8 +50,9 @@ const CASES: readonly [string, Partial<OldMasterFacts>, RegExp][] = [
 ];
 
 describe('another candidate', () => {
-  for (const [title, given, expected] of CASES)
+  for (const [title, given, expected] of CASES) {
     it(title, () =>
       assert.match(Object.values(decideOldMaster({ ...REJOINED, ...given })).join(' '), expected),
     );
+  }
 });

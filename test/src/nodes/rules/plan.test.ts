@@ -30,8 +30,9 @@ function runCases(
   base: SnapshotChanges,
   cases: readonly (readonly [string, SnapshotChanges, string])[],
 ): void {
-  for (const [title, changes, expected] of cases)
+  for (const [title, changes, expected] of cases) {
     it(`${title}: ${expected}`, () => assert.equal(decided({ ...base, ...changes }), expected));
+  }
 }
 
 /** An event log with one failed job for each of these ages. */
@@ -143,8 +144,11 @@ describe('an objection against setting a node online', () => {
       const checks = [{ ...HEALTHY_CHECK, ...check }];
       const [first, ...more] = findReadmitObjections('b', snapshotOf({ ...base, ...changes, checks }));
       assert.deepEqual(more, []);
-      if (text === undefined) assert.equal(first, undefined);
-      else assert.match(first?.text ?? '', text);
+      if (text === undefined) {
+        assert.equal(first, undefined);
+      } else {
+        assert.match(first?.text ?? '', text);
+      }
       assert.ok(first === undefined || first.remedy !== '');
     });
   }
@@ -226,11 +230,12 @@ describe('the actions of a pass', () => {
     ['while Ganeti may still activate it', { isMasterIpMissing: true, trigger: 'master-start' }, ''],
     ['for a node that has left', { state: 'left clean-stop' }, ''],
   ];
-  for (const [title, changes, expected] of cases)
+  for (const [title, changes, expected] of cases) {
     it(`${title} are: ${expected || 'none'}`, () => {
       const { actions } = decide(snapshotOf(changes));
       assert.equal(actions.map((action) => action.do).join(' '), expected);
     });
+  }
 });
 
 describe('the slots of offline nodes', () => {
@@ -255,12 +260,13 @@ describe('the slots of offline nodes', () => {
     ['do not count long after a failover', old, { ...seen(NOW - 1_000), ...taken(old) }, []],
     ['do not count for a node that is not offline', undefined, seen(NOW - 1_000), []],
   ];
-  for (const [title, changedMs, changes, expected] of cases)
+  for (const [title, changedMs, changes, expected] of cases) {
     it(title, () => {
       const node = { offline: changedMs !== undefined, changedMs };
       const { input } = decide(snapshotOf({ trigger: 'master-start', node, ...changes }));
       assert.deepEqual(takenSlots(input), expected);
     });
+  }
 });
 
 it('in all snapshots, only nodes that ganeti-ha marked offline are changed back', () => {
@@ -288,8 +294,9 @@ it('in all snapshots, only nodes that ganeti-ha marked offline are changed back'
       const [, kind] = decided(changes).split(' ');
       const { node, tags, state: seen, set, quorum, maintenanceMode } = changes;
       if (kind === 'readmit') assert.ok(quorum && !maintenanceMode && /^(member|left) /.test(seen));
-      if (kind === 'readmit')
+      if (kind === 'readmit') {
         assert.ok(node.offline && tags.offlinedSerial === 7 && set.onReturn === 'readmit');
+      }
     }),
     { numRuns: 3_000, seed: 7 },
   );

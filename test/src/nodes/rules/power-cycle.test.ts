@@ -56,8 +56,9 @@ describe('a lost node', () => {
     ['is not asked if it does not answer', SILENT, 'nothing'],
     ['is not asked again at once', { record: { quietMs: 0, requestsMs: [UP_MS - 60_000] } }, 'wait'],
     ['is not asked a fourth time', { record: { quietMs: 0, requestsMs: [1, 2, 3] } }, 'blocked'],
-  ] as const)
+  ] as const) {
     it(title, () => assert.equal(decide(changes), expected));
+  }
 });
 
 describe('a node that was asked for a power cycle', () => {
@@ -72,6 +73,7 @@ describe('a node that was asked for a power cycle', () => {
     ['does not count as fenced with its old boot ID', { cycledBootId: 'new' }, 'wait'],
     ['does not count as fenced if it is silent', SILENT, 'wait'],
     ['does not count as fenced with a guest', { boot: { ...REBOOTED.boot, guests: ['web'] } }, 'blocked'],
-  ] as const)
+  ] as const) {
     it(title, () => assert.equal(decide({ ...REBOOTED, ...changes }), expected));
+  }
 });

@@ -60,6 +60,7 @@ test('a reason with a plain percent sign is shown unchanged', () => {
 });
 
 test('an invalid timestamp is shown as unknown and causes no exception', () => {
-  for (const ms of [Number.NaN, Number.POSITIVE_INFINITY, -9e15])
+  for (const ms of [Number.NaN, Number.POSITIVE_INFINITY, -9e15]) {
     assert.equal(timeOfDay(ms), 'no known time');
+  }
 });

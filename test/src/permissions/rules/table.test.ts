@@ -153,11 +153,12 @@ const CASES: readonly [string, GuardedAction, Purpose, Partial<SituationFacts>, 
 ];
 
 describe('the table of permissions', () => {
-  for (const [sentence, action, purpose, facts, expected] of CASES)
+  for (const [sentence, action, purpose, facts, expected] of CASES) {
     it(sentence, () => {
       const { kind = '', isUnknown } = findRefusal(assessAll(purpose, { ...WELL, ...facts }), action) ?? {};
       assert.equal(`${kind}${isUnknown ? '?' : ''}`, expected);
     });
+  }
 
   it('refuses the fencing of a node for what is known about that node', () => {
     const free = {

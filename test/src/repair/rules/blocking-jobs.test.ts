@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Opcode } from '../../../../src/ganeti/opcodes.ts';
 import type { OpenJob } from '../../../../src/ganeti/open-jobs.ts';
-import { describeProblem } from '../../../../src/ocf/result.ts';
 import { ONLY_OBSERVES } from '../../../../src/permissions/rules/observe-only.ts';
+import { describeProblem } from '../../../../src/problems/problem.ts';
 import type { RepairFacts, RepairInstance, RepairJob, Submitted } from '../../../../src/repair/facts.ts';
 import {
   canUseOtherTarget,
@@ -70,9 +70,11 @@ test('a job that changes data is neither ended nor cancelled', () => {
     { OP_ID: EXPORT, zero_free_space: true },
     { OP_ID: 'OP_INSTANCE_MOVE' },
   ];
-  for (const op of ops)
-    for (const status of ['running', 'waiting'] as const)
+  for (const op of ops) {
+    for (const status of ['running', 'waiting'] as const) {
       assert.deepEqual(plan([job(1, status, op)]), [[], []]);
+    }
+  }
 });
 
 /** The recovery waits for this lock of job 2, which waits for the backup. */
@@ -184,8 +186,9 @@ test('only our own offline job is ended for its hooks, and only when the node is
   const find = (running: Opcode | undefined, given = hook, known = facts) =>
     findOfflinedNode({ ...job(1, 'running'), running }, given, known);
   assert.equal(find(op), target);
-  for (const other of [undefined, { ...op, reason: [] }, { ...op, offline: false }])
+  for (const other of [undefined, { ...op, reason: [] }, { ...op, offline: false }]) {
     assert.equal(find(other), undefined, JSON.stringify(other));
+  }
   assert.equal(find(op, { ...hook, isPost: false }), undefined);
   for (const name of ['h3.lab.test', 'gone']) assert.equal(find(op, { ...hook, target: name }), undefined);
   const notYet = new Map([...facts.nodes].map(([name, node]) => [name, { ...node, offlineBy: 1 }]));
@@ -213,7 +216,8 @@ test('the problem names the job in the way, and the remedy for a backup', () => 
 const ONLINE = { primary: 'h3.lab.test' };
 const inState = (kind: keyof typeof INSTANCE_STATES) =>
   ({ ...ONLINE, observed: { state: INSTANCE_STATES[kind], mirror: 'none' } }) as const;
-const [CRASHED, REPAIR] = [inState('down'), { repair: 'a', step: 'failover' } as const];
+const CRASHED = inState('down');
+const REPAIR = { repair: 'a', step: 'failover' } as const;
 
 /** The job 7 works on web1, whose node is dead by default. */
 const RECOVERIES: readonly (readonly [
@@ -274,7 +278,7 @@ const RECOVERIES: readonly (readonly [
   ['no job that stands by is in its way', { isStandingBy: true }, {}, ''],
 ];
 
-for (const [title, givenJob, given, expected, rest] of RECOVERIES)
+for (const [title, givenJob, given, expected, rest] of RECOVERIES) {
   test(title, () => {
     const jobs = [repairJob(7, { status: 'unfinished', ...givenJob })];
     const facts = clusterWith({ tags: [`${P}failover`], ...given }, { jobs, ...rest });
@@ -282,6 +286,7 @@ for (const [title, givenJob, given, expected, rest] of RECOVERIES)
     assert.deepEqual([...found.jobs], expected.includes('recovery') ? [[7, ['web1']]] : []);
     assert.deepEqual(found.stranded, expected.includes('stranded') ? [7] : []);
   });
+}
 
 test('a job that this pass has submitted is a part of the recovery', () => {
   const facts = clusterWith({});
@@ -314,7 +319,9 @@ test('a job is not in its own way, and a migration steps aside only for a recove
 });
 
 test('a backup gives up its slot as soon as one job of the recovery lacks one', () => {
-  const [backup, begun, queued] = [job(1, 'waiting'), job(8, 'waiting', OURS), job(9, 'queued', OURS)];
+  const backup = job(1, 'waiting');
+  const begun = job(8, 'waiting', OURS);
+  const queued = job(9, 'queued', OURS);
   const cancel = (...recovery: OpenJob[]) =>
     planUnblocking(recovery, { ...QUEUE, jobs: [backup, begun, queued], slots: 2 }).cancel;
   assert.deepEqual([cancel(begun), cancel(begun, queued)], [[], [backup]]);

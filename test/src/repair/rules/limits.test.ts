@@ -77,8 +77,8 @@ describe('free resources for only one of two instances', () => {
   for (const [are, rows, otherAction] of [
     ['are', reserved, 'no-resources'],
     ['are not', notReserved, 'repair'],
-  ] as const)
-    for (const [title, tags, jobs, action] of rows)
+  ] as const) {
+    for (const [title, tags, jobs, action] of rows) {
       it(`${are} reserved for a more important instance that ${title}`, () => {
         for (const disks of [{}, { template: 'drbd', secondary: 'h3.lab.test' }] as const) {
           const important = instance('web1', { ...disks, tags: ['ocf:repair:priority:90', ...tags] });
@@ -87,6 +87,8 @@ describe('free resources for only one of two instances', () => {
           assert.equal(found, `web1 ${action}, other ${otherAction}`);
         }
       });
+    }
+  }
 });
 
 describe('free resources', () => {
@@ -166,10 +168,11 @@ describe('the limits for simultaneous repairs', () => {
     );
   });
 
-  for (const text of ['', '-1', 'many', '1.5', '1/3', '10000'])
+  for (const text of ['', '-1', 'many', '1.5', '1/3', '10000']) {
     it(`use the default and warn if the value of the tag is "${text}"`, () => {
       const tag = `ocf:repair:max-node:${text}`;
       assert.deepEqual(limitsFromTags([tag]), DEFAULTS);
       assert.equal(listIgnoredTags([tag])[0]?.remedy, `Run: gnt-cluster remove-tags ${tag}`);
     });
+  }
 });

@@ -76,10 +76,11 @@ describe('a node without the offline flag', () => {
     'ambiguous-name',
     'not-in-pacemaker',
     'not-a-cluster-node',
-  ] as const)
+  ] as const) {
     it(`has the state of its flags if its state in Pacemaker is not known: ${rule}`, () => {
       assert.equal(stateOf(ONLINE, observed('unknown', rule)), 'online');
     });
+  }
 
   for (const [state, rule] of [
     ['lost', 'gone-unfenced'],
@@ -90,7 +91,7 @@ describe('a node without the offline flag', () => {
     ['unknown', 'fencing-not-observed'],
     ['unknown', 'gone-but-answers'],
     ['unknown', 'maintenance'],
-  ] as const)
+  ] as const) {
     it(`is unknown if it has left without a clean shutdown, or may have: ${state}, ${rule}`, () => {
       const node = toRepairNode(ONLINE, {
         state: observed(state, rule),
@@ -100,6 +101,7 @@ describe('a node without the offline flag', () => {
       assert.equal(node.state, 'unknown');
       assert.equal(stateOf(DRAINED, observed(state, rule)), 'unknown');
     });
+  }
 
   it('is unknown if it is a remote node to which no member is connected', () => {
     const pacemaker = pacemakerNode('h2', { type: 'remote', online: false });
@@ -110,8 +112,9 @@ describe('a node without the offline flag', () => {
 describe('a node with the offline flag', () => {
   it('counts as offline after its fencing, and as running if it answers', () => {
     const fenced = observed('fenced', 'fencing-proven');
-    for (const unresponsive of [undefined, answer(false), answer(undefined)])
+    for (const unresponsive of [undefined, answer(false), answer(undefined)]) {
       assert.equal(stateOf(OFFLINE, fenced, unresponsive), 'dead');
+    }
     assert.equal(isNodeQueryNeeded(OFFLINE, fenced), true);
     assert.equal(stateOf(OFFLINE, fenced, answer(true)), 'offline-running');
   });
@@ -127,7 +130,7 @@ describe('a node with the offline flag', () => {
     observed('lost', 'gone-unfenced'),
     observed('unknown', 'not-in-pacemaker'),
     observed('unknown', 'fencing-not-observed'),
-  ])
+  ]) {
     it(`depends on its answer over the network: ${state?.reasons[0]?.rule ?? 'no Pacemaker'}`, () => {
       assert.equal(isNodeQueryNeeded(OFFLINE, state), true);
       assert.equal(stateOf(OFFLINE, state, answer(false)), 'dead');
@@ -135,6 +138,7 @@ describe('a node with the offline flag', () => {
       assert.equal(stateOf(OFFLINE, state, answer(undefined)), 'unknown');
       assert.equal(stateOf(OFFLINE, state), 'unknown');
     });
+  }
 
   it('is unknown if it does not answer and Pacemaker has not confirmed its fencing', () => {
     for (const lost of [
@@ -174,7 +178,7 @@ describe('a silent node', () => {
     ['is not retired if it was lost', OFFLINE, 'lost gone-unfenced', ''],
     ['is not retired if Pacemaker says nothing', OFFLINE, undefined, ''],
     ['is noted while it reboots', ONLINE, 'member online going-down', 'isGoingDown'],
-  ] as const)
+  ] as const) {
     it(title, () => {
       const found = toRepairNode(node, {
         state: state && withRules('h2', state),
@@ -188,6 +192,7 @@ describe('a silent node', () => {
         expected,
       );
     });
+  }
 });
 
 it('only a member that does not shut down stays', () => {
@@ -221,8 +226,9 @@ describe('an instance that is down', () => {
       'maintenance',
     ],
     ['may start as soon as that node is back', REBOOTED, true, false, undefined],
-  ] as const)
+  ] as const) {
     it(title, () => assert.equal(findStartObstacle(node, isMember, isWatcherPaused)?.kind, expected));
+  }
 });
 
 it('a node without a Pacemaker name has the state of its flags, whatever else is known', () =>

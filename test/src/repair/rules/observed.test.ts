@@ -159,8 +159,9 @@ describe('an instance whose other copy is old', () => {
     ['waits with its migration, which Ganeti would refuse', 'migrate', 'running', OLD, 'resync'],
     ['is not moved from a drained node while it is stopped', 'migrate', 'stopped', ACCEPTED, 'mirror-behind'],
     ['is not moved from a drained node while it is down', 'migrate', 'down', OLD, 'mirror-behind'],
-  ] as const)
+  ] as const) {
     it(title, () => assert.equal(nameOf(apply(expected, kind, given)), name));
+  }
 
   it('says that only this copy has the writes that were given up, before it says how to overwrite it', () => {
     const givenUp = { node: 'h3.lab.test', sinceMs: 1_700_000_000_000 };

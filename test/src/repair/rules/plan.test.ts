@@ -48,10 +48,11 @@ type Table = Readonly<Record<string, readonly (readonly [Given, Expected])[]>>;
 
 function table(subject: string, sentences: Table, planner = planPass): void {
   describe(subject, () => {
-    for (const [sentence, rows] of Object.entries(sentences))
+    for (const [sentence, rows] of Object.entries(sentences)) {
       it(sentence, () => {
         for (const [given, expected] of rows) assertPlan(given, expected, planner);
       });
+    }
   });
 }
 

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { listIgnoredTags } from '../../../../src/cluster/rules/setting-tags.ts';
-import { describeProblem } from '../../../../src/ocf/result.ts';
+import { describeProblem } from '../../../../src/problems/problem.ts';
 import { type Policy, REPAIR_TYPES, type RepairInstance } from '../../../../src/repair/facts.ts';
 import {
   createImportanceLookup,
@@ -50,7 +50,8 @@ describe('the policy of an instance', () => {
   });
 
   it('uses the longest of several suspensions', () => {
-    const [soon, late] = [`${P}suspend:${NOW + 60}`, `${P}suspend:${NOW + 600}`];
+    const soon = `${P}suspend:${NOW + 60}`;
+    const late = `${P}suspend:${NOW + 600}`;
     assert.deepEqual(
       policy({ instance: [late, `${P}reinstall`, soon] }),
       suspendedBy(late, (NOW + 600) * 1_000),
@@ -79,8 +80,9 @@ describe('the policy of an instance', () => {
 
   it('ignores the tags of pending and ended repairs', () => {
     const cluster = [`${P}failover`];
-    for (const tag of [`${P}pending:reinstall:a:1:`, `${P}result:reinstall:a:1:success:`, `${P}pending:x`])
+    for (const tag of [`${P}pending:reinstall:a:1:`, `${P}result:reinstall:a:1:success:`, `${P}pending:x`]) {
       assert.equal(policy({ instance: [tag], cluster }).kind, 'allowed');
+    }
   });
 });
 

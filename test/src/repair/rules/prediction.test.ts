@@ -6,7 +6,8 @@ import type { RepairFacts, RepairJob } from '../../../../src/repair/facts.ts';
 import { predictInstances } from '../../../../src/repair/rules/prediction.ts';
 import { clusterOf, instance, job, NOW, P, withNode } from '../small-cluster.ts';
 
-const [PRIMARY, SECONDARY] = ['h3.lab.test', 'h4.lab.test'];
+const PRIMARY = 'h3.lab.test';
+const SECONDARY = 'h4.lab.test';
 
 const PENDING = `${P}pending:fix-storage:a:${NOW - 60}:`;
 
@@ -29,8 +30,9 @@ it('an instance whose new mirror is being copied is not protected for that reaso
 });
 
 it('an instance whose secondary node is drained or offline is not protected for that reason', () => {
-  for (const state of ['drained', 'dead'] as const)
+  for (const state of ['drained', 'dead'] as const) {
     assert.equal(predict(withNode(mirrored([]), SECONDARY, { state })), 'its secondary node is not online');
+  }
 });
 
 it('a repair of a lower type that is about to end does not cost the protection', () => {

@@ -34,7 +34,8 @@ function crashed(
   return { ...facts, instances: [{ ...web1, observed: given.observed ?? DOWN }] };
 }
 
-const [H4, H5] = ['h4.lab.test', 'h5.lab.test'];
+const H4 = 'h4.lab.test';
+const H5 = 'h5.lab.test';
 
 /** The step and its target, the reason of the wait, or the end of the repair. */
 function next(facts: RepairFacts): string | undefined {
@@ -249,7 +250,8 @@ describe('a repair whose starts have failed for minutes', () => {
   it('does not count as failed while the guest may be running', () => {
     const failovers = [600, 500, 400].map((age) => on(H4, age));
     const jobs = [...starts, ...failovers, on(NODE, 0, { status: 'unfinished', endedMs: undefined })];
-    for (const state of [INSTANCE_STATES.running, INSTANCE_STATES.busy, INSTANCE_STATES.unknown])
+    for (const state of [INSTANCE_STATES.running, INSTANCE_STATES.busy, INSTANCE_STATES.unknown]) {
       assert.equal(planOf(crashed(jobs, { observed: { ...DOWN, state } })).state, 'pending', state.kind);
+    }
   });
 });

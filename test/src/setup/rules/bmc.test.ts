@@ -41,13 +41,14 @@ describe('setup proposes nothing for a node that reports', () => {
     ...['127.0.0.1', '169.254.0.1', '255.255.255.255', '10.0.9.01', '10.0.9', '10.0.9.2;id', 'a.test'].map(
       (text) => [text, [text], /is not usable/] as const,
     ),
-  ] as const)
+  ] as const) {
     it(title, () => {
       const found = propose(reported, { network: '10.0.0.0/8' });
       const message = found.kind === 'failed' ? found.message : '';
       assert.match(message, cause);
       assert.match(message, /Add: --bmc h2.lab.test=ADDRESS$/);
     });
+  }
 });
 
 describe('a proposed address', () => {

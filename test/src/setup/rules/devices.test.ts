@@ -68,11 +68,12 @@ describe('an entry that would be ignored is refused:', () => {
     ],
     ['a password among the options', REDFISH, 'password=a', 'options-file'],
     ["a BMC for Ganeti's own program", { ...REDFISH, agent: 'ganeti-oob' }, '', 'nodes'],
-  ] as const)
+  ] as const) {
     it(title, () => {
       const plan = planDevices(told(entries, { [FENCE_OPTIONS_FILE]: options }), TWO, undefined);
       assert.equal(plan.kind === 'failed' && plan.key, `fencing.devices.0.${key}`);
     });
+  }
 });
 
 it('of two nodes only one has a head start, also after a move of the master role', async () => {

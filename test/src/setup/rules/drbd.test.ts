@@ -98,8 +98,9 @@ describe('an armed setup', () => {
     ],
     ['enables the handler again in a new Pacemaker cluster', { ...ARMED, hasProperty: false }, install()],
   ];
-  for (const [title, given, steps] of cases)
+  for (const [title, given, steps] of cases) {
     it(title, () => assert.deepEqual(planHandlerOn(FACTS, drbdOf(given)).map(formatStep), steps));
+  }
 });
 
 describe('a setup that disarms', () => {
@@ -125,6 +126,7 @@ describe('a setup that disarms', () => {
     ],
     ['undoes an armed setup that was interrupted', { hasProperty: true }, remove().slice(0, 2)],
   ];
-  for (const [title, given, steps] of cases)
+  for (const [title, given, steps] of cases) {
     it(title, () => assert.deepEqual(planHandlerOff(FACTS, drbdOf(given)).map(formatStep), steps));
+  }
 });

@@ -37,7 +37,7 @@ const CASES: readonly (readonly [string, NodeChange, Cluster, RegExp])[] = [
   ['a node that is no candidate may be removed', 'remove', { h2: 'drained', h3: 'drained' }, ALLOWED],
 ];
 
-for (const [title, change, cluster, expected] of CASES)
+for (const [title, change, cluster, expected] of CASES) {
   it(title, () => {
     const { h2 = 'candidate', h3 = 'candidate', down, poolSize = 2, masterCapable = true } = cluster;
     const roles = Object.entries({ h1: 'master', h2, h3 } as const);
@@ -45,6 +45,7 @@ for (const [title, change, cluster, expected] of CASES)
     const members = new Set(['h1', 'h2', 'h3'].filter((name) => name !== down));
     assert.match(findChangeRefusal('h2', change, { nodes, members, poolSize }) ?? 'allowed', expected);
   });
+}
 
 it('each flag that ends a candidacy is a change, and its opposite is none', () => {
   const flags = ['OFFLINE', 'DRAINED', 'MASTER_CANDIDATE', 'MASTER_CAPABLE'];
@@ -92,20 +93,22 @@ for (const [title, missingOptions, answer, expected] of [
     exited(127),
     /install the package.*, and apply the configuration with its fence device/,
   ],
-] as const)
+] as const) {
   it(`a new node ${title}`, () =>
     assert.match(
       findAdditionRefusal('h4', { missingOptions, version: '1.2', answer }) ?? 'allowed',
       expected,
     ));
+}
 
 for (const [title, isNeededForWatchdog, mayLeave, expected] of [
   ['is removed if it can stop its Pacemaker', false, true, ALLOWED],
   ['is not removed if its Pacemaker would go on running', false, false, /only while all nodes are up/],
   ['is not removed if the watchdog needs its vote', true, true, /needs three votes/],
-] as const)
+] as const) {
   it(`a member ${title}`, () =>
     assert.match(findRemovalRefusal('h4', { isNeededForWatchdog, mayLeave }) ?? 'allowed', expected));
+}
 
 const UP = { online: true, shutdown: false };
 
@@ -115,6 +118,7 @@ for (const [title, thirdNode, inService, maintenanceMode, expected] of [
   ['stays while another node shuts down', { ...UP, shutdown: true }, 3, false, false],
   ['stays while Pacemaker has another removed node', UP, 2, false, false],
   ['stays in maintenance mode', UP, 3, true, false],
-] as const)
+] as const) {
   it(`a removed member ${title}`, () =>
     assert.equal(mayLeave({ nodes: [UP, UP, thirdNode], maintenanceMode }, inService), expected));
+}

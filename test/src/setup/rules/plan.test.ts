@@ -414,8 +414,9 @@ describe('the setup that a hook starts', () => {
     ['forms no cluster', facts({ h1: {}, h2: {} })],
     ['starts no Pacemaker that was stopped', facts({ h1: up, h2: { ...up, isRunning: false }, h3: {} })],
     ['changes nothing while a node is offline', facts({ h1: up, h2: undefined, h3: {} }, ['h2.lab.test'])],
-  ] as const)
+  ] as const) {
     it(title, () => assert.equal(planNodesOnly(given).kind, 'refused'));
+  }
 
   const configured = (...all: readonly Record<string, string>[]): string =>
     fencingConfiguration(all.map((options, index) => ({ node: `h${index}`, agent: 'fence_x', options })));
@@ -429,10 +430,11 @@ describe('the setup that a hook starts', () => {
     ['copies no address of a BMC', configured({ ip: '1' }, { ip: '2' }), undefined],
     ['copies no single device', configured({ ip: '1' }), undefined],
     ['copies nothing while fencing is off', configured({}, {}).replace('"true"', '"false"'), undefined],
-  ] as const)
+  ] as const) {
     it(title, async () =>
       assert.deepEqual(deviceFor(readOwnDevices(await parseXml(xml)), 'new')?.options, options),
     );
+  }
 
   it('sees fence devices in a group, and copies none of them', async () => {
     const grouped = await parseXml(

@@ -36,8 +36,9 @@ it('without --notify a new node gets the receivers of the master, and nothing is
 });
 
 it('a target cannot become a command or an option', () => {
-  for (const target of ['mailto:root', 'mailto:ops+ha@example.org', 'http://[::1]:8065/hooks/a?b=c&d=$e'])
+  for (const target of ['mailto:root', 'mailto:ops+ha@example.org', 'http://[::1]:8065/hooks/a?b=c&d=$e']) {
     assert.ok(isTarget(target), target);
+  }
   for (const target of [
     'ops@example.org',
     'mailto:-oQ/tmp',
@@ -45,6 +46,7 @@ it('a target cannot become a command or an option', () => {
     'https://a/"\nurl=b',
     'https://a\n@b/',
     'file:///etc',
-  ])
+  ]) {
     assert.ok(!isTarget(target), target);
+  }
 });

@@ -29,11 +29,12 @@ describe('a property with both names', () => {
     ['3.1.0', 'new'],
     ['4.0.0', 'new'],
     ['', 'new'],
-  ] as const)
+  ] as const) {
     it(`has the value of its ${expected} name with Pacemaker ${version || 'of an unknown version'}`, async () => {
       const both = { 'dc-version': version, 'stonith-action': 'old', 'fencing-action': 'new' };
       assert.equal(readClusterProperties(await configured(both))['stonith-action'], expected);
     });
+  }
 
   it('is read under its new name by setup and by the check', async () => {
     const present = await configured({
@@ -51,7 +52,8 @@ describe('a property with both names', () => {
 });
 
 describe('setup', () => {
-  const [OLD, NEW] = [facts({ h1: {}, h2: {} }), facts({ h1: {}, h2: { hasNewPropertyNames: true } })];
+  const OLD = facts({ h1: {}, h2: {} });
+  const NEW = facts({ h1: {}, h2: { hasNewPropertyNames: true } });
 
   it('switches the fencing off under both names, and changes the property that the site has set', async () => {
     const present = await configured({ 'fencing-enabled': 'true' });

@@ -7,7 +7,8 @@ import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
 import { listWantedTags, planTags } from '../../../../src/setup/rules/tags.ts';
 import { Site } from '../sites.ts';
 
-const [MIGRATE, FAILOVER] = ['ganeti:watcher:autorepair:migrate', 'ganeti:watcher:autorepair:failover'];
+const MIGRATE = 'ganeti:watcher:autorepair:migrate';
+const FAILOVER = 'ganeti:watcher:autorepair:failover';
 
 const WITHOUT_KEY = [
   'ganeti:watcher:autorepair:suspend',

@@ -67,10 +67,11 @@ describe('setup --set fencing.watchdog=true', () => {
     ['without the package', { isInstalled: false }, /apt-get install sbd/],
     ['with a shared disk', { hasDisk: true }, /shared disk/],
     ['whose device is in use', { device: { identity: 'x', isActive: true } }, /^Another program/],
-  ] as const)
+  ] as const) {
     it(`refuses a node ${name}`, () => {
       assert.match(refusal({ ...three(UP, { ...UP, sbd: { ...IDLE_SBD, ...sbd } }), watchdog: true }), text);
     });
+  }
 
   it('refuses while a node is offline, which would come back without sbd', () => {
     const given = facts({ h1: UP, h2: UP, h3: undefined }, ['h3.lab.test']);
@@ -154,8 +155,9 @@ describe('setup --qdevice', () => {
   });
 
   it('stays in later runs, with the option and without it', () => {
-    for (const qdevice of [QDEVICE, undefined])
+    for (const qdevice of [QDEVICE, undefined]) {
       assert.deepEqual(planned({ ...two(WITH_DEVICE), qdevice }).commands, []);
+    }
   });
 
   it('gives a new node the key, and restarts nothing', () => {

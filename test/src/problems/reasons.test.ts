@@ -4,7 +4,8 @@ import assert from 'node:assert/strict';
 import { globSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { REASONS } from '../../../src/ocf/reasons.ts';
+import { REASONS } from '../../../src/problems/reasons.ts';
+import { listNamedCodes } from './named-codes.ts';
 
 const PROJECT = join(import.meta.dirname, '../../..');
 const PAGES = join(PROJECT, 'docs/reference/reasons');
@@ -30,15 +31,18 @@ describe('the catalogue of reasons', () => {
     assert.deepEqual(index.match(/(?<=\(reasons\/)GNH\d{3}/g), CODES.toSorted());
   });
 
-  const sources = globSync('{src,agents}/**/*.ts', { cwd: PROJECT }).filter(
-    (file) => file !== join('src', 'ocf', 'reasons.ts'),
-  );
-  const named = new Set(
-    sources.flatMap((file) => readFileSync(join(PROJECT, file), 'utf8').match(/GNH\d{3}/g) ?? []),
-  );
+  const source = globSync('{src,agents}/**/*.ts', { cwd: PROJECT })
+    .filter((file) => !file.startsWith('src/problems/'))
+    .map((file) => readFileSync(join(PROJECT, file), 'utf8'))
+    .join('\n');
 
   it('has exactly the codes that the source code uses', () => {
-    assert.deepEqual([...named].sort(), CODES.toSorted());
+    const used = new Set([...listNamedCodes(source), ...(source.match(/GNH\d{3}/g) ?? [])]);
+    assert.deepEqual([...used].sort(), CODES.toSorted());
+  });
+
+  it('is referred to by name, never by number', () => {
+    assert.equal(source.match(/'GNH\d{3}'/g), null);
   });
 });
 

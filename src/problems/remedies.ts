@@ -1,6 +1,6 @@
 // What to do about each reason code, unless the problem has a more specific remedy.
 
-import type { ReasonCode } from './reasons.ts';
+import type { ReasonCode } from './codes.ts';
 
 /** One line each, with the safe remedy first. `remedyOf` replaces NODE, INSTANCE and JOB with the problem's subject. */
 export const REMEDIES: Readonly<Record<ReasonCode, string>> = {
