@@ -6,8 +6,8 @@ import type { KnipConfig } from 'knip';
 const configure: KnipConfig = ({ production }) => ({
   entry: [
     'agents/main.ts!',
-    'packaging/{generate,binary/build,deb/package,rpm/package,release/release}.ts!',
-    'packaging/site/main.ts!',
+    'packaging/{docs/generate,binary/build,deb/package,rpm/package,release/release}.ts!',
+    'packaging/docs/site/main.ts!',
     'test/**/*.{test,drill}.ts',
     'test/**/main.ts',
     'test/runner/{tests,drills}.ts',

@@ -1,7 +1,7 @@
 version: 2
 updates:
   - package-ecosystem: npm
-    directories: [/, /packaging/*]
+    directories: [/, /packaging/docs/site, /test/mutation/stryker]
     schedule:
       interval: weekly
     groups:

@@ -7,7 +7,7 @@ import { assessMode } from '../src/permissions/guard.ts';
 import { endOwnJobs } from '../src/permissions/master-daemons.ts';
 import { runHook } from '../src/setup/hook.ts';
 
-/** The scripts packaging/ganeti-hook and instance-hook fail only for this code. Node.js itself never ends with it. */
+/** The scripts agents/hooks/ganeti-hook and instance-hook fail only for this code. Node.js itself never ends with it. */
 const EXIT_MESSAGE = 65;
 
 /** Runs one of Ganeti's hooks. Ganeti shows the output of a hook only if the hook fails. */

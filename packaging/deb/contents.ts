@@ -1,7 +1,7 @@
 // The files that the deb and the rpm install.
 
-import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { cpSync, globSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { basename, dirname, join, relative } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
 import {
@@ -17,23 +17,33 @@ import {
 } from '../../src/env/paths.ts';
 import { GATE_HOOKS } from '../../src/ganeti/conditions.ts';
 import { bashCompletion } from '../completion/bash.ts';
-import { agentPage, type Edition } from '../man/agent-page.ts';
-import { fencePage, fenceWaitPage } from '../man/fence-page.ts';
-import { gntHaPage } from '../man/gnt-ha-page.ts';
-import { maintdPage } from '../man/maintd-page.ts';
-import { exampleFile } from '../settings/example.ts';
-import { jsonSchema, SCHEMA_FILE } from '../settings/json-schema.ts';
+import { agentPage, type Edition } from '../docs/man/agent-page.ts';
+import { fencePage, fenceWaitPage } from '../docs/man/fence-page.ts';
+import { gntHaPage } from '../docs/man/gnt-ha-page.ts';
+import { maintdPage } from '../docs/man/maintd-page.ts';
+import { exampleFile } from '../docs/settings/example.ts';
+import { jsonSchema, SCHEMA_FILE } from '../docs/settings/json-schema.ts';
 import { debianChangelog, type Release } from './release.ts';
 import { billOfMaterials, SBOM_FILE } from './sbom.ts';
 import { thirdPartyLicences } from './third-party.ts';
 
-/** Folders below packaging/, and where they are installed. Scripts must be executable, also in git. */
-const FOLDERS = [
-  ['hooks', SHIPPED_HOOKS_DIR],
-  ['diagnose', 'usr/share/ganeti-ha/node-diagnose-commands'],
-  ['fencing', 'usr/share/ganeti-ha'],
-  ['notify', 'usr/share/ganeti-ha/notify'],
-  ['monitoring', 'usr/share/ganeti-ha/monitoring'],
+const PROJECT = join(import.meta.dirname, '../..');
+
+const SHARE = 'usr/share/ganeti-ha';
+
+/**
+ * The files and folders that are copied unchanged: a glob pattern in the project, and the folder into which
+ * its matches are installed. Scripts must be executable in git.
+ */
+const COPIES = [
+  ['agents/diagnose/*', `${SHARE}/node-diagnose-commands`],
+  ['agents/drbd/drbd-handler', SHARE],
+  ['agents/drbd/drbdsetup-84', 'usr/sbin'],
+  ['agents/fencing/{bmc-password,ipmitool,qdevice-certificate,second-password}', SHARE],
+  ['agents/fencing/fence_ganeti_wait', 'usr/sbin'],
+  ['agents/hooks/*.d', SHIPPED_HOOKS_DIR],
+  ['agents/notify', SHARE],
+  ['packaging/monitoring', SHARE],
 ] as const;
 
 const UNITS = 'usr/lib/systemd/system';
@@ -68,7 +78,7 @@ export const NODE_HOOKS = [
 
 /** Installs a script that serves several hooks. */
 function stageHooks(stage: string, script: string, hooks: readonly string[]): void {
-  cpSync(join(import.meta.dirname, '..', script), join(stage, SHIPPED_HOOKS_DIR, '..', script));
+  cpSync(join(PROJECT, 'agents/hooks', script), join(stage, SHIPPED_HOOKS_DIR, '..', script));
   for (const hook of hooks) {
     const folder = join(stage, SHIPPED_HOOKS_DIR, `${hook}.d`);
     mkdirSync(folder);
@@ -94,7 +104,7 @@ export const DOCUMENTS = ['docs', 'ARCHITECTURE.md', 'CHANGELOG.md', 'CONTRIBUTI
 
 function stageDocumentation(stage: string): void {
   for (const name of DOCUMENTS) {
-    cpSync(join(import.meta.dirname, '../..', name), join(stage, dirname(DOCS_DIR), name), {
+    cpSync(join(PROJECT, name), join(stage, dirname(DOCS_DIR), name), {
       recursive: true,
     });
   }
@@ -113,13 +123,11 @@ export function stageContents(
   for (const folder of [dirname(EVENT_LOG_FILE), OWN_LOG_DIR, SIMULATE_DIR, NOTIFY_DIR]) {
     mkdirSync(join(stage, folder), { recursive: true });
   }
-  for (const [from, to] of FOLDERS) {
-    cpSync(join(import.meta.dirname, '..', from), join(stage, to), { recursive: true });
+  for (const [pattern, folder] of COPIES) {
+    for (const path of globSync(pattern, { cwd: PROJECT })) {
+      cpSync(join(PROJECT, path), join(stage, folder, basename(path)), { recursive: true });
+    }
   }
-  for (const script of ['drbdsetup-84', 'fence_ganeti_wait']) {
-    cpSync(join(import.meta.dirname, '..', script), join(stage, 'usr/sbin', script));
-  }
-  cpSync(join(import.meta.dirname, '../drbd-handler'), join(stage, 'usr/share/ganeti-ha/drbd-handler'));
   stageHooks(stage, 'ganeti-hook', NODE_HOOKS);
   stageHooks(stage, 'instance-hook', GATE_HOOKS);
   linkHooks(stage);
@@ -137,7 +145,7 @@ export function stageContents(
     ['usr/share/bash-completion/completions/gnt-ha', bashCompletion()],
     ['usr/share/fish/vendor_completions.d/gnt-ha.fish', source('../completion/gnt-ha.fish')],
     ['usr/share/zsh/vendor-completions/_gnt-ha', source('../completion/_gnt-ha')],
-    [DAEMON_UTIL_HOOK, source('../daemon-util-hook')],
+    [DAEMON_UTIL_HOOK, source('../../agents/hooks/daemon-util-hook')],
     [EXAMPLE_FILE, exampleFile()],
     [SCHEMA_FILE, jsonSchema()],
     ['etc/cron.d/ganeti-ha-notify', source('cron')],

@@ -1,4 +1,4 @@
-// The calls of DRBD that wait for an answer. packaging/drbd-handler files them, so that one process answers many.
+// The calls of DRBD that wait for an answer. agents/drbd/drbd-handler files them, so that one process answers many.
 
 import type { Env } from '../env/env.ts';
 import { listSome } from '../env/format.ts';

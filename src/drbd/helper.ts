@@ -12,7 +12,7 @@ const PARAMETER = '/sys/module/drbd/parameters/usermode_helper';
 
 /**
  * modprobe reads its files in the order of their names, and the last value of a parameter counts. While this file exists,
- * packaging/drbdsetup-84 gives each device the fencing policy, and lets nobody remove it.
+ * agents/drbd/drbdsetup-84 gives each device the fencing policy, and lets nobody remove it.
  */
 const MODPROBE_FILE = '/etc/modprobe.d/zz-ganeti-ha.conf';
 

@@ -14,7 +14,7 @@ import {
   withReasonElement,
 } from './opcodes.ts';
 
-/** Elements of the reason trail. packaging/instance-hook knows these texts, too. */
+/** Elements of the reason trail. agents/hooks/instance-hook knows these texts, too. */
 const JOB_CONDITIONS = {
   isUp: 'only-if:instance-up',
   isPrimaryOffline: 'only-if:primary-offline',

@@ -1,7 +1,7 @@
 // Turns the description of an agent into the XML that `meta-data` prints.
 
 /**
- * Describes an OCF agent. The metadata and the man page (packaging/man) are generated from it. Texts are paragraphs
+ * Describes an OCF agent. The metadata and the man page (packaging/docs/man) are generated from it. Texts are paragraphs
  * of complete sentences, without markup.
  */
 export interface AgentDescription {

@@ -65,7 +65,7 @@ async function timeScript(
   vars: NodeJS.ProcessEnv,
   input = '',
 ): Promise<number> {
-  const text = readFileSync(join(PROJECT, 'packaging', name), 'utf8')
+  const text = readFileSync(join(PROJECT, 'agents', name), 'utf8')
     .replaceAll(/([ =])\/(run|var)\//g, `$1${world.root}/$2/`)
     .replace(BINARY, binary);
   const env = { ...vars, GANETI_HA_ROOT: world.root, PATH: `${world.root}/bench:/usr/bin:/bin` };
@@ -99,7 +99,7 @@ function prepareGate(world: World): readonly WaitCase[] {
     budgetMs: 100,
     measure: () => {
       world.put(GATE_FILE, `${TEST_PROCESS.trim()} ${Math.floor(uptime())}\n${doubts}`);
-      return timeScript(world, 'instance-hook', 'refuses', {
+      return timeScript(world, 'hooks/instance-hook', 'refuses', {
         GANETI_OP_CODE: 'OP_INSTANCE_STARTUP',
         GANETI_INSTANCE_NAME: 'web',
         GANETI_INSTANCE_PRIMARY: 'h2.lab.test',
@@ -143,7 +143,13 @@ async function prepareFencing(world: World): Promise<readonly WaitCase[]> {
     budgetMs: 1_000,
     measure: async () => {
       const input = `action=off\nnodename=${node}\nlevel=1\n`;
-      const ms = await timeScript(world, 'fence_ganeti_wait', join(PROJECT, 'build/root', BINARY), {}, input);
+      const ms = await timeScript(
+        world,
+        'fencing/fence_ganeti_wait',
+        join(PROJECT, 'build/root', BINARY),
+        {},
+        input,
+      );
       if (ms < PROBE_MS) {
         throw new Error(`${title}: it did not wait for ${node}, so something else was measured`);
       }

@@ -5,7 +5,7 @@ import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { before, describe, it } from 'node:test';
-import { PANELS } from '../../packaging/dashboard.ts';
+import { PANELS } from '../../packaging/docs/dashboard.ts';
 import { metricsText } from '../../src/monitoring/metrics.ts';
 import { inLayer } from '../lab/layer/in-layer.ts';
 import { CLUSTERS } from './monitoring/clusters.ts';

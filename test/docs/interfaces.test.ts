@@ -29,7 +29,7 @@ describe('docs/reference/ganeti-interfaces.md', () => {
   it('lists exactly the request hooks of the package', () => {
     assert.deepEqual(
       listedBelow('Request hooks'),
-      findAll(filesOf('packaging/hooks/*/ganeti-ha').join('\n'), /([\w-]+)-post\.d/g),
+      findAll(filesOf('agents/hooks/*/ganeti-ha').join('\n'), /([\w-]+)-post\.d/g),
     );
   });
 });

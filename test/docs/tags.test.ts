@@ -1,8 +1,8 @@
-// Compares the table of all tags (packaging/tags/, docs/reference/tags.md) with the code.
+// Compares the table of all tags (packaging/docs/tags/, docs/reference/tags.md) with the code.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { TAG_GROUPS } from '../../packaging/tags/page.ts';
+import { TAG_GROUPS } from '../../packaging/docs/tags/page.ts';
 import { balanceSettings } from '../../src/balancing/rules.ts';
 import { resolveSettings } from '../../src/cluster/rules/pass-settings.ts';
 import { listIgnoredTags } from '../../src/cluster/rules/setting-tags.ts';

@@ -59,7 +59,7 @@ it('advice is told from a call and from an error', () => {
 });
 
 it('no message, script, alert or man page needs a tool of Pacemaker', () => {
-  assert.deepEqual(findLines(isAdvice, 'src/**/*.ts', 'agents/*.ts', 'packaging/**/*'), []);
+  assert.deepEqual(findLines(isAdvice, 'src/**/*.ts', 'agents/**/*', 'packaging/**/*'), []);
 });
 
 /** The pages for those who configure by hand are missing here, and those with a section for them. */

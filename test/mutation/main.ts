@@ -40,7 +40,7 @@ function nameOf(file: string, source: string, { location: { start, end }, replac
 
 const run = (program: string, cwd: string, ...args: string[]) =>
   execFileSync(program, args, { cwd, stdio: 'inherit' });
-cpSync(join(PROJECT, 'packaging/stryker'), TOOL, { recursive: true });
+cpSync(join(PROJECT, 'test/mutation/stryker'), TOOL, { recursive: true });
 run('npm', TOOL, 'ci', '--no-audit', '--no-fund', '--ignore-scripts', '--prefer-offline', '--loglevel=error');
 const stryker = [
   '--import',

@@ -7,7 +7,7 @@ import { describe, it } from 'node:test';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
 import { ganetiMaster } from '../../ocf-metadata/ganeti-master.ts';
 import { ganetiMasterPromotable } from '../../ocf-metadata/ganeti-master-promotable.ts';
-import { current, generatedFiles } from '../../packaging/generated.ts';
+import { current, generatedFiles } from '../../packaging/docs/generated.ts';
 import { readCall } from '../../src/ocf/call.ts';
 import { masterActions, promotableActions } from '../../src/ocf-actions/actions.ts';
 

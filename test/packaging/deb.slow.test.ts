@@ -136,7 +136,7 @@ describe('the Debian package', () => {
   });
 
   it('has the hooks of noded and all diagnose scripts as executable files', () => {
-    const scripts = readdirSync(join(PROJECT, 'packaging/diagnose')).map((name) => `${DIAGNOSE}${name}`);
+    const scripts = readdirSync(join(PROJECT, 'agents/diagnose')).map((name) => `${DIAGNOSE}${name}`);
     const listing = execFileSync('dpkg-deb', ['--contents', deb], { encoding: 'utf8' }).split('\n');
     for (const path of [
       ...HOOKS.map((hook) => `.${SHIPPED}/${hook}`),

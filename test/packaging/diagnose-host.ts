@@ -17,7 +17,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after } from 'node:test';
 
-const SCRIPTS = join(import.meta.dirname, '../../packaging/diagnose');
+const SCRIPTS = join(import.meta.dirname, '../../agents/diagnose');
 
 /** Programs of Debian's essential packages. The scripts find no others, so that a tool of this host cannot help them. */
 const ESSENTIAL = [

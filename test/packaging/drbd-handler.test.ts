@@ -23,7 +23,7 @@ async function makeNode() {
   const { root, script, lines } = scriptRoot();
   const install = (path: string, text: string): void =>
     script(path, text.replaceAll(/([ =])\/(run|usr|proc)\//g, `$1${root}/$2/`));
-  install(HANDLER, readFileSync(join(import.meta.dirname, '../../packaging/drbd-handler'), 'utf8'));
+  install(HANDLER, readFileSync(join(import.meta.dirname, '../../agents/drbd/drbd-handler'), 'utf8'));
   script('/site', 'exit 9');
   script('/bin/logger', 'cat >/dev/null');
   script(DRBD_HELPER, '');

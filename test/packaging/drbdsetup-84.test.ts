@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { DRBD_HELPER } from '../../src/env/paths.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 
-const SCRIPT = readFileSync(join(import.meta.dirname, '../../packaging/drbdsetup-84'), 'utf8');
+const SCRIPT = readFileSync(join(import.meta.dirname, '../../agents/drbd/drbdsetup-84'), 'utf8');
 
 const MODPROBE_FILE = '/etc/modprobe.d/zz-ganeti-ha.conf';
 

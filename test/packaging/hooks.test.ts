@@ -28,7 +28,7 @@ const HOOK = '/hook';
 
 /** Returns the exit code of the hook for h3, with the test folder in place of `/`. */
 function hook(phase = 'pre', path = 'node-modify'): number | null {
-  const text = readFileSync(join(import.meta.dirname, '../../packaging/ganeti-hook'), 'utf8');
+  const text = readFileSync(join(import.meta.dirname, '../../agents/hooks/ganeti-hook'), 'utf8');
   const env = {
     GANETI_HOOKS_PHASE: phase,
     GANETI_HOOKS_PATH: path,
@@ -116,7 +116,7 @@ const COMMANDS = '/etc/ganeti/node-diagnose-commands';
 
 /** Runs a hook of the package with the test folder in place of `/`, without any environment, as noded does. */
 function nodedHook(task: 'diagnose' | 'repair'): string {
-  const file = join(import.meta.dirname, `../../packaging/hooks/maintd-${task}-post.d/ganeti-ha`);
+  const file = join(import.meta.dirname, `../../agents/hooks/maintd-${task}-post.d/ganeti-ha`);
   const text = readFileSync(file, 'utf8').replaceAll(/\/(etc|usr)\//g, `${root}/$1/`);
   script(HOOK, text);
   return execFileSync(root + HOOK, { env: {}, encoding: 'utf8' });
@@ -144,7 +144,7 @@ describe('the hooks for diagnoses and repairs', () => {
 
 /** Returns what the hook prints for this request. Throws if it fails. */
 function runGuestsHook(kind: ScriptRequest['kind'] | 'report-guests', vars: NodeJS.ProcessEnv = {}): string {
-  const file = join(import.meta.dirname, '../../packaging/hooks/maintd-guests-post.d/ganeti-ha');
+  const file = join(import.meta.dirname, '../../agents/hooks/maintd-guests-post.d/ganeti-ha');
   const text = readFileSync(file, 'utf8').replaceAll(
     / \/(?=var\/|usr\/|run\/|proc\/(drbd|net))/g,
     ` ${root}/`,
@@ -288,8 +288,8 @@ describe('the sockets of ganeti-kvmd', () => {
 });
 
 test('each hook puts itself under a time limit before it does anything else', () => {
-  const cwd = join(import.meta.dirname, '../../packaging');
-  const hooks = globSync(['hooks/*/*', '*-hook'], { cwd });
+  const cwd = join(import.meta.dirname, '../../agents/hooks');
+  const hooks = globSync(['*.d/*', '*-hook'], { cwd });
   assert.ok(hooks.length >= 12);
 
   // daemon-util sources this file, so it cannot replace the shell. It limits its only command instead.

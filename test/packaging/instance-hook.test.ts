@@ -29,7 +29,7 @@ import { toJobFiles, toRapiReason } from './job-files.ts';
 
 const { root, script } = scriptRoot();
 const BINARY = '/usr/lib/ganeti-ha/ganeti-ha';
-const HOOK = readFileSync(join(import.meta.dirname, '../../packaging/instance-hook'), 'utf8');
+const HOOK = readFileSync(join(import.meta.dirname, '../../agents/hooks/instance-hook'), 'utf8');
 
 const UPTIME_SECONDS = 1_000;
 const MIGRATED = `${MIGRATIONS_DIR}/web`;

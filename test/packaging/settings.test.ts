@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { exampleFile } from '../../packaging/settings/example.ts';
-import { jsonSchema } from '../../packaging/settings/json-schema.ts';
+import { exampleFile } from '../../packaging/docs/settings/example.ts';
+import { jsonSchema } from '../../packaging/docs/settings/json-schema.ts';
 import { editFile, parseFile } from '../../src/setup/file.ts';
 import { KEY_RULES } from '../../src/setup/rules/schema.ts';
 

@@ -11,7 +11,7 @@ import { BINARY } from '../../packaging/binary/programs.ts';
 const folder = mkdtempSync(join(tmpdir(), 'fence-wait-'));
 after(() => rmSync(folder, { recursive: true }));
 
-const SCRIPT = readFileSync(join(import.meta.dirname, '../../packaging/fence_ganeti_wait'), 'utf8')
+const SCRIPT = readFileSync(join(import.meta.dirname, '../../agents/fencing/fence_ganeti_wait'), 'utf8')
   .replace(`/${BINARY}`, 'binary')
   .replace('KILL 50', 'KILL 1');
 

@@ -59,7 +59,7 @@ function formatAddress({ ip, ipport }: Pairs): string | undefined {
   return ipport === undefined || ip?.includes(':') !== false ? ip : `${ip}:${ipport}`;
 }
 
-/** Where a BMC may have a password of its own, in the order in which packaging/fencing/bmc-password looks. */
+/** Where a BMC may have a password of its own, in the order in which agents/fencing/bmc-password looks. */
 export function listPasswordFiles(address: string | undefined): readonly string[] {
   const names = address === undefined ? [] : [address, bmcOptions(address).ip];
   return [...new Set(names)].map((name) => `${BMC_PASSWORD_FILE}.${name}`);

@@ -256,7 +256,7 @@ export async function startMaster(ganeti: Ganeti, task: Task, args: StartArgs): 
   return OK;
 }
 
-/** The limit in packaging/daemon-util-hook. */
+/** The limit in agents/hooks/daemon-util-hook. */
 const HOOK_TIMEOUT_MS = 20_000;
 
 /** `daemon-util stop-master`, with the hook that the agents add to `/etc/default/ganeti`. */

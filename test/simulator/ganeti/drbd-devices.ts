@@ -45,7 +45,7 @@ export function readDiskState(on: GanetiHost, name: string): string {
   return device?.isOnlyConsistent === false ? 'UpToDate' : 'Consistent';
 }
 
-/** Whether the wrapper packaging/drbdsetup-84 adds the fencing policy to the options of each disk. */
+/** Whether the wrapper agents/drbd/drbdsetup-84 adds the fencing policy to the options of each disk. */
 export function isPolicyEnforced({ host }: GanetiHost): boolean {
   return host.disk.read('/etc/modprobe.d/zz-ganeti-ha.conf').kind === 'text';
 }

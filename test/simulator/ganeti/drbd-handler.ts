@@ -1,4 +1,4 @@
-// What packaging/drbd-handler does when DRBD calls it. The program that answers is the real one.
+// What agents/drbd/drbd-handler does when DRBD calls it. The program that answers is the real one.
 
 import { ANSWER_RETRY_MS, runDrbdTask } from '../../../src/drbd/program.ts';
 import type { Env } from '../../../src/env/env.ts';

@@ -1,4 +1,4 @@
-// The simulator's copy of packaging/instance-hook. test/packaging/instance-hook.test.ts runs the same cases on both.
+// The simulator's copy of agents/hooks/instance-hook. test/packaging/instance-hook.test.ts runs the same cases on both.
 
 import type { Env } from '../../../src/env/env.ts';
 import {

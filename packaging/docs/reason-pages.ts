@@ -1,0 +1,18 @@
+// The heading and the summary of each reason's page, from the tables of codes and remedies.
+
+import { isReasonCode, REASONS } from '../../src/problems/reasons.ts';
+import { REMEDIES } from '../../src/problems/remedies.ts';
+
+/** `read` returns the page as it is now. All before its first section is replaced. */
+export function reasonPages(
+  read: (path: string) => string | undefined,
+): readonly { path: string; text: string }[] {
+  return Object.keys(REASONS)
+    .filter(isReasonCode)
+    .map((code) => {
+      const path = `docs/reference/reasons/${code}.md`;
+      const { title, severity } = REASONS[code];
+      const sections = /^## .*/ms.exec(read(path) ?? '')?.[0] ?? '';
+      return { path, text: `# ${code}: ${title}\n\nSeverity: ${severity}. ${REMEDIES[code]}\n\n${sections}` };
+    });
+}

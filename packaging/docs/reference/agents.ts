@@ -1,0 +1,79 @@
+// Generates docs/reference/agents.md from the agents' metadata.
+
+import { AGENTS } from '../../../ocf-metadata/agents.ts';
+import { SIMULATE_DIR } from '../../../src/env/paths.ts';
+import { FENCE_DESCRIPTION, FENCE_PARAMETERS } from '../../../src/fencing/parameters.ts';
+import type { AgentDescription } from '../../../src/ocf/metadata.ts';
+import type { ExitCode } from '../../../src/ocf/result.ts';
+import type { CONDITIONS } from '../../../src/ocf/simulation.ts';
+import { code, definitions, page, plain, table } from './markdown.ts';
+
+const EXIT_CODES: Readonly<Record<ExitCode, readonly [meaning: string, reaction: string]>> = {
+  '0': ['success, or running', 'none'],
+  '1': ['failed, or the state is unknown', 'restarts the resource, on the same node if possible'],
+  '2': ['`validate-all` at level 10 found no Ganeti cluster', 'moves the resource away'],
+  '3': ['unknown action', 'treats the action as failed'],
+  '4': ['the agent does not run as root', 'moves the resource away'],
+  '5': ['Ganeti is not installed, or `non_candidate=error` applies', 'moves the resource away'],
+  '6': ['a parameter is invalid on every node', 'stops the resource everywhere'],
+  '7': ['not running', 'starts the resource if it should run'],
+  '8': ['promoted', 'none'],
+  '9': ['promoted, but failed', 'demotes, restarts and promotes the resource'],
+  '190': ['running, but degraded', 'shows the reason'],
+  '191': ['promoted, but degraded', 'shows the reason'],
+};
+
+const SIMULATIONS: Readonly<Record<(typeof CONDITIONS)[number], string>> = {
+  'monitor-fails': 'The `monitor` action fails.',
+  'start-fails': 'The `start` action fails.',
+  'stop-fails': 'The `stop` action fails. After a failed stop of the master role, **the node is fenced**.',
+  'master-daemon-down': 'In full mode, luxid counts as dead.',
+  'master-ip-missing': 'In full mode, the master IP counts as missing.',
+  'not-candidate': 'The node does not take the master role.',
+  'luxi-hangs': 'In full mode, luxid counts as dead. The agents submit no job.',
+  'votes-unreachable': 'The agents do not ask the other candidates which node is the master.',
+  'fencing-unproven': 'Fencing is not accepted as proof that a node is dead.',
+};
+
+export function agentsPage(): string {
+  return page(
+    '# OCF resource agents and fence agent',
+    '`gnt-ha setup` configures Pacemaker for you. You need this page if you [configure it manually](../how-to/pcs-crmsh.md) instead. The agents read most of their settings from [cluster tags](tags.md).',
+    ...AGENTS.flatMap(sections),
+    '## Exit codes',
+    'A failed or degraded result comes with a [reason code](reason-codes.md).',
+    definitions(['code', 'meaning', "Pacemaker's reaction"], EXIT_CODES),
+    '## Simulated faults',
+    `A file in ${code(SIMULATE_DIR)} with one of these names simulates a fault on that node, by default for ten minutes.`,
+    definitions(['condition', 'effect'], SIMULATIONS),
+    '## fence_ganeti',
+    ...FENCE_DESCRIPTION.map(plain),
+    table(
+      ['parameter', 'option', 'meaning', 'default'],
+      FENCE_PARAMETERS.map((parameter) => [
+        code(parameter.name),
+        code(parameter.option),
+        plain(parameter.description),
+        String(parameter.default ?? ''),
+      ]),
+    ),
+  );
+}
+
+function sections(agent: AgentDescription): readonly string[] {
+  const parameters = agent.parameters.map(({ name, longdesc, default: fallback }) => [
+    code(name),
+    plain(longdesc.join(' ')),
+    String(fallback ?? ''),
+  ]);
+  const actions = agent.actions.map(({ name, role, timeoutSeconds, intervalSeconds, depth }) => [
+    code(name),
+    ...[role, timeoutSeconds, intervalSeconds, depth].map((value) => String(value ?? '')),
+  ]);
+  return [
+    `## ocf:ganeti:${agent.name}`,
+    ...agent.longdesc.map(plain),
+    table(['parameter', 'meaning', 'default'], parameters),
+    table(['action', 'role', 'minimum timeout (s)', 'interval (s)', 'check level'], actions),
+  ];
+}

@@ -1,0 +1,196 @@
+// Generates docs/reference/files.md. test/docs/reference.test.ts checks that no path of src/env/paths.ts is missing.
+
+import * as paths from '../../../src/env/paths.ts';
+import { DROP_INS, ENABLED_UNITS, OTHER_UNITS } from '../../deb/contents.ts';
+import { code, definitions, page, table } from './markdown.ts';
+
+type Row = readonly [purpose: string, ...paths: string[]];
+
+const GROUPS: Readonly<Record<string, readonly Row[]>> = {
+  Configuration: [
+    ['The configuration directory.', paths.SETTINGS_DIR],
+    ['The [configuration file](settings.md). It contains no secrets.', paths.SETUP_FILE],
+    [
+      'Passwords and secret options of the fence devices, readable only by root.',
+      paths.BMC_PASSWORD_FILE,
+      paths.SECOND_PASSWORD_FILE,
+      paths.FENCE_OPTIONS_FILE,
+      paths.SECOND_OPTIONS_FILE,
+    ],
+    ['The prefix of the files that hold webhook URLs.', paths.WEBHOOK_FILE_PREFIX],
+    ['Programs that receive notifications.', paths.NOTIFY_DIR],
+    ['[Simulated faults](agents.md#simulated-faults).', paths.SIMULATE_DIR],
+    ['Links to the [hooks](ganeti-interfaces.md#hooks).', paths.HOOKS_DIR],
+    ['The DRBD helper of an armed cluster.', paths.DRBD_HELPER, '/etc/modprobe.d/zz-ganeti-ha.conf'],
+    [
+      'Scripts that detect and repair hardware faults.',
+      '/etc/ganeti/node-diagnose-commands',
+      '/etc/ganeti/node-repair-commands',
+    ],
+  ],
+  'Log files': [
+    ['The log directory.', paths.OWN_LOG_DIR],
+    ['The log of the maintenance daemon.', paths.MAINTD_LOG],
+    ['The output of setup after `gnt-node add` or `gnt-node remove`.', paths.SETUP_LOG],
+    ['The output of a rolling reboot or upgrade that continues in the background.', paths.ROLLING_LOG],
+    ['The event log, shown by `gnt-ha report --log`.', paths.EVENT_LOG_FILE, paths.OLD_EVENT_LOG_FILE],
+    ['The timings of each rehearsal.', paths.REHEARSAL_LOG],
+  ],
+  'Persistent state': [
+    [
+      'The state directory. A damaged file, or one from a newer version, is saved here as `FILE.kept-NUMBER`.',
+      paths.OWN_STATE_DIR,
+    ],
+    ['What setup last applied on this node.', paths.SETUP_RECORD],
+    ['Recent failures and notifications, copied to each master candidate.', paths.LOGBOOK_FILE],
+    [
+      'Hardware fault reports and the results of repair commands.',
+      paths.KEPT_REPORTS,
+      paths.NODE_REPAIRS_DIR,
+    ],
+    [
+      'The DRBD state of this node, including unmirrored writes not yet recorded in Pacemaker.',
+      paths.DRBD_STATE,
+    ],
+    ['Records that a newer Ganeti configuration lists this node as offline.', paths.KNOWN_OFFLINE],
+    ['A switchover has drained the job queue.', paths.QUEUE_DRAINED],
+    ['The shunned nodes.', paths.SHUNNED_FILE],
+  ],
+  'Package files': [
+    ['This documentation, which `gnt-ha why CODE` reads.', paths.DOCS_DIR, paths.REASONS_DIR],
+    [
+      'A commented example configuration and its JSON Schema.',
+      paths.EXAMPLE_FILE,
+      '/usr/share/ganeti-ha/setup.schema.json',
+    ],
+    ['Ends the jobs of a node after `daemon-util stop-master`.', paths.DAEMON_UTIL_HOOK],
+    ['The hook programs.', paths.SHIPPED_HOOKS_DIR],
+    [
+      'A wrapper that `drbdsetup` calls. In an armed cluster it keeps the fencing policy on each disk, and retries a refused promotion once the mirror has connected.',
+      '/usr/sbin/drbdsetup-84',
+    ],
+    [
+      'Helpers that keep fencing passwords out of program arguments.',
+      paths.BMC_PASSWORD_SCRIPT,
+      paths.SECOND_PASSWORD_SCRIPT,
+      paths.IPMITOOL_WRAPPER,
+    ],
+    ['The out-of-band program for shunning.', paths.SHUN_PROGRAM],
+    ['Prometheus alert rules and the Grafana dashboard.', '/usr/share/ganeti-ha/monitoring'],
+  ],
+  'Runtime state': [
+    [
+      'Records that the resource is started on this node.',
+      paths.NODE_STARTED,
+      paths.MASTER_STARTED,
+      paths.PROMOTABLE_STARTED,
+    ],
+    [
+      'The progress of a change of master.',
+      paths.MASTER_STARTING,
+      paths.MASTER_TAKEN,
+      paths.RETURNING_CANDIDATES,
+      paths.MASTER_STEPPED_DOWN,
+      paths.MANUAL_FAILOVER,
+      paths.MASTER_IP_MISSING,
+      paths.SWITCHOVER_BEGUN,
+      paths.SWITCHOVERS,
+    ],
+    ['When `gnt-ha resume --accept-old-config` was run.', paths.OLD_CONFIG_ACCEPTED],
+    ['Allows luxid and wconfd to start without a vote.', paths.NO_VOTING, paths.NO_VOTING_ENV],
+    ['Records that the local confd serves an outdated configuration.', paths.CONFD_OUTDATED],
+    ['The last published promotion score.', paths.PROMOTION_SCORE],
+    [
+      'Records that the node or its Pacemaker is shutting down.',
+      paths.GOING_DOWN_FILE,
+      paths.PACEMAKER_STOPPING,
+    ],
+    [
+      'Observations of the nodes, with their times.',
+      paths.OBSERVATIONS_FILE,
+      paths.UNCHANGED_FILE,
+      paths.CLOCK_FILE,
+      paths.HEALTHY_SINCE_FILE,
+      paths.MISSING_NODES_FILE,
+    ],
+    [
+      'Supervision of the maintenance daemon.',
+      paths.MAINTD_PID_FILE,
+      paths.MAINTD_PROGRESS,
+      paths.MAINTD_RESTARTS,
+    ],
+    [
+      'The last known state of instances and repairs.',
+      paths.REPAIR_STATE,
+      paths.INSTANCE_LIST,
+      paths.SEEN_GUESTS,
+      paths.LAST_SEEN_FILE,
+      paths.GATE_FILE,
+    ],
+    ['Current problems and when they began.', paths.PROBLEMS_DIR, paths.NOTIFY_TIMES],
+    ['Results of the last readiness check.', paths.CHECK_RESULT, paths.TRIED_PROGRAM],
+    [
+      'DRBD connection history and pending handler calls.',
+      paths.DRBD_WITNESS,
+      paths.DRBD_CALLS_DIR,
+      paths.DRBD_SYNCED,
+    ],
+    ['Temporary network blocks.', paths.REFUSED_NODED_FILE, paths.SHUN_ROUTES],
+    ['Recent failures and notifications while `/var/lib` is full.', paths.SPARE_LOGBOOK_FILE],
+    ['Diagnose scripts that could not be killed.', paths.UNKILLABLE_DIR],
+    [
+      'Locks.',
+      paths.PASS_LOCK,
+      paths.REPAIR_LOCK,
+      paths.OBSERVATIONS_LOCK,
+      paths.NODE_DIAGNOSE_LOCK,
+      paths.NODE_REPAIR_LOCK,
+      paths.MAINTENANCE_LOCK,
+      paths.SETUP_LOCK,
+      paths.SHUN_LOCK,
+      paths.DRBD_LOCK,
+      paths.NOTIFY_LOCK,
+    ],
+  ],
+};
+
+const NFT_TABLES = {
+  'inet ganeti_ha': 'Rejects Ganeti connections to a dead node, so that jobs do not wait for it.',
+  'inet ganeti_ha_hung': 'Briefly rejects new connections to a noded that hangs.',
+  'inet ganeti_ha_shun': 'Drops the traffic of shunned nodes.',
+  'inet ganeti_ha_oob': 'Keeps the out-of-band program of `fence_ganeti` from contacting the nodes.',
+};
+
+const CIB_ENTRIES = {
+  'ganeti-name': 'The name of the node in Ganeti, if it differs.',
+  'ganeti-master-*': 'Whether the node may take the master role, and recent moves of that role.',
+  'ganeti-queue-drained': 'A switchover has drained the job queue.',
+  'ganeti-sick': 'When the node became unable to work as master.',
+  'ganeti-going-down': 'The node is about to shut down.',
+  'ganeti-may-go-down': 'The master has nothing left to migrate from the node.',
+};
+
+function list(names: readonly string[]): string {
+  return new Intl.ListFormat('en').format(new Set(names.map(code)));
+}
+
+export function filesPage(): string {
+  return page(
+    '# Files and logs',
+    'ganeti-ha manages its state files itself, so do not edit them. Everything in `/run` is removed by a reboot.',
+    ...Object.entries(GROUPS).flatMap(([title, rows]) => [
+      `## ${title}`,
+      table(
+        ['path', 'purpose'],
+        rows.map(([purpose, ...names]) => [names.map(code).join(', '), purpose]),
+      ),
+    ]),
+    '## systemd units',
+    `The package enables ${list(ENABLED_UNITS)}, and also installs ${list(OTHER_UNITS)}. It adds drop-ins to ${list(DROP_INS.map(([unit]) => unit))}.`,
+    '## nftables tables',
+    definitions(['table', 'purpose'], NFT_TABLES),
+    '## State in Pacemaker',
+    'The property set `ganeti-ha-orders` holds cluster-wide records, such as pauses and outdated DRBD copies. Each constraint `ganeti-ha-distrust-*` records a fence device that is known to be wrong. ganeti-ha also uses these node attributes:',
+    definitions(['attribute', 'meaning'], CIB_ENTRIES),
+  );
+}

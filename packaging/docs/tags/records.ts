@@ -1,0 +1,186 @@
+// The tags in which ganeti-ha keeps its own records.
+
+import { movedTag, rollingTag, stoppedTag } from '../../../src/maintenance/rules/tags.ts';
+import { AUTOREPAIR_PREFIX } from '../../../src/repair/tags.ts';
+import { WAS_CAPABLE_TAG } from '../../../src/setup/rules/remote.ts';
+import { KEEP_VOLUMES, replacedTag } from '../../../src/state/departure-tags.ts';
+import { formatFinalTag } from '../../../src/state/incident-tags.ts';
+import {
+  maintenanceTag,
+  rehearsalTag,
+  shutdownTag,
+  wasDrainedTag,
+  wasStandbyTag,
+} from '../../../src/state/maintenance-tags.ts';
+import type { Tag, TagGroup } from './tag.ts';
+
+const INSTANCE = ['instance'] as const;
+const NODE = ['node'] as const;
+
+const REPAIR = 'a repair';
+const DAEMON = 'the maintenance daemon';
+const AGENTS = 'the agents';
+const MAINTENANCE = '`gnt-ha maintenance`';
+
+function ours(name: string, on: Tag['on'], setBy: string, meaning: string): Tag {
+  return { name, on, setBy, meaning, fallback: '' };
+}
+
+export const RECORDS: TagGroup = {
+  title: 'Tags that ganeti-ha sets',
+  text: 'ganeti-ha keeps its records in tags, so that the next master finds them. Do not remove one unless its row says so.',
+  tags: [
+    ours(
+      `${AUTOREPAIR_PREFIX}pending:TYPE:ID:TIME:JOBS`,
+      INSTANCE,
+      REPAIR,
+      'A repair was requested at this time and has not finished. To request one repair regardless of the policy, add this tag with a new UUID as ID, the current Unix time, and JOBS left empty.',
+    ),
+    ours(
+      `${AUTOREPAIR_PREFIX}result:TYPE:ID:TIME:success:JOBS`,
+      INSTANCE,
+      REPAIR,
+      'The repair succeeded at this time.',
+    ),
+    ours(
+      `${AUTOREPAIR_PREFIX}result:TYPE:ID:TIME:enoperm:JOBS`,
+      INSTANCE,
+      REPAIR,
+      'The repair is not allowed by the repair policy.',
+    ),
+    ours(
+      `${AUTOREPAIR_PREFIX}result:TYPE:ID:TIME:failure:JOBS`,
+      INSTANCE,
+      REPAIR,
+      'The repair was abandoned, and is not retried until `gnt-ha repair --retry` removes this tag. Except after a reinstallation, it is also removed once the instance is healthy.',
+    ),
+    ours('ocf:repair:start:ID', INSTANCE, REPAIR, 'The instance must be started after its reinstallation.'),
+    ours(
+      'ocf:repair:from:NUMBER:NODE',
+      INSTANCE,
+      REPAIR,
+      'The instance left this node because of a failure, so [`--bring-back`](../how-to/recover.md) returns it there. Remove the tag if the instance should stay where it is.',
+    ),
+    ours(
+      replacedTag('NODE'),
+      INSTANCE,
+      REPAIR,
+      'The DRBD copy on this node was replaced, so `--remove-old-volumes` may remove its volumes.',
+    ),
+    ours(
+      KEEP_VOLUMES,
+      INSTANCE,
+      REPAIR,
+      'A repair discarded data, and the old volumes may hold the only copy of it. Remove the tag when you no longer need them.',
+    ),
+    ours(
+      'ocf:node-offline:offlined:SERIAL',
+      NODE,
+      AGENTS,
+      'This node was marked offline by ganeti-ha rather than by an administrator.',
+    ),
+    ours(
+      'ocf:node-offline:readmitted:TIME',
+      NODE,
+      AGENTS,
+      'ganeti-ha readmitted this node at this time, and will not readmit it automatically again for a day.',
+    ),
+    ours(
+      'maintd:event:ID:ACTION:TIME',
+      NODE,
+      DAEMON,
+      'The node has reported a [fault](../how-to/hardware-faults.md), and ganeti-ha is handling it.',
+    ),
+    ours(
+      formatFinalTag('repairready', 'ID'),
+      NODE,
+      DAEMON,
+      'The fault has been handled. [`gnt-ha readmit`](../how-to/hardware-faults.md) removes the tag.',
+    ),
+    ours(
+      formatFinalTag('repairfailed', 'ID'),
+      NODE,
+      DAEMON,
+      'The fault could not be handled. `gnt-ha readmit` removes the tag.',
+    ),
+    ours(
+      formatFinalTag('repaircanceled', 'ID'),
+      NODE,
+      `${DAEMON}, \`gnt-ha incidents cancel\``,
+      'The fault is ignored as long as the node reports it.',
+    ),
+    ours(maintenanceTag, NODE, MAINTENANCE, 'The node is in [maintenance](../how-to/maintenance.md).'),
+    ours(
+      shutdownTag,
+      NODE,
+      DAEMON,
+      'The maintenance began with a [plain reboot](../how-to/maintenance.md), and ends by itself.',
+    ),
+    ours(
+      wasDrainedTag,
+      NODE,
+      MAINTENANCE,
+      'The node was drained before its maintenance, and stays drained after it.',
+    ),
+    ours(
+      wasStandbyTag,
+      NODE,
+      MAINTENANCE,
+      'The node was in standby before its maintenance, and stays in standby after it.',
+    ),
+    ours(
+      movedTag('INSTANCE'),
+      NODE,
+      MAINTENANCE,
+      'This instance was moved or stopped for maintenance on this node.',
+    ),
+    ours(
+      stoppedTag('INSTANCE'),
+      NODE,
+      MAINTENANCE,
+      'This instance was stopped for maintenance on this node.',
+    ),
+    ours(
+      'ocf:maintenance:home:NODE',
+      INSTANCE,
+      MAINTENANCE,
+      'The instance returns to this node after the maintenance.',
+    ),
+    ours(
+      'ocf:maintenance:at:NODE',
+      INSTANCE,
+      MAINTENANCE,
+      'The instance was moved to this node during maintenance.',
+    ),
+    ours(
+      rollingTag('rolling', 'ID'),
+      NODE,
+      MAINTENANCE,
+      'The `--rolling` run with this ID has reached this node.',
+    ),
+    ours(
+      rollingTag('boot', 'ID'),
+      NODE,
+      MAINTENANCE,
+      'The command given to `--rolling` has started on this node. The boot ID shows whether the node has rebooted since.',
+    ),
+    ours(
+      'ocf:maintenance:done:ID:TIME',
+      NODE,
+      MAINTENANCE,
+      'The `--rolling` run with this ID has finished this node.',
+    ),
+    ours(
+      rehearsalTag,
+      NODE,
+      '`gnt-ha rehearse`',
+      'The node is fenced for a [rehearsal](../how-to/fencing.md), so its mirrors are not replaced.',
+    ),
+    ours(
+      WAS_CAPABLE_TAG,
+      NODE,
+      '`gnt-ha setup`',
+      'This [remote node](../how-to/add-remove-nodes.md) was `master_capable` before, and `gnt-ha setup --undo` restores that.',
+    ),
+  ],
+};
