@@ -20,6 +20,7 @@ import type { SharedStatus } from '../src/health/observe.ts';
 import type { MaintdView } from '../src/monitoring/daemon-view.ts';
 import { HTTP_PATHS, type HttpPath } from '../src/monitoring/http-paths.ts';
 import { Reason } from '../src/problems/codes.ts';
+import { advise } from '../src/problems/remedy.ts';
 import { publishProblems } from '../src/state/problems.ts';
 
 /** The daemon mostly waits. So it does without V8's compilers and without a growing young heap, which cost memory. */
@@ -114,7 +115,10 @@ function createHttp(env: Env, sharedView: SharedStatus, getLast: () => MaintdVie
     // A missing master IP is a problem of its own, with another remedy.
     if (host === getLast()?.masterIp && why.includes('EADDRNOTAVAIL')) return;
     const text = `The status page and the metrics are not served: ${why.trim()}`;
-    const remedy = 'Correct web.address or web.port in the configuration file, then run: gnt-ha setup';
+    const remedy = advise(
+      'Correct web.address or web.port in the configuration file, then run',
+      'gnt-ha setup',
+    );
     publishProblems(
       env,
       'own-web',

@@ -2,6 +2,7 @@
 
 import { isReasonCode, REASONS } from '../../src/problems/reasons.ts';
 import { REMEDIES } from '../../src/problems/remedies.ts';
+import { formatRemedy } from '../../src/problems/remedy.ts';
 
 /** `read` returns the page as it is now. All before its first section is replaced. */
 export function reasonPages(
@@ -13,6 +14,9 @@ export function reasonPages(
       const path = `docs/reference/reasons/${code}.md`;
       const { title, severity } = REASONS[code];
       const sections = /^## .*/ms.exec(read(path) ?? '')?.[0] ?? '';
-      return { path, text: `# ${code}: ${title}\n\nSeverity: ${severity}. ${REMEDIES[code]}\n\n${sections}` };
+      return {
+        path,
+        text: `# ${code}: ${title}\n\nSeverity: ${severity}. ${formatRemedy(REMEDIES[code])}\n\n${sections}`,
+      };
     });
 }

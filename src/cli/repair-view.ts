@@ -3,7 +3,8 @@
 import { formatTime, listSome } from '../env/format.ts';
 import { toShownState } from '../instances/rules/health.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
-import { describeProblem } from '../problems/problem.ts';
+import { remedyOf } from '../problems/problem.ts';
+import { formatRemedy, formatRemedyLines, toSentence } from '../problems/remedy.ts';
 import {
   type InstancePlan,
   type Policy,
@@ -33,7 +34,9 @@ export function repairView(plan: RepairPlan, facts: RepairFacts) {
       .filter(({ state, action }) => state !== 'healthy' || action.kind !== 'none')
       .map((line) => toInstanceView(line, facts)),
     expired: plan.expired,
-    warnings: plan.warnings.map(describeProblem),
+    warnings: plan.warnings.map(
+      (warning) => `${toSentence(warning.text)} ${formatRemedy(remedyOf(warning))}`,
+    ),
   };
 }
 
@@ -128,7 +131,8 @@ function describeRepair({ observed, mirror, state, policy, next }: InstanceView)
 }
 
 function listReasons({ instance, because, remedy, next }: InstanceView, name: string): readonly string[] {
-  const reasons = remedy === null || next.kind === 'repair' ? [because] : [because, remedy];
+  const reasons =
+    remedy === null || next.kind === 'repair' ? [because] : [because, ...formatRemedyLines(remedy)];
   return reasons.map((text) => text.replaceAll(` ${instance}`, ` ${name}`));
 }
 

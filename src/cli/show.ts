@@ -30,8 +30,8 @@ export async function forwardToMaster(env: Env, view: ClusterStatus, command: Co
 
 /** A problem in the JSON output. */
 export function toProblemJson(problem: Problem) {
-  const { code, text, node, instances } = problem;
-  return { code, severity: REASONS[code].severity, text, remedy: remedyOf(problem), node, instances };
+  const { code, text, cause, node, instances } = problem;
+  return { code, severity: REASONS[code].severity, text, remedy: remedyOf(problem), cause, node, instances };
 }
 
 /** Replaces a file atomically. Root must not replace a device or a symbolic link because of a typing mistake. */

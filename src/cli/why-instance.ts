@@ -9,6 +9,8 @@ import { describeState, isAbsent, toShownState } from '../instances/rules/health
 import { stoppedTag } from '../maintenance/rules/tags.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
+import { fillPlaceholders } from '../problems/problem.ts';
+import { advise, formatRemedyLines } from '../problems/remedy.ts';
 import type { InstancePlan, RepairInstance } from '../repair/facts.ts';
 import { planAhead } from '../repair/rules/plan.ts';
 import { describeCause, findHoldup, listInstanceProblems } from '../repair/rules/problems.ts';
@@ -115,7 +117,13 @@ function describeOutlook(
     .findLast(({ instance }) => instance === name);
   const restartMs = hit?.hasKeptRunning === true ? undefined : hit?.runningMs;
   const protection = health.instances?.find(({ instance }) => instance === name)?.protection ?? 'not-checked';
-  const remedy = new Map(Object.entries(RISK_REMEDIES)).get(protection) ?? 'See: gnt-ha check --fail NODE';
+  const ofRisk = new Map(Object.entries(RISK_REMEDIES)).get(protection);
+  // In the remedy for a missing secondary node, NODE is not the primary node.
+  const node = protection === 'no-secondary' ? undefined : primary;
+  const remedy = fillPlaceholders(ofRisk ?? advise('See', 'gnt-ha check --fail NODE'), {
+    INSTANCE: name,
+    NODE: node,
+  });
   const forecast =
     protection === 'not-checked'
       ? `To see whether it would survive a failure of its node, run: gnt-ha check --fail ${primary}`
@@ -123,9 +131,7 @@ function describeOutlook(
   return [
     restartMs ? `It was restarted at ${formatTime(restartMs)}, after ${hit?.from} went down.` : [],
     protection === 'not-needed' ? [] : forecast,
-    isAtRisk(protection)
-      ? remedy.replace(/INSTANCE|(?<=--fail )NODE/, (word) => (word === 'NODE' ? primary : name))
-      : [],
+    isAtRisk(protection) ? formatRemedyLines(remedy) : [],
   ].flat();
 }
 

@@ -4,6 +4,7 @@ import type { Env } from '../env/env.ts';
 import { messageOf, stackOf } from '../env/format.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
+import { advise } from '../problems/remedy.ts';
 import { noteProblem } from '../state/problems.ts';
 import type { PassOutcome, Task } from '../state/task.ts';
 
@@ -106,7 +107,7 @@ export class TaskRunner<Pass> {
         topic: task.name,
         isPublic: true,
         text,
-        remedy: 'Kill ganeti-maintd, which is then restarted, and report this bug.',
+        remedy: advise('Kill ganeti-maintd, which is then restarted, and report this bug.'),
       });
     }
   }

@@ -5,6 +5,7 @@ import { listSome } from '../env/format.ts';
 import { DRBD_CALLS_DIR } from '../env/paths.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
+import { advise } from '../problems/remedy.ts';
 import { publishProblems, withdrawProblems } from '../state/problems.ts';
 import type { OwnDevice, Verdict } from './rules/node.ts';
 
@@ -55,8 +56,14 @@ export function publishSuspended(env: Env, verdicts: ReadonlyMap<Pick<OwnDevice,
     const instances = new Set(group.map(({ minor }) => findInstance(env, minor) ?? `drbd${minor}`));
     const commands = group.map(({ minor }) => `drbdsetup resume-io ${minor}`).join('; ');
     const remedy = group.some(({ isOutdated }) => isOutdated)
-      ? `Do not resume it on this old copy. To fail it over, move the other guests away, and run: gnt-ha fence ${env.host.nodename}`
-      : `Fix the network, or start Pacemaker: the I/O then resumes. To resume it now, with writes that a failover may lose: ${commands}`;
+      ? advise(
+          'Do not resume it on this old copy. To fail it over, move the other guests away, and run',
+          `gnt-ha fence ${env.host.nodename}`,
+        )
+      : advise(
+          'Fix the network, or start Pacemaker: the I/O then resumes. To resume it now, with writes that a failover may lose',
+          commands,
+        );
     return {
       code: Reason.ioSuspended,
       topic: because,

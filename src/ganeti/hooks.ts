@@ -4,11 +4,16 @@ import * as v from 'valibot';
 import { failure, type Result } from '../env/attempt.ts';
 import type { Env, Files } from '../env/env.ts';
 import { HOOKS_DIR, SHIPPED_HOOKS_DIR } from '../env/paths.ts';
+import { advise, formatRemedy, THE_MASTER } from '../problems/remedy.ts';
 import { asciiJson, parseAs, parseJson } from './json.ts';
 import { callFunction, type Noded, type RpcFailure } from './noded.ts';
 
 /** The advice for a hook that is missing or does not answer. Setup also names a node without the right package. */
-export const RESTORE_HOOKS = `A configuration tool may have purged ${HOOKS_DIR}. To restore the hooks, run on the master: gnt-ha setup`;
+export const RESTORE_HOOKS = advise(
+  `A configuration tool may have purged ${HOOKS_DIR}. To restore the hooks, run`,
+  'gnt-ha setup',
+  THE_MASTER,
+);
 
 /**
  * Returns the hooks of the package that Ganeti would not run on this host, such as `node-add-pre.d/ganeti-ha`. A copy in
@@ -61,7 +66,8 @@ export async function askHook<S extends v.GenericSchema>(
   if (ran.kind === 'failed') return ran;
   const value = parseAs(schema, parseJson(ran.value));
   if (value !== undefined) return { kind: 'ok', value };
-  const problem = ran.value === undefined ? `is missing. ${RESTORE_HOOKS}` : 'gave an unknown answer';
+  const problem =
+    ran.value === undefined ? `is missing. ${formatRemedy(RESTORE_HOOKS)}` : 'gave an unknown answer';
   return { ...failure(`the hook ${name} ${problem}`), isHookBroken: true };
 }
 

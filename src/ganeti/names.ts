@@ -1,5 +1,7 @@
 // Compares node names, and maps the names in Ganeti to those in Pacemaker.
 
+import { advise, type Remedy, THE_MASTER } from '../problems/remedy.ts';
+
 /**
  * Whether two names mean the same node. Use it to compare names from different sources. Pacemaker ignores case and
  * keeps what was typed, so `pcs stonith confirm H3` fences h3. Ganeti writes lower case (netutils.Hostname).
@@ -43,7 +45,7 @@ export interface NamedNode {
  */
 export type NameMatch =
   | { readonly kind: 'mapped'; readonly pacemaker: string; readonly how: 'exact' | 'short' | 'attribute' }
-  | { readonly kind: 'none' | 'ambiguous'; readonly text: string; readonly remedy: string };
+  | { readonly kind: 'none' | 'ambiguous'; readonly text: string; readonly remedy: Remedy };
 
 export interface NameMap {
   readonly byGaneti: ReadonlyMap<string, NameMatch>;
@@ -111,10 +113,14 @@ function toNameMatch(name: string, all: ReadonlyMap<string, NameCandidates>): Na
   const found = all.get(name)?.nodes ?? [];
   const how = all.get(name)?.how ?? 'exact';
   const [node, ...others] = found;
-  const remedy = 'Run on the master: gnt-ha setup';
+  const remedy = advise('Run', 'gnt-ha setup', THE_MASTER);
   if (node === undefined) {
     const text = `${name} is a Ganeti node, but Pacemaker has no node of that name`;
-    return { kind: 'none', text, remedy: 'If it was just added, wait a minute. Otherwise run: gnt-ha setup' };
+    return {
+      kind: 'none',
+      text,
+      remedy: advise('If it was just added, wait a minute. Otherwise run', 'gnt-ha setup'),
+    };
   }
   if (others.length > 0) {
     const list = found.map(({ name: entryName, id }) =>
@@ -140,7 +146,7 @@ function toNameMatch(name: string, all: ReadonlyMap<string, NameCandidates>): Na
 }
 
 /** If two entries have the same name, an attribute cannot distinguish them: Pacemaker's tools set it for both. */
-const REMOVE_OLD_ENTRY = 'Remove the old entry: gnt-ha resume';
+const REMOVE_OLD_ENTRY = advise('Remove the old entry', 'gnt-ha resume');
 
 function ganetiNameAttributeOf(node: NamedNode): string {
   return node.attributes[GANETI_NAME_ATTRIBUTE]?.trim() ?? '';

@@ -12,6 +12,7 @@ import { ringIdentity } from '../pacemaker/membership.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { isReasonCode } from '../problems/reasons.ts';
+import { advise, formatRemedy } from '../problems/remedy.ts';
 import { NODE_MONITOR, publishProblems, withdrawProblems } from '../state/problems.ts';
 import type { LastRun, Task } from '../state/task.ts';
 import { addOrigin } from './rules/published.ts';
@@ -39,21 +40,33 @@ const UNSTABLE_RING: Problem = {
   topic: 'ring',
   isPublic: true,
   text: 'Corosync forms a new membership every few seconds, so a failure may not be handled.',
-  remedy: 'Look for a network link that loses packets, or works in one direction only.',
+  remedy: advise('Look for a network link that loses packets, or works in one direction only.'),
 };
 
-const MAX = { problems: 20, characters: 600 } as const;
+const MAX = { problems: 20, characters: 600, steps: 4 } as const;
 
 const TEXT = v.pipe(
   v.string(),
   v.transform((text) => text.slice(0, MAX.characters).replaceAll(/\p{C}/gu, '?')),
 );
 
+const STEP = v.object({ text: TEXT, command: v.optional(TEXT), host: v.optional(TEXT) });
+
+/** A remedy that is too long is replaced by the default of its code, because a truncated command is unsafe. */
+const REMEDY = v.pipe(
+  v.array(STEP),
+  v.transform((remedy) => {
+    const isShort = remedy.length <= MAX.steps && formatRemedy(remedy).length < MAX.characters;
+    return isShort ? remedy : undefined;
+  }),
+);
+
 /** Another node decides neither what may be shown without a login, nor how much. */
 const PROBLEM = v.object({
   code: v.string(),
   text: TEXT,
-  remedy: v.optional(TEXT),
+  remedy: v.optional(REMEDY),
+  cause: v.optional(TEXT),
   node: v.optional(TEXT),
   job: v.optional(v.number()),
   topic: v.optional(TEXT),
@@ -154,17 +167,24 @@ async function askNode(
   const ran = await runHookOn({ env, address, timeoutMs: TIMEOUT_MS }, PROBLEMS_HOOK);
   if (ran.kind === 'failed') {
     const remedy = ran.isBlockedHere
-      ? `Check the network to ${node}, and whether its ganeti-noded hangs.`
-      : 'Run there: /usr/lib/ganeti/daemon-util start ganeti-noded';
+      ? advise(`Check the network to ${node}, and whether its ganeti-noded hangs.`)
+      : advise('Run there', '/usr/lib/ganeti/daemon-util start ganeti-noded');
     const text = `ganeti-noded on ${node} does not answer the master ${inBrackets(ran.message)}, so that node cannot take instances.`;
-    return { found: [], silence: { code: Reason.nodedSilent, node, text, remedy } };
+    return { found: [], silence: { code: Reason.nodedSilent, node, text, remedy, cause: ran.message } };
   }
   const read = v.safeParse(ANSWER, parseJson(ran.value));
   if (!read.success) {
     const text = `The hook ${PROBLEMS_HOOK} gives no answer on ${node}, so the problems of that node are not known.`;
     return {
       found: [],
-      silence: { code: Reason.monitorNotRunning, node, text, remedy: RESTORE_HOOKS, isPublic: true },
+      silence: {
+        code: Reason.monitorNotRunning,
+        node,
+        text,
+        remedy: RESTORE_HOOKS,
+        cause: 'hook',
+        isPublic: true,
+      },
     };
   }
   const [uptimeSeconds, ...all] = read.output;
@@ -177,5 +197,5 @@ async function askNode(
     .map((problem) => addOrigin(problem, node));
   if (valid.some(({ source }) => source === NODE_MONITOR)) return { found };
   const text = `The monitor of ganeti-node has not run lately on ${node}, so the problems of that node are not known.`;
-  return { found, silence: { code: Reason.monitorNotRunning, node, text, isPublic: true } };
+  return { found, silence: { code: Reason.monitorNotRunning, node, text, cause: 'monitor', isPublic: true } };
 }

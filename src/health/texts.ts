@@ -5,6 +5,7 @@ import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import { Reason } from '../problems/codes.ts';
 import { formatProblem, type Problem, remedyOf } from '../problems/problem.ts';
 import { is, REASONS } from '../problems/reasons.ts';
+import { advise, formatRemedyLines, toSentence } from '../problems/remedy.ts';
 import type { ClusterHealth } from './rules/health.ts';
 import {
   ALL_RISKS,
@@ -16,7 +17,8 @@ import {
 
 /** One line on what is wrong, and below it one on what to do. */
 export function formatProblemLines(problem: Problem): readonly string[] {
-  return [`${problem.code} ${problem.text.replace(/\.?$/, '.')}`, `       ${remedyOf(problem)}`];
+  const remedy = formatRemedyLines(remedyOf(problem)).map((line) => `       ${line}`);
+  return [`${problem.code} ${toSentence(problem.text)}`, ...remedy];
 }
 
 /** Adds why the health is critical during a recovery. It sends no notification, and the alert waits two minutes. */
@@ -28,17 +30,15 @@ export function listShownProblems({ problems, instances: all }: ClusterHealth): 
   if (instances.length === 0 || problems.some(is('critical'))) return problems;
   const text = `${listSome(instances)} ${instances.length === 1 ? 'is' : 'are'} not running again yet.`;
   const remedy = problems.some(({ code }) => code === Reason.repairsOff)
-    ? 'To repair manually, run: gnt-ha repair'
-    : `Wait for the recovery. For its progress, run: gnt-ha why ${instances[0]}`;
+    ? advise('To repair manually, run', 'gnt-ha repair')
+    : advise('Wait for the recovery. For its progress, run', `gnt-ha why ${instances[0]}`);
   return [...problems, { code: Reason.instanceDown, instances, text, remedy, isPublic: true }];
 }
 
-/** The words of a problem, without the full or short name of its node. */
+/** Returns a key that is equal for problems that differ only in their node. */
 function toCauseKey(problem: Problem): string {
-  const names = [problem.node, problem.node?.split('.')[0]];
-  return formatProblem(problem).replaceAll(/[\w-]+(?:\.[\w-]+)*/g, (word) =>
-    names.includes(word) ? '' : word,
-  );
+  const { code, node, cause } = problem;
+  return node === undefined || cause === undefined ? formatProblem(problem) : `${code} ${cause}`;
 }
 
 /** Makes one problem of those that differ only in their node. Its remedy names the first node. */

@@ -77,7 +77,7 @@ export type NodeAnswer =
     };
 
 /** How an interrupted migration or start is ended. The steps are done in this order. */
-export interface Remedy {
+export interface CleanupPlan {
   /** The guest runs on this node, which is not its primary node yet. */
   readonly adopt: string | undefined;
   /** Nodes whose processes must end. None of them runs the guest. */
@@ -103,7 +103,7 @@ export type InstanceState =
   /** A job works on it, or waits for its turn. `isAbsent`: it should run, and no node runs it meanwhile. */
   | { readonly kind: 'busy'; readonly because: string; readonly job?: number; readonly isAbsent?: boolean }
   /** A migration has lost its job, or a failed start has left a process. Without a remedy, it has to wait for QEMU or for a node. */
-  | { readonly kind: 'interrupted'; readonly because: string; readonly remedy: Remedy | undefined }
+  | { readonly kind: 'interrupted'; readonly because: string; readonly remedy: CleanupPlan | undefined }
   | { readonly kind: 'twice'; readonly because: string; readonly nodes: readonly string[] }
   /** A node did not answer, or the answers allow no safe conclusion. With `isNodeOff` it counts as down, but nothing acts on that. */
   | {

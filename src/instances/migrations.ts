@@ -5,7 +5,7 @@ import { completeMigration, endGuest, orderGuestsHook } from '../permissions/nod
 import { isAllowed, type Situation } from '../permissions/rules/table.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
 import { type NodeAccess, nodedOf } from './ask-nodes.ts';
-import type { Guest, Remedy } from './facts.ts';
+import type { CleanupPlan, Guest } from './facts.ts';
 import type { InstancesSnapshot } from './observe.ts';
 import { describeState } from './rules/health.ts';
 
@@ -76,7 +76,7 @@ export async function killLeftovers(
   situation: Situation,
   instance: string,
   guests: readonly Guest[],
-  { adopt, kill }: Remedy,
+  { adopt, kill }: CleanupPlan,
 ): Promise<{ readonly events: readonly InstanceEvent[]; readonly isDone: boolean }> {
   const events: InstanceEvent[] = [];
   const warn = (text: string): void => access.env.log('warning', `GNH431 ${instance}: ${text}`);

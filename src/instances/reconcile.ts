@@ -14,7 +14,7 @@ import { submitJobs } from '../permissions/jobs.ts';
 import { causedBy, forAnyRecovery, isAllowed, type Situation } from '../permissions/rules/table.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
 import { failDeadJobs } from './dead-jobs.ts';
-import type { Remedy } from './facts.ts';
+import type { CleanupPlan } from './facts.ts';
 import { endTransfersToDeadNodes, killLeftovers, wakeFrozenGuests } from './migrations.ts';
 import { type InstancesSnapshot, type ObserveRequest, observeInstances } from './observe.ts';
 import { findFailedMigration, groupByInstance } from './rules/jobs.ts';
@@ -106,7 +106,7 @@ async function isFencingAboutToEnd({ env, membership }: ReconcileRequest): Promi
   return isFencing && hasRingChangedWithin(env, QUICK_FENCING_MS);
 }
 
-function findRemedy({ instances }: InstancesSnapshot, name: string): Remedy | undefined {
+function findRemedy({ instances }: InstancesSnapshot, name: string): CleanupPlan | undefined {
   const state = instances.get(name)?.state;
   return state?.kind === 'interrupted' ? state.remedy : undefined;
 }

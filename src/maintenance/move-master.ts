@@ -18,6 +18,7 @@ import { isPacemakerIdle } from '../pacemaker/scheduler.ts';
 import { ROLE_STAYS } from '../permissions/rules/observe-only.ts';
 import { adviseOn } from '../permissions/rules/situation.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
+import { formatWithRemedy } from '../problems/remedy.ts';
 import { decideMove, type MoveFacts } from './rules/switchover-obstacles.ts';
 import { type Progress, repeat, type Session, waitingFor } from './session.ts';
 
@@ -37,7 +38,9 @@ async function tryMove(session: Session, wanted: string | undefined): Promise<Pr
   const situation = { ...view.plan.situation, purpose: 'person' } as const;
   const refusal = findRefusal(situation, 'move-master-role');
   if (refusal?.kind === 'observe-only') return refuse(ROLE_STAYS);
-  if (refusal !== undefined) return refuse(`It is not allowed now: ${refusal.text}. ${adviseOn(refusal)}`);
+  if (refusal !== undefined) {
+    return refuse(formatWithRemedy(`It is not allowed now: ${refusal.text}`, adviseOn(refusal)));
+  }
   const switchover = await observeSwitchover(env, ssconf);
   const { successors } = view;
   if (switchover === undefined || successors === null) {

@@ -13,6 +13,7 @@ import { inspect } from '../health/inspect.ts';
 import { submitReadmit } from '../nodes/members.ts';
 import { findReadmitObjections } from '../nodes/rules/readmit.ts';
 import { isObserveOnly } from '../permissions/rules/observe-only.ts';
+import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { withPassLock } from '../state/lock.ts';
 import { attemptOnMaster, awaitEndedJobs, type NodeSession, withMaster } from './session.ts';
@@ -36,7 +37,9 @@ export async function checkReadmitAhead(session: NodeSession, change: EarlierCha
   if (check.kind === 'failed') return refuse(check.message);
   const nodes = ganeti.nodes.map((other) => (other === entry ? { ...entry, ...change } : other));
   const changed = { ...snapshot, ganeti: { ...ganeti, nodes }, checks: [check.value] };
-  const objections = findReadmitObjections(node, changed).map(({ text, remedy }) => `${text}. ${remedy}`);
+  const objections = findReadmitObjections(node, changed).map(({ text, remedy }) =>
+    formatWithRemedy(text, remedy),
+  );
   return objections.length > 0 ? refuse(objections.join('\n')) : { ...DONE, entry, check: check.value };
 }
 
@@ -75,9 +78,15 @@ async function reportLeftoverVolumes({ env, io, ssconf, node }: NodeSession): Pr
   if (search.leftover.length === 0) return;
   const instances = search.leftover.map(({ instance }) => instance).join(', ');
   const volumes = search.leftover.flatMap((entry) => entry.volumes).join(' ');
-  io.warn(
-    `${node} still has volumes of instances that moved away: ${instances}. Until they are removed, ${node} cannot get new mirrors of these instances. To remove those whose data has two other copies: gnt-ha readmit --remove-old-volumes ${node} # If you need none of this old data, run: ssh ${node} lvremove -f ${volumes}\n`,
-  );
+  const text = `${node} still has volumes of instances that moved away: ${instances}. Until they are removed, ${node} cannot get new mirrors of these instances.`;
+  const remedy = [
+    ...advise(
+      'To remove those whose data has two other copies',
+      `gnt-ha readmit --remove-old-volumes ${node}`,
+    ),
+    ...advise('If you need none of this old data, run', `ssh ${node} lvremove -f ${volumes}`),
+  ];
+  io.warn(`${formatWithRemedy(text, remedy)}\n`);
 }
 
 const LOCK_WAIT_MS = 15_000;
@@ -100,14 +109,15 @@ async function submitAndWait(call: LuxiCall, session: NodeSession, entry: Ganeti
   io.print(`Job ${job} sets it online...\n`);
   const ended = (await awaitEndedJobs(call, env, [job], JOB_TIMEOUT_MS)).get(job);
   forgetUnchanged(env);
-  const see = `See: gnt-job info ${job}`;
+  const see = advise('See', `gnt-job info ${job}`);
   if (ended === undefined) {
-    return failure(`The job has not ended after ${JOB_TIMEOUT_MS / 1000} s, and still runs. ${see}`);
+    return failure(
+      formatWithRemedy(`The job has not ended after ${JOB_TIMEOUT_MS / 1000} s, and still runs`, see),
+    );
   }
   if (ended.kind === 'failed') {
-    return failure(
-      `The job failed: ${ended.message}. ${see} # If only the certificates do not match: gnt-node add --readd ${node}`,
-    );
+    const readd = advise('If only the certificates do not match', `gnt-node add --readd ${node}`);
+    return failure(formatWithRemedy(`The job failed: ${ended.message}`, [...see, ...readd]));
   }
   const named = (await askMasterOf(env, ssconf, { node })) ?? 'no node';
   if (named !== ssconf.masterNode) {

@@ -6,6 +6,7 @@ import { listShownProblems } from '../health/texts.ts';
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import { type Problem, remedyOf } from '../problems/problem.ts';
 import { is, REASONS } from '../problems/reasons.ts';
+import { formatRemedy } from '../problems/remedy.ts';
 import { findKind, makeReport } from '../report/rules/report.ts';
 import {
   countBy,
@@ -33,7 +34,7 @@ function listProblems({ health }: ShownCluster): readonly Sample[] {
     const { title: reason, severity } = REASONS[code];
     const name = instances.length === 1 ? instances.join() : '';
     const planned = String(hasPlannedWork && is('planned', 'follows-plan')(problem));
-    const remedy = remedyOf({ ...problem, remedy: findPublicRemedy(problem) });
+    const remedy = formatRemedy(remedyOf({ ...problem, remedy: findPublicRemedy(problem) }));
     const labels = { code, severity, planned, node, name, reason, remedy };
     return [JSON.stringify(labels), { labels, value: 1 }] as const;
   });

@@ -2,6 +2,7 @@
 
 import type { Health } from '../health/rules/health.ts';
 import { escapeXml } from '../ocf/metadata.ts';
+import { describeRemedyStep, type Remedy } from '../problems/remedy.ts';
 
 /** HTML that needs no more escaping. Only `html` makes it from texts. */
 export interface Html {
@@ -21,14 +22,14 @@ export function html(
   return { html: String.raw({ raw: literals }, ...escaped) };
 }
 
-/** A command in a message. It ends with the sentence, or before a comma, a bracket or a joining word. */
-const COMMAND =
-  /\b((?:gnt-[a-z]+|journalctl|systemctl) .*?)(?=[.,](?:\s|$)|;| (?:on|and|or|there|again|with) |\s\(|\)|$)/s;
+/** Renders a remedy with its commands marked as code, and each step on a new line. */
+export function remedyHtml(remedy: Remedy): Html {
+  const steps = remedy.map((step, index) => {
+    const command = step.command !== undefined && html` <code>${step.command}</code>`;
+    return html`${index > 0 && html`<br>`}${describeRemedyStep(step)}${command}`;
+  });
 
-/** Makes commands stand out, because they are what an administrator has to do. */
-export function messageHtml(text: string): Html {
-  const parts = text.split(COMMAND);
-  return html`${parts.map((part, index) => (index % 2 === 0 ? html`${part}` : html`<code>${part}</code>`))}`;
+  return html`${steps}`;
 }
 
 /** Colours: the severities, `busy` for work in progress, and `idle` for what needs no attention. */

@@ -4,6 +4,7 @@ import type { ClusterStatus } from '../health/observe.ts';
 import { ALL_RISKS } from '../health/rules/instances.ts';
 import type { Problem } from '../problems/problem.ts';
 import { is } from '../problems/reasons.ts';
+import type { Remedy } from '../problems/remedy.ts';
 import type { FailureRecord } from '../report/records.ts';
 
 /** One number of a metric. All numbers also get the label `cluster`. */
@@ -57,6 +58,6 @@ export const UNPROTECTED_REASONS: readonly string[] = [
  * Returns the problem's own remedy if it may be shown without a login. That of an instance has only names and commands,
  * and must not give way to the general one: where the data is on a dead node, a retry could erase it.
  */
-export function findPublicRemedy({ code, remedy, isPublic, instances }: Problem): string | undefined {
+export function findPublicRemedy({ code, remedy, isPublic, instances }: Problem): Remedy | undefined {
   return isPublic || (instances !== undefined && !is('harmless')({ code })) ? remedy : undefined;
 }

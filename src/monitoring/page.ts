@@ -11,10 +11,11 @@ import { describeProtection, listShownProblems, mergeNodeProblems } from '../hea
 import { findMode, MODE_TEXTS } from '../permissions/rules/observe-only.ts';
 import { type Problem, remedyOf } from '../problems/problem.ts';
 import { is, REASONS } from '../problems/reasons.ts';
+import { formatRemedy } from '../problems/remedy.ts';
 import { nextPassIn } from '../repair/summary.ts';
 import { outlineEntry } from '../state/event-texts.ts';
 import { describeReaction } from '../state/incident-tags.ts';
-import { badge, type Html, html, messageHtml, type Shorten, shortenNames, type Tone } from './html.ts';
+import { badge, type Html, html, remedyHtml, type Shorten, shortenNames, type Tone } from './html.ts';
 import { findPublicRemedy, type ShownCluster, UNPROTECTED_REASONS } from './metric.ts';
 import { failureSection } from './page-failure.ts';
 import { wholePage } from './page-frame.ts';
@@ -44,7 +45,7 @@ ${nodeSection(view, shorten)}
 <div id="history" data-live>
 ${failureSection(view, shorten, nowMs)}
 ${eventSection(view, shorten)}
-${repairs?.balancing !== undefined && html`<small>Balancing is ${messageHtml(repairs.balancing)}</small>`}
+${repairs?.balancing !== undefined && html`<small>Balancing is ${repairs.balancing}</small>`}
 </div>
 <footer>This page is read-only. <a href="why">Reason codes</a> <a href="metrics">Metrics</a> <a href="1/status">Incidents (JSON)</a></footer>`,
   );
@@ -92,12 +93,13 @@ function warnOfOldPass({ repairs, snapshot }: ShownCluster, nowMs: number): Html
 
 /** A text that is not public is replaced by the title of its code. Those with one code and remedy make one line. */
 function toPublicLines(problems: readonly Problem[]): readonly Problem[] {
-  const toKey = (problem: Problem) => (problem.isPublic ? problem : problem.code + findPublicRemedy(problem));
+  const toKey = (problem: Problem) =>
+    problem.isPublic ? problem : problem.code + formatRemedy(findPublicRemedy(problem) ?? []);
   const lines = [...Map.groupBy(problems, toKey).values()].flatMap(([first, ...same]) => {
     if (first === undefined || first.isPublic) return first ?? [];
     const subjects = [...new Set([first, ...same].flatMap(({ node, instances }) => instances ?? node ?? []))];
     const text = `${listSome(subjects) || 'Cluster'}: ${REASONS[first.code].title}.`;
-    return { ...first, text, remedy: findPublicRemedy(first) };
+    return { ...first, text, cause: undefined, remedy: findPublicRemedy(first) };
   });
   return mergeNodeProblems(lines);
 }
@@ -109,7 +111,7 @@ function problemSection(problems: readonly Problem[], shorten: Shorten): Html | 
   const items = groups.slice(0, MAX_PROBLEMS).map((shown) => {
     // The remedy keeps the full names, because a command may be copied from it.
     return html`<li>${badge(REASONS[shown.code].severity)} <a href="why#${shown.code}">Explain ${shown.code}</a>
-<div><b>${shorten(shown.text)}</b><p>${messageHtml(remedyOf(shown))}</p></div></li>`;
+<div><b>${shorten(shown.text)}</b><p>${remedyHtml(remedyOf(shown))}</p></div></li>`;
   });
   const more = groups.length - items.length;
   const rest = more > 0 && html`<small>For ${more} more, run <code>gnt-ha status --all</code></small>`;

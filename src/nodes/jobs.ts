@@ -21,6 +21,7 @@ import { cancelOwnJob } from '../permissions/queue.ts';
 import type { Situation } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
+import { advise, type Remedy } from '../problems/remedy.ts';
 import type { EventLog } from '../state/event-log.ts';
 import { findDecisionsWithoutJob, isOutdated, type PendingJob, pendingJobs } from './rules/jobs.ts';
 
@@ -33,7 +34,7 @@ export function describeFilter(job: number, node: string, { uuid, action, why }:
     node,
     job,
     text,
-    remedy: `To delete it: gnt-filter delete ${uuid}`,
+    remedy: advise('To delete it', `gnt-filter delete ${uuid}`),
   };
 }
 
@@ -123,21 +124,21 @@ async function cancelOutdatedJob(
   { job, node, what }: Omit<PendingJob, 'sinceMs'>,
 ): Promise<void> {
   const { done, message } = await cancelOwnJob(call, env, job);
-  const report = (text: string, remedy: string): void =>
+  const report = (text: string, remedy: Remedy): void =>
     eventLog.report({ code: Reason.nodeBackBeforeOffline, node, job, text, remedy });
   if (done) {
     const text = 'cancelled: the node is a member again';
     eventLog.add({ event: 'job-ended', node, job, what, outcome: 'gone', text });
     report(
       `${node} is a member again; its ${what} job ${job} had not started and was cancelled.`,
-      'Nothing to do.',
+      advise('Nothing to do.'),
     );
     return;
   }
   const remedy =
     what === 'offline'
-      ? `When it is healthy, run: gnt-ha readmit ${node}`
-      : `It may still lose power. See: gnt-job info ${job}`;
+      ? advise('When it is healthy, run', `gnt-ha readmit ${node}`)
+      : advise('It may still lose power. See', `gnt-job info ${job}`);
   report(
     `${node} is a member again, but its ${what} job ${job} could not be cancelled (${message}).`,
     remedy,
@@ -215,7 +216,7 @@ export async function submitOrReport(
   const answer = await submitJob(call, env, situation, ops);
   if (answer.kind === 'submitted') return answer.job;
   const text = `${answer.text}; not done: ${subject}. It is tried again.`;
-  eventLog.report({ code: Reason.luxidUnusable, text, remedy: 'See: gnt-cluster queue info' });
+  eventLog.report({ code: Reason.luxidUnusable, text, remedy: advise('See', 'gnt-cluster queue info') });
   return undefined;
 }
 

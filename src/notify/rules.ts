@@ -7,6 +7,7 @@ import { mergeNodeProblems, outlineProblem, summarizeInstances } from '../health
 import { Reason } from '../problems/codes.ts';
 import { formatProblem, type Problem, remedyOf } from '../problems/problem.ts';
 import { is, isReasonCode, REASONS } from '../problems/reasons.ts';
+import { formatRemedy, formatRemedyLines } from '../problems/remedy.ts';
 import type { FailedNode, FailureRecord, Logbook, Message } from '../report/records.ts';
 import {
   describeFailure,
@@ -242,7 +243,7 @@ function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyF
       id: `${id}-recovered`,
       event: 'recovered' as const,
       severity: health.state,
-      remedy: worst ? remedyOf(worst) : null,
+      remedy: worst ? formatRemedy(remedyOf(worst)) : null,
       subject:
         kind === 'rehearsal'
           ? `${what}, and is marked offline`
@@ -298,10 +299,10 @@ function announceRestarts(logbook: Logbook, facts: NotifyFacts): Logbook {
 function describeHealth({ health, host, nowMs }: FactsWithHealth, news: readonly string[]) {
   const state = `Health at ${formatTime(nowMs)}, seen from ${host}: ${health.state}. Instances: ${summarizeInstances(health.instances)}.`;
   const problems = fitProblems(health.problems);
-  const paragraphs = mergeNodeProblems(problems).map(
-    (problem) =>
-      `\n${REASONS[problem.code].severity.toUpperCase()} ${problem.code} ${problem.text}\n  ${remedyOf(problem)}`,
-  );
+  const paragraphs = mergeNodeProblems(problems).map((problem) => {
+    const heading = `\n${REASONS[problem.code].severity.toUpperCase()} ${problem.code} ${problem.text}`;
+    return [heading, ...formatRemedyLines(remedyOf(problem))].join('\n  ');
+  });
   const text = [state, ...shorten(news), ...shorten(paragraphs), ''].join('\n');
   return { text, problems: shorten(problems.map(formatProblem)) };
 }
@@ -329,7 +330,7 @@ function announceProblems(logbook: Logbook, { present }: Times, facts: FactsWith
     id: `${nowMs}-${host}-attention`,
     event: 'attention',
     severity: isCritical ? 'critical' : 'warning',
-    remedy: first ? remedyOf(first) : null,
+    remedy: first ? formatRemedy(remedyOf(first)) : null,
     subject: down.length === 0 ? what : `${what}; affects ${listSome(down)}`,
     ...describeHealth(facts, []),
     open,

@@ -52,6 +52,7 @@ import type { ActionContext } from '../ocf/run-agent.ts';
 import { queryQuorum } from '../pacemaker/membership.ts';
 import { isForbiddenByMode } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
+import { advise } from '../problems/remedy.ts';
 import { openEventLog } from '../state/event-log.ts';
 import {
   markMasterStarted,
@@ -66,7 +67,7 @@ const QUORUM_TIMEOUT_MS = 1_500;
 const LUXID_LEFT_RUNNING = failureFor({
   code: Reason.masterUnconfirmed,
   text: 'This node has stepped down and has no quorum, but luxid still runs; the role does not count as stopped.',
-  remedy: 'Bring the other nodes back.',
+  remedy: advise('Bring the other nodes back.'),
 });
 
 /**
@@ -146,7 +147,7 @@ function monitorStaleMaster({ env }: ActionContext, role: Extract<Role, { kind: 
   return notRunning({
     code: Reason.masterDisputed,
     text: `ssconf here names this node, but ${masterReportText(role)} as master; this node is not master.`,
-    remedy: `If the problem stays, run on ${role.master}: gnt-cluster redist-conf`,
+    remedy: advise('If the problem stays, run', 'gnt-cluster redist-conf', role.master),
   });
 }
 
@@ -186,7 +187,7 @@ function failMissingCluster(): ActionResult {
     describeBadSsconf(
       `This node took the master role, but now ${GANETI_DATA_DIR} has no Ganeti cluster`,
       'it is not known whether this node is still master',
-      `Check that ${GANETI_DATA_DIR} is mounted.`,
+      advise(`Check that ${GANETI_DATA_DIR} is mounted.`),
     ),
   );
 }
@@ -202,7 +203,9 @@ async function monitorNonMaster(
     return notRunning({
       code: Reason.manualFailover,
       text: `A manual failover moved the master role to ${ssconf.masterNode}; this node is no longer master.`,
-      ...(isForbiddenByMode(ssconf.clusterTags, 'move-master-role') && { remedy: 'No action is needed.' }),
+      ...(isForbiddenByMode(ssconf.clusterTags, 'move-master-role') && {
+        remedy: advise('No action is needed.'),
+      }),
     });
   }
   const isCandidate = ssconf.masterCandidates.includes(me);
@@ -240,7 +243,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
     return failureFor({
       code: Reason.notCandidate,
       text: 'This is a Pacemaker Remote node; the master role was not taken.',
-      remedy: 'Run: gnt-ha check',
+      remedy: advise('Run', 'gnt-ha check'),
     });
   }
   const deadline = deadlineIn(env.clock, call.timeoutMs, 5_000);

@@ -12,7 +12,6 @@ import { describeBadSsconf, describeNoCluster, failRunState } from '../ocf/own-n
 import {
   type ActionResult,
   actionFailure,
-  addFurtherCodes,
   ExitCode,
   NOT_RUNNING,
   notInstalled,
@@ -21,7 +20,7 @@ import {
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { listAllSimulations } from '../ocf/simulation.ts';
 import { Reason } from '../problems/codes.ts';
-import { type Problem } from '../problems/problem.ts';
+import type { Problem } from '../problems/problem.ts';
 import { readRepairState } from '../state/repair-state.ts';
 import { checkRunStateReadable, isMasterIpMissing, isNodeStarted } from '../state/run-state.ts';
 import { findSickness, type Sickness } from '../state/sickness.ts';
@@ -132,5 +131,5 @@ function mergeProblems(problems: readonly Problem[]): Problem | undefined {
     (left, right) => Number(right.isSimulated === true) - Number(left.isSimulated === true),
   );
   const codes = [...new Set(more.map(({ code }) => code))].filter((code) => code !== first?.code);
-  return first && { ...first, text: addFurtherCodes(first.text, codes) };
+  return first && { ...first, furtherCodes: codes };
 }

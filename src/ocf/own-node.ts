@@ -2,7 +2,8 @@
 
 import { GANETI_DATA_DIR } from '../env/paths.ts';
 import { Reason } from '../problems/codes.ts';
-import { type Problem } from '../problems/problem.ts';
+import type { Problem } from '../problems/problem.ts';
+import type { Remedy } from '../problems/remedy.ts';
 import { type ActionResult, actionFailure } from './result.ts';
 
 export function describeNoCluster(consequence: string): Problem {
@@ -10,7 +11,7 @@ export function describeNoCluster(consequence: string): Problem {
   return { code: Reason.noCluster, text };
 }
 
-export function describeBadSsconf(found: string, consequence: string, remedy?: string): Problem {
+export function describeBadSsconf(found: string, consequence: string, remedy?: Remedy): Problem {
   return { code: Reason.ssconfUnreadable, text: `${found}; ${consequence}.`, remedy };
 }
 

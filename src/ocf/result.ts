@@ -2,7 +2,7 @@
 
 import type { ReasonCode } from '../problems/codes.ts';
 import { Reason } from '../problems/codes.ts';
-import { formatProblem, type Problem } from '../problems/problem.ts';
+import { formatFurtherCodes, formatProblem, type Problem } from '../problems/problem.ts';
 
 /** Exit codes of the OCF resource agent API 1.1 ("Exit status codes"). The agents return no other codes. */
 export const ExitCode = {
@@ -90,24 +90,23 @@ export function exitReasonLine(reason: Problem): string {
   return `ocf-exit-reason:${isReasonTooLong(reason) ? shortenReason(reason) : formatProblem(reason)}`;
 }
 
-/** Adds the codes of further problems to a text, because Pacemaker shows only one problem. */
-export function addFurtherCodes(text: string, codes: readonly string[]): string {
-  return codes.length === 0 ? text : `${text.replace(/\.$/, '')} (also: ${codes.join(', ')}).`;
-}
-
 /** If a remedy leaves fewer bytes for what is wrong, it is left out, because half a command is worse than none. */
 const MIN_SHOWN_BYTES = 20;
 
 /** The further codes outrank the remedy: one of them may be the only sign in Pacemaker that a recovery is stuck. */
 function shortenReason(reason: Problem): string {
-  const head = formatProblem({ ...reason, remedy: '' });
-  const codes = / \(also: [A-Z0-9, ]+\)\.$/.exec(head)?.[0] ?? '';
-  const pointer = ` See: gnt-ha ${reason.instances || codes ? 'status' : `why ${reason.code}`}`;
+  const { furtherCodes = [], ...problem } = reason;
+  const head = formatProblem({ ...problem, remedy: [] });
+  const remedy = formatProblem(problem).slice(head.length);
+  const codes = furtherCodes.length === 0 ? '' : `${formatFurtherCodes(furtherCodes)}.`;
+
+  const subcommand = reason.instances || codes ? 'status' : `why ${reason.code}`;
+  const pointer = ` See: gnt-ha ${subcommand}`;
   const roomBeside = (tail: string): number => MAX_EXIT_REASON_BYTES - Buffer.byteLength(`...${tail}`);
-  const tails = [codes + formatProblem(reason).slice(head.length), codes + pointer];
-  const tail = tails.find((text) => roomBeside(text) >= MIN_SHOWN_BYTES) ?? pointer;
-  const text = head.slice(0, head.length - codes.length);
-  return `${cut(text, roomBeside(tail))}...${tail}`.replace(/\.{4,}/, '...');
+  const tail =
+    [codes + remedy, codes + pointer].find((text) => roomBeside(text) >= MIN_SHOWN_BYTES) ?? pointer;
+
+  return `${cut(head, roomBeside(tail))}...${tail}`.replace(/\.{4,}/, '...');
 }
 
 function cut(text: string, bytes: number): string {

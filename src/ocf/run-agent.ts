@@ -5,6 +5,7 @@ import type { Env } from '../env/env.ts';
 import { messageOf, stackOf } from '../env/format.ts';
 import { Reason } from '../problems/codes.ts';
 import { formatProblem } from '../problems/problem.ts';
+import { advise } from '../problems/remedy.ts';
 import { type OcfCall, readCall } from './call.ts';
 import {
   type ActionResult,
@@ -67,7 +68,11 @@ async function runAction(agent: Agent, env: Env, call: OcfCall): Promise<ActionR
     const named = call.action === '' ? 'No action was given' : `The action ${call.action} is not implemented`;
     return {
       code: ExitCode.unimplemented,
-      reason: { code: Reason.unknownAction, text: `${named}; nothing was done.`, remedy: usage(agent) },
+      reason: {
+        code: Reason.unknownAction,
+        text: `${named}; nothing was done.`,
+        remedy: advise(usage(agent).trimEnd()),
+      },
     };
   }
   const isStop = call.action === 'stop';

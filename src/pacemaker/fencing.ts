@@ -3,6 +3,7 @@
 import type { Unknown } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { runTool } from '../env/tools.ts';
+import { advise, type Remedy } from '../problems/remedy.ts';
 import { CRM_MON, type DeviceState, devicesIn } from './cib.ts';
 import type { FenceEvent } from './crm-mon.ts';
 import { childOf, childrenOf, queryXml } from './tools.ts';
@@ -71,6 +72,6 @@ export function findLastFencing(fencings: readonly FenceEvent[]): FenceEvent | u
 }
 
 /** For a node whose fencing has failed. A false confirmation lets instances run twice. */
-export function adviseFencingByHand(name: string): string {
-  return `Fix its fence device. Or cut its power, and only then run: gnt-ha recover ${name}`;
+export function adviseFencingByHand(name: string): Remedy {
+  return advise('Fix its fence device. Or cut its power, and only then run', `gnt-ha recover ${name}`);
 }

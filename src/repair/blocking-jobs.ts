@@ -15,6 +15,7 @@ import { releaseHeldJobs } from '../permissions/queue.ts';
 import { forAnyRecovery, type Situation } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
+import { advise } from '../problems/remedy.ts';
 import { noteProblem } from '../state/problems.ts';
 import type { LastRun, PassOutcome, Task } from '../state/task.ts';
 import { logEvents, type RepairPassReport } from './pass.ts';
@@ -242,7 +243,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
       if (target !== undefined && !isInUse) await removeIncompleteBackup(target, look.situation, instance);
       const text = 'its backup was ended, because it held up a recovery. The older backup is kept';
       this.#logGaveWay(instance, id, text);
-      const remedy = `To repeat it: gnt-backup export -n NODE ${instance}`;
+      const remedy = advise('To repeat it', `gnt-backup export -n NODE ${instance}`);
       noteProblem(this.#env, {
         code: Reason.jobAborted,
         topic: instance,

@@ -10,6 +10,7 @@ import type { RunningHook } from '../ganeti/running-hooks.ts';
 import { endJob, submitJob } from '../permissions/jobs.ts';
 import { causedBy, type Situation } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
+import { advise } from '../problems/remedy.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import { noteProblem } from '../state/problems.ts';
 import { logEvents } from './pass.ts';
@@ -43,7 +44,7 @@ export async function leaveOfflineHooks(
     topic: `job-${id}`,
     job: id,
     text,
-    remedy: 'Make that hook faster.',
+    remedy: advise('Make that hook faster.'),
   });
   for (const job of open.filter((other) => listDependencies(other).includes(id))) {
     if (!job.ops.every((op) => isAgentSource(opcodeSource(op)))) continue;

@@ -104,14 +104,15 @@ const MAX_WARNINGS = 3;
 
 export function describeNotSubmitted({ on: { name }, text, known }: NotSubmitted): Problem {
   const what = known ? `its job was not submitted (${text})` : 'luxid did not confirm its job in time';
-  return { code: Reason.repairNotSubmitted, instances: [name], text: `${name}: ${what}` };
+  const cause = known ? 'refused' : 'unconfirmed';
+  return { code: Reason.repairNotSubmitted, cause, instances: [name], text: `${name}: ${what}` };
 }
 
 /** The file was lost with the source of a migration. Only a new start writes it again. */
 function findMissingRuntime({ name, observed: { state } }: RepairInstance): Problem | [] {
   const text = `${name} runs, but Ganeti lists it as down and cannot migrate it`;
   return state.kind === 'running' && !state.hasRuntime
-    ? { code: Reason.runtimeFileMissing, instances: [name], text }
+    ? { code: Reason.runtimeFileMissing, cause: 'migration', instances: [name], text }
     : [];
 }
 

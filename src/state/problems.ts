@@ -72,7 +72,8 @@ export function noteProblem(env: Env, problem: Problem): void {
 /** For a list in one of our files. After a downgrade it may have codes that this version cannot look up. */
 export function areKnownProblems(list: unknown): boolean {
   const code = (value: unknown): boolean => isReasonCode(String(value));
-  return Array.isArray(list) && list.every((problem) => hasFields(problem, { code }));
+  const remedy = (value: unknown): boolean => value === undefined || Array.isArray(value);
+  return Array.isArray(list) && list.every((problem) => hasFields(problem, { code, remedy }));
 }
 
 /** Returns what is still valid. */

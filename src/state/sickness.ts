@@ -4,6 +4,7 @@ import type { Env } from '../env/env.ts';
 import { GANETI_DATA_DIR, OWN_STATE_DIR, REPAIR_STATE } from '../env/paths.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
+import { advise } from '../problems/remedy.ts';
 import { findRepeatedRestarts } from './progress.ts';
 import { readRunState } from './run-state.ts';
 
@@ -39,7 +40,7 @@ export function checkDisks({ files }: Env): Sickness | undefined {
       problem: {
         code: Reason.diskUnwritable,
         text,
-        remedy: `Free some space, or remount it read-write. Check: df -h ${folder}`,
+        remedy: advise('Free some space, or remount it read-write. Check', `df -h ${folder}`),
       },
     };
   }

@@ -5,6 +5,7 @@ import { isForbiddenByMode } from '../../permissions/rules/table.ts';
 import { Reason, type ReasonCode } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { is } from '../../problems/reasons.ts';
+import { formatRemedy } from '../../problems/remedy.ts';
 import { type CheckFacts, type FactsOnMaster, listMembers } from './facts.ts';
 import { FAILOVER_QUESTIONS } from './failover.ts';
 import { FENCING_QUESTIONS } from './fencing.ts';
@@ -63,7 +64,9 @@ export function listCauses({ results }: CheckReport): readonly Cause[] {
   const problems = PROBLEMS.flatMap((status) => results.filter((result) => result.status === status));
   const toKey = (result: CheckResult): string => {
     const { status, text, remedy, cause } = down !== undefined && isOfPacemaker(result) ? down : result;
-    return status === 'unknown' && remedy !== '' ? remedy : `${status} ${cause?.key ?? text}`;
+    return status === 'unknown' && remedy.length > 0
+      ? formatRemedy(remedy)
+      : `${status} ${cause?.key ?? text}`;
   };
   const root =
     problems.find(({ status }) => status === 'critical') ?? problems.find(({ id }) => id === 'failover');
@@ -95,7 +98,12 @@ function toProblem({ id, text, remedy, isDue }: CheckResult): CheckVerdict['prob
   const told = isDue
     ? `The setup is incomplete: ${text}.`
     : `The next failure would not be handled: ${text}.`;
-  return { code: Reason.nextFailureNotHandled, topic: id, text: told, remedy: remedy || undefined };
+  return {
+    code: Reason.nextFailureNotHandled,
+    topic: id,
+    text: told,
+    remedy: remedy.length > 0 ? remedy : undefined,
+  };
 }
 
 /** Returns the known problems that can stand for a failed check. */

@@ -4,6 +4,7 @@ import { NO_HELPER } from '../../drbd/helper.ts';
 import { listSome } from '../../env/format.ts';
 import { DRBD_HELPER } from '../../env/paths.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
+import { advise } from '../../problems/remedy.ts';
 import type { Readiness } from '../node-hook.ts';
 import { RUN_SETUP, SEE_PACEMAKER } from './advice.ts';
 import type { FactsOnMaster } from './facts.ts';
@@ -17,7 +18,7 @@ import { GANETI_UNREADABLE, splitAnswers } from './question.ts';
  */
 const SAFE_POLICIES = ['discard-zero-changes', 'consensus', 'disconnect'];
 
-const RESTART = 'Then restart each DRBD instance: gnt-instance reboot --type=full INSTANCE';
+const RESTART = advise('Then restart each DRBD instance', 'gnt-instance reboot --type=full INSTANCE');
 
 export function assessDrbd({ master, snapshot }: FactsOnMaster): Finding {
   const { drbd, drbdRecords, readiness } = master;
@@ -29,7 +30,7 @@ export function assessDrbd({ master, snapshot }: FactsOnMaster): Finding {
   const { known, unresponsive } = splitAnswers(readiness);
   const ofNodes = known.flatMap(({ node, drbd: report }) =>
     report === undefined
-      ? unknown(`${node} has not reported its DRBD devices`, 'Run there: drbdsetup show all')
+      ? unknown(`${node} has not reported its DRBD devices`, advise('Run there', 'drbdsetup show all'))
       : assessNode(node, { ...report, isGuarded: guards.get(node) === 'guarded' }, isObserving),
   );
   const isLasting = drbd.diskOptions.every(({ options }) => options.includes('--fencing'));
@@ -52,8 +53,11 @@ function assessNode(node: string, report: DrbdReadiness, isObserving: boolean): 
     splitBrainPolicies.some((name) => !SAFE_POLICIES.includes(name)),
   );
   const early = listDevices(report, ({ protocol = 'C' }) => protocol !== 'C');
-  const removal = `Remove the options --after-sb-* from the disk parameter drbd:net-custom. ${RESTART}`;
-  const change = `Set the disk parameter drbd:protocol to C. ${RESTART}`;
+  const removal = [
+    ...advise('Remove the options --after-sb-* from the disk parameter drbd:net-custom.'),
+    ...RESTART,
+  ];
+  const change = [...advise('Set the disk parameter drbd:protocol to C.'), ...RESTART];
   const findings = [
     assessHandler(node, report, isObserving),
     risky !== '' && warning(`after a split brain, ${risky} on ${node} can replace newer data`, removal),
@@ -80,8 +84,10 @@ function assessHandler(node: string, report: DrbdReadiness, isObserving: boolean
     return warning(`DRBD on ${node} does not call the handler of ganeti-ha, ${effect}`, RUN_SETUP);
   }
   if (lacking !== '') return warning(`${lacking} on ${node} has no fencing policy, ${effect}`, RUN_SETUP);
-  const remedy =
-    'That is normal during a pause. Otherwise see on that node: journalctl --grep "DRBD devices"';
+  const remedy = advise(
+    'That is normal during a pause. Otherwise see on that node',
+    'journalctl --grep "DRBD devices"',
+  );
   return isGuarded ? undefined : warning(`${node} may write alone without a record, ${effect}`, remedy);
 }
 

@@ -15,6 +15,7 @@ import type { DetectionAnswer } from '../../pacemaker/detection.ts';
 import type { FencingAnswer } from '../../pacemaker/fencing.ts';
 import type { ScheduleAnswer } from '../../pacemaker/scheduler.ts';
 import type { Problem } from '../../problems/problem.ts';
+import type { Remedy } from '../../problems/remedy.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
 import type { Readiness } from '../node-hook.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
@@ -53,7 +54,7 @@ export interface SimulatedFailure {
 /** An answer that may be missing. It never counts as a good one. `remedy`: set if the cause is known. */
 export type Answer<T> =
   | { readonly kind: 'known'; readonly value: T }
-  | { readonly kind: 'unknown'; readonly message: string; readonly remedy?: string };
+  | { readonly kind: 'unknown'; readonly message: string; readonly remedy?: Remedy };
 
 export function toUnknown({ message }: { readonly message: string }): Answer<never> {
   return { kind: 'unknown', message };

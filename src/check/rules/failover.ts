@@ -5,6 +5,7 @@ import { formatCount, listSome } from '../../env/format.ts';
 import { isAtRisk } from '../../health/rules/instances.ts';
 import { isAbsent } from '../../instances/rules/health.ts';
 import { Reason } from '../../problems/codes.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
 import { lacksTag, readPolicy } from '../../repair/rules/policy.ts';
 import {
@@ -65,12 +66,12 @@ function assessFailover(predictions: readonly Prediction[]): Finding {
 
 function assessOffline(predictions: readonly Prediction[]): Finding {
   const nodes = predictions.flatMap((prediction) => prediction.nodes);
-  const remedy = 'See the offline limit and the pauses in: gnt-ha status';
+  const remedy = advise('See the offline limit and the pauses in', 'gnt-ha status');
   const blocked = nodes.flatMap(({ node, blocked: why }) =>
     why === undefined ? [] : { ...critical(why, remedy), cause: { key: 'blocked', subject: node } },
   );
   const otherwise = predictions.some(({ problem }) => problem?.status === 'unknown')
-    ? unknown('it is not known whether each failed node would be fenced', 'See the check "failover"')
+    ? unknown('it is not known whether each failed node would be fenced', advise('See the check "failover"'))
     : ok('a fenced node would be marked offline in Ganeti without delay');
   return findWorst(blocked) ?? otherwise;
 }
@@ -81,7 +82,7 @@ function assessIsolation({ isolated }: CheckFacts): Finding {
     ? ok('a node without quorum would fence no other node')
     : warning(
         'a node that loses its network would try to fence the healthy nodes',
-        'To set no-quorum-policy=stop again: gnt-ha resume',
+        advise('To set no-quorum-policy=stop again', 'gnt-ha resume'),
       );
 }
 
@@ -101,12 +102,12 @@ function assessSuccessors(facts: FactsOnMaster): Finding {
     findWorst([
       assessCandidate(facts, ssconf.masterNode),
       able.length === 0 &&
-        critical('no other node could take the master role', 'For the cause, run: gnt-ha status'),
+        critical('no other node could take the master role', advise('For the cause, run', 'gnt-ha status')),
       worst?.status === 'critical' && isOneFit ? { ...worst, status: 'warning' } : worst,
       remote.length > 0 &&
         warning(
           `remote nodes are master candidates, but never take the role: ${remote.join(', ')}`,
-          'Run for each: gnt-node modify --master-capable=no --auto-promote NODE',
+          advise('Run for each', 'gnt-node modify --master-capable=no --auto-promote NODE'),
         ),
     ]) ?? ok(`the master role could move to ${able.join(', ')}`)
   );
@@ -115,27 +116,34 @@ function assessSuccessors(facts: FactsOnMaster): Finding {
 const ALLOW_FAILOVER = 'gnt-ha setup --autorepair failover';
 
 /** How to protect an instance that has this risk. */
-export const RISK_REMEDIES: Readonly<Record<Risk, string>> = {
-  'local-disks': `Use DRBD or shared storage. To accept the risk: gnt-instance add-tags INSTANCE ${UNPROTECTED}`,
-  'undeclared-storage':
-    'If all nodes reach the same volumes: gnt-ha setup --set repairs.storage+=PROVIDER:shared # If each node has its own, use PROVIDER:local',
-  'no-tag': `Run: ${ALLOW_FAILOVER}`,
-  suspended: 'Remove the tag ganeti:watcher:autorepair:suspend from the instance, its group or the cluster',
-  'mirror-behind': 'Wait for the resync. If there is none, run: gnt-ha why INSTANCE',
-  'new-mirror': 'Wait for the copy. See: gnt-job list --running',
-  'no-secondary': 'Boot the secondary node, then run: gnt-ha readmit --bring-back NODE',
-  'repair-failed': 'For the error and its remedy, run: gnt-ha why INSTANCE',
-  'no-room': 'Free some memory, or balance the cluster: hbal -L -C',
-  'repairs-stopped': 'See the checks "maintenance-daemon", "pause" and "job-queue"',
-  'node-lacks': 'Add what is missing on the other nodes. See: gnt-ha check --fail NODE',
-  'backup-runs': 'Wait for the backup to finish. See: gnt-job list --running',
-  blocked: 'See: gnt-ha check --fail NODE',
-  unknown: 'Check that all nodes answer: gnt-node list',
+export const RISK_REMEDIES: Readonly<Record<Risk, Remedy>> = {
+  'local-disks': advise(
+    'Use DRBD or shared storage. To accept the risk',
+    `gnt-instance add-tags INSTANCE ${UNPROTECTED}`,
+  ),
+  'undeclared-storage': [
+    ...advise('If all nodes reach the same volumes', 'gnt-ha setup --set repairs.storage+=PROVIDER:shared'),
+    ...advise('If each node has its own, use PROVIDER:local'),
+  ],
+  'no-tag': advise('Run', ALLOW_FAILOVER),
+  suspended: advise(
+    'Remove the tag ganeti:watcher:autorepair:suspend from the instance, its group or the cluster',
+  ),
+  'mirror-behind': advise('Wait for the resync. If there is none, run', 'gnt-ha why INSTANCE'),
+  'new-mirror': advise('Wait for the copy. See', 'gnt-job list --running'),
+  'no-secondary': advise('Boot the secondary node, then run', 'gnt-ha readmit --bring-back NODE'),
+  'repair-failed': advise('For the error and its remedy, run', 'gnt-ha why INSTANCE'),
+  'no-room': advise('Free some memory, or balance the cluster', 'hbal -L -C'),
+  'repairs-stopped': advise('See the checks "maintenance-daemon", "pause" and "job-queue"'),
+  'node-lacks': advise('Add what is missing on the other nodes. See', 'gnt-ha check --fail NODE'),
+  'backup-runs': advise('Wait for the backup to finish. See', 'gnt-job list --running'),
+  blocked: advise('See', 'gnt-ha check --fail NODE'),
+  unknown: advise('Check that all nodes answer', 'gnt-node list'),
 };
 
 function assessInstances(facts: FactsOnMaster): Finding {
   const { repairs } = facts.master;
-  if (repairs.kind === 'unknown') return unknown(repairs.message, 'See: gnt-ha status --all');
+  if (repairs.kind === 'unknown') return unknown(repairs.message, advise('See', 'gnt-ha status --all'));
   if (facts.snapshot.cluster.answer.kind === 'unavailable') return noPacemaker(facts);
   const lists = facts.schedules.map(({ failed: nodes }) => predictRepairs(facts, nodes));
   if (lists.includes(undefined)) return GANETI_UNREADABLE;
@@ -150,7 +158,7 @@ function assessInstances(facts: FactsOnMaster): Finding {
     const assess = exposed.every(({ protection }) => protection === 'unknown') ? unknown : warning;
     const text = `instances that may stay down: ${listSome(exposed.map(({ instance }) => instance))}`;
     return {
-      ...assess(`${text} (${exposed[0]?.because})`, 'See: gnt-ha check --fail NODE'),
+      ...assess(`${text} (${exposed[0]?.because})`, advise('See', 'gnt-ha check --fail NODE')),
       isConsequence: true,
     };
   }
@@ -174,7 +182,7 @@ function findStranded({ instances }: RepairFacts, all: readonly InstancePredicti
   );
   if (absent.length === 0) return undefined;
   const text = `instances that should run, but were not seen running: ${listSome(absent)}`;
-  return { ...warning(text, 'Run: gnt-ha why INSTANCE'), isConsequence: true };
+  return { ...warning(text, advise('Run', 'gnt-ha why INSTANCE')), isConsequence: true };
 }
 
 function describeUnprotected(
@@ -204,6 +212,6 @@ function assessMaintenance(facts: CheckFacts): Finding {
 function assessSimulations({ master: { readiness } }: FactsOnMaster): Finding {
   const { known, unresponsive } = splitAnswers(readiness);
   const files = known.flatMap(({ node, simulations }) => simulations.map((text) => `${node}: ${text}`));
-  if (files.length > 0) return critical(listSome(files, '; '), 'Remove the simulation file');
+  if (files.length > 0) return critical(listSome(files, '; '), advise('Remove the simulation file'));
   return unresponsive ?? ok('no node has a simulation file');
 }

@@ -13,6 +13,7 @@ import { aimAt, cutsPower, isInsideNode, maySwitchNode } from '../../fencing/rul
 import { WATCHDOG } from '../../fencing/watchdog.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { type Distrust, describeDistrust } from '../../pacemaker/distrust.ts';
+import { advise } from '../../problems/remedy.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 import { CORRECT_DEVICE } from './advice.ts';
 import { type FactsOnMaster, listMembers, listPacemakerNodes } from './facts.ts';
@@ -134,7 +135,7 @@ function findSilentSbd({ readiness, silenceRemedy }: FencingFacts, name: string)
   if (readiness.get(name)?.sbd.isRunning !== undefined) return undefined;
   return unknown(
     `${name} did not report whether sbd runs`,
-    silenceRemedy ?? 'Run there: systemctl status sbd',
+    silenceRemedy ?? advise('Run there', 'systemctl status sbd'),
   );
 }
 
@@ -172,7 +173,7 @@ function canSwitchOff(level: readonly ConfiguredDevice[]): boolean {
 
 /** Returns the finding for a device that Pacemaker has been told not to use. */
 export function reportDistrust(record: Distrust): Finding {
-  const remedy = 'Reset the BMC if it is faulty, or correct the device. See: gnt-ha why GNH389';
+  const remedy = advise('Reset the BMC if it is faulty, or correct the device. See', 'gnt-ha why GNH389');
   return { ...critical(`${describeDistrust(record)}, so it does not count`, remedy), isDistrust: true };
 }
 
@@ -189,12 +190,12 @@ function describeMissing(
   return silent.length > 0
     ? unknown(
         `the fencer of ${listSome(silent)} did not report whether it could fence ${name}`,
-        silenceRemedy ?? 'Run there: systemctl status pacemaker',
+        silenceRemedy ?? advise('Run there', 'systemctl status pacemaker'),
       )
-    : critical(
-        `no other member has a fence device, or a complete level, for ${name}`,
-        'If one is disabled or banned: gnt-ha resume # To add one: gnt-ha setup --fence AGENT --user NAME --password-file FILE',
-      );
+    : critical(`no other member has a fence device, or a complete level, for ${name}`, [
+        ...advise('If one is disabled or banned', 'gnt-ha resume'),
+        ...advise('To add one', 'gnt-ha setup --fence AGENT --user NAME --password-file FILE'),
+      ]);
 }
 
 /** A fencing asks for the status, switches, and asks again. */
@@ -214,7 +215,10 @@ function assessTrials(
     ),
   );
   if (trials.length === 0) {
-    return unknown(`no other node has tested ${id}`, silenceRemedy ?? `Test it: gnt-ha rehearse ${name}`);
+    return unknown(
+      `no other node has tested ${id}`,
+      silenceRemedy ?? advise('Test it', `gnt-ha rehearse ${name}`),
+    );
   }
   const errors = trials.flatMap(({ by, result }) => (result.kind === 'no-answer' ? [{ by, ...result }] : []));
   const [error] = errors;
@@ -222,7 +226,7 @@ function assessTrials(
     const assess = errors.length === trials.length ? critical : warning;
     const text = `${id} does not answer ${error.by}: ${error.message}`;
     return {
-      ...assess(text, 'Check its network, address and password'),
+      ...assess(text, advise('Check its network, address and password')),
       cause: { key: error.message, subject: id },
     };
   }
@@ -237,7 +241,9 @@ function assessTrials(
     ? undefined
     : critical(
         `${id} needs about ${neededSeconds} s, but Pacemaker waits only ${device.timeoutSeconds} s`,
-        'Raise stonith-timeout (fencing-timeout since Pacemaker 3.0.2), or pcmk_off_timeout of the device',
+        advise(
+          'Raise stonith-timeout (fencing-timeout since Pacemaker 3.0.2), or pcmk_off_timeout of the device',
+        ),
       );
 }
 

@@ -10,6 +10,7 @@ import { adviseFencingByHand, findLastFencing } from '../../pacemaker/fencing.ts
 import { HOLD_TEXTS, MAX_ATTEMPTS } from '../../pacemaker/holds.ts';
 import { isObserveOnly, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';
 import { Reason } from '../../problems/codes.ts';
+import { advise } from '../../problems/remedy.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 import { adviseSetting, SEE_PACEMAKER } from './advice.ts';
 import { type CheckFacts, type FactsOnMaster, listPacemakerNodes } from './facts.ts';
@@ -23,8 +24,14 @@ const NO_STARTUP_FENCING = warning(
 );
 
 const NOT_ARMED = `${ONLY_OBSERVES}, so a failure is handled only after gnt-ha recover`;
-const ARM = `To arm the cluster, read ${DOCS_DIR}/tutorials/getting-started.md and run: gnt-ha setup --mode armed`;
-const ADD_FENCING = `Arming needs a fence device or a watchdog (see ${DOCS_DIR}/how-to/fencing.md). To arm with IPMI: gnt-ha setup --fence ipmilan --user NAME --password-file FILE`;
+const ARM = advise(
+  `To arm the cluster, read ${DOCS_DIR}/tutorials/getting-started.md and run`,
+  'gnt-ha setup --mode armed',
+);
+const ADD_FENCING = advise(
+  `Arming needs a fence device or a watchdog (see ${DOCS_DIR}/how-to/fencing.md). To arm with IPMI`,
+  'gnt-ha setup --fence ipmilan --user NAME --password-file FILE',
+);
 
 /** Can each node be fenced? Without fencing no dead node is marked offline. */
 export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
@@ -92,8 +99,9 @@ function assessDevices({ plans, setup }: PlannedFacts): Finding {
 /** The cause of a warning that also appears between the creation of a device and its start. */
 export const STOPPED_DEVICE = 'stopped-device';
 
-const CHECK_DEVICE =
-  'Check its network, address and password. It is restarted within a minute after it answers again';
+const CHECK_DEVICE = advise(
+  'Check its network, address and password. It is restarted within a minute after it answers again',
+);
 
 function assessAnswers({ plans, setup: { unmonitored }, fencing }: PlannedFacts): Finding {
   if (fencing.kind === 'unknown') return unknown(fencing.message, SEE_PACEMAKER);
@@ -134,7 +142,7 @@ function assessPowerLoss(facts: PlannedFacts): Finding {
     facts,
     'bmc-only',
     `only a BMC can fence ${listSome(nodes)}. If a node loses power, so does its BMC, and its instances stay down`,
-    'Add a second device to fencing.devices, or run: gnt-ha setup --set fencing.watchdog=true',
+    advise('Add a second device to fencing.devices, or run', 'gnt-ha setup --set fencing.watchdog=true'),
   );
 }
 
@@ -151,7 +159,7 @@ function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup,
   if (held?.heldFor !== undefined) {
     return warning(
       `the fencing of ${held.target} is held back ${HOLD_TEXTS[held.heldFor]}`,
-      'See: gnt-ha status',
+      advise('See', 'gnt-ha status'),
     );
   }
   const gaps = [
@@ -160,7 +168,7 @@ function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup,
       `${listSome(hasty)} would be fenced at once, also during a pause`,
     setup.fencesForNodeAgent && 'a failed stop of ganeti-node gets its node fenced',
   ].filter((gap) => gap !== false);
-  const remedy = `See ${DOCS_DIR}/how-to/maintenance.md or run: gnt-ha setup`;
+  const remedy = advise(`See ${DOCS_DIR}/how-to/maintenance.md or run`, 'gnt-ha setup');
   if (gaps.length > 0) return warningUnlessAccepted(facts, 'no-fencing-wait', gaps.join('; '), remedy);
   return ok(
     fencing.hasWatchdog
@@ -176,7 +184,12 @@ function assessSecrets({ fencing }: PacemakerSetup): Finding {
     const place = exposed
       ? 'visible to all users in the process list'
       : "in Pacemaker's configuration and log";
-    const remedy = `Move a password into a file: gnt-ha setup --password-file FILE # For other secrets, and for devices configured by hand, see ${DOCS_DIR}/explanation/security.md`;
+    const remedy = [
+      ...advise('Move a password into a file', 'gnt-ha setup --password-file FILE'),
+      ...advise(
+        `For other secrets, and for devices configured by hand, see ${DOCS_DIR}/explanation/security.md`,
+      ),
+    ];
     const option = exposed ?? logged;
     return option !== undefined && warning(`${option} of ${device.id} is ${place}`, remedy);
   });
@@ -186,7 +199,7 @@ function assessSecrets({ fencing }: PacemakerSetup): Finding {
 /** Pacemaker forgets its fencing history when the whole cluster stops. So a node without an entry is no problem. */
 function assessLastFencing(state: ClusterState, { snapshot }: CheckFacts): Finding {
   if (!state.fenceHistoryKnown) {
-    return unknown('the fencing history is not known', 'See: journalctl -u pacemaker');
+    return unknown('the fencing history is not known', advise('See', 'journalctl -u pacemaker'));
   }
   const last = listPacemakerNodes(snapshot).flatMap(
     ({ name }) => findLastFencing(state.fenceEvents.filter(({ target }) => target === name)) ?? [],
@@ -201,7 +214,10 @@ function assessLastFencing(state: ClusterState, { snapshot }: CheckFacts): Findi
     const text = `the last fencing of ${bad.target} failed, ${when(bad.completedMs)}${bad.exitReason === undefined ? '' : `: ${bad.exitReason}`}`;
     return isAwaited(bad)
       ? critical(`${text}; that node cannot be recovered until it is fenced`, adviseFencingByHand(bad.target))
-      : warning(text, `Repair its fence device. Then test the device: gnt-ha rehearse ${bad.target}`);
+      : warning(
+          text,
+          advise('Repair its fence device. Then test the device', `gnt-ha rehearse ${bad.target}`),
+        );
   }
   const texts = last.map(({ target, completedMs }) => `${target} ${when(completedMs)}`);
   return ok(texts.length === 0 ? 'no fencing since the cluster started' : `last fenced: ${texts.join(', ')}`);

@@ -2,6 +2,7 @@
 
 import { listSome } from '../../env/format.ts';
 import type { Health } from '../../health/rules/health.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 import { RUN_SETUP } from './advice.ts';
 import type { CheckFacts } from './facts.ts';
 
@@ -15,7 +16,7 @@ export interface Finding {
   readonly status: CheckStatus;
   readonly text: string;
   /** What to do about it. Empty if all is well. */
-  readonly remedy: string;
+  readonly remedy: Remedy;
   /** The remedy as a command, if it can do no harm. `gnt-ha setup` offers it. */
   readonly fix?: readonly [program: string, ...args: string[]];
   /** Findings with the same cause are told once, with the names of their other subjects. */
@@ -49,10 +50,10 @@ export function findWorst(findings: readonly (Finding | false | undefined)[]): F
 }
 
 export function ok(text: string): Finding {
-  return { status: 'ok', text, remedy: '' };
+  return { status: 'ok', text, remedy: [] };
 }
 
-export function warning(text: string, remedy: string): Finding {
+export function warning(text: string, remedy: Remedy): Finding {
   return { status: 'warning', text, remedy };
 }
 
@@ -64,22 +65,19 @@ export function warningUnlessAccepted(
   { snapshot }: Pick<CheckFacts, 'snapshot'>,
   weakness: string,
   text: string,
-  remedy: string,
+  remedy: Remedy,
 ): Finding {
   const tag = ACCEPT_PREFIX + weakness;
   return snapshot.ssconf.clusterTags.includes(tag)
     ? ok(`${text} (accepted)`)
-    : warning(
-        text,
-        `${remedy}${remedy.includes(': gnt-') ? ' #' : '.'} To accept it: gnt-ha setup --set accept+=${weakness}`,
-      );
+    : warning(text, [...remedy, ...advise('To accept it', `gnt-ha setup --set accept+=${weakness}`)]);
 }
 
-export function critical(text: string, remedy: string): Finding {
+export function critical(text: string, remedy: Remedy): Finding {
   return { status: 'critical', text, remedy };
 }
 
-export function unknown(text: string, remedy: string): Finding {
+export function unknown(text: string, remedy: Remedy): Finding {
   return { status: 'unknown', text, remedy };
 }
 

@@ -8,6 +8,7 @@ import type { JobOutcome } from '../../ganeti/jobs.ts';
 import { Reason } from '../../problems/codes.ts';
 import { type Problem, remedyOf } from '../../problems/problem.ts';
 import { is } from '../../problems/reasons.ts';
+import { advise } from '../../problems/remedy.ts';
 import type { Readiness } from '../node-hook.ts';
 import { SEE_LUXID, SEE_PACEMAKER } from './advice.ts';
 import { assessLookups } from './dns.ts';
@@ -60,7 +61,10 @@ function assessQueue(facts: FactsOnMaster): Finding {
   if (free < MIN_FREE_SLOTS) {
     return warning(
       `only ${free} of ${maxRunningJobs.value} job slots are free, so a failover may have to wait`,
-      'See: gnt-job list --running # To have more slots: gnt-cluster modify --max-running-jobs=N',
+      [
+        ...advise('See', 'gnt-job list --running'),
+        ...advise('To have more slots', 'gnt-cluster modify --max-running-jobs=N'),
+      ],
     );
   }
   const stalled = queue.kind === 'known' && queue.value.kind === 'stalled' ? queue.value.problem : undefined;
@@ -77,7 +81,7 @@ function assessQueue(facts: FactsOnMaster): Finding {
 }
 
 function assessFilter({ uuid, action, isCertain }: FoundFilter): Finding {
-  const remedy = `See: gnt-filter info ${uuid}`;
+  const remedy = advise('See', `gnt-filter info ${uuid}`);
   if (!isCertain) {
     return unknown(`the job filter ${uuid} (${action}) may match the jobs after a failure`, remedy);
   }
@@ -88,10 +92,13 @@ function assessFilter({ uuid, action, isCertain }: FoundFilter): Finding {
 
 function assessTrialJob(outcome: JobOutcome | undefined): Finding | undefined {
   if (outcome === undefined) {
-    return unknown('no trial job was run, because another node may be the master', 'See: gnt-ha why GNH109');
+    return unknown(
+      'no trial job was run, because another node may be the master',
+      advise('See', 'gnt-ha why GNH109'),
+    );
   }
 
-  const remedy = 'See the check "tags", and /var/log/ganeti/luxi-daemon.log';
+  const remedy = advise('See the check "tags", and /var/log/ganeti/luxi-daemon.log');
   switch (outcome.kind) {
     case 'success':
       return undefined;
@@ -99,7 +106,7 @@ function assessTrialJob(outcome: JobOutcome | undefined): Finding | undefined {
       // A job that luxid has started may only be slow, as beside a backup.
       return outcome.status === 'queued'
         ? critical('a test job is still queued, although slots are free', remedy)
-        : unknown(`a test job is still ${outcome.status}`, 'See: gnt-job list --running');
+        : unknown(`a test job is still ${outcome.status}`, advise('See', 'gnt-job list --running'));
     case 'failed':
       return critical(`a test job failed: ${outcome.error}`, remedy);
     case 'gone':
@@ -128,7 +135,7 @@ function assessClocks({ master: { nodes } }: FactsOnMaster): Finding {
   const skewed = known.filter(({ clockMs }) => Math.abs(clockMs) > SUSPICIOUS_SKEW_MS);
   if (skewed.length === 0) return unresponsive ?? ok('the clocks of all nodes agree');
   const skewText = listSome(skewed.map(({ node, clockMs }) => `${node} ${Math.round(clockMs / 1000)} s`));
-  const remedy = `Check the time synchronization on ${nameNodes(skewed)}: timedatectl`;
+  const remedy = advise(`Check the time synchronization on ${nameNodes(skewed)}`, 'timedatectl');
   return skewed.some(({ clockMs }) => Math.abs(clockMs) > MAX_SKEW_MS)
     ? critical(`clocks differ from the master's by more than Ganeti accepts: ${skewText}`, remedy)
     : warning(`clocks differ from the master's: ${skewText}`, remedy);
@@ -143,7 +150,7 @@ const FAIL_DAYS = 7;
 function assessCertificates({ certificates, master, snapshot: { nowMs } }: CheckFacts): Finding {
   const { known, unresponsive } = splitAnswers(master?.nodes);
   const shared = certificates.map(({ file, endsMs }) => {
-    if (endsMs === undefined) return unknown(`${file} cannot be read`, 'Run gnt-ha as root');
+    if (endsMs === undefined) return unknown(`${file} cannot be read`, advise('Run gnt-ha as root'));
     const days = Math.floor((endsMs - nowMs) / DAY_MS);
     const text = days < 0 ? `${file} has expired` : `${file} expires in ${formatCount(days, 'day')}`;
     const remedy = file.endsWith('rapi.pem') ? RENEW.rapi : RENEW.cluster;
@@ -159,9 +166,9 @@ function assessCertificates({ certificates, master, snapshot: { nowMs } }: Check
 
 /** The certificate of the cluster signs those of the nodes. */
 const RENEW = {
-  rapi: 'Run: gnt-cluster renew-crypto --new-rapi-certificate',
-  nodes: 'Run: gnt-cluster renew-crypto --new-node-certificates',
-  cluster: 'Run: gnt-cluster renew-crypto --new-cluster-certificate --new-node-certificates',
+  rapi: advise('Run', 'gnt-cluster renew-crypto --new-rapi-certificate'),
+  nodes: advise('Run', 'gnt-cluster renew-crypto --new-node-certificates'),
+  cluster: advise('Run', 'gnt-cluster renew-crypto --new-cluster-certificate --new-node-certificates'),
 } as const;
 
 const OLDEST_GANETI = 3;
@@ -171,10 +178,15 @@ function assessVersions({ master, fencing }: FactsOnMaster): Finding {
   const hooks = splitAnswers(master.readiness);
   const old = known.find(({ release }) => Number.parseInt(release, 10) < OLDEST_GANETI);
   if (old) {
-    return critical(`Ganeti ${old.release} on ${old.node} is too old`, 'Upgrade Ganeti to 3.0 or later');
+    return critical(
+      `Ganeti ${old.release} on ${old.node} is too old`,
+      advise('Upgrade Ganeti to 3.0 or later'),
+    );
   }
   const bare = nameNodes(known.filter(({ programSize }) => programSize === 'missing'));
-  if (bare !== '') return critical(`ganeti-ha is not installed on ${bare}`, 'Install the package there');
+  if (bare !== '') {
+    return critical(`ganeti-ha is not installed on ${bare}`, advise('Install the package there'));
+  }
   const featureSets = fencing.kind === 'known' ? [...fencing.report.featureSets] : [];
   const pacemakers = featureSets.map(([node, featureSet]) => ({ node, featureSet }));
   return (
@@ -201,7 +213,10 @@ function findDifference<T extends { readonly node: string }>(
     ([version, same]) => `${version} on ${nameNodes(same)}`,
   );
   if (sides.length < 2) return undefined;
-  return warning(`${program} differs: ${sides.join('; ')}`, 'Install the newest version on all nodes');
+  return warning(
+    `${program} differs: ${sides.join('; ')}`,
+    advise('Install the newest version on all nodes'),
+  );
 }
 
 /** Nothing else would notice that the gate is gone, because Ganeti runs a job also without a hook. */
@@ -227,12 +242,12 @@ function assessDrift({ master, snapshot }: CheckFacts): Finding | undefined {
     .toSorted((a, b) => (b.setupMs ?? 0) - (a.setupMs ?? 0))
     .find(({ setupTags }) => setupTags);
   const drift = newest?.setupTags && findDrift(newest.setupTags, snapshot.ssconf.clusterTags);
-  if (drift) return warning(drift.text, `${drift.remedy} # To revert it: gnt-ha setup`);
+  if (drift) return warning(drift.text, [...drift.remedy, ...advise('To revert it', 'gnt-ha setup')]);
   const edited = nameNodes(answers.filter(({ isFileEdited }) => isFileEdited));
   if (edited === '') return undefined;
   return warning(
     `the configuration file on ${edited} has changes that are not applied`,
-    'Make the changes in the file on the master, and run there: gnt-ha setup',
+    advise('Make the changes in the file on the master, and run there', 'gnt-ha setup'),
   );
 }
 
@@ -241,7 +256,9 @@ function assessTags(facts: CheckFacts): Finding {
   if (notAscii.length > 0) {
     return critical(
       `Ganeti's configuration has non-ASCII characters, so jobs and master failovers fail: ${listSome(notAscii)}`,
-      'Back up config.data, stop the master role, and remove them from that file on all master candidates',
+      advise(
+        'Back up config.data, stop the master role, and remove them from that file on all master candidates',
+      ),
     );
   }
   const isUnread = facts.master !== undefined && facts.master.needs === undefined;
@@ -258,16 +275,21 @@ function assessNotifications(facts: FactsOnMaster): Finding {
   const { known, unresponsive } = splitAnswers(facts.master.readiness);
   if (known.length === 0 && unresponsive) return unresponsive;
   const refusals = known.flatMap(({ node, notify }) => notify.refusals.map((text) => `${node}: ${text}`));
-  if (refusals.length > 0) return warning(listSome(refusals, '; '), 'After the fix: gnt-ha check --notify');
+  if (refusals.length > 0) {
+    return warning(listSome(refusals, '; '), advise('After the fix', 'gnt-ha check --notify'));
+  }
   const all = [...new Set(known.flatMap(({ notify }) => notify.receivers))];
   if (all.length === 0) {
-    const remedy = 'Run: gnt-ha setup --notify mailto:ADDRESS';
+    const remedy = advise('Run', 'gnt-ha setup --notify mailto:ADDRESS');
     return warningUnlessAccepted(facts, 'no-notifications', 'no notifications are configured', remedy);
   }
   const lacking = nameNodes(known.filter(({ notify }) => notify.receivers.length < all.length));
-  const copy = `Copy your own scripts in ${NOTIFY_DIR} to all nodes. For the others, run: gnt-ha setup`;
+  const copy = advise(
+    `Copy your own scripts in ${NOTIFY_DIR} to all nodes. For the others, run`,
+    'gnt-ha setup',
+  );
   const noCron = nameNodes(known.filter(({ notify }) => !notify.hasCron));
-  const startCron = 'Install cron there, and run: systemctl enable --now cron';
+  const startCron = advise('Install cron there, and run', 'systemctl enable --now cron');
   return (
     findWorst([
       lacking !== '' && warning(`some receivers are missing on ${lacking}`, copy),

@@ -5,6 +5,7 @@ import { listSome } from '../../env/format.ts';
 import { addressFamily } from '../../ganeti/addresses.ts';
 import { addressesOf } from '../../ganeti/ssconf.ts';
 import { COROSYNC_CONF, listOutdatedLinks } from '../../pacemaker/corosync-conf.ts';
+import { advise } from '../../problems/remedy.ts';
 import { SEE_COROSYNC } from './advice.ts';
 import { type CheckFacts, listPacemakerNodes } from './facts.ts';
 import { type Finding, needsSetup, ok, unknown, warning, warningUnlessAccepted } from './finding.ts';
@@ -16,7 +17,7 @@ export function assessLinks(facts: CheckFacts): Finding {
   if (outdated !== undefined) return outdated;
   if (detection.kind === 'unknown') return unknown(detection.message, SEE_COROSYNC);
   if (detection.peers.length === 0) {
-    return unknown('Corosync reaches no other member', 'See the check "quorum"');
+    return unknown('Corosync reaches no other member', advise('See the check "quorum"'));
   }
   const broken = detection.peers.flatMap(({ id, links }) =>
     links.includes(false) ? [findName(facts, id)] : [],
@@ -24,7 +25,7 @@ export function assessLinks(facts: CheckFacts): Finding {
   if (broken.length > 0) {
     return (
       findLost(facts) ??
-      warning(`a link of Corosync to ${listSome(broken)} is down`, 'See: journalctl -u corosync')
+      warning(`a link of Corosync to ${listSome(broken)} is down`, advise('See', 'journalctl -u corosync'))
     );
   }
   const fewest = Math.min(...detection.peers.map(({ links }) => links.length));
@@ -34,7 +35,7 @@ export function assessLinks(facts: CheckFacts): Finding {
         facts,
         'single-link',
         'Corosync has a single link, so a failed cable or switch port gets a healthy node fenced',
-        'Give the nodes secondary addresses in Ganeti, and run gnt-ha setup again',
+        advise('Give the nodes secondary addresses in Ganeti, and run gnt-ha setup again'),
       );
 }
 
@@ -72,6 +73,6 @@ function findLost(facts: CheckFacts): Finding | undefined {
   if (lost.length === 0) return undefined;
   return warning(
     `a link of Corosync is down, because no working interface has its address: ${listSome(lost)}`,
-    `Repair that interface. If the address has changed, correct it in ${COROSYNC_CONF}`,
+    advise(`Repair that interface. If the address has changed, correct it in ${COROSYNC_CONF}`),
   );
 }

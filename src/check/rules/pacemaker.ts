@@ -9,6 +9,7 @@ import { COROSYNC_CONF } from '../../pacemaker/corosync-conf.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { is } from '../../problems/reasons.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 import { adviseSetting, RUN_SETUP, SEE_COROSYNC } from './advice.ts';
 import type { CheckFacts } from './facts.ts';
@@ -47,7 +48,7 @@ function findUnmanaged({ placement, snapshot }: CheckFacts): Finding | undefined
   if (instance.blocked) {
     return critical(
       `the stop of ${[id, ...nodes].join(' on ')} has failed`,
-      'To try the agent again now: gnt-ha resume',
+      advise('To try the agent again now', 'gnt-ha resume'),
     );
   }
   return critical(`Pacemaker does not manage ${[id, ...nodes].join(' on ')}`, RUN_CLEANUP);
@@ -61,11 +62,17 @@ function assessAgents({ agents }: PacemakerSetup): Finding {
   if (masters.length === 0) return critical('there is no resource ganeti-master', RUN_SETUP);
   const duplicates = [nodes, masters].find(({ length }) => length > 1)?.map(({ id }) => id);
   if (duplicates !== undefined) {
-    return critical(`the resources ${duplicates.join(' and ')} are duplicates`, 'Delete all but one of them');
+    return critical(
+      `the resources ${duplicates.join(' and ')} are duplicates`,
+      advise('Delete all but one of them'),
+    );
   }
   return node.cloned
     ? ok('ganeti-node and the master role are configured')
-    : critical(`${node.id} runs on one node only`, `Make it a clone: see ${DOCS_DIR}/how-to/pcs-crmsh.md`);
+    : critical(
+        `${node.id} runs on one node only`,
+        advise(`Make it a clone: see ${DOCS_DIR}/how-to/pcs-crmsh.md`),
+      );
 }
 
 /** A cluster with remote nodes must not use Pacemaker's notifications. `NO_NOTIFY_CONFIGURATION` says why. */
@@ -88,7 +95,7 @@ function assessTimeouts({ agents, neverRetried }: PacemakerSetup): Finding {
     if (!monitored) {
       return critical(`${primitive} has no monitor`, adviseSetting('add one with interval=20s'));
     }
-    if (!short) return unknown(`the metadata of ${type} cannot be read`, 'Install ganeti-ha again');
+    if (!short) return unknown(`the metadata of ${type} cannot be read`, advise('Install ganeti-ha again'));
     const texts = short.map((op) => `${op.operation} ${op.seconds} s instead of ${op.neededSeconds} s`);
     const text = `timeouts of ${primitive} are too short: ${texts.join(', ')}`;
     return short.length > 0 && warning(text, adviseSetting('raise them'));
@@ -146,8 +153,8 @@ function assessQuorum(facts: CheckFacts): Finding {
   const away = [...down, ...off];
   const remedy =
     away.length > 0
-      ? `Bring back ${away.join(', ')}`
-      : `Add a node, set two_node, or start the quorum device: see ${DOCS_DIR}/how-to/two-nodes.md`;
+      ? advise(`Bring back ${away.join(', ')}`)
+      : advise(`Add a node, set two_node, or start the quorum device: see ${DOCS_DIR}/how-to/two-nodes.md`);
   if (!answer.state.quorum) return critical('this partition has no quorum', remedy);
   const mayFail = countTolerableFailures(votes, snapshot.cluster, off);
   if (mayFail === null) return unknown('Corosync does not report its votes', SEE_COROSYNC);
@@ -157,10 +164,14 @@ function assessQuorum(facts: CheckFacts): Finding {
 }
 
 function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
-  if (corosync.kind === 'unknown') return unknown(corosync.message, 'Run gnt-ha as root on a cluster node');
+  if (corosync.kind === 'unknown') {
+    return unknown(corosync.message, advise('Run gnt-ha as root on a cluster node'));
+  }
   const { nodes, twoNode, others } = corosync.conf;
-  const edit = (setting: string): string =>
-    `Set ${setting} in the section quorum of ${COROSYNC_CONF} on all nodes. Then restart Corosync on one node after the other`;
+  const edit = (setting: string): Remedy =>
+    advise(
+      `Set ${setting} in the section quorum of ${COROSYNC_CONF} on all nodes. Then restart Corosync on one node after the other`,
+    );
   if (nodes > 2 && twoNode) {
     return critical(`two_node is set, but there are ${nodes} nodes`, edit('two_node: 0'));
   }
@@ -171,7 +182,7 @@ function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
   if (twoNode && setup.fencing.hasWatchdog && !hasSbdDisk) {
     return critical(
       'with two_node and a watchdog, the second node resets itself when the first one dies',
-      'Add a quorum device: gnt-ha setup --set corosync.qdevice=HOST',
+      advise('Add a quorum device', 'gnt-ha setup --set corosync.qdevice=HOST'),
     );
   }
   return twoNode && others.includes('quorum.wait_for_all')
@@ -201,21 +212,26 @@ function assessMaster(facts: CheckFacts): Finding {
   if (roleHolders === null) return noPacemaker(facts);
   const areSame = areMastersSame(ssconf, cluster, roleHolders);
   if (areSame === null) {
-    return unknown(`${ssconf.masterNode} has no name in Pacemaker`, 'See the check "names"');
+    return unknown(`${ssconf.masterNode} has no name in Pacemaker`, advise('See the check "names"'));
   }
   return (
     selectProblems(facts, hasCode(Reason.masterDisputed, Reason.noMaster), () => true) ??
     (areSame
       ? ok(`${ssconf.masterNode} is the master in Ganeti and in Pacemaker`)
-      : unknown('without quorum no node is the master', 'See the check "quorum"'))
+      : unknown('without quorum no node is the master', advise('See the check "quorum"')))
   );
 }
 
 function assessPause(facts: CheckFacts): Finding {
   const { cluster, overrides } = facts.snapshot;
   if (isInMaintenanceMode(cluster)) {
-    return critical('the cluster is in maintenance mode, so no node is fenced', 'To end it: gnt-ha resume');
+    return critical(
+      'the cluster is in maintenance mode, so no node is fenced',
+      advise('To end it', 'gnt-ha resume'),
+    );
   }
-  if (overrides.kind === 'unknown') return unknown(overrides.message, 'See: gnt-ha resume --dry-run');
+  if (overrides.kind === 'unknown') {
+    return unknown(overrides.message, advise('See', 'gnt-ha resume --dry-run'));
+  }
   return selectProblems(facts, hasCode(Reason.paused), () => true) ?? ok('no pause, no maintenance mode');
 }

@@ -15,6 +15,7 @@ import { withConditions } from '../../permissions/rules/situation.ts';
 import { isForbiddenByMode } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
 import { is } from '../../problems/reasons.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 import { type InstancePrediction, isRiskAccepted, predictInstances } from '../../repair/rules/prediction.ts';
 import { adviseSilent } from './advice.ts';
 import {
@@ -51,7 +52,7 @@ interface NodePrediction {
   readonly blocked: string | undefined;
 }
 
-const SEE_SETTINGS = 'To list manual changes in Pacemaker, run: gnt-ha resume --dry-run';
+const SEE_SETTINGS = advise('To list manual changes in Pacemaker, run', 'gnt-ha resume --dry-run');
 
 export function predictFailure(facts: FactsOnMaster, { failed, schedule }: SimulatedFailure): Prediction {
   if (schedule.kind === 'unknown') {
@@ -60,7 +61,10 @@ export function predictFailure(facts: FactsOnMaster, { failed, schedule }: Simul
   const { snapshot, votes } = facts;
   const gone = [...failed, ...listMayBeOff(snapshot)];
   if (votes.kind === 'known' && !keepsQuorumWithout(votes, snapshot.cluster, gone)) {
-    const problem = critical(`without ${failed.join(', ')} there is no quorum`, 'See the check "quorum"');
+    const problem = critical(
+      `without ${failed.join(', ')} there is no quorum`,
+      advise('See the check "quorum"'),
+    );
     const cause = { key: 'no-quorum', subject: failed.join(', ') };
     return predictNothing(failed, { ...problem, cause }, 'no-quorum');
   }
@@ -125,7 +129,7 @@ function predictFencing(
     return unfenced(
       report(
         `Pacemaker does not run on ${node}, so it would not notice a failure there`,
-        `See: gnt-ha why ${node}`,
+        advise('See', `gnt-ha why ${node}`),
       ),
     );
   }
@@ -190,7 +194,7 @@ function predictMaster(
   const { cluster, ssconf } = after;
   const [name, ...more] = listNextMasters(facts, after, schedule, failed);
   const next = ganetiNameOf(after.cluster, name);
-  const none = (why: string, remedy: string) => ({
+  const none = (why: string, remedy: Remedy) => ({
     master: null,
     problem: critical(`without ${failed.join(', ')} there would be no master: ${why}`, remedy),
   });
@@ -218,7 +222,9 @@ function predictMaster(
     return none(`Pacemaker would choose ${next}, but ${unfit.text}`, unfit.remedy);
   }
   const vote = predictVote(facts, after, next);
-  if (vote.kind === 'refused') return none(vote.reason.text, vote.reason.remedy ?? 'See: gnt-ha status');
+  if (vote.kind === 'refused') {
+    return none(vote.reason.text, vote.reason.remedy ?? advise('See', 'gnt-ha status'));
+  }
   return { master: next, problem: unfit };
 }
 
@@ -247,7 +253,7 @@ function predictVote(
 export function assessCandidate({ snapshot, master }: FactsOnMaster, node: string): Finding | undefined {
   const { readiness, needs } = master;
   if (!snapshot.ssconf.masterCandidates.includes(node)) {
-    return critical(`${node} is not a master candidate`, 'See the check "constraints"');
+    return critical(`${node} is not a master candidate`, advise('See the check "constraints"'));
   }
   const answer = readiness.get(node) ?? { kind: 'unknown', message: 'it was not asked' };
   if (answer.kind === 'unknown') return unknown(`${node}: ${answer.message}`, adviseSilent([answer]));
@@ -257,23 +263,29 @@ export function assessCandidate({ snapshot, master }: FactsOnMaster, node: strin
   const [obstacle] = [...obstacles, ...missing.map((path) => `has no ${path}`)];
   const answers = snapshot.peers?.peerAnswers ?? [];
   if (answers.some(({ peer, report }) => peer === node && report.kind === 'no-config')) {
-    return critical(`${node} cannot read its copy of Ganeti's configuration`, 'Run: gnt-cluster redist-conf');
+    return critical(
+      `${node} cannot read its copy of Ganeti's configuration`,
+      advise('Run', 'gnt-cluster redist-conf'),
+    );
   }
   if (obstacle !== undefined) {
     return {
-      ...critical(`${node} ${obstacle}`, `Fix this on ${node}. Then run: gnt-cluster verify`),
+      ...critical(`${node} ${obstacle}`, advise(`Fix this on ${node}. Then run`, 'gnt-cluster verify')),
       cause: { key: obstacle, subject: node },
     };
   }
   if (serial < needs.serial) {
     return {
-      ...critical(`${node} has an old copy of Ganeti's configuration`, 'Run: gnt-cluster redist-conf'),
+      ...critical(
+        `${node} has an old copy of Ganeti's configuration`,
+        advise('Run', 'gnt-cluster redist-conf'),
+      ),
       fix: ['gnt-cluster', 'redist-conf'],
     };
   }
   if (dissenters.length > 0) return describeDissent(snapshot, node, dissenters);
   if (doubts.length > 0) {
-    return unknown(`${node} ${doubts.join(', and ')}`, 'Check its load and its firewall');
+    return unknown(`${node} ${doubts.join(', and ')}`, advise('Check its load and its firewall'));
   }
   return findSilentCandidates(snapshot, node);
 }
@@ -294,7 +306,7 @@ function describeDissent(
 
   return critical(
     `${node} disagrees with ${listSome(dissenters)} about which node is the master`,
-    isRightfulMaster ? 'Run: gnt-cluster redist-conf' : 'See: gnt-ha why GNH109',
+    isRightfulMaster ? advise('Run', 'gnt-cluster redist-conf') : advise('See', 'gnt-ha why GNH109'),
   );
 }
 

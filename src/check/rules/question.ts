@@ -3,6 +3,7 @@
 import { listSome } from '../../env/format.ts';
 import type { ReasonCode } from '../../problems/codes.ts';
 import { type Problem, remedyOf } from '../../problems/problem.ts';
+import { advise } from '../../problems/remedy.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 import { adviseSilent, SEE_PACEMAKER } from './advice.ts';
 import { type Answer, type CheckFacts, type FactsOnMaster, isOnMaster } from './facts.ts';
@@ -45,7 +46,8 @@ export function selectProblems(
 ): Finding | undefined {
   const selected = problems.filter(isSelected);
   // The remedy for one instance may be wrong for another.
-  const remedy = selected.length > 1 ? 'For the remedy of each problem, run: gnt-ha status' : undefined;
+  const remedy =
+    selected.length > 1 ? advise('For the remedy of each problem, run', 'gnt-ha status') : undefined;
   return findWorst(
     selected.map((problem) => ({
       ...(isFatal(problem) ? critical : warning)(
@@ -69,6 +71,12 @@ export function noPacemaker({ snapshot: { cluster } }: CheckFacts): Finding {
   return { ...unknown(`Pacemaker does not answer: ${why}`, SEE_PACEMAKER), cause: NO_PACEMAKER };
 }
 
-export const CIB_UNREADABLE = unknown("Pacemaker's configuration cannot be read", 'Run gnt-ha as root');
+export const CIB_UNREADABLE = unknown(
+  "Pacemaker's configuration cannot be read",
+  advise('Run gnt-ha as root'),
+);
 
-export const GANETI_UNREADABLE = unknown("Ganeti's configuration cannot be read", 'See: gnt-cluster verify');
+export const GANETI_UNREADABLE = unknown(
+  "Ganeti's configuration cannot be read",
+  advise('See', 'gnt-cluster verify'),
+);

@@ -12,6 +12,7 @@ import {
 } from '../../fencing/rules.ts';
 import { SBD_SETTINGS, WATCHDOG } from '../../fencing/watchdog.ts';
 import { type DeviceFault, type Distrust, distrustId } from '../../pacemaker/distrust.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { Readiness } from '../node-hook.ts';
 import { CORRECT_DEVICE } from './advice.ts';
 
@@ -36,7 +37,7 @@ export interface DeviceFacts {
 
 export interface WrongDevice extends Distrust {
   readonly text: string;
-  readonly remedy: string;
+  readonly remedy: Remedy;
 }
 
 /** Returns the devices whose success would not prove that this node is off. The node must be up. */
@@ -143,7 +144,10 @@ function examineWatchdog({ readiness }: DeviceFacts, node: string): WrongDevice 
     return {
       ...record,
       text: `Pacemaker relies on sbd, which does not run on ${node}, so its instances could run twice`,
-      remedy: 'Run there: systemctl enable sbd # Then restart Corosync on that node',
+      remedy: [
+        ...advise('Run there', 'systemctl enable sbd'),
+        ...advise('Then restart Corosync on that node'),
+      ],
     };
   }
   if (sbd.device !== undefined) return undefined;
@@ -151,7 +155,9 @@ function examineWatchdog({ readiness }: DeviceFacts, node: string): WrongDevice 
   return {
     ...record,
     text: `sbd on ${node} uses ${sbd.path}, which is not a watchdog. If that node hangs, its instances could run twice`,
-    remedy: `Load the driver of its watchdog, and set SBD_WATCHDOG_DEV in ${SBD_SETTINGS}. Then restart Corosync there`,
+    remedy: advise(
+      `Load the driver of its watchdog, and set SBD_WATCHDOG_DEV in ${SBD_SETTINGS}. Then restart Corosync there`,
+    ),
   };
 }
 

@@ -2,6 +2,7 @@
 // evidence. `dead` is the verdict of this rule, and the answers of nodes and the repair table use that same word.
 
 import type { BootAnswer } from '../../ganeti/noded.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 import { hasReason, type ObservedNodeState } from './node-state.ts';
 
 /** The offline job and the jobs that follow it change a node within this time. */
@@ -51,6 +52,9 @@ export function hasOldProof(state: ObservedNodeState | undefined): boolean {
 }
 
 /** How a person gets the proof. `name`: of the node. */
-export function adviseProof(name: string): string {
-  return `To cut its power: gnt-ha fence ${name} # Only if its power is off already: gnt-ha recover ${name}`;
+export function adviseProof(name: string): Remedy {
+  return [
+    ...advise('To cut its power', `gnt-ha fence ${name}`),
+    ...advise('Only if its power is off already', `gnt-ha recover ${name}`),
+  ];
 }

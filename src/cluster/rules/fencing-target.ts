@@ -2,6 +2,7 @@
 
 import type { VotesAnswer } from '../../pacemaker/quorum.ts';
 import type { FencingTarget } from '../../permissions/rules/situation.ts';
+import { formatRemedy } from '../../problems/remedy.ts';
 import { findNode } from './node.ts';
 import { keepsQuorumWithout } from './quorum.ts';
 import type { ClusterSnapshot } from './snapshot.ts';
@@ -21,7 +22,7 @@ export function describeTarget(node: string, { cluster, votes, resting }: Target
   const keepsQuorum = votes?.kind === 'known' && keepsQuorumWithout(votes, cluster, [node, ...resting]);
   return {
     name: name ?? '',
-    unknown: name === undefined && `Pacemaker does not know it. ${unmapped?.remedy ?? ''}`,
+    unknown: name === undefined && `Pacemaker does not know it. ${formatRemedy(unmapped?.remedy ?? [])}`,
     isInMaintenance: maintenance || resting.includes(node),
     isInStandby: standby,
     costsQuorum: (online || pending) && !keepsQuorum,

@@ -6,6 +6,7 @@ import { GIVEN_WAY_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
+import { advise } from '../../problems/remedy.ts';
 import { OFFLINING_MS } from './dead.ts';
 import { type ClusterNode, findNode } from './node.ts';
 import type { NodesSnapshot } from './snapshot.ts';
@@ -125,7 +126,10 @@ export function describeFork(node: string, master: string): Problem {
     node,
     topic: 'fork',
     text: `Ganeti's configuration has forked: the copy on ${node} conflicts with that of the master ${master}, and may have changes that the master lacks.`,
-    remedy: `To compare the copies, see: gnt-ha why GNH109 # To keep the master's copy, run on ${node}: gnt-ha readmit ${node}`,
+    remedy: [
+      ...advise('To compare the copies, see', 'gnt-ha why GNH109'),
+      ...advise("To keep the master's copy, run", `gnt-ha readmit ${node}`, node),
+    ],
   };
 }
 
@@ -135,15 +139,16 @@ function describeUndecidedFork({ node, lead }: RivalConfiguration, ssconf: Sscon
   const isRivalKept = lead > 0 || (lead === 0 && node < me);
   const kept = isRivalKept ? node : me;
   const dropped = isRivalKept ? me : node;
+  const goal = 'To keep the one with more changes';
   const switchOff = isObserveOnly(ssconf.clusterTags)
-    ? `power off ${dropped}, then run on ${kept}: gnt-ha recover ${dropped}`
-    : `run on ${kept}: gnt-ha fence ${dropped}`;
+    ? advise(`${goal}, power off ${dropped}, then run`, `gnt-ha recover ${dropped} && gnt-ha resume`, kept)
+    : advise(`${goal}, run`, `gnt-ha fence ${dropped} && gnt-ha resume`, kept);
 
   return {
     code: Reason.masterDisputed,
     node,
     topic: 'fork',
     text: `Ganeti's configuration has forked: ${me} and ${node} have marked each other offline, so neither becomes master.`,
-    remedy: `To compare the copies, see: gnt-ha why GNH109 # To keep the one with more changes, ${switchOff} && gnt-ha resume`,
+    remedy: [...advise('To compare the copies, see', 'gnt-ha why GNH109'), ...switchOff],
   };
 }

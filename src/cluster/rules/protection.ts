@@ -4,6 +4,7 @@ import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
 import { isObserveOnly, OBSERVE_ONLY } from '../../permissions/rules/observe-only.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
+import { advise } from '../../problems/remedy.ts';
 import { isInMaintenance, rehearsalTag, shutdownTag } from '../../state/maintenance-tags.ts';
 import { readSetting } from './setting-tags.ts';
 import type { NodesSnapshot } from './snapshot.ts';
@@ -11,7 +12,7 @@ import type { NodesSnapshot } from './snapshot.ts';
 const REPAIRS_OFF: Problem = {
   code: Reason.repairsOff,
   text: 'Repairs are switched off, so no instance would start on another node',
-  remedy: 'Run: gnt-ha setup --set repairs.enabled=true',
+  remedy: advise('Run', 'gnt-ha setup --set repairs.enabled=true'),
 };
 
 /** Status, check and the metrics show these. Only the master knows those about nodes. */
@@ -25,7 +26,7 @@ export function listLoweredProtection({
         code: Reason.nodeInMaintenance,
         node,
         text: `The rehearsal of ${node} has not ended, so its mirrors are not repaired.`,
-        remedy: `If gnt-ha rehearse no longer runs, boot the node and run: gnt-ha readmit ${node}`,
+        remedy: advise('If gnt-ha rehearse no longer runs, boot the node and run', `gnt-ha readmit ${node}`),
       };
     }
     if (!isInMaintenance(tags)) return [];
@@ -34,7 +35,10 @@ export function listLoweredProtection({
       node,
       text: `${node} is in maintenance, so it takes no instance of a failed node.`,
       ...(tags.includes(shutdownTag) && {
-        remedy: `Its shutdown began the maintenance, which ends after its boot. If it does not, run: gnt-ha readmit ${node}`,
+        remedy: advise(
+          'Its shutdown began the maintenance, which ends after its boot. If it does not, run',
+          `gnt-ha readmit ${node}`,
+        ),
       }),
     };
   });

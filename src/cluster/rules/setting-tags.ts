@@ -2,6 +2,7 @@
 
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
+import { advise } from '../../problems/remedy.ts';
 import { EVIDENCE, SETTINGS, type Setting, type SettingKey, type SettingRule } from './settings.ts';
 
 const ROWS = { ...SETTINGS, evidence: EVIDENCE };
@@ -64,7 +65,7 @@ export function findDrift(applied: readonly string[], present: readonly string[]
   const options = keys.map((key) => `--set ${key}=${show(present, key)}`);
   return {
     text: `cluster tags differ from the configuration file: ${changes.join('; ')}`,
-    remedy: `To keep the change: gnt-ha setup ${options.join(' ')}`,
+    remedy: advise('To keep the change', `gnt-ha setup ${options.join(' ')}`),
   };
 }
 
@@ -135,7 +136,7 @@ export function listIgnoredTags(tags: readonly string[], nodeCount = 1): readonl
     return {
       code: Reason.invalidClusterTag,
       text,
-      remedy: `Run: gnt-cluster remove-tags ${tag}`,
+      remedy: advise('Run', `gnt-cluster remove-tags ${tag}`),
       topic: tag,
     };
   });

@@ -5,6 +5,7 @@ import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { AgentInstance, ResourceBan, ResourcePlacement } from '../../pacemaker/cib.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 import { findUnwritable } from './marks.ts';
 import { findNode } from './node.ts';
 import type { ClusterSnapshot } from './snapshot.ts';
@@ -16,7 +17,7 @@ export interface Successors {
   /** Why the role can run on no node at all; null if nothing prevents it. */
   readonly stopped: string | null;
   /** What to do if no node can take the role; otherwise null. */
-  readonly remedy: string | null;
+  readonly remedy: Remedy | null;
 }
 
 /** Why a node cannot take the role. */
@@ -33,7 +34,7 @@ type SsconfFacts = Pick<Ssconf, 'nodeList' | 'masterNode' | 'masterCandidates' |
 const CANDIDATE_RULE = / (?:location-ganeti-master|master-on-candidates)-rule$/;
 
 /** The remedy for failures that Pacemaker remembers, and for all that a person has set to hold it back. */
-export const RUN_CLEANUP = 'Run: gnt-ha resume';
+export const RUN_CLEANUP = advise('Run', 'gnt-ha resume');
 
 /** Returns undefined if Pacemaker did not answer, or has no resource for the master role. */
 export function successorsOf(
@@ -129,16 +130,16 @@ function findPlacementObstacle(
 }
 
 /** Returns the remedy for the first obstacle that can be removed at once. */
-function remedyFor(unable: readonly SuccessorObstacle[], deadMaster: string | undefined): string {
+function remedyFor(unable: readonly SuccessorObstacle[], deadMaster: string | undefined): Remedy {
   // A node that has banned itself ends that itself.
   const isHeldBack = unable.some(
     ({ kind, why }) => kind === 'failed' || (kind === 'banned' && !CANDIDATE_RULE.test(why)),
   );
   if (isHeldBack) return RUN_CLEANUP;
   const nonCandidate = unable.find(({ kind }) => kind === 'no-candidate');
-  if (nonCandidate === undefined) return 'See: gnt-ha why GNH347';
+  if (nonCandidate === undefined) return advise('See', 'gnt-ha why GNH347');
   // Only master candidates have Ganeti's configuration, and only a running master can add candidates.
   return deadMaster === undefined
-    ? `Run: gnt-node modify -C yes ${nonCandidate.node}`
-    : `Only ${deadMaster} has Ganeti's configuration: bring it back`;
+    ? advise('Run', `gnt-node modify -C yes ${nonCandidate.node}`)
+    : advise(`Only ${deadMaster} has Ganeti's configuration: bring it back`);
 }

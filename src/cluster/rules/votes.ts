@@ -3,6 +3,7 @@
 import type { CandidateReport, RoleAnswer } from '../../ganeti/confd.ts';
 import type { MasterAnswer } from '../../ganeti/noded.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 
 /** What another master candidate answered. */
 export interface PeerAnswer {
@@ -53,7 +54,7 @@ export function masterByNoded({ noded }: Pick<Peers, 'noded'>, node: string): st
 }
 
 /** Why ConfD on these nodes is silent, as a clause if a cause was seen, and what to do. */
-export function explainSilence(silent: readonly PeerAnswer[]): { cause?: string; remedy: string } {
+export function explainSilence(silent: readonly PeerAnswer[]): { cause?: string; remedy: Remedy } {
   const causes = silent.flatMap(({ peer, report }) => {
     if (report.kind !== 'no-reply' || report.clockMs === undefined) return [];
     const seconds = Math.round(Math.abs(report.clockMs) / 1000);
@@ -62,8 +63,8 @@ export function explainSilence(silent: readonly PeerAnswer[]): { cause?: string;
     ];
   });
   return causes.length === 0
-    ? { remedy: 'Run there: /usr/lib/ganeti/daemon-util start ganeti-confd' }
-    : { cause: causes.join(', and '), remedy: 'Correct the wrong clock: timedatectl' };
+    ? { remedy: advise('Run there', '/usr/lib/ganeti/daemon-util start ganeti-confd') }
+    : { cause: causes.join(', and '), remedy: advise('Correct the wrong clock', 'timedatectl') };
 }
 
 export function without(nodes: readonly string[], ...excluded: readonly string[]): readonly string[] {

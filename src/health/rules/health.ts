@@ -24,6 +24,7 @@ import { type Distrust, describeDistrust, distrustId } from '../../pacemaker/dis
 import { Reason, type ReasonCode } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { is } from '../../problems/reasons.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 import { keyOf } from '../../state/problems.ts';
 import { isOverdue, type RepairState } from '../../state/repair-state.ts';
 import type { Inspection } from '../inspect.ts';
@@ -87,7 +88,7 @@ export interface WaitingCommand {
   readonly node?: string;
 }
 
-function publicProblem(code: ReasonCode, text: string, remedy?: string): Problem {
+function publicProblem(code: ReasonCode, text: string, remedy?: Remedy): Problem {
   return { code, text, remedy, isPublic: true };
 }
 
@@ -247,7 +248,7 @@ function findDoubt(facts: HealthFacts): Problem | undefined {
     return publicProblem(Reason.clusterStateUnknown, 'Pacemaker does not say which monitors run.');
   }
   if (!snapshot.onMaster) return undefined;
-  const notYet = (code: ReasonCode, text: string, remedy?: string): Problem =>
+  const notYet = (code: ReasonCode, text: string, remedy?: Remedy): Problem =>
     publicProblem(code, `${text} yet. With a new master or node, this soon clears by itself.`, remedy);
   if (instanceList === null) return notYet(Reason.repairsUnknown, 'ganeti-maintd has not seen the instances');
   const silent = listSilent(facts);
@@ -258,7 +259,7 @@ function findDoubt(facts: HealthFacts): Problem | undefined {
   return notYet(
     Reason.nextFailureNotHandled,
     'The first check has not ended',
-    'Wait a minute, or run: gnt-ha check',
+    advise('Wait a minute, or run', 'gnt-ha check'),
   );
 }
 
@@ -289,7 +290,7 @@ function findUnmanaged({ cluster }: Inspection['snapshot'], node: string): Probl
     code: Reason.nodeInMaintenance,
     node,
     text,
-    remedy: 'When the work is done, run: gnt-ha resume',
+    remedy: advise('When the work is done, run', 'gnt-ha resume'),
     isPublic: true,
   };
 }
@@ -332,8 +333,8 @@ function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
   if (!hasQuorum(snapshot.cluster)) {
     const remedy =
       gone.length === 0
-        ? 'See: systemctl status corosync'
-        : `Boot ${listSome(gone)}, or fix the network between the nodes.`;
+        ? advise('See', 'systemctl status corosync')
+        : advise(`Boot ${listSome(gone)}, or fix the network between the nodes.`);
     return [
       publicProblem(Reason.noQuorum, 'This partition has no quorum, so no node is marked offline.', remedy),
     ];

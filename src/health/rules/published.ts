@@ -5,11 +5,13 @@ import { isInMaintenanceMode, type NodesSnapshot } from '../../cluster/rules/sna
 import { Reason, type ReasonCode } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { is } from '../../problems/reasons.ts';
+import { advise } from '../../problems/remedy.ts';
 import { keyOf, type Publication } from '../../state/problems.ts';
 
 /** A node's own problem says "this node". So it gets that node as its subject, and the name in front. */
 export function addOrigin(problem: Problem, node: string): Problem {
-  return problem.node === undefined ? { ...problem, node, text: `${node}: ${problem.text}` } : problem;
+  if (problem.node !== undefined) return problem;
+  return { ...problem, node, text: `${node}: ${problem.text}`, cause: problem.cause ?? problem.text };
 }
 
 export interface PublishedFacts {
@@ -57,7 +59,7 @@ function explainStandby(problem: Problem, { cluster }: NodesSnapshot): Problem {
   const isStandby = findNode(cluster, problem.node ?? '').pacemaker?.standby === true;
   if (problem.code !== Reason.monitorNotRunning || !isStandby) return problem;
   const text = `${problem.node} is in Pacemaker's standby, so no monitor runs there, and its problems are not known.`;
-  return { ...problem, text, remedy: 'To end the standby, run: gnt-ha resume' };
+  return { ...problem, text, cause: 'standby', remedy: advise('To end the standby, run', 'gnt-ha resume') };
 }
 
 /** The members that the master has not heard of lately. Nothing says that they are well. */

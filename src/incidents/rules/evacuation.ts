@@ -4,6 +4,7 @@ import { listSome } from '../../env/format.ts';
 import { offlineSlots } from '../../nodes/rules/limits.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
+import { advise } from '../../problems/remedy.ts';
 import type { RepairInstance, RepairNode } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { storageOf } from '../../repair/rules/diagnose.ts';
@@ -53,7 +54,7 @@ export function findEvacuationBlock(faulty: FaultyNode, report: FaultReport): Bl
   );
   if ((state !== 'drained' || isFenced) && away.length >= offlineSlots(undefined, nodes.size)) {
     const others = listSome(away.map((other) => other.name));
-    const remedy = isFenced ? 'Set one online' : `Set one online, or drain ${name} yourself`;
+    const remedy = isFenced ? advise('Set one online') : advise(`Set one online, or drain ${name} yourself`);
     const text = `${name} reports a fault (${report.action}), but too many nodes are not online: ${others}`;
     return { kind: 'blocked', code: Reason.nodeFault, text, remedy };
   }

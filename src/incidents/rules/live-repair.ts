@@ -1,6 +1,7 @@
 // When the repair command of a node may start: on one node at a time, and only after the last one is healthy again.
 
 import { Reason } from '../../problems/codes.ts';
+import { advise } from '../../problems/remedy.ts';
 import type { RepairNode } from '../../repair/facts.ts';
 import {
   type FaultReport,
@@ -44,7 +45,7 @@ function findUnhealed(
     kind: 'blocked',
     text: `${name} reports a fault, but its repair command waits: ${why}`,
     code: Reason.nodeFault,
-    remedy: `Fix ${other.name}, then run: gnt-ha readmit ${other.name}`,
+    remedy: advise(`Fix ${other.name}, then run`, `gnt-ha readmit ${other.name}`),
   });
   if (!isUp) return blocked(`${other.name} is not in service since its own repair`);
   if (reports === undefined) return { kind: 'wait', text: `${other.name} has not answered yet` };

@@ -4,6 +4,7 @@ import { listSome } from '../../env/format.ts';
 import { findRefusal } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
+import { advise } from '../../problems/remedy.ts';
 import type { BlockReason, InstancePlan, RepairNode } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { describeCause } from '../../repair/rules/problems.ts';
@@ -309,7 +310,7 @@ function findRemainingGuest(name: string, { observation }: RepairSnapshot): Inci
       kind: 'blocked',
       text: `${name} is not marked offline: it runs ${foreign}, which Ganeti does not know`,
       code: Reason.nodeFault,
-      remedy: `Move or stop ${foreign} by hand.`,
+      remedy: advise(`Move or stop ${foreign} by hand.`),
     };
   }
   return guests.length === 0 ? undefined : wait(`${name} still has a process of ${guests.join(', ')}`);

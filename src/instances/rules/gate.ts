@@ -3,6 +3,7 @@
 import { without } from '../../cluster/rules/votes.ts';
 import type { ConfiguredInstance } from '../../ganeti/instances.ts';
 import type { Opcode } from '../../ganeti/opcodes.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { ObservedInstance } from '../facts.ts';
 import { describeBadCopy, findBadCopy, isOnlyOld } from './mirror.ts';
 
@@ -43,7 +44,7 @@ export interface Danger {
   /** The fencing of this node would end the danger. */
   readonly unproven?: string;
   /** What to do about a bad copy. Force does not help then: DRBD itself refuses that copy. */
-  readonly remedy?: string;
+  readonly remedy?: Remedy;
 }
 
 /**
@@ -125,11 +126,14 @@ function findCopyDanger(facts: GateFacts): Danger | undefined {
   if (bad === undefined) return undefined;
   // A guest can start on such a copy if DRBD reaches the other one. Otherwise DRBD refuses, and nothing has changed.
   if (operation === 'start' && (!isOnlyOld(bad) || mirror === 'syncing')) return undefined;
-  const update = `To update that copy while both nodes are online: gnt-instance activate-disks ${instance.name}`;
+  const update = advise(
+    'To update that copy while both nodes are online',
+    `gnt-instance activate-disks ${instance.name}`,
+  );
   const accept = isOnlyOld(bad)
-    ? ` # To give up these writes: gnt-ha repair --accept-old-copy ${instance.name}`
-    : '';
-  return { because: describeBadCopy(bad), remedy: update + accept };
+    ? advise('To give up these writes', `gnt-ha repair --accept-old-copy ${instance.name}`)
+    : [];
+  return { because: describeBadCopy(bad), remedy: [...update, ...accept] };
 }
 
 /** Whether `findDanger` could object to an opcode that heeds the primary node. */

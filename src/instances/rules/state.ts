@@ -2,7 +2,7 @@
 
 import type { ConfiguredInstance } from '../../ganeti/instances.ts';
 import type { QemuState } from '../../ganeti/qmp.ts';
-import type { Activity, Guest, InstanceState, NodeAnswer, Remedy } from '../facts.ts';
+import type { Activity, CleanupPlan, Guest, InstanceState, NodeAnswer } from '../facts.ts';
 
 /** Everything that is known about one instance. */
 export interface Sighting {
@@ -143,7 +143,7 @@ function findOpenMirror(
 }
 
 /** Ganeti's cleanup asks all online nodes, and fails if one does not answer. */
-function planCleanup(because: string, remedy: Remedy, [node]: Sighting['missing']): InstanceState {
+function planCleanup(because: string, remedy: CleanupPlan, [node]: Sighting['missing']): InstanceState {
   const wait = node === undefined ? '' : `; first ${node} must answer, or be offline`;
   return { kind: 'interrupted', because: because + wait, remedy: node === undefined ? remedy : undefined };
 }

@@ -13,6 +13,7 @@ import { findRefusal, predictRefusal, type Refusal, type Situation } from '../..
 import type { Placement, PlacementFacts, PlacementRequest } from '../../placement/facts.ts';
 import { breaksPolicy, describeBroken } from '../../placement/rules/broken.ts';
 import { findObjectionsToReturn, placeAll } from '../../placement/rules/place.ts';
+import { formatRemedy } from '../../problems/remedy.ts';
 import { findEvacuation } from '../../state/incident-tags.ts';
 import {
   isInMaintenance,
@@ -168,7 +169,7 @@ function toStop(refusal: Refusal, { tags, isMaster }: MaintainedNode): Maintenan
   const isReplaced = refusal.kind === 'newer-master' && !isHandingOver;
   const isPausedAtStart = refusal.kind === 'pause' && !isInMaintenance(tags);
   const isRefused = (isReplaced || isPausedAtStart) && !refusal.isUnknown;
-  return { kind: isRefused ? 'refuse' : 'wait', text: `${refusal.text}. ${adviseOn(refusal)}` };
+  return { kind: isRefused ? 'refuse' : 'wait', text: `${refusal.text}. ${formatRemedy(adviseOn(refusal))}` };
 }
 
 function planMark(

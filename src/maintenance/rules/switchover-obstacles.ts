@@ -3,6 +3,7 @@
 import { obstaclesText, type Successors } from '../../cluster/rules/successors.ts';
 import { explainSilence, masterByNoded, type Poll } from '../../cluster/rules/votes.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
+import { formatWithRemedy } from '../../problems/remedy.ts';
 
 /** All names are Ganeti's. */
 export interface MoveFacts {
@@ -53,7 +54,10 @@ export function decideMove(facts: MoveFacts): MoveDecision {
 
 function findObstacle({ wanted, successors, hasRule, poll }: MoveFacts): string | undefined {
   if (successors.able.length === 0) {
-    return `No other node can take the role: ${obstaclesText(successors)}. ${successors.remedy}`;
+    return formatWithRemedy(
+      `No other node can take the role: ${obstaclesText(successors)}`,
+      successors.remedy ?? [],
+    );
   }
   if (wanted !== undefined && !successors.able.includes(wanted)) {
     const why = successors.unable.find(({ node }) => node === wanted)?.why ?? 'a remote node';
@@ -63,7 +67,11 @@ function findObstacle({ wanted, successors, hasRule, poll }: MoveFacts): string 
   const silent = poll.peerAnswers.filter(({ report }) => report.kind === 'no-reply');
   if (silent.length === 0) return undefined;
   const { cause = 'its ConfD does not answer', remedy } = explainSilence(silent);
-  return `No node would take the role while the configuration of ${silent.map(({ peer }) => peer).join(', ')} is not known: ${cause}. ${remedy}`;
+  const peers = silent.map(({ peer }) => peer).join(', ');
+  return formatWithRemedy(
+    `No node would take the role while the configuration of ${peers} is not known: ${cause}`,
+    remedy,
+  );
 }
 
 function isCurrent(node: string, { peerAnswers, mySerial }: Poll): boolean {

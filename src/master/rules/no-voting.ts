@@ -18,6 +18,7 @@ import type { MasterAnswer } from '../../ganeti/noded.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { Self } from './role.ts';
 
 /** Whether luxid and wconfd need to start without Ganeti's vote (`--no-voting --yes-do-it`), and whether they may. */
@@ -54,7 +55,10 @@ export function decideNoVoting(
   const offlineText = excuses.length === 0 ? '' : ` (${excuses.join(', ')})`;
   const counted = `${voters.size} of ${nodeCount} nodes are up${offlineText}, too few for Ganeti's vote`;
   if (!hasQuorum(view)) {
-    return refuse(`${counted}, and there is no quorum; luxid and wconfd do not start.`, 'Bring nodes back.');
+    return refuse(
+      `${counted}, and there is no quorum; luxid and wconfd do not start.`,
+      advise('Bring nodes back.'),
+    );
   }
   // A node that is offline in Ganeti cannot be master. Pacemaker may not know it any more, so nobody could fence it.
   const unproven = view.states.filter(({ node, state }) => {
@@ -89,7 +93,7 @@ function canStoreName(view: ClusterSnapshot, node: string): boolean {
   return findUnwritable(findNode(view, node).pacemaker) !== '/var/lib';
 }
 
-function refuse(text: string, remedy?: string): Extract<NoVoting, { kind: 'refused' }> {
+function refuse(text: string, remedy?: Remedy): Extract<NoVoting, { kind: 'refused' }> {
   return { kind: 'refused', reason: { code: Reason.oldMasterMayRun, text, remedy } };
 }
 
@@ -137,10 +141,10 @@ interface NoVotingObjection {
   readonly code: typeof Reason.newerConfiguration | typeof Reason.oldMasterMayRun;
   readonly what: string;
   /** A complete sentence. */
-  readonly remedy: string;
+  readonly remedy: Remedy;
 }
 
-const BRING_NEWEST = 'Bring the newest master back.';
+const BRING_NEWEST = advise('Bring the newest master back.');
 
 /** Short, because most nodes outside the cluster are switched off. */
 const NON_MEMBER_TIMEOUT_MS = 1_000;
@@ -233,7 +237,9 @@ function findNewerVoter(
 
   // An offline node must not take the role. It may be an old master, with changes that reached no other node.
   const { peer, what } = newest;
-  const remedy = listInService(proposal, self).includes(peer) ? `Let ${peer} take the role.` : BRING_NEWEST;
+  const remedy = listInService(proposal, self).includes(peer)
+    ? advise(`Let ${peer} take the role.`)
+    : BRING_NEWEST;
   return { code: Reason.newerConfiguration, what, remedy };
 }
 
@@ -253,7 +259,7 @@ function findVoterObjection(
     return {
       code: Reason.oldMasterMayRun,
       what,
-      remedy: `Readmit ${peer}. If there is no master, see: gnt-ha why GNH109`,
+      remedy: advise(`Readmit ${peer}. If there is no master, see`, 'gnt-ha why GNH109'),
     };
   }
   // It votes for this node already, so it need not obey.
@@ -261,14 +267,14 @@ function findVoterObjection(
     return undefined;
   }
   if (isMember && noded.kind === 'no-reply') {
-    const remedy = `Run on ${peer}: systemctl restart ganeti`;
+    const remedy = advise('Run', 'systemctl restart ganeti', peer);
     return { code: Reason.oldMasterMayRun, what: `${peer} does not report which node is master`, remedy };
   }
 
   const what = isMember
     ? findMemberObjection(voter, proposal.living)
     : findNonMemberObjection(voter, inService);
-  const remedy = inService.includes(peer) ? `Start Pacemaker on ${peer}.` : BRING_NEWEST;
+  const remedy = inService.includes(peer) ? advise(`Start Pacemaker on ${peer}.`) : BRING_NEWEST;
   return what === undefined ? undefined : { code: Reason.oldMasterMayRun, what, remedy };
 }
 
@@ -325,7 +331,7 @@ function findPossibleWinner(
       return {
         code: Reason.oldMasterMayRun,
         what: `${rival} would win Ganeti's vote when it boots: ${masterReportText({ by: voters, master: rival })} as master`,
-        remedy: `Make /var/lib writable on ${voters.join(', ')}.`,
+        remedy: advise(`Make /var/lib writable on ${voters.join(', ')}.`),
       };
     }
   }

@@ -9,6 +9,7 @@ import {
   without,
 } from '../../cluster/rules/votes.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 
 /** What the master knows about another candidate. What is undefined was not asked yet. */
 export interface OldMasterFacts {
@@ -28,7 +29,7 @@ export interface OldMasterFacts {
 /** `wait`: the node is asked again later. */
 export type OldMasterDecision =
   | { readonly kind: 'stop' }
-  | { readonly kind: 'wait'; readonly problem?: string; readonly remedy?: string };
+  | { readonly kind: 'wait'; readonly problem?: string; readonly remedy?: Remedy };
 
 type MissingFact =
   | { readonly missing: 'own' }
@@ -81,7 +82,11 @@ function decideWithoutNoded(
   // The problem is on this host: a wrong certificate, or no time left.
   if (masterByNoded(ownNoded, masterNode) === undefined) return { kind: 'wait' };
   const problem = `${node} is up, but its noded does not answer; master daemons that may still run there could not be stopped.`;
-  return { kind: 'wait', problem, remedy: `Run on ${node}: /usr/lib/ganeti/daemon-util start ganeti-noded` };
+  return {
+    kind: 'wait',
+    problem,
+    remedy: advise('Run', '/usr/lib/ganeti/daemon-util start ganeti-noded', node),
+  };
 }
 
 /**

@@ -17,6 +17,7 @@ import { activePauses, type Overrides, pauseText } from '../../permissions/rules
 import type { ReasonCode } from '../../problems/codes.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
+import { advise, type Remedy, THE_MASTER } from '../../problems/remedy.ts';
 import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
 import type { OfflineBlocker, OfflineDecision } from './offline.ts';
@@ -55,24 +56,36 @@ export function listNodeProblems(snapshot: NodesSnapshot, plan: Plan): readonly 
     // The rehearsal brings its node back, and GNH335 tells of it. A person who followed this advice would disturb it.
     if (isOffline && tagsOf(node, snapshot).includes(rehearsalTag)) return [];
     if (state === 'member') return isOffline ? describeRejoined(node, decision, snapshot) : [];
-    const down = { code: Reason.nodeDown, node, isPublic: true } as const;
+    const down = { code: Reason.nodeDown, node, cause: state, isPublic: true } as const;
     if (isOffline) {
       const found = hasReason(observed, 'gone-but-answers', 'power-cycled')
         ? {
+            cause: 'offline-answering',
             text: `${node} has answered over the network, but is not in the cluster, and is offline in Ganeti.`,
-            remedy: `Start Pacemaker there, then run on the master: gnt-ha readmit --bring-back ${node}`,
+            remedy: advise(
+              'Start Pacemaker there, then run',
+              `gnt-ha readmit --bring-back ${node}`,
+              THE_MASTER,
+            ),
           }
         : {
+            cause: state === 'fenced' ? 'offline-fenced' : 'offline-absent',
             text: `${node} is ${state === 'fenced' ? 'down' : 'not in the cluster'}, and offline in Ganeti.`,
             ...(couldElectOldMaster && {
-              remedy: `Boot one node at a time, and readmit it before the next: gnt-ha readmit ${node}`,
+              remedy: advise(
+                'Boot one node at a time, and readmit it before the next',
+                `gnt-ha readmit ${node}`,
+              ),
             }),
           };
       return findReportedFault(node, snapshot) ?? { ...down, ...found };
     }
     if (state === 'left') {
       const text = `${node} was shut down, or its Pacemaker was stopped.`;
-      const remedy = `Boot ${node}, or start Pacemaker there.${isObserving ? ` ${adviseRecovery(node)}` : ''}`;
+      const remedy = [
+        ...advise(`Boot ${node}, or start Pacemaker there.`),
+        ...(isObserving ? adviseRecovery(node) : []),
+      ];
       return isInMaintenance(tagsOf(node, snapshot)) ? [] : { ...down, text, remedy };
     }
     if (isObserving && state === 'lost') {
@@ -82,8 +95,9 @@ export function listNodeProblems(snapshot: NodesSnapshot, plan: Plan): readonly 
     if (decision?.about === 'offline' && decision.kind === 'blocked') {
       return describeBlocked(decision, snapshot.cluster);
     }
-    const remedy = 'Wait until ganeti-ha has marked it offline, then boot it.';
-    return { code: Reason.nodeDown, node, text: `${node} is ${state}, and not marked offline yet.`, remedy };
+    const remedy = advise('Wait until ganeti-ha has marked it offline, then boot it.');
+    const text = `${node} is ${state}, and not marked offline yet.`;
+    return { code: Reason.nodeDown, node, cause: state, text, remedy };
   });
 }
 
@@ -95,7 +109,7 @@ function tagsOf(node: string, { ganeti }: NodesSnapshot): readonly string[] {
 function findReportedFault(node: string, snapshot: NodesSnapshot): Problem | undefined {
   if (findUnfixedFaults(tagsOf(node, snapshot)).length === 0) return undefined;
   const text = `${node} has reported a fault, and is offline in Ganeti.`;
-  return { code: Reason.nodeFault, node, text, isPublic: true };
+  return { code: Reason.nodeFault, node, cause: 'offline', text, isPublic: true };
 }
 
 /** For a member that is offline in Ganeti. */
@@ -115,14 +129,19 @@ export function describeRejoined(
       code: Reason.nodeBackButOffline,
       node,
       text: own.text,
-      remedy: 'Wait until then.',
+      remedy: advise('Wait until then.'),
       isPublic: true,
     };
   }
   // The default needs no explanation. Other reasons may quote a person.
   const isExplained = own?.kind === 'blocked' && own.rule !== 'on-return';
   const text = isExplained ? own.text : `${node} is back, but still offline in Ganeti`;
-  return { code: Reason.nodeBackButOffline, node, text, ...(!isExplained && { isPublic: true }) };
+  return {
+    code: Reason.nodeBackButOffline,
+    node,
+    text,
+    ...(!isExplained && { cause: 'on-return', isPublic: true }),
+  };
 }
 
 export type BlockedOffline = Pick<Extract<OfflineDecision, { kind: 'blocked' }>, 'node' | 'rule' | 'text'>;
@@ -134,20 +153,22 @@ export function describeBlocked({ node, rule, text }: BlockedOffline, cluster: B
   const remedy =
     rule === 'name' ? findNode(cluster, node).unmapped?.remedy : adviseOnFencing(rule, node, cluster);
   const isSimulated = cluster.evidence.get(node)?.some(({ source }) => source === 'simulation') === true;
-  return { code: BLOCKER_CODES[rule], node, text, remedy, ...(isSimulated && { isSimulated }) };
+  const state = cluster.states.find((entry) => entry.node === node)?.state;
+  const cause = rule === 'name' ? undefined : [rule, state, remedy?.[0]?.text].join(' ');
+  return { code: BLOCKER_CODES[rule], node, cause, text, remedy, ...(isSimulated && { isSimulated }) };
 }
 
 /** Undefined if the default remedy of the code fits. */
-function adviseOnFencing(rule: OfflineBlocker, node: string, cluster: BlockedCluster): string | undefined {
+function adviseOnFencing(rule: OfflineBlocker, node: string, cluster: BlockedCluster): Remedy | undefined {
   const { fencings } = findNode(cluster, node);
-  if (rule === 'master') return 'Another node must become the master first. Fix what prevents that.';
+  if (rule === 'master') return advise('Another node must become the master first. Fix what prevents that.');
   if (BLOCKER_CODES[rule] === Reason.nodeStateUnknown && !hasQuorum(cluster)) {
-    return `Boot ${node}, or fix the network between the nodes.`;
+    return advise(`Boot ${node}, or fix the network between the nodes.`);
   }
   if (rule === 'fencing') {
     return fencings.some(({ status, heldFor }) => status === 'pending' && heldFor === 'pause')
-      ? 'Wait for it to return. To have it fenced, end the pause: gnt-ha resume'
-      : 'Wait for the fencing. If it does not end, test the device: gnt-ha check';
+      ? advise('Wait for it to return. To have it fenced, end the pause', 'gnt-ha resume')
+      : advise('Wait for the fencing. If it does not end, test the device', 'gnt-ha check');
   }
   const hasFailed = isFencingOn(cluster) && fencings.some(({ status }) => status === 'failed');
   return rule === 'evidence' && hasFailed ? adviseFencingByHand(node) : undefined;

@@ -14,6 +14,7 @@ import { isSkewTooLargeForConfd } from '../../ganeti/confd.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
 import { adviseOn } from '../../permissions/rules/situation.ts';
 import { kindAmong, predictRefusal } from '../../permissions/rules/table.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import { hasUnfinishedJob, listEndedJobs, nodesBeingMarked } from './jobs.ts';
 
@@ -43,7 +44,7 @@ export type ReadmitDecision = {
   readonly node: string;
   readonly rule: ReadmitRule;
   readonly text: string;
-  readonly remedy?: string;
+  readonly remedy?: Remedy;
 } & (
   | { readonly kind: 'blocked' | 'nothing' | 'readmit' }
   | { readonly kind: 'wait'; readonly untilMs: number }
@@ -130,7 +131,7 @@ function findNodeBlocker({ serial, ownershipTags }: GanetiNode, nowMs: number): 
 /** Why the node cannot be set online now, and what to do about it. */
 export interface ReadmitObjection {
   readonly text: string;
-  readonly remedy: string;
+  readonly remedy: Remedy;
 }
 
 /** Ganeti does not accept a larger clock difference (constants.NODE_MAX_CLOCK_SKEW). */
@@ -156,12 +157,12 @@ function pacemakerObjections(node: string, { cluster }: NodesSnapshot): readonly
   if (!isFullMember(state)) {
     found.push({
       text: `${node} is not a member of the cluster: ${explainNodeState(state)}`,
-      remedy: `If it is off, switch it on. See: gnt-ha why ${node}`,
+      remedy: advise('If it is off, switch it on. See', `gnt-ha why ${node}`),
     });
   }
   const isBeingFenced = state.fencings.some(({ status }) => status === 'pending');
   if (isBeingFenced || (state.pacemaker?.online === true && state.pacemaker.unclean)) {
-    found.push({ text: `${node} is about to be fenced`, remedy: `See: gnt-ha why ${node}` });
+    found.push({ text: `${node} is about to be fenced`, remedy: advise('See', `gnt-ha why ${node}`) });
   }
   return found;
 }
@@ -170,19 +171,19 @@ function ganetiObjections(node: string, { ganeti }: NodesSnapshot): readonly Rea
   const found: ReadmitObjection[] = [];
   const entry = ganeti?.nodes.find(({ name }) => name === node);
   if (entry?.offline !== true) {
-    found.push({ text: `${node} is not offline in Ganeti`, remedy: 'Nothing to do' });
+    found.push({ text: `${node} is not offline in Ganeti`, remedy: advise('Nothing to do') });
   }
   if (findUnfixedFaults(entry?.tags).length > 0) {
     found.push({
       text: `${node} has reported a fault`,
-      remedy: `When it is repaired: gnt-ha readmit ${node}`,
+      remedy: advise('When it is repaired', `gnt-ha readmit ${node}`),
     });
   }
   if (nodesBeingMarked(ganeti).includes(node)) {
-    found.push({ text: `a job is about to mark ${node} offline`, remedy: 'See: gnt-job list' });
+    found.push({ text: `a job is about to mark ${node} offline`, remedy: advise('See', 'gnt-job list') });
   }
   if (ganeti?.queueDrained === true) {
-    found.push({ text: 'the job queue is drained', remedy: 'Run: gnt-cluster queue undrain' });
+    found.push({ text: 'the job queue is drained', remedy: advise('Run', 'gnt-cluster queue undrain') });
   }
   return found;
 }
@@ -192,7 +193,17 @@ function nodeObjections({ node, daemons, confd, primaries }: NodeCheck): readonl
     return [
       {
         text: `noded on ${node} did not answer this master: ${daemons.message}`,
-        remedy: `Restart ganeti-noded there. If it runs but rejects this master, run on ${node}: gnt-ha readmit ${node} # If it has missed a renewal of the certificates, run here: gnt-node add --readd ${node}`,
+        remedy: [
+          ...advise(
+            'Restart ganeti-noded there. If it runs but rejects this master, run',
+            `gnt-ha readmit ${node}`,
+            node,
+          ),
+          ...advise(
+            'If it has missed a renewal of the certificates, run here',
+            `gnt-node add --readd ${node}`,
+          ),
+        ],
       },
     ];
   }
@@ -202,17 +213,20 @@ function nodeObjections({ node, daemons, confd, primaries }: NodeCheck): readonl
     const where = twice.map((name) => `${name} (its primary is ${primaries.get(name)})`).join(', ');
     found.push({
       text: `${node} runs instances that belong to other nodes: ${where}`,
-      remedy: `Reboot ${node}, or end each second copy: gnt-ha repair --stop-copy ${node} ${twice[0]}`,
+      remedy: advise(
+        `Reboot ${node}, or end each second copy`,
+        `gnt-ha repair --stop-copy ${node} ${twice[0]}`,
+      ),
     });
   }
   if (!(Math.abs(daemons.clockMs) <= MAX_CLOCK_SKEW_MS)) {
     const seconds = Math.round(daemons.clockMs / 1000);
-    found.push({ text: `the clock of ${node} is ${seconds} s off`, remedy: 'Set the clock' });
+    found.push({ text: `the clock of ${node} is ${seconds} s off`, remedy: advise('Set the clock') });
   }
   if (!confd && !isSkewTooLargeForConfd(daemons.clockMs)) {
     found.push({
       text: `ConfD on ${node} does not answer`,
-      remedy: `Run there: /usr/lib/ganeti/daemon-util start ganeti-confd`,
+      remedy: advise('Run there', '/usr/lib/ganeti/daemon-util start ganeti-confd'),
     });
   }
   return found;

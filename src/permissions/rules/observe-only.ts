@@ -1,6 +1,7 @@
 // Observe mode: ganeti-ha acts on nothing but the failure of a node that a person has confirmed to be off.
 
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 
 /** A cluster tag, so that each node knows the mode: without a master, without quorum, and without Pacemaker. */
 export const OBSERVE_ONLY = 'ocf:observe-only';
@@ -31,8 +32,8 @@ export const MODE_TEXTS = {
 } as const;
 
 /** `node`: Ganeti's name. */
-export function adviseRecovery(node: string): string {
-  return `If ${node} is off and stays off, run on another node: gnt-ha recover ${node}`;
+export function adviseRecovery(node: string): Remedy {
+  return advise(`If ${node} is off and stays off, run`, `gnt-ha recover ${node}`, 'another node');
 }
 
 /** The refusal of a command that would have to move the master role. */

@@ -1,6 +1,7 @@
 // Turns what is observed about the cluster into the conditions that the table of permissions names.
 
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 import { type Condition, REPAIRS_OFF_TAG, type TargetCondition } from './conditions.ts';
 import { isObserveOnly, ONLY_OBSERVES } from './observe-only.ts';
 import { activePauses, type Overrides, pauseText } from './overrides.ts';
@@ -144,9 +145,9 @@ export function examineQueue(isDrained: boolean | undefined): Findings<'queue-dr
 }
 
 /** What a person can do about a refusal, as a sentence without its full stop. */
-export function adviseOn({ kind }: Refusal): string {
-  if (kind === 'newer-master') return 'See: gnt-ha why GNH109';
-  return kind === 'pause' ? 'Run: gnt-ha resume' : 'See: gnt-ha status';
+export function adviseOn({ kind }: Refusal): Remedy {
+  if (kind === 'newer-master') return advise('See', 'gnt-ha why GNH109');
+  return kind === 'pause' ? advise('Run', 'gnt-ha resume') : advise('See', 'gnt-ha status');
 }
 
 /** What is known about a node whose power is to be cut. */

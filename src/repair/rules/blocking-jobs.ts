@@ -12,6 +12,7 @@ import { isAbsent } from '../../instances/rules/health.ts';
 import { forAnyRecovery, isAllowed } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
+import { advise } from '../../problems/remedy.ts';
 import type { RepairFacts, RepairPlan, Submitted } from '../facts.ts';
 import { isUrgent, readRepairId } from './jobs.ts';
 import { mayStart } from './policy.ts';
@@ -169,7 +170,7 @@ export function describeSlowHook(
   instances: readonly string[],
 ): Problem {
   const text = `The recovery of ${listSome(instances)} waits for the hook ${path} of job ${id}`;
-  const remedy = 'Let that hook do its slow work in the background.';
+  const remedy = advise('Let that hook do its slow work in the background.');
   return { code: Reason.recoveryWaitsForJob, topic: `job-${id}`, job: id, instances, text, remedy };
 }
 
@@ -180,8 +181,8 @@ export function describeBlockingJob({ id, running }: OpenJob, instances: readonl
     .join(' of ');
   const remedy =
     running !== undefined && isBackup(running)
-      ? 'To let a recovery end backups: gnt-ha setup --set repairs.keep-exports=false'
-      : `See: gnt-job info ${id}`;
+      ? advise('To let a recovery end backups', 'gnt-ha setup --set repairs.keep-exports=false')
+      : advise('See', `gnt-job info ${id}`);
   const text = `The recovery of ${listSome(instances)} waits for the locks of job ${id} (${what})`;
   return { code: Reason.recoveryWaitsForJob, topic: `job-${id}`, job: id, instances, text, remedy };
 }

@@ -1,6 +1,7 @@
 // What is wrong with an instance, and which step repairs it.
 
 import { adviseProof } from '../../cluster/rules/dead.ts';
+import { advise } from '../../problems/remedy.ts';
 import { isDisplaced } from '../../state/departure-tags.ts';
 import { findEvacuation, findFencing } from '../../state/incident-tags.ts';
 import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
@@ -120,11 +121,14 @@ function findNodeOff(diagnosis: Diagnosis, { primary, secondary }: InstanceNodes
     return block(
       'node-off',
       `it is not moved, because ${secondary.name} is shutting down`,
-      `Wait until ${secondary.name} is back.`,
+      advise(`Wait until ${secondary.name} is back.`),
     );
   }
   const off = [primary, isToSecondary ? secondary : undefined].find((node) => node?.isOff === true);
-  return off && block('node-off', `it is not moved, because ${off.name} is powered off`, `Boot ${off.name}.`);
+  return (
+    off &&
+    block('node-off', `it is not moved, because ${off.name} is powered off`, advise(`Boot ${off.name}.`))
+  );
 }
 
 /** The diagnosis if the instance runs where Ganeti expects it. */
@@ -137,11 +141,15 @@ function diagnoseByNodes(instance: RepairInstance, primary: RepairNode, nodes: I
   const found = describeNodes(instance, nodes);
   const isRepairable = outcome.kind === 'broken' || outcome.rule === 'last-copy';
   if (storageOf(instance) === undefined && isRepairable) {
-    return block('unknown-template', `${found}, and its disk template is not supported`, 'Move it by hand.');
+    return block(
+      'unknown-template',
+      `${found}, and its disk template is not supported`,
+      advise('Move it by hand.'),
+    );
   }
   if (outcome.kind === 'blocked') return blockByNodes(outcome.rule, found, primary, secondary ?? primary);
   if (instance.adminState === 'offline') {
-    const remedy = `To allow its repair, run: gnt-instance modify --online ${instance.name}`;
+    const remedy = advise('To allow its repair, run', `gnt-instance modify --online ${instance.name}`);
     return block('admin-offline', `${found}, and its admin state is offline`, remedy);
   }
   const { step, type } = outcome;
@@ -150,12 +158,12 @@ function diagnoseByNodes(instance: RepairInstance, primary: RepairNode, nodes: I
     return block(
       'no-target',
       `${found}; ${obstacle}`,
-      `When it is ready, run: gnt-ha readmit ${primary.name}`,
+      advise('When it is ready, run', `gnt-ha readmit ${primary.name}`),
     );
   }
   // Scenario: `a-drained-node-that-has-lost-its-storage-is-fenced-before-a-failover`.
   if (primary.state === 'drained' && findFencing(primary.tags) !== undefined) {
-    return block('node-unknown', `${found}, and has to be fenced first`, 'See: gnt-ha incidents');
+    return block('node-unknown', `${found}, and has to be fenced first`, advise('See', 'gnt-ha incidents'));
   }
   const isMigrationUnsafe = findEvacuation(primary.tags) === 'evacuate-failover';
   if (isMigrationUnsafe && step === 'migrate') {
@@ -190,7 +198,10 @@ function findRehearsal(
     (host) => host?.tags?.includes(rehearsalTag) === true && findTableState(host) !== 'online',
   );
   if (node === undefined) return undefined;
-  const remedy = `Wait for ${node.name}. If it does not come back, run: gnt-node remove-tags ${node.name} ${rehearsalTag}`;
+  const remedy = advise(
+    `Wait for ${node.name}. If it does not come back, run`,
+    `gnt-node remove-tags ${node.name} ${rehearsalTag}`,
+  );
   return block('rehearsal', `${node.name} was fenced for a rehearsal`, remedy);
 }
 
@@ -223,21 +234,31 @@ function describeNodes(instance: RepairInstance, { primary, secondary }: Instanc
 
 function blockUnlistedNode(role: 'primary' | 'secondary', name: string): Diagnosis {
   const detail = name === '' ? 'Ganeti names none' : `Ganeti does not list ${name}`;
-  return block('node-unknown', `its ${role} node is unknown (${detail})`, 'Run: gnt-cluster verify');
+  return block(
+    'node-unknown',
+    `its ${role} node is unknown (${detail})`,
+    advise('Run', 'gnt-cluster verify'),
+  );
 }
 
 function blockByNodes(rule: BlockReason, found: string, primary: RepairNode, secondary: RepairNode) {
   if (rule === 'last-copy') {
     const flag = secondary.state === 'drained' ? '--drained=no' : '--vm-capable=yes';
-    const remedy = `To start it on ${secondary.name} instead, run: gnt-node modify ${flag} ${secondary.name}`;
-    return block(rule, found, `${adviseReturn(primary.name)} # ${remedy}`);
+    const remedy = advise(
+      `To start it on ${secondary.name} instead, run`,
+      `gnt-node modify ${flag} ${secondary.name}`,
+    );
+    return block(rule, found, [...adviseReturn(primary.name), ...remedy]);
   }
   const isRunning = rule === 'node-running';
   const { name, isFenced } =
     primary.state === (isRunning ? 'offline-running' : 'unknown') ? primary : secondary;
-  if (isFenced) return block(rule, found, `If this lasts, run: gnt-ha why ${name}`);
+  if (isFenced) return block(rule, found, advise('If this lasts, run', `gnt-ha why ${name}`));
   const remedy = isRunning
-    ? `If ${name} is healthy, run: gnt-ha readmit --bring-back ${name} # Otherwise run: gnt-ha fence ${name}`
-    : `Bring ${name} back if you can. ${adviseProof(name)}`;
+    ? [
+        ...advise(`If ${name} is healthy, run`, `gnt-ha readmit --bring-back ${name}`),
+        ...advise('Otherwise run', `gnt-ha fence ${name}`),
+      ]
+    : [...advise(`Bring ${name} back if you can.`), ...adviseProof(name)];
   return block(rule, found, remedy);
 }

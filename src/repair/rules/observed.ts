@@ -5,6 +5,7 @@ import { DOCS_DIR } from '../../env/paths.ts';
 import type { BadCopy, InstanceState } from '../../instances/facts.ts';
 import { describeState, formatStopCopy, isObservedHealthy } from '../../instances/rules/health.ts';
 import { describeBadCopy, describeGivenUp, findBadCopy, isOnlyOld } from '../../instances/rules/mirror.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 import {
   type BlockReason,
   type Diagnosis,
@@ -18,21 +19,24 @@ export function isBlockedByObservation(diagnosis: Diagnosis): boolean {
 }
 
 /** `because` says what is wrong, and `remedy` what to do about it. */
-export function block(rule: BlockReason, because: string, remedy: string): Diagnosis {
+export function block(rule: BlockReason, because: string, remedy: Remedy): Diagnosis {
   return { kind: 'blocked', rule, because, remedy };
 }
 
-export function adviseReturn(node: string): string {
-  return `Boot ${node}, then run: gnt-ha readmit --bring-back ${node}`;
+export function adviseReturn(node: string): Remedy {
+  return advise(`Boot ${node}, then run`, `gnt-ha readmit --bring-back ${node}`);
 }
 
-function adviseOldCopy(instance: string): string {
-  return `If that node is lost for good, this gives up the newer writes: gnt-ha repair --accept-old-copy ${instance}`;
+function adviseOldCopy(instance: string): Remedy {
+  return advise(
+    'If that node is lost for good, this gives up the newer writes',
+    `gnt-ha repair --accept-old-copy ${instance}`,
+  );
 }
 
-const AWAIT_RESYNC = 'Wait for the resync to finish.';
+const AWAIT_RESYNC = advise('Wait for the resync to finish.');
 
-const CHECK_NODED = 'Check that its nodes are up, and that ganeti-noded runs there.';
+const CHECK_NODED = advise('Check that its nodes are up, and that ganeti-noded runs there.');
 
 const WAITS_FOR_MIRROR = block('resync', 'it moves when its mirror is in sync', AWAIT_RESYNC);
 
@@ -48,16 +52,23 @@ export function applyObservation(
   const { state } = instance.observed;
   if (state.kind === 'twice') {
     const copy = state.nodes.find((node) => node !== instance.primary) ?? instance.primary;
-    const remedy = `Ganeti expects it on ${instance.primary}. Kill the other copy at once, and then check its data: ${formatStopCopy(instance.name, copy)}`;
+    const remedy = advise(
+      `Ganeti expects it on ${instance.primary}. Kill the other copy at once, and then check its data`,
+      formatStopCopy(instance.name, copy),
+    );
     return block('runs-twice', state.because, remedy);
   }
   if (state.kind === 'interrupted') {
-    return block('migration', state.because, 'Do not migrate or start it by hand: ganeti-ha cleans this up.');
+    return block(
+      'migration',
+      state.because,
+      advise('Do not migrate or start it by hand: ganeti-ha cleans this up.'),
+    );
   }
   if (expected.kind === 'blocked') return expected;
   // Ganeti stops nothing on an offline node. So a step would start the instance a second time.
   if ((state.kind === 'running' || state.kind === 'paused') && primary.state === 'dead') {
-    const remedy = `If that node is healthy, run: gnt-ha readmit --bring-back ${primary.name}`;
+    const remedy = advise('If that node is healthy, run', `gnt-ha readmit --bring-back ${primary.name}`);
     return block('node-running', `it still runs on ${primary.name}, which is marked offline`, remedy);
   }
   const diagnosis = diagnoseByState(expected, instance, primary, state);
@@ -73,21 +84,29 @@ function diagnoseByState(
   switch (state.kind) {
     case 'unknown':
       return state.isNodeOff
-        ? block('node-off', state.because, `Boot ${primary.name}. ${adviseProof(primary.name)}`)
+        ? block('node-off', state.because, [...advise(`Boot ${primary.name}.`), ...adviseProof(primary.name)])
         : block(
             'not-observed',
             state.because,
-            state.rejectedBy ? `Run: gnt-ha readmit ${state.rejectedBy}` : CHECK_NODED,
+            state.rejectedBy ? advise('Run', `gnt-ha readmit ${state.rejectedBy}`) : CHECK_NODED,
           );
     case 'busy':
       // A broken instance waits for the job anyway, and keeps its free resources meanwhile.
       return expected.kind === 'broken'
         ? expected
-        : block('busy', state.because, `Wait for that job. To follow it, run: gnt-job watch ${state.job}`);
+        : block(
+            'busy',
+            state.because,
+            advise('Wait for that job. To follow it, run', `gnt-job watch ${state.job}`),
+          );
     case 'paused':
       return expected.kind === 'broken'
         ? checkCopy(expected, instance, primary)
-        : block('not-running', state.because, 'Check its storage, then resume it. See: gnt-ha why GNH433');
+        : block(
+            'not-running',
+            state.because,
+            advise('Check its storage, then resume it. See', 'gnt-ha why GNH433'),
+          );
     case 'user-down':
       return diagnoseUserDown(expected, instance, state);
     case 'down': {
@@ -123,10 +142,15 @@ function checkPrimaryCopy(diagnosis: Diagnosis, instance: RepairInstance): Diagn
   }
   // Scenario: `a-person-chooses-between-two-copies-with-writes-of-their-own`.
   if (isSplit) {
-    const remedy = `Save both copies, then choose one: see "A split brain" in ${DOCS_DIR}/how-to/drbd.md`;
+    const remedy = advise(
+      `Save both copies, then choose one: see "A split brain" in ${DOCS_DIR}/how-to/drbd.md`,
+    );
     return block('old-copy', 'each of its copies has writes that the other lacks', remedy);
   }
-  const remedy = `When ${secondary} is online, run: gnt-instance failover ${name} # ${adviseOldCopy(name)}`;
+  const remedy = [
+    ...advise(`When ${secondary} is online, run`, `gnt-instance failover ${name}`),
+    ...adviseOldCopy(name),
+  ];
   return block('old-copy', describeBadCopy(bad), remedy);
 }
 
@@ -142,7 +166,7 @@ function checkBadPrimaryCopy(
       ? diagnosis
       : block('resync', `${describeBadCopy(bad)}, and is catching up`, AWAIT_RESYNC);
   }
-  const remedy = `When ${secondary} is online, run: gnt-instance failover ${name}`;
+  const remedy = advise(`When ${secondary} is online, run`, `gnt-instance failover ${name}`);
   return block('bad-copy', describeBadCopy(bad), remedy);
 }
 
@@ -161,7 +185,10 @@ function diagnoseUserDown(
   state: Extract<InstanceState, { kind: 'user-down' }>,
 ): Diagnosis {
   if (expected.kind === 'healthy') return { kind: 'healthy', because: describeState(state) };
-  const remedy = `To have it moved while it stays stopped, run: gnt-instance shutdown --ignore-offline ${name}`;
+  const remedy = advise(
+    'To have it moved while it stays stopped, run',
+    `gnt-instance shutdown --ignore-offline ${name}`,
+  );
   return isMove(expected)
     ? block('user-down', `${expected.because}; ${describeState(state)}`, remedy)
     : expected;
@@ -175,10 +202,12 @@ function diagnoseDown(
   { waitsFor, orderlyEnd }: Extract<InstanceState, { kind: 'down' }>,
 ): Diagnosis {
   const found = `it has stopped running on ${name}`;
-  const start = `To start it now, run: gnt-instance startup ${instance.name}`;
+  const start = advise('To start it now, run', `gnt-instance startup ${instance.name}`);
   if (noStart !== undefined) {
     const remedy =
-      noStart.kind === 'watcher-paused' ? start : `When ${name} is up and ready, run: gnt-ha readmit ${name}`;
+      noStart.kind === 'watcher-paused'
+        ? start
+        : advise(`When ${name} is up and ready, run`, `gnt-ha readmit ${name}`);
     return block('not-running', `it is not started, because ${noStart.because}`, remedy);
   }
   // Scenario: `a-guest-that-got-the-power-button-waits-for-the-reboot-of-its-node`.
@@ -231,7 +260,7 @@ function checkCopy(expected: Diagnosis, instance: RepairInstance, primary: Repai
   if (mayUseOldCopy === true) {
     return { ...expected, because: `${found}; a failover to that copy is accepted` };
   }
-  return block('old-copy', found, `${adviseReturn(primary.name)} # ${adviseOldCopy(name)}`);
+  return block('old-copy', found, [...adviseReturn(primary.name), ...adviseOldCopy(name)]);
 }
 
 function checkMirror(instance: RepairInstance): Diagnosis {
@@ -242,7 +271,9 @@ function checkMirror(instance: RepairInstance): Diagnosis {
     return { kind: 'healthy', because: state.kind === 'stopped' ? 'it is stopped, as it should be' : runs };
   }
   if (givenUp?.node === secondary && givenUp !== undefined && mirror !== 'syncing') {
-    const remedy = `Save what you need from that copy, then overwrite it: see "A split brain" in ${DOCS_DIR}/how-to/drbd.md`;
+    const remedy = advise(
+      `Save what you need from that copy, then overwrite it: see "A split brain" in ${DOCS_DIR}/how-to/drbd.md`,
+    );
     return block('mirror-behind', describeGivenUp(givenUp), remedy);
   }
   const bad = badCopies.find(({ kind }) => kind === 'failed') ?? badCopies[0];
@@ -256,16 +287,16 @@ function blockByMirror(
   { name, observed: { state, mirror, apart } }: RepairInstance,
   bad: BadCopy,
 ): Diagnosis {
-  const advise = (remedy: string) =>
+  const blockWith = (remedy: Remedy) =>
     block('mirror-behind', `${describeBadCopy(bad)}, so it has only one good copy`, remedy);
   if (bad.kind === 'failed') {
-    return advise(`When that disk works again, run: gnt-instance replace-disks --auto ${name}`);
+    return blockWith(advise('When that disk works again, run', `gnt-instance replace-disks --auto ${name}`));
   }
-  if (mirror === 'syncing') return advise(AWAIT_RESYNC);
+  if (mirror === 'syncing') return blockWith(AWAIT_RESYNC);
   if (state.kind !== 'running') {
-    return advise(`To update that copy, run: gnt-instance activate-disks ${name}`);
+    return blockWith(advise('To update that copy, run', `gnt-instance activate-disks ${name}`));
   }
   return apart === 'stand-alone'
-    ? advise('DRBD has stopped connecting. For the reason, run on both nodes: dmesg | grep drbd')
-    : advise(`Check that ${bad.node} is up, and that the replication network works.`);
+    ? blockWith(advise('DRBD has stopped connecting. For the reason, run', 'dmesg | grep drbd', 'both nodes'))
+    : blockWith(advise(`Check that ${bad.node} is up, and that the replication network works.`));
 }

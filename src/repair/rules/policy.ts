@@ -3,6 +3,7 @@
 import { findSettingOfTag } from '../../cluster/rules/setting-tags.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 import { isDepartureTag } from '../../state/departure-tags.ts';
 import { findEvacuation } from '../../state/incident-tags.ts';
 import {
@@ -79,7 +80,7 @@ export function tagWarnings(facts: TagFacts): readonly Problem[] {
   // `listIgnoredTags` reports our own tags on the cluster.
   const clusterTags = facts.clusterTags.filter((tag) => !tag.startsWith(OWN_PREFIX));
   return listTaggedObjects({ ...facts, clusterTags }).flatMap(({ on, tags }) => {
-    const warn = (tag: string, effect: string, remedy: string): Problem => {
+    const warn = (tag: string, effect: string, remedy: Remedy): Problem => {
       const subject =
         on.object === 'cluster' ? `cluster tag ${tag}` : `tag ${tag} of ${on.object} ${on.name}`;
       return { code: Reason.invalidRepairTag, text: `The ${subject} ${effect}`, remedy };
@@ -90,12 +91,12 @@ export function tagWarnings(facts: TagFacts): readonly Problem[] {
       const removal = formatTagRemoval(on, tag);
       // Its removal alone would allow the repairs that somebody wanted to forbid.
       if (read?.kind === 'unreadable-suspend' || (read?.kind === 'unclear' && read.about === 'policy')) {
-        return warn(tag, `blocks repairs: ${read.because}`, `Add the correct tag, then run: ${removal}`);
+        return warn(tag, `blocks repairs: ${read.because}`, advise('Add the correct tag, then run', removal));
       }
       const why = tag.startsWith(PRIORITY) ? checkPriority(tag, best, limit) : checkPlace(on, tag);
-      return why === undefined ? [] : warn(tag, `has no effect${why}`, `Remove it: ${removal}`);
+      return why === undefined ? [] : warn(tag, `has no effect${why}`, advise('Remove it', removal));
     });
-    const retry = `When the nodes with its data are online, run: gnt-ha repair --retry ${on.name}`;
+    const retry = advise('When the nodes with its data are online, run', `gnt-ha repair --retry ${on.name}`);
     const records = on.object === 'instance' ? readRepairTagState(tags).unclear : [];
     const ofRecords = records.map(({ tag, because }) => warn(tag, `blocks repairs: ${because}`, retry));
     return [...ofTags, ...ofRecords].slice(0, MAX_WARNINGS);

@@ -6,6 +6,7 @@ import { findRefusal } from '../../permissions/rules/table.ts';
 import { Reason, type ReasonCode } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { is } from '../../problems/reasons.ts';
+import type { Remedy } from '../../problems/remedy.ts';
 import type { BlockReason, InstancePlan, RepairFacts, WaitReason } from '../facts.ts';
 import { adviseOnInstance } from './advice.ts';
 import { isBlockedByObservation } from './observed.ts';
@@ -76,10 +77,12 @@ export function listInstanceProblems(
 ): readonly Problem[] {
   const { name, adminState, observed } = line.subject;
   const shown = toShownState(observed.state);
+  const remedy = adviseOnInstance(line, nodes, findRefusal(situation, 'start-instance'));
   const about = {
     instances: [name],
     text: `${name}${shown === 'down' ? ' is down' : ''}: ${describeCause(line)}`,
-    remedy: adviseOnInstance(line, nodes, findRefusal(situation, 'start-instance')),
+    remedy,
+    cause: toInstanceCause(line, remedy),
     ...(hasOnlyOwnWords(line) && { isPublic: true as const }),
   };
   const found = [findRepairCode(line) ?? [], findObservedCode(line) ?? []].flat();
@@ -117,21 +120,43 @@ function hasOnlyOwnWords({ state, diagnosis }: InstancePlan): boolean {
 /** Every monitor on the master reads the state of the repairs, so it must stay small. */
 export const MAX_LISTED = 200;
 
-/** Merges the problems that differ only in the instance, in numbers, or in details between brackets. */
+/** Returns a key that is equal for instances that have the same fault, wait for the same thing and need the same steps. */
+function toInstanceCause(plan: InstancePlan, remedy: Remedy): string {
+  const { state, policy, diagnosis, lack, subject } = plan;
+  const observed = subject.observed.state.kind;
+  // The diagnosis of a busy instance names its job, which differs for each instance.
+  const fault = observed === 'busy' ? subject.primary : diagnosis.because;
+  const badTag = state === 'unclear' ? plan.because : undefined;
+  const steps = remedy.map(({ text }) => text);
+
+  return JSON.stringify([state, observed, fault, badTag, findHoldup(plan), policy.kind, lack, steps]);
+}
+
+/** Merges the problems that have the same code and cause into one that lists all their instances. */
 export function groupByCause(problems: readonly Problem[]): readonly Problem[] {
-  const toCause = ({ code, text, remedy, instances: [name] = [] }: Problem): string =>
-    `${code} ${text} ${remedy}`
-      .replaceAll(/\(.*?\)|(?<=[ :])\d+/g, '')
-      .split(/[.,:;]?(?: |$)/)
-      .filter((word) => word !== name)
-      .join(' ');
-  return [...Map.groupBy(problems, toCause).values()].flatMap(([first, ...others]) => {
-    const more = others.flatMap(({ instances = [] }) => instances);
-    if (first === undefined || more.length === 0) return first ?? [];
-    const instances = [...(first.instances ?? []), ...more].slice(0, MAX_LISTED);
-    const group = { ...first, instances, text: `${first.text}. Also affected: ${listSome(more)}` };
-    // Such a remedy names only the first instance, and one that protects data must be applied to all.
-    const isForEach = others.some(({ remedy }) => remedy !== first.remedy);
-    return isForEach ? { ...group, remedy: `For each of these instances: ${first.remedy}` } : group;
-  });
+  const groups = Map.groupBy(problems, ({ code, cause, text }) => `${code} ${cause ?? text}`);
+  const merged: Problem[] = [];
+
+  for (const [first, ...others] of groups.values()) {
+    if (first !== undefined) merged.push(mergeInstanceProblems(first, others));
+  }
+
+  return merged;
+}
+
+function mergeInstanceProblems(problem: Problem, others: readonly Problem[]): Problem {
+  // The key is not needed after the merge, and would only enlarge the state file.
+  const { cause: _, ...first } = problem;
+  const more = others.flatMap(({ instances = [] }) => instances);
+  if (more.length === 0) return first;
+
+  const instances = [...(first.instances ?? []), ...more].slice(0, MAX_LISTED);
+  const group = { ...first, instances, text: `${first.text}. Also affected: ${listSome(more)}` };
+
+  // A command names only the first instance, but one that protects data must be run for all of them.
+  const [step, ...rest] = first.remedy ?? [];
+  const isForEach = others.some(({ remedy }) => JSON.stringify(remedy) !== JSON.stringify(first.remedy));
+  if (step === undefined || !isForEach) return group;
+
+  return { ...group, remedy: [{ ...step, text: `For each of these instances: ${step.text}` }, ...rest] };
 }

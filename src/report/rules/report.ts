@@ -9,6 +9,7 @@ import { findRequesterOf } from '../../pacemaker/fencing.ts';
 import { HOLD_TEXTS } from '../../pacemaker/holds.ts';
 import { adviseRecovery, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';
 import { formatProblem } from '../../problems/problem.ts';
+import { formatRemedyLines } from '../../problems/remedy.ts';
 import type { FailedNode, FailureRecord } from '../records.ts';
 import { listInstanceRows, type ReportInstance, toRow } from './instance-rows.ts';
 
@@ -143,7 +144,7 @@ function describeWithheld(failed: FailedNode): readonly string[] {
     ...wait,
     `${heldFor === undefined ? 'Armed, ganeti-ha' : 'It'} would have fenced ${node} at ${formatTime(atMs)}.`,
     ...(failed.offlineMs === null ? [rest] : []),
-    ...(isUnhandled(failed) ? [adviseRecovery(node)] : []),
+    ...(isUnhandled(failed) ? formatRemedyLines(adviseRecovery(node)) : []),
   ];
 }
 

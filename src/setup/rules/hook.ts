@@ -5,6 +5,7 @@ import { FORCE_REASON } from '../../ganeti/conditions.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
 import { COMMAND_NOT_FOUND } from '../../ganeti/ssh.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import { advise, formatRemedy, type Remedy } from '../../problems/remedy.ts';
 
 /** What a job does to a node. `demote`: the node is no master candidate afterwards. */
 export type NodeChange = 'offline' | 'demote' | 'remove';
@@ -17,7 +18,12 @@ export function readNodeChange(vars: Readonly<Record<string, string | undefined>
   return isDemoted || vars.GANETI_DRAINED === 'True' ? 'demote' : undefined;
 }
 
-const FORCE = `To do it anyway, add: --reason=${FORCE_REASON}`;
+const FORCE = advise(`To do it anyway, add: --reason=${FORCE_REASON}`);
+
+/** Formats a refusal as one line, because Ganeti escapes the line breaks in the output of a hook. */
+function formatRefusal(because: string, remedy: Remedy): string {
+  return `Not done: ${because}. ${formatRemedy([...remedy, ...FORCE])}`;
+}
 
 interface HookFacts {
   readonly nodes: readonly Pick<GanetiNode, 'name' | 'role' | 'masterCapable'>[];
@@ -32,10 +38,16 @@ export function findChangeRefusal(node: string, change: NodeChange, facts: HookF
   const role = facts.nodes.find(({ name }) => name === node)?.role;
   if (!facts.members.has(node) || role === 'offline') return undefined;
   if (role === 'candidate' && !hasSuccessorWithout(node, facts)) {
-    return `Not done: only ${node} could take the master role. First make another candidate: gnt-node modify -C yes NODE # ${FORCE}`;
+    return formatRefusal(
+      `only ${node} could take the master role`,
+      advise('First make another candidate', 'gnt-node modify -C yes NODE'),
+    );
   }
   if (change === 'offline') {
-    return `Not done: ${node} is up. If it is offline, a failover starts its instances a second time. To switch it off: gnt-ha maintenance ${node} # ${FORCE}`;
+    return formatRefusal(
+      `${node} is up. If it is offline, a failover starts its instances a second time`,
+      advise('To switch it off', `gnt-ha maintenance ${node}`),
+    );
   }
   return undefined;
 }
@@ -60,11 +72,18 @@ interface RemovalFacts {
 /** For a member of a cluster from `gnt-ha setup`. After its removal the master has no ssh to it, and could not stop it. */
 export function findRemovalRefusal(node: string, facts: RemovalFacts): string | undefined {
   if (facts.isNeededForWatchdog) {
-    return `Not done: the watchdog needs three votes. First add another node, or run: gnt-ha setup --set corosync.qdevice=HOST # ${FORCE}`;
+    return formatRefusal(
+      'the watchdog needs three votes',
+      advise('First add another node, or run', 'gnt-ha setup --set corosync.qdevice=HOST'),
+    );
   }
-  return facts.mayLeave
-    ? undefined
-    : `Not done: Pacemaker on ${node} stops by itself only while all nodes are up and online, without maintenance mode. See: gnt-ha status # If the quorum allows it, first run there: systemctl disable --now pacemaker corosync # ${FORCE}`;
+  if (facts.mayLeave) return undefined;
+
+  const because = `Pacemaker on ${node} stops by itself only while all nodes are up and online, without maintenance mode`;
+  return formatRefusal(because, [
+    ...advise('See', 'gnt-ha status'),
+    ...advise('If the quorum allows it, first run there', 'systemctl disable --now pacemaker corosync'),
+  ]);
 }
 
 /** What Pacemaker needs to follow an addition by itself. */
@@ -86,11 +105,15 @@ export function findAdditionRefusal(node: string, facts: AdditionFacts): string 
   const options = missingOptions.join(' ');
   const steps = [
     ...(lacksVersion ? [`install the package ganeti-ha ${version} there`] : []),
-    ...(options === '' ? [] : [`apply the configuration with its fence device: gnt-ha setup ${options}`]),
+    ...(options === '' ? [] : ['apply the configuration with its fence device']),
   ];
-  return steps.length === 0
-    ? undefined
-    : `Not done: Pacemaker could not watch ${node}. First ${steps.join(', and ')}${steps.at(-1)?.includes('gnt-ha') ? ' #' : '.'} Then add the node again. ${FORCE}`;
+  if (steps.length === 0) return undefined;
+
+  const command = options === '' ? undefined : `gnt-ha setup ${options}`;
+  return formatRefusal(`Pacemaker could not watch ${node}`, [
+    ...advise(`First ${steps.join(', and ')}`, command),
+    ...advise('Then add the node again.'),
+  ]);
 }
 
 const FOLLOW = 'If another tool made the Pacemaker cluster, use that one. Otherwise run: gnt-ha setup';

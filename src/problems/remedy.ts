@@ -1,0 +1,75 @@
+// What an administrator should do about a problem, as data, and its two forms in plain text.
+
+/** One thing that an administrator can do. */
+export interface RemedyStep {
+  /** A sentence or, if there is a command, the words that lead up to it, without a colon. */
+  readonly text: string;
+  /** A shell command. Words in capitals, such as `NODE`, are placeholders. */
+  readonly command?: string | undefined;
+  /** Where to run the command: the name of a node, or a description such as `the master`. */
+  readonly host?: string | undefined;
+}
+
+/** The steps or alternatives that solve a problem, with the safest first. */
+export type Remedy = readonly RemedyStep[];
+
+/** The host of a command that must run on the Ganeti master, whichever node that is. */
+export const THE_MASTER = 'the master';
+
+/**
+ * Returns a remedy with one step. Spread several into an array to combine them.
+ *
+ * @example
+ * advise('Boot it, then run', 'gnt-ha readmit h3', THE_MASTER)
+ * // Boot it, then run on the master: gnt-ha readmit h3
+ */
+export function advise(text: string, command?: string, host?: string): Remedy {
+  if (command === undefined) return [{ text }];
+  return [host === undefined ? { text, command } : { text, command, host }];
+}
+
+/** Returns a copy of the remedy in which `change` has been applied to every text, command and host. */
+export function mapRemedy(remedy: Remedy, change: (text: string) => string): Remedy {
+  return remedy.flatMap(({ text, command, host }) =>
+    advise(change(text), command && change(command), host && change(host)),
+  );
+}
+
+/** Returns the text with a full stop at its end. */
+export function toSentence(text: string): string {
+  return text.endsWith('.') ? text : `${text}.`;
+}
+
+/** Returns the words of a step without its command, for example `Run on h2:`. */
+export function describeRemedyStep({ text, command, host }: RemedyStep): string {
+  if (command === undefined) return text;
+  return host === undefined ? `${text}:` : `${text} on ${host}:`;
+}
+
+/**
+ * Formats a remedy as one line, for logs and Pacemaker's exit reason.
+ * Whatever follows a command comes after ` # `, so that a shell ignores it if it is copied too.
+ */
+export function formatRemedy(remedy: Remedy): string {
+  const parts = remedy.map((step, index) => {
+    const isLast = index === remedy.length - 1;
+    const words = describeRemedyStep(step);
+
+    if (step.command === undefined) return isLast ? words : toSentence(words);
+    return isLast ? `${words} ${step.command}` : `${words} ${step.command} #`;
+  });
+
+  return parts.join(' ');
+}
+
+/** Formats a remedy for the terminal and for mail. Each command is indented on a line of its own. */
+export function formatRemedyLines(remedy: Remedy): readonly string[] {
+  return remedy.flatMap((step) =>
+    step.command === undefined ? [step.text] : [describeRemedyStep(step), `  ${step.command}`],
+  );
+}
+
+/** Formats a message for the terminal: a sentence on what is wrong, followed by the lines of the remedy. */
+export function formatWithRemedy(text: string, remedy: Remedy): string {
+  return `${toSentence(text)} ${formatRemedyLines(remedy).join('\n')}`.trimEnd();
+}
