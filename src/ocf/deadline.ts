@@ -3,21 +3,22 @@
 import type { Clock, Env, Net, NetResult, Stream } from '../env/env.ts';
 
 /**
- * The time that is left for this call. It ends before Pacemaker's timeout. Otherwise Pacemaker kills the agent, and
- * the reason for the failure is lost. The monotonic clock is used, because a time server may set the wall clock while
- * a host boots.
+ * The time that is left for an action. The deadline is earlier than Pacemaker's timeout, at which the agent
+ * would be killed and the reason for its failure lost. A deadline uses the monotonic clock, because a time
+ * server may set the wall clock while a host boots.
  */
 export interface Deadline {
-  /** Milliseconds left, never negative. */
+  /** Returns the milliseconds that are left, or 0 after the deadline. */
   left(): number;
   /** Returns the smaller of `ms` and the time left, as the timeout of one step. */
   cap(ms: number): number;
 }
 
-/** Ends `marginMs` before Pacemaker's timeout, but leaves at least half of that timeout. */
+/** Starts a deadline that ends `marginMs` before Pacemaker's timeout, but leaves at least half of the timeout. */
 export function deadlineIn(clock: Clock, timeoutMs: number, marginMs = 2_000): Deadline {
   const endMs = clock.monotonic() + Math.max(timeoutMs - marginMs, timeoutMs / 2);
   const left = (): number => Math.max(0, endMs - clock.monotonic());
+
   return { left, cap: (ms) => Math.min(ms, left()) };
 }
 
@@ -38,18 +39,22 @@ export function boundedEnv(env: Env, deadline: Deadline): Env {
 }
 
 function boundedNet(net: Net, deadline: Deadline): Net {
-  const beforeDeadline = async <T>(
+  async function beforeDeadline<T>(
     timeoutMs: number,
     step: (ms: number) => Promise<NetResult<T>>,
-  ): Promise<NetResult<T>> => (deadline.left() <= 0 ? TIME_IS_OVER : await step(deadline.cap(timeoutMs)));
+  ): Promise<NetResult<T>> {
+    if (deadline.left() <= 0) return TIME_IS_OVER;
+    return await step(deadline.cap(timeoutMs));
+  }
+
   return {
     ...net,
     connectUnix: (path, timeoutMs) =>
       beforeDeadline(timeoutMs, async (ms) => {
         const connected = await net.connectUnix(path, ms);
-        return connected.kind === 'failed'
-          ? connected
-          : { kind: 'ok', value: boundedStream(connected.value, deadline) };
+        if (connected.kind === 'failed') return connected;
+
+        return { kind: 'ok', value: boundedStream(connected.value, deadline) };
       }),
     probeTcp: (host, port, timeoutMs) => beforeDeadline(timeoutMs, (ms) => net.probeTcp(host, port, ms)),
     httpGet: (url, timeoutMs) => beforeDeadline(timeoutMs, (ms) => net.httpGet(url, ms)),
@@ -70,8 +75,8 @@ function boundedStream(stream: Stream, deadline: Deadline): Stream {
 }
 
 /**
- * Error code of a network call that was never started, because the time was over. It is no sign that the node is
- * down.
+ * The error code of a network call that was never started, because the deadline had passed.
+ * This error says nothing about whether the other node is up.
  */
 export const NOT_BEGUN = 'ECANCELED';
 

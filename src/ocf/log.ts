@@ -10,44 +10,55 @@ interface BufferedLine {
 
 const PRIORITY = { error: 'err', warning: 'warning', info: 'info', debug: 'debug' } as const;
 
-/** For all lines together. `stop` must be quick, and a syslog that does not answer must not delay it. */
+/** The time that syslog gets for all lines together. A syslog that does not answer must not delay `stop`. */
 const LOGGER_BUDGET_MS = 500;
 
-/**
- * Sends log lines as the shell library of resource-agents does. They go to syslog, but to standard error on a
- * terminal or without `HA_LOGFACILITY`. `HA_LOGFILE` gets a copy. Debug lines are dropped unless `HA_debug` is above
- * 0, or the resource has `debug=true`.
- */
-export function bufferedLog(stderr: {
-  /** Called only if there are lines to write, because Node loads much code for the answer (3 ms). */
+interface StandardError {
+  /** Whether standard error is a terminal. Call this only when needed: Node loads 3 ms of code to answer. */
   isTerminal(): boolean;
   write(text: string): void;
-}) {
-  // An action that logs nothing starts no `logger` process.
+}
+
+/** A log that keeps its lines in memory, so that an action that logs nothing starts no `logger` process. */
+interface BufferedLog {
+  readonly log: (level: LogLevel, message: string) => void;
+  /** Sends the collected lines with a syslog tag such as `agent(instance)[pid]`, and clears them. Never fails. */
+  readonly flush: (env: Env, tag: string) => Promise<void>;
+}
+
+/**
+ * Creates a log that behaves like the shell library of resource-agents. Lines go to syslog, or to standard
+ * error on a terminal or without `HA_LOGFACILITY`. `HA_LOGFILE` gets a copy. Debug lines are dropped unless
+ * `HA_debug` is above 0, or the resource has `debug=true`.
+ */
+export function bufferedLog(stderr: StandardError): BufferedLog {
   const lines: BufferedLine[] = [];
+
   return {
-    log: (level: LogLevel, message: string) => {
+    log: (level, message) => {
       lines.push({ level, message: message.replace(/\s*\n\s*/g, ' ') });
     },
-    /** Sends the collected lines and forgets them. `tag` is for syslog: `agent(instance)[pid]`. Never fails. */
-    flush: async (env: Env, tag: string) => {
+    flush: async (env, tag) => {
       const wanted = lines.splice(0).filter(({ level }) => level !== 'debug' || isDebugEnabled(env));
       if (wanted.length === 0) return;
+
       const facility = env.vars.HA_LOGFACILITY ?? env.vars.HA_logfacility ?? 'none';
       const isForStderr = stderr.isTerminal() || facility === 'none' || facility === '';
       const unsent = isForStderr ? wanted : await sendToSyslog(env, tag, facility, wanted);
-      for (const { level, message } of unsent) stderr.write(`${level.toUpperCase()}: ${message}\n`);
+
+      // Pacemaker logs standard error, so lines that syslog has refused are not lost.
+      for (const line of unsent) stderr.write(formatLine(line));
       copyToFile(env, tag, wanted);
     },
   };
 }
 
-/** Logs the message of a failure as a warning, after `prefix`. For steps whose failure does not stop the caller. */
+/** Logs a warning, beginning with `prefix`, if a step has failed that the caller can do without. */
 export function warnIfFailed({ log }: Pick<Env, 'log'>, result: Attempt, prefix = ''): void {
   if (result.kind === 'failed') log('warning', prefix + result.message);
 }
 
-/** Returns the lines that syslog did not accept. They go to standard error, which Pacemaker logs. */
+/** Sends the lines with one `logger` process for each level, and returns those that syslog did not accept. */
 async function sendToSyslog(
   env: Env,
   tag: string,
@@ -56,31 +67,40 @@ async function sendToSyslog(
 ): Promise<readonly BufferedLine[]> {
   const endMs = env.clock.monotonic() + LOGGER_BUDGET_MS;
   const unsent: BufferedLine[] = [];
+
   for (const level of ['error', 'warning', 'info', 'debug'] as const) {
     const linesOfLevel = lines.filter((line) => line.level === level);
     if (linesOfLevel.length === 0) continue;
+
     const remainingMs = endMs - env.clock.monotonic();
-    const outcome =
-      remainingMs > 0 &&
-      (await env.run({
-        program: 'logger',
-        args: ['--tag', tag, '--priority', `${facility}.${PRIORITY[level]}`],
-        input: linesOfLevel.map(({ message }) => `${level.toUpperCase()}: ${message}\n`).join(''),
-        timeoutMs: remainingMs,
-      }));
-    if (outcome === false || outcome.kind !== 'exited' || outcome.code !== 0) unsent.push(...linesOfLevel);
+    if (remainingMs <= 0) {
+      unsent.push(...linesOfLevel);
+      continue;
+    }
+
+    const outcome = await env.run({
+      program: 'logger',
+      args: ['--tag', tag, '--priority', `${facility}.${PRIORITY[level]}`],
+      input: linesOfLevel.map(formatLine).join(''),
+      timeoutMs: remainingMs,
+    });
+    if (outcome.kind !== 'exited' || outcome.code !== 0) unsent.push(...linesOfLevel);
   }
+
   return unsent;
 }
 
 function copyToFile(env: Env, tag: string, lines: readonly BufferedLine[]): void {
   const file = env.vars.HA_LOGFILE;
   if (file === undefined || !file.startsWith('/')) return;
+
   const stamp = new Date(env.clock.now()).toISOString();
-  env.files.append(
-    file,
-    lines.map(({ level, message }) => `${tag}:\t${stamp} ${level.toUpperCase()}: ${message}\n`).join(''),
-  );
+  const text = lines.map((line) => `${tag}:\t${stamp} ${formatLine(line)}`).join('');
+  env.files.append(file, text);
+}
+
+function formatLine({ level, message }: BufferedLine): string {
+  return `${level.toUpperCase()}: ${message}\n`;
 }
 
 function isDebugEnabled(env: Env): boolean {

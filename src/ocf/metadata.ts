@@ -5,7 +5,7 @@
  * of complete sentences, without markup.
  */
 export interface AgentDescription {
-  /** Must be the file name of the agent. Otherwise Pacemaker and pcs do not find it. */
+  /** The agent's file name, by which Pacemaker and pcs find it. */
   readonly name: string;
   readonly shortdesc: string;
   readonly longdesc: readonly string[];
@@ -14,19 +14,20 @@ export interface AgentDescription {
   readonly examples: { readonly crmsh: string; readonly pcs: string };
 }
 
+/** A parameter of an OCF agent, as its metadata describes it. */
 export interface ParameterDescription {
   readonly name: string;
   readonly shortdesc: string;
   /**
-   * Must also name the allowed values and the default, because `pcs resource describe` does not show them. The OCF
-   * 1.1 type `select` would list the values, but the DTD of ocf-tester rejects it.
+   * The full description, which must name the allowed values and the default: `pcs resource describe` shows
+   * neither. The OCF 1.1 type `select` would list the values, but the DTD of ocf-tester rejects it.
    */
   readonly longdesc: readonly string[];
   readonly type: 'string' | 'boolean' | 'integer';
   readonly default?: string;
 }
 
-/** An action as we recommend it. pcs copies all actions into the configuration of a new resource. */
+/** An action with its recommended settings, which pcs copies into the configuration of a new resource. */
 export interface ActionDescription {
   readonly name:
     | 'start'
@@ -37,11 +38,11 @@ export interface ActionDescription {
     | 'notify'
     | 'meta-data'
     | 'validate-all';
-  /** The recommended minimum. */
+  /** The shortest recommended timeout. */
   readonly timeoutSeconds: number;
-  /** Only for recurring actions. */
+  /** The interval of a recurring action. */
   readonly intervalSeconds?: number;
-  /** For `monitor` of a promotable agent. Each role needs its own monitor, with a different interval. */
+  /** The role that a monitor of a promotable agent applies to. Each role needs a different interval. */
   readonly role?: 'Promoted' | 'Unpromoted';
   readonly depth?: number;
 }
@@ -60,46 +61,48 @@ export function metadataXml(agent: AgentDescription): string {
     '<!DOCTYPE resource-agent SYSTEM "ra-api-1.dtd">',
     `<resource-agent name="${escapeXml(agent.name)}">`,
     '<version>1.1</version>',
-    element('longdesc', paragraphs(agent.longdesc)),
-    element('shortdesc', agent.shortdesc),
+    formatElement('longdesc', joinParagraphs(agent.longdesc)),
+    formatElement('shortdesc', agent.shortdesc),
     '',
     '<parameters>',
-    ...agent.parameters.map(parameter),
+    ...agent.parameters.map(formatParameter),
     '</parameters>',
     '',
     '<actions>',
-    ...agent.actions.map(action),
+    ...agent.actions.map(formatAction),
     '</actions>',
     '</resource-agent>',
     '',
   ].join('\n');
 }
 
-function parameter(described: ParameterDescription): string {
+function formatParameter(described: ParameterDescription): string {
   const fallback = described.default === undefined ? '' : ` default="${escapeXml(described.default)}"`;
+
   return [
     `<parameter name="${escapeXml(described.name)}" unique="0" required="0">`,
-    element('longdesc', paragraphs(described.longdesc)),
-    element('shortdesc', described.shortdesc),
+    formatElement('longdesc', joinParagraphs(described.longdesc)),
+    formatElement('shortdesc', described.shortdesc),
     `<content type="${described.type}"${fallback}/>`,
     '</parameter>',
     '',
   ].join('\n');
 }
 
-function action(described: ActionDescription): string {
+function formatAction(described: ActionDescription): string {
   const attributes = [`name="${described.name}"`, `timeout="${described.timeoutSeconds}s"`];
   if (described.intervalSeconds !== undefined) attributes.push(`interval="${described.intervalSeconds}s"`);
   if (described.role !== undefined) attributes.push(`role="${described.role}"`);
   if (described.depth !== undefined) attributes.push(`depth="${described.depth}"`);
+
   return `<action ${attributes.join(' ')}/>`;
 }
 
-function element(name: string, text: string): string {
+function formatElement(name: string, text: string): string {
   return `<${name} lang="en">${escapeXml(text)}</${name}>`;
 }
 
-function paragraphs(texts: readonly string[]): string {
+function joinParagraphs(texts: readonly string[]): string {
   return texts.length > 1 ? `\n${texts.join('\n\n')}\n` : texts.join('');
 }
 

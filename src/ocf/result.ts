@@ -13,19 +13,19 @@ export const ExitCode = {
   args: 2,
   unimplemented: 3,
   permission: 4,
-  /** Hard error. From a probe it means that the resource cannot run on this node. */
+  /** Hard error: something is not installed. After a probe, Pacemaker keeps the resource off this node. */
   installed: 5,
-  /** Fatal error: Pacemaker stops the resource on all nodes. Only for parameters that are wrong on every node. */
+  /** Fatal error: a parameter is wrong on every node, so Pacemaker stops the resource everywhere. */
   configured: 6,
-  /** Only from `monitor`, and only if this node certainly does not have the role. */
+  /** This node certainly does not have the role. Only `monitor` returns this code. */
   notRunning: 7,
-  /** From `monitor` of a promotable resource: this node has the role. */
+  /** This node has the promoted role. Only `monitor` of a promotable resource returns this code. */
   runningPromoted: 8,
   /** This node has the role, but the role does not work. */
   failedPromoted: 9,
   /** The resource works, but an administrator should check something. Pacemaker shows this and does nothing. */
   degraded: 190,
-  /** Like `degraded`, for the promoted instance of a promotable resource. */
+  /** The promoted instance of a resource works, but an administrator should check something. */
   degradedPromoted: 191,
 } as const;
 
@@ -36,7 +36,7 @@ export type ActionResult = (
   | { readonly code: 0 | 7 | 8; readonly reason?: Problem }
   | { readonly code: Exclude<ExitCode, 0 | 7 | 8>; readonly reason: Problem }
 ) & {
-  /** All that a monitor has found itself, if that is not just `reason`. */
+  /** All problems that a monitor has found, if there are others than `reason`. */
   readonly found?: readonly Problem[];
 };
 
@@ -44,12 +44,12 @@ export const SUCCESS: ActionResult = { code: ExitCode.success };
 
 export const NOT_RUNNING: ActionResult = { code: ExitCode.notRunning };
 
-/** Not running, with a message for the administrator. Pacemaker shows it if the resource should be running. */
+/** Returns "not running" with a reason, which Pacemaker shows if the resource should be running. */
 export function notRunning(reason: Problem): ActionResult {
   return { code: ExitCode.notRunning, reason };
 }
 
-/** A failure. Use another code than `generic` only if Pacemaker must recover in another way. */
+/** Returns a failed result. Pass an exit code only if Pacemaker must recover differently than from `generic`. */
 export function actionFailure(
   code: ReasonCode,
   text: string,
@@ -58,26 +58,32 @@ export function actionFailure(
   return { code: exit, reason: { code, text } };
 }
 
+/** Returns a generic failure with the problem as its exit reason. */
 export function failureFor(reason: Problem): ActionResult {
   return { code: ExitCode.generic, reason };
 }
 
-/** Success, with a problem that Pacemaker shows but does not act on. */
+/** Returns a success with a problem that Pacemaker shows but does not act on. */
 export function degraded(reason: Problem): ActionResult {
   return { code: ExitCode.degraded, reason };
 }
 
-/** Whether Pacemaker takes the result for a failure. `notRunning` is one only if the resource should run. */
+const NON_FAILURE_CODES: readonly ExitCode[] = [
+  ExitCode.success,
+  ExitCode.notRunning,
+  ExitCode.runningPromoted,
+  ExitCode.degraded,
+  ExitCode.degradedPromoted,
+];
+
+/** Whether the result is an error. "Not running" does not count, because the resource may be meant to be stopped. */
 export function isFailure(
   result: ActionResult,
 ): result is Extract<ActionResult, { readonly reason: Problem }> {
-  const { success, notRunning, runningPromoted, degraded, degradedPromoted } = ExitCode;
-  return ![success, notRunning, runningPromoted, degraded, degradedPromoted].some(
-    (code) => code === result.code,
-  );
+  return !NON_FAILURE_CODES.includes(result.code);
 }
 
-/** Pacemaker keeps only this many bytes of an exit reason (2.1.5, measured). */
+/** The length at which Pacemaker truncates an exit reason (observed with Pacemaker 2.1.5). */
 export const MAX_EXIT_REASON_BYTES = 128;
 
 /** Whether the reason is too long for Pacemaker. The complete text then goes to the log. */
@@ -85,15 +91,20 @@ export function isReasonTooLong(reason: Problem): boolean {
   return Buffer.byteLength(formatProblem(reason)) > MAX_EXIT_REASON_BYTES;
 }
 
-/** Returns the line for standard error that Pacemaker shows as exit reason. A long text is cut, and the remedy stays. */
+/** Returns the line for standard error that Pacemaker shows as the exit reason, shortened if necessary. */
 export function exitReasonLine(reason: Problem): string {
-  return `ocf-exit-reason:${isReasonTooLong(reason) ? shortenReason(reason) : formatProblem(reason)}`;
+  const text = isReasonTooLong(reason) ? shortenReason(reason) : formatProblem(reason);
+  return `ocf-exit-reason:${text}`;
 }
 
-/** If a remedy leaves fewer bytes for what is wrong, it is left out, because half a command is worse than none. */
+/** The room that a shortened exit reason must leave for the code and the description of the problem. */
 const MIN_SHOWN_BYTES = 20;
 
-/** The further codes outrank the remedy: one of them may be the only sign in Pacemaker that a recovery is stuck. */
+/**
+ * Fits a problem into an exit reason by truncating its description. A remedy that does not fit is replaced by
+ * a pointer to `gnt-ha`, because half a command is worse than none. The further codes take precedence over
+ * the remedy: one of them may be the only sign in Pacemaker that a recovery is stuck.
+ */
 function shortenReason(reason: Problem): string {
   const { furtherCodes = [], ...problem } = reason;
   const head = formatProblem({ ...problem, remedy: [] });
@@ -106,10 +117,11 @@ function shortenReason(reason: Problem): string {
   const tail =
     [codes + remedy, codes + pointer].find((text) => roomBeside(text) >= MIN_SHOWN_BYTES) ?? pointer;
 
-  return `${cut(head, roomBeside(tail))}...${tail}`.replace(/\.{4,}/, '...');
+  return `${truncate(head, roomBeside(tail))}...${tail}`.replace(/\.{4,}/, '...');
 }
 
-function cut(text: string, bytes: number): string {
+/** Truncates a text to a number of UTF-8 bytes, without leaving part of a character at its end. */
+function truncate(text: string, bytes: number): string {
   return Buffer.from(text)
     .subarray(0, bytes)
     .toString('utf8')
@@ -117,7 +129,11 @@ function cut(text: string, bytes: number): string {
     .trimEnd();
 }
 
-/** The failure of any action on a node without Ganeti. `consequence`: for example `the role was not started`. */
+/**
+ * Returns the failure of an action on a node without Ganeti.
+ *
+ * @param consequence What was not done, for example `the role was not started`.
+ */
 export function notInstalled(consequence: string): ActionResult {
   return actionFailure(
     Reason.ganetiNotInstalled,

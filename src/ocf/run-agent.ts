@@ -25,6 +25,7 @@ export interface ActionContext {
   readonly simulations: Simulations;
 }
 
+/** The function that carries out one OCF action, such as `start` or `monitor`. */
 export type ActionHandler = (context: ActionContext) => Promise<ActionResult>;
 
 /** An OCF agent. The code of an action is loaded only when the action is called. */
@@ -32,13 +33,13 @@ export interface Agent {
   readonly name: string;
   metadata(): Promise<string>;
   readonly actions: Readonly<Record<string, () => Promise<ActionHandler>>>;
-  /** The minimum that `stop` must do: record that the role does not run here. Used if the handler of `stop` fails. */
+  /** Loads the fallback for a `stop` handler that throws. The fallback only records that the role is stopped. */
   readonly giveUp: () => Promise<(env: Env) => Attempt>;
-  /** Makes known what an action has found, beside the one line that Pacemaker keeps. */
+  /** Publishes all problems that an action has found, since Pacemaker keeps only one line. */
   readonly publish?: (env: Env, call: OcfCall, result: ActionResult) => void;
 }
 
-/** Output and exit code of the process. Standard output is only for `meta-data` and usage. */
+/** The output and the exit code of the agent's process. Only `meta-data` and `usage` write to standard output. */
 export interface AgentOutput {
   readonly code: ExitCode;
   readonly stdout: string;
@@ -51,51 +52,60 @@ export interface AgentOutput {
  */
 export async function runAgent(agent: Agent, env: Env, args: readonly string[]): Promise<AgentOutput> {
   const call = readCall(agent.name, args, env.vars);
+
   if (call.action === 'meta-data') {
     return { code: ExitCode.success, stdout: await agent.metadata(), stderr: '' };
   }
   if (['usage', 'help', '--help', '-h'].includes(call.action)) {
-    return { code: ExitCode.success, stdout: usage(agent), stderr: '' };
+    return { code: ExitCode.success, stdout: formatUsage(agent), stderr: '' };
   }
+
   const result = await runAction(agent, env, call);
   agent.publish?.(env, call, result);
+
   return toOutput(env, result);
 }
 
 async function runAction(agent: Agent, env: Env, call: OcfCall): Promise<ActionResult> {
   const load = Object.hasOwn(agent.actions, call.action) ? agent.actions[call.action] : undefined;
-  if (load === undefined) {
-    const named = call.action === '' ? 'No action was given' : `The action ${call.action} is not implemented`;
-    return {
-      code: ExitCode.unimplemented,
-      reason: {
-        code: Reason.unknownAction,
-        text: `${named}; nothing was done.`,
-        remedy: advise(usage(agent).trimEnd()),
-      },
-    };
-  }
+  if (load === undefined) return refuseUnknownAction(agent, call);
+
+  // `stop` ignores an invalid parameter, because Pacemaker fences a node on which `stop` fails.
   const isStop = call.action === 'stop';
-  // Pacemaker fences a node if `stop` fails.
-  if (!isStop && !['stopped', 'error'].includes(call.nonCandidate)) {
+  const isParameterValid = ['stopped', 'error'].includes(call.nonCandidate);
+  if (!isStop && !isParameterValid) {
     const text = `non_candidate=${call.nonCandidate} is neither stopped nor error; nothing was done`;
-    return { code: ExitCode.configured, reason: { code: Reason.invalidParameter, text } };
+    return actionFailure(Reason.invalidParameter, text, ExitCode.configured);
   }
-  if (env.host.uid !== 0 && env.vars.GANETI_HA_ROOT === undefined && call.action !== 'validate-all') {
+
+  const needsRoot = env.vars.GANETI_HA_ROOT === undefined && call.action !== 'validate-all';
+  if (needsRoot && env.host.uid !== 0) {
     return actionFailure(Reason.notRoot, `${call.action} needs root; nothing was done.`, ExitCode.permission);
   }
+
   const simulations = readSimulations(env, agent.name);
-  for (const file of simulations.refused) env.log('warning', `GNH010 simulation file refused: ${file}`);
+  for (const file of simulations.refused) {
+    env.log('warning', `${Reason.simulationFileRefused} simulation file refused: ${file}`);
+  }
+
   const context = { env, call, simulations };
   try {
     return await runWithSimulations(await load(), context);
   } catch (error) {
-    const result = internalError(env, call, error);
+    const result = reportInternalError(env, call, error);
     return isStop ? await stopAfterError(agent, load, context) : result;
   }
 }
 
-/** An action that has met a simulated condition, and then fails, has failed because of that condition. */
+function refuseUnknownAction(agent: Agent, { action }: OcfCall): ActionResult {
+  const what = action === '' ? 'No action was given' : `The action ${action} is not implemented`;
+  const text = `${what}; nothing was done.`;
+  const remedy = advise(formatUsage(agent).trimEnd());
+
+  return { code: ExitCode.unimplemented, reason: { code: Reason.unknownAction, text, remedy } };
+}
+
+/** Runs a handler, and marks its failure as simulated if the handler has met a simulated condition. */
 async function runWithSimulations(handler: ActionHandler, context: ActionContext): Promise<ActionResult> {
   let isMet = false;
   const active: Simulations['active'] = (condition) => {
@@ -103,34 +113,45 @@ async function runWithSimulations(handler: ActionHandler, context: ActionContext
     isMet ||= text !== undefined;
     return text;
   };
+
   const result = await handler({ ...context, simulations: { ...context.simulations, active } });
-  return isMet && isFailure(result) ? { ...result, reason: { ...result.reason, isSimulated: true } } : result;
+  if (!isMet || !isFailure(result)) return result;
+
+  return { ...result, reason: { ...result.reason, isSimulated: true } };
 }
 
-/** Pacemaker fences a node if `stop` fails. So an internal error is only logged, and `stop` succeeds. */
+/** Completes a `stop` whose handler has thrown. Errors are only logged, because a failed `stop` means fencing. */
 async function stopAfterError(
   agent: Agent,
   load: () => Promise<ActionHandler>,
   context: ActionContext,
 ): Promise<ActionResult> {
   const { env, call } = context;
+
   try {
     // Try again, because without quorum the master daemons may still have to be stopped.
-    return await (await load())({ ...context, simulations: NO_SIMULATIONS });
+    const stop = await load();
+    return await stop({ ...context, simulations: NO_SIMULATIONS });
   } catch (error) {
-    internalError(env, call, error);
+    reportInternalError(env, call, error);
   }
+
   try {
-    const given = (await agent.giveUp())(env);
-    if (given.kind === 'failed') env.log('warning', `GNH008 stopped, but not recorded: ${given.message}`);
+    const recordStop = await agent.giveUp();
+    const recorded = recordStop(env);
+    if (recorded.kind === 'failed') {
+      env.log('warning', `${Reason.runStateUnwritable} stopped, but not recorded: ${recorded.message}`);
+    }
   } catch (error) {
-    internalError(env, call, error);
+    reportInternalError(env, call, error);
   }
+
   return SUCCESS;
 }
 
-function internalError(env: Env, call: OcfCall, error: unknown): ActionResult {
-  env.log('error', `GNH011 internal error in ${call.action}: ${stackOf(error)}`);
+function reportInternalError(env: Env, call: OcfCall, error: unknown): ActionResult {
+  env.log('error', `${Reason.internalError} internal error in ${call.action}: ${stackOf(error)}`);
+
   return actionFailure(
     Reason.internalError,
     `Internal error in ${call.action} (${messageOf(error)}); it was not completed.`,
@@ -139,10 +160,12 @@ function internalError(env: Env, call: OcfCall, error: unknown): ActionResult {
 
 function toOutput(env: Env, { code, reason }: ActionResult): AgentOutput {
   if (reason === undefined) return { code, stdout: '', stderr: '' };
+
   if (isReasonTooLong(reason)) env.log('warning', formatProblem(reason));
   return { code, stdout: '', stderr: `${exitReasonLine(reason)}\n` };
 }
 
-function usage(agent: Agent): string {
-  return `usage: ${agent.name} {${[...Object.keys(agent.actions), 'meta-data', 'usage'].join('|')}}\n`;
+function formatUsage(agent: Agent): string {
+  const actions = [...Object.keys(agent.actions), 'meta-data', 'usage'];
+  return `usage: ${agent.name} {${actions.join('|')}}\n`;
 }

@@ -5,8 +5,8 @@ import { isoSeconds } from '../env/format.ts';
 import { SIMULATE_DIR } from '../env/paths.ts';
 
 /**
- * Problems that can be simulated. Proof that a node is dead cannot be simulated: the agents would act on a living
- * node.
+ * The faults that can be simulated. Proof that a node is dead is deliberately missing, because the agents
+ * would then act on a running node.
  */
 export const CONDITIONS = [
   'monitor-fails',
@@ -24,105 +24,145 @@ type SimulatedCondition = (typeof CONDITIONS)[number];
 
 /** The simulation files that are active for one agent on this host. */
 export interface Simulations {
-  /** Returns a text that starts with `SIMULATED`, or undefined if this condition is not simulated. */
+  /** Returns a sentence that names the file which simulates the condition, or undefined if there is none. */
   active(condition: SimulatedCondition): string | undefined;
-  /** Refused files, each with the reason. They have no effect. */
+  /** A message for each file that was refused and has no effect. */
   readonly refused: readonly string[];
 }
 
-/** For a file without a time in it. Starts at the modification time of the file. */
+/** How long a simulation lasts after its file was modified, unless the file specifies a time. */
 const DEFAULT_LIFETIME_MS = 10 * 60 * 1000;
 
-/** The maximum for all files. A simulation that was forgotten must end within a day. */
+/** The longest that any simulation lasts, so that a forgotten one ends within a day. */
 const MAX_LIFETIME_MS = 24 * 3_600_000;
 
-/** A file name can start with one of these and a dot. The file is then only for this agent. */
+/** The agents to which a file named `AGENT.CONDITION` can restrict a simulation. */
 const AGENTS = ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable'];
 
 export const NO_SIMULATIONS: Simulations = { active: () => undefined, refused: [] };
 
 /**
- * Reads the simulation files for one agent. `CONDITION` is for all agents, `AGENT.CONDITION` for one. Files and
- * directory must belong to root and be writable only by root: a simulation can stop the whole cluster. Never throws,
- * because Pacemaker fences a node if `stop` fails.
+ * Reads the simulation files for one agent. A file named `CONDITION` applies to all agents, and one named
+ * `AGENT.CONDITION` to that agent. The files and their directory must belong to root and be writable only by
+ * root, because a simulation can stop the whole cluster. Never throws: Pacemaker fences a node if `stop` fails.
  */
 export function readSimulations(env: Env, agentName: string): Simulations {
+  const { sources, refused } = readDirectory(env, agentName);
+
+  return {
+    active: (condition) => (sources.has(condition) ? `Caused by ${sources.get(condition)}.` : undefined),
+    refused,
+  };
+}
+
+/** Returns a sentence for each simulation that is active on this host, for any agent. */
+export function listAllSimulations(env: Env): readonly string[] {
+  const texts = new Set<string>();
+
+  for (const agent of AGENTS) {
+    const { sources } = readDirectory(env, agent);
+    for (const condition of CONDITIONS) {
+      if (sources.has(condition)) texts.add(`SIMULATED by ${sources.get(condition)}.`);
+    }
+  }
+
+  return [...texts];
+}
+
+interface SimulationDirectory {
+  /** The file and the expiry of each active condition, in the form `PATH until TIME`. */
+  readonly sources: ReadonlyMap<SimulatedCondition, string>;
+  readonly refused: readonly string[];
+}
+
+function readDirectory(env: Env, agentName: string): SimulationDirectory {
+  const sources = new Map<SimulatedCondition, string>();
   const refused: string[] = [];
-  const active = new Map<string, string>();
+
   try {
     const names = env.files.list(SIMULATE_DIR);
-    if (names.length === 0) return NO_SIMULATIONS;
+    if (names.length === 0) return { sources, refused };
+
     const folder = env.files.lstat(SIMULATE_DIR);
     for (const name of names) {
-      const seen = readOne(env, agentName, name, folder);
-      if (typeof seen === 'string') {
-        refused.push(seen);
-      } else if (seen !== undefined) {
-        active.set(seen.condition, seen.text);
-      }
+      const file = readSimulationFile(env, agentName, name, folder);
+      if (file.kind === 'refused') refused.push(file.message);
+      if (file.kind === 'active') sources.set(file.condition, file.source);
     }
   } catch (error) {
     refused.push(`${SIMULATE_DIR} could not be read: ${String(error)}`);
   }
-  return { active: (condition) => active.get(condition), refused };
+
+  return { sources, refused };
 }
 
-/** Returns the text of each simulation that is active on this host, for any agent. */
-export function listAllSimulations(env: Env): readonly string[] {
-  const texts = AGENTS.map((agent) => readSimulations(env, agent)).flatMap(({ active }) =>
-    CONDITIONS.flatMap((condition) => active(condition) ?? []),
-  );
-  return [...new Set(texts)];
+type SimulationFile =
+  | { readonly kind: 'active'; readonly condition: SimulatedCondition; readonly source: string }
+  | { readonly kind: 'refused'; readonly message: string }
+  | { readonly kind: 'ignored' };
+
+const IGNORED: SimulationFile = { kind: 'ignored' };
+
+function refuse(message: string): SimulationFile {
+  return { kind: 'refused', message };
 }
 
-/** Returns the active simulation, or why the file is refused. Undefined for a file that is ignored. */
-function readOne(env: Env, agentName: string, name: string, folder: StatResult) {
-  // Editors leave such files behind.
-  if (name.startsWith('.')) return undefined;
+function readSimulationFile(env: Env, agentName: string, name: string, folder: StatResult): SimulationFile {
+  // Editors leave hidden files behind.
+  if (name.startsWith('.')) return IGNORED;
+
   const path = `${SIMULATE_DIR}/${name}`;
   const forAgent = AGENTS.find((agent) => name.startsWith(`${agent}.`));
   const condition = CONDITIONS.find((known) => name === (forAgent ? `${forAgent}.${known}` : known));
   if (condition === undefined) {
-    return `${path} is not the name of a condition; known: ${CONDITIONS.join(', ')}`;
+    return refuse(`${path} is not the name of a condition; known: ${CONDITIONS.join(', ')}`);
   }
-  if (forAgent !== undefined && forAgent !== agentName) return undefined;
-  if (
-    !isTrusted(folder, 'directory', env.host.uid) ||
-    !isTrusted(env.files.lstat(path), 'file', env.host.uid)
-  ) {
-    return `${path} must be a regular file of root, in a folder of root; only root may write to both`;
+  if (forAgent !== undefined && forAgent !== agentName) return IGNORED;
+
+  const { uid } = env.host;
+  const isProtected = isTrusted(folder, 'directory', uid) && isTrusted(env.files.lstat(path), 'file', uid);
+  if (!isProtected) {
+    return refuse(`${path} must be a regular file of root, in a folder of root; only root may write to both`);
   }
+
   const content = env.files.read(path);
-  if (content.kind === 'missing') return undefined;
-  if (content.kind === 'unreadable') return `${path}: ${content.message}`;
+  if (content.kind === 'missing') return IGNORED;
+  if (content.kind === 'unreadable') return refuse(`${path}: ${content.message}`);
+
   const nowMs = env.clock.now();
   if (content.mtimeMs > nowMs + MAX_LIFETIME_MS) {
-    return `${path} has a time in the future, so its end is not known`;
+    return refuse(`${path} has a time in the future, so its end is not known`);
   }
+
   const untilMs = Math.min(readExpiry(content.text, content.mtimeMs), content.mtimeMs + MAX_LIFETIME_MS);
-  if (untilMs <= nowMs) return undefined;
-  const text = `SIMULATED by ${path} until ${isoSeconds(untilMs)}.`;
-  return { condition, text };
+  if (untilMs <= nowMs) return IGNORED;
+
+  return { kind: 'active', condition, source: `${path} until ${isoSeconds(untilMs)}` };
 }
 
+/** Whether a file or directory belongs to root or to `uid`, and nobody else may write to it. */
 function isTrusted(stat: StatResult, kind: 'file' | 'directory', uid: number): boolean {
   return stat.kind === kind && (stat.uid === 0 || stat.uid === uid) && (stat.mode & 0o022) === 0;
 }
 
 /**
- * Returns when a file ends, in milliseconds since the epoch. The file may contain `until 2026-01-31T12:00:00Z` or
- * `for 30m` (s, m or h after its modification time). All other lines are notes. The result can be infinite.
+ * Returns when a simulation expires, in milliseconds since the epoch; the result can be infinite.
+ * Its file may contain `until 2026-01-31T12:00:00Z` or `for 30m` (s, m or h after the modification time).
+ * All other lines are ignored.
  */
 function readExpiry(content: string, mtimeMs: number): number {
   for (const line of content.split('\n')) {
-    const time = Date.parse(/^until\s+(\S+)$/.exec(line.trim())?.[1] ?? '');
-    if (!Number.isNaN(time)) return time;
+    const untilMs = Date.parse(/^until\s+(\S+)$/.exec(line.trim())?.[1] ?? '');
+    if (!Number.isNaN(untilMs)) return untilMs;
+
     const span = /^for\s+(\d+)\s*([smh])\s*$/.exec(line.trim());
-    if (span?.[1] !== undefined) return mtimeMs + Number(span[1]) * unitMs(span[2]);
+    if (span?.[1] !== undefined) return mtimeMs + Number(span[1]) * toUnitMs(span[2]);
   }
+
   return mtimeMs + DEFAULT_LIFETIME_MS;
 }
 
-function unitMs(unit: string | undefined): number {
-  return unit === 'h' ? 3_600_000 : unit === 'm' ? 60_000 : 1_000;
+function toUnitMs(unit: string | undefined): number {
+  if (unit === 'h') return 3_600_000;
+  return unit === 'm' ? 60_000 : 1_000;
 }

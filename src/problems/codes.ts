@@ -1,6 +1,6 @@
 // The names by which the program refers to its reason codes.
 
-/** The reason codes by name. Administrators see the code, and `reasons.ts` says what each one means. */
+/** The reason codes by name. Administrators see the code, and `meanings/` says what each one means. */
 export const Reason = {
   unknownAction: 'GNH001',
   invalidParameter: 'GNH002',

@@ -5,32 +5,32 @@ import { REMEDIES } from './remedies.ts';
 import { formatRemedy, formatWithRemedy, mapRemedy, type Remedy } from './remedy.ts';
 
 /**
- * Something that is wrong. No code reads its texts: it tests the code and the subject.
- * Without a subject the problem is about the whole cluster, or about the node whose agent has found it.
+ * Something that is wrong in the cluster. Logic tests the code, the cause and the subject, never the wording.
+ * A problem without a subject concerns the whole cluster, or the node whose agent has found it.
  */
 export interface Problem {
   readonly code: ReasonCode;
-  /** One line on what is wrong. */
+  /** A one-line description of what is wrong. */
   readonly text: string;
-  /** One line on what to do, with the safe remedy first. Read it with `remedyOf`, which knows the code's default. */
+  /** What to do, if that differs from the default of the code. Read the remedy with `remedyOf`. */
   readonly remedy?: Remedy | undefined;
   /** A key for what has caused the problem. Problems with the same code and cause are shown as one. */
   readonly cause?: string | undefined;
   /** The codes of other problems that the same monitor has found. Pacemaker shows only one problem. */
   readonly furtherCodes?: readonly ReasonCode[];
-  /** Ganeti's name of the node that it is about. */
+  /** Ganeti's name of the affected node. */
   readonly node?: string | undefined;
-  /** The instances that it is about. The text may name only the first. */
+  /** The affected instances, of which the text may name only the first. */
   readonly instances?: readonly string[] | undefined;
-  /** The job that it is about. */
+  /** The ID of the affected Ganeti job. */
   readonly job?: number | undefined;
-  /** Any other subject, such as a tag, a receiver of notifications, or a line of `gnt-ha check`. */
+  /** A subject that is no node, instance or job, such as a tag, a notification receiver or a check's ID. */
   readonly topic?: string | undefined;
-  /** Since when its finder has found it, in milliseconds since the epoch. Missing if it follows from one snapshot. */
+  /** When the problem was first seen, in ms since the epoch. Problems derived from one snapshot have no time. */
   readonly sinceMs?: number | undefined;
-  /** Its text and its remedy quote no person and no script, so they may be shown without a login. */
+  /** Whether the text and the remedy may be shown without a login, because they quote no user and no script. */
   readonly isPublic?: true;
-  /** A simulation file has caused it. */
+  /** Whether a simulation file has caused the problem. */
   readonly isSimulated?: true | undefined;
 }
 
@@ -62,10 +62,9 @@ export function formatProblem(problem: Problem): string {
   const { code, text, isSimulated, furtherCodes = [] } = problem;
   const label = isSimulated === true ? `SIMULATED ${code}` : code;
   const clause = text.trim().replace(/\.$/, '');
+  const remedy = formatRemedy(remedyOf(problem));
 
-  return toOneLine(
-    `${label} ${clause}${formatFurtherCodes(furtherCodes)}. ${formatRemedy(remedyOf(problem))}`,
-  );
+  return toOneLine(`${label} ${clause}${formatFurtherCodes(furtherCodes)}. ${remedy}`);
 }
 
 /** Returns a suffix such as ` (also: GNH204, GNH312)`, or an empty string if there are no codes. */

@@ -3,7 +3,7 @@
 import type { ReasonCode } from './codes.ts';
 import { advise, type Remedy, THE_MASTER } from './remedy.ts';
 
-/** One line each, with the safe remedy first. `remedyOf` replaces NODE, INSTANCE and JOB with the problem's subject. */
+/** The default remedy of each code. `remedyOf` replaces NODE, INSTANCE and JOB with the problem's subject. */
 export const REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH001: advise('Remove this operation from the resource in Pacemaker.'),
   GNH002: advise('Fix the parameter, then run', 'gnt-ha resume'),
