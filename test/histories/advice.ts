@@ -101,7 +101,7 @@ interface Advice {
 
 /** Returns the command lines in the output of status that change something, in their order. */
 function listAdvice(status: string): readonly Advice[] {
-  const lines = status.matchAll(/(?:un on (h\d+)\S*)?: (gnt-\w+ .*?)(?= #|[.,;]? *$|[.,;] )/gm);
+  const lines = status.matchAll(/(?:un on (h\d+)\S*)?:\s+(gnt-\w+ .*?)(?= #|[.,;]? *$|[.,;] )/gm);
 
   return [...lines]
     .filter(([, , line = '']) => !READS_ONLY.test(line) && !NOT_FOLLOWED.test(line))

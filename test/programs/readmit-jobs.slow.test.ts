@@ -138,7 +138,7 @@ describe('gnt-ha readmit', { concurrency: 3 }, () => {
     assertExit(run, 0);
     assert.match(
       run.stderr,
-      /moved away: db\. .*run: ssh h3\.lab\.test lvremove -f vg\/db\.disk0_data vg\/db\.disk0_meta\n/,
+      /moved away: db\. .*run:\n {2}ssh h3\.lab\.test lvremove -f vg\/db\.disk0_data vg\/db\.disk0_meta\n/s,
     );
     assert.ok(noded.functions.every((name) => !name.includes('remove')));
   });
@@ -157,7 +157,7 @@ describe('gnt-ha readmit', { concurrency: 3 }, () => {
       'noded on the node rejects the certificate of this master',
       (_, world) =>
         world.put('/var/lib/ganeti/client.pem', readFileSync(join(CERTIFICATES, 'stranger.pem')), 0o440),
-      /noded .*did not answer.*gnt-node add --readd/,
+      /noded .*did not answer.*gnt-node add --readd/s,
     ],
     [
       'the node is about to be fenced',

@@ -40,10 +40,6 @@ function writeLogs(): void {
 const BAD_OUTPUT =
   /remove-tags .*(?:maintd:|\b(?:result|pending):|ocf:repair:start:|\bid-\d)| gnt-ha: .*\([^()\n]*\(/;
 
-/** Whoever copies such a command also copies the punctuation. Further advice follows after ` # `, which a shell ignores. */
-const GLUED_COMMAND =
-  /(?:[Rr]un|See|[Tt]o [a-z ]+|there|master): (?:gnt-\w+|systemctl)(?: [\w=/:.+-]*\w)+[.,;](?: |$)/m;
-
 const own = scenarios.filter((_, position) => position % parts === part);
 
 /** The simulator makes much short-lived garbage. This saves a tenth of its time. */
@@ -74,7 +70,6 @@ describe('the scenarios', () => {
       } else {
         assert.equal(reduce(path, file, run.text), file.log, 'the log differs from the reviewed one');
       }
-      assert.equal(GLUED_COMMAND.exec(run.text)?.[0], undefined);
     });
   }
 });

@@ -4,7 +4,7 @@ import type { InstanceState } from '../../instances/facts.ts';
 import { isAbsent, toShownState } from '../../instances/rules/health.ts';
 import { findRefusal } from '../../permissions/rules/table.ts';
 import type { Problem } from '../../problems/problem.ts';
-import type { Severity } from '../../problems/reasons.ts';
+import type { Severity } from '../../problems/meanings/meaning.ts';
 import type { HealthState, RepairFacts } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { createRiskLookup, RISKS } from '../../repair/rules/prediction.ts';

@@ -6,6 +6,7 @@ import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CheckStatus } from '../../../src/check/rules/finding.ts';
 import { OWN_MARK } from '../../../src/cluster/rules/hosts-file.ts';
+import { formatRemedy } from '../../../src/problems/remedy.ts';
 import { configureBySetup } from '../configure.ts';
 import { addGuests, listenToGuests } from '../guests/guests.ts';
 import { type Lab, NotYet } from '../lab.ts';
@@ -29,7 +30,9 @@ async function runOnAll(lab: Lab, script: (host: string) => string): Promise<rea
 /** Waits until a line of the check has this status. Returns all lines, each with its status and its remedy. */
 async function readCheck(lab: Lab, id: string, wanted: CheckStatus): Promise<string> {
   const { results } = await waitForLine(lab, id, wanted);
-  return results.map((line) => `${line.status} ${line.id}: ${line.text}. ${line.remedy}`).join('\n');
+  return results
+    .map((line) => `${line.status} ${line.id}: ${line.text}. ${formatRemedy(line.remedy)}`)
+    .join('\n');
 }
 
 function oldAddress(host: string): string {

@@ -130,7 +130,7 @@ async function assertAllSayTheSame(page: Page, mail: Received, killedMs: number)
     const status = await gntHa(host, 'status');
     assert.match(status, /^WARNING: /);
     for (const text of [report.result, ...(report.left ?? [])]) {
-      assert.ok(status.replaceAll(/\.?\n {9,}/g, '. ').includes(text), `${text} in ${status}`);
+      assert.ok(toBareText(status).includes(toBareText(text)), `${text} in ${status}`);
     }
   }
   await page.getByRole('heading', { name: 'The cluster has 2 problems' }).waitFor();
@@ -143,7 +143,7 @@ async function assertAllSayTheSame(page: Page, mail: Received, killedMs: number)
   );
   const remedies = await page.locator('.problems p').allTextContents();
   assert.equal(remedies.length, report.left?.length);
-  for (const remedy of remedies) assert.ok(mail.text.includes(remedy), remedy);
+  for (const remedy of remedies) assert.ok(toBareText(mail.text).includes(toBareText(remedy)), remedy);
   await page.getByRole('link', { name: 'Explain GNH376' }).click();
   await page.getByRole('heading', { name: /^GNH376/ }).waitFor();
   await page.goBack();
@@ -220,3 +220,8 @@ step('the last node says that it has no quorum', async () => {
   assert.equal(subject, `[CRITICAL] ${clusterName}: no quorum`);
   assert.match(text, /^Health at .* UTC, seen from h3: critical/);
 });
+
+/** Removes the white space and the separators in which the outputs of one remedy differ. */
+function toBareText(text: string): string {
+  return text.replaceAll(/[\s.#]/g, '');
+}

@@ -8,6 +8,7 @@ import { checkText } from '../../../src/cli/check.ts';
 import { runCommandLine, SUBCOMMANDS } from '../../../src/cli/main.ts';
 import { hasPassedCheck, hasSettled } from '../../../src/cli/setup-run.ts';
 import { parseDuration, parseTimestamp } from '../../../src/cli/shared.ts';
+import { advise } from '../../../src/problems/remedy.ts';
 import { makeMachine } from '../ganeti/machine.ts';
 
 const machine = makeMachine();
@@ -98,7 +99,7 @@ test('a wrong command line exits with 2, or with 3 for status and check', async 
   }
 });
 
-const WARNING = { id: 'fencing-answer', ...warning('it is stopped', 'Start it') };
+const WARNING = { id: 'fencing-answer', ...warning('it is stopped', advise('Start it')) };
 
 const REPORT = { status: 'warning', results: [WARNING], onlyOnMaster: [] } as const;
 

@@ -28,11 +28,16 @@ export const DECISION_SHAPE = v.strictObject({
 
 const NODE_STATE = v.picklist(['member', 'left', 'fenced', 'lost', 'unknown']);
 
+const REMEDY = v.array(
+  v.strictObject({ text: v.string(), command: v.optional(v.string()), host: v.optional(v.string()) }),
+);
+
 const PROBLEM = v.strictObject({
   code: v.string(),
   severity: v.picklist(['warning', 'critical']),
   text: v.string(),
-  remedy: v.string(),
+  remedy: REMEDY,
+  cause: v.optional(v.string()),
   node: v.optional(v.string()),
   instances: v.optional(v.array(v.string())),
 });
@@ -142,7 +147,7 @@ export const STATUS_SHAPE = v.strictObject({
         }),
       ),
       stopped: v.nullable(v.string()),
-      remedy: v.nullable(v.string()),
+      remedy: v.nullable(REMEDY),
     }),
   ),
   nodes: v.array(
@@ -207,7 +212,7 @@ export const CHECK_SHAPE = v.strictObject({
       id: v.string(),
       status: CHECK_STATUS,
       text: v.string(),
-      remedy: v.string(),
+      remedy: REMEDY,
     }),
   ),
   onlyOnMaster: v.array(v.string()),
@@ -293,7 +298,7 @@ export const INSTANCE_SHAPE = v.strictObject({
     remove: v.optional(v.array(v.string())),
     outcome: v.optional(OUTCOME),
   }),
-  remedy: v.nullable(v.string()),
+  remedy: v.nullable(REMEDY),
   sinceMs: v.nullable(TIMESTAMP),
   jobs: v.array(v.number()),
   unfinished: v.array(v.number()),

@@ -5,6 +5,7 @@ import { describe, it } from 'node:test';
 import * as v from 'valibot';
 import { planText } from '../../../src/cli/repair.ts';
 import { type RepairView, repairStatusText, repairView } from '../../../src/cli/repair-view.ts';
+import { formatRemedy } from '../../../src/problems/remedy.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
 import { listEvents } from '../../../src/repair/round.ts';
 import {
@@ -62,7 +63,10 @@ describe('the status of repairs', () => {
     assert.deepEqual(tagStepOf(allowed).set, [`${P}pending:failover:id-1:${NOW}:`]);
     const [tooLittle] = view([{ tags: [`${P}fix-storage`] }]).instances;
     assert.deepEqual([tooLittle?.state, tagStepOf(tooLittle).outcome], ['not-allowed', 'not-allowed']);
-    assert.match(tooLittle?.remedy ?? '', /change the policy tag of instance web1 to \S+:failover$/);
+    assert.match(
+      formatRemedy(tooLittle?.remedy ?? []),
+      /change the policy tag of instance web1 to \S+:failover$/,
+    );
     const from = { object: 'cluster', name: 'cluster' };
     assert.deepEqual(allowed?.policy, { kind: 'allowed', type: 'failover', from });
   });
@@ -99,7 +103,7 @@ describe('the status of repairs', () => {
     const shown = view([{ tags: [tag] }], { clusterTags: [FAILOVER] });
     const [listed] = shown.instances;
     assert.deepEqual(
-      [listed?.state, listed?.sinceMs, listed?.jobs, listed?.remedy?.split(': ')[1]],
+      [listed?.state, listed?.sinceMs, listed?.jobs, listed?.remedy?.[0]?.command],
       ['failed', SINCE * 1_000, [17, 18], 'gnt-ha repair --retry web1'],
     );
     assert.match(

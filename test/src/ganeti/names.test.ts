@@ -11,6 +11,7 @@ import {
   resolveName,
   toListedSpelling,
 } from '../../../src/ganeti/names.ts';
+import { advise } from '../../../src/problems/remedy.ts';
 
 function node(name: string, ganetiName?: string): NamedNode {
   return { name, attributes: ganetiName === undefined ? {} : { 'ganeti-name': ganetiName } };
@@ -58,7 +59,7 @@ describe('two Pacemaker entries for one node whose id has changed', () => {
       assert.deepEqual(found, {
         kind: 'ambiguous',
         text: `several Pacemaker nodes could be h3.example.com: ${name === 'h3.example.com' ? `${name} (id 33), h3 (id 3)` : `h3 (id 3), ${name} (id 33)`}`,
-        remedy: 'Remove the old entry: gnt-ha resume',
+        remedy: advise('Remove the old entry', 'gnt-ha resume'),
       });
     });
   }
@@ -66,7 +67,7 @@ describe('two Pacemaker entries for one node whose id has changed', () => {
   it('both offline: the remedy is the same, because corosync.conf tells which entry is old', () => {
     const found = match([entry('h3', '3'), entry('h3', '33')], ['h3'], 'h3');
     assert.partialDeepStrictEqual(found, {
-      remedy: 'Remove the old entry: gnt-ha resume',
+      remedy: advise('Remove the old entry', 'gnt-ha resume'),
     });
   });
 

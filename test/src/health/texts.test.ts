@@ -15,7 +15,8 @@ it('the summary of the instances begins with the worst state, and counts an unkn
 
 it('problems that differ only in their node make one line, and another cause keeps its own', () => {
   const problems = Object.entries({ h1: 'ENOSPC', h2: 'EROFS', h10: 'ENOSPC' }).map(
-    ([host, error]) => ({ code: 'GNH376', node: `${host}.test`, text: `${host} has ${error}.` }) as const,
+    ([host, error]) =>
+      ({ code: 'GNH376', node: `${host}.test`, cause: error, text: `${host} has ${error}.` }) as const,
   );
   assert.deepEqual(
     mergeNodeProblems(problems).map(({ text }) => text),

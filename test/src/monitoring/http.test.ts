@@ -7,6 +7,7 @@ import type { HttpAnswer } from '../../../src/env/http-server.ts';
 import { answerRequest, type HttpView } from '../../../src/monitoring/http.ts';
 import type { ShownCluster } from '../../../src/monitoring/metric.ts';
 import { statusPage } from '../../../src/monitoring/page.ts';
+import { advise } from '../../../src/problems/remedy.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
 import { NOW_MS } from '../repair/small-cluster.ts';
 import { failureOf } from '../report/records.ts';
@@ -72,7 +73,7 @@ it('the page shows no text of a script or of a person', () => {
     { at: NOW_MS, trigger: 'notify', event: 'master-stepped-down', text: 'by SECRET' },
   ] as const;
   const incident = { ...INCIDENT, original: { status: 'evacuate', details: 'SECRET' } };
-  const found = [{ code: 'GNH320', text: 'Paused: SECRET', remedy: 'Ask SECRET' }] as const;
+  const found = [{ code: 'GNH320', text: 'Paused: SECRET', remedy: advise('Ask SECRET') }] as const;
   assert.doesNotMatch(get('/ui', viewOf({ events, found, incidents: [incident] })).body, /SECRET/);
 });
 
@@ -148,8 +149,8 @@ describe('the page shows', () => {
 
   it('only the title of a problem that may quote somebody, but the remedy of each instance', () => {
     const found = [
-      { code: 'GNH401', instances: ['web'], text: 'SECRET', remedy: 'Retry' },
-      { code: 'GNH401', instances: ['db'], text: 'db: SECRET', remedy: 'Boot b' },
+      { code: 'GNH401', instances: ['web'], text: 'SECRET', remedy: advise('Retry') },
+      { code: 'GNH401', instances: ['db'], text: 'db: SECRET', remedy: advise('Boot b') },
     ] as const;
     assert.match(
       textOf(clusterView({}, { found })),
@@ -210,7 +211,7 @@ function viewWith(text: string): ShownCluster {
   return seenOf({
     cluster: text,
     found: [
-      { code: 'GNH335', text, remedy: text, isPublic: true },
+      { code: 'GNH335', text, remedy: advise(text, text, text), isPublic: true },
       { code: 'GNH376', text, node: text },
     ],
     instances: [lineOf(text)],

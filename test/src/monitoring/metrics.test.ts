@@ -6,6 +6,7 @@ import { answerRequest, type HttpView } from '../../../src/monitoring/http.ts';
 import type { ShownCluster } from '../../../src/monitoring/metric.ts';
 import { METRICS, metricsText } from '../../../src/monitoring/metrics.ts';
 import { REASONS } from '../../../src/problems/reasons.ts';
+import { advise } from '../../../src/problems/remedy.ts';
 import type { FailureRecord } from '../../../src/report/records.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
 import { NOW } from '../cluster/rules/small-snapshot.ts';
@@ -129,12 +130,12 @@ describe('the metrics of the cluster', () => {
   });
 
   it('give each problem its severity, its subject and a remedy that quotes nobody', () => {
-    const problem = { code: 'GNH430', instances: ['db'], remedy: 'Stop db on b' } as const;
+    const problem = { code: 'GNH430', instances: ['db'], remedy: advise('Stop db on b') } as const;
     const labels = `code="GNH430",severity="critical",planned="false",node="",name="db",reason="${REASONS.GNH430.title}"`;
     assertHas(print(clusterView({}, { found: [{ ...problem, text: 'SECRET' }] })), {
       [`ganeti_ha_problem ${labels},remedy="Stop db on b"`]: 1,
     });
-    const found = [{ code: 'GNH382', text: 'SECRET', remedy: 'SECRET' }] as const;
+    const found = [{ code: 'GNH382', text: 'SECRET', remedy: advise('SECRET') }] as const;
     assert.doesNotMatch(metricsText(clusterView({}, { found })), /SECRET/);
   });
 

@@ -7,6 +7,7 @@ import type { Command, Outcome } from '../../../src/env/env.ts';
 import { addressFamily } from '../../../src/ganeti/addresses.ts';
 import { type CloseResult, closeConnections } from '../../../src/ganeti/changes/connections.ts';
 import { type BlockedNode, blockTraffic, buildRuleset } from '../../../src/nodes/firewall.ts';
+import { formatRemedy } from '../../../src/problems/remedy.ts';
 import { type Machine, makeMachine } from '../ganeti/machine.ts';
 import { printed } from '../pacemaker/fixtures.ts';
 import { situationWith } from '../permissions/situations.ts';
@@ -60,7 +61,7 @@ describe('the block of traffic to fenced nodes', () => {
     assert.ok(refused.kind === 'failed' && refused.reason.includes('Operation not supported'));
     const bare = makeMachine();
     const missing = await blockTraffic(bare.env, situationWith(), [H3]);
-    assert.ok(missing.kind === 'failed' && missing.remedy.includes('nftables'));
+    assert.ok(missing.kind === 'failed' && formatRemedy(missing.remedy).includes('nftables'));
     bare.close();
   });
 

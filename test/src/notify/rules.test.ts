@@ -5,6 +5,7 @@ import { describe, it } from 'node:test';
 import type { ClusterHealth } from '../../../src/health/rules/health.ts';
 import { decideMessages, NO_TIMES, type NotifyFacts } from '../../../src/notify/rules.ts';
 import type { Problem } from '../../../src/problems/problem.ts';
+import { advise } from '../../../src/problems/remedy.ts';
 import type { Logbook } from '../../../src/report/records.ts';
 import { lineOf } from '../monitoring/views.ts';
 import { failureOf } from '../report/records.ts';
@@ -180,7 +181,7 @@ it('the end of a problem names its instance, because another one may be down by 
 
 it('thirty instances with one cause make one notification, which leads with the critical problem and its remedy', () => {
   const instances = Array.from({ length: 30 }, (_, index) => `vm${index}`);
-  const problem: Problem = { code: 'GNH433', instances, text: 'x'.repeat(900), remedy: 'Boot b.' };
+  const problem: Problem = { code: 'GNH433', instances, text: 'x'.repeat(900), remedy: advise('Boot b.') };
   const [message, ...more] = run([[600, { ...withDown(...instances), problems: [DOWN, problem] }]]);
   assert.deepEqual([message?.severity, message?.remedy, more], ['critical', 'Boot b.', []]);
   assert.match(message?.subject ?? '', /^\[CRITICAL\] small: an instance is not running/);

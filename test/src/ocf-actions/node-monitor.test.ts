@@ -5,6 +5,7 @@ import { it } from 'node:test';
 import type { Files } from '../../../src/env/env.ts';
 import { PROBLEMS_DIR, UNCHANGED_FILE } from '../../../src/env/paths.ts';
 import { type Problem, remedyOf } from '../../../src/problems/problem.ts';
+import { formatRemedy } from '../../../src/problems/remedy.ts';
 import { NODE_MONITOR } from '../../../src/state/problems.ts';
 import { parseCluster, parseCommands } from '../../simulator/scenario/cluster.ts';
 import { runScenario } from '../../simulator/scenario/scenario.ts';
@@ -44,5 +45,5 @@ it('another node that is still offline does not hide a stale ConfD', async () =>
 it('during a pause, the remedy for a stopped daemon is to finish the work, not to restart it', async () => {
   const published = await listPublished('10s gnt-ha h1 pause\n15s stop-daemon h2 noded\n70s end\n');
   const problem = published.flat().find(({ code }) => code === 'GNH201');
-  assert.equal(problem && remedyOf(problem), 'When the work is done, run: gnt-ha resume');
+  assert.equal(problem && formatRemedy(remedyOf(problem)), 'When the work is done, run: gnt-ha resume');
 });

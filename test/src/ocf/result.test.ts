@@ -3,32 +3,40 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
-import { addFurtherCodes, exitReasonLine, MAX_EXIT_REASON_BYTES } from '../../../src/ocf/result.ts';
+import { exitReasonLine, MAX_EXIT_REASON_BYTES } from '../../../src/ocf/result.ts';
 import { formatProblem, type Problem, remedyOf } from '../../../src/problems/problem.ts';
 import { isReasonCode, REASONS } from '../../../src/problems/reasons.ts';
+import { advise, formatRemedy } from '../../../src/problems/remedy.ts';
 
 const PREFIX = 'ocf-exit-reason:';
 
 test('an exit reason is one line that starts with its code', () => {
   assert.equal(
-    exitReasonLine({ code: 'GNH108', text: 'The role was moved.\n', remedy: '  Let Pacemaker\tfollow. ' }),
+    exitReasonLine({
+      code: 'GNH108',
+      text: 'The role was moved.\n',
+      remedy: advise('  Let Pacemaker\tfollow. '),
+    }),
     'ocf-exit-reason:GNH108 The role was moved. Let Pacemaker follow.',
   );
 });
 
 test('only the reason of a simulation starts with SIMULATED, whatever the text of another one says', () => {
-  const simulated = { code: 'GNH009', isSimulated: true, remedy: '' } as const;
-  assert.equal(formatProblem({ ...simulated, text: 'SIMULATED by a file.' }), 'SIMULATED GNH009 by a file.');
+  const simulated = { code: 'GNH009', isSimulated: true, remedy: [] } as const;
+  assert.equal(
+    formatProblem({ ...simulated, text: 'Caused by a file.' }),
+    'SIMULATED GNH009 Caused by a file.',
+  );
   assert.equal(formatProblem({ ...simulated, text: 'No (SIMULATED).' }), 'SIMULATED GNH009 No (SIMULATED).');
   assert.equal(
-    formatProblem({ code: 'GNH405', text: 'ocf:repair:SIMULATED:x', remedy: '' }),
+    formatProblem({ code: 'GNH405', text: 'ocf:repair:SIMULATED:x', remedy: [] }),
     'GNH405 ocf:repair:SIMULATED:x.',
   );
 });
 
 test('a long reason keeps its code and its remedy', () => {
   const text = `${'What happened, at length, '.repeat(10)}was bad; nothing was done.`;
-  const line = exitReasonLine({ code: 'GNH006', text, remedy: 'Run: gnt-cluster redist-conf' });
+  const line = exitReasonLine({ code: 'GNH006', text, remedy: advise('Run', 'gnt-cluster redist-conf') });
   assert.match(line, /^ocf-exit-reason:GNH006 What happened.*\.\.\. Run: gnt-cluster redist-conf$/);
 });
 
@@ -37,30 +45,36 @@ test('a remedy with two parts is kept complete', () => {
   const line = exitReasonLine({
     code: 'GNH109',
     text,
-    remedy: 'It heals by itself; else run on h2: gnt-cluster redist-conf',
+    remedy: advise('It heals by itself; else run on h2', 'gnt-cluster redist-conf'),
   });
   assert.ok(line.endsWith('... It heals by itself; else run on h2: gnt-cluster redist-conf'), line);
 });
 
 test('further codes are inserted before the remedy, so that they are not copied with the command', () => {
-  const format = (...codes: string[]) =>
-    formatProblem({ code: 'GNH301', text: addFurtherCodes('It is bad.', codes), remedy: 'Run: crm_mon -1' });
+  const format = (...codes: Problem['code'][]) =>
+    formatProblem({
+      code: 'GNH301',
+      text: 'It is bad.',
+      furtherCodes: codes,
+      remedy: advise('Run', 'crm_mon -1'),
+    });
   assert.equal(format(), 'GNH301 It is bad. Run: crm_mon -1');
   assert.equal(format('GNH204', 'GNH330'), 'GNH301 It is bad (also: GNH204, GNH330). Run: crm_mon -1');
 });
 
 test('further codes stay, even if the remedy has to give way to a pointer', () => {
-  const reported = (remedy: string): string =>
+  const reported = (command: string): string =>
     exitReasonLine({
       code: 'GNH303',
-      text: addFurtherCodes('It is bad '.repeat(20), ['GNH204']),
-      remedy,
+      text: 'It is bad '.repeat(20),
+      furtherCodes: ['GNH204'],
+      remedy: advise('Run', command),
     });
   assert.match(
-    reported('Run: crm_mon -1'),
+    reported('crm_mon -1'),
     /^ocf-exit-reason:GNH303 It is bad .*\.\.\. \(also: GNH204\)\. Run: crm_mon -1$/,
   );
-  const long = `Run: gnt-node ${'x'.repeat(76)}`;
+  const long = `gnt-node ${'x'.repeat(76)}`;
   assert.ok(reported(long).endsWith('... (also: GNH204). See: gnt-ha status'), reported(long));
 });
 
@@ -95,14 +109,14 @@ describe('the default remedy of each code', () => {
     }));
 
   test('is one line that names the subject of the problem', () => {
-    for (const remedy of problems.map(remedyOf)) {
+    for (const remedy of problems.map(remedyOf).map(formatRemedy)) {
       assert.match(remedy, /^[A-Z].{15,}$/);
       assert.doesNotMatch(remedy, /NODE|INSTANCE|JOB/);
     }
   });
 
   test('names no command that gives up data', () => {
-    for (const remedy of problems.map(remedyOf)) {
+    for (const remedy of problems.map(remedyOf).map(formatRemedy)) {
       assert.doesNotMatch(
         remedy,
         /reinstall|--accept-old|--no-voting|--offline|resume-io|lvremove|evidence:lost/,
@@ -111,13 +125,13 @@ describe('the default remedy of each code', () => {
   });
 
   test('is complete in the exit reason, with a node name of 20 characters', () => {
-    const isCut = (problem: Problem) => !exitReasonLine(problem).endsWith(remedyOf(problem));
+    const isCut = (problem: Problem) => !exitReasonLine(problem).endsWith(formatRemedy(remedyOf(problem)));
     assert.deepEqual(problems.filter(isCut).map(remedyOf), []);
   });
 });
 
 test('an exit reason leaves out a remedy that does not fit, and never cuts its command', () => {
-  const remedy = `Run: gnt-ha readmit ${'h'.repeat(120)}`;
+  const remedy = advise('Run', `gnt-ha readmit ${'h'.repeat(120)}`);
   assert.match(
     exitReasonLine({ code: 'GNH433', text: 'db is down', instances: ['db'], remedy }),
     /db is down\.+ See: gnt-ha status$/,

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { formatRemedy } from '../../../src/problems/remedy.ts';
 import { adviseOnInstance } from '../../../src/repair/rules/advice.ts';
 import { describeCause } from '../../../src/repair/rules/problems.ts';
 import { everyCase } from './every-case.ts';
@@ -17,7 +18,7 @@ for (const { placed, cases } of everyCase()) {
   for (const { plan, nodes } of cases) {
     if (plan === undefined || plan.state === 'healthy') continue;
     const cause = describeCause(plan).replaceAll(plan.instance, 'db');
-    const remedy = adviseOnInstance(plan, nodes, undefined).replaceAll(plan.instance, 'db');
+    const remedy = formatRemedy(adviseOnInstance(plan, nodes, undefined)).replaceAll(plan.instance, 'db');
     const isErased = plan.action.kind === 'repair' && plan.action.step === 'reinstall';
     answers.set([cause, remedy, isDataAway, isErased].join(), { cause, remedy, isDataAway, isErased });
   }

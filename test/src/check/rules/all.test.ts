@@ -24,6 +24,7 @@ import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import type { QuorumVotes } from '../../../../src/pacemaker/quorum.ts';
 import type { Schedule } from '../../../../src/pacemaker/scheduler.ts';
 import type { Problem } from '../../../../src/problems/problem.ts';
+import { advise, formatRemedy } from '../../../../src/problems/remedy.ts';
 import type { RepairInstance } from '../../../../src/repair/facts.ts';
 import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
 import { FAULTS } from '../../../lab/drills/check-faults.ts';
@@ -825,7 +826,7 @@ describe('the line links', () => {
 
   it('names a copied address that Ganeti has changed, although its link still works', () => {
     const { text, remedy, isDue } = assess([PRIMARY, OLD], NEW);
-    assert.match(`${text}. ${remedy}`, /: 198.51.100.2 of b\. .*gnt-ha setup$/);
+    assert.match(`${text}. ${formatRemedy(remedy ?? [])}`, /: 198.51.100.2 of b\. .*gnt-ha setup$/);
     assert.equal(isDue, true);
     assert.equal(assess([PRIMARY, OLD], OLD).status, 'ok');
   });
@@ -900,7 +901,7 @@ describe('the check of a cluster', () => {
     const remedyWith = (fencing: Partial<PacemakerSetup['fencing']>) => {
       const setup = { ...SETUP, fencing: { ...SETUP.fencing, ...fencing } };
       const { results } = answerQuestions({ ...HEALTHY, setup, snapshot: { ...HEALTHY.snapshot, ssconf } });
-      return results.find(({ id }) => id === 'fencing')?.remedy ?? '';
+      return formatRemedy(results.find(({ id }) => id === 'fencing')?.remedy ?? []);
     };
     assert.match(remedyWith({}), /setup --mode armed$/);
     assert.match(remedyWith({ devices: [], hasWatchdog: true }), /setup --mode armed$/);
@@ -927,14 +928,17 @@ describe('the check of a cluster', () => {
     const other = [...same, 'ocf:balance:on'];
     assert.equal(answerWith(same, other)?.status, 'ok');
     assert.equal(answerWith(other, same)?.status, 'warning');
-    assert.match(answerWith(other, same)?.remedy ?? '', /--set balance.enabled=false # To revert it/);
+    assert.match(
+      formatRemedy(answerWith(other, same)?.remedy ?? []),
+      /--set balance.enabled=false # To revert it/,
+    );
   });
 
   it('tells the health that a setup is missing on a node that was offline', () => {
     const textWith = (...times: readonly (number | undefined)[]): string => {
       const readiness = answersOf((node) => ({ ...readinessOf(node), setupMs: times[NODES.indexOf(node)] }));
       return verdictOf({ ...HEALTHY, ...master({ readiness }) })
-        .problems.map(({ text, remedy }) => `${text} ${remedy}`)
+        .problems.map(({ text, remedy }) => `${text} ${formatRemedy(remedy ?? [])}`)
         .join();
     };
     assert.match(textWith(1, 2, 2), /has not reached a, .*: gnt-ha setup$/);
@@ -1011,7 +1015,10 @@ describe('the check of a cluster', () => {
     ] as const;
     const snapshot = { ...HEALTHY.snapshot, peers: { peerAnswers, mySerial: undefined } };
     const line = answerQuestions({ ...HEALTHY, snapshot }).results.find(({ id }) => id === 'successor');
-    assert.deepEqual([line?.status, line?.remedy], ['critical', 'Correct the wrong clock: timedatectl']);
+    assert.deepEqual(
+      [line?.status, line?.remedy],
+      ['critical', advise('Correct the wrong clock', 'timedatectl')],
+    );
     assert.match(line?.text ?? '', /the clock of b is 600 s ahead/);
   });
 

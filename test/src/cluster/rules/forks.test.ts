@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { listForks } from '../../../../src/cluster/rules/forks.ts';
 import type { RivalConfiguration } from '../../../../src/cluster/rules/votes.ts';
 import { OBSERVE_ONLY } from '../../../../src/permissions/rules/observe-only.ts';
+import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { snapshotOf } from './small-snapshot.ts';
 
 const OFFLINE = { kind: 'known', role: 'offline', serial: 1 } as const;
@@ -26,7 +27,7 @@ function advise(
     'a',
     { works: [], stopped: [], slow: ['a'], 'on-b': ['b'] }[master],
   );
-  return fork?.remedy ?? 'no fork';
+  return fork?.remedy ? formatRemedy(fork.remedy) : 'no fork';
 }
 
 test('an old master with an earlier copy is no fork', () => {

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { obstaclesText, successorsOf } from '../../../../src/cluster/rules/successors.ts';
 import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
+import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { capture, placementIn, recordedState } from '../../pacemaker/fixtures.ts';
 import { joinAnswer, stateOf } from './small-snapshot.ts';
 
@@ -32,7 +33,7 @@ async function targets(
   if (successors === undefined) return undefined;
   const { able, unable, remedy } = successors;
   const why = able.length > 0 && unable.length === 0 ? '' : ` (${obstaclesText(successors)})`;
-  return [`${able.join(', ') || 'no node'}${why}`, remedy];
+  return [`${able.join(', ') || 'no node'}${why}`, remedy && formatRemedy(remedy)];
 }
 
 describe('the nodes to which the master role can move', () => {

@@ -19,6 +19,7 @@ import {
 } from '../../../../src/cluster/rules/votes.ts';
 import type { CandidateReport } from '../../../../src/ganeti/confd.ts';
 import type { Ssconf } from '../../../../src/ganeti/ssconf.ts';
+import { formatRemedy } from '../../../../src/problems/remedy.ts';
 
 const ME = 'h1';
 const NO_ROLE = { kind: 'unknown', reason: 'no answer' } as const;
@@ -205,7 +206,7 @@ it('a silent ConfD is explained by its clock, if that is known to be wrong', () 
     explainSilence([{ peer: 'h2', report: { kind: 'no-reply', reason: '', clockMs } }]).cause;
   assert.equal(explain(400_000), 'the clock of h2 is 400 s ahead of the clock here');
   assert.equal(explain(-400_000), 'the clock of h2 is 400 s behind the clock here');
-  assert.match(explainSilence([noReply('h2')]).remedy, /start ganeti-confd/);
+  assert.match(formatRemedy(explainSilence([noReply('h2')]).remedy), /start ganeti-confd/);
 });
 
 it('the master asks neither itself nor offline candidates', () => {

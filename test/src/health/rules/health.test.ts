@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { withoutMaster } from '../../../../src/health/rules/health.ts';
 import { formatProblem, type Problem } from '../../../../src/problems/problem.ts';
+import { advise } from '../../../../src/problems/remedy.ts';
 import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
 import type { Publication } from '../../../../src/state/problems.ts';
 import { NO_REPAIRS, type RepairState } from '../../../../src/state/repair-state.ts';
@@ -80,7 +81,7 @@ describe('the health of a cluster', () => {
   it('has what the monitor of a member has found, but not the last words of a node that is gone', () => {
     const publications = [
       said('node-a'),
-      said('node-b', { code: 'GNH371', node: 'b', text: 'full', remedy: 'Free it.' }),
+      said('node-b', { code: 'GNH371', node: 'b', text: 'full', remedy: advise('Free it.') }),
       said('node-c'),
     ];
     assert.deepEqual(assess({ publications }), { state: 'warning', problems: ['GNH371 full. Free it.'] });

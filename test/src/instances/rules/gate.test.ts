@@ -10,6 +10,7 @@ import {
   isDoubtful,
   readOperation,
 } from '../../../../src/instances/rules/gate.ts';
+import { formatRemedy } from '../../../../src/problems/remedy.ts';
 
 const START: GateFacts = {
   operation: 'start',
@@ -111,7 +112,7 @@ for (const [what, facts] of Object.entries(PASSED)) {
 
 test('the gate offers to give up writes only for a copy that is whole', () => {
   const remedyFor = (kind: BadCopy['kind']): string =>
-    findDanger({ ...START, operation: 'failover', ...badOn('h2', kind) })?.remedy ?? '';
+    formatRemedy(findDanger({ ...START, operation: 'failover', ...badOn('h2', kind) })?.remedy ?? []);
   assert.match(remedyFor('outdated'), /activate-disks web # .*gnt-ha repair --accept-old-copy web$/);
   assert.match(remedyFor('incomplete'), /activate-disks web$/);
 });

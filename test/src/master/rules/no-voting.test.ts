@@ -12,6 +12,7 @@ import {
   voterQuestions,
 } from '../../../../src/master/rules/no-voting.ts';
 import { GIVEN_WAY_ATTRIBUTE, SICK_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
+import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { clusterOf, pacemakerNode, snapshotOf, stateOf } from '../../cluster/rules/small-snapshot.ts';
 
 type Report = { readonly report: CandidateReport; readonly noded: MasterAnswer };
@@ -59,7 +60,7 @@ function describeDecision(decision: NoVoting): string {
     return 'allowed';
   }
   const { code, text, remedy } = decision.reason;
-  return `${code} ${text.split(', so luxid')[0]}; ${remedy}`;
+  return `${code} ${text.split(', so luxid')[0]}; ${remedy && formatRemedy(remedy)}`;
 }
 
 /** Each row says why h1, with serial 12, must not start without the vote. By default all other nodes are fenced. */

@@ -149,7 +149,7 @@ describe('an objection against setting a node online', () => {
       } else {
         assert.match(first?.text ?? '', text);
       }
-      assert.ok(first === undefined || first.remedy !== '');
+      assert.ok(first === undefined || first.remedy.length > 0);
     });
   }
 });

@@ -32,6 +32,7 @@ import {
   type Situation,
   withException,
 } from '../../../../src/permissions/rules/table.ts';
+import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { clusterOf, NO_OVERRIDES, stateOf } from '../../cluster/rules/small-snapshot.ts';
 
 const STATES = [
@@ -188,9 +189,9 @@ describe('the table of permissions', () => {
       [kindAmong(pause, 'no-quorum', 'pause'), kindAmong(mode, 'pause')],
       ['pause', 'not-allowed'],
     );
-    assert.match(adviseOn({ kind: 'newer-master', text: '' }), /GNH109/);
-    assert.match(adviseOn(pause), /gnt-ha resume/);
-    assert.doesNotMatch(adviseOn(mode), /gnt-ha resume/);
+    assert.match(formatRemedy(adviseOn({ kind: 'newer-master', text: '' })), /GNH109/);
+    assert.match(formatRemedy(adviseOn(pause)), /gnt-ha resume/);
+    assert.doesNotMatch(formatRemedy(adviseOn(mode)), /gnt-ha resume/);
   });
 });
 

@@ -6,6 +6,7 @@ import type { Opcode } from '../../../../src/ganeti/opcodes.ts';
 import type { OpenJob } from '../../../../src/ganeti/open-jobs.ts';
 import { ONLY_OBSERVES } from '../../../../src/permissions/rules/observe-only.ts';
 import { describeProblem } from '../../../../src/problems/problem.ts';
+import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import type { RepairFacts, RepairInstance, RepairJob, Submitted } from '../../../../src/repair/facts.ts';
 import {
   canUseOtherTarget,
@@ -199,7 +200,7 @@ test('the problem of a slow hook names the hook, its job and the instances that 
   const hook = { path: '/slow', isPost: false, opId: FAILOVER.OP_ID, target: 'web1', ageMs: 20_000 };
   const { text, remedy, ...about } = describeSlowHook(job(1, 'running'), hook, ['web1']);
   assert.match(text, /^The recovery of web1 waits for the hook \/slow of job 1$/);
-  assert.match(remedy ?? '', /in the background/);
+  assert.match(formatRemedy(remedy ?? []), /in the background/);
   assert.deepEqual(about, { code: 'GNH346', topic: 'job-1', job: 1, instances: ['web1'] });
 });
 

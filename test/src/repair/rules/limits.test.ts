@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { listIgnoredTags } from '../../../../src/cluster/rules/setting-tags.ts';
+import { advise } from '../../../../src/problems/remedy.ts';
 import type { RepairInstance, RepairJob } from '../../../../src/repair/facts.ts';
 import { limitsFromTags } from '../../../../src/repair/tags.ts';
 import { clusterOf, instance, job, NOW_MS, P, planned, plans, STATES } from '../small-cluster.ts';
@@ -172,7 +173,7 @@ describe('the limits for simultaneous repairs', () => {
     it(`use the default and warn if the value of the tag is "${text}"`, () => {
       const tag = `ocf:repair:max-node:${text}`;
       assert.deepEqual(limitsFromTags([tag]), DEFAULTS);
-      assert.equal(listIgnoredTags([tag])[0]?.remedy, `Run: gnt-cluster remove-tags ${tag}`);
+      assert.deepEqual(listIgnoredTags([tag])[0]?.remedy, advise('Run', `gnt-cluster remove-tags ${tag}`));
     });
   }
 });

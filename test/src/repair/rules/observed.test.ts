@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { BadCopy, ObservedMirror } from '../../../../src/instances/facts.ts';
+import { advise, formatRemedy } from '../../../../src/problems/remedy.ts';
 import type { Diagnosis, RepairInstance, RepairNode } from '../../../../src/repair/facts.ts';
 import { applyObservation } from '../../../../src/repair/rules/observed.ts';
 import { INSTANCE_STATES, instance } from '../small-cluster.ts';
@@ -16,7 +17,7 @@ const EXPECTED = {
   migrate: ['drained', { kind: 'broken', step: 'migrate', type: 'migrate', because }],
   failover: ['dead', { kind: 'broken', step: 'failover', type: 'failover', because }],
   reinstall: ['dead', { kind: 'broken', step: 'reinstall', type: 'reinstall', because }],
-  blocked: ['unknown', { kind: 'blocked', rule: 'node-unknown', remedy: 'Wait.', because }],
+  blocked: ['unknown', { kind: 'blocked', rule: 'node-unknown', remedy: advise('Wait.'), because }],
 } as const satisfies Readonly<Record<string, readonly [RepairNode['state'], Diagnosis]>>;
 
 type Kind = keyof typeof INSTANCE_STATES;
@@ -180,5 +181,5 @@ describe('an instance whose other copy is old', () => {
 });
 
 function adviceOf(diagnosis: ReturnType<typeof apply>): string {
-  return diagnosis.kind === 'blocked' ? `${diagnosis.because}. ${diagnosis.remedy}` : '';
+  return diagnosis.kind === 'blocked' ? `${diagnosis.because}. ${formatRemedy(diagnosis.remedy)}` : '';
 }

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { findDrift } from '../../../../src/cluster/rules/setting-tags.ts';
+import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
 import { listWantedTags, planTags } from '../../../../src/setup/rules/tags.ts';
 import { Site } from '../sites.ts';
@@ -73,5 +74,8 @@ it('a changed, an added and a removed tag are drift, and the advised command kee
     text,
     /policy is migrate instead of failover; .*true instead of false; web.port is unset instead of 0$/,
   );
-  assert.deepEqual((await site.setUp(remedy.replace(/.*gnt-ha setup /, ''))).record?.tags, site.tags);
+  assert.deepEqual(
+    (await site.setUp(formatRemedy(remedy).replace(/.*gnt-ha setup /, ''))).record?.tags,
+    site.tags,
+  );
 });

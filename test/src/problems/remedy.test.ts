@@ -1,0 +1,42 @@
+// Tests how each output shows a remedy.
+
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { remedyHtml } from '../../../src/monitoring/html.ts';
+import { remedyOf } from '../../../src/problems/problem.ts';
+import { advise, formatRemedy, formatWithRemedy, THE_MASTER } from '../../../src/problems/remedy.ts';
+
+const REMEDY = [
+  ...advise('Boot h3'),
+  ...advise('Then run', 'gnt-ha readmit h3 && gnt-ha resume', THE_MASTER),
+  ...advise('If it is lost, restore a backup.'),
+];
+
+it('a log gets one line, in which a shell ignores what follows a command', () => {
+  assert.equal(
+    formatRemedy(REMEDY),
+    'Boot h3. Then run on the master: gnt-ha readmit h3 && gnt-ha resume # If it is lost, restore a backup.',
+  );
+});
+
+it('the terminal shows each command on its own line', () => {
+  assert.deepEqual(formatWithRemedy('h3 is down', REMEDY).split('\n'), [
+    'h3 is down. Boot h3',
+    'Then run on the master:',
+    '  gnt-ha readmit h3 && gnt-ha resume',
+    'If it is lost, restore a backup.',
+  ]);
+});
+
+it('the status page marks exactly the command, whatever words it contains', () => {
+  assert.equal(
+    remedyHtml(advise('Run', 'gnt-node power on <h3>', 'h1')).html,
+    'Run on h1: <code>gnt-node power on &lt;h3&gt;</code>',
+  );
+});
+
+it('a default remedy names the node of the problem in its text and in its command', () => {
+  assert.deepEqual(remedyOf({ code: 'GNH376', node: 'h3' }), [
+    { text: 'Boot h3, then run', command: 'gnt-ha readmit --bring-back h3', host: THE_MASTER },
+  ]);
+});
