@@ -17,22 +17,29 @@ import { NODE_MONITOR, publishProblems, withdrawProblems } from '../state/proble
 import type { LastRun, Task } from '../state/task.ts';
 import { addOrigin } from './rules/published.ts';
 
-/** The name of the hook, below `/etc/ganeti/hooks`. */
+/** The name of the Ganeti hook, below `/etc/ganeti/hooks`, that returns a node's published problems. */
 export const PROBLEMS_HOOK = 'maintd-problems';
 
-/** As often as a monitor runs. A node that has not answered yet is asked sooner: until then the health is unknown. */
+/**
+ * The interval between polls. The normal one matches that of the monitors. A silent node is polled sooner,
+ * because the health is unknown until it answers.
+ */
 const ASK_MS = { normal: 20_000, silent: 4_000 } as const;
 
 const TIMEOUT_MS = 8_000;
 
-/** One lost answer is no problem, and neither is an agent that Pacemaker restarts. */
+/** How long a node may be silent before that is reported. This allows for a lost answer or an agent's restart. */
 const SILENCE_MS = 30_000;
 
+/** How long a node's answer stays published on the master. */
 const VALID_MS = 90_000;
 
-const AT_ONCE = 32;
+const MAX_PARALLEL_REQUESTS = 32;
 
-/** A failure or a boot makes one or two rings. A link that works in one direction only made 31 in this time on the lab. */
+/**
+ * The rate of new Corosync rings at which the membership counts as unstable. A failure or a boot causes one or
+ * two rings. In the lab, a link that worked in only one direction caused 31 within this period.
+ */
 const UNSTABLE = { rings: 12, withinMs: 120_000 } as const;
 
 const UNSTABLE_RING: Problem = {
@@ -43,6 +50,7 @@ const UNSTABLE_RING: Problem = {
   remedy: advise('Look for a network link that loses packets, or works in one direction only.'),
 };
 
+/** The limits on what another node can make the master store and show. */
 const MAX = { problems: 20, characters: 600, steps: 4 } as const;
 
 const TEXT = v.pipe(
@@ -61,34 +69,40 @@ const REMEDY = v.pipe(
   }),
 );
 
-/** Another node decides neither what may be shown without a login, nor how much. */
+/**
+ * A problem from another node. The fields `isPublic` and `cause` are not accepted, because a node must not
+ * decide what is shown without a login, or hide another node's problem behind its own.
+ */
 const PROBLEM = v.object({
   code: v.string(),
   text: TEXT,
   remedy: v.optional(REMEDY),
-  cause: v.optional(TEXT),
   node: v.optional(TEXT),
   job: v.optional(v.number()),
   topic: v.optional(TEXT),
   sinceMs: v.optional(v.number()),
 });
 
+/** The output of the hook: the node's uptime in seconds, followed by its publications. */
 const ANSWER = v.tupleWithRest(
   [v.number()],
   v.object({ source: v.string(), untilMs: v.number(), problems: v.array(PROBLEM) }),
 );
 
-/** Asks each node that is online in Ganeti, beside the passes, and publishes its answer on this master. */
+/** The daemon's task that polls every online node for its problems, and publishes them on the master. */
 export class ProblemTask implements Task {
   readonly name = 'node-problems';
   readonly #env: Env;
+  /** When the next poll is due, on the monotonic clock. */
   #dueMs = 0;
-  #lookMs = 0;
-  /** Since when each node has not said what its monitor finds. Monotonic clock. */
-  readonly #silentMs = new Map<string, number>();
-  #marks: unknown;
+  /** When to check next whether the membership has changed, on the monotonic clock. */
+  #nextCheckMs = 0;
+  /** The time since which each silent node has not reported, on the monotonic clock. */
+  readonly #silentSinceMs = new Map<string, number>();
+  /** The online nodes and the Corosync ring at the last check. */
+  #membership: unknown;
   #ring: string | undefined;
-  /** When the recent rings were noticed. Monotonic clock. */
+  /** The times at which the recent rings were noticed, on the monotonic clock. */
   #ringsMs: number[] = [];
 
   constructor(env: Env) {
@@ -98,104 +112,121 @@ export class ProblemTask implements Task {
   isDue({ isRunning }: LastRun): boolean {
     const { clock, files } = this.#env;
     const isUnstable = this.#watchRing();
-    if (isRunning || clock.monotonic() < this.#lookMs) return false;
-    this.#lookMs = clock.monotonic() + ASK_MS.silent;
-    const marks = [readSsconfLines(files, 'online_nodes'), isUnstable || this.#ring];
-    if (!isDeepStrictEqual(marks, this.#marks)) this.#startAgain();
-    this.#marks = marks;
+    if (isRunning || clock.monotonic() < this.#nextCheckMs) return false;
+    this.#nextCheckMs = clock.monotonic() + ASK_MS.silent;
+
+    // An unstable ring counts as one membership, so that it does not keep resetting the periods of silence.
+    const membership = [readSsconfLines(files, 'online_nodes'), isUnstable || this.#ring];
+    if (!isDeepStrictEqual(membership, this.#membership)) this.#resetSilence();
+    this.#membership = membership;
+
     return clock.monotonic() >= this.#dueMs;
   }
 
   /**
-   * Reports a ring that keeps changing, and returns whether it does. Pacemaker may show all nodes as online meanwhile.
-   * Scenario: `a-ring-that-keeps-changing-is-reported-and-is-no-recovery`.
+   * Reports a Corosync ring that keeps changing, and returns whether it does. Pacemaker may meanwhile show all
+   * nodes as online. Scenario: `a-ring-that-keeps-changing-is-reported-and-is-no-recovery`.
    */
   #watchRing(): boolean {
     const env = this.#env;
     const nowMs = env.clock.monotonic();
     const ring = ringIdentity(env);
     const isNew = ring !== this.#ring;
+
     this.#ring = ring;
     this.#ringsMs = this.#ringsMs.filter((ms) => nowMs - ms < UNSTABLE.withinMs);
     if (isNew) this.#ringsMs.push(nowMs);
+
     const isUnstable = this.#ringsMs.length >= UNSTABLE.rings;
     if (isNew && isUnstable) publishProblems(env, 'own-ring', [UNSTABLE_RING], SILENCE_MS);
+
     return isUnstable;
   }
 
-  /** A node has come or gone. Its silence while it was away says nothing about it now. */
-  #startAgain(): void {
+  /** Forgets which nodes were silent and makes a poll due, because a silent node may have just rejoined. */
+  #resetSilence(): void {
     this.#dueMs = 0;
-    for (const node of this.#silentMs.keys()) withdrawProblems(this.#env, `node-${node}`);
-    this.#silentMs.clear();
+    for (const node of this.#silentSinceMs.keys()) withdrawProblems(this.#env, `node-${node}`);
+    this.#silentSinceMs.clear();
   }
 
   async run(): Promise<boolean> {
     const env = this.#env;
     this.#dueMs = env.clock.monotonic() + ASK_MS.normal;
+
     const { ssconf } = readSsconf(env.files);
     if (ssconf === undefined) return false;
-    const { primaryIps, offlineNodes, masterNode } = ssconf;
-    const online = [...primaryIps].filter(([node]) => !offlineNodes.includes(node));
-    await mapLimited(online, AT_ONCE, async ([node, address]) => {
-      const { found, silence } = await askNode(env, node, address);
-      const nowMs = env.clock.monotonic();
-      const sinceMs = this.#silentMs.get(node) ?? nowMs;
-      if (silence === undefined) {
-        this.#silentMs.delete(node);
-      } else {
-        this.#silentMs.set(node, sinceMs);
-      }
-      // The health on the master reads the files of its own agents itself.
-      const ofOthers = node === masterNode ? [] : found;
-      if (silence === undefined || nowMs - sinceMs >= SILENCE_MS) {
-        publishProblems(env, `node-${node}`, ofOthers.concat(silence ?? []), VALID_MS);
-      } else {
-        this.#dueMs = Math.min(this.#dueMs, nowMs + ASK_MS.silent);
-      }
+
+    const online = [...ssconf.primaryIps].filter(([node]) => !ssconf.offlineNodes.includes(node));
+    await mapLimited(online, MAX_PARALLEL_REQUESTS, async ([node, address]) => {
+      const answer = await askNode(env, node, address);
+      // The master reads the problems of its own agents directly from their files.
+      this.#publish(node, node === ssconf.masterNode ? { ...answer, found: [] } : answer);
     });
+
     return true;
+  }
+
+  /** Publishes a node's answer. A node that has been silent only briefly is polled again instead. */
+  #publish(node: string, { found, silence }: NodeProblems): void {
+    if (silence === undefined) {
+      this.#silentSinceMs.delete(node);
+      publishProblems(this.#env, `node-${node}`, found, VALID_MS);
+      return;
+    }
+
+    const nowMs = this.#env.clock.monotonic();
+    const sinceMs = this.#silentSinceMs.get(node) ?? nowMs;
+    this.#silentSinceMs.set(node, sinceMs);
+
+    if (nowMs - sinceMs >= SILENCE_MS) {
+      publishProblems(this.#env, `node-${node}`, [...found, silence], VALID_MS);
+    } else {
+      this.#dueMs = Math.min(this.#dueMs, nowMs + ASK_MS.silent);
+    }
   }
 }
 
-/** `silence`: why it is not known what the monitor of this node finds. */
-async function askNode(
-  env: Env,
-  node: string,
-  address: string,
-): Promise<{ readonly found: readonly Problem[]; readonly silence?: Problem }> {
-  const ran = await runHookOn({ env, address, timeoutMs: TIMEOUT_MS }, PROBLEMS_HOOK);
-  if (ran.kind === 'failed') {
-    const remedy = ran.isBlockedHere
-      ? advise(`Check the network to ${node}, and whether its ganeti-noded hangs.`)
-      : advise('Run there', '/usr/lib/ganeti/daemon-util start ganeti-noded');
-    const text = `ganeti-noded on ${node} does not answer the master ${inBrackets(ran.message)}, so that node cannot take instances.`;
-    return { found: [], silence: { code: Reason.nodedSilent, node, text, remedy, cause: ran.message } };
-  }
-  const read = v.safeParse(ANSWER, parseJson(ran.value));
-  if (!read.success) {
+interface NodeProblems {
+  readonly found: readonly Problem[];
+  /** The reason why the findings of the node's monitor are unknown, if they are. */
+  readonly silence?: Problem;
+}
+
+async function askNode(env: Env, node: string, address: string): Promise<NodeProblems> {
+  const output = await runHookOn({ env, address, timeoutMs: TIMEOUT_MS }, PROBLEMS_HOOK);
+  if (output.kind !== 'failed') return parseNodeProblems(node, output.value);
+
+  const text = `ganeti-noded on ${node} does not answer the master ${inBrackets(output.message)}, so that node cannot take instances.`;
+  const remedy = output.isBlockedHere
+    ? advise(`Check the network to ${node}, and whether its ganeti-noded hangs.`)
+    : advise('Run there', '/usr/lib/ganeti/daemon-util start ganeti-noded');
+
+  return { found: [], silence: { code: Reason.nodedSilent, node, text, remedy, cause: output.message } };
+}
+
+/** Parses the untrusted output of a node's hook, and keeps the problems whose publication has not expired. */
+export function parseNodeProblems(node: string, output: string | undefined): NodeProblems {
+  const silence = { code: Reason.monitorNotRunning, node, isPublic: true } as const;
+
+  const parsed = v.safeParse(ANSWER, parseJson(output));
+  if (!parsed.success) {
     const text = `The hook ${PROBLEMS_HOOK} gives no answer on ${node}, so the problems of that node are not known.`;
-    return {
-      found: [],
-      silence: {
-        code: Reason.monitorNotRunning,
-        node,
-        text,
-        remedy: RESTORE_HOOKS,
-        cause: 'hook',
-        isPublic: true,
-      },
-    };
+    return { found: [], silence: { ...silence, text, remedy: RESTORE_HOOKS, cause: 'hook' } };
   }
-  const [uptimeSeconds, ...all] = read.output;
-  const valid = all.filter(({ untilMs }) => 1_000 * uptimeSeconds <= untilMs);
-  const found = valid
-    .flatMap(({ problems }) => problems)
-    // A node with a newer version may know more codes.
-    .flatMap(({ code, ...problem }) => (isReasonCode(code) ? [{ ...problem, code }] : []))
-    .slice(0, MAX.problems)
-    .map((problem) => addOrigin(problem, node));
-  if (valid.some(({ source }) => source === NODE_MONITOR)) return { found };
+
+  const [uptimeSeconds, ...publications] = parsed.output;
+  const valid = publications.filter(({ untilMs }) => 1_000 * uptimeSeconds <= untilMs);
+  const found: Problem[] = [];
+  for (const problem of valid.flatMap(({ problems }) => problems)) {
+    // A node with a newer version may report codes that this version does not know.
+    if (isReasonCode(problem.code)) found.push(addOrigin({ ...problem, code: problem.code }, node));
+    if (found.length === MAX.problems) break;
+  }
+
+  const hasMonitorReported = valid.some(({ source }) => source === NODE_MONITOR);
+  if (hasMonitorReported) return { found };
+
   const text = `The monitor of ganeti-node has not run lately on ${node}, so the problems of that node are not known.`;
-  return { found, silence: { code: Reason.monitorNotRunning, node, text, cause: 'monitor', isPublic: true } };
+  return { found, silence: { ...silence, text, cause: 'monitor' } };
 }

@@ -1,4 +1,4 @@
-// The words for the health. Each place that shows it uses them.
+// The wording of the cluster's health, shared by the commands, the status page and the notifications.
 
 import { listSome } from '../env/format.ts';
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
@@ -15,23 +15,28 @@ import {
   type Protection,
 } from './rules/instances.ts';
 
-/** One line on what is wrong, and below it one on what to do. */
+/** Formats a problem for the terminal: its code and description, with the remedy indented below. */
 export function formatProblemLines(problem: Problem): readonly string[] {
   const remedy = formatRemedyLines(remedyOf(problem)).map((line) => `       ${line}`);
   return [`${problem.code} ${toSentence(problem.text)}`, ...remedy];
 }
 
-/** Adds why the health is critical during a recovery. It sends no notification, and the alert waits two minutes. */
-export function listShownProblems({ problems, instances: all }: ClusterHealth): readonly Problem[] {
-  const named = new Set(problems.flatMap(({ instances = [] }) => instances));
-  const instances = (all ?? [])
-    .filter(isInstanceDown)
-    .flatMap(({ instance }) => (named.has(instance) ? [] : instance));
+/**
+ * Returns the problems to display. During a recovery, one is added for the instances that are still down, to
+ * explain why the health is critical. That problem sends no notification, and its alert waits two minutes.
+ */
+export function listShownProblems(health: ClusterHealth): readonly Problem[] {
+  const { problems } = health;
+  const explained = new Set(problems.flatMap((problem) => problem.instances ?? []));
+  const down = (health.instances ?? []).filter(isInstanceDown).map(({ instance }) => instance);
+  const instances = down.filter((instance) => !explained.has(instance));
   if (instances.length === 0 || problems.some(is('critical'))) return problems;
+
   const text = `${listSome(instances)} ${instances.length === 1 ? 'is' : 'are'} not running again yet.`;
   const remedy = problems.some(({ code }) => code === Reason.repairsOff)
     ? advise('To repair manually, run', 'gnt-ha repair')
     : advise('Wait for the recovery. For its progress, run', `gnt-ha why ${instances[0]}`);
+
   return [...problems, { code: Reason.instanceDown, instances, text, remedy, isPublic: true }];
 }
 
@@ -41,16 +46,22 @@ function toCauseKey(problem: Problem): string {
   return node === undefined || cause === undefined ? formatProblem(problem) : `${code} ${cause}`;
 }
 
-/** Makes one problem of those that differ only in their node. Its remedy names the first node. */
+/** Merges the problems that differ only in their node. The remedy of a merged problem names the first node. */
 export function mergeNodeProblems(problems: readonly Problem[]): readonly Problem[] {
-  return [...Map.groupBy(problems, toCauseKey).values()].flatMap(([first, ...same]) => {
-    const others = listSome(same.flatMap(({ node }) => node ?? []));
-    if (first === undefined || others === '') return first ?? [];
-    return { ...first, text: `${first.text.replace(/\.$/, '')}. Also affected: ${others}.` };
-  });
+  const merged: Problem[] = [];
+
+  for (const [first, ...others] of Map.groupBy(problems, toCauseKey).values()) {
+    if (first === undefined) continue;
+
+    const nodes = others.map(({ node }) => node).filter((node) => node !== undefined);
+    const text = `${toSentence(first.text)} Also affected: ${listSome(nodes)}.`;
+    merged.push(nodes.length === 0 ? first : { ...first, text });
+  }
+
+  return merged;
 }
 
-/** The title of a problem, and its node. It quotes nobody. */
+/** Returns the node of a problem and the title of its code. Unlike the problem's text, these quote no user. */
 export function outlineProblem({ code, node }: Problem): string {
   return node === undefined ? REASONS[code].title : `${node}: ${REASONS[code].title}`;
 }
@@ -63,21 +74,23 @@ const OTHER_PROTECTIONS = {
   'not-checked': 'not checked yet',
 } as const;
 
+/** Returns a phrase on whether an instance would survive the failure of its node. A stopped one gets none. */
 export function describeProtection(protection: Protection): string {
   return isAtRisk(protection) ? `not protected: ${ALL_RISKS[protection]}` : OTHER_PROTECTIONS[protection];
 }
 
 type StateAndProtection = Pick<InstanceHealth, 'state' | 'protection'>;
 
-/** For example `1 down, 7 running; 7 not protected`. */
+/** Counts the instances by state and by protection, for example `1 down, 7 running; 7 not protected`. */
 export function summarizeInstances(instances: readonly StateAndProtection[] | null): string {
   if (instances === null) return 'unknown';
   if (instances.length === 0) return 'none';
-  const formatCounts = (counts: readonly (readonly [string, number])[]): string =>
-    counts.flatMap(([word, count]) => (count === 0 ? [] : [`${count} ${word}`])).join(', ');
-  const count = (isCounted: (line: StateAndProtection) => boolean): number =>
+
+  const count = (isCounted: (instance: StateAndProtection) => boolean): number =>
     instances.filter(isCounted).length;
-  const states = INSTANCE_STATES.map((state) => [state, count((line) => line.state === state)] as const);
+  const states = INSTANCE_STATES.map(
+    (state) => [state, count((instance) => instance.state === state)] as const,
+  );
   const protections = [
     ['not protected', count(({ protection }) => isAtRisk(protection))],
     ['unprotected by choice', count(({ protection }) => protection === 'accepted')],
@@ -85,17 +98,28 @@ export function summarizeInstances(instances: readonly StateAndProtection[] | nu
     ['ready for gnt-ha recover', count(({ protection }) => protection === 'after-recover')],
     ['protected', count(({ protection }) => protection === 'protected')],
   ] as const;
+
   return [states, protections]
     .map(formatCounts)
     .filter((text) => text !== '')
     .join('; ');
 }
 
-/** The worst state first, and then those that are not protected. Equal ones keep their order. */
+function formatCounts(counts: readonly (readonly [label: string, count: number])[]): string {
+  return counts
+    .filter(([, count]) => count > 0)
+    .map(([label, count]) => `${count} ${label}`)
+    .join(', ');
+}
+
+/** Sorts instances with the worst state first, followed by the unprotected ones. Ties keep their order. */
 export function sortByUrgency<Line extends StateAndProtection>(instances: readonly Line[]): readonly Line[] {
   const rank = ({ state, protection }: StateAndProtection): number => {
     const isWell = state === 'running' || state === 'stopped' || state === 'user-down';
-    return isWell ? INSTANCE_STATES.length + Number(!isAtRisk(protection)) : INSTANCE_STATES.indexOf(state);
+    if (!isWell) return INSTANCE_STATES.indexOf(state);
+
+    return INSTANCE_STATES.length + (isAtRisk(protection) ? 0 : 1);
   };
+
   return instances.toSorted((left, right) => rank(left) - rank(right));
 }

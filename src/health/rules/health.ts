@@ -1,4 +1,4 @@
-// The one answer about the cluster. Status, the page, the metrics and the notifications show it, and decide nothing.
+// Assesses the health of the cluster. The status, the page, the metrics and the notifications only display it.
 
 import { followsFromFork, listForks, rejectsOwnMaster } from '../../cluster/rules/forks.ts';
 import { findNode, ganetiNameOf } from '../../cluster/rules/node.ts';
@@ -42,17 +42,18 @@ export const HEALTH_STATES = ['ok', 'warning', 'critical', 'unknown'] as const;
 
 export type Health = (typeof HEALTH_STATES)[number];
 
+/** The overall state of the cluster, with its problems and the state of each instance. */
 export interface ClusterHealth {
   readonly state: Health;
-  /** A job of ganeti-ha is unfinished, or is about to be submitted. That alone is no problem. */
+  /** Whether a job of ganeti-ha is unfinished or about to be submitted, which is not a problem in itself. */
   readonly isActing: boolean;
-  /** Causes come before what follows from them. Empty if the state is `ok`. */
+  /** The current problems, with causes before their consequences. The list is empty if the state is `ok`. */
   readonly problems: readonly Problem[];
-  /** Null where no maintenance daemon has asked the nodes, so on each node but the master. */
+  /** The instances as the maintenance daemon has seen them, or null if it has not, as on any non-master node. */
   readonly instances: readonly InstanceHealth[] | null;
 }
 
-/** All that the health follows from. Null means unknown. */
+/** The input of `assessHealth`. A field is null if its value is unknown. */
 export interface HealthFacts extends Pick<Inspection, 'snapshot' | 'plan'>, PublishedFacts {
   readonly isSetUp: boolean;
   /** Pacemaker's names of the nodes with the master role. */
@@ -62,27 +63,27 @@ export interface HealthFacts extends Pick<Inspection, 'snapshot' | 'plan'>, Publ
   readonly mayFail: number | null;
   /** Whether this host is a remote node of Pacemaker. */
   readonly isRemote: boolean;
-  /** Undefined if Pacemaker did not answer. */
+  /** Where Pacemaker runs its resources, or undefined if Pacemaker did not answer. */
   readonly placement: ResourcePlacement | undefined;
   /** The fence devices that Pacemaker has stopped. */
   readonly brokenDevices: readonly Pick<ConfiguredDevice, 'id' | 'options'>[];
   /** The fence devices that are known to be wrong. */
   readonly distrusted: readonly Distrust[];
-  /** Monitors that may no longer run. */
+  /** The recurring monitors that Pacemaker may have stopped running. */
   readonly lostMonitors: readonly string[] | null;
   readonly repairs: Pick<RepairState, 'open' | 'reasons' | 'waits'> | undefined;
   readonly instanceList: InstanceList | null;
   /** The last check on this master, if it is not too old. */
   readonly checked: CheckVerdict | null;
-  /** What this host finds in its own files, such as a missing daemon. */
+  /** The problems that this host finds in its own files, such as a missing daemon. */
   readonly found: readonly Problem[];
-  /** Undefined if a person looks. */
+  /** The command that is waiting for a healthy cluster, or undefined if the health is only displayed. */
   readonly caller: WaitingCommand | undefined;
 }
 
 /**
- * A command that waits for a healthy cluster, and lowers the protection itself. It goes on although repairs are off, or
- * its own node is in maintenance.
+ * A command, such as a rolling maintenance, that waits for a healthy cluster while it lowers the protection
+ * itself. The command continues even if repairs are off, or if its own node is in maintenance.
  */
 export interface WaitingCommand {
   readonly node?: string;
@@ -92,9 +93,10 @@ function publicProblem(code: ReasonCode, text: string, remedy?: Remedy): Problem
   return { code, text, remedy, isPublic: true };
 }
 
+/** The only problem that is reported for a cluster on which ganeti-ha has not been set up. */
 export const NOT_SET_UP = publicProblem(Reason.notSetUp, 'This cluster is not highly available yet.');
 
-/** It follows from another problem, so it is named last. */
+/** The warning that no further node may fail. It is listed last, because another problem is its cause. */
 const LAST_VOTE = publicProblem(
   Reason.quorumAtRisk,
   'If one more node fails, quorum is lost, and no failover is possible.',
@@ -116,21 +118,28 @@ const DIFFERENT_MASTERS = publicProblem(
 export function assessHealth(facts: HealthFacts): ClusterHealth {
   const { snapshot, checked, caller, instanceList } = facts;
   if (!facts.isSetUp) return { state: 'unknown', isActing: false, problems: [NOT_SET_UP], instances: null };
-  const named = listProblems(facts);
-  const instances = instanceList && addProtections(instanceList, checked, describeClusterBasis(facts, named));
+
+  const current = listProblems(facts);
+  const instances =
+    instanceList && addProtections(instanceList, checked, describeClusterBasis(facts, current));
   const problems =
-    caller === undefined ? [...named, ...(checked?.problems ?? [])] : named.filter(holdsUp(caller));
+    caller === undefined
+      ? [...current, ...(checked?.problems ?? [])]
+      : current.filter((problem) => isBlocking(problem, caller));
+
   const isCritical = problems.some(is('critical'));
   if (snapshot.cluster.answer.kind === 'unavailable') {
     return { state: isCritical ? 'critical' : 'unknown', isActing: false, problems, instances };
   }
-  // An absent instance without a problem is within its time: see `isOverdue`.
+
+  // An absent instance causes no problem until it has waited too long: see `isOverdue`.
   const isWaiting = problems.length === 0 && instances?.some(({ isAbsent }) => isAbsent) === true;
   const health = { isActing: isWaiting || isActing(facts, problems), problems, instances };
   if (isCritical || instances?.some(isInstanceDown)) return { ...health, state: 'critical' };
-  if (problems.length > 0 || isWaiting || facts.plan.nodes.some(isNodeChanging)) {
-    return { ...health, state: 'warning' };
-  }
+
+  const isWarning = problems.length > 0 || isWaiting || facts.plan.nodes.some(isNodeChanging);
+  if (isWarning) return { ...health, state: 'warning' };
+
   const doubt = findDoubt(facts);
   return doubt === undefined
     ? { ...health, state: 'ok' }
@@ -145,7 +154,7 @@ export function isIncomplete({ state, problems }: ClusterHealth): boolean {
   );
 }
 
-/** All but those of the last check. Causes come before what follows from them. */
+/** Returns all problems except those from the last check, with causes before their consequences. */
 function listProblems(facts: HealthFacts): readonly Problem[] {
   const { snapshot, plan, repairs, found } = facts;
   const { answer } = snapshot.cluster;
@@ -153,19 +162,22 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
   const reasons = [...found, ...listPublished(facts), ...(repairs?.reasons ?? [])].filter(
     ({ code, node }) => !blocked.some((cause) => cause.code === code && cause.node === node),
   );
-  // Each second of it may damage data.
+
+  // An instance that runs twice is listed first, because every second may damage its data.
   const secondCopies = reasons.filter(({ code }) => code === Reason.instanceRunsTwice);
   if (answer.kind === 'unavailable') return [...secondCopies, describeSilentPacemaker(answer.message)];
+
   const { quorum } = answer.state;
   const isDrained = snapshot.ganeti?.queueDrained === true;
   const overdue = (repairs?.waits ?? []).filter((wait) => isOverdue(wait, snapshot.nowMs));
   const forks = quorum ? listForks(snapshot, facts.me, listWorkingHolders(facts)) : [];
-  // After this node has given way, its ssconf still has the node flags of the other history.
+  // After this node has given up its side of a fork, its ssconf still has the node flags of that side.
   const areNodesKnown = quorum && !rejectsOwnMaster(snapshot.ssconf);
+
   const all = [
     ...secondCopies,
     ...forks,
-    // The node's own text has the error, if it could be published.
+    // Prefer the problem that a sick node has published itself, because that text contains the error.
     ...listSicknesses(snapshot, facts.successors).map(
       (sick) => reasons.find((reason) => keyOf(reason) === keyOf(sick)) ?? sick,
     ),
@@ -174,7 +186,7 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
     ...listFencingProblems(facts),
     ...findLostMonitors(facts),
     ...blocked,
-    ...snapshot.ssconf.nodeList.flatMap((node) => findUnmanaged(snapshot, node) ?? []),
+    ...listUnmanagedNodes(snapshot),
     ...listPauses(snapshot.overrides, snapshot.nowMs),
     ...(isDrained ? [describeDrainedQueue()] : []),
     ...(areNodesKnown ? listNodeProblems(snapshot, plan) : []),
@@ -182,6 +194,7 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
     ...listIgnoredTags(snapshot.ssconf.clusterTags, snapshot.ssconf.nodeList.length),
     ...(quorum && facts.mayFail === 0 ? [LAST_VOTE] : []),
   ];
+
   const causes = all.filter((problem) => !followsFromFork(problem, forks));
   return dropRepetitions(causes, new Set(overdue.map(({ instance }) => instance)));
 }
@@ -192,19 +205,18 @@ function listWorkingHolders({ snapshot, placement }: HealthFacts): readonly stri
 }
 
 /**
- * Whoever may tag one instance must not stop a caller's work on all nodes. Neither must a broken mail server.
+ * Whether a problem makes a command wait. Harmless problems do not, so that neither a wrong tag on one instance
+ * nor a broken mail server can stop the work on all nodes.
  * Scenario: `a-wrong-tag-of-one-instance-stops-no-rolling-maintenance`.
  */
-function holdsUp(caller: WaitingCommand): (problem: Problem) => boolean {
-  return (problem) =>
-    is('chosen')(problem)
-      ? problem.node !== undefined && problem.node !== caller.node
-      : !is('harmless', 'event')(problem);
+function isBlocking(problem: Problem, caller: WaitingCommand): boolean {
+  if (is('chosen')(problem)) return problem.node !== undefined && problem.node !== caller.node;
+  return !is('harmless', 'event')(problem);
 }
 
 /**
- * Changes with all that a check rests on, as far as a view of the cluster shows it. After a change the protections of
- * the last check no longer count. So no list here has to say which changes would matter.
+ * Returns a fingerprint of the cluster state on which the result of a check depends. When the fingerprint
+ * changes, the protections from the last check are discarded, so no rule has to know which changes matter.
  */
 export function describeClusterBasis(
   { snapshot, plan, placement, mayFail, lostMonitors }: Omit<HealthFacts, 'checked'>,
@@ -213,6 +225,8 @@ export function describeClusterBasis(
   const { cluster, ssconf, peers } = snapshot;
   const { fenceEvents: _, ...pacemaker } =
     cluster.answer.kind === 'ok' ? cluster.answer.state : { fenceEvents: [] };
+  const silentPeers = peers?.peerAnswers.filter(({ report }) => report.kind === 'no-reply');
+
   return JSON.stringify([
     pacemaker,
     placement,
@@ -220,14 +234,15 @@ export function describeClusterBasis(
     plan.states.map(({ node, state }) => `${node} ${state}`),
     [takenSlots(plan.input), plan.input.massFailure.kind],
     [ssconf.masterNode, ssconf.masterCandidates, ssconf.offlineNodes, ssconf.clusterTags],
-    peers?.peerAnswers.flatMap(({ peer, report }) => (report.kind === 'no-reply' ? [peer] : [])),
+    silentPeers?.map(({ peer }) => peer),
     problems.filter(is('fails-check', 'stops-repairs', 'chosen', 'monitor')).map(keyOf),
   ]);
 }
 
-/** For a node that has asked the master in vain. It sees no instances, so it cannot say that all is well. */
+/** Adds the problem that the master is unreachable. The instances are then unknown, so the state is never `ok`. */
 export function withoutMaster(health: ClusterHealth, master: string): ClusterHealth {
   const text = `The master ${master} cannot be reached with ssh, so the instances are not known.`;
+
   return {
     ...health,
     state: health.state === 'ok' ? 'unknown' : health.state,
@@ -236,25 +251,29 @@ export function withoutMaster(health: ClusterHealth, master: string): ClusterHea
 }
 
 /**
- * "Healthy" needs an answer from all that could object. A remote node has no Corosync to ask. Only the master has a
- * luxid, and a maintenance daemon that asks the nodes.
+ * Returns why a cluster without problems still cannot be called healthy: a source that could report one has not
+ * answered. A remote node has no Corosync to ask, and only the master has luxid and the maintenance daemon.
  */
 function findDoubt(facts: HealthFacts): Problem | undefined {
   const { snapshot, mayFail, isRemote, lostMonitors, instanceList, checked, caller } = facts;
   if (snapshot.onMaster && snapshot.ganeti === undefined) return NO_LUXID;
   if (mayFail === null && !isRemote) return NO_VOTES;
+
   if (caller !== undefined) return undefined;
   if (lostMonitors === null) {
     return publicProblem(Reason.clusterStateUnknown, 'Pacemaker does not say which monitors run.');
   }
+
   if (!snapshot.onMaster) return undefined;
   const notYet = (code: ReasonCode, text: string, remedy?: Remedy): Problem =>
     publicProblem(code, `${text} yet. With a new master or node, this soon clears by itself.`, remedy);
   if (instanceList === null) return notYet(Reason.repairsUnknown, 'ganeti-maintd has not seen the instances');
+
   const silent = listSilent(facts);
   if (silent.length > 0) {
     return notYet(Reason.monitorNotRunning, `The monitor on ${listSome(silent)} has not reported`);
   }
+
   if (checked !== null) return undefined;
   return notYet(
     Reason.nextFailureNotHandled,
@@ -265,34 +284,47 @@ function findDoubt(facts: HealthFacts): Problem | undefined {
 
 function findLostMonitors({ lostMonitors, caller }: HealthFacts): readonly Problem[] {
   if (lostMonitors === null || lostMonitors.length === 0 || caller !== undefined) return [];
+
   const text = `Pacemaker no longer monitors ${listSome(lostMonitors)}, so a failure may not be handled.`;
   return [publicProblem(Reason.monitorNotRunning, text)];
 }
 
-/** Its last report may still look well. Scenario: `a-failed-stop-of-the-node-agent-costs-no-power`. */
-function listBlockedAgents({ placement, snapshot: { cluster } }: HealthFacts): readonly Problem[] {
+/**
+ * Returns a problem for each member on which a failed stop has blocked `ganeti-node`. The agent's last report
+ * may still look healthy. Scenario: `a-failed-stop-of-the-node-agent-costs-no-power`.
+ */
+function listBlockedAgents({ placement, snapshot }: HealthFacts): readonly Problem[] {
+  const { cluster } = snapshot;
   const agents = placement?.instances.filter(({ type, blocked }) => type === 'ganeti-node' && blocked) ?? [];
-  return [...nodesWithState(cluster, 'member')].flatMap((node) => {
+  const problems: Problem[] = [];
+
+  for (const node of nodesWithState(cluster, 'member')) {
     const name = findNode(cluster, node).pacemaker?.name ?? node;
+    const isBlocked = agents.some(({ nodes }) => nodes.includes(name));
+    if (!isBlocked) continue;
+
     const text = `The stop of ganeti-node has failed on ${node}, so no monitor runs there.`;
-    return agents.some(({ nodes }) => nodes.includes(name))
-      ? [{ ...publicProblem(Reason.monitorNotRunning, text), node }]
-      : [];
-  });
+    problems.push({ ...publicProblem(Reason.monitorNotRunning, text), node, cause: 'failed-stop' });
+  }
+
+  return problems;
 }
 
-/** Returns a problem if this node is in the maintenance mode of Pacemaker. */
-function findUnmanaged({ cluster }: Inspection['snapshot'], node: string): Problem | undefined {
-  const { state, pacemaker } = findNode(cluster, node);
-  if (state !== 'member' || pacemaker?.maintenance !== true) return undefined;
-  const text = `${node} is in the maintenance mode of Pacemaker, so its failure would not be handled.`;
-  return {
+/** Returns a problem for each member that is in Pacemaker's maintenance mode. */
+function listUnmanagedNodes({ cluster, ssconf }: Inspection['snapshot']): readonly Problem[] {
+  const unmanaged = ssconf.nodeList.filter((node) => {
+    const { state, pacemaker } = findNode(cluster, node);
+    return state === 'member' && pacemaker?.maintenance === true;
+  });
+
+  return unmanaged.map((node) => ({
     code: Reason.nodeInMaintenance,
     node,
-    text,
+    cause: 'unmanaged',
+    text: `${node} is in the maintenance mode of Pacemaker, so its failure would not be handled.`,
     remedy: advise('When the work is done, run', 'gnt-ha resume'),
     isPublic: true,
-  };
+  }));
 }
 
 /** Reports each wrong fence device for as long as its record lasts, also while its node is away. */
@@ -308,29 +340,32 @@ function listDistrusted({ snapshot, distrusted }: HealthFacts): readonly Problem
   }));
 }
 
-/** The BMC of a node that is down may have no power either. That is no second problem. */
+/** Returns the problems with fencing being off, and with fence devices that Pacemaker has stopped. */
 function listFencingProblems({ snapshot, brokenDevices }: HealthFacts): readonly Problem[] {
   const { cluster, settings, ssconf } = snapshot;
-  const listBroken = (node: string) =>
+  const off = findFencingOff(cluster.answer, settings.evidence, ssconf.clusterTags).map(
+    (problem): Problem => ({ ...problem, isPublic: true }),
+  );
+
+  // Only the devices of members count: the BMC of a node that is down may have lost its power too.
+  const listBroken = (node: string): HealthFacts['brokenDevices'] =>
     brokenDevices.filter((device) => maySwitchNode(device, findNode(cluster, node).pacemaker?.name ?? node));
   const nodes = [...nodesWithState(cluster, 'member')].filter((node) => listBroken(node).length > 0);
+  if (nodes.length === 0 || !isFencingOn(cluster)) return off;
+
   const devices = [...new Set(nodes.flatMap(listBroken).map(({ id }) => id))];
   const text = `Pacemaker has stopped ${listSome(devices)}, so the fencing of ${listSome(nodes)} may fail.`;
-  const off = findFencingOff(cluster.answer, settings.evidence, ssconf.clusterTags).map((problem) => ({
-    ...problem,
-    isPublic: true as const,
-  }));
-  return nodes.length === 0 || !isFencingOn(cluster)
-    ? off
-    : [...off, publicProblem(Reason.fenceDeviceStopped, text)];
+
+  return [...off, publicProblem(Reason.fenceDeviceStopped, text)];
 }
 
-/** Without quorum that is the one cause of all these problems. */
+/** Returns the problems with quorum and the master role. Lost quorum is reported alone, as it causes the rest. */
 function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
   const { snapshot, plan, mastersAgree, roleHolders, successors } = facts;
   const { masterNode } = snapshot.ssconf;
-  const gone = plan.states.flatMap(({ node, state }) => (state === 'member' ? [] : [node]));
+
   if (!hasQuorum(snapshot.cluster)) {
+    const gone = plan.states.filter(({ state }) => state !== 'member').map(({ node }) => node);
     const remedy =
       gone.length === 0
         ? advise('See', 'systemctl status corosync')
@@ -339,24 +374,32 @@ function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
       publicProblem(Reason.noQuorum, 'This partition has no quorum, so no node is marked offline.', remedy),
     ];
   }
+
   const isMasterLost = findNodeState(snapshot.cluster, masterNode) === 'lost';
   const noSuccessor = successors?.able.length === 0 ? [describeNoSuccessor(successors)] : [];
   if (mastersAgree !== false && !isMasterLost) return noSuccessor;
-  return [roleHolders?.length === 0 || isMasterLost ? NO_MASTER : DIFFERENT_MASTERS, ...noSuccessor];
+
+  const hasNoMaster = roleHolders?.length === 0 || isMasterLost;
+  return [hasNoMaster ? NO_MASTER : DIFFERENT_MASTERS, ...noSuccessor];
 }
 
-/** Work that cannot go on is not under way, and neither is a wait that has passed its limit. */
+/** Whether ganeti-ha has work in progress. Work that is stuck or overdue does not count. */
 function isActing(
   { plan, snapshot, repairs, lostMonitors }: HealthFacts,
   problems: readonly Problem[],
 ): boolean {
-  // Without its monitor no agent may ever carry out the plan.
-  if (problems.some(is('stalls')) || (lostMonitors ?? []).length > 0) return false;
+  // An agent whose monitor no longer runs may never carry out the plan.
+  const isStuck = problems.some(is('stalls')) || (lostMonitors ?? []).length > 0;
+  if (isStuck) return false;
+
   const hasJob = snapshot.ganeti?.jobs.some(({ source }) => isAgentSource(source)) === true;
   // A pause holds back the fencing that a changing node waits for.
   const isPaused = problems.some(({ code }) => code === Reason.paused);
   if (hasJob || (!isPaused && plan.nodes.some(isNodeChanging))) return true;
-  if (repairs?.open !== true || plan.offline.some(({ kind }) => kind === 'blocked')) return false;
+
+  const isOfflineBlocked = plan.offline.some(({ kind }) => kind === 'blocked');
+  if (repairs?.open !== true || isOfflineBlocked) return false;
+
   const isLate = repairs.waits.length > 0 && repairs.waits.every((wait) => isOverdue(wait, snapshot.nowMs));
   return !isLate && !problems.some(is('stops-repairs'));
 }

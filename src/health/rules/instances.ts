@@ -3,8 +3,8 @@
 import type { InstanceState } from '../../instances/facts.ts';
 import { isAbsent, toShownState } from '../../instances/rules/health.ts';
 import { findRefusal } from '../../permissions/rules/table.ts';
-import type { Problem } from '../../problems/problem.ts';
 import type { Severity } from '../../problems/meanings/meaning.ts';
+import type { Problem } from '../../problems/problem.ts';
 import type { HealthState, RepairFacts } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { createRiskLookup, RISKS } from '../../repair/rules/prediction.ts';
@@ -19,75 +19,82 @@ export const ALL_RISKS = {
   'check-fails': 'gnt-ha check fails',
 } as const;
 
+/** A reason why an instance would stay down after a failure of its node. */
 export type AtRisk = keyof typeof ALL_RISKS;
 
 /**
- * `not-needed`: it does not run. `accepted`: it would stay down, and its tag accepts that.
- * `after-recover`: it would come back, but ganeti-ha only observes.
+ * Whether an instance would come back after a failure of its node, and if not, why.
+ * - `after-recover`: it would come back after `gnt-ha recover`, because ganeti-ha is in observe mode.
+ * - `not-needed`: it is not running.
+ * - `accepted`: it would stay down, and one of its tags accepts that.
  */
 export type Protection = 'protected' | 'after-recover' | 'not-needed' | 'accepted' | 'not-checked' | AtRisk;
 
+/** The state, the protection and the repair status of one instance. */
 export interface InstanceHealth {
   readonly instance: string;
-  /** Its primary node. */
+  /** The primary node of the instance. */
   readonly node: string;
   readonly state: InstanceState['kind'];
-  /** It should run, and no node says that it does. */
+  /** Whether the instance should run, but no node reports it as running. */
   readonly isAbsent: boolean;
   readonly protection: Protection;
   readonly repair: HealthState;
 }
 
-/** What the last pass of the maintenance daemon has seen. */
+/** The instances that the last pass of the maintenance daemon has seen. */
 export interface InstanceList {
   /** A hash of `describeInstanceBasis`. */
   readonly basis: string;
-  /** Sorted by name. */
+  /** The instances, sorted by name. */
   readonly instances: readonly ListedInstance[];
 }
 
 interface ListedInstance extends Omit<InstanceHealth, 'protection'> {
-  /** Why it is not protected, as far as the pass alone shows that. No check runs during a recovery. */
+  /** Why the instance is not protected, as far as a pass can tell. This is shown while no check is current. */
   readonly risk?: AtRisk | 'accepted' | undefined;
 }
 
 /** What a run of all checks on the master has found. */
 export interface CheckVerdict {
-  /** What it rests on: see `describeClusterBasis`, and `InstanceList`. */
+  /** The fingerprints of the state that was checked: see `describeClusterBasis` and `InstanceList`. */
   readonly basis: { readonly cluster: string; readonly instances: string };
-  /** When the nodes and the fence devices were asked. Uptime in milliseconds. */
+  /** The uptime, in milliseconds, at which the nodes and the fence devices were asked. */
   readonly askedMs: number;
   /** The failed checks that no other problem explains. */
   readonly problems: readonly Problem[];
-  /** False if a check has failed, or a protection is unknown. That may end without a change that a view shows. */
+  /** Whether no check has failed and all protections are known. Other verdicts may change while `basis` does not. */
   readonly isSettled: boolean;
-  /** Name and protection of each instance that should run. */
+  /** The name and the protection of each instance that should run. */
   readonly protections: readonly (readonly [string, Protection])[];
   /** The result of each check, for the status page. */
   readonly results: readonly { readonly id: string; readonly status: Severity | 'ok' | 'unknown' }[];
 }
 
-/** It should run, and no node says that it does so. An instance that a job works on is not counted. */
+/** Whether an instance is down, paused or in an unknown state. One that a job is working on does not count. */
 export function isUnwell({ state }: Pick<InstanceHealth, 'state'>): boolean {
   return state === 'down' || state === 'paused' || state === 'unknown';
 }
 
-/** It is down, or a repair is still starting it. An administrator's reboot does not count. */
+/** Whether an instance is down, or a repair is still starting it. An administrator's reboot does not count. */
 export function isInstanceDown({ state, isAbsent, repair }: InstanceHealth): boolean {
   return state === 'down' || (isAbsent && repair === 'pending');
 }
 
+/** Whether the protection names a risk that no administrator has accepted. */
 export function isAtRisk(protection: Protection): protection is AtRisk {
   return Object.hasOwn(ALL_RISKS, protection);
 }
 
+/** Returns the state of every instance that a repair pass has seen, sorted by name. */
 export function listInstances({
   facts,
   plan,
 }: Pick<RepairSnapshot, 'facts' | 'plan'>): InstanceList['instances'] {
   const repairs = new Map(plan.instances.map(({ instance, state }) => [instance, state]));
   const riskOf = createRiskLookup(facts);
-  const lines = facts.instances.map((instance) => {
+
+  const instances = facts.instances.map((instance) => {
     const { name, primary, adminState, observed } = instance;
     return {
       instance: name,
@@ -98,10 +105,11 @@ export function listInstances({
       risk: riskOf(instance),
     };
   });
-  return lines.sort((left, right) => (left.instance < right.instance ? -1 : 1));
+
+  return instances.sort((left, right) => (left.instance < right.instance ? -1 : 1));
 }
 
-/** Only a check of the cluster as it is now can call an instance protected. */
+/** Adds the protection to each instance. Only a check of the cluster's current state can yield `protected`. */
 export function addProtections(
   { basis, instances }: InstanceList,
   checked: CheckVerdict | null,
@@ -109,47 +117,38 @@ export function addProtections(
 ): readonly InstanceHealth[] {
   const isCurrent = checked?.basis.cluster === clusterBasis && checked.basis.instances === basis;
   const protections = new Map(isCurrent ? checked.protections : []);
-  return instances.map(({ risk, ...line }) => {
-    const { state } = line;
-    const predicted = protections.get(line.instance) ?? risk ?? 'not-checked';
-    const isStopped = ['stopped', 'user-down', 'down'].includes(state) || (state === 'busy' && line.isAbsent);
-    // The planner leaves it alone only until its job has ended.
-    const protection = state === 'busy' && predicted === 'blocked' ? 'not-checked' : predicted;
-    return { ...line, protection: isStopped ? 'not-needed' : protection };
+
+  return instances.map(({ risk, ...health }) => {
+    const { instance, state } = health;
+    const isStopped =
+      ['stopped', 'user-down', 'down'].includes(state) || (state === 'busy' && health.isAbsent);
+    if (isStopped) return { ...health, protection: 'not-needed' };
+
+    // The repair of a busy instance is blocked only until its job has ended.
+    const predicted = protections.get(instance) ?? risk ?? 'not-checked';
+    const isBlockedByJob = state === 'busy' && predicted === 'blocked';
+
+    return { ...health, protection: isBlockedByJob ? 'not-checked' : predicted };
   });
 }
 
-/** Changes with all that a prediction rests on, except for the free resources and the files of the nodes. */
-export function describeInstanceBasis({
-  instances,
-  nodes,
-  groups,
-  clusterTags,
-  situation,
-  hasLastingExport,
-}: RepairFacts): string {
+/** Returns a fingerprint of the facts on which a failover prediction depends, except free resources and files. */
+export function describeInstanceBasis(facts: RepairFacts): string {
+  const { nodes, groups, clusterTags, situation, hasLastingExport } = facts;
+
+  const instances = facts.instances.map(({ name, primary, secondary, tags, memory, observed }) => {
+    const configuration = [name, primary, secondary, tags, memory];
+    const state = [
+      observed.state.kind,
+      observed.mirror,
+      observed.isAsynchronous,
+      observed.mayRunOnSilentNode,
+    ];
+    return [...configuration, ...state].join();
+  });
+
   return JSON.stringify([
-    instances.map(
-      ({
-        name,
-        primary,
-        secondary,
-        tags,
-        memory,
-        observed: { state, mirror, isAsynchronous, mayRunOnSilentNode },
-      }) =>
-        [
-          name,
-          primary,
-          secondary,
-          tags,
-          memory,
-          state.kind,
-          mirror,
-          isAsynchronous,
-          mayRunOnSilentNode,
-        ].join(),
-    ),
+    instances,
     [...nodes.values()].map(({ name, state }) => name + state),
     [...groups.values()].map(({ tags }) => tags),
     clusterTags,

@@ -8,12 +8,15 @@ import { is } from '../../problems/reasons.ts';
 import { advise } from '../../problems/remedy.ts';
 import { keyOf, type Publication } from '../../state/problems.ts';
 
-/** A node's own problem says "this node". So it gets that node as its subject, and the name in front. */
+/** Names the reporting node in a problem that has no node, because its text only says "this node". */
 export function addOrigin(problem: Problem, node: string): Problem {
   if (problem.node !== undefined) return problem;
-  return { ...problem, node, text: `${node}: ${problem.text}`, cause: problem.cause ?? problem.text };
+
+  // Nodes that report exactly the same about themselves are shown as one problem.
+  return { ...problem, node, text: `${node}: ${problem.text}`, cause: `own: ${problem.text}` };
 }
 
+/** The published problems on this host, and the facts that decide which of them still apply. */
 export interface PublishedFacts {
   readonly snapshot: NodesSnapshot;
   /** Ganeti's name of this host. */
@@ -22,71 +25,90 @@ export interface PublishedFacts {
   readonly mastersAgree: boolean | null;
 }
 
-/** While another node has the master role, a failure to take it is only news. */
+/** How long a failed action is still shown once Pacemaker and Ganeti agree on a master. */
 const FAILED_ACTION_MS = 180_000;
 
-/** The nodes whose word is needed: each member that is online in Ganeti, and that Pacemaker monitors. */
+/** Returns the nodes that must report: the members that are online in Ganeti and that Pacemaker monitors. */
 function listMonitored({ cluster, ssconf }: NodesSnapshot): readonly string[] {
   if (isInMaintenanceMode(cluster)) return [];
-  return cluster.states.flatMap(({ node, state, pacemaker }) =>
-    state === 'member' && !ssconf.offlineNodes.includes(node) && !pacemaker?.maintenance ? [node] : [],
-  );
+
+  return cluster.states
+    .filter(({ state, pacemaker }) => state === 'member' && !pacemaker?.maintenance)
+    .map(({ node }) => node)
+    .filter((node) => !ssconf.offlineNodes.includes(node));
 }
 
-/** What the agents of this host say, and on the master those of the other nodes. A node that is away says nothing. */
-export function listPublished({
-  snapshot,
-  me,
-  publications,
-  mastersAgree,
-}: PublishedFacts): readonly Problem[] {
-  const asked = new Set(snapshot.onMaster ? listMonitored(snapshot).map((node) => `node-${node}`) : []);
-  const isPast = (problem: Problem): boolean =>
-    is('action')(problem) &&
-    mastersAgree === true &&
-    Math.abs(snapshot.nowMs - (problem.sinceMs ?? 0)) > FAILED_ACTION_MS;
-  const all = publications.flatMap(({ source, problems }) => {
-    if (source.startsWith('own-')) return problems.map((problem) => addOrigin(problem, me));
-    return asked.has(source) ? problems.map((problem) => explainStandby(problem, snapshot)) : [];
-  });
-  // Two agents of a node, or two parts of one, may have found the same.
-  const current = all.filter((problem) => !isPast(problem));
-  return [...Map.groupBy(current, keyOf).values()].flatMap(([first]) => first ?? []);
+/** Returns the problems published by this host's agents and, on the master, by those of the monitored nodes. */
+export function listPublished(facts: PublishedFacts): readonly Problem[] {
+  const { snapshot, me, publications, mastersAgree } = facts;
+  const monitored = new Set(snapshot.onMaster ? listMonitored(snapshot).map((node) => `node-${node}`) : []);
+
+  const published: Problem[] = [];
+  for (const { source, problems } of publications) {
+    if (source.startsWith('own-')) {
+      published.push(...problems.map((problem) => addOrigin(problem, me)));
+    } else if (monitored.has(source)) {
+      published.push(...problems.map((problem) => explainStandby(problem, snapshot)));
+    }
+  }
+
+  // Two agents of a node, or two parts of one agent, may have found the same problem. The first one is kept.
+  const current = new Map<string, Problem>();
+  for (const problem of published) {
+    const ageMs = Math.abs(snapshot.nowMs - (problem.sinceMs ?? 0));
+    const isPast = is('action')(problem) && mastersAgree === true && ageMs > FAILED_ACTION_MS;
+    if (!isPast && !current.has(keyOf(problem))) current.set(keyOf(problem), problem);
+  }
+
+  return [...current.values()];
 }
 
-/** The daemon only knows that a monitor does not run. The snapshot may show why. */
+/** Rewords the problem of a missing monitor if the node is in standby, which the daemon cannot know. */
 function explainStandby(problem: Problem, { cluster }: NodesSnapshot): Problem {
   const isStandby = findNode(cluster, problem.node ?? '').pacemaker?.standby === true;
   if (problem.code !== Reason.monitorNotRunning || !isStandby) return problem;
+
   const text = `${problem.node} is in Pacemaker's standby, so no monitor runs there, and its problems are not known.`;
   return { ...problem, text, cause: 'standby', remedy: advise('To end the standby, run', 'gnt-ha resume') };
 }
 
-/** The members that the master has not heard of lately. Nothing says that they are well. */
+/** Returns the monitored nodes from which the master has no recent report. On other nodes the list is empty. */
 export function listSilent({ snapshot, publications }: PublishedFacts): readonly string[] {
+  if (!snapshot.onMaster) return [];
+
   const sources = new Set(publications.map(({ source }) => source));
-  return snapshot.onMaster ? listMonitored(snapshot).filter((node) => !sources.has(`node-${node}`)) : [];
+  return listMonitored(snapshot).filter((node) => !sources.has(`node-${node}`));
 }
 
-/** The first code only follows from one of the others, unless the two problems are about different nodes. */
+/** The codes that can be mere consequences, each with the codes of its possible causes. */
 const CAUSES: Readonly<Partial<Record<ReasonCode, readonly ReasonCode[]>>> = {
-  GNH381: [Reason.noQuorum, Reason.nodeInMaintenance],
-  GNH402: [Reason.nodeNotFenced],
-  GNH408: [Reason.noQuorum, Reason.noMaster],
-  GNH421: [Reason.nodedSilent],
+  [Reason.monitorNotRunning]: [Reason.noQuorum, Reason.nodeInMaintenance],
+  [Reason.repairNodeMayBeUp]: [Reason.nodeNotFenced],
+  [Reason.maintdNotRunning]: [Reason.noQuorum, Reason.noMaster],
+  [Reason.diagnosisFailed]: [Reason.nodedSilent],
 };
 
-/** Tells each cause once. `overdue`: instances that have waited too long. They are a problem, whatever the cause. */
+function isConsequenceOf(problem: Problem, cause: Problem): boolean {
+  const mayShareNode = problem.node === undefined || cause.node === undefined || problem.node === cause.node;
+  return mayShareNode && CAUSES[problem.code]?.includes(cause.code) === true;
+}
+
+/**
+ * Removes duplicate problems, and those that are only consequences of another one.
+ *
+ * @param overdue The instances that have waited too long. Their problems stay, whatever the cause.
+ */
 export function dropRepetitions(
   problems: readonly Problem[],
   overdue: ReadonlySet<string>,
 ): readonly Problem[] {
-  const mayShareNode = (left: Problem, right: Problem): boolean =>
-    left.node === undefined || right.node === undefined || left.node === right.node;
-  const own = problems.filter(
-    (problem) =>
-      problem.instances?.some((instance) => overdue.has(instance)) ||
-      !problems.some((cause) => CAUSES[problem.code]?.includes(cause.code) && mayShareNode(problem, cause)),
-  );
-  return [...new Map(own.map((problem) => [`${problem.code} ${problem.text}`, problem])).values()];
+  const kept = new Map<string, Problem>();
+
+  for (const problem of problems) {
+    const isOverdue = problem.instances?.some((instance) => overdue.has(instance)) === true;
+    const isRedundant = !isOverdue && problems.some((cause) => isConsequenceOf(problem, cause));
+    if (!isRedundant) kept.set(`${problem.code} ${problem.text}`, problem);
+  }
+
+  return [...kept.values()];
 }
