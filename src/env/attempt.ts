@@ -1,19 +1,22 @@
 // The results of actions and queries that may fail in an expected way.
 
-/** `message` says what went wrong, for the administrator. */
+/** The result of an action that returns no value. */
 export type Attempt = { readonly kind: 'done' } | Failure;
 
+/** An expected failure, which is returned instead of thrown. */
 export interface Failure {
   readonly kind: 'failed';
+  /** What went wrong, worded for the administrator. */
   readonly message: string;
 }
 
-/** A question that got no usable answer. */
+/** The result of a query that got no usable answer. */
 export interface Unknown {
   readonly kind: 'unknown';
   readonly message: string;
 }
 
+/** The result of an action that has succeeded. */
 export const DONE = { kind: 'done' } as const;
 
 export function failure(message: string): Failure {
@@ -25,13 +28,19 @@ export type Result<T, F extends Failure = Failure> =
   | { readonly kind: 'ok'; readonly value: T }
   | (F & { readonly value?: undefined });
 
-/** Drops the value. `notDone` begins the message of a failure, for example `the CIB was not changed`. */
+/**
+ * Converts a result into an `Attempt` by dropping its value.
+ *
+ * @param notDone A prefix for the message of a failure, such as `the CIB was not changed`.
+ */
 export function toAttempt(result: Result<unknown>, notDone?: string): Attempt {
   if (result.kind === 'ok') return DONE;
   return failure(notDone === undefined ? result.message : `${notDone}: ${result.message}`);
 }
 
-/** For a call of the system whose error does not matter. Undefined if it throws. */
+/**
+ * Returns the result of `call`, or undefined if it throws. Use it where the kind of error does not matter.
+ */
 export function unlessThrown<T>(call: () => T): T | undefined {
   try {
     return call();

@@ -3,8 +3,10 @@
 import type { Attempt, Failure, Result } from './attempt.ts';
 
 /**
- * The agents use the implementation in `real.ts`, tests and the simulator use their own. No file outside `src/env` may
- * use `Date.now()`, `process`, `node:fs` or `node:net` directly.
+ * A program's only access to the outside world: time, processes, files, the network and the log.
+ *
+ * The agents use the implementation in `real.ts`, while tests and the simulator use their own. No file
+ * outside `src/env` may use `Date.now()`, `process`, `node:fs` or `node:net` directly.
  */
 export interface Env {
   /** The environment variables of this call, such as `OCF_RESKEY_mode`. */
@@ -13,40 +15,54 @@ export interface Env {
   readonly files: Files;
   readonly net: Net;
   readonly log: Log;
-  /** Sends the log lines that are still buffered. Call it before a step that may end this process. Never fails. */
+  /**
+   * Sends the log lines that are still buffered. Call it before a step that may end this process. Never
+   * fails.
+   */
   sendLog(): Promise<void>;
   readonly host: Host;
   /** A text that each Ganeti job of this program gets in its reason trail, whichever module submits it. */
   readonly jobMark?: string;
   /** The socket of luxid, if it is not the usual one. */
   readonly luxiSocket?: string;
-  /** Runs a command until it ends or times out. Every failure is returned as an `Outcome`, nothing is thrown. */
+  /**
+   * Runs a command until it ends or times out. Every failure is returned as an `Outcome`, nothing is thrown.
+   */
   run(command: Command): Promise<Outcome>;
 }
 
 export interface Clock {
-  /** Wall clock, milliseconds since the epoch. */
+  /** Returns the wall-clock time, in milliseconds since the epoch. */
   now(): number;
-  /** Milliseconds from an arbitrary start, for durations. Does not jump when the wall clock is set. */
+  /**
+   * Returns milliseconds since an arbitrary start, for durations. Setting the wall clock does not affect it.
+   */
   monotonic(): number;
   sleep(ms: number): Promise<void>;
 }
 
+/** A program for `Env.run` to execute, with its arguments and limits. */
 export interface Command {
-  /** A bare name such as `crm_mon`. It is looked up in trusted directories only, and no shell runs it. */
+  /**
+   * The program's bare name, such as `crm_mon`. It is looked up in trusted directories, and run without a
+   * shell.
+   */
   readonly program: string;
-  /** Look up the program in this directory instead. The caller has checked that only root can change the program. */
+  /**
+   * The directory to search instead of the trusted ones. The caller must check that only root can change the
+   * program.
+   */
   readonly directory?: string | undefined;
   readonly args: readonly string[];
-  /** After this time the command and its child processes are killed. */
+  /** The time after which the command and its child processes are killed. */
   readonly timeoutMs: number;
-  /** A command that prints more than this is killed. Default: 16 MiB. */
+  /** The amount of output above which the command is killed. The default is 16 MiB. */
   readonly maxOutputBytes?: number;
-  /** Added to the minimal environment of the command. */
+  /** Variables to add to the command's minimal environment. */
   readonly env?: Readonly<Record<string, string>>;
   /** Text for standard input. Without it standard input is closed, so no command can wait for an answer. */
   readonly input?: string | undefined;
-  /** Gets the output and the errors at once, for a command that a person waits for. */
+  /** Receives standard output and standard error as they arrive, so that a user can follow the command. */
   readonly onOutput?: ((text: string) => void) | undefined;
 }
 
@@ -61,17 +77,24 @@ export interface CommandOutput {
 export type Outcome =
   | (CommandOutput & { readonly kind: 'exited'; readonly code: number })
   | (CommandOutput & { readonly kind: 'killed'; readonly signal: string })
-  /** `killed`: ids of the processes that were killed. A process that waits for a broken disk still runs. */
+  /**
+   * The command ran out of time. `killed` lists the processes that got SIGKILL; one that is blocked on a
+   * broken disk survives that.
+   */
   | (CommandOutput & { readonly kind: 'timed-out'; readonly killed?: readonly number[] })
   | { readonly kind: 'not-found'; readonly program: string }
   | { readonly kind: 'not-started'; readonly program: string; readonly message: string };
 
-/** `missing` only if the file certainly does not exist (ENOENT, ENOTDIR). All other errors are `unreadable`. */
+/**
+ * The content of a file, or why it could not be read. `missing` means that the file certainly does not exist
+ * (ENOENT, ENOTDIR), and any other error is `unreadable`.
+ */
 export type ReadResult =
   | { readonly kind: 'text'; readonly text: string; readonly mtimeMs: number }
   | { readonly kind: 'missing'; readonly text?: undefined }
   | { readonly kind: 'unreadable'; readonly message: string; readonly text?: undefined };
 
+/** The type and metadata of a file, or why they could not be read. */
 export type StatResult =
   | {
       readonly kind: 'file' | 'directory' | 'other';
@@ -86,21 +109,25 @@ export type StatResult =
   | { readonly kind: 'unreadable'; readonly message: string };
 
 /**
- * Small local files, always read and written as a whole. Synchronous, because each call is short. The message of a
- * failure is the text of the system, such as `ENOSPC: no space left on device, …`. Only root can read a new file,
- * unless the caller gives another mode.
+ * Access to small local files, which are always read and written as a whole.
+ *
+ * The calls are synchronous, because each is short. A failure carries the operating system's message, such as
+ * `ENOSPC: no space left on device, …`. Only root can read a new file, unless the caller gives another mode.
  */
 export interface Files {
-  /** Never blocks. Returns `unreadable` for a FIFO or device, and for a file above `maxBytes` (default: 16 MiB). */
+  /**
+   * Reads a text file without blocking. A FIFO, a device, or a file above `maxBytes` (by default 16 MiB) is
+   * `unreadable`.
+   */
   read(path: string, maxBytes?: number): ReadResult;
-  /** Raw bytes as base64, for binary files such as keys and corosync's ring id. */
+  /** Reads a binary file, such as a key or Corosync's ring ID, and returns its bytes as base64. */
   readBase64(path: string): ReadResult;
   stat(path: string): StatResult;
   /** Like `stat`, but does not follow a symbolic link. */
   lstat(path: string): StatResult;
-  /** The target of a symbolic link. Undefined for anything else. */
+  /** Returns the target of a symbolic link, or undefined if the path is not a link. */
   readLink(path: string): string | undefined;
-  /** File names, sorted. Empty if the directory does not exist or cannot be read. */
+  /** Returns the sorted names in a directory, or an empty list if it is missing or unreadable. */
   list(path: string): readonly string[];
   /** Fails if the file system of this folder is full, has no free inode, or is read-only. Changes nothing. */
   checkWritable(folder: string): Attempt;
@@ -108,43 +135,51 @@ export interface Files {
   write(path: string, text: string, mode?: number): Attempt;
   /** Creates a new file. Returns `exists` if there is one already. */
   create(path: string, text: string): Attempt | { readonly kind: 'exists' };
-  /** One `write(2)` with O_APPEND, then fsync. Creates missing directories. Follows no link, and never blocks. */
+  /**
+   * Appends text with a single `write(2)` and an fsync. Creates missing directories, follows no link, and
+   * never blocks.
+   */
   append(path: string, text: string): Attempt;
-  /** Also succeeds if the file does not exist. */
+  /** Removes a file. A file that does not exist counts as removed. */
   remove(path: string): Attempt;
   rename(from: string, to: string): Attempt;
 }
 
-/** `code` is the error code of the system, such as ECONNREFUSED or ENOENT, and ETIMEDOUT after a timeout. */
+/** A failed network operation. */
 export interface NetFailure extends Failure {
+  /** The system's error code, such as ECONNREFUSED or ENOENT. A timeout is ETIMEDOUT. */
   readonly code: string;
-  /** Only for `httpsPost`: the server had already proved its certificate when the request failed. */
+  /** Whether the server's certificate had been verified when the request failed. Only `httpsPost` sets it. */
   readonly isAuthentic?: boolean;
 }
 
 export type NetResult<T> = Result<T, NetFailure>;
 
+/** Access to the network and to Unix sockets. Every operation has a timeout. */
 export interface Net {
   connectUnix(path: string, timeoutMs: number): Promise<NetResult<Stream>>;
   /** Returns `ok` if a program accepts TCP connections at this address and port. */
   probeTcp(host: string, port: number, timeoutMs: number): Promise<NetResult<true>>;
-  /** GET over HTTP or HTTPS, depending on the URL. The certificate of the server is not checked. */
+  /** Sends an HTTP or HTTPS GET request. The server's certificate is not verified. */
   httpGet(url: string, timeoutMs: number): Promise<NetResult<HttpResponse>>;
-  /** POST over TLS with a client certificate. */
+  /** Sends an HTTPS POST request with a client certificate. */
   httpsPost(post: HttpsPost): Promise<NetResult<HttpResponse>>;
-  /** Sends a datagram to each address. Waits for answers until `onDatagram` returns true or the time is over. */
+  /**
+   * Sends a datagram to each address. Waits for answers until `onDatagram` returns true or the time is over.
+   */
   askUdp(question: UdpQuestion): Promise<void>;
 }
 
+/** An HTTPS POST request in which both sides present a certificate. */
 export interface HttpsPost {
   readonly host: string;
   readonly port: number;
-  /** With the leading slash. */
+  /** The path of the URL, including the leading slash. */
   readonly path: string;
   readonly body: string;
-  /** PEM: certificate and private key of this node. */
+  /** This node's certificate and private key, in PEM format. */
   readonly identity: string;
-  /** PEM: the certificate that must have signed the server's certificate. The host name in it is not checked. */
+  /** The PEM certificate that must have signed the server's certificate. The host name is not checked. */
   readonly authority: string;
   readonly timeoutMs: number;
 }
@@ -154,19 +189,24 @@ export interface HttpResponse {
   readonly body: string;
 }
 
+/** An open socket connection that carries text. */
 export interface Stream {
   write(text: string): void;
-  /** Returns the next chunk. Fails with ETIMEDOUT after `timeoutMs`, or with EPIPE if the peer closed the stream. */
+  /**
+   * Returns the next chunk. Fails with ETIMEDOUT after `timeoutMs`, or with EPIPE if the peer closed the
+   * stream.
+   */
   read(timeoutMs: number): Promise<NetResult<string>>;
   close(): void;
 }
 
+/** The datagrams that `askUdp` sends, and how it handles the replies. */
 export interface UdpQuestion {
   readonly to: readonly { readonly address: string; readonly port: number; readonly payload: string }[];
   readonly timeoutMs: number;
   /**
-   * Datagrams can get lost. At these times, in milliseconds after the first datagram, the question is repeated. Only
-   * addresses without an answer get it again: `isUnanswered` is called with their index in `to`.
+   * When to resend datagrams that may have been lost, in milliseconds after the first attempt. A datagram is
+   * resent only if `isUnanswered` returns true for its index in `to`.
    */
   readonly again?: { readonly atMs: readonly number[]; readonly isUnanswered: (index: number) => boolean };
   /** Called for each datagram that arrives, from any sender. Return true to end the wait early. */
@@ -177,36 +217,39 @@ export type LogLevel = 'error' | 'warning' | 'info' | 'debug';
 
 export type Log = (level: LogLevel, message: string) => void;
 
+/** The identity of this host and this process, and access to other processes. */
 export interface Host {
   /** Effective user id. */
   readonly uid: number;
   readonly pid: number;
-  /** `uname -n`. */
+  /** The host name, as `uname -n` prints it. */
   readonly nodename: string;
-  /** IP addresses on the network interfaces of this host now. */
+  /** Returns the IP addresses that are currently on this host's interfaces. */
   addresses(): readonly string[];
   uuid(): string;
-  /** HMAC-SHA1 of `text` in hexadecimal. ConfD signs its messages with it. */
+  /** Returns the HMAC-SHA1 of `text` in hexadecimal, which is how ConfD signs its messages. */
   hmacSha1(keyBase64: string, text: string): string;
   /**
-   * Start time of a process as the kernel counts it, or undefined if the process does not run. The kernel reuses
-   * process ids: only id and start time together identify a process.
+   * Returns the start time of a process in kernel ticks, or undefined if it is not running. The kernel reuses
+   * PIDs, so only the PID and the start time together identify a process.
    */
   processStart(pid: number): string | undefined;
-  /** Sends a signal to one process. Returns false if that fails, for example because the process has ended. */
+  /**
+   * Sends a signal to one process. Returns false if that fails, for example because the process has ended.
+   */
   signal(pid: number, signal: 'SIGTERM' | 'SIGKILL' | 'SIGSTOP' | 'SIGCONT'): boolean;
 }
 
-/** The terminal of a command. */
+/** The input and output of a command-line program. */
 export interface CommandIo {
   /** Writes to standard output at once. `colour` is used only on a terminal, and not with `NO_COLOR`. */
   print(text: string, colour?: (text: string) => string): void;
   /** Writes to standard error: what happened, what was not done, and what to do. */
   warn(text: string): void;
-  /** Asks the user. Without a terminal the answer is `unattended`, by default no. */
+  /** Asks the user a yes/no question. Without a terminal the answer is `unattended`, which defaults to no. */
   confirm(question: string, unattended?: boolean): Promise<boolean>;
   /** Replaces the text that was shown before. Without a terminal, the new text follows the old one. */
   redraw(text: string, colour?: (text: string) => string): void;
-  /** After this call the first Ctrl-C only resolves the promise. The second Ctrl-C ends the program. */
+  /** Returns a promise that the first Ctrl-C resolves. Only a second Ctrl-C then ends the program. */
   interrupted(): Promise<void>;
 }

@@ -1,54 +1,57 @@
-// Thrown errors and times as text. All times are in UTC.
+// Formats errors, times, lists and tables as text. All times are in UTC.
 
+/** Returns the message of a thrown value, which need not be an `Error`. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** For the log: the message, and where the error was thrown. */
+/** Returns the message and stack trace of a thrown value, for the log. */
 export function stackOf(error: unknown): string {
   return error instanceof Error ? (error.stack ?? error.message) : String(error);
 }
 
-/** For example `2026-11-21T18:00:30.250Z`. Throws for a number that is not a valid time. */
+/** Formats a time as `2026-11-21T18:00:30.250Z`. Throws if the number is not a valid time. */
 export function isoTime(ms: number): string {
   return new Date(ms).toISOString();
 }
 
-/** For example `2026-11-21T18:00:30Z`. Throws for a number that is not a valid time. */
+/** Formats a time as `2026-11-21T18:00:30Z`. Throws if the number is not a valid time. */
 export function isoSeconds(ms: number): string {
   return `${isoTime(ms).slice(0, 19)}Z`;
 }
 
-/** For example `2026-11-21 18:00 UTC`. Throws for a number that is not a valid time. */
+/** Formats a time as `2026-11-21 18:00 UTC`. Throws if the number is not a valid time. */
 export function formatMinute(ms: number): string {
   return `${isoTime(ms).slice(0, 16).replace('T', ' ')} UTC`;
 }
 
-/** For people, for example `2026-11-21 18:00:30 UTC`. Never throws. */
+/** Formats a time as `2026-11-21 18:00:30 UTC`, and an invalid one as "an unknown time". */
 export function formatTime(ms: number): string {
   return fitsInDate(ms) ? `${isoTime(ms).slice(0, 19).replace('T', ' ')} UTC` : 'an unknown time';
 }
 
-/** For example `90 s`, `5 min` or `3 days`. */
+/** Formats a duration in a single unit, such as `90 s`, `5 min` or `3 days`. */
 export function formatAge(ms: number): string {
   const seconds = Math.max(0, Math.round(ms / 1_000));
+
   if (seconds < 120) return `${seconds} s`;
   if (seconds < 7_200) return `${Math.floor(seconds / 60)} min`;
-  return seconds < 172_800 ? `${Math.floor(seconds / 3_600)} h` : `${Math.floor(seconds / 86_400)} days`;
+  if (seconds < 172_800) return `${Math.floor(seconds / 3_600)} h`;
+  return `${Math.floor(seconds / 86_400)} days`;
 }
 
-/** For example `1 node` or `3 nodes`. */
+/** Formats a count with its noun in the singular or plural, such as `1 node` or `3 nodes`. */
 export function formatCount(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
 
-/** Joins the first texts, and counts the others. A line must stay short enough to be read. */
-export function listSome(texts: readonly string[], separator = ', ', most = 10): string {
-  const more = texts.length > most ? ` and ${texts.length - most} more` : '';
-  return texts.slice(0, most).join(separator) + more;
+/** Joins the first `limit` texts, and summarizes the rest as "and 3 more" to keep the line readable. */
+export function listSome(texts: readonly string[], separator = ', ', limit = 10): string {
+  const more = texts.length > limit ? ` and ${texts.length - limit} more` : '';
+  return texts.slice(0, limit).join(separator) + more;
 }
 
-/** For example `18:00:30 UTC`. Never throws. */
+/** Formats a time as `18:00:30 UTC`, and an invalid one as "no known time". */
 export function timeOfDay(ms: number): string {
   return fitsInDate(ms) ? `${isoTime(ms).slice(11, 19)} UTC` : 'no known time';
 }
@@ -57,17 +60,19 @@ function fitsInDate(ms: number): boolean {
   return Math.abs(ms) <= 8.64e15;
 }
 
-/** Puts a text in brackets, and takes out those that it has. Nobody can read brackets inside brackets. */
+/** Puts a text in parentheses, and removes any that it contains, because nested ones are hard to read. */
 export function inBrackets(text: string): string {
-  return `(${text.replaceAll(' (', ', ').replaceAll('(', ' ').replaceAll(')', '')})`;
+  const flattened = text.replaceAll(' (', ', ').replaceAll('(', ' ').replaceAll(')', '');
+  return `(${flattened})`;
 }
 
-/** Aligns the cells in columns. Lines have no blanks at the end. */
+/** Aligns the cells in columns, and returns one line for each row, without trailing spaces. */
 export function formatTable(rows: readonly (readonly string[])[]): readonly string[] {
   const widths: number[] = [];
   for (const row of rows) {
     for (const [index, cell] of row.entries()) widths[index] = Math.max(cell.length, widths[index] ?? 0);
   }
+
   return rows.map((row) =>
     row
       .map((cell, index) => cell.padEnd(widths[index] ?? 0))

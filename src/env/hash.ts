@@ -2,11 +2,15 @@
 
 import { createHash } from 'node:crypto';
 
+/** Returns the SHA-256 hash of a text, in hexadecimal. */
 export function hashText(text: string): string {
   return createHash('sha256').update(text).digest('hex');
 }
 
-/** A line break at the end is no difference. So setup does not rewrite what a configuration tool has written. */
+/**
+ * Hashes a text without its surrounding whitespace. Setup then does not rewrite a file from a configuration
+ * management tool only because of a final line break.
+ */
 export function hashContent(text: string): string {
   return hashText(text.trim());
 }

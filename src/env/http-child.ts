@@ -1,33 +1,34 @@
-// The daemon's side of its HTTP server: starts that process, answers its questions, and trusts it with nothing.
+// Runs the daemon's HTTP server as an untrusted child process, and supplies the content that it serves.
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import type { Log } from './env.ts';
 import type { HttpAnswer, HttpPlace } from './http-server.ts';
 
-/** An address may come up later than the program that wants to use it. */
+/** The delay before a failed server is restarted. Its address may come up later than the daemon. */
 const RETRY_MS = 5_000;
 
-/** However often the server asks, the daemon reads from it only once in this time. */
+/** The minimum interval between two reads from the server process, however often it writes. */
 const READ_EVERY_MS = 100;
 
-/** The daemon makes each answer at most once in this time. A server that works properly asks only once a second. */
+/** The minimum interval between two answers for one path. A well-behaved server asks only once a second. */
 const ANSWER_EVERY_MS = 500;
 
-/** If the server has left this many bytes unread, the daemon sends it no further answer. */
+/** The backlog of unread bytes above which the server process gets no further answers. */
 const MAX_UNREAD_BYTES = 4 * 1024 * 1024;
 
 const MAX_ERROR_LENGTH = 200;
 
 interface HttpChildOptions {
-  /** Starts the program that calls `serveHttp`. Address and port are appended. */
+  /** The command line of the program that calls `serveHttp`. The address and the port are appended. */
   readonly command: readonly string[];
   readonly log: Log;
-  /** Called for each start that fails as the one before it did. */
+  /** Called whenever the server fails for the same reason as on its previous start. */
   readonly onLastingFailure?: (why: string, place: HttpPlace) => void;
-  /** In the order of the paths of that program. */
+  /** The functions that build the answers, in the order of the paths that `serveHttp` was given. */
   readonly answers: readonly (() => Promise<HttpAnswer>)[];
 }
 
+/** Supervises the HTTP server process: starts it, restarts it, and answers its requests for content. */
 export class HttpChild {
   readonly #options: HttpChildOptions;
   readonly #busy = new Set<number>();
@@ -42,6 +43,7 @@ export class HttpChild {
   /** Moves the server to this address and port. It no longer listens at the old ones. */
   listenAt(place: HttpPlace): void {
     if (place.host === this.#place?.host && place.port === this.#place.port) return;
+
     this.stop();
     this.#place = place;
     this.#start(place);
@@ -54,11 +56,13 @@ export class HttpChild {
 
   #start(place: HttpPlace): void {
     if (place !== this.#place) return;
+
     const [program = '', ...args] = this.#options.command;
     const child = spawn(program, [...args, place.host, String(place.port)], {
       env: { MALLOC_ARENA_MAX: '1' },
     });
     this.#child = child;
+
     let why = 'its server has ended';
     // Without free file descriptors there are no pipes, and only the events `error` and `close` follow.
     child.on('error', ({ message }) => {
@@ -70,6 +74,7 @@ export class HttpChild {
       why = text.toString('latin1', 0, MAX_ERROR_LENGTH).replaceAll(/[^ -~]/g, ' ');
       child.stderr.destroy();
     });
+
     child.stdout?.on('data', (asked: Buffer) => {
       child.stdout.pause();
       setTimeout(() => child.stdout.resume(), READ_EVERY_MS);
@@ -79,24 +84,29 @@ export class HttpChild {
 
   #startAgain(place: HttpPlace, why: string): void {
     if (place !== this.#place) return;
+
     if (why !== this.#reported) {
       this.#options.log('warning', `HTTP requests are not answered yet: ${why}`);
     } else {
       this.#options.onLastingFailure?.(why, place);
     }
     this.#reported = why;
+
     setTimeout(() => this.#start(place), RETRY_MS).unref();
   }
 
   async #answer({ stdin }: ChildProcessWithoutNullStreams, index: number): Promise<void> {
     const { answers, log } = this.#options;
     const build = answers[index];
-    if (build === undefined || this.#busy.has(index) || stdin.writableLength > MAX_UNREAD_BYTES) return;
+    const isBacklogged = stdin.writableLength > MAX_UNREAD_BYTES;
+    if (build === undefined || this.#busy.has(index) || isBacklogged) return;
+
     this.#busy.add(index);
     const answer = await build().catch((error: unknown) => {
       log('error', `GNH011 an HTTP request failed: ${String(error)}`);
       return { status: 500, type: 'text/plain', body: '' };
     });
+
     stdin.write(`${JSON.stringify([index, answer])}\n`);
     setTimeout(() => this.#busy.delete(index), ANSWER_EVERY_MS).unref();
   }

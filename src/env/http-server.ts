@@ -1,15 +1,16 @@
-// The process that faces the network for the maintenance daemon. It gives up root, and limits its own work.
+// The maintenance daemon's HTTP server: a separate process that drops root privileges and limits its load.
 
 import { STATUS_CODES } from 'node:http';
 import { createServer, type Socket } from 'node:net';
 import { setPriority } from 'node:os';
 import { createInterface } from 'node:readline';
 
+/** A response that the daemon supplies for one path. */
 export interface HttpAnswer {
   readonly status: number;
   /** The header `Content-Type`. */
   readonly type: string;
-  /** For HEAD, only its length is sent. */
+  /** The response body. A HEAD request gets only its length. */
   readonly body: string;
 }
 
@@ -18,42 +19,56 @@ export interface HttpPlace {
   readonly port: number;
 }
 
-/** For the whole life of a connection. Prometheus gives up after the same time. */
+/** The maximum lifetime of a connection. Prometheus gives up after the same time. */
 const TIMEOUT_MS = 10_000;
 
 const MAX_CONNECTIONS = 100;
 
 const MAX_HEAD_BYTES = 8_192;
 
-/** Further connections in the same second are closed before a byte of them is read. */
+/** How many connections are accepted in each second. Further ones are closed unread. */
 const PER_SECOND = { fromOneAddress: 50, fromAll: 200 } as const;
 
-/** The daemon is asked for each path at most once in this time. */
+/** How long an answer from the daemon is cached. */
 const FRESH_MS = 1_000;
 
 /**
- * Listens, gives up root, and answers GET and HEAD for these paths. It asks the daemon with one byte on standard
- * output, the number of the path. The daemon answers with one line on standard input. It ends with the daemon.
+ * Serves GET and HEAD requests for the given paths, without root privileges, until the daemon exits.
+ *
+ * The content comes from the daemon. The server writes the index of a path to standard output as one byte,
+ * and the daemon replies with one line on standard input.
  */
 export function serveHttp(place: HttpPlace, paths: readonly string[]): void {
   setPriority(19);
-  const answerFor = askDaemon(paths);
-  const isAdmitted = limitRate();
+  const answerFor = connectToDaemon(paths);
+  const admit = createRateLimiter();
   const open = new Set<Socket>();
+
   const server = createServer({ pauseOnConnect: true, allowHalfOpen: true }, (socket) => {
     socket.on('error', () => {});
-    if (!isAdmitted(socket.remoteAddress ?? '')) return void socket.destroy();
-    // The oldest connection is closed, so that idle connections cannot keep everybody else out.
+    const isAdmitted = admit(socket.remoteAddress ?? '');
+    if (!isAdmitted) {
+      socket.destroy();
+      return;
+    }
+
+    // At the limit, close the oldest connection, so that idle clients cannot lock everybody else out.
     const [oldest] = open;
-    if (open.size >= MAX_CONNECTIONS && oldest !== undefined && open.delete(oldest)) oldest.destroy();
+    if (open.size >= MAX_CONNECTIONS && oldest !== undefined) {
+      open.delete(oldest);
+      oldest.destroy();
+    }
+
     open.add(socket);
     const timer = setTimeout(() => socket.destroy(), TIMEOUT_MS);
     socket.on('close', () => {
       clearTimeout(timer);
       open.delete(socket);
     });
+
     readRequestLine(socket, (line) => void respond(socket, line, answerFor));
   });
+
   server.on('error', ({ message }) => {
     process.stderr.write(message);
     process.exit(1);
@@ -61,9 +76,13 @@ export function serveHttp(place: HttpPlace, paths: readonly string[]): void {
   server.listen(place, giveUpRoot);
 }
 
-/** After `listen`, so that ports below 1024 work, and before the first connection. */
+/**
+ * Switches to the user `nobody`. It must run after `listen`, so that ports below 1024 work, and before the
+ * first connection.
+ */
 function giveUpRoot(): void {
   if (process.getuid?.() !== 0) return;
+
   process.setgroups?.([]);
   process.setgid?.(NOBODY);
   process.setuid?.(NOBODY);
@@ -72,10 +91,12 @@ function giveUpRoot(): void {
 /** The kernel's overflow ID: `nobody` on Debian and on RHEL. */
 const NOBODY = 65_534;
 
-function limitRate(): (address: string) => boolean {
+/** Returns a function that counts a new connection, and says whether it is within `PER_SECOND`. */
+function createRateLimiter(): (address: string) => boolean {
   const counts = new Map<string, number>();
   let total = 0;
   let second = 0;
+
   return (address) => {
     const now = Math.floor(performance.now() / 1_000);
     if (now !== second) {
@@ -83,28 +104,34 @@ function limitRate(): (address: string) => boolean {
       total = 0;
       second = now;
     }
+
     const count = counts.get(address) ?? 0;
     if (count >= PER_SECOND.fromOneAddress || total >= PER_SECOND.fromAll) return false;
+
     counts.set(address, count + 1);
     total += 1;
     return true;
   };
 }
 
-/** Reads the head of one request, and nothing after it. `node:http` would parse every request that follows. */
+/**
+ * Reads the head of one request, and nothing after it. `node:http` would parse every request that follows.
+ */
 function readRequestLine(socket: Socket, use: (line: string) => void): void {
   let head = '';
   const onData = (chunk: Buffer): void => {
     head += chunk.toString('latin1', 0, MAX_HEAD_BYTES);
     const isComplete = /\n\r?\n/.test(head);
     if (!isComplete && head.length < MAX_HEAD_BYTES) return;
+
     socket.pause().off('data', onData);
     use(isComplete ? head.slice(0, head.indexOf('\n')) : '');
   };
+
   socket.on('data', onData).resume();
 }
 
-/** An answer as bytes. All clients get the same ones, so slow clients cost no memory. */
+/** A response encoded as bytes. All clients share the same buffers, so slow clients cost no extra memory. */
 interface Encoded {
   readonly head: Buffer;
   readonly body: Buffer;
@@ -119,6 +146,7 @@ function encode({ status, type, body }: HttpAnswer): Encoded {
     'cache-control: no-store',
     'connection: close',
   ];
+
   return { head: Buffer.from(`${lines.join('\r\n')}\r\n\r\n`), body: bytes };
 }
 
@@ -136,29 +164,35 @@ async function respond(socket: Socket, line: string, answerFor: AnswerFor): Prom
       ? encodeText(400, 'The request is not valid HTTP, or it is too long.')
       : encodeText(405, 'Only GET and HEAD are answered. Nothing was changed.');
   const { head, body } = method === 'GET' || method === 'HEAD' ? await answerFor(path) : refusal;
+
   socket.write(head);
   if (method !== 'HEAD') socket.write(body);
   socket.destroySoon();
 }
 
-/** An old answer would hide a daemon that is stuck. */
+/** How long to wait for the daemon before answering 503. Serving an old answer would hide a stuck daemon. */
 const DAEMON_TIMEOUT_MS = 8_000;
 
-function askDaemon(paths: readonly string[]): AnswerFor {
+/** Returns a function that fetches the answer for a path from the daemon, and caches it for `FRESH_MS`. */
+function connectToDaemon(paths: readonly string[]): AnswerFor {
   const notFound = encodeText(404, `Not found. There are: ${paths.join(' ')}`);
   const stuck = encodeText(503, 'ganeti-maintd does not answer. Run on the master: gnt-ha status');
   const current = new Map<number, PromiseWithResolvers<Encoded>>();
+
   createInterface({ input: process.stdin })
     .on('line', (line) => {
       const [index, answer] = JSON.parse(line) as [number, HttpAnswer];
       current.get(index)?.resolve(encode(answer));
     })
     .on('close', () => process.exit(0));
+
   return (path) => {
     const index = paths.indexOf(path);
     if (index < 0) return notFound;
+
     const known = current.get(index);
     if (known !== undefined) return known.promise;
+
     const asked = Promise.withResolvers<Encoded>();
     current.set(index, asked);
     const timer = setTimeout(asked.resolve, DAEMON_TIMEOUT_MS, stuck);
@@ -166,6 +200,7 @@ function askDaemon(paths: readonly string[]): AnswerFor {
       clearTimeout(timer);
       setTimeout(() => current.delete(index), FRESH_MS);
     });
+
     process.stdout.write(Buffer.of(index));
     return asked.promise;
   };

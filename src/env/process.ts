@@ -5,12 +5,17 @@ import { accessSync, constants, readdirSync, readFileSync, statSync } from 'node
 import { type Attempt, DONE, failure, unlessThrown } from './attempt.ts';
 import type { Command, Env, Outcome, UdpQuestion } from './env.ts';
 
-/** Returns `PID START` for a process, by default this one. In a file, it lets others check whether it still runs. */
+/**
+ * Returns `PID START` for a process, by default this one. In a file, it lets others check whether it still
+ * runs.
+ */
 export function ownerLine({ host }: Env, pid = host.pid): string {
   return `${pid} ${host.processStart(pid)}\n`;
 }
 
-/** Whether the process that wrote this line still runs. Does not use the wall clock, which may be wrong. */
+/**
+ * Whether the process that an `ownerLine` identifies still runs. The check does not rely on the wall clock.
+ */
 export function isOwnerRunning({ host }: Env, line: string): boolean {
   const [pid, start] = line.trim().split(' ');
   return start !== undefined && host.processStart(Number(pid)) === start;
@@ -22,28 +27,35 @@ export function readText({ files }: Pick<Env, 'files'>, path: string): string {
 }
 
 /**
- * Returns fields 3 (state) and 22 (start time, in ticks) of /proc/PID/stat, see proc(5). The program name before them is
- * in parentheses and may contain spaces. Undefined if there is no such process, or only a zombie.
+ * Returns the state and the start time (in ticks) of a process, or undefined if it is gone or a zombie. They
+ * are fields 3 and 22 of /proc/PID/stat, see proc(5).
  */
 export function readProcessStat(
   env: Pick<Env, 'files'>,
   pid: number,
 ): { readonly state: string; readonly start: string | undefined } | undefined {
   const stat = readText(env, `/proc/${pid}/stat`);
+
+  // Field 2 is the program name, which is in parentheses and may contain spaces.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const [state = ''] = fields;
   return ['', 'Z', 'X'].includes(state) ? undefined : { state, start: fields[19] };
 }
 
-/** Milliseconds since the boot. Unlike the wall clock it cannot be set, and all processes of a host share it. */
+/**
+ * Returns the milliseconds since boot. Unlike the wall clock, this time cannot be set, and all processes
+ * share it.
+ */
 export function uptimeMs(env: Pick<Env, 'files'>): number | undefined {
   const seconds = Number.parseFloat(readText(env, '/proc/uptime'));
   return Number.isFinite(seconds) ? 1000 * seconds : undefined;
 }
 
 /**
- * Checks that root may run this file, or files from this directory: only root can change it, or any folder on the way
- * to it. noded checks nothing of this for a hook. The group does not matter, because it cannot write.
+ * Checks that root can safely run a file, or the files in a directory.
+ *
+ * Only root may be able to change the path or any directory that leads to it. noded makes no such check for a
+ * hook. The owning group does not matter, because it may not have write permission.
  */
 export function checkSafeToRun(env: Env, path: string, kind: 'file' | 'directory'): Attempt {
   const found = env.files.stat(path);
@@ -52,68 +64,87 @@ export function checkSafeToRun(env: Env, path: string, kind: 'file' | 'directory
   if (found.kind !== kind) {
     return failure(`${path} is not a ${kind === 'file' ? 'regular file' : 'directory'}.`);
   }
-  const isSafe = found.uid === env.host.uid && (found.mode & ~0o755) === 0 && (found.mode & 0o100) !== 0;
-  const unsafe = isSafe ? findForeignFolder(env, path) : path;
+
+  const hasSafeMode = (found.mode & ~0o755) === 0 && (found.mode & 0o100) !== 0;
+  const isSafeItself = found.uid === env.host.uid && hasSafeMode;
+  const unsafe = isSafeItself ? findForeignFolder(env, path) : path;
   if (unsafe === undefined) return DONE;
+
   return failure(
     `only root may own and change ${unsafe}, and it must be executable. Run: chown root:root ${unsafe} && chmod 755 ${unsafe}`,
   );
 }
 
-/** As in the kernel (path_resolution(7)). */
+/** How many symbolic links a path may lead through. The kernel has the same limit, see path_resolution(7). */
 const MAX_LINKS = 40;
 
-/** Walks along the path and its links. Returns the first folder in which another user could replace an entry. */
-function findForeignFolder({ files, host }: Env, path: string): string | undefined {
-  const names = path.split('/');
+/** Returns the first directory along a path and its links in which another user could replace an entry. */
+function findForeignFolder(env: Env, path: string): string | undefined {
+  const names = splitPath(path);
   let folders: readonly string[] = [];
   let links = 0;
+
   for (let name = names.shift(); name !== undefined; name = names.shift()) {
-    if (name === '' || name === '.') continue;
     const folder = `/${folders.join('/')}`;
-    const stat = files.stat(folder);
-    if (stat.kind !== 'directory' || ![0, host.uid].includes(stat.uid) || (stat.mode & 0o022) !== 0) {
-      return folder;
-    }
-    const target = files.readLink(`/${[...folders, name].join('/')}`);
+    if (!isTrustedFolder(env, folder)) return folder;
+
+    const entry = [...folders, name];
+    const target = env.files.readLink(`/${entry.join('/')}`);
     if (target === undefined) {
-      folders = name === '..' ? folders.slice(0, -1) : [...folders, name];
-    } else if (++links > MAX_LINKS) {
-      return folder;
-    } else {
-      names.unshift(...target.split('/'));
-      if (target.startsWith('/')) folders = [];
+      folders = name === '..' ? folders.slice(0, -1) : entry;
+      continue;
     }
+
+    links += 1;
+    if (links > MAX_LINKS) return folder;
+    names.unshift(...splitPath(target));
+    if (target.startsWith('/')) folders = [];
   }
+
   return undefined;
 }
 
-/** A running host answers a datagram within a few milliseconds. */
+function splitPath(path: string): string[] {
+  return path.split('/').filter((name) => name !== '' && name !== '.');
+}
+
+/** Whether a directory belongs to root or to this user, and only its owner can write to it. */
+function isTrustedFolder({ files, host }: Env, folder: string): boolean {
+  const stat = files.stat(folder);
+  return stat.kind === 'directory' && [0, host.uid].includes(stat.uid) && (stat.mode & 0o022) === 0;
+}
+
+/** How long to wait for a datagram from a fenced host. A running host answers within a few milliseconds. */
 const FENCED_HOST_TIMEOUT_MS = 200;
 
 /**
- * Returns an `Env` that hardly waits for datagrams from these addresses: hosts that were fenced a moment ago. They
- * are still asked, and their answers count. Waiting for them would delay marking the dead node offline.
+ * Returns an `Env` that waits only briefly for UDP replies from the given addresses, which belong to hosts
+ * that were just fenced.
+ *
+ * The hosts are still asked, and their answers count. Waiting longer would delay marking a dead node offline.
  */
 export function limitWaitFor(env: Env, addresses: readonly string[]): Env {
   if (addresses.length === 0) return env;
+
   const askUdp = async (question: UdpQuestion): Promise<void> => {
     const { to, again, timeoutMs, onDatagram } = question;
     const isAwaited = to.map(({ address }) => !addresses.includes(address));
     const isEnough = (): boolean =>
       again !== undefined && isAwaited.every((awaited, index) => !awaited || !again.isUnanswered(index));
+
     await env.net.askUdp({
       ...question,
       timeoutMs: isAwaited.includes(true) ? timeoutMs : Math.min(timeoutMs, FENCED_HOST_TIMEOUT_MS),
       onDatagram: (payload) => onDatagram(payload) || isEnough(),
     });
   };
+
   return { ...env, net: { ...env.net, askUdp } };
 }
 
 /**
- * Programs are taken only from these directories, in this order. The caller's PATH is not used: under `crm_resource`
- * it comes from the shell of the administrator. `/usr/lib/ganeti` contains `daemon-util`.
+ * The directories that are searched for programs, in order. The caller's PATH is ignored, because under
+ * `crm_resource` it comes from the administrator's shell. `/usr/lib/ganeti` contains `daemon-util`.
  */
 const PROGRAM_DIRS = ['/usr/sbin', '/usr/bin', '/sbin', '/bin', '/usr/lib/ganeti'] as const;
 
@@ -133,9 +164,10 @@ function isExecutable(path: string): boolean {
 }
 
 /**
- * Kills a process and its descendants one by one. Killing the process group would kill the agent too. The agent's
- * children must stay in that group, so that Pacemaker can kill them with the agent. Daemons that the command started
- * have left the tree (double fork) and keep running, as they should. Returns the ids of all killed processes.
+ * Kills a process and its descendants one by one. Killing the process group would kill the agent too. The
+ * agent's children must stay in that group, so that Pacemaker can kill them with the agent. Daemons that the
+ * command started have left the tree (double fork) and keep running, as they should. Returns the ids of all
+ * killed processes.
  */
 function killTree(pid: number): readonly number[] {
   // Stop the process first, so that it cannot start more children while they are listed.
@@ -145,15 +177,22 @@ function killTree(pid: number): readonly number[] {
   return [pid, ...descendants];
 }
 
-/** Returns false if that fails, for example because the process has ended. It never signals init or a process group. */
+/**
+ * Sends a signal to one process, and returns whether that worked. It never signals init or a process group.
+ */
 export function trySignal(pid: number, signal: NodeJS.Signals): boolean {
   if (!Number.isInteger(pid) || pid <= 1) return false;
   return unlessThrown(() => process.kill(pid, signal)) ?? false;
 }
 
-/** The kernel lists child processes by thread (proc(5)), and Ganeti's Python tools have several threads. */
+/**
+ * Returns the children of all threads of a process. The kernel lists them by thread (proc(5)), and Ganeti's
+ * Python tools have several threads.
+ */
 function childrenOf(pid: number): readonly number[] {
-  return (unlessThrown(() => readdirSync(`/proc/${pid}/task`)) ?? []).flatMap((thread) => {
+  const threads = unlessThrown(() => readdirSync(`/proc/${pid}/task`)) ?? [];
+
+  return threads.flatMap((thread) => {
     const text = unlessThrown(() => readFileSync(`/proc/${pid}/task/${thread}/children`, 'utf8'));
     return text?.match(/\d+/g)?.map(Number) ?? [];
   });
@@ -161,21 +200,25 @@ function childrenOf(pid: number): readonly number[] {
 
 const MAX_OUTPUT_BYTES = 16 * 1024 * 1024;
 
-/** How long to read output after a program has ended. A daemon that it started may keep the pipes open forever. */
+/**
+ * How long to read output after a program has ended. A daemon that it started may keep the pipes open
+ * forever.
+ */
 const OUTPUT_GRACE_MS = 500;
 
-/** How long to wait for the end of a killed program. While it waits for a broken disk, it does not end. */
+/** How long to wait for a killed program to exit. One that is blocked on a broken disk never does. */
 const KILL_GRACE_MS = 1_000;
 
 /**
- * Runs a command below the test root (empty in production), without a shell and with a minimal environment. Standard
- * input is closed, unless `input` is given. After `timeoutMs` the command and its children are killed. Every failure
- * is returned as an `Outcome`, nothing is thrown.
+ * Runs a command below the test root (empty in production), without a shell and with a minimal environment.
+ * Standard input is closed, unless `input` is given. After `timeoutMs` the command and its children are
+ * killed. Every failure is returned as an `Outcome`, nothing is thrown.
  */
 export async function runCommand(root: string, command: Command): Promise<Outcome> {
   const { directory } = command;
   const file = findProgram(root, command.program, directory === undefined ? PROGRAM_DIRS : [directory]);
   if (file === undefined) return { kind: 'not-found', program: command.program };
+
   const { execa } = await import('execa');
   const started = performance.now();
   const child = execa(file, [...command.args], {
@@ -188,21 +231,25 @@ export async function runCommand(root: string, command: Command): Promise<Outcom
     buffer: true,
     ...(command.input === undefined ? { stdin: 'ignore' } : { input: command.input }),
   });
-  const { onOutput } = command;
-  if (onOutput !== undefined) {
-    for (const pipe of [child.stdout, child.stderr]) pipe?.setEncoding('utf8').on('data', onOutput);
+
+  if (command.onOutput !== undefined) {
+    child.stdout?.setEncoding('utf8').on('data', command.onOutput);
+    child.stderr?.setEncoding('utf8').on('data', command.onOutput);
   }
+
   const { result, killed } = await awaitEnd(child, child.nodeChildProcess, command.timeoutMs);
   const output = {
     stdout: result?.stdout ?? '',
     stderr: result?.stderr ?? '',
     durationMs: performance.now() - started,
   };
-  // Otherwise this process could not end before the killed program.
+
+  // A child that cannot be killed must not keep this process from exiting.
   if (result === undefined) child.nodeChildProcess.unref();
   if (result === undefined || killed !== undefined) {
     return { kind: 'timed-out', ...output, killed: killed ?? [] };
   }
+
   // The output was too long, so the pipe was closed. Neither the output nor the exit code can be trusted.
   if (result.isMaxBuffer) return { kind: 'killed', signal: 'SIGPIPE', ...output };
   if (result.exitCode !== undefined) return { kind: 'exited', code: result.exitCode, ...output };
@@ -211,8 +258,8 @@ export async function runCommand(root: string, command: Command): Promise<Outcom
 }
 
 /**
- * Waits for a program, and kills it and its children after `timeoutMs`. `result` is undefined if it cannot be killed.
- * `killed` is undefined if it ended in time.
+ * Waits for a program, and kills it and its children after `timeoutMs`. `result` is undefined if it cannot be
+ * killed. `killed` is undefined if it ended in time.
  */
 async function awaitEnd<Result>(
   ended: Promise<Result>,
@@ -222,6 +269,7 @@ async function awaitEnd<Result>(
   let killed: readonly number[] | undefined;
   let grace: NodeJS.Timeout | undefined;
   const unkillable = Promise.withResolvers<undefined>();
+
   const timer = setTimeout(() => {
     killed = child.pid === undefined ? [] : killTree(child.pid);
     closePipes();
@@ -231,15 +279,17 @@ async function awaitEnd<Result>(
     child.stdout?.destroy();
     child.stderr?.destroy();
   };
+
   child.once('exit', () => {
     clearTimeout(timer);
     clearTimeout(grace);
-    // Two short timers, not one long timer. If this process itself was paused, it can still read the pipes once
-    // before they are closed.
+    // The grace period is split into two timers. If this process is suspended meanwhile, it still gets one
+    // chance to read the pipes before they are closed.
     grace = setTimeout(() => {
       grace = setTimeout(closePipes, OUTPUT_GRACE_MS / 2);
     }, OUTPUT_GRACE_MS / 2);
   });
+
   const result = await Promise.race([ended, unkillable.promise]);
   clearTimeout(timer);
   clearTimeout(grace);
@@ -247,7 +297,9 @@ async function awaitEnd<Result>(
 }
 
 function childEnvironment(root: string, extra: Command['env']): Record<string, string> {
-  const trusted = [...(root === '' ? [] : PROGRAM_DIRS.map((dir) => root + dir)), ...PROGRAM_DIRS];
+  const testDirs = root === '' ? [] : PROGRAM_DIRS.map((dir) => root + dir);
+  const trusted = [...testDirs, ...PROGRAM_DIRS];
+
   return {
     PATH: trusted.join(':'),
     LC_ALL: 'C',
@@ -257,7 +309,10 @@ function childEnvironment(root: string, extra: Command['env']): Record<string, s
   };
 }
 
-/** Returns `user@host` for messages, with the user who called `sudo`. The name can be forged and proves nothing. */
+/**
+ * Returns `user@host` for messages, with the user who called `sudo`. The name can be forged and proves
+ * nothing.
+ */
 export function operatorName({ vars, host }: Env): string {
   const user = vars.SUDO_USER || vars.LOGNAME || vars.USER || (host.uid === 0 ? 'root' : `uid${host.uid}`);
   return `${user}@${host.nodename}`.replaceAll(/[^\w.@-]/g, '_');

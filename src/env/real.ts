@@ -9,7 +9,7 @@ import { messageOf } from './format.ts';
 import { realNet } from './net.ts';
 import { readProcessStat, runCommand, trySignal } from './process.ts';
 
-/** `GANETI_HA_ROOT` is not a safe directory. Nothing below it was read. */
+/** Thrown if `GANETI_HA_ROOT` is not a safe directory, before anything below it is read. */
 export class UntrustedTestRootError extends Error {
   constructor(path: string) {
     super(
@@ -21,23 +21,29 @@ export class UntrustedTestRootError extends Error {
 }
 
 /**
- * Returns the directory that stands for `/` in tests (`GANETI_HA_ROOT`), or an empty text in production. The variable
- * itself is no new risk: with access to the environment, an attacker could also preload a library. Only the directory
- * must be safe: other users must not be able to write to it. Throws UntrustedTestRootError.
+ * Returns the directory that stands for `/` in tests (`GANETI_HA_ROOT`), or an empty text in production. The
+ * variable itself is no new risk: with access to the environment, an attacker could also preload a library.
+ * Only the directory must be safe: other users must not be able to write to it. Throws
+ * UntrustedTestRootError.
  */
 export function testRoot(value: string | undefined, uid: number): string {
   if (value === undefined || value === '') return '';
+
   const stat = fs.lstatSync(value, { throwIfNoEntry: false });
   const isTrusted =
     value.startsWith('/') && stat?.isDirectory() === true && stat.uid === uid && (stat.mode & 0o022) === 0;
   if (!isTrusted) throw new UntrustedTestRootError(value);
+
   return value.replace(/\/+$/, '');
 }
 
-/** Only Ganeti's configuration can be longer. The code that reads it sets its own limit. */
+/**
+ * The default size limit for reading a file. Only Ganeti's configuration can be larger, and its reader sets
+ * its own limit.
+ */
 const MAX_BYTES = 16 * 1024 * 1024;
 
-/** Real files below `root`, which is empty in production. */
+/** Returns the `Files` that accesses the real file system below `root`, which is empty in production. */
 export function realFiles(root: string): Files {
   const belowRoot = (path: string): string => root + path;
   return {
@@ -60,9 +66,9 @@ export function realFiles(root: string): Files {
 }
 
 /**
- * Reads regular files only, never blocks, and stops at the limit. Other users can write to some directories, for
- * example to the one with Ganeti's pid files. A FIFO there would block the agent forever, and Pacemaker fences a node
- * if `stop` does not end.
+ * Reads regular files only, never blocks, and stops at the limit. Other users can write to some directories,
+ * for example to the one with Ganeti's pid files. A FIFO there would block the agent forever, and Pacemaker
+ * fences a node if `stop` does not end.
  */
 function readAs(path: string, encoding: 'utf8' | 'base64', maxBytes = MAX_BYTES): ReadResult {
   let descriptor: number | undefined;
@@ -72,6 +78,7 @@ function readAs(path: string, encoding: 'utf8' | 'base64', maxBytes = MAX_BYTES)
     if (!found.isFile() && !found.isDirectory()) {
       return { kind: 'unreadable', message: `${path} is not a regular file` };
     }
+
     const content = readUpTo(descriptor, found.size, maxBytes);
     if (content === undefined) {
       return { kind: 'unreadable', message: `${path} is larger than ${maxBytes} bytes` };
@@ -85,12 +92,13 @@ function readAs(path: string, encoding: 'utf8' | 'base64', maxBytes = MAX_BYTES)
 }
 
 /**
- * Returns undefined if the file is longer than `maxBytes`. `size` is only a hint: it is 0 below /proc, and files can
- * grow.
+ * Reads an open file to its end, or returns undefined if it is longer than `maxBytes`. `size` is only a hint,
+ * because it is 0 below /proc and files can grow.
  */
 function readUpTo(descriptor: number, size: number, maxBytes: number): Buffer | undefined {
   const chunks: Buffer[] = [];
   let length = 0;
+
   while (length <= maxBytes) {
     const chunk = Buffer.allocUnsafe(Math.max(4096, Math.min(size, maxBytes) + 1 - length));
     const count = fs.readSync(descriptor, chunk);
@@ -98,29 +106,36 @@ function readUpTo(descriptor: number, size: number, maxBytes: number): Buffer | 
     chunks.push(chunk.subarray(0, count));
     length += count;
   }
+
   return undefined;
 }
 
 function statWith(stat: (path: string) => fs.Stats, path: string): StatResult {
   try {
     const found = stat(path);
-    const kind = found.isFile() ? 'file' : found.isDirectory() ? 'directory' : 'other';
     const { size, mtimeMs, uid, gid, mode } = found;
-    return { kind, size, mtimeMs, uid, gid, mode: mode & 0o7777 };
+    return { kind: classifyFile(found), size, mtimeMs, uid, gid, mode: mode & 0o7777 };
   } catch (error) {
     return isMissing(error) ? { kind: 'missing' } : { kind: 'unreadable', message: messageOf(error) };
   }
 }
 
-/** Opens a file without a name, which vanishes when it is closed: open(2). Node has no constant for it. */
+function classifyFile(stats: fs.Stats): 'file' | 'directory' | 'other' {
+  if (stats.isFile()) return 'file';
+  return stats.isDirectory() ? 'directory' : 'other';
+}
+
+/** The flag of open(2) for an unnamed file that vanishes when it is closed. Node has no constant for it. */
 const O_TMPFILE = 0o20000000 | fs.constants.O_DIRECTORY;
 
-/** With less room one write may succeed, but not the next one. */
+/**
+ * The free space below which a file system counts as full. One write might still succeed, but not the next.
+ */
 const MIN_FREE_BYTES = 256 * 1024;
 
 /**
- * The free space is that of an ordinary user, because Ganeti's daemons cannot use the blocks that are reserved for root.
- * Other errors, such as a missing folder or a file system without O_TMPFILE, say nothing about the disk.
+ * Checks that the file system of a directory accepts new files. Blocks that are reserved for root do not
+ * count as free, because Ganeti's daemons cannot use them.
  */
 function checkWritable(folder: string): Attempt {
   const checked = attempt(() => {
@@ -128,12 +143,17 @@ function checkWritable(folder: string): Attempt {
     if (blocks > 0 && bavail * bsize < MIN_FREE_BYTES) throw new Error('ENOSPC: no space left on device');
     fs.closeSync(fs.openSync(folder, O_TMPFILE | fs.constants.O_WRONLY, 0o600));
   });
-  return checked.kind === 'failed' && /^(ENOSPC|EDQUOT|EROFS|EIO)\b/.test(checked.message) ? checked : DONE;
+
+  // Errors such as a missing directory, or a file system without O_TMPFILE, say nothing about the disk.
+  const isDiskFault = checked.kind === 'failed' && /^(ENOSPC|EDQUOT|EROFS|EIO)\b/.test(checked.message);
+  return isDiskFault ? checked : DONE;
 }
 
 /**
- * Never follows a symbolic link: another user may have placed one under this name, to make root overwrite its target.
- * The `mode` is set with chmod, because the umask would change it. Pacemaker's umask is 026.
+ * Writes a new file in place of whatever has that name.
+ *
+ * A symbolic link is never followed, because another user may have planted it to make root overwrite its
+ * target. The mode is set with chmod, because the umask (026 under Pacemaker) would change it.
  */
 function writeNewFile(path: string, text: string, mode = 0o600): void {
   fs.mkdirSync(dirname(path), { recursive: true, mode: 0o755 });
@@ -162,12 +182,13 @@ function replaceFile(path: string, text: string, mode?: number): void {
 }
 
 /**
- * The file appears with its complete text. An empty lock file would look abandoned, and another process would delete
- * it.
+ * Creates a file atomically with its complete text, unless it exists. A lock file that was briefly empty
+ * would look abandoned, and another process would delete it.
  */
 function createFile(path: string, text: string): Attempt | { readonly kind: 'exists' } {
   const temporary = `${path}.${process.pid}.new`;
   const written = attempt(() => writeNewFile(temporary, text));
+
   try {
     if (written.kind === 'done') fs.linkSync(temporary, path);
     return written;
@@ -179,19 +200,25 @@ function createFile(path: string, text: string): Attempt | { readonly kind: 'exi
   }
 }
 
-/** Pacemaker's folder for logs belongs to another user. So the name may be a link, or a FIFO. Throws for those. */
+/**
+ * Opens a regular file for appending, and returns its descriptor.
+ *
+ * @throws If the path is a link or a FIFO. Pacemaker's log directory belongs to another user, who could plant
+ *   one.
+ */
 export function openForAppend(path: string): number {
   const { O_WRONLY, O_APPEND, O_CREAT, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
   fs.mkdirSync(dirname(path), { recursive: true, mode: 0o755 });
   const descriptor = fs.openSync(path, O_WRONLY | O_APPEND | O_CREAT | O_NOFOLLOW | O_NONBLOCK, 0o600);
   if (fs.fstatSync(descriptor).isFile()) return descriptor;
+
   fs.closeSync(descriptor);
   throw new Error(`${path} is not a regular file`);
 }
 
 /**
- * Also removes an empty directory in place of the file. `rmSync` is not used: on a read-only file system its message
- * is only ", Unknown error: …" (Node 24).
+ * Removes a file or an empty directory, if it exists. `rmSync` is avoided, because on a read-only file system
+ * its message is only ", Unknown error: …" (Node 24).
  */
 function removeFile(path: string): void {
   try {
@@ -219,7 +246,11 @@ function isMissing(error: unknown): boolean {
   return code === 'ENOENT' || code === 'ENOTDIR';
 }
 
-/** The `Env` of agents and commands. Throws UntrustedTestRootError if `GANETI_HA_ROOT` is not a safe directory. */
+/**
+ * Creates the `Env` that agents and commands use on a real host.
+ *
+ * @throws UntrustedTestRootError if `GANETI_HA_ROOT` is not a safe directory.
+ */
 export function realEnv(
   vars: Readonly<Record<string, string | undefined>>,
   log: Log,
@@ -227,6 +258,7 @@ export function realEnv(
 ): Env {
   const uid = process.geteuid?.() ?? -1;
   const root = testRoot(vars.GANETI_HA_ROOT, uid);
+
   return {
     vars,
     clock,
@@ -239,7 +271,7 @@ export function realEnv(
   };
 }
 
-/** For /proc, which is never below the test root. */
+/** File access that ignores the test root, for reading /proc. */
 const hostFiles = realFiles('');
 
 const clock: Clock = {
@@ -249,7 +281,7 @@ const clock: Clock = {
 };
 
 function realHost(uid: number): Host {
-  const loadCrypto = () => process.getBuiltinModule('node:crypto');
+  const loadCrypto = (): typeof import('node:crypto') => process.getBuiltinModule('node:crypto');
   return {
     uid,
     pid: process.pid,

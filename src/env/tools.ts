@@ -1,11 +1,14 @@
-// Runs a tool that must end with exit code 0, and says why it has not.
+// Runs tools that are expected to exit with code 0, and describes their failures.
 
 import { failure, type Result } from './attempt.ts';
 import type { Command, Env, Outcome } from './env.ts';
 
 export type CommandLine = readonly [program: string, ...args: string[]];
 
-/** Returns what the tool has printed. The message of a failure begins with the tool and its subcommand. */
+/**
+ * Runs a tool, and returns its standard output if it exits with code 0. The message of a failure begins with
+ * the tool and its subcommand.
+ */
 export async function runTool(
   env: Env,
   [program, ...args]: CommandLine,
@@ -14,8 +17,11 @@ export async function runTool(
 ): Promise<Result<string>> {
   const outcome = await env.run({ program, args, timeoutMs, ...options });
   if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'ok', value: outcome.stdout };
-  const name = /^[a-z][a-z-]*$/.test(args[0] ?? '') ? `${program} ${args[0]}` : program;
-  return failure(`${outcome.kind === 'not-found' ? '' : `${name}: `}${describeOutcome(outcome)}`);
+  if (outcome.kind === 'not-found') return failure(describeOutcome(outcome));
+
+  const hasSubcommand = /^[a-z][a-z-]*$/.test(args[0] ?? '');
+  const name = hasSubcommand ? `${program} ${args[0]}` : program;
+  return failure(`${name}: ${describeOutcome(outcome)}`);
 }
 
 /** The Debian packages of the tools that a node may lack. */
@@ -31,7 +37,8 @@ export function describeOutcome(outcome: Outcome): string {
     case 'exited': {
       // With --output-as=xml Pacemaker's tools print their error messages as XML on standard output.
       const errorText = outcome.stderr.trim() || /message="([^"]*)"/.exec(outcome.stdout)?.[1] || '';
-      return `exit code ${outcome.code}${errorText === '' ? '' : ` (${errorText.replaceAll(/\s+/g, ' ')})`}`;
+      const details = errorText === '' ? '' : ` (${errorText.replaceAll(/\s+/g, ' ')})`;
+      return `exit code ${outcome.code}${details}`;
     }
     case 'killed':
       return `it was killed by ${outcome.signal}`;
@@ -39,7 +46,8 @@ export function describeOutcome(outcome: Outcome): string {
       return 'no answer in time';
     case 'not-found': {
       const [, name] = PACKAGES.find(([pattern]) => pattern.test(outcome.program)) ?? [];
-      return `${outcome.program} is not installed${name === undefined ? '' : ` (package ${name})`}`;
+      const hint = name === undefined ? '' : ` (package ${name})`;
+      return `${outcome.program} is not installed${hint}`;
     }
     case 'not-started':
       return outcome.message;
