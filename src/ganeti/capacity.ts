@@ -5,27 +5,30 @@ import { parseAs } from './json.ts';
 import type { LuxiCall } from './luxi.ts';
 import { queryTable } from './luxi-table.ts';
 
-/** What a node reports about itself. Sizes are in MiB. */
+/** The memory, disk space and processors that a node reports. Sizes are in MiB. */
 export interface NodeResources {
-  /** Free now. */
+  /** The memory that is currently free. */
   readonly memory: number;
   /**
-   * Free space in the volume group. Infinite if the node has no volume group, because an instance that needs none
-   * must not wait for space.
+   * The free space in the volume group. It is infinite if the node has no volume group, because an instance
+   * that needs none must not wait for space.
    */
   readonly disk: number;
-  /** Undefined if the hypervisor does not report all of it. No failover waits for such a detail. */
+  /**
+   * The node's total memory and processors, if the hypervisor reports them all. Failovers do not depend on
+   * it.
+   */
   readonly size?: v.InferOutput<typeof NODE_SIZE> | undefined;
 }
 
 const POSITIVE = v.pipe(v.number(), v.minValue(1));
 
-/** Memory and processors: all that the node has, and what it uses itself. */
+/** The schema of a node's total memory and processors, and of the share that the node uses itself. */
 const NODE_SIZE = v.object({ mtotal: POSITIVE, mnode: v.number(), ctotal: POSITIVE, cnos: v.number() });
 
 /**
- * Returns the reports of these nodes. Nodes that do not answer are left out. Pass only nodes that are online, because
- * luxid asks each of them and waits for a node that is down. Throws LuxiError.
+ * Returns the resources of the given nodes by name, without those that do not answer. Pass only online nodes,
+ * because luxid asks each of them and waits for one that is down. Throws LuxiError.
  */
 export async function queryNodeReports(
   call: LuxiCall,
@@ -33,9 +36,12 @@ export async function queryNodeReports(
 ): Promise<ReadonlyMap<string, NodeResources>> {
   // Without a filter luxid would ask every node.
   if (nodes.length === 0) return new Map();
+
   const fields = ['name', 'mfree', 'dfree', ...Object.keys(NODE_SIZE.entries)];
+  const rows = await queryTable(call, 'node', fields, ['|', ...nodes.map(filterByName)]);
+
   const reports = new Map<string, NodeResources>();
-  for (const row of await queryTable(call, 'node', fields, ['|', ...nodes.map(isNamed)])) {
+  for (const row of rows) {
     if (typeof row.mfree !== 'number') continue;
     const disk = typeof row.dfree === 'number' ? row.dfree : Number.POSITIVE_INFINITY;
     reports.set(String(row.name), { memory: row.mfree, disk, size: parseAs(NODE_SIZE, row) });
@@ -43,7 +49,7 @@ export async function queryNodeReports(
   return reports;
 }
 
-function isNamed(name: string): readonly string[] {
+function filterByName(name: string): readonly string[] {
   return ['==', 'name', name];
 }
 
@@ -52,13 +58,16 @@ const LIMITS = v.record(v.string(), v.number());
 const INSTANCE_POLICY = v.object({
   'vcpu-ratio': v.number(),
   'disk-templates': v.array(v.string()),
-  /** An instance must fit one of these ranges. The keys are such as `memory-size`. */
+  /** The size ranges, of which an instance must fit one. They have keys such as `memory-size`. */
   minmax: v.array(v.object({ min: LIMITS, max: LIMITS })),
 });
 
 export type InstancePolicy = v.InferOutput<typeof INSTANCE_POLICY>;
 
-/** Returns the instance policy of each node group, with the cluster's defaults. Key: UUID. Throws LuxiError. */
+/**
+ * Returns the instance policy of each node group by UUID, with the cluster's defaults filled in.
+ * Throws LuxiError.
+ */
 export async function queryInstancePolicies(call: LuxiCall): Promise<ReadonlyMap<string, InstancePolicy>> {
   const policies = new Map<string, InstancePolicy>();
   for (const { uuid, ipolicy } of await queryTable(call, 'group', ['uuid', 'ipolicy'])) {
@@ -80,17 +89,18 @@ const INSTANCE_SPEC = v.object({
   'nic.count': v.number(),
 });
 
+/** The properties of an instance that an instance policy limits. */
 export type InstanceSpec = v.InferOutput<typeof INSTANCE_SPEC>;
 
 /**
- * Returns what an instance policy limits, for these instances and for all forthcoming ones. Ganeti only reserves
- * resources for those. Throws LuxiError.
+ * Returns the sizes of the given instances, and of all forthcoming ones, for which Ganeti has only reserved
+ * resources. Throws LuxiError.
  */
 export async function queryInstanceSpecs(
   call: LuxiCall,
   names: readonly string[],
 ): Promise<readonly InstanceSpec[]> {
-  const filter = ['|', ['?', 'forthcoming'], ...names.map(isNamed)];
+  const filter = ['|', ['?', 'forthcoming'], ...names.map(filterByName)];
   const rows = await queryTable(call, 'instance', Object.keys(INSTANCE_SPEC.entries), filter);
-  return rows.flatMap((row) => parseAs(INSTANCE_SPEC, row) ?? []);
+  return rows.map((row) => parseAs(INSTANCE_SPEC, row)).filter((spec) => spec !== undefined);
 }

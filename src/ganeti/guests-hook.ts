@@ -1,4 +1,5 @@
-// The requests that the master sends to the guests hook of a node, and their answers. src/instances/node-hook.ts answers them.
+// The requests that the master sends to the guests hook of a node, and their answers.
+// src/instances/node-hook.ts answers them.
 
 import * as v from 'valibot';
 import type { Result } from '../env/attempt.ts';
@@ -6,15 +7,19 @@ import { askHook } from './hooks.ts';
 import { type Noded, SLOW_CALL_MS } from './noded.ts';
 import { QEMU_STATE } from './qmp.ts';
 
-/** The copies in a request. `metaVolume` is `GROUP/NAME`, and a copy with any other path is left out. */
+/**
+ * The schema of the DRBD copies in a request. A copy whose `metaVolume` is not of the form `GROUP/NAME` is
+ * dropped.
+ */
 export const COPIES = v.pipe(
   v.array(v.object({ minor: v.pipe(v.number(), v.integer(), v.minValue(0)), metaVolume: v.string() })),
   v.filterItems(({ metaVolume }) => /^\w[\w.+-]*\/\w[\w.+-]*$/.test(metaVolume)),
 );
 
-/** The name of the hook, below `/etc/ganeti/hooks`. */
+/** The name of the guests hook below `/etc/ganeti/hooks`. */
 export const GUESTS_HOOK = 'maintd-guests';
 
+/** The schema of the requests that the guests hook accepts. */
 export const GUESTS_REQUEST = v.variant('kind', [
   // Asks each QEMU for its state. noded only knows that a process exists.
   v.object({ kind: v.literal('report-guests') }),
@@ -24,14 +29,14 @@ export const GUESTS_REQUEST = v.variant('kind', [
   v.object({ kind: v.literal('inspect-copies'), copies: COPIES }),
   v.object({ kind: v.literal('accept-outdated'), copies: COPIES }),
   v.object({ kind: v.literal('mark-outdated'), copies: COPIES }),
-  // Closes the connections of migrations to dead nodes. `migrate_cancel` would end any transfer, and at its very end
-  // the guest could then go on running on both nodes.
+  // Closes the connections of migrations to dead nodes. `migrate_cancel` would end any transfer, and at its
+  // very end the guest could then go on running on both nodes.
   v.object({
     kind: v.literal('close-transfers'),
     addresses: v.array(v.string()),
     port: v.pipe(v.number(), v.integer(), v.minValue(1)),
   }),
-  // Lets a guest go on whose QEMU has the status `paused`. It does nothing in any other status.
+  // Resumes a guest whose QEMU has the status `paused`, and does nothing in any other status.
   v.object({ kind: v.literal('wake-guest'), instance: v.pipe(v.string(), v.regex(/^\w[\w.-]*$/)) }),
   // Ends the transfers that write a backup of the instance to this node.
   v.object({ kind: v.literal('end-backup'), instance: v.string() }),
@@ -49,7 +54,10 @@ type GuestsQuestion = Extract<
 /** The requests that change something on the node. They need a permission: see `orderGuestsHook`. */
 export type GuestsOrder = Exclude<GuestsRequest, GuestsQuestion>;
 
-/** The script of the hook answers these requests by itself, with lines of text, because they come in each round. */
+/**
+ * The requests that the hook's shell script answers by itself, as lines of text, because they are sent in
+ * every pass.
+ */
 export type ScriptRequest = { readonly kind: 'take-fingerprint' | 'report-mirrors' };
 
 /** The DRBD minors of the copies that DRBD would not promote. */
@@ -58,16 +66,16 @@ const COPY_STATES = v.object({ incomplete: v.array(v.number()), outdated: v.arra
 /** What the hook prints for each request. */
 const GUESTS_ANSWERS = {
   'report-guests': v.object({
-    /** A QEMU that does not answer within `QMP_TIMEOUT_MS` is missing. */
+    /** The state of each QEMU that answers within `QMP_TIMEOUT_MS`. */
     guests: v.array(QEMU_STATE),
     /** Instances that their users have shut down, as ganeti-kvmd noted it. */
     userDown: v.array(v.string()),
     /** Instances that have switched themselves off, for whatever reason. */
     poweredOff: v.array(v.string()),
-    /** Those of `poweredOff` whose QEMU ends in the same way at a reboot of the guest. */
+    /** The instances in `poweredOff` whose QEMU exits in the same way when the guest reboots. */
     exitsAtReboot: v.optional(v.array(v.string())),
   }),
-  /** Why that node seems to be on. Null if nothing answers. */
+  /** The evidence that the probed node is on, or null if nothing answers. */
   'probe-node': v.object({ signOfLife: v.nullable(v.string()) }),
   'inspect-copies': COPY_STATES,
   'accept-outdated': COPY_STATES,
@@ -93,7 +101,10 @@ export function runGuestsHook<R extends GuestsRequest>(
   return askHook({ timeoutMs: SLOW_CALL_MS, ...noded }, GUESTS_HOOK, request, GUESTS_ANSWERS[request.kind]);
 }
 
-/** `runGuestsHook` for the requests that change nothing. */
-export function askGuestsHook<Question extends GuestsQuestion>(noded: Noded, question: Question) {
+/** Sends the guests hook of a node a request that changes nothing, and so needs no permission. */
+export function askGuestsHook<Question extends GuestsQuestion>(
+  noded: Noded,
+  question: Question,
+): Promise<HookResult<Question['kind']>> {
   return runGuestsHook(noded, question);
 }

@@ -1,4 +1,4 @@
-// Waits for jobs to end. Only for commands: an agent must never wait for a job.
+// Waits for jobs to end. The module is meant for commands, because an agent must never wait for a job.
 
 import type { Clock } from '../env/env.ts';
 import type { JobOutcome } from './jobs.ts';
@@ -6,20 +6,21 @@ import type { JobOutcome } from './jobs.ts';
 export type EndedOutcome = Exclude<JobOutcome, { kind: 'unfinished' }>;
 
 export interface JobWait {
-  /** `any`: return as soon as one job has ended. */
+  /** Whether to wait until `all` jobs have ended, or only until `any` has. */
   readonly until: 'all' | 'any';
   readonly pollMs: number;
-  /** Without it, the wait lasts as long as the jobs. */
+  /** The longest time to wait. By default there is no limit. */
   readonly timeoutMs?: number;
-  /** Ends the wait early. */
+  /** A promise that ends the wait early when it resolves. */
   readonly stopped?: Promise<void>;
   /** Called once for each job, as soon as its end is seen. */
   readonly onEnded?: (job: number, outcome: EndedOutcome) => void;
 }
 
 /**
- * Polls the jobs until they end, the time is over, or the wait is stopped. Returns their last known outcome. A job
- * that is missing in the answer of `queryOutcomes` is asked for again. Throws what `queryOutcomes` throws.
+ * Polls the jobs until they end, the time is over, or the wait is stopped. Returns their last known outcome.
+ * A job that is missing in the answer of `queryOutcomes` is asked for again. Throws what `queryOutcomes`
+ * throws.
  */
 export async function waitForJobs(
   clock: Clock,
@@ -33,23 +34,39 @@ export async function waitForJobs(
   stopped?.then(() => {
     isStopped = true;
   });
+
   let open = jobs;
   while (open.length > 0) {
-    for (const [job, outcome] of await queryOutcomes(open)) {
-      outcomes.set(job, outcome);
-      if (outcome.kind !== 'unfinished') onEnded?.(job, outcome);
-    }
+    const latest = await queryOutcomes(open);
+    recordOutcomes(outcomes, latest, onEnded);
+
     open = jobs.filter((job) => isUnfinished(outcomes.get(job)));
     const isEnough = until === 'all' ? open.length === 0 : open.length < jobs.length;
     if (isEnough || clock.monotonic() >= endMs) break;
+
     const pause = clock.sleep(pollMs);
     await (stopped === undefined ? pause : Promise.race([pause, stopped]));
     if (isStopped) break;
   }
+
   return outcomes;
 }
 
-/** A job without an outcome was not asked for in time. */
+/** Adds the results of one poll to `outcomes`, and reports each job that has ended. */
+function recordOutcomes(
+  outcomes: Map<number, JobOutcome>,
+  latest: ReadonlyMap<number, JobOutcome>,
+  onEnded: JobWait['onEnded'],
+): void {
+  for (const [job, outcome] of latest) {
+    outcomes.set(job, outcome);
+    if (outcome.kind !== 'unfinished') onEnded?.(job, outcome);
+  }
+}
+
+/**
+ * Whether a job may still be running. A job whose outcome could not be queried in time counts as unfinished.
+ */
 export function isUnfinished(outcome: JobOutcome | undefined): boolean {
   return outcome === undefined || outcome.kind === 'unfinished';
 }

@@ -8,14 +8,16 @@ import { listVolumesOn } from './noded.ts';
 /** Volumes on a node that belong to an instance which now uses other nodes. */
 interface LeftoverVolumes {
   readonly instance: string;
-  /** Names as `lvremove` expects them: `xenvg/9da03026-….disk0_data`. */
+  /** The volume names as `lvremove` expects them: `xenvg/9da03026-….disk0_data`. */
   readonly volumes: readonly string[];
 }
 
 /**
- * Finds volumes that are left on a node from instances that were moved away while the node was down. A new DRBD
- * mirror needs volumes with the same names. So every later OP_INSTANCE_REPLACE_DISKS to this node fails: "already
- * exists in volume group". This function removes nothing.
+ * Finds the volumes that remain on a node from instances that were moved away while it was down. Nothing is
+ * removed.
+ *
+ * A new DRBD mirror needs volumes with the same names, so any later OP_INSTANCE_REPLACE_DISKS to this node
+ * would fail with "already exists in volume group".
  */
 export async function findLeftoverVolumes(
   env: Env,
@@ -24,10 +26,13 @@ export async function findLeftoverVolumes(
 ): Promise<{ readonly kind: 'known'; readonly leftover: readonly LeftoverVolumes[] } | Failure> {
   const config = readConfig(env);
   if (config.kind === 'failed') return config;
+
   const owned = listOwnedVolumes(config);
   if (owned.length === 0) return { kind: 'known', leftover: [] };
+
   const found = await listVolumesOn({ env, address });
   if (found.kind === 'failed') return found;
+
   const left = owned.filter(({ volume, nodes }) => volume in found.value && !nodes.includes(node));
   const leftover = [...Map.groupBy(left, ({ instance }) => instance)].map(([instance, entries]) => ({
     instance,
@@ -36,16 +41,31 @@ export async function findLeftoverVolumes(
   return { kind: 'known', leftover };
 }
 
-/** Lists the volumes of all instances, each with the names of the nodes that should have it. */
-function listOwnedVolumes(config: GanetiConfig) {
-  return config.instances().flatMap(({ name: instance, disks }) =>
-    disks.flatMap((uuid) => {
+interface OwnedVolume {
+  readonly volume: string;
+  readonly instance: string;
+  /** The names of the nodes that should have the volume. */
+  readonly nodes: readonly string[];
+}
+
+/** Lists the logical volumes of all instances. */
+function listOwnedVolumes(config: GanetiConfig): readonly OwnedVolume[] {
+  const volumes: OwnedVolume[] = [];
+
+  for (const { name: instance, disks } of config.instances()) {
+    for (const uuid of disks) {
       const disk = config.disks().get(uuid);
-      if (disk?.nodes === undefined) return [];
-      const nodes = disk.nodes.flatMap((nodeUuid) => config.nodes.get(nodeUuid)?.name ?? []);
-      return [disk, ...(disk.children ?? [])]
-        .filter(({ dev_type: type }) => type === 'plain')
-        .map(({ logical_id: id }) => ({ volume: `${id?.[0]}/${id?.[1]}`, instance, nodes }));
-    }),
-  );
+      if (disk?.nodes === undefined) continue;
+
+      const nodes = disk.nodes
+        .map((node) => config.nodes.get(node)?.name)
+        .filter((name) => name !== undefined);
+      const parts = [disk, ...(disk.children ?? [])].filter((part) => part.dev_type === 'plain');
+      for (const { logical_id: id } of parts) {
+        volumes.push({ volume: `${id?.[0]}/${id?.[1]}`, instance, nodes });
+      }
+    }
+  }
+
+  return volumes;
 }

@@ -14,8 +14,8 @@ export const TEXTS = v.pipe(v.array(v.string()), v.readonly());
 type LuxiTable = 'node' | 'instance' | 'group' | 'job' | 'lock' | 'filter';
 
 /**
- * Returns the rows of a table, unchecked, without the cells that have no value. For a live field luxid asks the nodes,
- * and waits for those that are down. `filter` has the form in Language.hs:205. Throws LuxiError.
+ * Returns the rows of a table, unchecked, without the cells that have no value. For a live field luxid asks
+ * the nodes, and waits for those that are down. `filter` has the form in Language.hs:205. Throws LuxiError.
  */
 export async function queryTable(
   call: LuxiCall,
@@ -26,11 +26,13 @@ export async function queryTable(
   const answer = await call('Query', [table, fields, filter]);
   const { data } = asRecord(answer);
   if (!Array.isArray(data)) throw protocolError('Query', 'its data is not a list', answer);
-  // A schema for each cell would need 350 ms for 10,000 instances.
+
+  // The cells are checked by hand, because a schema would need 350 ms for 10,000 instances.
   return data.map(asList).map((cells) => {
     if (cells.length !== fields.length) {
       throw protocolError('Query', `a row does not have ${fields.length} cells`, cells);
     }
+
     const row: Record<string, unknown> = {};
     for (const [index, field] of fields.entries()) {
       const [status, value] = asList(cells[index]);
@@ -44,7 +46,10 @@ export async function queryTable(
   });
 }
 
-/** `queryTable` for the fields that `schema` names. Throws LuxiError also if a row does not match. */
+/**
+ * Queries the fields that `schema` names, and returns the validated rows. Throws LuxiError if the query fails
+ * or a row does not match.
+ */
 export async function queryRows<S extends v.ObjectSchema<v.ObjectEntries, undefined>>(
   call: LuxiCall,
   table: LuxiTable,

@@ -3,77 +3,91 @@
 import { advise, type Remedy, THE_MASTER } from '../problems/remedy.ts';
 
 /**
- * Whether two names mean the same node. Use it to compare names from different sources. Pacemaker ignores case and
- * keeps what was typed, so `pcs stonith confirm H3` fences h3. Ganeti writes lower case (netutils.Hostname).
+ * Whether two names mean the same node. Use it to compare names from different sources. Pacemaker ignores
+ * case and keeps what was typed, so `pcs stonith confirm H3` fences h3. Ganeti writes lower case
+ * (netutils.Hostname).
  */
 export function isSameNode(name: string, otherName: string): boolean {
   return name !== '' && name.length === otherName.length && name.toLowerCase() === otherName.toLowerCase();
 }
 
 /**
- * Returns the name as the list spells it, so that it can be compared with `===`. Returns it unchanged if it is not in
- * the list.
+ * Returns the name as the list spells it, so that it can be compared with `===`. Returns it unchanged if it
+ * is not in the list.
  */
 export function toListedSpelling(listed: readonly string[], name: string): string {
   return listed.find((listedName) => isSameNode(listedName, name)) ?? name;
 }
 
 /**
- * Returns the listed name that a typed name means: the same name, or the only one with this short name. Ganeti's jobs
- * need this too: they contain the name as it was typed until they start (3.0.2, seen).
+ * Resolves a name as a user typed it: returns the listed name that equals it, or else the only one with that
+ * short name. Ganeti's jobs also keep the typed name until they start (observed with Ganeti 3.0.2).
  */
 export function resolveName(typed: string, names: readonly string[]): string | undefined {
   const exact = names.find((name) => isSameNode(name, typed));
   if (exact !== undefined) return exact;
+
   const [only, ...more] = names.filter((name) => isSameNode(name.split('.')[0] ?? '', typed));
   return more.length === 0 ? only : undefined;
 }
 
-/** With this node attribute an administrator sets which Ganeti node a Pacemaker node is. */
+/** The node attribute with which an administrator says which Ganeti node a Pacemaker node is. */
 export const GANETI_NAME_ATTRIBUTE = 'ganeti-name';
 
+/** The fields of a Pacemaker node that are needed to match it to a Ganeti node. */
 export interface NamedNode {
   readonly name: string;
-  /** Distinguishes two entries with the same name. */
+  /** The node ID, which distinguishes two entries with the same name. */
   readonly id?: string;
   readonly attributes: Readonly<Record<string, string>>;
 }
 
 /**
- * The Pacemaker node that belongs to a Ganeti node. With `none` and `ambiguous`, nothing may be done to the node.
- * `remedy`: what to do about it, with the command.
+ * The Pacemaker node that corresponds to a Ganeti node. If there is `none`, or the match is `ambiguous`,
+ * nothing may be done to the node.
  */
 export type NameMatch =
   | { readonly kind: 'mapped'; readonly pacemaker: string; readonly how: 'exact' | 'short' | 'attribute' }
   | { readonly kind: 'none' | 'ambiguous'; readonly text: string; readonly remedy: Remedy };
 
+/** The correspondence between the nodes of Ganeti and those of Pacemaker. */
 export interface NameMap {
   readonly byGaneti: ReadonlyMap<string, NameMatch>;
   /**
-   * Pacemaker nodes that are not in Ganeti. This is allowed, for example for a host that only adds a vote to the
-   * quorum.
+   * Pacemaker nodes that are not in Ganeti. This is allowed, for example for a host that only adds a vote to
+   * the quorum.
    */
   readonly notGanetis: readonly string[];
 }
 
 /**
- * Compares exact names first, then short names, then the node attribute `ganeti-name`. Never uses DNS, because DNS
- * may be down in the same failure. If a name fits more than one node, it is not mapped.
+ * Finds the Pacemaker node for each Ganeti node: by exact name, then by short name, then by the attribute
+ * `ganeti-name`.
+ *
+ * A name that fits several nodes is not mapped. DNS is never used, because the same failure may have taken it
+ * down.
  */
 export function mapNames(nodes: readonly NamedNode[], ganetiNames: readonly string[]): NameMap {
   const wanted = [...new Set(ganetiNames)].filter((name) => name !== '');
   const usable = nodes.filter(({ name }) => name !== '');
-  const first = new Map<string, NameCandidates>(wanted.map((name) => [name, findExactName(usable, name)]));
-  const exactly = new Set([...first.values()].flatMap(({ nodes: found }) => found.map(({ name }) => name)));
-  const free = usable.filter((node) => !exactly.has(node.name));
-  const open = wanted.filter((name) => first.get(name)?.nodes.length === 0);
-  for (const name of open) first.set(name, findShortName(free, name, open));
-  const taken = new Set([...first.values()].flatMap(({ nodes: found }) => found));
-  const unmatched = usable.filter((node) => !taken.has(node));
-  for (const [name, { how, nodes: found }] of first) {
-    if (how === 'exact') first.set(name, { how, nodes: [...found, ...findOldEntries(unmatched, name)] });
+
+  const candidates = new Map(wanted.map((name) => [name, findExactName(usable, name)]));
+  const listMatched = (): NamedNode[] => [...candidates.values()].flatMap((candidate) => candidate.nodes);
+
+  // Short names and attributes apply only to what the exact names have left over on both sides.
+  const exactNames = new Set(listMatched().map(({ name }) => name));
+  const free = usable.filter((node) => !exactNames.has(node.name));
+  const unresolved = wanted.filter((name) => candidates.get(name)?.nodes.length === 0);
+  for (const name of unresolved) candidates.set(name, findShortName(free, name, unresolved));
+
+  // An exact match becomes ambiguous if an unmatched entry could be the same host.
+  const matched = new Set(listMatched());
+  const unmatched = usable.filter((node) => !matched.has(node));
+  for (const [name, { how, nodes: found }] of candidates) {
+    if (how === 'exact') candidates.set(name, { how, nodes: [...found, ...findOldEntries(unmatched, name)] });
   }
-  const byGaneti = new Map(wanted.map((name) => [name, toNameMatch(name, first)]));
+
+  const byGaneti = new Map(wanted.map((name) => [name, toNameMatch(name, candidates)]));
   return { byGaneti, notGanetis: unmatched.map(({ name }) => name) };
 }
 
@@ -87,23 +101,32 @@ function findExactName(nodes: readonly NamedNode[], name: string): NameCandidate
 }
 
 /**
- * Returns entries that also fit by their short name. If h3.example.com was renamed to h3, its old entry stays in
- * Pacemaker, offline forever. If that entry were used, a live node would count as gone.
+ * Returns entries that also fit by their short name. If h3.example.com was renamed to h3, its old entry stays
+ * in Pacemaker, offline forever. If that entry were used, a live node would count as gone.
  */
 function findOldEntries(unmatched: readonly NamedNode[], name: string): readonly NamedNode[] {
   return unmatched.filter((node) => ganetiNameAttributeOf(node) === '' && isShortNameOf(node.name, name));
 }
 
-/** If a short name fits several Ganeti nodes, the attribute decides which one is meant. */
-function findShortName(free: readonly NamedNode[], name: string, open: readonly string[]): NameCandidates {
+/**
+ * Returns the `free` nodes that match a Ganeti name by short name or by attribute. If a short name fits
+ * several Ganeti nodes, the attribute decides.
+ */
+function findShortName(
+  free: readonly NamedNode[],
+  name: string,
+  unresolved: readonly string[],
+): NameCandidates {
   const short = free.filter((node) => isShortNameOf(node.name, name));
   const byAttribute = free.filter((node) => isSameNode(ganetiNameAttributeOf(node), name));
   if (short.length === 0) return { how: 'attribute', nodes: byAttribute };
-  const rivals = open.filter(
+
+  const rivals = unresolved.filter(
     (rivalName) => rivalName !== name && short.some((node) => isShortNameOf(node.name, rivalName)),
   );
   if (rivals.length === 0) return { how: 'short', nodes: short };
   if (byAttribute.length > 0) return { how: 'attribute', nodes: byAttribute };
+
   const meansRival = (node: NamedNode): boolean =>
     rivals.some((rivalName) => isSameNode(ganetiNameAttributeOf(node), rivalName));
   return { how: 'short', nodes: short.filter((node) => !meansRival(node)) };
@@ -114,6 +137,7 @@ function toNameMatch(name: string, all: ReadonlyMap<string, NameCandidates>): Na
   const how = all.get(name)?.how ?? 'exact';
   const [node, ...others] = found;
   const remedy = advise('Run', 'gnt-ha setup', THE_MASTER);
+
   if (node === undefined) {
     const text = `${name} is a Ganeti node, but Pacemaker has no node of that name`;
     return {
@@ -122,6 +146,7 @@ function toNameMatch(name: string, all: ReadonlyMap<string, NameCandidates>): Na
       remedy: advise('If it was just added, wait a minute. Otherwise run', 'gnt-ha setup'),
     };
   }
+
   if (others.length > 0) {
     const list = found.map(({ name: entryName, id }) =>
       id === undefined ? entryName : `${entryName} (id ${id})`,
@@ -129,11 +154,14 @@ function toNameMatch(name: string, all: ReadonlyMap<string, NameCandidates>): Na
     const text = `several Pacemaker nodes could be ${name}: ${list.join(', ')}`;
     return { kind: 'ambiguous', text, remedy: how === 'attribute' ? remedy : REMOVE_OLD_ENTRY };
   }
+
   const attribute = ganetiNameAttributeOf(node);
-  if (attribute !== '' && !isSameNode(attribute, name) && !isShortNameOf(attribute, name)) {
+  const isContradicted = attribute !== '' && !isSameNode(attribute, name) && !isShortNameOf(attribute, name);
+  if (isContradicted) {
     const text = `Pacemaker's ${node.name} matches ${name} by ${how} name, but its attribute ${GANETI_NAME_ATTRIBUTE} is ${attribute}`;
     return { kind: 'ambiguous', text, remedy };
   }
+
   const rivals = [...all].filter(
     ([rivalName, { nodes }]) =>
       rivalName !== name && nodes.some((rival) => isSameNode(rival.name, node.name)),
@@ -142,20 +170,29 @@ function toNameMatch(name: string, all: ReadonlyMap<string, NameCandidates>): Na
     const list = rivals.map(([rivalName]) => rivalName).join(', ');
     return { kind: 'ambiguous', text: `Pacemaker's ${node.name} could be ${name} and also ${list}`, remedy };
   }
+
   return { kind: 'mapped', pacemaker: node.name, how };
 }
 
-/** If two entries have the same name, an attribute cannot distinguish them: Pacemaker's tools set it for both. */
+/**
+ * The remedy for duplicate node entries. An attribute cannot distinguish two with the same name, because
+ * Pacemaker's tools set it for both.
+ */
 const REMOVE_OLD_ENTRY = advise('Remove the old entry', 'gnt-ha resume');
 
 function ganetiNameAttributeOf(node: NamedNode): string {
   return node.attributes[GANETI_NAME_ATTRIBUTE]?.trim() ?? '';
 }
 
-/** One of the names must be short. Two full names with different domains are different hosts. */
+/**
+ * Whether either name is the short form of the other. Two full names with different domains are different
+ * hosts.
+ */
 function isShortNameOf(name: string, otherName: string): boolean {
   if (name.includes('.') === otherName.includes('.')) return false;
-  const [full, short] = name.includes('.') ? [name, otherName] : [otherName, name];
+
+  const full = name.includes('.') ? name : otherName;
+  const short = name.includes('.') ? otherName : name;
   return full[short.length] === '.' && isSameNode(full.slice(0, short.length), short);
 }
 
@@ -168,8 +205,16 @@ export function pacemakerNameOf({ byGaneti }: Pick<NameMap, 'byGaneti'>, node: s
 /** Ganeti's maximum length of a tag (MAX_TAG_LEN). */
 export const MAX_TAG_LENGTH = 128;
 
-/** `found`: the full names, each once. `wrong`: the typed names that are unknown or ambiguous. */
-export function resolveNames(typed: readonly string[], names: readonly string[]) {
-  const found = [...new Set(typed.flatMap((name) => resolveName(name, names) ?? []))];
-  return { found, wrong: typed.filter((name) => resolveName(name, names) === undefined) };
+interface ResolvedNames {
+  /** The full names, without duplicates. */
+  readonly found: string[];
+  /** The typed names that are unknown or ambiguous. */
+  readonly wrong: string[];
+}
+
+/** Resolves several names as a user typed them, like `resolveName`. */
+export function resolveNames(typed: readonly string[], names: readonly string[]): ResolvedNames {
+  const found = typed.map((name) => resolveName(name, names)).filter((name) => name !== undefined);
+  const wrong = typed.filter((name) => resolveName(name, names) === undefined);
+  return { found: [...new Set(found)], wrong };
 }

@@ -4,27 +4,39 @@ type TagKind = 'offlined' | 'readmitted';
 
 const TAG_PREFIX = 'ocf:node-offline:';
 
-/** OP_NODE_SET_PARAMS raises the node's serial by 2 if the role changes. OP_TAGS_SET raises it by 1 (run, 3.0.2). */
+/** How much OP_NODE_SET_PARAMS raises a node's serial when its role changes (observed with Ganeti 3.0.2). */
 const SERIAL_STEPS_OF_ROLE_CHANGE = 2;
 
+/** How much OP_TAGS_SET raises a node's serial (observed with Ganeti 3.0.2). */
 const SERIAL_STEPS_OF_TAG_CHANGE = 1;
 
+/** The node tags that tell a later master that ganeti-ha marked the node offline, or readmitted it. */
+export interface OwnershipTags {
+  /**
+   * The node's serial after ganeti-ha marked it offline. A different serial now means that the node was
+   * changed again.
+   */
+  readonly offlinedSerial: number | undefined;
+  /** When the node was last set online again, in milliseconds since the epoch. */
+  readonly readmittedMs: number | undefined;
+  /** All ownership tags of the node. */
+  readonly tags: readonly string[];
+}
+
 /**
- * Reads the ownership tags of a node. They show the next master that ganeti-ha marked the node offline. Such a tag
- * contains the serial of the node's entry after that change. If the serial is different now, the node was changed again
- * later. If there are several tags of one kind, the one with the highest number is the newest.
+ * Parses the ownership tags of a node. Of several tags of one kind, the one with the highest number is the
+ * newest.
  */
-export function readOwnershipTags(tags: readonly string[]) {
-  const value = (kind: TagKind): number | undefined => {
-    const numbers = tags.flatMap((tag) => readTagNumber(tag, kind) ?? []);
+export function readOwnershipTags(tags: readonly string[]): OwnershipTags {
+  const readNewest = (kind: TagKind): number | undefined => {
+    const numbers = tags.map((tag) => readTagNumber(tag, kind)).filter((number) => number !== undefined);
     return numbers.length === 0 ? undefined : Math.max(...numbers);
   };
-  const seconds = value('readmitted');
+
+  const seconds = readNewest('readmitted');
   return {
-    offlinedSerial: value('offlined'),
-    /** When the node was last set online again, in milliseconds since the epoch. */
+    offlinedSerial: readNewest('offlined'),
     readmittedMs: seconds === undefined ? undefined : seconds * 1000,
-    /** All ownership tags of the node. */
     tags: tags.filter(
       (tag) => (readTagNumber(tag, 'offlined') ?? readTagNumber(tag, 'readmitted')) !== undefined,
     ),
@@ -39,6 +51,7 @@ export function offlinedTag(serial: number): string {
   return `${TAG_PREFIX}offlined:${serial + SERIAL_STEPS_OF_ROLE_CHANGE + SERIAL_STEPS_OF_TAG_CHANGE}`;
 }
 
+/** Returns the tag that records when a node was set online again. */
 export function readmittedTag(nowMs: number): string {
   return `${TAG_PREFIX}readmitted:${Math.floor(nowMs / 1000)}`;
 }
@@ -59,13 +72,14 @@ export interface PoolNode {
 }
 
 /**
- * Returns true if marking this node offline fails with "Not enough master candidates" unless `auto_promote` is set.
- * The rule is Ganeti's own (lib/cmdlib/node.py:641, lib/config GetMasterCandidateStats). Enough candidates must
- * remain: as many as the pool size, or all eligible nodes if there are fewer.
+ * Returns true if marking this node offline fails with "Not enough master candidates" unless `auto_promote`
+ * is set. The rule is Ganeti's own (lib/cmdlib/node.py:641, lib/config GetMasterCandidateStats). Enough
+ * candidates must remain: as many as the pool size, or all eligible nodes if there are fewer.
  */
 export function needsAutoPromote(node: string, nodes: readonly PoolNode[], poolSize: number): boolean {
   const isCandidate = nodes.some(({ name, masterCandidate }) => name === node && masterCandidate);
   if (!isCandidate) return false;
+
   const others = nodes.filter(({ name }) => name !== node);
   const candidates = others.filter(({ masterCandidate }) => masterCandidate).length;
   const eligible = others.filter(

@@ -13,11 +13,11 @@ export interface JobReason {
   /** The current time from `Env.clock.now()`. */
   readonly nowMs: number;
   /**
-   * Name and size of rate limits. Ganeti runs at most this many jobs with the same limit at a time
-   * (doc/design-optables.rst, "Ad-Hoc Rate Limiting").
+   * The job's rate limits, by name. Ganeti runs at most the given number of jobs with the same limit at a
+   * time (doc/design-optables.rst, "Ad-Hoc Rate Limiting").
    */
   readonly limits?: Readonly<Record<string, number>>;
-  /** One of `CONDITIONS`. */
+  /** The condition under which the opcode may run: one of `JOB_CONDITIONS` in conditions.ts. */
   readonly condition?: string;
 }
 
@@ -29,7 +29,7 @@ export interface Opcode {
 
 type OpcodeParameters = Readonly<Record<string, unknown>>;
 
-/** A name was not valid. The opcode was not built, and nothing was sent to Ganeti. */
+/** Thrown if an opcode would contain an invalid name. Nothing has been sent to Ganeti. */
 export class OpcodeRefusedError extends Error {
   constructor(opId: string, given: string) {
     super(`${opId} needs one full name, but got ${JSON.stringify(given)}. Nothing was sent to Ganeti.`);
@@ -37,12 +37,12 @@ export class OpcodeRefusedError extends Error {
   }
 }
 
-/** luxid accepts these priorities for a new job. Jobs with -10 run before normal jobs. */
+/** The job priorities that we use. Jobs with a lower number run first. */
 const PRIORITY = { high: -10, normal: 0 };
 
 /**
- * luxid rejects an opcode without `reason` ("key 'reason' not found", run), and an opcode with an unknown key
- * (JSON.hs:439). The six keys here are common to all opcodes of 3.0 and 3.1.
+ * Builds an opcode with the six keys that all opcodes of Ganeti 3.0 and 3.1 have. luxid rejects an opcode
+ * without `reason` ("key 'reason' not found"), and one with an unknown key (JSON.hs:439).
  */
 function opcode(
   opId: string,
@@ -51,8 +51,10 @@ function opcode(
   priority = PRIORITY.high,
 ): Opcode {
   checkNames(opId, parameters);
+
   const limits = Object.entries(why.limits ?? {}).map(([name, count]) => `rate-limit:${count}:${name}`);
   const texts = [why.text, ...limits, why.condition].filter((text) => text !== undefined);
+
   return {
     OP_ID: opId,
     ...parameters,
@@ -66,9 +68,10 @@ function opcode(
 }
 
 /**
- * luxid runs with LC_ALL=C if master-failover started it (noded's RunCmd sets this). It then refuses a job with
- * non-ASCII characters: "commitBuffer: invalid argument (invalid character)" (run, 3.0.2). The reason can contain
- * such characters, for example in the message of a fence device.
+ * Replaces all but printable ASCII in a reason, which may quote the message of a fence device.
+ *
+ * luxid runs with LC_ALL=C if master-failover started it (noded's RunCmd sets this). It then refuses a job
+ * with other characters: "commitBuffer: invalid argument (invalid character)" (observed with Ganeti 3.0.2).
  */
 function toAscii(text: string): string {
   return text.replace(/[^\x20-\x7e]/gu, '?');
@@ -77,18 +80,24 @@ function toAscii(text: string): string {
 /** The parameters that name nodes, instances or node groups. */
 const NAME_PARAMETER = /^(name|instance_name|node_names?|nodes|pnode|remote_node|target_node)$/;
 
-/** With an empty name OP_OOB_COMMAND would act on every node. A text with spaces could be several names. */
+/**
+ * Throws OpcodeRefusedError unless every name in the parameters is well-formed. With an empty name
+ * OP_OOB_COMMAND would act on every node, and a text with spaces could be several names.
+ */
 function checkNames(opId: string, parameters: OpcodeParameters): void {
-  const names = Object.entries(parameters).flatMap(([key, value]) => (NAME_PARAMETER.test(key) ? value : []));
+  const names = Object.entries(parameters)
+    .filter(([key]) => NAME_PARAMETER.test(key))
+    .flatMap(([, value]) => value);
+
   for (const name of names.map(String)) {
     if (!/^\w[\w.-]*$/.test(name)) throw new OpcodeRefusedError(opId, name);
   }
 }
 
 /**
- * Marks a node offline. Set `autoPromote` only if `needsAutoPromote` returns true, because the job then locks all
- * nodes (lib/cmdlib/node.py:533). Ganeti refuses this for the master. For a node that is already offline it changes
- * nothing.
+ * Builds the opcode that marks a node offline. Set `autoPromote` only if `needsAutoPromote` returns true,
+ * because the job then locks all nodes (lib/cmdlib/node.py:533). Ganeti refuses this for the master. For a
+ * node that is already offline it changes nothing.
  */
 export function offlineNode(node: string, { autoPromote }: { autoPromote: boolean }, why: JobReason): Opcode {
   const parameters = { node_name: node, force: false, offline: true, auto_promote: autoPromote };
@@ -106,37 +115,43 @@ interface NodeFlagChanges {
 }
 
 /**
- * Drains or undrains a node, or sets it online again. After that, the node can become a master candidate, even
- * if it is not master capable (Ganeti issue 1682). To drain a candidate, set `auto_promote` by the same rule as for
- * `offlineNode`. Ganeti does not set a node online if its noded does not answer (lib/cmdlib/node.py:712).
+ * Builds the opcode that drains or undrains a node, or sets it online again. The node can then become a
+ * master candidate, even if it is not master capable (Ganeti issue 1682). To drain a candidate, set
+ * `auto_promote` by the same rule as for `offlineNode`. Ganeti does not set a node online if its noded does
+ * not answer (lib/cmdlib/node.py:712).
  */
 export function setNodeFlags(node: string, change: NodeFlagChanges, why: JobReason): Opcode {
   return opcode('OP_NODE_SET_PARAMS', { node_name: node, force: false, auto_promote: false, ...change }, why);
 }
 
 /**
- * Runs the node's out-of-band program with `power-off`. Ganeti refuses this for the master, and for a node that is
- * not offline (`ignore_status` is false, lib/cmdlib/misc.py:117). So use `onlyAfter` with the job that marks the node
- * offline. The job succeeds even if the power-off failed, so check `oobResults`.
+ * Builds the opcode that runs a node's out-of-band program with `power-off`.
+ *
+ * Ganeti refuses it for the master, and for a node that is not offline (`ignore_status` is false,
+ * lib/cmdlib/misc.py:117), so use `onlyAfter` with the job that marks the node offline. The job succeeds even
+ * if the power-off failed, so check `oobResults`.
  */
 export function powerOffNode(node: string, why: JobReason): Opcode {
   const command = { command: 'power-off', timeout: 60, ignore_status: false, power_delay: 2.0 };
   return opcode('OP_OOB_COMMAND', { node_names: [node], ...command }, why);
 }
 
-/** Sends the configuration and ssconf to all nodes that are not offline. */
+/** Builds the opcode that sends the configuration and ssconf to all nodes that are not offline. */
 export function redistributeConfig(why: JobReason): Opcode {
   return opcode('OP_CLUSTER_REDIST_CONF', {}, why);
 }
 
-/** Activates the master IP on the master. Fails if another host has the address. */
+/**
+ * Builds the opcode that activates the master IP on the master. The job fails if another host has the
+ * address.
+ */
 export function activateMasterIpAddress(why: JobReason): Opcode {
   return opcode('OP_CLUSTER_ACTIVATE_MASTER_IP', {}, why);
 }
 
 /**
- * Returns the opcode with a dependency: it runs only after the job has succeeded. If the job fails, the opcode fails
- * too.
+ * Returns the opcode with a dependency: it runs only after the job has succeeded. If the job fails, the
+ * opcode fails too.
  */
 export function onlyAfter(op: Opcode, jobId: number): Opcode {
   return { ...op, depends: [[jobId, ['success']]] };
@@ -147,9 +162,9 @@ export function onlyAfter(op: Opcode, jobId: number): Opcode {
  * jobEligible).
  */
 export interface JobDependencies {
-  /** These jobs must succeed. Otherwise the new job fails. */
+  /** The jobs that must succeed. If one of them fails, so does the new job. */
   readonly needs: readonly number[];
-  /** These jobs must have ended, with any result. */
+  /** The jobs that must have ended, with any result. */
   readonly after: readonly number[];
 }
 
@@ -159,6 +174,7 @@ export function withDependencies(
   { needs, after }: JobDependencies,
 ): readonly Opcode[] {
   if (first === undefined) return [];
+
   const depends = [
     ...needs.map((id) => [id, ['success']]),
     ...after.map((id) => [id, ['success', 'error', 'canceled']]),
@@ -166,7 +182,9 @@ export function withDependencies(
   return [depends.length === 0 ? first : { ...first, depends }, ...more];
 }
 
-/** Prepares the opcodes of a job for a second submission, when the jobs that it depended on have been ended. */
+/**
+ * Removes the dependencies from a job's opcodes, so that it can be resubmitted after those jobs were ended.
+ */
 export function withoutDependencies(ops: readonly Opcode[]): readonly Opcode[] {
   return ops.map((op) => ({ ...op, depends: null }));
 }
@@ -185,41 +203,47 @@ export type TagTarget =
   | { readonly kind: 'node' | 'instance' | 'nodegroup'; readonly name: string }
   | { readonly kind: 'cluster' };
 
-/** Adds tags. A tag that already exists is no error. The serial of a node rises by one. */
+/** Builds the opcode that adds tags. An existing tag is no error. The serial of a node rises by one. */
 export function setTags(target: TagTarget, tags: readonly string[], why: JobReason): Opcode {
   return opcode('OP_TAGS_SET', { kind: target.kind, ...nameOf(target), tags }, why);
 }
 
 /**
- * Removes tags. If one of them does not exist, Ganeti removes none (lib/cmdlib/tags.py:213). The serial of a node
- * rises by one.
+ * Builds the opcode that removes tags. If one of them does not exist, Ganeti removes none
+ * (lib/cmdlib/tags.py:213). The serial of a node rises by one.
  */
 export function removeTags(target: TagTarget, tags: readonly string[], why: JobReason): Opcode {
   return opcode('OP_TAGS_DEL', { kind: target.kind, ...nameOf(target), tags }, why);
 }
 
-/** Sets tags before it removes others, so that no state is lost if the job ends in between. */
+/**
+ * Builds the opcodes that first set some tags and then remove others, so that no state is lost if the job
+ * ends in between.
+ */
 export function changeTags(
   target: TagTarget,
   { set, remove }: Readonly<Record<'set' | 'remove', readonly string[]>>,
   why: JobReason,
 ): readonly Opcode[] {
-  return [
-    ...(set.length > 0 ? [setTags(target, set, why)] : []),
-    ...(remove.length > 0 ? [removeTags(target, remove, why)] : []),
-  ];
+  const ops: Opcode[] = [];
+  if (set.length > 0) ops.push(setTags(target, set, why));
+  if (remove.length > 0) ops.push(removeTags(target, remove, why));
+  return ops;
 }
 
 function nameOf(target: TagTarget): OpcodeParameters {
   return target.kind === 'cluster' ? {} : { name: target.name };
 }
 
-/** How long an instance may take to shut down. This is Ganeti's default (Constants.hs, DEFAULT_SHUTDOWN_TIMEOUT). */
+/**
+ * How long an instance may take to shut down. This is Ganeti's default (Constants.hs,
+ * DEFAULT_SHUTDOWN_TIMEOUT).
+ */
 const SHUTDOWN_SECONDS = 120;
 
 /**
- * Moves the DRBD mirror of an instance to another secondary node. If the old secondary
- * node is offline, Ganeti sets `early_release` itself.
+ * Builds the opcode that moves an instance's DRBD mirror to another secondary node. If the old secondary is
+ * offline, Ganeti sets `early_release` itself.
  */
 export function replaceSecondary(
   instance: string,
@@ -236,18 +260,22 @@ export function replaceSecondary(
 }
 
 /**
- * Where an instance moves to. A DRBD instance can only move to its secondary node, so Ganeti refuses an explicit
- * target (instance_migration.py:335).
+ * Where an instance moves to. A DRBD instance can only move to its secondary node, so Ganeti refuses an
+ * explicit target (instance_migration.py:335).
  */
 export type Destination =
   | { readonly kind: 'secondary' }
-  /** Faster than an allocator: Ganeti locks only two nodes instead of all (run, 3.0.2). */
+  /**
+   * A named node. That is faster than an allocator, because Ganeti locks two nodes instead of all (observed
+   * with Ganeti 3.0.2).
+   */
   | { readonly kind: 'node'; readonly name: string }
+  /** The node that the allocator `by` chooses. */
   | { readonly kind: 'allocated'; readonly by: string };
 
 /**
- * Migrates an instance live. With `allowFailover`, an instance that cannot migrate is shut down and started on the
- * other node.
+ * Builds the opcode for a live migration. With `allowFailover`, an instance that cannot migrate is shut down
+ * and started on the other node.
  */
 export function migrate(
   instance: string,
@@ -266,15 +294,21 @@ export function migrate(
 }
 
 /**
- * Makes the node on which the guest runs its primary node, and gives DRBD a single primary again. Only one node may
- * have a process of the instance. With two, Ganeti kills the target and wakes the source (instance_migration.py,
- * _ExecCleanup). It has high priority, because ganeti-watcher would start the instance on its old primary node.
+ * Builds the opcode that cleans up an interrupted migration: the node that runs the guest becomes its
+ * primary, and DRBD gets a single primary again.
+ *
+ * Only one node may have a process of the instance. With two, Ganeti kills the target and resumes the source
+ * (instance_migration.py, _ExecCleanup). The priority is high, because ganeti-watcher would start the
+ * instance on its old primary node.
  */
 export function cleanUpMigration(instance: string, to: Destination, why: JobReason): Opcode {
   return { ...migrate(instance, to, { allowFailover: false }, why), cleanup: true, priority: PRIORITY.high };
 }
 
-/** Moves an instance, even if it is down. Ganeti then starts it only if its configured state is `up`. */
+/**
+ * Builds the opcode that fails an instance over, even if it is down. Ganeti then starts it only if its admin
+ * state is `up`.
+ */
 export function failover(instance: string, to: Destination, why: JobReason): Opcode {
   return instanceOpcode('OP_INSTANCE_FAILOVER', instance, why, {
     shutdown_timeout: SHUTDOWN_SECONDS,
@@ -285,12 +319,18 @@ export function failover(instance: string, to: Destination, why: JobReason): Opc
   });
 }
 
-/** Lets the opcodes move an instance that does not fit the instance policy of its group. Ganeti then only warns. */
+/**
+ * Lets the opcodes move an instance that does not fit the instance policy of its group. Ganeti then only
+ * warns.
+ */
 export function ignoringInstancePolicy(ops: readonly Opcode[]): readonly Opcode[] {
   return ops.map((op) => ('ignore_ipolicy' in op ? { ...op, ignore_ipolicy: true } : op));
 }
 
-/** Changes only the configuration, as `gnt-instance modify --new-primary`. Ganeti checks nothing about the new node. */
+/**
+ * Builds the opcode of `gnt-instance modify --new-primary`, which changes only the configuration. Ganeti
+ * checks nothing about the new node.
+ */
 export function setPrimaryNode(instance: string, node: string, why: JobReason): Opcode {
   return instanceOpcode('OP_INSTANCE_SET_PARAMS', instance, why, {
     pnode: node,
@@ -300,13 +340,16 @@ export function setPrimaryNode(instance: string, node: string, why: JobReason): 
   });
 }
 
-/** Lets a running guest keep only so many MiB, as `gnt-instance modify --runtime-memory`. Its parameters stay. */
+/**
+ * Builds the opcode of `gnt-instance modify --runtime-memory`, which limits a running guest to `memory` MiB
+ * without changing its parameters.
+ */
 export function limitMemory(instance: string, memory: number, why: JobReason): Opcode {
   const parameters = { runtime_mem: memory, force: false, hotplug: false, ignore_ipolicy: true };
   return instanceOpcode('OP_INSTANCE_SET_PARAMS', instance, why, parameters);
 }
 
-/** Shuts the instance down, copies its disks and starts it on the target node. */
+/** Builds the opcode that shuts an instance down, copies its disks and starts it on the target node. */
 export function move(instance: string, target: string, why: JobReason): Opcode {
   return instanceOpcode('OP_INSTANCE_MOVE', instance, why, {
     target_node: target,
@@ -324,8 +367,8 @@ interface Reinstallation {
 }
 
 /**
- * Creates new empty disks and reinstalls the operating system. This is for an instance whose data is lost with an
- * offline node. The caller must make sure that no copy of the data is left.
+ * Builds the opcodes that create empty disks and reinstall the operating system, for an instance whose data
+ * is lost with an offline node. The caller must make sure that no copy of the data is left.
  */
 export function reinstall(
   instance: string,
@@ -336,19 +379,27 @@ export function reinstall(
   const nodes = typeof on === 'string' ? [] : on;
   const allocator = typeof on === 'string' ? { iallocator: on } : {};
   const recreate = instanceOpcode(opId, instance, why, { disks: [], nodes, ...allocator });
-  return [
-    // The node can be set online again while this job waits for its locks. The dry run then fails, and nothing has
-    // changed: Ganeti accepts it only for an offline node and with enough space (instance_storage.py:983; run,
-    // 3.0.2). Next the instance is marked as down, so that it is not started with empty disks. The reinstallation
-    // needs this too (instance_operation.py:359).
-    ...(isUp ? [{ ...recreate, dry_run: true }, shutdown(instance, why)] : []),
-    recreate,
-    instanceOpcode('OP_INSTANCE_REINSTALL', instance, why, { force_variant: false }),
-    ...(start ? [startup(instance, why)] : []),
-  ];
+
+  const ops: Opcode[] = [];
+  if (isUp) {
+    // The node can be set online again while this job waits for its locks. The dry run then fails before
+    // anything has changed, because Ganeti accepts it only for an offline node and with enough space
+    // (instance_storage.py:983; observed with Ganeti 3.0.2).
+    ops.push({ ...recreate, dry_run: true });
+    // Marking the instance as down keeps it from being started with empty disks. The reinstallation requires
+    // that too (instance_operation.py:359).
+    ops.push(shutdown(instance, why));
+  }
+
+  ops.push(recreate, instanceOpcode('OP_INSTANCE_REINSTALL', instance, why, { force_variant: false }));
+  if (start) ops.push(startup(instance, why));
+  return ops;
 }
 
-/** Marks the instance as down. If its node is offline, Ganeti does not contact the node. */
+/**
+ * Builds the opcode that stops an instance and marks it as down. Ganeti does not contact an offline node for
+ * it.
+ */
 export function shutdown(instance: string, why: JobReason): Opcode {
   return instanceOpcode('OP_INSTANCE_SHUTDOWN', instance, why, {
     force: false,
@@ -358,14 +409,19 @@ export function shutdown(instance: string, why: JobReason): Opcode {
   });
 }
 
-/** Marks the instance as down, as ganeti-watcher does. Ganeti refuses it unless the guest's user has shut it down. */
+/**
+ * Builds the opcode that marks an instance as shut down by its user, as ganeti-watcher does. Ganeti refuses
+ * it unless the user really has.
+ */
 export function recordUserShutdown(instance: string, why: JobReason): Opcode {
   return { ...shutdown(instance, why), ignore_offline_nodes: false, admin_state_source: 'user' };
 }
 
 /**
- * Connects the disks of an instance on both of its nodes. DRBD then updates a copy that is behind. `waitForSync`: the
- * job waits for that, and fails if a disk stays degraded.
+ * Builds the opcode that connects an instance's disks on both of its nodes. DRBD then updates a copy that is
+ * behind.
+ *
+ * @param waitForSync Whether the job waits for the resync, and fails if a disk stays degraded.
  */
 export function activateDisks(instance: string, why: JobReason, waitForSync = false): Opcode {
   return instanceOpcode('OP_INSTANCE_ACTIVATE_DISKS', instance, why, {
@@ -374,6 +430,7 @@ export function activateDisks(instance: string, why: JobReason, waitForSync = fa
   });
 }
 
+/** Builds the opcode that starts an instance and sets its admin state to `up`. */
 export function startup(instance: string, why: JobReason): Opcode {
   return instanceOpcode('OP_INSTANCE_STARTUP', instance, why, {
     force: false,
@@ -387,8 +444,8 @@ export function startup(instance: string, why: JobReason): Opcode {
 }
 
 /**
- * Delays the next opcodes of the same job. It uses no locks, because it would otherwise lock the master node
- * (cmdlib/test.py:126).
+ * Builds an opcode that sleeps, and so delays the rest of its job. It uses no locks, because it would
+ * otherwise lock the master node (cmdlib/test.py:126).
  */
 export function delay(seconds: number, why: JobReason): Opcode {
   return opcode(

@@ -1,10 +1,12 @@
-// Queries to luxid about the cluster: nodes, settings, locks and job filters. Also drains the job queue.
+// Queries to luxid about the cluster: nodes, settings, locks and job filters.
 
 import * as v from 'valibot';
+import type { Hypervisors } from './guest-config.ts';
 import { asList } from './json.ts';
 import { type LuxiCall, parseAnswer } from './luxi.ts';
 import { NAME, queryRows, TEXTS } from './luxi-table.ts';
-import { readOwnershipTags } from './node-roles.ts';
+import { type OwnershipTags, type PoolNode, readOwnershipTags } from './node-roles.ts';
+import type { MasterNetwork } from './noded.ts';
 
 const CLUSTER_INFO = v.object({
   tags: TEXTS,
@@ -19,20 +21,34 @@ const CLUSTER_INFO = v.object({
   use_external_mip_script: v.boolean(),
 });
 
+/** Linux's numbers for AF_INET and AF_INET6, by IP version. */
 const FAMILIES = { 4: 2, 6: 10 } as const;
 
+/** The cluster-wide settings that ganeti-ha uses. */
+export interface ClusterInfo {
+  readonly tags: readonly string[];
+  /** The default allocator, if the cluster has one. */
+  readonly iallocator: string | undefined;
+  /** The enabled hypervisors, of which the first is the default, and their parameters. */
+  readonly hypervisors: Hypervisors;
+  /**
+   * How many jobs run at once. Jobs that wait for a lock also use a slot, and a high priority does not help.
+   */
+  readonly maxRunningJobs: number;
+  /** How many master candidates Ganeti wants to have. */
+  readonly poolSize: number;
+  readonly masterNetwork: MasterNetwork;
+}
+
 /** Returns what `gnt-cluster info` shows. luxid asks no node for it. Throws LuxiError. */
-export async function queryClusterInfo(call: LuxiCall) {
+export async function queryClusterInfo(call: LuxiCall): Promise<ClusterInfo> {
   const info = parseAnswer('QueryClusterInfo', CLUSTER_INFO, await call('QueryClusterInfo', []));
+
   return {
     tags: info.tags,
-    /** The default allocator. Undefined if the cluster has none. */
     iallocator: info.default_iallocator || undefined,
-    /** The first enabled one is the default. */
     hypervisors: { enabled: info.enabled_hypervisors, parameters: info.hvparams },
-    /** How many jobs run at once. Jobs that wait for a lock also use a slot, and a high priority does not help. */
     maxRunningJobs: info.max_running_jobs,
-    /** How many master candidates Ganeti wants to have. */
     poolSize: info.candidate_pool_size,
     masterNetwork: {
       netdev: info.master_netdev,
@@ -43,13 +59,11 @@ export async function queryClusterInfo(call: LuxiCall) {
   };
 }
 
-export type ClusterInfo = Readonly<Awaited<ReturnType<typeof queryClusterInfo>>>;
-
 /** A job filter that an administrator created with `gnt-filter`. */
 export interface JobFilter {
   readonly uuid: string;
   readonly action: string;
-  /** The reason that the administrator gave. Empty if there is none. */
+  /** The reason that the administrator gave, or an empty string. */
   readonly why: string;
 }
 
@@ -71,37 +85,47 @@ const FILTER = v.object({
 });
 
 /**
- * Returns the filter that prevents a job from running. Neither the job nor `gnt-job info` shows this filter. A filter
- * with an unknown condition is ignored, so that no administrator deletes the wrong filter. With `inDoubt: 'blocks'` it
- * counts. Throws LuxiError.
+ * Returns the filter that keeps a job from running, which neither the job nor `gnt-job info` shows.
+ * Throws LuxiError.
+ *
+ * @param inDoubt How to treat a filter whose condition we cannot evaluate. By default it is ignored, so that
+ *   no administrator deletes the wrong filter.
  */
 export async function findBlockingFilter(
   call: LuxiCall,
   job: FilteredJob,
   inDoubt: 'blocks' | 'ignored' = 'ignored',
 ): Promise<JobFilter | undefined> {
-  const sortedFilters = (await queryRows(call, 'filter', FILTER)).sort(
+  const filters = await queryRows(call, 'filter', FILTER);
+  const sortedFilters = filters.toSorted(
     (first, second) => first.priority - second.priority || first.watermark - second.watermark,
   );
+
   // A predicate is, for example, `["opcode", ["==", "OP_ID", "OP_NODE_SET_PARAMS"]]`.
   const subjects = new Map(
     Object.entries({ jobid: { id: job.id }, opcode: { OP_ID: job.opcode }, reason: { source: job.source } }),
   );
+
   for (const { uuid, action, predicates, watermark, reason_trail: trail } of sortedFilters) {
     const isTrueInDoubt = inDoubt === 'blocks' && action !== 'ACCEPT';
     const isMatch = predicates.map(asList).every(([subject, condition]) => {
       const fields = subjects.get(String(subject));
       return (fields && isConditionTrue(condition, fields, watermark)) ?? isTrueInDoubt;
     });
+
     // The first filter that matches decides. Only CONTINUE passes the job to the next filter.
     if (!isMatch || action === 'CONTINUE') continue;
     if (action === 'ACCEPT') return undefined;
     return { uuid, action: String(asList(action)[0] ?? action), why: String(asList(trail[0])[1] ?? '') };
   }
+
   return undefined;
 }
 
-/** Undefined for an unknown condition. */
+/**
+ * Evaluates a condition of a job filter. Returns undefined if the result depends on an unknown field or
+ * operator.
+ */
 function isConditionTrue(
   condition: unknown,
   fields: Readonly<Record<string, string | number | undefined>>,
@@ -110,29 +134,60 @@ function isConditionTrue(
   const [operator, ...operands] = asList(condition);
   if (operator === '|' || operator === '&' || operator === '!') {
     const results = operands.map((operand) => isConditionTrue(operand, fields, watermark));
-    const deciding = operator !== '&';
-    if (results.includes(deciding)) return operator === '|';
-    return results.includes(undefined) ? undefined : operator !== '|';
+    return combineOperands(operator, results);
   }
+
   const [field, given] = operands;
   const value = typeof field === 'string' ? fields[field] : undefined;
-  const wanted = given === 'watermark' ? watermark : given;
   if (value === undefined) return undefined;
-  if (operator === '=' || operator === '==') return value === wanted;
-  if (operator === '!=') return value !== wanted;
-  if (operator === '>') return Number(value) > Number(wanted);
-  return operator === '<' ? Number(value) < Number(wanted) : undefined;
+
+  const wanted = given === 'watermark' ? watermark : given;
+  switch (operator) {
+    case '=':
+    case '==':
+      return value === wanted;
+    case '!=':
+      return value !== wanted;
+    case '>':
+      return Number(value) > Number(wanted);
+    case '<':
+      return Number(value) < Number(wanted);
+    default:
+      return undefined;
+  }
 }
 
+/** Applies a logical operator in three-valued logic, where undefined means "unknown". */
+function combineOperands(
+  operator: '|' | '&' | '!',
+  operands: readonly (boolean | undefined)[],
+): boolean | undefined {
+  const unlessUnknown = (result: boolean): boolean | undefined =>
+    operands.includes(undefined) ? undefined : result;
+
+  switch (operator) {
+    case '|':
+      return operands.includes(true) ? true : unlessUnknown(false);
+    case '&':
+      return operands.includes(false) ? false : unlessUnknown(true);
+    case '!':
+      return operands.includes(true) ? false : unlessUnknown(true);
+  }
+}
+
+/** luxid's answer to `QueryConfigValues`. */
 export interface ConfigValues {
   readonly masterNode: string;
-  /** If true, Ganeti refuses new jobs with GenericError "Queue drained". */
+  /** Whether the job queue is drained. Ganeti then refuses new jobs with GenericError "Queue drained". */
   readonly queueDrained: boolean;
 }
 
 const ROLES = { M: 'master', C: 'candidate', R: 'regular', D: 'drained', O: 'offline' } as const;
 
-/** All these fields are in the configuration (Query/Node.hs:186), so luxid does not wait for nodes that are down. */
+/**
+ * The node fields that we query. All come from the configuration (Query/Node.hs:186), so luxid does not wait
+ * for nodes that are down.
+ */
 const NODE_ROW = v.object({
   name: NAME,
   uuid: NAME,
@@ -147,31 +202,43 @@ const NODE_ROW = v.object({
   tags: TEXTS,
 });
 
-/** A node in the configuration of the master. The node itself was not asked. */
-export type GanetiNode = Readonly<Awaited<ReturnType<typeof queryNodes>>[number]>;
+/** A node as the master's configuration describes it, without live data. */
+export interface GanetiNode extends PoolNode {
+  /** The node's UUID, which also appears in the names of its locks. */
+  readonly uuid: string;
+  readonly role: (typeof ROLES)[keyof typeof ROLES];
+  /**
+   * The power state that Ganeti remembers from the last out-of-band command, if the node has such a program.
+   */
+  readonly powered: boolean | undefined;
+  /** The serial number of the node's entry, which rises with every change. */
+  readonly serial: number;
+  /**
+   * When the node's entry last changed, if Ganeti knows: milliseconds since the epoch, by the clock of the
+   * master at that time.
+   */
+  readonly changedMs: number | undefined;
+  readonly ownershipTags: OwnershipTags;
+  readonly tags: readonly string[];
+}
 
-/** Returns every node of the cluster. A new master has the same answer. Throws LuxiError. */
-export async function queryNodes(call: LuxiCall) {
-  return (await queryRows(call, 'node', NODE_ROW)).map(({ mtime, ...node }) => ({
+/**
+ * Returns every node of the cluster. The answer does not depend on which node is the master.
+ * Throws LuxiError.
+ */
+export async function queryNodes(call: LuxiCall): Promise<GanetiNode[]> {
+  const rows = await queryRows(call, 'node', NODE_ROW);
+
+  return rows.map(({ mtime, ...node }) => ({
     name: node.name,
-    /** Part of the names of the node's locks. */
     uuid: node.uuid,
     role: ROLES[node.role],
     offline: node.offline,
     drained: node.drained,
     masterCandidate: node.master_candidate,
     masterCapable: node.master_capable,
-    /**
-     * The power state that Ganeti remembers from the last out-of-band command. Undefined if the node has no out-of-band
-     * program.
-     */
     powered: node.powered,
-    /** Rises with every change of the node's entry. */
     serial: node.serial_no,
-    /**
-     * The last change of the node's entry, in milliseconds since the epoch. It uses the clock of the node that was
-     * master then. Undefined if Ganeti has no time.
-     */
     changedMs: typeof mtime === 'number' ? Math.round(mtime * 1000) : undefined,
     ownershipTags: readOwnershipTags(node.tags),
     tags: node.tags,
@@ -180,7 +247,10 @@ export async function queryNodes(call: LuxiCall) {
 
 const CONFIG_VALUES = v.tuple([NAME, v.boolean()]);
 
-/** The cheapest query that proves that luxid works. Throws LuxiError. */
+/**
+ * Returns the master's name and the drain flag. It is the cheapest query that proves that luxid works.
+ * Throws LuxiError.
+ */
 export async function queryConfigValues(call: LuxiCall): Promise<ConfigValues> {
   const answer = await call('QueryConfigValues', [['master_node', 'drain_flag']]);
   const [masterNode, queueDrained] = parseAnswer('QueryConfigValues', CONFIG_VALUES, answer);
@@ -204,9 +274,13 @@ const LOCK_ROW = v.object({
   pending: v.nullable(v.array(v.tuple([v.string(), CLIENTS]))),
 });
 
-/** Returns the locks that are held or requested. luxid returns the job ids as text (run, 3.0.2). Throws LuxiError. */
+/**
+ * Returns the locks that are held or requested. luxid returns the job ids as text (observed with Ganeti
+ * 3.0.2). Throws LuxiError.
+ */
 export async function queryLocks(call: LuxiCall): Promise<readonly GanetiLock[]> {
-  return (await queryRows(call, 'lock', LOCK_ROW)).map(({ name, owner, pending }) => {
+  const rows = await queryRows(call, 'lock', LOCK_ROW);
+  return rows.map(({ name, owner, pending }) => {
     const waiting = (pending ?? []).flatMap(([, clients]) => jobsOf(clients));
     return { name, owners: jobsOf(owner), waiting };
   });
@@ -220,5 +294,6 @@ const INSTANCE_ROW = v.object({ name: NAME, pnode: NAME });
 
 /** Returns the primary node of each instance, by the instance's name. Throws LuxiError. */
 export async function queryPrimaries(call: LuxiCall): Promise<ReadonlyMap<string, string>> {
-  return new Map((await queryRows(call, 'instance', INSTANCE_ROW)).map(({ name, pnode }) => [name, pnode]));
+  const rows = await queryRows(call, 'instance', INSTANCE_ROW);
+  return new Map(rows.map(({ name, pnode }) => [name, pnode]));
 }

@@ -6,27 +6,36 @@ import { readText } from '../env/process.ts';
 import { processAgeMs, readDaemonState } from './daemons.ts';
 import type { Opcode } from './opcodes.ts';
 
+/** A hook script that noded is running for a job. */
 export interface RunningHook {
   /** The script, or its folder if the script has replaced itself with another program. */
   readonly path: string;
   readonly isPost: boolean;
-  /** The `OP_ID` for which it runs, and the full name of the node or instance. */
+  /** The `OP_ID` of the opcode for which the hook runs. */
   readonly opId: string;
+  /** The full name of the node or instance on which the opcode acts. */
   readonly target: string;
   /** How long all hooks of this folder have taken so far, in milliseconds. */
   readonly ageMs: number;
 }
 
 /**
- * Returns the hooks of jobs. noded starts a process for each request, and that one starts the scripts of a folder, one
- * after the other (lib/backend.py, HooksRunner). Only these processes are read, so no user can add to the list.
+ * Returns the hooks that are running for jobs on this host. noded forks a process for each request, which
+ * starts the scripts of a folder, one after the other (lib/backend.py, HooksRunner). Only these processes are
+ * read, so no user can add to the list.
  */
 export function listRunningHooks(env: Env): readonly RunningHook[] {
   const noded = readDaemonState(env, 'ganeti-noded');
   if (noded.kind !== 'running') return [];
-  return listChildren(env, noded.pid).flatMap((request) =>
-    listChildren(env, request).flatMap((pid) => readHook(env, pid, processAgeMs(env, request) ?? 0) ?? []),
-  );
+
+  const hooks: RunningHook[] = [];
+  for (const requestPid of listChildren(env, noded.pid)) {
+    for (const pid of listChildren(env, requestPid)) {
+      const hook = readHook(env, pid, processAgeMs(env, requestPid) ?? 0);
+      if (hook !== undefined) hooks.push(hook);
+    }
+  }
+  return hooks;
 }
 
 function listChildren(env: Env, pid: number): readonly number[] {
@@ -35,19 +44,23 @@ function listChildren(env: Env, pid: number): readonly number[] {
 
 function readHook(env: Env, pid: number, ageMs: number): RunningHook | undefined {
   const variables = readText(env, `/proc/${pid}/environ`).split('\0');
-  const [name, phase, opId, target] = ['HOOKS_PATH', 'HOOKS_PHASE', 'OP_CODE', 'OP_TARGET'].map(
-    (key) => variables.find((line) => line.startsWith(`GANETI_${key}=`))?.split('=')[1],
-  );
+  const readVariable = (key: string): string | undefined =>
+    variables.find((line) => line.startsWith(`GANETI_${key}=`))?.split('=')[1];
+
+  const opId = readVariable('OP_CODE');
+  const target = readVariable('OP_TARGET');
   if (opId === undefined || target === undefined) return undefined;
-  const folder = `${HOOKS_DIR}/${name}-${phase}.d`;
+
+  const phase = readVariable('HOOKS_PHASE');
+  const folder = `${HOOKS_DIR}/${readVariable('HOOKS_PATH')}-${phase}.d`;
   const words = readText(env, `/proc/${pid}/cmdline`).split('\0');
   const path = words.find((word) => word.startsWith(`${folder}/`)) ?? folder;
   return { path, isPost: phase === 'post', opId, target, ageMs };
 }
 
 /**
- * Returns the hook for which this running opcode waits. Only one opcode can have the lock of a node or an instance. The
- * hook of a killed job may still run, so the newest one counts.
+ * Returns the hook for which this running opcode waits. Only one opcode can have the lock of a node or an
+ * instance. The hook of a killed job may still run, so the newest one counts.
  */
 export function findHookOf(hooks: readonly RunningHook[], op: Opcode | undefined): RunningHook | undefined {
   return hooks

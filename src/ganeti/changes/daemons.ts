@@ -16,32 +16,39 @@ import {
 
 const POLL_MS = 50;
 
-/** How often systemd is asked. Each time this starts a process. */
+/** How often to ask systemd about a starting daemon. Each query starts a process. */
 const SYSTEMD_POLL_MS = 1000;
 
 /**
- * Waits until the daemon runs, systemd has given up, or `budgetMs` is over. Under systemd, `daemon-util start`
- * returns before the daemon is ready, because upstream's units have Type=simple. luxid and wconfd write their pid
- * file only after the vote (genericMain in Daemon.hs).
+ * Waits until the daemon runs, systemd has given up, or `budgetMs` is over. Under systemd,
+ * `daemon-util start` returns before the daemon is ready, because upstream's units have Type=simple. luxid
+ * and wconfd write their pid file only after the vote (genericMain in Daemon.hs).
  */
 async function awaitDaemon(env: Env, daemon: Daemon, budgetMs: number): Promise<DaemonState> {
   const endMs = env.clock.monotonic() + budgetMs;
   let nextSystemdPollMs = env.clock.monotonic() + SYSTEMD_POLL_MS;
+
   for (;;) {
     const state = readDaemonState(env, daemon);
     if (state.kind === 'running' || env.clock.monotonic() >= endMs) return state;
+
     if (env.clock.monotonic() >= nextSystemdPollMs) {
       const args = ['is-active', `${daemon}.service`];
       const asked = await env.run({ program: 'systemctl', args, timeoutMs: SYSTEMD_POLL_MS });
-      // `activating` is no reason to give up: systemd will start the daemon again, and it may then win the vote.
+      // `activating` is no reason to give up: systemd will start the daemon again, and it may then win the
+      // vote.
       if (asked.kind === 'exited' && /^(inactive|failed)$/m.test(asked.stdout)) return state;
       nextSystemdPollMs = env.clock.monotonic() + SYSTEMD_POLL_MS;
     }
+
     await env.clock.sleep(POLL_MS);
   }
 }
 
-/** A daemon normally stops within 200 ms. Ganeti's own timeout of 30 s is too long for an agent. */
+/**
+ * How long to wait for a normal stop, which usually takes 200 ms. Ganeti's own 30 s are too long for an
+ * agent.
+ */
 const NORMAL_STOP_TIMEOUT_MS = 4000;
 
 const SIGNAL_TIMEOUT_MS = 1000;
@@ -54,6 +61,7 @@ export async function runDaemonUtil(
 ): Promise<DaemonResult> {
   const outcome = await env.run({ program: 'daemon-util', args, timeoutMs });
   if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'done', how: args.join(' ') };
+
   // start-stop-daemon prints some of its errors on standard output.
   const shown =
     'stderr' in outcome ? { ...outcome, stderr: outcome.stderr.trim() || outcome.stdout } : outcome;
@@ -61,9 +69,9 @@ export async function runDaemonUtil(
 }
 
 /**
- * Stops one daemon within `budgetMs`, even if it hangs. First it uses daemon-util, then SIGTERM and SIGKILL. It sends
- * signals only to a process that is surely this daemon. The result depends on whether the process is gone, not on the
- * exit code of daemon-util.
+ * Stops one daemon within `budgetMs`, even if it hangs. First it uses daemon-util, then SIGTERM and SIGKILL.
+ * It sends signals only to a process that is surely this daemon. The result depends on whether the process is
+ * gone, not on the exit code of daemon-util.
  */
 export async function stopDaemon(env: Env, daemon: Daemon, budgetMs = 8000): Promise<DaemonResult> {
   const result = await stopProcess(env, daemon, budgetMs);
@@ -77,35 +85,51 @@ async function stopProcess(env: Env, daemon: Daemon, budgetMs: number): Promise<
   const usesSystemd = isManagedBySystemd(env);
   // systemd may be about to restart a crashed daemon. Only a stop through systemd prevents this.
   if (before.kind === 'stopped' && !usesSystemd) return { kind: 'done', how: '' };
+
   const pid = before.kind === 'running' ? before.pid : undefined;
   removeStalePidFile(env, daemon);
-  let details = '';
-  // A suspended process does not react to a normal stop, so it is killed at once. Under systemd a normal stop works,
-  // because systemd wakes the process up first.
-  if (pid === undefined || usesSystemd || !isSuspended(env, pid)) {
-    const normalStop = await runDaemonUtil(
-      env,
-      ['stop', daemon],
-      Math.min(budgetMs / 2, NORMAL_STOP_TIMEOUT_MS),
-    );
-    if (before.kind === 'stopped' && normalStop.kind === 'done') return { kind: 'done', how: '' };
-    if (pid === undefined) return normalStop;
-    if (!isDaemon(env, pid, daemon)) return { kind: 'done', how: `stopped ${daemon}` };
-    if (normalStop.kind === 'failed') details = ` (${normalStop.message})`;
-    env.host.signal(pid, 'SIGTERM');
-    if (await waitUntilGone(env, pid, daemon, Math.min(env.clock.monotonic() + SIGNAL_TIMEOUT_MS, endMs))) {
-      return { kind: 'done', how: `terminated ${daemon}${details}` };
-    }
-  }
+
+  // A suspended process does not react to a normal stop, except under systemd, which resumes it first.
+  const ignoresNormalStop = pid !== undefined && !usesSystemd && isSuspended(env, pid);
+  if (ignoresNormalStop) return await killProcess(env, pid, daemon, endMs, '');
+
+  const timeoutMs = Math.min(budgetMs / 2, NORMAL_STOP_TIMEOUT_MS);
+  const normalStop = await runDaemonUtil(env, ['stop', daemon], timeoutMs);
+  if (before.kind === 'stopped' && normalStop.kind === 'done') return { kind: 'done', how: '' };
+  if (pid === undefined) return normalStop;
+  if (!isDaemon(env, pid, daemon)) return { kind: 'done', how: `stopped ${daemon}` };
+
+  const details = normalStop.kind === 'failed' ? ` (${normalStop.message})` : '';
+  env.host.signal(pid, 'SIGTERM');
+  const untilMs = Math.min(env.clock.monotonic() + SIGNAL_TIMEOUT_MS, endMs);
+  const isGone = await waitUntilGone(env, pid, daemon, untilMs);
+  if (isGone) return { kind: 'done', how: `terminated ${daemon}${details}` };
+
+  return await killProcess(env, pid, daemon, endMs, details);
+}
+
+/**
+ * Sends SIGKILL to a daemon, and waits for it to exit. `details` is appended to the message of the result.
+ */
+async function killProcess(
+  env: Env,
+  pid: number,
+  daemon: Daemon,
+  endMs: number,
+  details: string,
+): Promise<DaemonResult> {
   if (isDaemon(env, pid, daemon)) env.host.signal(pid, 'SIGKILL');
-  if (await waitUntilGone(env, pid, daemon, Math.max(endMs, env.clock.monotonic() + SIGNAL_TIMEOUT_MS))) {
-    return { kind: 'done', how: `killed ${daemon}, which did not stop by itself${details}` };
-  }
+
+  const untilMs = Math.max(endMs, env.clock.monotonic() + SIGNAL_TIMEOUT_MS);
+  const isGone = await waitUntilGone(env, pid, daemon, untilMs);
+  if (isGone) return { kind: 'done', how: `killed ${daemon}, which did not stop by itself${details}` };
+
   return failure(`${daemon} (pid ${pid}) still runs after SIGKILL${details}`);
 }
 
 /**
- * Starts one daemon. `args` are used for this start only. The result depends on whether the process runs afterwards.
+ * Starts one daemon. `args` are used for this start only. The result depends on whether the process runs
+ * afterwards.
  */
 export async function startDaemon(
   env: Env,
@@ -117,8 +141,10 @@ export async function startDaemon(
   const before = readDaemonState(env, daemon);
   // If the daemon already runs as another user, Debian's start-stop-daemon fails with exit code 2.
   if (before.kind === 'running') return { kind: 'done', how: '' };
+
   removeStalePidFile(env, daemon);
   const started = await runDaemonUtil(env, ['start', daemon, ...args], budgetMs);
+
   const waitMs = started.kind === 'done' && isManagedBySystemd(env) ? endMs - env.clock.monotonic() : 0;
   const after = await awaitDaemon(env, daemon, waitMs);
   if (after.kind === 'running') return { kind: 'done', how: `started ${daemon}` };
@@ -129,10 +155,13 @@ export async function startDaemon(
 /** Restarts a daemon, even if it is dead or hung. */
 export async function restartDaemon(env: Env, daemon: Daemon, budgetMs = 20_000): Promise<DaemonResult> {
   const endMs = env.clock.monotonic() + budgetMs;
+
   const stopped = await stopDaemon(env, daemon, Math.min(8000, budgetMs / 2));
   if (stopped.kind === 'failed') return stopped;
+
   const started = await startDaemon(env, daemon, [], Math.max(1000, endMs - env.clock.monotonic()));
   if (started.kind === 'failed') return started;
+
   return { kind: 'done', how: [stopped.how, started.how].filter((part) => part !== '').join(', ') };
 }
 

@@ -27,7 +27,10 @@ export async function runDrbdmeta(env: Env, args: readonly string[]): Promise<vo
   await runTool(env, ['drbdmeta', ...args], METADATA_TIMEOUT_MS);
 }
 
-/** Sets a parameter of the kernel module. A file of sysfs cannot be replaced, and a line break would become part of it. */
+/**
+ * Sets a parameter of the DRBD kernel module. The value is written in place and without a line break, because
+ * a sysfs file cannot be replaced, and would keep the line break.
+ */
 export async function writeModuleParameter(env: Env, file: string, value: string): Promise<Attempt> {
   const written = await runTool(env, ['sh', '-c', 'printf %s "$1" >"$0"', file, value], TIMEOUT_MS);
   return toAttempt(written, `${file} was not changed`);

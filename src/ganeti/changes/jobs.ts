@@ -13,7 +13,10 @@ import { delay, type Opcode } from '../opcodes.ts';
 
 const JOB_ID = v.pipe(v.number(), v.integer(), v.minValue(0));
 
-/** Sends one job to luxid, and returns its id. Throws LuxiError. Others use `submitJob`, which asks for permission. */
+/**
+ * Sends one job to luxid, and returns its ID. Code outside `permissions/` uses `submitJob`, which checks the
+ * permissions table first. Throws LuxiError.
+ */
 export async function sendJob(call: LuxiCall, ops: readonly Opcode[]): Promise<number> {
   return parseAnswer('SubmitJob', JOB_ID, await call('SubmitJob', [ops]));
 }
@@ -23,15 +26,18 @@ const SUBMISSIONS = v.array(
 );
 
 /**
- * Sends several jobs at once. The results are in the order of the jobs, and luxid can refuse each job separately.
- * Throws LuxiError as `sendJob` does. It is `rejected` if luxid cannot parse one of the jobs, or accepts no jobs at
- * all.
+ * Sends several jobs in one request, and returns their results in order. luxid can refuse each job
+ * separately.
+ *
+ * @throws LuxiError, with the reason `rejected` if luxid cannot parse one of the jobs or accepts no jobs at
+ *   all.
  */
 export async function sendJobs(
   call: LuxiCall,
   jobs: readonly (readonly Opcode[])[],
 ): Promise<readonly Submission[]> {
   if (jobs.length === 0) return [];
+
   const answer = parseAnswer('SubmitManyJobs', SUBMISSIONS, await call('SubmitManyJobs', [jobs]));
   return jobs.map((_, index) => {
     const [isAccepted, result] = answer[index] ?? [false, 'luxid did not answer for this job'];
@@ -40,28 +46,31 @@ export async function sendJobs(
 }
 
 /**
- * Cancels a job that is queued, or waits for a lock. An opcode that runs is never interrupted. Returns whether the job
- * was cancelled, and a message. Throws LuxiError.
+ * Cancels a job that is queued, or waits for a lock. An opcode that runs is never interrupted. Returns
+ * whether the job was cancelled, and a message. Throws LuxiError.
  */
 export async function cancelJob(
   call: LuxiCall,
   env: Pick<Env, 'files' | 'host'>,
   id: number,
 ): Promise<{ readonly done: boolean; readonly message: string }> {
-  if (await killIfWaiting(call, env, id)) return { done: true, message: `Job ${id} canceled` };
+  const wasKilled = await killIfWaiting(call, env, id);
+  if (wasKilled) return { done: true, message: `Job ${id} canceled` };
+
   const answer = await call('CancelJob', [id, false]).catch((error: unknown) => {
     if (!(error instanceof LuxiError) || error.reason !== 'rejected') throw error;
     return [false, error.message];
   });
+
   const [isCanceled, message] = asList(answer);
   return { done: isCanceled === true, message: String(message) };
 }
 
 /**
- * Kills a job only while it waits for a lock, and returns whether it did. Ganeti heeds a plain cancel only when that
- * wait times out, after up to 75 s. If the lock comes first, the opcode runs all the same (lib/jqueue/exec.py).
- * A job writes `running` into its file before an opcode does anything. So its process is stopped while that file is
- * read, and cannot begin between the look and the kill. Throws LuxiError.
+ * Kills a job only while it waits for a lock, and returns whether it did. Throws LuxiError.
+ *
+ * Ganeti acts on a plain cancel only when the wait times out, after up to 75 s. If the lock is granted first,
+ * the opcode runs anyway (lib/jqueue/exec.py).
  */
 export async function killIfWaiting(
   call: LuxiCall,
@@ -72,11 +81,17 @@ export async function killIfWaiting(
     const job = readJobFile(files, id);
     return job?.ops.some(({ status }) => status === 'waiting') ? (job.process_id ?? undefined) : undefined;
   };
+
   const pid = readWaitingPid();
   if (pid === undefined) return false;
-  // The file may come from another master, or the number may belong to another process by now.
+  // The job file may come from another master, or the PID may have been reused.
   if (!isProcessOfJob(files, pid, id)) return false;
-  if (!host.signal(pid, 'SIGSTOP')) return false;
+
+  // A job writes `running` into its file before an opcode does anything. Suspending the process while the
+  // file is read again keeps the opcode from starting between the check and the kill.
+  const isSuspended = host.signal(pid, 'SIGSTOP');
+  if (!isSuspended) return false;
+
   const isWaiting = readWaitingPid() === pid;
   host.signal(pid, isWaiting ? 'SIGKILL' : 'SIGCONT');
   if (isWaiting) await killJob(call, id);
@@ -88,62 +103,71 @@ function isProcessOfJob(files: Files, pid: number, id: number): boolean {
 }
 
 /**
- * Kills the job processes of this host, and removes the files by which the new master would take them for alive. A job
- * outlives luxid and SIGTERM, and the new master knows none of its locks. An export would later start its guest on the
- * old node, without a hook, although the guest may run elsewhere by then (lib/cmdlib/backup.py).
+ * Kills the job processes of this host, and removes the files by which the new master would take them for
+ * alive. A job outlives luxid and SIGTERM, and the new master knows none of its locks. An export would later
+ * start its guest on the old node, without a hook, although the guest may run elsewhere by then
+ * (lib/cmdlib/backup.py).
  */
 export function killLocalJobs({ files, host }: Pick<Env, 'files' | 'host'>): void {
   for (const id of listStartedJobs(files)) {
     const { process_id: pid, livelock } = readJobFile(files, id) ?? {};
     if (typeof pid !== 'number') continue;
-    const isGone = !isProcessOfJob(files, pid, id) || host.signal(pid, 'SIGKILL');
+
+    if (isProcessOfJob(files, pid, id)) {
+      const wasKilled = host.signal(pid, 'SIGKILL');
+      if (!wasKilled) continue;
+    }
+
     const name = /job_\w+$/.exec(livelock ?? '')?.[0];
-    if (isGone && name !== undefined) files.remove(`${GANETI_RUN_DIR}/livelocks/${name}`);
+    if (name !== undefined) files.remove(`${GANETI_RUN_DIR}/livelocks/${name}`);
   }
 }
 
 /**
- * Kills the process of a job, or lets luxid notice that it is dead. luxid shows such a job as running for up to 307 s
- * (luxidJobqueuePollInterval), and its locks stay as long. luxid checks sooner only when asked to kill the job
- * (JQueue.hs, cancelJob). A job that runs may leave its work half done. Throws LuxiError.
+ * Kills the process of a job, or lets luxid notice that it is dead. luxid shows such a job as running for up
+ * to 307 s (luxidJobqueuePollInterval), and its locks stay as long. luxid checks sooner only when asked to
+ * kill the job (JQueue.hs, cancelJob). A job that runs may leave its work half done. Throws LuxiError.
  */
 export async function killJob(call: LuxiCall, id: number): Promise<void> {
   await call('CancelJob', [id, true]);
 }
 
 /**
- * Drains or undrains the job queue. While it is drained, luxid accepts no new jobs, but queued jobs still run. The
- * flag is an empty file on all master candidates (Query/Server.hs, SetDrainFlag). Throws LuxiError, also if the queue
- * is to be undrained and is not drained.
+ * Drains or undrains the job queue. While it is drained, luxid accepts no new jobs, but queued jobs still
+ * run. The flag is an empty file on all master candidates (Query/Server.hs, SetDrainFlag). Throws LuxiError,
+ * also if the queue is to be undrained and is not drained.
  */
 export async function setQueueDrained(call: LuxiCall, isDrained: boolean): Promise<void> {
   await call('SetDrainFlag', [isDrained]);
 }
 
-/** The trial job sleeps this long, because Ganeti refuses a duration of 0. */
+/** How long the trial job sleeps. Ganeti refuses a duration of 0. */
 const TRIAL_SECONDS = 0.001;
 
 /**
- * Runs a job that does nothing, and returns how far it got within `timeoutMs`. It leaves nothing in the queue, unless
- * luxid refuses to cancel or archive it. Throws LuxiError.
+ * Runs a job that does nothing, and returns how far it got within `timeoutMs`. It leaves nothing in the
+ * queue, unless luxid refuses to cancel or archive it. Throws LuxiError.
  */
 export async function runTrialJob(call: LuxiCall, env: Env, timeoutMs: number): Promise<JobOutcome> {
   const why = { source: 'gnt-ha-check', text: 'shows that jobs start', nowMs: env.clock.now() };
   const id = await sendJob(call, [delay(TRIAL_SECONDS, why)]);
+
   const wait = { until: 'all', pollMs: 200, timeoutMs } as const;
   const outcomes = await waitForJobs(env.clock, (ids) => queryJobOutcomes(call, ids), [id], wait);
   const outcome = outcomes.get(id) ?? { kind: 'gone' };
-  const cleanUp = async (): Promise<void> => {
+
+  try {
     if (outcome.kind === 'unfinished') await cancelJob(call, env, id);
     await call('ArchiveJob', [id]);
-  };
-  // A broken queue may refuse both requests, and its refusal must not hide the outcome.
-  await cleanUp().catch((error: unknown) =>
-    env.log('warning', `job ${id} stays in the queue: ${messageOf(error)}`),
-  );
+  } catch (error) {
+    // A broken queue may refuse both requests, and its refusal must not hide the outcome.
+    env.log('warning', `job ${id} stays in the queue: ${messageOf(error)}`);
+  }
+
   return outcome;
 }
 
+/** A job filter that holds all jobs with the opcode `opId` in the queue. */
 export interface PausingFilter {
   readonly id: string;
   readonly opId: string;

@@ -26,10 +26,10 @@ const MASTER_IP_FILE = ssconfPath('master_ip');
 const UNKNOWN_MASTER_IP = failure(`the master IP is unknown: ${MASTER_IP_FILE} is unreadable`);
 
 /**
- * Removes the master IP from this host without noded, luxid or a hook. An isolated master must release the address
- * even if these fail, because another node takes it over. The prefix length is read from the interface:
- * ssconf_master_netmask may have been changed without effect on the interface. An address that ssconf also gives to a
- * node is not removed.
+ * Removes the master IP from this host without noded, luxid or a hook. An isolated master must release the
+ * address even if these fail, because another node takes it over. The prefix length is read from the
+ * interface: ssconf_master_netmask may have been changed without effect on the interface. An address that
+ * ssconf also gives to a node is not removed.
  */
 export async function deactivateMasterIp(env: Env, budgetMs = 5000): Promise<DaemonResult> {
   const ip = readMasterIp(env);
@@ -38,10 +38,12 @@ export async function deactivateMasterIp(env: Env, budgetMs = 5000): Promise<Dae
   if (isNodeAddress(env, ip)) {
     return failure(`the master IP ${ip} is a node's own address; it was left in place`);
   }
+
   const shown = await runTool(env, ['ip', '-json', 'address', 'show', 'to', ip], budgetMs / 2);
   for (const { device, prefix } of readIpAssignments(shown.value ?? '', ip)) {
     await runTool(env, ['ip', 'address', 'del', `${ip}/${prefix}`, 'dev', device], budgetMs / 2);
   }
+
   if (env.host.addresses().includes(ip)) {
     return failure(`the master IP ${ip} could not be taken off this host`);
   }
@@ -49,39 +51,53 @@ export async function deactivateMasterIp(env: Env, budgetMs = 5000): Promise<Dae
 }
 
 /**
- * Activates the master IP with a job of Ganeti. Ganeti's script first checks that no other host has the address, and
- * the hooks run. This needs a working luxid. When luxid starts, it activates the address itself.
+ * Activates the master IP with a job of Ganeti. Ganeti's script first checks that no other host has the
+ * address, and the hooks run. This needs a working luxid. When luxid starts, it activates the address itself.
  */
 export async function activateMasterIp(env: Env, budgetMs = 15_000): Promise<DaemonResult> {
   const ip = readMasterIp(env);
   if (ip === undefined) return UNKNOWN_MASTER_IP;
   if (env.host.addresses().includes(ip)) return { kind: 'done', how: '' };
+
   const ran = await runTool(env, ['gnt-cluster', 'activate-master-ip'], budgetMs);
   if (env.host.addresses().includes(ip)) return { kind: 'done', how: `activated the master IP ${ip}` };
-  return failure(`the master IP ${ip} did not come up${ran.kind === 'failed' ? `: ${ran.message}` : ''}`);
+
+  const details = ran.kind === 'failed' ? `: ${ran.message}` : '';
+  return failure(`the master IP ${ip} did not come up${details}`);
 }
 
 /** Waits until this host has the master IP. That takes some seconds after the start of luxid. */
 export async function awaitMasterIp(env: Env, timeoutMs: number): Promise<DaemonResult> {
   const endMs = env.clock.monotonic() + timeoutMs;
   const ip = readMasterIp(env);
+
   while (ip !== undefined && env.clock.monotonic() < endMs) {
     if (env.host.addresses().includes(ip)) return { kind: 'done', how: '' };
     await env.clock.sleep(POLL_MS);
   }
+
   return failure(`the master IP ${ip ?? ''} did not come up within ${timeoutMs} ms`);
 }
 
-/** Reads the output of `ip -json address show`. */
-function readIpAssignments(text: string, ip: string) {
-  return asList(parseJson(text)).flatMap((link) => {
+interface IpAssignment {
+  readonly device: string;
+  readonly prefix: number;
+}
+
+/** Returns the interfaces that have an address, from the output of `ip -json address show`. */
+function readIpAssignments(text: string, ip: string): readonly IpAssignment[] {
+  const assignments: IpAssignment[] = [];
+
+  for (const link of asList(parseJson(text))) {
     const { ifname: device, addr_info: addresses } = asRecord(link);
-    if (typeof device !== 'string') return [];
-    const entries = asList(addresses).map(asRecord);
-    return entries.flatMap(({ local, prefixlen }) =>
-      local === ip && typeof prefixlen === 'number' ? [{ device, prefix: prefixlen }] : [],
-    );
-  });
+    if (typeof device !== 'string') continue;
+
+    for (const { local, prefixlen } of asList(addresses).map(asRecord)) {
+      if (local === ip && typeof prefixlen === 'number') assignments.push({ device, prefix: prefixlen });
+    }
+  }
+
+  return assignments;
 }
 
 function isNodeAddress(env: Env, ip: string): boolean {
@@ -99,27 +115,33 @@ function readMasterIp(env: Env): string | undefined {
 type VotingDaemon = (typeof VOTING_DAEMONS)[number];
 
 /**
- * After the start of luxid, noded's script first checks whether another host has the address. This takes 2 to 3 s.
+ * How long the master IP may take to come up after luxid starts. noded's script first checks that no other
+ * host has the address, which takes 2 to 3 s.
  */
 export const MASTER_IP_TIMEOUT_MS = 8000;
 
 /**
- * Stops the master daemons on this host and removes the master IP. If one step fails, the other steps still run.
- * After the start of luxid, noded runs a script that activates the address, even if luxid is stopped meanwhile. So if
- * luxid started a few seconds ago, this first waits for the address and then removes it.
+ * Stops the master daemons on this host and removes the master IP. If one step fails, the others still run.
  */
 export async function stopMasterDaemons(env: Env, budgetMs = 20_000): Promise<DaemonResult> {
   const endMs = env.clock.monotonic() + budgetMs;
   const luxid = readDaemonState(env, 'ganeti-luxid');
   const ageMs = luxid.kind === 'running' ? processAgeMs(env, luxid.pid) : undefined;
+
   const stopped = await stopLeftoverMasterDaemons(env, budgetMs / 2);
+
+  // After luxid starts, noded runs a script that activates the master IP even if luxid is stopped meanwhile.
+  // If luxid is only seconds old, wait for the address, so that it does not appear after its removal.
   if (ageMs !== undefined && ageMs < MASTER_IP_TIMEOUT_MS) {
     await awaitMasterIp(env, Math.min(MASTER_IP_TIMEOUT_MS - ageMs, remainingMs(env, endMs) / 2));
   }
+
   return combineResults([stopped, await deactivateMasterIp(env, remainingMs(env, endMs))]);
 }
 
-/** Stops the three daemons and their jobs, but leaves the master IP. `how` is empty if nothing was done. */
+/**
+ * Stops luxid, rapi, wconfd and the local jobs, but leaves the master IP. `how` is empty if nothing was done.
+ */
 export async function stopLeftoverMasterDaemons(env: Env, budgetMs = 16_000): Promise<DaemonResult> {
   const results: DaemonResult[] = [];
   for (const daemon of MASTER_DAEMONS) {
@@ -137,71 +159,112 @@ export function remainingMs(env: Env, endMs: number): number {
   return Math.max(1000, endMs - env.clock.monotonic());
 }
 
+/**
+ * Merges the results of several steps: into their failures if there are any, or else into all that was done.
+ */
 export function combineResults(results: readonly DaemonResult[]): DaemonResult {
-  const failures = results.flatMap((result) => (result.kind === 'failed' ? [result.message] : []));
+  const failures = results.filter((result) => result.kind === 'failed').map(({ message }) => message);
   if (failures.length > 0) return failure(failures.join('; '));
-  const how = results.flatMap((result) => (result.kind === 'done' && result.how !== '' ? [result.how] : []));
-  return { kind: 'done', how: how.join(', ') };
+
+  const steps = results.filter((result) => result.kind === 'done').map(({ how }) => how);
+  return { kind: 'done', how: steps.filter((how) => how !== '').join(', ') };
 }
 
 const SYSTEMD_STOP_TIMEOUT_MS = 4_000;
 
-/** The process name of `/etc/init.d/ganeti`. At boot it can be the name of a link, for example `S20ganeti`. */
+/**
+ * The process name of `/etc/init.d/ganeti`. At boot it can be the name of a link, for example `S20ganeti`.
+ */
 const INIT_SCRIPT = /^(?:S\d\d)?ganeti$/;
 
 const START_ARGUMENT = /\0(?:start|restart|force-reload)\0/;
 
 /**
- * Stops luxid and wconfd if they are still starting, so that they do not come up later. Daemons that already run are
- * not stopped. `how` is empty if none was starting.
+ * Stops luxid and wconfd if they are still starting, so that they do not come up later. Daemons that already
+ * run are not stopped. `how` is empty if none was starting.
  * Scenario: `an-old-master-in-standby-that-boots-during-a-failover-starts-no-luxid`.
  */
 export async function endStartingDaemons(env: Env, budgetMs: number): Promise<DaemonResult> {
   const endMs = env.clock.monotonic() + budgetMs;
   const stopRequested = new Map<number, VotingDaemon>();
+
   for (;;) {
-    const { voters, byScript, isComplete } = findStartingDaemons(env);
-    if (voters.length === 0 && !byScript) {
-      if (!isComplete) {
-        return failure(`more than ${MAX_PROCESSES} processes run here, so some were not looked at`);
-      }
-      const ended = [...new Set(stopRequested.values())].map(
-        (daemon) => `stopped ${daemon}, which was still starting`,
-      );
-      return { kind: 'done', how: ended.join(', ') };
+    const { voters, isInitScriptRunning, isComplete } = findStartingDaemons(env);
+    const isAnyStarting = voters.length > 0 || isInitScriptRunning;
+    if (!isAnyStarting && !isComplete) {
+      return failure(`more than ${MAX_PROCESSES} processes run here, so some were not looked at`);
     }
+    if (!isAnyStarting) break;
+
     if (env.clock.monotonic() >= endMs) {
-      const names = voters.map(({ daemon, pid }) => `${daemon} (pid ${pid})`);
-      const starting = names.length > 0 ? names.join(', ') : '/etc/init.d/ganeti';
+      const starting =
+        voters.map(({ daemon, pid }) => `${daemon} (pid ${pid})`).join(', ') || '/etc/init.d/ganeti';
       return failure(`still starting after ${budgetMs} ms: ${starting}`);
     }
-    for (const { daemon, pid } of voters) {
-      // After a signal systemd would start the daemon again.
-      if (isManagedBySystemd(env)) {
-        await runDaemonUtil(env, ['stop', daemon], SYSTEMD_STOP_TIMEOUT_MS);
-      } else {
-        env.host.signal(pid, stopRequested.has(pid) ? 'SIGKILL' : 'SIGTERM');
-      }
-      stopRequested.set(pid, daemon);
-    }
+
+    await requestStops(env, voters, stopRequested);
     await env.clock.sleep(POLL_MS);
+  }
+
+  const stopped = [...new Set(stopRequested.values())];
+  return {
+    kind: 'done',
+    how: stopped.map((daemon) => `stopped ${daemon}, which was still starting`).join(', '),
+  };
+}
+
+interface VotingProcess {
+  readonly daemon: VotingDaemon;
+  readonly pid: number;
+}
+
+/**
+ * Tells each process to stop, and adds it to `stopRequested`. Without systemd, a second request is a SIGKILL.
+ */
+async function requestStops(
+  env: Env,
+  voters: readonly VotingProcess[],
+  stopRequested: Map<number, VotingDaemon>,
+): Promise<void> {
+  for (const { daemon, pid } of voters) {
+    // systemd would restart a daemon that is ended by a signal.
+    if (isManagedBySystemd(env)) {
+      await runDaemonUtil(env, ['stop', daemon], SYSTEMD_STOP_TIMEOUT_MS);
+    } else {
+      env.host.signal(pid, stopRequested.has(pid) ? 'SIGKILL' : 'SIGTERM');
+    }
+    stopRequested.set(pid, daemon);
   }
 }
 
-/** `byScript`: the init script runs. It starts one daemon after the other, so the next can appear after one is stopped. */
-function findStartingDaemons(env: Env) {
+interface StartingDaemons {
+  /** The processes of luxid and wconfd that have not written their pid files yet. */
+  readonly voters: readonly VotingProcess[];
+  /** Whether the init script is starting the daemons one by one, so that another may still appear. */
+  readonly isInitScriptRunning: boolean;
+  /** Whether all processes of this host were examined. */
+  readonly isComplete: boolean;
+}
+
+function findStartingDaemons(env: Env): StartingDaemons {
   const down = VOTING_DAEMONS.filter((daemon) => readDaemonState(env, daemon).kind !== 'running');
-  const toDaemon = (name: string) => down.filter((daemon) => daemon === name);
+  const findDaemon = (name: string): VotingDaemon | undefined => down.find((daemon) => daemon === name);
   const { found, isComplete } = findGanetiProcesses(
     env,
-    (name) => toDaemon(name).length > 0 || INIT_SCRIPT.test(name),
+    (name) => findDaemon(name) !== undefined || INIT_SCRIPT.test(name),
   );
-  const voters = found.flatMap(({ pid, name }) => toDaemon(name).map((daemon) => ({ daemon, pid })));
-  const byScript = found.some(
+
+  const voters: VotingProcess[] = [];
+  for (const { pid, name } of found) {
+    const daemon = findDaemon(name);
+    if (daemon !== undefined) voters.push({ daemon, pid });
+  }
+
+  const isInitScriptRunning = found.some(
     ({ pid, name }) =>
       INIT_SCRIPT.test(name) &&
       isRootProcess(env, pid) &&
       START_ARGUMENT.test(readText(env, `/proc/${pid}/cmdline`)),
   );
-  return { voters, byScript, isComplete };
+  return { voters, isInitScriptRunning, isComplete };
 }

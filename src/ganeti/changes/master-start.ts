@@ -23,19 +23,19 @@ import {
 } from './master-daemons.ts';
 
 interface StartOptions {
-  /** Starts the daemons without Ganeti's vote. Use this only if there is other proof that no other master can run. */
+  /** Whether to skip Ganeti's vote. Set it only if there is other proof that no other master can run. */
   readonly noVoting: boolean;
   readonly budgetMs: number;
 }
 
-/** The same order as in `daemon-util start-master`. */
+/** The order in which the master daemons start, as in `daemon-util start-master`. */
 const START_ORDER: readonly MasterDaemon[] = ['ganeti-wconfd', 'ganeti-rapi', 'ganeti-luxid'];
 
 const HUNG_STOP_TIMEOUT_MS = 6000;
 
 /**
- * Starts all master daemons, and waits for the master IP that luxid activates. Daemons that still run are stopped
- * first. If one of them runs, Debian's `start-master` fails at this daemon and never starts luxid.
+ * Starts all master daemons, and waits for the master IP that luxid activates. Daemons that still run are
+ * stopped first. If one of them runs, Debian's `start-master` fails at this daemon and never starts luxid.
  */
 export async function startMasterDaemons(
   env: Env,
@@ -44,21 +44,23 @@ export async function startMasterDaemons(
   const endMs = env.clock.monotonic() + budgetMs;
   const stopped = await stopLeftoverMasterDaemons(env, budgetMs / 2);
   if (stopped.kind === 'failed') return stopped;
+
   const started = await startDaemons(env, startOrder(env), noVoting, endMs);
   if (started.kind === 'failed') return started;
-  // Upstream's ganeti-master.target must be active too. Otherwise a later stop of the target does not stop the
-  // daemons.
+
+  // Upstream's ganeti-master.target must be active too, or stopping it later would not stop the daemons.
   const target: DaemonResult = isManagedBySystemd(env)
     ? await runDaemonUtil(env, ['start-master'], remainingMs(env, endMs))
     : { kind: 'done', how: '' };
+
   const address = await awaitMasterIp(env, Math.min(MASTER_IP_TIMEOUT_MS, remainingMs(env, endMs)));
   await retryRapi(env, endMs);
   return target.kind === 'failed' ? target : combineResults([started, address]);
 }
 
 /**
- * Completes the master role on this host: stops hung daemons, starts missing ones, and activates the master IP. `how`
- * describes what was done. It is empty if nothing was missing.
+ * Completes the master role on this host: stops hung daemons, starts missing ones, and activates the master
+ * IP. `how` describes what was done. It is empty if nothing was missing.
  */
 export async function startMissingMasterDaemons(
   env: Env,
@@ -66,13 +68,16 @@ export async function startMissingMasterDaemons(
 ): Promise<DaemonResult> {
   const endMs = env.clock.monotonic() + budgetMs;
   const states = await Promise.all(START_ORDER.map((daemon) => probeMasterDaemon(env, daemon)));
+
   const ended: DaemonResult[] = [];
   for (const daemon of START_ORDER.filter((_, index) => states[index] === 'hung')) {
     ended.push(await stopDaemon(env, daemon, Math.min(HUNG_STOP_TIMEOUT_MS, remainingMs(env, endMs))));
   }
+
   const wanted = startOrder(env).filter((daemon) => states[START_ORDER.indexOf(daemon)] !== 'there');
   const started = await startDaemons(env, wanted, noVoting, endMs);
   if (started.kind === 'failed') return combineResults([...ended, started]);
+
   if (wanted.includes('ganeti-luxid')) {
     await awaitMasterIp(env, Math.min(MASTER_IP_TIMEOUT_MS, remainingMs(env, endMs) / 2));
   }
@@ -82,7 +87,8 @@ export async function startMissingMasterDaemons(
 }
 
 /**
- * A rapi that is bound to the master IP cannot start before luxid has activated that address.
+ * Starts rapi if it is still down. A rapi that is bound to the master IP cannot start before luxid has
+ * activated that address.
  * Scenario: `a-rapi-that-is-bound-to-the-master-ip-starts-after-a-failover`.
  */
 async function retryRapi(env: Env, endMs: number): Promise<void> {
@@ -90,90 +96,110 @@ async function retryRapi(env: Env, endMs: number): Promise<void> {
   if (started.kind === 'failed') env.log('warning', `rapi could not be started: ${started.message}`);
 }
 
-/** Upstream's unit of rapi starts only if luxid is active (`Requisite`). */
+/**
+ * Returns the order in which to start the master daemons. Under systemd rapi comes last, because upstream's
+ * unit requires an active luxid (`Requisite`).
+ */
 function startOrder(env: Env): readonly MasterDaemon[] {
   return isManagedBySystemd(env) ? ['ganeti-wconfd', 'ganeti-luxid', 'ganeti-rapi'] : START_ORDER;
 }
 
-async function startDaemons(env: Env, daemons: readonly MasterDaemon[], noVoting: boolean, endMs: number) {
+async function startDaemons(
+  env: Env,
+  daemons: readonly MasterDaemon[],
+  noVoting: boolean,
+  endMs: number,
+): Promise<DaemonResult> {
   const results: DaemonResult[] = [];
+
   for (const daemon of daemons) {
     const args = noVoting && VOTING_DAEMONS.some((voting) => voting === daemon) ? NO_VOTING_ARGS : [];
     const result = await startDaemon(env, daemon, args, remainingMs(env, endMs));
-    // If the start fails, daemon-util does not delete its file of one-time arguments (daemon-util.in, start: `set -e`
-    // before the `rm`). If systemd restarts the daemon later, it would then start without Ganeti's vote and without
-    // permission.
+
+    // If the start fails, daemon-util does not delete its file of one-time arguments (daemon-util.in, start:
+    // `set -e` before the `rm`). If systemd restarts the daemon later, it would then start without Ganeti's
+    // vote and without permission.
     if (args.length > 0) env.files.remove(`${GANETI_DATA_DIR}/${daemon}.onetime.conf`);
+
     // Ganeti works without rapi. luxid may be the next daemon in the list, and it must start.
     if (result.kind === 'failed' && daemon === 'ganeti-rapi') continue;
     results.push(result);
     if (result.kind === 'failed') break;
   }
+
   return combineResults(results);
 }
 
 /**
- * `missing`: there is no process. `hung`: the process does not answer, or answers only with errors. It must be stopped
- * before the daemon can start again.
+ * The health of a master daemon. A `missing` daemon has no process. A `hung` one gives no answer or only
+ * errors, and must be stopped before it can start again.
  */
 type DaemonHealth = 'missing' | 'hung' | 'there';
 
-/** Longer than the timeout in a monitor, because a daemon that counts as hung here is killed. */
+/**
+ * The timeout for probing a daemon before a start. It is longer than a monitor's, because a daemon that
+ * misses it is killed.
+ */
 const HUNG_PROBE_TIMEOUT_MS = 4000;
 
 async function probeMasterDaemon(env: Env, daemon: MasterDaemon): Promise<DaemonHealth> {
   const { probeLuxid, probeRapi, probeWconfd } = await import('../probes.ts');
-  const probe = { 'ganeti-wconfd': probeWconfd, 'ganeti-rapi': probeRapi, 'ganeti-luxid': probeLuxid }[
-    daemon
-  ];
+  const probes = { 'ganeti-wconfd': probeWconfd, 'ganeti-rapi': probeRapi, 'ganeti-luxid': probeLuxid };
+
   const found = readDaemonState(env, daemon);
   if (found.kind !== 'running') return 'missing';
   if (isSuspended(env, found.pid)) return 'hung';
-  const result = await probe(env, HUNG_PROBE_TIMEOUT_MS);
-  // A daemon without a socket is still starting, or waits for Ganeti's vote. This can take a minute, so it must not
-  // be killed.
+
+  const result = await probes[daemon](env, HUNG_PROBE_TIMEOUT_MS);
+  // A daemon without a socket is still starting, or waits for Ganeti's vote. This can take a minute, so it
+  // must not be killed.
   return result.kind === 'hung' || result.kind === 'refusing' ? 'hung' : 'there';
 }
 
 /**
- * How the command ended. This does not show whether the role moved. The command can return 1 after a successful
- * failover, and 0 is no proof of success (lib/bootstrap.py:1007-1135). So read the new master from Ganeti's files.
+ * How `gnt-cluster master-failover` ended, which does not show whether the role moved.
+ *
+ * The command can return 1 after a successful failover, and 0 is no proof of success
+ * (lib/bootstrap.py:1007-1135). Callers must read the new master from Ganeti's files.
  */
 export interface FailoverRun {
-  /** For messages, such as `exit 1` or `timed-out`. */
+  /** A short description of the outcome for messages, such as `exit 1` or `timed-out`. */
   readonly end: string;
   readonly output: string;
 }
 
 export interface FailoverOptions {
   /**
-   * Takes the role without Ganeti's vote. Use this only with quorum and with proof that the old master is down.
-   * Otherwise there can be a split brain.
+   * Whether to take the role without Ganeti's vote. To avoid a split brain, set it only with quorum and with
+   * proof that the old master is down.
    */
   readonly noVoting: boolean;
   /**
-   * The command has no timeout of its own, and each RPC can take 300 s. After this time the command and its child
-   * processes are killed.
+   * The time after which the command and its children are killed. The command has no timeout of its own, and
+   * each RPC can take 300 s.
    */
   readonly timeoutMs: number;
 }
 
 /**
- * Runs `gnt-cluster master-failover` on this node. `--no-voting` needs `--yes-do-it`, because the command would ask
- * for confirmation on /dev/tty. Without a terminal it would exit with 1 and no message. `output` is one line in
- * quotes, with at most 1000 characters.
+ * Runs `gnt-cluster master-failover` on this node. `--no-voting` needs `--yes-do-it`, because the command
+ * would ask for confirmation on /dev/tty. Without a terminal it would exit with 1 and no message. `output` is
+ * one line in quotes, with at most 1000 characters.
  */
 export async function masterFailover(env: Pick<Env, 'run'>, options: FailoverOptions): Promise<FailoverRun> {
   const args = ['master-failover', ...(options.noVoting ? NO_VOTING_ARGS : [])];
   const outcome = await env.run({ program: 'gnt-cluster', args, timeoutMs: options.timeoutMs });
   if (!('stdout' in outcome)) return { end: 'not-started', output: describeOutcome(outcome) };
+
   return {
     end: outcome.kind === 'exited' ? `exit ${outcome.code}` : outcome.kind,
     output: quoteOutput(outcome),
   };
 }
 
-/** Puts both outputs on one line. If the text is too long, only its end is kept, because the reason is there. */
+/**
+ * Puts both outputs on one line. If the text is too long, only its end is kept, because the reason is there.
+ */
 function quoteOutput({ stdout, stderr }: CommandOutput): string {
   const lines = `${stdout}\n${stderr}`.split('\n').map((line) => line.replace(/[\0-\x1f\x7f]/g, ' ').trim());
   const text = lines.filter((line) => line !== '').join(' | ');

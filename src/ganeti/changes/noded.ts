@@ -5,12 +5,16 @@ import { type Attempt, toAttempt } from '../../env/attempt.ts';
 import type { GuestInstance, Hypervisors } from '../guest-config.ts';
 import { callFunction, type MasterNetwork, type Noded, SLOW_CALL_MS } from '../noded.ts';
 
-/** Stops the master daemons on a node, as a failover does on the old master. If none runs, this does no harm. */
+/**
+ * Stops the master daemons on a node, as a failover does on the old master. If none runs, this does no harm.
+ */
 export async function stopMasterDaemonsOn(noded: Noded): Promise<Attempt> {
   return await callProcedure(noded, 'node_stop_master', []);
 }
 
-/** Writes the name of the master into the ssconf of a node. The other files stay as they are (lib/ssconf.py). */
+/**
+ * Writes the name of the master into the ssconf of a node. The other files stay as they are (lib/ssconf.py).
+ */
 export async function writeMasterNameOn(noded: Noded, master: string): Promise<Attempt> {
   return await callProcedure(noded, 'write_ssconf_files', [{ master_node: master }]);
 }
@@ -22,22 +26,24 @@ export async function removeMasterIpOn(noded: Noded, ip: string, network: Master
 }
 
 /**
- * Undrains the job queue on the node by removing a file. luxid checks only this file before it accepts a job. It is
- * also a success if there was no file.
+ * Undrains the job queue on a node by removing the drain flag, if it exists. That file is all that luxid
+ * checks before it accepts a job.
  */
 export async function undrainQueueOn(noded: Noded): Promise<Attempt> {
   return await callProcedure(noded, 'jobqueue_set_drain_flag', [false]);
 }
 
-/** `callFunction` for a call whose result is not needed. */
+/** Calls a function of noded, and discards its return value. */
 async function callProcedure(noded: Noded, name: string, args: readonly unknown[]): Promise<Attempt> {
   return toAttempt(await callFunction(noded, name, args, v.unknown()));
 }
 
 /**
- * Makes the call of `gnt-node powercycle` (lib/cmdlib/node.py, LUNodePowercycle). noded answers at once, and reboots its
- * host without a shutdown five seconds later, so success proves nothing. Ganeti's job is not used: it needs a master, and
- * could wait in the queue until the node is back.
+ * Asks noded to reboot its host without a shutdown, as `gnt-node powercycle` does (lib/cmdlib/node.py,
+ * LUNodePowercycle).
+ *
+ * noded answers at once and reboots five seconds later, so success proves nothing. Ganeti's job is not used,
+ * because it needs a master and could wait in the queue until the node is back.
  */
 export function powerCycleHost(noded: Noded, { enabled, parameters }: Hypervisors): Promise<Attempt> {
   const [name = ''] = enabled;
@@ -45,8 +51,8 @@ export function powerCycleHost(noded: Noded, { enabled, parameters }: Hypervisor
 }
 
 /**
- * Kills the process of an instance on the node, and removes its runtime files. Without ACPI the guest gets no time to
- * write anything more (lib/hypervisor/hv_kvm, _StopInstance). It is also a success if there was no process.
+ * Kills the process of an instance on a node, if there is one, and removes its runtime files. ACPI is turned
+ * off for the call, so the guest gets no time to write anything more (lib/hypervisor/hv_kvm, _StopInstance).
  */
 export async function killGuestOn(noded: Noded, { object }: GuestInstance): Promise<Attempt> {
   const args = [{ ...object, hvparams: { ...object.hvparams, acpi: false } }, 0, []];
@@ -54,8 +60,8 @@ export async function killGuestOn(noded: Noded, { object }: GuestInstance): Prom
 }
 
 /**
- * Gives the target of a finished migration the runtime file of the source, and its routes. Without that file luxid
- * lists the running guest as ERROR_down, and it cannot migrate again (run, 3.0.2).
+ * Gives the target of a finished migration the runtime file of the source, and its routes. Without that file
+ * luxid lists the running guest as ERROR_down, and it cannot migrate again (observed with Ganeti 3.0.2).
  */
 export async function finalizeTarget(
   source: Noded,
@@ -64,12 +70,16 @@ export async function finalizeTarget(
 ): Promise<Attempt> {
   const runtime = await callFunction(source, 'migration_info', [object], v.string());
   if (runtime.kind === 'failed') return toAttempt(runtime);
+
   const slowTarget = { ...target, timeoutMs: SLOW_CALL_MS };
   const args = [object, runtime.value, true];
   return await callProcedure(slowTarget, 'instance_finalize_migration_dst', args);
 }
 
-/** Removes a logical volume, named as `GROUP/NAME`. LVM refuses while a device uses it (lib/backend.py, BlockdevRemove). */
+/**
+ * Removes a logical volume, named as `GROUP/NAME`. LVM refuses while a device uses it (lib/backend.py,
+ * BlockdevRemove).
+ */
 export async function removeVolumeOn(noded: Noded, volume: string): Promise<Attempt> {
   const disk = { dev_type: 'plain', logical_id: volume.split('/'), size: 0, params: {} };
   return await callProcedure({ ...noded, timeoutMs: SLOW_CALL_MS }, 'blockdev_remove', [disk]);

@@ -6,18 +6,22 @@ import { GANETI_DATA_DIR } from '../../env/paths.ts';
 import { readText } from '../../env/process.ts';
 import { ssconfPath } from '../ssconf.ts';
 
-/** Ganeti's SS_FILE_PERMS. */
+/** The mode of an ssconf file (Ganeti's SS_FILE_PERMS). */
 const SSCONF_MODE = 0o444;
 
 function writeSsconf({ files }: Env, key: string, lines: readonly string[]): Attempt {
   return files.write(ssconfPath(key), `${lines.join('\n')}\n`, SSCONF_MODE);
 }
 
-/** Writes the name that noded gives in Ganeti's vote, and that each master daemon checks when it starts. */
+/**
+ * Writes the master's name into this node's ssconf. noded votes with that name, and each master daemon checks
+ * it when it starts.
+ */
 export function writeMasterName(env: Env, master: string): Attempt {
   return writeSsconf(env, 'master_node', [master]);
 }
 
+/** What a node needs to know in order to accept a master. */
 export interface MasterCredentials {
   readonly master: string;
   /** The lines of `ssconf_master_candidates_certs` on that master. */
@@ -25,9 +29,9 @@ export interface MasterCredentials {
 }
 
 /**
- * Turns this node into a regular node of the given master. Like Ganeti's demotion of a candidate (lib/backend.py,
- * DemoteFromMC), it leaves no configuration here. The list of candidates is written last, so that an interrupted call
- * is noticed and can be repeated.
+ * Turns this node into a regular node of the given master. Like Ganeti's demotion of a candidate
+ * (lib/backend.py, DemoteFromMC), it leaves no configuration here. The list of candidates is written last, so
+ * that an interrupted call is noticed and can be repeated.
  *
  * @returns The new path of the configuration, or undefined if this node had none.
  */
@@ -63,9 +67,9 @@ export function demoteSelf(
 const AUTHORIZED_KEYS = '/root/.ssh/authorized_keys';
 
 /**
- * Lets the master candidates log in again. Ganeti removes the SSH key of a node that it marks offline, and the master
- * would need that very login to restore it (observed with Ganeti 3.0.2). The keys are still in `ganeti_pub_keys`, as
- * lines of the form `UUID KEY`. A cluster that manages its own SSH keys has none there.
+ * Lets the master candidates log in again. Ganeti removes the SSH key of a node that it marks offline, and
+ * the master would need that very login to restore it (observed with Ganeti 3.0.2). The keys are still in
+ * `ganeti_pub_keys`, as lines of the form `UUID KEY`. A cluster that manages its own SSH keys has none there.
  */
 function authorizeCandidates(env: Env, certificates: readonly string[]): Attempt {
   const candidates = certificates.map((line) => line.split('=')[0]);
@@ -79,8 +83,8 @@ function authorizeCandidates(env: Env, certificates: readonly string[]): Attempt
     }
   }
 
+  if (missing.length === 0) return DONE;
+
   const separator = authorized === '' || authorized.endsWith('\n') ? '' : '\n';
-  return missing.length === 0
-    ? DONE
-    : env.files.append(AUTHORIZED_KEYS, `${separator}${missing.join('\n')}\n`);
+  return env.files.append(AUTHORIZED_KEYS, `${separator}${missing.join('\n')}\n`);
 }
