@@ -3,27 +3,35 @@
 import type { Env } from '../env/env.ts';
 import { runTool } from '../env/tools.ts';
 
-/** A location rule on this node attribute keeps the master role away from nodes that are no candidates. */
+/**
+ * The node attribute that marks master candidates. A location rule keeps the master role off all other nodes.
+ */
 export const CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
 
-/** A node that rejects the master cannot be asked. With this it says that it follows that master, and runs no guest. */
+/**
+ * The attribute by which a node says that it follows the named master and runs no guest. The master cannot
+ * ask a node whose noded rejects it.
+ */
 export const GIVEN_WAY_ATTRIBUTE = 'ganeti-given-way-to';
 
-/** A node sets this after `reboot` or `poweroff`. The value identifies that shutdown. */
+/** The attribute that a node sets after `reboot` or `poweroff`. Its value identifies that shutdown. */
 export const GOING_DOWN_ATTRIBUTE = 'ganeti-going-down';
 
-/** The master copies that value here when it has no more instances to migrate from the node. */
+/**
+ * The attribute that lets a node continue its shutdown. The master copies the value of `GOING_DOWN_ATTRIBUTE`
+ * into it once no instance is left to migrate.
+ */
 export const MAY_GO_ATTRIBUTE = 'ganeti-may-go-down';
 
-/** A node has this mark for as long as it cannot write its files, or cannot run the maintenance daemon. */
+/** The attribute that a node has while it cannot write its files or run the maintenance daemon. */
 export const SICK_ATTRIBUTE = 'ganeti-sick';
 
-/** A sick master sets this mark on itself and on its successor. */
+/** The attribute that an unhealthy master sets on itself and on its successor to hand over the role. */
 export const HANDOVER_ATTRIBUTE = 'ganeti-master-handover';
 
 export const CRM_TIMEOUT_MS = 10_000;
 
-/** False also if Pacemaker does not answer. */
+/** Whether the connection to a remote node is disabled. Returns false if Pacemaker does not answer. */
 export async function isConnectionDisabled(env: Env, node: string): Promise<boolean> {
   const { value = '' } = await runTool(
     env,

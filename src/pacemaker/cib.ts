@@ -5,13 +5,14 @@ import type { Env } from '../env/env.ts';
 import { GANETI_NAME_ATTRIBUTE } from '../ganeti/names.ts';
 import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './tools.ts';
 
-/** The configuration, stored on every cluster node. Pacemaker writes the file again on each change. */
+/** The copy of Pacemaker's configuration on each member. Pacemaker rewrites it on every change. */
 export const CIB_FILE = '/var/lib/pacemaker/cib/cib.xml';
 
 /**
- * Whether Pacemaker manages Ganeti: one of our agents is configured. True also if Pacemaker does not run now or the
- * file cannot be read. Debian starts a Pacemaker cluster of one node as soon as the package is installed. That
- * cluster does not count.
+ * Whether Pacemaker manages Ganeti, that is, whether one of our agents is configured.
+ *
+ * Pacemaker need not be running, and an unreadable CIB counts as yes. The one-node cluster that Debian starts
+ * when the package is installed does not count.
  */
 export function isInPacemaker(env: Pick<Env, 'files'>): boolean {
   const read = env.files.read(CIB_FILE);
@@ -19,8 +20,9 @@ export function isInPacemaker(env: Pick<Env, 'files'>): boolean {
 }
 
 /**
- * The element `configuration` of this member's copy. Undefined if it cannot be read. With `neededText`, a file without
- * that text is not parsed and gives undefined, too.
+ * Returns the `configuration` element of the CIB on disk, or undefined if the file cannot be read.
+ *
+ * @param neededText If the file lacks this text, parsing is skipped and the result is undefined.
  */
 export async function readStoredConfiguration(
   { files }: Pick<Env, 'files'>,
@@ -32,25 +34,29 @@ export async function readStoredConfiguration(
 }
 
 /**
- * Returns the permanent node attribute `ganeti-name` of all nodes, by Pacemaker name. For offline nodes crm_mon
- * prints no attributes, so this reads the file on disk. The file is parsed only if it contains the attribute. Empty
- * if the file cannot be read.
+ * Returns the permanent node attribute `ganeti-name` by Pacemaker name, or an empty map if the CIB is
+ * unreadable. The values come from the file on disk, because crm_mon prints no attributes for offline nodes.
  */
 export async function permanentGanetiNames(env: Env): Promise<ReadonlyMap<string, string>> {
-  const nodes = childOf(await readStoredConfiguration(env, `"${GANETI_NAME_ATTRIBUTE}"`), 'nodes');
-  return new Map(childrenOf(nodes, 'node').flatMap(ganetiNameOf));
+  const configuration = await readStoredConfiguration(env, `"${GANETI_NAME_ATTRIBUTE}"`);
+
+  const names = new Map<string, string>();
+  for (const node of childrenOf(childOf(configuration, 'nodes'), 'node')) {
+    const pacemakerName = node.attributes.uname;
+    const ganetiName = readGanetiName(node);
+    if (pacemakerName && ganetiName) names.set(pacemakerName, ganetiName);
+  }
+  return names;
 }
 
-function ganetiNameOf(node: XmlElement): [string, string][] {
-  const name = node.attributes.uname ?? '';
+function readGanetiName(node: XmlElement): string | undefined {
   const pair = childrenOf(node, 'instance_attributes')
     .flatMap((set) => childrenOf(set, 'nvpair'))
     .find(({ attributes }) => attributes.name === GANETI_NAME_ATTRIBUTE);
-  const value = pair?.attributes.value ?? '';
-  return name === '' || value === '' ? [] : [[name, value]];
+  return pair?.attributes.value;
 }
 
-/** Prints only the sections that a further argument includes. */
+/** The base command line of crm_mon. It prints only the sections that a further `--include` names. */
 export const CRM_MON = ['crm_mon', '--one-shot', '--output-as=xml', '--exclude=all'] as const;
 
 /** Where the resources of our agents run, and on which nodes they must not run. */
@@ -64,20 +70,22 @@ export interface ResourcePlacement {
 /** An instance of one of our agents, in its current state. */
 export interface AgentInstance {
   readonly id: string;
-  /** `ganeti-node`, `ganeti-master` or `ganeti-master-promotable`. */
+  /** The agent's name: `ganeti-node`, `ganeti-master` or `ganeti-master-promotable`. */
   readonly type: string;
   readonly role: string;
-  /** An administrator has disabled the resource. */
+  /** Whether an administrator has disabled the resource. */
   readonly disabled: boolean;
-  /** Pacemaker was told not to start, stop or move it. */
+  /** Whether Pacemaker is configured not to start, stop or move the resource. */
   readonly unmanaged?: true;
-  /** Its stop has failed, and Pacemaker leaves it alone until a cleanup. */
+  /** Whether a stop has failed, so that Pacemaker leaves the resource alone until a cleanup. */
   readonly blocked?: true;
-  /** Its last action has failed. Pacemaker shows it as started until it has been stopped. */
+  /**
+   * Whether the last action has failed. Pacemaker shows the resource as started until it has been stopped.
+   */
   readonly failed?: true;
-  /** Ids of the clones and groups that contain it. A ban of one of them also applies here. */
+  /** The IDs of the clones and groups that contain the resource. A ban of one of them applies to it, too. */
   readonly containers: readonly string[];
-  /** Pacemaker's names of the nodes on which it is active. */
+  /** The Pacemaker names of the nodes on which the resource is active. */
   readonly nodes: readonly string[];
 }
 
@@ -86,7 +94,10 @@ export interface ResourceBan {
   readonly resource: string;
   readonly node: string;
   readonly kind: 'banned' | 'failed';
-  /** `banned by CONSTRAINT-ID`, or `failed there`, with the number of failures if it is known. */
+  /**
+   * The reason for messages: `banned by CONSTRAINT-ID`, or `failed there` with the number of failures if
+   * known.
+   */
   readonly why: string;
 }
 
@@ -95,93 +106,136 @@ const AGENT_PREFIX = 'ocf:ganeti:';
 /** Pacemaker's score for "always". The negative value means "never". */
 export const INFINITY = 1_000_000;
 
-/** Some versions of Pacemaker print the number, some print INFINITY. */
+/** Parses a score. Some versions of Pacemaker print `INFINITY`, and others its numeric value. */
 export function scoreOf(text = ''): number {
   return text.endsWith('INFINITY') ? Number(text.replace('INFINITY', String(INFINITY))) : Number(text);
 }
 
-/** Asks Pacemaker for the state of our resources. Undefined if it does not answer. */
+/** Returns where our resources run and where they are banned, or undefined if Pacemaker does not answer. */
 export async function queryPlacement(env: Env, timeoutMs: number): Promise<ResourcePlacement | undefined> {
   const sections = '--include=resources,bans,failcounts,failures';
   const { value: root } = await queryXml(env, [...CRM_MON, sections], timeoutMs);
   const resources = childOf(root, 'resources');
   if (resources === undefined) return undefined;
-  const bans = childrenOf(childOf(root, 'bans'), 'ban').flatMap(({ attributes }): readonly ResourceBan[] => {
-    const { id = '', resource = '', node = '', weight } = attributes;
-    return scoreOf(weight) <= -INFINITY ? [{ resource, node, kind: 'banned', why: `banned by ${id}` }] : [];
-  });
+
+  const bans: ResourceBan[] = [];
+  for (const ban of childrenOf(childOf(root, 'bans'), 'ban')) {
+    const { id = '', resource = '', node = '', weight } = ban.attributes;
+    if (scoreOf(weight) <= -INFINITY) bans.push({ resource, node, kind: 'banned', why: `banned by ${id}` });
+  }
+
   const failures = childrenOf(childOf(root, 'failures'), 'failure');
   const failed = childrenOf(childOf(root, 'node_history'), 'node')
     .flatMap(failuresOn)
     .map((ban) => addExitReason(ban, failures));
-  // A device is also stopped for a moment while it moves to another node.
-  const brokenDevices = devicesIn(resources).flatMap(([id, state]) =>
-    state === 'disabled' || (state !== 'started' && failed.some(({ resource }) => resource === id))
-      ? [id]
-      : [],
-  );
+
+  // Being stopped does not make a device broken, because it also stops briefly when it moves to another node.
+  const hasFailed = (id: string): boolean => failed.some(({ resource }) => resource === id);
+  const brokenDevices = devicesIn(resources)
+    .filter(([id, state]) => state === 'disabled' || (state !== 'started' && hasFailed(id)))
+    .map(([id]) => id);
+
   return { instances: readInstances(resources), bans: [...bans, ...failed], brokenDevices };
 }
 
 export type DeviceState = 'started' | 'stopped' | 'failed' | 'disabled';
 
-/** Takes the element `resources` of crm_mon. Returns the id and the state of each fence device. */
+/** Returns the ID and the state of each fence device in the `resources` element of crm_mon. */
 export function devicesIn(element: XmlElement): readonly (readonly [string, DeviceState])[] {
-  return element.children.flatMap((child) => {
-    const { id = '', resource_agent: agent = '', role, failed, target_role: target } = child.attributes;
-    if (child.name !== 'resource') return devicesIn(child);
-    if (!agent.startsWith('stonith:')) return [];
-    const running = role === 'Started' ? 'started' : 'stopped';
-    return [[id, target === 'Stopped' ? 'disabled' : failed === 'true' ? 'failed' : running] as const];
-  });
+  const devices: (readonly [string, DeviceState])[] = [];
+
+  for (const child of element.children) {
+    if (child.name !== 'resource') {
+      devices.push(...devicesIn(child));
+    } else if (child.attributes.resource_agent?.startsWith('stonith:')) {
+      devices.push([child.attributes.id ?? '', readDeviceState(child)]);
+    }
+  }
+
+  return devices;
+}
+
+function readDeviceState({ attributes }: XmlElement): DeviceState {
+  if (attributes.target_role === 'Stopped') return 'disabled';
+  if (attributes.failed === 'true') return 'failed';
+  return attributes.role === 'Started' ? 'started' : 'stopped';
 }
 
 function addExitReason(ban: ResourceBan, failures: readonly XmlElement[]): ResourceBan {
+  const failedAction = failures.find(
+    ({ attributes }) => attributes.node === ban.node && attributes.op_key?.startsWith(`${ban.resource}_`),
+  );
+
   // crm_mon escapes the exit reason twice.
-  const reason = failures
-    .find(
-      ({ attributes: { node, op_key: key = '' } }) => node === ban.node && key.startsWith(`${ban.resource}_`),
-    )
-    ?.attributes.exitreason?.replaceAll('&apos;', "'")
-    .replaceAll('&quot;', '"');
-  // What follows "..." in the exit reason is the agent's remedy. It is cut off, because the caller gives its own.
-  return reason ? { ...ban, why: `${ban.why}: ${reason.replace(/\.\.\. .*/, '...')}` } : ban;
+  const reason = failedAction?.attributes.exitreason?.replaceAll('&apos;', "'").replaceAll('&quot;', '"');
+  if (!reason) return ban;
+
+  // The agent's remedy follows "..." in the exit reason. It is cut off, because the caller gives its own.
+  const withoutRemedy = reason.replace(/\.\.\. .*/, '...');
+  return { ...ban, why: `${ban.why}: ${withoutRemedy}` };
 }
 
-/** Finds instances also in clones and groups. */
+/** Returns the instances of our agents below an element of crm_mon, including those in clones and groups. */
 function readInstances(element: XmlElement, containers: readonly string[] = []): readonly AgentInstance[] {
-  return element.children.flatMap((child): readonly AgentInstance[] => {
-    const { id = '', resource_agent: agent = '', role = '', target_role: target } = child.attributes;
-    if (child.name !== 'resource') return readInstances(child, [...containers, id]);
-    if (!agent.startsWith(AGENT_PREFIX)) return [];
-    const nodes = childrenOf(child, 'node').flatMap(({ attributes }) => attributes.name ?? []);
-    const disabled = target === 'Stopped';
-    const flags =
-      child.attributes.managed === 'false' ? ({ disabled, unmanaged: true } as const) : { disabled };
-    const { blocked, failed } = child.attributes;
-    const block = blocked === 'true' && failed === 'true' && ({ blocked: true } as const);
-    const failure = failed === 'true' && ({ failed: true } as const);
-    return [
-      { id, type: agent.slice(AGENT_PREFIX.length), role, ...flags, ...block, ...failure, containers, nodes },
-    ];
-  });
+  const instances: AgentInstance[] = [];
+
+  for (const child of element.children) {
+    if (child.name !== 'resource') {
+      instances.push(...readInstances(child, [...containers, child.attributes.id ?? '']));
+    } else if (child.attributes.resource_agent?.startsWith(AGENT_PREFIX)) {
+      instances.push(toAgentInstance(child, containers));
+    }
+  }
+
+  return instances;
 }
 
-/** When the fail count reaches `migration-threshold`, the resource must not run on the node until a cleanup. */
-function failuresOn({ attributes: { name: node = '' }, children }: XmlElement): readonly ResourceBan[] {
-  return children.flatMap(({ attributes }): readonly ResourceBan[] => {
-    const { id: resource = '', 'fail-count': count, 'migration-threshold': threshold } = attributes;
-    // A threshold of 0 never moves a resource away.
-    if (count === undefined || threshold === '0' || scoreOf(count) < scoreOf(threshold)) return [];
-    // A failed start sets the fail count to INFINITY at once, so the number is not the real count.
-    const countText = scoreOf(count) >= INFINITY ? '' : ` ${count} times`;
-    return [{ resource, node, kind: 'failed', why: `failed there${countText}` }];
-  });
+function toAgentInstance(resource: XmlElement, containers: readonly string[]): AgentInstance {
+  const { id = '', resource_agent: agent = '', role = '', ...flags } = resource.attributes;
+  const unmanaged = flags.managed === 'false';
+  const failed = flags.failed === 'true';
+  const blocked = failed && flags.blocked === 'true';
+
+  return {
+    id,
+    type: agent.slice(AGENT_PREFIX.length),
+    role,
+    disabled: flags.target_role === 'Stopped',
+    ...(unmanaged && { unmanaged }),
+    ...(blocked && { blocked }),
+    ...(failed && { failed }),
+    containers,
+    nodes: childrenOf(resource, 'node')
+      .map(({ attributes }) => attributes.name)
+      .filter((name) => name !== undefined),
+  };
 }
 
 /**
- * Returns the nodes that have the master role according to Pacemaker, by Pacemaker name. There `ganeti-master` is
- * started, or `ganeti-master-promotable` is promoted (role `Master` before 2.1).
+ * Returns a ban for each resource whose fail count on a node has reached `migration-threshold`. Such a ban
+ * lasts until a cleanup.
+ */
+function failuresOn(nodeHistory: XmlElement): readonly ResourceBan[] {
+  const node = nodeHistory.attributes.name ?? '';
+  const bans: ResourceBan[] = [];
+
+  for (const { attributes } of nodeHistory.children) {
+    const { id: resource = '', 'fail-count': count, 'migration-threshold': threshold } = attributes;
+    // A threshold of 0 never moves a resource away.
+    const mayStillRun = count === undefined || threshold === '0' || scoreOf(count) < scoreOf(threshold);
+    if (mayStillRun) continue;
+
+    // A failed start sets the fail count to INFINITY at once, so the number is not the real count.
+    const countText = scoreOf(count) >= INFINITY ? '' : ` ${count} times`;
+    bans.push({ resource, node, kind: 'failed', why: `failed there${countText}` });
+  }
+
+  return bans;
+}
+
+/**
+ * Returns the nodes that have the master role according to Pacemaker, by Pacemaker name. There
+ * `ganeti-master` is started, or `ganeti-master-promotable` is promoted (role `Master` before 2.1).
  */
 export function findPacemakerMasters({ instances }: Pick<ResourcePlacement, 'instances'>): readonly string[] {
   const holders = instances.filter(isMasterInstance).flatMap(({ nodes }) => nodes);
@@ -196,11 +250,14 @@ function isMasterInstance({ type, role }: AgentInstance): boolean {
 /** A resource as written in the configuration. */
 export interface ConfiguredResource {
   readonly id: string;
-  /** Of our agents: `ganeti-node`, `ganeti-master` or `ganeti-master-promotable`. */
+  /** The agent's name, such as `ganeti-node`, `ganeti-master` or `fence_ipmilan`. */
   readonly type: string;
-  /** Includes the settings of its template. They come first, so that the resource's own settings override them. */
+  /**
+   * The resource's XML, merged with that of its template. The template's settings come first, so that the
+   * resource overrides them.
+   */
   readonly settings: XmlElement;
-  /** The clones and groups that contain it, outermost first. */
+  /** The clones and groups that contain the resource, outermost first. */
   readonly containers: readonly XmlElement[];
 }
 
@@ -221,55 +278,67 @@ export function configuredConnections(configuration: XmlElement | undefined): re
   );
 }
 
-/** Finds all resources, also inside clones and groups, and if only a template names the agent. */
+/** Returns all primitive resources, including those in clones and groups, with their templates applied. */
 export function configuredResources(configuration: XmlElement | undefined): readonly ConfiguredResource[] {
   const resources = childOf(configuration, 'resources');
   const templates = childrenOf(resources, 'template');
-  const resourcesIn = (
-    element: XmlElement | undefined,
-    containers: readonly XmlElement[],
-  ): readonly ConfiguredResource[] =>
-    (element?.children ?? []).flatMap((child): readonly ConfiguredResource[] => {
-      if (child.name === 'template') return [];
-      if (child.name !== 'primitive') return resourcesIn(child, [...containers, child]);
-      const template = templates.find(({ attributes }) => attributes.id === child.attributes.template);
-      const attributes = { ...template?.attributes, ...child.attributes };
-      const { id = '', type = '' } = attributes;
-      const settings = {
-        ...child,
-        attributes,
-        children: [...(template?.children ?? []), ...child.children],
-      };
-      return [{ id, type, settings, containers }];
-    });
-  return resourcesIn(resources, []);
+
+  const found: ConfiguredResource[] = [];
+  const collect = (element: XmlElement, containers: readonly XmlElement[]): void => {
+    for (const child of element.children) {
+      if (child.name === 'primitive') {
+        const settings = applyTemplate(child, templates);
+        const { id = '', type = '' } = settings.attributes;
+        found.push({ id, type, settings, containers });
+      } else if (child.name !== 'template') {
+        collect(child, [...containers, child]);
+      }
+    }
+  };
+
+  if (resources !== undefined) collect(resources, []);
+  return found;
+}
+
+function applyTemplate(primitive: XmlElement, templates: readonly XmlElement[]): XmlElement {
+  const template = templates.find(({ attributes }) => attributes.id === primitive.attributes.template);
+  if (template === undefined) return primitive;
+
+  return {
+    name: primitive.name,
+    attributes: { ...template.attributes, ...primitive.attributes },
+    children: [...template.children, ...primitive.children],
+  };
 }
 
 /**
- * Whether Pacemaker manages the master role, in either form. If not, our agents must not stop the master daemons.
- * Reads the file on disk, because an isolated host has no time to ask Pacemaker and may get no answer.
+ * Whether Pacemaker manages the master role, in either form. If not, our agents must not stop the master
+ * daemons. Reads the file on disk, because an isolated host has no time to ask Pacemaker and may get no
+ * answer.
  */
 export async function isMasterConfigured(env: Env): Promise<boolean> {
   return configuredAgents(await readStoredConfiguration(env)).some(({ type }) => isMasterAgent(type));
 }
 
 /**
- * Our own set of cluster properties; SAPHanaSR has one too. It is available on every node, and survives a power
- * failure of all hosts. Pacemaker (2.1.5) ignores the unknown names, and a change starts no actions.
+ * The ID of our own set of cluster properties; SAPHanaSR has one too. The set is available on every node, and
+ * survives a power failure of all hosts. Pacemaker (2.1.5) ignores the unknown names, and a change starts no
+ * actions.
  */
 export const PROPERTY_SET_ID = 'ganeti-ha-orders';
 
-/** All our property names start with this, because Pacemaker does not separate the names of different sets. */
+/** The prefix of all our property names. Pacemaker does not keep the names of different sets apart. */
 export const PROPERTY_PREFIX = 'ganeti-ha-';
 
 /**
- * Returns all properties of our set from Pacemaker on this node. The file on disk is not used, because it is outdated
- * if the disk is full.
+ * Returns all properties of our set from Pacemaker on this node. The file on disk is not used, because it is
+ * outdated if the disk is full.
  */
 export async function readProperties(env: Env, timeoutMs: number): Promise<Result<Record<string, string>>> {
   const read = await queryXml(env, ['cibadmin', '--query', '--local', '--scope', 'crm_config'], timeoutMs);
   if (read.kind === 'failed') return read;
   if (read.value.name !== 'crm_config') return failure('cibadmin printed no crm_config');
+
   const pairs = childrenOf(read.value, 'cluster_property_set')
     .filter(({ attributes }) => attributes.id === PROPERTY_SET_ID)
     .flatMap((set) => childrenOf(set, 'nvpair'))
@@ -279,20 +348,33 @@ export async function readProperties(env: Env, timeoutMs: number): Promise<Resul
 
 const TIMEOUT_MS = 5_000;
 
+/** How our resource agents are set up in Pacemaker. */
+export interface AgentConfiguration {
+  /** Whether the clone of `ganeti-node` receives notifications. */
+  readonly notify: boolean;
+  readonly hasRemoteNodes: boolean;
+  /** Whether the master role uses `ganeti-master-promotable`. */
+  readonly promotable: boolean;
+}
+
 /**
- * Reads from the file on disk how our agents are configured. If several resources use the same agent, the active one
- * counts. Undefined if there is no configuration or no ganeti-node in it.
+ * Reads from the CIB on disk how our agents are configured. If several resources use one agent, the active
+ * one counts.
+ *
+ * @returns Undefined if there is no CIB, or no `ganeti-node` in it.
  */
-export async function roleConfiguration(env: Env) {
+export async function roleConfiguration(env: Env): Promise<AgentConfiguration | undefined> {
   const configuration = await readStoredConfiguration(env);
   const agents = configuredAgents(configuration);
   if (!agents.some(({ type }) => isNodeAgent(type))) return undefined;
-  const instances = (await queryPlacement(env, TIMEOUT_MS))?.instances ?? [];
-  const active = new Set(instances.flatMap(({ id, nodes }) => (nodes.length > 0 ? [id] : [])));
-  const findUsed = (isType: (type: string) => boolean) => {
+
+  const placement = await queryPlacement(env, TIMEOUT_MS);
+  const active = new Set(placement?.instances.filter(({ nodes }) => nodes.length > 0).map(({ id }) => id));
+  const findUsed = (isType: (type: string) => boolean): ConfiguredResource | undefined => {
     const ofType = agents.filter(({ type }) => isType(type));
     return ofType.find(({ id }) => active.has(id)) ?? ofType[0];
   };
+
   const containers = findUsed(isNodeAgent)?.containers ?? [];
   return {
     notify: containers.some((container) => isTrue(pairsOf(container, 'meta_attributes').notify)),
@@ -309,19 +391,24 @@ function isMasterAgent(type: string): boolean {
   return type.startsWith('ganeti-master');
 }
 
-/** Skips sets that have a rule: only Pacemaker can evaluate it. */
+/**
+ * Returns the name/value pairs in an element's sets of one kind, such as `meta_attributes`. Sets with a rule
+ * are skipped, because only Pacemaker can evaluate it.
+ */
 export function pairsOf(element: XmlElement | undefined, set: string): Readonly<Record<string, string>> {
   const pairs = childrenOf(element, set)
     .filter((pairSet) => childOf(pairSet, 'rule') === undefined)
     .flatMap((pairSet) => childrenOf(pairSet, 'nvpair'));
-  return Object.fromEntries(
-    pairs.flatMap(({ attributes: { name, value } }) =>
-      name === undefined || value === undefined ? [] : [[name, value]],
-    ),
-  );
+
+  const values = new Map<string, string>();
+  for (const pair of pairs) {
+    const { name, value } = pair.attributes;
+    if (name !== undefined && value !== undefined) values.set(name, value);
+  }
+  return Object.fromEntries(values);
 }
 
-/** All values that Pacemaker accepts as true. */
+/** Whether Pacemaker reads this value as true. */
 export function isTrue(value: string | undefined): boolean {
   return value !== undefined && /^(?:true|on|yes|y|1)$/i.test(value);
 }
@@ -337,7 +424,10 @@ const SECONDS_BY_UNIT: Readonly<Record<string, number>> = {
   hr: 3_600,
 };
 
-/** Reads `20`, `20s`, `500ms`, `1min` and `1h`. Undefined for any other form. */
+/**
+ * Parses a duration such as `20`, `20s`, `500ms`, `1min` or `1h` into seconds, or returns undefined for any
+ * other form.
+ */
 export function parseSeconds(interval: string | undefined): number | undefined {
   const [, number, unit = 's'] = /^(\d+)([a-z]+)?$/.exec(interval ?? '') ?? [];
   const seconds = Number(number) * (SECONDS_BY_UNIT[unit] ?? Number.NaN);

@@ -3,7 +3,10 @@
 import { pairsOf, parseSeconds } from './cib.ts';
 import { childOf, type XmlElement } from './tools.ts';
 
-/** Pacemaker 3.0.2 has renamed these properties. It still reads the old name, but only if the new one is not set. */
+/**
+ * The new names of the properties that Pacemaker 3.0.2 has renamed, by old name. Pacemaker reads an old name
+ * only if the new one is not set.
+ */
 export const NEW_PROPERTY_NAMES: ReadonlyMap<string, string> = new Map(
   ['enabled', 'action', 'timeout', 'max-attempts', 'watchdog-timeout'].map((end) => [
     `stonith-${end}`,
@@ -11,10 +14,14 @@ export const NEW_PROPERTY_NAMES: ReadonlyMap<string, string> = new Map(
   ]),
 );
 
-/** Whether this text names a Pacemaker that knows `NEW_PROPERTY_NAMES`. Undefined if it has no version. */
+/**
+ * Whether the Pacemaker version in a text knows `NEW_PROPERTY_NAMES`. Returns undefined if the text has no
+ * version.
+ */
 export function knowsNewPropertyNames(text = ''): boolean | undefined {
   const [version] = /\d+\.\d+\.\d+/.exec(text) ?? [];
   if (version === undefined) return undefined;
+
   const [major = 0, minor = 0, patch = 0] = version.split('.').map(Number);
   return major > 3 || (major === 3 && (minor > 0 || patch >= 2));
 }
@@ -25,6 +32,7 @@ export function readClusterProperties(
 ): Readonly<Record<string, string>> {
   const properties = { ...pairsOf(childOf(configuration, 'crm_config'), 'cluster_property_set') };
   if (knowsNewPropertyNames(properties['dc-version']) === false) return properties;
+
   for (const [oldName, newName] of NEW_PROPERTY_NAMES) {
     const value = properties[newName];
     if (value !== undefined) properties[oldName] = value;
@@ -33,8 +41,10 @@ export function readClusterProperties(
 }
 
 /**
- * How many seconds Pacemaker waits until it assumes that a node has reset itself. Undefined if it never assumes that.
- * 0 if the time is not in the configuration: a negative value lets each node compute it.
+ * Returns how many seconds Pacemaker waits before it assumes that a lost node has reset itself.
+ *
+ * @returns Undefined if Pacemaker never assumes that, and 0 if the setting gives no time: a negative value
+ *   lets each node compute it.
  */
 export function readWatchdogSeconds(configuration: XmlElement | undefined): number | undefined {
   const text = readClusterProperties(configuration)['stonith-watchdog-timeout'] ?? '0';

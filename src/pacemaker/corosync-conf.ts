@@ -10,6 +10,7 @@ export const COROSYNC_CONF = '/etc/corosync/corosync.conf';
 export const SETUP_HEADER =
   '# Written by gnt-ha setup. Run it again when Ganeti nodes were added or removed.';
 
+/** Whether `gnt-ha setup` wrote this text of corosync.conf. */
 export function isOwnConf(conf: string | undefined): boolean {
   return conf?.startsWith(SETUP_HEADER) === true;
 }
@@ -18,7 +19,9 @@ export function isOwnConf(conf: string | undefined): boolean {
 export interface CorosyncConf {
   readonly twoNode: boolean;
   readonly nodes: number;
-  /** Further settings that change this, by their names in corosync.conf(5), such as `quorum.device`. */
+  /**
+   * The names of further settings in use that affect quorum, such as `quorum.device`. See corosync.conf(5).
+   */
   readonly others: readonly string[];
 }
 
@@ -34,46 +37,54 @@ const OTHER_SETTINGS = [
 
 const WAIT_FOR_ALL = 'quorum.wait_for_all';
 
-/** Whether the file on disk has `two_node`. False if it cannot be read. */
+/** Whether corosync.conf enables `two_node`. Returns false if the file cannot be read. */
 export function hasTwoNode(env: Pick<Env, 'files'>): boolean {
   const corosync = readCorosyncConf(env);
   return corosync.kind === 'known' && corosync.conf.twoNode;
 }
 
-/** Reads the file on disk. The running Corosync may use older settings, if the file was changed without a reload. */
+/**
+ * Reads the quorum settings from corosync.conf. The running Corosync may use older ones, if the file was
+ * changed without a reload.
+ */
 export function readCorosyncConf({ files }: Pick<Env, 'files'>): CorosyncConfAnswer {
   const file = files.read(COROSYNC_CONF);
   if (file.kind !== 'text') {
     const message = file.kind === 'missing' ? 'is missing' : `cannot be read (${file.message})`;
     return { kind: 'unknown', message: `${COROSYNC_CONF} ${message}` };
   }
+
   const settings = listSettings(parseConf(file.text));
   const twoNode = settings.find(([path]) => path === 'quorum.two_node')?.[1];
   const nodes = settings.filter(([path]) => path === 'nodelist.node').length;
-  const others = [
-    ...OTHER_SETTINGS.filter((name) => settings.some(([path, value]) => path === name && value !== '0')),
-    // `two_node` enables `wait_for_all` by itself, so only a disabled `wait_for_all` is listed.
-    ...settings.flatMap(([path, value]) => (path === WAIT_FOR_ALL && value === '0' ? [path] : [])),
-  ];
+
+  const others: string[] = OTHER_SETTINGS.filter((name) =>
+    settings.some(([path, value]) => path === name && value !== '0'),
+  );
+  // `two_node` enables `wait_for_all` by itself, so only a disabled `wait_for_all` is listed.
+  for (const [path, value] of settings) {
+    if (path === WAIT_FOR_ALL && value === '0') others.push(path);
+  }
+
   return { kind: 'known', conf: { twoNode: Number(twoNode) === 1, nodes, others } };
 }
 
 /** A section `node` of corosync.conf. */
 export interface CorosyncNode {
-  /** Empty if the section has none. */
+  /** The node's name, or an empty string if the section has none. */
   readonly name: string;
   readonly id: number;
-  /** One for each link. In a file that was written by hand, these may be host names. */
+  /** The node's address on each link. A handwritten file may have host names here. */
   readonly addresses: readonly string[];
   readonly items: readonly Item[];
 }
 
-/** Reads the members from the file on disk. Empty if it cannot be read. */
+/** Returns the members in corosync.conf, or none if the file cannot be read. */
 export function readCorosyncNodes({ files }: Pick<Env, 'files'>): readonly CorosyncNode[] {
   return listEntries(files.read(COROSYNC_CONF).text ?? '');
 }
 
-/** `conf`: the text of corosync.conf. */
+/** Parses the text of corosync.conf, and returns the members in its node list. */
 export function listEntries(conf: string): readonly CorosyncNode[] {
   return sectionsIn(parseConf(conf), 'nodelist')
     .flatMap(({ items }) => sectionsIn(items, 'node'))
@@ -85,30 +96,51 @@ export function listEntries(conf: string): readonly CorosyncNode[] {
     }));
 }
 
-/** Begins a comment in a section `node`. Only this comment tells a link that setup has copied from one of a person. */
+/**
+ * The start of the comment in a `node` section that lists the addresses which setup copied from Ganeti.
+ * Nothing else distinguishes those links from an administrator's.
+ */
 const COPIED = '# Addresses in Ganeti at the last gnt-ha setup: ';
 
 function isCopiedNote(item: Item): item is Extract<Item, { kind: 'text' }> {
   return item.kind === 'text' && item.text.startsWith(COPIED);
 }
 
-/** Returns the items of a section `node` with a note of these addresses, in place of an older note. */
+/**
+ * Returns the items of a `node` section with an up-to-date comment that lists the node's addresses in Ganeti.
+ */
 export function noteCopied(items: readonly Item[], inGaneti: readonly string[]): readonly Item[] {
   const text = COPIED + inGaneti.join(' ');
   if (items.find(isCopiedNote)?.text === text) return items;
   return [...items.filter((item) => !isCopiedNote(item)), { kind: 'text', text }];
 }
 
+/** A Corosync link that uses an address which the node no longer has in Ganeti. */
+interface OutdatedLink {
+  /** The name of the setting, such as `ring1_addr`. */
+  readonly key: string;
+  readonly from: string;
+  /** The new address, or undefined if the node has left that network or already has a link in it. */
+  readonly to: string | undefined;
+}
+
 /**
- * Returns the links that setup has copied from Ganeti, and whose address Ganeti no longer has. `inGaneti`: see
- * `addressesOf`. `key` is such as `ring1_addr`. `to` is undefined if the node has lost that network, or has a link in it.
+ * Returns the links that setup has copied from Ganeti, and whose address has since changed there.
+ *
+ * @param inGaneti The node's current addresses, from `addressesOf`.
  */
-export function listOutdatedLinks({ items, addresses }: CorosyncNode, inGaneti: readonly string[]) {
+export function listOutdatedLinks(
+  { items, addresses }: CorosyncNode,
+  inGaneti: readonly string[],
+): OutdatedLink[] {
+  if (inGaneti.length === 0) return [];
+
   const copied = items.find(isCopiedNote)?.text.slice(COPIED.length).split(' ') ?? [];
-  return listLinks(items).flatMap(([key, from]) => {
-    if (!copied.includes(from) || inGaneti.includes(from) || inGaneti.length === 0) return [];
+  const outdated = listLinks(items).filter(([, from]) => copied.includes(from) && !inGaneti.includes(from));
+
+  return outdated.map(([key, from]) => {
     const to = inGaneti[copied.indexOf(from)];
-    return [{ key, from, to: addresses.includes(to ?? '') ? undefined : to }];
+    return { key, from, to: addresses.includes(to ?? '') ? undefined : to };
   });
 }
 

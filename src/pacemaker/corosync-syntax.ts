@@ -6,6 +6,7 @@ export interface Section {
   readonly items: readonly Item[];
 }
 
+/** One element of corosync.conf: a section, a setting, or any other line. */
 export type Item =
   | Section
   | { readonly kind: 'setting'; readonly name: string; readonly value: string }
@@ -20,11 +21,18 @@ export function setting(name: string, value: string | number): Item {
   return { kind: 'setting', name, value: String(value) };
 }
 
-/** Never throws. Empty lines and indentation are dropped. A section that is not closed ends with the file. */
+/**
+ * Parses corosync.conf without ever throwing. Empty lines and indentation are dropped, and an unclosed
+ * section ends with the file.
+ */
 export function parseConf(text: string): readonly Item[] {
   const top: Item[] = [];
   const open: Item[][] = [];
-  for (const line of text.split('\n').flatMap((untrimmed) => untrimmed.trim() || [])) {
+
+  for (const untrimmed of text.split('\n')) {
+    const line = untrimmed.trim();
+    if (line === '') continue;
+
     const items = open.at(-1) ?? top;
     const [, sectionName] = /^(\w+)\s*\{$/.exec(line) ?? [];
     const [, name, value = ''] = /^([\w.]+)\s*:\s*(.*)$/.exec(line) ?? [];
@@ -38,9 +46,11 @@ export function parseConf(text: string): readonly Item[] {
       items.push(name === undefined ? { kind: 'text', text: line } : setting(name, value));
     }
   }
+
   return top;
 }
 
+/** Formats a tree from `parseConf` as the text of corosync.conf. */
 export function formatConf(items: readonly Item[], indent = ''): string {
   const format = (item: Item): string => {
     switch (item.kind) {
@@ -52,6 +62,7 @@ export function formatConf(items: readonly Item[], indent = ''): string {
         return item.text;
     }
   };
+
   return items.map((item) => `${indent}${format(item)}\n`).join('');
 }
 
@@ -62,15 +73,21 @@ export function sectionsIn(items: readonly Item[], name: string): readonly Secti
 
 /** Returns each setting by its path, such as `quorum.two_node`, and each section with an empty value. */
 export function listSettings(items: readonly Item[]): readonly (readonly [path: string, value: string])[] {
-  return items.flatMap((item): readonly (readonly [string, string])[] => {
-    if (item.kind === 'text') return [];
-    if (item.kind === 'setting') return [[item.name, item.value]];
-    const inner = listSettings(item.items).map(([path, value]) => [`${item.name}.${path}`, value] as const);
-    return [[item.name, ''], ...inner];
-  });
+  const settings: [string, string][] = [];
+
+  for (const item of items) {
+    if (item.kind === 'setting') {
+      settings.push([item.name, item.value]);
+    } else if (item.kind === 'section') {
+      settings.push([item.name, '']);
+      for (const [path, value] of listSettings(item.items)) settings.push([`${item.name}.${path}`, value]);
+    }
+  }
+
+  return settings;
 }
 
-/** `path`: such as `totem.token`. Of two equal settings Corosync takes the last one. */
+/** Returns the value at a path such as `totem.token`. As in Corosync, the last of several settings wins. */
 export function readConfValue(items: readonly Item[], path: string): string | undefined {
   return listSettings(items).findLast(([found]) => found === path)?.[1];
 }
@@ -86,13 +103,19 @@ export function changeSection(
   return old === undefined ? [...items, changed] : items.map((item) => (item === old ? changed : item));
 }
 
-/** Sets a value in its place, or at the end. Undefined removes the setting. */
+/**
+ * Returns the items with a setting replaced in place, or appended if it is new. An undefined value removes
+ * it.
+ */
 export function withSetting(
   items: readonly Item[],
   name: string,
   value: string | number | undefined,
 ): readonly Item[] {
   const isOld = (item: Item): boolean => item.kind === 'setting' && item.name === name;
-  const wanted = value === undefined ? [] : [setting(name, value)];
-  return items.some(isOld) ? items.flatMap((item) => (isOld(item) ? wanted : [item])) : [...items, ...wanted];
+  if (value === undefined) return items.filter((item) => !isOld(item));
+
+  const wanted = setting(name, value);
+  if (!items.some(isOld)) return [...items, wanted];
+  return items.map((item) => (isOld(item) ? wanted : item));
 }

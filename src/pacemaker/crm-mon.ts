@@ -9,67 +9,86 @@ import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './tool
 
 /** The state of the whole cluster, from one call of `crm_mon` on this node. */
 export interface ClusterState {
-  /** False also if there is no DC, because quorum is not confirmed then. */
+  /** Whether this partition has quorum. Without a DC quorum is unconfirmed, so the value is false. */
   readonly quorum: boolean;
-  /** Pacemaker's name of the DC. */
+  /** The Pacemaker name of the Designated Controller, if one is elected. */
   readonly dc: string | undefined;
   readonly stonithEnabled: boolean;
-  /** The whole cluster is in maintenance mode. Pacemaker does not even fence then (2.1.5). */
+  /** Whether the whole cluster is in maintenance mode, in which Pacemaker 2.1.5 does not even fence. */
   readonly maintenanceMode: boolean;
-  /** False if the fencer did not answer. Then an empty `fenceEvents` does not mean that no node was fenced. */
+  /**
+   * Whether the fencer answered. If it did not, an empty `fenceEvents` does not mean that no node was fenced.
+   */
   readonly fenceHistoryKnown: boolean;
   readonly nodes: readonly PacemakerNode[];
   readonly fenceEvents: readonly FenceEvent[];
 }
 
+/** A node as `crm_mon` reports it. */
 export interface PacemakerNode {
-  /** Pacemaker's name. It can differ from the Ganeti name: compare the two only with ganeti/names.ts. */
+  /**
+   * The node's name in Pacemaker. It can differ from the Ganeti name, so compare them only with
+   * ganeti/names.ts.
+   */
   readonly name: string;
   readonly id: string;
-  /** `member`, `remote`, `guest`, `ping`, or a new type of a later Pacemaker. */
+  /** The node type: `member`, `remote`, `guest`, `ping`, or one that a later Pacemaker adds. */
   readonly type: string;
-  /** With fencing enabled this means "member of Corosync's membership according to the CIB", not "usable". */
+  /**
+   * Whether Pacemaker lists the node as online. With fencing enabled, that only means that the CIB has it as
+   * a Corosync member, not that it is usable.
+   */
   readonly online: boolean;
-  /** The node is joining, or its Pacemaker was stopped cleanly while Corosync runs. The host is up in both cases. */
+  /**
+   * Whether the node is joining, or runs Corosync after a clean stop of Pacemaker. The host is up in both
+   * cases.
+   */
   readonly pending: boolean;
-  /** Pacemaker wants to fence the node, even if it cannot do so. */
+  /** Whether Pacemaker wants to fence the node, even if it cannot do so. */
   readonly unclean: boolean;
   readonly standby: boolean;
   readonly maintenance: boolean;
   readonly shutdown: boolean;
-  /** False after a clean shutdown, but also after fencing. */
+  /** Whether Pacemaker expects the node to be a member. A clean shutdown and a fencing both clear this. */
   readonly expectedUp: boolean;
-  /** Only for a remote node: it was fenced, and no member has connected to it since. */
+  /**
+   * Whether a remote node was fenced, and no member has connected to it since. Other nodes lack the field.
+   */
   readonly fencedSinceConnected?: boolean;
   /**
-   * crm_mon prints attributes only for online nodes (pe_output.c, node_attribute_list; 2.1.5 and 3.0.2).
-   * `ganeti-name` is known for all nodes, from the configuration on disk.
+   * The node attributes. crm_mon prints them only for online nodes (pe_output.c, node_attribute_list;
+   * Pacemaker 2.1.5 and 3.0.2). `ganeti-name` is known for all nodes, from the CIB on disk.
    */
   readonly attributes: Readonly<Record<string, string>>;
 }
 
+/** An entry of Pacemaker's fencing history. */
 export interface FenceEvent extends FencingAttempt {
   /**
-   * Identifies the event on this host. It does not depend on time zone, daylight saving time or Pacemaker version.
+   * Identifies the event on this host. It does not depend on time zone, daylight saving time or Pacemaker
+   * version.
    */
   readonly id: string;
   /** The fenced node, spelled as in `nodes`. */
   readonly target: string;
-  /** `off`, `reboot`, `on`, or an action of the fence agent. */
+  /** The requested action: `off`, `reboot`, `on`, or another action of the fence agent. */
   readonly action: string;
   readonly origin: string;
   readonly delegate?: string;
-  /** The time as printed. Missing while the fencing is pending. */
+  /** The completion time as crm_mon prints it. A pending fencing has none. */
   readonly completed?: string;
   readonly exitReason?: string;
 }
 
-/** `unavailable`: there was no answer, so nothing is known about any node. */
+/** The result of `queryClusterState`. With `unavailable`, nothing is known about any node. */
 export type ClusterAnswer =
   | { readonly kind: 'ok'; readonly state: ClusterState }
   | { readonly kind: 'unavailable'; readonly message: string };
 
-/** Undefined for an event without target or action, or with an unknown status: it proves nothing. */
+/**
+ * Parses a `fence_event` element. Returns undefined if it has no target, action or known status, and so
+ * proves nothing.
+ */
 function readFenceEvent(element: XmlElement): FenceEvent | undefined {
   const { target, action, client = '', origin = '', delegate, completed } = element.attributes;
   const status = (['success', 'failed', 'pending'] as const).find(
@@ -77,6 +96,7 @@ function readFenceEvent(element: XmlElement): FenceEvent | undefined {
   );
   const exitReason = element.attributes['exit-reason'];
   if (!target || !action || !status) return undefined;
+
   const completedMs = completed === undefined ? undefined : parseCompleted(completed);
   return {
     id: [target, action, origin, client, identityOfTime(completed, completedMs)].join('|'),
@@ -93,8 +113,10 @@ function readFenceEvent(element: XmlElement): FenceEvent | undefined {
 }
 
 /**
- * Uses whole seconds, because Pacemaker 2.1.5 prints no fractions and 3.0 does. A fencer that got the event from
- * another host may not know them either. A pending event has no time yet.
+ * Returns the part of an event's ID that stands for its completion time.
+ *
+ * The part has whole seconds, because Pacemaker 3.0 prints fractions and 2.1.5 does not. A fencer that got
+ * the event from another host may not know them either.
  */
 function identityOfTime(completed: string | undefined, completedMs: number | undefined): string {
   if (completed === undefined) return 'pending';
@@ -102,20 +124,23 @@ function identityOfTime(completed: string | undefined, completedMs: number | und
 }
 
 /**
- * Returns milliseconds since the epoch, or undefined for an unknown form. Examples: `2024-05-01 10:20:30Z`,
- * `2024-05-01 12:20:30 +02:00`, `2024-05-01 10:20:30.123456Z`.
+ * Parses the completion time of a fencing into milliseconds since the epoch, or undefined for an unknown
+ * format.
+ *
+ * Examples: `2024-05-01 10:20:30Z`, `2024-05-01 12:20:30 +02:00`, `2024-05-01 10:20:30.123456Z`.
  */
 export function parseCompleted(text: string): number | undefined {
   const match = /^(\d{4}-\d\d-\d\d)[ T](\d\d:\d\d:\d\d)(\.\d{1,3})?\d* ?(Z|[+-]\d\d:\d\d)$/.exec(text.trim());
   if (match === null) return undefined;
+
   const [, date, time, fraction = '', zone] = match;
   const ms = Date.parse(`${date}T${time}${fraction}${zone}`);
   return Number.isNaN(ms) ? undefined : ms;
 }
 
 /**
- * Asks only for the sections that we read. After `--exclude=all` the section `fencing` must be included by name. With
- * `--fence-history` alone nothing is printed, as if no node was ever fenced (2.1.5).
+ * The arguments that make crm_mon print only the sections that we read. After `--exclude=all`, `fencing` must
+ * be included by name: with `--fence-history` alone, Pacemaker 2.1.5 prints no events at all.
  */
 const ARGS = [...CRM_MON.slice(1), '--include=dc,options,nodes,attributes,fencing', '--fence-history=3'];
 
@@ -124,13 +149,15 @@ const ARGS = [...CRM_MON.slice(1), '--include=dc,options,nodes,attributes,fencin
  * an error such as exit code 102 (not connected), or output that cannot be read.
  */
 export async function queryClusterState(env: Env, timeoutMs: number): Promise<ClusterAnswer> {
-  // UTC, because the id of a fencing event contains the printed time.
+  // crm_mon runs in UTC, because the ID of a fencing event contains the printed time.
   const outcome = await env.run({ program: 'crm_mon', args: ARGS, timeoutMs, env: { TZ: 'UTC' } });
   if (outcome.kind !== 'exited' || outcome.code !== 0) {
     return unavailable(`crm_mon did not report the state of the cluster: ${describeOutcome(outcome)}`);
   }
+
   const answer = await parseClusterState(outcome.stdout, await permanentGanetiNames(env));
   if (answer.kind !== 'ok') return answer;
+
   const state = { ...answer.state, fenceEvents: applyHolds(env, answer.state.fenceEvents) };
   return hasRemoteNodes(answer) ? await addRemoteStatus(env, state, timeoutMs) : { kind: 'ok', state };
 }
@@ -141,12 +168,16 @@ function unavailable(message: string): ClusterAnswer {
 
 function applyHolds(env: Env, events: readonly FenceEvent[]): readonly FenceEvent[] {
   if (events.length === 0) return events;
+
   const holds = readStoredHolds(env);
   const nowMs = env.clock.now();
   return events.flatMap((event) => applyHold(event, holds.get(event.target), nowMs));
 }
 
-/** Remote nodes come and go without a change of Corosync's ring. An unchanged ring then proves nothing. */
+/**
+ * Whether the cluster has Pacemaker Remote nodes. They join and leave without a new Corosync ring, so an
+ * unchanged ring then proves nothing.
+ */
 export function hasRemoteNodes(answer: ClusterAnswer | undefined): boolean {
   return answer?.kind === 'ok' && answer.state.nodes.some(({ type }) => type === 'remote');
 }
@@ -154,31 +185,37 @@ export function hasRemoteNodes(answer: ClusterAnswer | undefined): boolean {
 const STATUS_ARGS = ['--query', '--xpath', '/cib/status/node_state', '--no-children'] as const;
 
 /**
- * Adds what only the status section knows about remote nodes. A fencing sets `node_fenced` to its time, and each new
- * connection sets it to 0 (controld_remote_ra.c, remote_node_up). `in_ccm` is needed because crm_mon shows a dead node
- * as online while a member tries to connect.
+ * Adds what only the status section knows about remote nodes. A fencing sets `node_fenced` to its time, and
+ * each new connection sets it to 0 (controld_remote_ra.c, remote_node_up). `in_ccm` is needed because crm_mon
+ * shows a dead node as online while a member tries to connect.
  */
 async function addRemoteStatus(env: Env, state: ClusterState, timeoutMs: number): Promise<ClusterAnswer> {
   const read = await queryXml(env, ['cibadmin', ...STATUS_ARGS], timeoutMs);
   if (read.kind === 'failed') {
     return unavailable(`the state of the remote nodes is not known: ${read.message}`);
   }
+
   const root = read.value;
   const entries = new Map([root, ...root.children].map(({ attributes }) => [attributes.uname, attributes]));
   const nodes = state.nodes.map((node) => {
     if (node.type !== 'remote') return node;
+
     const { in_ccm: connected, node_fenced: fenced } = entries.get(node.name) ?? {};
-    // Since Pacemaker 2.1.7 `in_ccm` is a time. But 3.0.0 leaves it 0 for a connected node, so `node_fenced` decides.
+    // Since Pacemaker 2.1.7 `in_ccm` is a time. But 3.0.0 leaves it 0 for a connected node, so `node_fenced`
+    // decides.
     const isConnected = connected === '0' ? fenced === '0' : connected === 'true' || Number(connected) > 0;
     const online = node.online && isConnected;
     return { ...node, online, pending: node.pending && online, fencedSinceConnected: Number(fenced) > 0 };
   });
+
   return { kind: 'ok', state: { ...state, nodes } };
 }
 
 /**
- * Reads the XML of `crm_mon --output-as=xml`, from Pacemaker 2.1 and 3.0. `ganetiNames`: the permanent attribute
- * `ganeti-name` by Pacemaker name, which crm_mon does not print for offline nodes.
+ * Parses the output of `crm_mon --output-as=xml` from Pacemaker 2.1 or 3.0.
+ *
+ * @param ganetiNames The permanent attribute `ganeti-name` by Pacemaker name, which crm_mon omits for offline
+ *   nodes.
  */
 export async function parseClusterState(
   xml: string,
@@ -190,18 +227,23 @@ export async function parseClusterState(
   return { kind: 'ok', state: readState(root, ganetiNames) };
 }
 
-/** These four flags decide the node state, so a missing one must not count as false. */
+/**
+ * The flags that determine a node's state. Each is required, because a missing one must not count as false.
+ */
 const STATE_FLAGS = ['online', 'pending', 'unclean', 'expected_up'];
 
-/** Says why no part of the output may be used. */
+/** Returns why the output of crm_mon is unusable, or undefined if it is complete. */
 function findDefect(root: XmlElement | undefined): string | undefined {
   if (root?.name !== 'pacemaker-result') return 'no pacemaker-result element';
+
   const status = childOf(root, 'status')?.attributes;
   if (status?.code !== '0') return `status ${status?.code}: ${status?.message}`;
+
   const nodes = childOf(root, 'nodes');
   if (nodes === undefined || childOf(childOf(root, 'summary'), 'cluster_options') === undefined) {
     return 'the list of nodes or the cluster options are missing';
   }
+
   for (const { attributes } of childrenOf(nodes, 'node')) {
     if (!attributes.name) return 'a node without a name';
     const flag = STATE_FLAGS.find((name) => attributes[name] !== 'true' && attributes[name] !== 'false');
@@ -214,22 +256,28 @@ function readState(root: XmlElement | undefined, ganetiNames: ReadonlyMap<string
   const summary = childOf(root, 'summary');
   const dc = childOf(summary, 'current_dc')?.attributes;
   const options = childOf(summary, 'cluster_options')?.attributes ?? {};
-  const nodes = childOf(root, 'nodes');
-  const attributes = childrenOf(childOf(root, 'node_attributes'), 'node');
   const hasDc = dc?.present === 'true';
-  const known = childrenOf(nodes, 'node').map((node) => readNode(node, attributes, ganetiNames));
-  const listed = known.map(({ name }) => name);
-  // This element is missing if there are no events. If the fencer did not answer, its status is not 0 (st_output.c,
-  // full_history_xml).
+
+  const attributes = childrenOf(childOf(root, 'node_attributes'), 'node');
+  const nodes = childrenOf(childOf(root, 'nodes'), 'node').map((node) =>
+    readNode(node, attributes, ganetiNames),
+  );
+  const listed = nodes.map(({ name }) => name);
+
+  // `fence_history` is missing if there are no events. If the fencer did not answer, its status is not 0
+  // (st_output.c, full_history_xml).
   const history = childOf(root, 'fence_history');
-  const fenceEvents = childrenOf(history, 'fence_event').flatMap((event) => readFenceEvent(event) ?? []);
+  const fenceEvents = childrenOf(history, 'fence_event')
+    .map(readFenceEvent)
+    .filter((event) => event !== undefined);
+
   return {
     quorum: hasDc && dc.with_quorum === 'true',
     dc: hasDc ? dc.name : undefined,
-    // Pacemaker 3.0.2 calls it fencing-enabled, and keeps stonith-enabled as deprecated.
+    // Pacemaker 3.0.2 has renamed stonith-enabled to fencing-enabled, and deprecates the old name.
     stonithEnabled: (options['fencing-enabled'] ?? options['stonith-enabled']) === 'true',
     maintenanceMode: options['maintenance-mode'] === 'true',
-    nodes: known,
+    nodes,
     fenceHistoryKnown: (history?.attributes.status ?? '0') === '0',
     fenceEvents: fenceEvents.map((event) => ({ ...event, target: toListedSpelling(listed, event.target) })),
   };
@@ -241,8 +289,15 @@ function readNode(
   ganetiNames: ReadonlyMap<string, string>,
 ): PacemakerNode {
   const { name = '', id, type, ...flags } = node.attributes;
+
+  const attributeList = attributes.find((element) => element.attributes.name === name);
+  const pairs = childrenOf(attributeList, 'attribute').map((pair) => [
+    pair.attributes.name ?? '',
+    pair.attributes.value ?? '',
+  ]);
   const ganetiName = ganetiNames.get(name);
-  const own = attributes.find((element) => element.attributes.name === name);
+  if (ganetiName !== undefined) pairs.unshift([GANETI_NAME_ATTRIBUTE, ganetiName]);
+
   return {
     name,
     id: id ?? '',
@@ -255,11 +310,6 @@ function readNode(
     standby: flags.standby === 'true',
     maintenance: flags.maintenance === 'true',
     shutdown: flags.shutdown === 'true',
-    attributes: {
-      ...(ganetiName === undefined ? {} : { [GANETI_NAME_ATTRIBUTE]: ganetiName }),
-      ...Object.fromEntries(
-        childrenOf(own, 'attribute').map((pair) => [pair.attributes.name ?? '', pair.attributes.value ?? '']),
-      ),
-    },
+    attributes: Object.fromEntries(pairs),
   };
 }

@@ -7,7 +7,10 @@ import { runTool } from '../env/tools.ts';
 /** Corosync's default for `totem.token`, since 3.1.0. */
 export const DEFAULT_TOKEN_MS = 3_000;
 
-/** Corosync's default before 3.1.0. Busy hosts lost tokens with it, so nothing shorter is offered. */
+/**
+ * The shortest token timeout that we allow. It was Corosync's default before 3.1.0, and busy hosts lost
+ * tokens with it.
+ */
 export const MIN_TOKEN_MS = 1_000;
 
 interface Peer {
@@ -16,30 +19,37 @@ interface Peer {
   readonly links: readonly boolean[];
 }
 
-export type DetectionAnswer =
-  | {
-      readonly kind: 'known';
-      /** From the death of a node until the new membership: token timeout plus consensus timeout. */
-      readonly detectionMs: number;
-      /** The other members that this node reaches. */
-      readonly peers: readonly Peer[];
-    }
-  | Unknown;
+interface DetectionTime {
+  readonly kind: 'known';
+  /** The time from a node's death to the new membership: the token timeout plus the consensus timeout. */
+  readonly detectionMs: number;
+}
+
+interface DetectionWithPeers extends DetectionTime {
+  /** The other members that this node reaches. */
+  readonly peers: readonly Peer[];
+}
+
+/** How soon Corosync detects a dead node, and the state of its links, if Corosync answers. */
+export type DetectionAnswer = DetectionWithPeers | Unknown;
 
 const TIMEOUT_MS = 5_000;
 
-/** The values of `runtime.config.totem` are those in use, with `token_coefficient`: cmap_keys(7). */
-export async function queryDetectionTime(env: Env) {
-  const asked = await runTool(env, ['corosync-cmapctl', 'runtime.config.totem.'], TIMEOUT_MS);
-  if (asked.kind === 'failed') return { kind: 'unknown', message: asked.message } as const;
+/** Asks Corosync how long it takes to detect a dead node. */
+export async function queryDetectionTime(env: Env): Promise<DetectionTime | Unknown> {
+  // `runtime.config.totem` has the values in use, which include `token_coefficient`: see cmap_keys(7).
+  const output = await runTool(env, ['corosync-cmapctl', 'runtime.config.totem.'], TIMEOUT_MS);
+  if (output.kind === 'failed') return { kind: 'unknown', message: output.message };
+
   const read = (name: string): number =>
-    Number(new RegExp(`\\.${name} \\(u32\\) = (\\d+)$`, 'm').exec(asked.value)?.[1]);
+    Number(new RegExp(`\\.${name} \\(u32\\) = (\\d+)$`, 'm').exec(output.value)?.[1]);
   const detectionMs = read('token') + read('consensus');
-  return Number.isNaN(detectionMs)
-    ? ({ kind: 'unknown', message: 'corosync-cmapctl printed no timeouts' } as const)
-    : ({ kind: 'known', detectionMs } as const);
+  if (Number.isNaN(detectionMs)) return { kind: 'unknown', message: 'corosync-cmapctl printed no timeouts' };
+
+  return { kind: 'known', detectionMs };
 }
 
+/** Asks Corosync for its detection time, and for the state of its links to the other members. */
 export async function queryDetection(env: Env): Promise<DetectionAnswer> {
   const [time, links] = await Promise.all([
     queryDetectionTime(env),
@@ -47,10 +57,14 @@ export async function queryDetection(env: Env): Promise<DetectionAnswer> {
   ]);
   if (time.kind === 'unknown') return time;
   if (links.kind === 'failed') return { kind: 'unknown', message: links.message };
+
   return { ...time, peers: parsePeers(links.value) };
 }
 
-/** Each peer has a line `nodeid: 2 reachable`, and then lines such as `LINK: 0 udp (A->B) enabled connected`. */
+/**
+ * Returns the reachable peers in the output of `corosync-cfgtool -n`. Each has a line `nodeid: 2 reachable`,
+ * followed by lines such as `LINK: 0 udp (A->B) enabled connected`.
+ */
 function parsePeers(text: string): readonly Peer[] {
   return text
     .split(/^nodeid: /m)

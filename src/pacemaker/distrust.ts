@@ -1,7 +1,8 @@
 // The record of a fence device that is known to be wrong.
 //
-// The record is a location constraint that bans the device from all members. Pacemaker itself then skips the device,
-// whoever asks for the fencing and whichever node is the master, so no reader of the fencing history needs to know of it.
+// The record is a location constraint that bans the device from all members. Pacemaker itself then skips the
+// device, whoever asks for the fencing and whichever node is the master, so no reader of the fencing history
+// needs to know of it.
 
 import type { Env } from '../env/env.ts';
 import { readText } from '../env/process.ts';
@@ -18,6 +19,7 @@ const FAULT_TEXTS = {
 
 export type DeviceFault = keyof typeof FAULT_TEXTS;
 
+/** The record that a fence device is wrong about a node, and must not be used. */
 export interface Distrust {
   readonly fault: DeviceFault;
   /** Pacemaker's name of the node about which the device is wrong. */
@@ -28,7 +30,9 @@ export interface Distrust {
 
 const PREFIX = 'ganeti-ha-distrust-';
 
-/** Returns the id of the constraint, which holds the whole record. No host name contains two dots in a row. */
+/**
+ * Returns the id of the constraint, which holds the whole record. No host name contains two dots in a row.
+ */
 export function distrustId({ fault, node, device }: Distrust): string {
   return `${PREFIX}${fault}-${node}..${device}`;
 }
@@ -38,13 +42,16 @@ const STORED_ID = new RegExp(
   'g',
 );
 
-/** Reads the records from the configuration on disk. It is not parsed as XML, because monitors come here. */
+/**
+ * Returns the distrusted devices from the CIB on disk. The file is searched as text, because parsing XML is
+ * too slow for a monitor.
+ */
 export function readDistrust(env: Pick<Env, 'files'>): readonly Distrust[] {
   const matches = [...readText(env, CIB_FILE).matchAll(STORED_ID)];
   return matches.map(([, fault, node = '', device = '']) => ({ fault: fault as DeviceFault, node, device }));
 }
 
-/** Returns what is wrong, as a clause for the administrator. */
+/** Describes the fault of a distrusted device, as a clause for the administrator. */
 export function describeDistrust({ fault, node, device }: Distrust): string {
   return `the fence device ${device} ${FAULT_TEXTS[fault]} ${node}`;
 }

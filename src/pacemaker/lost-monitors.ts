@@ -5,13 +5,15 @@ import { childrenOf, parseXml, type XmlElement } from './tools.ts';
 
 const HISTORY_ARGS = ['--query', '--xpath', '/cib/status//lrm_resource[@provider="ganeti"]'] as const;
 
-/** cibadmin found nothing. */
+/** The exit code of cibadmin when a query matches nothing. */
 const NO_SUCH_OBJECT = 105;
 
 /**
- * When a node joins, Pacemaker writes the records of the DC again. It then leaves out the record of a degraded monitor,
- * although that monitor still runs (run, 3.0.0). Such a record says nothing about a lost monitor, so ganeti-maintd
- * also restarts all monitors after each maintenance mode (daemon/cleanup-task.ts).
+ * The `crm-debug-origin` of the operation records that Pacemaker rewrites for the DC when a node joins.
+ *
+ * The rewrite leaves out the record of a degraded monitor, although that monitor still runs (observed with
+ * Pacemaker 3.0.0). Rebuilt records therefore say nothing about lost monitors, and ganeti-maintd also
+ * restarts all monitors after each maintenance mode (daemon/cleanup-task.ts).
  */
 const REBUILT = 'build_active_RAs';
 
@@ -21,22 +23,31 @@ export interface MonitorHistory {
   readonly lost: readonly string[];
   /** Whether a rebuilt record may hide another lost monitor. */
   readonly isDoubtful: boolean;
-  /** By "RESOURCE on NODE": the transition keys of a running monitor, and of the start or probe before it. */
+  /**
+   * The transition keys of each running monitor and of the start or probe before it, by "RESOURCE on NODE".
+   */
   readonly running: ReadonlyMap<string, { readonly start: string; readonly monitor: string }>;
 }
 
 /**
- * Undefined if Pacemaker does not answer. Maintenance mode cancels a monitor and deletes its record, but keeps the
- * record of a degraded result. The scheduler takes that for a running monitor, and never starts a new one.
+ * Returns which monitors of our agents are running or lost, or undefined if Pacemaker does not answer.
+ *
+ * Maintenance mode cancels a monitor and deletes its record, but keeps the record of a degraded result. The
+ * scheduler takes that for a running monitor, and never starts a new one.
  */
 export async function queryMonitorHistory(env: Env, timeoutMs: number): Promise<MonitorHistory | undefined> {
   const outcome = await env.run({ program: 'cibadmin', args: HISTORY_ARGS, timeoutMs });
-  if (outcome.kind === 'exited' && outcome.code === NO_SUCH_OBJECT) return readHistory([]);
-  const root = outcome.kind === 'exited' && outcome.code === 0 ? await parseXml(outcome.stdout) : undefined;
+  if (outcome.kind !== 'exited') return undefined;
+  if (outcome.code === NO_SUCH_OBJECT) return readHistory([]);
+  if (outcome.code !== 0) return undefined;
+
+  const root = await parseXml(outcome.stdout);
   return root && readHistory([root, ...root.children]);
 }
 
-/** Whether a monitor has begun again although its resource has not. The end of a maintenance mode does that. */
+/**
+ * Whether a monitor has begun again although its resource has not. The end of a maintenance mode does that.
+ */
 export function hasRestartedMonitor(before: MonitorHistory['running'], { running }: MonitorHistory): boolean {
   return [...running].some(([name, { start, monitor }]) => {
     const old = before.get(name);
@@ -50,29 +61,38 @@ function readHistory(elements: readonly XmlElement[]): MonitorHistory {
   const lost: string[] = [];
   const running = new Map<string, { start: string; monitor: string }>();
   let isDoubtful = false;
+
   for (const resource of elements) {
     const records = childrenOf(resource, 'lrm_rsc_op').map(({ attributes }) => attributes);
     const name = `${resource.attributes.id} on ${records[0]?.on_node}`;
+
     const degraded = findLastDegraded(records);
     if (degraded?.['crm-debug-origin'] === REBUILT) {
       isDoubtful = true;
     } else if (degraded !== undefined) {
       lost.push(name);
     }
-    const [start, monitor] = [/_last_0$/, /_monitor_[1-9]\d*$/].map(
-      (pattern) => records.find(({ id = '' }) => pattern.test(id))?.['transition-key'],
-    );
+
+    const findKey = (pattern: RegExp): string | undefined =>
+      records.find(({ id = '' }) => pattern.test(id))?.['transition-key'];
+    const start = findKey(/_last_0$/);
+    const monitor = findKey(/_monitor_[1-9]\d*$/);
     if (start !== undefined && monitor !== undefined) running.set(name, { start, monitor });
   }
+
   return { lost: lost.sort(), isDoubtful, running };
 }
 
-/** Returns the record of a degraded monitor, unless another record shows that the monitor runs or is outdated. */
+/**
+ * Returns the record of a degraded monitor, unless another record shows that the monitor runs or is outdated.
+ */
 function findLastDegraded(records: readonly OperationRecord[]): OperationRecord | undefined {
+  // The exit codes 190 and 191 are OCF_DEGRADED and OCF_DEGRADED_PROMOTED.
   const degraded = records.find(
     (record) => record.interval !== '0' && /^19[01]$/.test(record['rc-code'] ?? ''),
   );
   if (degraded === undefined) return undefined;
+
   const isReplaced = records.some(
     (record) =>
       record.id === degraded.operation_key || Number(record['call-id']) > Number(degraded['call-id']),

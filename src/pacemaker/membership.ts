@@ -9,16 +9,18 @@ import { CIB_FILE } from './cib.ts';
 const COROSYNC_STATE_DIR = '/var/lib/corosync';
 
 /**
- * Returns a text that changes with every change of Corosync's membership. Compare it only for equality. It needs no
- * process: Corosync writes `ringid_<nodeid>` for each new ring (exec/main.c, corosync_ring_id_store). Undefined if
- * there is no such file.
+ * Returns a text that changes with every change of Corosync's membership, or undefined if Corosync has stored
+ * no ring.
+ *
+ * Compare the text only for equality. No process is started, because Corosync writes `ringid_<nodeid>` for
+ * each new ring (exec/main.c, corosync_ring_id_store).
  */
 export function ringIdentity(env: Env): string | undefined {
   const parts = ringFiles(env).map(({ name, base64, mtimeMs }) => `${name}:${base64}:${mtimeMs}`);
   return parts.length === 0 ? undefined : parts.join(' ');
 }
 
-/** Milliseconds since Corosync's membership last changed. Infinite if that is not known. */
+/** Returns the time since Corosync's membership last changed, or infinity if that is unknown. */
 export function readRingAgeMs(env: Env): number {
   return Math.min(...ringFiles(env).map(({ mtimeMs }) => Math.abs(env.clock.now() - mtimeMs)));
 }
@@ -29,72 +31,85 @@ export function hasRingChangedWithin(env: Env, durationMs: number): boolean {
 }
 
 /**
- * Returns the ring sequence number. Each new ring adds at least 4 (totemsrp.c:
- * `ring_id.seq = token_ring_id_seq + 4`). So the difference of two values limits how often the membership can have
- * changed in between. Undefined if there is no file, or if it is unclear which file is the newest.
+ * Returns Corosync's ring sequence number, or undefined if its current ring file cannot be identified.
+ *
+ * Each new ring adds at least 4 (totemsrp.c: `ring_id.seq = token_ring_id_seq + 4`), so the difference of two
+ * values limits how often the membership can have changed in between.
  */
 export function ringSequence(env: Env): number | undefined {
   const [file, next] = ringFiles(env).toSorted((first, second) => second.mtimeMs - first.mtimeMs);
   if (file === undefined) return undefined;
-  // Corosync writes the newest file. Older files are from before a change of the node ids. The newest file is unclear
-  // if two have the same time, or if the clock was set back.
-  if (next !== undefined && (next.mtimeMs === file.mtimeMs || file.mtimeMs > env.clock.now())) {
-    return undefined;
-  }
+
+  // Corosync writes the newest file. Older files are from before a change of the node ids. The newest file is
+  // unclear if two have the same time, or if the clock was set back.
+  const isNewestUnclear =
+    next !== undefined && (next.mtimeMs === file.mtimeMs || file.mtimeMs > env.clock.now());
+  if (isNewestUnclear) return undefined;
+
   const bytes = Buffer.from(file.base64, 'base64');
-  // A uint64 in the byte order of the host. All platforms that run Ganeti and Node.js are little-endian.
+  // The file holds a uint64 in host byte order. All platforms that run Ganeti and Node.js are little-endian.
   return bytes.length === 8 ? Number(bytes.readBigUInt64LE(0)) : undefined;
 }
 
 /**
- * Returns a text that changes with every change of the cluster's configuration. Undefined if Pacemaker was never
- * configured.
+ * Returns a text that changes with every change of Pacemaker's configuration, or undefined if there is no CIB
+ * on disk.
  */
 export function cibIdentity(env: Env): string | undefined {
   const stat = env.files.stat(CIB_FILE);
   return stat.kind === 'file' ? `${stat.size}:${stat.mtimeMs}` : undefined;
 }
 
-function ringFiles(env: Env) {
-  return env.files
-    .list(COROSYNC_STATE_DIR)
-    .filter((name) => name.startsWith('ringid_'))
-    .flatMap((name) => {
-      const content = env.files.readBase64(`${COROSYNC_STATE_DIR}/${name}`);
-      return content.kind === 'text' ? [{ name, base64: content.text, mtimeMs: content.mtimeMs }] : [];
-    });
+interface RingFile {
+  readonly name: string;
+  readonly base64: string;
+  readonly mtimeMs: number;
+}
+
+function ringFiles(env: Env): readonly RingFile[] {
+  const names = env.files.list(COROSYNC_STATE_DIR).filter((name) => name.startsWith('ringid_'));
+
+  const files: RingFile[] = [];
+  for (const name of names) {
+    const content = env.files.readBase64(`${COROSYNC_STATE_DIR}/${name}`);
+    if (content.kind === 'text') files.push({ name, base64: content.text, mtimeMs: content.mtimeMs });
+  }
+  return files;
 }
 
 /**
- * Returns the current members of Corosync's membership by Pacemaker name, from `crm_node --list`. A node with running
- * Corosync is a member even if its Pacemaker is stopped: the host is up.
+ * Returns the current members of Corosync's membership by Pacemaker name, from `crm_node --list`. A node with
+ * running Corosync is a member even if its Pacemaker is stopped: the host is up.
  */
 export async function corosyncMembers(env: Env, timeoutMs: number): Promise<Result<readonly string[]>> {
   const listed = await runTool(env, ['crm_node', '--list'], timeoutMs);
   if (listed.kind === 'failed') return listed;
+
   const value = parseNodeList(listed.value) ?? [];
   // crm_node has answered, so at least this node is a member. A list without members is invalid.
   return value.length === 0 ? failure('crm_node --list printed no list of nodes') : { kind: 'ok', value };
 }
 
-/** Reads lines of the form `ID NAME STATE`, with the states `member` and `lost`. Undefined for any other form. */
+/**
+ * Returns the members in the output of `crm_node --list`, or undefined unless all lines have the form
+ * `ID NAME [member|lost]`.
+ */
 export function parseNodeList(text: string): readonly string[] | undefined {
   const members: string[] = [];
   for (const line of text.split('\n').filter((candidate) => candidate.trim() !== '')) {
     const [id, name, state, ...rest] = line.trim().split(/\s+/);
-    if (id === undefined || name === undefined || !/^\d+$/.test(id) || rest.length > 0) return undefined;
-    if (state === 'member') {
-      members.push(name);
-    }
-    // Without a state: a Pacemaker Remote node, or a node that was never in this membership.
-    else if (state !== undefined && state !== 'lost') {
-      return undefined;
-    }
+    const isWellFormed = id !== undefined && name !== undefined && /^\d+$/.test(id) && rest.length === 0;
+    // A Pacemaker Remote node has no state, and neither has a node that was never in this membership.
+    const isKnownState = state === undefined || state === 'member' || state === 'lost';
+    if (!isWellFormed || !isKnownState) return undefined;
+
+    if (state === 'member') members.push(name);
   }
+
   return members;
 }
 
-/** CRM_EX_QUORUM. Pacemaker 2.1.5 exits with it when it prints "0". */
+/** The exit code (CRM_EX_QUORUM) with which `crm_node -q` of Pacemaker 2.1.5 reports "0". */
 const EXIT_WITHOUT_QUORUM = 106;
 
 export type QuorumAnswer =
@@ -102,12 +117,13 @@ export type QuorumAnswer =
   | { readonly kind: 'unavailable'; readonly message: string };
 
 /**
- * Whether this partition has quorum, from `crm_node -q` (1 or 0). This asks the cluster layer itself, because the CIB
- * may be outdated. It also costs only a quarter of `crm_mon`.
+ * Whether this partition has quorum, from `crm_node -q` (1 or 0). This asks the cluster layer itself, because
+ * the CIB may be outdated. It also costs only a quarter of `crm_mon`.
  */
 export async function queryQuorum(env: Env, timeoutMs: number): Promise<QuorumAnswer> {
   const outcome = await env.run({ program: 'crm_node', args: ['-q'], timeoutMs });
   if (outcome.kind !== 'exited') return { kind: 'unavailable', message: `crm_node -q: ${outcome.kind}` };
+
   const output = outcome.stdout.trim();
   const isAnswer = outcome.code === 0 && (output === '1' || output === '0');
   if (isAnswer || (outcome.code === EXIT_WITHOUT_QUORUM && output === '0')) {

@@ -1,4 +1,5 @@
-// Asks the running Corosync for its votes. Its file does not say whether a quorum device votes.
+// Asks the running Corosync for its votes, because corosync.conf cannot say whether a quorum device is
+// voting.
 
 import type { Unknown } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
@@ -6,11 +7,11 @@ import { describeOutcome } from '../env/tools.ts';
 
 export interface QuorumVotes {
   readonly kind: 'known';
-  /** The votes in this partition now, with that of a quorum device. */
+  /** The current number of votes in this partition, including that of a quorum device. */
   readonly total: number;
-  /** A partition with so many votes has quorum. */
+  /** The number of votes that a partition needs for quorum. */
   readonly needed: number;
-  /** Key: ID of the node, as in Pacemaker. It has only the nodes in this partition. */
+  /** The votes of each node in this partition, by node ID as in Pacemaker. */
   readonly byNode: ReadonlyMap<string, number>;
 }
 
@@ -18,22 +19,26 @@ export type VotesAnswer = QuorumVotes | Unknown;
 
 export const COROSYNC_TIMEOUT_MS = 5_000;
 
-/** `-i` prints addresses, so that no name is looked up. Without quorum the exit code is 2. */
+/** Asks Corosync how many votes this partition has, and how many it needs. */
 export async function queryVotes(env: Env): Promise<VotesAnswer> {
+  // `-i` prints addresses, which avoids name lookups. The exit code is ignored, because it is 2 without
+  // quorum.
   const outcome = await env.run({
     program: 'corosync-quorumtool',
     args: ['-s', '-i'],
     timeoutMs: COROSYNC_TIMEOUT_MS,
   });
   const text = outcome.kind === 'exited' ? outcome.stdout : '';
-  const [total, needed] = ['Total votes', 'Quorum'].map((name) =>
-    Number(new RegExp(`^${name}: +(\\d+)`, 'm').exec(text)?.[1]),
-  );
-  // The quorum device has the ID 0.
+
+  const readCount = (label: string): number => Number(new RegExp(`^${label}: +(\\d+)`, 'm').exec(text)?.[1]);
+  const total = readCount('Total votes');
+  const needed = readCount('Quorum');
+  // The pattern skips the quorum device, which has the ID 0.
   const rows = [...text.matchAll(/^ +([1-9]\d*) +(\d+) /gm)];
-  if (total === undefined || needed === undefined || Number.isNaN(total + needed) || rows.length === 0) {
+  if (Number.isNaN(total + needed) || rows.length === 0) {
     return { kind: 'unknown', message: `corosync-quorumtool: ${describeOutcome(outcome)}` };
   }
+
   return {
     kind: 'known',
     total,

@@ -7,13 +7,17 @@ import { runTool } from '../env/tools.ts';
 import { type AgentInstance, findPacemakerMasters } from './cib.ts';
 import type { PacemakerNode } from './crm-mon.ts';
 
-/** The cluster after all actions of the scheduler have succeeded. Names are Pacemaker's. */
+/**
+ * The predicted state of the cluster after all of the scheduler's actions. Nodes have their Pacemaker names.
+ */
 export interface Schedule {
   readonly kind: 'known';
   readonly fenced: readonly string[];
-  /** Where the master role runs. A failed node is still among them if nothing stops the role there. */
+  /**
+   * The nodes that run the master role. A failed node is still among them if nothing stops the role there.
+   */
   readonly masters: readonly string[];
-  /** Where `ganeti-node` runs. */
+  /** The nodes that run `ganeti-node`. */
   readonly withNodeRole: readonly string[];
 }
 
@@ -21,12 +25,15 @@ export type ScheduleAnswer = Schedule | Unknown;
 
 const TIMEOUT_MS = 10_000;
 
-/** Each remote node that fails needs a program that reads the whole configuration. */
+/**
+ * How many `crm_resource --locate` calls run at once. Each failed remote node needs one, which reads the
+ * whole CIB.
+ */
 const LOCATE_AT_ONCE = 4;
 
 /**
- * Runs crm_simulate(8) on a copy of the live configuration, which it never changes. It does not count votes, so the
- * caller says whether there is quorum.
+ * Predicts what Pacemaker would do if the given nodes failed, by running crm_simulate(8) on a copy of the
+ * live CIB. The tool does not count votes, so the caller says whether quorum remains.
  */
 export async function querySchedule(
   env: Env,
@@ -36,28 +43,21 @@ export async function querySchedule(
 ): Promise<ScheduleAnswer> {
   const failures = await mapLimited(failed, LOCATE_AT_ONCE, (node) => formatFailure(env, node));
   const args = ['--live-check', '--simulate', `--quorum=${hasQuorum}`, ...failures];
+
   const ran = await runTool(env, ['crm_simulate', ...args], TIMEOUT_MS);
   if (ran.kind === 'failed') return { kind: 'unknown', message: ran.message };
   return parseSchedule(ran.value, agents) ?? { kind: 'unknown', message: 'crm_simulate printed no result' };
 }
 
-/** Reads the text, because the XML of Pacemaker 3.0.0 ends after the first failure. Undefined for another form. */
+/**
+ * Parses the text output of crm_simulate, or returns undefined for an unknown format. The XML output is
+ * unusable, because in Pacemaker 3.0.0 it ends after the first failure.
+ */
 export function parseSchedule(text: string, agents: readonly AgentInstance[]): Schedule | undefined {
   const [plan = '', revised] = text.split(/^Revised Cluster Status:$/im);
   if (revised === undefined) return undefined;
-  const instances: AgentInstance[] = [];
-  let inClone: readonly AgentInstance[] = [];
-  for (const line of revised.split('\n')) {
-    const [, clone] = /\* Clone Set: (\S+) /.exec(line) ?? [];
-    if (clone !== undefined) inClone = agents.filter(({ containers }) => containers.includes(clone));
-    // A clone lists its nodes for each role. All other resources have a line for each instance.
-    const [, listed = '', list] = /\* (Started|Promoted|Master)s?: \[ (.*) \]/.exec(line) ?? [];
-    const [, type, role = listed, node] = /\(ocf:+ganeti:([\w-]+)\):\s+(\w+) (\S+)/.exec(line) ?? [];
-    const nodes = (list ?? node)?.split(' ') ?? [];
-    for (const agent of list === undefined ? agents.filter((known) => known.type === type) : inClone) {
-      instances.push({ ...agent, role, nodes });
-    }
-  }
+
+  const instances = parseRevisedStatus(revised, agents);
   const started = instances.filter(({ type, role }) => type === 'ganeti-node' && role === 'Started');
   return {
     kind: 'known',
@@ -67,20 +67,45 @@ export function parseSchedule(text: string, agents: readonly AgentInstance[]): S
   };
 }
 
-/** A remote node has no membership. Its failure is a failed monitor of its connection, on the member that has it. */
+/** Returns our agents with the roles and nodes that crm_simulate's "Revised Cluster Status" gives them. */
+function parseRevisedStatus(text: string, agents: readonly AgentInstance[]): readonly AgentInstance[] {
+  const instances: AgentInstance[] = [];
+  let inClone: readonly AgentInstance[] = [];
+
+  for (const line of text.split('\n')) {
+    const [, clone] = /\* Clone Set: (\S+) /.exec(line) ?? [];
+    if (clone !== undefined) inClone = agents.filter(({ containers }) => containers.includes(clone));
+
+    // A clone lists its nodes for each role. All other resources have a line for each instance.
+    const [, cloneRole = '', cloneNodes] = /\* (Started|Promoted|Master)s?: \[ (.*) \]/.exec(line) ?? [];
+    const [, type, role = cloneRole, node] = /\(ocf:+ganeti:([\w-]+)\):\s+(\w+) (\S+)/.exec(line) ?? [];
+
+    const nodes = (cloneNodes ?? node)?.split(' ') ?? [];
+    const described = cloneNodes === undefined ? agents.filter((agent) => agent.type === type) : inClone;
+    for (const agent of described) instances.push({ ...agent, role, nodes });
+  }
+
+  return instances;
+}
+
+/** Returns the argument that makes crm_simulate fail a node. */
 async function formatFailure(
   env: Env,
   { name, type }: Pick<PacemakerNode, 'name' | 'type'>,
 ): Promise<string> {
   if (type !== 'remote') return `--node-fail=${name}`;
+
+  // A remote node has no membership. It fails through the monitor of its connection, on the member that hosts
+  // that connection.
   const args = ['--locate', '--quiet', '--resource', name];
   const outcome = await env.run({ program: 'crm_resource', args, timeoutMs: TIMEOUT_MS });
-  return `--op-inject=${name}_monitor_10000@${outcome.kind === 'exited' ? outcome.stdout.trim() : ''}=1`;
+  const member = outcome.kind === 'exited' ? outcome.stdout.trim() : '';
+  return `--op-inject=${name}_monitor_10000@${member}=1`;
 }
 
 const CONTROLLER_TIMEOUT_MS = 30_000;
 
-/** Whether Pacemaker starts, stops and fences nothing now. False also if it does not answer. */
+/** Whether Pacemaker is not starting, stopping or fencing anything. Returns false if it does not answer. */
 export async function isPacemakerIdle(env: Env): Promise<boolean> {
   const lookup = await runTool(env, ['crmadmin', '--quiet', '--dc_lookup'], CONTROLLER_TIMEOUT_MS);
   const dc = lookup.value?.trim();

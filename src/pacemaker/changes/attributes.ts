@@ -18,21 +18,21 @@ export function setNodeMark(
 }
 
 /**
- * Sets a transient attribute of this node. The attribute manager answers at once, without waiting for the CIB or a
- * transition. Call it only for a real change: each write can abort a transition.
+ * Sets a transient attribute of this node. The attribute manager answers at once, without waiting for the CIB
+ * or a transition. Call it only for a real change: each write can abort a transition.
  */
 export function setNodeAttribute(env: Env, name: string, value: string): Promise<Attempt> {
   return updateAttribute(env, name, ['--update', value]);
 }
 
-/** Sets a transient attribute of another node. `node`: its name in Pacemaker. */
+/** Sets a transient attribute of another node, given by its Pacemaker name. */
 export async function setAttributeOf(env: Env, node: string, name: string, value: string): Promise<Attempt> {
   return await updateAttribute(env, name, ['--update', value, '--node', node]);
 }
 
 /**
- * Sets a transient attribute of a node that may be a remote node. `attrd_updater` cannot say that it is one, and
- * Pacemaker 3.0.0 then never writes the value: "node's UUID is unknown". `node`: its name in Pacemaker.
+ * Sets a transient attribute of a member or a remote node, given by its Pacemaker name. `attrd_updater`
+ * cannot flag a node as remote, and Pacemaker 3.0.0 then never writes the value: "node's UUID is unknown".
  */
 export async function setAttributeOfAny(
   env: Env,
@@ -40,15 +40,21 @@ export async function setAttributeOfAny(
   name: string,
   value: string,
 ): Promise<Attempt> {
-  return refuseForeignAttribute(name) ?? (await setTransientAttribute(env, node, name, value));
+  const refusal = refuseForeignAttribute(name);
+  if (refusal !== undefined) return refusal;
+
+  return await setTransientAttribute(env, node, name, value);
 }
 
-/** Puts a node into a standby that ends when it leaves the cluster. `node`: its name in Pacemaker. */
+/** Puts a node, given by its Pacemaker name, into a standby that ends when it leaves the cluster. */
 export function setTransientStandby(env: Env, node: string): Promise<Attempt> {
   return setTransientAttribute(env, node, 'standby', 'on');
 }
 
-/** Refuses all but our own attributes and promotion scores. Others, such as `terminate`, can have a node fenced. */
+/**
+ * Refuses all but our own attributes and promotion scores. Others, such as `terminate`, can have a node
+ * fenced.
+ */
 function refuseForeignAttribute(name: string): Attempt | undefined {
   if (/^(ganeti|master)-/.test(name)) return undefined;
   return failure(`the node attribute "${name}" does not belong to ganeti-ha and was not changed`);
@@ -59,31 +65,42 @@ function setTransientAttribute(env: Env, node: string, name: string, value: stri
   return change(env, `the node attribute ${name}`, ['crm_attribute', ...args]);
 }
 
-/** Deletes a transient attribute of a node. Succeeds also if it is not set. `node`: its name in Pacemaker. */
+/** Deletes a transient attribute of a node, given by its Pacemaker name. An unset attribute is no error. */
 export function deleteAttributeOf(env: Env, node: string, name: string): Promise<Attempt> {
   return updateAttribute(env, name, ['--delete', '--node', node]);
 }
 
 async function updateAttribute(env: Env, name: string, args: string[]): Promise<Attempt> {
+  const refusal = refuseForeignAttribute(name);
+  if (refusal !== undefined) return refusal;
+
   const words = ['attrd_updater', '--name', name, ...args] as const;
-  return (
-    refuseForeignAttribute(name) ?? (await change(env, `the node attribute ${name}`, words, ATTRD_TIMEOUT_MS))
-  );
+  return await change(env, `the node attribute ${name}`, words, ATTRD_TIMEOUT_MS);
 }
 
-/** Refuses an empty name or value. Without a node name, crm_attribute would change an option of the whole cluster. */
-async function change(env: Env, subject: string, words: CommandLine, timeoutMs = CRM_TIMEOUT_MS) {
+/**
+ * Runs a command that changes `subject`, unless an argument is empty. Without a node name, crm_attribute
+ * would change a cluster-wide option.
+ */
+async function change(
+  env: Env,
+  subject: string,
+  words: CommandLine,
+  timeoutMs = CRM_TIMEOUT_MS,
+): Promise<Attempt> {
   const notDone = `${subject} was not changed`;
-  if (words.some((word) => /^(--\w+=)?\s*$/.test(word))) {
-    return failure(`${notDone}: the name of the node or resource is not known`);
-  }
+  const hasEmptyArgument = words.some((word) => /^(--\w+=)?\s*$/.test(word));
+  if (hasEmptyArgument) return failure(`${notDone}: the name of the node or resource is not known`);
+
   return toAttempt(await runTool(env, words, timeoutMs), notDone);
 }
 
 /**
- * Sets the promotion score of a resource on a node. Pacemaker deletes the score when the node leaves the cluster. The
- * attribute manager answers at once. `node`: its name in Pacemaker. Undefined deletes the score, so that Pacemaker does
- * not promote the resource on this node. That succeeds also if there is no score.
+ * Sets the promotion score of a resource on a node. The attribute manager answers at once, and Pacemaker
+ * deletes the score when the node leaves the cluster.
+ *
+ * @param node The node's name in Pacemaker.
+ * @param score The new score, or undefined to delete any score, so that the resource is not promoted there.
  */
 export async function setPromotionScore(
   env: Env,
@@ -98,15 +115,18 @@ export async function setPromotionScore(
 }
 
 /**
- * Puts a node into standby, or ends that. Standby is a permanent attribute, as `pcs node standby` sets it. `node`: its
- * name in Pacemaker.
+ * Puts a node, given by its Pacemaker name, into standby or takes it out. The attribute is permanent, as with
+ * `pcs node standby`.
  */
 export function setStandby(env: Env, node: string, isStandby: boolean): Promise<Attempt> {
-  const args = [`--node=${node}`, '--name=standby', ...(isStandby ? ['--update=on'] : ['--delete'])];
+  const args = [`--node=${node}`, '--name=standby', isStandby ? '--update=on' : '--delete'];
   return change(env, `the standby of ${node}`, ['crm_attribute', ...args]);
 }
 
-/** Tells Pacemaker to connect to a remote node, or to end the connection. The connection has the name of its node. */
+/**
+ * Tells Pacemaker to connect to a remote node, or to end the connection. The connection has the name of its
+ * node.
+ */
 export function setConnection(env: Env, node: string, isWanted: boolean): Promise<Attempt> {
   const args = isWanted ? ['-d', 'target-role'] : ['-p', 'target-role', '-v', 'Stopped'];
   const words = ['crm_resource', '-r', node, '--meta', ...args] as const;

@@ -1,4 +1,4 @@
-// Makes Pacemaker forget failures whose cause has passed, and ends settings that hold it back.
+// Clears resolved failures in Pacemaker, and undoes settings that keep it from working.
 
 import { type Attempt, toAttempt } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
@@ -8,18 +8,22 @@ import { deleteProperty, setProperty } from './properties.ts';
 
 const TIMEOUT_MS = 30_000;
 
-/** Returns what the program prints. Undefined if it has failed. */
+/** Runs a program, and returns its output, or undefined if it fails. */
 async function outputOf(env: Env, ...words: CommandLine): Promise<string | undefined> {
   return (await runTool(env, words, TIMEOUT_MS)).value;
 }
 
 /**
- * Pacemaker then probes the resources again on each node where they have failed. One that runs is not restarted. Does
- * nothing while Pacemaker acts: see `forgetFailedStarts`. Returns whether it was done.
+ * Runs `crm_resource --cleanup` for each resource, and returns whether all cleanups succeeded.
+ *
+ * Pacemaker then probes the resources again where they have failed, and restarts none that is running.
+ * Nothing is done unless Pacemaker is idle: `forgetFailedStarts` explains the danger.
  */
 export async function cleanUpResources(env: Env, ids: readonly string[], node?: string): Promise<boolean> {
+  const isIdle = await isPacemakerIdle(env);
+  if (!isIdle) return false;
+
   const where = node === undefined ? [] : ['--node', node];
-  if (!(await isPacemakerIdle(env))) return false;
   const outputs = await Promise.all(
     ids.map((id) => outputOf(env, 'crm_resource', '--cleanup', ...where, '--resource', id)),
   );
@@ -27,9 +31,12 @@ export async function cleanUpResources(env: Env, ids: readonly string[], node?: 
 }
 
 /**
- * Lets a resource start again on the nodes where its start has failed. This removes only the fail counts. A cleanup also
- * deletes the resource from each node's executor, while the scheduler already starts it there. That has ended
- * pacemaker-controld on a healthy node (seen with 3.0.0: "Could not initiate start action ... No such device").
+ * Deletes the fail counts that keep a resource from starting on the given nodes, and returns whether any
+ * deletion worked.
+ *
+ * A full cleanup would also delete the resource from each node's executor while the scheduler is already
+ * starting it there. That race has crashed pacemaker-controld on a healthy node (observed with Pacemaker
+ * 3.0.0: "Could not initiate start action ... No such device").
  */
 export async function forgetFailedStarts(env: Env, id: string, nodes: readonly string[]): Promise<boolean> {
   const outputs = await Promise.all(
@@ -40,25 +47,29 @@ export async function forgetFailedStarts(env: Env, id: string, nodes: readonly s
   return outputs.some((output) => output !== undefined);
 }
 
-/** Like `forgetFailedStarts`, for the failures of all actions on one node. */
+/** Deletes the fail counts of all actions of a resource on one node, without a full cleanup. */
 export async function forgetFailCounts(env: Env, id: string, node: string): Promise<void> {
   const pattern = `--pattern=^fail-count-${id}#`;
   await outputOf(env, 'crm_attribute', `--node=${node}`, '--lifetime=reboot', pattern, '--delete');
 }
 
+/** Runs a prepared command that changes Pacemaker's configuration. */
 export async function applyChange(env: Env, change: CommandLine): Promise<Attempt> {
   return toAttempt(await runTool(env, change, TIMEOUT_MS));
 }
 
+/** Sets the target role of a resource to `Started`, and returns whether that worked. */
 export async function enableResource(env: Env, id: string): Promise<boolean> {
   const args = ['--resource', id, '--meta', '--set-parameter', 'target-role', '--parameter-value', 'Started'];
   return (await outputOf(env, 'crm_resource', ...args)) !== undefined;
 }
 
 /**
- * After one failed write, Pacemaker no longer stores its configuration on this node, and all our readers of that file
- * see an old state. SIGPIPE enables the writes again (daemons/based, cib_enable_writes), and a changed property causes
- * one. `cibadmin --bump` does not (run, 2.1.5).
+ * Makes Pacemaker write the CIB to this node's disk again.
+ *
+ * After one failed write Pacemaker stops writing the file, and all our readers of it see an old state.
+ * SIGPIPE enables the writes again (daemons/based, cib_enable_writes), and changing a property triggers one.
+ * `cibadmin --bump` does not (observed with Pacemaker 2.1.5).
  * Scenario: `a-master-whose-disk-was-full-needs-only-one-power-cycle`.
  */
 export async function resumeCibWrites(env: Env): Promise<void> {

@@ -9,12 +9,13 @@ import { deleteElement } from '../tools.ts';
 
 const TIMEOUT_MS = 10_000;
 
-/** Bans the device from all members. Succeeds also if the record exists. */
+/** Bans a fence device from all members. An existing ban is no error. */
 export async function storeDistrust(env: Env, record: Distrust): Promise<Attempt> {
   const id = escapeXml(distrustId(record));
 
-  // A pattern, unlike a reference, does not prevent the deletion of the device. Pacemaker's wait for a watchdog cannot
-  // be banned, and a ban of a resource `watchdog` would extend that wait to all nodes. See `distrustWatchdog` instead.
+  // A pattern, unlike a reference, does not prevent the deletion of the device. Pacemaker's wait for a
+  // watchdog cannot be banned, and a ban of a resource `watchdog` would extend that wait to all nodes. See
+  // `distrustWatchdog` instead.
   const pattern = record.fault === 'no-reset' ? '^$' : `^${record.device.replaceAll('.', '[.]')}$`;
   const everywhere = `<expression id="expression-${id}" attribute="#uname" operation="defined"/>`;
   const rule = `<rule id="rule-${id}" score="-INFINITY">${everywhere}</rule>`;
@@ -25,7 +26,7 @@ export async function storeDistrust(env: Env, record: Distrust): Promise<Attempt
   );
 }
 
-/** Lets Pacemaker use the device again, unless it has another record. */
+/** Deletes one ban of a fence device. Pacemaker uses the device again unless another ban remains. */
 export async function deleteDistrust(env: Env, record: Distrust): Promise<Attempt> {
   return toAttempt(await runTool(env, deleteElement('rsc_location', distrustId(record)), TIMEOUT_MS));
 }

@@ -7,10 +7,10 @@ import { hasTwoNode } from '../corosync-conf.ts';
 import { type Requester, TAG_PREFIX } from '../fencing.ts';
 import { COROSYNC_TIMEOUT_MS } from '../quorum.ts';
 
-/** Longer than the 120 s that stonith_admin gives a device. */
+/** The timeout for switching a node's power. It exceeds the 120 s that stonith_admin gives a device. */
 const POWER_TIMEOUT_MS = 300_000;
 
-/** Lets Pacemaker switch a node with its fence device. `node`: its name in Pacemaker. */
+/** Asks Pacemaker to switch a node, given by its Pacemaker name, on or off with its fence device. */
 export async function switchPower(
   env: Env,
   node: string,
@@ -23,7 +23,10 @@ export async function switchPower(
 
 const CONFIRM_TIMEOUT_MS = 30_000;
 
-/** Tells Pacemaker that this node is off, or has been. That counts as a fencing, also while fencing is off. */
+/**
+ * Tells Pacemaker that a node is or has been off. The node then counts as fenced, even if fencing is
+ * disabled.
+ */
 export function confirmPowerOff(env: Env, node: string, by: 'recover' | 'powercycle'): Promise<Attempt> {
   return askFencer(env, ['--confirm', node], by, CONFIRM_TIMEOUT_MS);
 }
@@ -33,11 +36,15 @@ async function askFencer(env: Env, order: string[], by: Requester, timeoutMs: nu
 }
 
 /**
- * With `two_node`, a node that has booted alone has no quorum until it has seen the other one (votequorum(5),
- * `wait_for_all`). Call this only when that node is proven off. Does nothing in other clusters.
+ * Gives this node quorum in a two-node cluster, and does nothing in other clusters. Call it only when the
+ * other node is proven to be off.
+ *
+ * With `two_node`, a node that has booted alone has no quorum until it has seen its peer (votequorum(5),
+ * `wait_for_all`).
  */
 export async function stopWaitingForSecondNode(env: Env): Promise<Attempt> {
   if (!hasTwoNode(env)) return DONE;
+
   const args = ['-s', 'quorum.cancel_wait_for_all', 'u8', '1'];
   const set = await runTool(env, ['corosync-cmapctl', ...args], COROSYNC_TIMEOUT_MS);
   if (set.kind === 'ok') return DONE;

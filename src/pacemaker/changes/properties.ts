@@ -13,16 +13,18 @@ export async function setProperties(
 ): Promise<Attempt> {
   const wrong = properties.find(([name, value]) => !isOwnName(name) || !/^[\w .:+/-]*$/.test(value));
   if (wrong !== undefined) return failure(`the cluster property "${wrong[0]}" cannot be stored`);
-  // crm_attribute makes the same ids.
+
+  // The IDs match those that crm_attribute generates.
   const pairs = properties.map(
     ([name, value]) => `<nvpair id="${PROPERTY_SET_ID}-${name}" name="${name}" value="${value}"/>`,
   );
   const input = `<crm_config><cluster_property_set id="${PROPERTY_SET_ID}">${pairs.join('')}</cluster_property_set></crm_config>`;
+
   const args = ['--modify', '--scope', 'crm_config', '--xml-pipe'];
   return await changeCib(env, args, timeoutMs, input);
 }
 
-/** Deletes several properties in one change. Succeeds also if they are not set. */
+/** Deletes several of our cluster properties in one change. An unset property is no error. */
 export async function deleteProperties(
   env: Env,
   names: readonly string[],
@@ -30,15 +32,18 @@ export async function deleteProperties(
 ): Promise<Attempt> {
   const tests = names.filter(isOwnName).map((name) => `@name='${name}'`);
   if (tests.length === 0) return DONE;
+
   const xpath = `//cluster_property_set[@id='${PROPERTY_SET_ID}']/nvpair[${tests.join(' or ')}]`;
   const args = ['--delete-all', '--force', '--xpath', xpath];
   return await changeCib(env, args, timeoutMs);
 }
 
 /**
- * Makes this copy of the CIB win over those of all nodes that are not in this partition: Pacemaker compares
- * `admin_epoch` first, and never changes it by itself. `ring`: Corosync's ring sequence number. Each later partition
- * with quorum has a higher one, so it wins even if this change ends up in a minority.
+ * Makes this partition's CIB win over the copies of all nodes outside it. Pacemaker compares `admin_epoch`
+ * first, and never changes it by itself.
+ *
+ * @param ring Corosync's ring sequence number. Each later partition with quorum has a higher one, and so wins
+ *   even if this change ends up in a minority.
  */
 export async function raiseAdminEpoch(
   env: Env,
@@ -47,10 +52,13 @@ export async function raiseAdminEpoch(
 ): Promise<Attempt> {
   const read = await runTool(env, ['cibadmin', '--query', '--no-children'], timeoutMs);
   if (read.kind === 'failed') return read;
+
   const found = / admin_epoch="(\d+)"/.exec(read.value)?.[1];
   if (found === undefined) return failure('cibadmin printed no admin_epoch');
   if (Number(found) === ring) return DONE;
-  const args = ['--modify', '--xml-text', `<cib admin_epoch="${Math.max(Number(found) + 1, ring ?? 0)}"/>`];
+
+  const epoch = Math.max(Number(found) + 1, ring ?? 0);
+  const args = ['--modify', '--xml-text', `<cib admin_epoch="${epoch}"/>`];
   return await changeCib(env, args, timeoutMs);
 }
 
@@ -65,12 +73,15 @@ async function changeCib(env: Env, args: string[], timeoutMs: number, input?: st
   );
 }
 
-/** `value` must be printable ASCII: in the C locale Pacemaker's tools reject other characters. */
+/**
+ * Sets one of our cluster properties. `value` must be printable ASCII, because Pacemaker's tools reject other
+ * characters in the C locale.
+ */
 export function setProperty(env: Env, name: string, value: string, timeoutMs: number): Promise<Attempt> {
   return changeProperty(env, name, ['--update', value], timeoutMs);
 }
 
-/** Succeeds also if the property is not set. */
+/** Deletes one of our cluster properties. An unset property is no error. */
 export function deleteProperty(env: Env, name: string, timeoutMs: number): Promise<Attempt> {
   return changeProperty(env, name, ['--delete'], timeoutMs);
 }
@@ -79,6 +90,7 @@ async function changeProperty(env: Env, name: string, change: string[], timeoutM
   if (!name.startsWith(PROPERTY_PREFIX)) {
     return failure(`the cluster property "${name}" does not belong to ganeti-ha and was not changed`);
   }
+
   const args = ['--type', 'crm_config', '--set-name', PROPERTY_SET_ID, '--name', name, ...change];
   const changed = await runTool(env, ['crm_attribute', ...args], timeoutMs);
   return toAttempt(changed, `the cluster property ${name} was not changed`);
