@@ -15,39 +15,50 @@ import type { FenceDevice } from './rules.ts';
 /** A fence device as it is configured. It may switch several nodes. */
 export interface ConfiguredDevice extends Omit<FenceDevice, 'node'> {
   readonly id: string;
-  /** How long Pacemaker waits for a fencing with it. */
+  /** How long Pacemaker waits for this device to fence a node. */
   readonly timeoutSeconds: number;
 }
 
-/** Pacemaker tries the levels of a node in their order. All devices of a level must succeed. */
+/**
+ * One level of the fencing topology. Pacemaker tries a node's levels in order, and all devices of a level
+ * must succeed.
+ */
 export interface FencingLevel {
   /** The attributes of the element `fencing-level`. */
   readonly target: Readonly<Record<string, string>>;
   readonly devices: readonly string[];
 }
 
+/** The means by which Pacemaker is configured to fence nodes. */
 export interface FencingSetup {
   readonly devices: readonly ConfiguredDevice[];
   readonly levels: readonly FencingLevel[];
-  /** sbd resets a lost node by its watchdog, and Pacemaker relies on that. */
+  /** Whether Pacemaker relies on sbd's watchdog to reset a lost node. */
   readonly hasWatchdog: boolean;
 }
 
 const DEFAULT_TIMEOUT_SECONDS = 60;
 
-/** Our agent that stands before the real device of a level, and can hold a fencing back. It switches nothing. */
+/**
+ * The name of our fence agent that runs before the real device of a level, and can delay the fencing. It
+ * never switches power.
+ */
 export const WAIT_AGENT = 'fence_ganeti_wait';
 
-/** Each level needs a device of its own, because a member runs a device only once in a fencing. */
+/**
+ * Returns the ID of the wait device for a fencing level. Each level needs its own, because a member runs a
+ * device only once in each fencing operation.
+ */
 export function waitDeviceId(index: number): string {
   return `ganeti-wait-${index}`;
 }
 
+/** Whether a resource ID belongs to one of the devices that run `WAIT_AGENT`. */
 export function isWaitDevice(id: string): boolean {
   return /^ganeti-wait-\d+$/.test(id);
 }
 
-/** Without the devices of `WAIT_AGENT`. */
+/** Returns the configured fence devices, except those that run `WAIT_AGENT`. */
 export function listFenceResources(configuration: XmlElement | undefined): readonly ConfiguredResource[] {
   return configuredResources(configuration).filter(
     ({ type, settings }) => settings.attributes.class === 'stonith' && type !== WAIT_AGENT,
@@ -58,27 +69,35 @@ export function listFenceResources(configuration: XmlElement | undefined): reado
 export function listNeverRetried(configuration: XmlElement | undefined): readonly string[] {
   const defaults = childOf(configuration, 'rsc_defaults');
   const isRetried = ({ settings, containers }: ConfiguredResource): boolean => {
-    const [timeout = '0'] = [settings, ...containers.toReversed(), defaults].flatMap(
-      (element) => pairsOf(element, 'meta_attributes')['failure-timeout'] ?? [],
-    );
-    return parseSeconds(timeout) !== 0;
+    // The innermost setting wins: the resource, then its containers, then the defaults.
+    const timeout = [settings, ...containers.toReversed(), defaults]
+      .map((element) => pairsOf(element, 'meta_attributes')['failure-timeout'])
+      .find((value) => value !== undefined);
+    return parseSeconds(timeout ?? '0') !== 0;
   };
+
   const resources = [...configuredAgents(configuration), ...listFenceResources(configuration)];
   return resources.filter((resource) => !isRetried(resource)).map(({ id }) => id);
 }
 
+/**
+ * Extracts the fence devices, the fencing levels and the use of a watchdog from the CIB's `configuration`.
+ */
 export function readFencingSetup(configuration: XmlElement | undefined): FencingSetup {
   const properties = readClusterProperties(configuration);
   const action = properties['stonith-action'] ?? 'reboot';
+
   const toDevice = ({ id, type: agent, settings }: ConfiguredResource): ConfiguredDevice => {
     const options = pairsOf(settings, 'instance_attributes');
     const timeout = options[`pcmk_${action}_timeout`] ?? properties['stonith-timeout'];
     const timeoutSeconds = parseSeconds(timeout) ?? DEFAULT_TIMEOUT_SECONDS;
     return { id, agent, options, timeoutSeconds };
   };
+
   const levels = childrenOf(childOf(configuration, 'fencing-topology'), 'fencing-level')
     .map(({ attributes }) => ({ target: attributes, devices: splitList(attributes.devices) }))
     .toSorted((left, right) => Number(left.target.index) - Number(right.target.index));
+
   return {
     devices: listFenceResources(configuration).map(toDevice),
     levels,
@@ -90,8 +109,14 @@ function splitList(text = ''): readonly string[] {
   return text.split(/[\s;,]+/).filter((word) => word !== '');
 }
 
-/** Whether each way to fence this node begins with a waiting device. `node`: Pacemaker's name. */
+/**
+ * Whether ganeti-ha can delay the fencing of a node: every way to fence it begins with a wait device.
+ *
+ * @param node The node's name in Pacemaker.
+ */
 export function canHoldFencing({ levels, hasWatchdog }: FencingSetup, node: string): boolean {
-  const own = levels.filter(({ target }) => target.target === node);
-  return !hasWatchdog && own.length > 0 && own.every(({ devices: [first = ''] }) => isWaitDevice(first));
+  const nodeLevels = levels.filter(({ target }) => target.target === node);
+  if (hasWatchdog || nodeLevels.length === 0) return false;
+
+  return nodeLevels.every(({ devices }) => isWaitDevice(devices[0] ?? ''));
 }

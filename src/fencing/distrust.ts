@@ -1,11 +1,13 @@
-// Begins and ends the distrust of a fence device, and logs it.
+// Bans fence devices that are known to be wrong, lifts those bans, and logs both.
 
 import type { Env } from '../env/env.ts';
 import { type Distrust, describeDistrust, readDistrust } from '../pacemaker/distrust.ts';
 import { deleteDistrust, storeDistrust } from '../permissions/records.ts';
 import { readLocalFencingSetup, STATUS_TIMEOUT_MS, tryConfiguredDevice } from './trial.ts';
 
-/** Stores the record, and returns whether that has worked. Otherwise the next check tries again. */
+/**
+ * Bans a faulty fence device, and returns whether that worked. After a failure, the next check tries again.
+ */
 export async function distrustDevice(env: Env, record: Distrust): Promise<boolean> {
   const stored = await storeDistrust(env, record);
   const outcome =
@@ -14,7 +16,7 @@ export async function distrustDevice(env: Env, record: Distrust): Promise<boolea
   return stored.kind === 'done';
 }
 
-/** Deletes the record, and returns whether that has worked. */
+/** Lifts the ban of a fence device whose fault has ended, and returns whether that worked. */
 export async function trustDevice(env: Env, record: Distrust): Promise<boolean> {
   const deleted = await deleteDistrust(env, record);
   const outcome = deleted.kind === 'done' ? '' : `, but its ban was not lifted: ${deleted.message}`;
@@ -23,8 +25,9 @@ export async function trustDevice(env: Env, record: Distrust): Promise<boolean> 
 }
 
 /**
- * Asks the devices that have wrongly reported "off", and trusts those that report "on" now. Checks ask only about
- * members, but an administrator may repair a BMC when its node is already lost. Returns whether a ban has ended.
+ * Asks the devices that have wrongly reported "off", and trusts those that report "on" now. Checks ask only
+ * about members, but an administrator may repair a BMC when its node is already lost. Returns whether a ban
+ * has ended.
  * Scenario: `a-bmc-that-said-off-does-not-fence-until-it-says-on`.
  */
 export async function retryDistrustedDevices(env: Env): Promise<boolean> {
@@ -41,6 +44,7 @@ export async function retryDistrustedDevices(env: Env): Promise<boolean> {
 
     return await trustDevice(env, record);
   };
+
   const results = await Promise.all(records.map(retry));
   return results.includes(true);
 }

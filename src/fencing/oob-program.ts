@@ -6,48 +6,53 @@ import type { Env } from '../env/env.ts';
 import { parseJson } from '../ganeti/json.ts';
 
 /**
- * The program runs with this group, so that the kernel can tell its packets from all others. No package and no
- * administrator uses this number: Debian's own groups end at 65535, and those of containers begin at 524288.
+ * The group ID with which the out-of-band program runs, so that the firewall can recognize its packets. The
+ * number is otherwise unused: Debian's groups end at 65535, and those of containers begin at 524288.
  */
 const GROUP = 181_100;
 
-/** Whether fence_ganeti has started this process, also through a script. */
+/** Whether fence_ganeti has started this process, directly or through a script. */
 export function isCalledForFencing({ files }: Pick<Env, 'files'>): boolean {
   const status = files.read('/proc/self/status');
   return status.kind === 'text' && new RegExp(`^Gid:\\s+${GROUP}\\s`, 'm').test(status.text);
 }
 
-/** The rest of a message that begins with the name of the shunning program. */
+/** The message that rejects shunning as a way to fence. The caller puts the program's name in front. */
 export const SHUNNING_IS_NO_FENCING =
   'is no fencing: a shunned node runs on, and its instances can still write to shared storage.';
 
-/** Belongs to fence_ganeti alone. */
+/**
+ * The nftables table that keeps the out-of-band program from contacting the nodes. Only fence_ganeti uses it.
+ */
 export const OOB_TABLE = 'inet ganeti_ha_oob';
 
 const NFT_TIMEOUT_MS = 5_000;
 
-/** No single call may use all of the time, because the next one may work. */
+/** The time limit for one call of the out-of-band program, which leaves time for another attempt. */
 const CALL_TIMEOUT_MS = 20_000;
 
-/** As for noded, which runs the program for `gnt-node power`. */
+/** The program's search path. noded uses the same one when it runs the program for `gnt-node power`. */
 const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
 /**
- * Rejects the program's connections and pings to these addresses. A program that asks the node itself then never
- * works, and not only when the node is dead. Nothing else on this host is affected. The rule stays, and all calls use
- * the same one: nobody needs to remove it, also if Pacemaker kills this process.
+ * Installs firewall rules that reject the out-of-band program's connections and pings to the given addresses.
+ *
+ * A program that asks the node itself then fails always, rather than only when the node is dead. Nothing else
+ * on this host is affected. All calls share the rules and leave them in place, so no cleanup is needed even
+ * if Pacemaker kills this process.
  */
 export async function rejectNodes(env: Env, addresses: readonly string[]): Promise<Attempt> {
-  const rules = (['ip', 'ip6'] as const).flatMap((family) => {
-    const own = addresses.filter((address) => address.includes(':') === (family === 'ip6'));
+  const rules: string[] = [];
+  for (const family of ['ip', 'ip6']) {
+    const targets = addresses.filter((address) => address.includes(':') === (family === 'ip6'));
+    if (targets.length === 0) continue;
+
     // UDP is not rejected: some BMCs use the address of their node, and IPMI uses UDP.
     const protocols = family === 'ip' ? 'tcp, icmp' : 'tcp, icmpv6';
-    return own.length === 0
-      ? []
-      : [
-          `    meta skgid ${GROUP} ${family} daddr { ${own.join(', ')} } meta l4proto { ${protocols} } reject\n`,
-        ];
-  });
+    const destination = `${family} daddr { ${targets.join(', ')} }`;
+    rules.push(`    meta skgid ${GROUP} ${destination} meta l4proto { ${protocols} } reject\n`);
+  }
+
   const input = `add table ${OOB_TABLE}
 delete table ${OOB_TABLE}
 table ${OOB_TABLE} {
@@ -56,6 +61,7 @@ table ${OOB_TABLE} {
 ${rules.join('')}  }
 }
 `;
+
   const outcome = await env.run({ program: 'nft', args: ['-f', '-'], input, timeoutMs: NFT_TIMEOUT_MS });
   if (outcome.kind === 'exited' && outcome.code === 0) return DONE;
   if (outcome.kind === 'not-found') return failure('nft is not installed. Run: apt-get install nftables');
@@ -64,14 +70,14 @@ ${rules.join('')}  }
 
 interface OobCall {
   readonly program: string;
-  /** A name in Ganeti. */
+  /** The node's name in Ganeti. */
   readonly node: string;
   readonly timeoutMs: number;
-  /** True: the program may also connect to the nodes. Only to find out why it fails. */
+  /** Whether the program may connect to the nodes. This is only used to diagnose a failure. */
   readonly unrestricted?: boolean;
 }
 
-/** Calls the program as Ganeti does (doc/design-oob.rst there). */
+/** Runs the out-of-band program as Ganeti does (Ganeti's doc/design-oob.rst), and returns its output. */
 export async function callOob(
   env: Env,
   command: 'power-on' | 'power-off' | 'power-status',
@@ -84,6 +90,7 @@ export async function callOob(
     timeoutMs: Math.max(1, Math.min(timeoutMs, CALL_TIMEOUT_MS)),
     env: { PATH },
   });
+
   const called = `${program} ${command} ${node}`;
   const fail = (why: string): Failure => failure(`"${called}" ${why}`);
   switch (outcome.kind) {
@@ -105,14 +112,20 @@ type Power = { readonly power: 'on' | 'off' } | { readonly power: 'unknown'; rea
 
 const POWER_STATUS = v.object({ powered: v.boolean(), shunning: v.optional(v.boolean()) });
 
+/**
+ * Asks the out-of-band program whether a node has power. An answer from the shunning program counts as
+ * unknown.
+ */
 export async function askPower(env: Env, call: OobCall): Promise<Power> {
   const answer = await callOob(env, 'power-status', call);
   if (answer.kind === 'failed') return { power: 'unknown', message: answer.message };
+
   const read = v.safeParse(POWER_STATUS, parseJson(answer.value));
   if (read.success && read.output.shunning === true) {
     return { power: 'unknown', message: `${call.program} ${SHUNNING_IS_NO_FENCING}` };
   }
   if (read.success) return { power: read.output.powered ? 'on' : 'off' };
+
   const message = `"${call.program} power-status ${call.node}" must print {"powered": true} or {"powered": false}`;
   return { power: 'unknown', message };
 }

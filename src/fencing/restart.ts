@@ -1,4 +1,4 @@
-// Has a fence device started again when its BMC is back.
+// Makes Pacemaker restart a stopped fence device once its BMC answers again.
 
 import type { Env } from '../env/env.ts';
 import { type ResourcePlacement, readStoredConfiguration } from '../pacemaker/cib.ts';
@@ -8,44 +8,69 @@ import { type ConfiguredDevice, isWaitDevice } from './devices.ts';
 import { listNamedNodes } from './rules.ts';
 import { canBeTried, readLocalFencingSetup, tryConfiguredDevice } from './trial.ts';
 
-/** A BMC that works answers within seconds. */
+/** The timeout for a status query. A working BMC answers within seconds. */
 const TIMEOUT_MS = 10_000;
 
 /**
- * Lets Pacemaker start the fence devices that it has given up, if they answer again. Returns their ids. A short
- * `failure-timeout` could do the same, but each start of a dead device holds up a failover for up to 20 s. The question
- * here holds up nothing. `stonith_admin --query` cannot ask it: that succeeds for each device that is stopped.
+ * Lets Pacemaker start the fence devices on which it has given up, if they answer again.
+ *
+ * A short `failure-timeout` could do the same, but each start of a dead device delays a failover by up to 20
+ * s, while our own query delays nothing. `stonith_admin --query` cannot replace it, because that succeeds for
+ * any stopped device.
+ *
+ * @returns The IDs of the devices that Pacemaker may start again.
  */
 export async function restartAnsweringDevices(
   env: Env,
   { brokenDevices, bans }: ResourcePlacement,
 ): Promise<readonly string[]> {
-  if (bans.some(({ kind, resource }) => kind === 'banned' && isWaitDevice(resource))) {
-    await freeWaitDevices(env);
-  }
+  const isWaitDeviceBanned = bans.some(({ kind, resource }) => kind === 'banned' && isWaitDevice(resource));
+  if (isWaitDeviceBanned) await freeWaitDevices(env);
   if (brokenDevices.length === 0) return [];
-  // Pacemaker skips each level with a disabled device. So no node could be fenced.
+
+  // Pacemaker skips each level that has a disabled device, so a disabled wait device prevents all fencing.
   for (const id of brokenDevices.filter(isWaitDevice)) {
-    if (await enableWaitDevice(env, id)) env.log('info', `${id} was enabled, because each fencing needs it`);
+    const isEnabled = await enableWaitDevice(env, id);
+    if (isEnabled) env.log('info', `${id} was enabled, because each fencing needs it`);
   }
+
   const { devices } = await readLocalFencingSetup(env);
-  const restart = async (device: ConfiguredDevice): Promise<readonly string[]> => {
-    const failed = bans.flatMap(({ resource, kind, node }) =>
-      resource === device.id && kind === 'failed' ? [node] : [],
-    );
-    const [target = failed[0]] = listNamedNodes(device);
-    if (target === undefined || failed.length === 0 || !canBeTried(device)) return [];
-    const { kind } = await tryConfiguredDevice(env, device, target, TIMEOUT_MS);
-    return kind !== 'no-answer' && (await clearFailedStarts(env, device.id, failed)) ? [device.id] : [];
-  };
-  return (await Promise.all(devices.filter(({ id }) => brokenDevices.includes(id)).map(restart))).flat();
+  const broken = devices.filter(({ id }) => brokenDevices.includes(id));
+  const isRestarted = await Promise.all(broken.map((device) => restartIfAnswering(env, device, bans)));
+  return broken.filter((_, index) => isRestarted[index]).map(({ id }) => id);
 }
 
-/** A member cannot use a device that is banned there. A constraint that names other resources too is not ours to delete. */
+/** Clears the failed starts of a device if it answers a status query, and returns whether it did. */
+async function restartIfAnswering(
+  env: Env,
+  device: ConfiguredDevice,
+  bans: ResourcePlacement['bans'],
+): Promise<boolean> {
+  const failedNodes = bans
+    .filter(({ resource, kind }) => resource === device.id && kind === 'failed')
+    .map(({ node }) => node);
+  const target = listNamedNodes(device)[0] ?? failedNodes[0];
+  if (target === undefined || failedNodes.length === 0 || !canBeTried(device)) return false;
+
+  const trial = await tryConfiguredDevice(env, device, target, TIMEOUT_MS);
+  if (trial.kind === 'no-answer') return false;
+
+  return await clearFailedStarts(env, device.id, failedNodes);
+}
+
+/**
+ * Deletes the location constraints on wait devices, because a member cannot use a device that is banned
+ * there. A constraint that also covers other resources is left alone.
+ */
 async function freeWaitDevices(env: Env): Promise<void> {
-  const constraints = childrenOf(childOf(await readStoredConfiguration(env), 'constraints'), 'rsc_location');
-  for (const { id = '', rsc = '' } of constraints.map(({ attributes }) => attributes)) {
-    if (isWaitDevice(rsc) && (await unbanWaitDevice(env, id)).kind === 'done') {
+  const configuration = await readStoredConfiguration(env);
+
+  for (const constraint of childrenOf(childOf(configuration, 'constraints'), 'rsc_location')) {
+    const { id = '', rsc = '' } = constraint.attributes;
+    if (!isWaitDevice(rsc)) continue;
+
+    const deleted = await unbanWaitDevice(env, id);
+    if (deleted.kind === 'done') {
       env.log('info', `the rule ${id} was deleted, because each fencing needs ${rsc}`);
     }
   }

@@ -1,4 +1,4 @@
-// What makes a fence device unsafe, what its trial proves, and how its secrets are kept. Setup and check use this.
+// The rules for fence devices that setup and check share: unsafe options, status queries and secrets.
 
 import type { Outcome } from '../env/env.ts';
 import { BMC_PASSWORD_SCRIPT, IPMITOOL_WRAPPER, SECOND_PASSWORD_SCRIPT } from '../env/paths.ts';
@@ -8,47 +8,60 @@ import { isSameNode } from '../ganeti/names.ts';
 export interface FenceDevice {
   /** Pacemaker's name of the node. */
   readonly node: string;
-  /** For example `fence_ipmilan`. */
+  /** The name of the fence agent, such as `fence_ipmilan`. */
   readonly agent: string;
   readonly options: Readonly<Record<string, string>>;
-  /** Only for a device of the second level: the number of the node's power cord that it switches, from 1. */
+  /** The number of the power cord that a second-level device switches, counted from 1. */
   readonly cord?: number;
 }
 
-/** `addresses`: see `resolveBmc`. Two names may lead to one BMC. */
+/** A fence device with the IP addresses from `resolveBmc`, which reveal two names that lead to one BMC. */
 export interface ResolvedDevice extends FenceDevice {
   readonly addresses?: readonly string[];
 }
 
-/** For example `h1:1;h2:2,3`. Pacemaker gives the agent everything after the colon as the plug. */
+/**
+ * Parses a `pcmk_host_map` such as `h1:1;h2:2,3` into plugs by host. Pacemaker passes everything after the
+ * colon as the plug.
+ */
 function readHostMap({ pcmk_host_map: map = '' }: FenceDevice['options']): ReadonlyMap<string, string> {
   return new Map(
     [...map.matchAll(/([^\s;:=]+)[:=]([^\s;]*)/g)].map(([, host = '', plug = '']) => [host, plug]),
   );
 }
 
-/** The nodes that a device's options name. */
+/** Returns the nodes in a device's `pcmk_host_list` and `pcmk_host_map`. */
 export function listNamedNodes({ options }: Pick<FenceDevice, 'options'>): readonly string[] {
   return [...(options.pcmk_host_list?.match(/[^\s;,]+/g) ?? []), ...readHostMap(options).keys()];
 }
 
-/** Whether a device may be meant for this node. One without a list is asked for its nodes when it is needed. */
+/**
+ * Whether Pacemaker may use a device for this node. A device that lists no nodes may serve any, because
+ * Pacemaker asks it at run time.
+ */
 export function maySwitchNode(device: Pick<FenceDevice, 'options'>, node: string): boolean {
   const hosts = listNamedNodes(device);
   return hosts.length === 0 || hosts.some((host) => isSameNode(host, node));
 }
 
-/** The device as Pacemaker calls it for one node. A plug among its own options wins (fencing/st_actions.c, make_args). */
+/**
+ * Returns a device with the plug that Pacemaker would pass for one node. A plug in the device's own options
+ * overrides the host map (fencing/st_actions.c, make_args).
+ */
 export function aimAt({ agent, options }: Omit<FenceDevice, 'node'>, node: string): FenceDevice {
   const mapped = [...readHostMap(options)].find(([host]) => isSameNode(host, node))?.[1];
   const plug = options.plug ?? options.port ?? mapped;
   return { node, agent, options: plug === undefined ? options : { ...options, plug } };
 }
 
-/** These agents leave the node running. A reservation protects no DRBD disk and no network address. */
+/**
+ * Matches the agents that leave the node running. A SCSI reservation protects neither DRBD disks nor IP
+ * addresses.
+ */
 const WITHOUT_POWER_CUT =
   /^fence_(?:scsi|mpath|brocade|cisco_mds|ifmib|sanbox2|kdump|heuristics_ping|dummy)$/;
 
+/** Whether fencing with this device really cuts the power, judging by its agent and options. */
 export function cutsPower({ agent, options }: Pick<FenceDevice, 'agent' | 'options'>): boolean {
   const actions = [options.action, options.pcmk_off_action, options.pcmk_reboot_action];
   return (
@@ -60,56 +73,83 @@ export function cutsPower({ agent, options }: Pick<FenceDevice, 'agent' | 'optio
 }
 
 /**
- * Knows `ganeti-shun` only by its name. Under another name, or behind a script, that program itself refuses a call from
- * fence_ganeti.
+ * Whether a path names `ganeti-shun`. Under another name or behind a script the program is not recognized
+ * here, but it refuses calls from fence_ganeti itself.
  */
 export function isShunProgram(path = ''): boolean {
   return path.endsWith('/ganeti-shun');
 }
 
-/** With these privilege levels of IPMI a BMC tells its status, and refuses to switch. */
+/**
+ * Whether the IPMI privilege level allows switching power. At `user` and `callback` a BMC only reports its
+ * status.
+ */
 function maySwitch({ privlvl = '' }: FenceDevice['options']): boolean {
   return !/^(?:user|callback)$/i.test(privlvl);
 }
 
 const SWITCHES_OFF = /^(?:off|reboot)$/i;
 
-/** These agents are `fence_ipmilan` under other names. They run `ipmitool`. */
+/** Matches `fence_ipmilan` and its aliases, which all run `ipmitool`. */
 const WITH_IPMITOOL = /^fence_(?:ipmilan(?:plus)?|idrac|imm|ilo[345])$/;
 
-/** These agents talk to the BMC of one machine. They ignore the name of the node. */
+/** Matches the agents that talk to the BMC of a single machine, and so ignore the node name. */
 const FOR_ONE_MACHINE =
   /^fence_(?:ipmilan(?:plus)?|idrac|imm|ilo\d?(?:_ssh|_mp)?|redfish|amt(?:_ws)?|rsa|rsb|alom)$/;
 
+/** Whether a fence agent talks to the BMC of a single machine, as opposed to a device with several plugs. */
 export function talksToBmc(agent: string): boolean {
   return FOR_ONE_MACHINE.test(agent);
 }
 
-/** Whether the device loses its power together with the node. The program of `fence_ganeti` asks a BMC, as a rule. */
+/**
+ * Whether the device loses its power together with the node. The program of `fence_ganeti` asks a BMC, as a
+ * rule.
+ */
 export function isInsideNode({ agent }: Pick<FenceDevice, 'agent'>): boolean {
   return FOR_ONE_MACHINE.test(agent) || agent === 'fence_ganeti';
 }
 
-/** `option` and `operation` are old names of `action`. Pacemaker's `pcmk_monitor_action=off` would cut the power each minute. */
+/**
+ * Matches the options that choose the agent's action, including its old names `option` and `operation`.
+ * `pcmk_monitor_action=off`, for example, would cut the power every minute.
+ */
 const CHOOSES_ACTION = /^(?:action|option|operation|pcmk_\w+_action)$/i;
 
-/** Setup itself tells Pacemaker the node of each device. */
+/** Matches the options that choose a device's nodes. Setup sets those itself. */
 const CHOOSES_NODES = /^pcmk_host_(?:list|check)$/i;
 
-/** The agent would run this program or command, or write this file, also when it is only asked. */
+/** Matches the options that make an agent run a program or write a file, even for a status query. */
 const DOES_MORE = /(?:_path|_script|_program)$|^(?:exec|command|cmd|ssh_options|debug|debug_file)$/i;
 
-/** `fence_ipmilan` quotes only these. With `cipher="3 chassis power off"` a question would be a power cut. */
+/**
+ * Matches the options whose values may contain spaces. `fence_ipmilan` does not quote the others, so
+ * `cipher="3 chassis power off"` would turn a query into a power cut.
+ */
 const MAY_HAVE_BLANKS = /^(?:password|passwd|username|login|pcmk_\w+)$/;
 
-/** Returns why one of these devices must not even be tried. The text has no value of an option. */
+/**
+ * Returns why one of these devices is unsafe even to query, if any is. The text contains no option values.
+ */
 export function findUnsafeDevice(devices: readonly ResolvedDevice[]): string | undefined {
-  const [fault] = devices.flatMap((device) => findFault(device) ?? []);
-  const levels = [...Map.groupBy(devices, ({ cord }) => cord === undefined).values()];
-  return fault ?? levels.flatMap((level) => findSharedMap(level) ?? [])[0] ?? findSharedTarget(devices);
+  for (const device of devices) {
+    const fault = findFault(device);
+    if (fault !== undefined) return fault;
+  }
+
+  const levels = Map.groupBy(devices, ({ cord }) => cord === undefined);
+  for (const level of levels.values()) {
+    const fault = findSharedMap(level);
+    if (fault !== undefined) return fault;
+  }
+
+  return findSharedTarget(devices);
 }
 
-/** Pacemaker uses a device for each node in its map, also for one that hangs on another device. */
+/**
+ * Returns an error if devices at different addresses use `pcmk_host_map`. Pacemaker uses a device for every
+ * node in its map, even one that is plugged into another device.
+ */
 function findSharedMap(devices: readonly FenceDevice[]): string | undefined {
   const addresses = new Set(
     devices.map(({ options }) => `${options.ip ?? options.ipaddr}:${options.ipport}`),
@@ -120,12 +160,12 @@ function findSharedMap(devices: readonly FenceDevice[]): string | undefined {
 }
 
 /**
- * If an option is given under both its new and its old name, the fence agent takes the last one, and Pacemaker sends
- * them in any order.
+ * The deprecated names of the options that select a machine. If an option is given under both names, the
+ * agent takes the last one, and Pacemaker sends them in any order.
  */
 const OLD_NAMES = { ip: 'ipaddr', plug: 'port' } as const;
 
-/** Returns why it is a matter of chance which machine the device switches. */
+/** Returns an error if a device's old and new option names select different machines. */
 export function findAmbiguousTarget({ options }: Pick<FenceDevice, 'options'>): string | undefined {
   const names = Object.entries(OLD_NAMES).find(
     ([name, old]) => name in options && old in options && options[name] !== options[old],
@@ -138,14 +178,21 @@ function withAddress(device: ResolvedDevice): FenceDevice {
   return ip === undefined ? device : { ...device, options: { ...device.options, ip } };
 }
 
-/** Returns which nodes have the same device and plug, by name or by address. Several devices may belong to one node. */
+/**
+ * Returns an error if different nodes share a device and plug, by name or by address. One node may have
+ * several devices.
+ */
 export function findSharedTarget(devices: readonly ResolvedDevice[]): string | undefined {
-  const groups = [devices, devices.map(withAddress)].flatMap((all) => [
-    ...Map.groupBy(all, describeTarget).values(),
-  ]);
-  const shared = groups.map((group) => new Set(group.map(({ node }) => node))).find(({ size }) => size > 1);
-  const nodes = shared && [...shared].sort().join(' and ');
-  return nodes && `${nodes} have the same fence device and plug, so a healthy node would be switched off`;
+  const byName = Map.groupBy(devices, describeTarget);
+  const byAddress = Map.groupBy(devices.map(withAddress), describeTarget);
+
+  const shared = [...byName.values(), ...byAddress.values()]
+    .map((group) => new Set(group.map(({ node }) => node)))
+    .find(({ size }) => size > 1);
+  if (shared === undefined) return undefined;
+
+  const nodes = [...shared].sort().join(' and ');
+  return `${nodes} have the same fence device and plug, so a healthy node would be switched off`;
 }
 
 function findFault(device: FenceDevice): string | undefined {
@@ -159,22 +206,15 @@ function findFault(device: FenceDevice): string | undefined {
   if (!maySwitch(options)) {
     return 'With this privlvl the BMC refuses to cut the power. Use operator or administrator';
   }
+
   const ambiguous = findAmbiguousTarget(device);
   if (ambiguous !== undefined) return `${ambiguous}. Give only the first`;
+
   for (const [name, value] of Object.entries(options)) {
-    if (CHOOSES_NODES.test(name)) {
-      return `With the option ${name} the device of one node would be used for another. Leave it out`;
-    }
-    if (CHOOSES_ACTION.test(name)) return `The option ${name} could switch a healthy node off. Leave it out`;
-    if (isPasswordProgram(name, value)) continue;
-    if (DOES_MORE.test(name)) return `With the option ${name} a trial could do more than ask. Leave it out`;
-    if (/[\p{Cc}\p{Zl}\p{Zp}]/u.test(value)) {
-      return `The value of ${name} has a line break or a control character`;
-    }
-    if (/\s/.test(value) && !MAY_HAVE_BLANKS.test(name)) {
-      return `The value of ${name} has a blank, so the agent could take it for several arguments`;
-    }
+    const fault = findOptionFault(name, value);
+    if (fault !== undefined) return fault;
   }
+
   const exposed = findExposedSecret(device);
   return (
     exposed &&
@@ -182,15 +222,38 @@ function findFault(device: FenceDevice): string | undefined {
   );
 }
 
-/** The agent gives `password_script` to a shell. Its argument is the address of a BMC with a password of its own. */
-function isPasswordProgram(name: string, value: string): boolean {
-  const script = value.replace(/ [\w.:%[\]-]+$/, '');
-  return name === 'ipmitool_path'
-    ? value === IPMITOOL_WRAPPER
-    : name === 'password_script' && [BMC_PASSWORD_SCRIPT, SECOND_PASSWORD_SCRIPT].includes(script);
+/** Returns why one option of a fence device is unsafe, if it is. */
+function findOptionFault(name: string, value: string): string | undefined {
+  if (CHOOSES_NODES.test(name)) {
+    return `With the option ${name} the device of one node would be used for another. Leave it out`;
+  }
+  if (CHOOSES_ACTION.test(name)) return `The option ${name} could switch a healthy node off. Leave it out`;
+
+  if (isPasswordProgram(name, value)) return undefined;
+  if (DOES_MORE.test(name)) return `With the option ${name} a trial could do more than ask. Leave it out`;
+
+  if (/[\p{Cc}\p{Zl}\p{Zp}]/u.test(value)) {
+    return `The value of ${name} has a line break or a control character`;
+  }
+  if (/\s/.test(value) && !MAY_HAVE_BLANKS.test(name)) {
+    return `The value of ${name} has a blank, so the agent could take it for several arguments`;
+  }
+  return undefined;
 }
 
-/** The options with which an agent gets its password from a file on the node, and not from Pacemaker. */
+/** Whether an option names one of our own programs that supply a password. */
+function isPasswordProgram(name: string, value: string): boolean {
+  if (name === 'ipmitool_path') return value === IPMITOOL_WRAPPER;
+
+  // The agent passes `password_script` to a shell. The only argument allowed is the address of a BMC that has
+  // its own password.
+  const script = value.replace(/ [\w.:%[\]-]+$/, '');
+  return name === 'password_script' && [BMC_PASSWORD_SCRIPT, SECOND_PASSWORD_SCRIPT].includes(script);
+}
+
+/**
+ * Returns the options that make an agent take its password from a file on the node instead of from Pacemaker.
+ */
 export function listPasswordOptions(agent: string, script = BMC_PASSWORD_SCRIPT): FenceDevice['options'] {
   return WITH_IPMITOOL.test(agent) ? { ipmitool_path: IPMITOOL_WRAPPER } : { password_script: script };
 }
@@ -199,12 +262,18 @@ export function needsPasswordFile({ options }: Pick<FenceDevice, 'options'>): bo
   return Object.entries(options).some(([name, value]) => isPasswordProgram(name, value));
 }
 
-/** These agents run `snmpget`, or a helper. SNMP's own `snmp.conf` can have the secrets instead. */
+/**
+ * Matches the agents that pass their secrets to `snmpget` or another helper. For SNMP, `snmp.conf` can hold
+ * the secrets instead.
+ */
 const WITH_OTHER_PROGRAM = /^fence_(?:\w+_snmp|ibmblade|intelmodular|ipdu|emerson|vmware|ironic)$/;
 
 const SECRET = /^(?:passw(?:or)?d(?:_script)?|hexadecimal_kg|community|snmp_priv_passwd(?:_script)?)$/;
 
-/** Returns the name of an option whose secret would be in the arguments of a process (fence-agents 4.12 and 4.16). */
+/**
+ * Returns the name of an option whose secret would be in the arguments of a process (fence-agents 4.12 and
+ * 4.16).
+ */
 export function findExposedSecret({
   agent,
   options,
@@ -219,32 +288,42 @@ export const IN_CIBSECRET = 'lrm://';
 
 const NAMES_SECRET = /(?:passw(?:or)?d|token|secret(?:_key)?|api_?key|community)$/i;
 
-/** Returns the name of an option whose secret is in Pacemaker's configuration. Pacemaker logs each change of that. */
+/**
+ * Returns the name of an option whose secret is in Pacemaker's configuration. Pacemaker logs each change of
+ * that.
+ */
 export function findLoggedSecret({ options }: Pick<FenceDevice, 'options'>): string | undefined {
   return Object.keys(options).find((name) => NAMES_SECRET.test(name) && options[name] !== IN_CIBSECRET);
 }
 
-/** The address with which the device reaches the BMC of its node. Undefined for a device with several plugs. */
+/** Returns the address of the BMC that a device talks to, or undefined for a device with several plugs. */
 export function findBmcAddress({ agent, options }: FenceDevice): string | undefined {
   return FOR_ONE_MACHINE.test(agent) ? (options.ip ?? options.ipaddr) : undefined;
 }
 
-/** `resolved`: the IP addresses of the device's BMC. `own`: those that the node reports. Both may be unknown, so empty. */
+/**
+ * Returns an error if a node's fence device points at another BMC than the node's own.
+ *
+ * @param resolved The IP addresses of the BMC in the device's options, or none if they are unknown.
+ * @param reported The IP addresses that the node reports for its BMC, or none if they are unknown.
+ */
 export function findForeignBmc(
   node: string,
   resolved: readonly string[],
-  own: readonly string[],
+  reported: readonly string[],
 ): string | undefined {
-  if (resolved.length === 0 || own.length === 0 || resolved.some((address) => own.includes(address))) {
-    return undefined;
-  }
-  return `The fence device of ${node} has the address ${resolved[0]}, but the BMC of that node has ${own.join(' and ')}`;
+  const isUnknown = resolved.length === 0 || reported.length === 0;
+  const isSameBmc = resolved.some((address) => reported.includes(address));
+  if (isUnknown || isSameBmc) return undefined;
+
+  return `The fence device of ${node} has the address ${resolved[0]}, but the BMC of that node has ${reported.join(' and ')}`;
 }
 
-/** Two devices with the same text switch the same machine. */
+/** Returns a key that is equal for two devices that switch the same machine. */
 function describeTarget(device: FenceDevice): string {
   const { node, agent, options } = aimAt(device, device.node);
   const { ip = options.ipaddr, ipport, target, systems_uri: system, plug } = options;
+
   const isForOneMachine = FOR_ONE_MACHINE.test(agent) && ip !== undefined;
   const port = ipport ?? (WITH_IPMITOOL.test(agent) ? IPMI_PORT : undefined);
   return JSON.stringify([ip?.toLowerCase(), port, target, system, isForOneMachine ? '' : (plug ?? node)]);
@@ -252,13 +331,17 @@ function describeTarget(device: FenceDevice): string {
 
 const IPMI_PORT = '623';
 
-/** Returns the standard input of a trial. The action comes last, so that no option replaces it. */
+/**
+ * Returns a fence agent's standard input for a status query. The action comes last, so that no option
+ * overrides it.
+ */
 export function formatTrial(device: FenceDevice): string {
   const { node, options } = aimAt(device, device.node);
   const { plug = node } = options;
   const given = Object.entries({ nodename: node, ...options, plug }).filter(
     ([name, value]) => !CHOOSES_ACTION.test(name) && !/[\r\n]/.test(name + value),
   );
+
   const pairs = [...given, ['action', 'status']];
   return pairs.map(([name, value]) => `${name}=${value}\n`).join('');
 }
@@ -273,24 +356,32 @@ export function readTrial(outcome: Outcome): 'on' | 'off' | 'no-answer' {
   return outcome.code === EXIT_OFF ? 'off' : 'no-answer';
 }
 
-/** Agents have many names for secrets, such as `community` and `snmp_priv_passwd`. So only these are shown. */
+/**
+ * Matches the options that are known to hold no secret. An allowlist is needed, because secrets have many
+ * names, such as `community` and `snmp_priv_passwd`.
+ */
 const HARMLESS =
   /^(?:ip|ipaddr|ipport|plug|port|username|login|lanplus|cipher|privlvl|method|auth|target|delay|inet[46]_only|secure|ssh|ssl(?:_secure|_insecure)?|notls|(?:redfish|systems)_uri|snmp_(?:version|sec_level|\w+_prot)|ipmitool_path|password_script|pcmk_\w+|\w+_(?:timeout|wait))$/;
 
+/** Whether the value of this option of a fence device may be shown. */
 export function isHarmless(name: string): boolean {
   return HARMLESS.test(name);
 }
 
 /**
- * Hides secrets in an error of a fence agent, which may repeat its options. Very short values stay, because they would
- * match parts of many words.
+ * Hides secrets in an error of a fence agent, which may repeat its options. Very short values stay, because
+ * they would match parts of many words.
  */
 export function hideValues(text: string, { options }: FenceDevice, password = ''): string {
-  const secrets = Object.entries(options).flatMap(([name, value]) => (isHarmless(name) ? [] : [value]));
-  return [...secrets, password].reduce(
-    (shown, secret) => (secret.length < 3 ? shown : shown.replaceAll(secret, '***')),
-    text,
-  );
+  const secrets = Object.entries(options)
+    .filter(([name]) => !isHarmless(name))
+    .map(([, value]) => value);
+
+  let redacted = text;
+  for (const secret of [...secrets, password]) {
+    if (secret.length >= 3) redacted = redacted.replaceAll(secret, '***');
+  }
+  return redacted;
 }
 
 /** Replaces the value of each option of a fence device in this XML, unless it is known to be harmless. */

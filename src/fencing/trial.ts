@@ -16,14 +16,19 @@ import {
   readTrial,
 } from './rules.ts';
 
+/** The result of a trial, which is a status query to a fence device. */
 export type Trial =
-  /** `ignored`: the names of options that the agent does not know. */
+  /** The node has power. `ignored` lists the options that the agent does not know. */
   | { readonly kind: 'on'; readonly durationMs: number; readonly ignored?: readonly string[] }
   | { readonly kind: 'off' }
-  /** `message` has no secret. */
+  /** The query has failed. Secrets have been removed from `message`. */
   | { readonly kind: 'no-answer'; readonly message: string };
 
-/** Runs the agent as Pacemaker does. `password`: one that is not in the file of this node yet. */
+/**
+ * Asks a fence device for the power status, running its agent as Pacemaker would.
+ *
+ * @param password A password that is not yet stored on this node.
+ */
 export async function tryFenceDevice(
   env: Env,
   device: FenceDevice,
@@ -39,13 +44,15 @@ export async function tryFenceDevice(
     env: vars,
     timeoutMs,
   });
+
   const kind = readTrial(outcome);
   if (kind === 'off') return { kind };
   if (kind === 'on' && outcome.kind === 'exited') {
-    // The warning is that of fencing.py (fence-agents 4.12 and 4.16).
+    // fencing.py prints this warning (fence-agents 4.12 and 4.16).
     const ignored = outcome.stderr.match(/(?<=Ignoring unknown option ')\w+/g);
     return { kind, durationMs: outcome.durationMs, ...(ignored && { ignored }) };
   }
+
   const why =
     outcome.kind === 'not-found'
       ? 'it is not installed (package fence-agents)'
@@ -53,7 +60,9 @@ export async function tryFenceDevice(
   return { kind: 'no-answer', message: `${agent}: ${hideValues(why, device, password)}` };
 }
 
-/** Before its error, an agent prints warnings. Before the last line of an exception, it prints a traceback. */
+/**
+ * Reduces an agent's standard error to its error messages, without the warnings and tracebacks before them.
+ */
 function keepErrors(outcome: Outcome): Outcome {
   if (outcome.kind !== 'exited') return outcome;
   const errors = outcome.stderr.match(/(?<=\bERROR: ).+|^[\w.]*(?:Error|Exception)\w*: .+/gm);
@@ -61,8 +70,10 @@ function keepErrors(outcome: Outcome): Outcome {
 }
 
 /**
- * The plugins of cluster-glue, such as `external/ipmi`, are no programs of their own. The status of the three agents
- * named below says nothing about the power of a node.
+ * Whether a device can be asked for the power status of a node.
+ *
+ * The plugins of cluster-glue, such as `external/ipmi`, are not standalone programs. The status of the kdump,
+ * watchdog and heuristics agents says nothing about power.
  */
 export function canBeTried({ agent }: ConfiguredDevice): boolean {
   return /^fence_\w+$/.test(agent) && !/^fence_(?:kdump|watchdog|heuristics_\w+)$/.test(agent);
@@ -70,17 +81,20 @@ export function canBeTried({ agent }: ConfiguredDevice): boolean {
 
 type StoredDevice = Pick<ConfiguredDevice, 'id' | 'agent' | 'options'>;
 
-/** cibsecret(8) keeps the value in a file on each node. */
+/** Fills in the option values that cibsecret(8) keeps in files on each node. */
 function addSecrets({ files }: Env, device: StoredDevice): StoredDevice {
   const options = Object.entries(device.options).map(([name, value]) => {
-    const read =
-      value === IN_CIBSECRET ? files.read(`/var/lib/pacemaker/lrm/secrets/${device.id}/${name}`) : undefined;
-    return [name, read?.kind === 'text' ? read.text.trimEnd() : value];
+    if (value !== IN_CIBSECRET) return [name, value];
+
+    const secret = files.read(`/var/lib/pacemaker/lrm/secrets/${device.id}/${name}`);
+    return [name, secret.kind === 'text' ? secret.text.trimEnd() : value];
   });
   return { ...device, options: Object.fromEntries(options) };
 }
 
-/** Tries a device of Pacemaker's configuration. `node`: Pacemaker's name. */
+/**
+ * Asks a device from Pacemaker's configuration for the power status of a node, given by its Pacemaker name.
+ */
 export function tryConfiguredDevice(
   env: Env,
   device: StoredDevice,
@@ -91,65 +105,82 @@ export function tryConfiguredDevice(
   return tryFenceDevice(env, aimAt(addSecrets(env, device), node), timeoutMs, password);
 }
 
-/** Reads this member's copy of Pacemaker's configuration. Without one, there are no devices. */
+/**
+ * Reads the fencing setup from this member's copy of the CIB. Without a readable copy, there are no devices.
+ */
 export async function readLocalFencingSetup(env: Env): Promise<FencingSetup> {
   return readFencingSetup(await readStoredConfiguration(env));
 }
 
+/** What a node's fence devices together report about its power. */
 export interface PowerStatus {
-  /** `off` only if a device says so, and none says `on`. */
+  /** The combined answer. It is `off` only if one device says so and none says `on`. */
   readonly kind: Trial['kind'];
-  /** With a watchdog, Pacemaker may take the node for dead even if all its fence devices fail. */
+  /**
+   * Whether the cluster uses a watchdog, so that Pacemaker may take the node for dead even if all devices
+   * fail.
+   */
   readonly hasWatchdog: boolean;
 }
 
-/** A BMC that works answers within seconds. */
+/** The timeout for a status query. A working BMC answers within seconds. */
 export const STATUS_TIMEOUT_MS = 10_000;
 
-/** Asks all devices with which this member would cut the power of a node. `node`: Pacemaker's name. */
+/**
+ * Queries the power status from all devices with which this member would fence a node, given by its Pacemaker
+ * name.
+ */
 export async function askPowerStatus(env: Env, node: string): Promise<PowerStatus> {
   const usable = (await listUsableDevices(env, node, LOCAL_TIMEOUT_MS)) ?? [];
   const { devices, hasWatchdog } = await readLocalFencingSetup(env);
+
   const trials = await Promise.all(
     devices
       .filter((device) => usable.includes(device.id) && canBeTried(device) && cutsPower(device))
       .map((device) => tryConfiguredDevice(env, device, node, STATUS_TIMEOUT_MS)),
   );
+
   const kind = (['on', 'off'] as const).find((power) => trials.some((trial) => trial.kind === power));
   return { kind: kind ?? 'no-answer', hasWatchdog };
 }
 
 const LOCAL_TIMEOUT_MS = 5_000;
 
-/** Vendors put their network ports on these channels. */
+/** The IPMI channels that vendors use for their network ports. */
 const LAN_CHANNELS = ['1', '2', '3', '8'];
 
-/** The IPv4 addresses of the BMC in this machine. Empty if it has no driver for IPMI, or no ipmitool. */
+/** Returns the IPv4 addresses of this machine's BMC, or none if the IPMI driver or ipmitool is missing. */
 export async function readOwnBmcAddresses(env: Env): Promise<readonly string[]> {
   if (env.files.stat('/dev/ipmi0').kind === 'missing') return [];
+
   const outcomes = await Promise.all(
     LAN_CHANNELS.map((channel) =>
       env.run({ program: 'ipmitool', args: ['lan', 'print', channel], timeoutMs: LOCAL_TIMEOUT_MS }),
     ),
   );
-  // If one channel gave no answer, the BMC's address may be on that channel. An incomplete list would mislead.
-  if (outcomes.some(({ kind }) => kind !== 'exited')) return [];
-  const addresses = outcomes.flatMap((outcome) =>
-    'stdout' in outcome ? (/^IP Address +: ([\d.]+)/m.exec(outcome.stdout)?.[1] ?? []) : [],
-  );
-  return [...new Set(addresses)].filter((address) => address !== '0.0.0.0');
+
+  const addresses = new Set<string>();
+  for (const outcome of outcomes) {
+    // The BMC's address may be on the channel that gave no answer, and an incomplete list would mislead.
+    if (outcome.kind !== 'exited') return [];
+
+    const address = /^IP Address +: ([\d.]+)/m.exec(outcome.stdout)?.[1];
+    if (address !== undefined && address !== '0.0.0.0') addresses.add(address);
+  }
+  return [...addresses];
 }
 
-/** The IPv4 addresses with which a device reaches its BMC. Empty if they are not known. */
+/** Returns the IPv4 addresses of the BMC that a device talks to, or none if they are unknown. */
 export async function resolveBmc(env: Env, device: FenceDevice): Promise<readonly string[]> {
   const address = findBmcAddress(device);
   return address === undefined ? [] : await resolveHost(env, address);
 }
 
-/** The IPv4 addresses of a name. Empty if they are not known. */
+/** Returns the IPv4 addresses of a host, or none if it cannot be resolved. */
 export async function resolveHost(env: Env, address: string): Promise<readonly string[]> {
   if (address.includes(':')) return [];
   if (/^[\d.]+$/.test(address)) return [address];
+
   const { value } = await runTool(env, ['getent', 'ahostsv4', '--', address], LOCAL_TIMEOUT_MS);
   return [...new Set(value?.match(/^[\d.]+/gm))];
 }

@@ -3,24 +3,28 @@
 import * as v from 'valibot';
 import type { Env } from '../env/env.ts';
 
-/** The fencer's name for sbd's watchdog. It can stand in a fencing level like a device. */
+/** The fencer's name for sbd's watchdog, which a fencing level can list like a device. */
 export const WATCHDOG = 'watchdog';
 
-/** Of Debian's package sbd. Pacemaker reads it, too. */
+/** The configuration file of Debian's sbd package. Pacemaker reads it, too. */
 export const SBD_SETTINGS = '/etc/default/sbd';
 
+/** The schema of a node's report about sbd and its watchdog. */
 export const SBD_REPORT = v.object({
   isInstalled: v.boolean(),
-  /** Missing if that is not known. */
+  /** Whether sbd is running, if that is known. */
   isRunning: v.optional(v.boolean()),
-  /** Debian's init script refuses to start sbd without a disk. Its unit for systemd does not. */
+  /**
+   * Whether sbd needs systemd to start without a disk. Debian's init script refuses that, but its unit does
+   * not.
+   */
   needsSystemd: v.boolean(),
-  /** sbd is set up for a shared disk. */
+  /** Whether sbd is configured to use a shared disk. */
   hasDisk: v.boolean(),
   timeoutSeconds: v.number(),
   /** The file of the watchdog device. */
   path: v.string(),
-  /** Missing if the kernel knows no such watchdog. `isActive`: a program has started it. */
+  /** The watchdog, if the kernel knows it. `isActive` says whether a program has started it. */
   device: v.optional(v.object({ identity: v.string(), isActive: v.boolean() })),
 });
 
@@ -31,21 +35,27 @@ const DEFAULTS = { device: '/dev/watchdog', timeoutSeconds: 5 };
 
 const TIMEOUT_MS = 8_000;
 
-/** Changes nothing. The watchdog is read from sysfs (Linux, ABI/testing/sysfs-class-watchdog). */
+/**
+ * Reports the state of sbd and its watchdog on this node, without changing anything. The watchdog is read
+ * from sysfs (Linux, ABI/testing/sysfs-class-watchdog).
+ */
 export async function reportSbd(env: Env): Promise<SbdReport> {
   const { files } = env;
   const textOf = (path: string): string => files.read(path).text?.trim() ?? '';
   const settings = textOf(SBD_SETTINGS);
   const settingOf = (name: string): string | undefined =>
     [...settings.matchAll(new RegExp(`^\\s*${name}=["']?([^"'\\s]*)`, 'gm'))].at(-1)?.[1] || undefined;
+
   const path = settingOf('SBD_WATCHDOG_DEV') ?? DEFAULTS.device;
   // /dev/watchdog is another name of the first device.
   const [, number] = /(?:^|\/)watchdog(\d*)$/.exec(files.readLink(path) ?? path) ?? [];
   const folder = `/sys/class/watchdog/watchdog${number || 0}`;
   const isWatchdog =
     number !== undefined && files.stat(path).kind === 'other' && files.stat(folder).kind === 'directory';
+
   // pidof ends with 1 if it finds no such process.
   const found = await env.run({ program: 'pidof', args: ['sbd'], timeoutMs: TIMEOUT_MS });
+
   return {
     isInstalled: files.stat('/usr/sbin/sbd').kind === 'file',
     isRunning: found.kind === 'exited' && found.code <= 1 ? found.code === 0 : undefined,
@@ -59,7 +69,10 @@ export async function reportSbd(env: Env): Promise<SbdReport> {
   };
 }
 
-/** The module `softdog` is a timer in the kernel. It does not reset a node whose kernel hangs completely. */
+/**
+ * Whether the watchdog is the kernel timer `softdog`, which cannot reset a node whose kernel hangs
+ * completely.
+ */
 export function isSoftdog({ device }: Pick<SbdReport, 'device'>): boolean {
   return device?.identity === 'Software Watchdog';
 }
