@@ -1,4 +1,4 @@
-// Reads the DRBD devices of this node, disconnects fenced peers, and keeps the witness of their connections.
+// Reads the DRBD devices of this node, keeps their connection history, and disconnects fenced peers.
 
 import { type Failure, failure } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
@@ -20,71 +20,88 @@ import { endWitnesses, updateWitnesses, type Witnesses } from './rules/witness.t
 
 const TIMEOUT_MS = 5_000;
 
+/** The maximum number of devices for which `drbdsetup` or `drbdmeta` runs at the same time. */
 export const DEVICES_AT_ONCE = 8;
 
-/** Undefined if the module is not loaded. Ganeti needs DRBD 8, which has this file (lib/storage/drbd_info.py). */
+/**
+ * Returns the devices in /proc/drbd, or undefined if the kernel module is not loaded.
+ * Ganeti requires DRBD 8, which lists its devices in that file (lib/storage/drbd_info.py).
+ */
 export function readDevices({ files }: Pick<Env, 'files'>): readonly Device[] | undefined {
   const read = files.read('/proc/drbd');
   return read.kind === 'text' ? parseDevices(read.text) : undefined;
 }
 
+/** The state of a DRBD device together with its configuration. */
 export type ConfiguredDrbdDevice = Device & DeviceSettings;
 
-/** Returns Ganeti's devices with their settings. The state is read last, so that it is as new as possible. */
+/** Returns the state and the configuration of each DRBD device that Ganeti has created on this node. */
 export async function queryDevices(
   env: Env,
 ): Promise<{ readonly kind: 'ok'; readonly devices: readonly ConfiguredDrbdDevice[] } | Failure> {
   if (readDevices(env)?.[0] === undefined) return { kind: 'ok', devices: [] };
-  // The output has the secrets of the connections, so it is never logged.
-  const shown = await env.run({ program: 'drbdsetup', args: ['show', 'all'], timeoutMs: TIMEOUT_MS });
-  if (shown.kind !== 'exited' || shown.code !== 0) {
-    return failure(`drbdsetup show: ${describeOutcome(shown)}`);
+
+  // The output of `drbdsetup show` contains the connections' shared secrets, so it is never logged.
+  const outcome = await env.run({ program: 'drbdsetup', args: ['show', 'all'], timeoutMs: TIMEOUT_MS });
+  if (outcome.kind !== 'exited' || outcome.code !== 0) {
+    return failure(`drbdsetup show: ${describeOutcome(outcome)}`);
   }
-  const settings = new Map(parseSettings(shown.stdout).map((entry) => [entry.minor, entry]));
-  const devices = (readDevices(env) ?? []).flatMap((device) => {
-    const own = settings.get(device.minor);
-    return own === undefined ? [] : [{ ...device, ...own }];
-  });
+  const settingsByMinor = new Map(parseSettings(outcome.stdout).map((entry) => [entry.minor, entry]));
+
+  // Read the states last, so that they are as recent as possible.
+  const devices: ConfiguredDrbdDevice[] = [];
+  for (const device of readDevices(env) ?? []) {
+    const settings = settingsByMinor.get(device.minor);
+    if (settings !== undefined) devices.push({ ...device, ...settings });
+  }
   return { kind: 'ok', devices };
 }
 
+/** Returns the stored connection history of each device since this node booted. */
 export function readWitnesses(env: Env): Witnesses {
   return readStateFile<{ minors: Witnesses }>(env, DRBD_WITNESS, { minors: isObject })?.minors ?? {};
 }
 
-/** `fenced`: see `updateWitnesses`. */
+/**
+ * Updates the stored connection history with the current state of `devices`.
+ *
+ * @param fenced The minors whose peers have just been fenced.
+ */
 export function noteConnections(env: Env, devices: readonly Device[], fenced: readonly number[] = []): void {
-  const isWatching = env.files.stat(PACEMAKER_STOPPING).kind !== 'file';
-  if (devices.length === 0 && isWatching) return;
-  const seen = updateWitnesses(readWitnesses(env), devices, fenced, env.clock.now());
-  const minors = isWatching ? seen : endWitnesses(seen);
-  // An old file could call a lost connection good.
-  if (env.files.write(DRBD_WITNESS, `${JSON.stringify({ minors })}\n`).kind === 'failed') {
-    env.files.remove(DRBD_WITNESS);
-  }
+  const isMonitored = env.files.stat(PACEMAKER_STOPPING).kind !== 'file';
+  if (devices.length === 0 && isMonitored) return;
+
+  const updated = updateWitnesses(readWitnesses(env), devices, fenced, env.clock.now());
+  const minors = isMonitored ? updated : endWitnesses(updated);
+
+  // A stale history could show a lost connection as intact, so no file is better than the old one.
+  const written = env.files.write(DRBD_WITNESS, `${JSON.stringify({ minors })}\n`);
+  if (written.kind === 'failed') env.files.remove(DRBD_WITNESS);
 }
 
 /**
- * Ends the connections to nodes that are fenced. DRBD would wait for its timeout of up to 21 s: a secondary could not be
- * promoted, and the guest of a primary could not write. `addresses`: the secondary IP addresses of these nodes.
+ * Disconnects the devices whose peers have been fenced. DRBD itself would wait for a timeout of up to 21 s,
+ * during which a secondary cannot be promoted and the guest on a primary cannot write.
  * Scenario: `a-fencing-ends-the-wait-of-drbd`.
+ *
+ * @param addresses The secondary IP addresses of the fenced nodes.
  */
 export async function disconnectFenced(env: Env, addresses: readonly string[]): Promise<void> {
   if (addresses.length === 0 || readDevices(env)?.some(isConnected) !== true) return;
+
   const queried = await queryDevices(env);
-  if (queried.kind === 'failed') return env.log('warning', queried.message);
+  if (queried.kind === 'failed') {
+    env.log('warning', queried.message);
+    return;
+  }
+
   const stale = queried.devices.filter(
     (device) => isConnected(device) && addresses.some((address) => hasPeer(device, address)),
   );
-  noteConnections(
-    env,
-    queried.devices,
-    stale.map(({ minor }) => minor),
-  );
+  const staleMinors = stale.map(({ minor }) => minor);
+  noteConnections(env, queried.devices, staleMinors);
+
   const situation = assessMode(env);
-  await mapLimited(
-    stale.flatMap(({ link }) => link ?? []),
-    DEVICES_AT_ONCE,
-    (link) => disconnectPeer(env, situation, link),
-  );
+  const links = stale.map(({ link }) => link).filter((link) => link !== undefined);
+  await mapLimited(links, DEVICES_AT_ONCE, (link) => disconnectPeer(env, situation, link));
 }

@@ -1,4 +1,4 @@
-// Puts our handler in front of the site's usermode helper, and switches the fencing policy of the running devices.
+// Installs and removes our DRBD usermode helper, and switches the fencing policy of the running devices.
 
 import { type Attempt, DONE } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
@@ -8,25 +8,30 @@ import { adjustDevice, type DeviceAdjustment, setHelperParameter } from '../perm
 import { type ConfiguredDrbdDevice, DEVICES_AT_ONCE } from './devices.ts';
 import { FENCING_POLICY } from './rules/device.ts';
 
-const PARAMETER = '/sys/module/drbd/parameters/usermode_helper';
+const HELPER_PARAMETER_FILE = '/sys/module/drbd/parameters/usermode_helper';
 
 /**
- * modprobe reads its files in the order of their names, and the last value of a parameter counts. While this file exists,
- * agents/drbd/drbdsetup-84 gives each device the fencing policy, and lets nobody remove it.
+ * The file that selects our helper when the DRBD module is loaded. Its name sorts last, because modprobe
+ * reads its files in order and uses the last value of a parameter.
+ *
+ * While this file exists, agents/drbd/drbdsetup-84 forces the fencing policy on each device.
  */
 const MODPROBE_FILE = '/etc/modprobe.d/zz-ganeti-ha.conf';
 
-/** Ganeti's default. */
+/** Ganeti's default usermode helper, which does nothing. */
 export const NO_HELPER = '/bin/true';
 
-/** The path of a site's helper goes into a shell script. */
+/** Whether our helper script can call `path`: it needs no shell quoting, and is not our helper itself. */
 export function isPlainPath(path: string): boolean {
   return /^\/[\w./+-]+$/.test(path) && path !== DRBD_HELPER;
 }
 
 /**
- * This file belongs to no package. Ganeti goes on giving new devices the policy after the package was removed from a
- * node, and with any other helper their I/O would stay suspended. Exit code 4 lets a device go on without its peer.
+ * Returns the text of our usermode helper, a script that calls the handler if the package is installed.
+ *
+ * The script belongs to no package. Ganeti keeps giving new devices the fencing policy after the package is
+ * removed from a node, and with any other helper their I/O would stay suspended. Exit code 4 lets a device
+ * continue without its peer.
  */
 function formatHelper(siteHelper: string): string {
   return `#!/bin/sh
@@ -41,53 +46,66 @@ exit $code
 `;
 }
 
-/** The helper that the kernel calls now. Undefined if the module is not loaded. */
+/** Returns the path of the helper that the kernel calls, or undefined if the DRBD module is not loaded. */
 export function readKernelHelper({ files }: Pick<Env, 'files'>): string | undefined {
-  return files.read(PARAMETER).text?.trim();
+  return files.read(HELPER_PARAMETER_FILE).text?.trim();
 }
 
-/** The helper that ours passes each event on to. Undefined if ours is not installed. */
+/** Returns the site's own helper, to which ours forwards each event, or undefined if ours is not installed. */
 export function readSiteHelper({ files }: Pick<Env, 'files'>): string | undefined {
   return /^site=(.+)$/m.exec(files.read(DRBD_HELPER).text ?? '')?.[1];
 }
 
 async function setKernelHelper(env: Env, path: string): Promise<Attempt> {
-  if ([undefined, path].includes(readKernelHelper(env))) return DONE;
-  return await setHelperParameter(env, PARAMETER, path);
+  const current = readKernelHelper(env);
+  if (current === undefined || current === path) return DONE;
+
+  return await setHelperParameter(env, HELPER_PARAMETER_FILE, path);
 }
 
-/** Changes only what differs. The helper comes first: with the policy and another helper, I/O would stay suspended. */
+/** Installs our usermode helper and gives each device the fencing policy, changing only what differs. */
 export async function enableHandler(
   env: Env,
   siteHelper: string,
   devices: readonly ConfiguredDrbdDevice[],
 ): Promise<Attempt> {
   const files = [
-    [DRBD_HELPER, formatHelper(isPlainPath(siteHelper) ? siteHelper : NO_HELPER), 0o755],
-    [MODPROBE_FILE, `options drbd usermode_helper=${DRBD_HELPER}\n`, 0o644],
-  ] as const;
-  for (const [path, text, mode] of files) {
-    const written = env.files.read(path).text === text ? DONE : env.files.write(path, text, mode);
+    { path: DRBD_HELPER, text: formatHelper(isPlainPath(siteHelper) ? siteHelper : NO_HELPER), mode: 0o755 },
+    { path: MODPROBE_FILE, text: `options drbd usermode_helper=${DRBD_HELPER}\n`, mode: 0o644 },
+  ];
+  for (const { path, text, mode } of files) {
+    if (env.files.read(path).text === text) continue;
+
+    const written = env.files.write(path, text, mode);
     if (written.kind === 'failed') return written;
   }
-  const set = await setKernelHelper(env, DRBD_HELPER);
-  const lacking = devices.filter(({ hasPolicy, volume }) => !hasPolicy && volume !== undefined);
-  return set.kind === 'failed' ? set : await setPolicy(env, lacking, FENCING_POLICY);
+
+  // Set the helper before the policy: with the policy and another helper, I/O would stay suspended.
+  const switched = await setKernelHelper(env, DRBD_HELPER);
+  if (switched.kind === 'failed') return switched;
+
+  const withoutPolicy = devices.filter(({ hasPolicy, volume }) => !hasPolicy && volume !== undefined);
+  return await setPolicy(env, withoutPolicy, FENCING_POLICY);
 }
 
-/** Does nothing unless our helper is installed, so a policy of the site's own stays. No device stays suspended. */
+/**
+ * Removes the fencing policy, resumes suspended I/O, and restores the site's own usermode helper.
+ * Does nothing unless our helper is installed, so that a policy which the site has set itself is kept.
+ */
 export async function disableHandler(env: Env, devices: readonly ConfiguredDrbdDevice[]): Promise<Attempt> {
   const siteHelper = readSiteHelper(env);
   if (siteHelper === undefined) return DONE;
-  const fencing = devices.filter(({ hasPolicy }) => hasPolicy);
-  // Each device is resumed, because it may have lost its peer after its state was read.
+
+  const withPolicy = devices.filter(({ hasPolicy }) => hasPolicy);
   const steps = [
     () => env.files.remove(MODPROBE_FILE),
-    () => setPolicy(env, fencing, 'dont-care'),
-    () => runOnEach(env, fencing, (minor) => ['resume-io', minor]),
+    () => setPolicy(env, withPolicy, 'dont-care'),
+    // Resume every device, because it may have lost its peer after its state was read.
+    () => runOnEach(env, withPolicy, (minor) => ['resume-io', minor]),
     () => setKernelHelper(env, siteHelper),
     () => env.files.remove(DRBD_HELPER),
   ];
+
   for (const step of steps) {
     const attempt = await step();
     if (attempt.kind === 'failed') return attempt;

@@ -1,4 +1,4 @@
-// What this node must know about DRBD while its Pacemaker does not answer, also after a boot.
+// The local DRBD state file: what this node must know while Pacemaker does not answer, even after a reboot.
 
 import * as v from 'valibot';
 import { type Attempt, DONE } from '../env/attempt.ts';
@@ -9,17 +9,19 @@ import { replaceLastingFile } from '../state/state-file.ts';
 import type { Duty, Unrecorded } from './rules/node.ts';
 import { type AheadRecord, type DrbdRecords, findRecord } from './rules/records.ts';
 
-interface DrbdMemory {
+interface LocalDrbdState {
+  /** The volumes that this node's guard covers. */
   readonly duty: Duty;
+  /** The volumes to which this node has written alone, and whose records are not in the CIB yet. */
   readonly unrecorded: Unrecorded;
-  /** The records of this node, as the CIB last had them. */
+  /** This node's own records, as last read from the CIB. */
   readonly recorded: Unrecorded;
-  /** See `listLastingRivals`. */
+  /** The peers' records that make copies on this node outdated. See `listLastingRivals`. */
   readonly rivals: readonly AheadRecord[];
 }
 
-/** With a duty that this version cannot read, the node may have promised everything. */
-const MEMORY = v.object({
+/** The schema of the state file. An unreadable guard scope is taken to cover all volumes, which is safe. */
+const LOCAL_STATE = v.object({
   duty: v.fallback(
     v.variant('kind', [
       v.object({ kind: v.literal('none') }),
@@ -35,33 +37,46 @@ const MEMORY = v.object({
   ),
 });
 
-function parseMemory(content: unknown): DrbdMemory {
-  return v.parse(MEMORY, Object(content));
+function parseLocalState(content: unknown): LocalDrbdState {
+  return v.parse(LOCAL_STATE, Object(content));
 }
 
-/** A node without the file has never promised anything. With a damaged one, it may have. */
-export function readMemory({ files }: Env): DrbdMemory {
+/**
+ * Reads the local DRBD state. A node without the file has never had a guard. A node with a damaged file may
+ * have one, so it counts as guarded.
+ */
+export function readMemory({ files }: Env): LocalDrbdState {
   const read = files.read(DRBD_STATE);
   if (read.kind === 'missing') return { duty: { kind: 'none' }, unrecorded: {}, recorded: {}, rivals: [] };
-  return parseMemory(read.kind === 'text' ? parseJson(read.text) : undefined);
+
+  return parseLocalState(read.kind === 'text' ? parseJson(read.text) : undefined);
 }
 
-/** A CIB without the promise of this node may also lack its records: see `distrustAbsentNodes`. `duty`: as it is now. */
+/**
+ * Returns the volumes whose records this node still has to store, according to its local state.
+ * A CIB that has lost this node's guard may also have lost its records (see `distrustAbsentNodes`), so the
+ * missing records are then included.
+ *
+ * @param currentScope What this node's guard covers now.
+ */
 export function recallUnrecorded(
-  memory: DrbdMemory,
+  local: LocalDrbdState,
   records: DrbdRecords,
-  duty: Duty,
+  currentScope: Duty,
   me: string,
 ): Unrecorded {
-  const former = memory.duty.kind === 'all' && duty.kind === 'none' ? Object.entries(memory.recorded) : [];
-  const lost = former.filter(([volume]) => findRecord(records, volume, me) === undefined);
-  return { ...Object.fromEntries(lost), ...memory.unrecorded };
+  const hasLostGuard = local.duty.kind === 'all' && currentScope.kind === 'none';
+  const formerRecords = hasLostGuard ? Object.entries(local.recorded) : [];
+  const lostRecords = formerRecords.filter(([volume]) => findRecord(records, volume, me) === undefined);
+
+  return { ...Object.fromEntries(lostRecords), ...local.unrecorded };
 }
 
-export function remember(env: Env, change: Partial<DrbdMemory>): Attempt {
+/** Merges `change` into the local DRBD state. The file is written only if its content changes. */
+export function remember(env: Env, change: Partial<LocalDrbdState>): Attempt {
   const before = readMemory(env);
   const text = JSON.stringify({ ...before, ...change });
-  return text === JSON.stringify(before)
-    ? DONE
-    : replaceLastingFile(env, { path: DRBD_STATE, rewrite: parseMemory }, text);
+  if (text === JSON.stringify(before)) return DONE;
+
+  return replaceLastingFile(env, { path: DRBD_STATE, rewrite: parseLocalState }, text);
 }

@@ -1,4 +1,5 @@
-// Reads and changes the metadata of DRBD copies. After a boot there is no device, and only they know the state of a copy.
+// Reads and changes DRBD's on-disk metadata. After a reboot no device exists, so only the metadata tell the
+// state of a copy.
 
 import type * as v from 'valibot';
 import { mapLimited } from '../env/concurrency.ts';
@@ -16,16 +17,22 @@ function toDrbdmetaArgs({ minor, metaVolume }: MetaDisk, ...command: readonly st
   return ['--force', String(minor), 'v08', `/dev/${metaVolume}`, 'flex-external', ...command];
 }
 
-/** `dstate` changes nothing, and prints one word. Older versions of drbdmeta add a slash, and the state of the peer. */
+/**
+ * Returns the disk state of a copy, from its device if it has one. From the metadata, only the states
+ * `Inconsistent` and `Outdated` are reported.
+ */
 async function readDiskState(
   env: Env,
   copy: MetaDisk,
 ): Promise<{ disk: string | undefined; device?: Device }> {
   const device = readDevices(env)?.find(({ minor }) => minor === copy.minor);
   if (device !== undefined) return { disk: device.disk, device };
+
+  // `drbdmeta dstate` is read-only and prints one word. Older versions add a slash and the peer's state.
   const args = toDrbdmetaArgs(copy, 'dstate');
   const outcome = await env.run({ program: 'drbdmeta', args, timeoutMs: TIMEOUT_MS });
-  return { disk: /^(Inconsistent|Outdated)\b/m.exec(outcome.kind === 'exited' ? outcome.stdout : '')?.[1] };
+  const output = outcome.kind === 'exited' ? outcome.stdout : '';
+  return { disk: /^(Inconsistent|Outdated)\b/m.exec(output)?.[1] };
 }
 
 /** Returns the minors of the copies that DRBD would not promote. */
@@ -34,31 +41,37 @@ export async function inspectCopies(
   copies: readonly MetaDisk[],
 ): Promise<{ incomplete: number[]; outdated: number[] }> {
   const states = await mapLimited(copies, DEVICES_AT_ONCE, (copy) => readDiskState(env, copy));
-  const select = (state: string): number[] =>
+  const listMinorsIn = (state: string): number[] =>
     copies.filter((_, index) => states[index]?.disk === state).map(({ minor }) => minor);
-  return { incomplete: select('Inconsistent'), outdated: select('Outdated') };
+
+  return { incomplete: listMinorsIn('Inconsistent'), outdated: listMinorsIn('Outdated') };
 }
 
 /**
- * A secondary that leaves its primary in order marks itself as outdated, and Ganeti has no option to promote such a copy.
- * This sets the flags "consistent" and "was up to date" (drbdmeta(8)). An incomplete copy is never touched.
+ * Makes outdated copies promotable by setting the flags "consistent" and "was up to date" (drbdmeta(8)).
+ * Incomplete and connected copies are never touched.
+ *
+ * A secondary that disconnects cleanly marks itself as outdated, and Ganeti has no option to promote it.
  */
 export async function acceptOutdated(env: Env, copies: readonly MetaDisk[]): Promise<void> {
   await mapLimited(copies, DEVICES_AT_ONCE, async (copy) => {
     const { disk, device } = await readDiskState(env, copy);
     if (disk !== 'Outdated' || (device !== undefined && isConnected(device))) return;
+
     if (device !== undefined) await onOrder.runDrbdsetup(env, ['down', `resource${copy.minor}`]);
     await onOrder.runDrbdmeta(env, toDrbdmetaArgs(copy, 'set-gi', '::::1:1'));
   });
 }
 
-/** Marks copies as outdated, so that DRBD itself refuses to promote them. A copy that is in use or connected stays as it is. */
+/** Marks copies as outdated, so that DRBD refuses to promote them. Skips those in use or connected. */
 export async function markOutdated(env: Env, copies: readonly MetaDisk[]): Promise<void> {
   await mapLimited(copies, DEVICES_AT_ONCE, async (copy) => {
     const { disk, device } = await readDiskState(env, copy);
+    const isIdleSecondary = device?.role === 'Secondary' && !isConnected(device);
+
     if (disk === undefined) {
       await onOrder.runDrbdmeta(env, toDrbdmetaArgs(copy, 'outdate'));
-    } else if (disk === 'UpToDate' && device?.role === 'Secondary' && !isConnected(device)) {
+    } else if (disk === 'UpToDate' && isIdleSecondary) {
       await onOrder.runDrbdsetup(env, ['outdate', String(copy.minor)]);
     }
   });

@@ -1,4 +1,4 @@
-// During a live migration both ends are primary, so both call their handlers when the mirror breaks.
+// Handles a mirror that breaks during a live migration, when both ends are primary and call their handlers.
 
 import type { Env } from '../env/env.ts';
 import { describeOutcome } from '../env/tools.ts';
@@ -8,8 +8,10 @@ import { closeMigrationSocket } from '../permissions/drbd.ts';
 import { type Call, findInstance } from './calls.ts';
 import type { OwnDevice } from './rules/node.ts';
 
-/** Longer than the two ends of a mirror differ in noticing that their connection is lost. */
+/** The head start of the end that runs the guest. The two ends notice a lost link less than this apart. */
 const TURN_MS = 15_000;
+
+const DEFAULT_MIGRATION_PORT = '8102';
 
 const TIMEOUT_MS = 5_000;
 
@@ -18,50 +20,65 @@ function isMigrating({ allowsTwoPrimaries, role }: OwnDevice): boolean {
 }
 
 /**
- * The end without the guest lets the other one go first, or its record would keep that guest suspended. A QEMU that does
- * not answer comes second: it most likely waits for the last flush of the migration. Drill: `drbd-suspension`.
+ * Whether a device must wait, so that the other end of a migration can store its record first.
+ * A record from the end without the guest would keep the guest suspended. Drill: `drbd-suspension`.
  */
 export async function mustYield(env: Env, device: OwnDevice, call: Call | undefined): Promise<boolean> {
   if (call === undefined || call.ageMs >= 2 * TURN_MS) return false;
-  // Ganeti demotes the target when it gives a migration up. Its call is then no request for a promotion.
+
+  // Ganeti demotes the target when it aborts a migration. The target's call is then not about a promotion.
   if (device.role === 'Secondary') return device.isSuspended;
   if (!isMigrating(device)) return false;
+
   const instance = findInstance(env, device.minor);
   if (instance === undefined) return true;
+
+  // A QEMU that does not answer waits only one turn: it is probably stuck in the migration's final flush.
   const status = (await askQemu(env, instance))?.status;
   if (status === undefined) return call.ageMs < TURN_MS || readQemuPid(env, instance) === undefined;
+
   return status === 'inmigrate' || status === 'postmigrate';
 }
 
 /**
- * Makes the migration of a device fail, so that its guest stays with the copy that gets its writes. Closing the sockets
- * also works while QEMU waits for the suspended disk, and does not answer `migrate_cancel`. Drill: `drbd-suspension`.
+ * Aborts the live migration that uses a device, so that the guest stays with the copy that gets its writes.
+ * The sockets are closed, because a QEMU that waits for a suspended disk does not answer `migrate_cancel`.
+ * Drill: `drbd-suspension`.
  */
 export async function endTransfer(env: Env, device: OwnDevice): Promise<void> {
-  const instance = isMigrating(device) ? findInstance(env, device.minor) : undefined;
+  if (!isMigrating(device)) return;
+
+  const instance = findInstance(env, device.minor);
   const pid = instance === undefined ? undefined : readQemuPid(env, instance);
   if (pid === undefined) return;
-  const port = readMigrationPort(env);
-  const sockets = await runSs(env, '--processes', 'sport', '=', port, 'or', 'dport', '=', port);
+
+  const sockets = await listSockets(env, readMigrationPort(env));
   for (const line of sockets.filter((socket) => socket.includes(`,pid=${pid},`))) {
-    const [, , , local = '', remote = ''] = line.split(/\s+/);
+    const [local = '', remote = ''] = line.split(/\s+/).slice(3);
     env.log('warning', `the migration of ${instance} is ended, because its mirror is broken`);
+
     const closed = await closeMigrationSocket(env, local, remote);
     if (closed.kind === 'failed') env.log('warning', closed.message);
   }
 }
 
-/** An instance cannot have its own value (src/Ganeti/Constants.hs, hvcGlobals). */
+/** Returns KVM's migration port, which no instance can override (src/Ganeti/Constants.hs, hvcGlobals). */
 function readMigrationPort({ files }: Env): string {
   const read = readSsconfLines(files, 'hvparams_kvm');
-  return /^migration_port=(\d+)$/m.exec(read.kind === 'lines' ? read.lines.join('\n') : '')?.[1] ?? '8102';
+  const parameters = read.kind === 'lines' ? read.lines.join('\n') : '';
+  return /^migration_port=(\d+)$/m.exec(parameters)?.[1] ?? DEFAULT_MIGRATION_PORT;
 }
 
-/** Returns one line for each TCP connection. A failure is only logged: the old copy stays suspended, so no write is lost. */
-async function runSs(env: Env, ...words: readonly string[]): Promise<readonly string[]> {
-  const args = ['--no-header', '--numeric', '--tcp', ...words];
+/**
+ * Returns the line that `ss` prints for each TCP connection from or to `port`.
+ * A failure is only logged: the outdated copy stays suspended, so no write is lost.
+ */
+async function listSockets(env: Env, port: string): Promise<readonly string[]> {
+  const filter = ['sport', '=', port, 'or', 'dport', '=', port];
+  const args = ['--no-header', '--numeric', '--tcp', '--processes', ...filter];
   const outcome = await env.run({ program: 'ss', args, timeoutMs: TIMEOUT_MS });
   if (outcome.kind === 'exited' && outcome.code === 0) return outcome.stdout.split('\n');
+
   env.log('warning', `ss ${args.join(' ')}: ${describeOutcome(outcome)}`);
   return [];
 }

@@ -1,4 +1,4 @@
-// The part of the node agent that looks after DRBD. It starts no process while nothing changes.
+// The DRBD part of the node agent's monitor, which starts no process while nothing changes.
 
 import type { Env } from '../env/env.ts';
 import { stackOf } from '../env/format.ts';
@@ -6,10 +6,16 @@ import { DRBD_SYNCED } from '../env/paths.ts';
 import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
 import { noteConnections, readDevices } from './devices.ts';
 
-/** A pause ends without a change of any file, and a remote node has neither a CIB nor a ring. */
+/**
+ * The time after which the records are synchronized even if nothing seems to have changed.
+ * A pause expires without changing a file, and a remote node has neither a CIB nor a Corosync ring to watch.
+ */
 const REPEAT_MS = 120_000;
 
-/** Never fails: the next monitor repeats what is left, and `gnt-ha check` reports a node without the handler. */
+/**
+ * Runs `syncDrbd` if a device, the CIB or the membership has changed. Never throws: the next monitor tries
+ * again, and `gnt-ha check` reports a node that lacks the handler.
+ */
 export async function watchDrbd(env: Env): Promise<void> {
   try {
     await syncIfChanged(env);
@@ -22,15 +28,17 @@ async function syncIfChanged(env: Env): Promise<void> {
   const devices = readDevices(env);
   if (devices === undefined) return;
   noteConnections(env, devices);
+
   const states = devices.map(({ percent, ...state }) => state);
-  const marks = JSON.stringify([states, cibIdentity(env), ringIdentity(env)]);
+  const fingerprint = JSON.stringify([states, cibIdentity(env), ringIdentity(env)]);
   const last = env.files.read(DRBD_SYNCED);
-  if (last.kind === 'text' && last.text === marks && Math.abs(env.clock.now() - last.mtimeMs) < REPEAT_MS) {
-    return;
-  }
-  const synced = await (await import('./sync.ts')).syncDrbd(env, 'all');
+  const isUnchanged = last.kind === 'text' && last.text === fingerprint;
+  if (isUnchanged && Math.abs(env.clock.now() - last.mtimeMs) < REPEAT_MS) return;
+
+  const { syncDrbd } = await import('./sync.ts');
+  const synced = await syncDrbd(env, 'all');
   if (synced.kind === 'done') {
-    env.files.write(DRBD_SYNCED, marks);
+    env.files.write(DRBD_SYNCED, fingerprint);
   } else {
     env.log('info', `the DRBD devices are checked again by the next monitor: ${synced.message}`);
   }

@@ -1,6 +1,6 @@
-// The program `ganeti-drbd`. DRBD's handler, the unit of Pacemaker and `gnt-ha setup` call it.
+// The program `ganeti-drbd`, which is called by DRBD's handler, Pacemaker's systemd unit and `gnt-ha setup`.
 
-import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { type Attempt, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { PACEMAKER_STOPPING } from '../env/paths.ts';
 import { isSameNode } from '../ganeti/names.ts';
@@ -9,7 +9,7 @@ import { hasMajority } from './rules/authority.ts';
 import { checkAuthority, releaseGuards } from './store.ts';
 import { switchHandlerOff, syncDrbd } from './sync.ts';
 
-/** Runs one task of the program. */
+/** Runs the subcommand of `ganeti-drbd` that `task` names. */
 export async function runDrbdTask(env: Env, task: string): Promise<Attempt> {
   switch (task) {
     case 'answer':
@@ -25,34 +25,47 @@ export async function runDrbdTask(env: Env, task: string): Promise<Attempt> {
   }
 }
 
+/** The delay between two attempts to answer the handler's calls. */
 export const ANSWER_RETRY_MS = 1_000;
 
 /**
- * Returns as soon as a call has its answer, because the script of that call may be the one that waits for this process.
- * The wait has no limit: to give up would leave the I/O suspended all the same. Each round publishes it as a problem.
+ * Repeats `syncDrbd` until at least one handler call is answered. Waiting for all calls could block the
+ * answered one, because its script may be the one that started this process.
+ *
+ * There is no timeout, since giving up would leave the I/O suspended too. Each round reports the suspension.
  */
 async function answerCalls(env: Env): Promise<Attempt> {
   for (;;) {
     const before = listCalls(env);
     const attempt = await syncDrbd(env, 'handler');
-    const open = listCalls(env).map(({ path }) => path);
-    if (before.length === 0 || before.some(({ path }) => !open.includes(path))) return attempt;
+
+    const pendingPaths = listCalls(env).map(({ path }) => path);
+    const isAnyAnswered = before.some(({ path }) => !pendingPaths.includes(path));
+    if (before.length === 0 || isAnyAnswered) return attempt;
+
     await env.clock.sleep(ANSWER_RETRY_MS);
   }
 }
 
 /**
- * Somebody stops Pacemaker on purpose, so guests must go on without it. If the other nodes are no majority, they could
- * not withdraw their own promises later. Scenario: `guests-write-on-while-pacemaker-is-stopped`.
+ * Releases this node's guard before a planned stop of Pacemaker, so that its guests can keep writing.
+ * If the remaining nodes are no majority, their guards are released too, since they could not do so later.
+ * Scenario: `guests-write-on-while-pacemaker-is-stopped`.
  */
 async function prepareStop(env: Env): Promise<Attempt> {
   env.files.write(PACEMAKER_STOPPING, '');
-  // The other nodes come last: until Pacemaker has announced this stop, their monitors would promise again.
   const synced = await syncDrbd(env, 'all');
-  const authority = await checkAuthority(env);
-  const isLast =
-    authority.kind === 'ok' &&
-    !hasMajority(authority.state, ({ name, shutdown }) => !shutdown && !isSameNode(name, env.host.nodename));
-  const released = isLast ? await releaseGuards(env) : DONE;
+
+  // The other nodes come last: until Pacemaker has announced this stop, their monitors would renew the guards.
+  const writeQuorum = await checkAuthority(env);
+  if (writeQuorum.kind !== 'ok') return synced;
+
+  const isMajorityLeft = hasMajority(
+    writeQuorum.state,
+    ({ name, shutdown }) => !shutdown && !isSameNode(name, env.host.nodename),
+  );
+  if (isMajorityLeft) return synced;
+
+  const released = await releaseGuards(env);
   return released.kind === 'failed' ? released : synced;
 }

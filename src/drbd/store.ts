@@ -1,4 +1,4 @@
-// Reads and stores the records about DRBD in Pacemaker's CIB. Neither needs Ganeti's master or a job.
+// Reads and writes the DRBD records in Pacemaker's CIB, which needs neither a Ganeti master nor a job.
 
 import { findPacemakerNode } from '../cluster/rules/node.ts';
 import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
@@ -14,15 +14,16 @@ import { hasMetPeer } from './rules/witness.ts';
 
 export const CIB_TIMEOUT_MS = 5_000;
 
-/** Reads this node's copy of the CIB, also without quorum. */
+/** Returns the records in this node's CIB, even without quorum, or undefined if Pacemaker does not answer. */
 export async function queryRecords(env: Env): Promise<DrbdRecords | undefined> {
   const read = await readProperties(env, CIB_TIMEOUT_MS);
   return read.kind === 'ok' ? parseRecords(read.value) : undefined;
 }
 
+/** Pacemaker's cluster state if this partition has write quorum, or else the reason why it has none. */
 export type Authority = { readonly kind: 'ok'; readonly state: ClusterState } | Failure;
 
-/** Fails unless a record that is stored now counts. The message is a clause. */
+/** Checks that this partition has write quorum, so that all later masters will find a record stored now. */
 export async function checkAuthority(env: Env): Promise<Authority> {
   const [quorum, members, answer] = await Promise.all([
     queryQuorum(env, CIB_TIMEOUT_MS),
@@ -32,18 +33,15 @@ export async function checkAuthority(env: Env): Promise<Authority> {
   if (quorum.kind !== 'ok' || members.kind !== 'ok' || answer.kind !== 'ok') {
     return failure('Pacemaker does not answer on this node');
   }
+
   const { state } = answer;
   const why = findWhyNoAuthority({ state, hasQuorum: quorum.quorum, members: members.value });
   return why === undefined ? { kind: 'ok', state } : failure(why);
 }
 
 /**
- * Stores properties so that they survive each later split. Returns the records as they are after that. The caller has
- * checked the authority, because a minority should not change its CIB at all.
- *
- * A write also succeeds in a minority. But Corosync delivers it only in a settled membership, so the authority that is
- * checked next is that of the write. When partitions join, the CIB with the highest `admin_epoch` replaces the others.
- * Only a confirmed write raises it, so a minority cannot win by having made more changes.
+ * Writes cluster properties so that they survive any later partition, and returns the resulting records.
+ * The caller must have checked the write quorum, because a minority should not change its CIB at all.
  * Scenario: `a-record-survives-the-return-of-a-minority-with-more-changes`.
  */
 export async function commit(
@@ -52,54 +50,73 @@ export async function commit(
 ): Promise<{ readonly kind: 'done'; readonly records: DrbdRecords } | Failure> {
   const written = await setProperties(env, properties, CIB_TIMEOUT_MS);
   if (written.kind === 'failed') return written;
+
+  // A write succeeds in a minority too. But Corosync delivers it only in a settled membership, so checking
+  // the write quorum afterwards tells which partition has received it.
   const ring = ringSequence(env);
-  const [authority, read] = await Promise.all([checkAuthority(env), readProperties(env, CIB_TIMEOUT_MS)]);
-  if (authority.kind === 'failed') return authority;
+  const [writeQuorum, read] = await Promise.all([checkAuthority(env), readProperties(env, CIB_TIMEOUT_MS)]);
+  if (writeQuorum.kind === 'failed') return writeQuorum;
   if (read.kind !== 'ok') return failure(read.message);
-  if (properties.some(([name, value]) => read.value[name] !== value)) {
-    return failure('the CIB of another node has replaced the record');
-  }
+
+  const isOverwritten = properties.some(([name, value]) => read.value[name] !== value);
+  if (isOverwritten) return failure('the CIB of another node has replaced the record');
+
   const records = parseRecords(read.value);
-  const distrusted = await distrustAbsentNodes(env, authority.state, records);
-  const raised = distrusted.kind === 'failed' ? distrusted : await raiseAdminEpoch(env, ring, CIB_TIMEOUT_MS);
+  const distrusted = await distrustAbsentNodes(env, writeQuorum.state, records);
+  if (distrusted.kind === 'failed') return distrusted;
+
+  // When partitions join, the CIB with the highest `admin_epoch` replaces the others. Only a confirmed write
+  // raises that number, so a minority cannot win by having made more changes.
+  const raised = await raiseAdminEpoch(env, ring, CIB_TIMEOUT_MS);
   return raised.kind === 'failed' ? raised : { kind: 'done', records };
 }
 
 /**
- * A node that has booted without a majority may have missed records, and its CIB is about to replace the one that has
- * them. It therefore removes the promises of the absent nodes. Each of these stores its records again before it renews
- * its promise. Scenario: `a-record-survives-the-lone-boot-of-the-other-node`.
+ * Removes the guards of the absent nodes if this node has booted without a majority. This node may then have
+ * missed records, and its CIB is about to replace the one that has them. Each absent node stores its records
+ * again before it renews its guard. Scenario: `a-record-survives-the-lone-boot-of-the-other-node`.
  */
 async function distrustAbsentNodes(env: Env, state: ClusterState, { guards }: DrbdRecords): Promise<Attempt> {
-  if (hasMajority(state) || hasMetPeer(Object.values(readWitnesses(env)))) return DONE;
-  const absent = [...guards.keys()].filter((node) => !isOnline(state, node, [...guards.keys()]));
+  const hasAllRecords = hasMajority(state) || hasMetPeer(Object.values(readWitnesses(env)));
+  if (hasAllRecords) return DONE;
+
+  const guarded = [...guards.keys()];
+  const absent = guarded.filter((node) => !isOnline(state, node, guarded));
   return await deleteProperties(env, absent.map(guardProperty), CIB_TIMEOUT_MS);
 }
 
-/** `node` is one of `all`, which are Ganeti's names. */
-function isOnline({ nodes }: ClusterState, node: string, all: readonly string[]): boolean {
-  const seen = findPacemakerNode(nodes, all, node);
-  return seen?.online === true && !seen.unclean;
+/** Whether Pacemaker shows `node`, which is one of `ganetiNames`, as online and clean. */
+function isOnline({ nodes }: ClusterState, node: string, ganetiNames: readonly string[]): boolean {
+  const pacemakerNode = findPacemakerNode(nodes, ganetiNames, node);
+  return pacemakerNode?.online === true && !pacemakerNode.unclean;
 }
 
 /**
- * Withdraws promises, so that these nodes write on even if they can store no record. A node is free only when its entry
- * is gone, and the entry goes only after the other nodes have stopped relying on it. `only`: Ganeti's name of one node.
- * Without it, all nodes that are online are released: the promise of a lost node is what allows its failovers.
+ * Releases guards, so that their nodes keep writing even if they cannot store a record.
  * Scenario: `a-node-that-wrote-alone-during-a-pause-is-not-failed-over`.
+ *
+ * @param only Ganeti's name of the one node to release. The default is all online nodes: a lost node keeps
+ * its guard, because that guard is what allows its instances to fail over.
  */
 export async function releaseGuards(env: Env, only?: string): Promise<Attempt> {
-  const guarded = [...((await queryRecords(env))?.guards.keys() ?? [])];
+  const records = await queryRecords(env);
+  const guarded = [...(records?.guards.keys() ?? [])];
   if (guarded.length === 0) return DONE;
-  const authority = await checkAuthority(env);
-  if (authority.kind === 'failed') return authority;
+
+  const writeQuorum = await checkAuthority(env);
+  if (writeQuorum.kind === 'failed') return writeQuorum;
+
   const names = guarded
-    .filter((node) => (only === undefined ? isOnline(authority.state, node, guarded) : node === only))
+    .filter((node) => (only === undefined ? isOnline(writeQuorum.state, node, guarded) : node === only))
     .map(guardProperty);
   if (names.length === 0) return DONE;
+
+  // Deleting a guard frees its node, so the other nodes must first have stopped relying on it.
   const announced = await commit(
     env,
     names.map((name) => [name, 'releasing']),
   );
-  return announced.kind === 'failed' ? announced : await deleteProperties(env, names, CIB_TIMEOUT_MS);
+  if (announced.kind === 'failed') return announced;
+
+  return await deleteProperties(env, names, CIB_TIMEOUT_MS);
 }

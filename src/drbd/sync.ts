@@ -1,7 +1,8 @@
-// Brings the records in line with the DRBD devices of this node, and answers DRBD's calls. The handler and the agent share it.
+// Brings the records in line with this node's DRBD devices, and answers the fence-peer handler's calls.
+// Both the handler and the node agent run this code. See docs/internals/drbd-records.md.
 
 import { findOwnName } from '../cluster/self.ts';
-import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { DRBD_LOCK, PACEMAKER_STOPPING } from '../env/paths.ts';
@@ -41,6 +42,7 @@ import {
 } from './rules/node.ts';
 import {
   aheadProperty,
+  type DrbdRecords,
   findRecord,
   findRival,
   formatAhead,
@@ -57,150 +59,263 @@ import {
   releaseGuards,
 } from './store.ts';
 
-interface SyncFacts extends DrbdNodeFacts {
+/** What one round has read from DRBD, the CIB and the local state file. */
+interface DrbdSnapshot extends DrbdNodeFacts {
+  readonly kind: 'ok';
   readonly calls: readonly Call[];
-  /** Also those without a disk. */
+  /** All of Ganeti's devices on this node, including the diskless ones that `devices` leaves out. */
   readonly configured: readonly ConfiguredDrbdDevice[];
-  readonly authority: Authority;
-  readonly duty: Duty;
+  readonly writeQuorum: Authority;
+  readonly guardScope: Duty;
+  /** This node's own valid records, as last read from the CIB. */
   readonly recorded: Unrecorded;
-  /** A person has chosen availability: by a pause, by observe-only, or by stopping Pacemaker. */
+  /** Whether an administrator has chosen availability: by a pause, observe mode, or stopping Pacemaker. */
   readonly isReleased: boolean;
 }
 
-async function look(env: Env): Promise<SyncFacts | string> {
+/**
+ * How much a round does. `handler` only maintains records and answers calls, because guests are waiting.
+ * `all` also installs or removes the handler, and sets or releases this node's guard.
+ */
+type SyncScope = 'handler' | 'all';
+
+/** How long a process waits for the lock: enough for another's round, which may wait for the CIB twice. */
+const LOCK_WAIT_MS = 15_000;
+
+/**
+ * Runs one round that stores the due records, answers the waiting devices and removes obsolete records.
+ *
+ * @returns A failure if any work is left for the next round.
+ */
+export async function syncDrbd(env: Env, scope: SyncScope): Promise<Attempt> {
+  const attempt = await withLock(env, DRBD_LOCK, LOCK_WAIT_MS, () => runRound(env, scope));
+  return attempt ?? failure('another process still works on the DRBD devices');
+}
+
+async function runRound(env: Env, scope: SyncScope): Promise<Attempt> {
+  const snapshot = await observeDrbd(env);
+  if (snapshot.kind === 'failed') return holdDevices(env, snapshot.message);
+  const { me, devices, records, writeQuorum } = snapshot;
+
+  noteConnections(env, snapshot.configured);
+  remember(env, {
+    duty: snapshot.guardScope,
+    unrecorded: snapshot.unrecorded,
+    recorded: snapshot.recorded,
+    rivals: listLastingRivals(me, devices, records.ahead),
+  });
+
+  // Only the agent resumes devices without a call, because one that was just answered may still be suspended.
+  // If our handler is not enabled, the site's own handler may be holding the I/O on purpose.
+  const mayResume = scope === 'all' && (records.siteHelper ?? readSiteHelper(env)) !== undefined;
+  const waiting = devices.filter((device) => isWaiting(device) && (device.isAsking || mayResume));
+  const answered = await answerDevices(env, snapshot, waiting);
+  if (writeQuorum.kind === 'failed') return writeQuorum;
+
+  const obsolete = listObsoleteRecords(snapshot).map(aheadProperty);
+  const cleaned = await deleteProperties(env, obsolete, CIB_TIMEOUT_MS);
+  const guarded = scope === 'all' ? await syncGuard(env, snapshot) : DONE;
+
+  return [answered, cleaned, guarded].find(({ kind }) => kind === 'failed') ?? DONE;
+}
+
+async function observeDrbd(env: Env): Promise<DrbdSnapshot | Failure> {
   const ganeti = readSsconf(env.files);
-  if (ganeti.kind !== 'ok') return `${ganeti.file} is ${ganeti.kind}`;
-  // The calls come first: the state that is read after them is at least as new as their cause.
+  if (ganeti.kind !== 'ok') return failure(`${ganeti.file} is ${ganeti.kind}`);
+
+  // List the calls first, so that the device states are at least as recent as the events behind the calls.
   const calls = listCalls(env);
-  const [own, queried, cib, authority] = await Promise.all([
+  const [ownName, queried, cib, writeQuorum] = await Promise.all([
     findOwnName(env, { onNode: undefined }, ganeti.ssconf.nodeList),
     queryDevices(env),
     readProperties(env, CIB_TIMEOUT_MS),
     checkAuthority(env),
   ]);
-  if (own.kind !== 'known') return own.text;
-  if (queried.kind === 'failed') return queried.message;
-  const me = own.name;
+  if (ownName.kind !== 'known') return failure(ownName.text);
+  if (queried.kind === 'failed') return queried;
+
+  const me = ownName.name;
   const nowMs = env.clock.now();
-  const memory = readMemory(env);
-  const devices = queried.devices.flatMap(({ volume, ...device }) =>
-    volume === undefined
-      ? []
-      : { ...device, volume, isAsking: calls.some(({ minor }) => minor === device.minor) },
-  );
-  const records =
-    cib.kind === 'ok'
-      ? parseRecords(cib.value)
-      : { ...NO_RECORDS, ahead: listLastingRivals(me, devices, memory.rivals) };
-  const properties = cib.kind === 'ok' ? Object.entries(cib.value) : [];
-  const pauses = properties.flatMap((property) => parsePause(...property) ?? []);
-  const duty = cib.kind === 'ok' ? readDuty(records, me) : memory.duty;
-  const facts = { me, nowMs, devices, records, unrecorded: recallUnrecorded(memory, records, duty, me) };
+  const devices = listDevicesWithDisk(queried.devices, calls);
+
+  // While Pacemaker does not answer, the local state file stands in for the CIB.
+  const local = readMemory(env);
+  const hasCib = cib.kind === 'ok';
+  const records = hasCib
+    ? parseRecords(cib.value)
+    : { ...NO_RECORDS, ahead: listLastingRivals(me, devices, local.rivals) };
+  const guardScope = hasCib ? readDuty(records, me) : local.duty;
+  const facts = { me, nowMs, devices, records, unrecorded: recallUnrecorded(local, records, guardScope, me) };
+
   return {
     ...facts,
+    kind: 'ok',
     unrecorded: listUnrecorded(facts),
-    recorded: cib.kind === 'ok' ? listOwnRecords(facts) : memory.recorded,
+    recorded: hasCib ? listOwnRecords(facts) : local.recorded,
     calls,
     configured: queried.devices,
-    authority: cib.kind === 'ok' ? authority : failure('Pacemaker does not answer on this node'),
-    duty,
+    writeQuorum: hasCib ? writeQuorum : failure('Pacemaker does not answer on this node'),
+    guardScope,
     isReleased:
-      activePauses(pauses, nowMs).length > 0 ||
+      (hasCib && hasActivePause(cib.value, nowMs)) ||
       isForbiddenByMode(ganeti.ssconf.clusterTags, 'control-drbd') ||
       env.files.stat(PACEMAKER_STOPPING).kind === 'file',
   };
 }
 
-/** A second process waits for one round of the first, which may wait for the CIB twice. */
-const LOCK_WAIT_MS = 15_000;
+function listDevicesWithDisk(
+  configured: readonly ConfiguredDrbdDevice[],
+  calls: readonly Call[],
+): OwnDevice[] {
+  const devices: OwnDevice[] = [];
+  for (const { volume, ...device } of configured) {
+    if (volume === undefined) continue;
 
-/**
- * Does one round. `handler` only stores records and answers, because guests wait for it. `all` also installs or removes
- * the handler, and renews or withdraws the promise of this node. Fails if anything is left for the next round.
- */
-export async function syncDrbd(env: Env, scope: 'handler' | 'all'): Promise<Attempt> {
-  const attempt = await withLock(env, DRBD_LOCK, LOCK_WAIT_MS, async () => {
-    const seen = await look(env);
-    if (typeof seen === 'string') return holdDevices(env, seen);
-    noteConnections(env, seen.configured);
-    const rivals = listLastingRivals(seen.me, seen.devices, seen.records.ahead);
-    remember(env, { duty: seen.duty, unrecorded: seen.unrecorded, recorded: seen.recorded, rivals });
-    // A device whose call was just answered may still be suspended. Only the agent looks after devices without a call.
-    // Without our handler the policy is the site's own, and its handler may hold the I/O on purpose.
-    const mayResume = scope === 'all' && (seen.records.siteHelper ?? readSiteHelper(env)) !== undefined;
-    const waiting = seen.devices.filter((device) => isWaiting(device) && (device.isAsking || mayResume));
-    const answered = await answerDevices(env, seen, waiting);
-    if (seen.authority.kind === 'failed') return seen.authority;
-    const cleaned = await deleteProperties(env, listObsoleteRecords(seen).map(aheadProperty), CIB_TIMEOUT_MS);
-    const guarded = scope === 'all' ? await syncGuard(env, seen) : DONE;
-    return [answered, cleaned, guarded].find(({ kind }) => kind === 'failed') ?? DONE;
-  });
-  return attempt ?? failure('another process still works on the DRBD devices');
+    const isAsking = calls.some(({ minor }) => minor === device.minor);
+    devices.push({ ...device, volume, isAsking });
+  }
+  return devices;
 }
 
-/** Without a look at this node no device may go on. A promotion cannot wait, and suspended I/O must not go unreported. */
+function hasActivePause(properties: Readonly<Record<string, string>>, nowMs: number): boolean {
+  const pauses = Object.entries(properties)
+    .map(([name, value]) => parsePause(name, value))
+    .filter((pause) => pause !== undefined);
+  return activePauses(pauses, nowMs).length > 0;
+}
+
+/**
+ * Keeps all devices from continuing alone when this node's state cannot be read.
+ * Promotions are refused, because they cannot wait, and suspended I/O is reported as a problem.
+ */
 function holdDevices(env: Env, because: string): Attempt {
   const calls = listCalls(env);
   const suspended = readDevices(env)?.filter(({ isSuspended }) => isSuspended) ?? [];
-  for (const call of calls) {
-    if (!suspended.some(({ minor }) => minor === call.minor)) answerCall(env, call, 'refuse');
-  }
+
+  refuseCallsExcept(env, calls, suspended);
   publishSuspended(env, new Map(suspended.map((device) => [device, { kind: 'wait', because }])));
   return failure(because);
 }
 
-async function answerDevices(env: Env, seen: SyncFacts, waiting: readonly OwnDevice[]): Promise<Attempt> {
-  const { me, calls, duty } = seen;
-  const findCall = ({ minor }: OwnDevice): Call | undefined => calls.find((call) => call.minor === minor);
-  const current = waiting.filter(({ volume }) => findRival(seen.records, volume, me) === undefined);
-  const yields = await Promise.all(current.map((device) => mustYield(env, device, findCall(device))));
-  const candidates = current.filter((_, index) => yields[index] !== true);
-  const asking = waiting.filter((device) => candidates.includes(device) || !current.includes(device));
-  const { records, failure: notStored } = await storeRecords(env, seen, candidates);
-  const verdicts = new Map(
-    asking.map((device) => [device, decideVerdict(device, { me, records, duty, failure: notStored })]),
-  );
-  const allowed = candidates.filter((device) => verdicts.get(device)?.kind === 'allow');
-  // The record follows when this node has quorum again, even if the device is gone by then.
-  const open = notStored === undefined ? [] : listDueRecords(seen, allowed);
-  remember(env, {
-    unrecorded: Object.fromEntries(open.map(({ volume, sinceMs }) => [volume, sinceMs])),
-    ...(notStored === undefined &&
-      seen.authority.kind === 'ok' && { recorded: listOwnRecords({ ...seen, records }) }),
-  });
-  // The other calls are for devices that have connected meanwhile, or are gone.
-  for (const call of calls.filter(({ minor }) => !waiting.some((device) => device.minor === minor))) {
-    answerCall(env, call, 'refuse');
+function refuseCallsExcept(env: Env, calls: readonly Call[], devices: readonly { minor: number }[]): void {
+  for (const call of calls) {
+    const isExcepted = devices.some(({ minor }) => minor === call.minor);
+    if (!isExcepted) answerCall(env, call, 'refuse');
   }
+}
+
+/**
+ * Stores the due records, and then tells each waiting device whether it may continue without its peer.
+ *
+ * @returns A failure unless all records are stored and all waiting devices may continue.
+ */
+async function answerDevices(
+  env: Env,
+  snapshot: DrbdSnapshot,
+  waiting: readonly OwnDevice[],
+): Promise<Attempt> {
+  const { me, calls } = snapshot;
+
+  // An outdated copy gets no record. A device that yields to its migration peer gets no verdict either.
+  const current = waiting.filter(({ volume }) => findRival(snapshot.records, volume, me) === undefined);
+  const yielding = await listYieldingDevices(env, current, calls);
+  const toRecord = current.filter((device) => !yielding.includes(device));
+  const toAnswer = waiting.filter((device) => !yielding.includes(device));
+
+  // Write the records before deciding, so that the decision sees a record that the peer wrote meanwhile.
+  const stored = await storeRecords(env, snapshot, toRecord);
+  const facts = { me, records: stored.records, duty: snapshot.guardScope, failure: stored.failure };
+  const verdicts = new Map(toAnswer.map((device) => [device, decideVerdict(device, facts)]));
+  const allowed = toRecord.filter((device) => verdicts.get(device)?.kind === 'allow');
+  saveOutcomeLocally(env, snapshot, stored, allowed);
+
+  // A call for a device that is not waiting is stale: the device has reconnected or is gone.
+  refuseCallsExcept(env, calls, waiting);
   await mapLimited([...verdicts], DEVICES_AT_ONCE, ([device, verdict]) =>
     applyVerdict(env, device, verdict, calls),
   );
   publishSuspended(env, verdicts);
-  // The CIB of a minority can win when partitions join, so it must not keep a record of writes that never happened.
-  const unused = candidates.filter(
-    (device) =>
-      !allowed.includes(device) &&
-      !(device.volume in seen.unrecorded) &&
-      !findRecord(seen.records, device.volume, me),
-  );
-  const names =
-    seen.authority.kind === 'ok' ? unused.map(({ volume }) => aheadProperty({ volume, node: me })) : [];
-  await deleteProperties(env, names, CIB_TIMEOUT_MS);
-  if (notStored !== undefined) return failure(notStored);
+
+  const denied = toRecord.filter((device) => !allowed.includes(device));
+  await rollBackRecords(env, snapshot, denied);
+
+  if (stored.failure !== undefined) return failure(stored.failure);
   return allowed.length < waiting.length ? failure('a device still waits for its peer') : DONE;
 }
 
-/** `failure`: why the records that are due were not stored. */
+async function listYieldingDevices(
+  env: Env,
+  devices: readonly OwnDevice[],
+  calls: readonly Call[],
+): Promise<readonly OwnDevice[]> {
+  const findCall = ({ minor }: OwnDevice): Call | undefined => calls.find((call) => call.minor === minor);
+
+  const yields = await Promise.all(devices.map((device) => mustYield(env, device, findCall(device))));
+  return devices.filter((_, index) => yields[index]);
+}
+
+interface StoredDrbdRecords {
+  /** The records after the commit, or those of the snapshot if nothing was committed. */
+  readonly records: DrbdRecords;
+  /** Why the due records were not stored. */
+  readonly failure?: string;
+}
+
+/** Commits a record for each of `devices`, and for each volume with earlier unrecorded writes. */
 async function storeRecords(
   env: Env,
-  seen: SyncFacts,
-  candidates: readonly OwnDevice[],
-): Promise<Pick<SyncFacts, 'records'> & { readonly failure?: string }> {
-  const due = listDueRecords(seen, candidates);
-  if (due.length === 0) return { records: seen.records };
-  const stored = seen.authority.kind === 'failed' ? seen.authority : await commit(env, due.map(formatAhead));
-  return stored.kind === 'failed' ? { records: seen.records, failure: stored.message } : stored;
+  snapshot: DrbdSnapshot,
+  devices: readonly OwnDevice[],
+): Promise<StoredDrbdRecords> {
+  const { records, writeQuorum } = snapshot;
+  const due = listDueRecords(snapshot, devices);
+  if (due.length === 0) return { records };
+  if (writeQuorum.kind === 'failed') return { records, failure: writeQuorum.message };
+
+  const committed = await commit(env, due.map(formatAhead));
+  return committed.kind === 'failed' ? { records, failure: committed.message } : committed;
+}
+
+/**
+ * Saves in the local state file which records are stored and which are still due.
+ * A later round stores the due records once this node has write quorum, even if their devices are gone.
+ */
+function saveOutcomeLocally(
+  env: Env,
+  snapshot: DrbdSnapshot,
+  stored: StoredDrbdRecords,
+  allowed: readonly OwnDevice[],
+): void {
+  const isStored = stored.failure === undefined;
+  const stillDue = isStored ? [] : listDueRecords(snapshot, allowed);
+  const unrecorded = Object.fromEntries(stillDue.map(({ volume, sinceMs }) => [volume, sinceMs]));
+
+  if (isStored && snapshot.writeQuorum.kind === 'ok') {
+    remember(env, { unrecorded, recorded: listOwnRecords({ ...snapshot, records: stored.records }) });
+  } else {
+    remember(env, { unrecorded });
+  }
+}
+
+/**
+ * Deletes the records that this round has written for devices that were then not allowed to write.
+ * A minority's CIB can win when partitions join, so it must not keep a record of writes that never happened.
+ */
+async function rollBackRecords(
+  env: Env,
+  snapshot: DrbdSnapshot,
+  denied: readonly OwnDevice[],
+): Promise<void> {
+  const { me, records, unrecorded, writeQuorum } = snapshot;
+  if (writeQuorum.kind !== 'ok') return;
+
+  const hasEarlierWrites = (volume: string): boolean =>
+    volume in unrecorded || findRecord(records, volume, me) !== undefined;
+  const names = denied
+    .filter(({ volume }) => !hasEarlierWrites(volume))
+    .map(({ volume }) => aheadProperty({ volume, node: me }));
+
+  await deleteProperties(env, names, CIB_TIMEOUT_MS);
 }
 
 async function applyVerdict(
@@ -209,52 +324,88 @@ async function applyVerdict(
   verdict: Verdict,
   calls: readonly Call[],
 ): Promise<void> {
-  // The source does it before its first write. The target repeats it, in case the transfer had not begun then.
+  // The source of a migration aborts it before writing alone. The outdated target aborts it too, in case the
+  // transfer had not begun when the source tried.
   if (verdict.kind === 'allow' || verdict.isOutdated) await endTransfer(env, device);
   if (verdict.kind === 'wait') return;
-  const text = verdict.kind === 'allow' ? 'goes on without its peer' : `is not promoted: ${verdict.because}`;
-  env.log(verdict.kind === 'allow' ? 'info' : 'warning', `drbd${device.minor} (${device.volume}) ${text}`);
-  for (const call of calls.filter(({ minor }) => minor === device.minor)) answerCall(env, call, verdict.kind);
-  // No handler waits for it: that was killed, or the kernel has called another helper.
+
+  const label = `drbd${device.minor} (${device.volume})`;
+  if (verdict.kind === 'allow') {
+    env.log('info', `${label} goes on without its peer`);
+  } else {
+    env.log('warning', `${label} is not promoted: ${verdict.because}`);
+  }
+
+  for (const call of calls) {
+    if (call.minor === device.minor) answerCall(env, call, verdict.kind);
+  }
+
+  // A suspended device has no call if its handler was killed, or if the kernel called another helper.
   if (!device.isAsking) await adjustDevice(env, 'resume-io', String(device.minor));
 }
 
-/** A node promises only after each device has the policy, and all that it has written alone is recorded. */
-async function syncGuard(env: Env, seen: SyncFacts): Promise<Attempt> {
-  const { me, records, authority, configured } = seen;
-  if (authority.kind === 'failed') return authority;
+/** Installs or removes the handler as the CIB requires, and then sets or releases this node's guard. */
+async function syncGuard(env: Env, snapshot: DrbdSnapshot): Promise<Attempt> {
+  const { me, records, writeQuorum, configured } = snapshot;
+  if (writeQuorum.kind === 'failed') return writeQuorum;
+
   const { siteHelper } = records;
-  const switched = await (siteHelper === undefined
-    ? disableHandler(env, configured)
-    : enableHandler(env, siteHelper, configured));
-  const isWanted = siteHelper !== undefined && !seen.isReleased && authority.state.stonithEnabled;
-  if (!isWanted || switched.kind === 'failed') {
-    const released = records.guards.has(me) ? await releaseGuards(env, me) : DONE;
-    const after = records.guards.has(me) ? await queryRecords(env) : undefined;
-    if (after !== undefined) remember(env, { duty: readDuty(after, me) });
-    return switched.kind === 'failed' ? switched : released;
+  const isHandlerWanted = siteHelper !== undefined;
+  const switched = isHandlerWanted
+    ? await enableHandler(env, siteHelper, configured)
+    : await disableHandler(env, configured);
+  if (switched.kind === 'failed') {
+    await releaseOwnGuard(env, snapshot);
+    return switched;
   }
-  if (records.guards.get(me) === 'guarded' || !canWithdrawLater(authority)) return DONE;
-  // A device may have lost its peer just before it got the policy.
-  const again = await look(env);
-  if (typeof again === 'string' || Object.keys(again.unrecorded).length > 0) {
+
+  const isGuardWanted = isHandlerWanted && !snapshot.isReleased && writeQuorum.state.stonithEnabled;
+  if (!isGuardWanted) return await releaseOwnGuard(env, snapshot);
+
+  if (records.guards.get(me) === 'guarded' || !canReleaseLater(writeQuorum)) return DONE;
+  return await setOwnGuard(env, snapshot);
+}
+
+async function releaseOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise<Attempt> {
+  if (!records.guards.has(me)) return DONE;
+
+  const released = await releaseGuards(env, me);
+  const recordsAfter = await queryRecords(env);
+  if (recordsAfter !== undefined) remember(env, { duty: readDuty(recordsAfter, me) });
+
+  return released;
+}
+
+/** Sets this node's guard, unless it has unrecorded writes. Each device must have the fencing policy already. */
+async function setOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise<Attempt> {
+  // Observe again, because a device may have lost its peer just before it got the policy.
+  const latest = await observeDrbd(env);
+  if (latest.kind === 'failed' || Object.keys(latest.unrecorded).length > 0) {
     return failure('the writes of this node are not all recorded yet');
   }
-  if (!canWithdrawLater(again.authority)) return failure('the majority has just ended');
-  const bound = remember(env, { duty: { kind: 'all', except: records.exempt } });
-  const promised = bound.kind === 'failed' ? bound : await commit(env, [[guardProperty(me), 'guarded']]);
-  return promised.kind === 'failed' ? promised : DONE;
+  if (!canReleaseLater(latest.writeQuorum)) return failure('the majority has just ended');
+
+  // Save the guard locally first, so that this node obeys it before any other node relies on it.
+  const saved = remember(env, { duty: { kind: 'all', except: records.exempt } });
+  if (saved.kind === 'failed') return saved;
+
+  const committed = await commit(env, [[guardProperty(me), 'guarded']]);
+  return committed.kind === 'failed' ? committed : DONE;
 }
 
-/** Without a majority, this node could not withdraw a promise when its own Pacemaker is stopped next. */
-function canWithdrawLater(authority: Authority): boolean {
-  return authority.kind === 'ok' && hasMajority(authority.state, ({ shutdown }) => !shutdown);
+/** Whether a majority stays up, which this node needs to release its guard when its own Pacemaker stops. */
+function canReleaseLater(writeQuorum: Authority): boolean {
+  return writeQuorum.kind === 'ok' && hasMajority(writeQuorum.state, ({ shutdown }) => !shutdown);
 }
 
-/** For `gnt-ha setup`, also while Pacemaker is stopped: the other nodes no longer rely on any promise. */
+/**
+ * Removes the handler from this node and forgets its guard, even while Pacemaker is stopped.
+ * `gnt-ha setup` requests this once the other nodes no longer rely on any guard.
+ */
 export async function switchHandlerOff(env: Env): Promise<Attempt> {
   const attempt = await withLock(env, DRBD_LOCK, LOCK_WAIT_MS, async () => {
     remember(env, { duty: { kind: 'none' } });
+
     const queried = await queryDevices(env);
     return queried.kind === 'failed' ? queried : await disableHandler(env, queried.devices);
   });

@@ -1,44 +1,60 @@
-// Whether this partition may store a record that all later masters will find.
+// Decides whether this partition has write quorum: whether all later masters will find a record stored now.
 
 import type { ClusterState, PacemakerNode } from '../../pacemaker/crm-mon.ts';
 
+/** This node's partition, as Pacemaker and Corosync report it. */
 export interface PartitionFacts {
+  /** Pacemaker's cluster state, which still shows the old membership for some time after a split. */
   readonly state: ClusterState;
-  /** These two come from Corosync. After a split, the CIB still shows the old membership for some time. */
+  /** Whether Corosync reports quorum. */
   readonly hasQuorum: boolean;
+  /** The nodes in Corosync's current membership. */
   readonly members: readonly string[];
 }
 
-/** Whether more than half of all members keep a current copy of the CIB. `isPresent`: selects those that count. */
+function hasCurrentCib({ online, pending }: PacemakerNode): boolean {
+  return online && !pending;
+}
+
+/**
+ * Whether more than half of the cluster nodes keep a current copy of the CIB. Remote nodes are not counted.
+ *
+ * @param isPresent A further condition that a node must meet to be part of the majority.
+ */
 export function hasMajority(
   { nodes }: ClusterState,
   isPresent: (node: PacemakerNode) => boolean = () => true,
 ): boolean {
-  const members = nodes.filter(({ type }) => type === 'member');
-  return (
-    members.filter((node) => node.online && !node.pending && isPresent(node)).length * 2 > members.length
-  );
+  const clusterNodes = nodes.filter(({ type }) => type === 'member');
+  const current = clusterNodes.filter((node) => hasCurrentCib(node) && isPresent(node));
+  return current.length * 2 > clusterNodes.length;
 }
 
 /**
- * Returns why no record counts that is stored now, as a clause. Quorum alone is not enough: with two nodes both halves
- * have it, and a quorum device keeps no CIB. Without a majority of the nodes, each absent one must be proven down.
+ * Returns why this partition lacks write quorum, as a clause for a message, or undefined if it has it.
+ *
+ * Corosync's quorum is not enough: with two nodes both halves have it, and a quorum device keeps no CIB.
+ * Without a majority of the nodes, each absent node must be proven down.
  * Scenarios: `of-two-nodes-only-the-one-that-has-fenced-the-other-writes-alone`,
  * `one-of-three-nodes-does-not-write-alone-on-a-borrowed-quorum`.
  */
 export function findWhyNoAuthority({ state, hasQuorum, members }: PartitionFacts): string | undefined {
+  const isInPartition = ({ name }: PacemakerNode): boolean => members.includes(name);
+
   if (!hasQuorum) return 'this node has no quorum';
-  if (hasMajority(state, ({ name }) => members.includes(name))) return undefined;
-  // A node that runs only Corosync votes, but keeps no CIB. With the absent ones it could later be a majority without the record.
-  const idle = state.nodes.find(
-    ({ name, online, pending }) => members.includes(name) && (!online || pending),
-  );
-  const all = state.nodes.filter(({ type }) => type === 'member');
-  const current = all.filter(({ name, online, pending }) => members.includes(name) && online && !pending);
-  if (idle !== undefined && current.length * 2 < all.length) return `Pacemaker does not run on ${idle.name}`;
+  if (hasMajority(state, isInPartition)) return undefined;
+
+  // A node that runs only Corosync votes, but keeps no CIB. Together with the absent nodes it could later
+  // form a majority that lacks the record.
+  const voterWithoutCib = state.nodes.find((node) => isInPartition(node) && !hasCurrentCib(node));
+  const clusterNodes = state.nodes.filter(({ type }) => type === 'member');
+  const current = clusterNodes.filter((node) => isInPartition(node) && hasCurrentCib(node));
+  if (voterWithoutCib !== undefined && current.length * 2 < clusterNodes.length) {
+    return `Pacemaker does not run on ${voterWithoutCib.name}`;
+  }
+
   if (!state.quorum) return 'Pacemaker has not confirmed the quorum';
-  const unproven = state.nodes.find(
-    ({ name, type, online, unclean }) => type === 'member' && !members.includes(name) && (online || unclean),
-  );
-  return unproven && `${unproven.name} has left the cluster, and is not fenced yet`;
+
+  const unfenced = clusterNodes.find((node) => !isInPartition(node) && (node.online || node.unclean));
+  return unfenced && `${unfenced.name} has left the cluster, and is not fenced yet`;
 }

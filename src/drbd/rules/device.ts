@@ -1,6 +1,6 @@
 // The state of a DRBD 8.4 device, as /proc/drbd and `drbdsetup show` print it.
 
-/** One line of /proc/drbd (Linux, drbd_proc.c). The words are DRBD's own, such as `WFConnection` or `UpToDate`. */
+/** A device in /proc/drbd (Linux, drbd_proc.c). States have DRBD's names, such as `WFConnection`. */
 export interface Device {
   readonly minor: number;
   readonly connection: string;
@@ -8,9 +8,9 @@ export interface Device {
   readonly peerRole: string;
   readonly disk: string;
   readonly peerDisk: string;
-  /** `A`, `B` or `C`. Undefined without a network configuration. */
+  /** The replication protocol (`A`, `B` or `C`), or undefined without a network configuration. */
   readonly protocol: string | undefined;
-  /** DRBD holds back all reads and writes. */
+  /** Whether DRBD holds back all reads and writes. */
   readonly isSuspended: boolean;
   /** The progress of a resync, from 0 to 100. */
   readonly percent: number | undefined;
@@ -20,45 +20,56 @@ const STATE_LINE = /^ *(\d+): cs:(\w+) ro:(\w+)\/(\w+) ds:(\w+)\/(\w+)(?: ([A-C 
 
 /** Parses the text of /proc/drbd. A minor without a configuration is left out. */
 export function parseDevices(text: string): readonly Device[] {
-  return text.split(/\n(?= *\d+: )/).flatMap((block) => {
-    const [, minor, connection = '', role = '', peerRole = '', disk = '', peerDisk = '', protocol, io] =
-      STATE_LINE.exec(block) ?? [];
-    if (minor === undefined) return [];
-    const percent = /sync'ed: *([\d.]+)%/.exec(block)?.[1];
-    return {
-      minor: Number(minor),
-      connection,
-      role,
-      peerRole,
-      disk,
-      peerDisk,
-      protocol: protocol?.trim() || undefined,
-      isSuspended: io === 's',
-      percent: percent === undefined ? undefined : Number(percent),
-    };
-  });
+  return text
+    .split(/\n(?= *\d+: )/)
+    .map(parseDevice)
+    .filter((device) => device !== undefined);
 }
 
-/** DRBD knows the role of its peer only while they are connected. It notices a dead peer after 11 to 21 s. */
+function parseDevice(block: string): Device | undefined {
+  const match = STATE_LINE.exec(block);
+  if (match === null) return undefined;
+
+  const [, minor, connection = '', role = '', peerRole = '', disk = '', peerDisk = '', protocol, io] = match;
+  const percent = /sync'ed: *([\d.]+)%/.exec(block)?.[1];
+
+  return {
+    minor: Number(minor),
+    connection,
+    role,
+    peerRole,
+    disk,
+    peerDisk,
+    protocol: protocol?.trim() || undefined,
+    isSuspended: io === 's',
+    percent: percent === undefined ? undefined : Number(percent),
+  };
+}
+
+/**
+ * Whether the device is connected to its peer, which is the only time that it knows the peer's role.
+ * DRBD takes 11 to 21 s to notice a dead peer.
+ */
 export function isConnected({ peerRole }: Device): boolean {
   return peerRole !== 'Unknown';
 }
 
+/** Whether both ends of the mirror are up to date. */
 export function isInSync({ disk, peerDisk }: Device): boolean {
   return disk === 'UpToDate' && peerDisk === 'UpToDate';
 }
 
-/** With protocol A, a write is acknowledged before it has left the primary node. */
+/** Whether the device uses protocol A, which acknowledges a write before it has left the primary node. */
 export function isAsynchronous(device: Device | undefined): boolean {
   return device?.protocol === 'A';
 }
 
-/** A resync runs, is paused, or is about to begin. */
+/** Whether a resync is running, is paused, or is about to begin. */
 export function isResyncing({ connection }: Device): boolean {
   return /Sync|BitMap/.test(connection);
 }
 
-/** `disk`: the state of either end. DRBD has given up the volume below that end. */
+/** Whether a disk state, of either end, means that DRBD has detached from the backing volume. */
 export function hasFailed(disk: string): boolean {
   return disk === 'Diskless' || disk === 'Failed';
 }
@@ -66,7 +77,9 @@ export function hasFailed(disk: string): boolean {
 /** Whether this end may hold acknowledged writes that its peer lacks, and the peer may not know that. */
 export function isAhead(device: Device): boolean {
   if (device.disk !== 'UpToDate') return false;
-  return isConnected(device) ? hasFailed(device.peerDisk) : device.role === 'Primary' && !device.isSuspended;
+  if (isConnected(device)) return hasFailed(device.peerDisk);
+
+  return device.role === 'Primary' && !device.isSuspended;
 }
 
 /** The fencing policy with which a primary suspends its I/O and calls the handler when it loses its peer. */
@@ -76,38 +89,49 @@ export const FENCING_POLICY = 'resource-and-stonith';
 export interface DeviceSettings {
   readonly minor: number;
   /**
-   * The name of the logical volume with the data. Both ends have the same, and Ganeti never uses it for another disk,
-   * as it does with ports and minors. Undefined without a disk.
+   * The name of the logical volume that holds the data, or undefined if the device is diskless.
+   * The name is the same on both ends and, unlike a port or a minor, Ganeti never reuses it for another disk.
    */
   readonly volume: string | undefined;
+  /** Whether the device has the fencing policy `resource-and-stonith`. */
   readonly hasPolicy: boolean;
-  /** Ganeti allows that only during a live migration. */
+  /** Whether both ends may be primary, which Ganeti allows only during a live migration. */
   readonly allowsTwoPrimaries: boolean;
-  /** The values of `after-sb-0pri` and the following, as far as they are not DRBD's default. */
+  /** The values of the options `after-sb-0pri` to `after-sb-2pri` that differ from DRBD's default. */
   readonly splitBrainPolicies: readonly string[];
-  /** Both as `FAMILY:ADDRESS:PORT`. Undefined in the state `StandAlone`. */
+  /** The two endpoints as `FAMILY:ADDRESS:PORT`, or undefined in the state `StandAlone`. */
   readonly link: { readonly local: string; readonly remote: string } | undefined;
 }
 
-/** Parses the output of `drbdsetup show all`. Ganeti names each resource after its minor; others are left out. */
+/** Parses the output of `drbdsetup show all`, leaving out the resources that Ganeti has not created. */
 export function parseSettings(text: string): readonly DeviceSettings[] {
-  return text.split(/^(?=resource )/m).flatMap((block) => {
-    const minor = /^resource "?resource(\d+)"? /.exec(block)?.[1];
-    if (minor === undefined) return [];
-    const [local, remote] = ['_this_host', '_remote_host'].map((host) =>
-      new RegExp(`${host} \\{\\s*address\\s+(ipv[46]) (\\S+);`).exec(block)?.slice(1).join(':'),
-    );
-    return {
-      minor: Number(minor),
-      volume: /^\s*disk\s+"[^"]*\/([^"/]+)";/m.exec(block)?.[1],
-      hasPolicy: new RegExp(`^\\s*fencing\\s+${FENCING_POLICY};`, 'm').test(block),
-      allowsTwoPrimaries: /^\s*allow-two-primaries(\s+yes)?;/m.test(block),
-      splitBrainPolicies: [...block.matchAll(/^\s*after-sb-\dpri\s+([\w-]+);/gm)].map(
-        ([, name = '']) => name,
-      ),
-      link: local === undefined || remote === undefined ? undefined : { local, remote },
-    };
-  });
+  return text
+    .split(/^(?=resource )/m)
+    .map(parseResource)
+    .filter((settings) => settings !== undefined);
+}
+
+function parseResource(block: string): DeviceSettings | undefined {
+  // Ganeti names each of its resources after the minor.
+  const minor = /^resource "?resource(\d+)"? /.exec(block)?.[1];
+  if (minor === undefined) return undefined;
+
+  const local = parseEndpoint(block, '_this_host');
+  const remote = parseEndpoint(block, '_remote_host');
+  const splitBrainOptions = [...block.matchAll(/^\s*after-sb-\dpri\s+([\w-]+);/gm)];
+
+  return {
+    minor: Number(minor),
+    volume: /^\s*disk\s+"[^"]*\/([^"/]+)";/m.exec(block)?.[1],
+    hasPolicy: new RegExp(`^\\s*fencing\\s+${FENCING_POLICY};`, 'm').test(block),
+    allowsTwoPrimaries: /^\s*allow-two-primaries(\s+yes)?;/m.test(block),
+    splitBrainPolicies: splitBrainOptions.map(([, policy = '']) => policy),
+    link: local === undefined || remote === undefined ? undefined : { local, remote },
+  };
+}
+
+function parseEndpoint(block: string, section: string): string | undefined {
+  return new RegExp(`${section} \\{\\s*address\\s+(ipv[46]) (\\S+);`).exec(block)?.slice(1).join(':');
 }
 
 /** Whether the peer of a device has this IP address. */

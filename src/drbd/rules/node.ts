@@ -1,67 +1,79 @@
-// What a node records about its own DRBD devices, and which of them may write without their peers.
+// Decides which records a node stores for its DRBD devices, and which devices may write without their peers.
+// See docs/internals/drbd-records.md.
 
 import { type Device, type DeviceSettings, isAhead, isConnected, isInSync } from './device.ts';
 import { type AheadRecord, type DrbdRecords, findRecord, findRival } from './records.ts';
 
+/** A DRBD device on this node that has a backing volume. */
 export interface OwnDevice extends Device, Omit<DeviceSettings, 'volume'> {
   readonly volume: string;
-  /** DRBD has called the handler for it, and waits for the answer. */
+  /** Whether DRBD has called the fence-peer handler for this device, and is waiting for the answer. */
   readonly isAsking: boolean;
 }
 
-/** When this node began to write alone, for each volume whose record is not stored yet. Milliseconds since the epoch. */
+/** For each volume, the time at which this node began to write alone, in milliseconds since the epoch. */
 export type Unrecorded = Readonly<Record<string, number>>;
 
+/** The devices of this node, and what has been recorded about them. */
 export interface DrbdNodeFacts {
   /** Ganeti's name of this node. */
   readonly me: string;
   readonly nowMs: number;
   readonly devices: readonly OwnDevice[];
   readonly records: DrbdRecords;
+  /** The volumes to which this node has written alone, and whose records are not in the CIB yet. */
   readonly unrecorded: Unrecorded;
 }
 
-/** Whether DRBD waits for the permission to go on without the peer: as a suspended primary, or to become primary. */
+/** Whether a device waits for permission to continue without its peer, or to be promoted without it. */
 export function isWaiting(device: OwnDevice): boolean {
-  const isSuspended = device.isSuspended && device.hasPolicy && device.role === 'Primary';
-  return !isConnected(device) && (device.isAsking || isSuspended);
+  const isSuspendedPrimary = device.isSuspended && device.hasPolicy && device.role === 'Primary';
+  return !isConnected(device) && (device.isAsking || isSuspendedPrimary);
 }
 
-/** Adds the devices that are ahead now, and drops those whose peers have caught up. */
+/**
+ * Returns the volumes that still need a record: `unrecorded`, plus the devices that are ahead now, minus
+ * those that have a record or whose peers have caught up.
+ */
 export function listUnrecorded({ me, nowMs, devices, records, unrecorded }: DrbdNodeFacts): Unrecorded {
   const entries = new Map(Object.entries(unrecorded));
+
   for (const device of devices) {
     const { volume } = device;
-    const own = findRecord(records, volume, me);
-    // Writes that were given up count again if the guest goes on here, and nobody has used the other copy.
-    const isReplaced = own?.isGivenUp === true && findRival(records, volume, me) !== undefined;
-    const isRecorded = own?.isGivenUp === false && isAhead(device);
+    const ownRecord = findRecord(records, volume, me);
+    // Writes that were given up count again if the guest continues here and nobody has used the other copy.
+    const isReplaced = ownRecord?.isGivenUp === true && findRival(records, volume, me) !== undefined;
+    const isRecorded = ownRecord?.isGivenUp === false && isAhead(device);
+
     if (isInSync(device) || isReplaced || isRecorded) {
       entries.delete(volume);
     } else if (isAhead(device)) {
-      entries.set(volume, entries.get(volume) ?? own?.sinceMs ?? nowMs);
+      entries.set(volume, entries.get(volume) ?? ownRecord?.sinceMs ?? nowMs);
     }
   }
-  // Without a device nothing is written any more, so a record that exists stays as it is.
-  const isKnown = (volume: string): boolean =>
+
+  // A volume without a device gets no more writes, so an existing record for it stays as it is.
+  const hasFinalRecord = (volume: string): boolean =>
     findRecord(records, volume, me) !== undefined && !devices.some((device) => device.volume === volume);
-  return Object.fromEntries([...entries].filter(([volume]) => !isKnown(volume)));
+  return Object.fromEntries([...entries].filter(([volume]) => !hasFinalRecord(volume)));
 }
 
-/** The records of this node that still count, so that it can store them again if another CIB replaces its own. */
+/** Returns this node's valid records, which it must store again if another node's CIB replaces its own. */
 export function listOwnRecords({ me, devices, records }: DrbdNodeFacts): Unrecorded {
   const isObsolete = (volume: string): boolean =>
     devices.some((device) => device.volume === volume && isInSync(device));
-  const own = records.ahead.filter(
+
+  const valid = records.ahead.filter(
     ({ volume, node, isGivenUp }) => node === me && !isGivenUp && !isObsolete(volume),
   );
-  return Object.fromEntries(own.map(({ volume, sinceMs }) => [volume, sinceMs]));
+  return Object.fromEntries(valid.map(({ volume, sinceMs }) => [volume, sinceMs]));
 }
 
-/** The records that this node has to store: for writes that it has made, and for those that `waiting` want to make. */
+/** Returns the records that this node has to store: for its unrecorded writes, and for `waiting` devices. */
 export function listDueRecords(facts: DrbdNodeFacts, waiting: readonly OwnDevice[]): readonly AheadRecord[] {
   const { me, nowMs, records, unrecorded } = facts;
   const volumes = new Set([...Object.keys(unrecorded), ...waiting.map(({ volume }) => volume)]);
+
   return [...volumes].map((volume) => ({
     volume,
     node: me,
@@ -70,27 +82,31 @@ export function listDueRecords(facts: DrbdNodeFacts, waiting: readonly OwnDevice
   }));
 }
 
-/** Longer than a device believes in a connection that has ended. */
-const STALE_BELIEF_MS = 60_000;
+/** An upper bound on the time for which a device still shows a broken connection as established. */
+const STALE_CONNECTION_MS = 60_000;
 
 /**
- * The records that a resync has made obsolete. A node removes its own record under the lock that its handler takes, so
- * the next loss of the peer stores a new one. The record of the peer may be newer than what this end knows of their
- * connection. Only a primary removes it, and only an old one, which would otherwise suspend its guest at the next loss.
+ * Returns the records that a resync has made obsolete, and that this node may remove.
  * Scenario: `a-record-ends-with-the-resync`.
  */
 export function listObsoleteRecords({ me, nowMs, devices, records }: DrbdNodeFacts): readonly AheadRecord[] {
   return records.ahead.filter(({ volume, node, sinceMs }) => {
     const device = devices.find((candidate) => candidate.volume === volume);
     if (device === undefined || !isInSync(device)) return false;
+
+    // A node removes its own record under the handler's lock, so the next loss of the peer stores a new one.
+    if (node === me) return true;
+
+    // The peer's record may be about a break that this end has not noticed yet, so it must be old enough.
+    // Only a primary removes it, because it would suspend that primary's guest at the next break.
     const isOnlyPrimary = device.role === 'Primary' && device.peerRole === 'Secondary';
-    return node === me || (isOnlyPrimary && nowMs - sinceMs > STALE_BELIEF_MS);
+    return isOnlyPrimary && nowMs - sinceMs > STALE_CONNECTION_MS;
   });
 }
 
 /**
- * The records that must still prevent a promotion here while Pacemaker is stopped. Their removal would not be seen then,
- * so a copy that has caught up, or on which the guest runs, ends them.
+ * Returns the peers' records that must still prevent a promotion on this node while Pacemaker is stopped.
+ * The node cannot see their removal from the CIB then, so it drops one when its copy is in sync or primary.
  */
 export function listLastingRivals(
   me: string,
@@ -99,37 +115,51 @@ export function listLastingRivals(
 ): readonly AheadRecord[] {
   const isCurrent = (volume: string): boolean =>
     devices.some((device) => device.volume === volume && (isInSync(device) || device.role === 'Primary'));
+
   return ahead.filter(({ volume, node, isGivenUp }) => node !== me && !isGivenUp && !isCurrent(volume));
 }
 
-/** The volumes on which this node must not write alone without a record. */
+/** The volumes that this node's guard covers: those to which it must not write alone without a record. */
 export type Duty = { readonly kind: 'none' } | { readonly kind: 'all'; readonly except: readonly string[] };
 
-/** A promise that is being withdrawn still binds: the withdrawal may not have reached the other nodes. */
+/**
+ * Returns the volumes that the guard of node `me` covers. A guard that is being released still binds its
+ * node, because the release may not have reached the other nodes.
+ */
 export function readDuty({ siteHelper, guards, exempt }: DrbdRecords, me: string): Duty {
   return siteHelper !== undefined && guards.has(me) ? { kind: 'all', except: exempt } : { kind: 'none' };
 }
 
+/** The answer to a device without a peer: `refuse` fails a promotion, and `wait` leaves the I/O suspended. */
 export type Verdict =
   | { readonly kind: 'allow' }
   | { readonly kind: 'refuse' | 'wait'; readonly because: string; readonly isOutdated?: true };
 
+/** The outcome of this node's attempt to store its records, from which each device's verdict follows. */
 export interface VerdictFacts extends Pick<DrbdNodeFacts, 'me' | 'records'> {
   readonly duty: Duty;
-  /** Why the record of this device was not stored. Undefined: a partition with authority has it. */
+  /** Why the device's record was not stored, or undefined if it was committed with write quorum. */
   readonly failure: string | undefined;
 }
 
 /**
- * Decides whether a device may go on without its peer. `records` were read after this node had written its own, so of
- * two nodes that ask at the same time at least one sees the other. A promotion cannot wait: DRBD does not connect meanwhile.
+ * Decides whether a device may continue without its peer. `records` must have been read after this node wrote
+ * its own, so that of two nodes that ask at the same time, at least one sees the other's record.
  * Scenarios: `a-primary-without-quorum-does-not-write-alone`, `an-outdated-copy-is-not-promoted-whoever-asks`.
  */
 export function decideVerdict({ volume, role }: OwnDevice, facts: VerdictFacts): Verdict {
-  const { me, records, duty, failure } = facts;
-  const rival = findRival(records, volume, me);
-  const isBound = duty.kind === 'all' && !duty.except.includes(volume);
-  const because = rival ? `the copy on ${rival.node} has newer writes` : isBound ? failure : undefined;
-  if (because === undefined) return { kind: 'allow' };
-  return { kind: role === 'Primary' ? 'wait' : 'refuse', because, ...(rival && { isOutdated: true }) };
+  const { me, records, duty: guardScope, failure } = facts;
+
+  // A promotion cannot wait, because DRBD does not connect while the handler runs.
+  const denial = role === 'Primary' ? 'wait' : 'refuse';
+
+  const peerRecord = findRival(records, volume, me);
+  if (peerRecord !== undefined) {
+    return { kind: denial, because: `the copy on ${peerRecord.node} has newer writes`, isOutdated: true };
+  }
+
+  const needsRecord = guardScope.kind === 'all' && !guardScope.except.includes(volume);
+  if (needsRecord && failure !== undefined) return { kind: denial, because: failure };
+
+  return { kind: 'allow' };
 }

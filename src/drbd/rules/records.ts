@@ -1,87 +1,97 @@
-// What the cluster has recorded about DRBD, and the form of these records as properties in Pacemaker's CIB.
+// The DRBD records and guards, and their format as cluster properties. See docs/internals/drbd-records.md.
 
 import { isoSeconds } from '../../env/format.ts';
 
-/** The copy of a disk on `node` may have writes that the other copy lacks. So the other copy is outdated. */
+/** A record that one copy of a disk may have writes that the other lacks, which makes the other outdated. */
 export interface AheadRecord {
   readonly volume: string;
-  /** Ganeti's name. */
+  /** Ganeti's name of the node whose copy is ahead. */
   readonly node: string;
-  /** In milliseconds since the epoch. */
+  /** When the node began to write alone, in milliseconds since the epoch. */
   readonly sinceMs: number;
-  /** A person or a tag has given these writes up, so the other copy may be promoted. */
+  /** Whether an administrator or a tag has given these writes up, so that the other copy may be promoted. */
   readonly isGivenUp: boolean;
 }
 
-/**
- * `guarded`: the node has promised that it writes alone only after it has stored a record. `releasing`: the promise is
- * being withdrawn. The node still keeps it, but the others no longer rely on it. A node without an entry promises nothing.
- */
-type Guard = 'guarded' | 'releasing';
+/** The state of a guard: a node's declaration that it stores a record before it writes without its peer. */
+type GuardState =
+  /** The node obeys its guard, and the other nodes rely on that. */
+  | 'guarded'
+  /** The node still obeys its guard, but the other nodes no longer rely on that. */
+  | 'releasing';
 
+/** Everything that ganeti-ha stores about DRBD in the CIB. */
 export interface DrbdRecords {
-  /** The usermode helper that the site had before. It is set if, and only if, setup has enabled the handler. */
+  /** The site's original usermode helper, which is set if, and only if, setup has enabled the handler. */
   readonly siteHelper: string | undefined;
-  /** Key: Ganeti's name of the node. */
-  readonly guards: ReadonlyMap<string, Guard>;
+  /** The guards, by Ganeti's node name. A node without an entry may write alone without a record. */
+  readonly guards: ReadonlyMap<string, GuardState>;
   readonly ahead: readonly AheadRecord[];
-  /** The volumes of instances that prefer availability. No promise covers them. */
+  /** The volumes that no guard covers, because their instances prefer availability. */
   readonly exempt: readonly string[];
 }
 
 export const NO_RECORDS: DrbdRecords = { siteHelper: undefined, guards: new Map(), ahead: [], exempt: [] };
 
+/** The cluster property that enables our handler. Its value is the site's original usermode helper. */
 export const HANDLER_PROPERTY = 'ganeti-ha-drbd-handler';
 
+/** The cluster property that lists the volumes that no guard covers. */
 export const EXEMPT_PROPERTY = 'ganeti-ha-drbd-exempt';
 
 const GUARD_PREFIX = 'ganeti-ha-drbd-guard-';
 
 const AHEAD_PREFIX = 'ganeti-ha-drbd-ahead-';
 
+/** Returns the name of the cluster property that holds a node's guard. */
 export function guardProperty(node: string): string {
   return GUARD_PREFIX + node;
 }
 
-/** Each node has its own property for a disk, so that two nodes never overwrite each other's record. */
+/** Returns the name of a record's property. The name includes the node, so peers never overwrite each other. */
 export function aheadProperty({ volume, node }: Pick<AheadRecord, 'volume' | 'node'>): string {
-  return `${AHEAD_PREFIX}${volume.replaceAll(/[^\w.-]/g, '_')}-${node}`;
+  const safeVolume = volume.replaceAll(/[^\w.-]/g, '_');
+  return `${AHEAD_PREFIX}${safeVolume}-${node}`;
 }
 
-/** Returns the name and the value of the property. */
+/** Returns the name and the value of the cluster property that stores a record. */
 export function formatAhead(record: AheadRecord): readonly [string, string] {
   const { volume, node, sinceMs, isGivenUp } = record;
-  return [
-    aheadProperty(record),
-    `${isGivenUp ? 'given-up' : 'ahead'} ${isoSeconds(sinceMs)} ${volume} ${node}`,
-  ];
+  const state = isGivenUp ? 'given-up' : 'ahead';
+  return [aheadProperty(record), `${state} ${isoSeconds(sinceMs)} ${volume} ${node}`];
 }
 
-/** `properties`: all that ganeti-ha has in the CIB. A state that this version does not know is read as the safe one. */
+function parseAhead(value: string): AheadRecord {
+  const [state, since = '', volume = '', node = ''] = value.split(' ');
+  return { volume, node, sinceMs: Date.parse(since) || 0, isGivenUp: state === 'given-up' };
+}
+
+/**
+ * Extracts the DRBD records and guards from ganeti-ha's cluster properties.
+ * A state that this version does not know is read as the safe one: `releasing`, or `ahead`.
+ */
 export function parseRecords(properties: Readonly<Record<string, string>>): DrbdRecords {
-  const withPrefix = (prefix: string) =>
-    Object.entries(properties).filter(([name]) => name.startsWith(prefix));
-  return {
-    siteHelper: properties[HANDLER_PROPERTY],
-    guards: new Map(
-      withPrefix(GUARD_PREFIX).map(([name, value]) => [
-        name.slice(GUARD_PREFIX.length),
-        value === 'guarded' ? 'guarded' : 'releasing',
-      ]),
-    ),
-    ahead: withPrefix(AHEAD_PREFIX).map(([, value]) => {
-      const [state, since = '', volume = '', node = ''] = value.split(' ');
-      return { volume, node, sinceMs: Date.parse(since) || 0, isGivenUp: state === 'given-up' };
-    }),
-    exempt: properties[EXEMPT_PROPERTY]?.match(/\S+/g) ?? [],
-  };
+  const guards = new Map<string, GuardState>();
+  const ahead: AheadRecord[] = [];
+
+  for (const [name, value] of Object.entries(properties)) {
+    if (name.startsWith(GUARD_PREFIX)) {
+      guards.set(name.slice(GUARD_PREFIX.length), value === 'guarded' ? 'guarded' : 'releasing');
+    } else if (name.startsWith(AHEAD_PREFIX)) {
+      ahead.push(parseAhead(value));
+    }
+  }
+
+  const exempt = properties[EXEMPT_PROPERTY]?.match(/\S+/g) ?? [];
+  return { siteHelper: properties[HANDLER_PROPERTY], guards, ahead, exempt };
 }
 
+/** Returns the record that `node` has for `volume`, even if its writes have been given up. */
 export function findRecord({ ahead }: DrbdRecords, volume: string, node: string): AheadRecord | undefined {
   return ahead.find((record) => record.volume === volume && record.node === node);
 }
 
-/** Returns the record by which the copy of `volume` on `node` is outdated. */
+/** Returns the record of another node that makes the copy of `volume` on `node` outdated. */
 export function findRival({ ahead }: DrbdRecords, volume: string, node: string): AheadRecord | undefined {
   return ahead.find((record) => record.volume === volume && record.node !== node && !record.isGivenUp);
 }

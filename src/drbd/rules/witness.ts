@@ -1,57 +1,69 @@
-// What a node remembers about the connection of each DRBD device. It counts where the handler was not in force.
+// The connection history of a node's DRBD devices. Where no guard applies, this history is the only evidence
+// that a secondary copy is current.
 
 import { type Device, isAsynchronous, isConnected } from './device.ts';
 
+/** When a device was last connected to its peer, and how that connection ended. */
 export interface Witness {
-  /** When the device was last seen connected, in milliseconds since the epoch. Missing: not since the boot. */
+  /** When the device was last seen connected, in milliseconds since the epoch. A reboot clears this time. */
   readonly connectedMs?: number | undefined;
-  /** `fenced`: it was still connected when its peer was fenced. `lost`: it was seen without its peer, or not watched. */
+  /**
+   * How the connection ended: `fenced` if it lasted until the peer was fenced, and `lost` if the device was
+   * seen without its peer or was not being monitored.
+   */
   readonly end?: 'fenced' | 'lost' | undefined;
-  /** Its last connection used protocol A. A device that has been disconnected no longer shows its protocol. */
+  /** Whether the last connection used protocol A. A disconnected device no longer shows its protocol. */
   readonly wasAsynchronous?: true | undefined;
 }
 
-/** Key: the minor. */
+/** The connection history of each device, by minor. */
 export type Witnesses = Readonly<Record<number, Witness>>;
 
-/** No fenced node is back and connected within this time. */
+/** The time allowed for disconnecting from a fenced peer. No fenced node reboots and reconnects so quickly. */
 const DISCONNECT_MS = 5_000;
 
-/** `fenced`: the minors whose peers have just been fenced. A device that is gone keeps its entry. */
+/**
+ * Returns the histories, updated with the current state of `devices`. A device that is gone keeps its entry.
+ *
+ * @param fenced The minors whose peers have just been fenced.
+ */
 export function updateWitnesses(
   before: Witnesses,
   devices: readonly Device[],
   fenced: readonly number[],
   nowMs: number,
 ): Witnesses {
-  const update = (device: Device): Witness => {
-    const { connectedMs, end = 'lost' } = before[device.minor] ?? {};
-    // Another process may look between the note of a fencing and the end of that connection.
-    const isEnding = end === 'fenced' && Math.abs(nowMs - (connectedMs ?? 0)) < DISCONNECT_MS;
-    if (fenced.includes(device.minor) && isConnected(device)) return { connectedMs: nowMs, end: 'fenced' };
-    if (isConnected(device) && !isEnding) return { connectedMs: nowMs, end: undefined };
-    return { connectedMs, end };
-  };
-  const updateWithProtocol = (device: Device): Witness => {
-    const wasAsynchronous =
-      isAsynchronous(device) || (!isConnected(device) && before[device.minor]?.wasAsynchronous);
-    return wasAsynchronous ? { ...update(device), wasAsynchronous } : update(device);
-  };
-  return {
-    ...before,
-    ...Object.fromEntries(devices.map((device) => [device.minor, updateWithProtocol(device)])),
-  };
+  const histories: Record<number, Witness> = { ...before };
+
+  for (const device of devices) {
+    const previous = before[device.minor] ?? {};
+    const history = updateConnection(previous, device, fenced.includes(device.minor), nowMs);
+    const wasAsynchronous = isAsynchronous(device) || (!isConnected(device) && previous.wasAsynchronous);
+    histories[device.minor] = wasAsynchronous ? { ...history, wasAsynchronous } : history;
+  }
+
+  return histories;
 }
 
-/** While Pacemaker is stopped no monitor looks at the devices, so each of them may lose its peer unseen. */
-export function endWitnesses(witnesses: Witnesses): Witnesses {
-  const entries = Object.entries(witnesses);
+function updateConnection(previous: Witness, device: Device, isPeerFenced: boolean, nowMs: number): Witness {
+  const { connectedMs, end = 'lost' } = previous;
+  if (!isConnected(device)) return { connectedMs, end };
+  if (isPeerFenced) return { connectedMs: nowMs, end: 'fenced' };
+
+  // Another process may have recorded the fencing, and not have disconnected the device yet.
+  const isDisconnecting = end === 'fenced' && Math.abs(nowMs - (connectedMs ?? 0)) < DISCONNECT_MS;
+  return isDisconnecting ? { connectedMs, end } : { connectedMs: nowMs, end: undefined };
+}
+
+/** Marks each open connection as lost. While Pacemaker is stopped, no monitor would notice a real loss. */
+export function endWitnesses(histories: Witnesses): Witnesses {
+  const entries = Object.entries(histories);
   return Object.fromEntries(
-    entries.map(([minor, witness]) => [minor, { ...witness, end: witness.end ?? 'lost' }]),
+    entries.map(([minor, history]) => [minor, { ...history, end: history.end ?? 'lost' }]),
   );
 }
 
-/** Whether a node has met any peer since its boot. Otherwise the other nodes may have run without it. */
-export function hasMetPeer(witnesses: readonly (Witness | undefined)[]): boolean {
-  return witnesses.some((witness) => witness?.connectedMs !== undefined);
+/** Whether any device has been connected since its node booted. If none has, the node may have missed records. */
+export function hasMetPeer(histories: readonly (Witness | undefined)[]): boolean {
+  return histories.some((history) => history?.connectedMs !== undefined);
 }
