@@ -1,4 +1,5 @@
-// Remembers when each guest was last seen running at home. The gate and the commands read what the daemon has seen.
+// Stores when each guest was last seen running on its primary node. The daemon writes the file, and the gate
+// and the commands read it.
 
 import type { Env } from '../env/env.ts';
 import { LAST_SEEN_FILE } from '../env/paths.ts';
@@ -7,7 +8,7 @@ import type { AskedCluster } from './ask-nodes.ts';
 import type { Guest } from './facts.ts';
 import { isRunningAtHome, type LastSeen } from './rules/jobs.ts';
 
-/** Key: name of the instance. It is empty on a new master until the first pass, so all old jobs count there. */
+/** Reads the stored entries, by instance name. A new master has none before its first pass, so all jobs count. */
 function readLastSeen(env: Env): ReadonlyMap<string, LastSeen> {
   const stored = readStateFile<{ guests: Record<string, LastSeen> }>(env, LAST_SEEN_FILE, {
     guests: isObject,
@@ -15,7 +16,11 @@ function readLastSeen(env: Env): ReadonlyMap<string, LastSeen> {
   return new Map(Object.entries(stored?.guests ?? {}));
 }
 
-/** Adds what an observation has seen to what is stored, and stores nothing. `lastJob`: the newest job when it began. */
+/**
+ * Returns the stored entries, updated with the nodes' latest answers. The file is not written.
+ *
+ * @param lastJob The id of the newest job at the time before the nodes were asked.
+ */
 export function updateLastSeen(
   env: Env,
   { cluster, answers, askedMs }: AskedCluster,
@@ -25,18 +30,20 @@ export function updateLastSeen(
   const before = readLastSeen(env);
   const now = lastJob === undefined ? undefined : { job: lastJob, atMs: askedMs };
   const haveAllAnswered = [...answers.values()].every(({ kind }) => kind !== 'no-reply');
-  return new Map(
-    cluster.instances.flatMap(({ name, primary }) => {
-      const guests = guestsOf.get(name) ?? [];
-      const seen = isRunningAtHome(guests, primary, haveAllAnswered) ? now : before.get(name);
-      // A transfer can begin just after its job has died. Then that job must count again.
-      const isMoving = guests.some(({ activity }) => ['sending', 'sent', 'postcopy'].includes(activity));
-      return seen === undefined || isMoving ? [] : [[name, seen] as const];
-    }),
-  );
+
+  const updated = new Map<string, LastSeen>();
+  for (const { name, primary } of cluster.instances) {
+    const guests = guestsOf.get(name) ?? [];
+    const lastSeen = isRunningAtHome(guests, primary, haveAllAnswered) ? now : before.get(name);
+
+    // A transfer can begin just after its job has died. Dropping the entry makes that job count again.
+    const isMoving = guests.some(({ activity }) => ['sending', 'sent', 'postcopy'].includes(activity));
+    if (lastSeen !== undefined && !isMoving) updated.set(name, lastSeen);
+  }
+  return updated;
 }
 
-/** If the file cannot be written, the older one stays. That is safe: it only lets more jobs count. */
+/** Stores when each guest was last seen. A failed write is safe: the older file only lets more jobs count. */
 export function writeLastSeen({ files }: Env, lastSeen: ReadonlyMap<string, LastSeen>): void {
   files.write(LAST_SEEN_FILE, JSON.stringify({ guests: Object.fromEntries(lastSeen) }));
 }

@@ -1,4 +1,4 @@
-// Collects the facts about the mirror of an instance from an observation.
+// Collects the input of the mirror rules from the nodes' answers and Ganeti's configuration.
 
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import { hasMajority } from '../drbd/rules/authority.ts';
@@ -9,20 +9,27 @@ import type { Guest, ObservedMirror } from './facts.ts';
 import { type MirrorFacts, observeMirror } from './rules/mirror.ts';
 import { isLeftover } from './rules/state.ts';
 
+/** Returns the state of an instance's DRBD mirror. `cluster` is undefined without Pacemaker. */
 export function concludeMirror(
-  { name, template, primary, secondaries: [secondary = ''] }: ConfiguredInstance,
+  { name, template, primary, secondaries }: ConfiguredInstance,
   guests: readonly Guest[],
   { access, answers, records }: AskedCluster,
-  view: ClusterSnapshot | undefined,
+  cluster: ClusterSnapshot | undefined,
 ): ObservedMirror {
   if (template !== 'drbd') return { mirror: 'none' };
-  const isMajority = view?.answer.kind === 'ok' && hasMajority(view.answer.state);
-  const disks = describeDisks(access?.config, name, primary);
-  const facts = { ...disks, secondary, answers, records, hasMajority: isMajority };
-  return observeMirror(facts, !guests.every(isLeftover));
+
+  const facts = {
+    ...describeDisks(access?.config, name, primary),
+    secondary: secondaries[0] ?? '',
+    answers,
+    records,
+    hasMajority: cluster?.answer.kind === 'ok' && hasMajority(cluster.answer.state),
+  };
+  const hasGuest = !guests.every(isLeftover);
+  return observeMirror(facts, hasGuest);
 }
 
-/** What Ganeti's configuration says about the DRBD disks of an instance. */
+/** Returns the DRBD volumes of an instance, and whether Ganeti's configuration marks them as active. */
 export function describeDisks(
   config: GuestConfig | undefined,
   name: string,

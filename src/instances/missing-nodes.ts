@@ -6,33 +6,42 @@ import type { AskedCluster, NodeAccess } from './ask-nodes.ts';
 import type { Guest } from './facts.ts';
 
 /**
- * Returns the online nodes that do not answer. Ganeti's cleanup asks all of them, also those that are not vm_capable.
- * ganeti-ha asks those only if a cleanup may be due, because a node that is off would delay each pass.
- * `busy`: has the instances with a job. Scenario: `a-cleanup-waits-for-a-node-that-is-not-vm-capable`.
+ * Returns the online nodes that do not answer. Ganeti's cleanup of a migration queries all online nodes, even
+ * those that are not vm_capable. Scenario: `a-cleanup-waits-for-a-node-that-is-not-vm-capable`.
+ *
+ * @param busy The names of the instances that have an unfinished job.
  */
 export async function listSilentNodes(
   { cluster, answers, access }: AskedCluster,
   guestsOf: ReadonlyMap<string, readonly Guest[]>,
   busy: Pick<ReadonlySet<string>, 'has'>,
 ): Promise<readonly string[]> {
-  const online = cluster.nodes.flatMap(({ name, offline }) => (offline ? [] : [name]));
+  const online = cluster.nodes.filter(({ offline }) => !offline).map(({ name }) => name);
+  const isLeftByMigration = ({ node, hasTwoPrimaries }: Guest, primary: string): boolean =>
+    (node !== primary || hasTwoPrimaries === true) && online.includes(node);
   const needsCleanup = cluster.instances.some(
     ({ name, primary }) =>
-      !busy.has(name) &&
-      guestsOf
-        .get(name)
-        ?.some(({ node, hasTwoPrimaries }) => (node !== primary || hasTwoPrimaries) && online.includes(node)),
+      !busy.has(name) && guestsOf.get(name)?.some((guest) => isLeftByMigration(guest, primary)),
   );
-  const isMissing = async (node: string): Promise<boolean> =>
-    answers.has(node)
-      ? answers.get(node)?.kind !== 'answered'
-      : needsCleanup && access !== undefined && !(await canListGuests(access, node));
-  const found = await Promise.all(online.map(isMissing));
-  return online.filter((_, index) => found[index]);
+
+  const isSilent = async (node: string): Promise<boolean> => {
+    const answer = answers.get(node);
+    if (answer !== undefined) return answer.kind !== 'answered';
+
+    // A node that is not vm_capable is asked only if a cleanup may be due. If off, it would delay each pass.
+    if (!needsCleanup || access === undefined) return false;
+    return !(await canListGuests(access, node));
+  };
+
+  const results = await Promise.all(online.map(isSilent));
+  return online.filter((_, index) => results[index]);
 }
 
 async function canListGuests({ env, config }: NodeAccess, node: string): Promise<boolean> {
   const { ssconf } = readSsconf(env.files);
   const address = ssconf?.primaryIps.get(node);
-  return address !== undefined && (await listGuestsOn({ env, address }, config.hypervisors)).kind === 'ok';
+  if (address === undefined) return false;
+
+  const listed = await listGuestsOn({ env, address }, config.hypervisors);
+  return listed.kind === 'ok';
 }

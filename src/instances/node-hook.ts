@@ -1,4 +1,4 @@
-// The guests hook: what the master can ask a node about its guests and DRBD copies, beyond what noded offers.
+// The node's side of the guests hook, which answers the queries about guests and DRBD copies that noded lacks.
 
 import { acceptOutdated, inspectCopies, markOutdated } from '../drbd/metadata.ts';
 import type { Env } from '../env/env.ts';
@@ -10,11 +10,12 @@ import { askQemu, KVM_DIR } from '../ganeti/qmp.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { onOrder } from '../permissions/orders.ts';
 
-/** Carries out the request of this call of the hook. Undefined, and nothing is done, if the request is unknown. */
+/** Carries out the request in the hook's environment. An unknown request is ignored and returns undefined. */
 export async function answerGuestsRequest(
   env: Env,
 ): Promise<GuestsAnswer<GuestsRequest['kind']> | undefined> {
   const request = readHookRequest(env.vars, GUESTS_REQUEST);
+
   switch (request?.kind) {
     case undefined:
       return undefined;
@@ -45,42 +46,52 @@ export async function answerGuestsRequest(
   }
 }
 
-/** Asks each QEMU of this node, and changes nothing. */
+/** Returns the state of each QEMU on this node, and the guests that have shut themselves down. */
 export async function reportGuests(env: Env): Promise<GuestsAnswer<'report-guests'>> {
   const files = env.files.list(`${KVM_DIR}/ctrl`);
   const namesWith = (ending: string): string[] =>
     files.filter((file) => file.endsWith(ending)).map((file) => file.slice(0, -ending.length));
+
   const guests = await Promise.all(namesWith('.qmp').map((name) => askQemu(env, name)));
   const poweredOff = listPoweredOff(env);
+
   return {
     guests: guests.filter((guest) => guest !== undefined),
     userDown: namesWith('.shutdown'),
     poweredOff,
-    // The runtime file has the command line of that QEMU. `reboot_behavior` may have been changed since its start.
+    // Use QEMU's command line in the runtime file, because `reboot_behavior` may have changed since the start.
     exitsAtReboot: poweredOff.filter((name) =>
       readText(env, `${KVM_DIR}/conf/${name}.runtime`).includes('"-no-reboot"'),
     ),
   };
 }
 
-/** A host that is on answers a connection within this time, also if the first packet is lost. */
+/** The timeout for probing a host. A host that is on answers in this time, even if the first packet is lost. */
 export const PROBE_MS = 2_000;
 
 async function probeNode(env: Env, node: string): Promise<string | null> {
   const { ssconf } = readSsconf(env.files);
   if (ssconf === undefined) return 'its addresses cannot be read';
+
   const { findSignOfLife } = await import('../cluster/peers.ts');
   return (await findSignOfLife(env, node, ssconf, PROBE_MS)) ?? null;
 }
 
 /**
- * QEMU removes its pid file when it ends in order, but not when it crashes. If a signal has ended it, its log says so.
- * Ganeti's own shutdown also removes the runtime file. ganeti-kvmd ignores a shutdown after the power button.
+ * Returns the instances whose QEMU has exited cleanly without a Ganeti job. ganeti-kvmd does not report all of
+ * them, because it ignores a shutdown after the power button.
  */
 function listPoweredOff({ files }: Env): string[] {
-  const names = files.list(`${KVM_DIR}/conf`).flatMap((file) => /^(.+)\.runtime$/.exec(file)?.[1] ?? []);
+  // A shutdown by Ganeti removes the runtime file.
+  const names = files
+    .list(`${KVM_DIR}/conf`)
+    .map((file) => /^(.+)\.runtime$/.exec(file)?.[1])
+    .filter((name) => name !== undefined);
+
   return names.filter((name) => {
+    // QEMU removes its pid file when it exits cleanly, but not when it crashes.
     if (files.stat(`${KVM_DIR}/pid/${name}`).kind !== 'missing') return false;
+
     const log = files.read(`/var/log/ganeti/kvm/${name}.log`);
     return log.kind === 'text' && !log.text.includes('terminating on signal');
   });

@@ -1,4 +1,4 @@
-// The maintenance daemon's round over all nodes. It notices that a guest or a mirror has changed.
+// The maintenance daemon's task that polls all nodes for changes in their guests and mirrors.
 
 import type { Env } from '../env/env.ts';
 import type { GuestNode } from '../ganeti/guest-config.ts';
@@ -14,12 +14,12 @@ import {
 } from './ask-nodes.ts';
 import type { NodeAnswer } from './facts.ts';
 
-/** The daemon looks at its clock once a second. So each node is asked at least every 10 s. */
+/** The interval between polling rounds. With the daemon's one-second tick, each node is asked within 10 s. */
 const ROUND_MS = 8_000;
 
-/** What the rounds know about who answers. With it a pass does not wait for nodes that are down. */
+/** Which nodes answered the daemon's last poll. A pass uses this to avoid waiting for nodes that are down. */
 export interface Reachability {
-  /** Nodes whose last round got no answer, and why. */
+  /** The nodes that did not answer the last poll, with the reason. */
   readonly noReply: ReadonlyMap<string, NodeAnswer>;
   /** Nodes that answered although they were offline in Ganeti. */
   readonly returned: ReadonlySet<string>;
@@ -28,18 +28,18 @@ export interface Reachability {
 interface Fingerprint {
   readonly text: string;
   /**
-   * The node has had this text in two rounds, and has given the same whole answer in both. One round proves nothing,
-   * because a mirror may change between the two questions.
+   * Whether the node has returned this fingerprint and the same full answer in two rounds. One round proves
+   * nothing, because a mirror may change between the two queries.
    */
   readonly isConfirmed: boolean;
 }
 
 type PassAnswers = Pick<AskedCluster, 'access' | 'answers'>;
 
-/** Decides nothing: a change starts a pass, and that pass asks again. */
+/** Polls the nodes and counts changes. The task decides nothing: a change starts a pass, which asks again. */
 export class InstanceTask implements Task<{ readonly observation: PassAnswers }>, Reachability {
   readonly name = 'instances';
-  /** Grows with each round in which an answer differs from the one before. */
+  /** A counter that increases with each round in which an answer differs from the previous one. */
   changes = 0;
   readonly noReply = new Map<string, NodeAnswer>();
   readonly returned = new Set<string>();
@@ -50,9 +50,9 @@ export class InstanceTask implements Task<{ readonly observation: PassAnswers }>
   #access: NodeAccess | undefined;
   #dueMs = 0;
   #isNewRing = false;
-  #hasNews = false;
+  #hasUncountedChange = false;
   #wasMigrating = false;
-  /** By the last pass. A node that is proven dead raises no doubt. */
+  /** Whether a node that is not proven dead failed to answer the last pass. */
   #hasSilentNode = false;
   #ring: ReturnType<typeof ringIdentity> | undefined;
 
@@ -60,28 +60,32 @@ export class InstanceTask implements Task<{ readonly observation: PassAnswers }>
     this.#env = env;
   }
 
-  /** Takes the configuration and the answers of a pass. So a change is found by comparing with what the pass saw. */
+  /** Adopts the configuration and the answers of a pass, so that later polls are compared with what it saw. */
   follow(pass: PassOutcome<{ readonly observation: PassAnswers }>): void {
     if (pass.kind !== 'done') return;
+
     const { access, answers } = pass.observation;
     this.#access = access;
     this.#hasSilentNode = [...answers.values()].some(({ kind }) => kind === 'no-reply');
     for (const [node, answer] of answers) this.#remember(node, answer);
   }
 
-  /** A round begins when its time has come or the membership has changed. */
+  /** Whether a round should begin, because the interval has passed or the membership has changed. */
   isDue(): boolean {
     if (this.#access === undefined) return false;
     this.#watchMigrations();
+
     const nowMs = this.#env.clock.monotonic();
     const ring = ringIdentity(this.#env);
     this.#isNewRing = ring !== this.#ring;
     if (nowMs < this.#dueMs && !this.#isNewRing) return false;
-    [this.#ring, this.#dueMs] = [ring, nowMs + ROUND_MS];
+
+    this.#ring = ring;
+    this.#dueMs = nowMs + ROUND_MS;
     return true;
   }
 
-  /** Offline nodes are asked, too. */
+  /** Returns the nodes to poll, including the offline ones. */
   listSubjects(): readonly string[] {
     return [...(this.#access?.config.nodes.keys() ?? [])];
   }
@@ -90,37 +94,46 @@ export class InstanceTask implements Task<{ readonly observation: PassAnswers }>
     const access = this.#access;
     const node = this.#access?.config.nodes.get(name);
     if (access === undefined || node === undefined) return false;
+
     this.#beingAsked.add(name);
-    await this.#ask(access, node).finally(() => this.#endQuestion(name));
+    await this.#poll(access, node).finally(() => this.#finishPoll(name));
     return !this.noReply.has(name);
   }
 
   /**
-   * A migration that fails while a node is silent may change no answer. But it leaves a doubt that only a pass can end,
-   * and that pass must come before the guest crashes.
+   * Counts the end of a migration as a change while a node is silent. A failed migration may change no answer,
+   * but it leaves a doubt that only a pass can clear, and that pass must come before the guest crashes.
    * Scenario: `a-failed-migration-is-forgotten-once-the-guest-was-seen-at-home`.
    */
   #watchMigrations(): void {
     const isMigrating =
       this.#hasSilentNode &&
       listRunningOpcodes(this.#env.files).some(({ OP_ID: id }) => id === 'OP_INSTANCE_MIGRATE');
+
     if (this.#wasMigrating && !isMigrating) this.changes += 1;
     this.#wasMigrating = isMigrating;
   }
 
-  /** Each question is a TLS connection. So a node whose fingerprint has not changed is asked nothing else. */
-  async #ask(access: NodeAccess, node: GuestNode): Promise<void> {
+  /** Polls one node. Each query costs a TLS connection, so an unchanged fingerprint ends the poll. */
+  async #poll(access: NodeAccess, node: GuestNode): Promise<void> {
     const { name } = node;
     const mayBeUnchanged = !this.#isNewRing && !node.offline && !this.noReply.has(name);
-    const isTaken = mayBeUnchanged && isFingerprintCheaper(access, node);
-    const fingerprint = isTaken ? await askFingerprint(access, node) : undefined;
-    // A second wait for a dead node would delay the news of its peers.
-    if (fingerprint?.kind === 'no-reply') return this.#note(node, fingerprint);
+    const usesFingerprint = mayBeUnchanged && isFingerprintCheaper(access, node);
+    const fingerprint = usesFingerprint ? await askFingerprint(access, node) : undefined;
+
+    // Waiting for a dead node a second time would delay the changes that its peers report.
+    if (fingerprint?.kind === 'no-reply') {
+      this.#recordAnswer(node, fingerprint);
+      return;
+    }
+
     const text = fingerprint?.kind === 'taken' ? fingerprint.text : undefined;
     const last = this.#fingerprints.get(name);
     if (last?.isConfirmed === true && last.text === text) return;
+
     const answer = await askNode(access, node, 'list');
-    this.#note(node, answer);
+    this.#recordAnswer(node, answer);
+
     if (text === undefined || answer.kind !== 'answered' || answer.drbd.size === 0) {
       this.#fingerprints.delete(name);
     } else {
@@ -129,34 +142,40 @@ export class InstanceTask implements Task<{ readonly observation: PassAnswers }>
   }
 
   /**
-   * A change counts when the round is over. The peer of a dead node answers first. A pass that began then would wait
-   * for the dead node, and delay its failovers by seconds.
+   * Ends the poll of one node, and counts a change once the round is over. The peer of a dead node answers
+   * first, and a pass that began at that moment would wait for the dead node and delay its failovers.
    */
-  #endQuestion(node: string): void {
+  #finishPoll(node: string): void {
     this.#beingAsked.delete(node);
-    if (!this.#hasNews || [...this.#beingAsked].some((asked) => !this.noReply.has(asked))) return;
-    this.#hasNews = false;
+    const isRoundOver = [...this.#beingAsked].every((asked) => this.noReply.has(asked));
+    if (!this.#hasUncountedChange || !isRoundOver) return;
+
+    this.#hasUncountedChange = false;
     this.changes += 1;
   }
 
-  #note({ name, offline }: GuestNode, answer: NodeAnswer): void {
+  #recordAnswer({ name, offline }: GuestNode, answer: NodeAnswer): void {
     if (answer.kind === 'no-reply') {
       this.noReply.set(name, answer);
     } else {
       this.noReply.delete(name);
     }
+
     if (offline && answer.kind === 'answered') {
       this.returned.add(name);
     } else {
       this.returned.delete(name);
     }
-    if (this.#remember(name, answer)) this.#hasNews = true;
+
+    const hasChanged = this.#remember(name, answer);
+    if (hasChanged) this.#hasUncountedChange = true;
   }
 
-  /** Returns whether the answer is another one than the last. Then no fingerprint stands for it. */
+  /** Stores a node's answer, and returns whether it has changed. A change discards the node's fingerprint. */
   #remember(node: string, answer: NodeAnswer): boolean {
     const summary = summarize(answer);
     if (this.#lastAnswers.get(node) === summary) return false;
+
     this.#lastAnswers.set(node, summary);
     this.#fingerprints.delete(node);
     return true;
@@ -165,6 +184,7 @@ export class InstanceTask implements Task<{ readonly observation: PassAnswers }>
 
 function summarize(answer: NodeAnswer): string {
   if (answer.kind !== 'answered') return '';
+
   const devices = [...answer.drbd.values()].map(({ device }) => device && { ...device, percent: undefined });
   return JSON.stringify([[...answer.guests.keys()].sort(), devices]);
 }

@@ -1,8 +1,8 @@
-// Whether an observed instance is healthy, and how its state is told.
+// Classifies the state of an instance as healthy or not, and describes it for the administrator.
 
 import type { InstanceState, ObservedInstance } from '../facts.ts';
 
-/** In the order of the output: the worst first. */
+/** All instance states in display order, the worst first. */
 export const INSTANCE_STATES = [
   'twice',
   'interrupted',
@@ -15,23 +15,26 @@ export const INSTANCE_STATES = [
   'running',
 ] as const satisfies readonly InstanceState['kind'][];
 
-/** The state that people and metrics get. Only a fencing lets anything act on a node that seems to be off. */
+/**
+ * Returns the state to show in the status and the metrics. An instance whose node seems to be off is shown as
+ * `down`, although nothing acts on it until the node is fenced.
+ */
 export function toShownState(state: InstanceState): InstanceState['kind'] {
   return state.kind === 'unknown' && state.isNodeOff === true ? 'down' : state.kind;
 }
 
-/** It should run, and no node has said that it does. An interrupted migration is a problem of its own. */
+/** Whether the instance should run, but no node reports it running. Interrupted migrations do not count. */
 export function isAbsent(state: InstanceState): boolean {
   if (state.kind === 'busy') return state.isAbsent === true;
   return state.kind === 'down' || state.kind === 'paused' || state.kind === 'unknown';
 }
 
-/** It runs on no node, for whatever reason. */
+/** Whether the instance is known to run on no node, for whatever reason. */
 export function isStopped({ kind }: InstanceState): boolean {
   return kind === 'stopped' || kind === 'user-down' || kind === 'down';
 }
 
-/** Returns a clause for the administrator, without the name of the instance. */
+/** Describes a state as a clause for the administrator, such as "it is stopped". */
 export function describeState(state: InstanceState): string {
   switch (state.kind) {
     case 'running':
@@ -49,13 +52,15 @@ export function describeState(state: InstanceState): string {
   }
 }
 
-/** It runs with its mirror in sync, or somebody has stopped it on purpose. */
+/** Whether an instance runs or was stopped on purpose, and its mirror, if any, needs no attention. */
 export function isObservedHealthy(state: InstanceState['kind'], mirror: ObservedInstance['mirror']): boolean {
   if (state === 'running') return mirror === 'none' || mirror === 'in-sync';
-  return (state === 'stopped' || state === 'user-down') && mirror !== 'syncing' && mirror !== 'behind';
+
+  const isStoppedOnPurpose = state === 'stopped' || state === 'user-down';
+  return isStoppedOnPurpose && mirror !== 'syncing' && mirror !== 'behind';
 }
 
-/** Returns the command that ends the copy on this node. */
+/** Returns the command that stops the copy on `node` of an instance that runs twice. */
 export function formatStopCopy(instance: string, node: string): string {
   return `gnt-ha repair --stop-copy ${node} ${instance}`;
 }

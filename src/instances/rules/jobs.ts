@@ -1,4 +1,4 @@
-// What the jobs of an instance say about its guest.
+// Infers from an instance's jobs whether its guest was moved, stopped or left paused.
 
 import { JOB_MARK } from '../../ganeti/conditions.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
@@ -8,15 +8,17 @@ import type { Guest } from '../facts.ts';
 import { formatReconcileSource } from './reconnect.ts';
 import type { Sighting, UnfinishedWork } from './state.ts';
 
-/** A guest was seen running at home after this job was submitted, and after this time of the wall clock. */
+/** The last moment at which a guest was seen running on its primary node. */
 export interface LastSeen {
+  /** The id of the newest job just before the guest was seen. */
   readonly job: number;
+  /** The time just before the guest was seen, in milliseconds since the epoch. */
   readonly atMs: number;
 }
 
 /**
- * Whether the guest runs on its primary node, has no other process, and is not being transferred. A hypervisor that only
- * lists its guests does not show a transfer, so then each possible target must have answered.
+ * Whether the guest runs on its primary node, has no other process, and is not being migrated. A hypervisor
+ * that only lists its guests does not show a migration, so each possible target must then have answered.
  */
 export function isRunningAtHome(
   guests: readonly Guest[],
@@ -25,15 +27,17 @@ export function isRunningAtHome(
 ): boolean {
   const [only] = guests;
   if (guests.length !== 1 || only?.node !== primary) return false;
+
   return only.activity === 'running' || (only.activity === 'listed' && haveAllAnswered);
 }
 
-/** noded goes on with a shutdown whose job has died. By default it gives the guest two minutes. */
+/** How long noded may continue a shutdown whose job has died. By default it gives the guest two minutes. */
 const SHUTDOWN_MS = 180_000;
 
 /**
- * Leaves out the jobs that had ended when the guest was last seen running at home, because they have neither moved nor
- * stopped it. Both the id and the time must say so: a clock may be set back, and a new master may reuse the last ids.
+ * Returns the jobs that may have moved or stopped the guest since it was last seen running.
+ * A job is dropped only if both its id and its time are old: a clock may be set back, and a new master may
+ * reuse the last ids.
  * Scenario: `a-failed-migration-is-forgotten-once-the-guest-was-seen-at-home`.
  */
 export function listJobsSince(
@@ -41,14 +45,16 @@ export function listJobsSince(
   jobs: readonly InstanceJob[],
 ): readonly InstanceJob[] {
   if (seen === undefined) return jobs;
+
   return jobs.filter(({ id, status, isForgottenStop, endedMs = Number.POSITIVE_INFINITY }) => {
     const lingerMs = isForgottenStop === true && status === 'failed' ? SHUTDOWN_MS : 0;
-    return !(id <= seen.job && endedMs + lingerMs <= seen.atMs);
+    const hadEndedBefore = id <= seen.job && endedMs + lingerMs <= seen.atMs;
+    return !hadEndedBefore;
   });
 }
 
 /**
- * Ganeti gives these errors only before an opcode begins, so the job has not touched the guest.
+ * Whether Ganeti refused the job before its opcode began, so that the job has not touched the guest.
  * Scenario: `a-migration-that-ganeti-refused-keeps-no-crashed-guest-down`.
  */
 function wasRefused({ error = '' }: InstanceJob): boolean {
@@ -58,7 +64,8 @@ function wasRefused({ error = '' }: InstanceJob): boolean {
 const MOVE_OPCODES = ['OP_INSTANCE_MIGRATE', 'OP_INSTANCE_FAILOVER', 'OP_INSTANCE_MOVE'];
 
 /**
- * Only a move that succeeded says where the guest is. A job that Ganeti refused must not hide the migration before it.
+ * Returns the first migration that has failed since the last successful move. Its target is undefined if
+ * later failed migrations had other targets. A job that Ganeti refused does not hide the migration before it.
  * Scenario: `a-refused-migration-does-not-hide-the-target-of-the-one-before`.
  */
 export function findFailedMigration(oldestFirst: readonly InstanceJob[]): Sighting['failedMigration'] {
@@ -67,10 +74,9 @@ export function findFailedMigration(oldestFirst: readonly InstanceJob[]): Sighti
   );
   const [first, ...later] = oldestFirst.slice(lastMove + 1).filter(isFailedMigration);
   if (first === undefined) return undefined;
-  return {
-    job: first.id,
-    target: later.every(({ target }) => target === first.target) ? first.target : undefined,
-  };
+
+  const hasOneTarget = later.every(({ target }) => target === first.target);
+  return { job: first.id, target: hasOneTarget ? first.target : undefined };
 }
 
 function isFailedMigration(job: InstanceJob): boolean {
@@ -80,56 +86,68 @@ function isFailedMigration(job: InstanceJob): boolean {
 
 const START_OPCODES = ['OP_INSTANCE_STARTUP', 'OP_INSTANCE_REBOOT'];
 
-/** With these a person decides whether the guest runs. */
+/** The opcodes with which an administrator decides whether the guest runs. */
 const POWER_OPCODES = [...START_OPCODES, 'OP_INSTANCE_SHUTDOWN', 'OP_INSTANCE_REMOVE'];
 
 /**
- * Whether somebody else's job has not begun, and will neither start nor stop the guest for good. Such a job does not
- * explain why a guest is down.
- * Scenarios: `a-backup-that-waits-keeps-no-crashed-guest-down`, `a-failover-by-hand-that-waits-keeps-no-crashed-guest-down`.
+ * Whether a job is somebody else's, has not begun, and will not start or permanently stop the guest.
+ * Such a job does not explain why a guest is down.
+ * Scenarios: `a-backup-that-waits-keeps-no-crashed-guest-down`,
+ * `a-failover-by-hand-that-waits-keeps-no-crashed-guest-down`.
  */
 export function isStandingBy({ isWaiting, source, opcodes, tagsOnly }: InstanceJob): boolean {
-  const decides = opcodes.some((id) => POWER_OPCODES.includes(id));
-  return isWaiting === true && !tagsOnly && !decides && !isOwnSource(source);
+  const startsOrStops = opcodes.some((id) => POWER_OPCODES.includes(id));
+  return isWaiting === true && !tagsOnly && !startsOrStops && !isOwnSource(source);
 }
 
 /**
- * Returns the job with which a person has stopped the guest, although its admin state is `up`, as `gnt-cluster epo` does.
- * Each master candidate has a copy of the jobs. Scenario: `a-shutdown-without-remembering-is-kept-by-the-next-master`.
+ * Returns the id of the job that stopped the guest with `--no-remember`, as `gnt-cluster epo` does, which
+ * leaves the admin state `up`. A new master finds the job too, because each candidate has a copy of the queue.
+ * Scenario: `a-shutdown-without-remembering-is-kept-by-the-next-master`.
  */
 export function findForgottenStop(oldestFirst: readonly InstanceJob[]): number | undefined {
-  const last = oldestFirst.findLast(mayHaveSwitched);
+  const last = oldestFirst.findLast(mayHaveStartedOrStopped);
   if (last?.isForgottenStop !== true) return undefined;
-  // A job that has failed may have done its work. Scenario: `a-shutdown-whose-job-is-interrupted-is-kept`.
+
+  // A failed shutdown may still have stopped the guest. Scenario: `a-shutdown-whose-job-is-interrupted-is-kept`.
   return last.status === 'unfinished' ? undefined : last.id;
 }
 
 /**
- * Whether the job may have started or stopped the guest. Ganeti also starts an instance that is `up` after a move, after
- * an export that shuts it down, and after a migration that became a failover.
+ * Whether the job may have started or stopped the guest. Ganeti also starts an instance that is `up` after a
+ * move, after an export that shuts it down, and after a migration that became a failover.
  * Scenario: `a-stopped-guest-that-a-backup-has-started-is-started-after-a-crash`.
  */
-function mayHaveSwitched(job: InstanceJob): boolean {
+function mayHaveStartedOrStopped(job: InstanceJob): boolean {
   const { opcodes, status, isWaiting, restartsForExport } = job;
-  // A start that was refused still says that the guest is wanted again.
-  if (status === 'canceled' || (wasRefused(job) && !opcodes.some((id) => START_OPCODES.includes(id)))) {
-    return false;
-  }
+
+  // Even a refused start shows that the administrator wants the guest to run again.
+  const isStart = opcodes.some((id) => START_OPCODES.includes(id));
+  if (status === 'canceled' || (wasRefused(job) && !isStart)) return false;
   if (opcodes.some((id) => POWER_OPCODES.includes(id))) return true;
+
   // Scenario: `a-failover-that-waits-does-not-undo-a-shutdown`.
   if (opcodes.includes('OP_INSTANCE_FAILOVER')) return isWaiting !== true;
-  // An export that has failed may never have begun. Then the earlier stop still counts.
+
+  // A failed export may never have begun, so an earlier stop still counts.
   if (restartsForExport === true) return isWaiting !== true && status !== 'failed';
+
   return status === 'success' && opcodes.some((id) => MOVE_OPCODES.includes(id));
 }
 
-/** A new master does not know what the last one has seen. After this time, a pause is more likely a person's. */
+/**
+ * The time after one of our migrations during which a paused guest is blamed on that migration. Later, an
+ * administrator has more likely paused it, and a new master cannot know whether the guest ran in between.
+ */
 const WAKE_WITHIN_MS = 600_000;
 
 /**
- * Returns the job of ganeti-ha that explains why QEMU does not run the guest. `oldestFirst`: the jobs since the guest
- * was last seen running. `nowMs`: milliseconds since the epoch.
- * Scenarios: `a-guest-that-a-person-has-paused-stays-paused`, `a-guest-that-a-person-starts-paused-is-left-alone`.
+ * Returns the ganeti-ha job, a migration or a failed start, that explains why the guest is paused.
+ * Scenarios: `a-guest-that-a-person-has-paused-stays-paused`,
+ * `a-guest-that-a-person-starts-paused-is-left-alone`.
+ *
+ * @param oldestFirst The instance's jobs since the guest was last seen running.
+ * @param nowMs The current time in milliseconds since the epoch.
  */
 export function findUnfinishedWork(
   oldestFirst: readonly InstanceJob[],
@@ -138,32 +156,35 @@ export function findUnfinishedWork(
   const last = oldestFirst.findLast(mayHaveReplacedProcess);
   if (last === undefined || !isOwnJob(last) || last.wantsPause === true) return undefined;
   const { id: job, opcodes, status, error = '', endedMs = nowMs } = last;
-  // A migration may have become a failover.
+
+  // A migration that could not start the instance had fallen back to a failover.
   const isMigration = opcodes.includes('OP_INSTANCE_MIGRATE') && !error.includes('Could not start instance');
   if (!isMigration) return status === 'failed' ? { kind: 'failed-start', job } : undefined;
-  return status !== 'unfinished' && Math.abs(nowMs - endedMs) < WAKE_WITHIN_MS
-    ? { kind: 'migration', job }
-    : undefined;
+
+  const hasEndedRecently = status !== 'unfinished' && Math.abs(nowMs - endedMs) < WAKE_WITHIN_MS;
+  return hasEndedRecently ? { kind: 'migration', job } : undefined;
 }
 
 const REPLACING_OPCODES = [...MOVE_OPCODES, 'OP_INSTANCE_REBOOT', 'OP_INSTANCE_SHUTDOWN'];
 
-/** Ganeti's start succeeds if it finds any process, so a plain start that has succeeded says nothing. */
+/** Whether the job may have ended the guest's process or created a new one. */
 function mayHaveReplacedProcess(job: InstanceJob): boolean {
   const { opcodes, status, source, untouched, wantsPause } = job;
-  if (status === 'canceled' || untouched || wasRefused(job) || source === formatReconcileSource('cleanup')) {
-    return false;
-  }
+  const hasDoneNothing = status === 'canceled' || untouched || wasRefused(job);
+  if (hasDoneNothing || source === formatReconcileSource('cleanup')) return false;
+
+  // A successful start proves nothing, because Ganeti also reports success if it finds an existing process.
   if (opcodes.includes('OP_INSTANCE_STARTUP') && status === 'failed' && isOwnJob(job)) return true;
+
   return wantsPause === true || opcodes.some((id) => REPLACING_OPCODES.includes(id));
 }
 
-/** hbal submits the moves of our balancing itself. */
+/** Whether ganeti-ha submitted the job, either directly or through hbal while balancing. */
 function isOwnJob({ source, reasons = [] }: InstanceJob): boolean {
   return isOwnSource(source) || (source === 'hbal' && reasons.includes(JOB_MARK));
 }
 
-/** These also wait for the resync of a new mirror. But they have work left after it, so they are never ended. */
+/** The opcodes that wait for the resync of a new mirror and have work left afterwards, so we never end them. */
 const MIRRORING_OPCODES = ['OP_INSTANCE_CREATE', 'OP_INSTANCE_SET_PARAMS'];
 
 /** Whether the job has begun, and may keep the lock of its instance until a resync has ended. */
@@ -171,12 +192,13 @@ export function isCopying({ opcodes, isWaiting }: InstanceJob): boolean {
   return isWaiting !== true && opcodes.some((id) => [...RESYNC_OPCODES, ...MIRRORING_OPCODES].includes(id));
 }
 
-/** Key: name of the instance. Its jobs are sorted, the oldest first. */
+/** Groups jobs by instance name, with the oldest job first in each group. */
 export function groupByInstance<T extends Pick<InstanceJob, 'id' | 'instances'>>(
   jobs: readonly T[],
 ): ReadonlyMap<string, readonly T[]> {
   const oldestFirst = jobs.toSorted((left, right) => left.id - right.id);
   const pairs = oldestFirst.flatMap((job) => job.instances.map((name) => ({ name, job })));
+
   const groups = Map.groupBy(pairs, ({ name }) => name);
   return new Map([...groups].map(([name, group]) => [name, group.map(({ job }) => job)]));
 }

@@ -1,9 +1,10 @@
-// Whether a person may end the copy of an instance on one node.
+// Decides whether an administrator may stop one copy of an instance that runs twice.
 
 import { type Attempt, DONE, failure } from '../../env/attempt.ts';
 import type { InstanceState } from '../facts.ts';
 import { describeState, formatStopCopy } from './health.ts';
 
+/** The instance of which an administrator wants to stop one copy. */
 export interface CopyFacts {
   readonly instance: string;
   readonly primary: string;
@@ -12,12 +13,13 @@ export interface CopyFacts {
   readonly offline: ReadonlySet<string>;
 }
 
-/** Fails unless another copy stays, and Ganeti can go on with that one. */
+/** Checks that the copy on `node` may be stopped: another copy must remain, and Ganeti must be able to use it. */
 export function checkStopCopy({ instance, primary, state, offline }: CopyFacts, node: string): Attempt {
   if (state.kind !== 'twice') return failure(`${instance} does not run twice: ${describeState(state)}`);
   if (!state.nodes.includes(node)) return failure(`${instance} has no copy on ${node}: ${state.because}`);
+
+  // Ganeti cannot make an offline node the primary node, so ganeti-watcher would restart the stopped copy.
   const others = state.nodes.filter((other) => other !== node);
-  // Ganeti cannot make an offline node the primary node. So ganeti-watcher would start the second copy again.
   if (node === primary && others.every((other) => offline.has(other))) {
     return failure(
       `Ganeti would start ${instance} on its primary node ${node} again. To end the other copy: ${formatStopCopy(instance, others[0] ?? '')}`,
