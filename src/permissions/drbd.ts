@@ -1,4 +1,4 @@
-// The actions on the DRBD devices of this node. Guests wait for them, so none needs an answer from the cluster.
+// The actions on this node's DRBD devices. None of them queries the cluster, because guests are waiting.
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
@@ -7,7 +7,7 @@ import { runDrbdsetup, writeModuleParameter } from '../ganeti/changes/drbd.ts';
 import { alwaysAllowed, ifAllowed } from './guard.ts';
 import type { SituationFor } from './rules/table.ts';
 
-/** Ends the connection of a device to a peer that is fenced. */
+/** Forcibly disconnects a device from its fenced peer. */
 export function disconnectPeer(
   env: Env,
   situation: SituationFor<'control-drbd'>,
@@ -18,7 +18,10 @@ export function disconnectPeer(
   );
 }
 
-/** Stops an unused device before a shutdown. Ganeti names each resource after its minor (lib/storage/drbd_cmdgen.py). */
+/**
+ * Takes an unused DRBD device down before this node shuts down.
+ * Ganeti names each resource after its minor (lib/storage/drbd_cmdgen.py).
+ */
 export function leaveMirror(
   env: Env,
   situation: SituationFor<'go-down'>,
@@ -41,8 +44,8 @@ export const adjustDevice = alwaysAllowed(
   (env: Env, ...args: DeviceAdjustment): Promise<Attempt> => runDrbdsetup(env, args),
 );
 
-/** Sets the parameter that tells the kernel which handler to call. */
+/** Sets the DRBD module parameter that tells the kernel which usermode helper to call. */
 export const setHelperParameter = alwaysAllowed('answer-drbd', writeModuleParameter);
 
-/** Closes a connection of a migration whose mirror is broken. Its guest could otherwise get two writers. */
+/** Closes a socket of a migration whose mirror is broken, so that the disk does not get two writers. */
 export const closeMigrationSocket = alwaysAllowed('answer-drbd', closeSocket);

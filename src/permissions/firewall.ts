@@ -20,7 +20,7 @@ export function loadRuleset<Action extends 'block-dead-node' | 'block-hung-noded
   );
 }
 
-/** Closes the connections to the noded at each of these addresses of fenced nodes. */
+/** Closes this host's connections to noded on the fenced nodes with the given addresses. */
 export function dropNodedConnections(
   env: Env,
   situation: SituationFor<'block-dead-node'>,

@@ -1,4 +1,4 @@
-// What all actions in this folder share: the question to the table.
+// The helpers with which each action in this folder consults the permissions table.
 
 import { type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
@@ -13,7 +13,7 @@ import {
   type UnconditionalAction,
 } from './rules/table.ts';
 
-/** Calls `perform` only if the table allows the action now. Otherwise it fails with the clause of the refusal. */
+/** Calls `perform` if the permissions table allows the action now, and otherwise fails with the reason. */
 export async function ifAllowed<Action extends GuardedAction, Result>(
   { clock }: Pick<Env, 'clock'>,
   situation: NoInfer<SituationFor<Action>>,
@@ -24,12 +24,12 @@ export async function ifAllowed<Action extends GuardedAction, Result>(
   return refusal === undefined ? await perform() : failure(refusal.text);
 }
 
-/** Assigns a call to a row that nothing forbids. This stops compiling as soon as that row gets a condition. */
+/** Marks a function as belonging to an unconditional row. Adding a condition to that row is a compile error. */
 export function alwaysAllowed<Call>(_row: UnconditionalAction, call: Call): Call {
   return call;
 }
 
-/** Returns the situation as far as the cluster tags show it. It reads one local file, and starts no process. */
+/** Returns a situation with only the conditions that cluster tags show. Reads one file, and starts no process. */
 export function assessMode(
   { files, clock }: Pick<Env, 'files' | 'clock'>,
   purpose: Purpose = 'automatic',

@@ -1,4 +1,4 @@
-// The actions that submit or end jobs of Ganeti. The opcodes of a job determine which rows of the table it needs.
+// The actions that submit or end Ganeti jobs. A job's opcodes determine which permissions it needs.
 
 import { type Attempt, DONE, type Failure } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
@@ -55,6 +55,7 @@ function findOpcodeRefusal(nowMs: number, situation: Situation, op: Opcode): Ref
     : findRefusalAt(nowMs, situation, action);
 }
 
+/** A job to submit, with the situation against which its permissions are checked. */
 export interface GuardedJob {
   readonly situation: Situation;
   readonly ops: readonly Opcode[];
@@ -66,9 +67,11 @@ function refuseJob({ clock }: Pick<Env, 'clock'>, { situation, ops }: GuardedJob
 }
 
 /**
- * Submits one job, and does not wait for it. `refused`: by the table or by luxid. Throws any other LuxiError. After
- * `timeout` or `closed` the job may exist, may have ended, or may still appear within 5 s, so search for it before you
- * submit it again.
+ * Submits one job without waiting for it to run.
+ *
+ * @returns `refused` if the permissions table or luxid rejects the job.
+ * @throws LuxiError for other failures. After `timeout` or `closed` the job may exist, may have ended, or may
+ * still appear within 5 s, so search for it before submitting it again.
  */
 export async function submitJob(
   call: LuxiCall,
@@ -76,24 +79,39 @@ export async function submitJob(
   situation: Situation,
   ops: readonly Opcode[],
 ): Promise<Submission> {
+  const refusal = refuseJob(env, { situation, ops });
+  if (refusal !== undefined) return refusal;
+
   try {
-    return refuseJob(env, { situation, ops }) ?? { kind: 'submitted', job: await sendJob(call, ops) };
+    const job = await sendJob(call, ops);
+    return { kind: 'submitted', job };
   } catch (error) {
     if (!(error instanceof LuxiError) || error.reason !== 'rejected') throw error;
     return { kind: 'refused', text: error.message };
   }
 }
 
-/** Submits the allowed jobs in one call. The results are in the order of `jobs`. Throws as `sendJobs` does. */
+/**
+ * Submits the allowed jobs in one call, and returns the results in the order of `jobs`.
+ *
+ * @throws LuxiError in the same cases as `sendJobs`.
+ */
 export async function submitJobs(
   call: LuxiCall,
   env: Pick<Env, 'clock'>,
   jobs: readonly GuardedJob[],
 ): Promise<readonly Submission[]> {
-  const refused = jobs.map((job) => refuseJob(env, job));
-  const allowed = jobs.flatMap(({ ops }, index) => (refused[index] === undefined ? [ops] : []));
+  const refusals = jobs.map((job) => refuseJob(env, job));
+  const allowed = jobs.filter((_, index) => refusals[index] === undefined).map(({ ops }) => ops);
   const answers = [...(await sendJobs(call, allowed))];
-  return refused.flatMap((refusal) => refusal ?? answers.shift() ?? []);
+
+  // luxid's answers fill the gaps between the refusals.
+  const submissions: Submission[] = [];
+  for (const refusal of refusals) {
+    const submission = refusal ?? answers.shift();
+    if (submission !== undefined) submissions.push(submission);
+  }
+  return submissions;
 }
 
 /** Runs `hbal`, which submits its moves itself. */
@@ -109,8 +127,12 @@ export function runHbal(
 type JobHost = Pick<Env, 'files' | 'host' | 'clock'>;
 
 /**
- * Ends a job that holds up a recovery. `cancel`: unless an opcode runs. `unblock`: only while it waits for a lock.
- * `kill`: also while it runs. `message` says why it was not ended. Throws LuxiError.
+ * Ends a job that holds up a recovery.
+ *
+ * @param how `cancel` ends the job unless an opcode is running, `unblock` only while it waits for a lock, and
+ * `kill` in any state.
+ * @returns Whether the job was ended, and if not, a message that says why.
+ * @throws LuxiError
  */
 export async function endJob(
   call: LuxiCall,
@@ -121,26 +143,37 @@ export async function endJob(
 ): ReturnType<typeof cancelJob> {
   const refusal = findRefusalAt(env.clock.monotonic(), situation, 'end-job');
   if (refusal !== undefined) return { done: false, message: refusal.text };
-  if (how === 'cancel') return await cancelJob(call, env, id);
-  if (how === 'unblock') {
-    return { done: await killIfWaiting(call, env, id), message: 'it does not wait for a lock' };
+
+  switch (how) {
+    case 'cancel':
+      return await cancelJob(call, env, id);
+    case 'unblock':
+      return { done: await killIfWaiting(call, env, id), message: 'it does not wait for a lock' };
+    case 'kill':
+      await killJob(call, id);
+      return { done: true, message: '' };
   }
-  await killJob(call, id);
-  return { done: true, message: '' };
 }
 
-/** Ends a job that waits for a lock, and submits its opcodes again. Returns the new job, if it did. Throws LuxiError. */
+/**
+ * Ends a job that waits for a lock, and submits its opcodes again.
+ *
+ * @returns The id of the new job, or undefined if the old one was not ended.
+ * @throws LuxiError
+ */
 export async function postponeJob(
   call: LuxiCall,
   env: JobHost,
   situation: Situation,
   { id, ops }: { readonly id: number; readonly ops: readonly Opcode[] },
 ): Promise<number | undefined> {
-  if (!(await endJob(call, env, situation, id, 'unblock')).done) return undefined;
+  const ended = await endJob(call, env, situation, id, 'unblock');
+  if (!ended.done) return undefined;
+
   return await sendJob(call, withoutDependencies(ops));
 }
 
-/** Adds a job filter that keeps new jobs with this opcode in the queue. Throws LuxiError. */
+/** Adds a job filter that keeps matching new jobs waiting in the queue. Throws LuxiError. */
 export function holdJobs(
   call: LuxiCall,
   env: Pick<Env, 'clock'>,
@@ -153,14 +186,21 @@ export function holdJobs(
   });
 }
 
-/** Lets luxid notice that a job has no process any more. Returns whether that was allowed. Throws LuxiError. */
+/**
+ * Makes luxid notice that a job's process is gone, so that the job fails.
+ *
+ * @returns Whether the permissions table allowed the action.
+ * @throws LuxiError
+ */
 export async function failDeadJob(
   call: LuxiCall,
   env: Pick<Env, 'clock'>,
   situation: Situation,
   id: number,
 ): Promise<boolean> {
-  if (findRefusalAt(env.clock.monotonic(), situation, 'fail-dead-job') !== undefined) return false;
+  const refusal = findRefusalAt(env.clock.monotonic(), situation, 'fail-dead-job');
+  if (refusal !== undefined) return false;
+
   await killJob(call, id);
   return true;
 }

@@ -1,4 +1,5 @@
-// The action that stops the master daemons on this node. The stop of the role must be quick, so it loads only this file.
+// The actions that stop the master daemons on this node. They are separate from master.ts, because stopping
+// the master role must be quick and should load few modules.
 
 import type { Env } from '../env/env.ts';
 import { stopDaemon } from '../ganeti/changes/daemons.ts';
@@ -12,33 +13,31 @@ import type { DaemonResult } from '../ganeti/daemons.ts';
 import { ifAllowed } from './guard.ts';
 import type { SituationFor } from './rules/table.ts';
 
-/** `all`: the daemons and the master IP. `starting`: only the daemons that are still starting. */
+/** What to stop on a master. `all` is the daemons and the master IP; `starting` is the daemons still starting. */
 export type MasterParts = 'all' | 'daemons' | 'starting' | 'rapi' | 'ip';
 
 /**
- * Longest wait for master daemons that are still starting. After they are stopped, Ganeti's init script still runs
- * for about 3 s.
+ * The longest wait for master daemons that are still starting. After they are stopped, Ganeti's init script
+ * still runs for about 3 s.
  */
 const STOP_STARTING_TIMEOUT_MS = 15_000;
 
+/** Stops master daemons on this node, removes its master IP, or both, as `parts` selects. */
 export function stopMasterHere(
   env: Env,
   situation: SituationFor<'control-master-daemons'>,
   parts: MasterParts,
   budgetMs: number,
 ): Promise<DaemonResult> {
-  return ifAllowed(
-    env,
-    situation,
-    'control-master-daemons',
-    {
-      all: () => stopMasterDaemons(env, budgetMs),
-      daemons: () => stopLeftoverMasterDaemons(env, budgetMs),
-      starting: () => endStartingDaemons(env, Math.min(STOP_STARTING_TIMEOUT_MS, budgetMs / 2)),
-      rapi: () => stopDaemon(env, 'ganeti-rapi'),
-      ip: () => deactivateMasterIp(env),
-    }[parts],
-  );
+  const stopByParts = {
+    all: () => stopMasterDaemons(env, budgetMs),
+    daemons: () => stopLeftoverMasterDaemons(env, budgetMs),
+    starting: () => endStartingDaemons(env, Math.min(STOP_STARTING_TIMEOUT_MS, budgetMs / 2)),
+    rapi: () => stopDaemon(env, 'ganeti-rapi'),
+    ip: () => deactivateMasterIp(env),
+  };
+
+  return ifAllowed(env, situation, 'control-master-daemons', stopByParts[parts]);
 }
 
 /**

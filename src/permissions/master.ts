@@ -18,7 +18,7 @@ import { setAttributeOf } from '../pacemaker/changes/attributes.ts';
 import { ifAllowed } from './guard.ts';
 import type { SituationFor } from './rules/table.ts';
 
-/** Runs Ganeti's own failover on this node. */
+/** Runs Ganeti's master failover on this node. */
 export function runMasterFailover(
   env: Env,
   situation: SituationFor<'take-master-role'>,
@@ -27,7 +27,11 @@ export function runMasterFailover(
   return ifAllowed(env, situation, 'take-master-role', () => masterFailover(env, options));
 }
 
-/** Starts the master daemons on this node. `all`: stops leftovers first. `missing`: leaves working daemons alone. */
+/**
+ * Starts the master daemons on this node.
+ *
+ * @param which `all` first stops any leftover daemons, and `missing` leaves working daemons alone.
+ */
 export function startMasterHere(
   env: Env,
   situation: SituationFor<'control-master-daemons'>,
@@ -38,6 +42,7 @@ export function startMasterHere(
   return ifAllowed(env, situation, 'control-master-daemons', () => start(env, options));
 }
 
+/** The master IP address, with the network parameters that noded needs to remove it. */
 export interface MasterIp {
   readonly address: string;
   readonly network: MasterNetwork;
@@ -57,7 +62,8 @@ export function stopMasterOn(
 }
 
 /**
- * Stops the master daemons of an earlier master, before this node starts its own, and tries to remove its master IP.
+ * Stops the master daemons of an earlier master before this node starts its own, and tries to remove the
+ * master IP there.
  *
  * @returns The result of the stop alone.
  */
@@ -84,12 +90,12 @@ export function claimVoteOf(
   return ifAllowed(noded.env, situation, 'take-master-role', () => writeMasterNameOn(noded, me));
 }
 
-/** Both steps together must fit into a probe. */
+/** The time limits for stopping the starting and the running daemons. Their sum must fit into a probe. */
 const FOLLOW_BUDGET_MS = { starting: 6_000, running: 12_000 } as const;
 
 /**
- * Makes this node name another master. If it has named itself so far, its master daemons are stopped and its master IP
- * is removed. The name comes first, so that no daemon can start again.
+ * Records another node as the master in this node's ssconf. If this node was the master, its master daemons
+ * are stopped and its master IP is removed.
  */
 export function followMaster(
   env: Env,
@@ -97,19 +103,20 @@ export function followMaster(
   { master, wasMaster }: { readonly master: string; readonly wasMaster: boolean },
 ): Promise<Attempt> {
   return ifAllowed(env, situation, 'follow-master', async () => {
+    // Write the name first, so that no master daemon can start again.
     const written = writeMasterName(env, master);
     if (!wasMaster) {
       return written;
     }
 
-    // This fails if Ganeti's init script is merely slow. With the new name, that script starts no master daemon.
+    // Ignore a failure: Ganeti's init script may just be slow, and with the new name it starts no master daemon.
     await endStartingDaemons(env, FOLLOW_BUDGET_MS.starting);
     const stopped = await stopMasterDaemons(env, FOLLOW_BUDGET_MS.running);
     return stopped.kind === 'failed' ? stopped : written;
   });
 }
 
-/** Sets the configuration of this node aside, and accepts the given master. Returns where the configuration is now. */
+/** Moves this node's Ganeti configuration aside and accepts the given master. Returns the file's new path. */
 export function giveUpConfiguration(
   env: Env,
   situation: SituationFor<'give-up-configuration'>,

@@ -15,7 +15,7 @@ import { setConnection, setStandby, setTransientStandby } from '../pacemaker/cha
 import { ifAllowed } from './guard.ts';
 import type { GuardedAction, Situation, SituationFor } from './rules/table.ts';
 
-/** Changes the standby of a node, or the connection to a remote node. `name`: of the node in Pacemaker. */
+/** Puts a node into or out of standby, or connects or disconnects a remote node. `name` is Pacemaker's. */
 export function changeStandby(
   env: Env,
   situation: SituationFor<'standby'>,
@@ -29,7 +29,7 @@ export function changeStandby(
   });
 }
 
-/** Puts this node into a standby that ends when it leaves the cluster. `name`: its name in Pacemaker. */
+/** Puts this node into a standby that ends when it leaves the cluster. `name` is its name in Pacemaker. */
 export function standByForShutdown(
   env: Env,
   situation: SituationFor<'go-down'>,
@@ -87,7 +87,7 @@ export function removeIncompleteBackup(
   return ifAllowed(noded.env, situation, 'end-job', () => removeExportOn(noded, `${instance}.new`));
 }
 
-/** `volume`: `GROUP/NAME`. */
+/** Removes a logical volume, given as `GROUP/NAME`, from a node. */
 export function removeVolume(
   noded: Noded,
   situation: SituationFor<'remove-volume'>,
@@ -120,6 +120,6 @@ export function callRepairHook(
   situation: SituationFor<'react-to-fault'>,
   request: { readonly kind: 'query-command' | 'run-command' },
 ): ReturnType<typeof runHookOn> {
-  const send = () => runHookOn(noded, 'maintd-repair', toHookVars(request));
+  const send = (): ReturnType<typeof runHookOn> => runHookOn(noded, 'maintd-repair', toHookVars(request));
   return request.kind === 'query-command' ? send() : ifAllowed(noded.env, situation, 'react-to-fault', send);
 }

@@ -15,7 +15,7 @@ import { deleteElement } from '../pacemaker/tools.ts';
 import { alwaysAllowed, ifAllowed } from './guard.ts';
 import type { SituationFor } from './rules/table.ts';
 
-/** Runs a command of Pacemaker that a person has asked for with `gnt-ha pause` or `gnt-ha resume`. */
+/** Runs a Pacemaker command that an administrator has requested with `gnt-ha pause` or `gnt-ha resume`. */
 export function configurePacemaker(
   env: Env,
   situation: SituationFor<'configure-pacemaker'>,
@@ -24,7 +24,7 @@ export function configurePacemaker(
   return ifAllowed(env, situation, 'configure-pacemaker', () => applyChange(env, change));
 }
 
-/** Has Pacemaker probe resources again where they have failed, unless it is busy. Returns whether it was done. */
+/** Makes Pacemaker probe failed resources again, unless it is busy. Returns whether the cleanup was done. */
 export const clearResources = alwaysAllowed('clear-failures', cleanUpResources);
 
 /** Lets a resource start again on the nodes where its start has failed. */

@@ -11,8 +11,9 @@ import { type FencingTarget, type SituationFrom, withTarget } from './rules/situ
 import type { SituationFor } from './rules/table.ts';
 
 /**
- * Has Pacemaker cut the power of a node, and waits for the result. The situation must be new. Pacemaker goes on with
- * the fencing after `timeoutMs`.
+ * Asks Pacemaker to power a node off, and waits for the result. The situation must be freshly observed.
+ *
+ * @param timeoutMs How long to wait. Pacemaker continues the fencing after this time.
  */
 export function cutPower(
   env: Env,
@@ -21,24 +22,28 @@ export function cutPower(
   target: FencingTarget,
   timeoutMs?: number,
 ): Promise<Attempt> {
-  const { purpose } = situation;
-  const requester = purpose !== 'automatic' ? purpose : action === 'fence' ? 'fault' : 'missing';
+  const automaticRequester = action === 'fence' ? 'fault' : 'missing';
+  const requester = situation.purpose === 'automatic' ? automaticRequester : situation.purpose;
+
   return ifAllowed(env, withTarget(situation, target), action, () =>
     switchPower(env, target.name, 'off', requester, timeoutMs),
   );
 }
 
-/** Has Pacemaker switch a node on. `name`: its name in Pacemaker, as in the next function. */
+/** Asks Pacemaker to power a node on. `name` is the node's name in Pacemaker. */
 export function restorePower(env: Env, situation: SituationFor<'power-on'>, name: string): Promise<Attempt> {
   return ifAllowed(env, situation, 'power-on', () => switchPower(env, name, 'on', 'rehearsal'));
 }
 
-/** Tells Pacemaker that a person has seen the node off. If that is wrong, the guests of the node will run twice. */
+/**
+ * Tells Pacemaker that an administrator has confirmed a node to be off. If the node is in fact on, its guests
+ * will run twice. `name` is the node's name in Pacemaker.
+ */
 export function confirmOff(env: Env, situation: SituationFor<'confirm-off'>, name: string): Promise<Attempt> {
   return ifAllowed(env, situation, 'confirm-off', () => confirmPowerOff(env, name, 'recover'));
 }
 
-/** Has the noded of a lost node reboot its host. A call that has failed may have done that all the same. */
+/** Asks noded on a lost node to reboot its host. The host may reboot even if the call fails. */
 export function powerCycle(
   noded: Noded,
   situation: SituationFrom<'cluster' | 'overrides'>,
@@ -50,7 +55,7 @@ export function powerCycle(
   );
 }
 
-/** Tells Pacemaker that a node has a new boot ID after `powerCycle`. That counts as its fencing. */
+/** Tells Pacemaker to count a node as fenced, because it has a new boot ID after `powerCycle`. */
 export function confirmPowerCycle(
   env: Env,
   situation: SituationFrom<'cluster' | 'overrides'>,
@@ -61,7 +66,7 @@ export function confirmPowerCycle(
   );
 }
 
-/** Gives one of two nodes quorum after it has booted alone. The other node must have been fenced or confirmed off. */
+/** Gives quorum to one of two nodes that has booted alone. The other must be fenced or confirmed to be off. */
 export function continueAlone(env: Env, situation: SituationFor<'continue-alone'>): Promise<Attempt> {
   return ifAllowed(env, situation, 'continue-alone', () => stopWaitingForSecondNode(env));
 }

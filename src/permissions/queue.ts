@@ -1,4 +1,4 @@
-// The actions that drain Ganeti's job queue, or take back what ganeti-ha has done to it.
+// The actions that drain Ganeti's job queue, or undo ganeti-ha's changes to that queue.
 
 import { type Attempt, DONE } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
@@ -23,11 +23,11 @@ export function drainForSwitchover(
 /** Gives the drain flag the value that it had before a switchover. Throws LuxiError. */
 export const restoreDrainFlag = alwaysAllowed('restore-queue', setQueueDrained);
 
-/** Ends the drain of a failed switchover on another node. */
+/** Undrains the job queue on another node, where a failed switchover has left it drained. */
 export const endOwnDrainOn = alwaysAllowed('restore-queue', undrainQueueOn);
 
-/** Deletes the filter of `holdJobs`. Throws LuxiError. */
+/** Deletes the job filter that `holdJobs` has added. Throws LuxiError. */
 export const releaseHeldJobs = alwaysAllowed('restore-queue', deleteFilter);
 
-/** Takes back a job of ganeti-ha that has not begun. Throws LuxiError. */
+/** Cancels a ganeti-ha job that has not begun. Throws LuxiError. */
 export const cancelOwnJob = alwaysAllowed('restore-queue', cancelJob);

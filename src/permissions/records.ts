@@ -1,5 +1,5 @@
 // The changes that need no permission: ganeti-ha writes its own node attributes and cluster properties.
-// The conditions of the table are derived from these records, so they must be writable in every situation.
+// The permissions table derives its conditions from these records, so they must always be writable.
 
 export {
   deleteAttributeOf,

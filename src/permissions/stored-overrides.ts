@@ -1,4 +1,4 @@
-// Reads and writes pauses and lifted limits, which are stored as cluster properties of Pacemaker.
+// Reads and writes pauses and lifted offline limits, which are stored as Pacemaker cluster properties.
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
@@ -27,27 +27,32 @@ export async function readOverrides(env: Env): Promise<Overrides> {
   return read.kind === 'failed' ? { kind: 'unknown', message: read.message } : toOverrides(read.value);
 }
 
-/** `properties`: the cluster properties of Pacemaker. */
+/** Extracts the pauses and lifted limits from Pacemaker's cluster properties. */
 export function toOverrides(properties: Readonly<Record<string, string>>): Overrides {
   const entries = Object.entries(properties);
+  const pauses = entries.map(([name, value]) => parsePause(name, value));
+  const limits = entries.map(([name, value]) => parseLiftedLimit(name, value));
+
   return {
     kind: 'known',
-    pauses: entries.flatMap(([name, value]) => parsePause(name, value) ?? []),
-    releases: entries.flatMap(([name, value]) => parseLiftedLimit(name, value) ?? []),
+    pauses: pauses.filter((pause) => pause !== undefined),
+    releases: limits.filter((limit) => limit !== undefined),
   };
 }
 
+/** The timeout for setting or deleting a cluster property. */
 export const WRITE_TIMEOUT_MS = 10_000;
 
-/** Both times are by the master's clock, because the master checks whether the pause is active. */
-export async function writePause(env: Env, { id, ...order }: Override & Pick<Pause, 'id'>): Promise<Attempt> {
-  return await setProperty(env, pauseProperty(id), formatOverride(order), WRITE_TIMEOUT_MS);
+/** Stores a pause. Its times must come from the master's clock, because the master decides when it expires. */
+export async function writePause(env: Env, pause: Override & Pick<Pause, 'id'>): Promise<Attempt> {
+  return await setProperty(env, pauseProperty(pause.id), formatOverride(pause), WRITE_TIMEOUT_MS);
 }
 
 export async function endPause(env: Env, id: string): Promise<Attempt> {
   return await deleteProperty(env, pauseProperty(id), WRITE_TIMEOUT_MS);
 }
 
+/** Lifts the offline limit for one node for `LIFTED_LIMIT_MS`, on behalf of the administrator `who`. */
 export async function writeLiftedLimit(env: Env, node: string, who: string): Promise<Attempt> {
   const sinceMs = env.clock.now();
   const value = formatOverride({ untilMs: sinceMs + LIFTED_LIMIT_MS, sinceMs, who, why: '' });

@@ -2,36 +2,45 @@
 
 import { MAX_TAG_LENGTH } from '../ganeti/names.ts';
 
-/** Then come a number that counts the failures, and the node that the instance had to leave. */
-const FROM = 'ocf:repair:from:';
+/** The prefix of `…:NUMBER:NODE`, which names a node that the instance had to leave. NUMBER counts failures. */
+const FROM_PREFIX = 'ocf:repair:from:';
 
-/** Then comes an offline node. Its DRBD copy was replaced by a copy of the primary node. */
-const REPLACED = 'ocf:repair:replaced:';
+/** The prefix of `…:NODE`, which names an offline node whose DRBD copy was replaced by one of the primary. */
+const REPLACED_PREFIX = 'ocf:repair:replaced:';
 
-/** A repair has given up data of this instance. Its old volumes may be all that is left of them. */
+/** The tag that protects an instance's old volumes, which may hold the only copy of data that a repair gave up. */
 export const KEEP_VOLUMES = 'ocf:repair:keep-volumes';
 
+/** Whether a tag records a node that an instance has left, or volumes that it has left behind. */
 export function isDepartureTag(tag: string): boolean {
-  return tag.startsWith(FROM) || tag.startsWith(REPLACED) || tag === KEEP_VOLUMES;
+  return tag.startsWith(FROM_PREFIX) || tag.startsWith(REPLACED_PREFIX) || tag === KEEP_VOLUMES;
 }
 
-/** Oldest first. */
-function readDepartures(tags: readonly string[]) {
-  const found = tags.flatMap((tag) => {
-    const [, number] = tag.startsWith(FROM) ? (/^(\d{1,6}):./.exec(tag.slice(FROM.length)) ?? []) : [];
-    return number === undefined ? [] : [{ tag, number: Number(number) }];
-  });
-  return found.sort((left, right) => left.number - right.number);
+interface DepartureTag {
+  readonly tag: string;
+  readonly number: number;
 }
 
-/** A long name is cut, because a tag that Ganeti refuses would stop the failover. */
+/** Returns the tags of the nodes that an instance had to leave, the oldest first. */
+function readDepartures(tags: readonly string[]): DepartureTag[] {
+  const departures: DepartureTag[] = [];
+  for (const tag of tags) {
+    if (!tag.startsWith(FROM_PREFIX)) continue;
+
+    const number = /^(\d{1,6}):./.exec(tag.slice(FROM_PREFIX.length))?.[1];
+    if (number !== undefined) departures.push({ tag, number: Number(number) });
+  }
+  return departures.sort((left, right) => left.number - right.number);
+}
+
+/** Returns a departure tag, truncated if necessary, because a tag that Ganeti refuses would stop the failover. */
 function formatFrom(number: number, node: string): string {
-  return `${FROM}${number}:${node}`.slice(0, MAX_TAG_LENGTH);
+  return `${FROM_PREFIX}${number}:${node}`.slice(0, MAX_TAG_LENGTH);
 }
 
 /**
- * Returns the tag that says that the instance had to leave this node, and those of later failures. They all end when it
- * is back there. Empty if no failure took it from this node.
+ * Returns the tag of an instance's departure from `node`, followed by the tags of its later departures.
+ * All of them are obsolete once the instance is back there. The list is empty if it never had to leave.
  */
 export function findDeparturesSince(tags: readonly string[], node: string): readonly string[] {
   const departures = readDepartures(tags);
@@ -39,22 +48,25 @@ export function findDeparturesSince(tags: readonly string[], node: string): read
   return first === -1 ? [] : departures.slice(first).map(({ tag }) => tag);
 }
 
-/** Whether a failure has taken the instance from a node, and it is not back on such a node. */
+/** Whether a failure has moved the instance away, and it has not returned to any node that it had to leave. */
 export function isDisplaced(tags: readonly string[], primary: string): boolean {
   return readDepartures(tags).length > 0 && findDeparturesSince(tags, primary).length === 0;
 }
 
-/** The tag change for an instance that has to leave this node now. No node gets a second tag. */
+/** Returns the tags to set and to remove when an instance has to leave `node`. No node gets a second tag. */
 export function recordDeparture(
   tags: readonly string[],
   node: string,
 ): { readonly set: readonly string[]; readonly remove: readonly string[] } {
-  // It was there before, and somebody has brought it back. Or this is a second attempt.
+  // The node already has a tag if somebody has moved the instance back, or if this is a second attempt.
   const [recorded, ...outdated] = findDeparturesSince(tags, node);
   if (recorded !== undefined) return { set: [], remove: outdated };
-  return { set: [formatFrom((readDepartures(tags).at(-1)?.number ?? 0) + 1, node)], remove: [] };
+
+  const lastNumber = readDepartures(tags).at(-1)?.number ?? 0;
+  return { set: [formatFrom(lastNumber + 1, node)], remove: [] };
 }
 
+/** Returns the instance tag that records that the DRBD copy on `node` has been replaced. */
 export function replacedTag(node: string): string {
-  return `${REPLACED}${node}`.slice(0, MAX_TAG_LENGTH);
+  return `${REPLACED_PREFIX}${node}`.slice(0, MAX_TAG_LENGTH);
 }

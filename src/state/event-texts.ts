@@ -3,7 +3,7 @@
 import { isReasonCode, REASONS } from '../problems/reasons.ts';
 import type { EventFields, LogEvent } from './event-log.ts';
 
-/** The steps of a repair. */
+/** The wording for each step of a repair. */
 export const STEP_TEXTS = {
   'replace-secondary': 'a new secondary',
   start: 'a start',
@@ -13,14 +13,14 @@ export const STEP_TEXTS = {
   reinstall: 'new disks and a reinstallation',
 } as const;
 
-/** How a repair has ended. */
+/** The wording for each outcome of a repair. */
 export const OUTCOME_TEXTS = {
   success: 'repaired',
   failure: 'FAILED',
   'not-allowed': 'not-allowed',
 } as const;
 
-/** What has happened. The names of the nodes or instances are put in front of it. */
+/** The formatter for each kind of event. `addSubject` prefixes the names of the nodes or instances. */
 const EVENT_TEXTS: { readonly [Kind in keyof EventFields]: (fields: EventFields[Kind]) => string } = {
   decided: ({ decision, text }) => `to be marked ${decision}: ${text}`,
   blocked: ({ text }) => `blocked: ${text}`,
@@ -32,10 +32,14 @@ const EVENT_TEXTS: { readonly [Kind in keyof EventFields]: (fields: EventFields[
   'readmit-submitted': ({ job, because }) => `job ${job} to set it online: ${because}`,
   'master-ip-submitted': ({ job, text }) => `job ${job} to activate the master IP: ${text}`,
   'redist-submitted': ({ job, text }) => `job ${job} to send the configuration: ${text}`,
-  'job-blocked': ({ job, blockingJob, did, text }) =>
-    `job ${job} waited for job ${blockingJob}${did === 'cancelled' ? ', which was cancelled' : ''}: ${text}`,
-  'job-ended': ({ job, what, outcome, text }) =>
-    `job ${job} (${what}) ended: ${outcome}${text && ` (${text})`}`,
+  'job-blocked': ({ job, blockingJob, did, text }) => {
+    const cancellation = did === 'cancelled' ? ', which was cancelled' : '';
+    return `job ${job} waited for job ${blockingJob}${cancellation}: ${text}`;
+  },
+  'job-ended': ({ job, what, outcome, text }) => {
+    const detail = text && ` (${text})`;
+    return `job ${job} (${what}) ended: ${outcome}${detail}`;
+  },
   'fencing-requested': ({ because }) => `fencing requested: ${because}`,
   'powercycle-requested': ({ because }) => `power cycle requested: ${because}`,
   'powercycle-proven': ({ because }) => `counts as fenced: ${because}`,
@@ -48,19 +52,21 @@ const EVENT_TEXTS: { readonly [Kind in keyof EventFields]: (fields: EventFields[
   'queue-undrained': ({ text }) => `Ganeti's job queue takes jobs again: ${text}`,
   'repair-started': ({ type, text }) => `to be repaired (${type}): ${text}`,
   'repair-blocked': ({ text }) => `not repaired: ${text}`,
-  'repair-submitted': ({ job, step, broken }) =>
-    `job ${job}: ${stepText(step)}${broken === undefined ? '' : `; GNH460 nothing fits better, although ${broken}`}`,
+  'repair-submitted': ({ job, step, broken }) => {
+    const warning = broken === undefined ? '' : `; GNH460 nothing fits better, although ${broken}`;
+    return `job ${job}: ${describeStep(step)}${warning}`;
+  },
   'repair-ended': ({ outcome, text }) => `${OUTCOME_TEXTS[outcome]}: ${text}`,
   'repair-cancelled': ({ job, done, text }) => `job ${job} ${done ? '' : 'could not be '}cancelled: ${text}`,
   instance: ({ job, text }) => (job === undefined ? text : `job ${job}: ${text}`),
   balanced: ({ job, from, to = 'other nodes', step, hasFailed }) =>
-    `job ${job}${hasFailed ? ' failed' : ''}: ${stepText(step)} from ${from} to ${to}, for balancing`,
+    `job ${job}${hasFailed ? ' failed' : ''}: ${describeStep(step)} from ${from} to ${to}, for balancing`,
   crashed: ({ text }) => text,
   request: ({ did, by }) => `"${did}" by ${by}`,
   incident: ({ outcome, job, text }) => `incident ${outcome}, job ${job}: ${text}`,
 };
 
-/** Describes one entry of the event log, without its time. A newer version may have logged other kinds. */
+/** Describes one entry of the event log, without its time. A kind from a newer version is printed as JSON. */
 export function logEntryText(entry: LogEvent): string {
   if (!Object.hasOwn(EVENT_TEXTS, entry.event)) return JSON.stringify(entry);
   return addSubject(entry, describeFields(entry.event, entry));
@@ -72,35 +78,52 @@ function describeFields<Kind extends keyof EventFields>(kind: Kind, fields: Even
 
 function addSubject(entry: LogEvent, text: string): string {
   if ('instance' in entry) return `${entry.instance}: ${text}`;
-  if ('instances' in entry) return `${instancesText(entry)}: ${text}`;
-  if ('node' in entry) return `${entry.node}: ${text}`;
-  const nodes = 'nodes' in entry ? entry.nodes : 'blocked' in entry ? entry.blocked : [];
+  if ('instances' in entry) return `${describeInstances(entry)}: ${text}`;
+
+  const nodes = listNodes(entry);
   return nodes.length === 0 ? text : `${nodes.join(', ')}: ${text}`;
 }
 
-/** Describes an entry with names, codes and numbers only. Its texts may quote a script or a person. */
+function listNodes(entry: LogEvent): readonly string[] {
+  if ('node' in entry) return [entry.node];
+  if ('nodes' in entry) return entry.nodes;
+  return 'blocked' in entry ? entry.blocked : [];
+}
+
+/** Describes an entry with only names, codes and numbers, because its free text may quote a script or a user. */
 export function outlineEntry(entry: LogEvent): string {
   if (!Object.hasOwn(EVENT_TEXTS, entry.event)) return addSubject(entry, entry.event);
-  const hidden = { text: outlineText(entry), because: '', result: 'closed', by: 'request' };
-  const shown = { ...entry, ...hidden, ...('broken' in entry && { broken: 'it breaks a placement rule' }) };
-  return logEntryText(shown).replace(/:? $/, '');
+
+  const redacted = { ...entry, text: findNeutralText(entry), because: '', result: 'closed', by: 'request' };
+  if ('broken' in redacted) redacted.broken = 'it breaks a placement rule';
+
+  return logEntryText(redacted).replace(/:? $/, '');
 }
 
-/** For the events that say nothing without their text. */
-function outlineText(entry: LogEvent): string {
-  if (entry.event === 'problem') return isReasonCode(entry.code) ? REASONS[entry.code].title : '';
-  if (entry.event === 'master-handed-over') return `the master role moves to ${entry.to}`;
-  if (entry.event === 'instance') return entry.did.replaceAll('-', ' ');
-  return entry.event === 'crashed' ? `crashed on ${entry.node}` : '';
+/** Returns a substitute for the free text of those events that would say nothing without it. */
+function findNeutralText(entry: LogEvent): string {
+  switch (entry.event) {
+    case 'problem':
+      return isReasonCode(entry.code) ? REASONS[entry.code].title : '';
+    case 'master-handed-over':
+      return `the master role moves to ${entry.to}`;
+    case 'instance':
+      return entry.did.replaceAll('-', ' ');
+    case 'crashed':
+      return `crashed on ${entry.node}`;
+    default:
+      return '';
+  }
 }
 
-/** A newer version may have logged a step that this version does not know. Its name is then printed unchanged. */
-function stepText(step: string): string {
+/** Returns the wording for a repair step, or its plain name if only a newer version knows it. */
+function describeStep(step: string): string {
   return Object.entries(STEP_TEXTS).find(([known]) => known === step)?.[1] ?? step;
 }
 
-/** If there are many instances, the event log contains only the first names and the total number. */
-function instancesText({ instances, count }: Extract<LogEvent, { count: number }>): string {
-  const more = count - instances.length;
-  return `${instances.join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
+/** Lists the instances of an event, ending in "and N more" if the log has only the first names. */
+function describeInstances({ instances, count }: Extract<LogEvent, { count: number }>): string {
+  const names = instances.join(', ');
+  const omitted = count - instances.length;
+  return omitted > 0 ? `${names} and ${omitted} more` : names;
 }

@@ -1,11 +1,12 @@
-// Incidents, and the tags on a node that record how far each one is.
+// Incidents, which are faults that nodes report, and the node tags that record their progress.
 
-/** The `status` with which a script reports a fault, least severe first (Ganeti's doc/design-repaird.rst). */
+/** The statuses with which a script reports a fault, least severe first (Ganeti's doc/design-repaird.rst). */
 export const FAULT_STATUSES = ['live-repair', 'evacuate', 'evacuate-failover'] as const;
 
 /**
- * What a node can ask for. `fence` is `evacuate-failover` with `"fence": true`: its guests hang in writes to a lost
- * storage. They cannot migrate. Even after a kill the kernel keeps those writes, and sends them when the storage is back.
+ * The reactions that a faulty node can request. `fence` stands for `evacuate-failover` with `"fence": true`,
+ * for guests that hang in writes to lost storage. They cannot migrate, and even after they are killed the
+ * kernel keeps those writes and sends them when the storage is back.
  */
 export const INCIDENT_ACTIONS = [...FAULT_STATUSES, 'fence'] as const;
 
@@ -13,49 +14,49 @@ export type IncidentAction = (typeof INCIDENT_ACTIONS)[number];
 
 /** A fault that a diagnose script of a node reported. */
 export interface FaultReport {
-  /** The same fault always has the same ID, so a new master recognizes it. */
+  /** The fault's ID, which is always the same for the same fault, so that a new master recognizes it. */
   readonly uuid: string;
-  /** Name of the diagnose script. */
+  /** The name of the diagnose script. */
   readonly script: string;
   readonly action: IncidentAction;
-  /** Only for `live-repair`: name of the command in `/etc/ganeti/node-repair-commands`. */
+  /** The name of the command in `/etc/ganeti/node-repair-commands` that a `live-repair` runs. */
   readonly command: string | undefined;
   /** The JSON object that the script printed. */
   readonly original: Readonly<Record<string, unknown>>;
   /**
-   * The node was asked again, and reports it still: for an evacuation, a minute later. Before that it may be a
-   * mistake, or the node is already repaired and only its tag was removed.
+   * Whether the node still reported the fault when asked again, which for an evacuation is a minute later.
+   * An unconfirmed report may be a mistake, or may predate a repair after which the tag was removed.
    */
   readonly isConfirmed: boolean;
 }
 
-/** The words of the man page ganeti-maintd(8). */
+/** The statuses of an incident, named as in ganeti-maintd(8). */
 export const INCIDENT_STATUSES = ['noted', 'pending', 'canceled', 'failed', 'completed'] as const;
 
 export type IncidentStatus = (typeof INCIDENT_STATUSES)[number];
 
-/** A fault that a node reported, and how far the reaction to it is. */
+/** A fault that a node reported, and the progress of the reaction to it. */
 export interface Incident {
   readonly uuid: string;
   readonly node: string;
-  /** Ganeti's UUID of the node. Missing until luxid has told it. */
+  /** Ganeti's UUID of the node, which is absent until luxid has been queried. */
   readonly nodeUuid?: string | undefined;
-  /** The diagnose script that reported it. Missing together with `original`. */
+  /** The diagnose script that reported the fault, which is absent whenever `original` is. */
   readonly script?: string | undefined;
-  /** Undefined if only the final tag is left: it does not name the action. */
+  /** The requested reaction, or undefined if only the final tag is left, which does not name it. */
   readonly action: IncidentAction | undefined;
   readonly status: IncidentStatus;
-  /** The last JSON object that the node reported. Undefined if no master candidate has kept it. */
+  /** The last JSON object that the node reported, or undefined if no master candidate has kept it. */
   readonly original: Readonly<Record<string, unknown>> | undefined;
-  /** Numbers of the jobs that were submitted because of it. */
+  /** The ids of the jobs that were submitted for this incident. */
   readonly jobs: readonly number[];
   /** The tag that the node has, or will have in case of success. */
   readonly tag: string;
-  /** One sentence for the administrator: what is waited for, or what to do. */
+  /** One sentence that tells the administrator what the incident waits for, or what to do. */
   readonly text: string;
 }
 
-/** Says how far the reaction to a fault is. It quotes no script, so the page may show it. */
+/** Describes the progress of an incident. The text quotes no script, so the status page may show it. */
 export function describeReaction({ uuid, status }: Pick<Incident, 'uuid' | 'status'>): string {
   const isLive = isLiveRepairId(uuid);
   const texts: Readonly<Record<IncidentStatus, string>> = {
@@ -68,25 +69,24 @@ export function describeReaction({ uuid, status }: Pick<Incident, 'uuid' | 'stat
   return texts[status];
 }
 
-/** Longer details would hide the lines around them. The JSON output has all. */
+/** The length at which a fault's details are truncated in text output. The JSON output has them in full. */
 const MAX_DETAILS_LENGTH = 300;
 
-/** Says in one line which part is broken. It has output of a script, so it is for root's terminal only. */
-export function describeFault({
-  script,
-  original,
-}: Pick<Incident, 'script' | 'original'>): string | undefined {
+/** Describes in one line what is broken. The text quotes a script's output, so only root may see it. */
+export function describeFault(incident: Pick<Incident, 'script' | 'original'>): string | undefined {
+  const { script, original } = incident;
   if (script === undefined || original === undefined) return undefined;
+
   const { details = 'no details' } = original;
-  const text = `${script}: ${typeof details === 'string' ? details : JSON.stringify(details)}`;
-  const line = text.replace(/[\p{C}\s]+/gu, ' ');
+  const detailsText = typeof details === 'string' ? details : JSON.stringify(details);
+  const line = `${script}: ${detailsText}`.replace(/[\p{C}\s]+/gu, ' ');
   return line.length > MAX_DETAILS_LENGTH ? `${line.slice(0, MAX_DETAILS_LENGTH)} …` : line;
 }
 
-/** Prefix of all tags of incidents. They are on the node that reported the fault. */
+/** The prefix of all incident tags, which are set on the node that reported the fault. */
 const PREFIX = 'maintd:';
 
-/** The words of the final tags are those of Ganeti's design. */
+/** The status for each keyword of a final tag. The keywords come from Ganeti's design document. */
 const FINAL_WORDS = {
   repairready: 'completed',
   repairfailed: 'failed',
@@ -107,47 +107,55 @@ export type IncidentTag =
     }
   | { readonly status: (typeof FINAL_WORDS)[FinalWord]; readonly uuid: string; readonly tag: string };
 
+/** The tag of an incident whose reaction is still in progress. */
 export type OpenIncident = Extract<IncidentTag, { status: 'pending' }>;
 
-export function formatOpenTag({
-  uuid,
-  action,
-  since,
-}: Pick<OpenIncident, 'uuid' | 'action' | 'since'>): string {
-  return `${PREFIX}event:${uuid}:${action}:${since}`;
+/** Returns the node tag for an incident that is in progress. */
+export function formatOpenTag(incident: Pick<OpenIncident, 'uuid' | 'action' | 'since'>): string {
+  return `${PREFIX}event:${incident.uuid}:${incident.action}:${incident.since}`;
 }
 
+/** Returns the node tag for an incident that has ended. */
 export function formatFinalTag(word: FinalWord, uuid: string): string {
   return `${PREFIX}${word}:${uuid}`;
 }
 
 /**
- * Returns one tag for each incident. Sorted, so that every pass sees the same order. Tags in an unknown form are
- * ignored, and so are those of `findObsoleteTags`.
+ * Returns one parsed tag for each incident of a node, sorted so that every pass sees the same order.
+ * Tags in an unknown format are ignored, and so are those that `findObsoleteTags` returns.
  */
 export function readIncidentTags(tags: readonly string[] = []): readonly IncidentTag[] {
   const obsolete = findObsoleteTags(tags).map(({ tag }) => tag);
-  return readAll(tags).filter(({ tag }) => !obsolete.includes(tag));
+  return parseIncidentTags(tags).filter(({ tag }) => !obsolete.includes(tag));
 }
 
-/** Incidents that were cancelled before their first tag was written. Then the node has both tags. */
+/**
+ * Returns the pending tags of incidents that also have a final tag.
+ * A node gets both if an incident is cancelled before its first tag is written.
+ */
 export function findObsoleteTags(tags: readonly string[] = []): readonly IncidentTag[] {
-  const all = readAll(tags);
-  const ended = all.flatMap(({ status, uuid }) => (status === 'pending' ? [] : [uuid]));
-  return all.filter(({ status, uuid }) => status === 'pending' && ended.includes(uuid));
+  const all = parseIncidentTags(tags);
+  const endedIds = all.filter(({ status }) => status !== 'pending').map(({ uuid }) => uuid);
+  return all.filter(({ status, uuid }) => status === 'pending' && endedIds.includes(uuid));
 }
 
-function readAll(tags: readonly string[]): readonly IncidentTag[] {
-  return tags.toSorted().flatMap((tag) => readIncidentTag(tag) ?? []);
+function parseIncidentTags(tags: readonly string[]): readonly IncidentTag[] {
+  return tags
+    .toSorted()
+    .map(parseIncidentTag)
+    .filter((tag) => tag !== undefined);
 }
 
-function readIncidentTag(tag: string): IncidentTag | undefined {
+function parseIncidentTag(tag: string): IncidentTag | undefined {
   if (!tag.startsWith(PREFIX)) return undefined;
-  const [word = '', uuid = '', named, since = ''] = tag.slice(PREFIX.length).split(':');
+
+  const [word = '', uuid = '', actionName, since = ''] = tag.slice(PREFIX.length).split(':');
   if (!/^[0-9a-f-]{36}$/.test(uuid)) return undefined;
   if (isFinalWord(word)) return { status: FINAL_WORDS[word], uuid, tag };
-  const action = INCIDENT_ACTIONS.find((known) => known === named);
+
+  const action = INCIDENT_ACTIONS.find((known) => known === actionName);
   if (word !== 'event' || action === undefined || !/^\d{1,11}$/.test(since)) return undefined;
+
   return { status: 'pending', uuid, action, since: Number(since), tag };
 }
 
@@ -155,16 +163,16 @@ function isFinalWord(word: string): word is FinalWord {
   return Object.hasOwn(FINAL_WORDS, word);
 }
 
-/** The open incidents that make all instances leave the node. */
+/** Returns the open incidents that require all instances to leave the node. */
 export function openEvacuations(tags?: readonly string[]): readonly OpenIncident[] {
-  return readIncidentTags(tags).flatMap((tag) =>
-    tag.status === 'pending' && tag.action !== 'live-repair' ? [tag] : [],
-  );
+  return readIncidentTags(tags)
+    .filter((tag) => tag.status === 'pending')
+    .filter(({ action }) => action !== 'live-repair');
 }
 
 /**
- * A UUID of version 8, whose content is free (RFC 9562, section 5.8). Its fourth group begins with `b` for a live
- * repair, because a final tag has nothing but the UUID.
+ * Formats a hash as an incident ID, a UUID of the free-form version 8 (RFC 9562, section 5.8).
+ * The fourth group begins with `b` for a live repair, because a final tag contains nothing but the ID.
  */
 export function formatIncidentId(hex: string, action: IncidentAction): string {
   const variant = action === 'live-repair' ? 'b' : '8';
@@ -172,11 +180,12 @@ export function formatIncidentId(hex: string, action: IncidentAction): string {
   return [hex.slice(0, 8), ...middle, hex.slice(20, 32)].join('-');
 }
 
+/** Whether an incident ID belongs to a live repair rather than an evacuation. See `formatIncidentId`. */
 export function isLiveRepairId(uuid: string): boolean {
   return uuid.split('-')[3]?.startsWith('b') === true;
 }
 
-/** Whether an incident empties the node, or has emptied it. */
+/** Whether the node is being evacuated because of an incident, or has been. */
 export function isEmptied(tags?: readonly string[]): boolean {
   return readIncidentTags(tags).some(
     ({ status, uuid }) => (status === 'pending' || status === 'completed') && !isLiveRepairId(uuid),
@@ -184,8 +193,8 @@ export function isEmptied(tags?: readonly string[]): boolean {
 }
 
 /**
- * The incidents that keep an offline node offline. A repair command that has succeeded does not, and neither does a fault
- * that an administrator has chosen to ignore.
+ * Returns the incidents that keep an offline node offline. A successful live repair does not, and neither
+ * does a fault that an administrator has chosen to ignore.
  */
 export function findUnfixedFaults(tags?: readonly string[]): readonly IncidentTag[] {
   return readIncidentTags(tags).filter(
@@ -193,16 +202,17 @@ export function findUnfixedFaults(tags?: readonly string[]): readonly IncidentTa
   );
 }
 
-/** The open incident for which the node has to be fenced before any instance leaves it. */
+/** Returns the open incident that requires the node to be fenced before any instance leaves it. */
 export function findFencing(tags?: readonly string[]): OpenIncident | undefined {
   return openEvacuations(tags).find(({ action }) => action === 'fence');
 }
 
+/** Whether a live repair of the node is in progress. */
 export function hasLiveRepair(tags?: readonly string[]): boolean {
   return readIncidentTags(tags).some((tag) => tag.status === 'pending' && tag.action === 'live-repair');
 }
 
-/** How the instances of a node have to leave it, by the most severe open incident of the node. */
+/** Returns how the instances have to leave a node, according to its most severe open incident. */
 export function findEvacuation(tags?: readonly string[]): 'evacuate' | 'evacuate-failover' | undefined {
   const actions = openEvacuations(tags).map(({ action }) => action);
   if (actions.includes('evacuate-failover') || actions.includes('fence')) return 'evacuate-failover';

@@ -9,18 +9,22 @@ import { isOwnerRunning, ownerLine } from '../env/process.ts';
 const POLL_MS = 50;
 
 /**
- * Runs `work` while no other pass runs on this host. A notification and a start can arrive together, and both would
- * submit the same job. Returns undefined if the lock is not free within `waitMs`. Then another pass does the same
- * work, and the next monitor starts a new one.
+ * Runs `work` while no other pass runs on this host. Without the lock, a notification and a start that arrive
+ * together would both submit the same job.
+ *
+ * @returns Undefined if the lock is not free within `waitMs`. The other pass then does the same work, and the
+ * next monitor starts a new one.
  */
 export function withPassLock<T>(env: Env, waitMs: number, work: () => Promise<T>): Promise<T | undefined> {
   return withLock(env, PASS_LOCK, waitMs, work);
 }
 
 /**
- * Runs `work` while no other process on this host has the lock file. Returns undefined if it is not free within
- * `waitMs`. If the file cannot be written, `work` runs without a lock, unless `needed` is set. A full or read-only
- * /run must not keep a node from being marked offline, and a second job is harmless.
+ * Runs `work` while holding a lock file. If the file cannot be written, `work` runs without the lock: a full
+ * or read-only /run must not keep a node from being marked offline, and a second job is harmless.
+ *
+ * @param isLockNeeded Whether to skip `work` instead if the file cannot be written.
+ * @returns The result of `work`, or undefined if it was skipped or the lock was not free within `waitMs`.
  */
 export async function withLock<T>(
   env: Env,
@@ -36,14 +40,14 @@ export async function withLock<T>(
     await env.clock.sleep(POLL_MS);
     lock = acquire(env, file);
   }
+
   if (lock.kind === 'failed') {
+    const lockName = file.split('/').at(-1)?.replace('.', ' ');
     const consequence = isLockNeeded ? 'nothing is done' : 'continuing without it';
-    env.log(
-      'warning',
-      `${file.split('/').at(-1)?.replace('.', ' ')} not taken (${lock.message}); ${consequence}`,
-    );
+    env.log('warning', `${lockName} not taken (${lock.message}); ${consequence}`);
     if (isLockNeeded) return undefined;
   }
+
   try {
     return await work();
   } finally {
@@ -51,33 +55,37 @@ export async function withLock<T>(
   }
 }
 
-/** `exists`: another process has the lock. */
+/** Tries once to take a lock. Returns `exists` if another process holds it. */
 function acquire(env: Env, file: string): Attempt | { readonly kind: 'exists' } {
   const created = env.files.create(file, ownerLine(env));
-  if (created.kind === 'exists' && removeAbandonedLock(env, file)) {
-    return env.files.create(file, ownerLine(env));
-  }
-  return created;
+  if (created.kind !== 'exists') return created;
+
+  const wasRemoved = removeAbandonedLock(env, file);
+  return wasRemoved ? env.files.create(file, ownerLine(env)) : created;
 }
 
-/** Returns whether an abandoned lock was removed. */
+/** Removes a lock file if its owner has died, and returns whether it did. */
 function removeAbandonedLock(env: Env, file: string): boolean {
   if (!isAbandoned(env, file)) return false;
-  // Two processes may find the same abandoned lock. This guard stops the second from deleting the new lock of the
-  // first.
-  const guard = `${file}.guard`;
-  if (env.files.create(guard, ownerLine(env)).kind !== 'done') {
-    if (isAbandoned(env, guard)) env.files.remove(guard);
+
+  // Two processes may find the same abandoned lock. The guard file keeps the slower one from deleting the new
+  // lock of the faster one.
+  const guardFile = `${file}.guard`;
+  const guard = env.files.create(guardFile, ownerLine(env));
+  if (guard.kind !== 'done') {
+    if (isAbandoned(env, guardFile)) env.files.remove(guardFile);
     return false;
   }
-  // Checked again under the guard, because it may be a new lock by now.
+
+  // Check again under the guard, because another process may have taken the lock by now.
   const isStillAbandoned = isAbandoned(env, file);
   if (isStillAbandoned) env.files.remove(file);
-  env.files.remove(guard);
+
+  env.files.remove(guardFile);
   return isStillAbandoned;
 }
 
-/** A lock is never removed while its process runs, however old it is, because the clock may have been changed. */
+/** Whether a lock's owner has died. The lock's age is ignored, because the clock may have been changed. */
 function isAbandoned(env: Env, file: string): boolean {
   const lock = env.files.read(file);
   return lock.kind === 'text' && !isOwnerRunning(env, lock.text);

@@ -1,4 +1,4 @@
-// The files in which whoever finds problems publishes them, for a limited time. The health reads all of them.
+// The files in which each component publishes its problems for a limited time, for the health assessment.
 
 import type { Env } from '../env/env.ts';
 import { PROBLEMS_DIR } from '../env/paths.ts';
@@ -9,27 +9,28 @@ import { is, isReasonCode } from '../problems/reasons.ts';
 import { hasFields, isNumber, readStateFile } from './state-file.ts';
 
 /**
- * Who has found the problems; also the name of the file. The hook `maintd-problems` hands all `own-` files of a node to
- * the master, which keeps them as `node-NAME`.
+ * The component that has found some problems, which is also the name of their file. The hook
+ * `maintd-problems` sends all `own-` files of a node to the master, which stores them as `node-NAME`.
  */
 export type Source = `own-${string}` | `node-${string}`;
 
-/** A node whose `ganeti-node` runs has this source, also while all is well. */
+/** The source under which `ganeti-node` publishes on each node where it runs, even if all is well. */
 export const NODE_MONITOR: Source = 'own-ganeti-node';
 
+/** The problems that one source has published. */
 export interface Publication {
   readonly source: string;
-  /** After this uptime, in milliseconds, the writer counts as gone, and its problems as not known. */
+  /** The uptime after which the source counts as gone, and its problems as unknown. */
   readonly untilMs: number;
   readonly problems: readonly Problem[];
 }
 
-/** The same for a problem that is found again, whatever its text says now. */
+/** Returns a key that identifies a problem when it is found again, even if its text has changed. */
 export function keyOf({ code, node, topic }: Problem): string {
   return [code, node, topic].filter((part) => part !== undefined).join(' ');
 }
 
-/** Gives each problem its time: that of the same problem in `before`, or else now. */
+/** Sets `sinceMs` on each problem that lacks it: to the time of the same problem in `before`, or else to now. */
 export function addTimes(
   found: readonly Problem[],
   before: readonly Problem[],
@@ -44,42 +45,51 @@ export function addTimes(
 
 /** Replaces what this source has published. An empty list says that all is well. */
 export function publishProblems(env: Env, source: Source, found: readonly Problem[], validMs: number): void {
-  const own = found.filter((problem) => !is('view')(problem));
-  const publication: Publication = {
-    source,
-    untilMs: (uptimeMs(env) ?? 0) + validMs,
-    problems:
-      own.length === 0 ? [] : addTimes(own, readPublication(env, source)?.problems ?? [], env.clock.now()),
-  };
-  // A failure needs no word here: the master reports a node that has said nothing lately.
+  const publishable = found.filter((problem) => !is('view')(problem));
+  const untilMs = (uptimeMs(env) ?? 0) + validMs;
+  const previous = publishable.length > 0 ? readPublication(env, source) : undefined;
+  const problems = addTimes(publishable, previous?.problems ?? [], env.clock.now());
+  const publication: Publication = { source, untilMs, problems };
+
+  // A failed write is not logged, because the master reports any node that has published nothing lately.
   env.files.write(`${PROBLEMS_DIR}/${source}.json`, asciiJson(publication));
 }
 
+/** Removes everything that a source has published. */
 export function withdrawProblems({ files }: Env, source: Source): void {
   const file = `${PROBLEMS_DIR}/${source}.json`;
   if (files.stat(file).kind === 'file') files.remove(file);
 }
 
-/** Longer than the way to the master and the wait of a notification together, also if cron sends it. */
+/** How long a one-time problem stays published: enough to reach the master and be notified, even by cron. */
 const EVENT_MS = 180_000;
 
-/** Logs and publishes a problem that has happened once, and that nobody would find again. */
+/** Logs and publishes a one-time problem, which no later check would find again. */
 export function noteProblem(env: Env, problem: Problem): void {
   env.log('warning', formatProblem(problem));
-  publishProblems(env, `own-${keyOf(problem).replaceAll(/[^\w.-]/g, '-')}`, [problem], EVENT_MS);
+
+  const safeKey = keyOf(problem).replaceAll(/[^\w.-]/g, '-');
+  publishProblems(env, `own-${safeKey}`, [problem], EVENT_MS);
 }
 
-/** For a list in one of our files. After a downgrade it may have codes that this version cannot look up. */
+/** Whether a stored list has only problems that this version understands. After a downgrade it may not. */
 export function areKnownProblems(list: unknown): boolean {
   const code = (value: unknown): boolean => isReasonCode(String(value));
   const remedy = (value: unknown): boolean => value === undefined || Array.isArray(value);
   return Array.isArray(list) && list.every((problem) => hasFields(problem, { code, remedy }));
 }
 
-/** Returns what is still valid. */
+/** Returns the publications on this host that have not expired. */
 export function readPublications(env: Pick<Env, 'files'>): readonly Publication[] {
-  const sources = env.files.list(PROBLEMS_DIR).flatMap((file) => /^(.+)\.json$/.exec(file)?.[1] ?? []);
-  return sources.flatMap((source) => readPublication(env, source) ?? []);
+  const publications: Publication[] = [];
+  for (const file of env.files.list(PROBLEMS_DIR)) {
+    const source = /^(.+)\.json$/.exec(file)?.[1];
+    if (source === undefined) continue;
+
+    const publication = readPublication(env, source);
+    if (publication !== undefined) publications.push(publication);
+  }
+  return publications;
 }
 
 function readPublication(env: Pick<Env, 'files'>, source: string): Publication | undefined {
@@ -88,5 +98,7 @@ function readPublication(env: Pick<Env, 'files'>, source: string): Publication |
     untilMs: isNumber,
     problems: areKnownProblems,
   });
-  return stored !== undefined && (uptimeMs(env) ?? 0) <= stored.untilMs ? stored : undefined;
+
+  const isValid = stored !== undefined && (uptimeMs(env) ?? 0) <= stored.untilMs;
+  return isValid ? stored : undefined;
 }

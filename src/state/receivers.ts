@@ -1,37 +1,49 @@
-// Finds the executables that get the notifications on this host.
+// Finds the receivers: the executables that deliver notifications on this host.
 
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { NOTIFY_DIR } from '../env/paths.ts';
 import { checkSafeToRun, readText } from '../env/process.ts';
 
-/** As run-parts(8). So the backup of an editor, or of dpkg, gets nothing. */
-const NAME = /^[\w-]+$/;
+/** The valid names of receivers. As in run-parts(8), they exclude the backups of editors and of dpkg. */
+const VALID_NAME = /^[\w-]+$/;
 
-/** Nobody expects these to run. */
-const BACKUP = /^\.|(?:~|\.(?:bak|orig|old|disabled|dpkg-\w+|rpm\w+))$/;
+/** The names of hidden files and backups, which are skipped silently because nobody expects them to run. */
+const IGNORED_NAME = /^\.|(?:~|\.(?:bak|orig|old|disabled|dpkg-\w+|rpm\w+))$/;
 
-/** `receivers`: the names of those that root may run. `refusals`: one sentence for each other file. */
+/** Returns the names of the receivers that root may safely run, and a sentence about each rejected file. */
 export function listReceivers(env: Env): { receivers: string[]; refusals: string[] } {
-  const check = (name: string): Attempt =>
-    NAME.test(name)
-      ? checkSafeToRun(env, `${NOTIFY_DIR}/${name}`, 'file')
-      : failure(`${NOTIFY_DIR}/${name} needs a name of only letters, digits, - and _`);
-  const checked = env.files
-    .list(NOTIFY_DIR)
-    .filter((name) => !BACKUP.test(name))
-    .map((name) => ({ name, safety: check(name) }));
-  return {
-    receivers: checked.flatMap(({ name, safety }) => (safety.kind === 'done' ? [name] : [])),
-    refusals: checked.flatMap(({ safety }) => (safety.kind === 'failed' ? [safety.message] : [])),
-  };
+  const receivers: string[] = [];
+  const refusals: string[] = [];
+
+  for (const name of env.files.list(NOTIFY_DIR)) {
+    if (IGNORED_NAME.test(name)) continue;
+
+    const checked = checkReceiver(env, name);
+    if (checked.kind === 'done') {
+      receivers.push(name);
+    } else {
+      refusals.push(checked.message);
+    }
+  }
+
+  return { receivers, refusals };
 }
 
-/** Names a receiver of `gnt-ha setup` by its address, and another one by its file. A URL may have a secret after its host. */
+function checkReceiver(env: Env, name: string): Attempt {
+  const path = `${NOTIFY_DIR}/${name}`;
+  if (!VALID_NAME.test(name)) return failure(`${path} needs a name of only letters, digits, - and _`);
+
+  return checkSafeToRun(env, path, 'file');
+}
+
+/** Describes a receiver for a message: by its address if `gnt-ha setup` wrote it, and otherwise by its path. */
 export function describeReceiver(env: Pick<Env, 'files'>, name: string): string {
-  const [, variable, value = ''] =
-    /^(TO|URL)='([^']*)' exec /m.exec(readText(env, `${NOTIFY_DIR}/${name}`)) ?? [];
-  const host = URL.parse(value)?.host;
+  const path = `${NOTIFY_DIR}/${name}`;
+  const [, variable, value = ''] = /^(TO|URL)='([^']*)' exec /m.exec(readText(env, path)) ?? [];
   if (variable === 'TO') return `the mail server for ${value}`;
-  return variable === 'URL' && host !== undefined ? `the webhook at ${host}` : `${NOTIFY_DIR}/${name}`;
+
+  // Show only the host, because the rest of a URL may contain a secret.
+  const host = URL.parse(value)?.host;
+  return variable === 'URL' && host !== undefined ? `the webhook at ${host}` : path;
 }

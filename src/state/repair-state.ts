@@ -10,52 +10,57 @@ import type { Incident } from './incident-tags.ts';
 import { areKnownProblems } from './problems.ts';
 import { isFlag, isNumber, isObject, isOptional, isText, readStateFile } from './state-file.ts';
 
-/** What the last repair pass of the maintenance daemon left. The agents and `gnt-ha status` show it. */
+/** The result of the maintenance daemon's last repair pass, which the agents and `gnt-ha status` show. */
 export interface RepairState {
-  /** When that pass ran. All times here are in milliseconds since the epoch. */
+  /** When the pass ran. All times in this state are in milliseconds since the epoch. */
   readonly atMs: number;
-  /** Repairs are switched off by a tag, so nothing is known about them. */
+  /** Whether a tag has switched repairs off, in which case nothing is known about them. */
   readonly off?: true;
-  /** Repairs are running or about to start. */
+  /** Whether any repair is running or about to start. */
   readonly open: boolean;
-  /** Number of instances with each kind of problem. */
   readonly counts: RepairCounts;
   /** Instances whose copy on the secondary node is behind, the oldest copy first. */
   readonly behind?: readonly { readonly instance: string; readonly sinceMs: number }[] | undefined;
-  /** The nodes that are proven to be down, and that do not answer the daemon's rounds. */
+  /** The nodes that are proven to be down, and that do not answer the daemon's polls. */
   readonly dead?: readonly string[];
   /** Unresolved problems, most urgent first. */
   readonly reasons: readonly Problem[];
-  /** The oldest first. A large cluster may have more. */
+  /** The instances that are down or under repair, the longest wait first. A long list is truncated. */
   readonly waits: readonly WaitingInstance[];
   /** Faults that nodes reported. */
   readonly incidents: readonly Incident[];
-  /** What balancing does or waits for, in names and numbers only. Missing if balancing is off. */
+  /** What balancing does or waits for, in names and numbers only. The field is absent if balancing is off. */
   readonly balancing?: string | undefined;
   /** When each task of the daemon last succeeded, by its name. This field is also updated between passes. */
   readonly taskSuccesses?: Readonly<Record<string, number>>;
 }
 
-/** An instance that is not well, since the first pass that found it so. */
+/** An instance that is down, or whose repair has not ended. */
 export interface WaitingInstance {
   readonly instance: string;
+  /** When a pass first found the instance in this state. */
   readonly sinceMs: number;
-  /** It should run, and was not seen running. Otherwise it runs, and its repair has not ended. */
+  /** Whether the instance should run but was not seen running. If false, it runs and is under repair. */
   readonly isAbsent: boolean;
 }
 
-/** A recovery takes less time, and so does a restart by an administrator. A new mirror may need this long. */
+/**
+ * How long an instance may be down, or under repair, before that is a problem. A recovery or a manual restart
+ * takes less than two minutes, but a new mirror may need an hour.
+ */
 const WAIT_LIMIT_MS = { absent: 120_000, repair: 3_600_000 } as const;
 
-/** When the wait becomes a problem, in milliseconds since the epoch. */
+/** Returns the time at which an instance's wait becomes a problem, in milliseconds since the epoch. */
 export function limitOf({ sinceMs, isAbsent }: WaitingInstance): number {
   return sinceMs + WAIT_LIMIT_MS[isAbsent ? 'absent' : 'repair'];
 }
 
+/** Whether an instance has been down, or under repair, for too long. */
 export function isOverdue(wait: WaitingInstance, nowMs: number): boolean {
   return nowMs >= limitOf(wait);
 }
 
+/** The number of instances in each repair state. */
 export interface RepairCounts {
   readonly pending: number;
   readonly failed: number;
@@ -63,10 +68,11 @@ export interface RepairCounts {
   readonly blocked: number;
   readonly 'not-allowed': number;
   readonly unclear: number;
-  /** What the nodes say about them is not healthy, and no repair step fixes that. */
+  /** The number of instances that the nodes report as unhealthy, and that no repair step can fix. */
   readonly 'not-healthy': number;
 }
 
+/** The repair state of a cluster in which nothing needs repair. */
 export const NO_REPAIRS: Omit<RepairState, 'atMs'> = {
   open: false,
   counts: { pending: 0, failed: 0, suspended: 0, blocked: 0, 'not-allowed': 0, unclear: 0, 'not-healthy': 0 },
@@ -76,13 +82,15 @@ export const NO_REPAIRS: Omit<RepairState, 'atMs'> = {
 };
 
 interface OwnedState extends RepairState {
-  /** The daemon that wrote the file, see `ownerLine`. */
+  /** The daemon that wrote the file, in the format of `ownerLine`. */
   readonly owner: string;
 }
 
 /**
- * Undefined if no maintenance daemon runs here, so on every node but the master. It has only the problems that have
- * lasted, and those that `isShownAtOnce` selects.
+ * Reads the result of the last repair pass, leaving out the problems that are too recent to report.
+ *
+ * @param isShownAtOnce Selects problems to include however recent they are.
+ * @returns Undefined if no maintenance daemon runs here, as on every node but the master.
  */
 export function readRepairState(
   env: Env,
@@ -103,15 +111,16 @@ export function readRepairState(
     taskSuccesses: isOptional(isObject),
   });
   if (state === undefined || !isOwnerRunning(env, state.owner)) return undefined;
+
   const nowMs = env.clock.now();
-  const lasts = ({ code, sinceMs = nowMs }: Problem): boolean =>
+  const hasLasted = ({ code, sinceMs = nowMs }: Problem): boolean =>
     Math.abs(nowMs - sinceMs) >= (REASONS[code].afterMs ?? 0);
-  return {
-    ...state,
-    reasons: state.reasons.filter((problem) => lasts(problem) || isShownAtOnce?.(problem) === true),
-  };
+  const reasons = state.reasons.filter((problem) => hasLasted(problem) || isShownAtOnce?.(problem) === true);
+
+  return { ...state, reasons };
 }
 
+/** Stores the result of a repair pass, which is valid while the process `owner` runs. A failure is logged. */
 export function writeRepairState(env: Env, owner: string, state: RepairState): void {
   const written = env.files.write(REPAIR_STATE, JSON.stringify({ owner, ...state }));
   warnIfFailed(env, written, 'the state of the repairs could not be written: ');

@@ -20,16 +20,16 @@ import { ssconfPath } from '../ganeti/ssconf.ts';
 import { isNumber, type LastingFile, replaceLastingFile } from './state-file.ts';
 
 /**
- * Whether luxid and wconfd start without Ganeti's vote, however they are started. Only checks two files, because
- * `monitor` calls this.
+ * Whether luxid and wconfd skip Ganeti's master vote, however they are started.
+ * Checks only two files, because monitors call this function.
  */
 export function isNoVoting({ files }: { readonly files: Files }): boolean {
   return [NO_VOTING, NO_VOTING_ENV].some((file) => files.stat(file).kind !== 'missing');
 }
 
 /**
- * Makes luxid and wconfd vote again at their next start. Only removes files: this works on a full disk, and a stop
- * has only a second for it.
+ * Makes luxid and wconfd vote again at their next start. Only removes files, which works on a full disk and
+ * fits into the one second that a stop has for it.
  */
 export function restoreVoting({ files }: { readonly files: Files }): Attempt {
   const results = [NO_VOTING_ENV, NO_VOTING].map((file) => files.remove(file));
@@ -37,25 +37,31 @@ export function restoreVoting({ files }: { readonly files: Files }): Attempt {
 }
 
 /**
- * What this agent did with the master role since the last boot. `started`: took or confirmed it. `stepped-down`: gave
- * it up, while Ganeti's files still name this node. A reboot deletes this record in /run, because Ganeti's files on
- * this node may be outdated then.
+ * What the agent has done with the master role since the last boot. The state is kept in /run, because after
+ * a reboot Ganeti's files on this node may be outdated.
  */
-export type RunState = 'started' | 'stepped-down' | 'none';
+export type RunState =
+  /** The agent has taken or confirmed the role. */
+  | 'started'
+  /** The agent has given the role up, although Ganeti's files may still name this node. */
+  | 'stepped-down'
+  | 'none';
 
 export function readRunState(env: Env): RunState {
   if (env.files.stat(MASTER_STEPPED_DOWN).kind === 'file') return 'stepped-down';
   return env.files.stat(MASTER_STARTED).kind === 'file' ? 'started' : 'none';
 }
 
+/** Records that this node has taken or confirmed the master role. */
 export function markMasterStarted(env: Env): Attempt {
   const removed = env.files.remove(MASTER_STEPPED_DOWN);
   return removed.kind === 'failed' ? removed : env.files.write(MASTER_STARTED, `${env.clock.now()}\n`);
 }
 
 /**
- * After the role was taken or found here, saves whether the master IP is still missing. If another host still has the
- * address after 30 s, Ganeti's failover goes on without it. luxid at boot does not wait for it at all.
+ * Records whether the master IP is still missing after this node has taken or confirmed the master role.
+ * Ganeti's failover continues without the address if another host still has it after 30 s, and luxid at boot
+ * does not wait for it at all.
  */
 export function saveMasterIpState({ files, clock }: Env, hasMasterIp: boolean): void {
   if (hasMasterIp) {
@@ -66,30 +72,31 @@ export function saveMasterIpState({ files, clock }: Env, hasMasterIp: boolean): 
 }
 
 /**
- * Whether this master has not had the master IP since it took the role. The monitor only shows this. If it failed,
- * Pacemaker would try the role on each candidate in turn, until it runs nowhere.
+ * Whether this master has lacked the master IP ever since it took the role. The monitor reports this but does
+ * not fail, or Pacemaker would try the role on each candidate in turn until it ran nowhere.
  */
 export function isStartedWithoutIp(env: Env): boolean {
   return env.files.stat(MASTER_IP_MISSING).kind === 'file';
 }
 
-/** Whether this node has the master role, but not the master IP. Reads only a few files, because `monitor` calls it. */
+/** Whether this node has the master role but not the master IP. Reads only a few files, for the monitors. */
 export function isMasterIpMissing(env: Env): boolean {
   if (!isStartedWithoutIp(env) && readRunState(env) !== 'started') return false;
+
   const masterIp = readText(env, ssconfPath('master_ip')).trim();
   return masterIp !== '' && !env.host.addresses().includes(masterIp);
 }
 
 /**
- * Removes files first, because this works on a full disk. Without `master.started`, the next monitor asks the other
- * nodes. To get the role back, this node must win Ganeti's vote.
+ * Records that this node has given up the master role. To get the role back, it must win Ganeti's vote.
  */
 export function markSteppedDown(env: Env): Attempt {
-  const removed = [env.files.remove(MASTER_STARTED), restoreVoting(env)].find(
-    ({ kind }) => kind === 'failed',
-  );
+  // Remove files first, which works on a full disk. Without `master.started`, the next monitor asks the peers.
+  const removed = env.files.remove(MASTER_STARTED);
+  const restored = restoreVoting(env);
   const written = env.files.write(MASTER_STEPPED_DOWN, `${env.clock.now()}\n`);
-  return removed ?? written;
+
+  return [removed, restored].find(({ kind }) => kind === 'failed') ?? written;
 }
 
 /** Whether the maintenance daemon runs here. It may be stuck: see `readDaemonProgress`. */
@@ -103,14 +110,14 @@ export function isRoleStarting(env: Env): boolean {
 }
 
 /**
- * Whether Pacemaker has started the node role here. Without this record, a monitor after a stop would report
- * "running". Then Pacemaker would treat every node as active, and `ocf-tester` would reject the agent.
+ * Whether Pacemaker has started the node role here. Without this marker a monitor would report "running" after
+ * a stop, so Pacemaker would treat every node as active and `ocf-tester` would reject the agent.
  */
 export function isNodeStarted(env: Env): boolean {
   return env.files.stat(NODE_STARTED).kind === 'file';
 }
 
-/** Fails if it is not known whether the node role is started. */
+/** Checks that the node role's marker can be read, so that the result of `isNodeStarted` can be trusted. */
 export function checkRunStateReadable(env: Env): Attempt {
   const stat = env.files.stat(NODE_STARTED);
   return stat.kind === 'unreadable' ? { kind: 'failed', message: stat.message } : { kind: 'done' };
@@ -125,8 +132,8 @@ export function markNodeStopped(env: Env): Attempt {
 }
 
 /**
- * Whether Pacemaker has started a promotable instance here, promoted or not. The run state of the master role shows
- * whether it is promoted. A reboot deletes this record in /run.
+ * Whether Pacemaker has started an instance of the promotable clone here since the last boot.
+ * `readRunState` tells whether that instance is promoted.
  */
 export function isPromotableStarted(env: Env): boolean {
   return env.files.stat(PROMOTABLE_STARTED).kind === 'file';
@@ -140,7 +147,7 @@ export function markPromotableStopped(env: Env): Attempt {
   return env.files.remove(PROMOTABLE_STARTED);
 }
 
-/** The minimum for a stop: records that neither the instance nor the master role runs here. */
+/** Records that neither the promotable clone nor the master role runs here, which every stop must achieve. */
 export function markAllStopped(env: Env): Attempt {
   const steppedDown = markSteppedDown(env);
   const inactive = markPromotableStopped(env);
@@ -148,9 +155,9 @@ export function markAllStopped(env: Env): Attempt {
 }
 
 /**
- * Runs `start` while a file shows the node agent on this host that the master role is being taken. The other
- * candidates name the old master until they have loaded the new configuration. Without the file, the node agent would
- * treat this node as a master with a stale configuration.
+ * Runs `start` while a marker file tells this host's node agent that the master role is being taken.
+ * The other candidates name the old master until they have loaded the new configuration, so without the
+ * marker the node agent would take this node for a master with a stale configuration.
  */
 export async function withStartMarker<T>(env: Env, start: () => Promise<T>): Promise<T> {
   env.files.write(MASTER_STARTING, ownerLine(env));
@@ -164,8 +171,8 @@ export async function withStartMarker<T>(env: Env, start: () => Promise<T>): Pro
 const OFFLINE_FILE: LastingFile = { path: KNOWN_OFFLINE, rewrite: (serial) => isNumber(serial) && serial };
 
 /**
- * Records that the configuration here is outdated until it reaches this serial. The record survives a reboot, because
- * the outdated configuration does. A higher serial that is already recorded stays.
+ * Records that this node's configuration is outdated until it reaches `serial`, unless a higher serial is
+ * already recorded. The record survives a reboot, because the outdated configuration does.
  */
 export function rememberOffline({ files }: Env, serial: number): void {
   const isRecorded = Number(readText({ files }, KNOWN_OFFLINE)) >= serial;
@@ -174,14 +181,15 @@ export function rememberOffline({ files }: Env, serial: number): void {
   }
 }
 
+/** Removes the record that this node's configuration is outdated. */
 export function forgetOffline({ files }: Env): void {
   if (files.stat(KNOWN_OFFLINE).kind === 'file') replaceLastingFile({ files }, OFFLINE_FILE, undefined);
 }
 
-/** The consent is for the failure of now, not for a later one. */
+/** How long the consent to an old configuration lasts: enough for the current failure, but not a later one. */
 const OLD_CONFIG_ACCEPTED_MS = 600_000;
 
-/** For ten minutes, the master role starts on this node even if a newer configuration may exist. */
+/** Allows the master role to start on this node for ten minutes, even if a newer configuration may exist. */
 export function acceptOldConfiguration({ files }: Env): Attempt {
   return files.write(OLD_CONFIG_ACCEPTED, '');
 }

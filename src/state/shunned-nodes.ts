@@ -5,15 +5,15 @@ import type { Env } from '../env/env.ts';
 import { SHUNNED_FILE } from '../env/paths.ts';
 import { hasFields, isNumber, isText, readStateFile, replaceLastingFile } from './state-file.ts';
 
-/** The last order about one node. It stays after `power-on`, so that an older copy does not shun the node again. */
+/** Whether one node is shunned. The entry outlives `power-on`, so that an older list cannot shun it again. */
 export interface ShunEntry {
-  /** Ganeti's name. */
+  /** Ganeti's name of the node. */
   readonly node: string;
-  /** Kept here, because the rules are needed before Ganeti starts, and after the node was removed. */
+  /** The node's IP addresses, which the firewall needs before Ganeti starts and after the node is removed. */
   readonly addresses: readonly string[];
-  /** `shunned-up`: the node still answered when it was shunned. So its instances probably run. */
+  /** The node's state. `shunned-up` means that it still answered when shunned, so its guests probably run. */
   readonly state: 'shunned' | 'shunned-up' | 'free';
-  /** The higher one counts. */
+  /** The entry's version. When two lists are merged, the higher serial wins. */
   readonly serial: number;
 }
 
@@ -26,7 +26,10 @@ export function isShunEntry(value: unknown): value is ShunEntry {
   });
 }
 
-/** Empty if the file is missing or damaged. The maintenance daemon then sends the list of the other nodes. */
+/**
+ * Reads this host's shun list. The list is empty if the file is missing or damaged, until the maintenance
+ * daemon sends the other nodes' list.
+ */
 export function readShunEntries(env: Pick<Env, 'files'>): readonly ShunEntry[] {
   return listEntries(readStateFile(env, SHUNNED_FILE, {}));
 }
@@ -36,8 +39,9 @@ function listEntries(content: unknown): readonly ShunEntry[] {
   return isList ? content.entries.filter(isShunEntry) : [];
 }
 
+/** Replaces this host's shun list. */
 export function writeShunEntries(env: Pick<Env, 'files'>, entries: readonly ShunEntry[]): Attempt {
-  const rewrite = (content: unknown) => ({
+  const rewrite = (content: unknown): { entries: ShunEntry[] } => ({
     entries: listEntries(content).map(({ node, addresses, state, serial }) => ({
       node,
       addresses,
@@ -45,16 +49,19 @@ export function writeShunEntries(env: Pick<Env, 'files'>, entries: readonly Shun
       serial,
     })),
   });
+
   return replaceLastingFile(env, { path: SHUNNED_FILE, rewrite }, `${JSON.stringify({ entries })}\n`);
 }
 
-/** Whether this host has a list, but cannot tell from it which nodes are shunned. */
+/** Whether this host's shun list exists but cannot be read in full. */
 export function isShunListDamaged(env: Pick<Env, 'files'>): boolean {
-  const entries = (value: unknown): boolean => Array.isArray(value) && value.every(isShunEntry);
-  return env.files.read(SHUNNED_FILE).kind !== 'missing' && !readStateFile(env, SHUNNED_FILE, { entries });
+  if (env.files.read(SHUNNED_FILE).kind === 'missing') return false;
+
+  const areValidEntries = (value: unknown): boolean => Array.isArray(value) && value.every(isShunEntry);
+  return readStateFile(env, SHUNNED_FILE, { entries: areValidEntries }) === undefined;
 }
 
-/** Such a node gives no answer only because its traffic is dropped. That must never count as a sign of its death. */
+/** Whether a node was still up when it was shunned. Its silence is then no sign that it is dead. */
 export function isShunnedWhileUp(env: Pick<Env, 'files'>, node: string): boolean {
   return readShunEntries(env).some((entry) => entry.node === node && entry.state === 'shunned-up');
 }

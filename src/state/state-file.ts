@@ -5,12 +5,14 @@ import type { Files } from '../env/env.ts';
 import { readText } from '../env/process.ts';
 import { asRecord, parseJson } from '../ganeti/json.ts';
 
-/** For each field, whether a value is valid. */
+/** A validation function for each field of `T`. */
 type Fields<T> = { readonly [K in keyof T]-?: (value: unknown) => boolean };
 
 /**
- * Reads one of our own JSON files. Undefined if it is missing, damaged, or written by another version. Only root can
- * write these files, so only the fields themselves are checked. No schema library: `monitor` loads this.
+ * Reads one of our own JSON files, or returns undefined if it is missing, damaged or in another format.
+ *
+ * Only root can write these files, so only the top-level fields are checked. A schema library would slow
+ * down the monitors, which load this module.
  */
 export function readStateFile<T extends object>(
   { files }: { readonly files: Files },
@@ -22,52 +24,70 @@ export function readStateFile<T extends object>(
 }
 
 /**
- * A JSON file below /var/lib, which a newer version may have written before a downgrade. Files below /run need no such
- * care: each version makes them again from what it observes.
+ * A JSON file below /var/lib, which a newer version may have written before a downgrade. Files below /run
+ * need no such care, because each version recreates them from what it observes.
  */
 export interface LastingFile {
   readonly path: string;
-  /** Returns what this version would write after reading `content`. Must not throw, whatever that is. */
+  /** Returns what this version would write after reading `content`. Must not throw for any content. */
   readonly rewrite: (content: unknown) => unknown;
 }
 
 /**
- * Replaces or removes a lasting file. If the file has anything that this version would drop, a copy
- * stays as `FILE.kept-NUMBER`. Fails, and changes nothing, if that copy cannot be written. `text`: undefined removes it.
+ * Replaces or removes a persistent state file, after backing up any content that this version would drop.
+ *
+ * @param text The new content, or undefined to remove the file.
+ * @returns A failure, with the file unchanged, if a needed backup cannot be written.
  */
 export function replaceLastingFile(
   { files }: { readonly files: Files },
   file: LastingFile,
   text: string | undefined,
 ): Attempt {
-  const kept = keepUnknown({ files }, file);
-  if (kept.kind === 'failed') return kept;
+  const backedUp = keepUnknown({ files }, file);
+  if (backedUp.kind === 'failed') return backedUp;
+
   return text === undefined ? files.remove(file.path) : files.write(file.path, text);
 }
 
-/** Makes that copy, if one is needed. By itself it is only for a file that another node replaces. */
+/**
+ * Copies a state file to `FILE.kept-NUMBER` if rewriting it would lose data, such as fields from a newer
+ * version or damaged JSON.
+ *
+ * `replaceLastingFile` does this itself. Call it directly only before another node overwrites the file.
+ *
+ * @returns A failure if the copy is needed and cannot be written.
+ */
 export function keepUnknown({ files }: { readonly files: Files }, { path, rewrite }: LastingFile): Attempt {
   const read = files.read(path);
   if (read.kind !== 'text' || read.text === '') return DONE;
+
   const content = parseJson(read.text);
-  if (content !== undefined && isPartOf(content, rewrite(content))) return DONE;
+  const survivesRewrite = content !== undefined && isPartOf(content, rewrite(content));
+  if (survivesRewrite) return DONE;
+
+  // Use the first free number, unless an earlier backup already has this content.
   for (let number = 1; ; number++) {
-    const copy = files.read(`${path}.kept-${number}`);
-    if (copy.kind === 'text' && copy.text === read.text) return DONE;
-    if (copy.kind !== 'text') return files.write(`${path}.kept-${number}`, read.text);
+    const backupPath = `${path}.kept-${number}`;
+    const backup = files.read(backupPath);
+    if (backup.kind !== 'text') return files.write(backupPath, read.text);
+    if (backup.text === read.text) return DONE;
   }
 }
 
+/** Whether each value in `part`, at any depth, is at the same place in `whole`. */
 function isPartOf(part: unknown, whole: unknown): boolean {
   if (typeof part !== 'object' || part === null) return part === whole;
   if (typeof whole !== 'object' || whole === null) return false;
+
   const fields = new Map(Object.entries(whole));
   return Object.entries(part).every(([name, value]) => isPartOf(value, fields.get(name)));
 }
 
-/** Whether the value is an object in which all these fields are valid. */
+/** Whether `value` is an object that passes each validation function in `fields`. */
 export function hasFields<T extends object>(value: unknown, fields: Fields<T>): value is T {
   if (!isObject(value)) return false;
+
   const given = asRecord(value);
   return Object.entries<(field: unknown) => boolean>(fields).every(([name, isValid]) => isValid(given[name]));
 }
@@ -80,6 +100,7 @@ export const isFlag = (value: unknown): boolean => typeof value === 'boolean';
 
 export const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null;
 
+/** Wraps a validation function so that it also accepts undefined and null. */
 export const isOptional =
   (isValid: (value: unknown) => boolean) =>
   (value: unknown): boolean =>

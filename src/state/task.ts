@@ -1,51 +1,59 @@
-// The one interface of all work that the maintenance daemon does beside its passes. src/daemon/tasks.ts lists the tasks.
+// The interface of the maintenance daemon's periodic tasks. src/daemon/tasks.ts lists them.
 
 import type { Problem } from '../problems/problem.ts';
 
 /**
- * A task says when it is due and what it does. The daemon starts it without waiting for it, logs what it throws, reports
- * a run that hangs, and exports its last success. `Pass` is what the task reads of a repair pass.
+ * Periodic work that the maintenance daemon does beside its repair passes. The daemon starts a task without
+ * waiting for it, logs what it throws, reports a run that hangs, and exports its last success as a metric.
+ *
+ * `Pass` is the part of a repair pass's result that the task reads.
  */
 export interface Task<Pass = unknown> {
-  /** For the log, and the label of the metric. */
+  /** The task's name in the log and in the metric's label. */
   readonly name: string;
-  /** Counts the start of the daemon as a run, so that the task waits for one interval before its first run. */
+  /** Whether the daemon's start counts as a run, so that the task waits one interval before its first run. */
   readonly waitsFirst?: true;
-  /** For a task whose runs may rightly take longer than `RUN_LIMIT_MS`. */
+  /** The time after which a run is reported as hanging. The default is `RUN_LIMIT_MS`. */
   readonly limitMs?: number;
-  /** Called once or twice a second between passes, also during a run. It may read small files, and must not block. */
+  /**
+   * Whether the task should run now. The daemon asks once or twice a second between passes, even during a
+   * run, so this method may read small files but must not block.
+   */
   isDue(last: LastRun): boolean;
   /**
-   * For a task that works on several things independently, such as nodes. If the task is due, each of these subjects
-   * gets a run of its own, so that a slow one delays no other.
+   * Returns the things, such as nodes, on which the task works independently. Each of these subjects gets a
+   * run of its own, so that a slow one delays no other.
    */
   listSubjects?(): readonly string[];
   /**
-   * Never runs twice at once for the same subject, which is empty without `listSubjects`. Resolves to false if the work
-   * could not be done, for example because luxid did not answer.
+   * Does the work for one subject, which is empty without `listSubjects`. Runs for a subject never overlap.
+   *
+   * @returns False if the work could not be done, for example because luxid did not answer.
    */
   run(subject: string): Promise<boolean>;
-  /** Called after each pass. It only takes notes: slow work belongs in `run`. */
+  /** Receives the outcome of each repair pass. This method only stores data; slow work belongs in `run`. */
   follow?(pass: PassOutcome<Pass>): void;
-  /** What is wrong now. A change starts a pass, which publishes the problems. */
+  /** The problems that the task currently sees. A change starts a pass, which publishes them. */
   readonly problems?: readonly Problem[];
-  /** The task increases this number when it has found something else that needs a pass. */
+  /** A counter that the task increases to request a pass for any other reason. */
   readonly changes?: number;
 }
 
-/** The times are milliseconds on the monotonic clock. */
+/** The timing of a task's last run, measured with the monotonic clock. */
 export interface LastRun {
-  /** Infinite before the first run, as the next one. */
+  /** The time since the last run started, which is infinite before the first run. */
   readonly sinceStartMs: number;
-  /** Zero during a run. */
+  /** The time since the last run ended, which is infinite before the first run and zero during a run. */
   readonly sinceEndMs: number;
-  /** How long the last finished run took. Zero before the first one. */
+  /** How long the last finished run took, or zero before the first one. */
   readonly tookMs: number;
   readonly isRunning: boolean;
 }
 
-/** `off`: a tag has switched the repairs off. `refused`: the pass has learned nothing, for the reason in `code`. */
+/** The outcome of a repair pass, as the daemon hands it to each task. */
 export type PassOutcome<Pass> =
   | (Pass & { readonly kind: 'done' })
+  /** A cluster tag has switched the repairs off. */
   | { readonly kind: 'off' }
+  /** The pass could not examine the cluster, for the reason in `code`. */
   | { readonly kind: 'refused'; readonly code: Problem['code'] };

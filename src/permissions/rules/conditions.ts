@@ -1,6 +1,6 @@
-// The terms of the table of permissions: the conditions that forbid actions, and the exceptions that lift them.
+// The conditions that forbid actions in the permissions table, and the exceptions that lift them.
 
-/** What can forbid an action. `assessSituation` finds out which of these hold. */
+/** The conditions that can forbid an action, with their descriptions. `assessSituation` finds which hold. */
 export const FORBIDDING_CONDITIONS = {
   'no-quorum': 'This partition has no quorum, or Pacemaker does not answer.',
   minority: 'Like `no-quorum`, except that one of two nodes may continue alone.',
@@ -26,7 +26,7 @@ export type TargetCondition = 'node-unknown' | 'node-in-maintenance' | 'node-in-
 /** The conditions that describe the cluster as a whole. */
 export type ClusterCondition = Exclude<Condition, TargetCondition>;
 
-/** Circumstances that lift one condition, in the rows that name them. */
+/** The circumstances that lift one condition, in those rows of the permissions table that name them. */
 export const EXCEPTIONS = {
   'replaced-master': {
     lifts: 'observe-only',
@@ -41,10 +41,10 @@ export const EXCEPTIONS = {
 export type Exception = keyof typeof EXCEPTIONS;
 
 /**
- * An older observation permits nothing. This is also how long a pass of the maintenance daemon may take before the
- * daemon is replaced, so the limit cannot keep a slow pass from submitting its failovers.
+ * The age at which a situation no longer permits an action. A pass of the maintenance daemon may take just as
+ * long before the daemon is replaced, so this limit cannot keep a slow pass from submitting its failovers.
  */
 export const MAX_SITUATION_AGE_MS = 180_000;
 
-/** The cluster tag of the setting `repairs.enabled`. */
+/** The cluster tag that is present while the setting `repairs.enabled` is off. */
 export const REPAIRS_OFF_TAG = 'ocf:repair:off';

@@ -1,20 +1,20 @@
-// Pauses and lifted limits: when they are active, and their form as cluster properties.
+// Pauses and lifted offline limits: when they are active, and their format as cluster properties.
 
 import { unlessThrown } from '../../env/attempt.ts';
 import { formatMinute, isoSeconds } from '../../env/format.ts';
 
-/** An order of an administrator to start nothing new. Several pauses can be active, and each ends separately. */
+/** An administrator's request to start no new action. Several pauses can be active, and each ends separately. */
 export interface Pause {
-  /** The name for `gnt-ha resume`. */
+  /** The name by which `gnt-ha resume` selects the pause. */
   readonly id: string;
   /** The user and host that started the pause, for example `root@node1`. */
   readonly who: string;
   readonly why: string;
-  /** Milliseconds since the epoch; undefined if the pause lasts until it is removed. */
+  /** When the pause expires, in milliseconds since the epoch, or undefined if it lasts until removed. */
   readonly untilMs: number | undefined;
 }
 
-/** A forgotten pause must not leave failed nodes unhandled forever, so none lasts longer than this. */
+/** The maximum length of a pause, so that a forgotten one does not leave failed nodes unhandled forever. */
 export const MAX_PAUSE_MS = 24 * 3_600_000;
 
 export const DEFAULT_PAUSE_MS = 4 * 3_600_000;
@@ -24,24 +24,26 @@ export function activePauses(pauses: readonly Pause[], nowMs: number): readonly 
   return pauses.filter(({ untilMs }) => untilMs === undefined || nowMs < untilMs);
 }
 
-/** Returns all pauses in one line; empty if there is none. */
+/** Describes all pauses in one line, which is empty if there are none. */
 export function pauseText(pauses: readonly Pause[]): string {
   return pauses.map(describePause).join('; ');
 }
 
 function describePause({ id, who, why, untilMs }: Pause): string {
   const untilText = untilMs === undefined ? '' : ` until ${formatMinute(untilMs)}`;
-  return `${id} by ${who}${untilText}${why === '' ? '' : `: ${why}`}`;
+  const reasonText = why === '' ? '' : `: ${why}`;
+  return `${id} by ${who}${untilText}${reasonText}`;
 }
 
-/** An administrator allows ganeti-ha to mark this node offline in spite of the offline limit. */
+/** An administrator's permission to mark one node offline in spite of the offline limit. */
 interface LiftedLimit {
   readonly node: string;
   readonly who: string;
-  /** Milliseconds since the epoch. The permission is only for the current failure, not for a later one. */
+  /** When the permission expires, in milliseconds since the epoch. */
   readonly untilMs: number;
 }
 
+/** How long the offline limit stays lifted: enough for the current failure, but not for a later one. */
 export const LIFTED_LIMIT_MS = 600_000;
 
 /** The pauses and lifted limits of the whole cluster. If they cannot be read, there may be a pause. */
@@ -49,14 +51,16 @@ export type Overrides =
   | { readonly kind: 'known'; readonly pauses: readonly Pause[]; readonly releases: readonly LiftedLimit[] }
   | { readonly kind: 'unknown'; readonly message: string };
 
-/** Returns the nodes with a lifted limit. */
+/** Returns the nodes for which the offline limit is currently lifted. */
 export function nodesWithLiftedLimit(overrides: Overrides, nowMs: number): ReadonlySet<string> {
   if (overrides.kind === 'unknown') return new Set();
-  return new Set(overrides.releases.flatMap(({ node, untilMs }) => (nowMs < untilMs ? [node] : [])));
+
+  const active = overrides.releases.filter(({ untilMs }) => nowMs < untilMs);
+  return new Set(active.map(({ node }) => node));
 }
 
-// Each pause or lifted limit is a cluster property of its own, so that two administrators never overwrite each other.
-// Its value is `UNTIL SINCE WHO WHY…`, readable in `pcs property`.
+// Each pause or lifted limit has its own cluster property, so that two administrators never overwrite each
+// other. The value is `UNTIL SINCE WHO WHY…`, which is readable in `pcs property`.
 
 const PAUSE_PREFIX = 'ganeti-ha-pause-';
 
@@ -72,33 +76,38 @@ export function liftedLimitProperty(node: string): string {
   return LIFTED_LIMIT_PREFIX + node;
 }
 
+/** Returns the value of the cluster property that stores a pause or a lifted limit. */
 export function formatOverride({ untilMs, sinceMs, who, why }: Override): string {
   return [isoSeconds(untilMs), isoSeconds(sinceMs), who, toAscii(why)].join(' ').trim();
 }
 
 /**
- * Reads a pause from a cluster property; undefined for other properties. An unreadable pause is active until it is
- * removed, because an administrator wanted a pause. A pause for more than a day ends after a day.
+ * Parses a cluster property as a pause, or returns undefined if it is another property. An unreadable pause
+ * is active until it is removed, because an administrator wanted one. Any other pause ends within a day.
  */
 export function parsePause(name: string, value: string): Pause | undefined {
   if (!name.startsWith(PAUSE_PREFIX)) return undefined;
+
   const id = name.slice(PAUSE_PREFIX.length);
-  const order = parseOverride(value);
-  if (order === undefined) return { id, who: 'an unreadable entry', why: value, untilMs: undefined };
-  const { who, why, sinceMs, untilMs } = order;
+  const override = parseOverride(value);
+  if (override === undefined) return { id, who: 'an unreadable entry', why: value, untilMs: undefined };
+
+  const { who, why, sinceMs, untilMs } = override;
   return { id, who, why, untilMs: Math.min(untilMs, sinceMs + MAX_PAUSE_MS) };
 }
 
 /**
- * Reads a lifted limit from a cluster property; undefined for other properties. An unreadable one lifts nothing and
- * counts as expired.
+ * Parses a cluster property as a lifted limit, or returns undefined if it is another property.
+ * An unreadable value counts as expired.
  */
 export function parseLiftedLimit(name: string, value: string): LiftedLimit | undefined {
   if (!name.startsWith(LIFTED_LIMIT_PREFIX)) return undefined;
+
   const { who = '', untilMs = 0 } = parseOverride(value) ?? {};
   return { node: name.slice(LIFTED_LIMIT_PREFIX.length), who, untilMs };
 }
 
+/** The stored fields of a pause or a lifted limit. Times are in milliseconds since the epoch. */
 export interface Override {
   readonly untilMs: number;
   readonly sinceMs: number;
@@ -111,11 +120,12 @@ function parseOverride(value: string): Override | undefined {
   const untilMs = Date.parse(until);
   const sinceMs = Date.parse(since);
   if (Number.isNaN(untilMs) || Number.isNaN(sinceMs)) return undefined;
+
   // An administrator may have written the value by hand, without the encoding of `toAscii`.
   return { untilMs, sinceMs, who, why: unlessThrown(() => decodeURIComponent(why)) ?? why };
 }
 
-/** In the C locale, Pacemaker's tools accept only ASCII. Other characters are encoded as in a URL. */
+/** Percent-encodes all but printable ASCII, because Pacemaker's tools accept nothing else in the C locale. */
 function toAscii(text: string): string {
   return text.replaceAll(/[^\x20-\x7e]|%/gu, (character) => encodeURIComponent(character.toWellFormed()));
 }

@@ -1,6 +1,6 @@
-// The table of permissions: what forbids each action that can harm a node, a guest or somebody's job.
-// The functions in src/permissions perform these actions, and each of them asks this table itself. Planners ask it too,
-// so that they can explain what will not happen. docs/reference/permissions.md is generated from this file.
+// The permissions table: what forbids each action that can harm a node, a guest or somebody's job.
+// Each function in src/permissions consults this table before it acts. Planners consult it too, to explain
+// what will not happen. docs/reference/permissions.md is generated from this file.
 
 import {
   type ClusterCondition,
@@ -11,25 +11,28 @@ import {
 } from './conditions.ts';
 import { isObserveOnly } from './observe-only.ts';
 
-/** `automatic`: the agents and the maintenance daemon. `person`: a command. `rehearsal`: `gnt-ha rehearse`. */
+/** Who wants to act: the agents and the daemon (`automatic`), `gnt-ha rehearse`, or another command (`person`). */
 export type Purpose = 'automatic' | 'rehearsal' | 'person';
 
 /** The conditions that forbid an action, for each purpose. A purpose without a list is never allowed. */
 export interface Permission extends Partial<Readonly<Record<Purpose, readonly Condition[]>>> {
+  /** The description of the action, as a verb phrase for messages and the reference page. */
   readonly does: string;
-  /** The recovery of a node that a person has confirmed to be off needs the action, so observe-only allows that. */
+  /** Whether observe mode allows the action for a node that an administrator has confirmed to be off. */
   readonly isPartOfRecovery?: true;
+  /** The circumstance that lifts one of the row's conditions. */
   readonly exception?: Exception;
-  /** The action is a step of the master role's start or stop. Pacemaker's timeout limits it, not the situation's age. */
+  /** Whether an old situation is accepted, because Pacemaker's timeout for the master role is the limit. */
   readonly hasNoAgeLimit?: true;
 }
 
-/** Another part of the cluster may have the real master. */
+/** The conditions under which another part of the cluster may have the real master. */
 const NOT_MASTER = ['newer-master', 'no-quorum'] as const;
 
-/** Even the records of a repair stay as they are. */
+/** The conditions under which not even the tags that record a repair may change. */
 const FROZEN = [...NOT_MASTER, 'queue-drained'] as const;
 
+/** The conditions that forbid a repair which no administrator has requested. */
 const UNATTENDED = [
   ...NOT_MASTER,
   'maintenance-mode',
@@ -39,6 +42,7 @@ const UNATTENDED = [
   'observe-only',
 ] as const;
 
+/** The conditions that forbid a repair even if an administrator requests it. */
 const ATTENDED = [...NOT_MASTER, 'pause', 'queue-drained'] as const;
 
 const REPAIR = {
@@ -76,7 +80,7 @@ const TABLE = {
     does: 'cut the power of a node that remains missing',
     automatic: [...UNWANTED_FENCING, 'node-in-maintenance', 'node-in-standby', 'pause'],
   },
-  // Also while fencing is off: the tag `use-powercycle` is meant for such clusters, too.
+  // A power cycle is allowed while fencing is off, because `use-powercycle` is meant for such clusters too.
   'power-cycle': {
     does: 'have noded reboot a node that has left Corosync, and tell Pacemaker when it has rebooted',
     automatic: [
@@ -179,7 +183,7 @@ const TABLE = {
     person: NOT_MASTER,
     isPartOfRecovery: true,
   },
-  // In every mode, because a second master can run a guest twice.
+  // Following the master is allowed in every mode, because a second master can run a guest twice.
   'follow-master': {
     does: 'on a node that has missed a change of master, record the working master and stop the master daemons',
     automatic: [],
@@ -216,7 +220,7 @@ const TABLE = {
     person: ATTENDED,
     isPartOfRecovery: true,
   },
-  // A pause does not forbid this, because it only ends an outage that ganeti-ha has caused.
+  // A pause does not forbid waking a guest, which only ends an outage that ganeti-ha has caused.
   'wake-guest': {
     does: 'resume a guest left paused by a migration that ganeti-ha started',
     automatic: [...NOT_MASTER, 'observe-only'],
@@ -252,7 +256,7 @@ const TABLE = {
   'set-up': { does: 'carry out a step of `gnt-ha setup`', person: ['newer-master'] },
 
   // firewall.ts
-  // A node does this before it takes the master role, so it does not depend on who the master is.
+  // A node blocks dead nodes before it takes the master role, so this row ignores who the master is.
   'block-dead-node': {
     does: 'reject traffic to a fenced node, and close the connections to it',
     automatic: ['no-quorum', 'observe-only'],
@@ -262,8 +266,8 @@ const TABLE = {
   'block-hung-noded': { does: 'refuse calls to a noded that hangs', automatic: UNATTENDED },
   shun: { does: 'drop the traffic of the nodes that `ganeti-shun` was told to switch off', automatic: [] },
 
-  // Pacemaker, Ganeti and DRBD call us for these, and the function that answers asks the table: `holdFencing`;
-  // `runGate` and `checkChange`; `syncDrbd` and `disconnectMirrors`.
+  // For the remaining rows Pacemaker, Ganeti or DRBD calls us, and the function that answers consults the
+  // table. In the order of the rows: `holdFencing`; `runGate`, `checkChange`; `syncDrbd`, `disconnectMirrors`.
   'fence-lost': { does: "let Pacemaker's own fencing proceed", automatic: ['timed-pause'] },
   'refuse-job': {
     does: "refuse a user's job in a hook",
@@ -276,8 +280,10 @@ const TABLE = {
   },
 } as const satisfies Readonly<Record<string, Permission>>;
 
+/** The name of an action that has a row in the permissions table. */
 export type GuardedAction = keyof typeof TABLE;
 
+/** The permissions table, with one row for each action. */
 export const PERMISSIONS: Readonly<Record<GuardedAction, Permission>> = TABLE;
 
 type NamedIn<Row> = Row extends unknown ? Extract<Row[keyof Row], readonly Condition[]>[number] : never;
@@ -293,40 +299,42 @@ export type UnconditionalAction = {
   [Action in GuardedAction]: (typeof TABLE)[Action] extends typeof ALWAYS ? Action : never;
 }[GuardedAction];
 
-/** Why an action is forbidden. `purpose`: it is never allowed for this purpose. `age`: the situation is too old. */
+/** The reason why an action is forbidden. */
 export interface Refusal {
+  /** The forbidding condition, `purpose` if the row never allows this caller, or `age` for an old situation. */
   readonly kind: Condition | 'purpose' | 'age';
-  /** A clause for people. No code reads it. */
+  /** The reason as a clause for the administrator. Code must not parse it. */
   readonly text: string;
-  /** The condition may hold: its source has not answered, or was not asked. */
+  /** Whether the condition is only assumed to hold, because its source did not answer or was not asked. */
   readonly isUnknown?: true;
 }
 
 /**
- * Who wants to act, and what holds at that moment. Plain data, made by `assessSituation`. Names are Ganeti's.
+ * Who wants to act, and which forbidding conditions hold at that moment. A situation is plain data from
+ * `assessSituation`, and uses Ganeti's node names.
  *
- * `Examined` lists the conditions that the maker of the situation looks for. Asking for an action whose row names any
- * other condition does not compile.
+ * `Examined` lists the conditions that the situation's creator looks for. Asking for an action whose row
+ * names any other condition does not compile.
  */
 export interface Situation<Examined extends Condition = ClusterCondition> {
   readonly purpose: Purpose;
-  /** When the observation began, by the monotonic clock. */
+  /** When the reading of the cluster's state began, by the monotonic clock. */
   readonly observedMs: number;
-  /** False for a condition that could not be examined this time. It forbids an action as if it held. */
+  /** Whether each condition could be examined. An unexamined condition forbids an action as if it held. */
   readonly examined: Readonly<Record<Examined, boolean>>;
   /** The conditions that hold. */
   readonly conditions: readonly Refusal[];
   readonly exception?: Exception | undefined;
   /**
-   * The fenced nodes. While ganeti-ha only observes, Pacemaker fences none, so these are the nodes that a person has
-   * confirmed to be off. That permission needs no record of its own, and ends when the node joins again.
+   * The fenced nodes. In observe mode Pacemaker fences none, so these are the nodes that an administrator has
+   * confirmed to be off. That consent needs no record of its own, and ends when the node rejoins.
    */
   readonly fenced: readonly string[];
   /** The nodes whose failure is the reason for the action. */
   readonly causes?: readonly (string | undefined)[];
 }
 
-/** Returns the conditions of the row that no exception lifts. Undefined if the row does not allow the purpose. */
+/** Returns an action's conditions that no exception lifts, or undefined if the purpose is never allowed. */
 function listForbidding(
   situation: Situation<never>,
   action: GuardedAction,
@@ -346,10 +354,10 @@ function listForbidding(
 }
 
 /**
- * Returns the first condition of the row that was found to hold, and ignores those that nobody has examined.
+ * Returns the first condition that is known to forbid an action, ignoring the unexamined conditions.
  *
- * This is for planners, which also explain the master's decisions on hosts that cannot see everything. It permits
- * nothing: the function that acts asks the table again.
+ * Planners use this function, because they also explain the master's decisions on hosts that cannot see
+ * everything. Its result permits nothing: the function that acts consults the table again.
  */
 export function predictRefusal(situation: Situation<never>, action: GuardedAction): Refusal | undefined {
   const forbidding = listForbidding(situation, action);
@@ -357,12 +365,14 @@ export function predictRefusal(situation: Situation<never>, action: GuardedActio
     return { kind: 'purpose', text: `ganeti-ha may not ${PERMISSIONS[action].does} here` };
   }
 
-  return forbidding
-    .flatMap((condition) => situation.conditions.filter(({ kind }) => kind === condition))
-    .at(0);
+  for (const condition of forbidding) {
+    const refusal = situation.conditions.find(({ kind }) => kind === condition);
+    if (refusal !== undefined) return refusal;
+  }
+  return undefined;
 }
 
-/** Returns a condition of the row that holds or was not examined. Undefined if the action is allowed. */
+/** Returns why an action is forbidden, counting unexamined conditions, or undefined if it is allowed. */
 export function findRefusal<Action extends GuardedAction>(
   situation: NoInfer<SituationFor<Action>>,
   action: Action,
@@ -375,7 +385,7 @@ export function findRefusal<Action extends GuardedAction>(
   return kind && { kind, text: `the condition "${kind}" could not be examined`, isUnknown: true };
 }
 
-/** Like `findRefusal`, but also refuses a situation that is too old. `nowMs`: the monotonic clock. */
+/** Returns why an action is forbidden at the monotonic time `nowMs`, also refusing an expired situation. */
 export function findRefusalAt<Action extends GuardedAction>(
   nowMs: number,
   situation: NoInfer<SituationFor<Action>>,
@@ -392,6 +402,7 @@ export function findRefusalAt<Action extends GuardedAction>(
   return { kind: 'age', text: 'the last observation of the cluster is too old' };
 }
 
+/** Whether the permissions table allows an action, regardless of the situation's age. */
 export function isAllowed<Action extends GuardedAction>(
   situation: NoInfer<SituationFor<Action>>,
   action: Action,
@@ -399,7 +410,7 @@ export function isAllowed<Action extends GuardedAction>(
   return findRefusal(situation, action) === undefined;
 }
 
-/** For a planner that explains some conditions in its own way: the kind if it is one of these. */
+/** Returns the refusal's kind if it is one that the caller explains itself, and `not-allowed` otherwise. */
 export function kindAmong<Kind extends Condition>(
   refusal: Refusal,
   ...known: readonly Kind[]
@@ -407,7 +418,7 @@ export function kindAmong<Kind extends Condition>(
   return known.find((kind) => kind === refusal.kind) ?? 'not-allowed';
 }
 
-/** Narrows a situation to an action that is due because one of these nodes has failed. */
+/** Returns the situation for an action that is due because one of the nodes in `causes` has failed. */
 export function causedBy<Given extends Situation<never>>(
   situation: Given,
   ...causes: readonly (string | undefined)[]
@@ -415,12 +426,12 @@ export function causedBy<Given extends Situation<never>>(
   return { ...situation, causes };
 }
 
-/** For an action that serves the recovery of whichever node is fenced. */
+/** Returns the situation for an action that serves the recovery of any fenced node. */
 export function forAnyRecovery<Given extends Situation<never>>(situation: Given): Given {
   return causedBy(situation, ...situation.fenced);
 }
 
-/** Notes that the circumstances of an exception are given, if `applies` is true. */
+/** Returns the situation with `exception` in force if `applies` is true, and unchanged otherwise. */
 export function withException<Given extends Situation<never>>(
   situation: Given,
   exception: Exception,
@@ -429,7 +440,7 @@ export function withException<Given extends Situation<never>>(
   return applies ? { ...situation, exception } : situation;
 }
 
-/** Whether the mode of the cluster alone forbids an automatic action. For settings and hooks, which observe no more. */
+/** Whether observe mode forbids an automatic action. Hooks and settings use this, as they know only the tags. */
 export function isForbiddenByMode(clusterTags: readonly string[], action: GuardedAction): boolean {
   return isObserveOnly(clusterTags) && PERMISSIONS[action].automatic?.includes('observe-only') !== false;
 }
