@@ -51,7 +51,9 @@ export function readKernelHelper({ files }: Pick<Env, 'files'>): string | undefi
   return files.read(HELPER_PARAMETER_FILE).text?.trim();
 }
 
-/** Returns the site's own helper, to which ours forwards each event, or undefined if ours is not installed. */
+/**
+ * Returns the site's own helper, to which ours forwards each event, or undefined if ours is not installed.
+ */
 export function readSiteHelper({ files }: Pick<Env, 'files'>): string | undefined {
   return /^site=(.+)$/m.exec(files.read(DRBD_HELPER).text ?? '')?.[1];
 }

@@ -56,7 +56,8 @@ async function prepareStop(env: Env): Promise<Attempt> {
   env.files.write(PACEMAKER_STOPPING, '');
   const synced = await syncDrbd(env, 'all');
 
-  // The other nodes come last: until Pacemaker has announced this stop, their monitors would renew the guards.
+  // The other nodes come last: until Pacemaker has announced this stop, their monitors would renew the
+  // guards.
   const writeQuorum = await checkAuthority(env);
   if (writeQuorum.kind !== 'ok') return synced;
 

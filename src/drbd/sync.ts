@@ -376,7 +376,9 @@ async function releaseOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise
   return released;
 }
 
-/** Sets this node's guard, unless it has unrecorded writes. Each device must have the fencing policy already. */
+/**
+ * Sets this node's guard, unless it has unrecorded writes. Each device must have the fencing policy already.
+ */
 async function setOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise<Attempt> {
   // Observe again, because a device may have lost its peer just before it got the policy.
   const latest = await observeDrbd(env);

@@ -1,4 +1,4 @@
-// The types of this subject: what the nodes answer, and the state of an instance that follows from it.
+// The types for the nodes' answers, and for the instance and mirror states that are derived from them.
 
 import type { Device } from '../drbd/rules/device.ts';
 import type { Witness } from '../drbd/rules/witness.ts';
@@ -6,7 +6,7 @@ import type { Witness } from '../drbd/rules/witness.ts';
 /** What the process of an instance does on one node. */
 export type Activity =
   | 'running'
-  /** QEMU does not run the guest: after an error of its disk, on request, or because it has never begun. */
+  /** QEMU has stopped the guest after a disk error or on request, or has never started it. */
   | 'paused'
   /** The source of a migration, while the transfer goes on. */
   | 'sending'
@@ -16,7 +16,7 @@ export type Activity =
   | 'sent'
   /** The guest runs on the target, and a part of its memory is still on the source. */
   | 'postcopy'
-  /** The hypervisor lists it, and cannot be asked for more. */
+  /** The hypervisor lists the guest, and gives no further details. */
   | 'listed'
   /** QEMU did not answer. */
   | 'unknown';
@@ -25,42 +25,44 @@ export type Activity =
 export interface Guest {
   readonly node: string;
   readonly activity: Activity;
-  /** The hypervisor's own word for its state, or why that is not known. */
+  /** The hypervisor's own name for the state, or the reason why the state is unknown. */
   readonly detail: string;
+  /** How long the guest's migration has been transferring memory. */
   readonly transferMs?: number | undefined;
-  /** Only KVM has it. */
+  /** The process id, which is known only with KVM. */
   readonly pid?: number | undefined;
-  /** False if Ganeti has no runtime file for it on this node. */
+  /** Whether Ganeti has a runtime file for the guest on this node. */
   readonly hasRuntime?: boolean | undefined;
-  /** Its pid file is lost, so Ganeti would start a second process beside it. */
+  /** Whether the pid file is lost, so that Ganeti would start a second process beside this one. */
   readonly isUnlisted?: true;
-  /** Both ends of one of its DRBD disks are primary. Only a migration does that. */
+  /** Whether both ends of one of the guest's DRBD disks are primary, which only a migration causes. */
   readonly hasTwoPrimaries?: boolean | undefined;
 }
 
 /** One end of a DRBD disk. */
 export interface DrbdEnd {
-  /** Undefined if the node has no such device, as after a boot. */
+  /** The DRBD device, or undefined if it does not exist on the node, as after a reboot. */
   readonly device: Device | undefined;
   readonly witness: Witness | undefined;
-  /** Since when this node has written alone, as long as it could store no record. */
+  /** When the node began to write alone, if it has not been able to store a record of that. */
   readonly unrecordedSinceMs?: number | undefined;
-  /** Without a device: what its metadata say, if that forbids a promotion. See `inspectIdleCopies`. */
+  /** The on-disk state of a copy without a device, if it forbids a promotion. See `inspectIdleCopies`. */
   readonly storedDisk?: 'Inconsistent' | 'Outdated' | undefined;
 }
 
+/** What one node has reported about its guests and mirrors, or why it has reported nothing. */
 export type NodeAnswer =
   | {
       readonly kind: 'answered';
-      /** Key: name of the instance. */
+      /** The node's guests, by instance name. */
       readonly guests: ReadonlyMap<string, Guest>;
-      /** Instances that their users have shut down. Undefined if the node could not tell. */
+      /** The instances that their users have shut down, or undefined if the node could not tell. */
       readonly userDown: ReadonlySet<string> | undefined;
-      /** Instances whose QEMU has ended in order, without a job of Ganeti. */
+      /** The instances whose QEMU has exited cleanly without a Ganeti job. */
       readonly poweredOff?: readonly string[] | undefined;
-      /** Those of `poweredOff` that were started with `reboot_behavior=exit`. */
+      /** The instances in `poweredOff` that were started with `reboot_behavior=exit`. */
       readonly exitsAtReboot?: readonly string[] | undefined;
-      /** Key: the data volume of each DRBD disk that the node should have. Empty if the node could not tell. */
+      /** The node's end of each of its DRBD disks, by data volume. The map is empty if it could not tell. */
       readonly drbd: ReadonlyMap<string, DrbdEnd>;
     }
   /** The node does not answer and `isDead` holds, so nothing runs there. */
@@ -68,89 +70,115 @@ export type NodeAnswer =
   | {
       readonly kind: 'no-reply';
       readonly message: string;
-      /** It has left the cluster cleanly, and its host gives no sign of life. That is no proof. */
+      /** Whether the node has left the cluster cleanly and shows no sign of life, which is not a proof. */
       readonly isOff?: true;
-      /** Its noded runs, but rejects this master. */
+      /** Whether noded runs on the node, but rejects this master. */
       readonly isRefused?: true;
-      /** It may run any guest for another master: see `mayServeOtherMaster`. */
+      /** Whether the node may be running any guest for another master. See `mayServeOtherMaster`. */
       readonly servesOtherMaster?: true;
     };
 
-/** How an interrupted migration or start is ended. The steps are done in this order. */
+/** The steps that clean up after an interrupted migration or start, in the order of the fields. */
 export interface CleanupPlan {
-  /** The guest runs on this node, which is not its primary node yet. */
+  /** The node that runs the guest and must become its primary node. */
   readonly adopt: string | undefined;
   /** Nodes whose processes must end. None of them runs the guest. */
   readonly kill: readonly string[];
 }
 
-/** Where an instance really runs. `because` is a clause for the administrator, without the name of the instance. */
+/**
+ * Where an instance really runs. `because` is a clause for the administrator, without the instance's name.
+ */
 export type InstanceState =
-  /** On its primary node, and only there. */
+  /** The guest runs on its primary node, and only there. */
   | { readonly kind: 'running'; readonly hasRuntime: boolean }
-  /** It should not run, and it does not. */
+  /** The guest should not run, and does not. */
   | { readonly kind: 'stopped' }
-  /** A person has shut it down, and its admin state is still `up`: from inside, or with `job` and `--no-remember`. */
-  | { readonly kind: 'user-down'; readonly job?: number }
   /**
-   * It should run, and runs on no node. Ganeti cannot start it while the node `waitsFor` is online, but does not answer.
-   * `orderlyEnd`: it has not crashed. It has switched itself off, as after its power button, or it may have asked for a
-   * reboot that ends its QEMU.
+   * The guest was shut down from inside, or by `job` with `--no-remember`, so its admin state is still `up`.
    */
-  | { readonly kind: 'down'; readonly waitsFor?: string; readonly orderlyEnd?: 'power-off' | 'reboot' }
-  /** `frozenOn`: it ran before a migration of ganeti-ha, which has left it paused on this node. */
+  | { readonly kind: 'user-down'; readonly job?: number }
+  /** The guest should run, but runs on no node. */
+  | {
+      readonly kind: 'down';
+      /** A secondary node that is online but does not answer, which keeps Ganeti from starting the guest. */
+      readonly waitsFor?: string;
+      /** How the guest ended if it did not crash: by a power-off, or possibly by a reboot that exits QEMU. */
+      readonly orderlyEnd?: 'power-off' | 'reboot';
+    }
+  /** QEMU has paused the guest. `frozenOn` names its node if one of our migrations has left it paused. */
   | { readonly kind: 'paused'; readonly because: string; readonly frozenOn?: string }
-  /** A job works on it, or waits for its turn. `isAbsent`: it should run, and no node runs it meanwhile. */
+  /** A job for the instance is running or queued. With `isAbsent`, the guest should run but does not. */
   | { readonly kind: 'busy'; readonly because: string; readonly job?: number; readonly isAbsent?: boolean }
-  /** A migration has lost its job, or a failed start has left a process. Without a remedy, it has to wait for QEMU or for a node. */
-  | { readonly kind: 'interrupted'; readonly because: string; readonly remedy: CleanupPlan | undefined }
+  /** A migration has lost its job, or a failed start has left a process. */
+  | {
+      readonly kind: 'interrupted';
+      readonly because: string;
+      /** The cleanup to perform, or undefined while it has to wait for QEMU or for a node. */
+      readonly remedy: CleanupPlan | undefined;
+    }
+  /** The guest runs on several nodes at the same time. */
   | { readonly kind: 'twice'; readonly because: string; readonly nodes: readonly string[] }
-  /** A node did not answer, or the answers allow no safe conclusion. With `isNodeOff` it counts as down, but nothing acts on that. */
+  /** A node did not answer, or the answers allow no safe conclusion. */
   | {
       readonly kind: 'unknown';
       readonly because: string;
+      /**
+       * Whether the guest's node seems to be off. The guest is then shown as down, but nothing acts on it.
+       */
       readonly isNodeOff?: true;
-      /** The node that may run it for another master. */
+      /** The node that may be running the guest for another master. */
       readonly rejectedBy?: string;
     };
 
-/** Whether both copies have all writes. `none`: the instance has no mirror, or nothing writes to it. */
+/**
+ * Whether both copies have all writes. `none` means that there is no mirror, or that nothing writes to it.
+ */
 export type MirrorState = 'none' | 'in-sync' | 'syncing' | 'behind' | 'unknown';
 
-/**
- * A copy on which the guest cannot run alone without a loss: see `judgeCopy`. `outdated`: its peer has written alone.
- * `doubtful`: its peer may have. A person can accept these two. `incomplete`: a resync to it has not ended. `failed`: the
- * disk below it has had an error.
- */
+/** A DRBD copy on which the guest cannot run alone without losing data. See `judgeCopy`. */
 export interface BadCopy {
   readonly node: string;
+  /**
+   * What is wrong with the copy. An administrator can accept the first two kinds.
+   * - `outdated`: its peer has written alone.
+   * - `doubtful`: its peer may have written alone.
+   * - `incomplete`: a resync to it has not finished.
+   * - `failed`: its backing disk has had an error.
+   */
   readonly kind: 'outdated' | 'doubtful' | 'incomplete' | 'failed';
-  /** Since when writes are missing, in milliseconds since the epoch. Missing if its node has booted since. */
+  /**
+   * The time since which writes are missing, in milliseconds since the epoch, unless a reboot has erased it.
+   */
   readonly sinceMs?: number | undefined;
 }
 
+/** The state of an instance's DRBD mirror, summarized over all its disks. */
 export interface ObservedMirror {
   readonly mirror: MirrorState;
-  /** Missing if there is none. */
+  /** The copies on which the guest cannot run alone. The field is absent if there are none. */
   readonly badCopies?: readonly BadCopy[] | undefined;
-  /** The copy on this node has writes that a person or a tag has given up. */
+  /** The copy with writes that an administrator or a tag has given up. */
   readonly givenUp?: { readonly node: string; readonly sinceMs: number };
-  /** Both nodes answer, but DRBD will not connect them by itself: an end is missing, or has stopped trying. */
+  /** Why DRBD will not reconnect although both nodes answer: a device is missing, or has stopped trying. */
   readonly apart?: 'no-device' | 'stand-alone';
-  /** Its primary node is dead, but DRBD on its secondary node has not been told that yet. */
+  /** Whether DRBD on the secondary node still shows a connection to a primary node that is dead. */
   readonly isSecondaryConnected?: true;
-  /** It uses protocol A, so the secondary copy may lack the last writes when the primary node dies. */
+  /** Whether the mirror uses protocol A, so that the last writes may be lost with the primary node. */
   readonly isAsynchronous?: true;
-  /** How far its resync is, in whole percent. Missing without a resync. */
+  /** The progress of a running resync, in whole percent. */
   readonly resyncPercent?: number;
 }
 
+/** The real state of an instance and its mirror, according to the nodes. */
 export interface ObservedInstance extends ObservedMirror {
   readonly state: InstanceState;
-  /** Its processes, on all nodes that answered. */
+  /** The instance's processes on all nodes that answered. */
   readonly guests: readonly Guest[];
-  /** The nodes on which it may have a process, and that did not answer. */
+  /** The nodes that did not answer, and on which the instance may have a process. */
   readonly unseenOn: readonly string[];
-  /** The target of a failed migration, or the other side of a fork, does not answer. That would block a failover. */
+  /**
+   * Whether a silent node would block a failover: a failed migration's target, or the other side of a fork.
+   */
   readonly mayRunOnSilentNode?: true;
 }

@@ -8,7 +8,9 @@ import type { AskedCluster } from './ask-nodes.ts';
 import type { Guest } from './facts.ts';
 import { isRunningAtHome, type LastSeen } from './rules/jobs.ts';
 
-/** Reads the stored entries, by instance name. A new master has none before its first pass, so all jobs count. */
+/**
+ * Reads the stored entries, by instance name. A new master has none before its first pass, so all jobs count.
+ */
 function readLastSeen(env: Env): ReadonlyMap<string, LastSeen> {
   const stored = readStateFile<{ guests: Record<string, LastSeen> }>(env, LAST_SEEN_FILE, {
     guests: isObject,

@@ -1,4 +1,5 @@
-// The node's side of the guests hook, which answers the queries about guests and DRBD copies that noded lacks.
+// The node's side of the guests hook, which answers the queries about guests and DRBD copies that noded
+// lacks.
 
 import { acceptOutdated, inspectCopies, markOutdated } from '../drbd/metadata.ts';
 import type { Env } from '../env/env.ts';
@@ -59,14 +60,17 @@ export async function reportGuests(env: Env): Promise<GuestsAnswer<'report-guest
     guests: guests.filter((guest) => guest !== undefined),
     userDown: namesWith('.shutdown'),
     poweredOff,
-    // Use QEMU's command line in the runtime file, because `reboot_behavior` may have changed since the start.
+    // Use QEMU's command line in the runtime file, because `reboot_behavior` may have changed since the
+    // start.
     exitsAtReboot: poweredOff.filter((name) =>
       readText(env, `${KVM_DIR}/conf/${name}.runtime`).includes('"-no-reboot"'),
     ),
   };
 }
 
-/** The timeout for probing a host. A host that is on answers in this time, even if the first packet is lost. */
+/**
+ * The timeout for probing a host. A host that is on answers in this time, even if the first packet is lost.
+ */
 export const PROBE_MS = 2_000;
 
 async function probeNode(env: Env, node: string): Promise<string | null> {
@@ -78,8 +82,8 @@ async function probeNode(env: Env, node: string): Promise<string | null> {
 }
 
 /**
- * Returns the instances whose QEMU has exited cleanly without a Ganeti job. ganeti-kvmd does not report all of
- * them, because it ignores a shutdown after the power button.
+ * Returns the instances whose QEMU has exited cleanly without a Ganeti job. ganeti-kvmd does not report all
+ * of them, because it ignores a shutdown after the power button.
  */
 function listPoweredOff({ files }: Env): string[] {
   // A shutdown by Ganeti removes the runtime file.

@@ -1,4 +1,4 @@
-// Acts on an observation: ends interrupted migrations, reconnects mirrors, records shutdowns by users.
+// Acts on a snapshot of the instances: cleans up migrations, reconnects mirrors, records shutdowns by users.
 
 import { hasReason } from '../cluster/rules/node-state.ts';
 import {
@@ -8,7 +8,13 @@ import {
   queryJobsOnInstances,
 } from '../ganeti/instances.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
-import { activateDisks, cleanUpMigration, type Destination, recordUserShutdown } from '../ganeti/opcodes.ts';
+import {
+  activateDisks,
+  cleanUpMigration,
+  type Destination,
+  type Opcode,
+  recordUserShutdown,
+} from '../ganeti/opcodes.ts';
 import { hasRingChangedWithin } from '../pacemaker/membership.ts';
 import { submitJobs } from '../permissions/jobs.ts';
 import { causedBy, forAnyRecovery, isAllowed, type Situation } from '../permissions/rules/table.ts';
@@ -25,64 +31,72 @@ import {
   type ReconcileKind,
 } from './rules/reconnect.ts';
 
+/** The parameters of `reconcileInstances`. */
 export interface ReconcileRequest extends Omit<ObserveRequest, 'reachability'> {
-  /** The instances to look after. */
+  /** The instances to reconcile. */
   readonly instances: readonly ConfiguredInstance[];
   readonly situation: Situation;
-  /** Their names, unless a tag suspends their repairs. */
+  /** The names of the instances whose repairs no tag has suspended. */
   readonly repairable: ReadonlySet<string>;
-  /** Gets each event at once, so that none is lost if luxid fails later. */
+  /** Receives each event immediately, so that none is lost if luxid fails later. */
   log(events: readonly InstanceEvent[]): void;
 }
 
 interface ReconcileJob {
   readonly kind: ReconcileKind;
   readonly instance: ConfiguredInstance;
-  /** Only for `cleanup`: the node on which the guest runs, if that is not its primary node. */
+  /** The node that a `cleanup` job makes the primary node, because the guest already runs there. */
   readonly adopt?: string | undefined;
 }
 
-/** More jobs at once would delay the repairs. The next pass submits the rest. */
+/** The maximum number of jobs submitted in one pass. More would delay the repairs. */
 const MAX_JOBS = 100;
 
-/** A wait that is shorter keeps the passes frequent. */
+/** The retry delay below which a job counts as under way, so that the passes stay frequent. */
 const SOON_MS = 60_000;
 
 /**
- * Does what is due, and waits for no job. Returns whether something is under way, so that the next pass should come
- * soon. Throws LuxiError.
+ * Cleans up interrupted migrations, reconnects mirrors and records shutdowns, without waiting for any job.
+ *
+ * @returns Whether work is under way, so that the next pass should come soon.
+ * @throws LuxiError
  */
 export async function reconcileInstances(
   call: LuxiCall,
-  observation: InstancesSnapshot,
+  snapshot: InstancesSnapshot,
   request: ReconcileRequest,
 ): Promise<boolean> {
   const { env, situation } = request;
-  const woken = await wakeFrozenGuests(observation, situation);
+
+  const woken = await wakeFrozenGuests(snapshot, situation);
   request.log(woken);
-  const hasDoubtfulJobs = await failDeadJobs(call, observation.jobs, env, forAnyRecovery(situation));
-  const isOpen = hasDoubtfulJobs || woken.length > 0;
+  const hasDoubtfulJobs = await failDeadJobs(call, snapshot.jobs, env, forAnyRecovery(situation));
+  const needsFollowUp = hasDoubtfulJobs || woken.length > 0;
+
   const repairable = request.instances.filter(({ name }) => request.repairable.has(name));
-  request.log(await endTransfersToDeadNodes(observation, repairable, forAnyRecovery(situation)));
-  const jobs = [
-    ...(await planMirrorJobs(call, observation, request)),
-    ...planShutdownRecords(observation, request),
-  ];
+  const endedTransfers = await endTransfersToDeadNodes(snapshot, repairable, forAnyRecovery(situation));
+  request.log(endedTransfers);
+
+  const mirrorJobs = await planMirrorJobs(call, snapshot, request);
+  const jobs = [...mirrorJobs, ...planShutdownRecords(snapshot, request)];
   const interrupted = repairable.filter(
     (instance) =>
-      findRemedy(observation, instance.name) && isAllowed(situationFor(instance, request), 'end-guest'),
+      findCleanupPlan(snapshot, instance.name) && isAllowed(situationFor(instance, request), 'end-guest'),
   );
-  if (jobs.length + interrupted.length === 0) return isOpen;
-  const delayOf = await loadRetryDelays(call, observation, jobs, env.clock.now());
-  const dueJobs = (await isFencingAboutToEnd(request))
+  if (jobs.length + interrupted.length === 0) return needsFollowUp;
+
+  const findDelayMs = await loadRetryDelays(call, snapshot, jobs, env.clock.now());
+  const mustAwaitFencing = await isFencingAboutToEnd(request);
+  const dueJobs = mustAwaitFencing
     ? []
-    : jobs.filter(({ kind, instance }) => delayOf(kind, instance) === 0);
+    : jobs.filter(({ kind, instance }) => findDelayMs(kind, instance) === 0);
   await submitAndLog(call, dueJobs.slice(0, MAX_JOBS), request);
-  const dueInstances = interrupted.filter((instance) => delayOf('cleanup', instance) === 0);
-  if (dueInstances.length > 0) await settleMigrations(call, observation, dueInstances, request);
-  return (
-    isOpen || interrupted.length > 0 || jobs.some(({ kind, instance }) => delayOf(kind, instance) < SOON_MS)
-  );
+
+  const dueInstances = interrupted.filter((instance) => findDelayMs('cleanup', instance) === 0);
+  if (dueInstances.length > 0) await settleMigrations(call, snapshot, dueInstances, request);
+
+  if (needsFollowUp || interrupted.length > 0) return true;
+  return jobs.some(({ kind, instance }) => findDelayMs(kind, instance) < SOON_MS);
 }
 
 function situationFor(
@@ -92,112 +106,127 @@ function situationFor(
   return causedBy(situation, primary, ...secondaries);
 }
 
-/** Most fence devices need less. With a slower one, other mirrors must not wait any longer. */
+/** The longest time for which jobs wait for a running fencing. Most fence devices need less. */
 const QUICK_FENCING_MS = 10_000;
 
 /**
- * luxid copies each new job to the master candidates, and waits 5 s for a dead one. After the fencing it is refused at
- * once. So a job for a mirror would only delay the failovers.
+ * Whether a fencing has just begun, so that a new job would only delay the failovers. luxid copies each job
+ * to the master candidates and waits 5 s for a dead one, whereas after the fencing that call fails at once.
  * Scenario: `instances-of-a-fenced-node-are-repaired-only-as-their-tags-allow`.
  */
 async function isFencingAboutToEnd({ env, membership }: ReconcileRequest): Promise<boolean> {
-  const states = [...(await membership).states.values()];
-  const isFencing = states.some((state) => hasReason(state, 'fencing-under-way'));
+  const { states } = await membership;
+  const isFencing = [...states.values()].some((state) => hasReason(state, 'fencing-under-way'));
   return isFencing && hasRingChangedWithin(env, QUICK_FENCING_MS);
 }
 
-function findRemedy({ instances }: InstancesSnapshot, name: string): CleanupPlan | undefined {
+function findCleanupPlan({ instances }: InstancesSnapshot, name: string): CleanupPlan | undefined {
   const state = instances.get(name)?.state;
   return state?.kind === 'interrupted' ? state.remedy : undefined;
 }
 
 async function planMirrorJobs(
   call: LuxiCall,
-  observation: InstancesSnapshot,
+  snapshot: InstancesSnapshot,
   request: ReconcileRequest,
 ): Promise<readonly ReconcileJob[]> {
-  const { instances, access, records } = observation;
-  const isReachable = createReachableTest(observation);
-  const jobsOf = groupByInstance(observation.jobs);
+  const { instances, access, records } = snapshot;
+  const isReachable = createReachableTest(snapshot);
+  const jobsOf = groupByInstance(snapshot.jobs);
   const idle = request.instances.filter(
     (instance) => instance.template === 'drbd' && !jobsOf.has(instance.name) && isReachable(instance),
   );
-  const refused = idle.flatMap(({ name }) => (instances.get(name)?.apart === 'stand-alone' ? [name] : []));
-  const moves = groupByInstance(
-    await queryJobsOnInstances(call, refused, ['INSTANCE_MIGRATE', 'INSTANCE_FAILOVER']),
-  );
-  return idle.flatMap((instance): readonly ReconcileJob[] => {
+
+  // Past moves matter only for a mirror that has stopped connecting, which a failed migration can cause.
+  const standAlone = idle
+    .map(({ name }) => name)
+    .filter((name) => instances.get(name)?.apart === 'stand-alone');
+  const moves = await queryJobsOnInstances(call, standAlone, ['INSTANCE_MIGRATE', 'INSTANCE_FAILOVER']);
+  const movesOf = groupByInstance(moves);
+
+  const jobs: ReconcileJob[] = [];
+  for (const instance of idle) {
     const { name, primary } = instance;
     const observed = instances.get(name);
-    const kind =
-      observed &&
-      decideMirrorJob({
-        ...observed,
-        primary,
-        isActive: access?.config.instance(name)?.object.disks_active !== false,
-        hasHandler: records?.siteHelper !== undefined,
-        hasFailedMigration: findFailedMigration(moves.get(name) ?? []) !== undefined,
-      });
     const mayAct =
       request.repairable.has(name) && isAllowed(situationFor(instance, request), 'connect-mirror');
-    return kind === undefined || !mayAct ? [] : [{ kind, instance }];
-  });
+    if (observed === undefined || !mayAct) continue;
+
+    const kind = decideMirrorJob({
+      ...observed,
+      primary,
+      isActive: access?.config.instance(name)?.object.disks_active !== false,
+      hasHandler: records?.siteHelper !== undefined,
+      hasFailedMigration: findFailedMigration(movesOf.get(name) ?? []) !== undefined,
+    });
+    if (kind !== undefined) jobs.push({ kind, instance });
+  }
+  return jobs;
 }
 
 /**
- * Only the node knows that a user has shut a guest down, and ganeti-watcher asks only every five minutes. If the node
- * rebooted or died before that, the guest would be started. So it is recorded during each kind of pause, too.
+ * Plans the jobs that tell Ganeti about guests that their users have shut down, even during a pause.
+ * Only the node knows of such a shutdown, and ganeti-watcher asks just every five minutes. If the node
+ * rebooted or died before that, the guest would be started again.
  * Scenario: `a-guest-that-its-user-shut-down-stays-off-after-a-reboot-of-its-node`.
  */
 function planShutdownRecords(
-  observation: InstancesSnapshot,
+  snapshot: InstancesSnapshot,
   { instances, situation }: ReconcileRequest,
 ): readonly ReconcileJob[] {
-  return (isAllowed(situation, 'housekeeping') ? instances : [])
-    .filter(({ name }) => {
-      const state = observation.instances.get(name)?.state;
-      return state?.kind === 'user-down' && state.job === undefined;
-    })
-    .map((instance) => ({ kind: 'user-down', instance }));
+  if (!isAllowed(situation, 'housekeeping')) return [];
+
+  const shutDownFromInside = instances.filter(({ name }) => {
+    const state = snapshot.instances.get(name)?.state;
+    return state?.kind === 'user-down' && state.job === undefined;
+  });
+  return shutDownFromInside.map((instance) => ({ kind: 'user-down', instance }));
 }
 
-function createReachableTest({
-  answers,
-  cluster,
-}: InstancesSnapshot): (instance: ConfiguredInstance) => boolean {
-  const online = new Set(cluster.nodes.flatMap(({ name, offline }) => (offline ? [] : [name])));
+/** Returns a function that tells whether all nodes of an instance are online and have answered. */
+function createReachableTest(snapshot: InstancesSnapshot): (instance: ConfiguredInstance) => boolean {
+  const { answers, cluster } = snapshot;
+  const online = new Set(cluster.nodes.filter(({ offline }) => !offline).map(({ name }) => name));
+
   return ({ primary, secondaries }) =>
     [primary, ...secondaries].every((node) => online.has(node) && answers.get(node)?.kind === 'answered');
 }
 
-/** Failed jobs did not help. Neither did a reconnection after which the mirror is still behind. */
+/**
+ * Queries the earlier jobs that did not help, and returns a function that gives each next job's delay in ms.
+ */
 async function loadRetryDelays(
   call: LuxiCall,
-  observation: InstancesSnapshot,
+  snapshot: InstancesSnapshot,
   jobs: readonly ReconcileJob[],
   nowMs: number,
 ): Promise<(kind: ReconcileKind, instance: ConfiguredInstance) => number> {
-  const reconnected = jobs.flatMap(({ kind, instance }) => (kind === 'reconnect' ? [instance.name] : []));
+  const toReconnect = jobs.filter(({ kind }) => kind === 'reconnect').map(({ instance }) => instance.name);
   const [failed, activations] = await Promise.all([
     queryFailedInstanceJobs(call),
-    queryJobsOnInstances(call, reconnected, ['INSTANCE_ACTIVATE_DISKS']),
+    queryJobsOnInstances(call, toReconnect, ['INSTANCE_ACTIVATE_DISKS']),
   ]);
+
   return (kind, { name }) => {
-    const isEarlier = ({ source, instances }: InstanceJob): boolean =>
+    const isEarlierAttempt = ({ source, instances }: InstanceJob): boolean =>
       source === formatReconcileSource(kind) && instances.includes(name);
-    if (kind !== 'reconnect') return findRetryDelayMs(failed.filter(isEarlier), nowMs);
-    const sinceMs = observation.instances.get(name)?.badCopies?.[0]?.sinceMs ?? 0;
-    const earlier = activations.filter((job) => isEarlier(job) && (job.endedMs ?? nowMs) >= sinceMs);
+    if (kind !== 'reconnect') return findRetryDelayMs(failed.filter(isEarlierAttempt), nowMs);
+
+    // Even a successful reconnection did not help if the mirror has been behind ever since.
+    const sinceMs = snapshot.instances.get(name)?.badCopies?.[0]?.sinceMs ?? 0;
+    const earlier = activations.filter((job) => isEarlierAttempt(job) && (job.endedMs ?? nowMs) >= sinceMs);
     return findRetryDelayMs(earlier, nowMs);
   };
 }
 
-/** In this time a target starts its guest after the transfer, and luxid shows the end of a job. */
+/**
+ * The delay before the second snapshot, in which a target can start its guest and luxid can show a job's end.
+ */
 const SECOND_LOOK_AFTER_MS = 1_000;
 
 /**
- * No lock of Ganeti protects these steps. So all nodes are asked again, also those that count as dead. A step is only
- * done if both observations call for the same remedy.
+ * Cleans up interrupted migrations. No Ganeti lock protects these steps, so all nodes are asked again, even
+ * those that count as dead, and a cleanup runs only if both snapshots call for the same one.
  */
 async function settleMigrations(
   call: LuxiCall,
@@ -207,26 +236,31 @@ async function settleMigrations(
 ): Promise<void> {
   const { env, membership } = request;
   await env.clock.sleep(SECOND_LOOK_AFTER_MS);
+
   const second = await observeInstances(call, { env, membership });
   const { access } = second;
   if (access === undefined) return;
   const isReachable = createReachableTest(second);
+
   const settle = async (instance: ConfiguredInstance): Promise<void> => {
-    const remedy = findRemedy(second, instance.name);
-    if (remedy === undefined || JSON.stringify(remedy) !== JSON.stringify(findRemedy(first, instance.name))) {
-      return;
-    }
+    const plan = findCleanupPlan(second, instance.name);
+    const isConfirmed = JSON.stringify(plan) === JSON.stringify(findCleanupPlan(first, instance.name));
+    if (plan === undefined || !isConfirmed) return;
+
     const guests = second.instances.get(instance.name)?.guests ?? [];
     const situation = situationFor(instance, request);
-    const { events, isDone } = await killLeftovers(access, situation, instance.name, guests, remedy);
+    const { events, isDone } = await killLeftovers(access, situation, instance.name, guests, plan);
     request.log(events);
-    // During a migration both ends of a mirror are primary. The cleanup ends that.
-    const isMirrorOpen =
-      instance.template === 'drbd' && guests.length > remedy.kill.length && isReachable(instance);
-    if (isDone && (remedy.adopt !== undefined || isMirrorOpen)) {
-      await submitAndLog(call, [{ kind: 'cleanup', instance, adopt: remedy.adopt }], request);
+    if (!isDone) return;
+
+    // Ganeti's cleanup job records the new primary node, and ends the mirror's dual-primary mode.
+    const isGuestLeft = guests.length > plan.kill.length;
+    const mustResetMirror = instance.template === 'drbd' && isGuestLeft && isReachable(instance);
+    if (plan.adopt !== undefined || mustResetMirror) {
+      await submitAndLog(call, [{ kind: 'cleanup', instance, adopt: plan.adopt }], request);
     }
   };
+
   await Promise.all(instances.map(settle));
 }
 
@@ -237,36 +271,47 @@ async function submitAndLog(
 ): Promise<void> {
   const { env, log } = request;
   const nowMs = env.clock.now();
-  const built = jobs.map((job) => ({
-    job,
+  const guardedJobs = jobs.map((job) => ({
     situation: situationFor(job.instance, request),
-    ...buildJob(job, nowMs),
+    ops: [buildOpcode(job, nowMs)],
   }));
-  const answers = await submitJobs(call, env, built);
-  const events = built.flatMap(({ job: { kind, instance }, text }, index): readonly InstanceEvent[] => {
-    const answer = answers[index];
-    if (answer?.kind === 'submitted') {
-      return [{ event: 'instance', instance: instance.name, did: kind, job: answer.job, text }];
+  const submissions = await submitJobs(call, env, guardedJobs);
+
+  const events: InstanceEvent[] = [];
+  for (const [index, job] of jobs.entries()) {
+    const submission = submissions[index];
+    const { name } = job.instance;
+    const text = describeJob(job);
+
+    if (submission?.kind === 'submitted') {
+      events.push({ event: 'instance', instance: name, did: job.kind, job: submission.job, text });
+    } else {
+      env.log('warning', `GNH406 ${name}: ${text}. Its job was not submitted: ${submission?.text}`);
     }
-    env.log('warning', `GNH406 ${instance.name}: ${text}. Its job was not submitted: ${answer?.text}`);
-    return [];
-  });
+  }
   log(events);
 }
 
-function buildJob({ kind, instance, adopt }: ReconcileJob, nowMs: number) {
-  const { name, template, primary, secondaries } = instance;
-  const text = {
-    reconnect: `its mirror to ${secondaries[0]} is reconnected`,
-    'user-down': 'its user has shut it down, so it is marked as down',
-    cleanup: adopt
-      ? `it has arrived on ${adopt}, which becomes its primary node`
-      : `it stays on ${primary}, and its migration is cleaned up`,
-  }[kind];
-  const why = { source: formatReconcileSource(kind), text, nowMs };
-  if (kind === 'reconnect') return { text, ops: [activateDisks(name, why)] };
-  if (kind === 'user-down') return { text, ops: [recordUserShutdown(name, why)] };
-  const to: Destination =
-    template === 'drbd' || !adopt ? { kind: 'secondary' } : { kind: 'node', name: adopt };
-  return { text, ops: [cleanUpMigration(name, to, why)] };
+function describeJob({ kind, instance, adopt }: ReconcileJob): string {
+  switch (kind) {
+    case 'reconnect':
+      return `its mirror to ${instance.secondaries[0]} is reconnected`;
+    case 'user-down':
+      return 'its user has shut it down, so it is marked as down';
+    case 'cleanup':
+      return adopt
+        ? `it has arrived on ${adopt}, which becomes its primary node`
+        : `it stays on ${instance.primary}, and its migration is cleaned up`;
+  }
+}
+
+function buildOpcode(job: ReconcileJob, nowMs: number): Opcode {
+  const { kind, instance, adopt } = job;
+  const why = { source: formatReconcileSource(kind), text: describeJob(job), nowMs };
+  if (kind === 'reconnect') return activateDisks(instance.name, why);
+  if (kind === 'user-down') return recordUserShutdown(instance.name, why);
+
+  const destination: Destination =
+    instance.template === 'drbd' || !adopt ? { kind: 'secondary' } : { kind: 'node', name: adopt };
+  return cleanUpMigration(instance.name, destination, why);
 }

@@ -60,7 +60,9 @@ export class InstanceTask implements Task<{ readonly observation: PassAnswers }>
     this.#env = env;
   }
 
-  /** Adopts the configuration and the answers of a pass, so that later polls are compared with what it saw. */
+  /**
+   * Adopts the configuration and the answers of a pass, so that later polls are compared with what it saw.
+   */
   follow(pass: PassOutcome<{ readonly observation: PassAnswers }>): void {
     if (pass.kind !== 'done') return;
 
@@ -101,8 +103,9 @@ export class InstanceTask implements Task<{ readonly observation: PassAnswers }>
   }
 
   /**
-   * Counts the end of a migration as a change while a node is silent. A failed migration may change no answer,
-   * but it leaves a doubt that only a pass can clear, and that pass must come before the guest crashes.
+   * Counts the end of a migration as a change while a node is silent. A failed migration may change no
+   * answer, but it leaves a doubt that only a pass can clear, and that pass must come before the guest
+   * crashes.
    * Scenario: `a-failed-migration-is-forgotten-once-the-guest-was-seen-at-home`.
    */
   #watchMigrations(): void {

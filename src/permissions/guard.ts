@@ -24,12 +24,16 @@ export async function ifAllowed<Action extends GuardedAction, Result>(
   return refusal === undefined ? await perform() : failure(refusal.text);
 }
 
-/** Marks a function as belonging to an unconditional row. Adding a condition to that row is a compile error. */
+/**
+ * Marks a function as belonging to an unconditional row. Adding a condition to that row is a compile error.
+ */
 export function alwaysAllowed<Call>(_row: UnconditionalAction, call: Call): Call {
   return call;
 }
 
-/** Returns a situation with only the conditions that cluster tags show. Reads one file, and starts no process. */
+/**
+ * Returns a situation with only the conditions that cluster tags show. Reads one file, and starts no process.
+ */
 export function assessMode(
   { files, clock }: Pick<Env, 'files' | 'clock'>,
   purpose: Purpose = 'automatic',

@@ -13,7 +13,9 @@ import type { DaemonResult } from '../ganeti/daemons.ts';
 import { ifAllowed } from './guard.ts';
 import type { SituationFor } from './rules/table.ts';
 
-/** What to stop on a master. `all` is the daemons and the master IP; `starting` is the daemons still starting. */
+/**
+ * What to stop on a master. `all` is the daemons and the master IP; `starting` is the daemons still starting.
+ */
 export type MasterParts = 'all' | 'daemons' | 'starting' | 'rapi' | 'ip';
 
 /**

@@ -109,7 +109,8 @@ export function followMaster(
       return written;
     }
 
-    // Ignore a failure: Ganeti's init script may just be slow, and with the new name it starts no master daemon.
+    // Ignore a failure: Ganeti's init script may just be slow, and with the new name it starts no master
+    // daemon.
     await endStartingDaemons(env, FOLLOW_BUDGET_MS.starting);
     const stopped = await stopMasterDaemons(env, FOLLOW_BUDGET_MS.running);
     return stopped.kind === 'failed' ? stopped : written;

@@ -66,7 +66,9 @@ export function confirmPowerCycle(
   );
 }
 
-/** Gives quorum to one of two nodes that has booted alone. The other must be fenced or confirmed to be off. */
+/**
+ * Gives quorum to one of two nodes that has booted alone. The other must be fenced or confirmed to be off.
+ */
 export function continueAlone(env: Env, situation: SituationFor<'continue-alone'>): Promise<Attempt> {
   return ifAllowed(env, situation, 'continue-alone', () => stopWaitingForSecondNode(env));
 }

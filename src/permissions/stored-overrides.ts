@@ -43,7 +43,9 @@ export function toOverrides(properties: Readonly<Record<string, string>>): Overr
 /** The timeout for setting or deleting a cluster property. */
 export const WRITE_TIMEOUT_MS = 10_000;
 
-/** Stores a pause. Its times must come from the master's clock, because the master decides when it expires. */
+/**
+ * Stores a pause. Its times must come from the master's clock, because the master decides when it expires.
+ */
 export async function writePause(env: Env, pause: Override & Pick<Pause, 'id'>): Promise<Attempt> {
   return await setProperty(env, pauseProperty(pause.id), formatOverride(pause), WRITE_TIMEOUT_MS);
 }

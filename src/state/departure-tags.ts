@@ -2,13 +2,18 @@
 
 import { MAX_TAG_LENGTH } from '../ganeti/names.ts';
 
-/** The prefix of `…:NUMBER:NODE`, which names a node that the instance had to leave. NUMBER counts failures. */
+/**
+ * The prefix of `…:NUMBER:NODE`, which names a node that the instance had to leave. NUMBER counts failures.
+ */
 const FROM_PREFIX = 'ocf:repair:from:';
 
 /** The prefix of `…:NODE`, which names an offline node whose DRBD copy was replaced by one of the primary. */
 const REPLACED_PREFIX = 'ocf:repair:replaced:';
 
-/** The tag that protects an instance's old volumes, which may hold the only copy of data that a repair gave up. */
+/**
+ * The tag that protects an instance's old volumes, which may hold the only copy of data that a repair gave
+ * up.
+ */
 export const KEEP_VOLUMES = 'ocf:repair:keep-volumes';
 
 /** Whether a tag records a node that an instance has left, or volumes that it has left behind. */
@@ -33,7 +38,9 @@ function readDepartures(tags: readonly string[]): DepartureTag[] {
   return departures.sort((left, right) => left.number - right.number);
 }
 
-/** Returns a departure tag, truncated if necessary, because a tag that Ganeti refuses would stop the failover. */
+/**
+ * Returns a departure tag, truncated if necessary, because a tag that Ganeti refuses would stop the failover.
+ */
 function formatFrom(number: number, node: string): string {
   return `${FROM_PREFIX}${number}:${node}`.slice(0, MAX_TAG_LENGTH);
 }
@@ -48,7 +55,9 @@ export function findDeparturesSince(tags: readonly string[], node: string): read
   return first === -1 ? [] : departures.slice(first).map(({ tag }) => tag);
 }
 
-/** Whether a failure has moved the instance away, and it has not returned to any node that it had to leave. */
+/**
+ * Whether a failure has moved the instance away, and it has not returned to any node that it had to leave.
+ */
 export function isDisplaced(tags: readonly string[], primary: string): boolean {
   return readDepartures(tags).length > 0 && findDeparturesSince(tags, primary).length === 0;
 }

@@ -90,7 +90,9 @@ function listNodes(entry: LogEvent): readonly string[] {
   return 'blocked' in entry ? entry.blocked : [];
 }
 
-/** Describes an entry with only names, codes and numbers, because its free text may quote a script or a user. */
+/**
+ * Describes an entry with only names, codes and numbers, because its free text may quote a script or a user.
+ */
 export function outlineEntry(entry: LogEvent): string {
   if (!Object.hasOwn(EVENT_TEXTS, entry.event)) return addSubject(entry, entry.event);
 

@@ -30,7 +30,9 @@ export function keyOf({ code, node, topic }: Problem): string {
   return [code, node, topic].filter((part) => part !== undefined).join(' ');
 }
 
-/** Sets `sinceMs` on each problem that lacks it: to the time of the same problem in `before`, or else to now. */
+/**
+ * Sets `sinceMs` on each problem that lacks it: to the time of the same problem in `before`, or else to now.
+ */
 export function addTimes(
   found: readonly Problem[],
   before: readonly Problem[],

@@ -8,7 +8,9 @@ import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { isNumber, isText, readStateFile } from './state-file.ts';
 
-/** The maintenance daemon's liveness. `none` means that it was not started, and `died` that it exited itself. */
+/**
+ * The maintenance daemon's liveness. `none` means that it was not started, and `died` that it exited itself.
+ */
 export type DaemonProgress =
   | { readonly kind: 'works' | 'none' | 'died' }
   | { readonly kind: 'stuck'; readonly pid: number; readonly because: string };
@@ -20,7 +22,9 @@ interface DaemonHeartbeat {
   readonly dueMs: number;
 }
 
-/** Writes the daemon's heartbeat, which says that it will finish its pass or look for work within `withinMs`. */
+/**
+ * Writes the daemon's heartbeat, which says that it will finish its pass or look for work within `withinMs`.
+ */
 export function promiseProgress(env: Env, owner: string, withinMs: number): void {
   const nowMs = uptimeMs(env);
   if (nowMs !== undefined) {
@@ -48,7 +52,9 @@ export function readDaemonProgress(env: Env): DaemonProgress {
 
 const RESTART_WINDOW_MS = 600_000;
 
-/** The number of restarts within `RESTART_WINDOW_MS` that is reported as a problem. Fewer may be accidents. */
+/**
+ * The number of restarts within `RESTART_WINDOW_MS` that is reported as a problem. Fewer may be accidents.
+ */
 const TOO_MANY_RESTARTS = 3;
 
 /** Returns the uptime of each recent restart of the daemon. */
@@ -73,7 +79,9 @@ export function findRepeatedRestarts(env: Env): Problem | undefined {
   return { code: Reason.maintdStuck, text };
 }
 
-/** Returns a problem if this master's maintenance daemon is not running, is stuck, or keeps being restarted. */
+/**
+ * Returns a problem if this master's maintenance daemon is not running, is stuck, or keeps being restarted.
+ */
 export function findDaemonProblem(env: Env): Problem | undefined {
   const progress = readDaemonProgress(env);
   if (progress.kind === 'works') return findRepeatedRestarts(env);

@@ -37,7 +37,9 @@ function checkReceiver(env: Env, name: string): Attempt {
   return checkSafeToRun(env, path, 'file');
 }
 
-/** Describes a receiver for a message: by its address if `gnt-ha setup` wrote it, and otherwise by its path. */
+/**
+ * Describes a receiver for a message: by its address if `gnt-ha setup` wrote it, and otherwise by its path.
+ */
 export function describeReceiver(env: Pick<Env, 'files'>, name: string): string {
   const path = `${NOTIFY_DIR}/${name}`;
   const [, variable, value = ''] = /^(TO|URL)='([^']*)' exec /m.exec(readText(env, path)) ?? [];

@@ -91,7 +91,8 @@ export function isMasterIpMissing(env: Env): boolean {
  * Records that this node has given up the master role. To get the role back, it must win Ganeti's vote.
  */
 export function markSteppedDown(env: Env): Attempt {
-  // Remove files first, which works on a full disk. Without `master.started`, the next monitor asks the peers.
+  // Remove files first, which works on a full disk.
+  // Without `master.started`, the next monitor asks the peers.
   const removed = env.files.remove(MASTER_STARTED);
   const restored = restoreVoting(env);
   const written = env.files.write(MASTER_STEPPED_DOWN, `${env.clock.now()}\n`);
@@ -110,8 +111,8 @@ export function isRoleStarting(env: Env): boolean {
 }
 
 /**
- * Whether Pacemaker has started the node role here. Without this marker a monitor would report "running" after
- * a stop, so Pacemaker would treat every node as active and `ocf-tester` would reject the agent.
+ * Whether Pacemaker has started the node role here. Without this marker a monitor would report "running"
+ * after a stop, so Pacemaker would treat every node as active and `ocf-tester` would reject the agent.
  */
 export function isNodeStarted(env: Env): boolean {
   return env.files.stat(NODE_STARTED).kind === 'file';
@@ -186,7 +187,9 @@ export function forgetOffline({ files }: Env): void {
   if (files.stat(KNOWN_OFFLINE).kind === 'file') replaceLastingFile({ files }, OFFLINE_FILE, undefined);
 }
 
-/** How long the consent to an old configuration lasts: enough for the current failure, but not a later one. */
+/**
+ * How long the consent to an old configuration lasts: enough for the current failure, but not a later one.
+ */
 const OLD_CONFIG_ACCEPTED_MS = 600_000;
 
 /** Allows the master role to start on this node for ten minutes, even if a newer configuration may exist. */

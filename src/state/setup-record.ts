@@ -11,7 +11,9 @@ export const COPY_PATH =
 
 /** The schema of the setup record. Each node has the record of the last setup that reached it. */
 export const RECORD = v.object({
-  /** The cluster's name at its first setup, which reveals a record that a node brought from another cluster. */
+  /**
+   * The cluster's name at its first setup, which reveals a record that a node brought from another cluster.
+   */
   cluster: v.string(),
   /** The time of the last change, which always increases and so reveals a node that has missed one. */
   timeMs: v.number(),

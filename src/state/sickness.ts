@@ -1,4 +1,4 @@
-// Finds out whether this host is too sick to be the master: it cannot write its files, or cannot run its daemon.
+// Finds out whether this host is unfit to be the master, because it cannot write files or run its daemon.
 
 import type { Env } from '../env/env.ts';
 import { GANETI_DATA_DIR, OWN_STATE_DIR, REPAIR_STATE } from '../env/paths.ts';
@@ -8,17 +8,20 @@ import { advise } from '../problems/remedy.ts';
 import { findRepeatedRestarts } from './progress.ts';
 import { readRunState } from './run-state.ts';
 
-/** `/var/lib` comes first, because a node that cannot write there also spoils Ganeti's vote. */
+/**
+ * The parts whose failure makes a host unfit as master. `/var/lib` is first, as it also spoils Ganeti's vote.
+ */
 export const SICK_PARTS = ['/var/lib', '/run', '/var/log', 'ganeti-maintd'] as const;
 
 export type SickPart = (typeof SICK_PARTS)[number];
 
+/** A fault that makes this host unfit to be the master. */
 export interface Sickness {
   readonly part: SickPart;
   readonly problem: Problem;
 }
 
-/** Each of these folders may be a file system of its own. */
+/** The folders that must be writable, each of which may be a separate file system. */
 const FOLDERS: readonly (readonly [SickPart, string])[] = [
   ['/var/lib', GANETI_DATA_DIR],
   ['/var/lib', OWN_STATE_DIR],
@@ -27,38 +30,40 @@ const FOLDERS: readonly (readonly [SickPart, string])[] = [
 ];
 
 /**
- * Returns the first folder that is full or read-only. Ganeti's daemons still answer then, but its jobs fail. Without
- * this check, the problem would first show when a dead node must be marked offline.
+ * Reports the first folder that is full or read-only. Ganeti's daemons still answer then, but its jobs fail,
+ * so without this check the problem would first show when a dead node must be marked offline.
  */
 export function checkDisks({ files }: Env): Sickness | undefined {
   for (const [part, folder] of FOLDERS) {
     const checked = files.checkWritable(folder);
     if (checked.kind === 'done') continue;
+
     const text = `No file can be written below ${part} (${checked.message}); this node cannot work as master.`;
-    return {
-      part,
-      problem: {
-        code: Reason.diskUnwritable,
-        text,
-        remedy: advise('Free some space, or remount it read-write. Check', `df -h ${folder}`),
-      },
-    };
+    const remedy = advise('Free some space, or remount it read-write. Check', `df -h ${folder}`);
+    return { part, problem: { code: Reason.diskUnwritable, text, remedy } };
   }
   return undefined;
 }
 
-/** A daemon that works writes its state three times as often. */
+/**
+ * The age at which the daemon's state file shows that it finishes no pass: three times the normal interval.
+ */
 const NO_PASS_MS = 60_000;
 
-/**
- * Starts no process, because each monitor calls it. A daemon that is restarted often, but ends passes in between, still
- * repairs instances. Scenario: `a-maintenance-daemon-that-is-killed-fifty-times-repairs-each-instance-once`.
- */
+/** Returns why this host is unfit to be the master, if it is. Starts no process, as each monitor calls it. */
 export function findSickness(env: Env): Sickness | undefined {
-  const disk = checkDisks(env);
-  if (disk !== undefined || readRunState(env) !== 'started' || !findRepeatedRestarts(env)) return disk;
+  const diskFault = checkDisks(env);
+  if (diskFault !== undefined) return diskFault;
+
+  const isDaemonRestarting = readRunState(env) === 'started' && findRepeatedRestarts(env) !== undefined;
+  if (!isDaemonRestarting) return undefined;
+
+  // A daemon that finishes passes between its restarts still repairs instances.
+  // Scenario: `a-maintenance-daemon-that-is-killed-fifty-times-repairs-each-instance-once`.
   const state = env.files.stat(REPAIR_STATE);
-  if (state.kind === 'file' && Math.abs(env.clock.now() - state.mtimeMs) < NO_PASS_MS) return undefined;
+  const hasRecentPass = state.kind === 'file' && Math.abs(env.clock.now() - state.mtimeMs) < NO_PASS_MS;
+  if (hasRecentPass) return undefined;
+
   const text = `ganeti-maintd keeps restarting without finishing a pass; no instance is repaired.`;
   return { part: 'ganeti-maintd', problem: { code: Reason.maintdStuck, text } };
 }

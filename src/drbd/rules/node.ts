@@ -145,7 +145,8 @@ export interface VerdictFacts extends Pick<DrbdNodeFacts, 'me' | 'records'> {
 /**
  * Decides whether a device may continue without its peer. `records` must have been read after this node wrote
  * its own, so that of two nodes that ask at the same time, at least one sees the other's record.
- * Scenarios: `a-primary-without-quorum-does-not-write-alone`, `an-outdated-copy-is-not-promoted-whoever-asks`.
+ * Scenarios: `a-primary-without-quorum-does-not-write-alone`,
+ * `an-outdated-copy-is-not-promoted-whoever-asks`.
  */
 export function decideVerdict({ volume, role }: OwnDevice, facts: VerdictFacts): Verdict {
   const { me, records, duty: guardScope, failure } = facts;

@@ -48,7 +48,9 @@ export function guardProperty(node: string): string {
   return GUARD_PREFIX + node;
 }
 
-/** Returns the name of a record's property. The name includes the node, so peers never overwrite each other. */
+/**
+ * Returns the name of a record's property. The name includes the node, so peers never overwrite each other.
+ */
 export function aheadProperty({ volume, node }: Pick<AheadRecord, 'volume' | 'node'>): string {
   const safeVolume = volume.replaceAll(/[^\w.-]/g, '_');
   return `${AHEAD_PREFIX}${safeVolume}-${node}`;
@@ -96,7 +98,9 @@ export function findRival({ ahead }: DrbdRecords, volume: string, node: string):
   return ahead.find((record) => record.volume === volume && record.node !== node && !record.isGivenUp);
 }
 
-/** Whether the other nodes may conclude from a missing record that `node` has not written alone to `volume`. */
+/**
+ * Whether the other nodes may conclude from a missing record that `node` has not written alone to `volume`.
+ */
 export function isGuarded(
   { siteHelper, guards, exempt }: DrbdRecords,
   volume: string,

@@ -19,7 +19,9 @@ export interface Witness {
 /** The connection history of each device, by minor. */
 export type Witnesses = Readonly<Record<number, Witness>>;
 
-/** The time allowed for disconnecting from a fenced peer. No fenced node reboots and reconnects so quickly. */
+/**
+ * The time allowed for disconnecting from a fenced peer. No fenced node reboots and reconnects so quickly.
+ */
 const DISCONNECT_MS = 5_000;
 
 /**
@@ -63,7 +65,9 @@ export function endWitnesses(histories: Witnesses): Witnesses {
   );
 }
 
-/** Whether any device has been connected since its node booted. If none has, the node may have missed records. */
+/**
+ * Whether any device has been connected since its node booted. If none has, the node may have missed records.
+ */
 export function hasMetPeer(histories: readonly (Witness | undefined)[]): boolean {
   return histories.some((history) => history?.connectedMs !== undefined);
 }

@@ -1,4 +1,4 @@
-// Decides whether an opcode would run a guest twice, or wake old memory or an old DRBD copy.
+// Decides whether an opcode would run a guest twice, resume stale memory, or use an outdated DRBD copy.
 
 import { without } from '../../cluster/rules/votes.ts';
 import type { ConfiguredInstance } from '../../ganeti/instances.ts';
@@ -7,12 +7,13 @@ import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { ObservedInstance } from '../facts.ts';
 import { describeBadCopy, findBadCopy, isOnlyOld } from './mirror.ts';
 
-/** What an opcode does with the guest. `failover`: it gets another primary node, without its memory. */
+/** What an opcode does with a guest. `failover` is any change of the primary node that moves no memory. */
 export type Operation = 'start' | 'failover' | 'migrate' | 'cleanup';
 
-/** Undefined if the opcode neither starts nor moves a guest. */
+/** Returns what an opcode does with its guest, or undefined if it neither starts nor moves one. */
 export function readOperation(op: Opcode): Operation | undefined {
   if (op.cleanup === true) return 'cleanup';
+
   switch (op.OP_ID) {
     case 'OP_INSTANCE_STARTUP':
     case 'OP_INSTANCE_REBOOT':
@@ -31,34 +32,40 @@ export function readOperation(op: Opcode): Operation | undefined {
   }
 }
 
+/** An operation on an instance, with what the nodes report about that instance. */
 export interface GateFacts extends Omit<ObservedInstance, 'state'> {
   readonly operation: Operation;
   readonly instance: Pick<ConfiguredInstance, 'name' | 'primary' | 'secondaries'>;
-  /** Ganeti goes on without having stopped the guest on its primary node: that node is offline, or an option says so. */
+  /** Whether Ganeti proceeds without stopping the guest, as it does for an offline primary or on request. */
   readonly skipsPrimary: boolean;
 }
 
+/** A reason for the gate to refuse an operation. */
 export interface Danger {
-  /** A clause, without the name of the instance. */
+  /** The danger as a clause for the administrator, without the instance's name. */
   readonly because: string;
-  /** The fencing of this node would end the danger. */
+  /** The silent node whose fencing would remove the danger. */
   readonly unproven?: string;
-  /** What to do about a bad copy. Force does not help then: DRBD itself refuses that copy. */
+  /**
+   * What to do about a bad copy. Overriding the gate does not help then, because DRBD refuses the copy too.
+   */
   readonly remedy?: Remedy;
 }
 
 /**
- * Undefined if the opcode may run. What Ganeti refuses by itself is left to Ganeti.
+ * Returns why an operation is dangerous, or undefined if it may run. Ganeti's own checks are not repeated.
  * Scenario: `nobody-starts-a-guest-whose-migration-was-interrupted`.
  */
 export function findDanger(facts: GateFacts): Danger | undefined {
-  const isCleanup = facts.operation === 'cleanup';
-  return findSecondWriter(facts, facts.unseenOn) ?? (isCleanup ? undefined : findCopyDanger(facts));
+  const secondWriter = findSecondWriter(facts, facts.unseenOn);
+  if (secondWriter !== undefined) return secondWriter;
+
+  return facts.operation === 'cleanup' ? undefined : findCopyDanger(facts);
 }
 
 /**
- * Finds the dangers that count while Pacemaker does not answer. No node can be proven dead then, and the records of DRBD
- * cannot be read. The administrator is therefore trusted about the primary node and about the `offline` nodes.
+ * Returns why an operation is dangerous while Pacemaker does not answer. No node can be proven dead then, and
+ * the DRBD records cannot be read, so the administrator is trusted about the primary and the `offline` nodes.
  * Scenario: `the-gate-refuses-a-second-copy-without-pacemaker`.
  * Scenario: `without-pacemaker-the-gate-waits-for-the-silent-target-of-a-migration`.
  */
@@ -98,34 +105,45 @@ function findProcessDanger(facts: GateFacts): Danger | undefined {
     : undefined;
 }
 
-/** Whether Ganeti itself looks for the guest on this node before it goes on. */
+/** Whether Ganeti itself looks for the guest on `node` before it proceeds. */
 function isHandledByGaneti(node: string, { operation, instance, skipsPrimary }: GateFacts): boolean {
   return node === instance.primary && (operation === 'start' || !skipsPrimary);
 }
 
-/** With two processes Ganeti kills the target, and wakes the source (instance_migration.py, _ExecCleanup). */
-function findCleanupDanger({ guests, instance: { primary } }: GateFacts): Danger | undefined {
+/**
+ * Finds the danger in cleaning up a migration whose guest may have arrived. With two processes, Ganeti kills
+ * the target and resumes the source (instance_migration.py, _ExecCleanup).
+ */
+function findCleanupDanger({ guests, instance }: GateFacts): Danger | undefined {
+  const { primary } = instance;
   const mayHaveArrived = guests.some(({ node, activity }) =>
     node === primary ? ['sending', 'sent', 'postcopy'].includes(activity) : activity === 'running',
   );
+
   return guests.length > 1 && mayHaveArrived
     ? { because: `the cleanup could kill the guest on its new node, and wake its old memory on ${primary}` }
     : undefined;
 }
 
 /**
- * Ganeti checks the mirror only while it records the disks as active. Otherwise it changes the primary node first, and
- * only then finds that DRBD refuses. Scenario: `the-gate-refuses-a-failover-to-an-outdated-copy`.
+ * Finds the danger that the guest would be put on a bad DRBD copy. Ganeti checks the mirror only if the disks
+ * are marked active. With inactive disks it changes the primary node before it finds that DRBD refuses.
+ * Scenario: `the-gate-refuses-a-failover-to-an-outdated-copy`.
  */
 function findCopyDanger(facts: GateFacts): Danger | undefined {
   const { operation, instance, mirror, guests } = facts;
-  // Before a live migration Ganeti always checks the mirror, and `gnt-ha maintenance` tries again after that refusal.
+
+  // Ganeti always checks the mirror before a live migration, and `gnt-ha maintenance` retries if that fails.
   // Scenario: `a-rehearsal-fences-a-node-and-repairs-nothing`.
   if (operation === 'migrate' && guests.length > 0) return undefined;
+
   const bad = findBadCopy(facts, operation === 'start' ? instance.primary : instance.secondaries[0]);
   if (bad === undefined) return undefined;
-  // A guest can start on such a copy if DRBD reaches the other one. Otherwise DRBD refuses, and nothing has changed.
+
+  // A guest can start on an incomplete, failed or syncing copy if DRBD reaches the peer. If it does not, DRBD
+  // refuses and nothing has changed.
   if (operation === 'start' && (!isOnlyOld(bad) || mirror === 'syncing')) return undefined;
+
   const update = advise(
     'To update that copy while both nodes are online',
     `gnt-instance activate-disks ${instance.name}`,
@@ -136,17 +154,14 @@ function findCopyDanger(facts: GateFacts): Danger | undefined {
   return { because: describeBadCopy(bad), remedy: [...update, ...accept] };
 }
 
-/** Whether `findDanger` could object to an opcode that heeds the primary node. */
+/** Whether `findDanger` could object to an operation on the instance that does not skip its primary node. */
 export function isDoubtful({ guests, unseenOn, mirror }: ObservedInstance, primary: string): boolean {
-  const isOdd = guests.some(
+  const hasUnexpectedProcess = guests.some(
     ({ node, activity, isUnlisted }) =>
       node !== primary || isUnlisted || !['running', 'listed', 'paused'].includes(activity),
   );
-  return (
-    isOdd ||
-    unseenOn.length > 0 ||
-    mirror === 'behind' ||
-    mirror === 'syncing' ||
-    (mirror === 'unknown' && guests.length === 0)
-  );
+  const mayHaveBadCopy =
+    mirror === 'behind' || mirror === 'syncing' || (mirror === 'unknown' && guests.length === 0);
+
+  return hasUnexpectedProcess || unseenOn.length > 0 || mayHaveBadCopy;
 }

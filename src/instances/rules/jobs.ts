@@ -102,14 +102,16 @@ export function isStandingBy({ isWaiting, source, opcodes, tagsOnly }: InstanceJ
 
 /**
  * Returns the id of the job that stopped the guest with `--no-remember`, as `gnt-cluster epo` does, which
- * leaves the admin state `up`. A new master finds the job too, because each candidate has a copy of the queue.
+ * leaves the admin state `up`.
+ * A new master finds the job too, because each candidate has a copy of the queue.
  * Scenario: `a-shutdown-without-remembering-is-kept-by-the-next-master`.
  */
 export function findForgottenStop(oldestFirst: readonly InstanceJob[]): number | undefined {
   const last = oldestFirst.findLast(mayHaveStartedOrStopped);
   if (last?.isForgottenStop !== true) return undefined;
 
-  // A failed shutdown may still have stopped the guest. Scenario: `a-shutdown-whose-job-is-interrupted-is-kept`.
+  // A failed shutdown may still have stopped the guest.
+  // Scenario: `a-shutdown-whose-job-is-interrupted-is-kept`.
   return last.status === 'unfinished' ? undefined : last.id;
 }
 
@@ -184,7 +186,9 @@ function isOwnJob({ source, reasons = [] }: InstanceJob): boolean {
   return isOwnSource(source) || (source === 'hbal' && reasons.includes(JOB_MARK));
 }
 
-/** The opcodes that wait for the resync of a new mirror and have work left afterwards, so we never end them. */
+/**
+ * The opcodes that wait for the resync of a new mirror and have work left afterwards, so we never end them.
+ */
 const MIRRORING_OPCODES = ['OP_INSTANCE_CREATE', 'OP_INSTANCE_SET_PARAMS'];
 
 /** Whether the job has begun, and may keep the lock of its instance until a resync has ended. */

@@ -1,7 +1,16 @@
-// The one rule that says whether a DRBD copy is good. Its inputs are what DRBD reports now, and the cluster's records.
+// Decides whether a DRBD copy has all acknowledged writes, from DRBD's current state and the cluster's
+// records.
+// See docs/internals/drbd-records.md.
 
-import { hasFailed, isAsynchronous, isConnected, isInSync, isResyncing } from '../../drbd/rules/device.ts';
-import { type DrbdRecords, findRecord, isGuarded } from '../../drbd/rules/records.ts';
+import {
+  type Device,
+  hasFailed,
+  isAsynchronous,
+  isConnected,
+  isInSync,
+  isResyncing,
+} from '../../drbd/rules/device.ts';
+import { type AheadRecord, type DrbdRecords, findRecord, isGuarded } from '../../drbd/rules/records.ts';
 import { hasMetPeer } from '../../drbd/rules/witness.ts';
 import { formatTime } from '../../env/format.ts';
 import type { BadCopy, DrbdEnd, MirrorState, NodeAnswer, ObservedMirror } from '../facts.ts';
@@ -10,22 +19,26 @@ import type { BadCopy, DrbdEnd, MirrorState, NodeAnswer, ObservedMirror } from '
 export interface MirrorFacts {
   readonly primary: string;
   readonly secondary: string;
-  /** The data volume of each of its disks. */
+  /** The data volume of each of the instance's disks. */
   readonly volumes: readonly string[];
-  /** Ganeti has activated its disks, and has not deactivated them since. */
+  /** Whether Ganeti has activated the disks, and has not deactivated them since. */
   readonly isActive: boolean;
-  /** Key: name of the node. */
+  /** The answer of each node, by node name. */
   readonly answers: ReadonlyMap<string, NodeAnswer>;
-  /** Undefined if they cannot be read. */
+  /** The DRBD records in the CIB, or undefined if they cannot be read. */
   readonly records: DrbdRecords | undefined;
-  /** More than half of the members are here. Otherwise a record may have been stored while all of them were down. */
+  /**
+   * Whether more than half of the nodes are present. A smaller group may have been down and missed a record.
+   */
   readonly hasMajority: boolean;
 }
 
-/** `unknown`: the node does not say, or the records cannot be read. */
+/** The state of one copy, which is `unknown` if its node does not answer or the records cannot be read. */
 type CopyState = Omit<BadCopy, 'node'> | { readonly kind: 'good' | 'unknown'; readonly sinceMs?: never };
 
-/** From best to worst. A copy is only as good as its worst disk. */
+const GOOD = { kind: 'good' } as const;
+
+/** The states of a copy, from best to worst. */
 const RANKS: readonly CopyState['kind'][] = [
   'good',
   'unknown',
@@ -35,9 +48,13 @@ const RANKS: readonly CopyState['kind'][] = [
   'failed',
 ];
 
-/** Whether the guest could run on the copy on `node` alone, without the loss of an acknowledged write. */
+/**
+ * Judges whether the guest could run on the copy on `node` alone without losing an acknowledged write.
+ * A copy is only as good as its worst disk.
+ */
 export function judgeCopy(facts: MirrorFacts, node: string): CopyState {
   const states = facts.volumes.map((volume) => judgeDisk(facts, volume, node));
+
   // Among equally bad disks, the earliest loss of writes counts. An unknown time may be the earliest.
   const [worst] = states.sort(
     (left, right) =>
@@ -46,84 +63,134 @@ export function judgeCopy(facts: MirrorFacts, node: string): CopyState {
   return worst ?? { kind: 'unknown' };
 }
 
+/** Judges the copy of one disk on `node`. Stronger evidence is checked first. */
 function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState {
   const { primary, secondary, records } = facts;
-  const other = node === primary ? secondary : primary;
-  const own = findEnd(facts, volume, node);
-  const peer = findEnd(facts, volume, other);
-  const disk = own?.device?.disk ?? own?.storedDisk;
+  const peerNode = node === primary ? secondary : primary;
+  const local = findEnd(facts, volume, node);
+  const peer = findEnd(facts, volume, peerNode);
+
   // Scenario: `no-consent-fails-over-to-an-incomplete-copy`.
+  const disk = local?.device?.disk ?? local?.storedDisk;
   if (disk === 'Inconsistent') return { kind: 'incomplete' };
   if (disk !== undefined && hasFailed(disk)) return { kind: 'failed' };
-  // What both ends say outranks each record. One end alone may still believe in a connection that has ended.
-  if ([own, peer].every((end) => end?.device && isConnected(end.device)) && disk === 'UpToDate') return GOOD;
-  const record = records && findRecord(records, volume, other);
-  // A mirror may have broken long before its record was stored, for example before the cluster was armed.
-  const times = [record?.sinceMs, peer?.unrecordedSinceMs, own?.witness?.connectedMs].flatMap(
-    (ms) => ms ?? [],
-  );
-  const outdated = { kind: 'outdated', sinceMs: times.length > 0 ? Math.min(...times) : undefined } as const;
-  // Scenario: `a-stopped-guest-does-not-fail-over-to-a-copy-that-lacks-unrecorded-writes`.
-  if (record === undefined && peer?.unrecordedSinceMs !== undefined) return outdated;
-  const isPeerAlone = peer?.device?.role === 'Primary' && !isConnected(peer.device);
-  // Scenarios: `an-instance-does-not-fail-over-to-an-old-copy`, `the-gate-refuses-a-failover-to-an-outdated-copy`.
-  if (
-    disk === 'Outdated' ||
-    record?.isGivenUp === false ||
-    (isPeerAlone && own?.device?.role !== 'Primary')
-  ) {
-    return outdated;
+
+  // A connection outranks any record, but both ends must report it: one may not have noticed a break yet.
+  const areBothConnected = [local, peer].every((end) => end?.device && isConnected(end.device));
+  if (areBothConnected && disk === 'UpToDate') return GOOD;
+
+  const peerRecord = records && findRecord(records, volume, peerNode);
+  if (disk === 'Outdated' || isPeerAhead(local, peer, peerRecord)) {
+    // The mirror may have broken long before its record was stored, for example before the cluster was armed.
+    const sinceMs = findEarliest(peerRecord?.sinceMs, peer?.unrecordedSinceMs, local?.witness?.connectedMs);
+    return { kind: 'outdated', sinceMs };
   }
-  if (own === undefined || records === undefined) return { kind: 'unknown' };
-  if (record?.isGivenUp === true) return GOOD;
-  if (node === primary) {
-    // Only the primary node gets writes, and each move has passed this rule. But a node that was down may have missed one.
-    const isInUse = own.device?.role === 'Primary' || findRecord(records, volume, node)?.isGivenUp === false;
-    const mayHaveMissed =
-      records.siteHelper !== undefined && peer === undefined && !hasAllRecords(facts, node);
-    return mayHaveMissed && !isInUse ? { kind: 'doubtful', sinceMs: undefined } : GOOD;
-  }
-  if (mayLackUnsentWrites(own, facts.isActive)) {
-    return { kind: 'doubtful', sinceMs: own.witness?.connectedMs };
-  }
-  if (isGuarded(records, volume, other) && hasAllRecords(facts, node)) return GOOD;
-  return hasStayedConnected(own, facts.isActive, peer !== undefined)
-    ? GOOD
-    : { kind: 'doubtful', sinceMs: own.witness?.connectedMs };
+
+  if (local === undefined || records === undefined) return { kind: 'unknown' };
+  if (peerRecord?.isGivenUp === true) return GOOD;
+
+  // Nothing shows that the peer is ahead. The remaining question is whether it could be ahead unnoticed.
+  const diskFacts = { volume, local, records, hasPeerAnswered: peer !== undefined };
+  return node === primary ? judgePrimaryDisk(facts, diskFacts) : judgeSecondaryDisk(facts, diskFacts);
 }
 
-const GOOD = { kind: 'good' } as const;
-
 /**
- * Whether acknowledged writes may have died with the primary node although the mirror was connected. No promise covers
- * those. Scenario: `an-asynchronous-mirror-fails-over-only-with-consent`.
+ * Whether the peer is known to have writes that the local copy lacks.
+ * Scenarios: `an-instance-does-not-fail-over-to-an-old-copy`,
+ * `the-gate-refuses-a-failover-to-an-outdated-copy`,
+ * `a-stopped-guest-does-not-fail-over-to-a-copy-that-lacks-unrecorded-writes`.
  */
-function mayLackUnsentWrites({ device, witness }: DrbdEnd, isActive: boolean): boolean {
-  const wasStoppedInOrder = !isActive && witness?.end === undefined;
-  return !wasStoppedInOrder && (isAsynchronous(device) || witness?.wasAsynchronous === true);
+function isPeerAhead(
+  local: DrbdEnd | undefined,
+  peer: DrbdEnd | undefined,
+  peerRecord: AheadRecord | undefined,
+): boolean {
+  const isRecordedAhead = peerRecord !== undefined && !peerRecord.isGivenUp;
+  const hasUnrecordedWrites = peerRecord === undefined && peer?.unrecordedSinceMs !== undefined;
+  const isPrimaryAlone = peer?.device?.role === 'Primary' && !isConnected(peer.device);
+  const isOnlyWriter = isPrimaryAlone && local?.device?.role !== 'Primary';
+
+  return isRecordedAhead || hasUnrecordedWrites || isOnlyWriter;
+}
+
+function findEarliest(...timesMs: readonly (number | undefined)[]): number | undefined {
+  const knownMs = timesMs.filter((ms) => ms !== undefined);
+  return knownMs.length > 0 ? Math.min(...knownMs) : undefined;
+}
+
+/** One copy of a disk whose node has answered, and whose peer is not known to be ahead. */
+interface DiskCopyFacts {
+  readonly volume: string;
+  readonly local: DrbdEnd;
+  readonly records: DrbdRecords;
+  readonly hasPeerAnswered: boolean;
 }
 
 /**
- * Without a majority, a node must have met a peer since its boot. Otherwise the absent nodes may have run without it.
+ * Judges a copy on the primary node, which is normally good: only that node gets writes, and each move to it
+ * has passed `judgeCopy`. But a node that was down may have missed a failover.
+ */
+function judgePrimaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState {
+  const { volume, local, records, hasPeerAnswered } = copy;
+
+  const isRecordedAhead = findRecord(records, volume, facts.primary)?.isGivenUp === false;
+  if (local.device?.role === 'Primary' || isRecordedAhead) return GOOD;
+
+  const hasHandler = records.siteHelper !== undefined;
+  const mayHaveMissedFailover = hasHandler && !hasPeerAnswered && !hasAllRecords(facts, facts.primary);
+  return mayHaveMissedFailover ? { kind: 'doubtful', sinceMs: undefined } : GOOD;
+}
+
+/** Judges a copy on the secondary node, which is good only with evidence that it has received every write. */
+function judgeSecondaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState {
+  const { volume, local, records, hasPeerAnswered } = copy;
+  const doubtful = { kind: 'doubtful', sinceMs: local.witness?.connectedMs } as const;
+  if (mayLackUnsentWrites(local, facts.isActive)) return doubtful;
+
+  // A guarded primary would have stored a record before writing alone, and there is none.
+  if (isGuarded(records, volume, facts.primary) && hasAllRecords(facts, facts.secondary)) return GOOD;
+
+  return hasStayedConnected(local, facts.isActive, hasPeerAnswered) ? GOOD : doubtful;
+}
+
+/**
+ * Whether acknowledged writes may have been lost with the primary node although the mirror was connected.
+ * No guard covers such writes. Scenario: `an-asynchronous-mirror-fails-over-only-with-consent`.
+ */
+function mayLackUnsentWrites(end: DrbdEnd, isActive: boolean): boolean {
+  const wasStoppedCleanly = !isActive && end.witness?.end === undefined;
+  const usesProtocolA = isAsynchronous(end.device) || end.witness?.wasAsynchronous === true;
+  return usesProtocolA && !wasStoppedCleanly;
+}
+
+/**
+ * Whether this partition cannot have missed a record. Without a majority, `node` must have been connected to
+ * a peer since it booted, or else the absent nodes may have run without it.
  * Scenario: `one-of-two-nodes-that-boots-alone-does-not-trust-its-old-records`.
  */
 function hasAllRecords({ hasMajority, answers }: MirrorFacts, node: string): boolean {
   const answer = answers.get(node);
   const ends = answer?.kind === 'answered' ? [...answer.drbd.values()] : [];
-  return hasMajority || hasMetPeer(ends.map(({ witness }) => witness));
+  return hasMajority || hasMetPeer(ends.map((end) => end.witness));
 }
 
 /**
- * Where the handler was not in force, the secondary is the witness: it must have kept its connection until its peer was
- * fenced, or until the guest was stopped. Scenario: `a-node-that-wrote-alone-during-a-pause-is-not-failed-over`.
+ * Whether a secondary kept its connection until its peer was fenced or the guest was stopped, which is the
+ * only evidence without a guard. Scenario: `a-node-that-wrote-alone-during-a-pause-is-not-failed-over`.
  */
-function hasStayedConnected({ device, witness }: DrbdEnd, isActive: boolean, hasPeer: boolean): boolean {
-  // A node that has booted since has seen nothing. That is enough only while DRBD can still compare the two copies.
+function hasStayedConnected(end: DrbdEnd, isActive: boolean, hasPeerAnswered: boolean): boolean {
+  const { device } = end;
+  const history = end.witness;
+
+  // A reboot erases the history, so the peer must then be there for DRBD to compare the two copies.
   if (device === undefined) {
-    return !isActive && witness?.end !== 'lost' && (hasPeer || witness?.connectedMs !== undefined);
+    const wasStoppedCleanly = !isActive && history?.end !== 'lost';
+    return wasStoppedCleanly && (hasPeerAnswered || history?.connectedMs !== undefined);
   }
-  // Ganeti connects the device again before each start. So only this state proves that the peer has not run since.
-  return isConnected(device) || (witness?.end === 'fenced' && device.connection === 'StandAlone');
+
+  // Ganeti reconnects the device before each start, so `StandAlone` proves that the peer has not run since.
+  const isIdleSinceFencing = history?.end === 'fenced' && device.connection === 'StandAlone';
+  return isConnected(device) || isIdleSinceFencing;
 }
 
 function findEnd({ answers }: MirrorFacts, volume: string, node: string): DrbdEnd | undefined {
@@ -131,48 +198,86 @@ function findEnd({ answers }: MirrorFacts, volume: string, node: string): DrbdEn
   return answer?.kind === 'answered' ? answer.drbd.get(volume) : undefined;
 }
 
-/** `isRunning`: a node runs the guest. */
+/**
+ * Summarizes the state of an instance's mirror over all its disks and both nodes.
+ *
+ * @param isRunning Whether any node runs the guest.
+ */
 export function observeMirror(facts: MirrorFacts, isRunning: boolean): ObservedMirror {
-  const { primary, secondary, volumes, answers, records } = facts;
+  const { primary, secondary, volumes, answers } = facts;
   const nodes = [primary, secondary];
-  const copies = nodes.map((node) => ({ node, ...judgeCopy(facts, node) }));
-  const badCopies = copies.filter((copy): copy is BadCopy => copy.kind !== 'good' && copy.kind !== 'unknown');
   const ends = nodes.flatMap((node) => volumes.map((volume) => findEnd(facts, volume, node)));
   const devices = ends.map((end) => end?.device);
-  const ofPrimary = devices.slice(0, volumes.length);
-  const givenUp = records?.ahead.find(
-    ({ volume, node, isGivenUp }) => isGivenUp && volumes.includes(volume) && nodes.includes(node),
-  );
-  const decideState = (): MirrorState => {
-    if (devices.length > 0 && devices.every((device) => device && isInSync(device))) return 'in-sync';
-    if (devices.some((device) => device && isResyncing(device))) return 'syncing';
-    if (badCopies.length > 0 || givenUp !== undefined) return 'behind';
-    if (isRunning) return 'unknown';
-    const isAtHand = answers.get(primary)?.kind === 'answered' || answers.get(secondary)?.kind === 'dead';
-    return copies[1]?.kind === 'unknown' && !isAtHand ? 'unknown' : 'none';
-  };
-  const isDead = answers.get(primary)?.kind === 'dead';
+
+  const copies = nodes.map((node) => ({ node, ...judgeCopy(facts, node) }));
+  const badCopies = copies.filter((copy): copy is BadCopy => copy.kind !== 'good' && copy.kind !== 'unknown');
+  const givenUp = findGivenUpWrites(facts);
+  const isBehind = badCopies.length > 0 || givenUp !== undefined;
+
+  const apart = findBreak(ends);
+  const isPrimaryDead = answers.get(primary)?.kind === 'dead';
+  const isSecondaryConnected = isPrimaryDead && devices.some((device) => device && isConnected(device));
+  const resyncPercent = findResyncPercent(facts);
+
   return {
-    mirror: decideState(),
+    mirror: decideMirrorState(facts, devices, { isBehind, isRunning }),
     ...(badCopies.length > 0 && { badCopies }),
     ...(devices.some(isAsynchronous) && { isAsynchronous: true }),
-    ...(givenUp && { givenUp: { node: givenUp.node, sinceMs: givenUp.sinceMs } }),
-    ...(ends.every((end) => end !== undefined) && ends.length > 0 && findBreak(ends)),
-    ...(isDead && devices.some((device) => device && isConnected(device)) && { isSecondaryConnected: true }),
-    ...(ofPrimary.some((device) => device?.percent !== undefined) && {
-      resyncPercent: Math.floor(
-        ofPrimary.reduce((sum, device) => sum + (device?.percent ?? 100), 0) / volumes.length,
-      ),
-    }),
+    ...(givenUp && { givenUp }),
+    ...(apart && { apart }),
+    ...(isSecondaryConnected && { isSecondaryConnected }),
+    ...(resyncPercent !== undefined && { resyncPercent }),
   };
 }
 
-/** Two devices that wait for each other need no help: DRBD connects them as soon as the network allows it. */
-function findBreak(ends: readonly DrbdEnd[]): Pick<ObservedMirror, 'apart'> {
-  if (ends.some(({ device }) => device === undefined)) return { apart: 'no-device' };
-  return ends.some(({ device }) => device?.connection === 'StandAlone') ? { apart: 'stand-alone' } : {};
+function decideMirrorState(
+  facts: MirrorFacts,
+  devices: readonly (Device | undefined)[],
+  { isBehind, isRunning }: { readonly isBehind: boolean; readonly isRunning: boolean },
+): MirrorState {
+  if (devices.length > 0 && devices.every((device) => device && isInSync(device))) return 'in-sync';
+  if (devices.some((device) => device && isResyncing(device))) return 'syncing';
+  if (isBehind) return 'behind';
+  if (isRunning) return 'unknown';
+
+  // For a guest that does not run, an unknown secondary copy matters only if a failover might use it.
+  const { primary, secondary, answers } = facts;
+  const mayNeedSecondary =
+    answers.get(primary)?.kind !== 'answered' && answers.get(secondary)?.kind !== 'dead';
+  return mayNeedSecondary && judgeCopy(facts, secondary).kind === 'unknown' ? 'unknown' : 'none';
 }
 
+function findGivenUpWrites({ primary, secondary, volumes, records }: MirrorFacts): ObservedMirror['givenUp'] {
+  const record = records?.ahead.find(
+    ({ volume, node, isGivenUp }) =>
+      isGivenUp && volumes.includes(volume) && [primary, secondary].includes(node),
+  );
+  return record && { node: record.node, sinceMs: record.sinceMs };
+}
+
+/**
+ * Returns the mean progress of the disks' resyncs as the primary node reports it, or undefined if none runs.
+ */
+function findResyncPercent(facts: MirrorFacts): number | undefined {
+  const percents = facts.volumes.map((volume) => findEnd(facts, volume, facts.primary)?.device?.percent);
+  if (percents.every((percent) => percent === undefined)) return undefined;
+
+  const total = percents.reduce((sum: number, percent) => sum + (percent ?? 100), 0);
+  return Math.floor(total / percents.length);
+}
+
+/**
+ * Returns why DRBD will not reconnect a mirror by itself, provided that both nodes have answered.
+ * Two devices that wait for each other need no help: they connect as soon as the network allows it.
+ */
+function findBreak(ends: readonly (DrbdEnd | undefined)[]): ObservedMirror['apart'] {
+  if (!ends.every((end) => end !== undefined)) return undefined;
+  if (ends.some(({ device }) => device === undefined)) return 'no-device';
+
+  return ends.some(({ device }) => device?.connection === 'StandAlone') ? 'stand-alone' : undefined;
+}
+
+/** Returns what is wrong with the copy on `node`, or undefined if that copy is not known to be bad. */
 export function findBadCopy(
   { badCopies }: Pick<ObservedMirror, 'badCopies'>,
   node: string | undefined,
@@ -180,14 +285,15 @@ export function findBadCopy(
   return badCopies?.find((copy) => copy.node === node);
 }
 
-/** Whether a guest can run on this copy if a person gives up the writes that it lacks. */
+/** Whether a guest can run on this copy once an administrator gives up the writes that it lacks. */
 export function isOnlyOld({ kind }: BadCopy): boolean {
   return kind === 'outdated' || kind === 'doubtful';
 }
 
-/** Returns a clause for the administrator, without the name of the instance. */
+/** Describes a bad copy as a clause for the administrator, such as "its copy on node2 is incomplete". */
 export function describeBadCopy({ node, kind, sinceMs }: BadCopy): string {
   const since = sinceMs === undefined ? `before the last boot of ${node}` : formatTime(sinceMs);
+
   switch (kind) {
     case 'failed':
       return `the disk below its copy on ${node} has failed`;
@@ -200,7 +306,7 @@ export function describeBadCopy({ node, kind, sinceMs }: BadCopy): string {
   }
 }
 
-/** Returns a clause for the administrator. It precedes each advice that would overwrite that copy. */
+/** Describes writes that were given up. This clause precedes any advice that would overwrite their copy. */
 export function describeGivenUp({ node, sinceMs }: NonNullable<ObservedMirror['givenUp']>): string {
   return `its writes since ${formatTime(sinceMs)} were given up, and only its old copy on ${node} has them`;
 }

@@ -13,7 +13,9 @@ export interface CopyFacts {
   readonly offline: ReadonlySet<string>;
 }
 
-/** Checks that the copy on `node` may be stopped: another copy must remain, and Ganeti must be able to use it. */
+/**
+ * Checks that the copy on `node` may be stopped: another copy must remain, and Ganeti must be able to use it.
+ */
 export function checkStopCopy({ instance, primary, state, offline }: CopyFacts, node: string): Attempt {
   if (state.kind !== 'twice') return failure(`${instance} does not run twice: ${describeState(state)}`);
   if (!state.nodes.includes(node)) return failure(`${instance} has no copy on ${node}: ${state.because}`);

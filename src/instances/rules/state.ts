@@ -1,4 +1,4 @@
-// The one function that turns the answers of the nodes into the state of an instance.
+// Derives the state of an instance from the nodes' answers and from its jobs.
 
 import type { ConfiguredInstance } from '../../ganeti/instances.ts';
 import type { QemuState } from '../../ganeti/qmp.ts';
@@ -7,27 +7,29 @@ import type { Activity, CleanupPlan, Guest, InstanceState, NodeAnswer } from '..
 /** Everything that is known about one instance. */
 export interface Sighting {
   readonly instance: Pick<ConfiguredInstance, 'name' | 'template' | 'adminState' | 'primary' | 'secondaries'>;
-  /** Its processes, on all nodes that answered. */
+  /** The instance's processes on all nodes that answered. */
   readonly guests: readonly Guest[];
-  /** Key: name of the node. */
+  /** The answer of each node, by node name. */
   readonly answers: ReadonlyMap<string, NodeAnswer>;
   /** The nodes with `no-reply` in `answers`. */
   readonly unanswered: readonly string[];
-  /** Nodes that are offline in Ganeti. No job reaches them. */
+  /** The nodes that are offline in Ganeti, which no job reaches. */
   readonly offline: ReadonlySet<string>;
-  /** Nodes without an answer that are still online in Ganeti. Its cleanup of a migration fails because of them. */
+  /** The nodes that are online in Ganeti but do not answer, which makes its migration cleanup fail. */
   readonly missing: readonly string[];
-  /** An unfinished job that works on it, and changes more than tags. */
+  /** The id of an unfinished job that works on the instance and changes more than tags. */
   readonly job: number | undefined;
-  /** It should run, and a job has stopped it or deactivated its disks. `stop`: see `findForgottenStop`. */
+  /**
+   * A mark that a job has stopped the guest or its disks, although it should run. See `findForgottenStop`.
+   */
   readonly endedByJob?: { readonly stop: number | undefined };
-  /** The migrations that have failed since its last move. Without a target, any node may have been one. */
+  /** The first migration that has failed since the last move. An undefined target may be any node. */
   readonly failedMigration: { readonly job: number; readonly target: string | undefined } | undefined;
-  /** See `findUnfinishedWork`. */
+  /** The ganeti-ha job that may have left the guest paused. See `findUnfinishedWork`. */
   readonly unfinished?: UnfinishedWork | undefined;
 }
 
-/** A job of ganeti-ha after which the guest should run, but has not been seen running. */
+/** A ganeti-ha job after which the guest should run, but has not been seen running. */
 export interface UnfinishedWork {
   readonly kind: 'migration' | 'failed-start';
   readonly job: number;
@@ -35,65 +37,91 @@ export interface UnfinishedWork {
 
 const TRANSFER_STATUSES = ['setup', 'active', 'pre-switchover', 'device', 'cancelling', 'wait-unplug'];
 
-/** Reads QEMU's `RunState` and `MigrationStatus` (qapi/run-state.json, qapi/migration.json). */
+/** Maps QEMU's run state and migration status to an activity (qapi/run-state.json, qapi/migration.json). */
 export function toActivity({ status, migration = '' }: QemuState): Activity {
   if (migration.startsWith('postcopy')) return 'postcopy';
   if (status === 'inmigrate') return 'receiving';
   if (status === 'finish-migrate' || TRANSFER_STATUSES.includes(migration)) return 'sending';
-  // A paused guest also has this status after a migration that failed. Then it has run on no other node.
+
+  // A paused guest is in `postmigrate` after a failed migration too, but has then run on no other node.
   if (status === 'postmigrate' && migration === 'completed') return 'sent';
+
   return status === 'running' ? 'running' : 'paused';
 }
 
-/** Such a process does not run the guest. No other kind is ever killed without a person. */
+/** Whether a process is the end of a migration that does not hold the guest, so it may be killed unasked. */
 export function isLeftover({ activity }: Guest): boolean {
   return activity === 'receiving' || activity === 'sent';
 }
 
 /**
- * Decides the state of an instance. Ganeti's configuration only says where it should run. A migration goes on without
- * its job, and then the guest runs where Ganeti does not expect it.
+ * Returns the processes that hold the guest or may hold it, which are all but the leftovers of a migration.
  */
-export function decideInstanceState(sighting: Sighting): InstanceState {
-  const { instance, guests, job } = sighting;
-  const owners = guests.filter((guest) => !isLeftover(guest));
-  if (isRunningTwice(owners, sighting)) {
+function listOwners({ guests }: Sighting): readonly Guest[] {
+  return guests.filter((guest) => !isLeftover(guest));
+}
+
+function isExecuting({ activity }: Guest): boolean {
+  return activity === 'running' || activity === 'listed';
+}
+
+/**
+ * Decides the state of an instance. Ganeti's configuration only says where it should run: a migration
+ * continues if its job dies, and the guest then runs where Ganeti does not expect it.
+ */
+export function decideInstanceState(facts: Sighting): InstanceState {
+  const { instance, guests, job } = facts;
+
+  const owners = listOwners(facts);
+  if (isRunningTwice(owners, facts)) {
     const nodes = owners.map(({ node }) => node);
     return { kind: 'twice', nodes, because: `it runs on ${nodes.join(' and on ')} at the same time` };
   }
-  const [only] = guests;
-  const isAtHome = guests.length === 1 && only?.node === instance.primary;
-  if (isAtHome && (only.activity === 'running' || only.activity === 'listed')) {
-    return findOpenMirror(only, sighting) ?? { kind: 'running', hasRuntime: only.hasRuntime !== false };
+
+  const [guest] = guests;
+  const isOnlyOnPrimary = guests.length === 1 && guest?.node === instance.primary;
+  if (isOnlyOnPrimary && isExecuting(guest)) {
+    return findOpenMirror(guest, facts) ?? { kind: 'running', hasRuntime: guest.hasRuntime !== false };
   }
-  // A later job, such as a backup or a new mirror, could keep a frozen guest waiting for hours.
-  if (job !== undefined && !(isAtHome && isFrozen(only, sighting))) {
-    return { kind: 'busy', because: `job ${job} works on it`, job, isAbsent: isMissed(sighting) };
+
+  // A frozen guest does not count as busy: a backup or a new mirror could keep it waiting for hours.
+  const isFrozenOnPrimary = isOnlyOnPrimary && isFrozen(guest, facts);
+  if (job !== undefined && !isFrozenOnPrimary) {
+    return { kind: 'busy', because: `job ${job} works on it`, job, isAbsent: isUnexpectedlyDown(facts) };
   }
-  const stop = sighting.endedByJob?.stop;
-  if (stop !== undefined) return { kind: 'user-down', job: stop };
-  if (isAtHome && only.activity === 'paused') return decidePaused(only, sighting);
-  return findMissingAnswer(sighting, owners) ?? decideByAnswers(sighting, owners);
+
+  const stopJob = facts.endedByJob?.stop;
+  if (stopJob !== undefined) return { kind: 'user-down', job: stopJob };
+  if (isOnlyOnPrimary && guest.activity === 'paused') return decidePaused(guest, facts);
+
+  const unknown = findMissingAnswer(facts, owners);
+  if (unknown !== undefined) return unknown;
+
+  return guests.length === 0 ? decideWithoutGuest(facts) : decideInterruptedMigration(facts, owners);
 }
 
-/** QEMU's status does not say who has stopped the guest. Only what ganeti-ha has caused itself is undone. */
-function decidePaused(guest: Guest, sighting: Sighting): InstanceState {
+/**
+ * Decides the state of a guest that is paused on its primary node. QEMU does not say who has paused it, so
+ * only a pause that one of our own jobs explains is undone.
+ */
+function decidePaused(guest: Guest, facts: Sighting): InstanceState {
   const { node, detail } = guest;
-  const { kind, job } = sighting.unfinished ?? {};
+  const job = facts.unfinished?.job;
+
   // Scenario: `a-guest-that-our-migration-has-frozen-is-woken`.
-  if (isFrozen(guest, sighting)) {
-    return {
-      kind: 'paused',
-      because: `the migration of job ${job} has left it paused on ${node}`,
-      frozenOn: node,
-    };
+  if (isFrozen(guest, facts)) {
+    const because = `the migration of job ${job} has left it paused on ${node}`;
+    return { kind: 'paused', because, frozenOn: node };
   }
-  // Ganeti starts each QEMU paused, and then sets up its network, passwords and memory. Those steps may be missing, so
-  // this process is not woken. Scenario: `a-process-that-our-failed-start-has-left-is-ended`.
-  if (detail === 'prelaunch' && kind === 'failed-start') {
+
+  // Ganeti starts QEMU paused, and then sets up its network, passwords and memory. A failed start may have
+  // skipped those steps, so its process is killed instead of resumed.
+  // Scenario: `a-process-that-our-failed-start-has-left-is-ended`.
+  if (detail === 'prelaunch' && facts.unfinished?.kind === 'failed-start') {
     const because = `the failed start of job ${job} has left a process on ${node} that has never run the guest`;
     return { kind: 'interrupted', because, remedy: { adopt: undefined, kill: [node] } };
   }
+
   return { kind: 'paused', because: `${describePause(guest)} (status ${detail})` };
 }
 
@@ -111,181 +139,217 @@ function describePause({ node, detail }: Guest): string {
 }
 
 /**
- * The target of a migration gets the command line of the source. So it stays paused if the guest was once started with
- * `--paused` (Ganeti issue 1234). With `migration_mode=non-live` Ganeti pauses the source, and never wakes the target.
+ * Whether one of our migrations has left the guest paused.
+ *
+ * The target inherits the source's command line, so it stays paused if the guest was once started with
+ * `--paused` (Ganeti issue 1234). With `migration_mode=non-live`, Ganeti never resumes the target either.
  */
 function isFrozen({ detail }: Guest, { unfinished }: Sighting): boolean {
   return detail === 'paused' && unfinished?.kind === 'migration';
 }
 
-/** Whether it should run, and no process runs the guest. A guest that migrates goes on running. */
-function isMissed({ instance: { name, adminState, primary }, guests, answers }: Sighting): boolean {
-  const answer = answers.get(primary);
-  const isUserDown = answer?.kind === 'answered' && answer.userDown?.has(name) === true;
-  const runs = guests.some(({ activity }) => ['running', 'listed', 'sending', 'postcopy'].includes(activity));
-  return adminState === 'up' && !isUserDown && !runs;
+/** Whether the guest should run, but no process runs it. A guest that is being migrated counts as running. */
+function isUnexpectedlyDown({ instance, guests, answers }: Sighting): boolean {
+  const answer = answers.get(instance.primary);
+  const isUserDown = answer?.kind === 'answered' && answer.userDown?.has(instance.name) === true;
+  const isRunning = guests.some((guest) => isExecuting(guest) || isTransferring(guest));
+  return instance.adminState === 'up' && !isUserDown && !isRunning;
+}
+
+function isTransferring({ activity }: Guest): boolean {
+  return activity === 'sending' || activity === 'postcopy';
 }
 
 /**
- * A migration makes both ends of a mirror primary, and ends that as its last step. If its job dies, they stay so. At
- * the next short loss of the link DRBD finds a split brain, and the mirror never connects again.
+ * Returns `interrupted` if a migration's job has died and left both ends of the mirror primary. At the next
+ * short loss of the link DRBD would detect a split brain, and the mirror would never connect again.
  * Scenario: `a-mirror-with-two-primary-ends-is-cleaned-up`.
  */
 function findOpenMirror(
   { hasTwoPrimaries }: Guest,
   { instance, job, offline, missing }: Sighting,
 ): InstanceState | undefined {
-  // Ganeti's cleanup needs both nodes. The repair of an offline node must not wait for it.
-  const isOffline = [instance.primary, ...instance.secondaries].some((node) => offline.has(node));
-  if (hasTwoPrimaries !== true || job !== undefined || isOffline) return undefined;
+  // Ganeti's cleanup needs both nodes, and the repair of an offline node must not wait for that cleanup.
+  const hasOfflineNode = [instance.primary, ...instance.secondaries].some((node) => offline.has(node));
+  if (hasTwoPrimaries !== true || job !== undefined || hasOfflineNode) return undefined;
+
   const because = 'a migration has lost its job: both ends of its mirror are primary';
   return planCleanup(because, { adopt: undefined, kill: [] }, missing);
 }
 
-/** Ganeti's cleanup asks all online nodes, and fails if one does not answer. */
-function planCleanup(because: string, remedy: CleanupPlan, [node]: Sighting['missing']): InstanceState {
-  const wait = node === undefined ? '' : `; first ${node} must answer, or be offline`;
-  return { kind: 'interrupted', because: because + wait, remedy: node === undefined ? remedy : undefined };
+/**
+ * Returns `interrupted` with `plan`, or without it while a silent online node would fail Ganeti's cleanup.
+ */
+function planCleanup(because: string, plan: CleanupPlan, silentNodes: readonly string[]): InstanceState {
+  const [node] = silentNodes;
+  if (node === undefined) return { kind: 'interrupted', because, remedy: plan };
+
+  return {
+    kind: 'interrupted',
+    because: `${because}; first ${node} must answer, or be offline`,
+    remedy: undefined,
+  };
 }
 
 /**
- * The nodes answer at different moments, and some hypervisors list both ends of a migration. So two processes prove
- * nothing while a transfer or a job goes on. The exception is a node that no job reaches.
+ * Whether the guest runs on two nodes at once. Two processes prove nothing during a transfer or a job,
+ * because the nodes answer at different moments and some hypervisors list both ends of a migration.
  */
 function isRunningTwice(owners: readonly Guest[], { job, offline }: Sighting): boolean {
   if (owners.length < 2) return false;
+
+  // No job reaches an offline node, so none explains a process there.
   if (owners.some(({ node }) => offline.has(node))) return true;
-  const writers = owners.filter(({ activity }) => activity === 'running' || activity === 'listed');
-  return job === undefined && writers.length > 1;
+
+  return job === undefined && owners.filter(isExecuting).length > 1;
 }
 
 /** Returns `unknown` if the guest may run on a node, or in a QEMU, that did not answer. */
-function findMissingAnswer(sighting: Sighting, owners: readonly Guest[]): InstanceState | undefined {
-  const { answers, guests, failedMigration } = sighting;
-  const unasked = guests.find(({ activity }) => activity === 'unknown');
-  if (unasked !== undefined) {
-    return { kind: 'unknown', because: `its state on ${unasked.node} is not known: ${unasked.detail}` };
+function findMissingAnswer(facts: Sighting, owners: readonly Guest[]): InstanceState | undefined {
+  const silentQemu = facts.guests.find(({ activity }) => activity === 'unknown');
+  if (silentQemu !== undefined) {
+    return { kind: 'unknown', because: `its state on ${silentQemu.node} is not known: ${silentQemu.detail}` };
   }
-  for (const node of listPossibleNodes(sighting, owners)) {
-    const answer = answers.get(node);
-    if (answer?.kind !== 'no-reply') continue;
-    if (answer.servesOtherMaster === true) {
-      return {
-        kind: 'unknown',
-        because: `it may run on ${node}, which rejects this master`,
-        rejectedBy: node,
-      };
-    }
-    if (answer.isOff === true && guests.length === 0 && failedMigration === undefined) {
-      return { kind: 'unknown', because: `its node ${node} is powered off`, isNodeOff: true };
-    }
-    const migration =
-      failedMigration === undefined ? '' : ` after the migration of job ${failedMigration.job}`;
-    const because = `it may run on ${node}${migration}, and that node does not answer: ${answer.message}`;
-    return { kind: 'unknown', because };
+
+  for (const node of listPossibleNodes(facts, owners)) {
+    const answer = facts.answers.get(node);
+    if (answer?.kind === 'no-reply') return explainSilentNode(facts, node, answer);
   }
   return undefined;
 }
 
-/** The primary node counts also for an instance that is marked as down: `shutdown --ignore-offline` stops nothing. */
-export function listUnseenNodes(sighting: Sighting): readonly string[] {
-  const { instance, guests, unanswered } = sighting;
-  const possible = listPossibleNodes(
-    sighting,
-    guests.filter((guest) => !isLeftover(guest)),
-  );
-  return unanswered.filter((node) => node === instance.primary || possible.includes(node));
+function explainSilentNode(
+  { guests, failedMigration }: Sighting,
+  node: string,
+  answer: Extract<NodeAnswer, { kind: 'no-reply' }>,
+): InstanceState {
+  if (answer.servesOtherMaster === true) {
+    return { kind: 'unknown', because: `it may run on ${node}, which rejects this master`, rejectedBy: node };
+  }
+
+  if (answer.isOff === true && guests.length === 0 && failedMigration === undefined) {
+    return { kind: 'unknown', because: `its node ${node} is powered off`, isNodeOff: true };
+  }
+
+  const migration = failedMigration === undefined ? '' : ` after the migration of job ${failedMigration.job}`;
+  const because = `it may run on ${node}${migration}, and that node does not answer: ${answer.message}`;
+  return { kind: 'unknown', because };
 }
 
 /**
- * Whether the death of its primary node would leave the guest unknown, because another node that may run it is silent.
+ * Returns the silent nodes on which the instance may have a process. The primary node counts even if the
+ * instance is marked as down, because `shutdown --ignore-offline` stops nothing.
+ */
+export function listUnseenNodes(facts: Sighting): readonly string[] {
+  const possible = listPossibleNodes(facts, listOwners(facts));
+  return facts.unanswered.filter((node) => node === facts.instance.primary || possible.includes(node));
+}
+
+/**
+ * Whether the guest's state would be unknown if its primary node died, because another possible host is
+ * silent.
  * Scenario: `a-silent-target-of-a-migration-ends-the-protection`.
  * Scenario: `a-node-that-may-serve-another-master-ends-the-protection`.
  */
-export function mayRunOnSilentNode(sighting: Sighting): boolean {
-  return listUnseenNodes({ ...sighting, guests: [] }).some((node) => node !== sighting.instance.primary);
+export function mayRunOnSilentNode(facts: Sighting): boolean {
+  return listUnseenNodes({ ...facts, guests: [] }).some((node) => node !== facts.instance.primary);
 }
 
-/** Returns the nodes whose answers are needed. The other side of a fork may run any guest that was not found. */
-function listPossibleNodes(sighting: Sighting, owners: readonly Guest[]): readonly string[] {
-  const { instance, answers, unanswered } = sighting;
-  if (owners.length > 0) {
-    return [instance.primary];
-  }
+/** Returns the nodes that must answer before the state of the instance is known. */
+function listPossibleNodes(facts: Sighting, owners: readonly Guest[]): readonly string[] {
+  const { instance, answers, unanswered } = facts;
+  if (owners.length > 0) return [instance.primary];
 
+  // The other side of a fork may run any guest that was not found.
   const forked = unanswered.filter((node) => {
     const answer = answers.get(node);
     return answer?.kind === 'no-reply' && answer.servesOtherMaster === true;
   });
-  return [...listKnownPlaces(sighting), ...forked];
+  return [...listKnownPlaces(facts), ...forked];
 }
 
-/**
- * Returns the nodes to which this master may have sent the guest. Only a migration takes a guest to another node behind
- * Ganeti's back. Without a trace of one, a node that is switched off must not hold up all failovers.
- */
+/** Returns the nodes to which this master may have sent the guest. */
 function listKnownPlaces({ instance, guests, unanswered, failedMigration }: Sighting): readonly string[] {
   const { primary, secondaries, adminState, template } = instance;
-  const hasTrace = guests.length > 0 || failedMigration !== undefined;
-  if (!hasTrace) return adminState === 'up' ? [primary] : [];
+
+  // Only a migration moves a guest without Ganeti's knowledge. Without a trace of one, an unrelated node that
+  // is switched off must not hold up the failover.
+  const mayHaveMigrated = guests.length > 0 || failedMigration !== undefined;
+  if (!mayHaveMigrated) return adminState === 'up' ? [primary] : [];
+
   if (template === 'drbd') return [primary, ...secondaries];
   return failedMigration?.target === undefined ? unanswered : [primary, failedMigration.target];
 }
 
-function decideByAnswers(sighting: Sighting, owners: readonly Guest[]): InstanceState {
-  const { guests } = sighting;
-  if (guests.length === 0) return decideWithoutGuest(sighting);
-  const found = guests.map(({ node, detail }) => `${detail} on ${node}`).join(', ');
-  const interrupted = { kind: 'interrupted', because: `a migration has lost its job: ${found}` } as const;
-  // The target first. If it were still to start, the guest would run with nobody expecting it.
-  const kill = ['receiving', 'sent'].flatMap((activity) =>
-    guests.flatMap((guest) => (guest.activity === activity ? [guest.node] : [])),
-  );
-  if (guests.some(({ activity }) => activity === 'sending' || activity === 'postcopy')) {
-    const isEndless = guests.some((guest) => guest.activity === 'sending' && isOverdue(guest));
-    return { ...interrupted, remedy: isEndless && kill.length > 0 ? { adopt: undefined, kill } : undefined };
+/** Decides how to clean up the processes of a migration that has lost its job. */
+function decideInterruptedMigration(facts: Sighting, owners: readonly Guest[]): InstanceState {
+  const { guests } = facts;
+  const processes = guests.map(({ node, detail }) => `${detail} on ${node}`).join(', ');
+  const because = `a migration has lost its job: ${processes}`;
+
+  // Kill the target first. If it started later, the guest would run where nobody expects it.
+  const targets = guests.filter(({ activity }) => activity === 'receiving');
+  const sources = guests.filter(({ activity }) => activity === 'sent');
+  const kill = [...targets, ...sources].map(({ node }) => node);
+  const killOnly = { adopt: undefined, kill };
+
+  if (guests.some(isTransferring)) {
+    const mustAbort = guests.some(isTransferOverdue) && kill.length > 0;
+    return { kind: 'interrupted', because, remedy: mustAbort ? killOnly : undefined };
   }
-  const [owner, ...others] = owners;
-  if (owner === undefined) return { ...interrupted, remedy: { adopt: undefined, kill } };
-  const isAtHome = owner.node === sighting.instance.primary;
+
+  const [owner] = owners;
+  if (owner === undefined) return { kind: 'interrupted', because, remedy: killOnly };
+
   // Scenario: `a-frozen-guest-whose-migration-lost-its-master-is-adopted-and-woken`.
-  const hasGuest = owner.activity === 'running' || isFrozen(owner, sighting);
-  if (others.length > 0 || !hasGuest || !(isAtHome || canAdopt(owner.node, sighting))) {
-    return { kind: 'unknown', because: `its processes are in an unexpected state: ${found}` };
+  const hasGuest = owner.activity === 'running' || isFrozen(owner, facts);
+  const isOnPrimary = owner.node === facts.instance.primary;
+  const canStay = isOnPrimary || canAdopt(owner.node, facts);
+  if (owners.length > 1 || !hasGuest || !canStay) {
+    return { kind: 'unknown', because: `its processes are in an unexpected state: ${processes}` };
   }
-  if (isAtHome) return { ...interrupted, remedy: { adopt: undefined, kill } };
-  // Until Ganeti knows the new primary node, only the process on the source keeps ganeti-watcher from a second start.
-  return planCleanup(interrupted.because, { adopt: owner.node, kill }, sighting.missing);
+  if (isOnPrimary) return { kind: 'interrupted', because, remedy: killOnly };
+
+  // Kill the source only if Ganeti's cleanup can follow: until Ganeti knows the new primary node, that
+  // process is all that keeps ganeti-watcher from starting a second copy.
+  return planCleanup(because, { adopt: owner.node, kill }, facts.missing);
 }
 
-/** The guest runs during a transfer, so waiting costs nothing. But a guest that writes fast may never arrive. */
+/**
+ * The time after which a transfer without a job is aborted. Waiting costs nothing, because the guest keeps
+ * running, but a guest that changes its memory quickly may never arrive.
+ */
 const MAX_TRANSFER_MS = 600_000;
 
-function isOverdue({ transferMs = 0 }: Guest): boolean {
-  return transferMs > MAX_TRANSFER_MS;
+function isTransferOverdue({ activity, transferMs = 0 }: Guest): boolean {
+  return activity === 'sending' && transferMs > MAX_TRANSFER_MS;
 }
 
-/** Whether Ganeti can make this node the primary node. */
-function canAdopt(node: string, { instance: { template, secondaries }, offline }: Sighting): boolean {
-  if (offline.has(node) || template === 'plain' || template === 'file') return false;
-  return template !== 'drbd' || secondaries.includes(node);
+/** Whether Ganeti can make `node` the instance's primary node. */
+function canAdopt(node: string, { instance, offline }: Sighting): boolean {
+  const hasLocalDisks = instance.template === 'plain' || instance.template === 'file';
+  if (offline.has(node) || hasLocalDisks) return false;
+
+  return instance.template !== 'drbd' || instance.secondaries.includes(node);
 }
 
+/** Decides the state of an instance without a process, once each possible host has answered or is dead. */
 function decideWithoutGuest({ instance, answers, missing, endedByJob }: Sighting): InstanceState {
   const { name, primary, secondaries, adminState } = instance;
   if (adminState !== 'up') return { kind: 'stopped' };
+
   const answer = answers.get(primary);
   if (answer === undefined) return { kind: 'unknown', because: `its primary node ${primary} was not asked` };
   if (answer.kind !== 'answered') return { kind: 'down' };
+
   if (answer.userDown === undefined) {
-    return {
-      kind: 'unknown',
-      because: `it does not run, and ${primary} cannot tell whether its user shut it down`,
-    };
+    const because = `it does not run, and ${primary} cannot tell whether its user shut it down`;
+    return { kind: 'unknown', because };
   }
   if (answer.userDown.has(name)) return { kind: 'user-down' };
-  const isOrderly = answer.poweredOff?.includes(name) === true && endedByJob === undefined;
+
   // Scenario: `a-guest-whose-reboot-ends-its-qemu-is-started-at-once`.
+  const isOrderly = answer.poweredOff?.includes(name) === true && endedByJob === undefined;
   const orderlyEnd = answer.exitsAtReboot?.includes(name) ? 'reboot' : 'power-off';
   const waitsFor = secondaries.find((node) => missing.includes(node));
   return { kind: 'down', ...(isOrderly && { orderlyEnd }), ...(waitsFor !== undefined && { waitsFor }) };

@@ -1,12 +1,13 @@
-// Observe mode: ganeti-ha acts on nothing but the failure of a node that a person has confirmed to be off.
+// Observe mode, in which ganeti-ha handles only the failure of a node that an administrator confirms to be
+// off.
 
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 
-/** A cluster tag, so that each node knows the mode: without a master, without quorum, and without Pacemaker. */
+/** The cluster tag for observe mode. Each node can read it without a master, quorum or Pacemaker. */
 export const OBSERVE_ONLY = 'ocf:observe-only';
 
-/** Why something was not done, as a clause. */
+/** The clause that gives observe mode as the reason why something was not done. */
 export const ONLY_OBSERVES = 'ganeti-ha only observes';
 
 export function isObserveOnly(clusterTags: readonly string[]): boolean {
@@ -18,23 +19,25 @@ interface ModeFacts {
   readonly cluster: { readonly answer: ClusterAnswer };
 }
 
-/** Without an answer of Pacemaker the tag decides alone. */
-export function findMode({ ssconf, cluster: { answer } }: ModeFacts): keyof typeof MODE_TEXTS {
+/** Returns the cluster's mode. If Pacemaker does not answer, the cluster tag alone decides. */
+export function findMode({ ssconf, cluster }: ModeFacts): keyof typeof MODE_TEXTS {
   if (isObserveOnly(ssconf.clusterTags)) return 'observe';
+
+  const { answer } = cluster;
   return answer.kind === 'ok' && !answer.state.stonithEnabled ? 'no-fencing' : 'armed';
 }
 
-/** Status and the page show the mode with these words. */
+/** The wording for each mode in `gnt-ha status` and on the status page. */
 export const MODE_TEXTS = {
   armed: 'armed',
   'no-fencing': 'not armed: fencing is off',
   observe: 'observe: a failed node waits for gnt-ha recover',
 } as const;
 
-/** `node`: Ganeti's name. */
+/** Returns the advice to run `gnt-ha recover` for a failed node, given by its name in Ganeti. */
 export function adviseRecovery(node: string): Remedy {
   return advise(`If ${node} is off and stays off, run`, `gnt-ha recover ${node}`, 'another node');
 }
 
-/** The refusal of a command that would have to move the master role. */
+/** The message with which observe mode refuses a command that would have to move the master role. */
 export const ROLE_STAYS = `${ONLY_OBSERVES}, so it moves no master role. Run on the next master: gnt-cluster master-failover`;

@@ -3,7 +3,9 @@
 import { unlessThrown } from '../../env/attempt.ts';
 import { formatMinute, isoSeconds } from '../../env/format.ts';
 
-/** An administrator's request to start no new action. Several pauses can be active, and each ends separately. */
+/**
+ * An administrator's request to start no new action. Several pauses can be active, and each ends separately.
+ */
 export interface Pause {
   /** The name by which `gnt-ha resume` selects the pause. */
   readonly id: string;

@@ -1,4 +1,4 @@
-// Turns what is observed about the cluster into the conditions that the table of permissions names.
+// Turns the observed state of the cluster into the conditions that the permissions table names.
 
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
@@ -7,17 +7,23 @@ import { isObserveOnly, ONLY_OBSERVES } from './observe-only.ts';
 import { activePauses, type Overrides, pauseText } from './overrides.ts';
 import type { Purpose, Refusal, Situation } from './table.ts';
 
-/** What the caller has observed. Without `cluster` or `overrides`, each action that depends on them is refused. */
+/**
+ * The input of `assessSituation`. Without `cluster` or `overrides`, actions that depend on them are refused.
+ */
 export interface SituationFacts {
   readonly clusterTags: readonly string[];
-  /** Milliseconds since the epoch. */
+  /** The current time in milliseconds since the epoch. */
   readonly nowMs: number;
-  /** When the observation began, by the monotonic clock. */
+  /** When the reading of the cluster's state began, by the monotonic clock. */
   readonly observedMs: number;
-  /** `no-pacemaker`: this host has none, so Ganeti alone decides. `gnt-ha repair` works there, too. */
+  /**
+   * Pacemaker's answer, or `no-pacemaker` on a host without it, where `gnt-ha repair` relies on Ganeti alone.
+   */
   readonly cluster?: PacemakerFacts | 'no-pacemaker' | undefined;
   readonly overrides?: Overrides | undefined;
-  /** Corosync has `two_node`. Then a node lacks the quorum only while it waits for the other one after its start. */
+  /**
+   * Whether Corosync has `two_node`, where a node lacks quorum only while it waits for its peer at startup.
+   */
   readonly isTwoNode?: boolean;
 }
 
@@ -33,7 +39,7 @@ type PacemakerCondition = 'no-quorum' | 'minority' | 'fencing-off' | 'maintenanc
 
 type PauseCondition = 'pause' | 'timed-pause';
 
-/** A situation that was assessed from the cluster tags and from these other facts. */
+/** A situation that was assessed from the cluster tags and from the fields of `SituationFacts` in `Fact`. */
 export type SituationFrom<Fact extends PropertyKey> = Situation<
   | TagCondition
   | (Fact extends 'cluster' ? PacemakerCondition : Fact extends 'overrides' ? PauseCondition : never)
@@ -41,7 +47,7 @@ export type SituationFrom<Fact extends PropertyKey> = Situation<
 
 const NOT_ASKED = 'it was not asked';
 
-/** Makes a situation from what the caller has observed. Its type has only the conditions that these facts can show. */
+/** Builds a situation from the given facts. Its type has only the conditions that those facts can show. */
 export function assessSituation<Facts extends SituationFacts>(
   purpose: Purpose,
   facts: Facts,
@@ -74,8 +80,8 @@ export function withTags<Examined extends Condition>(
 }
 
 /**
- * What is known about each of these conditions: a clause if it holds, false if it does not, and undefined if it was
- * not examined. `unknown` is the clause for a condition that counts as holding because its source does not answer.
+ * The result of examining each condition: a clause if it holds, false if it does not, and undefined if it was
+ * not examined. `unknown` has the clause for a condition that is assumed because its source does not answer.
  */
 export type Findings<Examined extends Condition> = Readonly<
   Record<Examined, string | false | undefined | { readonly unknown: string }>
@@ -144,7 +150,7 @@ export function examineQueue(isDrained: boolean | undefined): Findings<'queue-dr
   return { 'queue-drained': isDrained && 'the job queue is drained (gnt-cluster queue undrain ends that)' };
 }
 
-/** What a person can do about a refusal, as a sentence without its full stop. */
+/** Returns what an administrator can do about a refusal. */
 export function adviseOn({ kind }: Refusal): Remedy {
   if (kind === 'newer-master') return advise('See', 'gnt-ha why GNH109');
   return kind === 'pause' ? advise('Run', 'gnt-ha resume') : advise('See', 'gnt-ha status');
@@ -152,15 +158,17 @@ export function adviseOn({ kind }: Refusal): Remedy {
 
 /** What is known about a node whose power is to be cut. */
 export interface FencingTarget {
-  /** Its name in Pacemaker. */
+  /** The node's name in Pacemaker. */
   readonly name: string;
-  /** The clause for a node without such a name. */
+  /** The clause that says why Pacemaker does not know the node, or false if it does. */
   readonly unknown: string | false;
   readonly isInMaintenance: boolean;
   readonly isInStandby: boolean;
+  /** Whether the node is up, and the cluster may lose quorum without it. */
   readonly costsQuorum: boolean;
 }
 
+/** Adds the conditions that describe the node to be fenced. */
 export function withTarget<Examined extends Condition>(
   situation: Situation<Examined>,
   target: FencingTarget,

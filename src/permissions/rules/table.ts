@@ -11,7 +11,10 @@ import {
 } from './conditions.ts';
 import { isObserveOnly } from './observe-only.ts';
 
-/** Who wants to act: the agents and the daemon (`automatic`), `gnt-ha rehearse`, or another command (`person`). */
+/**
+ * Who wants to act: the agents and the daemon (`automatic`), `gnt-ha rehearse`, or another command
+ * (`person`).
+ */
 export type Purpose = 'automatic' | 'rehearsal' | 'person';
 
 /** The conditions that forbid an action, for each purpose. A purpose without a list is never allowed. */
@@ -267,7 +270,8 @@ const TABLE = {
   shun: { does: 'drop the traffic of the nodes that `ganeti-shun` was told to switch off', automatic: [] },
 
   // For the remaining rows Pacemaker, Ganeti or DRBD calls us, and the function that answers consults the
-  // table. In the order of the rows: `holdFencing`; `runGate`, `checkChange`; `syncDrbd`, `disconnectMirrors`.
+  // table.
+  // In the order of the rows: `holdFencing`; `runGate`, `checkChange`; `syncDrbd`, `disconnectMirrors`.
   'fence-lost': { does: "let Pacemaker's own fencing proceed", automatic: ['timed-pause'] },
   'refuse-job': {
     does: "refuse a user's job in a hook",
@@ -301,7 +305,9 @@ export type UnconditionalAction = {
 
 /** The reason why an action is forbidden. */
 export interface Refusal {
-  /** The forbidding condition, `purpose` if the row never allows this caller, or `age` for an old situation. */
+  /**
+   * The forbidding condition, `purpose` if the row never allows this caller, or `age` for an old situation.
+   */
   readonly kind: Condition | 'purpose' | 'age';
   /** The reason as a clause for the administrator. Code must not parse it. */
   readonly text: string;
@@ -440,7 +446,9 @@ export function withException<Given extends Situation<never>>(
   return applies ? { ...situation, exception } : situation;
 }
 
-/** Whether observe mode forbids an automatic action. Hooks and settings use this, as they know only the tags. */
+/**
+ * Whether observe mode forbids an automatic action. Hooks and settings use this, as they know only the tags.
+ */
 export function isForbiddenByMode(clusterTags: readonly string[], action: GuardedAction): boolean {
   return isObserveOnly(clusterTags) && PERMISSIONS[action].automatic?.includes('observe-only') !== false;
 }
