@@ -1,4 +1,4 @@
-// The order in which a node stores records, answers DRBD, and gives or withdraws its promise.
+// The order in which a node stores records, answers DRBD, and sets or releases its guard.
 
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, statSync, symlinkSync } from 'node:fs';
@@ -23,7 +23,7 @@ import { DrbdHost, KERNEL_HELPER } from './host.ts';
 const HANDLER = { 'drbd-handler': '/bin/true' };
 const GUARDED = { ...HANDLER, 'drbd-guard-a': 'guarded' };
 const OWN = `drbd-ahead-${VOLUME}-a`;
-const RIVAL = `drbd-ahead-${VOLUME}-b`;
+const PEER_RECORD = `drbd-ahead-${VOLUME}-b`;
 const recordOf = (node: string): string => `ahead 2023-11-14T22:13:20Z ${VOLUME} ${node}`;
 
 const SET_OWN = `set ${OWN} ahead`;
@@ -77,11 +77,11 @@ describe('a primary that has lost its peer', () => {
 
   it('waits if its peer has stored a record at the same time', async () => {
     const host = await settled();
-    host.afterWrite = () => host.properties.set(RIVAL, recordOf('b'));
+    host.afterWrite = () => host.properties.set(PEER_RECORD, recordOf('b'));
     assert.deepEqual([await losePeer(host), host.properties.has(OWN)], ['call', false]);
   });
 
-  it('waits if its Pacemaker has crashed, also if the file with its promise is damaged', async () => {
+  it('waits if its Pacemaker has crashed, also if the file with its guard is damaged', async () => {
     const host = Object.assign(await settled(), { pacemaker: 'stopped' });
     assert.equal(await losePeer(host), 'call');
     for (const text of ['{', '{"duty":{"kind":"later"},"unrecorded":{}}']) {
@@ -90,12 +90,12 @@ describe('a primary that has lost its peer', () => {
     }
   });
 
-  it('goes on if Pacemaker was stopped on purpose, and stores the record before its next promise', async () => {
+  it('goes on if Pacemaker was stopped on purpose, and stores the record before its next guard', async () => {
     const host = await settled();
     await runDrbdTask(host.env, 'pacemaker-stops');
     host.pacemaker = 'stopped';
     assert.equal(await losePeer(host), 'allow');
-    // The guest is stopped before Pacemaker is back, so only the node's memory knows of its writes.
+    // The guest is stopped before Pacemaker is back, so only the node's local state knows of its writes.
     host.machine.put('/proc/drbd', '');
     host.env.files.remove(PACEMAKER_STOPPING);
     host.changes.length = 0;
@@ -119,12 +119,12 @@ describe('a primary that has lost its peer', () => {
 
   it('is not advised to resume if the other copy is newer', async () => {
     const host = await settled();
-    host.properties.set(RIVAL, recordOf('b'));
+    host.properties.set(PEER_RECORD, recordOf('b'));
     assert.equal(await losePeer(host), 'call');
     assert.match(listProblems(host).join(), /^GNH438 (?!.*resume-io).*newer writes.*gnt-ha fence a$/);
   });
 
-  it('stores its record again, before its promise, if a CIB without both has replaced its own', async () => {
+  it('stores its record again, before its guard, if a CIB without both has replaced its own', async () => {
     const host = await settled();
     await losePeer(host);
     host.machine.put('/proc/drbd', '');
@@ -200,27 +200,27 @@ describe('a mirror that breaks during a live migration', () => {
     host.call();
     await syncDrbd(host.env, 'handler');
     assert.deepEqual([host.verdict, host.changes], ['call', []]);
-    host.properties.set(RIVAL, recordOf('b'));
+    host.properties.set(PEER_RECORD, recordOf('b'));
     await syncDrbd(host.env, 'handler');
     assert.deepEqual([host.verdict, host.changes], ['refuse', []]);
   });
 
   it('an outdated end stops receiving the guest', async () => {
     const host = await settled();
-    host.properties.set(RIVAL, recordOf('b'));
+    host.properties.set(PEER_RECORD, recordOf('b'));
     assert.deepEqual([await migrate(host, 'inmigrate', 0), host.changes], ['call', [KILL]]);
   });
 });
 
 it('an outdated copy is not promoted, and stores no record', async () => {
-  const host = new DrbdHost('waiting', { ...GUARDED, [RIVAL]: recordOf('b') });
+  const host = new DrbdHost('waiting', { ...GUARDED, [PEER_RECORD]: recordOf('b') });
   host.call();
   await syncDrbd(host.env, 'handler');
   assert.deepEqual([host.verdict, host.changes], ['refuse', []]);
 });
 
 it('an outdated copy is not promoted while Pacemaker is stopped, until it has caught up', async () => {
-  const host = new DrbdHost('waiting', { ...GUARDED, [RIVAL]: recordOf('b') });
+  const host = new DrbdHost('waiting', { ...GUARDED, [PEER_RECORD]: recordOf('b') });
   const promote = async (): Promise<string> => {
     host.setState('waiting');
     host.call();
@@ -251,7 +251,7 @@ describe('a node that cannot read its own state', () => {
   }
 });
 
-describe('the promise of a node', () => {
+describe('the guard of a node', () => {
   it('comes after the helper, and after the policy of each device', async () => {
     const host = Object.assign(new DrbdHost('primary', HANDLER), { hasPolicy: false });
     await syncDrbd(host.env, 'all');
@@ -267,7 +267,7 @@ describe('the promise of a node', () => {
     ],
     ['before Pacemaker stops', (host: DrbdHost) => host.machine.put(PACEMAKER_STOPPING, '')],
   ] as const) {
-    it(`is withdrawn ${why}: first the others stop relying on it, and then the node is free`, async () => {
+    it(`is released ${why}: first the others stop relying on it, and then the node is free`, async () => {
       const host = await settled();
       release(host);
       await syncDrbd(host.env, 'all');
@@ -277,7 +277,7 @@ describe('the promise of a node', () => {
     });
   }
 
-  it('is withdrawn for the remaining nodes, after its own, when its stop ends the majority', async () => {
+  it('is released for the remaining nodes, after its own, when its stop ends the majority', async () => {
     const host = Object.assign(await settled({ ...HANDLER, 'drbd-guard-b': 'guarded' }), { stopped: ['c'] });
     await runDrbdTask(host.env, 'pacemaker-stops');
     const withdrawal = (node: string) => [
@@ -288,10 +288,52 @@ describe('the promise of a node', () => {
     assert.deepEqual(host.changes, [...withdrawal('a'), ...withdrawal('b')]);
   });
 
-  it('cannot be withdrawn without quorum', async () => {
+  it('cannot be released without quorum', async () => {
     const host = Object.assign(await settled(), { pacemaker: 'no quorum' });
     await runDrbdTask(host.env, 'pacemaker-stops');
     assert.deepEqual([await losePeer(host), host.changes], ['call', []]);
+  });
+});
+
+describe('a crash between two writes', () => {
+  /** Runs a round that dies after its first write to the CIB, before it has raised `admin_epoch`. */
+  async function crashAfterWrite(host: DrbdHost): Promise<void> {
+    host.afterWrite = () => {
+      throw new Error('killed');
+    };
+    await assert.rejects(syncDrbd(host.env, 'all'), /killed/);
+    host.afterWrite = () => {};
+  }
+
+  it('leaves a device suspended until the next round has committed its record', async () => {
+    const host = await settled();
+    host.setState('suspended');
+    host.call();
+
+    await crashAfterWrite(host);
+    assert.deepEqual([host.verdict, host.changes], ['call', [SET_OWN]]);
+
+    await syncDrbd(host.env, 'handler');
+    assert.deepEqual([host.verdict, host.changes], ['allow', [SET_OWN, SET_OWN, RAISE]]);
+  });
+
+  it('leaves a node bound by its new guard, even without Pacemaker', async () => {
+    const host = new DrbdHost('primary', HANDLER);
+    await crashAfterWrite(host);
+    assert.equal(host.properties.get('drbd-guard-a'), 'guarded');
+
+    host.pacemaker = 'stopped';
+    assert.equal(await losePeer(host), 'call');
+  });
+
+  it('leaves a node bound by a guard that is being released', async () => {
+    const host = await settled();
+    host.machine.put(PACEMAKER_STOPPING, '');
+    await crashAfterWrite(host);
+    assert.equal(host.properties.get('drbd-guard-a'), 'releasing');
+
+    host.pacemaker = 'no quorum';
+    assert.equal(await losePeer(host), 'call');
   });
 });
 
@@ -310,7 +352,7 @@ describe('the removal of the handler', () => {
   });
 });
 
-it('a node whose Pacemaker stops is no longer a witness of its connections', async () => {
+it('a node whose Pacemaker stops marks its connections as lost', async () => {
   const host = await settled();
   const readEnd = (): unknown =>
     JSON.parse(readFileSync(host.machine.root + DRBD_WITNESS, 'utf8')).minors[0].end;
@@ -320,7 +362,7 @@ it('a node whose Pacemaker stops is no longer a witness of its connections', asy
 });
 
 describe('after a fencing', () => {
-  it('the connection to that node is ended, and the witness says so', async () => {
+  it('the connection to that node is ended, and its history says so', async () => {
     const host = new DrbdHost('secondary', {});
     await disconnectFenced(host.env, ['192.0.2.13']);
     assert.deepEqual(host.changes, ['disconnect ipv4:192.0.2.12:11000 ipv4:192.0.2.13:11000 --force']);

@@ -108,7 +108,7 @@ describe('the settings of a device', () => {
   }
 });
 
-describe('the witness of a device', () => {
+describe('the connection history of a device', () => {
   const [CONNECTED, FENCED] = [{ connectedMs: 1 }, { connectedMs: 1, end: 'fenced' }] as const;
   const LOST = { connectedMs: 1, end: 'lost' } as const;
 
