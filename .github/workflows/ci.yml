@@ -26,6 +26,7 @@ jobs:
       - name: Lint, types, unused code and unit tests
         run: |
           sh packaging/with-setup.sh biome ci --error-on-warnings .
+          test/lint/shellcheck.sh
           sh packaging/with-setup.sh tsc --noEmit
           sh packaging/with-setup.sh knip
           sh packaging/with-setup.sh knip --production

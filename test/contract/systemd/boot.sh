@@ -27,7 +27,7 @@ end() {
     kill -KILL "$pid" || true
     wait "$pid" 2>/dev/null || true
   fi
-  for tries in $(seq 100); do
+  for _ in $(seq 100); do
     remove_group "$group"
     [ -d "$group" ] || break
     sleep 0.05

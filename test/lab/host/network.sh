@@ -1,4 +1,5 @@
 #!/bin/bash
+# shellcheck source=/dev/null
 # Configures the network of a host in namespaces, as ifupdown would. /etc/lab/addresses has the addresses.
 
 set -euo pipefail

@@ -14,6 +14,7 @@ cp /bin/busybox .
       xz -dcf "$file" >"$(basename "$file" .xz)"
       echo "/busybox insmod /$(basename "$file" .xz)"
     done
+  # shellcheck disable=SC2016 # The guest's shell expands the variable.
   echo '/busybox ifconfig eth0 "$address" up && /busybox arping -U -c 1 "$address"'
   echo 'exec /busybox sleep 1000d'
 } >init

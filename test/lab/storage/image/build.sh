@@ -35,8 +35,8 @@ cp -a kernel/usr/lib/uml/modules/* /usr/lib/modules/
 mkdir $lib/bin
 find /usr/sbin -lname lvm -exec cp -P -t $lib/bin {} +
 for tool in /usr/sbin/{lvm,drbdsetup,drbdmeta,blockdev} /usr/bin/dd; do
-  cp $tool $lib/bin/
-  ln -sf /usr/local/sbin/lab-storage $tool
+  cp "$tool" $lib/bin/
+  ln -sf /usr/local/sbin/lab-storage "$tool"
 done
 
 gcc -shared -fPIC -Os -s -o $lib/whole-xstate.so "$here/whole-xstate.c"

@@ -4,6 +4,7 @@
 set -eu
 export PATH=/usr/lib/lab-storage/bin:/usr/sbin:/usr/bin
 export LVM_SYSTEM_DIR=/usr/lib/lab-storage DM_DISABLE_UDEV=1 LVM_SUPPRESS_FD_WARNINGS=1
+# shellcheck source=/dev/null
 . /etc/lab/addresses
 mount -t proc proc /proc
 mount -t sysfs sys /sys
