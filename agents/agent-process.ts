@@ -1,19 +1,16 @@
-// The process around each resource agent: the real `Env`, the log, the output and the exit code.
+// Connects a resource agent to its process: the real `Env`, the log, the output and the exit code.
 
 import { realEnv } from '../src/env/real.ts';
 import { bufferedLog } from '../src/ocf/log.ts';
 import { ExitCode } from '../src/ocf/result.ts';
 import { type Agent, runAgent } from '../src/ocf/run-agent.ts';
 
-/**
- * Runs one action of an agent in this process: prints the result, sends the log and sets the exit code. The exit code
- * is set before anything is printed. Otherwise a full disk behind the log or standard error could turn a successful
- * stop into a failure.
- */
+/** Runs one action of a resource agent, sets the exit code, prints the result and flushes the log. */
 export async function runAgentProcess(agent: Agent, args: readonly string[]): Promise<void> {
   const buffered = bufferedLog({ isTerminal: () => process.stderr.isTTY === true, write: writeError });
+
   try {
-    const send = async (): Promise<void> => {
+    const flushLog = async (): Promise<void> => {
       try {
         const instance = process.env.OCF_RESOURCE_INSTANCE ?? agent.name;
         await buffered.flush(env, `${agent.name}(${instance})[${process.pid}]`);
@@ -21,11 +18,15 @@ export async function runAgentProcess(agent: Agent, args: readonly string[]): Pr
         writeError(`WARNING: the log was not sent: ${messageOf(error)}\n`);
       }
     };
-    const env = realEnv(process.env, buffered.log, send);
+
+    const env = realEnv(process.env, buffered.log, flushLog);
     const answer = await runAgent(agent, env, args);
+
+    // Set the exit code before any output, so that a full disk cannot turn a successful stop into a failure.
     process.exitCode = answer.code;
     if (answer.stdout !== '') process.stdout.write(answer.stdout);
-    await send();
+    await flushLog();
+
     // Print the exit reason after the log, because Pacemaker uses the last line that starts with its prefix.
     if (answer.stderr !== '') writeError(answer.stderr);
   } catch (error) {
@@ -36,13 +37,14 @@ export async function runAgentProcess(agent: Agent, args: readonly string[]): Pr
 
 let hasErrorHandler = false;
 
-/**
- * Writes to standard error. If that fails, the stream emits an error event. Without a handler the event would end the
- * process with code 1 or 7.
- */
+/** Writes to standard error, and ignores a failure to do so. */
 function writeError(text: string): void {
-  if (!hasErrorHandler) process.stderr.on('error', () => undefined);
-  hasErrorHandler = true;
+  // A failed write emits an error event, which would end the process with code 1 or 7 if left unhandled.
+  if (!hasErrorHandler) {
+    process.stderr.on('error', () => undefined);
+    hasErrorHandler = true;
+  }
+
   process.stderr.write(text);
 }
 

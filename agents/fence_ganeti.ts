@@ -1,11 +1,11 @@
-// Where the fence agent `fence_ganeti` starts.
+// The entry point of the fence agent `fence_ganeti`.
 
 import { text } from 'node:stream/consumers';
 import project from '../package.json' with { type: 'json' };
 import type { LogLevel } from '../src/env/env.ts';
 import { fenceHelp, fenceMetadata, readLines, readOptions, toSettings } from '../src/fencing/parameters.ts';
 
-/** Runs one action of the fence agent. Pacemaker gives no arguments, but writes lines to standard input. */
+/** Runs one action of the fence agent. Pacemaker passes the parameters on standard input, not as arguments. */
 export async function main(args: readonly string[]): Promise<void> {
   const input =
     args.length > 0
@@ -13,17 +13,22 @@ export async function main(args: readonly string[]): Promise<void> {
       : ({ kind: 'ok', value: readLines(await text(process.stdin)) } as const);
   if (input.kind === 'ok' && input.value.help !== undefined) return print(fenceHelp());
   if (input.kind === 'ok' && input.value.version !== undefined) return print(`${project.version}\n`);
+
   const parsed = input.kind === 'ok' ? toSettings(input.value) : input;
   if (parsed.kind === 'failed') return fail(`${parsed.message}. Nothing was done.`);
+
   const settings = parsed.value;
   if (settings.action === 'metadata') return print(fenceMetadata());
+
   const { realEnv } = await import('../src/env/real.ts');
   const { fence } = await import('../src/fencing/fence.ts');
   const log = (level: LogLevel, message: string): void => {
     if (level !== 'debug') process.stderr.write(`${level.toUpperCase()}: ${message}\n`);
   };
+
   const result = await fence(realEnv(process.env, log), settings);
   if (result.code === 1) return fail(result.text);
+
   process.exitCode = result.code;
   print(`${result.text}\n`);
 }

@@ -1,14 +1,17 @@
-// Where the program starts that answers DRBD's handler, and switches that handler on and off.
+// The entry point of `ganeti-drbd`, which answers DRBD's fence-peer handler, and enables or disables it.
 
 import { runDrbdTask } from '../src/drbd/program.ts';
 import { realEnv } from '../src/env/real.ts';
 
+/** Runs the DRBD task that the first argument names, and exits with 1 if the task fails. */
 export async function main([task = '']: readonly string[]): Promise<void> {
   const env = realEnv(process.env, (level, message) => {
     if (level !== 'debug') process.stderr.write(`${message}\n`);
   });
+
   const attempt = await runDrbdTask(env, task);
   if (attempt.kind === 'done') return;
+
   process.stderr.write(`${attempt.message}\n`);
   process.exitCode = 1;
 }

@@ -1,14 +1,17 @@
-// Where the program starts that the fence agent `fence_ganeti_wait` asks.
+// The entry point of `ganeti-fence-wait`, which makes the decision for the fence agent `fence_ganeti_wait`.
 
 import { holdFencing } from '../src/cluster/hold-fencing.ts';
 import { realEnv } from '../src/env/real.ts';
 
-/** EX_TEMPFAIL. After each other exit code, also that of a crash, the node is fenced. */
-const REFUSED = 75;
+/** The exit code that refuses fencing (EX_TEMPFAIL). Any other code, even from a crash, lets it proceed. */
+const EXIT_REFUSED = 75;
 
+/** Delays, refuses or allows the fencing of the node that the first argument names. */
 export async function main([node = '']: readonly string[]): Promise<void> {
   const env = realEnv(process.env, (level, message) => {
     if (level !== 'debug') process.stderr.write(`${message}\n`);
   });
-  if ((await holdFencing(env, node)) === 'refuse') process.exitCode = REFUSED;
+
+  const decision = await holdFencing(env, node);
+  if (decision === 'refuse') process.exitCode = EXIT_REFUSED;
 }

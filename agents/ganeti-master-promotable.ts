@@ -1,4 +1,4 @@
-// Where the resource agent for the master role starts, in its form as a promotable clone.
+// The entry point of the resource agent that runs the master role as a promotable clone.
 
 import { promotableActions } from '../src/ocf-actions/actions.ts';
 import { runAgentProcess } from './agent-process.ts';
@@ -9,11 +9,15 @@ export function main(args: readonly string[]): Promise<void> {
     ...promotableActions.actions,
     'validate-all': async () => (await import('../src/ocf-actions/node.ts')).validateAll,
   };
-  return runAgentProcess({ name: 'ganeti-master-promotable', metadata, ...promotableActions, actions }, args);
+
+  return runAgentProcess(
+    { name: 'ganeti-master-promotable', metadata: loadMetadata, ...promotableActions, actions },
+    args,
+  );
 }
 
-/** Its modules are loaded only for this action, because `monitor` must be quick. */
-async function metadata(): Promise<string> {
+/** Returns the agent's metadata as XML. The imports are lazy to keep `monitor` fast. */
+async function loadMetadata(): Promise<string> {
   const { metadataXml } = await import('../src/ocf/metadata.ts');
   const { ganetiMasterPromotable } = await import('../ocf-metadata/ganeti-master-promotable.ts');
   return metadataXml(ganetiMasterPromotable);

@@ -1,4 +1,4 @@
-// Where the resource agent for the master role starts.
+// The entry point of the resource agent for the master role.
 
 import { masterActions } from '../src/ocf-actions/actions.ts';
 import { runAgentProcess } from './agent-process.ts';
@@ -9,11 +9,12 @@ export function main(args: readonly string[]): Promise<void> {
     ...masterActions.actions,
     'validate-all': async () => (await import('../src/ocf-actions/node.ts')).validateAll,
   };
-  return runAgentProcess({ name: 'ganeti-master', metadata, ...masterActions, actions }, args);
+
+  return runAgentProcess({ name: 'ganeti-master', metadata: loadMetadata, ...masterActions, actions }, args);
 }
 
-/** Its modules are loaded only for this action, because `monitor` must be quick. */
-async function metadata(): Promise<string> {
+/** Returns the agent's metadata as XML. The imports are lazy to keep `monitor` fast. */
+async function loadMetadata(): Promise<string> {
   const { metadataXml } = await import('../src/ocf/metadata.ts');
   const { ganetiMaster } = await import('../ocf-metadata/ganeti-master.ts');
   return metadataXml(ganetiMaster);

@@ -1,4 +1,4 @@
-// Where the hooks start that diagnose a node, repair it, report its guests and its readiness, and shun nodes.
+// The entry point of the `maintd-*` hooks, through which the master queries and instructs each node.
 
 import project from '../package.json' with { type: 'json' };
 import { realEnv } from '../src/env/real.ts';
@@ -7,20 +7,18 @@ import { answerWithReports } from '../src/incidents/kept-reports.ts';
 import { diagnoseNode, repairNode } from '../src/incidents/node-hook.ts';
 import { answerGuestsRequest } from '../src/instances/node-hook.ts';
 
-/** Answers the maintenance daemon of the master, which calls this program through noded on each node. */
+/** Runs the task that the first argument names, and prints the answer that noded returns to the master. */
 export async function main([task = '']: readonly string[]): Promise<void> {
   // noded adds standard error to the answer, so nothing may be logged there.
   const env = realEnv(process.env, () => {});
+
   switch (task) {
     case 'diagnose':
-      process.stdout.write(`${asciiJson(await diagnoseNode(env))}\n`);
-      return;
+      return printJson(await diagnoseNode(env));
     case 'repair':
-      process.stdout.write(`${asciiJson(await repairNode(env))}\n`);
-      return;
+      return printJson(await repairNode(env));
     case 'reports':
-      process.stdout.write(`${asciiJson(answerWithReports(env))}\n`);
-      return;
+      return printJson(answerWithReports(env));
     case 'guests':
       return printAnswer(await answerGuestsRequest(env));
     case 'check': {
@@ -29,15 +27,12 @@ export async function main([task = '']: readonly string[]): Promise<void> {
     }
     case 'logbook': {
       const { answerWithLogbook } = await import('../src/report/logbook.ts');
-      process.stdout.write(`${asciiJson(answerWithLogbook(env))}\n`);
-      return;
+      return printJson(answerWithLogbook(env));
     }
     case 'shun': {
       const { answerExchange } = await import('../src/shunning/lists.ts');
       const answer = await answerExchange(env);
-      process.stdout.write(`${answer.kind === 'ok' ? asciiJson(answer.value) : answer.message}\n`);
-      process.exitCode = answer.kind === 'ok' ? 0 : 1;
-      return;
+      return answer.kind === 'ok' ? printJson(answer.value) : fail(answer.message);
     }
     default:
       process.stderr.write(
@@ -47,9 +42,21 @@ export async function main([task = '']: readonly string[]): Promise<void> {
   }
 }
 
-/** Without an answer the hook fails, and the master shows the reason. */
+/** Prints the answer to a request, or fails if there is none because the request is unknown. */
 function printAnswer(answer: object | undefined): void {
-  const unknown = `ganeti-ha ${project.version} does not know this request; nothing was done`;
-  process.stdout.write(`${answer === undefined ? unknown : asciiJson(answer)}\n`);
-  process.exitCode = answer === undefined ? 1 : 0;
+  if (answer === undefined) {
+    fail(`ganeti-ha ${project.version} does not know this request; nothing was done`);
+  } else {
+    printJson(answer);
+  }
+}
+
+function printJson(value: unknown): void {
+  process.stdout.write(`${asciiJson(value)}\n`);
+}
+
+/** Fails the hook with a reason, which the master shows. */
+function fail(reason: string): void {
+  process.stdout.write(`${reason}\n`);
+  process.exitCode = 1;
 }

@@ -1,4 +1,4 @@
-// Where the resource agent that runs on every node starts.
+// The entry point of the resource agent that runs on every node.
 
 import { nodeActions } from '../src/ocf-actions/actions.ts';
 import { runAgentProcess } from './agent-process.ts';
@@ -9,11 +9,12 @@ export function main(args: readonly string[]): Promise<void> {
     ...nodeActions.actions,
     'validate-all': async () => (await import('../src/ocf-actions/node.ts')).validateAll,
   };
-  return runAgentProcess({ name: 'ganeti-node', metadata, ...nodeActions, actions }, args);
+
+  return runAgentProcess({ name: 'ganeti-node', metadata: loadMetadata, ...nodeActions, actions }, args);
 }
 
-/** Its modules are loaded only for this action, because `monitor` must be quick. */
-async function metadata(): Promise<string> {
+/** Returns the agent's metadata as XML. The imports are lazy to keep `monitor` fast. */
+async function loadMetadata(): Promise<string> {
   const { metadataXml } = await import('../src/ocf/metadata.ts');
   const { ganetiNode } = await import('../ocf-metadata/ganeti-node.ts');
   return metadataXml(ganetiNode);

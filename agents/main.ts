@@ -1,8 +1,8 @@
-// Where the binary starts: selects one of its programs by name.
+// The entry point of the binary, which selects one of its programs by name.
 
 import { basename } from 'node:path';
 
-/** The programs in this binary, by the name with which it is called. Only the called program is loaded. */
+/** The loader of each program in the binary, by name. Only the program that is called gets loaded. */
 const PROGRAMS: Readonly<Record<string, () => Promise<{ main(args: readonly string[]): Promise<void> }>>> = {
   'ganeti-master': () => import('./ganeti-master.ts'),
   'ganeti-master-promotable': () => import('./ganeti-master-promotable.ts'),
@@ -19,11 +19,14 @@ const PROGRAMS: Readonly<Record<string, () => Promise<{ main(args: readonly stri
   'gnt-ha': () => import('./gnt-ha.ts'),
 };
 
-/** The name comes from a symbolic link, or from the first argument: `ganeti-ha PROGRAM ARGUMENTS`. */
+/** Runs the program named by the symbolic link or by the first argument: `ganeti-ha PROGRAM ARGUMENTS`. */
 async function dispatch(): Promise<void> {
-  const words = [basename(process.argv0), ...process.argv.slice(2)];
-  const skip = Object.hasOwn(PROGRAMS, words[0] ?? '') ? 0 : 1;
-  const load = Object.hasOwn(PROGRAMS, words[skip] ?? '') ? PROGRAMS[words[skip] ?? ''] : undefined;
+  const linkName = basename(process.argv0);
+  const words = process.argv.slice(2);
+  if (Object.hasOwn(PROGRAMS, linkName)) words.unshift(linkName);
+
+  const [name = '', ...args] = words;
+  const load = Object.hasOwn(PROGRAMS, name) ? PROGRAMS[name] : undefined;
   if (load === undefined) {
     process.stderr.write(
       `usage: ganeti-ha {${Object.keys(PROGRAMS).join('|')}} ARGUMENTS; nothing was done\n`,
@@ -31,7 +34,9 @@ async function dispatch(): Promise<void> {
     process.exitCode = 64;
     return;
   }
-  await (await load()).main(words.slice(skip + 1));
+
+  const program = await load();
+  await program.main(args);
 }
 
 void dispatch();
