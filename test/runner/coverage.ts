@@ -8,39 +8,49 @@ import { lcov } from 'node:test/reporters';
 import { filesOf, PROJECT } from './files.ts';
 import type { Log } from './log.ts';
 
+/** The glob pattern of the files whose coverage is measured. */
 export const COVERED = 'src/**/*.ts';
+
 const LCOV_FILE = 'build/lcov.info';
 
 const COUNTED = ['Line', 'Branch', 'Function'] as const;
 
-/** What Node has counted in one file. The path is absolute. */
+/** Node's coverage counters for one file, with its absolute path. */
 type FileCoverage = { readonly path: string } & Readonly<
   Record<`${'total' | 'covered'}${(typeof COUNTED)[number]}Count`, number>
 >;
 
+/** Writes the lcov file, and prints the coverage of each folder. */
 export async function reportCoverage(coverage: EventData.TestCoverage, log: Log): Promise<void> {
   const events = [{ type: 'test:coverage', data: coverage }];
   await pipeline(events, new lcov(), createWriteStream(join(PROJECT, LCOV_FILE)));
+
   const { files } = coverage.summary;
   log.print(coverageTable(files).join('\n'));
+
   // Node counts only the files that were loaded.
   const unloaded = filesOf(COVERED).filter((file) => !files.some(({ path }) => path === join(PROJECT, file)));
   if (unloaded.length > 0) log.print(`not counted, only types or never loaded: ${unloaded.join(' ')}`);
   log.print(`each line: ${LCOV_FILE}`);
 }
 
-/** Returns a heading, a row for each folder of src, and a row for all. */
+/** Returns the lines of the coverage table: a heading, a row for each folder of src, and the total. */
 export function coverageTable(files: readonly FileCoverage[]): readonly string[] {
   const folders = Map.groupBy(files, ({ path }) => relative(PROJECT, path).split('/', 2).join('/'));
-  const rows = [...folders].map(([folder, own]) => formatRow(folder, percentagesOf(own))).sort();
-  return [formatRow('', ['lines', 'branches', 'functions']), ...rows, formatRow('all', percentagesOf(files))];
+  const rows = [...folders].map(([folder, folderFiles]) => formatRow(folder, formatPercentages(folderFiles)));
+
+  const heading = formatRow('', ['lines', 'branches', 'functions']);
+  return [heading, ...rows.sort(), formatRow('all', formatPercentages(files))];
 }
 
-function percentagesOf(files: readonly FileCoverage[]): readonly string[] {
-  return COUNTED.map((counted) => {
-    const sum = (part: 'total' | 'covered'): number =>
-      files.reduce((count, file) => count + file[`${part}${counted}Count`], 0);
-    return sum('total') === 0 ? '-' : `${((100 * sum('covered')) / sum('total')).toFixed(1)} %`;
+function formatPercentages(files: readonly FileCoverage[]): readonly string[] {
+  return COUNTED.map((unit) => {
+    const total = files.reduce((sum, file) => sum + file[`total${unit}Count`], 0);
+    if (total === 0) return '-';
+
+    const covered = files.reduce((sum, file) => sum + file[`covered${unit}Count`], 0);
+    const percentage = (100 * covered) / total;
+    return `${percentage.toFixed(1)} %`;
   });
 }
 

@@ -1,4 +1,4 @@
-// npm run drills [-- [--debian 12|13] [--only PATTERN] [NAME...]]: runs all drills, or only the named ones, on real clusters.
+// `npm run drills`: runs all drills, or only the named ones, on real clusters.
 
 import { writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -8,7 +8,7 @@ import { isVagrant } from '../lab/backend.ts';
 import { ownRoot, RELEASES } from '../lab/layer/own-root.ts';
 import { findLackForLab } from '../lab/needs.ts';
 import { filesOf, PROJECT } from './files.ts';
-import { openLog, redirectConsole } from './log.ts';
+import { type Log, openLog, redirectConsole } from './log.ts';
 import { afterRepeat, conclude, failedFiles, type Result, repeatableFiles } from './results.ts';
 import { runFiles } from './run-files.ts';
 
@@ -35,6 +35,7 @@ async function main(argv: readonly string[]): Promise<number> {
     allowPositionals: true,
     options: { debian: { type: 'string' }, only: { type: 'string' }, help: { type: 'boolean' } },
   });
+
   const unknown = positionals.filter((name) => drillFiles([name]).length === 0);
   const release = RELEASES[values.debian ?? '12'];
   if (values.help === true || unknown.length > 0 || release === undefined) {
@@ -42,14 +43,17 @@ async function main(argv: readonly string[]): Promise<number> {
     console.error(USAGE);
     return values.help === true ? 0 : 2;
   }
+
   const lack = isVagrant ? undefined : findLackForLab();
   if (lack !== undefined) {
     console.error(`drills: nothing was run, because no lab can start: ${lack}`);
     return 1;
   }
+
   const log = openLog(LOG_FILE);
   log.print(`the whole output goes to ${LOG_FILE}`);
   redirectConsole(log);
+
   await makePackage();
   process.env.DRILL_SNAPSHOTS = '1';
   if (values.debian !== undefined) {
@@ -59,43 +63,70 @@ async function main(argv: readonly string[]): Promise<number> {
       process.env.LAB_BASE = await ownRoot(release);
     }
   }
-  const startedMs = performance.now();
-  const only = values.only === undefined ? {} : { only: values.only };
-  const run = (name: string, file: string) =>
-    runFiles([file], { name, concurrency: 1, listsTests: true, ...only }, log);
-  const first = await runInLabs(drillFiles(positionals), (file) => run('drills', file));
-  const repeated = process.env.DRILL_ONCE === '1' ? [] : repeatableFiles(first);
-  if (repeated.length > 0) log.print(`\nrepeating: ${repeated.map(nameOf).join(' ')}`);
-  const again: Result[] = [];
-  for (const file of repeated) again.push(...(await run('again', file)));
-  const results = afterRepeat(first, again);
-  log.print(
-    `\ndrills ${((performance.now() - startedMs) / 1000).toFixed(0)} s; the whole output is in ${LOG_FILE}, the times in ${TIMES_FILE}`,
-  );
-  for (const file of repeated.filter((file) => !failedFiles(results).includes(file))) {
-    log.print(`UNSTABLE: ${nameOf(file)} failed once and passed when repeated`);
-  }
-  writeTimes([...first, ...again]);
+
+  const results = await runDrills(drillFiles(positionals), values.only, log);
   return conclude(results, log);
 }
 
-/** Runs two labs, or one with Vagrant. The second one takes the light files first, which leave CPU time to the heavy ones. */
+/** Runs the drill files, repeats those that only ran out of time, and returns the results that count. */
+async function runDrills(
+  files: readonly string[],
+  only: string | undefined,
+  log: Log,
+): Promise<readonly Result[]> {
+  const startedMs = performance.now();
+  const run = (name: string, file: string): Promise<Result[]> =>
+    runFiles([file], { name, concurrency: 1, listsTests: true, only }, log);
+
+  const firstResults = await runInLabs(files, (file) => run('drills', file));
+
+  // Repeats run one at a time, so that each lab has the machine to itself.
+  const repeated = process.env.DRILL_ONCE === '1' ? [] : repeatableFiles(firstResults);
+  if (repeated.length > 0) log.print(`\nrepeating: ${repeated.map(nameOf).join(' ')}`);
+  const secondResults: Result[] = [];
+  for (const file of repeated) {
+    secondResults.push(...(await run('again', file)));
+  }
+
+  const seconds = Math.round((performance.now() - startedMs) / 1000);
+  log.print(`\ndrills ${seconds} s; the whole output is in ${LOG_FILE}, the times in ${TIMES_FILE}`);
+
+  const results = afterRepeat(firstResults, secondResults);
+  const unstable = repeated.filter((file) => !failedFiles(results).includes(file));
+  for (const file of unstable) {
+    log.print(`UNSTABLE: ${nameOf(file)} failed once and passed when repeated`);
+  }
+
+  writeTimes([...firstResults, ...secondResults]);
+  return results;
+}
+
+/** Runs the files in two labs in parallel, or in one lab with Vagrant. */
 async function runInLabs(
   files: readonly string[],
   run: (file: string) => Promise<Result[]>,
 ): Promise<Result[]> {
   const heavy = HEAVY.flatMap((name) => files.filter((file) => nameOf(file) === name));
   const light = files.filter((file) => !heavy.includes(file));
+
   const results: Result[] = [];
-  const work = async (preferred: string[], others: string[]): Promise<void> => {
-    const take = () => preferred.shift() ?? others.shift();
-    for (let file = take(); file !== undefined; file = take()) results.push(...(await run(file)));
+  const drainQueues = async (...queues: string[][]): Promise<void> => {
+    for (const queue of queues) {
+      for (let file = queue.shift(); file !== undefined; file = queue.shift()) {
+        results.push(...(await run(file)));
+      }
+    }
   };
-  await Promise.all([work(heavy, light), isVagrant || work(light, heavy)]);
+
+  // The second lab begins with the light files, which leaves CPU time for the heavy ones in the first.
+  const labs = [drainQueues(heavy, light)];
+  if (!isVagrant) labs.push(drainQueues(light, heavy));
+
+  await Promise.all(labs);
   return results;
 }
 
-/** Writes a line for each drill, the longest first: its seconds, and how many of them the opening of its lab took. */
+/** Writes each drill's duration and the start-up time of its lab, in seconds and with the longest first. */
 function writeTimes(results: readonly Result[]): void {
   const lines = results
     .toSorted((left, right) => (right.seconds ?? 0) - (left.seconds ?? 0))
@@ -105,7 +136,7 @@ function writeTimes(results: readonly Result[]): void {
   writeFileSync(join(PROJECT, TIMES_FILE), `${lines.join('\n')}\n`);
 }
 
-/** Takes names without the file ending. Returns all drills if no name is given. */
+/** Returns the files of the named drills, or of all drills if `names` is empty. */
 function drillFiles(names: readonly string[]): readonly string[] {
   const files = filesOf('test/lab/drills/*.drill.ts');
   return names.length === 0 ? files : files.filter((file) => names.includes(nameOf(file)));

@@ -3,11 +3,13 @@
 import { globSync } from 'node:fs';
 import { join } from 'node:path';
 
+/** The absolute path of the repository's root. */
 export const PROJECT = join(import.meta.dirname, '../..');
 
 /**
- * Returns sorted paths, relative to the project. Throws if a pattern finds nothing. After a move of files, a test
- * with such a pattern would pass and check nothing.
+ * Returns the sorted paths that match any of the glob patterns, relative to the project.
+ *
+ * @throws If a pattern matches nothing, so that moving files cannot leave a test with nothing to check.
  */
 export function filesOf(...patterns: readonly string[]): string[] {
   const files = patterns.flatMap((pattern) => {
@@ -15,5 +17,6 @@ export function filesOf(...patterns: readonly string[]): string[] {
     if (found.length === 0) throw new Error(`no file of the project matches ${pattern}`);
     return found;
   });
+
   return [...new Set(files)].sort();
 }

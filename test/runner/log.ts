@@ -1,10 +1,11 @@
-// The log file of a run. It gets all output, and the screen only progress, failures and the summary.
+// The output of a test run. The log file gets everything; the screen shows progress, failures and a summary.
 
 import { mkdirSync, openSync, writeSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { format } from 'node:util';
 import { PROJECT } from './files.ts';
 
+/** The writer for a test run's log file and screen. */
 export interface Log {
   /** Writes to the file only. */
   readonly write: (text: string) => void;
@@ -12,15 +13,20 @@ export interface Log {
   readonly print: (text: string) => void;
   /** Shows progress on the current line of the screen. The next `print` begins a new line. */
   readonly progress: (text: string) => void;
-  /** Ends that line with this text. */
+  /** Appends the text to the progress line, and ends that line. */
   readonly endProgress: (text: string) => void;
 }
 
-/** Replaces the file. `path` is relative to the project. Each write is done at once, so a killed run loses nothing. */
+/**
+ * Creates or truncates a log file. Writes are unbuffered, so a killed run loses nothing.
+ *
+ * @param path The file's path, relative to the project.
+ */
 export function openLog(path: string): Log {
   const absolute = resolve(PROJECT, path);
   mkdirSync(dirname(absolute), { recursive: true });
   const descriptor = openSync(absolute, 'w');
+
   let isLineOpen = false;
   return {
     write: (text) => void writeSync(descriptor, text),
@@ -40,11 +46,19 @@ export function openLog(path: string): Log {
   };
 }
 
-/** For work that runs beside other work. `held` keeps its output until `release` is called, and passes it on then. */
+/** Returns a log, `held`, that buffers its output until `release` is called, so parallel work stays apart. */
 export function holdBack(log: Log): { readonly held: Log; readonly release: () => void } {
-  let waiting: (() => void)[] | undefined = [];
-  const hold = (method: keyof Log) => (text: string) =>
-    waiting === undefined ? log[method](text) : void waiting.push(() => log[method](text));
+  const buffered: (() => void)[] = [];
+  let isReleased = false;
+
+  const hold = (method: keyof Log) => (text: string) => {
+    if (isReleased) {
+      log[method](text);
+    } else {
+      buffered.push(() => log[method](text));
+    }
+  };
+
   return {
     held: {
       write: hold('write'),
@@ -53,13 +67,13 @@ export function holdBack(log: Log): { readonly held: Log; readonly release: () =
       endProgress: hold('endProgress'),
     },
     release: () => {
-      for (const output of waiting ?? []) output();
-      waiting = undefined;
+      for (const output of buffered.splice(0)) output();
+      isReleased = true;
     },
   };
 }
 
-/** The build and the lab run in this process, and report their steps on the console. This sends them to the file. */
+/** Redirects the console to the log file. The build and the lab report their steps on the console. */
 export function redirectConsole(log: Log): void {
   for (const method of ['log', 'info', 'warn', 'error'] as const) {
     console[method] = (...values: unknown[]) => log.write(`${format(...values)}\n`);

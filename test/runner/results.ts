@@ -2,6 +2,7 @@
 
 import type { Log } from './log.ts';
 
+/** The result of one test, or of a stage that could not run. */
 export interface Result {
   readonly outcome: 'passed' | 'failed' | 'skipped';
   /** The stage and the title of the test. A skipped test also has the reason. */
@@ -9,48 +10,57 @@ export interface Result {
   /** The file that was run, relative to the project. Empty for a whole stage. */
   readonly file: string;
   readonly seconds?: number;
-  /** The part of `seconds` in which a drill has opened its lab. */
+  /** The part of `seconds` that a drill spent starting its lab. */
   readonly openingSeconds?: number;
-  /** It failed with a `SlowLab`. */
+  /** Whether the test failed with a `SlowLab` error. */
   readonly isSlowLab?: boolean;
 }
 
-/** A drill's note begins so if it has opened a lab. The seconds follow. */
+/** The prefix of the diagnostic in which a drill reports how many seconds its lab took to start. */
 export const OPENED = 'its lab was opened in';
 
-/** The lab ran out of time, and its history shows no damage. Only this failure is ever repeated. */
+/** The error of a drill that timed out without any sign of damage. No other failure is ever repeated. */
 export class SlowLab extends Error {
   override readonly name = 'SlowLab';
 }
 
+/** Returns the files with at least one failed test. */
 export function failedFiles(results: readonly Result[]): readonly string[] {
   return [...new Set(results.filter(({ outcome }) => outcome === 'failed').map(({ file }) => file))];
 }
 
-/** A broken invariant is final, because a race that loses a write once may pass the next time. */
+/**
+ * Returns the files whose only failures are timeouts of the lab. Any other failure is final, because a race
+ * that loses a write once may pass the next time.
+ */
 export function repeatableFiles(results: readonly Result[]): readonly string[] {
   const final = failedFiles(results.filter(({ isSlowLab }) => isSlowLab !== true));
   return failedFiles(results).filter((file) => !final.includes(file));
 }
 
-/** For a file that has run again, only the second try counts: also for tests that the first passed or skipped. */
+/** Merges two attempts. The second attempt at a file replaces all results of the first, even passed ones. */
 export function afterRepeat(first: readonly Result[], second: readonly Result[]): readonly Result[] {
   const repeated = new Set(second.map(({ file }) => file));
   return [...first.filter(({ file }) => !repeated.has(file)), ...second];
 }
 
-/** Names the failures again, because other output may follow them. Returns the exit code. */
+/** Prints the failed and skipped tests and the totals, and returns the exit code. In CI, a skip fails. */
 export function conclude(results: readonly Result[], { print }: Pick<Log, 'print'>): number {
   const textsOf = (wanted: Result['outcome']): readonly string[] =>
     results.filter(({ outcome }) => outcome === wanted).map(({ text }) => text);
   const passed = textsOf('passed').length;
   const failed = textsOf('failed');
   const skipped = textsOf('skipped');
-  const isStrict = process.env.CI !== undefined && process.env.CI !== 'false';
+
+  const isCi = process.env.CI !== undefined && process.env.CI !== 'false';
+  const skipLabel = isCi ? 'FAILED: skipped in CI' : 'skipped';
   for (const text of failed) print(`FAILED: ${text}`);
-  for (const text of skipped) print(`${isStrict ? 'FAILED: skipped in CI' : 'skipped'}: ${text}`);
-  const failures = failed.length + (isStrict ? skipped.length : 0);
-  print(`${passed} passed, ${failures} failed, ${isStrict ? 0 : skipped.length} skipped`);
+  for (const text of skipped) print(`${skipLabel}: ${text}`);
+
+  const failures = isCi ? failed.length + skipped.length : failed.length;
+  const skips = isCi ? 0 : skipped.length;
+  print(`${passed} passed, ${failures} failed, ${skips} skipped`);
   if (passed === 0) print('no test passed, which counts as a failure');
+
   return failures === 0 && passed > 0 ? 0 : 1;
 }

@@ -10,26 +10,27 @@ import { PROJECT } from './files.ts';
 import type { Log } from './log.ts';
 import { OPENED, type Result } from './results.ts';
 
+/** The options of `runFiles`. */
 export interface RunOptions {
-  /** Printed before the name of each failed or skipped test. */
+  /** The label that is printed before the title of each failed or skipped test. */
   readonly name: string;
-  /** Number of test files that run at the same time. */
+  /** The number of test processes that run at the same time. */
   readonly concurrency: number;
-  /** Runs only tests whose names match this pattern. */
-  readonly only?: string;
-  /** Runs many files in one process. Starting a process for each file takes longer than most of the tests. */
+  /** A regular expression that selects tests by their title. */
+  readonly only?: string | undefined;
+  /** Whether files share a process. Starting a process for each file takes longer than most tests do. */
   readonly isBundled?: boolean;
-  /** Prints a line for each test, not only dots. */
+  /** Whether to print a line for each test instead of dots. */
   readonly listsTests?: boolean;
   readonly measuresCoverage?: boolean;
-  /** Added to the environment of the test processes. */
+  /** Additional environment variables for the test processes. */
   readonly variables?: Readonly<Record<string, string>>;
 }
 
-/** At most one dot is printed in this time, so that thousands of tests fit on a line. */
+/** The minimum interval between two progress dots, which lets thousands of tests fit on a line. */
 const DOT_MS = 3_000;
 
-/** Runs these files. Paths are relative to the project. The log gets the whole report. */
+/** Runs test files, given relative to the project, and writes the full report to the log. */
 export async function runFiles(files: readonly string[], options: RunOptions, log: Log): Promise<Result[]> {
   const { name, concurrency, only, isBundled, listsTests, measuresCoverage, variables } = options;
   const entries = isBundled ? writeBundles(files, name, concurrency) : [...files];
@@ -41,6 +42,7 @@ export async function runFiles(files: readonly string[], options: RunOptions, lo
     ...(only === undefined ? {} : { testNamePatterns: only }),
     ...(measuresCoverage ? { coverage: true, coverageIncludeGlobs: COVERED } : {}),
   });
+
   const results = collectResults(stream, entries, name);
   if (listsTests) {
     printEachTest(stream, log);
@@ -50,7 +52,10 @@ export async function runFiles(files: readonly string[], options: RunOptions, lo
   printFailures(stream, log);
   const coverages: EventData.TestCoverage[] = [];
   stream.on('test:coverage', (coverage) => coverages.push(coverage));
+
+  // Reading the report to its end waits for all tests.
   for await (const text of stream.compose(new spec())) log.write(String(text));
+
   for (const coverage of coverages) await reportCoverage(coverage, log);
   if (measuresCoverage && coverages.length === 0) {
     results.push({ outcome: 'failed', text: `${name}: nothing was measured`, file: '' });
@@ -67,19 +72,22 @@ function describeRun(event: EventData.TestPass | EventData.TestFail): Pick<Resul
   return { file: entryOf(event), seconds: event.details.duration_ms / 1000 };
 }
 
-/** A failed test also makes its suite fail. But if a hook has failed, only the suite shows it. */
+/** Whether a failure is more than a suite's echo of its failed tests. A failed hook shows only in the suite. */
 function isOwnFailure({ details: { type, error } }: EventData.TestFail): boolean {
   return type !== 'suite' || !('failureType' in error) || error.failureType !== 'subtestsFailed';
 }
 
-/** The list grows while the tests run. */
+/** Returns an array that fills with results while the tests run. */
 function collectResults(stream: TestsStream, entries: readonly string[], stage: string): Result[] {
   const results: Result[] = [];
+
   stream.on('test:pass', (event) => {
     const { name, skip, details } = event;
     if (details.type === 'suite') return;
+
     const add = (outcome: Result['outcome'], text: string): unknown =>
       results.push({ outcome, text: `${stage}: ${text}`, ...describeRun(event) });
+
     // If no test of a file has run, Node reports the file itself as passed.
     if (entries.includes(name)) {
       add('failed', `no test has run in ${name}`);
@@ -89,23 +97,31 @@ function collectResults(stream: TestsStream, entries: readonly string[], stage: 
       add('skipped', typeof skip === 'string' ? `${name} (${skip})` : name);
     }
   });
+
   stream.on('test:fail', (event) => {
     if (!isOwnFailure(event)) return;
+
     // The error comes from another process, so it has lost its class.
     const isSlowLab = Object(event.details.error.cause).name === 'SlowLab';
     results.push({ outcome: 'failed', text: `${stage}: ${event.name}`, ...describeRun(event), isSlowLab });
   });
-  // The notes of a test follow its result.
+
+  // The diagnostics of a test directly follow its result.
   stream.on('test:diagnostic', ({ message }) => {
-    const last = message.startsWith(OPENED) ? results.pop() : undefined;
-    if (last) results.push({ ...last, openingSeconds: Number.parseInt(message.slice(OPENED.length), 10) });
+    const last = results.at(-1);
+    if (last === undefined || !message.startsWith(OPENED)) return;
+
+    const openingSeconds = Number.parseInt(message.slice(OPENED.length), 10);
+    results[results.length - 1] = { ...last, openingSeconds };
   });
+
   return results;
 }
 
 function printDots(stream: TestsStream, log: Log): void {
   let lastDotMs = performance.now();
-  // This event comes at once. `test:pass` waits until the files before have ended.
+
+  // `test:complete` is emitted at once, whereas `test:pass` waits until all earlier files have finished.
   stream.on('test:complete', () => {
     if (performance.now() - lastDotMs < DOT_MS) return;
     lastDotMs = performance.now();
@@ -121,7 +137,7 @@ function printEachTest(stream: TestsStream, log: Log): void {
   });
 }
 
-/** Prints each failure with its error, the test's own notes, and what its process has printed so far. */
+/** Prints each failure with its error, its diagnostics, and what the test's process has printed so far. */
 function printFailures(stream: TestsStream, log: Log): void {
   const outputs = new Map<string, string>();
   const keepOutput = (event: EventData.TestStdout): void => {
@@ -129,6 +145,7 @@ function printFailures(stream: TestsStream, log: Log): void {
   };
   stream.on('test:stdout', keepOutput);
   stream.on('test:stderr', keepOutput);
+
   let hasJustFailed = false;
   stream.on('test:pass', () => {
     hasJustFailed = false;
@@ -136,34 +153,44 @@ function printFailures(stream: TestsStream, log: Log): void {
   stream.on('test:fail', (event) => {
     hasJustFailed = isOwnFailure(event);
     if (!hasJustFailed) return;
-    const { name, file = '', line, details } = event;
-    const error = details.error.cause ?? details.error;
-    // If a file ends before its tests, only its output says why.
+
+    // If a process exits before its tests finish, only its output says why.
     const output = outputs.get(entryOf(event)) ?? '';
     outputs.delete(entryOf(event));
+
+    const { name, file = '', line, details } = event;
+    const error = details.error.cause ?? details.error;
     const lines = `${relative(PROJECT, file)}:${line}\n${inspect(error)}\n${output}`.trimEnd();
     log.print(`\n✖ ${name}\n${lines.replaceAll(/^(?=.)/gm, '  ')}`);
   });
-  // The notes of a test follow its result. Those of a drill say where its evidence is.
+
+  // The diagnostics of a test directly follow its result. A drill uses them to say where its logs are.
   stream.on('test:diagnostic', ({ file, message }) => {
     if (hasJustFailed && file !== undefined) log.print(`  ${message}`);
   });
 }
 
-/** It takes as long as all other files together. So each bundle runs a part of it. */
-const SHARED_FILE = 'test/scenarios/scenarios.test.ts';
+/** The test file that runs the scenarios. */
+export const SCENARIOS_FILE = 'test/scenarios/scenarios.test.ts';
 
 /** Writes `count` modules that together import all files. Each module runs in one process. */
 function writeBundles(files: readonly string[], name: string, count: number): string[] {
   const folder = join(PROJECT, 'build', 'tests');
   mkdirSync(folder, { recursive: true });
+
   return Array.from({ length: count }, (_, index) => {
-    const own = files.flatMap((file, position) => {
-      if (file === SHARED_FILE) return [`${file}?part=${index}&parts=${count}`];
-      return position % count === index ? [file] : [];
-    });
+    const imports: string[] = [];
+    for (const [position, file] of files.entries()) {
+      if (file === SCENARIOS_FILE) {
+        // The scenarios take as long as all other files together, so every bundle runs a share of them.
+        imports.push(`${file}?part=${index}&parts=${count}`);
+      } else if (position % count === index) {
+        imports.push(file);
+      }
+    }
+
     const bundle = join(folder, `${name}-${index + 1}.ts`);
-    writeFileSync(bundle, own.map((file) => `import '${join(PROJECT, file)}';\n`).join(''));
+    writeFileSync(bundle, imports.map((file) => `import '${join(PROJECT, file)}';\n`).join(''));
     return bundle;
   });
 }

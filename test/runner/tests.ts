@@ -1,4 +1,4 @@
-// `npm test [-- STAGE...]`: builds and packages the program, then runs the quick stages, or the named ones.
+// `npm test [-- NAME...]`: runs the quick stages, or the named stages and subjects (folders of src).
 
 import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
@@ -6,166 +6,111 @@ import { packageLayer } from '../lab/layer/build.ts';
 import { findLackForLab, findLackForNamespaces } from '../lab/needs.ts';
 import { hostNames } from '../lab/network.ts';
 import { snapshotLayers } from '../lab/snapshot.ts';
-import { filesOf, PROJECT } from './files.ts';
+import { PROJECT } from './files.ts';
 import { holdBack, type Log, openLog, redirectConsole } from './log.ts';
 import { conclude, type Result } from './results.ts';
-import { type RunOptions, runFiles } from './run-files.ts';
+import { runFiles } from './run-files.ts';
+import { listStageFiles, listSubjects, STAGES, type Stage, selectStages } from './stages.ts';
 
-/** Test files that take more than ten seconds are called `*.slow.test.ts`. With CI set, a skip makes the run fail. */
-interface Stage extends RunOptions {
-  /** Relative to the project. The stage `unit` runs all files that no other stage has, so none is forgotten. */
-  readonly patterns: readonly string[];
-  /** `root`: for mounts and namespaces. `lab`: for hosts. */
-  readonly needs?: 'root' | 'lab';
-  /** Takes minutes, so it runs only if it is named. */
-  readonly isLong?: true;
-  /** Stages of one lane run in their order. Most lanes wait much, so all run at the same time. */
-  readonly lane?: 'programs' | 'lab';
-}
-
-/** Tests the compiled binary that is shipped. Without this variable the agents run from source. */
-const WITH_BINARY = { GANETI_HA_TEST_BINARY: '1' };
-
-const STAGES: readonly Stage[] = [
-  { name: 'unit', patterns: [], concurrency: 2, isBundled: true },
-  // These tests mostly wait, so more of them can run than there are CPU cores.
-  {
-    name: 'programs',
-    patterns: ['test/packaging/**/*.test.ts', 'test/programs/**/*.test.ts'],
-    concurrency: 3,
-    lane: 'programs',
-    variables: WITH_BINARY,
-  },
-  {
-    name: 'contract',
-    patterns: ['test/contract/**/*.test.ts'],
-    concurrency: 3,
-    needs: 'root',
-    lane: 'programs',
-  },
-  { name: 'lab', patterns: ['test/lab/**/*.test.ts'], concurrency: 1, needs: 'lab', lane: 'lab' },
-  {
-    name: 'kill',
-    patterns: ['test/lab/drills/kills.drill.ts'],
-    only: 'a fenced master is replaced',
-    lane: 'lab',
-    concurrency: 1,
-    needs: 'lab',
-  },
-  // Tests that wait for timeouts, check thousands of random cases, or prove that other tests can fail.
-  {
-    name: 'slow',
-    patterns: ['test/**/*.slow.test.ts'],
-    concurrency: 4,
-    isLong: true,
-    variables: WITH_BINARY,
-  },
-  // One of these files already uses both CPU cores.
-  { name: 'campaign', patterns: ['test/campaign/*.test.ts'], concurrency: 1, isLong: true },
-  // The files of `unit` again, which include the scenarios. Measuring makes them much slower.
-  {
-    name: 'coverage',
-    patterns: [],
-    concurrency: 2,
-    isBundled: true,
-    measuresCoverage: true,
-    isLong: true,
-  },
-];
-
-async function main(wanted: readonly string[]): Promise<number> {
-  const unknown = wanted.filter((name) => !STAGES.some((stage) => stage.name === name));
+async function main(names: readonly string[]): Promise<number> {
+  const stages = selectStages(names);
+  const unknown = names.filter((name) => !stages.some((stage) => stage.name === name));
   if (unknown.length > 0) {
-    console.error(
-      `no stage is called ${unknown.join(', ')}; there are ${STAGES.map(({ name }) => name).join(', ')}`,
-    );
+    console.error(`no stage or subject is called ${unknown.join(', ')}`);
+    console.error(`stages: ${STAGES.map(({ name }) => name).join(', ')}`);
+    console.error(`subjects: ${listSubjects().join(', ')}`);
     return 2;
   }
-  // Each test process would strip the types of the same modules again.
+
+  // Without the cache, each test process would strip the types of the same modules again.
   process.env.NODE_COMPILE_CACHE ??= join(PROJECT, '.cache', 'node');
-  const logFile = `build/${['test', ...wanted].join('-')}.log`;
+
+  const logFile = `build/${['test', ...names].join('-')}.log`;
   const log = openLog(logFile);
   log.print(`the whole output goes to ${logFile}`);
   redirectConsole(log);
-  if (wanted.length === 0 && findLackForLab() === undefined) void prepareLab();
-  await runStep('build and package', log, async () => {
-    await makePackage();
-    return 'done';
-  });
-  const stages = STAGES.filter(({ name, isLong }) => (wanted.length > 0 ? wanted.includes(name) : !isLong));
-  const skipped = stages.filter((stage) => findLack(stage) !== undefined);
-  const results = await runStages(
-    stages.filter((stage) => !skipped.includes(stage)),
-    log,
-  );
-  for (const stage of skipped) {
-    results.push({ outcome: 'skipped', text: `the stage "${stage.name}": ${findLack(stage)}`, file: '' });
+
+  // Preparing the lab mostly means waiting, so it runs alongside the first stages.
+  if (names.length === 0 && findLackForLab() === undefined) void prepareLab();
+
+  if (stages.some(({ isSourceOnly }) => !isSourceOnly)) {
+    await runStep('build and package', log, async () => {
+      await makePackage();
+      return 'done';
+    });
   }
+
+  const skipped = stages.filter((stage) => findSkipReason(stage) !== undefined);
+  const runnable = stages.filter((stage) => !skipped.includes(stage));
+  const results = await runStages(runnable, log);
+  for (const stage of skipped) {
+    results.push({
+      outcome: 'skipped',
+      text: `the stage "${stage.name}": ${findSkipReason(stage)}`,
+      file: '',
+    });
+  }
+
   log.print(`\nthe whole output is in ${logFile}`);
   return conclude(results, log);
 }
 
-/** Returns why this machine cannot run the stage. */
-function findLack({ needs }: Stage): string | undefined {
+/** Returns why this machine cannot run the stage, or undefined if it can. */
+function findSkipReason({ needs }: Stage): string | undefined {
   if (needs === 'lab') return findLackForLab();
-  return needs === 'root' ? findLackForNamespaces() : undefined;
+  if (needs === 'root') return findLackForNamespaces();
+  return undefined;
 }
 
-/** The output of the stages comes in their order, also where two run at the same time. */
+/** Runs the lanes in parallel, but prints the output of the stages in their order. */
 async function runStages(stages: readonly Stage[], log: Log): Promise<Result[]> {
   const results: Result[] = [];
-  const lanes = new Map<Stage['lane'], Promise<void>>();
-  const begun = stages.map((stage) => {
+  const runStage = async (stage: Stage, stageLog: Log): Promise<string> => {
+    const stageResults = await runFiles(listStageFiles(stage), stage, stageLog);
+    results.push(...stageResults);
+
+    const passed = stageResults.filter(({ outcome }) => outcome === 'passed');
+    return `${passed.length} of ${stageResults.length} passed`;
+  };
+
+  // Queue each stage behind the previous one in its lane.
+  const lastInLane = new Map<Stage['lane'], Promise<void>>();
+  const queued = stages.map((stage) => {
     const { held, release } = holdBack(log);
-    const run = async (): Promise<string> => {
-      const own = await runStage(stage, held);
-      results.push(...own);
-      return `${own.filter(({ outcome }) => outcome === 'passed').length} of ${own.length} passed`;
-    };
-    const ended = Promise.resolve(lanes.get(stage.lane)).then(() => runStep(stage.name, held, run));
-    lanes.set(stage.lane, ended);
+    const previous = lastInLane.get(stage.lane) ?? Promise.resolve();
+    const ended = previous.then(() => runStep(stage.name, held, () => runStage(stage, held)));
+    lastInLane.set(stage.lane, ended);
     return { ended, release };
   });
-  for (const { ended, release } of begun) {
+
+  for (const { ended, release } of queued) {
     release();
     await ended;
   }
   return results;
 }
 
-/** Shows one line: the name, the progress of `work`, the text that it returns, and its time. */
+/** Runs `work`, and shows one line with the name, the progress, the returned text and the duration. */
 async function runStep(name: string, log: Log, work: () => Promise<string>): Promise<void> {
   log.write(`\n== ${name}\n`);
   log.progress(`${name} ...`);
+
   const startedMs = performance.now();
-  const summary = `${await work()} in ${((performance.now() - startedMs) / 1000).toFixed(0)} s`;
+  const outcome = await work();
+  const seconds = Math.round((performance.now() - startedMs) / 1000);
+
+  const summary = `${outcome} in ${seconds} s`;
   log.write(`== ${name}: ${summary}\n`);
   log.endProgress(summary);
 }
 
-/** With a cold cache this mostly waits, so it runs beside the first stages. Later stages wait for its locks. */
+/** Fills the lab's cache in advance. A stage that needs the cache meanwhile waits for its locks. */
 async function prepareLab(): Promise<void> {
   try {
     await snapshotLayers(await packageLayer(), hostNames(3));
   } catch (error) {
     console.error(`The lab is not prepared yet. Its own stage tries again: ${String(error)}`);
   }
-}
-
-async function runStage(stage: Stage, log: Log): Promise<Result[]> {
-  const { name, patterns } = stage;
-  const files = patterns.length === 0 ? filesOfNoStage() : filesOf(...patterns).filter(isOf(name));
-  return await runFiles(files, stage, log);
-}
-
-/** Slow tests run only in the stage `slow`, in whatever folder they are. */
-function isOf(stage: string): (file: string) => boolean {
-  return (file) => file.endsWith('.slow.test.ts') === (stage === 'slow');
-}
-
-function filesOfNoStage(): string[] {
-  const taken = new Set(STAGES.flatMap(({ patterns }) => filesOf(...patterns)));
-  return filesOf('test/**/*.test.ts').filter((file) => !taken.has(file));
 }
 
 process.exitCode = await main(process.argv.slice(2));

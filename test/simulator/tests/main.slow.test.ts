@@ -1,7 +1,7 @@
 // Runs `npm run simulate` as a real process.
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
@@ -51,6 +51,30 @@ describe('npm run simulate', { concurrency: 2 }, () => {
       }
     });
   }
+
+  it('stores the log of each scenario that ends as expected, and leaves the others alone', async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), 'gha-scenario-'));
+    t.after(() => rmSync(folder, { recursive: true }));
+
+    const source = readFileSync(SCENARIO, 'utf8').replace(/^--- log.*/ms, '');
+    const wrongSource = source.replace('offline: h3', 'offline: h2');
+    const right = join(folder, 'right.txt');
+    const wrong = join(folder, 'wrong.txt');
+    writeFileSync(right, source);
+    writeFileSync(wrong, wrongSource);
+
+    const run = await simulate(['--update', wrong, right]);
+    assert.equal(run.code, 1);
+    assert.match(run.stderr, /wrong\.txt was not updated: the outcome is not the expected one/);
+    assert.equal(readFileSync(wrong, 'utf8'), wrongSource);
+
+    const stored = readFileSync(right, 'utf8');
+    assert.ok(stored.startsWith(`${source}--- log\n`));
+    assert.match(stored, /offline-submitted h3/);
+
+    assert.equal((await simulate(['--update', right])).code, 0);
+    assert.equal(readFileSync(right, 'utf8'), stored);
+  });
 
   it('needs exactly one file', async () => {
     assert.equal((await simulate([])).code, 2);
