@@ -1,4 +1,4 @@
-// Where the maintenance daemon `ganeti-maintd` starts, in the foreground or in the background.
+// The entry point of the maintenance daemon `ganeti-maintd`, in the foreground or in the background.
 
 import { spawn } from 'node:child_process';
 import { setFlagsFromString } from 'node:v8';
@@ -23,38 +23,49 @@ import { Reason } from '../src/problems/codes.ts';
 import { advise } from '../src/problems/remedy.ts';
 import { publishProblems } from '../src/state/problems.ts';
 
-/** The daemon mostly waits. So it does without V8's compilers and without a growing young heap, which cost memory. */
-const SMALL_V8 = '--no-turbofan --no-maglev --no-sparkplug --semi-space-growth-factor=1';
+/** The V8 flags that save memory in a process that mostly waits: no compilers, and no growing young heap. */
+const LOW_MEMORY_V8_FLAGS = '--no-turbofan --no-maglev --no-sparkplug --semi-space-growth-factor=1';
 
-/** This program: the binary, or Node.js with the source. */
-const SELF = [process.execPath, ...(process.argv[1]?.endsWith('.ts') === true ? [process.argv[1]] : [])];
+/** The arguments that `process.execPath` needs to run this program again: the source file, if there is one. */
+const SCRIPT_ARGS = process.argv[1]?.endsWith('.ts') === true ? [process.argv[1]] : [];
 
-/** Runs the maintenance daemon. Without `-f` it runs in the background, and this process ends when it works. */
+/** Runs the maintenance daemon. Without `-f`, starts the daemon in the background and returns. */
 export async function main(args: readonly string[]): Promise<void> {
   const command = describeMaintenanceDaemon().version(`ganeti-ha ${project.version}`);
   command.parse([...args], { from: 'user' });
+
   const options = command.opts<MaintenanceOptions>();
   const { foreground, voting, yesDoIt } = options;
   if (!voting && yesDoIt !== true) {
     command.error('error: --no-voting needs --yes-do-it. Nothing was started.');
   }
-  if (foreground !== true) {
+
+  if (foreground === true) {
+    process.exitCode = await runInForeground(options);
+  } else {
     process.exitCode = await startInBackground(args, voting ? VOTE_TIMEOUT_MS : START_TIMEOUT_MS);
-    return;
   }
-  setFlagsFromString(SMALL_V8);
+}
+
+/** Runs the daemon and its HTTP server until the daemon stops, and returns the exit code. */
+async function runInForeground(options: MaintenanceOptions): Promise<number> {
+  setFlagsFromString(LOW_MEMORY_V8_FLAGS);
   const env = realEnv(process.env, createLog(options));
   const port = options.port ?? (await lookUpPort(env));
+
   const { runMaintenanceDaemon } = await import('../src/daemon/daemon.ts');
   const { shareClusterView } = await import('../src/health/observe.ts');
-  const sharedView = shareClusterView(env);
-  let last: MaintdView | undefined;
-  const http = createHttp(env, sharedView, () => last);
+  const sharedStatus = shareClusterView(env);
+
+  let lastView: MaintdView | undefined;
+  const http = createHttp(env, sharedStatus, () => lastView);
   const publish = (view: MaintdView): void => {
-    last = view;
-    // Tags that cannot be read would count as none, and open a port that a tag has closed.
+    lastView = view;
+
+    // Treating unreadable tags as absent would open a port that a tag has closed.
     const { ssconf } = readSsconf(env.files);
     if (ssconf === undefined) return;
+
     const place = chooseHttpPlace(ssconf.clusterTags, options, { host: view.masterIp, port });
     if (place === undefined) {
       http.stop();
@@ -62,74 +73,94 @@ export async function main(args: readonly string[]): Promise<void> {
       http.listenAt(place);
     }
   };
+
   try {
-    process.exitCode = await runMaintenanceDaemon(env, { noVoting: !voting, publish, view: sharedView });
+    return await runMaintenanceDaemon(env, { noVoting: !options.voting, publish, view: sharedStatus });
   } finally {
     http.stop();
   }
 }
 
-/** Never throws: a full disk must not end the repairs. */
+/** Creates the daemon's log function, which never throws, because a full disk must not stop repairs. */
 function createLog({ debug, log: file }: MaintenanceOptions): Log {
   process.stderr.on('error', () => {});
+
   return (level, message) => {
     if (level === 'debug' && debug !== true) return;
+
     const line = `${new Date().toISOString()} ${level}: ${message}\n`;
-    // Opened for each line, because logrotate moves the file.
     if (file === undefined) {
       process.stderr.write(line);
     } else {
+      // The file is opened for each line, because logrotate moves it.
       realFiles('').append(file, line);
     }
   };
 }
 
-/** Anybody can ask the daemon for its page. So all requests within this time get the same view. */
-const HTTP_VIEW_AGE_MS = 5_000;
+/** The time for which HTTP requests share one cluster status. It limits the load that anybody can cause. */
+const HTTP_STATUS_AGE_MS = 5_000;
 
-/** Longer than two attempts to start the server, so that the problem lasts as long as they fail. */
+/** The lifetime of a problem with the HTTP server. It spans two attempts to start, so no gap appears. */
 const HTTP_PROBLEM_MS = 15_000;
 
-function createHttp(env: Env, sharedView: SharedStatus, getLast: () => MaintdView | undefined): HttpChild {
+/** Creates the supervisor of the HTTP server, and connects each path to the state of the daemon. */
+function createHttp(
+  env: Env,
+  sharedStatus: SharedStatus,
+  getLastView: () => MaintdView | undefined,
+): HttpChild {
   let explanations: HttpAnswer | undefined;
-  // Loaded at the first request, because many daemons are never asked.
   const answer = async (path: HttpPath): Promise<HttpAnswer> => {
+    // The modules are loaded on demand, because many daemons never receive a request.
     const { answerRequest, answerWhy } = await import('../src/monitoring/http.ts');
     if (path === '/why') {
       explanations ??= answerWhy(env.files);
       return explanations;
     }
+
     const { readLogbook } = await import('../src/report/logbook.ts');
-    const cluster = path === '/metrics' || path === '/ui' ? await sharedView(HTTP_VIEW_AGE_MS) : undefined;
-    const seen = cluster && { ...cluster, failures: readLogbook(env).failures };
-    const view = getLast();
+    const needsStatus = path === '/metrics' || path === '/ui';
+    const status = needsStatus ? await sharedStatus(HTTP_STATUS_AGE_MS) : undefined;
+    const seen = status && { ...status, failures: readLogbook(env).failures };
+
+    const view = getLastView();
     if (view === undefined) throw new Error('there was no pass yet');
-    return answerRequest(
-      path,
-      { ...view, seen, showsReports: readSetting(readClusterTags(env.files), 'web.show-reports') },
-      env.clock.now(),
-    );
+
+    const showsReports = readSetting(readClusterTags(env.files), 'web.show-reports');
+    return answerRequest(path, { ...view, seen, showsReports }, env.clock.now());
   };
-  const answers = HTTP_PATHS.map((path) => () => answer(path));
-  const onLastingFailure = (why: string, { host }: HttpPlace): void => {
-    // A missing master IP is a problem of its own, with another remedy.
-    if (host === getLast()?.masterIp && why.includes('EADDRNOTAVAIL')) return;
-    const text = `The status page and the metrics are not served: ${why.trim()}`;
-    const remedy = advise(
-      'Correct web.address or web.port in the configuration file, then run',
-      'gnt-ha setup',
-    );
-    publishProblems(
-      env,
-      'own-web',
-      [{ code: Reason.optionalDaemonSilent, topic: 'web', text, remedy }],
-      HTTP_PROBLEM_MS,
-    );
+
+  const onLastingFailure = (reason: string, { host }: HttpPlace): void => {
+    // A missing master IP is reported separately, with a different remedy.
+    const isMasterIpMissing = host === getLastView()?.masterIp && reason.includes('EADDRNOTAVAIL');
+    if (!isMasterIpMissing) publishHttpProblem(env, reason);
   };
-  return new HttpChild({ command: [...SELF, 'ganeti-ha-http'], log: env.log, answers, onLastingFailure });
+
+  return new HttpChild({
+    command: [process.execPath, ...SCRIPT_ARGS, 'ganeti-ha-http'],
+    log: env.log,
+    answers: HTTP_PATHS.map((path) => () => answer(path)),
+    onLastingFailure,
+  });
 }
 
-/** For the messages of a crash. The daemon's own log lines go to the file itself. */
+function publishHttpProblem(env: Env, reason: string): void {
+  const text = `The status page and the metrics are not served: ${reason.trim()}`;
+  const remedy = advise(
+    'Correct web.address or web.port in the configuration file, then run',
+    'gnt-ha setup',
+  );
+
+  publishProblems(
+    env,
+    'own-web',
+    [{ code: Reason.optionalDaemonSilent, topic: 'web', text, remedy }],
+    HTTP_PROBLEM_MS,
+  );
+}
+
+/** Opens the log file as the daemon's standard output and error, to capture the messages of a crash. */
 function openOutput(file: string): number | 'ignore' {
   try {
     return openForAppend(file);
@@ -138,36 +169,44 @@ function openOutput(file: string): number | 'ignore' {
   }
 }
 
-/** From the start of this process, which itself takes seconds on a starved node. */
+/** The time to wait for the daemon, including this process's own start-up (seconds on an overloaded node). */
 const START_TIMEOUT_MS = 4_000;
 
-/** A vote is lost after six rounds. Its exit code must reach the caller. */
+/** The time to wait if the daemon holds a vote. It covers all six rounds, so the caller learns of a defeat. */
 const VOTE_TIMEOUT_MS = 120_000;
 
 const POLL_MS = 50;
 
-/** Returns 0 as soon as the daemon has written its file, or its exit code if it ends before. */
+/**
+ * Starts the daemon as a detached process, and waits until the daemon has written its PID file.
+ *
+ * @returns The daemon's exit code if it exits first. Otherwise 0, even after a timeout.
+ */
 async function startInBackground(args: readonly string[], timeoutMs: number): Promise<number> {
   const env = realEnv(process.env, () => {});
   const file = testRoot(process.env.GANETI_HA_ROOT, env.host.uid) + MAINTD_LOG;
   const output = openOutput(file);
-  // A session of its own: the daemon must go on when the agent that started it ends.
-  const child = spawn(process.execPath, [...SELF.slice(1), 'ganeti-maintd', '-f', '--log', file, ...args], {
+
+  // The daemon gets its own session, so that it outlives the agent that started it.
+  const child = spawn(process.execPath, [...SCRIPT_ARGS, 'ganeti-maintd', '-f', '--log', file, ...args], {
     cwd: '/',
     detached: true,
     stdio: ['ignore', output, output],
     // Node has many threads. With a malloc arena for each of them, the daemon would need 6 MB more.
     env: { ...process.env, MALLOC_ARENA_MAX: '1' },
   });
+
   let code: number | undefined;
   child.on('exit', (exitCode) => {
     code = exitCode ?? 1;
   });
-  const isReady = (): boolean => {
-    return env.files.read(MAINTD_PID_FILE).text?.startsWith(`${child.pid} `) === true;
-  };
-  while (code === undefined && !isReady() && performance.now() < timeoutMs) await env.clock.sleep(POLL_MS);
+
+  const isReady = (): boolean => env.files.read(MAINTD_PID_FILE).text?.startsWith(`${child.pid} `) === true;
+  while (code === undefined && !isReady() && performance.now() < timeoutMs) {
+    await env.clock.sleep(POLL_MS);
+  }
   child.unref();
+
   if (code !== undefined && code !== 0) {
     process.stderr.write(`it ended with code ${code}: see ${MAINTD_LOG}\n`);
   }
