@@ -20,7 +20,7 @@ group=$(mktemp -d "$above/ganeti-ha-systemd.XXXXXX")
 
 pid=
 end() {
-  local code=$? tries
+  local code=$?
   if [ "$code" != 0 ]; then cat /dev/kmsg >&2; fi
   # As at a power cut: with its pid 1 everything in the namespace is gone.
   if [ -n "$pid" ]; then
