@@ -1,28 +1,47 @@
-// Where Ganeti's hooks for changes of nodes, of instances and of the cluster's name start.
+// The entry point of the hooks that Ganeti runs when it changes a node, an instance or the cluster's name.
+// Every start of a guest waits for this program, so modules that the usual case does not need load lazily.
 
 import project from '../package.json' with { type: 'json' };
+import type { Env } from '../src/env/env.ts';
 import { realEnv } from '../src/env/real.ts';
-import { runGate } from '../src/instances/gate.ts';
-import { assessMode } from '../src/permissions/guard.ts';
-import { endOwnJobs } from '../src/permissions/master-daemons.ts';
-import { runHook } from '../src/setup/hook.ts';
+import { readInstanceHookFacts } from '../src/instances/instance-hook.ts';
+import { decideHook } from '../src/instances/rules/instance-hook.ts';
 
-/** The scripts agents/hooks/ganeti-hook and instance-hook fail only for this code. Node.js itself never ends with it. */
+/** The exit code that tells the scripts in agents/hooks to fail the hook. Node.js itself never uses it. */
 const EXIT_MESSAGE = 65;
 
-/** Runs one of Ganeti's hooks. Ganeti shows the output of a hook only if the hook fails. */
+/** Runs the hook that Ganeti's variables describe. With `master-stopped`, kills the jobs on this node. */
 export async function main([argument]: readonly string[]): Promise<void> {
   const env = realEnv(process.env, () => {});
-  if (argument === 'master-stopped') {
-    await endOwnJobs(env, assessMode(env));
-    return;
-  }
-
   const instance = env.vars.GANETI_INSTANCE_NAME;
-  const answer = await (instance === undefined
-    ? runHook(env, project.version)
-    : runGate(env, instance, argument === 'in-doubt'));
-  if (answer.kind === 'nothing') return;
-  process.stdout.write(answer.text);
+
+  if (argument === 'master-stopped') return runMasterStoppedHook(env);
+  return instance === undefined ? runClusterHook(env) : runInstanceHook(env, instance);
+}
+
+async function runMasterStoppedHook(env: Env): Promise<void> {
+  const { assessMode } = await import('../src/permissions/guard.ts');
+  const { endOwnJobs } = await import('../src/permissions/master-daemons.ts');
+  await endOwnJobs(env, assessMode(env));
+}
+
+async function runClusterHook(env: Env): Promise<void> {
+  const { runHook } = await import('../src/setup/hook.ts');
+  const answer = await runHook(env, project.version);
+  if (answer.kind !== 'nothing') failHook(answer.text);
+}
+
+async function runInstanceHook(env: Env, instance: string): Promise<void> {
+  const decision = decideHook(readInstanceHookFacts(env, instance));
+  if (decision === 'pass') return;
+
+  const { runGate } = await import('../src/instances/gate.ts');
+  const answer = await runGate(env, instance, decision === 'ask-in-doubt');
+  if (answer.kind === 'refusal') failHook(answer.text);
+}
+
+/** Fails the hook with a refusal or advice. Ganeti shows the output of a hook only if the hook fails. */
+function failHook(message: string): void {
+  process.stdout.write(message);
   process.exitCode = EXIT_MESSAGE;
 }

@@ -80,15 +80,14 @@ async function timeScript(
   return performance.now() - beganMs;
 }
 
-/** A busy master of a large cluster. The stand-in for the binary refuses, so a run that asks it is no measurement. */
+/** Prepares a busy master of a large cluster, on which one of 20 jobs starts an instance that is not in doubt. */
 function prepareGate(world: World): readonly WaitCase[] {
   world.put(MASTER_STARTED, '');
-  world.put('/bench/refuses', '#!/bin/sh\nexit 65\n', 0o755);
   const doubts = Array.from({ length: 1_000 }, (_, index) => `doubt other${index}\n`).join('');
   for (let id = 1; id <= 20; id++) {
     const input = {
       OP_ID: 'OP_INSTANCE_STARTUP',
-      instance_name: `other${id}`,
+      instance_name: id === 1 ? 'web' : `other${id}`,
       reason: ['only-if:instance-up'],
     };
     world.put(`/var/lib/ganeti/queue/job-${id}`, JSON.stringify({ ops: [{ input, status: 'running' }] }));
@@ -99,7 +98,7 @@ function prepareGate(world: World): readonly WaitCase[] {
     budgetMs: 100,
     measure: () => {
       world.put(GATE_FILE, `${TEST_PROCESS.trim()} ${Math.floor(uptime())}\n${doubts}`);
-      return timeScript(world, 'hooks/instance-hook', 'refuses', {
+      return timeScript(world, 'hooks/instance-hook', join(PROJECT, 'build/root', BINARY), {
         GANETI_OP_CODE: 'OP_INSTANCE_STARTUP',
         GANETI_INSTANCE_NAME: 'web',
         GANETI_INSTANCE_PRIMARY: 'h2.lab.test',

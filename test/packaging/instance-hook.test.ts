@@ -1,4 +1,4 @@
-// One table of cases for the hook that Ganeti runs before it starts a guest, and for the simulator's copy of it.
+// Tests the hook that Ganeti runs before it starts a guest: its decision on real files, and its script.
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -12,6 +12,7 @@ import {
   MAINTD_PID_FILE,
   MASTER_STARTED,
   MASTER_STARTING,
+  MIGRATIONS_DIR,
 } from '../../src/env/paths.ts';
 import { realEnv } from '../../src/env/real.ts';
 import {
@@ -22,8 +23,11 @@ import {
 } from '../../src/ganeti/conditions.ts';
 import type { Opcode } from '../../src/ganeti/opcodes.ts';
 import { runGate } from '../../src/instances/gate.ts';
+import { readInstanceHookFacts } from '../../src/instances/instance-hook.ts';
+import { decideHook } from '../../src/instances/rules/instance-hook.ts';
 import { CIB_FILE } from '../../src/pacemaker/cib.ts';
-import { decideHook, type HookCall, MIGRATIONS_DIR, toVariables } from '../simulator/ganeti/instance-hook.ts';
+import { runAgent } from '../programs/agent-run.ts';
+import { type HookCall, toVariables } from '../simulator/ganeti/hook-variables.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 import { toJobFiles, toRapiReason } from './job-files.ts';
 
@@ -106,41 +110,6 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Case>>>> = {
       ...FAILOVER,
       other: forge('only-if:unmoved'),
     },
-  },
-  'asks the gate about': {
-    'an instance in doubt': { ...START, files: pass('doubt web') },
-    'an instance in doubt while the master role starts': {
-      ...START,
-      files: { ...pass('doubt web'), [MASTER_STARTED]: undefined, [MASTER_STARTING]: '' },
-    },
-    'an instance in doubt whose node is dead': { ...FAILOVER, files: pass('dead h3\ndoubt web') },
-    'a failover that ignores the consistency': { ...FAILOVER, op: { ignore_consistency: true } },
-    'a failover from an offline node that is not known to be dead': { ...FAILOVER, files: OFFLINE },
-    'a failover from an offline node if only another one is dead': {
-      ...FAILOVER,
-      files: { ...OFFLINE, ...pass('dead h33') },
-    },
-    'a failover of a mirror whose primary node lives': { ...FAILOVER, secondary: 'h2' },
-    "a person's new primary node while the old one is online": {
-      opcode: 'SET_PARAMS',
-      op: { pnode: 'h2' },
-    },
-    'an instance that began to migrate in the second of the pass': {
-      ...START,
-      files: { [MIGRATED]: '990' },
-    },
-    'each instance if the pass is six minutes old': { ...START, files: pass('', 360) },
-    'each instance if the pass is that of an earlier daemon': {
-      ...START,
-      files: { [MAINTD_PID_FILE]: '7 80' },
-    },
-    'each instance without a daemon': { ...START, files: { [MAINTD_PID_FILE]: undefined } },
-    'a start on a master that Pacemaker has not confirmed': { ...START, files: WITHOUT_ROLE },
-    'each instance without a pass': { ...START, files: { [GATE_FILE]: undefined } },
-  },
-  'has the binary allow': {
-    'the cleanup of a migration to a node that goes down': { ...MIGRATE, ...TO_H3, op: { cleanup: true } },
-    'a change of an instance whose node goes down': { opcode: 'SET_PARAMS', files: GOING_DOWN },
     "a person's start while another job has the condition that it is up": {
       ...START,
       isUp: false,
@@ -175,7 +144,42 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Case>>>> = {
       files: toJobFiles(112, OUR_START.op, 'running', 4_194_305),
     },
   },
-  'has the binary refuse': {
+  'asks the gate about': {
+    'an instance in doubt': { ...START, files: pass('doubt web') },
+    'an instance in doubt while the master role starts': {
+      ...START,
+      files: { ...pass('doubt web'), [MASTER_STARTED]: undefined, [MASTER_STARTING]: '' },
+    },
+    'an instance in doubt whose node is dead': { ...FAILOVER, files: pass('dead h3\ndoubt web') },
+    'a failover that ignores the consistency': { ...FAILOVER, op: { ignore_consistency: true } },
+    'a failover from an offline node that is not known to be dead': { ...FAILOVER, files: OFFLINE },
+    'a failover from an offline node if only another one is dead': {
+      ...FAILOVER,
+      files: { ...OFFLINE, ...pass('dead h33') },
+    },
+    'a failover of a mirror whose primary node lives': { ...FAILOVER, secondary: 'h2' },
+    "a person's new primary node while the old one is online": {
+      opcode: 'SET_PARAMS',
+      op: { pnode: 'h2' },
+    },
+    'an instance that began to migrate in the second of the pass': {
+      ...START,
+      files: { [MIGRATED]: '990' },
+    },
+    'each instance if the pass is six minutes old': { ...START, files: pass('', 360) },
+    'each instance if the pass is that of an earlier daemon': {
+      ...START,
+      files: { [MAINTD_PID_FILE]: '7 80' },
+    },
+    'each instance without a daemon': { ...START, files: { [MAINTD_PID_FILE]: undefined } },
+    'a start on a master that Pacemaker has not confirmed': { ...START, files: WITHOUT_ROLE },
+    'each instance without a pass': { ...START, files: { [GATE_FILE]: undefined } },
+  },
+  'has the gate allow': {
+    'the cleanup of a migration to a node that goes down': { ...MIGRATE, ...TO_H3, op: { cleanup: true } },
+    'a change of an instance whose node goes down': { opcode: 'SET_PARAMS', files: GOING_DOWN },
+  },
+  'has the gate refuse': {
     'our start of an instance that somebody has stopped meanwhile': { ...OUR_START, isUp: false },
     'our failover of an instance that somebody has moved meanwhile': { ...OUR_FAILOVER, primary: 'h2' },
     'our new primary node if the old one is online again': { ...OUR_MOVE, files: pass('dead h3') },
@@ -219,7 +223,7 @@ function prepare({ opcode, files = {}, op = {}, other = startIfUp('web2', WHY), 
     ...pass('doubt web2'),
     ...files,
   };
-  for (const folder of ['run', 'var', 'asked']) rmSync(join(root, folder), { recursive: true, force: true });
+  for (const folder of ['run', 'var']) rmSync(join(root, folder), { recursive: true, force: true });
   for (const [path, text] of Object.entries(all).filter(([, content]) => content !== undefined)) {
     mkdirSync(dirname(root + path), { recursive: true });
     writeFileSync(root + path, `${text}\n`);
@@ -235,27 +239,40 @@ function runScript(call: HookCall): number | null {
   return spawnSync(`${root}/hook`, { env }).status;
 }
 
-describe('the hook and its copy in the simulator', () => {
+describe('the decision of the hook', () => {
   for (const [verb, cases] of Object.entries(CASES)) {
     for (const [title, given] of Object.entries(cases)) {
-      it(`each ${verb} ${title}`, async () => {
+      it(`${verb} ${title}`, async () => {
         const call = prepare(given);
-        script(BINARY, `echo "ask\${2:+-$2}" >${root}/asked; exit 65`);
         const env = realEnv({ ...toVariables(call), GANETI_HA_ROOT: root }, () => {});
-        const ofCopy = decideHook(env.files, call);
-        const ofScript = runScript(call) === 0 ? 'pass' : readFileSync(`${root}/asked`, 'utf8').trim();
-        assert.equal(ofCopy, ofScript);
+        const decision = decideHook(readInstanceHookFacts(env, call.name));
         const isRefused = (await runGate(env, 'web', false)).kind === 'refusal';
+
         const words = {
           pass: 'passes',
-          ask: isRefused ? 'has the binary refuse' : 'has the binary allow',
-          'ask-in-doubt': isRefused ? 'has the binary refuse' : 'asks the gate about',
+          ask: isRefused ? 'has the gate refuse' : 'has the gate allow',
+          'ask-in-doubt': isRefused ? 'has the gate refuse' : 'asks the gate about',
         };
-        assert.equal(words[ofCopy], verb);
-        assert.ok(!isRefused || ofScript !== 'pass', 'the script has passed what the binary refuses');
+        assert.equal(words[decision], verb);
+        assert.ok(!isRefused || decision !== 'pass', 'the hook has passed what the gate refuses');
+
+        script(BINARY, 'exit 65');
+        assert.equal(runScript(call), 1, 'the script has ignored a refusal');
+
+        if (isRefused && given.files !== GOING_DOWN) {
+          script(BINARY, 'exit 1');
+          assert.equal(runScript(call), 1, 'a broken condition has passed without an answer');
+        }
       });
     }
   }
+
+  it('becomes the exit code of the program', async () => {
+    const run = (given: Case) =>
+      runAgent('ganeti-hook', [], { ...toVariables(prepare(given)), GANETI_HA_ROOT: root });
+    assert.equal((await run(OUR_START)).code, 0);
+    assert.equal((await run({ ...OUR_START, isUp: false })).code, 65);
+  });
 });
 
 it('a luxid that is too slow keeps the gate closed only for callers of RAPI', async () => {
@@ -288,7 +305,32 @@ describe('the hook', () => {
     assert.equal(runScript(call), 1);
   });
 
+  it('needs no answer for a job without a condition, or for our start of an instance that is up', () => {
+    script(BINARY, 'kill -KILL $$');
+    const migration = { ...MIGRATE, other: OUR_START.op };
+    for (const given of [
+      { ...START, isUp: false },
+      FAILOVER,
+      { opcode: 'SET_PARAMS' },
+      migration,
+      OUR_START,
+    ]) {
+      assert.equal(runScript(prepare(given)), 0, given.opcode);
+    }
+  });
+
+  it('calls the binary on a node without jobs only while that node goes down', () => {
+    script(BINARY, 'exit 65');
+    const call = prepare({ ...START, files: GOING_DOWN });
+    rmSync(`${root}/var/run/ganeti/livelocks`, { recursive: true });
+    assert.equal(runScript(call), 1);
+
+    rmSync(root + GOING_DOWN_FILE);
+    assert.equal(runScript(call), 0);
+  });
+
   it('notes when a migration begins, and withdraws the pass if it cannot', () => {
+    script(BINARY, 'exit 1');
     assert.equal(runScript(prepare(MIGRATE)), 0);
     assert.equal(readFileSync(root + MIGRATED, 'utf8'), `${UPTIME_SECONDS}\n`);
     assert.equal(runScript(prepare({ ...MIGRATE, files: { [MIGRATIONS_DIR]: 'not a folder' } })), 0);

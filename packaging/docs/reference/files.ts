@@ -126,6 +126,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       paths.SEEN_GUESTS,
       paths.LAST_SEEN_FILE,
       paths.GATE_FILE,
+      paths.MIGRATIONS_DIR,
     ],
     ['Current problems and when they began.', paths.PROBLEMS_DIR, paths.NOTIFY_TIMES],
     ['Results of the last readiness check.', paths.CHECK_RESULT, paths.TRIED_PROGRAM],

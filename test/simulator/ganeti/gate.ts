@@ -1,44 +1,67 @@
-// Runs the hook before an opcode that may start a guest. In a doubt the hook asks the real gate.
+// Runs the real instance hook and the real gate before an opcode that may start a guest.
 
+import { MIGRATIONS_DIR } from '../../../src/env/paths.ts';
 import { type GateAnswer, runGate } from '../../../src/instances/gate.ts';
+import { readInstanceHookFacts } from '../../../src/instances/instance-hook.ts';
+import { decideHook, type InstanceHookFacts } from '../../../src/instances/rules/instance-hook.ts';
 import type { SimHost } from '../world/world.ts';
 import type { InstanceEntry } from './config.ts';
-import {
-  decideHook,
-  type HookCall,
-  hasMasterRole,
-  MIGRATIONS_DIR,
-  toVariables,
-  uptimeSeconds,
-} from './instance-hook.ts';
+import { type HookCall, toVariables } from './hook-variables.ts';
 import { OpcodeError, type Operation } from './state.ts';
 
+/** The time limit that agents/hooks/instance-hook sets on the binary. */
 const TIMEOUT_MS = 30_000;
+
 const POLL_MS = 100;
 
-/** `target`: the node that gets the guest, where Ganeti runs the hook too. Throws OpcodeError if a hook refuses. */
+/**
+ * Runs the instance hook on the node that receives the guest, and on the master.
+ *
+ * @param target The node that receives the guest, if that is not the primary node.
+ * @throws OpcodeError if a hook refuses the opcode.
+ */
 export async function passGate(operation: Operation, entry: InstanceEntry, target?: string): Promise<void> {
   const { ganeti, task, op } = operation;
   const { name, primary_node: primary, secondary_node: secondary } = entry;
   const call = { op, name, primary, secondary, target, isUp: entry.admin_state === 'up' };
-  const { host } = task.ganetiHost;
+
+  const master = task.ganetiHost.host;
   const receiver = ganeti.world.host(target ?? primary);
-  if (receiver?.on && receiver !== host) await runHook(operation, receiver, call);
-  await runHook(operation, host, call);
-  if (op.OP_ID === 'OP_INSTANCE_MIGRATE' && hasMasterRole(host.disk)) {
-    host.disk.write(`${MIGRATIONS_DIR}/${name}`, `${uptimeSeconds(host.disk)}`);
+  if (receiver?.on && receiver !== master) await runHook(operation, receiver, call);
+  await runHook(operation, master, call);
+
+  // On a real node, the hook's script records the migration.
+  if (op.OP_ID === 'OP_INSTANCE_MIGRATE') {
+    const { masterRole, uptimeSeconds } = readFacts(master, call);
+    if (masterRole === 'held') master.disk.write(`${MIGRATIONS_DIR}/${name}`, `${uptimeSeconds}`);
   }
 }
 
+/** Runs the hook on one host. Only the gate takes simulated time. */
 async function runHook({ ganeti, task }: Operation, host: SimHost, call: HookCall): Promise<void> {
-  const decision = decideHook(host.disk, call);
+  const decision = decideHook(readFacts(host, call));
   if (decision === 'pass') return;
-  const answers: GateAnswer[] = [];
+
+  let answer: GateAnswer | undefined;
   ganeti.world.start(host, {
     vars: toVariables(call),
     timeoutMs: TIMEOUT_MS,
-    run: async (env) => void answers.push(await runGate(env, call.name, decision === 'ask-in-doubt')),
+    run: async (env) => {
+      answer = await runGate(env, call.name, decision === 'ask-in-doubt');
+    },
   });
-  for (let ms = 0; ms < TIMEOUT_MS && answers.length === 0; ms += POLL_MS) await task.sleep(POLL_MS);
-  if (answers[0]?.kind === 'refusal') throw new OpcodeError('HooksAbort', answers[0].text);
+
+  for (let waitedMs = 0; waitedMs < TIMEOUT_MS && answer === undefined; waitedMs += POLL_MS) {
+    await task.sleep(POLL_MS);
+  }
+
+  if (answer?.kind === 'refusal') throw new OpcodeError('HooksAbort', answer.text);
+}
+
+function readFacts(host: SimHost, call: HookCall): InstanceHookFacts {
+  const processStart = (pid: number): string | undefined => (host.pids.has(pid) ? '0' : undefined);
+  return readInstanceHookFacts(
+    { files: host.disk, vars: toVariables(call), host: { processStart } },
+    call.name,
+  );
 }
