@@ -6,7 +6,7 @@ export const SAFETY_RULES = [
   'src/permissions/rules/{table,situation,observe-only}.ts',
   'src/master/rules/{start,stop,no-voting,follow}.ts',
   'src/nodes/rules/{offline,limits}.ts',
-  'src/instances/rules/{gate,mirror}.ts',
+  'src/instances/rules/{gate,instance-hook,mirror}.ts',
   'src/repair/rules/{decide,node-state,blocking-jobs}.ts',
   'src/maintenance/rules/recover.ts',
   'src/check/rules/wrong-devices.ts',

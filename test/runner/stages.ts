@@ -23,7 +23,7 @@ export interface Stage extends RunOptions {
 const WITH_BINARY = { GANETI_HA_TEST_BINARY: '1' };
 
 export const STAGES: readonly Stage[] = [
-  { name: 'unit', concurrency: 2, isBundled: true },
+  { name: 'unit', concurrency: 2, isBundled: true, isSourceOnly: true },
   // Tests of whole programs mostly wait, so more of them can run than there are CPU cores.
   {
     name: 'programs',

@@ -57,7 +57,7 @@ describe('npm run simulate', { concurrency: 2 }, () => {
     t.after(() => rmSync(folder, { recursive: true }));
 
     const source = readFileSync(SCENARIO, 'utf8').replace(/^--- log.*/ms, '');
-    const wrongSource = source.replace('offline: h3', 'offline: h2');
+    const wrongSource = source.replace('--- expected\n', '--- expected\ndrained: h2\n');
     const right = join(folder, 'right.txt');
     const wrong = join(folder, 'wrong.txt');
     writeFileSync(right, source);
