@@ -15,52 +15,68 @@ import { isNumber, isText, readStateFile } from '../state/state-file.ts';
  */
 const UNCHANGED_MS = 60_000;
 
-interface UnchangedRecord extends ChangeMarks {
+/** The stored result of a full pass that found nothing to do. */
+interface IdlePassRecord extends ChangeMarks {
+  /** When the record expires, in milliseconds since the epoch. */
   readonly until: number;
   readonly problems: readonly Problem[];
 }
 
-/** Values that change with corosync's membership and with Pacemaker's configuration. */
+/** Values that change with Corosync's membership and with Pacemaker's configuration. */
 interface ChangeMarks {
   readonly ring: string;
   readonly cib: string;
 }
 
 /**
- * Returns the problems that the last full pass found, if nothing has changed since and there was nothing to do.
- * `monitor` then starts no process at all. Undefined means that a full pass is needed.
+ * Returns the problems that the last full pass found, if it had nothing to do and nothing has changed since.
+ * `monitor` then starts no process at all.
+ *
+ * @returns Undefined if a full pass is needed.
  */
 export function unresolvedProblems(env: Env): readonly Problem[] | undefined {
-  const lastPass = readStateFile<UnchangedRecord>(env, UNCHANGED_FILE, {
+  const lastPass = readStateFile<IdlePassRecord>(env, UNCHANGED_FILE, {
     ring: isText,
     cib: isText,
     until: isNumber,
     problems: areKnownProblems,
   });
+  if (lastPass === undefined) return undefined;
+
   const nowMs = env.clock.now();
-  if (lastPass === undefined || lastPass.until <= nowMs || lastPass.until > nowMs + UNCHANGED_MS) {
-    return undefined;
-  }
-  return lastPass.ring === ringIdentity(env) && lastPass.cib === readConfigurationMark(env)
-    ? lastPass.problems
-    : undefined;
+  const hasExpired = lastPass.until <= nowMs;
+  const wasClockSetBack = lastPass.until > nowMs + UNCHANGED_MS;
+  if (hasExpired || wasClockSetBack) return undefined;
+
+  const isUnchanged = lastPass.ring === ringIdentity(env) && lastPass.cib === readConfigurationMark(env);
+  return isUnchanged ? lastPass.problems : undefined;
 }
 
-/** The mode decides which nodes Pacemaker may give the master role. */
+/**
+ * Returns a value that changes with the CIB and with the mode of ganeti-ha. The mode is included because it
+ * decides which nodes Pacemaker may give the master role.
+ */
 function readConfigurationMark(env: Env): string | undefined {
   const cib = cibIdentity(env);
   return cib !== undefined && isObserveOnly(readClusterTags(env.files)) ? `${cib} observe-only` : cib;
 }
 
-/** Pacemaker shows a new membership only after its DC has written it, perhaps after an election (run, 3.0.0). */
+/**
+ * How long Pacemaker may lag behind Corosync. It shows a new membership only after its DC has written it,
+ * perhaps after an election (observed with Pacemaker 3.0.0).
+ */
 const CATCH_UP_MS = 10_000;
 
 /**
- * Returns the current marks. Call it before a pass, or a change during the pass would be missed. Undefined if the result
- * of this pass must not be reused. `trigger`: the action. Only a monitor can come before Pacemaker knows a new membership.
+ * Returns fingerprints of the current membership and configuration. Call it before a pass, or a change during
+ * the pass would be missed.
+ *
+ * @param trigger The OCF action. Only a monitor can run before Pacemaker knows of a new membership.
+ * @returns Undefined if the result of this pass must not be reused.
  */
 export function readChangeMarks(env: Env, trigger?: string): ChangeMarks | undefined {
   if (trigger === 'monitor' && hasRingChangedWithin(env, CATCH_UP_MS)) return undefined;
+
   const ring = ringIdentity(env);
   const cib = readConfigurationMark(env);
   return ring === undefined || cib === undefined ? undefined : { ring, cib };
@@ -73,7 +89,8 @@ export function rememberUnchanged(
   problems: readonly Problem[],
 ): void {
   if (changeMarks === undefined) return;
-  const record: UnchangedRecord = {
+
+  const record: IdlePassRecord = {
     ...changeMarks,
     until: env.clock.now() + UNCHANGED_MS,
     problems,
@@ -81,7 +98,7 @@ export function rememberUnchanged(
   env.files.write(UNCHANGED_FILE, JSON.stringify(record));
 }
 
-/** The next `monitor` then runs a full pass. */
+/** Discards the result of the last pass, so that the next `monitor` runs a full one. */
 export function forgetUnchanged(env: Env): void {
   env.files.remove(UNCHANGED_FILE);
 }

@@ -5,7 +5,7 @@ import { mapNames, pacemakerNameOf } from '../ganeti/names.ts';
 import { callNoded, isFromNoded, NODED_PORT } from '../ganeti/noded.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { queryPlacement, readProperties } from '../pacemaker/cib.ts';
-import { queryClusterState } from '../pacemaker/crm-mon.ts';
+import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
 import {
   ATTEMPT_MS,
   formatHold,
@@ -21,7 +21,13 @@ import { setProperty } from '../permissions/records.ts';
 import { assessSituation, type SituationFacts } from '../permissions/rules/situation.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import { readOverrides, toOverrides } from '../permissions/stored-overrides.ts';
-import { decideHold, findHoldReason, findWaitedMs, isMissingSinceRestart } from './rules/hold.ts';
+import {
+  decideHold,
+  findHoldReason,
+  findWaitedMs,
+  type HoldDecision,
+  isMissingSinceRestart,
+} from './rules/hold.ts';
 import type { ClusterNode } from './rules/node.ts';
 import { returnWaitMs } from './rules/pass-settings.ts';
 
@@ -29,82 +35,155 @@ const TIMEOUT_MS = 4_000;
 
 const POLL_MS = 1_000;
 
-/** Each recovery of a silent node is later by one of these. A node that has answered before gets a longer timeout. */
+/**
+ * The timeouts for asking whether a lost node still answers. They are short, because they delay the recovery
+ * of every silent node. A node that has answered before gets more time.
+ */
 const ANSWER_MS = { connect: 200, first: 700, again: 2_000 } as const;
 
-/** `fence`: the real device is next. `node`: Pacemaker's name. If nothing can be found out, the node is fenced. */
-export async function holdFencing(env: Env, node: string): Promise<'fence' | 'refuse'> {
+/** The outcome of one attempt: go on to the real fence device, or fail the attempt without cutting power. */
+type HoldOutcome = 'fence' | 'refuse';
+
+/** The result of checking a pending fencing once. */
+interface HoldAssessment {
+  readonly decision: HoldDecision;
+  /** The stored hold record, if it belongs to the node's current absence. */
+  readonly previous: Hold | undefined;
+  /** The hold record to store next, without its state. */
+  readonly next: Omit<Hold, 'state'>;
+}
+
+/**
+ * Delays one fencing attempt for as long as there is a reason to wait, up to `ATTEMPT_MS`. If the state of
+ * the cluster cannot be read at the start of the attempt, the node is fenced.
+ *
+ * @param node The node's name in Pacemaker.
+ */
+export async function holdFencing(env: Env, node: string): Promise<HoldOutcome> {
   const endMs = env.clock.monotonic() + ATTEMPT_MS;
   let isHolding = false;
+
   do {
-    const look = await lookAtFencing(env, node);
-    if (look === undefined) return isHolding ? 'refuse' : 'fence';
-    const { decision, before, next } = look;
-    const record = async (state: Hold['state'], text: string): Promise<boolean> => {
-      if (state !== before?.state || next.reason !== before.reason) {
-        env.log('info', `the fencing of ${node} ${text}`);
-      }
-      const value = formatHold({ ...next, state });
-      return (await setProperty(env, holdProperty(node), value, TIMEOUT_MS)).kind === 'done';
-    };
-    if (decision.kind === 'returned') await record('returned', 'ends, because the node is back');
-    if (decision.kind === 'fence' && before?.state === 'held') await record('over', 'goes on');
-    if (decision.kind !== 'hold') return decision.kind === 'fence' ? 'fence' : 'refuse';
-    if (!isHolding || next.reason !== before?.reason) {
-      // Without the record the wait would have no end. A pause has its own end.
-      const isRecorded = await record('held', `is held back ${HOLD_TEXTS[next.reason]}`);
-      if (!isRecorded && next.reason !== 'pause') return 'fence';
+    const assessment = await assessHold(env, node);
+    if (assessment === undefined) return isHolding ? 'refuse' : 'fence';
+
+    const { decision, previous, next } = assessment;
+    if (decision.kind !== 'hold') return await endHold(env, node, assessment);
+
+    const isRecordCurrent = isHolding && next.reason === previous?.reason;
+    if (!isRecordCurrent) {
+      const isRecorded = await recordHold(env, node, assessment, 'held');
+
+      // The record adds up the time of all attempts, so without it only the wait for a pause would ever end.
+      const wouldWaitForever = !isRecorded && next.reason !== 'pause';
+      if (wouldWaitForever) return 'fence';
     }
+
     isHolding = true;
     await env.clock.sleep(POLL_MS);
   } while (env.clock.monotonic() < endMs);
+
+  // Pacemaker retries the fencing, and the next attempt continues the wait.
   return 'refuse';
 }
 
-/** Undefined if Pacemaker does not answer. `before` is undefined if there is no record of this absence. */
-async function lookAtFencing(env: Env, node: string) {
-  const [answer, read, placement] = await Promise.all([
+/** Carries out a decision not to wait, and closes the hold record unless Pacemaker may ask again. */
+async function endHold(env: Env, node: string, assessment: HoldAssessment): Promise<HoldOutcome> {
+  const { decision, previous } = assessment;
+
+  if (decision.kind === 'fence') {
+    if (previous?.state === 'held') await recordHold(env, node, assessment, 'over');
+    return 'fence';
+  }
+
+  if (decision.kind === 'returned') await recordHold(env, node, assessment, 'returned');
+  return 'refuse';
+}
+
+/** Stores the hold record in the CIB, and logs a new state or reason. Returns whether it was stored. */
+async function recordHold(
+  env: Env,
+  node: string,
+  { previous, next }: HoldAssessment,
+  state: Hold['state'],
+): Promise<boolean> {
+  const hasChanged = state !== previous?.state || next.reason !== previous.reason;
+  if (hasChanged) {
+    const texts = {
+      held: `is held back ${HOLD_TEXTS[next.reason]}`,
+      over: 'goes on',
+      returned: 'ends, because the node is back',
+    };
+    env.log('info', `the fencing of ${node} ${texts[state]}`);
+  }
+
+  const written = await setProperty(env, holdProperty(node), formatHold({ ...next, state }), TIMEOUT_MS);
+  return written.kind === 'done';
+}
+
+/** Decides whether the fencing of a node should wait now. Returns undefined if Pacemaker does not answer. */
+async function assessHold(env: Env, node: string): Promise<HoldAssessment | undefined> {
+  const [answer, properties, placement] = await Promise.all([
     queryClusterState(env, TIMEOUT_MS),
     readProperties(env, TIMEOUT_MS),
     queryPlacement(env, TIMEOUT_MS),
   ]);
-  if (answer.kind !== 'ok' || !answer.state.fenceHistoryKnown || read.kind !== 'ok') return undefined;
+  if (answer.kind !== 'ok' || !answer.state.fenceHistoryKnown || properties.kind !== 'ok') return undefined;
+
   const { state } = answer;
   const nowMs = env.clock.now();
   const ring = ringSequence(env) ?? 0;
   const { ssconf } = readSsconf(env.files);
-  const stored = parseHold(read.value[holdProperty(node)]);
+  const clusterTags = ssconf?.clusterTags ?? [];
+
+  // A record from an earlier absence of the node must not shorten this wait.
+  const stored = parseHold(properties.value[holdProperty(node)]);
   const waitedMs = findWaitedMs(stored, ring, nowMs);
-  const before = waitedMs === undefined ? undefined : stored;
-  const { nodeList = [], clusterTags = [], primaryIps = [] } = ssconf ?? {};
-  const names = mapNames(state.nodes, nodeList);
-  const address = [...primaryIps].find(([name]) => pacemakerNameOf(names, name) === node)?.[1];
-  const isAnswering = await askIfAnswering(env, address, before);
-  const overrides = toOverrides(read.value);
+  const previous = waitedMs === undefined ? undefined : stored;
+
+  const isAnswering = await askIfAnswering(env, findPrimaryIp(node, state, ssconf), previous);
+  const overrides = toOverrides(properties.value);
   const decision = decideHold({
     node,
     state,
     isPaused: isFencingPaused(env, { clusterTags, overrides, nowMs }),
     isAnswering,
-    isAfterRestart: before?.reason === 'restart' || isMissingSinceRestart(node, state, placement),
-    isHeld: isHeldNow(before, nowMs),
+    isAfterRestart: previous?.reason === 'restart' || isMissingSinceRestart(node, state, placement),
+    isHeld: isHeldNow(previous, nowMs),
     hasTimeLeft: (waitedMs ?? 0) < returnWaitMs(clusterTags),
   });
+
   const failures = state.fenceEvents.filter(({ target, status }) => target === node && status === 'failed');
   const failedMs = Math.max(0, ...failures.map(({ completedMs = 0 }) => completedMs));
-  const reason = decision.kind === 'hold' ? decision.reason : (before?.reason ?? 'answers');
-  return { decision, before, next: { reason, writtenMs: nowMs, waitedMs: waitedMs ?? 0, ring, failedMs } };
+  const reason = decision.kind === 'hold' ? decision.reason : (previous?.reason ?? 'answers');
+  return { decision, previous, next: { reason, writtenMs: nowMs, waitedMs: waitedMs ?? 0, ring, failedMs } };
 }
 
-/** When a fencing would go on, in milliseconds since the epoch, and why not at once. */
+function findPrimaryIp(
+  pacemakerName: string,
+  state: ClusterState,
+  ssconf: Ssconf | undefined,
+): string | undefined {
+  if (ssconf === undefined) return undefined;
+
+  const names = mapNames(state.nodes, ssconf.nodeList);
+  for (const [ganetiName, address] of ssconf.primaryIps) {
+    if (pacemakerNameOf(names, ganetiName) === pacemakerName) return address;
+  }
+  return undefined;
+}
+
 interface FencingPrediction {
+  /** When the node would be fenced, in milliseconds since the epoch. */
   readonly atMs: number;
+  /** Why the node would not be fenced at once. */
   readonly heldFor?: HoldReason;
 }
 
 /**
- * What `holdFencing` would do with a lost node if the cluster were armed. `noticedMs`: when the node left. Null if it
- * has been missing since the agents started.
+ * Predicts what `holdFencing` would do with a lost node if the cluster were armed.
+ *
+ * @param noticedMs When the node left, or null if it has been missing since the agents started.
  */
 export async function predictHold(
   env: Env,
@@ -121,22 +200,32 @@ export async function predictHold(
     isAfterRestart: noticedMs === null,
     isAnswering: await askIfAnswering(env, primaryIps.get(node)),
   });
+
   const sinceMs = noticedMs ?? nowMs;
   if (heldFor === undefined) return { atMs: sinceMs };
-  const pauseEnds = overrides.kind === 'known' ? overrides.pauses.map(({ untilMs = 0 }) => untilMs) : [];
-  return { atMs: heldFor === 'pause' ? Math.max(...pauseEnds) : sinceMs + waitMs, heldFor };
+  if (heldFor !== 'pause') return { atMs: sinceMs + waitMs, heldFor };
+
+  const pauseEndsMs = overrides.kind === 'known' ? overrides.pauses.map(({ untilMs = 0 }) => untilMs) : [];
+  return { atMs: Math.max(...pauseEndsMs), heldFor };
 }
 
-/** Whether noded answers with the cluster's certificate. `before`: the record of an earlier attempt. */
-async function askIfAnswering(env: Env, address: string | undefined, before?: Hold): Promise<boolean> {
+/**
+ * Returns whether noded at this address answers with the cluster's certificate.
+ *
+ * @param previous The hold record of an earlier check.
+ */
+async function askIfAnswering(env: Env, address: string | undefined, previous?: Hold): Promise<boolean> {
   if (address === undefined) return false;
-  const hasAnswered = before?.state === 'held' && before.reason === 'answers';
-  if (!hasAnswered && (await env.net.probeTcp(address, NODED_PORT, ANSWER_MS.connect)).kind !== 'ok') {
-    return false;
+
+  const hasAnswered = previous?.state === 'held' && previous.reason === 'answers';
+  if (!hasAnswered) {
+    const probe = await env.net.probeTcp(address, NODED_PORT, ANSWER_MS.connect);
+    if (probe.kind !== 'ok') return false;
   }
-  return isFromNoded(
-    await callNoded({ env, address, timeoutMs: ANSWER_MS[hasAnswered ? 'again' : 'first'] }, 'version'),
-  );
+
+  const timeoutMs = hasAnswered ? ANSWER_MS.again : ANSWER_MS.first;
+  const answer = await callNoded({ env, address, timeoutMs }, 'version');
+  return isFromNoded(answer);
 }
 
 function isFencingPaused(

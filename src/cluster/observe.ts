@@ -23,14 +23,14 @@ import { parseObservations } from './rules/parse-observations.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from './rules/pass-settings.ts';
 import type { ClusterSnapshot } from './rules/snapshot.ts';
 
-/** How long to wait for the lock. The work under it takes a few milliseconds. */
+/** How long to wait for the lock on the stored observations. An update takes a few milliseconds. */
 const OBSERVATIONS_LOCK_TIMEOUT_MS = 1_000;
 
 const CRM_MON_TIMEOUT_MS = 5_000;
 
 interface ClusterRequest
   extends Pick<NodeStateInput, 'ganetiNodes' | 'notifiedFenced' | 'simulatedUnproven'> {
-  /** False for a command of an administrator: it must not change what the agents remember. */
+  /** Whether to store the observations. Commands pass false, so that they cannot influence the agents. */
   readonly remember: boolean;
 }
 
@@ -39,41 +39,57 @@ interface ClusterRequest
  * own records to distinguish a new fencing event from an old one.
  */
 export async function observeCluster(env: Env, request: ClusterRequest): Promise<ClusterSnapshot> {
-  // Read this first. If the membership changes while Pacemaker answers, that change does not count as observed.
+  // Read the ring first, so that a membership change during the query does not count as observed.
   const ring = ringSequence(env);
   const observedMs = env.clock.monotonic();
   const answer = await queryClusterState(env, CRM_MON_TIMEOUT_MS);
+
   const { ganetiNodes, simulatedUnproven } = request;
   const names = mapNames(answer.kind === 'ok' ? answer.state.nodes : [], ganetiNodes);
   const memory =
     answer.kind === 'ok' ? await recordAnswer(env, answer.state, ring, request) : NOTHING_RECORDED;
+
   const input = { ...memory, ganetiNodes, simulatedUnproven, names: names.byGaneti, cluster: answer };
   const states = toClusterNodes(determineNodeStates(input), answer, names);
   const evidence = collectEvidence({ ...input, nowMs: env.clock.now() });
   return { observedMs, ring, answer, states, notInGaneti: names.notGanetis, evidence };
 }
 
-const NOTHING_RECORDED = { corosyncMembers: undefined, observations: undefined, notifiedFenced: [] };
+/** The inputs for the node states that come from other sources than crm_mon. */
+type RecordedInput = Pick<
+  NodeStateInput,
+  'corosyncMembers' | 'observations' | 'notifiedFenced' | 'brokenWatchdogs'
+>;
 
-/** Asks Corosync about the nodes that are not online, and adds both answers to what this host has observed before. */
+const NOTHING_RECORDED: RecordedInput = {
+  corosyncMembers: undefined,
+  observations: undefined,
+  notifiedFenced: [],
+};
+
+/** Adds Pacemaker's answer to this host's observations, and Corosync's too if any node is not online. */
 async function recordAnswer(
   env: Env,
   state: ClusterState,
   ring: number | undefined,
   request: ClusterRequest,
-) {
+): Promise<RecordedInput> {
   const { nodes } = state;
   const areAllOnline = nodes.every(({ online, pending }) => online && !pending);
   const members = areAllOnline ? undefined : await corosyncMembers(env, CRM_MON_TIMEOUT_MS);
+
+  // Corosync and notifications may spell a node's name differently than crm_mon.
   const listed = nodes.map(({ name }) => name);
   const toListed = (nodeNames: readonly string[]): readonly string[] =>
     nodeNames.map((name) => toListedSpelling(listed, name));
   const corosync = members?.kind === 'ok' ? toListed(members.value) : undefined;
   const notifiedFenced = toListed(request.notifiedFenced);
+
   const watchdogSeconds = readWatchdogSeconds(await readStoredConfiguration(env, '-watchdog-timeout"'));
   const distrusted = watchdogSeconds === undefined ? [] : readDistrust(env);
   const brokenWatchdogs = distrusted.filter(({ fault }) => fault === 'no-reset').map(({ node }) => node);
-  const facts = {
+
+  const snapshot = {
     ...state,
     ring,
     corosyncMembers: corosync,
@@ -83,8 +99,9 @@ async function recordAnswer(
   };
   const observeNow = (): Observations => {
     const ringAgeMs = watchdogSeconds === undefined ? undefined : readRingAgeMs(env);
-    return addObservation(storedObservations(env), { ...facts, ringAgeMs }, env.clock.now());
+    return addObservation(readObservations(env), { ...snapshot, ringAgeMs }, env.clock.now());
   };
+
   const observations = request.remember ? await updateObservations(env, observeNow) : observeNow();
   return { corosyncMembers: corosync, observations, notifiedFenced, brokenWatchdogs };
 }
@@ -94,12 +111,14 @@ async function recordAnswer(
  * each other's observations. If the lock is not free after 1 s, the update continues without it.
  */
 async function updateObservations(env: Env, observeNow: () => Observations): Promise<Observations> {
-  const step = (): Observations => {
+  const update = (): Observations => {
     const observations = observeNow();
     writeObservations(env, observations);
     return observations;
   };
-  return (await withLock(env, OBSERVATIONS_LOCK, OBSERVATIONS_LOCK_TIMEOUT_MS, async () => step())) ?? step();
+
+  const updated = await withLock(env, OBSERVATIONS_LOCK, OBSERVATIONS_LOCK_TIMEOUT_MS, async () => update());
+  return updated ?? update();
 }
 
 /**
@@ -111,13 +130,15 @@ export async function rememberAnswered(
   nodes: readonly ClusterNode[],
   askedMs: number,
 ): Promise<void> {
-  const names = nodes.flatMap(({ pacemaker }) => pacemaker?.name ?? []);
+  const names = nodes.map(({ pacemaker }) => pacemaker?.name).filter((name) => name !== undefined);
   if (names.length === 0) return;
+
   await withLock(env, OBSERVATIONS_LOCK, OBSERVATIONS_LOCK_TIMEOUT_MS, async () => {
-    const known = storedObservations(env);
-    if (known === undefined) return;
-    const marked = markAnswered(known, names, askedMs);
-    if (marked !== known) writeObservations(env, marked);
+    const stored = readObservations(env);
+    if (stored === undefined) return;
+
+    const marked = markAnswered(stored, names, askedMs);
+    if (marked !== stored) writeObservations(env, marked);
   });
 }
 
@@ -126,7 +147,7 @@ function writeObservations(env: Env, observations: Observations): void {
   warnIfFailed(env, stored, 'the observations could not be saved: ');
 }
 
-function storedObservations(env: Env): Observations | undefined {
+function readObservations(env: Env): Observations | undefined {
   return parseObservations(readText(env, OBSERVATIONS_FILE));
 }
 
@@ -136,10 +157,10 @@ interface ClockOffset {
   readonly lastUpMs: number;
 }
 
-/** A time server that adjusts the clock slowly causes smaller differences. */
+/** The smallest change that counts as a step of the clock. Gradual adjustments by NTP stay below it. */
 const MIN_CLOCK_STEP_MS = 1_000;
 
-/** An unchanged offset is written again only after this time, not in every pass. */
+/** The interval at which an unchanged clock offset is stored again, to avoid a write in every pass. */
 const REWRITE_AFTER_MS = 60_000;
 
 /**
@@ -151,26 +172,30 @@ const REWRITE_AFTER_MS = 60_000;
 export function clockSetForward(env: Env): { readonly ms: number; remember(): void } {
   const upMs = uptimeMs(env);
   if (upMs === undefined) return { ms: 0, remember: () => {} };
+
   const offsetMs = env.clock.now() - upMs;
   const recent = readClockOffsets(env).filter(
     ({ lastUpMs }) => upMs - lastUpMs < OFFLINE_LIMIT_WINDOW_MS + REWRITE_AFTER_MS,
   );
+
+  // Merge the stored offsets that differ from the current one only by drift.
   const unchanged = recent.filter((offset) => Math.abs(offset.offsetMs - offsetMs) < MIN_CLOCK_STEP_MS);
   const current = {
     offsetMs: Math.min(offsetMs, ...unchanged.map((offset) => offset.offsetMs)),
     lastUpMs: upMs,
   };
   const kept = [...recent.filter((offset) => !unchanged.includes(offset)), current];
+
   return {
     ms: offsetMs - Math.min(...kept.map((offset) => offset.offsetMs)),
     remember: () => {
-      if (unchanged.some(({ lastUpMs }) => upMs - lastUpMs < REWRITE_AFTER_MS)) return;
-      env.files.write(CLOCK_FILE, JSON.stringify({ offsets: kept }));
+      const isStored = unchanged.some(({ lastUpMs }) => upMs - lastUpMs < REWRITE_AFTER_MS);
+      if (!isStored) env.files.write(CLOCK_FILE, JSON.stringify({ offsets: kept }));
     },
   };
 }
 
-/** Damaged entries are ignored. */
+/** Reads the stored clock offsets, skipping damaged entries. */
 function readClockOffsets(env: Env): readonly ClockOffset[] {
   const stored = readStateFile<{ offsets: readonly unknown[] }>(env, CLOCK_FILE, { offsets: Array.isArray });
   return (stored?.offsets ?? []).filter((offset) =>
@@ -179,9 +204,10 @@ function readClockOffsets(env: Env): readonly ClockOffset[] {
 }
 
 /**
- * Observes the cluster for an agent. `start`, `monitor` and every pass use this function, so they share the same
- * records. `notifiedFenced` contains Pacemaker's names of nodes that were fenced according to the notification of
- * this call.
+ * Observes the cluster for an agent, and stores the observations. `start`, `monitor` and every pass use this
+ * function, so they share the same records.
+ *
+ * @param notifiedFenced Pacemaker's names of the nodes that the current notification reports as fenced.
  */
 export function observeForAgent(
   { env, simulations }: { readonly env: Env; readonly simulations: Simulations },
@@ -189,6 +215,7 @@ export function observeForAgent(
   notifiedFenced: readonly string[] = [],
 ): Promise<ClusterSnapshot> {
   clockSetForward(env).remember();
+
   return observeCluster(env, {
     ganetiNodes: ssconf.nodeList,
     notifiedFenced,
@@ -197,7 +224,7 @@ export function observeForAgent(
   });
 }
 
-/** Observes the cluster for a command. It must not change what the agents remember. */
+/** Observes the cluster for a command, without changing the observations that the agents have stored. */
 export function observeForCommand(env: Env, ganetiNodes: readonly string[]): Promise<ClusterSnapshot> {
   return observeCluster(env, {
     ganetiNodes,
@@ -213,26 +240,29 @@ export function isStillValid(
   { observedMs, ring, answer }: ClusterSnapshot,
   maxAgeMs: number,
 ): boolean {
+  // Remote nodes join and leave without changing Corosync's ring.
   if (hasRemoteNodes(answer)) return false;
-  return env.clock.monotonic() - observedMs < maxAgeMs && ring !== undefined && ring === ringSequence(env);
+
+  const isRecent = env.clock.monotonic() - observedMs < maxAgeMs;
+  return isRecent && ring !== undefined && ring === ringSequence(env);
 }
 
 /** Updates and stores since when each node has been healthy. */
 export function recordHealthySince(env: Env, states: readonly ClusterNode[]): ConditionRecord {
-  const kept = computeHealthySince(env, states);
-  const written = env.files.write(HEALTHY_SINCE_FILE, JSON.stringify(kept));
+  const record = computeHealthySince(env, states);
+  const written = env.files.write(HEALTHY_SINCE_FILE, JSON.stringify(record));
   warnIfFailed(env, written, 'how long nodes have been healthy could not be saved: ');
-  return kept;
+  return record;
 }
 
-/** Like `recordHealthySince`, but stores nothing. For commands of administrators. */
+/** Returns since when each node has been healthy, without storing the result. */
 export function computeHealthySince(env: Env, states: readonly ClusterNode[]): ConditionRecord {
   const healthy = states.filter(isHealthy).map(({ node }) => node);
-  return updateConditions(readConditions(env), healthy, ringSequence(env), env.clock.now());
+  return updateConditions(readHealthySince(env), healthy, ringSequence(env), env.clock.now());
 }
 
-/** The file may be damaged or written by another version. Then the time starts again. */
-function readConditions(env: Env): ConditionRecord | undefined {
+/** Reads since when each node has been healthy. A damaged or incompatible file restarts all these times. */
+function readHealthySince(env: Env): ConditionRecord | undefined {
   return readStateFile<ConditionRecord>(env, HEALTHY_SINCE_FILE, {
     atMs: isNumber,
     ring: isOptional(isNumber),

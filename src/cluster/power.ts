@@ -11,7 +11,12 @@ import { readOverrides } from '../permissions/stored-overrides.ts';
 import { observeForCommand } from './observe.ts';
 import { describeTarget } from './rules/fencing-target.ts';
 
-/** `node`: Ganeti's name. `resting`: the nodes that are in maintenance. */
+/**
+ * Takes a fresh snapshot of the cluster, and fences a node if the permissions table allows it.
+ *
+ * @param node The node's name in Ganeti.
+ * @param resting The nodes that are in maintenance.
+ */
 export async function observeAndFence(
   env: Env,
   ssconf: Ssconf,
@@ -24,6 +29,7 @@ export async function observeAndFence(
     queryVotes(env),
     readOverrides(env),
   ]);
+
   // A rehearsal may have begun hours ago, so the tags are read again.
   const clusterTags = readClusterTags(env.files);
   const situation = assessSituation(purpose, {
@@ -33,5 +39,6 @@ export async function observeAndFence(
     nowMs: env.clock.now(),
     observedMs: cluster.observedMs,
   });
+
   return await cutPower(env, situation, 'fence', describeTarget(node, { cluster, votes, resting }));
 }

@@ -1,4 +1,4 @@
-// Observes the situation for the table of permissions, for callers that have no recent snapshot of the cluster.
+// Examines the conditions of the permissions table, for callers that have no recent snapshot of the cluster.
 
 import type { Env } from '../env/env.ts';
 import { DRAIN_FLAG } from '../ganeti/jobs.ts';
@@ -50,7 +50,10 @@ export async function observeMastership(env: Env): Promise<Situation<'newer-mast
   return withConditions(assessMode(env, 'person'), await askForNewerMaster(env));
 }
 
-/** Scenario: `a-replaced-master-refuses-a-maintenance`. */
+/**
+ * Asks the online master candidates whether another node has replaced the master that ssconf names.
+ * Scenario: `a-replaced-master-refuses-a-maintenance`.
+ */
 async function askForNewerMaster(env: Env): Promise<Findings<'newer-master'>> {
   const { ssconf } = readSsconf(env.files);
   if (ssconf === undefined) return { 'newer-master': undefined };

@@ -24,101 +24,101 @@ interface EvidenceInput extends NodeStateInput {
 
 /** Returns the facts about each Ganeti node, oldest first. */
 export function collectEvidence(input: EvidenceInput): ReadonlyMap<string, readonly Evidence[]> {
-  return new Map(input.ganetiNodes.map((node) => [node, evidenceAbout(node, input)]));
+  return new Map(input.ganetiNodes.map((node) => [node, collectNodeEvidence(node, input)]));
 }
 
-function evidenceAbout(node: string, input: EvidenceInput): readonly Evidence[] {
+function collectNodeEvidence(node: string, input: EvidenceInput): readonly Evidence[] {
   const { nowMs, cluster } = input;
   const facts = collectNodeFacts(node, input);
+  if (facts.mapping.kind !== 'mapped') return [{ source: 'names', what: facts.mapping.text, atMs: nowMs }];
+
+  const name = facts.mapping.pacemaker;
   const evidence: Evidence[] = [];
   const addFact = (source: Evidence['source'], fact: string, atMs = nowMs): void => {
     evidence.push({ source, what: fact, atMs });
   };
-  if (facts.mapping.kind !== 'mapped') return [{ source: 'names', what: facts.mapping.text, atMs: nowMs }];
-  const name = facts.mapping.pacemaker;
-  const rejoinedAfterFencingMs = observationsOf(input.observations, name)?.rejoinedAfterFencingMs;
-  if (rejoinedAfterFencingMs !== undefined && Math.abs(nowMs - rejoinedAfterFencingMs) < REJOIN_EVIDENCE_MS) {
-    addFact(
-      'own-memory',
-      'this host knows of a fencing, and the node has rejoined since',
-      rejoinedAfterFencingMs,
-    );
+
+  const fencedMs = observationsOf(input.observations, name)?.rejoinedAfterFencingMs;
+  if (fencedMs !== undefined && Math.abs(nowMs - fencedMs) < REJOIN_EVIDENCE_MS) {
+    addFact('own-memory', 'this host knows of a fencing, and the node has rejoined since', fencedMs);
   }
-  for (const event of knownEventsOf(facts)) {
+  for (const event of listKnownEvents(facts)) {
     addFact('own-memory', describeKnownEvent(event), event.firstSeenMs);
   }
+
   if (cluster.kind === 'unavailable') {
     addFact('pacemaker', `no answer: ${cluster.message}`);
   } else {
-    for (const event of relevantEvents(name, cluster.state.fenceEvents, facts)) {
-      addFact(...describeHistoryEvent(event, nowMs));
+    for (const event of listRelevantEvents(name, cluster.state.fenceEvents, facts)) {
+      addFact('fencing-history', describeHistoryEvent(event), event.completedMs);
     }
     if (!cluster.state.fenceHistoryKnown) addFact('fencing-history', 'no answer from the fencer');
     addFact('pacemaker', describePacemakerState(name, facts.seen));
   }
+
+  const membership = describeMembership(name, facts);
   if (facts.notifiedFenced) addFact('notification', `Pacemaker has just reported the fencing of ${name}`);
-  const corosync = describeMembership(name, facts);
-  if (corosync !== undefined) addFact('corosync', corosync);
+  if (membership !== undefined) addFact('corosync', membership);
   if (facts.simulatedUnproven) addFact('simulation', 'SIMULATED fencing-unproven: no proof counts');
+
   return evidence.sort((first, second) => first.atMs - second.atMs);
 }
 
-function knownEventsOf({ fencing }: NodeFacts): readonly KnownEvent[] {
+function listKnownEvents({ fencing }: NodeFacts): readonly KnownEvent[] {
   return fencing.kind === 'none' ? [] : fencing.events;
 }
 
-/**
- * Returns the fencing events that count now: those that this host remembers, and all attempts since the last success.
- */
-function relevantEvents(
+/** Returns the fencings of a node that this host remembers, and all attempts since the last success. */
+function listRelevantEvents(
   name: string,
-  events: readonly HistoryEvent[],
+  history: readonly HistoryEvent[],
   facts: NodeFacts,
 ): readonly HistoryEvent[] {
-  const known = new Set(knownEventsOf(facts).map(({ id }) => id));
-  const own = events.filter(({ target }) => target === name);
-  const lastSuccessIndex = own.findIndex(({ status }) => status === 'success');
-  const open = own.slice(0, lastSuccessIndex < 0 ? own.length : lastSuccessIndex);
-  return own.filter((event) => known.has(event.id) || open.includes(event));
+  const knownIds = new Set(listKnownEvents(facts).map(({ id }) => id));
+  const events = history.filter(({ target }) => target === name);
+
+  const lastSuccessIndex = events.findIndex(({ status }) => status === 'success');
+  const sinceSuccess = lastSuccessIndex < 0 ? events : events.slice(0, lastSuccessIndex);
+  return events.filter((event) => knownIds.has(event.id) || sinceSuccess.includes(event));
 }
 
-function describeHistoryEvent(event: HistoryEvent, nowMs: number): [Evidence['source'], string, number] {
-  const { action, target, status, client, origin, delegate, exitReason, completedMs } = event;
-  const ended = { success: 'succeeded', failed: 'failed', pending: 'is in progress' }[status] ?? status;
-  const parts = [
-    `the request to ${action === 'reboot' ? 'reboot' : `power ${action}`} ${target} ${ended}`,
-    delegate && `executed by ${delegate}`,
-    client && `requested by ${client}${origin ? ` on ${origin}` : ''}`,
-    exitReason,
-  ];
-  const fact = parts.filter(Boolean).join('; ');
-  return ['fencing-history', fact, completedMs ?? nowMs];
+function describeHistoryEvent(event: HistoryEvent): string {
+  const { action, target, status, client, origin, delegate, exitReason } = event;
+  const verb = action === 'reboot' ? 'reboot' : `power ${action}`;
+  const outcome = { success: 'succeeded', failed: 'failed', pending: 'is in progress' }[status] ?? status;
+
+  const parts = [`the request to ${verb} ${target} ${outcome}`];
+  if (delegate) parts.push(`executed by ${delegate}`);
+  if (client) parts.push(origin ? `requested by ${client} on ${origin}` : `requested by ${client}`);
+  if (exitReason) parts.push(exitReason);
+  return parts.join('; ');
 }
 
 function describeKnownEvent({ action, wasObserved, doubt, goneSince, answeredMs }: KnownEvent): string {
-  const goneNote = goneSince ? ', and the node has been gone since' : '';
-  const answeredNote =
-    answeredMs === undefined
-      ? ''
-      : `; the node has answered over the network since (${formatTime(answeredMs)})`;
-  return wasObserved
-    ? `this host observed the fencing (${action})${goneNote}${answeredNote}`
-    : `this host knows of the fencing (${action}), but: ${doubt ?? 'it did not observe it'}${goneNote}${answeredNote}`;
+  let text = wasObserved
+    ? `this host observed the fencing (${action})`
+    : `this host knows of the fencing (${action}), but: ${doubt ?? 'it did not observe it'}`;
+
+  if (goneSince) text += ', and the node has been gone since';
+  if (answeredMs !== undefined) {
+    text += `; the node has answered over the network since (${formatTime(answeredMs)})`;
+  }
+  return text;
 }
 
 function describePacemakerState(name: string, seen: CrmMonNode | undefined): string {
   if (seen === undefined) return `does not list ${name}`;
-  const flags = [
-    seen.online ? 'online' : 'offline',
-    ...(seen.type === 'member' ? [] : [`a ${seen.type} node`]),
-    ...(seen.pending ? ['joining'] : []),
-    ...(seen.unclean ? ['in need of fencing (unclean)'] : []),
-    ...(seen.fencedSinceConnected === true ? ['fenced since its last connection'] : []),
-    ...(seen.expectedUp && !seen.online ? ['expected to be running'] : []),
-    ...(seen.standby ? ['standby'] : []),
-    ...(seen.maintenance ? ['maintenance'] : []),
-    ...(seen.shutdown ? ['shutting down'] : []),
-  ];
+
+  const flags = [seen.online ? 'online' : 'offline'];
+  if (seen.type !== 'member') flags.push(`a ${seen.type} node`);
+  if (seen.pending) flags.push('joining');
+  if (seen.unclean) flags.push('in need of fencing (unclean)');
+  if (seen.fencedSinceConnected === true) flags.push('fenced since its last connection');
+  if (seen.expectedUp && !seen.online) flags.push('expected to be running');
+  if (seen.standby) flags.push('standby');
+  if (seen.maintenance) flags.push('maintenance');
+  if (seen.shutdown) flags.push('shutting down');
+
   return `${name} is ${flags.join(', ')}`;
 }
 

@@ -24,7 +24,7 @@ export interface Observations {
   readonly startedMs?: number;
   /** Corosync's ring sequence number at `atMs`. */
   readonly ring?: number;
-  /** By Pacemaker name. */
+  /** The observations of each node, by its name in Pacemaker. */
   readonly nodes: Readonly<Record<string, NodeObservations>>;
 }
 
@@ -37,22 +37,23 @@ interface NodeObservations {
   readonly events: readonly KnownEvent[];
   /** When this host first saw the last fencing after which the node rejoined. */
   readonly rejoinedAfterFencingMs?: number;
-  /** Only if Pacemaker relies on a watchdog. */
+  /** Whether sbd was watching the node. The field is set only if Pacemaker relies on a watchdog. */
   readonly watchdog?: WatchdogMemory;
 }
 
 /** The action of an event that confirms a power cycle through noded. Pacemaker's history calls it `off`. */
 export const POWER_CYCLE = 'power cycle';
 
+/** A successful fencing, as this host remembers it. */
 export interface KnownEvent extends Pick<FenceEvent, 'id' | 'action'> {
   readonly firstSeenMs: number;
-  /** Only for texts, and only if it is earlier. It is by the clock of the host that did the fencing. */
+  /** When the fencing ended by the fencer's clock, if that is before `firstSeenMs`. Only messages use it. */
   readonly completedMs?: number;
-  /** False if the node may have rejoined after this fencing without this host noticing. */
+  /** Whether this host can rule out that the node has rejoined unnoticed since the fencing. */
   readonly wasObserved: boolean;
   /** Why `wasObserved` is false. */
   readonly doubt?: string;
-  /** The node was seen as a non-member after the event was first seen. */
+  /** Whether the node has been seen outside the membership since the event was first seen. */
   readonly goneSince: boolean;
   /**
    * When the node answered over the network after this fencing. The event then no longer proves that the node is
@@ -61,21 +62,21 @@ export interface KnownEvent extends Pick<FenceEvent, 'id' | 'action'> {
   readonly answeredMs?: number;
 }
 
-/** Returns undefined for an unknown node, even if it is called `constructor`, which is a property of every object. */
+/** Returns the observations of one node by its name in Pacemaker, or undefined if there are none. */
 export function observationsOf(
   observations: Observations | undefined,
   name: string,
 ): NodeObservations | undefined {
-  return observations !== undefined && Object.hasOwn(observations.nodes, name)
-    ? observations.nodes[name]
-    : undefined;
+  // A node may be called `constructor`, which every object inherits.
+  if (observations === undefined || !Object.hasOwn(observations.nodes, name)) return undefined;
+  return observations.nodes[name];
 }
 
-/** The facts of one observation of the cluster. */
+/** The membership and the fencing history at one moment. */
 export interface FencingSnapshot {
   readonly nodes: readonly SeenNode[];
   readonly fenceEvents: readonly SeenEvent[];
-  /** If false, an empty `fenceEvents` does not mean that no node was fenced. */
+  /** Whether the fencer answered. If not, an empty `fenceEvents` does not mean that no node was fenced. */
   readonly fenceHistoryKnown: boolean;
   /**
    * Corosync's ring sequence number on this host. Read before Pacemaker is asked, so that no change in between is
@@ -86,7 +87,7 @@ export interface FencingSnapshot {
   readonly corosyncMembers?: readonly string[] | undefined;
   /** Pacemaker names of the nodes that were fenced according to the notification of this call. */
   readonly notifiedFenced?: readonly string[] | undefined;
-  /** See `readWatchdogSeconds`. */
+  /** How long Pacemaker waits for a watchdog to reset a node, if it relies on one. */
   readonly watchdogSeconds?: number | undefined;
   /** Pacemaker names of the nodes whose watchdog is known not to work. */
   readonly brokenWatchdogs?: readonly string[] | undefined;
@@ -97,6 +98,7 @@ export interface FencingSnapshot {
 type SeenNode = Pick<PacemakerNode, 'name' | 'online' | 'pending'> &
   Partial<Pick<PacemakerNode, 'type' | 'expectedUp' | 'shutdown'>>;
 
+/** The fields of an entry in Pacemaker's fencing history that the proof depends on. */
 export interface SeenEvent extends Pick<FenceEvent, 'id' | 'target' | 'action' | 'completedMs' | 'delegate'> {
   readonly status: string;
   readonly client?: string;
@@ -110,49 +112,57 @@ export type FencingEvidence =
   | { readonly kind: 'contradicted'; readonly events: readonly KnownEvent[]; readonly text: string }
   | { readonly kind: 'not-observed'; readonly events: readonly KnownEvent[]; readonly text: string };
 
-/** Takes the Pacemaker name. The node may be a member again: `determineNodeState` checks the membership first. */
+/**
+ * Returns what this host's observations prove about the fencing of a node. The node may be a member again:
+ * `determineNodeState` checks the membership first.
+ */
 export function findFencingEvidence(
   observations: Observations | undefined,
   pacemakerName: string,
 ): FencingEvidence {
   const events = observationsOf(observations, pacemakerName)?.events ?? [];
+
   const proofs = events.filter(({ wasObserved, answeredMs }) => wasObserved && answeredMs === undefined);
   const [proof] = proofs;
   if (proof !== undefined) {
     return { kind: 'proof', events: proofs, text: `${pacemakerName} was ${describeEvent(proof)}` };
   }
+
   const answered = events.findLast(({ answeredMs }) => answeredMs !== undefined);
   if (answered?.answeredMs !== undefined) {
     const answeredTime = formatTime(answered.answeredMs);
     const text = `${pacemakerName} was ${describeEvent(answered)}, but has answered over the network since, at ${answeredTime}`;
     return { kind: 'contradicted', events, text };
   }
+
   const [doubtful] = events;
   if (doubtful === undefined) return { kind: 'none' };
+
   const { doubt = 'not observed' } = doubtful;
-  const but = doubt === WATCHDOG_DOUBT ? doubt : `it is not known whether it has rejoined since: ${doubt}`;
-  const text = `the fencing history says ${pacemakerName} was ${describeEvent(doubtful)}, but ${but}`;
+  const caveat = doubt === WATCHDOG_DOUBT ? doubt : `it is not known whether it has rejoined since: ${doubt}`;
+  const text = `the fencing history says ${pacemakerName} was ${describeEvent(doubtful)}, but ${caveat}`;
   return { kind: 'not-observed', events, text };
 }
 
-/** Names the same time as `gnt-ha report`, however late this host has seen the event. */
+/** Describes a fencing, with the same time as in `gnt-ha report` even if this host saw the event late. */
 function describeEvent({ action, firstSeenMs, completedMs }: KnownEvent): string {
-  return `fenced${action === 'off' ? '' : ` by a ${action}`} at ${formatTime(completedMs ?? firstSeenMs)}`;
+  const time = formatTime(completedMs ?? firstSeenMs);
+  return action === 'off' ? `fenced at ${time}` : `fenced by a ${action} at ${time}`;
 }
 
-/** Corosync increases the ring sequence number by at least this much for each new ring (totemsrp.c). */
+/** The smallest step by which Corosync increases the sequence number for a new ring (totemsrp.c). */
 const SEQUENCE_STEP = 4;
 
 /**
- * Between two observations this close, a node cannot be fenced, boot, join and leave again. The fastest boot takes
- * 6 s. For longer intervals the membership changes are counted. If more than two nodes fail at once, the
+ * The longest gap between observations in which a node cannot be fenced, boot, join and leave again. The fastest
+ * boot takes 6 s. For longer gaps the membership changes are counted. If more than two nodes fail at once, the
  * notifications name the fenced ones.
  */
 const HARMLESS_UNOBSERVED_MS = 5_000;
 
 /**
- * Twice the clock difference that Ganeti allows between nodes (constants.NODE_MAX_CLOCK_SKEW, 150 s). An event that
- * ended earlier than this is not new. The check can only reject a proof, never create one.
+ * The age beyond which a fencing event is not accepted as new. It is twice the clock skew that Ganeti allows
+ * (constants.NODE_MAX_CLOCK_SKEW, 150 s). The check can only reject a proof, never create one.
  */
 const OLD_EVENT_MS = 300_000;
 
@@ -171,17 +181,21 @@ function findUnobservedInterval(
   if (previous === undefined || memory === undefined) {
     return 'it was already in the history when this host started to observe that node';
   }
+
   const changes = countRingChanges(previous.ring, ring);
-  if (changes !== undefined && changes <= (memory.member ? 2 : 1)) return undefined;
+  const maxChangesWithoutRejoin = memory.member ? 2 : 1;
+  if (changes !== undefined && changes <= maxChangesWithoutRejoin) return undefined;
+
   const elapsedMs = Math.abs(nowMs - previous.atMs);
   if (elapsedMs <= HARMLESS_UNOBSERVED_MS) return undefined;
+
   const times = changes === undefined ? 'an unknown number of times' : `up to ${changes} times`;
   return `this host did not observe the cluster for ${Math.round(elapsedMs / 1000)} s, and the membership changed ${times}`;
 }
 
 /**
- * If the membership has changed since the last observation, a current member may have been fenced and have rejoined
- * already. If this node leaves later, the old fencing must not count as proof.
+ * Returns why a current member may already have rejoined after its fencing, or undefined if the membership is
+ * unchanged since the last observation. If such a node leaves later, the old fencing must not count as proof.
  * Scenario: `a-node-that-returns-during-its-fencing-needs-a-second-one`.
  */
 function findPossibleRejoin(
@@ -203,29 +217,31 @@ function findAgeDoubt(
   nowMs: number,
 ): string | undefined {
   if (event.completedMs === undefined) return 'its time is not known';
+
   const ageMs = nowMs - event.completedMs;
   // crm_mon may print the time in whole seconds.
   const observedMs = Math.abs(nowMs - (previous?.startedMs ?? 0)) + 1_000;
-  return ageMs <= Math.min(OLD_EVENT_MS, observedMs)
-    ? undefined
-    : `by the fencer's clock it ended ${Math.round(ageMs / 1000)} s before this host noticed it`;
+  if (ageMs <= Math.min(OLD_EVENT_MS, observedMs)) return undefined;
+
+  return `by the fencer's clock it ended ${Math.round(ageMs / 1000)} s before this host noticed it`;
 }
 
 function countRingChanges(before: number | undefined, after: number | undefined): number | undefined {
   // A smaller number means that Corosync lost its state. The numbers cannot be compared then.
   if (before === undefined || after === undefined || after < before) return undefined;
-  // Rounded down: a starting Corosync also counts its own empty rings, and each adds less than a whole step.
+
+  // Round down, because a starting Corosync also counts its own empty rings, each by less than a whole step.
   return Math.floor((after - before) / SEQUENCE_STEP);
 }
 
 /**
- * A node that is still a member this long after its fencing has rejoined. Before that, Corosync may not have noticed
- * the fencing yet. For example, `pcs stonith fence` of a live node creates the event at once. The membership changes
+ * The time after its fencing from which a member counts as having rejoined. Until then, Corosync may not have
+ * noticed the fencing: `pcs stonith fence` of a live node creates the event at once, but the membership changes
  * only after the token timeout.
  */
 const REJOINED_AFTER_MS = 60_000;
 
-/** More than the 500 events that a fencer keeps (fenced_history.c, MAX_STONITH_HISTORY). */
+/** How many old event ids are kept per node. A fencer keeps 500 (fenced_history.c, MAX_STONITH_HISTORY). */
 const MAX_OLDER_EVENTS = 600;
 
 /**
@@ -237,30 +253,33 @@ export function addObservation(
   snapshot: FencingSnapshot,
   nowMs: number,
 ): Observations {
+  if (!snapshot.fenceHistoryKnown) return updateWithoutHistory(previous, snapshot, nowMs);
+
   const seenNames = snapshot.nodes.map(({ name }) => name).filter((name) => name !== '');
   const names = [...new Set([...Object.keys(previous?.nodes ?? {}), ...seenNames])];
-  if (!snapshot.fenceHistoryKnown) return updateWithoutHistory(previous, snapshot, nowMs);
   const nodes = Object.fromEntries(
     names.map((name) => [name, updateNode(name, previous, snapshot, nowMs)] as const),
   );
+
   const ring = snapshot.ring === undefined ? {} : { ring: snapshot.ring };
   return { version: 1, atMs: nowMs, startedMs: previous?.startedMs ?? nowMs, ...ring, nodes };
 }
 
-/** `unclear` if Pacemaker does not list the node, or Corosync did not answer. */
+/** Whether a node is in the cluster: `unclear` if Pacemaker does not list it or Corosync did not answer. */
 type Presence = 'member' | 'gone' | 'unclear';
 
-function presenceOf(name: string, snapshot: FencingSnapshot): Presence {
+function determinePresence(name: string, snapshot: FencingSnapshot): Presence {
   const seen = snapshot.nodes.find((node) => node.name === name);
   const isInCorosync = snapshot.corosyncMembers?.includes(name);
+
   if (seen?.online === true || seen?.pending === true || isInCorosync === true) return 'member';
   return seen === undefined || isInCorosync === undefined ? 'unclear' : 'gone';
 }
 
 /**
- * For a snapshot without fencing history. `atMs`, `ring` and `member` do not change, so events that arrive later are
- * checked over the whole interval. Known events of a node that has rejoined still become older events. New nodes are
- * not added.
+ * Updates the observations from a snapshot that lacks the fencing history. `atMs`, `ring` and `member` do not
+ * change, so events that arrive later are checked over the whole interval. Known events of a node that has
+ * rejoined still become older events. New nodes are not added.
  */
 function updateWithoutHistory(
   previous: Observations | undefined,
@@ -268,13 +287,15 @@ function updateWithoutHistory(
   nowMs: number,
 ): Observations {
   if (previous === undefined) return { version: 1, atMs: nowMs, startedMs: nowMs, nodes: {} };
+
   const nodes = Object.entries(previous.nodes).map(([name, memory]) => {
-    const presence = presenceOf(name, snapshot);
+    const presence = determinePresence(name, snapshot);
     return [name, { ...updateEvents(memory, presence, nowMs), member: memory.member }] as const;
   });
   return { ...previous, nodes: Object.fromEntries(nodes) };
 }
 
+/** Returns the observations of one node after a snapshot that includes the fencing history. */
 function updateNode(
   name: string,
   previous: Observations | undefined,
@@ -282,33 +303,37 @@ function updateNode(
   nowMs: number,
 ): NodeObservations {
   const memory = observationsOf(previous, name);
-  const presence = presenceOf(name, snapshot);
+  const presence = determinePresence(name, snapshot);
+  const isRemote = snapshot.nodes.some((node) => node.name === name && node.type === 'remote');
+
+  // A fencing proves nothing if the node may have rejoined since. Remote nodes do not change the ring, so
+  // `limitRemoteEvidence` checks them instead.
   const unobserved = findUnobservedInterval(previous, memory, snapshot.ring, nowMs);
   const possibleRejoin = presence === 'member' ? findPossibleRejoin(previous, snapshot.ring) : undefined;
-  // The ring says nothing about a remote node. `limitRemoteEvidence` finds out whether such a node has rejoined.
-  const isRemote = snapshot.nodes.some((node) => node.name === name && node.type === 'remote');
-  const doubt = isRemote && memory !== undefined ? undefined : (unobserved ?? possibleRejoin);
-  const kept = (memory?.events ?? []).map((event) => withDoubt(event, doubt));
-  const known = new Set([...(memory?.olderEvents ?? []), ...kept.map(({ id }) => id)]);
+  const rejoinDoubt = isRemote && memory !== undefined ? undefined : (unobserved ?? possibleRejoin);
+  const keptEvents = (memory?.events ?? []).map((event) => withDoubt(event, rejoinDoubt));
+
+  // Work out whether a watchdog can be trusted to have reset the node.
   const hasLeftUnseen = memory?.member === true && presence === 'gone' && !isRemote;
-  const recalled = hasLeftUnseen ? afterUnseenLeave(memory.watchdog, snapshot) : memory?.watchdog;
-  const watched = snapshot.brokenWatchdogs?.includes(name) ? distrustWatchdog(recalled) : recalled;
-  const arrived = snapshot.fenceEvents
-    .filter((event) => isSuccessfulFencing(event, name) && !known.has(event.id))
-    .map((event) =>
-      toKnownEvent(
-        event,
-        findWatchdogDoubt(event, watched, snapshot.watchdogSeconds, nowMs) ??
-          doubt ??
-          findAgeDoubt(event, previous, nowMs),
-        nowMs,
-      ),
-    );
+  let lastWatchdog = hasLeftUnseen ? afterUnseenLeave(memory.watchdog, snapshot) : memory?.watchdog;
+  if (snapshot.brokenWatchdogs?.includes(name)) lastWatchdog = distrustWatchdog(lastWatchdog);
+
+  const knownIds = new Set([...(memory?.olderEvents ?? []), ...keptEvents.map(({ id }) => id)]);
+  const newEvents = snapshot.fenceEvents
+    .filter((event) => isSuccessfulFencing(event, name) && !knownIds.has(event.id))
+    .map((event) => {
+      const watchdogDoubt = findWatchdogDoubt(event, lastWatchdog, snapshot.watchdogSeconds, nowMs);
+      const doubt = watchdogDoubt ?? rejoinDoubt ?? findAgeDoubt(event, previous, nowMs);
+      return toKnownEvent(event, doubt, nowMs);
+    });
+
+  // A notification proves that the fencing is new. The doubt about a watchdog remains, because Pacemaker also
+  // notifies after merely waiting for one.
   const isNotified = presence !== 'member' && snapshot.notifiedFenced?.includes(name) === true;
-  // A notification shows that a fencing is new. It also follows a mere wait for a watchdog.
-  const events = [...kept, ...arrived].map((event) =>
+  const events = [...keptEvents, ...newEvents].map((event) =>
     isNotified && event.doubt !== WATCHDOG_DOUBT ? withoutDoubt(event) : event,
   );
+
   const watchdog = rememberWatchdog(name, memory?.watchdog, snapshot, nowMs);
   const next = {
     olderEvents: [],
@@ -320,10 +345,7 @@ function updateNode(
   return updateEvents(next, presence, nowMs);
 }
 
-/**
- * If the node has rejoined, moves its known events to the older events. If it is gone, marks its events with
- * `goneSince`.
- */
+/** Retires the fencing events of a node that has rejoined, or sets `goneSince` on those of an absent node. */
 function updateEvents(memory: NodeObservations, presence: Presence, nowMs: number): NodeObservations {
   switch (presence) {
     case 'unclear':
@@ -331,15 +353,16 @@ function updateEvents(memory: NodeObservations, presence: Presence, nowMs: numbe
     case 'gone':
       return { ...memory, events: memory.events.map((event) => ({ ...event, goneSince: true })) };
     case 'member': {
-      // The distance to now is used: a clock that was set back must not keep an old event valid.
+      // The age is an absolute value, so that a clock that was set back cannot keep an old event valid.
       const isOld = (event: KnownEvent): boolean =>
         event.goneSince || Math.abs(nowMs - event.firstSeenMs) >= REJOINED_AFTER_MS;
-      const old = memory.events.filter(isOld).map(({ id }) => id);
-      const last = memory.events.findLast(isOld)?.firstSeenMs;
+      const oldIds = memory.events.filter(isOld).map(({ id }) => id);
+      const lastFencingMs = memory.events.findLast(isOld)?.firstSeenMs;
+
       return {
         ...memory,
-        ...(last === undefined ? {} : { rejoinedAfterFencingMs: last }),
-        olderEvents: [...memory.olderEvents, ...old].slice(-MAX_OLDER_EVENTS),
+        ...(lastFencingMs !== undefined && { rejoinedAfterFencingMs: lastFencingMs }),
+        olderEvents: [...memory.olderEvents, ...oldIds].slice(-MAX_OLDER_EVENTS),
         events: memory.events.filter((event) => !isOld(event)),
       };
     }
@@ -348,21 +371,21 @@ function updateEvents(memory: NodeObservations, presence: Presence, nowMs: numbe
 
 function toKnownEvent(event: SeenEvent, doubt: string | undefined, nowMs: number): KnownEvent {
   const { completedMs = nowMs } = event;
+  const hasEndedEarlier = completedMs >= 0 && completedMs < nowMs;
+  const isPowerCycle = findRequesterOf(event.client ?? '') === 'powercycle';
+
   return {
     id: event.id,
-    action: findRequesterOf(event.client ?? '') === 'powercycle' ? POWER_CYCLE : event.action,
+    action: isPowerCycle ? POWER_CYCLE : event.action,
     firstSeenMs: nowMs,
-    ...(completedMs >= 0 && completedMs < nowMs ? { completedMs: Math.floor(completedMs) } : {}),
+    ...(hasEndedEarlier && { completedMs: Math.floor(completedMs) }),
     wasObserved: doubt === undefined,
-    ...(doubt === undefined ? {} : { doubt }),
+    ...(doubt !== undefined && { doubt }),
     goneSince: false,
   };
 }
 
-/**
- * If this host did not observe the cluster for a while, the node may have rejoined. Its fencing then no longer proves
- * that it is down.
- */
+/** Attaches a doubt to an event, so that it no longer proves the node down. An earlier doubt is kept. */
 function withDoubt(event: KnownEvent, doubt: string | undefined): KnownEvent {
   return doubt === undefined || !event.wasObserved ? event : { ...event, wasObserved: false, doubt };
 }
@@ -380,15 +403,19 @@ function isSuccessfulFencing(event: SeenEvent, name: string): boolean {
 }
 
 /**
- * These nodes (Pacemaker names) answered at `askedMs` although they had been fenced. Events known at that time no
- * longer prove anything, even if the node stops answering later. Otherwise a broken cable would start its instances a
- * second time. Returns the same object if nothing changed.
+ * Records that fenced nodes answered over the network at `askedMs`. Events known at that time no longer prove
+ * anything, even if the node falls silent later, or a broken cable would start its instances a second time.
  * Scenario: `a-node-that-answered-after-two-fencings-stays-blocked`.
+ *
+ * @param names The nodes' names in Pacemaker.
+ * @returns The same object if nothing changed.
  */
 export function markAnswered(memory: Observations, names: readonly string[], askedMs: number): Observations {
   let isMarked = false;
+
   const nodes = Object.entries(memory.nodes).map(([name, node]) => {
     if (!names.includes(name)) return [name, node] as const;
+
     const events = node.events.map((event) => {
       if (event.answeredMs !== undefined || event.firstSeenMs > askedMs) return event;
       isMarked = true;
@@ -396,5 +423,6 @@ export function markAnswered(memory: Observations, names: readonly string[], ask
     });
     return [name, { ...node, events }] as const;
   });
+
   return isMarked ? { ...memory, nodes: Object.fromEntries(nodes) } : memory;
 }

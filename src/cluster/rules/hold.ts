@@ -5,53 +5,73 @@ import type { ClusterState } from '../../pacemaker/crm-mon.ts';
 import { findRequesterOf } from '../../pacemaker/fencing.ts';
 import { ATTEMPT_MS, type Hold, type HoldReason, isHeldNow } from '../../pacemaker/holds.ts';
 
+/** The input of `decideHold`. */
 export interface HoldFacts {
-  /** Pacemaker's name. */
+  /** Pacemaker's name of the node that is to be fenced. */
   readonly node: string;
   readonly state: ClusterState;
   readonly isPaused: boolean;
-  /** With the cluster's certificate. */
+  /** Whether noded on the node answers with the cluster's certificate. */
   readonly isAnswering: boolean;
+  /** Whether the node has been missing since the cluster started or regained quorum. */
   readonly isAfterRestart: boolean;
-  /** This attempt, or the one just before it, has been held. */
+  /** Whether this fencing attempt, or the one just before it, has been held back. */
   readonly isHeld: boolean;
+  /** Whether the fencing has waited for less than `nodes.return-wait`. */
   readonly hasTimeLeft: boolean;
 }
 
+/**
+ * What happens to a pending fencing. It is canceled if the node has `returned`, or if Pacemaker requested it
+ * on facts that are now `outdated`. Pacemaker asks again if it still wants the fencing.
+ */
 export type HoldDecision =
   | { readonly kind: 'hold'; readonly reason: HoldReason }
-  /** `outdated`: Pacemaker has decided on facts that no longer hold. If it still wants the fencing, it asks again. */
   | { readonly kind: 'fence' | 'returned' | 'outdated' };
 
+/** Decides whether a pending fencing proceeds, waits or is canceled. */
 export function decideHold(facts: HoldFacts): HoldDecision {
   const { state } = facts;
-  const seen = state.nodes.find(({ name }) => name === facts.node);
-  if (seen === undefined || !isOnlyPacemakerAsking(facts)) return { kind: 'fence' };
-  // Pacemaker does not connect to a lost remote node before it is fenced. So that node cannot return.
-  const canReturn = seen.type === 'member';
-  if (canReturn && !seen.unclean && (seen.online || seen.pending)) return { kind: 'returned' };
-  // While a DC is elected, the quorum is not known.
+  const target = state.nodes.find(({ name }) => name === facts.node);
+  if (target === undefined || !isOnlyPacemakerAsking(facts)) return { kind: 'fence' };
+
+  // A lost remote node cannot return, because Pacemaker reconnects to it only after fencing it.
+  const canReturn = target.type === 'member';
+  const isCleanAgain = canReturn && !target.unclean;
+  if (isCleanAgain && (target.online || target.pending)) return { kind: 'returned' };
+
+  // While a DC is being elected, the quorum is not known.
   const isMinority = !state.quorum && state.dc !== undefined;
-  const isCalledOff = (canReturn && !seen.unclean) || state.maintenanceMode || !state.stonithEnabled;
+  const isCalledOff = isCleanAgain || state.maintenanceMode || !state.stonithEnabled;
   if (facts.isHeld && (isMinority || isCalledOff)) return { kind: 'outdated' };
+
   const reason = findHoldReason({ ...facts, canWait: canReturn && facts.hasTimeLeft });
   return reason === undefined ? { kind: 'fence' } : { kind: 'hold', reason };
 }
 
-/** Why the fencing of a lost node waits. Undefined if it does not. `canWait`: the node could still return in time. */
+/**
+ * Returns why the fencing of a lost node should wait, or undefined if it should not.
+ *
+ * @param facts.canWait Whether the node could still return in time.
+ */
 export function findHoldReason(
   facts: Pick<HoldFacts, 'isPaused' | 'isAfterRestart' | 'isAnswering'> & { readonly canWait: boolean },
 ): HoldReason | undefined {
   // Scenario: `a-pause-holds-back-the-fencing-until-it-ends`.
   if (facts.isPaused) return 'pause';
   if (!facts.canWait) return undefined;
+
   // Scenario: `a-node-that-is-late-after-a-loss-of-quorum-keeps-its-power`.
   if (facts.isAfterRestart) return 'restart';
+
   // Scenario: `a-node-that-still-answers-gets-a-limited-time-to-return`.
   return facts.isAnswering ? 'answers' : undefined;
 }
 
-/** A person or ganeti-ha asks for a fencing on purpose. Pacemaker merges such a request with its own. */
+/**
+ * Whether all pending requests to fence the node are Pacemaker's own. A deliberate request by an administrator
+ * or by ganeti-ha must not wait, and Pacemaker merges such a request with its own.
+ */
 function isOnlyPacemakerAsking({ node, state }: HoldFacts): boolean {
   const asking = state.fenceEvents.filter(
     ({ target, status, action }) => target === node && status === 'pending' && action !== 'on',
@@ -69,10 +89,15 @@ export function isMissingSinceRestart(
   { nodes }: ClusterState,
   placement: ResourcePlacement | undefined,
 ): boolean {
-  if (nodes.some(({ name, unclean, expectedUp }) => name === node && unclean && !expectedUp)) return true;
+  const isStartupFencing = nodes.some(
+    ({ name, unclean, expectedUp }) => name === node && unclean && !expectedUp,
+  );
+  if (isStartupFencing) return true;
+
   const agents =
     placement?.instances.filter(({ type, disabled }) => type === 'ganeti-node' && !disabled) ?? [];
-  // In maintenance mode the agent never stops.
+
+  // Nodes in maintenance mode are left out, because their agent never stops.
   // Scenario: `a-node-in-maintenance-mode-does-not-end-the-wait-for-a-late-one`.
   const members = nodes.filter(
     ({ type, online, standby, maintenance }) => type === 'member' && online && !standby && !maintenance,
@@ -82,8 +107,8 @@ export function isMissingSinceRestart(
 }
 
 /**
- * Returns how long earlier attempts have waited for this absence of the node. Undefined if it is a new absence. In
- * the same ring it is the same absence, so that a wrong clock cannot make the wait endless.
+ * Returns how long earlier attempts have waited during this absence of the node, or undefined for a new absence.
+ * A record from the same Corosync ring always counts, so that a wrong clock cannot make the wait endless.
  */
 export function findWaitedMs(hold: Hold | undefined, ring: number, nowMs: number): number | undefined {
   if (hold === undefined || hold.state === 'returned') return undefined;

@@ -4,8 +4,9 @@ import { HANDOVER_ATTRIBUTE, SICK_ATTRIBUTE } from '../../pacemaker/attributes.t
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { SICK_PARTS, type SickPart } from '../../state/sickness.ts';
 
-/** `atMs`: when it was set, in milliseconds since the epoch. */
+/** A node attribute of the form `SECONDS:WORD`. */
 interface NodeMark<Word> {
+  /** When the attribute was set, in milliseconds since the epoch. */
   readonly atMs: number;
   readonly word: Word;
 }
@@ -16,18 +17,22 @@ function readMark<Word>(value: string | undefined, words: readonly Word[]): Node
   return word === undefined ? undefined : { atMs: 1_000 * Number(seconds), word };
 }
 
-/** What does not work on this node, and since when. Undefined if the node has not said that it is sick. */
+/** Returns which part a node has reported as broken and since when, or undefined if it has reported none. */
 export function readSickMark(node: PacemakerNode | undefined): NodeMark<SickPart> | undefined {
   return readMark(node?.attributes[SICK_ATTRIBUTE], SICK_PARTS);
 }
 
-/** The folder below which this node cannot write. A daemon that crashes matters only while its node is master. */
+/** Returns the directory that a node has reported as unwritable, if any. */
 export function findUnwritable(node: PacemakerNode | undefined): string | undefined {
   const part = readSickMark(node)?.word;
+  // A crashing maintenance daemon matters only while its node is master.
   return part === 'ganeti-maintd' ? undefined : part;
 }
 
-/** When this node last gave the role up or was offered it. `open`: Pacemaker still has time to move the role here. */
+/**
+ * Returns when a node last gave up the master role or was offered it. The mark is `open` while Pacemaker still
+ * has time to move the role to that node.
+ */
 export function readHandoverMark(node: PacemakerNode | undefined): NodeMark<'open' | 'over'> | undefined {
   return readMark(node?.attributes[HANDOVER_ATTRIBUTE], ['open', 'over'] as const);
 }

@@ -3,7 +3,7 @@
 import { GOING_DOWN_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import type { ClusterNode } from './node.ts';
 
-/** A member that is not joining or shutting down, not in standby or maintenance, and not about to be fenced. */
+/** Whether the node is a member, and not joining, leaving, in standby, in maintenance or due for fencing. */
 export function isHealthy(node: ClusterNode): boolean {
   const { standby, maintenance, unclean } = node.pacemaker ?? {};
   return isFullMember(node) && isStaying(node) && !(standby || maintenance || unclean);
@@ -14,12 +14,12 @@ export function isFullMember({ state, pacemaker }: ClusterNode): boolean {
   return state === 'member' && pacemaker?.online === true && !pacemaker.pending;
 }
 
-/** A member that has not begun to shut down. */
+/** Whether the node is a member that has not begun to shut down. */
 export function isStaying(node: ClusterNode | undefined): boolean {
   return node?.state === 'member' && !isGoingDown(node) && node.pacemaker?.shutdown !== true;
 }
 
-/** Whether its host has begun to reboot or power off. Its guests still run, but it must get no further one. */
+/** Whether the node has begun to reboot or power off. Its guests still run, but it must get no new ones. */
 export function isGoingDown(node: ClusterNode | undefined): boolean {
   return node?.pacemaker?.attributes[GOING_DOWN_ATTRIBUTE] !== undefined;
 }
@@ -28,17 +28,18 @@ export function isGoingDown(node: ClusterNode | undefined): boolean {
 export interface ConditionRecord {
   /** When this host last observed the cluster, in milliseconds, by its own clock. */
   readonly atMs: number;
-  /** Corosync's ring sequence number at that time. */
+  /** Corosync's ring sequence number at `atMs`. */
   readonly ring: number | undefined;
+  /** The time since which each healthy node has been healthy, by its name in Ganeti. */
   readonly nodes: Readonly<Record<string, number>>;
 }
 
-/** Nine monitor intervals of 20 s. After a longer gap, changes may have been missed. */
+/** The gap between observations after which changes may have been missed: nine monitor intervals of 20 s. */
 const MAX_UNOBSERVED_MS = 180_000;
 
 /**
- * Updates the record after an observation. If any node joined or left since the last one, the times of all nodes
- * start again. The ring number is the only sign that a node was away in between. The times also start again if the
+ * Returns the new record of since when each node has been healthy. All times restart if any node has joined or
+ * left, because the ring number is the only sign that a node was away in between. They also restart if the
  * clock was set back.
  */
 export function updateConditions(
@@ -48,14 +49,16 @@ export function updateConditions(
   nowMs: number,
 ): ConditionRecord {
   const elapsedMs = nowMs - (previous?.atMs ?? 0);
-  const isUnbroken =
-    ring !== undefined && previous?.ring === ring && elapsedMs >= 0 && elapsedMs <= MAX_UNOBSERVED_MS;
-  const before = isUnbroken ? previous : undefined;
-  const nodes = healthy.map((node) => [node, Math.min(healthySinceMs(before, node) ?? nowMs, nowMs)]);
+  const isSameRing = ring !== undefined && previous?.ring === ring;
+  const isRecent = elapsedMs >= 0 && elapsedMs <= MAX_UNOBSERVED_MS;
+  const continued = isSameRing && isRecent ? previous : undefined;
+
+  const nodes = healthy.map((node) => [node, Math.min(healthySinceMs(continued, node) ?? nowMs, nowMs)]);
   return { atMs: nowMs, ring, nodes: Object.fromEntries(nodes) };
 }
 
-/** Undefined if the node is not healthy. Only own properties count, because a node may be called `constructor`. */
+/** Returns since when a node has been healthy, or undefined if it is not healthy. */
 export function healthySinceMs(record: ConditionRecord | undefined, node: string): number | undefined {
+  // A node may be called `constructor`, which every object inherits.
   return record !== undefined && Object.hasOwn(record.nodes, node) ? record.nodes[node] : undefined;
 }

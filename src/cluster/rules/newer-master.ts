@@ -1,4 +1,4 @@
-// Derives the condition `newer-master` of the table of permissions from the answers of the master candidates.
+// Derives the condition `newer-master` of the permissions table from the answers of the master candidates.
 
 import type { Findings } from '../../permissions/rules/situation.ts';
 import { type Configurations, checkPeerAgreement } from './votes.ts';

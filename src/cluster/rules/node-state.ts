@@ -11,6 +11,7 @@ import {
   type SeenEvent,
 } from './fencing-proof.ts';
 
+/** The state of a node. `left` follows a clean shutdown; a `lost` node has vanished and is not fenced yet. */
 export type NodeStateName = 'member' | 'left' | 'fenced' | 'lost' | 'unknown';
 
 /** Why a node has this state: `rule` for programs, `text` for people. */
@@ -19,6 +20,7 @@ interface StateReason {
   readonly text: string;
 }
 
+/** The machine-readable name of a reason for a node's state. */
 export type StateRule =
   | 'no-cluster-state'
   | 'not-mapped'
@@ -49,6 +51,7 @@ export type StateRule =
   | 'clean-stop'
   | 'simulated-unproven';
 
+/** The state of a node, with the reasons for it. */
 export interface ObservedNodeState {
   /** Ganeti's name of the node. */
   readonly node: string;
@@ -66,25 +69,27 @@ type Mapping =
   | { readonly kind: 'ambiguous'; readonly text: string };
 
 interface UnfinishedFencing {
-  /** `first-try`: the fencing is running, and no earlier attempt has failed. */
+  /** Whether the fencing is still on its first try, or an attempt has already failed. */
   readonly kind: 'first-try' | 'failing';
   readonly text: string;
 }
 
+/** The facts about one node from which its state is determined. */
 export interface NodeFacts {
-  /** Ganeti's name. */
+  /** The node's name in Ganeti. */
   readonly node: string;
   readonly mapping: Mapping;
+  /** The node's entry in crm_mon's output, if it has one. */
   readonly seen: CrmMonNode | undefined;
   /** Whether the node is in Corosync's membership now; undefined if Corosync was not asked or did not answer. */
   readonly corosyncMember: boolean | undefined;
   readonly fencing: FencingEvidence;
   /** A fencing in the history that has not succeeded. */
   readonly openFencing: UnfinishedFencing | undefined;
-  /** The notification of this call reports that the node was fenced (key_operation `stonith`). */
+  /** Whether the current notification reports that the node was fenced (key_operation `stonith`). */
   readonly notifiedFenced: boolean;
   readonly hasBrokenWatchdog?: boolean | undefined;
-  /** The simulation file `fencing-unproven` exists. It can only remove a proof, never create one. */
+  /** Whether the simulation `fencing-unproven` is active. It can only remove a proof, never create one. */
   readonly simulatedUnproven: boolean;
 }
 
@@ -93,6 +98,7 @@ type ClusterOptions = Pick<
   'quorum' | 'stonithEnabled' | 'maintenanceMode' | 'fenceHistoryKnown'
 >;
 
+/** The cluster-wide facts on which the state of a node depends. */
 export type ClusterFacts =
   | { readonly kind: 'unavailable'; readonly message: string }
   | ({ readonly kind: 'ok' } & ClusterOptions);
@@ -112,8 +118,13 @@ export function determineNodeState(facts: NodeFacts, cluster: ClusterFacts): Obs
   if (seen.type !== 'member' && seen.type !== 'remote') {
     return unknownState(node, 'not-a-cluster-node', `${seen.name} is a ${seen.type} node for Pacemaker`);
   }
-  const living = signsOfLife(seen, facts.corosyncMember);
-  if (living.length > 0) return { node, state: 'member', reasons: [...living, ...additionalReasons(seen)] };
+
+  const signsOfLife = listSignsOfLife(seen, facts.corosyncMember);
+  if (signsOfLife.length > 0) {
+    return { node, state: 'member', reasons: [...signsOfLife, ...additionalReasons(seen)] };
+  }
+
+  // A node counts as gone only if Corosync agrees with Pacemaker.
   if (facts.corosyncMember === undefined) {
     return unknownState(
       node,
@@ -121,11 +132,13 @@ export function determineNodeState(facts: NodeFacts, cluster: ClusterFacts): Obs
       `${seen.name} is offline in Pacemaker, and corosync did not answer`,
     );
   }
+
   return facts.fencing.kind === 'proof'
     ? determineFenced(facts, seen, cluster.quorum, facts.fencing)
     : determineUnfenced(facts, seen, cluster, facts.fencing);
 }
 
+/** Determines the state of an absent node whose fencing this host has observed. */
 function determineFenced(
   facts: NodeFacts,
   seen: CrmMonNode,
@@ -133,19 +146,20 @@ function determineFenced(
   proof: Extract<FencingEvidence, { kind: 'proof' }>,
 ): ObservedNodeState {
   const { node } = facts;
-  // After a fencing the controller sets expected=down. So Pacemaker has not done this yet, or the node rejoined and
-  // was lost again without a new fencing.
+
+  // After a fencing, the controller sets expected=down. Either Pacemaker has not done so yet, or the node
+  // rejoined and was lost again without a new fencing.
   if (seen.unclean || seen.expectedUp) {
-    return unknownState(
-      node,
-      'fenced-but-unclean',
-      `${proof.text}, but Pacemaker still reports ${seen.name} as ${seen.unclean ? 'unclean' : 'expected to be running'}`,
-    );
+    const flag = seen.unclean ? 'unclean' : 'expected to be running';
+    const text = `${proof.text}, but Pacemaker still reports ${seen.name} as ${flag}`;
+    return unknownState(node, 'fenced-but-unclean', text);
   }
+
   if (facts.simulatedUnproven) {
     const text = `SIMULATED fencing-unproven: ${proof.text}, which the simulation hides`;
     return { node, state: hasQuorum ? 'lost' : 'unknown', reasons: [{ rule: 'simulated-unproven', text }] };
   }
+
   const notified = facts.notifiedFenced ? '; the notification confirms it' : '';
   const reason: StateReason = {
     rule: proof.events.every(({ action }) => action === POWER_CYCLE) ? 'power-cycled' : 'fencing-proven',
@@ -154,6 +168,7 @@ function determineFenced(
   return { node, state: 'fenced', reasons: [reason, ...additionalReasons(seen)] };
 }
 
+/** Determines the state of an absent node for which there is no proof of fencing. */
 function determineUnfenced(
   facts: NodeFacts,
   seen: CrmMonNode,
@@ -161,8 +176,10 @@ function determineUnfenced(
   fencing: Exclude<FencingEvidence, { kind: 'proof' }>,
 ): ObservedNodeState {
   const { node } = facts;
+
   // A successful fencing would have cleared both flags, so all fencings in the history are older.
   if (seen.unclean || seen.expectedUp) return determineLost(facts, seen, cluster);
+
   if (fencing.kind === 'contradicted') return unknownState(node, 'gone-but-answers', fencing.text);
   if (fencing.kind === 'not-observed') {
     const reasons: StateReason[] = [{ rule: 'fencing-not-observed', text: fencing.text }];
@@ -171,6 +188,8 @@ function determineUnfenced(
     }
     return { node, state: 'unknown', reasons };
   }
+
+  // A fenced node has the same flags as one that stopped cleanly, so the history must rule out a fencing.
   if (facts.notifiedFenced) {
     const open = facts.openFencing === undefined ? '' : `; ${facts.openFencing.text}`;
     return unknownState(
@@ -186,19 +205,21 @@ function determineUnfenced(
       `${seen.name} is offline, and the fencer did not answer`,
     );
   }
+
   return determineLeft(node, seen, cluster);
 }
 
-/**
- * Pacemaker never expects a remote node up. So where it would not fence, a lost connection looks like a clean shutdown.
- */
+/** Determines the state of a node that appears to have shut down cleanly. */
 function determineLeft(node: string, seen: CrmMonNode, cluster: ClusterOptions): ObservedNodeState {
+  // Pacemaker never expects a remote node to be up. Unless it would fence the node, a lost connection
+  // therefore looks like a clean shutdown.
   const wouldFence =
     cluster.stonithEnabled && cluster.quorum && !cluster.maintenanceMode && !seen.maintenance;
   if (seen.type === 'remote' && !wouldFence) {
     const text = `no member is connected to the remote node ${seen.name}, and Pacemaker does not fence it now`;
     return unknownState(node, 'remote-disconnected', text);
   }
+
   const reason: StateReason = {
     rule: 'clean-stop',
     text: `${seen.name} left the cluster with a clean shutdown, and has not been fenced since`,
@@ -206,34 +227,39 @@ function determineLeft(node: string, seen: CrmMonNode, cluster: ClusterOptions):
   return { node, state: 'left', reasons: [reason, ...additionalReasons(seen)] };
 }
 
+/** Determines the state of a node that has vanished without a clean shutdown or a fencing. */
 function determineLost(facts: NodeFacts, seen: CrmMonNode, cluster: ClusterOptions): ObservedNodeState {
-  const noFencingText = seen.unclean ? 'Pacemaker has to fence it' : 'no fencing is known since then';
-  const isInMaintenance = cluster.maintenanceMode || seen.maintenance;
-  const why = isInMaintenance
-    ? `${cluster.maintenanceMode ? 'the cluster' : 'it'} is in maintenance mode`
-    : cluster.stonithEnabled
-      ? (facts.openFencing?.text ?? noFencingText)
-      : 'fencing is off (stonith-enabled=false)';
-  // Pacemaker cuts long exit reasons, so the problem with the fencing must come early.
-  const text = `${seen.name} is gone without a clean shutdown; ${why}`;
-  // During maintenance an administrator may switch the node off. So nothing is done to it, not even with
-  // `evidence:lost`.
-  if (isInMaintenance) return unknownState(facts.node, 'maintenance', text);
-  if (cluster.quorum) {
-    // After a node is lost, it takes about a second until a fencing event exists.
-    const isStarting =
-      facts.openFencing === undefined ? seen.unclean : facts.openFencing.kind === 'first-try';
-    const rule = cluster.stonithEnabled && isStarting ? 'fencing-under-way' : 'gone-unfenced';
-    return { node: facts.node, state: 'lost', reasons: [{ rule, text }] };
+  const { node, openFencing } = facts;
+
+  // Pacemaker truncates long exit reasons, so the problem with the fencing must come early in the text.
+  const text = `${seen.name} is gone without a clean shutdown; ${explainMissingFencing(facts, seen, cluster)}`;
+
+  // An administrator may switch a node off during maintenance, so it is left alone even with `evidence:lost`.
+  if (cluster.maintenanceMode || seen.maintenance) return unknownState(node, 'maintenance', text);
+
+  if (!cluster.quorum) {
+    return unknownState(
+      node,
+      'gone-without-quorum',
+      `${text}; without quorum, this node itself may be isolated`,
+    );
   }
-  return unknownState(
-    facts.node,
-    'gone-without-quorum',
-    `${text}; without quorum, this node itself may be isolated`,
-  );
+
+  // After a node is lost, it takes about a second until a fencing event exists.
+  const isFirstAttempt = openFencing === undefined ? seen.unclean : openFencing.kind === 'first-try';
+  const rule = cluster.stonithEnabled && isFirstAttempt ? 'fencing-under-way' : 'gone-unfenced';
+  return { node, state: 'lost', reasons: [{ rule, text }] };
 }
 
-function signsOfLife(seen: CrmMonNode, corosyncMember: boolean | undefined): readonly StateReason[] {
+function explainMissingFencing(facts: NodeFacts, seen: CrmMonNode, cluster: ClusterOptions): string {
+  if (cluster.maintenanceMode) return 'the cluster is in maintenance mode';
+  if (seen.maintenance) return 'it is in maintenance mode';
+  if (!cluster.stonithEnabled) return 'fencing is off (stonith-enabled=false)';
+  if (facts.openFencing !== undefined) return facts.openFencing.text;
+  return seen.unclean ? 'Pacemaker has to fence it' : 'no fencing is known since then';
+}
+
+function listSignsOfLife(seen: CrmMonNode, corosyncMember: boolean | undefined): readonly StateReason[] {
   const reasons: StateReason[] = [];
   if (seen.online) reasons.push({ rule: 'online', text: `${seen.name} is online` });
   if (seen.pending) {
@@ -245,10 +271,11 @@ function signsOfLife(seen: CrmMonNode, corosyncMember: boolean | undefined): rea
   return reasons;
 }
 
-/** These reasons do not decide the state, but they answer the next question of an administrator. */
+/** Describes the flags of a node, such as standby, that do not decide its state but help an administrator. */
 function additionalReasons(seen: CrmMonNode): readonly StateReason[] {
   const { name } = seen;
   const reasons: StateReason[] = [];
+
   // Pacemaker itself shows a joining node as standby (unpack.c, "not ready to run resources").
   if (seen.standby && !seen.pending) reasons.push({ rule: 'standby', text: `${name} is in standby` });
   if (seen.maintenance) reasons.push({ rule: 'maintenance', text: `${name} is in maintenance mode` });
@@ -259,15 +286,16 @@ function additionalReasons(seen: CrmMonNode): readonly StateReason[] {
   if (seen.online && seen.unclean) {
     reasons.push({ rule: 'unclean-online', text: `${name} is unclean: Pacemaker wants to fence it` });
   }
+
   return reasons;
 }
 
-/** The node has left the cluster without a clean shutdown. Only `isDead` says whether its guests are gone too. */
+/** Whether the node left without a clean shutdown. Only `isDead` says whether its guests are gone too. */
 export function hasVanished(state: NodeStateName | undefined): boolean {
   return state === 'fenced' || state === 'lost';
 }
 
-/** These reasons only repeat Pacemaker's flags for people. Code reads the flags in the record of the node. */
+/** The reasons that only repeat Pacemaker's flags for display. Code reads the flags from `ClusterNode`. */
 type FlagRule = 'online' | 'pending' | 'standby' | 'shutting-down' | 'going-down' | 'unclean-online';
 
 /** Whether one of these rules has led to the state. */
@@ -283,9 +311,10 @@ export function explainNodeState({ reasons }: ObservedNodeState): string {
   return reasons.map(({ text }) => text).join('; ') || 'Pacemaker reports nothing about it';
 }
 
-/** The node did not shut down cleanly, and nothing proves that it is down. It may still run instances and master daemons. */
+/** Whether the node has vanished without proof that it is off, so it may still run guests and daemons. */
 export function isUnproven(observed: ObservedNodeState): boolean {
   if (observed.state !== 'unknown') return observed.state === 'lost';
+
   return hasReason(
     observed,
     'maintenance',
@@ -306,8 +335,10 @@ interface PacemakerSnapshot extends ClusterOptions {
   readonly fenceEvents: readonly HistoryEvent[];
 }
 
+/** An entry in Pacemaker's fencing history, with the details that messages show. */
 export type HistoryEvent = SeenEvent & Partial<Pick<FenceEvent, 'exitReason' | 'heldFor' | 'origin'>>;
 
+/** The facts from which the states of all nodes are determined. */
 export interface NodeStateInput {
   readonly ganetiNodes: readonly string[];
   /** The Pacemaker node of each Ganeti node. */
@@ -315,7 +346,7 @@ export interface NodeStateInput {
   readonly cluster:
     | { readonly kind: 'ok'; readonly state: PacemakerSnapshot }
     | { readonly kind: 'unavailable'; readonly message: string };
-  /** Pacemaker names; undefined if Corosync was not asked or did not answer. */
+  /** Pacemaker's names of the members in Corosync; undefined if Corosync was not asked or did not answer. */
   readonly corosyncMembers: readonly string[] | undefined;
   /** The observations of this host, already updated with the snapshot in `cluster`. */
   readonly observations: Observations | undefined;
@@ -342,6 +373,7 @@ export function collectNodeFacts(node: string, input: NodeStateInput): NodeFacts
   };
   const name = mapping.kind === 'mapped' ? mapping.pacemaker : '';
   const seen = state?.nodes.find((candidate) => candidate.name === name);
+
   return {
     node,
     mapping,
@@ -356,14 +388,14 @@ export function collectNodeFacts(node: string, input: NodeStateInput): NodeFacts
 }
 
 /**
- * A remote node can rejoin and leave between two observations without a trace in Corosync. So Pacemaker must confirm
- * that the fencing came after the last connection. Scenario:
- * an-old-fencing-of-a-remote-node-is-no-proof-after-it-rejoined.
+ * Rejects the proof for a remote node unless Pacemaker confirms that the fencing came after its last connection.
+ * Such a node can rejoin and leave between two observations without a trace in Corosync.
+ * Scenario: `an-old-fencing-of-a-remote-node-is-no-proof-after-it-rejoined`.
  */
 function limitRemoteEvidence(fencing: FencingEvidence, seen: CrmMonNode | undefined): FencingEvidence {
-  if (fencing.kind !== 'proof' || seen?.type !== 'remote' || seen.fencedSinceConnected === true) {
-    return fencing;
-  }
+  const mayHaveReconnected = seen?.type === 'remote' && seen.fencedSinceConnected !== true;
+  if (fencing.kind !== 'proof' || !mayHaveReconnected) return fencing;
+
   return {
     ...fencing,
     kind: 'not-observed',
@@ -372,26 +404,28 @@ function limitRemoteEvidence(fencing: FencingEvidence, seen: CrmMonNode | undefi
 }
 
 /**
- * The events are sorted, newest first. Failures before the last success no longer matter. A pending event has no time
- * yet, so its position does not count.
+ * Returns the fencing of a node that is pending, or has failed since the last success.
+ *
+ * @param history The events, newest first. A pending event has no time yet, so it may be at any position.
  */
 function findUnfinishedFencing(
   name: string,
-  events: PacemakerSnapshot['fenceEvents'],
+  history: readonly HistoryEvent[],
 ): UnfinishedFencing | undefined {
-  const own = events.filter(({ target }) => target === name);
-  const pending = own.find(({ status }) => status === 'pending');
+  const events = history.filter(({ target }) => target === name);
+  const pending = events.find(({ status }) => status === 'pending');
   if (pending?.heldFor !== undefined) {
     return { kind: 'first-try', text: `its fencing is held back ${HOLD_TEXTS[pending.heldFor]}` };
   }
-  const lastSuccessIndex = own.findIndex(({ status }) => status === 'success');
-  const failed = own
-    .slice(0, lastSuccessIndex < 0 ? own.length : lastSuccessIndex)
-    .find(({ status }) => status === 'failed');
+
+  const lastSuccessIndex = events.findIndex(({ status }) => status === 'success');
+  const sinceSuccess = lastSuccessIndex < 0 ? events : events.slice(0, lastSuccessIndex);
+  const failed = sinceSuccess.find(({ status }) => status === 'failed');
   if (failed === undefined) {
     if (pending === undefined) return undefined;
     return { kind: 'first-try', text: 'its fencing is under way' };
   }
+
   const outcome = pending === undefined ? 'has failed' : 'has failed and is tried again';
   const why = failed.exitReason === undefined ? '' : `: ${failed.exitReason}`;
   return { kind: 'failing', text: `its fencing ${outcome}${why}` };
@@ -401,22 +435,24 @@ function findUnfinishedFencing(
 export interface NetworkAnswer {
   readonly node: string;
   /**
-   * `stranger`: a program accepts connections at this address, but cannot prove that it is the node. Undefined: there
-   * was no time to ask, so nothing is known. `shunned`: it answered until all nodes began to drop its traffic.
-   * `rebooted`: it answers, and `hasRebootedEmpty` holds.
+   * Whether the node answered, or undefined if there was no time to ask. The special cases are:
+   * - `stranger`: a program accepts connections at the address, but cannot prove that it is the node.
+   * - `shunned`: the node answered until all nodes began to drop its traffic.
+   * - `rebooted`: the node answers, and `hasRebootedEmpty` holds.
    */
   readonly answers: boolean | 'stranger' | 'shunned' | 'rebooted' | undefined;
-  /** How this is known, as text for the evidence. */
+  /** A description of the answer, for the evidence in the event log. */
   readonly what: string;
-  /** Milliseconds since the epoch. */
+  /** When the node was asked, in milliseconds since the epoch. */
   readonly atMs: number;
 }
 
 /**
- * A node that answers with the cluster's key is up: its fencing did not work, or it has booted since. Its instances
- * may still run, so its state becomes `unknown`. An answer without the key contradicts only `lost`, because it may
- * come from the node itself, which hangs. It does not contradict `fenced`, because another host may use the address
- * now. The same holds for a node that was up when it was shunned, and for one that is empty after a power cycle.
+ * Changes the state of a fenced or lost node to `unknown` if its answer over the network contradicts it.
+ *
+ * A node that answers with the cluster's key may still run instances: its fencing did not work, or it has booted
+ * since. An answer without the key contradicts `lost`, because the node itself may be hanging, but not `fenced`,
+ * because another host may use the address now. The answers `shunned` and `rebooted` also contradict only `lost`.
  */
 export function applyNetworkAnswers<Node extends ObservedNodeState>(
   states: readonly Node[],
@@ -424,20 +460,16 @@ export function applyNetworkAnswers<Node extends ObservedNodeState>(
 ): readonly Node[] {
   return states.map((state) => {
     const answers = nodeAnswers.find(({ node }) => node === state.node)?.answers;
-    const isWrong =
-      (state.state === 'fenced' && answers === true) ||
-      (state.state === 'lost' && answers !== false && answers !== undefined);
-    return isWrong
-      ? {
-          ...state,
-          state: 'unknown',
-          reasons: [answersReason(state, answers === 'shunned'), ...state.reasons.slice(1)],
-        }
-      : state;
+    const contradictsFenced = state.state === 'fenced' && answers === true;
+    const contradictsLost = state.state === 'lost' && answers !== false && answers !== undefined;
+    if (!contradictsFenced && !contradictsLost) return state;
+
+    const reason = explainContradiction(state, answers === 'shunned');
+    return { ...state, state: 'unknown', reasons: [reason, ...state.reasons.slice(1)] };
   });
 }
 
-function answersReason({ node, state, reasons }: ObservedNodeState, isShunned: boolean): StateReason {
+function explainContradiction({ node, state, reasons }: ObservedNodeState, isShunned: boolean): StateReason {
   const before = state === 'fenced' ? 'it was fenced' : (reasons[0]?.text ?? 'it is gone');
   const sign = isShunned ? 'was up when it was shunned' : 'answers over the network';
   return { rule: 'gone-but-answers', text: `${node} ${sign}, although ${before}` };

@@ -27,10 +27,13 @@ export function toClusterNodes(
   answer: ClusterAnswer,
   { byGaneti }: NameMap,
 ): readonly ClusterNode[] {
-  const { nodes = [], fenceEvents = [] } = answer.kind === 'ok' ? answer.state : {};
+  const nodes = answer.kind === 'ok' ? answer.state.nodes : [];
+  const fenceEvents = answer.kind === 'ok' ? answer.state.fenceEvents : [];
+
   return states.map(({ node, state, reasons }) => {
     const match = byGaneti.get(node);
     const name = match?.kind === 'mapped' ? match.pacemaker : undefined;
+
     return {
       node,
       state,
@@ -53,7 +56,7 @@ export function ganetiNameOf({ states }: Nodes, name: string | undefined): strin
   return states.find(({ pacemaker }) => pacemaker !== undefined && pacemaker.name === name)?.node;
 }
 
-/** Returns the record as it would be after a failure, for a prediction. */
+/** Returns a node's record as it would be after a failure, for use in predictions. */
 export function assumeState(node: ClusterNode, state: NodeStateName, text: string): ClusterNode {
   return {
     ...node,
@@ -63,8 +66,8 @@ export function assumeState(node: ClusterNode, state: NodeStateName, text: strin
 }
 
 /**
- * Returns Pacemaker's entry for `node`, which is one of `ganetiNodes`. For callers that must not take the time to
- * observe the whole cluster. Undefined if no entry or several fit.
+ * Returns Pacemaker's entry for `node`, one of `ganetiNodes`, or undefined unless exactly one entry matches.
+ * Callers use it when they have no time to observe the whole cluster.
  */
 export function findPacemakerNode(
   entries: readonly PacemakerNode[],

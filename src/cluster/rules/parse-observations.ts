@@ -52,7 +52,7 @@ function isKnownEvent(value: unknown): boolean {
   );
 }
 
-/** `Date` throws for larger values (ECMA-262, time values), and that would end the pass. */
+/** Whether the value is a time within the range of `Date` (ECMA-262). Formatting a larger one would throw. */
 function isValidTime(value: unknown): boolean {
   return isCount(value) && Number(value) <= 8.64e15;
 }

@@ -1,12 +1,12 @@
-// The settings as the agents apply them: in milliseconds, and without what the mode observe forbids.
+// The settings as the agents apply them: in milliseconds, and restricted to what the current mode allows.
 
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import { isForbiddenByMode } from '../../permissions/rules/table.ts';
 import { listIgnoredTags, readSetting, tagsOfSetting } from './setting-tags.ts';
 
 /**
- * A sliding window. Failures further apart are separate events, because an administrator had time to look at the
- * first one.
+ * The length of the sliding window to which the offline limit applies. Failures further apart are separate
+ * events, because an administrator had time to look at the first one.
  */
 export const OFFLINE_LIMIT_WINDOW_MS = 600_000;
 
@@ -21,10 +21,24 @@ function parseLimit(text: string | undefined): OfflineLimit | undefined {
   return denominator ? { kind: 'fraction', numerator: count, denominator } : { kind: 'count', count };
 }
 
-export type Settings = Readonly<ReturnType<typeof resolveSettings>>;
+/** The settings that govern a pass over all nodes. */
+export interface Settings {
+  /** The state that a node must have reached before it is marked offline. */
+  readonly evidence: 'fenced' | 'lost';
+  /** The configured offline limit, or undefined for the default. */
+  readonly limit: OfflineLimit | undefined;
+  /** How long after a mass failure no more nodes are marked offline. */
+  readonly cooldownMs: number;
+  /** Whether a node that is marked offline is also powered off by Ganeti's out-of-band program. */
+  readonly usePoweroff: boolean;
+  /** Whether a failed node that has returned stays offline or is readmitted automatically. */
+  readonly onReturn: 'offline' | 'readmit';
+  /** How long a node must be healthy before it is readmitted automatically. */
+  readonly readmitAfterMs: number;
+}
 
-/** Returns the settings of a pass over all nodes. */
-export function resolveSettings(tags: readonly string[], nodeCount: number) {
+/** Returns the settings of a pass over all nodes, from the cluster tags. */
+export function resolveSettings(tags: readonly string[], nodeCount: number): Settings {
   return {
     evidence: requiredEvidence(tags),
     limit: parseLimit(readSetting(tags, 'nodes.max-offline', nodeCount)),
@@ -40,7 +54,7 @@ export function requiredEvidence(tags: readonly string[]): 'fenced' | 'lost' {
   return isObserveOnly(tags) ? 'fenced' : readSetting(tags, 'evidence');
 }
 
-/** Full mode restarts Ganeti's daemons, so it is never used while ganeti-ha only observes. */
+/** Whether an agent runs in full mode, in which it restarts Ganeti's daemons. Observe mode forbids that. */
 export function isFullMode(tags: readonly string[], role: 'master' | 'node'): boolean {
   return !isForbiddenByMode(tags, 'restart-daemon') && readSetting(tags, `agents.${role}-mode`) === 'full';
 }
@@ -50,7 +64,7 @@ export function returnWaitMs(tags: readonly string[]): number {
   return 1000 * readSetting(tags, 'nodes.return-wait');
 }
 
-/** systemd cuts a shutdown short after 30 minutes (`JobTimeoutSec` of reboot.target). */
+/** The longest wait for migrations in a shutdown. systemd allows 30 min (`JobTimeoutSec`, reboot.target). */
 const MAX_MIGRATION_SECONDS = 1_500;
 
 /** How long a node that goes down waits for its instances to migrate. Undefined if they stay on it. */
@@ -62,8 +76,11 @@ export function shutdownMigrationMs(tags: readonly string[]): number | undefined
 /** How long a node that was shut down may stay silent before it is fenced. Undefined if it is never fenced. */
 export function shutdownFencingMs(tags: readonly string[]): number | undefined {
   if (readSetting(tags, 'nodes.on-shutdown') !== 'failover') return undefined;
-  // The invalid tag may have meant a longer time, and the node may be in a firmware update.
+
+  // Do not replace an invalid timeout with the default: the administrator may have meant a longer one, for
+  // example for a firmware update.
   const isValid = (tag: string): boolean => listIgnoredTags([tag]).length === 0;
   if (!tagsOfSetting(tags, 'nodes.shutdown-timeout').every(isValid)) return undefined;
+
   return 1000 * readSetting(tags, 'nodes.shutdown-timeout');
 }

@@ -6,44 +6,61 @@ import type { ClusterSnapshot, NodesSnapshot } from './snapshot.ts';
 
 type Voters = Pick<ClusterSnapshot, 'answer' | 'states'>;
 
-/** The votes of the nodes that are up, and not among these Ganeti nodes. With a quorum device the total is higher. */
-function leaveOut({ total, byNode }: QuorumVotes, cluster: Voters, off: readonly string[]) {
-  const ids = cluster.states.flatMap(({ node, pacemaker }) =>
-    pacemaker && off.includes(node) ? [pacemaker.id] : [],
-  );
+interface RemainingVotes {
+  /** The sum of the votes, including those of a quorum device. */
+  readonly total: number;
+  /** The number of votes of each remaining node. */
+  readonly perNode: readonly number[];
+}
+
+/** Returns the votes that remain if the Ganeti nodes in `off` are switched off. */
+function leaveOut({ total, byNode }: QuorumVotes, cluster: Voters, off: readonly string[]): RemainingVotes {
+  const offIds = cluster.states
+    .filter(({ node }) => off.includes(node))
+    .map(({ pacemaker }) => pacemaker?.id)
+    .filter((id) => id !== undefined);
+
   return {
-    total: ids.reduce((sum, id) => sum - (byNode.get(id) ?? 0), total),
-    others: [...byNode].flatMap(([id, votes]) => (ids.includes(id) ? [] : [votes])),
+    total: offIds.reduce((sum, id) => sum - (byNode.get(id) ?? 0), total),
+    perNode: [...byNode].filter(([id]) => !offIds.includes(id)).map(([, votes]) => votes),
   };
 }
 
+/** Whether the cluster keeps quorum if the Ganeti nodes in `off` are switched off. */
 export function keepsQuorumWithout(votes: QuorumVotes, cluster: Voters, off: readonly string[]): boolean {
   return leaveOut(votes, cluster, off).total >= votes.needed;
 }
 
-/** Only the master knows the tags. On another node a standby is the sign of a maintenance. */
+/** Returns the nodes in maintenance, which an administrator may switch off at any time. */
 export function listMayBeOff({
   ganeti,
   cluster,
 }: Pick<NodesSnapshot, 'ganeti' | 'cluster'>): readonly string[] {
   if (ganeti !== undefined) {
-    return ganeti.nodes.flatMap(({ name, tags }) => (isInMaintenance(tags) ? [name] : []));
+    return ganeti.nodes.filter(({ tags }) => isInMaintenance(tags)).map(({ name }) => name);
   }
-  return cluster.states.flatMap(({ node, pacemaker }) => (pacemaker?.standby ? [node] : []));
+
+  // Only the master knows the node tags. On other nodes, standby is the best sign of maintenance.
+  return cluster.states.filter(({ pacemaker }) => pacemaker?.standby).map(({ node }) => node);
 }
 
-/** How many more nodes may fail, whichever they are, before quorum is lost. Null if that is not known. */
+/** Returns how many more nodes may fail in the worst case without a loss of quorum, or null if unknown. */
 export function countTolerableFailures(
   votes: VotesAnswer,
   cluster: Voters,
   off: readonly string[],
 ): number | null {
   if (votes.kind === 'unknown' || cluster.answer.kind === 'unavailable') return null;
-  let { total, others } = leaveOut(votes, cluster, off);
-  // The last node does not count: a quorum device alone is no cluster.
-  const losses = others.toSorted((left, right) => right - left).slice(0, -1);
-  return losses.filter((lost) => {
-    total -= lost;
-    return total >= votes.needed;
-  }).length;
+
+  // The nodes with the most votes fail first. One node must remain: a quorum device alone is no cluster.
+  const { total, perNode } = leaveOut(votes, cluster, off);
+  const losses = perNode.toSorted((left, right) => right - left).slice(0, -1);
+
+  let remaining = total;
+  let failures = 0;
+  for (const lost of losses) {
+    remaining -= lost;
+    if (remaining >= votes.needed) failures += 1;
+  }
+  return failures;
 }

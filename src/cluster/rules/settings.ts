@@ -3,6 +3,8 @@
 import { REPAIRS_OFF_TAG } from '../../permissions/rules/conditions.ts';
 
 /**
+ * The definition of a setting that is stored as a cluster tag.
+ *
  * A flag is stored as `tag` itself, any other value as `tag` followed by the value. Ganeti accepts tags that contradict
  * each other. The safest of them counts: the first of `values`, or the number that `safer` names.
  */
@@ -11,7 +13,7 @@ export type Setting = SettingRule & { readonly tag: string };
 /** What a setting means, and which values it takes. */
 export type SettingRule = {
   readonly description: string;
-  /** What applies if the setting has no value and no `default`. */
+  /** A description of what applies if the setting has no value and no `default`. */
   readonly unset?: string;
 } & (
   | { readonly type: 'flag'; readonly default: boolean | string; readonly tagged: boolean | string }
@@ -28,7 +30,7 @@ export type SettingRule = {
       readonly type: 'text' | 'list';
       readonly default?: undefined;
       readonly pattern: RegExp;
-      /** Describes `pattern`, after "must be". */
+      /** A description of `pattern` that follows "must be" in error messages. */
       readonly expected: string;
     }
 );
@@ -37,14 +39,21 @@ const OFF_BY_DEFAULT = { type: 'flag', default: false, tagged: true } as const;
 
 const AGENT_MODE = { type: 'choice', values: ['partial', 'full'], default: 'partial' } as const;
 
-function range(min: number, max: number, safer: 'smaller' | 'larger') {
-  return { type: 'number', min, max, safer } as const;
+interface NumberSettingRange {
+  readonly type: 'number';
+  readonly min: number;
+  readonly max: number;
+  readonly safer: 'smaller' | 'larger';
+}
+
+function range(min: number, max: number, safer: 'smaller' | 'larger'): NumberSettingRange {
+  return { type: 'number', min, max, safer };
 }
 
 /** The warnings of `gnt-ha check` that a site can accept. */
 const ACCEPTABLE = ['bmc-only', 'dns', 'no-fencing-wait', 'no-notifications', 'single-link'];
 
-/** By key of the configuration file. A dot separates a group from its key. */
+/** All settings, by their key in the configuration file. A dot separates a group from its key. */
 export const SETTINGS = {
   mode: {
     tag: 'ocf:observe-only',
@@ -159,7 +168,7 @@ export const SETTINGS = {
   'repairs.mirror-wait': {
     tag: 'ocf:repair:mirror-wait:',
     ...range(0, 86_400, 'smaller'),
-    // Enough for the reboot of a large server.
+    // The default leaves time for the reboot of a large server.
     default: 900,
     description: 'Seconds to wait for an offline node before its DRBD mirrors are rebuilt elsewhere.',
   },
@@ -190,13 +199,13 @@ export const SETTINGS = {
     tag: 'ocf:balance:threshold:',
     ...range(0.01, 1_000, 'larger'),
     isDecimal: true,
-    // The default of Ganeti's former maintenance daemon, ten times that of hbal. Small gains are not worth a move.
+    // Ganeti's former maintenance daemon had this default, ten times hbal's. Small gains are not worth a move.
     default: 0.1,
     description: 'A move must lower the score of `hbal` by more than this.',
   },
   'balance.interval': {
     tag: 'ocf:balance:interval:',
-    // MonD reports the average load of ten minutes. Before that, it does not show what the last moves changed.
+    // MonD averages the load over ten minutes, so an earlier run would not see the effect of the last moves.
     ...range(600, 86_400, 'larger'),
     default: 600,
     description: 'Seconds between two runs of `hbal`.',
@@ -245,7 +254,10 @@ export const SETTINGS = {
 
 export type SettingKey = keyof typeof SETTINGS;
 
-/** Only for clusters without fencing, which are configured by hand. The configuration file has no key for it. */
+/**
+ * The setting that allows marking a lost node offline without fencing. It is meant for clusters without fence
+ * devices, which are configured by hand, so the configuration file has no key for it.
+ */
 export const EVIDENCE = {
   tag: 'ocf:node-offline:evidence:',
   type: 'choice',

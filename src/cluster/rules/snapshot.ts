@@ -18,27 +18,27 @@ import type { Configurations, RivalConfiguration } from './votes.ts';
 export interface ClusterSnapshot {
   /** When observing began, by the monotonic clock. */
   readonly observedMs: number;
-  /** Corosync's ring sequence number at that time. It changes with every change of the membership. */
+  /** Corosync's ring sequence number at `observedMs`. It changes whenever the membership does. */
   readonly ring: number | undefined;
   readonly answer: ClusterAnswer;
   /** Pacemaker's names of its nodes that are not in Ganeti, such as a host that only adds a vote. */
   readonly notInGaneti: readonly string[];
   /** One record for each Ganeti node. See `findNode`. */
   readonly states: readonly ClusterNode[];
-  /** By Ganeti's node name: what each source reported, and when. */
+  /** What each source reported about a node and when, by the node's name in Ganeti. */
   readonly evidence: ReadonlyMap<string, readonly Evidence[]>;
 }
 
-/** What luxid on the master knows. Every master gets the same answer, while the event log exists only on this host. */
+/** The nodes and jobs according to luxid. Unlike the event log, this data survives a master failover. */
 export interface GanetiSnapshot extends ConfigValues {
   readonly nodes: readonly GanetiNode[];
-  /** The jobs of all users. */
+  /** The unfinished jobs of all users. */
   readonly jobs: readonly UnfinishedJob[];
 }
 
 /** What a rejoined node and Ganeti answered before the node is set online. */
 export interface NodeCheck {
-  /** Ganeti's name. */
+  /** The node's name in Ganeti. */
   readonly node: string;
   /** What noded on the node answered. */
   readonly daemons:
@@ -50,6 +50,7 @@ export interface NodeCheck {
         readonly running: readonly string[];
       }
     | { readonly kind: 'failed'; readonly message: string };
+  /** Whether confd on the node answered. */
   readonly confd: boolean;
   /** The primary node of each instance. Instances that Ganeti does not know are not included. */
   readonly primaries: ReadonlyMap<string, string>;
@@ -62,11 +63,11 @@ export interface NodeCheck {
 export interface NodesSnapshot {
   /** What started the pass; undefined for a command that only shows what a pass would do. */
   readonly trigger: string | undefined;
-  /** Milliseconds since the epoch. */
+  /** The time of the snapshot, in milliseconds since the epoch. */
   readonly nowMs: number;
   /** How far the clock was set forward, see `clockSetForward`. */
   readonly setForwardMs: number;
-  /** False on any other host than the master: its event log and luxid are not known there. */
+  /** Whether this host is the master. Other hosts have access to neither luxid nor the master's event log. */
   readonly onMaster: boolean;
   readonly ssconf: Ssconf;
   readonly settings: Settings;
@@ -79,16 +80,16 @@ export interface NodesSnapshot {
   readonly ganeti: GanetiSnapshot | undefined;
   /** What ConfD on the other candidates answered. Only the master asks them. */
   readonly peers?: Configurations;
-  /** The configurations that may belong to a fork. Only the health on the master asks for them. */
+  /** The configurations that may belong to a fork. Only the health check on the master fetches them. */
   readonly rivals?: readonly RivalConfiguration[];
-  /** The master IP is missing here, and may be activated. Only a pass checks this. */
+  /** Whether the master IP is missing here and may be activated. Only a pass checks this. */
   readonly isMasterIpMissing?: boolean;
   readonly network: readonly NetworkAnswer[];
   /** What rejoined nodes answered before they were to be set online. */
   readonly checks: readonly NodeCheck[];
 }
 
-/** The situation for the table of permissions. By default that of the agents. */
+/** Derives the situation for the permissions table from a snapshot, by default for automatic actions. */
 export function situationOf(
   { ssconf, cluster, overrides, nowMs }: Pick<NodesSnapshot, 'ssconf' | 'cluster' | 'overrides' | 'nowMs'>,
   purpose: Purpose = 'automatic',
@@ -106,7 +107,7 @@ export function hasQuorum({ answer }: Pick<ClusterSnapshot, 'answer'>): boolean 
   return answer.kind === 'ok' && answer.state.quorum;
 }
 
-/** False also if Pacemaker did not answer. */
+/** Whether Pacemaker answered and has fencing enabled. */
 export function isFencingOn({ answer }: Pick<ClusterSnapshot, 'answer'>): boolean {
   return answer.kind === 'ok' && answer.state.stonithEnabled;
 }
@@ -123,5 +124,5 @@ export function nodesWithState(
   { states }: Pick<ClusterSnapshot, 'states'>,
   ...wanted: readonly NodeStateName[]
 ): ReadonlySet<string> {
-  return new Set(states.flatMap(({ node, state }) => (wanted.includes(state) ? [node] : [])));
+  return new Set(states.filter(({ state }) => wanted.includes(state)).map(({ node }) => node));
 }
