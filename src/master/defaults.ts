@@ -6,13 +6,15 @@ import { DAEMON_UTIL_HOOK, NO_VOTING } from '../env/paths.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 
-/** Every call of `daemon-util` reads this file: from ganeti-watcher, the init script, a failover or a package upgrade. */
+/**
+ * Ganeti's defaults file. `daemon-util` reads it for the watcher, the init script, failovers and upgrades.
+ */
 export const DEFAULTS_FILE = '/etc/default/ganeti';
 
 /**
- * Makes daemon-util read two files. NO_VOTING lets luxid and wconfd skip the vote, and DAEMON_UTIL_HOOK ends the jobs
- * after `stop-master`. The block has no `=`, because systemd reads the same file as a list of assignments. It ends
- * with status 0, because daemon-util runs under `set -e`.
+ * The lines that make daemon-util read two files: `NO_VOTING` lets luxid and wconfd skip the vote, and
+ * `DAEMON_UTIL_HOOK` ends the jobs after `stop-master`. The block has no `=`, because systemd reads the same
+ * file as a list of assignments. It ends with status 0, because daemon-util runs under `set -e`.
  */
 export const DEFAULTS_BLOCK = `# BEGIN ganeti-ha
 if [ -r ${NO_VOTING} ]; then . ${NO_VOTING}; fi
@@ -20,7 +22,7 @@ if [ -r ${DAEMON_UTIL_HOOK} ]; then . ${DAEMON_UTIL_HOOK}; fi
 # END ganeti-ha
 `;
 
-/** Appends the block unless the file has it already. The removal of the package takes it out again. */
+/** Appends our block to /etc/default/ganeti unless it is already there. Removing the package deletes it. */
 export function addDefaultsBlock(env: Env): Attempt {
   const found = env.files.read(DEFAULTS_FILE);
   if (found.kind === 'unreadable') {
@@ -43,7 +45,7 @@ export function addDefaultsBlock(env: Env): Attempt {
   return env.files.write(DEFAULTS_FILE, before + newline + DEFAULTS_BLOCK, isOwnFile ? stat.mode : 0o644);
 }
 
-/** Restores the block on the master, for example after an upgrade of Ganeti. Returns a problem if that fails. */
+/** Restores our block in /etc/default/ganeti, as after a Ganeti upgrade. Returns a problem if that fails. */
 export function keepDefaultsBlock(env: Env): readonly Problem[] {
   const added = addDefaultsBlock(env);
   if (added.kind === 'done') {

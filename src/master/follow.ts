@@ -28,9 +28,9 @@ import type { Self } from './rules/role.ts';
 const PACEMAKER_TIMEOUT_MS = 5_000;
 
 /**
- * Records the working master in this node's ssconf and stops the master daemons here, if `mustFollow` requires it.
- * Afterwards this node votes for that master, and neither a boot nor Ganeti's watcher can start a master here. The
- * configuration of this node stays as it is.
+ * Records the working master in this node's ssconf and stops the master daemons here, if `mustFollow`
+ * requires it. Afterwards this node votes for that master, and neither a boot nor Ganeti's watcher can start
+ * a master here. The configuration of this node stays as it is.
  *
  * @returns Whether the name was changed and no master daemon is left.
  */
@@ -46,7 +46,8 @@ export async function followWorkingMaster(env: Env, self: Self, occasion: Follow
     return false;
   }
 
-  // Even if the configuration here has the higher serial, it must not become the master's when the holder fails.
+  // Even if the configuration here has the higher serial, it must not become the master's when the holder
+  // fails.
   const holderSerial = listReports(holder.peerAnswers)[0]?.serial ?? 0;
   rememberOffline(env, Math.max(holderSerial, (readOwnSerial(env) ?? 0) + 1));
 
@@ -63,23 +64,28 @@ export async function followWorkingMaster(env: Env, self: Self, occasion: Follow
 }
 
 /**
- * Keeps the attribute current with which this node tells a master that it rejects that nothing runs here.
+ * Sets or deletes the node attribute which declares that neither guests nor master daemons run here. The
+ * working master needs it after a fork, when this node rejects its certificate and so cannot be asked.
  *
- * @param own This node in Pacemaker, if that is known.
+ * @param ownNode This node's entry in Pacemaker, if it is known.
  */
-export async function publishGivenWay(env: Env, self: Self, own: PacemakerNode | undefined): Promise<void> {
+export async function publishGivenWay(
+  env: Env,
+  self: Self,
+  ownNode: PacemakerNode | undefined,
+): Promise<void> {
   const hasGivenWay = rejectsOwnMaster(self.ssconf) && (await isIdle(env, self));
-  const published = own?.attributes[GIVEN_WAY_ATTRIBUTE];
+  const published = ownNode?.attributes[GIVEN_WAY_ATTRIBUTE];
 
   if (hasGivenWay && published !== self.ssconf.masterNode) {
     warnIfFailed(env, await setNodeAttribute(env, GIVEN_WAY_ATTRIBUTE, self.ssconf.masterNode));
-  } else if (!hasGivenWay && own !== undefined && published !== undefined) {
-    warnIfFailed(env, await deleteAttributeOf(env, own.name, GIVEN_WAY_ATTRIBUTE));
+  } else if (!hasGivenWay && ownNode !== undefined && published !== undefined) {
+    warnIfFailed(env, await deleteAttributeOf(env, ownNode.name, GIVEN_WAY_ATTRIBUTE));
   }
 }
 
 /**
- * Publishes the attribute from a probe. In standby or in maintenance mode, Pacemaker calls no other action here.
+ * Runs `publishGivenWay` from a probe, the only action that Pacemaker calls in standby or maintenance mode.
  * Scenario: `a-forked-node-that-boots-in-standby-keeps-no-guest-down`.
  */
 export async function publishGivenWayInProbe(context: ActionContext): Promise<void> {
@@ -103,12 +109,16 @@ async function isIdle(env: Env, { me, ssconf }: Self): Promise<boolean> {
     }
   }
 
-  // Only a master candidate may call noded, and after a boot noded may not run yet. KVM's pid files show the same.
+  // Only a master candidate may call noded, and after a boot noded may not run yet. KVM's pid files show the
+  // same.
   const hasOnlyKvm = listSsconfLines(env.files, 'hypervisor_list').join() === 'kvm';
   return hasOnlyKvm && env.files.list(`${KVM_DIR}/pid`).length === 0;
 }
 
-/** Asks the holder of the role about this node. Undefined if there is none, or if ssconf here names it already. */
+/**
+ * Asks the node on which Pacemaker runs the master role what it knows about this node. Returns undefined if
+ * there is no such node, or if the local ssconf already names it as master.
+ */
 async function askRoleHolder(env: Env, self: Self): Promise<RoleHolder | undefined> {
   const { me, ssconf } = self;
   const holder = await findRoleHolder(env, self);

@@ -15,41 +15,51 @@ import { appendEvents } from '../state/event-log.ts';
 import { markSteppedDown, readRunState } from '../state/run-state.ts';
 import { noteUnrecordedStop } from './publish.ts';
 
-/** Steps down as master, in every state of the host. The record comes first, because it works on a full disk. */
+/** Steps down as master, and stops the master daemons if they must not run on. Succeeds in every state. */
 export async function stop(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
   const deadline = deadlineIn(env.clock, call.timeoutMs);
   const simulated = simulations.active('stop-fails');
   if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
+
   stopMaintenanceDaemon(env);
-  const before = readRunState(env);
+
+  // Record the step-down before anything that can fail. The record works even on a full disk.
+  const stateBefore = readRunState(env);
   const steppedDown = markSteppedDown(env);
   if (steppedDown.kind === 'failed') noteUnrecordedStop(env, steppedDown.message);
   forgetUnchanged(env);
-  const actions = await observeAndDecide(context, (snapshot) => decideStop(snapshot, before));
-  const record = (text: string): void => {
-    if (before === 'started') appendEvents(env, 'master-stop', [{ event: 'master-stepped-down', text }]);
+
+  const actions = await observeAndDecide(context, (facts) => decideStop(facts, stateBefore));
+  const logStepDown = (text: string): void => {
+    if (stateBefore === 'started') appendEvents(env, 'master-stop', [{ event: 'master-stepped-down', text }]);
   };
-  const why = actions.find(({ parts }) => parts === 'all')?.because;
-  // A node without quorum may be fenced before its daemons have ended.
-  if (why !== undefined) record(why);
-  let done = '';
+
+  // Log a full stop in advance, because a node without quorum may be fenced before its daemons have ended.
+  const fullStop = actions.find(({ parts }) => parts === 'all');
+  if (fullStop !== undefined) logStepDown(fullStop.because);
+
+  let outcome = '';
   for (const action of actions) {
-    done = await applyStop(context, assessMode(context.env), action, deadline.left());
+    outcome = await applyStop(context, assessMode(env), action, deadline.left());
   }
-  if (why === undefined) {
-    // A stop that may not touch the daemons has not asked for the quorum.
+
+  if (fullStop === undefined) {
+    // A stop that may not touch the daemons has not checked the quorum, so it must not claim to have it.
     const refusal = findRefusal(assessMode(env), 'control-master-daemons');
     const because = refusal?.text ?? 'this partition has quorum';
-    record(`${because}; ${done || 'the daemons run until the next failover stops them'}`);
+    logStepDown(`${because}; ${outcome || 'the daemons run until the next failover stops them'}`);
   }
+
   return SUCCESS;
 }
 
-/** For the node role: stops master daemons on an isolated node where Pacemaker sees no master role to stop. */
+/** Stops the master daemons on an isolated node where Pacemaker sees no master role to stop. */
 export async function stopMasterWithoutQuorum(context: ActionContext): Promise<void> {
   const { env, call } = context;
-  for (const action of await observeAndDecide(context, decideWithoutQuorum)) {
+  const actions = await observeAndDecide(context, decideWithoutQuorum);
+
+  for (const action of actions) {
     await applyStop(context, assessMode(env), action, deadlineIn(env.clock, call.timeoutMs).left());
   }
 }

@@ -71,21 +71,27 @@ const LUXID_LEFT_RUNNING = failureFor({
 });
 
 /**
- * The slow path of the monitor: for a probe, a manual failover, an unreadable ssconf or a rejoined old master. Returns
- * the final result of the monitor, or `confirmed`: this node certainly has the master role.
+ * Determines whether this node is master by asking other nodes. The monitor takes this slow path in a probe,
+ * after a manual failover, with an unreadable ssconf, and on an old master that has rejoined.
+ *
+ * @returns The final result of the monitor, or `confirmed` if this node certainly has the master role.
  */
 export async function examineMasterRole(
   context: ActionContext,
   state: RunState,
 ): Promise<ActionResult | 'confirmed'> {
-  // A probe also asks noded. luxid here may have won its vote just before the role moved to another node. ConfD does
-  // not show that if the clocks differ by more than 5 minutes.
-  const role = await observeAndDecide(context, (snapshot) => decideRole(snapshot, context.call.probe));
-  if (state === 'started' && (role.kind === 'not-installed' || role.kind === 'no-cluster')) {
-    return failMissingCluster();
-  }
-  if (context.call.probe && state !== 'started' && mayClaimRole(role)) {
-    // Any result but "not running" would make Pacemaker stop the role on the working master, too.
+  // A probe also asks noded. luxid here may have won its vote just before the role moved to another node.
+  // ConfD does not show that if the clocks differ by more than 5 minutes.
+  const role = await observeAndDecide(context, (facts) => decideRole(facts, context.call.probe));
+
+  const hasLostClusterData =
+    state === 'started' && (role.kind === 'not-installed' || role.kind === 'no-cluster');
+  if (hasLostClusterData) return failMissingCluster();
+
+  // A returning master must give way in its probe. Any result but "not running" would make Pacemaker stop the
+  // role on the working master, too.
+  const mayBeReturningMaster = context.call.probe && state !== 'started' && mayClaimRole(role);
+  if (mayBeReturningMaster) {
     const { followWorkingMaster, publishGivenWayInProbe } = await import('../master/follow.ts');
     const hasGivenWay = await followWorkingMaster(context.env, role, 'claim');
     if (hasGivenWay) {
@@ -93,9 +99,13 @@ export async function examineMasterRole(
       return NOT_RUNNING;
     }
   }
+
   return await reportRole(context, role, state);
 }
 
+/**
+ * Translates this node's master status into the monitor's result, and records a role that is found running.
+ */
 async function reportRole(
   context: ActionContext,
   role: Role,
@@ -103,6 +113,7 @@ async function reportRole(
 ): Promise<ActionResult | 'confirmed'> {
   const isLeftRunning = state === 'stepped-down' && (await isIsolated(context));
   if (isLeftRunning && role.kind !== 'confirmed') return LUXID_LEFT_RUNNING;
+
   switch (role.kind) {
     case 'not-installed':
       return notInstalled('the master role cannot run here');
@@ -126,6 +137,7 @@ async function reportRole(
       if (state === 'none' && needsStart(role.ssconf, isDaemonActive(context.env, 'ganeti-wconfd'))) {
         return NOT_RUNNING;
       }
+
       if (state !== 'started') await beginRole(context.env, role.ssconf);
       recordRunningRole(context, role.ssconf);
       return 'confirmed';
@@ -133,13 +145,15 @@ async function reportRole(
 }
 
 function monitorStaleMaster({ env }: ActionContext, role: Extract<Role, { kind: 'stale' }>): ActionResult {
-  // luxid works here, so the role runs here, even if it also runs on another node. Never return 7 (not running).
+  // luxid works here, so the role runs here, even if it also runs on another node. Never return 7 (not
+  // running).
   if (role.luxidWorks) {
     return actionFailure(
       Reason.masterDisputed,
       `${masterReportText(role)} as master, but luxid works here, too; a restart of this resource stops it.`,
     );
   }
+
   env.log(
     'warning',
     `GNH109 ${role.me}: ssconf here names this node as master, but ${masterReportText(role)}`,
@@ -151,14 +165,15 @@ function monitorStaleMaster({ env }: ActionContext, role: Extract<Role, { kind: 
   });
 }
 
-/** Prepares a node on which the role has just been started or found. The node agent keeps both results current. */
+/** Adds our block to Ganeti's defaults and notes the returning candidates, once the role runs here. */
 async function beginRole(env: Env, ssconf: Ssconf): Promise<void> {
   warnIfFailed(env, addDefaultsBlock(env));
   await trackReturningCandidates(env, ssconf, 'role-started');
 }
 
 /**
- * After a probe that finds the role running, Pacemaker does not call start. This record makes the next monitors fast.
+ * Records that the role runs here, so that later monitors take the fast path. Pacemaker does not call start
+ * after a probe that finds the role running.
  */
 function recordRunningRole({ env }: ActionContext, ssconf: Ssconf): void {
   warnIfFailed(env, markMasterStarted(env), 'GNH008 run state not written: ');
@@ -167,9 +182,9 @@ function recordRunningRole({ env }: ActionContext, ssconf: Ssconf): void {
 }
 
 /**
- * Whether luxid still runs here without quorum, after this node stepped down. Then no other node can take the role
- * and stop luxid. The probe of a restarted Pacemaker must not answer "not running", whoever is master. Otherwise
- * Pacemaker does not stop the role.
+ * Whether luxid still runs here without quorum, after this node stepped down. Then no other node can take the
+ * role and stop luxid. The probe of a restarted Pacemaker must not answer "not running", whoever is master.
+ * Otherwise Pacemaker does not stop the role.
  * Scenario: `a-master-whose-successor-died-is-stopped-when-pacemaker-restarts-without-quorum`.
  */
 async function isIsolated({ env }: ActionContext): Promise<boolean> {
@@ -179,8 +194,8 @@ async function isIsolated({ env }: ActionContext): Promise<boolean> {
 }
 
 /**
- * This node took the master role, but its cluster data is gone. The master daemons may still run, so this is an error
- * and not "not running".
+ * Returns the failure for a master whose cluster data has disappeared. The master daemons may still run, so
+ * this is an error and not "not running".
  */
 function failMissingCluster(): ActionResult {
   return failureFor(
@@ -197,17 +212,17 @@ async function monitorNonMaster(
   { me, ssconf }: Self,
   state: RunState,
 ): Promise<ActionResult> {
-  if (state === 'started' && !context.call.probe) {
+  const wasMovedManually = state === 'started' && !context.call.probe;
+  if (wasMovedManually) {
     recordManualFailover(context.env);
     await setMovedAttribute(context, ssconf);
-    return notRunning({
-      code: Reason.manualFailover,
-      text: `A manual failover moved the master role to ${ssconf.masterNode}; this node is no longer master.`,
-      ...(isForbiddenByMode(ssconf.clusterTags, 'move-master-role') && {
-        remedy: advise('No action is needed.'),
-      }),
-    });
+
+    const text = `A manual failover moved the master role to ${ssconf.masterNode}; this node is no longer master.`;
+    const problem = { code: Reason.manualFailover, text };
+    const isExpected = isForbiddenByMode(ssconf.clusterTags, 'move-master-role');
+    return notRunning(isExpected ? { ...problem, remedy: advise('No action is needed.') } : problem);
   }
+
   const isCandidate = ssconf.masterCandidates.includes(me);
   const simulated = context.simulations.active('not-candidate');
   if ((!isCandidate || simulated !== undefined) && context.call.nonCandidate === 'error') {
@@ -217,6 +232,7 @@ async function monitorNonMaster(
       ExitCode.installed,
     );
   }
+
   return NOT_RUNNING;
 }
 
@@ -228,14 +244,17 @@ const WAIT_TIMEOUT_MS = 30_000;
 
 const LEFTOVER_BUDGET_MS = 15_000;
 
-/** With less time left, start does not restart a dead luxid: an unfinished restart would make start fail. */
+/** The time that a start needs to restart a dead luxid. With less, an unfinished restart would fail it. */
 const MIN_RESTART_MS = 15_000;
 
-/** Takes the master role. If this node is already master, confirms the role and starts missing master daemons. */
+/**
+ * Takes the master role. If this node is already master, confirms the role and starts missing master daemons.
+ */
 export async function start(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
   const simulated = simulations.active('start-fails');
   if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
+
   if (ganetiPresence(env) === 'not-installed') {
     return notInstalled('the master role was not taken');
   }
@@ -246,27 +265,35 @@ export async function start(context: ActionContext): Promise<ActionResult> {
       remedy: advise('Run', 'gnt-ha check'),
     });
   }
+
   const deadline = deadlineIn(env.clock, call.timeoutMs, 5_000);
   return await withStartMarker(env, () => startBeforeDeadline(context, deadline));
 }
 
-/** A second failover begins after a short rest, and only with enough time to end. */
+/** The delay before a second attempt at a failover, and the time that must be left for that attempt. */
 const RETRY = { afterMs: 5_000, needsMs: 150_000 } as const;
 
 /**
- * Ganeti refuses its failover if a busy noded misses the vote, and a failed start keeps the role off this node for
- * minutes. A failover that has changed nothing therefore gets a second attempt, which checks all conditions again.
+ * Starts the master role, with one retry.
+ *
+ * Ganeti refuses its failover if a busy noded misses the vote, and a failed start keeps the role off this
+ * node for minutes. A failover that has changed nothing therefore gets a second attempt, which checks all
+ * conditions again.
  * Scenario: `a-failover-that-misses-a-vote-is-tried-again`.
  */
 async function startBeforeDeadline(context: ActionContext, deadline: Deadline): Promise<ActionResult> {
   const { env } = context;
-  const before = readMasterNode(env.files);
-  const first = await attemptStart(context, deadline);
-  if (first.reason?.code !== Reason.masterFailoverFailed || deadline.left() < RETRY.needsMs) return first;
+  const oldMaster = readMasterNode(env.files);
+  const firstResult = await attemptStart(context, deadline);
+
+  const mayRetry =
+    firstResult.reason?.code === Reason.masterFailoverFailed && deadline.left() >= RETRY.needsMs;
+  if (!mayRetry) return firstResult;
+
   await env.clock.sleep(RETRY.afterMs);
   const config = readConfig(env);
-  const isUnchanged = before.kind === 'ok' && config.kind === 'known' && config.master === before.name;
-  return isUnchanged ? await attemptStart(context, deadline) : first;
+  const isUnchanged = oldMaster.kind === 'ok' && config.kind === 'known' && config.master === oldMaster.name;
+  return isUnchanged ? await attemptStart(context, deadline) : firstResult;
 }
 
 async function attemptStart(context: ActionContext, deadline: Deadline): Promise<ActionResult> {
@@ -274,82 +301,101 @@ async function attemptStart(context: ActionContext, deadline: Deadline): Promise
   const plan = await awaitStartPlan(context, deadline);
   const { master } = plan;
   if (!('me' in master)) return failureFor(describeUnidentified(master, 'the master role was not taken'));
+
   const applied = await applyStart(context, master, plan, deadline);
   if (applied.code !== ExitCode.success) return applied;
-  // A failover has just asked luxid itself.
+
+  // Check that the role has not moved away meanwhile. A failover has just done that itself.
   const checked = master.kind === 'other' ? SUCCESS : await checkNotMoved(context, master.me);
   if (checked.code !== ExitCode.success) return checked;
+
   const address = probeMasterIp(env, master.ssconf.masterIp);
   if (address.kind !== 'ok') env.log('warning', `the role is started, but ${address.message}`);
   saveMasterIpState(env, address.kind === 'ok');
   await beginRole(env, readSsconf(env.files).ssconf ?? master.ssconf);
-  const marked = markMasterStarted(env);
-  // Without any record the monitors ask the other nodes. So the role can come back to a node whose /run is full.
+
+  // A failed write matters only if the record of a step-down remains. With no record at all, the monitors ask
+  // the other nodes, so the role can come back to a node whose /run is full.
   // Scenario: `the-role-returns-to-a-sick-master-if-its-successors-fail`.
+  const marked = markMasterStarted(env);
   if (marked.kind === 'failed' && readRunState(env) === 'stepped-down') {
     return failRunState('write', marked.message);
   }
   forgetUnchanged(env);
-  // The remaining steps must end before Pacemaker's timeout, or this start counts as failed. The next monitor does
-  // the rest.
+
+  // The remaining steps must end before Pacemaker's timeout, or this start counts as failed. The next monitor
+  // does the rest.
   const boundedContext = { ...context, env: boundedEnv(env, deadline) };
-  const view = await runNewMasterPass(boundedContext, deadline.cap(10_000));
+  const cluster = await runNewMasterPass(boundedContext, deadline.cap(10_000));
   await startMaintenanceDaemon(boundedContext);
-  await clearMovedAttribute(boundedContext, view?.answer);
+  await clearMovedAttribute(boundedContext, cluster?.answer);
+
   return await recheckLuxid(context, master.me, deadline);
 }
 
 /**
- * Checks luxid once more, because it may have died during the pass. In partial mode no monitor notices that, and the
- * cluster would have a master without luxid. If the role has moved in the meantime, the next monitor reports it.
+ * Checks luxid once more, because it may have died during the pass. In partial mode no monitor notices that,
+ * and the cluster would have a master without luxid. If the role has moved in the meantime, the next monitor
+ * reports it.
  */
 async function recheckLuxid(context: ActionContext, me: string, deadline: Deadline): Promise<ActionResult> {
   const { env } = context;
   if (isDaemonActive(env, 'ganeti-luxid') || deadline.left() < MIN_RESTART_MS) return SUCCESS;
+
   const { ssconf } = readSsconf(env.files);
   if (ssconf === undefined || ssconf.masterNode !== me) return SUCCESS;
+
   const self = { me, ssconf };
-  const steps = await observeAndDecide(context, (snapshot) => decideDaemonRestart(snapshot, self));
+  const steps = await observeAndDecide(context, (facts) => decideDaemonRestart(facts, self));
   return await applyStart(context, self, steps, deadline);
 }
 
-/** Observes and decides until the plan no longer waits. Each kind of wait is limited from its first round on. */
+/**
+ * Observes and decides until the plan no longer waits. Each kind of wait is limited from its first round on.
+ */
 async function awaitStartPlan(context: ActionContext, deadline: Deadline): Promise<StartPlan> {
   const { env } = context;
-  let begun: Partial<WaitLimits> = {};
+  let runningLimits: Partial<WaitLimits> = {};
   let namedMaster: string | undefined;
+
   for (;;) {
     const nowMs = env.clock.monotonic();
     const limits: WaitLimits = {
       confirmation: nowMs + deadline.cap(WAIT_TIMEOUT_MS),
       manualFailover: nowMs + Math.min(remainingManualFailoverMs(env), deadline.left() / 3),
       preconditions: nowMs + Math.min(WAIT_TIMEOUT_MS, deadline.left() / 3) - POLL_MS,
-      ...begun,
+      ...runningLimits,
     };
-    const plan = await observeAndDecide(context, (snapshot) => decideStart(snapshot, limits));
+    const plan = await observeAndDecide(context, (facts) => decideStart(facts, limits));
     const { master, wait } = plan;
-    const before = namedMaster;
+
+    const previousMaster = namedMaster;
     namedMaster = 'me' in master ? master.ssconf.masterNode : undefined;
+
+    // If the master changes during the wait, a manual failover is under way. Let it end, and start over.
     // Scenario: `a-waiting-start-does-not-interrupt-a-manual-failover`.
     // Scenario: `a-waiting-start-lets-a-manual-failover-to-its-own-node-end`.
-    if ('me' in master && before !== undefined && before !== namedMaster) {
+    const hasMasterChanged = previousMaster !== undefined && previousMaster !== namedMaster;
+    if ('me' in master && hasMasterChanged) {
       if (master.kind === 'other') {
         recordManualFailover(env);
       } else {
         await waitUntilComplete(context, master.ssconf, deadline, WAIT_TIMEOUT_MS);
       }
-      begun = {};
+      runningLimits = {};
       continue;
     }
+
     if (master.kind === 'other') forgetManualFailover(env);
     if (wait === undefined) return plan;
+
     if (wait.text !== undefined) env.log('info', wait.text);
-    begun = { ...begun, [wait.for]: limits[wait.for] };
+    runningLimits = { ...runningLimits, [wait.for]: limits[wait.for] };
     await env.clock.sleep(wait.for === 'manualFailover' ? limits.manualFailover - nowMs : POLL_MS);
   }
 }
 
-/** Carries out the actions in their order. Ends at the first failure. */
+/** Carries out the actions of a start plan in order, up to the first failure. */
 async function applyStart(
   context: ActionContext,
   { me, ssconf }: Self,
@@ -359,6 +405,7 @@ async function applyStart(
   const { env } = context;
   if (warning !== undefined) env.log('warning', warning);
   if (refusal !== undefined) return failureFor(refusal);
+
   for (const action of actions) {
     let result = SUCCESS;
     switch (action.do) {
@@ -386,7 +433,9 @@ async function applyStart(
       default:
         action satisfies never;
     }
+
     if (result.code !== ExitCode.success) return result;
   }
+
   return SUCCESS;
 }

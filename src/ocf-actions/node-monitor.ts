@@ -32,12 +32,14 @@ async function checkOwnDaemons(context: ActionContext, deadline: Deadline): Prom
   const { env } = context;
   const self = isFullMode(readClusterTags(env.files), 'node') ? await readSelf(context) : undefined;
   if (self?.address === undefined) return { optional: [] };
+
   const { ssconf, me, address } = self;
   const { checkDaemons, findOptionalProblems } = await import('../cluster/own-daemons.ts');
   const [essential, optional] = await Promise.all([
     checkDaemons(env, address, deadline),
     findOptionalProblems(env, ssconf, me, address),
   ]);
+
   return { ...essential, me, optional: [...essential.optional, ...optional] };
 }
 
@@ -45,53 +47,69 @@ async function checkOwnDaemons(context: ActionContext, deadline: Deadline): Prom
 const MARGIN_MS = 4_000;
 
 /**
- * Reports whether the node role is started here. Runs a pass, unless nothing has changed since the last one. In
- * partial mode only the run state can make it fail; other problems are shown as degraded. Without a pass it then
- * starts no process and loads no other module.
+ * Reports whether the node role is started here. Runs a pass, unless nothing has changed since the last one.
+ * In partial mode only the run state can make it fail; other problems are shown as degraded. Without a pass
+ * it then starts no process and loads no other module.
  */
 export async function monitor(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
   const deadline = deadlineIn(env.clock, call.timeoutMs, MARGIN_MS);
+
   const readable = checkRunStateReadable(env);
   if (readable.kind === 'failed') return failRunState('read', readable.message);
   if (!isNodeStarted(env)) return await answerNotStarted(context);
-  const fails = simulations.active('monitor-fails');
-  if (fails !== undefined) return actionFailure(Reason.simulated, fails);
+
+  const simulated = simulations.active('monitor-fails');
+  if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
+
+  // Only a healthy node reuses the result of its last pass. Without noded, for example, a node gets neither a
+  // new ssconf nor the order to stop its luxid.
   const ssconfProblems = findSsconfProblems(context);
-  // Without noded this node gets neither a new ssconf nor the order to stop its luxid. So do not reuse the result of
-  // the last pass.
   const isNodedWorking = isDaemonActive(env, 'ganeti-noded');
   const sickness = findSickness(env);
-  const isWell = ssconfProblems.length === 0 && isNodedWorking && !sickness && !isMasterIpMissing(env);
-  const unresolved = isWell ? unresolvedProblems(env) : undefined;
-  // In parallel: a slow pass must not use up the time of the daemon checks. Healthy daemons would then seem to hang.
+  const isHealthy = ssconfProblems.length === 0 && isNodedWorking && !sickness && !isMasterIpMissing(env);
+  const unresolved = isHealthy ? unresolvedProblems(env) : undefined;
+
+  // The checks run in parallel. If a slow pass used up their time, healthy daemons would seem to hang.
   const [passProblems, daemons] = await Promise.all([
     unresolved ?? runMonitorPass(context, sickness),
     checkOwnDaemons(context, deadline),
-    runDrbdPart(context, deadline),
+    watchDrbdIfLoaded(context, deadline),
   ]);
   if (daemons.failed !== undefined) return daemons.failed;
-  // Ganeti sends no updates to an offline node, so its ConfD is always outdated. Do not report that.
+
+  // Ganeti sends no updates to an offline node, so an outdated ConfD is not worth reporting there.
   const isOffline = passProblems.some(
     ({ code, node }) => code === Reason.nodeBackButOffline && node === daemons.me,
   );
   const optional = daemons.optional.filter(({ code }) => !(isOffline && code === Reason.confdOutdated));
+
+  const problems = [...passProblems, ...ssconfProblems, ...optional];
+  if (sickness) problems.unshift(sickness.problem);
+  return toMonitorResult(context, problems);
+}
+
+/** Builds the result of a monitor that found the node role running, with or without problems. */
+function toMonitorResult({ env, simulations }: ActionContext, problems: readonly Problem[]): ActionResult {
   const refused = simulations.refused.map(
     (text): Problem => ({ code: Reason.simulationFileRefused, text, topic: text }),
   );
   const simulated = listAllSimulations(env).map(
     (text): Problem => ({ code: Reason.simulated, text, topic: text }),
   );
-  const shown = [...(sickness ? [sickness.problem] : []), ...passProblems, ...ssconfProblems, ...optional];
-  const found = [...shown, ...refused, ...simulated];
-  const reason = mergeProblems([...shown, ...(readRepairState(env)?.reasons ?? [])]);
+  const found = [...problems, ...refused, ...simulated];
+
+  const repairProblems = readRepairState(env)?.reasons ?? [];
+  const reason = mergeProblems([...problems, ...repairProblems]);
   return reason === undefined ? { ...SUCCESS, found } : { code: ExitCode.degraded, reason, found };
 }
 
-/** A node without DRBD loads nothing for it. */
-async function runDrbdPart({ env }: ActionContext, deadline: Deadline): Promise<void> {
+/** Runs the monitor's DRBD checks, if the DRBD kernel module is loaded. */
+async function watchDrbdIfLoaded({ env }: ActionContext, deadline: Deadline): Promise<void> {
   if (env.files.read('/proc/drbd').kind !== 'text') return;
-  await (await import('../drbd/monitor.ts')).watchDrbd(boundedEnv(env, deadline));
+
+  const { watchDrbd } = await import('../drbd/monitor.ts');
+  await watchDrbd(boundedEnv(env, deadline));
 }
 
 async function runMonitorPass(
@@ -120,16 +138,19 @@ async function answerNotStarted(context: ActionContext): Promise<ActionResult> {
 function findSsconfProblems({ env }: ActionContext): readonly Problem[] {
   const master = readMasterNode(env.files);
   if (master.kind === 'ok') return [];
+
   const result = 'this node makes no decisions';
   return [master.kind === 'missing' ? describeNoCluster(result) : describeBadSsconf(master.message, result)];
 }
 
-/** Pacemaker keeps one line: the first problem, with the codes of the others. */
+/** Merges problems into the one line that Pacemaker keeps: the first problem, and the codes of the others. */
 function mergeProblems(problems: readonly Problem[]): Problem | undefined {
   // Simulated problems come first, so that they are not taken for real ones.
   const [first, ...more] = problems.toSorted(
     (left, right) => Number(right.isSimulated === true) - Number(left.isSimulated === true),
   );
-  const codes = [...new Set(more.map(({ code }) => code))].filter((code) => code !== first?.code);
-  return first && { ...first, furtherCodes: codes };
+  if (first === undefined) return undefined;
+
+  const codes = [...new Set(more.map(({ code }) => code))].filter((code) => code !== first.code);
+  return { ...first, furtherCodes: codes };
 }

@@ -21,7 +21,7 @@ import {
 } from '../env/paths.ts';
 import { limitWaitFor } from '../env/process.ts';
 import { isSameNode, resolveName } from '../ganeti/names.ts';
-import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
+import { readSsconf, type Ssconf, type SsconfResult } from '../ganeti/ssconf.ts';
 import { keepDefaultsBlock } from '../master/defaults.ts';
 import { followWorkingMaster, publishGivenWay } from '../master/follow.ts';
 import { endNoVoting, keepNoVoting, mayControlMasterDaemons } from '../master/no-voting.ts';
@@ -60,28 +60,30 @@ interface PassOptions {
   readonly passWaitMs: number;
   /** When the pass must end. Default: shortly before the timeout of this call. */
   readonly deadline?: Deadline;
-  /** Only a monitor looks for it. */
+  /** The local fault that keeps this node from working as master. Only a monitor checks for one. */
   readonly sickness?: Sickness | undefined;
 }
 
 /** What every step of the pass knows. */
 type NodePass = ActionContext & Self & PassOptions;
 
-type PartReport = Omit<PassReport, 'view'>;
+type PartReport = Pick<PassReport, 'reasons' | 'needsRecheck'>;
 
 /**
- * Checks this node and the cluster, and on the master reacts to failed nodes. Returns the problems, most urgent
- * first. Never lets the node role fail, not even after an internal error. Such an error would occur on all nodes, and
- * `on-fail=fence` would fence them all.
+ * Checks this node and the cluster, and on the master reacts to failed nodes. Returns the problems, most
+ * urgent first. Never lets the node role fail, not even after an internal error. Such an error would occur on
+ * all nodes, and `on-fail=fence` would fence them all.
  */
 export async function runNodePass(context: ActionContext, options: PassOptions): Promise<readonly Problem[]> {
   const { env, call } = context;
   const deadline = options.deadline ?? deadlineIn(env.clock, call.timeoutMs);
   const passWaitMs = Math.min(options.passWaitMs, deadline.left() / 2);
+
   try {
     const boundedContext = { ...context, env: boundedEnv(env, deadline) };
     const reasons = await runBoundedPass(boundedContext, { ...options, passWaitMs });
     if (deadline.left() > 0) return reasons;
+
     forgetUnchanged(env);
     return [describeTimeout(call.timeoutMs), ...reasons];
   } catch (error) {
@@ -92,12 +94,23 @@ export async function runNodePass(context: ActionContext, options: PassOptions):
   }
 }
 
-/** Only a warning: nothing is done to nodes in an unknown state, and the next monitor tries again. */
+/**
+ * Returns the warning for a pass that ran out of time. Unchecked nodes are left alone until the next monitor.
+ */
 function describeTimeout(timeoutMs: number): Problem {
   const text = `The check of the cluster did not end within the ${timeoutMs / 1000} s of this call; the next call does the rest.`;
   return { code: Reason.checksOutOfTime, text };
 }
 
+function describeUnusableSsconf(read: Exclude<SsconfResult, { kind: 'ok' }>): Problem {
+  const fault = read.kind === 'missing' ? 'is missing' : `cannot be used (${read.message})`;
+  return {
+    code: read.kind === 'missing' ? Reason.noCluster : Reason.ssconfUnreadable,
+    text: `${read.file} ${fault}; this node makes no decisions.`,
+  };
+}
+
+/** Runs the node pass with an `Env` whose operations all end by the deadline of the pass. */
 async function runBoundedPass(
   boundedContext: ActionContext,
   options: PassOptions,
@@ -105,34 +118,36 @@ async function runBoundedPass(
   const { call } = boundedContext;
   const changeMarks = readChangeMarks(boundedContext.env, options.trigger);
   const read = readSsconf(boundedContext.env.files);
-  if (read.kind !== 'ok') {
-    const problem = read.kind === 'missing' ? 'is missing' : `cannot be used (${read.message})`;
-    return [
-      {
-        code: read.kind === 'missing' ? Reason.noCluster : Reason.ssconfUnreadable,
-        text: `${read.file} ${problem}; this node makes no decisions.`,
-      },
-    ];
-  }
+  if (read.kind !== 'ok') return [describeUnusableSsconf(read)];
+
+  // Shorten the timeouts for the nodes that have just been fenced, since they will not answer.
   const { ssconf } = read;
-  const notified = options.notifiedFenced.flatMap((name) => resolveName(name, ssconf.nodeList) ?? []);
-  const fenced = notified.flatMap((node) => ssconf.primaryIps.get(node) ?? []);
-  const env = limitWaitFor(boundedContext.env, fenced);
+  const notified = options.notifiedFenced
+    .map((name) => resolveName(name, ssconf.nodeList))
+    .filter((node) => node !== undefined);
+  const fencedIps = notified.map((node) => ssconf.primaryIps.get(node)).filter((ip) => ip !== undefined);
+  const env = limitWaitFor(boundedContext.env, fencedIps);
+
   const me = await findOwnName(env, call, ssconf.nodeList);
   if (me.kind === 'unknown') return [{ code: Reason.ownNameUnknown, text: me.text }];
   const pass = await catchUpWithMaster({ ...boundedContext, ...options, env, ssconf, me: me.name });
-  // Beside the pass, because guests wait for both.
+
+  // The mirrors are disconnected in parallel with the pass, because guests wait for both.
   const disconnecting = disconnectMirrors(env, ssconf, notified);
   if (isOnRemoteNode(env) && !ssconf.masterCandidates.includes(me.name)) {
     await disconnecting;
     return options.trigger === 'notify' ? [] : await runRemotePass(pass);
   }
-  const [{ reasons, needsRecheck, view }] = await Promise.all([runFullPass(pass), disconnecting]);
-  await publishGivenWay(env, pass, view && findNode(view, me.name).pacemaker);
+
+  const [report] = await Promise.all([runFullPass(pass), disconnecting]);
+  const { reasons, needsRecheck, view: cluster } = report;
+  await publishGivenWay(env, pass, cluster && findNode(cluster, me.name).pacemaker);
+
   // A notification names only one of two nodes that were fenced together.
-  if (notified.length > 0 && view !== undefined) {
-    await disconnectMirrors(env, ssconf, [...nodesWithState(view, 'fenced')]);
+  if (notified.length > 0 && cluster !== undefined) {
+    await disconnectMirrors(env, ssconf, [...nodesWithState(cluster, 'fenced')]);
   }
+
   if (needsRecheck) {
     forgetUnchanged(env);
   } else {
@@ -141,7 +156,10 @@ async function runBoundedPass(
   return reasons;
 }
 
-/** Follows the working master if this node may have missed its start. Returns the pass with the ssconf after that. */
+/**
+ * Follows the working master if this node may have missed its start. Returns the pass with the ssconf after
+ * that.
+ */
 async function catchUpWithMaster(pass: NodePass): Promise<NodePass> {
   const { env, me, ssconf, trigger } = pass;
   if (trigger === 'notify' || readRunState(env) === 'started' || isRoleStarting(env)) {
@@ -159,22 +177,24 @@ async function catchUpWithMaster(pass: NodePass): Promise<NodePass> {
   return { ...pass, ssconf: readSsconf(env.files).ssconf ?? ssconf };
 }
 
-/** Loads the code of a handover only if this node is sick, or Pacemaker has one of its attributes to tidy up. */
-async function runSicknessPart(
+/** Publishes whether this node is sick, and advances a handover of the master role if one is due or open. */
+async function handleSickness(
   pass: NodePass,
   status: PassRole,
-  view?: ClusterSnapshot,
+  cluster?: ClusterSnapshot,
 ): Promise<PartReport> {
   const { env, me, trigger, sickness } = pass;
+  if (cluster?.answer.kind !== 'ok') return { reasons: [], needsRecheck: false };
+
   const isMaster = status.kind === 'master';
-  const hasWork =
-    view?.answer.kind === 'ok' &&
-    (sickness !== undefined ||
-      readSickMark(findNode(view, me).pacemaker) !== undefined ||
-      (isMaster && view.states.some(({ pacemaker }) => readHandoverMark(pacemaker)?.word === 'open')));
+  const isMarkedSick = readSickMark(findNode(cluster, me).pacemaker) !== undefined;
+  const hasOpenOffer =
+    isMaster && cluster.states.some(({ pacemaker }) => readHandoverMark(pacemaker)?.word === 'open');
+  const hasWork = sickness !== undefined || isMarkedSick || hasOpenOffer;
   if (!hasWork || trigger !== 'monitor') return { reasons: [], needsRecheck: hasWork };
+
   const { followSickness } = await import('../maintenance/sick-master.ts');
-  const problem = await followSickness(env, view, { me, isMaster, sickness });
+  const problem = await followSickness(env, cluster, { me, isMaster, sickness });
   return { reasons: problem === undefined ? [] : [problem], needsRecheck: true };
 }
 
@@ -184,43 +204,52 @@ async function runFullPass(pass: NodePass): Promise<PassReport> {
   const role = await reconcileRole(pass);
   const status = role.master;
   const outcome = await runPassForRole(pass, role);
-  // A node that cannot store Ganeti's updates must not cut any power, or judge the fencing, by its outdated tags.
-  const currentView = pass.sickness?.part === '/var/lib' ? undefined : outcome.view;
-  const missing = await runMissingNodes(pass, status, currentView);
+  const cluster = outcome.view;
+
+  // A node that cannot store Ganeti's updates has outdated tags, and must not fence or judge fencing by them.
+  const clusterForFencing = pass.sickness?.part === '/var/lib' ? undefined : cluster;
+  const missing = await handleMissingNodes(pass, status, clusterForFencing);
+
+  // Tell Pacemaker whether it may place the master role here.
   const offline = status.kind === 'master' ? [] : await checkOwnOffline(pass);
   const isCandidate = isUsableCandidate(pass, status, offline);
-  const mayHoldRole = me === ssconf.masterNode || (await mayTakeRole(pass, outcome.view));
-  await publishCandidateAttribute(
-    pass,
-    isCandidate && mayHoldRole && pass.simulations.active('not-candidate') === undefined,
-    outcome.view?.answer,
-  );
+  const mayHoldRole = me === ssconf.masterNode || (await mayTakeRole(pass, cluster));
+  const isEligible = isCandidate && mayHoldRole && pass.simulations.active('not-candidate') === undefined;
+  await publishCandidateAttribute(pass, isEligible, cluster?.answer);
+
   const confdProblems = isCandidate ? await checkOwnConfd(pass) : [];
-  const sick = await runSicknessPart(pass, status, outcome.view);
-  const evidence = requiredEvidence(ssconf.clusterTags);
+  const sick = await handleSickness(pass, status, cluster);
+  const votingProblems = await updateNoVoting(pass, status, cluster);
+
+  // A notification proves `notify=true` by arriving, and any further command would delay the jobs.
+  const notifyProblems = pass.trigger === 'notify' ? [] : await checkNotifyEnabled(pass);
+
   const reasons = [
     ...describeStaleMaster(status, offline),
-    ...(await updateNoVoting(pass, status, outcome.view)),
+    ...votingProblems,
     ...sick.reasons,
     ...outcome.reasons,
     ...missing.reasons,
     ...offline,
-    // Reported while the cluster is still healthy: without fencing no node is marked offline, unless `evidence:lost` is set.
-    ...findFencingOff(currentView?.answer, evidence, ssconf.clusterTags),
+    // Warn before any node fails: without fencing, none is marked offline unless `evidence:lost` is set.
+    ...findFencingOff(clusterForFencing?.answer, requiredEvidence(ssconf.clusterTags), ssconf.clusterTags),
     ...confdProblems,
-    // Not in a notification: its arrival proves `notify=true`, and every command here delays the jobs.
-    ...(pass.trigger === 'notify' ? [] : await checkNotifyEnabled(pass)),
+    ...notifyProblems,
   ];
-  // These problems can end without a change that this node notices. The next monitor must check again, or it would
-  // report them for too long.
-  const needsRecheck =
-    [outcome, missing, sick].some((part) => part.needsRecheck) ||
-    offline.length + confdProblems.length > 0 ||
-    hasRemoteNodes(outcome.view?.answer);
-  return { reasons, needsRecheck, view: outcome.view };
+
+  // The offline flag, ConfD and remote nodes can change unnoticed, so the next monitor must check them again.
+  const mayChangeUnnoticed =
+    offline.length > 0 || confdProblems.length > 0 || hasRemoteNodes(cluster?.answer);
+  const needsRecheck = mayChangeUnnoticed || [outcome, missing, sick].some((part) => part.needsRecheck);
+  return { reasons, needsRecheck, view: cluster };
 }
 
-/** `offline`: the result of `checkOwnOffline`. Scenario: `an-administrator-keeps-the-other-side-of-a-fork`. */
+/**
+ * Whether this node is a master candidate whose configuration is current, or accepted by an administrator.
+ * Scenario: `an-administrator-keeps-the-other-side-of-a-fork`.
+ *
+ * @param offline The result of `checkOwnOffline`.
+ */
 function isUsableCandidate(
   { env, me, ssconf }: NodePass,
   status: PassRole,
@@ -231,79 +260,97 @@ function isUsableCandidate(
 }
 
 /**
- * Whether Pacemaker may try the master role on this node, which is not the master. It may not while ganeti-ha only
- * observes. A node that cannot write its files is only the last resort, because a start that fails there costs minutes.
+ * Whether Pacemaker may try the master role on this node, which is not the master. It may not while ganeti-ha
+ * only observes. A node that cannot write its files is only the last resort, because a start that fails there
+ * costs minutes.
  * Scenario: `a-sick-candidate-leaves-the-role-of-a-dead-master-to-another`.
  */
-async function mayTakeRole({ env, me, ssconf }: NodePass, view?: ClusterSnapshot): Promise<boolean> {
-  if (!mayControlMasterDaemons(ssconf, view, [ssconf.masterNode])) return false;
-  if (view === undefined || findUnwritable(findNode(view, me).pacemaker) === undefined) return true;
-  return successorsOf(ssconf, view, await queryPlacement(env, ATTRIBUTE_TIMEOUT_MS))?.able[0] === undefined;
+async function mayTakeRole({ env, me, ssconf }: NodePass, cluster?: ClusterSnapshot): Promise<boolean> {
+  if (!mayControlMasterDaemons(ssconf, cluster, [ssconf.masterNode])) return false;
+
+  const isUnwritable = cluster !== undefined && findUnwritable(findNode(cluster, me).pacemaker) !== undefined;
+  if (!isUnwritable) return true;
+
+  const placement = await queryPlacement(env, PLACEMENT_TIMEOUT_MS);
+  const successors = successorsOf(ssconf, cluster, placement);
+  return successors === undefined || successors.able.length === 0;
 }
 
-/** The start of the next master waits for the answer. */
+const PLACEMENT_TIMEOUT_MS = 5_000;
+
+/**
+ * The time allowed for a `pre` notification. It is short, because the start of the next master waits for it.
+ */
 const PRE_NOTIFY_MS = 3_000;
 
 /**
- * Ends the mirrors to a fenced master already at the `pre` notification, which Pacemaker sends just after the fencing.
- * The `post` notification comes only after the next master has started. A `pre` notification proves nothing,
- * so the cluster is asked. Scenario: `a-fencing-of-the-master-ends-the-wait-of-drbd`.
+ * Disconnects the DRBD mirrors to a fenced master at the `pre` notification, which Pacemaker sends just after
+ * the fencing. The `post` notification comes only after the next master has started. A `pre` notification
+ * proves nothing, so the cluster is asked.
+ * Scenario: `a-fencing-of-the-master-ends-the-wait-of-drbd`.
  */
 export async function disconnectFencedMaster(context: ActionContext): Promise<void> {
   const env = boundedEnv(context.env, deadlineIn(context.env.clock, PRE_NOTIFY_MS, 0));
   const { ssconf } = readSsconf(env.files);
   const { readDevices } = await import('../drbd/devices.ts');
   if (ssconf === undefined || readDevices(env)?.some(isConnected) !== true) return;
-  const view = await observeForAgent({ ...context, env }, ssconf);
-  await disconnectMirrors(env, ssconf, [...nodesWithState(view, 'fenced')]);
+
+  const cluster = await observeForAgent({ ...context, env }, ssconf);
+  await disconnectMirrors(env, ssconf, [...nodesWithState(cluster, 'fenced')]);
 }
 
-/** `fenced`: Ganeti's names. Observe-only leaves DRBD alone. */
+/** Disconnects the local DRBD mirrors to the given Ganeti nodes, except in observe mode. */
 async function disconnectMirrors(env: Env, ssconf: Ssconf, fenced: readonly string[]): Promise<void> {
   if (fenced.length === 0 || isForbiddenByMode(ssconf.clusterTags, 'control-drbd')) return;
+
+  const addresses = fenced.map((node) => ssconf.secondaryIps.get(node)).filter((ip) => ip !== undefined);
   const { disconnectFenced } = await import('../drbd/devices.ts');
-  await disconnectFenced(
-    env,
-    fenced.flatMap((node) => ssconf.secondaryIps.get(node) ?? []),
-  );
+  await disconnectFenced(env, addresses);
 }
 
 /**
- * A failover must not wait for a slow BMC. So this runs outside the lock of the pass, and only in a monitor. The
- * exception is a start while the master is missing: the role comes next, and needs that proof.
+ * Has nodes fenced that stay missing without proof that they are off. This step runs outside the lock of the
+ * pass, so that a failover never waits for a slow BMC.
  */
-async function runMissingNodes(
+async function handleMissingNodes(
   pass: NodePass,
   status: PassRole,
-  view?: ClusterSnapshot,
+  cluster?: ClusterSnapshot,
 ): Promise<PartReport> {
   const { env, ssconf, trigger } = pass;
-  if (view === undefined || status.kind === 'stale') return { reasons: [], needsRecheck: false };
-  if (isForbiddenByMode(ssconf.clusterTags, 'fence') && findNodeState(view, ssconf.masterNode) === 'lost') {
-    await (await import('../report/failure-task.ts')).noteLostMaster(env, pass, view);
+  if (cluster === undefined || status.kind === 'stale') return { reasons: [], needsRecheck: false };
+
+  const masterState = findNodeState(cluster, ssconf.masterNode);
+  if (isForbiddenByMode(ssconf.clusterTags, 'fence') && masterState === 'lost') {
+    const { noteLostMaster } = await import('../report/failure-task.ts');
+    await noteLostMaster(env, pass, cluster);
   }
-  const isMasterMissing = findNodeState(view, ssconf.masterNode) !== 'member';
-  if (trigger !== 'monitor' && !(trigger === 'start' && isMasterMissing)) {
-    return {
-      reasons: [],
-      needsRecheck: view.states.some(({ state }) => state !== 'member') || readCycledBoots(env).size > 0,
-    };
+
+  // Fencing is left to the monitor, except in a start without a master: the role comes next and needs the
+  // proof.
+  const mayWaitForFencing = trigger === 'monitor' || (trigger === 'start' && masterState !== 'member');
+  if (!mayWaitForFencing) {
+    const isAnyNodeMissing = cluster.states.some(({ state }) => state !== 'member');
+    return { reasons: [], needsRecheck: isAnyNodeMissing || readCycledBoots(env).size > 0 };
   }
+
   const observe = (): Promise<ClusterSnapshot> => observeForAgent(pass, ssconf);
-  return await watchMissingNodes({ ...pass, observe }, view);
+  return await watchMissingNodes({ ...pass, observe }, cluster);
 }
 
 async function runPassForRole(pass: NodePass, role: PassRolePlan): Promise<PassReport> {
   const { ssconf, trigger, notifiedFenced, passWaitMs } = pass;
   const observe = (): Promise<ClusterSnapshot> => observeForAgent(pass, ssconf, notifiedFenced);
   if (role.master.kind !== 'master') return await runNonMasterPass(pass, role, await observe());
+
   const source = 'ocf:ganeti:ganeti-node';
   return await runMasterPass(pass, { ssconf, source, trigger, lockWaitMs: passWaitMs, observe });
 }
 
 /**
- * A remote node never decides, so it does not observe the cluster. Otherwise a hundred nodes would fetch Pacemaker's
- * whole state from the members for each monitor. A master candidate needs the full pass: it may run master daemons.
+ * Runs the reduced pass of a Pacemaker Remote node. It does not observe the cluster, or a hundred nodes would
+ * fetch Pacemaker's whole state for each monitor. A master candidate needs the full pass, as it may run
+ * master daemons.
  */
 async function runRemotePass(pass: NodePass): Promise<readonly Problem[]> {
   await publishCandidateAttribute(pass, false, undefined);
@@ -311,69 +358,86 @@ async function runRemotePass(pass: NodePass): Promise<readonly Problem[]> {
   return await checkOwnOffline(pass);
 }
 
-/**
- * A fenced old master is offline in Ganeti when it rejoins. Its ssconf is stale for that reason, and `redist-conf`
- * does not reach it. So only the offline flag is reported. A split brain is always reported.
- */
+/** Returns the problem of a stale master, unless its offline flag already explains the stale ssconf. */
 function describeStaleMaster(status: PassRole, offline: readonly Problem[]): readonly Problem[] {
-  return status.kind === 'stale' && (status.contradiction?.luxidWorks || offline.length === 0)
-    ? [status.reason]
-    : [];
+  if (status.kind !== 'stale') return [];
+
+  // A fenced old master is offline when it rejoins, and `redist-conf` would not reach it.
+  const isSplitBrain = status.contradiction?.luxidWorks;
+  return isSplitBrain || offline.length === 0 ? [status.reason] : [];
 }
 
 /**
- * Starts or ends the use of `--no-voting` on this node. Only a master may start its daemons without Ganeti's vote.
+ * Starts or ends the use of `--no-voting` on this node. Only a master may start its daemons without Ganeti's
+ * vote.
  */
 async function updateNoVoting(
   { env, ssconf }: NodePass,
   status: PassRole,
-  view?: ClusterSnapshot,
+  cluster?: ClusterSnapshot,
 ): Promise<readonly Problem[]> {
   if (status.kind === 'master') {
-    return [...keepDefaultsBlock(env), ...(await keepNoVoting(env, ssconf, view))];
+    const defaultsProblems = keepDefaultsBlock(env);
+    const votingProblems = await keepNoVoting(env, ssconf, cluster);
+    return [...defaultsProblems, ...votingProblems];
   }
+
   if (status.kind !== 'switchover') endNoVoting(env, 'this node is not master');
   return [];
 }
 
-/** Finds the role of this node. If it is not master, deletes outdated records of that role and stops leftovers. */
+/**
+ * Finds the role of this node. If it is not master, deletes outdated records of that role and stops
+ * leftovers.
+ */
 async function reconcileRole(pass: NodePass): Promise<PassRolePlan> {
   const { files } = pass.env;
-  // Before any node is asked: meanwhile a failover to this node could write new records.
+
+  // Delete the records before asking other nodes, because a failover to this node could write new ones
+  // meanwhile.
   if (pass.ssconf.masterNode !== pass.me) {
     for (const file of [MASTER_STEPPED_DOWN, MASTER_IP_MISSING, MASTER_TAKEN]) files.remove(file);
   }
-  const plan = await observeAndDecide(pass, (snapshot) => decidePassRole(snapshot, pass));
-  // The role has moved while this node was isolated or frozen. Without this file, the next monitor of the master
-  // role asks the other nodes too.
-  if (plan.master.kind === 'stale' && plan.master.contradiction !== undefined) files.remove(MASTER_STARTED);
+
+  const plan = await observeAndDecide(pass, (facts) => decidePassRole(facts, pass));
+
+  // The role may have moved while this node was isolated or frozen. Removing the record of its start makes
+  // the next monitor of the master role ask the other nodes too.
+  const hasRoleMoved = plan.master.kind === 'stale' && plan.master.contradiction !== undefined;
+  if (hasRoleMoved) files.remove(MASTER_STARTED);
+
   for (const action of plan.actions) await applyStop(pass, plan.situation, action);
   return plan;
 }
 
-/** The pass of a node that does not act as master. It reports problems of a lost master, because no master can. */
+/**
+ * The pass of a node that does not act as master. It reports problems of a lost master, because no master
+ * can.
+ */
 async function runNonMasterPass(
   pass: NodePass,
   role: PassRolePlan,
-  view: ClusterSnapshot,
+  cluster: ClusterSnapshot,
 ): Promise<PassReport> {
   const { env, ssconf } = pass;
-  // For Pacemaker the master role is already stopped, and it may stop the node role only minutes later.
-  const hasSteppedDown = role.master.kind === 'switchover' && !isRoleStarting(env);
-  if (hasSteppedDown && view.answer.kind === 'ok' && !view.answer.state.quorum) {
-    await stopMasterWithoutQuorum(pass);
-  }
-  const reasons = [...checkMasterFencing(ssconf, view), ...(await checkNextMaster(env, ssconf, view))];
-  const isMasterLost = findNodeState(view, ssconf.masterNode) === 'lost';
 
-  return { reasons, needsRecheck: isMasterLost || reasons.length > 0 || role.needsRecheck, view };
+  // After a step-down, Pacemaker regards the master role as stopped, so it would not react to a loss of
+  // quorum until it stops the node role, perhaps minutes later.
+  const hasSteppedDown = role.master.kind === 'switchover' && !isRoleStarting(env);
+  const hasLostQuorum = cluster.answer.kind === 'ok' && !cluster.answer.state.quorum;
+  if (hasSteppedDown && hasLostQuorum) await stopMasterWithoutQuorum(pass);
+
+  const fencingProblems = checkMasterFencing(ssconf, cluster);
+  const successorProblems = await checkNextMaster(env, ssconf, cluster);
+  const reasons = [...fencingProblems, ...successorProblems];
+
+  const isMasterLost = findNodeState(cluster, ssconf.masterNode) === 'lost';
+  return { reasons, needsRecheck: isMasterLost || reasons.length > 0 || role.needsRecheck, view: cluster };
 }
 
-const ATTRIBUTE_TIMEOUT_MS = 5_000;
-
 /**
- * Sets the node attribute if Pacemaker has another value. Pacemaker forgets transient attributes when a node leaves,
- * so every pass compares it.
+ * Updates the node attribute that says whether this node may become master. Pacemaker forgets transient
+ * attributes when a node leaves, so every pass compares the value.
  */
 async function publishCandidateAttribute(
   { env, call }: ActionContext,
@@ -382,8 +446,9 @@ async function publishCandidateAttribute(
 ): Promise<void> {
   const wanted = isCandidate && !isOnRemoteNode(env) ? 'true' : 'false';
   const nodes = answer?.kind === 'ok' ? answer.state.nodes : [];
-  const own = nodes.find(({ name }) => isSameNode(name, call.onNode ?? env.host.nodename));
-  if (own?.attributes[CANDIDATE_ATTRIBUTE] === wanted) return;
-  const set = await setNodeAttribute(env, CANDIDATE_ATTRIBUTE, wanted);
-  warnIfFailed(env, set, `node attribute ${CANDIDATE_ATTRIBUTE}=${wanted} not set: `);
+  const ownNode = nodes.find(({ name }) => isSameNode(name, call.onNode ?? env.host.nodename));
+  if (ownNode?.attributes[CANDIDATE_ATTRIBUTE] === wanted) return;
+
+  const written = await setNodeAttribute(env, CANDIDATE_ATTRIBUTE, wanted);
+  warnIfFailed(env, written, `node attribute ${CANDIDATE_ATTRIBUTE}=${wanted} not set: `);
 }

@@ -26,6 +26,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   if (ganetiPresence(env) === 'not-installed') {
     return notInstalled('the role was not started');
   }
+
   const deadline = deadlineIn(env.clock, call.timeoutMs);
   if (isFullMode(readClusterTags(env.files), 'node')) {
     const self = await readSelf(context);
@@ -33,9 +34,11 @@ export async function start(context: ActionContext): Promise<ActionResult> {
     const failed = await restartBrokenDaemons(env, self?.address, deadline);
     if (failed !== undefined) return failed;
   }
+
   const marked = markNodeStarted(env);
   if (marked.kind === 'failed') return failRunState('write', marked.message);
   removeTemporaryFiles(env);
+
   forgetUnchanged(env);
   const { runNodePass } = await import('./node-pass.ts');
   await runNodePass(context, { trigger: 'start', notifiedFenced: [], passWaitMs: 0, deadline });
@@ -46,30 +49,36 @@ export async function start(context: ActionContext): Promise<ActionResult> {
 function removeTemporaryFiles({ files, host }: Env): void {
   for (const file of [NODE_STARTED, EVENT_LOG_FILE]) {
     const folder = file.slice(0, file.lastIndexOf('/'));
+
     for (const name of files.list(folder)) {
       const pid = /\.(\d+)\.new$/.exec(name)?.[1];
-      if (pid !== undefined && host.processStart(Number(pid)) === undefined) {
-        files.remove(`${folder}/${name}`);
-      }
+      const isOrphaned = pid !== undefined && host.processStart(Number(pid)) === undefined;
+      if (isOrphaned) files.remove(`${folder}/${name}`);
     }
   }
 }
 
 /**
- * Stops the node role. Ganeti's daemons and instances keep running, except the master daemons on an isolated node.
- * Succeeds in every state of the host, because without `on-fail=block` a failed stop gets the node fenced.
+ * Stops the node role. Ganeti's daemons and instances keep running, except the master daemons on an isolated
+ * node. Succeeds in every state of the host, because without `on-fail=block` a failed stop gets the node
+ * fenced.
  */
 export async function stop(context: ActionContext): Promise<ActionResult> {
   const { env, simulations } = context;
   const simulated = simulations.active('stop-fails');
   if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
 
-  // Without a pid file of either daemon this node is not the master, and the slow check for isolation is skipped.
-  if (VOTING_DAEMONS.some((daemon) => env.files.stat(`${GANETI_RUN_DIR}/${daemon}.pid`).kind === 'file')) {
+  // The check for isolation is slow, so it runs only if luxid or wconfd has a pid file.
+  const mayRunMaster = VOTING_DAEMONS.some(
+    (daemon) => env.files.stat(`${GANETI_RUN_DIR}/${daemon}.pid`).kind === 'file',
+  );
+  if (mayRunMaster) {
     const { stopMasterWithoutQuorum } = await import('./master-stop.ts');
     await stopMasterWithoutQuorum(context);
   }
+
   if (!isNodeStarted(env)) return SUCCESS;
+
   forgetUnchanged(env);
   const removed = markNodeStopped(env);
   if (removed.kind === 'failed') noteUnrecordedStop(env, removed.message);
@@ -77,45 +86,58 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
 }
 
 /**
- * When a master dies, the start of the new master and this notification come almost together. The later pass waits
- * for the earlier one.
+ * How long a notification waits for another pass on this host. When a master dies, the start of the new
+ * master and the notification come almost together.
  */
 const PASS_WAIT_MS = 10_000;
 
 /**
- * Runs a pass over the whole cluster for every notification. The names in it are not enough: if two nodes are fenced,
- * Pacemaker names only one. Never fails, because Pacemaker ignores the error and does not repeat the notification.
+ * Runs a pass over the whole cluster for every notification. The names in it are not enough: if two nodes are
+ * fenced, Pacemaker names only one. Never fails, because Pacemaker ignores the error and does not repeat the
+ * notification.
  */
 export async function notify(context: ActionContext): Promise<ActionResult> {
   const { env } = context;
   const notification = readNotification(env.vars);
   if (notification === undefined || !isNodeStarted(env)) return SUCCESS;
+
   const master = readMasterNode(env.files);
   if (master.kind !== 'ok') return SUCCESS;
+
   // A slow answer to a `pre` notification delays the event, so it runs no pass.
   if (notification.type === 'pre') {
-    const isMasterGone = notification.stop.some((node) => isSameNode(node, master.name));
-    if (isMasterGone && notification.operation === 'stop' && env.files.read('/proc/drbd').kind === 'text') {
-      await (await import('./node-pass.ts')).disconnectFencedMaster(context);
+    const isMasterStopping =
+      notification.operation === 'stop' && notification.stop.some((node) => isSameNode(node, master.name));
+    const mayHaveStalledMirrors = isMasterStopping && env.files.read('/proc/drbd').kind === 'text';
+    if (mayHaveStalledMirrors) {
+      const { disconnectFencedMaster } = await import('./node-pass.ts');
+      await disconnectFencedMaster(context);
     }
     return SUCCESS;
   }
+
   forgetUnchanged(env);
   const notifiedFenced = fencedByNotification(notification);
   const { runNodePass } = await import('./node-pass.ts');
-  const reasons = await runNodePass(context, { trigger: 'notify', notifiedFenced, passWaitMs: PASS_WAIT_MS });
-  for (const problem of reasons) {
+  const problems = await runNodePass(context, {
+    trigger: 'notify',
+    notifiedFenced,
+    passWaitMs: PASS_WAIT_MS,
+  });
+
+  for (const problem of problems) {
     env.log('info', `after ${notification.type}/${notification.operation}: ${formatProblem(problem)}`);
   }
   return SUCCESS;
 }
 
 /**
- * Level 0 checks only the parameters and must not check the host; that was done before this call. Level 10 also
- * checks the host (OCF 1.1, check levels of validate-all).
+ * Implements `validate-all`: at check level 10, verifies that this host belongs to a Ganeti cluster. Level 0
+ * may check only the parameters (OCF 1.1), which the caller has already done.
  */
 export async function validateAll({ env, call }: ActionContext): Promise<ActionResult> {
   if (call.checkLevel < 10) return SUCCESS;
+
   const presence = ganetiPresence(env);
   if (presence === 'cluster') return SUCCESS;
   if (presence === 'not-installed') return notInstalled('the role cannot run here');

@@ -10,10 +10,10 @@ import { isPromotableStarted, markPromotableStarted, readRunState } from '../sta
 import { monitor as monitorMaster } from './master-monitor.ts';
 
 /**
- * Reports whether this instance is promoted, unpromoted or stopped. It is promoted if this node has the master role,
- * which `ganeti-master` checks in the same way. Unpromoted comes from our own run state, because Pacemaker does not
- * pass the role that it expects. A recurring monitor also updates the promotion score, and undrains the queue after
- * an interrupted switchover.
+ * Reports whether this instance is promoted, unpromoted or stopped. It is promoted if this node has the
+ * master role, which `ganeti-master` checks in the same way. Unpromoted comes from our own run state, because
+ * Pacemaker does not pass the role that it expects. A recurring monitor also updates the promotion score, and
+ * undrains the queue after an interrupted switchover.
  */
 export async function monitor(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
@@ -21,18 +21,26 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   const state = readRunState(env);
   const owner = await identifyMaster(context);
   const isFailureSimulated = simulations.active('monitor-fails') !== undefined;
+
   if (isRecurring && !isFailureSimulated) {
-    const isUnpromoted =
-      owner === 'another' ? state !== 'started' : owner === 'ours' && state === 'stepped-down';
-    if (isUnpromoted && isPromotableStarted(env)) return await answerUnpromoted(context, owner === 'another');
-    if (state === 'started' && owner === 'another') {
+    const hasOtherMaster = owner === 'another';
+    const isFollower = hasOtherMaster && state !== 'started';
+    const isDemoted = owner === 'ours' && state === 'stepped-down';
+    if ((isFollower || isDemoted) && isPromotableStarted(env)) {
+      return await answerUnpromoted(context, hasOtherMaster);
+    }
+
+    const wasMovedManually = hasOtherMaster && state === 'started';
+    if (wasMovedManually) {
       const { followManualFailover } = await import('../master/manual-failover.ts');
       return await followManualFailover(context);
     }
   }
-  // Decide this before the check below: it also records a role as started that it only found running.
+
+  // Use the run state from before `monitorMaster`, which records any role that it finds running as started.
   const isPromoted = isRecurring && state === 'started' && owner === 'ours';
-  return await toPromotableResult(context, await monitorMaster(context), isPromoted);
+  const result = await monitorMaster(context);
+  return await toPromotableResult(context, result, isPromoted);
 }
 
 async function answerUnpromoted(context: ActionContext, hasOtherMaster: boolean): Promise<ActionResult> {
@@ -40,17 +48,20 @@ async function answerUnpromoted(context: ActionContext, hasOtherMaster: boolean)
     const { endDrain } = await import('../master/queue-drain.ts');
     await endDrain(context, hasOtherMaster);
   }
+
   if (context.env.files.stat(SWITCHOVER_BEGUN).kind === 'file') {
     const { undrainIfOverdue } = await import('../master/planned-move.ts');
     await undrainIfOverdue(context);
   }
+
   await updatePromotionScore(context);
   return { code: ExitCode.success };
 }
 
 /**
- * Translates the result of `ganeti-master` into the exit codes of a promotable resource. `isPromoted`: this node
- * certainly has the master role.
+ * Translates the result of `ganeti-master` into the exit codes of a promotable resource.
+ *
+ * @param isPromoted Whether this node certainly has the master role.
  */
 async function toPromotableResult(
   context: ActionContext,
@@ -58,11 +69,12 @@ async function toPromotableResult(
   isPromoted: boolean,
 ): Promise<ActionResult> {
   const { env, call } = context;
+
   switch (result.code) {
     case ExitCode.success:
     case ExitCode.degraded: {
       if (!isPromotableStarted(env)) markPromotableStarted(env);
-      // Also after a probe: Pacemaker demotes a promoted instance without a score.
+      // Even a probe publishes the score, because Pacemaker demotes a promoted instance that has none.
       await publishPromotedScore(context);
       return await undrainThenAnswer(context, result);
     }
@@ -78,18 +90,20 @@ async function toPromotableResult(
 }
 
 /**
- * Undrains the queue if our agent drained it, whatever the check found. In full mode the drained queue can be the
- * problem that was found.
+ * Undrains the queue if our agent drained it, whatever the check found. In full mode the drained queue can be
+ * the problem that was found.
  */
 async function undrainThenAnswer(context: ActionContext, found: ActionResult): Promise<ActionResult> {
   const mayUndrain = !context.call.probe && hasDrainRecord(context);
   const drain = mayUndrain ? await import('../master/queue-drain.ts') : undefined;
   const undrained = await drain?.undrainQueue(context);
+
   const { reason } = found;
   if (found.code === ExitCode.degraded && reason !== undefined) {
     const isOver = undrained?.kind === 'done' && reason.code === Reason.queueDrained;
     return isOver ? { code: ExitCode.runningPromoted } : { code: ExitCode.degradedPromoted, reason };
   }
+
   if (undrained?.kind !== 'failed') return { ...found, code: ExitCode.runningPromoted };
   return {
     code: ExitCode.degradedPromoted,

@@ -46,8 +46,9 @@ import { stop as stopOfMaster } from './master-stop.ts';
 import { noteUnrecordedStop } from './publish.ts';
 
 /**
- * Starts this instance as unpromoted, with a promotion score if the node is a master candidate. If ssconf names this
- * node as master, the node counts as stepped down. The master daemons keep running. A later promote confirms them.
+ * Starts this instance as unpromoted, with a promotion score if the node is a master candidate. If ssconf
+ * names this node as master, the node counts as stepped down. The master daemons keep running. A later
+ * promote confirms them.
  */
 export async function start(context: ActionContext): Promise<ActionResult> {
   const { env, simulations } = context;
@@ -56,54 +57,63 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   if (ganetiPresence(env) === 'not-installed') {
     return notInstalled('the resource was not started');
   }
-  const role = await observeAndDecide(context, (snapshot) => decideRole(snapshot, true));
+
+  const role = await observeAndDecide(context, (facts) => decideRole(facts, true));
   if (!('me' in role)) return failureFor(describeUnidentified(role, 'the resource was not started'));
+
+  // A stale old master is not recorded as stepped down, because ganeti-node must keep reporting it as stale.
   if (role.kind === 'other') {
     deleteDrainRecord(env);
-  }
-  // Do not record a stale old master as stepped down: ganeti-node must keep reporting it as stale.
-  else if (role.kind !== 'stale') {
+  } else if (role.kind !== 'stale') {
     const steppedDown = markSteppedDown(env);
     if (steppedDown.kind === 'failed') return failRunState('write', steppedDown.message);
-    // An interrupted switchover may have left the queue drained, for example after a power failure of all hosts.
+
+    // An interrupted switchover may have left the queue drained, for example after a power failure of all
+    // hosts.
     const undrained = await undrainQueue(context);
     if (undrained.kind === 'failed') {
       env.log('info', `GNH115 the queue may still be drained, the monitor tries again: ${undrained.message}`);
     }
   }
+
   // Clean up after a promote that was killed, if no monitor has done so.
   if (hasBegunSwitchover(env)) await undrainIfOverdue(context);
+
   const active = markPromotableStarted(env);
   if (active.kind === 'failed') return failRunState('write', active.message);
+
   await refreshPromotionScore(context);
   return SUCCESS;
 }
 
-/** A stop should take at most 1 s. This is a part of it. */
+/** The time allowed for deleting the promotion score in a stop, which should take at most 1 s in all. */
 const SCORE_TIMEOUT_MS = 400;
 
 /**
- * Longer than the 1 s of a stop, because a drained queue rejects every job. Only a luxid that hangs, or waits for a
- * dead candidate, needs all this time.
+ * The time allowed for undraining the queue in a stop. It exceeds the usual 1 s, because a drained queue
+ * rejects every job. Only a luxid that hangs, or waits for a dead candidate, needs all of it.
  */
 const STOP_UNDRAIN_TIMEOUT_MS = 3_000;
 
 /**
- * Stops the instance: steps down if demote has not done so, and deletes the promotion score. Undrains a queue that
- * demote drained, because no monitor runs here any more. If another node takes the role next, the queue stays
- * drained, because that failover undrains it.
+ * Stops the instance: steps down if demote has not done so, and deletes the promotion score. Undrains a queue
+ * that demote drained, because no monitor runs here any more. If another node takes the role next, the queue
+ * stays drained, because that failover undrains it.
  */
 export async function stop(context: ActionContext): Promise<ActionResult> {
   const { env, call } = context;
   const deadline = deadlineIn(env.clock, call.timeoutMs);
+
   const mayHaveScore = isPromotableStarted(env) || readPublishedScore(env) !== undefined;
   const [result] = await Promise.all([
     stopOfMaster(context),
     mayHaveScore ? removeOwnScore(context, SCORE_TIMEOUT_MS) : undefined,
   ]);
   if (result.code !== 0) return result;
+
   const inactive = markPromotableStopped(env);
   if (inactive.kind === 'failed') noteUnrecordedStop(env, inactive.message);
+
   if (readDrainRecord(env)?.leaving === false) {
     await undrainOrWarn({ ...context, env: boundedEnv(env, deadline) }, STOP_UNDRAIN_TIMEOUT_MS);
   }
@@ -117,24 +127,35 @@ async function undrainOrWarn(context: ActionContext, timeoutMs: number): Promise
 
 const UNDRAIN_TIMEOUT_MS = 2_000;
 
-/** Takes the master role like the start of `ganeti-master`. Then undrains the queue that a switchover drained. */
+/**
+ * Takes the master role like the start of `ganeti-master`. Then undrains the queue that a switchover drained.
+ */
 export async function promote(context: ActionContext): Promise<ActionResult> {
   const { env } = context;
   const isMaster = (await identifyMaster(context)) === 'ours';
-  // This node is still master. Undrain the queue first, because the pass at the end of start submits jobs.
+
+  // If this node is still master, undrain the queue first, because the pass at the end of start submits jobs.
   if (isMaster) await undrainQueue(context, UNDRAIN_TIMEOUT_MS);
+
   const adminDrains = isMaster ? [] : await findAdminDrains(context);
-  if (!isMaster) recordSwitchover(env);
-  if (!isMaster && adminDrains.length === 0) recordUnfinishedFailover(context);
+  if (!isMaster) {
+    recordSwitchover(env);
+    if (adminDrains.length === 0) recordUnfinishedFailover(context);
+  }
+
   const { start: startOfMaster } = await import('./master.ts');
   const result = await startOfMaster(context);
+
+  // Even a failed start may have moved the role, so check who is master now.
   const owner = await identifyMaster(context);
   if (owner === 'another') deleteDrainRecord(env);
   if (owner === 'ours') await undrainOrWarn(context, UNDRAIN_TIMEOUT_MS);
+
   if (result.code !== 0) {
     await afterFailedPromote(context);
     return result;
   }
+
   forgetSwitchover(env);
   await restoreAdminDrain(context, adminDrains);
   warnIfFailed(env, markPromotableStarted(env), 'GNH008 run state not written: ');
@@ -143,13 +164,14 @@ export async function promote(context: ActionContext): Promise<ActionResult> {
 }
 
 /**
- * Records that a failover starts while the queue is drained. Ganeti's failover undrains the queue on the new master
- * at its end (lib/bootstrap.py:1107). If it is interrupted before that, the next promote or monitor finds this record
- * and undrains the queue.
+ * Records that a failover starts while the queue is drained. Ganeti's failover undrains the queue on the new
+ * master at its end (lib/bootstrap.py:1107). If it is interrupted before that, the next promote or monitor
+ * finds this record and undrains the queue.
  */
 function recordUnfinishedFailover({ env }: ActionContext): void {
   if (env.files.stat(DRAIN_FLAG).kind !== 'file') return;
   if (readDrainRecord(env) !== undefined) return;
+
   const marked = writeDrainRecord(env, { why: 'failover', leaving: false });
   warnIfFailed(env, marked, 'GNH115 the start of the failover could not be recorded: ');
 }
@@ -158,13 +180,14 @@ function recordUnfinishedFailover({ env }: ActionContext): void {
 const RESERVE_MS = 20_000;
 
 /**
- * Steps down as master for a switchover. First it drains the job queue, and waits for running jobs until shortly
- * before this call's timeout. The queue stays drained until the failover on the next master undrains it. If no
- * failover comes, the monitor on this node undrains it.
+ * Steps down as master for a switchover. First it drains the job queue, and waits for running jobs until
+ * shortly before this call's timeout. The queue stays drained until the failover on the next master undrains
+ * it. If no failover comes, the monitor on this node undrains it.
  */
 export async function demote(context: ActionContext): Promise<ActionResult> {
   const { env, call } = context;
   const deadline = deadlineIn(env.clock, call.timeoutMs, RESERVE_MS);
+
   let result: ActionResult | undefined;
   try {
     if (!isForbiddenByMode(readClusterTags(env.files), 'move-master-role')) {
@@ -172,10 +195,12 @@ export async function demote(context: ActionContext): Promise<ActionResult> {
     }
     result = await stopOfMaster(context);
   } finally {
+    // If this node could not step down, it remains master and must accept jobs again.
     if (result === undefined || result.code !== 0) {
       await runOptionalStep(context, () => undrainQueue(context));
     }
   }
+
   if (result.code === 0) await runOptionalStep(context, () => refreshPromotionScore(context));
   return result;
 }

@@ -1,4 +1,5 @@
-// Publishes what an action has found. Pacemaker keeps only one short line of it, and shows that long after its end.
+// Publishes the problems that an action has found. Pacemaker itself keeps only one short line, and shows it
+// long after the problem has ended.
 
 import type { Env } from '../env/env.ts';
 import type { OcfCall } from '../ocf/call.ts';
@@ -8,32 +9,45 @@ import { noteProblem, publishProblems, withdrawProblems } from '../state/problem
 
 const PUBLISHED_ACTIONS = ['start', 'stop', 'monitor', 'promote', 'demote'];
 
-/** Setup's `failure-timeout`: then Pacemaker tries the action again. */
+/**
+ * How long a failed action is reported. It equals the `failure-timeout` after which Pacemaker tries again.
+ */
 const FAILURE_MS = 600_000;
 
-/** The next monitor is due long before, also on a starved node. */
+/** The minimum lifetime of published problems. The next monitor comes long before, even on a busy node. */
 const MIN_VALID_MS = 90_000;
 
-/** Returns `Agent.publish` for this resource. A probe only asks what runs, so nothing of it is published. */
-export function publishAs(resource: 'ganeti-node' | 'ganeti-master') {
-  return (env: Env, call: OcfCall, result: ActionResult): void => {
+type ResultPublisher = (env: Env, call: OcfCall, result: ActionResult) => void;
+
+/** Returns the function that publishes the results of a resource's actions, other than probes. */
+export function publishAs(resource: 'ganeti-node' | 'ganeti-master'): ResultPublisher {
+  const problemSource = `own-${resource}` as const;
+  const failureSource = `own-${resource}-failed` as const;
+
+  return (env, call, result) => {
     const { action, probe, intervalMs, timeoutMs } = call;
-    if (!PUBLISHED_ACTIONS.includes(action) || (action === 'monitor' && probe)) return;
-    const [source, failures] = [`own-${resource}`, `own-${resource}-failed`] as const;
+    const isProbe = action === 'monitor' && probe;
+    if (!PUBLISHED_ACTIONS.includes(action) || isProbe) return;
+
     if (isFailure(result)) {
-      publishProblems(env, failures, [result.reason], FAILURE_MS);
+      publishProblems(env, failureSource, [result.reason], FAILURE_MS);
+      return;
     }
-    // Pacemaker stops a resource after each failure, so a stop says nothing about that failure.
-    else if (action === 'stop' || action === 'demote' || result.code === ExitCode.notRunning) {
-      withdrawProblems(env, source);
-    } else {
-      const found = result.found ?? (result.reason ? [result.reason] : []);
-      withdrawProblems(env, failures);
-      publishProblems(env, source, found, Math.max(MIN_VALID_MS, 2 * intervalMs + timeoutMs));
+
+    // Pacemaker stops a resource after each failure, so a stop must not withdraw the failure.
+    const isStopped = action === 'stop' || action === 'demote' || result.code === ExitCode.notRunning;
+    if (isStopped) {
+      withdrawProblems(env, problemSource);
+      return;
     }
+
+    const problems = result.found ?? (result.reason ? [result.reason] : []);
+    withdrawProblems(env, failureSource);
+    publishProblems(env, problemSource, problems, Math.max(MIN_VALID_MS, 2 * intervalMs + timeoutMs));
   };
 }
 
+/** Reports that a role has stopped, but that the stop could not be written to the run state. */
 export function noteUnrecordedStop(env: Env, message: string): void {
   noteProblem(env, { code: Reason.runStateUnwritable, text: `stopped, but not recorded: ${message}.` });
 }

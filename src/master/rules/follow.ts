@@ -1,7 +1,7 @@
 // When a node that has missed a change of master must follow the working master.
 //
-// Configuration serials cannot decide this. After both nodes have been master in turn, their serials count the changes
-// of different histories. Pacemaker knows which master is working, so the other node gives way.
+// Configuration serials cannot decide this. After both nodes have been master in turn, their serials count
+// the changes of different histories. Pacemaker knows which master is working, so the other node gives way.
 
 import { rejectsOwnMaster } from '../../cluster/rules/forks.ts';
 import { listReports, type Peers } from '../../cluster/rules/votes.ts';
@@ -18,7 +18,7 @@ export type FollowOccasion = 'claim' | 'join' | 'routine';
 /** The other node on which Pacemaker runs the master role, and what its ConfD and noded have answered. */
 export interface RoleHolder extends Peers {
   readonly node: string;
-  /** False in Pacemaker's maintenance mode, where the placement stays as it was before any manual failover. */
+  /** Whether Pacemaker monitors the role. In maintenance mode it does not, and misses manual failovers. */
   readonly isMonitored: boolean;
 }
 
@@ -46,7 +46,7 @@ export function mustFollow({ me, ssconf }: Self, holder: RoleHolder, occasion: F
     return true;
   }
 
-  // A holder without noded does not learn of a manual failover, so its word is not enough.
+  // A holder without noded does not learn of a manual failover, so its claim to the role may be outdated.
   const isNodedUp = noded !== undefined && noded.kind !== 'no-reply';
   const isRival = occasion === 'claim' && ssconf.masterNode === me;
   const hasBeenAway = occasion !== 'routine' || rejectsOwnMaster(ssconf);

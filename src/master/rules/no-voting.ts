@@ -2,7 +2,7 @@
 
 import { hasGivenWay } from '../../cluster/rules/forks.ts';
 import { findUnwritable } from '../../cluster/rules/marks.ts';
-import { findNode } from '../../cluster/rules/node.ts';
+import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
 import { type ClusterSnapshot, hasQuorum } from '../../cluster/rules/snapshot.ts';
 import {
   canWinVote,
@@ -21,65 +21,85 @@ import type { Problem } from '../../problems/problem.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { Self } from './role.ts';
 
-/** Whether luxid and wconfd need to start without Ganeti's vote (`--no-voting --yes-do-it`), and whether they may. */
+/**
+ * Whether luxid and wconfd need to start without Ganeti's vote (`--no-voting --yes-do-it`), and whether they
+ * may.
+ */
 export type NoVoting =
   | { readonly kind: 'not-needed' }
-  /** `strayVoters`: nodes without a vote that are up, and must first be made to name this node. */
+  /** The vote must be skipped. First the `strayVoters`, live nodes without a vote, must name this node. */
   | { readonly kind: 'needed'; readonly because: string; readonly strayVoters?: readonly string[] }
   | { readonly kind: 'refused'; readonly reason: Problem };
 
-/** The decision by Pacemaker's state and this node's ssconf alone. No other node has been asked yet. */
+/**
+ * A preliminary decision on skipping the vote, from Pacemaker's state and ssconf, before any node is asked.
+ */
 export type NoVotingProposal =
   | Exclude<NoVoting, { kind: 'needed' }>
   | (Extract<NoVoting, { kind: 'needed' }> & NodesWithoutVote);
 
 /**
- * Ganeti's daemons vote at every start, and offline nodes still count in the total. If half of all nodes are dead,
- * nobody can win that vote (Daemon/Utils.hs:57). It may be skipped only with quorum, and only if no other node can be
- * master. For the old master, only fencing proves this.
+ * Decides whether Ganeti's vote has to be skipped, and whether that is safe as far as Pacemaker knows.
+ *
+ * Ganeti's daemons vote at every start, and offline nodes still count in the total. If half of all nodes are
+ * dead, nobody can win that vote (Daemon/Utils.hs:57). It may be skipped only with quorum, and only if no
+ * other node can be master. For the old master, only fencing proves this.
  *
  * @param outdated Nodes that have missed the last failover, and therefore vote for an earlier master.
  */
 export function decideNoVoting(
-  view: ClusterSnapshot,
+  cluster: ClusterSnapshot,
   ssconf: Ssconf,
   me: string,
   outdated: readonly string[] = [],
 ): NoVotingProposal {
-  const members = view.states.filter(({ state }) => state === 'member').map(({ node }) => node);
-  const voters = filterVoters([me, ...without(members, ...outdated)], view, ssconf, me);
+  const members = cluster.states.filter(({ state }) => state === 'member').map(({ node }) => node);
+  const voters = filterVoters([me, ...without(members, ...outdated)], cluster, ssconf, me);
   const nodeCount = ssconf.nodeList.length;
   if (canWinVote(nodeCount, voters.size)) return { kind: 'not-needed' };
+
   const nonVoters = members.filter((node) => !voters.has(node));
   const excuses = nonVoters.map((node) => `${node} ${explainMissingVote(node, ssconf, outdated)}`);
   const offlineText = excuses.length === 0 ? '' : ` (${excuses.join(', ')})`;
   const counted = `${voters.size} of ${nodeCount} nodes are up${offlineText}, too few for Ganeti's vote`;
-  if (!hasQuorum(view)) {
+
+  if (!hasQuorum(cluster)) {
     return refuse(
       `${counted}, and there is no quorum; luxid and wconfd do not start.`,
       advise('Bring nodes back.'),
     );
   }
-  // A node that is offline in Ganeti cannot be master. Pacemaker may not know it any more, so nobody could fence it.
-  const unproven = view.states.filter(({ node, state }) => {
-    if (node === me || state === 'fenced') return false;
-    if (node === ssconf.masterNode) return true;
-    return state !== 'member' && state !== 'left' && !ssconf.offlineNodes.includes(node);
-  });
+
+  const unproven = cluster.states.filter((other) => other.node !== me && mayBeHiddenMaster(other, ssconf));
   if (unproven.length > 0) {
     const names = unproven.map(({ node, state }) => `${node} (${state})`).join(', ');
     return refuse(
       `${names} may still be up, so luxid and wconfd do not start without Ganeti's vote; ${counted}.`,
     );
   }
-  const nonMembers = view.states.flatMap(({ node, state }) =>
-    node === me || state === 'member' || state === 'fenced' ? [] : [node],
-  );
+
+  const nonMembers = cluster.states
+    .filter(({ node, state }) => node !== me && state !== 'member' && state !== 'fenced')
+    .map(({ node }) => node);
+
+  // A member that has given way in a fork rejects our certificate, but has declared that it runs no master.
   // Scenario: `the-working-master-of-a-fork-can-restart-its-daemons`.
-  const toAsk = nonVoters.filter((node) => !hasGivenWay(findNode(view, node), me, ssconf.masterNode));
-  const unwritable = toAsk.filter((node) => !canStoreName(view, node));
+  const toAsk = nonVoters.filter((node) => !hasGivenWay(findNode(cluster, node), me, ssconf.masterNode));
+  const unwritable = toAsk.filter((node) => !canStoreName(cluster, node));
   const living = new Set([me, ...members]);
   return { kind: 'needed', because: counted, nonVoters: toAsk, unwritable, living, nonMembers };
+}
+
+/**
+ * Whether a node must be fenced before the vote is skipped, because asking it cannot rule out a master there.
+ */
+function mayBeHiddenMaster({ node, state }: ClusterNode, ssconf: Ssconf): boolean {
+  if (state === 'fenced') return false;
+  if (node === ssconf.masterNode) return true;
+
+  // A node that is offline in Ganeti cannot be master. Pacemaker may not know it any more, so nobody could
+  // fence it.
+  return state !== 'member' && state !== 'left' && !ssconf.offlineNodes.includes(node);
 }
 
 function explainMissingVote(node: string, { offlineNodes }: Ssconf, outdated: readonly string[]): string {
@@ -89,8 +109,8 @@ function explainMissingVote(node: string, { offlineNodes }: Ssconf, outdated: re
   return outdated.includes(node) ? 'names an earlier master' : 'cannot store the name of a new master';
 }
 
-function canStoreName(view: ClusterSnapshot, node: string): boolean {
-  return findUnwritable(findNode(view, node).pacemaker) !== '/var/lib';
+function canStoreName(cluster: ClusterSnapshot, node: string): boolean {
+  return findUnwritable(findNode(cluster, node).pacemaker) !== '/var/lib';
 }
 
 function refuse(text: string, remedy?: Remedy): Extract<NoVoting, { kind: 'refused' }> {
@@ -98,41 +118,51 @@ function refuse(text: string, remedy?: Remedy): Extract<NoVoting, { kind: 'refus
 }
 
 /**
- * Ganeti sends no updates to offline nodes, and a node with a full or read-only /var/lib cannot store them. Such nodes
- * still name an earlier master, and an old master names itself. So they count in the total, but not as votes for `me`.
+ * Returns those of `nodes` that would vote for a new master.
+ *
+ * Ganeti sends no updates to offline nodes, and a node with a full or read-only /var/lib cannot store them.
+ * Such nodes still name an earlier master, and an old master names itself. So they count in the total, but
+ * not as votes for `me`.
  * Scenario: `the-successor-of-a-master-with-a-read-only-disk-dies`.
  */
 export function filterVoters(
   nodes: readonly string[],
-  view: ClusterSnapshot,
+  cluster: ClusterSnapshot,
   { offlineNodes }: Ssconf,
   me?: string,
 ): ReadonlySet<string> {
-  const getsUpdates = (node: string): boolean => !offlineNodes.includes(node) && canStoreName(view, node);
+  const getsUpdates = (node: string): boolean => !offlineNodes.includes(node) && canStoreName(cluster, node);
   return new Set(nodes.filter((node) => node === me || getsUpdates(node)));
 }
 
-/** Counts the nodes that can vote for this one, also in standby or maintenance, because noded answers there, too. */
-export function countReachableVoters(view: ClusterSnapshot, ssconf: Ssconf, me: string): number {
-  const reachable = ssconf.nodeList.filter((node) => node === me || findNode(view, node).pacemaker?.online);
-  return filterVoters(reachable, view, ssconf, me).size;
+/**
+ * Counts the nodes that can vote for this one, also in standby or maintenance, because noded answers there,
+ * too.
+ */
+export function countReachableVoters(cluster: ClusterSnapshot, ssconf: Ssconf, me: string): number {
+  const reachable = ssconf.nodeList.filter(
+    (node) => node === me || findNode(cluster, node).pacemaker?.online,
+  );
+  return filterVoters(reachable, cluster, ssconf, me).size;
 }
 
 /** Nodes that have no vote, but may still run Ganeti's master daemons. */
 interface NodesWithoutVote {
-  /** Members without a vote: see `filterVoters`. If the ssconf here is old, such a node may be the master now. */
+  /**
+   * Members without a vote: see `filterVoters`. If the ssconf here is old, such a node may be the master now.
+   */
   readonly nonVoters: readonly string[];
   /** Those of `nonVoters` that cannot store the name of a new master. */
   readonly unwritable: readonly string[];
-  /** Not in the cluster, but not proven dead. After a clean shutdown of Pacemaker, master daemons still run there. */
+  /** Nodes outside the cluster that are not proven dead. Master daemons survive a clean stop of Pacemaker. */
   readonly nonMembers: readonly string[];
   /** All members, and this node. */
   readonly living: ReadonlySet<string>;
 }
 
-/** The answers of one node. */
+/** What ConfD and noded on a node without a vote have answered. */
 interface VoterReport extends PeerAnswer {
-  /** The master that its noded names. */
+  /** The master that the node's noded names. */
   readonly noded: MasterAnswer;
 }
 
@@ -140,20 +170,20 @@ interface VoterReport extends PeerAnswer {
 interface NoVotingObjection {
   readonly code: typeof Reason.newerConfiguration | typeof Reason.oldMasterMayRun;
   readonly what: string;
-  /** A complete sentence. */
   readonly remedy: Remedy;
 }
 
 const BRING_NEWEST = advise('Bring the newest master back.');
 
-/** Short, because most nodes outside the cluster are switched off. */
+/** The timeout for noded on nodes outside the cluster. It is short, because most of them are switched off. */
 const NON_MEMBER_TIMEOUT_MS = 1_000;
 
+/** Returns the nodes that have no vote but may be up, and so must be asked before the vote is skipped. */
 export function excludedVoters(proposal: NoVotingProposal): readonly string[] {
   return proposal.kind === 'needed' ? [...proposal.nonVoters, ...proposal.nonMembers] : [];
 }
 
-/** Nodes without a vote are asked before the vote is skipped, because one of them may be the master. */
+/** Returns the questions for the nodes without a vote, one of which may be the master. */
 export function voterQuestions(proposal: NoVotingProposal): readonly PeerQuestion[] {
   if (proposal.kind !== 'needed') {
     return [];
@@ -170,8 +200,9 @@ export function voterQuestions(proposal: NoVotingProposal): readonly PeerQuestio
 export type VoterPoll = Omit<Poll, 'role'>;
 
 /**
- * Completes the proposal with the answers of the nodes that have no vote. The vote is skipped only if each offline node
- * that is up obeys this node. Both a start and the prediction of `gnt-ha check` decide with this function.
+ * Completes the proposal with the answers of the nodes that have no vote. The vote is skipped only if each
+ * offline node that is up obeys this node. Both a start and the prediction of `gnt-ha check` decide with this
+ * function.
  * Scenario: `a-candidate-that-missed-a-readmit-does-not-start-without-ganetis-vote`.
  */
 export function checkExcludedVoters(proposal: NoVotingProposal, poll: VoterPoll, self: Self): NoVoting {
@@ -207,8 +238,9 @@ function toVoterReport(peer: string, { peerAnswers, noded }: VoterPoll): VoterRe
 }
 
 /**
- * Leaves out the configurations that their own nodes have given up. Such a node follows the master of this node's
- * history, although its configuration names another master, so its serial belongs to another history.
+ * Returns the answers of ConfD, without configurations that their own nodes have given up. Such a node
+ * follows the master of this node's history, although its configuration names another master, so its serial
+ * belongs to another history.
  */
 export function listValidAnswers(poll: VoterPoll, { me, ssconf }: Self): readonly PeerAnswer[] {
   return poll.peerAnswers.filter(({ peer, report }) => {
@@ -252,7 +284,7 @@ function findVoterObjection(
   const isMember = proposal.nonVoters.includes(peer);
   const inService = listInService(proposal, self);
 
-  // This node could neither stop a master there, nor see which guests run there.
+  // If the peer rejects our certificate, we can neither stop a master there nor see which guests it runs.
   // Scenario: `neither-side-of-a-fork-becomes-master-after-a-cold-start`.
   if (noded.kind === 'rejects-certificate') {
     const what = `${peer} does not accept ${self.me} as a master candidate`;
@@ -262,7 +294,8 @@ function findVoterObjection(
       remedy: advise(`Readmit ${peer}. If there is no master, see`, 'gnt-ha why GNH109'),
     };
   }
-  // It votes for this node already, so it need not obey.
+
+  // A peer that already votes for this node is harmless.
   if (masterNamedIn(voter) === self.me) {
     return undefined;
   }
@@ -278,7 +311,7 @@ function findVoterObjection(
   return what === undefined ? undefined : { code: Reason.oldMasterMayRun, what, remedy };
 }
 
-/** A member that does not report its serial may know a newer master, unless it names a dead one. */
+/** Objects to a member that names a live rival as master but reports no serial, since that may be newer. */
 function findMemberObjection(voter: VoterReport, living: ReadonlySet<string>): string | undefined {
   const master = masterNamedIn(voter);
   const namesLivingRival = [...living].some((node) => node === master);
@@ -289,9 +322,12 @@ function findMemberObjection(voter: VoterReport, living: ReadonlySet<string>): s
 }
 
 /**
- * Nodes outside the cluster need not answer, because most of them are switched off. But no answer may name one of
- * them as master, not even with an older configuration: this node may have a newer one only because it changed it
- * while isolated. The exception is an offline node that reports its serial and obeys, because it will be stopped.
+ * Returns why a node outside the cluster prevents skipping the vote, or undefined if it does not.
+ *
+ * Nodes outside the cluster need not answer, because most of them are switched off. But no answer may name
+ * one of them as master, not even with an older configuration: this node may have a newer one only because it
+ * changed it while isolated. The exception is an offline node that reports its serial and obeys, because it
+ * will be stopped.
  */
 function findNonMemberObjection(voter: VoterReport, inService: readonly string[]): string | undefined {
   const { peer, report, noded } = voter;
@@ -315,7 +351,8 @@ function masterNamedIn({ report, noded }: VoterReport): string | undefined {
 }
 
 /**
- * Finds a dead node that would win Ganeti's vote when it boots, through members that cannot store another name.
+ * Finds a dead node that would win Ganeti's vote when it boots, through members that cannot store another
+ * name.
  * Scenario: `a-full-disk-of-a-voter-ends-the-protection-on-the-master`.
  */
 function findPossibleWinner(

@@ -10,7 +10,7 @@ import type { MasterParts } from '../../permissions/master-daemons.ts';
 import { assessSituation, type SituationFrom } from '../../permissions/rules/situation.ts';
 import type { RunState } from '../../state/run-state.ts';
 
-/** This node in its Ganeti cluster. */
+/** This node's name in Ganeti, and its copy of ssconf. */
 export interface Self {
   readonly me: string;
   readonly ssconf: Ssconf;
@@ -18,29 +18,29 @@ export interface Self {
 
 /** Why this node does not know its cluster, or its own name in it. */
 export type Unidentified =
-  /** `no-cluster`: Ganeti is installed, but this node belongs to no cluster. */
+  /** Ganeti is not installed, or this node belongs to no cluster. */
   | { readonly kind: 'not-installed' | 'no-cluster' }
-  /** `unreadable`: ssconf cannot be read. */
+  /** ssconf cannot be read, or none of its nodes matches this host. */
   | { readonly kind: 'unreadable' | 'name-unknown'; readonly message: string };
 
 /** Facts from small files of this host. They are read again before each decision. */
 export interface LocalFacts {
-  /** By the monotonic clock. */
+  /** The current time by the monotonic clock. */
   readonly nowMs: number;
-  /** An administrator has used `--accept-old-config` on this node. */
+  /** Whether an administrator has used `--accept-old-config` on this node. */
   readonly acceptsOldConfig: boolean;
   /** The texts of the simulation files that are active. */
   readonly simulated: {
     readonly [Name in 'votesUnreachable' | 'notCandidate' | 'fencingUnproven']?: string | undefined;
   };
   readonly runState: RunState;
-  /** They are known even if the rest of ssconf is damaged. */
+  /** The cluster tags, which are known even if the rest of ssconf is damaged. */
   readonly clusterTags: readonly string[];
-  /** A start of the master role runs on this host. */
+  /** Whether a start of the master role is in progress on this host. */
   readonly isStarting: boolean;
   /** The master daemons that run here. */
   readonly daemons: readonly MasterDaemon[];
-  /** `down`: it is stopped or suspended. */
+  /** The state of the local noded. A suspended noded counts as `down`. */
   readonly ownNoded: 'active' | 'down' | 'unknown';
 }
 
@@ -53,13 +53,13 @@ export interface AskedFacts {
     | { readonly kind: 'another'; readonly master: string };
   /** The master that luxid here names; undefined if it does not answer. */
   readonly luxid: { readonly masterNode: string | undefined };
-  /** 0 if it is not known, or if luxid does not run. */
+  /** How long luxid has been running, or 0 if it does not run or the time is unknown. */
   readonly luxidAgeMs: number;
   /** The serial of a newer configuration in which this node is offline, if there is one. */
   readonly knownOffline: { readonly serial: number | undefined };
   /** Master daemons with something other than a file in place of their pid file. */
   readonly invalidPidFiles: readonly MasterDaemon[];
-  /** Pacemaker has a resource for the master role. */
+  /** Whether Pacemaker has a resource for the master role. */
   readonly isConfigured: boolean;
   /** The IP addresses of this host. */
   readonly addresses: readonly string[];
@@ -68,22 +68,24 @@ export interface AskedFacts {
   readonly parts: MissingParts;
   /** The role of this node in the newest configuration of the other candidates. */
   readonly ownRole: Pick<Poll, 'role' | 'mySerial'>;
-  /** ConfD of the other candidates. */
+  /** The answers of ConfD on the other master candidates. */
   readonly candidates: Poll;
-  /** ConfD of nodes that may have become candidates since. */
+  /** The answers of ConfD on nodes that may have become candidates while this node was down. */
   readonly recentCandidates: Poll;
-  /** noded of all other nodes. */
+  /** The answers of noded on all other nodes. */
   readonly allNodes: Poll;
-  /** The nodes that could object to a start here. */
+  /** The answers of the nodes that could object to a start here. */
   readonly objectors: Poll;
-  /** The nodes without a vote, if some members have turned out to vote for an earlier master. */
+  /**
+   * The answers of the nodes without a vote, asked if some members turn out to vote for an earlier master.
+   */
   readonly outdatedVoters: Poll;
 }
 
 /** Everything on which start, stop, monitor and a pass decide about the master role. Plain data. */
 export type RoleFacts = LocalFacts & Partial<AskedFacts>;
 
-/** A decision needs this fact first. */
+/** A rule's request for a fact that must be observed before it can decide. */
 export type Missing =
   | { readonly missing: Exclude<keyof AskedFacts, 'quorum' | 'cluster' | 'parts' | PollName> }
   | { readonly missing: 'quorum'; readonly timeoutMs: number }
@@ -92,6 +94,7 @@ export type Missing =
 
 type PollName = 'candidates' | 'recentCandidates' | 'allNodes' | 'objectors' | 'outdatedVoters' | 'ownRole';
 
+/** Whether a rule has returned a request for a fact instead of a decision. */
 export function isMissing(decision: unknown): decision is Missing {
   return typeof decision === 'object' && decision !== null && 'missing' in decision;
 }
@@ -101,29 +104,29 @@ export type MasterStatus =
   | { readonly kind: 'other' }
   | { readonly kind: 'confirmed' }
   | StaleMaster
-  /** It is neither confirmed nor contradicted. */
+  /** Other nodes neither confirm nor contradict that this node is the master. */
   | { readonly kind: 'doubtful'; readonly message: string };
 
-/** Other nodes name another master. */
+/** The status of a node whose ssconf names it as master, while other nodes name a different one. */
 export interface StaleMaster extends Contradiction {
   readonly kind: 'stale';
   /** True if luxid works on this node. It has won Ganeti's vote, so there is a split brain. */
   readonly luxidWorks: boolean;
-  /** Only the other master itself contradicts this node. */
+  /** Whether the other master is the only node that contradicts this one. */
   readonly isSingleObjector: boolean;
-  /** This node has an older configuration than the nodes that contradict it. */
+  /** Whether this node has an older configuration than the nodes that contradict it. */
   readonly hasOlderConfiguration: boolean;
 }
 
 /** The role of this node in Ganeti, as far as it is known. */
 export type Role = (MasterStatus & Self) | Unidentified;
 
-/** The situation for the table of permissions. No row for the master role depends on a pause or on the time. */
+/** Returns the situation for the permissions table. Pauses and the time do not affect the master role. */
 export function assessRole({ clusterTags, cluster }: RoleFacts): SituationFrom<'cluster'> {
   return assessSituation('automatic', { clusterTags, cluster, nowMs: 0, observedMs: 0 });
 }
 
-/** Stops parts of the master role on this node. */
+/** A decision to stop parts of the master role on this node. */
 export interface StopAction {
   readonly do: 'stop-master-daemons';
   readonly parts: MasterParts;

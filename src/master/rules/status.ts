@@ -27,30 +27,34 @@ import {
 
 const CONFIRMED: MasterStatus = { kind: 'confirmed' };
 
-/** Short, because most of these nodes are really no candidates and do not answer. */
+/** The timeout for ConfD on possible new candidates. It is short, because most are none and never answer. */
 const RECENT_CANDIDATES_TIMEOUT_MS = 400;
 
-/** noded starts a process for each call, which is slow on a busy node. */
+/** The timeout for a call to noded, which starts a process for each call and is slow on a busy node. */
 const NODED_TIMEOUT_MS = 2_000;
 
+/** Requests the answers of ConfD on the other master candidates. */
 export function askCandidates({ me, ssconf }: Self): Missing {
   const nodes = without(ssconf.masterCandidates, me);
   return { missing: 'candidates', ssconf, questions: [{ ask: 'confd', nodes }] };
 }
 
+/** Requests the answers of noded on all other nodes. */
 export function askAllNodes({ me, ssconf }: Self): Missing {
   const nodes = without(ssconf.nodeList, me);
   return { missing: 'allNodes', ssconf, questions: [{ ask: 'noded', nodes, timeoutMs: NODED_TIMEOUT_MS }] };
 }
 
 /**
- * Whether a later master has marked this node offline. Ganeti's vote then proves nothing, because nodes that were down
- * with this one still vote for it. False where Pacemaker runs the role: the other master may have appointed itself.
+ * Whether a later master has marked this node offline. Ganeti's vote then proves nothing, because nodes that
+ * were down with this one still vote for it. False where Pacemaker runs the role: the other master may have
+ * appointed itself.
  * Scenario: `an-old-master-that-boots-with-its-voter-starts-nothing`.
  * Scenario: `two-candidates-that-boot-together-do-not-take-the-role-back`.
  */
 export function checkDeposed({ runState, ownRole }: RoleFacts, { me, ssconf }: Self): boolean | Missing {
   if (runState === 'started') return false;
+
   const questions = [{ ask: 'role', nodes: without(ssconf.masterCandidates, me), of: me }] as const;
   return ownRole === undefined ? { missing: 'ownRole', ssconf, questions } : isDeposed(ownRole);
 }
@@ -61,8 +65,9 @@ export function mayClaimRole(role: Role): role is MasterStatus & Self {
 }
 
 /**
- * Whether a confirmed master that has booted counts as not running, so that it must pass the checks of a start. Nobody
- * confirms a sole candidate, and with too few online nodes Ganeti cannot start the daemons by itself.
+ * Whether a confirmed master that has booted counts as not running, so that it must pass the checks of a
+ * start. Nobody confirms a sole candidate, and with too few online nodes Ganeti cannot start the daemons by
+ * itself.
  * Scenario: `the-survivor-of-two-nodes-gets-its-luxid-back-after-a-boot`.
  */
 export function needsStart(ssconf: Ssconf, hasDaemons: boolean): boolean {
@@ -73,41 +78,64 @@ export function needsStart(ssconf: Ssconf, hasDaemons: boolean): boolean {
   return !hasDaemons && (isSoleCandidate || !hasEnoughVoters);
 }
 
-/** Like `decideMaster`, for a caller that has not read ssconf yet. */
-export function decideRole(snapshot: RoleFacts, isThorough: boolean): Role | Missing {
-  const { identity } = snapshot;
+/**
+ * Decides whether this node is really the master, after requesting its name and ssconf. See `decideMaster`.
+ */
+export function decideRole(facts: RoleFacts, isThorough: boolean): Role | Missing {
+  const { identity } = facts;
   if (identity === undefined) return { missing: 'identity' };
   if (identity.kind !== 'known') return identity;
-  const status = decideMaster(snapshot, identity, isThorough);
+
+  const status = decideMaster(facts, identity, isThorough);
   return isMissing(status) ? status : { ...identity, ...status };
 }
 
 /**
- * Decides whether this node is really the master. ssconf is not enough: after a failover in its absence, it still
- * names this node (Ganeti issue 1018). The other candidates decide, or else a working luxid, because it has won
- * Ganeti's vote. `isThorough`: luxid alone is not enough, noded of all nodes is asked too.
+ * Decides whether this node is really the master. ssconf is not enough: after a failover in its absence, it
+ * still names this node (Ganeti issue 1018). The other candidates decide, or else a working luxid, because it
+ * has won Ganeti's vote.
+ *
+ * @param isThorough Whether to ask noded on all nodes before trusting luxid.
  */
-export function decideMaster(snapshot: RoleFacts, self: Self, isThorough: boolean): MasterStatus | Missing {
+export function decideMaster(facts: RoleFacts, self: Self, isThorough: boolean): MasterStatus | Missing {
   const { me, ssconf } = self;
-  const { candidates, luxid, daemons, simulated } = snapshot;
+  const { candidates, daemons, simulated } = facts;
   if (ssconf.masterNode !== me) return { kind: 'other' };
   if (simulated.votesUnreachable !== undefined) {
     return { kind: 'doubtful', message: simulated.votesUnreachable };
   }
+
   if (candidates === undefined) return askCandidates(self);
   const agreement = checkPeerAgreement({ me, ssconfMaster: me, ...candidates });
-  // If the recent candidates were already asked, their answers count, even if luxid has come up here meanwhile.
-  const isVoteEnough = daemons.includes('ganeti-luxid') && snapshot.recentCandidates === undefined;
-  const recent =
-    agreement.kind === 'contradicted' || isVoteEnough
-      ? undefined
-      : checkRecentCandidates(snapshot, self, candidates);
-  if (recent !== undefined) return recent;
-  if (agreement.kind === 'confirmed' || ssconf.masterCandidates.length <= 1) return CONFIRMED;
+
+  // Unless luxid has won Ganeti's vote, the known candidates may all be outdated. Once the recent candidates
+  // have been asked, their answers count even if luxid has come up meanwhile.
+  const isVoteEnough = daemons.includes('ganeti-luxid') && facts.recentCandidates === undefined;
+  if (agreement.kind !== 'contradicted' && !isVoteEnough) {
+    const objection = checkRecentCandidates(facts, self, candidates);
+    if (objection !== undefined) return objection;
+  }
+
+  const isSoleCandidate = ssconf.masterCandidates.length <= 1;
+  if (agreement.kind === 'confirmed' || isSoleCandidate) return CONFIRMED;
+
+  return decideUnconfirmed(facts, self, agreement, isThorough);
+}
+
+/** Decides, with the help of the local luxid, about a master that the other candidates have not confirmed. */
+function decideUnconfirmed(
+  facts: RoleFacts,
+  self: Self,
+  agreement: PeerAgreement,
+  isThorough: boolean,
+): MasterStatus | Missing {
+  const { luxid } = facts;
   if (luxid === undefined) return { missing: 'luxid' };
-  const luxidWorks = luxid.masterNode === me;
-  if (agreement.kind === 'contradicted') return checkContradiction(snapshot, self, agreement, luxidWorks);
-  if (luxidWorks) return isThorough ? checkLuxid(snapshot, self, agreement) : CONFIRMED;
+
+  const luxidWorks = luxid.masterNode === self.me;
+  if (agreement.kind === 'contradicted') return checkContradiction(facts, self, agreement, luxidWorks);
+  if (luxidWorks) return isThorough ? checkLuxid(facts, self, agreement) : CONFIRMED;
+
   const luxidText =
     luxid.masterNode === undefined ? 'no luxid answers here' : `luxid here names ${luxid.masterNode}`;
   return { kind: 'doubtful', message: `${describeUndecided(agreement)}, and ${luxidText}` };
@@ -115,6 +143,7 @@ export function decideMaster(snapshot: RoleFacts, self: Self, isThorough: boolea
 
 function describeUndecided({ unresponsive, confirming, contradicting }: PeerAgreement): string {
   if (unresponsive.length > 0) return `no answer from ${unresponsive.join(', ')}`;
+
   // This node votes for itself.
   return contradicting.length > confirming.length + 1
     ? 'most candidates name another master but have older configurations'
@@ -122,8 +151,8 @@ function describeUndecided({ unresponsive, confirming, contradicting }: PeerAgre
 }
 
 /**
- * Nodes that are no candidates in the ssconf of this node, but may have become candidates since. Offline nodes are
- * left out: such a node may be an old master with changes that reached no other node.
+ * Returns the nodes that are not candidates in the local ssconf, but may have become candidates since.
+ * Offline nodes are left out: such a node may be an old master with changes that reached no other node.
  */
 export function findPossibleCandidates({
   nodeList,
@@ -134,9 +163,9 @@ export function findPossibleCandidates({
 }
 
 /**
- * Checks nodes that may have become candidates while this node was down. Two old candidates that boot together confirm
- * each other, and only these nodes know that the role has moved. A node is ignored if its noded names this node:
- * former candidates keep an old copy of the configuration.
+ * Checks nodes that may have become candidates while this node was down. Two old candidates that boot
+ * together confirm each other, and only these nodes know that the role has moved. A node is ignored if its
+ * noded names this node: former candidates keep an old copy of the configuration.
  * Scenario: `two-old-candidates-that-rejoin-together-do-not-make-each-other-master`.
  */
 function checkRecentCandidates(
@@ -147,16 +176,20 @@ function checkRecentCandidates(
   const { me, ssconf } = self;
   const nodes = without(findPossibleCandidates(ssconf), me);
   if (mySerial === undefined || nodes.length === 0) return undefined;
+
   const questions = [{ ask: 'confd', nodes, timeoutMs: RECENT_CANDIDATES_TIMEOUT_MS }] as const;
   if (recentCandidates === undefined) return { missing: 'recentCandidates', ssconf, questions };
+
   const newer = findNewerConfigurations(mySerial, me, recentCandidates.peerAnswers).filter(
     ({ master }) => master !== me,
   );
   if (newer.length === 0) return undefined;
+
   if (allNodes === undefined) return askAllNodes(self);
   const against = newer.filter(({ peer }) => masterByNoded(allNodes, peer) !== me);
   const newest = newestOf(against);
   if (newest === undefined) return undefined;
+
   return {
     kind: 'stale',
     by: candidatesOf(against),
@@ -168,28 +201,33 @@ function checkRecentCandidates(
 }
 
 /**
- * Other candidates name another master. If that master is the only one, it may be an old master that was isolated: its
- * changes raised its serial, but reached no other node. It is ignored if luxid works here and another candidate
- * confirms this node, unless most nodes name it or this node is deposed.
+ * Decides whether this node is a stale master, given that other candidates name a different master.
+ *
+ * A rival that only names itself may be an old master that was isolated: its changes raised its serial, but
+ * reached no other node. It is ignored if luxid works here and another candidate confirms this node, unless
+ * most nodes name the rival or this node is deposed.
  * Scenario: `a-candidate-that-made-itself-master-while-isolated-does-not-stop-the-master`.
  */
 function checkContradiction(
-  snapshot: RoleFacts,
+  facts: RoleFacts,
   self: Self,
   agreement: Extract<PeerAgreement, { kind: 'contradicted' }>,
   luxidWorks: boolean,
 ): MasterStatus | Missing {
   const { by, master } = agreement;
-  const { allNodes } = snapshot;
+  const { allNodes } = facts;
   const isSelfProclaimed = by.length === 1 && by[0] === master;
   if (isSelfProclaimed && allNodes === undefined) return askAllNodes(self);
+
   const isSingleObjector =
     isSelfProclaimed && allNodes !== undefined && majorityMaster(allNodes, self.ssconf.nodeList) !== master;
-  if (luxidWorks && isSingleObjector && agreement.confirming.length > 0) {
-    const deposed = checkDeposed(snapshot, self);
+  const mayIgnoreRival = luxidWorks && isSingleObjector && agreement.confirming.length > 0;
+  if (mayIgnoreRival) {
+    const deposed = checkDeposed(facts, self);
     if (isMissing(deposed)) return deposed;
     if (!deposed) return CONFIRMED;
   }
+
   const hasOlderConfiguration = agreement.why === 'newer-configuration';
   return {
     kind: 'stale',
@@ -202,26 +240,26 @@ function checkContradiction(
 }
 
 /**
- * luxid works here, and the votes are undecided. It won Ganeti's vote when it started, but the role may have moved
- * since. ConfD does not show this if the clocks differ by more than 300 s (CONFD_MAX_CLOCK_SKEW), but noded does.
+ * Checks with noded on all nodes whether the role has moved since the local luxid won Ganeti's vote. ConfD
+ * does not show such a move if the clocks differ by more than 300 s (CONFD_MAX_CLOCK_SKEW), but noded does.
  * Scenario: `an-old-master-does-not-stop-a-new-master-whose-confd-is-down`.
  */
 function checkLuxid({ allNodes }: RoleFacts, self: Self, agreement: PeerAgreement): MasterStatus | Missing {
   if (allNodes === undefined) return askAllNodes(self);
+
   const majority = majorityMaster(allNodes, self.ssconf.nodeList);
   if (majority === self.me) return CONFIRMED;
+
   const against =
     findOtherMajority(agreement, allNodes, self.me) ??
     (majority === undefined ? undefined : { by: ['the vote of most nodes'], master: majority });
-  // The other master must name itself. If it has answered over ConfD, it is ignored too: a newer configuration
-  // would have decided the vote.
-  if (
-    against === undefined ||
-    agreement.contradicting.includes(against.master) ||
-    masterByNoded(allNodes, against.master) !== against.master
-  ) {
-    return CONFIRMED;
-  }
+  if (against === undefined) return CONFIRMED;
+
+  // A rival that has answered over ConfD has no newer configuration, or that would have decided the vote.
+  const hasRivalAnswered = agreement.contradicting.includes(against.master);
+  const isRivalClaimingRole = masterByNoded(allNodes, against.master) === against.master;
+  if (hasRivalAnswered || !isRivalClaimingRole) return CONFIRMED;
+
   return {
     kind: 'stale',
     ...against,
@@ -232,23 +270,30 @@ function checkLuxid({ allNodes }: RoleFacts, self: Self, agreement: PeerAgreemen
 }
 
 /**
- * Returns the other master if more candidates name it than this node, which votes for itself. Only the number of votes
- * counts, because noded reports no serial.
+ * Returns the other master if more candidates name it than this node, which votes for itself. Only the number
+ * of votes counts, because noded reports no serial.
  */
 function findOtherMajority(
   { unresponsive, confirming, contradicting }: PeerAgreement,
   allNodes: Poll,
   masterNode: string,
 ): Contradiction | undefined {
-  const against = unresponsive.flatMap((node) => {
+  const against: { node: string; master: string }[] = [];
+  let votesFor = confirming.length + 1;
+
+  // Candidates that were silent over ConfD vote through their noded.
+  for (const node of unresponsive) {
     const master = masterByNoded(allNodes, node);
-    return master === undefined || master === masterNode ? [] : [{ node, master }];
-  });
-  const agreeing =
-    unresponsive.filter((node) => masterByNoded(allNodes, node) === masterNode).length +
-    confirming.length +
-    1;
+    if (master === masterNode) {
+      votesFor += 1;
+    } else if (master !== undefined) {
+      against.push({ node, master });
+    }
+  }
+
   const [first] = against;
-  if (first === undefined || against.length + contradicting.length <= agreeing) return undefined;
+  const votesAgainst = against.length + contradicting.length;
+  if (first === undefined || votesAgainst <= votesFor) return undefined;
+
   return { by: against.map(({ node }) => node), master: first.master };
 }
