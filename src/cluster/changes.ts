@@ -10,8 +10,8 @@ import { areKnownProblems } from '../state/problems.ts';
 import { isNumber, isText, readStateFile } from '../state/state-file.ts';
 
 /**
- * How long the result of a full pass is valid if nothing changes. Not every event can be noticed: for example, an
- * administrator may fence a node that had already left corosync.
+ * How long the result of a full pass is valid if nothing changes. Not every event can be noticed: for
+ * example, an administrator may fence a node that had already left corosync.
  */
 const UNCHANGED_MS = 60_000;
 

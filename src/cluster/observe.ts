@@ -35,8 +35,8 @@ interface ClusterRequest
 }
 
 /**
- * Observes the cluster and remembers the result. All nodes do this, not only the master. The next master needs its
- * own records to distinguish a new fencing event from an old one.
+ * Observes the cluster and remembers the result. All nodes do this, not only the master. The next master
+ * needs its own records to distinguish a new fencing event from an old one.
  */
 export async function observeCluster(env: Env, request: ClusterRequest): Promise<ClusterSnapshot> {
   // Read the ring first, so that a membership change during the query does not count as observed.
@@ -107,8 +107,8 @@ async function recordAnswer(
 }
 
 /**
- * Updates the stored observations under a lock. Without it, a notify and a monitor at the same time could overwrite
- * each other's observations. If the lock is not free after 1 s, the update continues without it.
+ * Updates the stored observations under a lock. Without it, a notify and a monitor at the same time could
+ * overwrite each other's observations. If the lock is not free after 1 s, the update continues without it.
  */
 async function updateObservations(env: Env, observeNow: () => Observations): Promise<Observations> {
   const update = (): Observations => {
@@ -164,9 +164,9 @@ const MIN_CLOCK_STEP_MS = 1_000;
 const REWRITE_AFTER_MS = 60_000;
 
 /**
- * Returns by how many milliseconds this host's clock was set forward within the window of the offline limit. Older
- * entries in the event log and in Ganeti look too old by this amount. 0 if unknown. A clock that was set back is
- * harmless: entries look newer, so slots become free later.
+ * Returns by how many milliseconds this host's clock was set forward within the window of the offline limit.
+ * Older entries in the event log and in Ganeti look too old by this amount. 0 if unknown. A clock that was
+ * set back is harmless: entries look newer, so slots become free later.
  * Scenario: `a-master-clock-set-forward-does-not-lift-the-offline-limit`.
  */
 export function clockSetForward(env: Env): { readonly ms: number; remember(): void } {

@@ -19,7 +19,10 @@ import { examineMaster } from './rules/newer-master.ts';
 
 const TIMEOUT_MS = 10_000;
 
-/** Examines all conditions of the cluster. It starts two processes, and waits a second if a candidate is silent. */
+/**
+ * Examines all conditions of the cluster. It starts two processes, and waits a second if a candidate is
+ * silent.
+ */
 export async function observeSituation(env: Env, purpose: Purpose): Promise<Situation> {
   const observedMs = env.clock.monotonic();
   const hasPacemaker = isInPacemaker(env);

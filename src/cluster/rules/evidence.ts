@@ -12,8 +12,8 @@ import {
 } from './node-state.ts';
 
 /**
- * How long a fencing stays in the evidence after the node has rejoined. Equal to the offline limit's window, because
- * nodes that the previous master marked offline still use a slot.
+ * How long a fencing stays in the evidence after the node has rejoined. Equal to the offline limit's window,
+ * because nodes that the previous master marked offline still use a slot.
  */
 const REJOIN_EVIDENCE_MS = 600_000;
 

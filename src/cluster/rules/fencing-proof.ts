@@ -13,8 +13,9 @@ import {
 } from './watchdog-proof.ts';
 
 /**
- * The fencing events that this host has observed. They show whether a node was fenced after it last joined, without
- * comparing the clocks of different hosts. Plain JSON, kept by each host. A new master relies on its own.
+ * The fencing events that this host has observed. They show whether a node was fenced after it last joined,
+ * without comparing the clocks of different hosts. Plain JSON, kept by each host. A new master relies on its
+ * own.
  */
 export interface Observations {
   readonly version: 1;
@@ -56,8 +57,8 @@ export interface KnownEvent extends Pick<FenceEvent, 'id' | 'action'> {
   /** Whether the node has been seen outside the membership since the event was first seen. */
   readonly goneSince: boolean;
   /**
-   * When the node answered over the network after this fencing. The event then no longer proves that the node is
-   * down.
+   * When the node answered over the network after this fencing. The event then no longer proves that the node
+   * is down.
    */
   readonly answeredMs?: number;
 }
@@ -79,8 +80,8 @@ export interface FencingSnapshot {
   /** Whether the fencer answered. If not, an empty `fenceEvents` does not mean that no node was fenced. */
   readonly fenceHistoryKnown: boolean;
   /**
-   * Corosync's ring sequence number on this host. Read before Pacemaker is asked, so that no change in between is
-   * missed.
+   * Corosync's ring sequence number on this host. Read before Pacemaker is asked, so that no change in
+   * between is missed.
    */
   readonly ring?: number | undefined;
   /** Pacemaker names of the members in Corosync; undefined if Corosync was not asked or did not answer. */
@@ -154,9 +155,9 @@ function describeEvent({ action, firstSeenMs, completedMs }: KnownEvent): string
 const SEQUENCE_STEP = 4;
 
 /**
- * The longest gap between observations in which a node cannot be fenced, boot, join and leave again. The fastest
- * boot takes 6 s. For longer gaps the membership changes are counted. If more than two nodes fail at once, the
- * notifications name the fenced ones.
+ * The longest gap between observations in which a node cannot be fenced, boot, join and leave again. The
+ * fastest boot takes 6 s. For longer gaps the membership changes are counted. If more than two nodes fail at
+ * once, the notifications name the fenced ones.
  */
 const HARMLESS_UNOBSERVED_MS = 5_000;
 
@@ -167,10 +168,10 @@ const HARMLESS_UNOBSERVED_MS = 5_000;
 const OLD_EVENT_MS = 300_000;
 
 /**
- * Returns why the node may have rejoined and left again unnoticed, or undefined if it cannot have. Membership changes
- * are counted, because monitors do not observe the cluster while nothing changes. Being fenced, rejoining and leaving
- * takes a member three changes, another node two. A reboot within Corosync's timeout (6.6 s by default) takes one
- * less and is missed, but fencing stopped its instances.
+ * Returns why the node may have rejoined and left again unnoticed, or undefined if it cannot have. Membership
+ * changes are counted, because monitors do not observe the cluster while nothing changes. Being fenced,
+ * rejoining and leaving takes a member three changes, another node two. A reboot within Corosync's timeout
+ * (6.6 s by default) takes one less and is missed, but fencing stopped its instances.
  */
 function findUnobservedInterval(
   previous: Observations | undefined,
@@ -208,8 +209,9 @@ function findPossibleRejoin(
 }
 
 /**
- * Returns why an event that is new to this host may still be old; undefined if nothing suggests that. A fencer that
- * has just started gets the history up to 30 s later (controld_fencing.c, te_trigger_stonith_history_sync).
+ * Returns why an event that is new to this host may still be old; undefined if nothing suggests that. A
+ * fencer that has just started gets the history up to 30 s later (controld_fencing.c,
+ * te_trigger_stonith_history_sync).
  */
 function findAgeDoubt(
   event: SeenEvent,
@@ -236,8 +238,8 @@ function countRingChanges(before: number | undefined, after: number | undefined)
 
 /**
  * The time after its fencing from which a member counts as having rejoined. Until then, Corosync may not have
- * noticed the fencing: `pcs stonith fence` of a live node creates the event at once, but the membership changes
- * only after the token timeout.
+ * noticed the fencing: `pcs stonith fence` of a live node creates the event at once, but the membership
+ * changes only after the token timeout.
  */
 const REJOINED_AFTER_MS = 60_000;
 
@@ -245,8 +247,8 @@ const REJOINED_AFTER_MS = 60_000;
 const MAX_OLDER_EVENTS = 600;
 
 /**
- * Returns the observations after one more snapshot. Call this for every snapshot, even if nothing seems wrong: a gap
- * can make a proof invalid.
+ * Returns the observations after one more snapshot. Call this for every snapshot, even if nothing seems
+ * wrong: a gap can make a proof invalid.
  */
 export function addObservation(
   previous: Observations | undefined,

@@ -1,4 +1,4 @@
-// Describes a node whose power is to be cut, for the table of permissions.
+// Describes a node whose power is to be cut, for the permissions table.
 
 import type { VotesAnswer } from '../../pacemaker/quorum.ts';
 import type { FencingTarget } from '../../permissions/rules/situation.ts';
@@ -7,24 +7,26 @@ import { findNode } from './node.ts';
 import { keepsQuorumWithout } from './quorum.ts';
 import type { ClusterSnapshot } from './snapshot.ts';
 
+/** The facts about the cluster that decide whether one of its nodes may be fenced. */
 export interface TargetFacts {
   readonly cluster: Pick<ClusterSnapshot, 'answer' | 'states'>;
   /** Ganeti's nodes that are in maintenance. They may be switched off at any time. */
   readonly resting: readonly string[];
-  /** Without them no member may be fenced. */
+  /** Corosync's votes. If they are missing, fencing any member is assumed to cost the quorum. */
   readonly votes?: VotesAnswer;
 }
 
-/** `node`: Ganeti's name. */
+/** Returns what the permissions table must know about a Ganeti node before that node is fenced. */
 export function describeTarget(node: string, { cluster, votes, resting }: TargetFacts): FencingTarget {
   const { pacemaker, unmapped } = findNode(cluster, node);
-  const { name, maintenance = false, standby = false, online = false, pending = false } = pacemaker ?? {};
+  const isMember = pacemaker !== undefined && (pacemaker.online || pacemaker.pending);
   const keepsQuorum = votes?.kind === 'known' && keepsQuorumWithout(votes, cluster, [node, ...resting]);
+
   return {
-    name: name ?? '',
-    unknown: name === undefined && `Pacemaker does not know it. ${formatRemedy(unmapped?.remedy ?? [])}`,
-    isInMaintenance: maintenance || resting.includes(node),
-    isInStandby: standby,
-    costsQuorum: (online || pending) && !keepsQuorum,
+    name: pacemaker?.name ?? '',
+    unknown: pacemaker === undefined && `Pacemaker does not know it. ${formatRemedy(unmapped?.remedy ?? [])}`,
+    isInMaintenance: pacemaker?.maintenance === true || resting.includes(node),
+    isInStandby: pacemaker?.standby === true,
+    costsQuorum: isMember && !keepsQuorum,
   };
 }

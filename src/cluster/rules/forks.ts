@@ -1,4 +1,5 @@
-// Recognizes a fork: two nodes have been master in turn, and the later one lacked the changes of the earlier one.
+// Recognizes a fork: two nodes have been master in turn, and the later one lacked the changes of the earlier
+// one.
 
 import type { RoleAnswer } from '../../ganeti/confd.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
@@ -13,8 +14,8 @@ import type { NodesSnapshot } from './snapshot.ts';
 import type { RivalConfiguration } from './votes.ts';
 
 /**
- * Whether noded here rejects the master that ssconf names. Ganeti always lists the master as a candidate, so this state
- * arises only when a node follows a master that its own configuration has demoted.
+ * Whether noded here rejects the master that ssconf names. Ganeti always lists the master as a candidate, so
+ * this state arises only when a node follows a master that its own configuration has demoted.
  */
 export function rejectsOwnMaster({ masterNode, masterCandidates }: Ssconf): boolean {
   return masterCandidates.length > 0 && !masterCandidates.includes(masterNode);
@@ -26,8 +27,8 @@ export function hasGivenWay({ pacemaker }: ClusterNode, ...masters: readonly str
 }
 
 /**
- * Whether a node that rejects this master may run guests that another master has started. A node that has been fenced
- * has lost its guests, and its gate refuses new ones.
+ * Whether a node that rejects this master may run guests that another master has started. A node that has
+ * been fenced has lost its guests, and its gate refuses new ones.
  * Scenario: `no-guest-starts-while-the-other-side-of-a-fork-may-run-it`.
  * Scenario: `a-fenced-node-that-missed-new-certificates-blocks-no-failover`.
  *
@@ -52,13 +53,14 @@ export function mayServeOtherMaster(
     return role.role === 'offline';
   }
 
-  // Nothing shows a fork. The node may only have missed `gnt-cluster renew-crypto`, and then it never gives way.
+  // Nothing shows a fork. The node may only have missed `gnt-cluster renew-crypto`, and then it never gives
+  // way.
   return isMember && isOffline && !wasFenced;
 }
 
 /**
- * Whether Ganeti has not changed the node since it was fenced and marked offline. The fencing of an earlier outage
- * proves nothing, because the node has been readmitted since.
+ * Whether Ganeti has not changed the node since it was fenced and marked offline. The fencing of an earlier
+ * outage proves nothing, because the node has been readmitted since.
  * Scenario: `the-fencing-of-an-earlier-outage-does-not-clear-a-node-that-rejects-the-master`.
  */
 function isUnchangedSinceFencing({ fencings }: ClusterNode, changedMs = Infinity): boolean {
@@ -74,7 +76,8 @@ type ForkFacts = Pick<NodesSnapshot, 'cluster' | 'ssconf' | 'ganeti' | 'rivals'>
  * Scenario: `the-working-master-of-two-nodes-keeps-its-role-in-a-fork`.
  *
  * @param me This node.
- * @param holders The nodes on which Pacemaker runs the master role. The advice must never be to fence one of them.
+ * @param holders The nodes on which Pacemaker runs the master role. The advice must never be to fence one of
+ *   them.
  */
 export function listForks(facts: ForkFacts, me: string, holders: readonly string[]): readonly Problem[] {
   const { cluster, ssconf, ganeti, rivals = [] } = facts;
@@ -93,20 +96,19 @@ export function listForks(facts: ForkFacts, me: string, holders: readonly string
 
   const forked = rivals.filter(isFork);
 
-  // This node has returned, and has not given way yet.
+  // If Pacemaker runs the role elsewhere, this node is the returning master and has yet to give way.
   const [holder] = holders;
   if (forked.length > 0 && holder !== undefined && !hasRole) {
     return [describeFork(me, holder)];
   }
 
   return forked.map((rival) => {
-    return isMasterWorking || hasGivenWay(findNode(cluster, rival.node), ssconf.masterNode)
-      ? describeFork(rival.node, ssconf.masterNode)
-      : describeUndecidedFork(rival, ssconf);
+    const isDecided = isMasterWorking || hasGivenWay(findNode(cluster, rival.node), ssconf.masterNode);
+    return isDecided ? describeFork(rival.node, ssconf.masterNode) : describeUndecidedFork(rival, ssconf);
   });
 }
 
-/** The node seems to be silent, outdated or ready to be readmitted. The remedies for these fail during a fork. */
+/** The problems that a fork causes on a node as side effects. Their usual remedies fail during a fork. */
 const SYMPTOMS: readonly Problem['code'][] = [
   Reason.nodedSilent,
   Reason.nodeBackWithOldConfiguration,
@@ -133,12 +135,13 @@ export function describeFork(node: string, master: string): Problem {
   };
 }
 
-/** Both sides give the same advice, which is to keep the copy with more changes. */
+/** Describes a fork without a working master. Both sides advise keeping the copy with more changes. */
 function describeUndecidedFork({ node, lead }: RivalConfiguration, ssconf: Ssconf): Problem {
   const me = ssconf.masterNode;
   const isRivalKept = lead > 0 || (lead === 0 && node < me);
   const kept = isRivalKept ? node : me;
   const dropped = isRivalKept ? me : node;
+
   const goal = 'To keep the one with more changes';
   const switchOff = isObserveOnly(ssconf.clusterTags)
     ? advise(`${goal}, power off ${dropped}, then run`, `gnt-ha recover ${dropped} && gnt-ha resume`, kept)

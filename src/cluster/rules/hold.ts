@@ -69,8 +69,8 @@ export function findHoldReason(
 }
 
 /**
- * Whether all pending requests to fence the node are Pacemaker's own. A deliberate request by an administrator
- * or by ganeti-ha must not wait, and Pacemaker merges such a request with its own.
+ * Whether all pending requests to fence the node are Pacemaker's own. A deliberate request by an
+ * administrator or by ganeti-ha must not wait, and Pacemaker merges such a request with its own.
  */
 function isOnlyPacemakerAsking({ node, state }: HoldFacts): boolean {
   const asking = state.fenceEvents.filter(
@@ -80,9 +80,9 @@ function isOnlyPacemakerAsking({ node, state }: HoldFacts): boolean {
 }
 
 /**
- * Whether the node has been missing since the cluster started, or since quorum came back. Pacemaker stops ganeti-node
- * without quorum, and starts nothing before the fencing. So no clock is needed, and a node that dies in a cluster
- * that has just become whole does not wait.
+ * Whether the node has been missing since the cluster started, or since quorum came back. Pacemaker stops
+ * ganeti-node without quorum, and starts nothing before the fencing. So no clock is needed, and a node that
+ * dies in a cluster that has just become whole does not wait.
  */
 export function isMissingSinceRestart(
   node: string,
@@ -107,8 +107,9 @@ export function isMissingSinceRestart(
 }
 
 /**
- * Returns how long earlier attempts have waited during this absence of the node, or undefined for a new absence.
- * A record from the same Corosync ring always counts, so that a wrong clock cannot make the wait endless.
+ * Returns how long earlier attempts have waited during this absence of the node, or undefined for a new
+ * absence. A record from the same Corosync ring always counts, so that a wrong clock cannot make the wait
+ * endless.
  */
 export function findWaitedMs(hold: Hold | undefined, ring: number, nowMs: number): number | undefined {
   if (hold === undefined || hold.state === 'returned') return undefined;

@@ -5,8 +5,8 @@ export const HOSTS_FILE = '/etc/hosts';
 export const NSSWITCH_FILE = '/etc/nsswitch.conf';
 
 /**
- * The comment at the end of each line that setup writes to /etc/hosts. Marking a block would not work, because
- * Ganeti (lib/utils/nodesetup.py) and administrators replace and remove single lines.
+ * The comment at the end of each line that setup writes to /etc/hosts. Marking a block would not work,
+ * because Ganeti (lib/utils/nodesetup.py) and administrators replace and remove single lines.
  */
 export const OWN_MARK = '#gnt-ha-setup';
 

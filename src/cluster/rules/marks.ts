@@ -1,4 +1,5 @@
-// Reads the node attributes that say which node is sick, and which has taken part in a handover of the master role.
+// Reads the node attributes that say which node is sick, and which has taken part in a handover of the master
+// role.
 
 import { HANDOVER_ATTRIBUTE, SICK_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
@@ -30,8 +31,8 @@ export function findUnwritable(node: PacemakerNode | undefined): string | undefi
 }
 
 /**
- * Returns when a node last gave up the master role or was offered it. The mark is `open` while Pacemaker still
- * has time to move the role to that node.
+ * Returns when a node last gave up the master role or was offered it. The mark is `open` while Pacemaker
+ * still has time to move the role to that node.
  */
 export function readHandoverMark(node: PacemakerNode | undefined): NodeMark<'open' | 'over'> | undefined {
   return readMark(node?.attributes[HANDOVER_ATTRIBUTE], ['open', 'over'] as const);

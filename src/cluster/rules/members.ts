@@ -38,8 +38,8 @@ export interface ConditionRecord {
 const MAX_UNOBSERVED_MS = 180_000;
 
 /**
- * Returns the new record of since when each node has been healthy. All times restart if any node has joined or
- * left, because the ring number is the only sign that a node was away in between. They also restart if the
+ * Returns the new record of since when each node has been healthy. All times restart if any node has joined
+ * or left, because the ring number is the only sign that a node was away in between. They also restart if the
  * clock was set back.
  */
 export function updateConditions(

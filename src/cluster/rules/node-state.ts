@@ -81,7 +81,9 @@ export interface NodeFacts {
   readonly mapping: Mapping;
   /** The node's entry in crm_mon's output, if it has one. */
   readonly seen: CrmMonNode | undefined;
-  /** Whether the node is in Corosync's membership now; undefined if Corosync was not asked or did not answer. */
+  /**
+   * Whether the node is in Corosync's membership now; undefined if Corosync was not asked or did not answer.
+   */
   readonly corosyncMember: boolean | undefined;
   readonly fencing: FencingEvidence;
   /** A fencing in the history that has not succeeded. */
@@ -104,8 +106,8 @@ export type ClusterFacts =
   | ({ readonly kind: 'ok' } & ClusterOptions);
 
 /**
- * Determines the state of one node. If facts are missing or contradict each other, the state is `unknown`, and
- * nothing is done to the node.
+ * Determines the state of one node. If facts are missing or contradict each other, the state is `unknown`,
+ * and nothing is done to the node.
  */
 export function determineNodeState(facts: NodeFacts, cluster: ClusterFacts): ObservedNodeState {
   const { node, mapping, seen } = facts;
@@ -388,8 +390,8 @@ export function collectNodeFacts(node: string, input: NodeStateInput): NodeFacts
 }
 
 /**
- * Rejects the proof for a remote node unless Pacemaker confirms that the fencing came after its last connection.
- * Such a node can rejoin and leave between two observations without a trace in Corosync.
+ * Rejects the proof for a remote node unless Pacemaker confirms that the fencing came after its last
+ * connection. Such a node can rejoin and leave between two observations without a trace in Corosync.
  * Scenario: `an-old-fencing-of-a-remote-node-is-no-proof-after-it-rejoined`.
  */
 function limitRemoteEvidence(fencing: FencingEvidence, seen: CrmMonNode | undefined): FencingEvidence {
@@ -450,9 +452,10 @@ export interface NetworkAnswer {
 /**
  * Changes the state of a fenced or lost node to `unknown` if its answer over the network contradicts it.
  *
- * A node that answers with the cluster's key may still run instances: its fencing did not work, or it has booted
- * since. An answer without the key contradicts `lost`, because the node itself may be hanging, but not `fenced`,
- * because another host may use the address now. The answers `shunned` and `rebooted` also contradict only `lost`.
+ * A node that answers with the cluster's key may still run instances: its fencing did not work, or it has
+ * booted since. An answer without the key contradicts `lost`, because the node itself may be hanging, but not
+ * `fenced`, because another host may use the address now. The answers `shunned` and `rebooted` also
+ * contradict only `lost`.
  */
 export function applyNetworkAnswers<Node extends ObservedNodeState>(
   states: readonly Node[],

@@ -1,4 +1,5 @@
-// The record of one node. It joins the node's two names, so other code never searches Pacemaker's answer for a node.
+// The record of one node. It joins the node's two names, so other code never searches Pacemaker's answer for
+// a node.
 
 import { mapNames, type NameMap, type NameMatch, pacemakerNameOf } from '../../ganeti/names.ts';
 import type { ClusterAnswer, FenceEvent, PacemakerNode } from '../../pacemaker/crm-mon.ts';
@@ -7,8 +8,8 @@ import type { NodeStateName, ObservedNodeState } from './node-state.ts';
 /** What is known about one Ganeti node at one moment. Plain data. `node` is Ganeti's name. */
 export interface ClusterNode extends ObservedNodeState {
   /**
-   * Pacemaker's entry, with flags such as `standby`. Its `name` is the one that Pacemaker's tools need. Undefined if
-   * Pacemaker did not answer, or if no entry or several fit the node.
+   * Pacemaker's entry, with flags such as `standby`. Its `name` is the one that Pacemaker's tools need.
+   * Undefined if Pacemaker did not answer, or if no entry or several fit the node.
    */
   readonly pacemaker: PacemakerNode | undefined;
   /** The events of the fencing history that have this node as their target, newest first. */

@@ -5,8 +5,8 @@ import type { Observations } from './fencing-proof.ts';
 import { isWatchdogMemory } from './watchdog-proof.ts';
 
 /**
- * Reads the JSON of `Observations`. Returns undefined for invalid text or another version. It is safe to start
- * without observations: this can only remove proofs.
+ * Reads the JSON of `Observations`. Returns undefined for invalid text or another version. It is safe to
+ * start without observations: this can only remove proofs.
  */
 export function parseObservations(text: string): Observations | undefined {
   const value = parseJson(text);

@@ -10,7 +10,10 @@ import { listIgnoredTags, readSetting, tagsOfSetting } from './setting-tags.ts';
  */
 export const OFFLINE_LIMIT_WINDOW_MS = 600_000;
 
-/** How many nodes may be marked offline within `OFFLINE_LIMIT_WINDOW_MS`: a number, or a fraction of all nodes. */
+/**
+ * How many nodes may be marked offline within `OFFLINE_LIMIT_WINDOW_MS`: a number, or a fraction of all
+ * nodes.
+ */
 export type OfflineLimit =
   | { readonly kind: 'count'; readonly count: number }
   | { readonly kind: 'fraction'; readonly numerator: number; readonly denominator: number };
@@ -73,7 +76,9 @@ export function shutdownMigrationMs(tags: readonly string[]): number | undefined
   return 1000 * Math.min(MAX_MIGRATION_SECONDS, readSetting(tags, 'nodes.shutdown-timeout'));
 }
 
-/** How long a node that was shut down may stay silent before it is fenced. Undefined if it is never fenced. */
+/**
+ * How long a node that was shut down may stay silent before it is fenced. Undefined if it is never fenced.
+ */
 export function shutdownFencingMs(tags: readonly string[]): number | undefined {
   if (readSetting(tags, 'nodes.on-shutdown') !== 'failover') return undefined;
 

@@ -15,34 +15,47 @@ const REPAIRS_OFF: Problem = {
   remedy: advise('Run', 'gnt-ha setup --set repairs.enabled=true'),
 };
 
-/** Status, check and the metrics show these. Only the master knows those about nodes. */
+/**
+ * Returns a problem for each choice of an administrator that lowers the protection: a rehearsal, a node in
+ * maintenance, or repairs switched off. Only the master knows about the first two.
+ */
 export function listLoweredProtection({
   ganeti,
   ssconf,
 }: Pick<NodesSnapshot, 'ganeti' | 'ssconf'>): readonly Problem[] {
-  const ofNodes = (ganeti?.nodes ?? []).flatMap(({ name: node, tags = [] }): Problem | [] => {
+  const problems: Problem[] = [];
+
+  for (const { name, tags = [] } of ganeti?.nodes ?? []) {
     if (tags.includes(rehearsalTag)) {
-      return {
-        code: Reason.nodeInMaintenance,
-        node,
-        text: `The rehearsal of ${node} has not ended, so its mirrors are not repaired.`,
-        remedy: advise('If gnt-ha rehearse no longer runs, boot the node and run', `gnt-ha readmit ${node}`),
-      };
+      problems.push(describeOpenRehearsal(name));
+    } else if (isInMaintenance(tags)) {
+      problems.push(describeNodeInMaintenance(name, tags));
     }
-    if (!isInMaintenance(tags)) return [];
-    return {
-      code: Reason.nodeInMaintenance,
-      node,
-      text: `${node} is in maintenance, so it takes no instance of a failed node.`,
-      ...(tags.includes(shutdownTag) && {
-        remedy: advise(
-          'Its shutdown began the maintenance, which ends after its boot. If it does not, run',
-          `gnt-ha readmit ${node}`,
-        ),
-      }),
-    };
-  });
-  return readSetting(ssconf.clusterTags, 'repairs.enabled') ? ofNodes : [...ofNodes, REPAIRS_OFF];
+  }
+
+  if (!readSetting(ssconf.clusterTags, 'repairs.enabled')) problems.push(REPAIRS_OFF);
+  return problems;
+}
+
+function describeOpenRehearsal(node: string): Problem {
+  return {
+    code: Reason.nodeInMaintenance,
+    node,
+    text: `The rehearsal of ${node} has not ended, so its mirrors are not repaired.`,
+    remedy: advise('If gnt-ha rehearse no longer runs, boot the node and run', `gnt-ha readmit ${node}`),
+  };
+}
+
+function describeNodeInMaintenance(node: string, tags: readonly string[]): Problem {
+  const text = `${node} is in maintenance, so it takes no instance of a failed node.`;
+  const problem: Problem = { code: Reason.nodeInMaintenance, node, text };
+  if (!tags.includes(shutdownTag)) return problem;
+
+  const remedy = advise(
+    'Its shutdown began the maintenance, which ends after its boot. If it does not, run',
+    `gnt-ha readmit ${node}`,
+  );
+  return { ...problem, remedy };
 }
 
 const FENCING_ON: Problem = {
@@ -50,21 +63,26 @@ const FENCING_ON: Problem = {
   text: `Fencing is on, but the cluster has the tag ${OBSERVE_ONLY}.`,
 };
 
-/** Fencing must be off while ganeti-ha only observes. It may be off if the administrator asks for no proof of a death. */
+/**
+ * Returns a problem if Pacemaker's fencing does not match the mode. Fencing must be off in observe mode, and
+ * on otherwise, unless the administrator has waived the proof of a death.
+ */
 export function findFencingOff(
   answer: ClusterAnswer | undefined,
   evidence: NodesSnapshot['settings']['evidence'],
   clusterTags: readonly string[],
 ): readonly Problem[] {
-  if (isObserveOnly(clusterTags)) {
-    return answer?.kind === 'ok' && answer.state.stonithEnabled ? [FENCING_ON] : [];
-  }
-  if (answer?.kind !== 'ok' || answer.state.stonithEnabled || evidence !== 'fenced') return [];
+  if (answer?.kind !== 'ok') return [];
+
+  const { stonithEnabled } = answer.state;
+  if (isObserveOnly(clusterTags)) return stonithEnabled ? [FENCING_ON] : [];
+  if (stonithEnabled || evidence !== 'fenced') return [];
+
   const text = 'Fencing is off; no failed node will be marked offline.';
   return [{ code: Reason.fencingOff, text }];
 }
 
-/** `consequence`: a clause. */
+/** Returns the problem of a drained job queue. `consequence` is the clause that ends its sentence. */
 export function describeDrainedQueue(consequence = 'no failure can be handled'): Problem {
   const text = `The job queue is drained; ${consequence}.`;
   return { code: Reason.queueDrained, text, isPublic: true };

@@ -2,7 +2,7 @@
 
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
-import { advise } from '../../problems/remedy.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 import { EVIDENCE, SETTINGS, type Setting, type SettingKey, type SettingRule } from './settings.ts';
 
 const ROWS = { ...SETTINGS, evidence: EVIDENCE };
@@ -21,7 +21,11 @@ type TaggedValue<Row> = Row extends { tagged: infer Value } | { values: readonly
 
 export type SettingValue = boolean | number | string | readonly string[] | undefined;
 
-/** Returns the value that the cluster tags set, or the default. `nodeCount` compares a count with a fraction. */
+/**
+ * Returns the value of a setting according to the cluster tags, or its default.
+ *
+ * @param nodeCount The size of the cluster, which is needed to compare a count with a fraction.
+ */
 export function readSetting<Key extends RowKey>(
   tags: readonly string[],
   key: Key,
@@ -30,6 +34,7 @@ export function readSetting<Key extends RowKey>(
 export function readSetting(tags: readonly string[], key: RowKey, nodeCount = 1): SettingValue {
   const row: Setting = ROWS[key];
   if (row.type === 'flag') return tags.includes(row.tag) ? row.tagged : row.default;
+
   const values = listValues(tags, key, nodeCount);
   if (row.type === 'list') return values;
   if (values[0] === undefined) return row.default;
@@ -46,30 +51,49 @@ export function tagsForSetting(key: SettingKey, value: SettingValue): readonly s
 /** Returns those of `tags` that belong to a setting, including those with an invalid value. */
 export function tagsOfSetting(tags: readonly string[], key: RowKey): readonly string[] {
   const row: Setting = ROWS[key];
-  const own = tags.filter((tag) => (row.type === 'flag' ? tag === row.tag : tag.startsWith(row.tag)));
-  // Suspensions have the same prefix as the policy.
-  return key === 'repairs.policy' ? own.filter((tag) => isValidValue(row, tag.slice(row.tag.length))) : own;
+  const matching = tags.filter((tag) => (row.type === 'flag' ? tag === row.tag : tag.startsWith(row.tag)));
+  if (key !== 'repairs.policy') return matching;
+
+  // The tags that suspend repairs have the same prefix as the policy.
+  return matching.filter((tag) => isValidValue(row, tag.slice(row.tag.length)));
 }
 
 export const SETTING_KEYS = Object.keys(SETTINGS) as readonly SettingKey[];
 
-/** Says which settings were changed with a tag, and what to do. `applied`: the tags that the last setup wrote. */
-export function findDrift(applied: readonly string[], present: readonly string[]) {
-  const show = (tags: readonly string[], key: SettingKey): string => String(readSetting(tags, key) ?? '');
-  // A second tag changes nothing now, but would count as soon as the first one is removed.
-  const showAll = (tags: readonly string[], key: SettingKey): string =>
-    (SETTINGS[key].type === 'choice' && listValues(tags, key, 1).join(' and ')) || show(tags, key) || 'unset';
-  const keys = SETTING_KEYS.filter((key) => showAll(applied, key) !== showAll(present, key));
+interface SettingsDrift {
+  readonly text: string;
+  readonly remedy: Remedy;
+}
+
+/**
+ * Describes the settings that were changed with cluster tags since the last setup, if there are any.
+ *
+ * @param applied The tags that the last setup wrote.
+ * @param present The tags that the cluster has now.
+ */
+export function findDrift(applied: readonly string[], present: readonly string[]): SettingsDrift | undefined {
+  const keys = SETTING_KEYS.filter((key) => formatValues(applied, key) !== formatValues(present, key));
   if (keys.length === 0) return undefined;
-  const changes = keys.map((key) => `${key} is ${showAll(present, key)} instead of ${showAll(applied, key)}`);
-  const options = keys.map((key) => `--set ${key}=${show(present, key)}`);
+
+  const changes = keys.map(
+    (key) => `${key} is ${formatValues(present, key)} instead of ${formatValues(applied, key)}`,
+  );
+  const options = keys.map((key) => `--set ${key}=${readSetting(present, key) ?? ''}`);
   return {
     text: `cluster tags differ from the configuration file: ${changes.join('; ')}`,
     remedy: advise('To keep the change', `gnt-ha setup ${options.join(' ')}`),
   };
 }
 
-/** Checks one value, or one item of a list. */
+function formatValues(tags: readonly string[], key: SettingKey): string {
+  // An overridden choice is shown too, because it takes effect as soon as the safer tag is removed.
+  const choices = SETTINGS[key].type === 'choice' ? listValues(tags, key, 1) : [];
+  if (choices.length > 0) return choices.join(' and ');
+
+  return String(readSetting(tags, key) ?? '') || 'unset';
+}
+
+/** Whether the text is a valid value of a setting, or a valid item if the setting is a list. */
 export function isValidValue(row: SettingRule, text: string): boolean {
   switch (row.type) {
     case 'flag':
@@ -85,7 +109,7 @@ export function isValidValue(row: SettingRule, text: string): boolean {
   }
 }
 
-/** Describes the valid values, after "must be". */
+/** Describes the valid values of a setting, as a phrase that follows "must be". */
 export function describeValues(row: SettingRule): string {
   switch (row.type) {
     case 'flag':
@@ -104,7 +128,7 @@ function readFraction(text: string): number | undefined {
   return match === null ? undefined : Number(match[1]) / Number(match[2]);
 }
 
-/** The valid values in the tags, the safest first. Ganeti does not order tags, so their order never decides. */
+/** Returns the valid values of a setting in the tags, safest first. The order of the tags never matters. */
 function listValues(tags: readonly string[], key: RowKey, nodeCount: number): readonly string[] {
   const row: Setting = ROWS[key];
   const risk = (text: string): number => {
@@ -112,6 +136,7 @@ function listValues(tags: readonly string[], key: RowKey, nodeCount: number): re
     if (row.type === 'number') return row.safer === 'smaller' ? Number(text) : -Number(text);
     return key === 'nodes.max-offline' ? (readFraction(text) ?? Number(text) / nodeCount) : 0;
   };
+
   return tagsOfSetting(tags, key)
     .map((tag) => tag.slice(row.tag.length))
     .filter((text) => isValidValue(row, text))
@@ -124,31 +149,40 @@ export function findSettingOfTag(tag: string): RowKey | undefined {
   return (Object.keys(ROWS) as RowKey[]).find((key) => tagsOfSetting([tag], key).length > 0);
 }
 
-/** An unknown tag with one of these prefixes is probably misspelled, and the administrator relies on it. */
+/** Matches the prefixes of our setting tags. An unknown tag with such a prefix is probably misspelled. */
 const OWN_PREFIX = /^ocf:(?:ganeti-master|ganeti-node|node-offline|repair|balance|web|check):/;
 
-/** Returns one problem for each of our cluster tags that is unknown, invalid, or overridden by a safer one. */
+/**
+ * Returns one problem for each of our cluster tags that is unknown, invalid, or overridden by a safer one.
+ */
 export function listIgnoredTags(tags: readonly string[], nodeCount = 1): readonly Problem[] {
-  return [...new Set(tags.filter((tag) => OWN_PREFIX.test(tag)))].sort().flatMap((tag) => {
+  const ownTags = [...new Set(tags.filter((tag) => OWN_PREFIX.test(tag)))].sort();
+  const problems: Problem[] = [];
+
+  for (const tag of ownTags) {
     const why = explainIgnoredTag(tags, tag, nodeCount);
-    if (why === undefined) return [];
-    const text = `The cluster tag ${tag} has no effect: ${why}`;
-    return {
+    if (why === undefined) continue;
+
+    problems.push({
       code: Reason.invalidClusterTag,
-      text,
+      text: `The cluster tag ${tag} has no effect: ${why}`,
       remedy: advise('Run', `gnt-cluster remove-tags ${tag}`),
       topic: tag,
-    };
-  });
+    });
+  }
+  return problems;
 }
 
 function explainIgnoredTag(tags: readonly string[], tag: string, nodeCount: number): string | undefined {
   const key = findSettingOfTag(tag);
   if (key === undefined) return 'there is no such setting';
+
   const row: Setting = ROWS[key];
   if (row.type === 'flag') return undefined;
+
   const text = tag.slice(row.tag.length);
   if (!isValidValue(row, text)) return `its value must be ${describeValues(row)}`;
+
   const [safest] = listValues(tags, key, nodeCount);
   return row.type === 'list' || text === safest ? undefined : `${row.tag}${safest} overrides it`;
 }

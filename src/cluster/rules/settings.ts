@@ -1,12 +1,13 @@
-// The table of all cluster-wide settings that are stored as cluster tags. Monitors read it, so it imports only constants.
+// The table of all cluster-wide settings that are stored as cluster tags. Monitors read it, so it imports
+// only constants.
 
 import { REPAIRS_OFF_TAG } from '../../permissions/rules/conditions.ts';
 
 /**
  * The definition of a setting that is stored as a cluster tag.
  *
- * A flag is stored as `tag` itself, any other value as `tag` followed by the value. Ganeti accepts tags that contradict
- * each other. The safest of them counts: the first of `values`, or the number that `safer` names.
+ * A flag is stored as `tag` itself, any other value as `tag` followed by the value. Ganeti accepts tags that
+ * contradict each other. The safest of them counts: the first of `values`, or the number that `safer` names.
  */
 export type Setting = SettingRule & { readonly tag: string };
 
@@ -199,7 +200,8 @@ export const SETTINGS = {
     tag: 'ocf:balance:threshold:',
     ...range(0.01, 1_000, 'larger'),
     isDecimal: true,
-    // Ganeti's former maintenance daemon had this default, ten times hbal's. Small gains are not worth a move.
+    // Ganeti's former maintenance daemon had this default, ten times hbal's. Small gains are not worth a
+    // move.
     default: 0.1,
     description: 'A move must lower the score of `hbal` by more than this.',
   },

@@ -57,8 +57,8 @@ export interface NodeCheck {
 }
 
 /**
- * Everything on which a pass decides. Plain data, so that it can be saved to a file and decided on again. What is
- * undefined or missing here was not asked yet, or nobody answered.
+ * Everything on which a pass decides. Plain data, so that it can be saved to a file and decided on again.
+ * What is undefined or missing here was not asked yet, or nobody answered.
  */
 export interface NodesSnapshot {
   /** What started the pass; undefined for a command that only shows what a pass would do. */

@@ -3,7 +3,7 @@
 import { isSameNode } from '../../ganeti/names.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { AgentInstance, ResourceBan, ResourcePlacement } from '../../pacemaker/cib.ts';
-import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import type { ClusterState, PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import { findUnwritable } from './marks.ts';
@@ -30,13 +30,16 @@ interface SuccessorObstacle {
 type SsconfFacts = Pick<Ssconf, 'nodeList' | 'masterNode' | 'masterCandidates' | 'offlineNodes'> &
   Partial<Pick<Ssconf, 'clusterTags'>>;
 
-/** crm_mon names the ban by its rule. These are the ids that setup, pcs and crmsh give to the documented one. */
+/** Matches a ban by the rule that keeps the role on candidates, under the ids of setup, pcs and crmsh. */
 const CANDIDATE_RULE = / (?:location-ganeti-master|master-on-candidates)-rule$/;
 
-/** The remedy for failures that Pacemaker remembers, and for all that a person has set to hold it back. */
+/** The remedy that clears Pacemaker's recorded failures, and any setting that holds a resource back. */
 export const RUN_CLEANUP = advise('Run', 'gnt-ha resume');
 
-/** Returns undefined if Pacemaker did not answer, or has no resource for the master role. */
+/**
+ * Returns which nodes could take the master role, and why the others could not. The result is undefined if
+ * Pacemaker did not answer, or has no resource for the role.
+ */
 export function successorsOf(
   ssconf: SsconfFacts,
   cluster: Pick<ClusterSnapshot, 'answer' | 'states'>,
@@ -45,39 +48,53 @@ export function successorsOf(
   const { answer } = cluster;
   const role = placement?.instances.find(({ type }) => type.startsWith('ganeti-master'));
   if (answer.kind === 'unavailable' || placement === undefined || role === undefined) return undefined;
-  const { maintenanceMode, nodes } = answer.state;
-  // While ganeti-ha only observes, it keeps the role from all other nodes by this rule. `gnt-ha recover` ends that.
+
+  // In observe mode, ganeti-ha itself bans the role from all other nodes. `gnt-ha recover` lifts that ban.
   const isOwnBan = ({ why }: ResourceBan): boolean =>
     isObserveOnly(ssconf.clusterTags ?? []) && CANDIDATE_RULE.test(why);
   const allowed = { ...placement, bans: placement.bans.filter((ban) => !isOwnBan(ban)) };
+
   // A remote node never takes the role, and no remedy changes that.
   const others = ssconf.nodeList.filter(
     (node) => node !== ssconf.masterNode && findNode(cluster, node).pacemaker?.type !== 'remote',
   );
-  const unable = others.flatMap((node): readonly SuccessorObstacle[] => {
-    const seen = findNode(cluster, node).pacemaker;
-    const found = findNodeObstacle(seen, node, ssconf) ?? findPlacementObstacle(seen, role, allowed);
-    return found === undefined ? [] : [{ node, ...found }];
-  });
-  const inMaintenance = maintenanceMode ? 'the cluster is in maintenance mode' : null;
-  const unmanaged = role.unmanaged === true ? explainUnmanaged(role, nodes) : undefined;
-  const stopped = role.disabled ? 'the role is disabled' : (inMaintenance ?? unmanaged ?? null);
-  const free = others.filter((node) => !unable.some((obstacle) => obstacle.node === node));
-  const able = stopped === null ? free : [];
-  const isUp = findNode(cluster, ssconf.masterNode).state === 'member';
-  const remedy = stopped === null ? remedyFor(unable, isUp ? undefined : ssconf.masterNode) : RUN_CLEANUP;
-  return { able, unable, stopped, remedy: able.length > 0 ? null : remedy };
+
+  const able: string[] = [];
+  const unable: SuccessorObstacle[] = [];
+  for (const node of others) {
+    const { pacemaker } = findNode(cluster, node);
+    const obstacle =
+      findNodeObstacle(pacemaker, node, ssconf) ?? findPlacementObstacle(pacemaker, role, allowed);
+    if (obstacle === undefined) {
+      able.push(node);
+    } else {
+      unable.push({ node, ...obstacle });
+    }
+  }
+
+  const stopped = explainStoppedRole(role, answer.state);
+  if (stopped !== null) return { able: [], unable, stopped, remedy: RUN_CLEANUP };
+  if (able.length > 0) return { able, unable, stopped, remedy: null };
+
+  const isMasterUp = findNode(cluster, ssconf.masterNode).state === 'member';
+  return { able, unable, stopped, remedy: remedyFor(unable, isMasterUp ? undefined : ssconf.masterNode) };
 }
 
-/** Pacemaker also shows a resource as unmanaged while its node is in maintenance mode. */
-function explainUnmanaged({ id, nodes: activeOn }: AgentInstance, nodes: readonly PacemakerNode[]): string {
-  const node = nodes.find(({ name, maintenance }) => maintenance && activeOn.includes(name));
-  return node === undefined ? `${id} is unmanaged` : `${node.name} is in Pacemaker's maintenance mode`;
+/** Returns why Pacemaker would not start the master role on any node, or null if it would. */
+function explainStoppedRole(role: AgentInstance, { maintenanceMode, nodes }: ClusterState): string | null {
+  if (role.disabled) return 'the role is disabled';
+  if (maintenanceMode) return 'the cluster is in maintenance mode';
+  if (role.unmanaged !== true) return null;
+
+  // Pacemaker also shows a resource as unmanaged while its node is in maintenance mode.
+  const node = nodes.find(({ name, maintenance }) => maintenance && role.nodes.includes(name));
+  return node === undefined ? `${role.id} is unmanaged` : `${node.name} is in Pacemaker's maintenance mode`;
 }
 
 /**
- * Whether Ganeti and Pacemaker have the same master. Null if one of them is not known. `roleHolders`: the nodes that
- * have the role according to Pacemaker.
+ * Returns whether Ganeti and Pacemaker agree on the master, or null if either side is unknown.
+ *
+ * @param roleHolders The nodes that have the role according to Pacemaker.
  */
 export function areMastersSame(
   { masterNode }: Pick<Ssconf, 'masterNode'>,
@@ -86,11 +103,12 @@ export function areMastersSame(
 ): boolean | null {
   const name = findNode(cluster, masterNode).pacemaker?.name;
   if (roleHolders === undefined || name === undefined) return null;
+
   const [holder, ...more] = roleHolders;
   return holder !== undefined && more.length === 0 && isSameNode(holder, name);
 }
 
-/** Why the other nodes cannot take the role. */
+/** Describes why the other nodes cannot take the master role. */
 export function obstaclesText({ unable, stopped }: Successors): string {
   const listed = unable.map(({ node, why }) => `${node} ${why}`).join('; ');
   return stopped ?? (listed || 'there is no other node');
@@ -104,13 +122,16 @@ function findNodeObstacle(
   { offlineNodes, masterCandidates }: SsconfFacts,
 ): FoundObstacle {
   const notInService = (why: string): FoundObstacle => ({ kind: 'not-in-service', why });
+
   if (seen === undefined) return notInService('without exactly one Pacemaker node');
   if (!seen.online || seen.pending) return notInService('down');
   if (seen.shutdown) return notInService('shutting down');
   if (seen.standby) return notInService('in standby');
   if (seen.maintenance) return notInService('in maintenance');
+
   if (offlineNodes.includes(node)) return notInService('offline in Ganeti');
   if (!masterCandidates.includes(node)) return { kind: 'no-candidate', why: 'no master candidate' };
+
   const folder = findUnwritable(seen);
   return folder === undefined ? undefined : notInService(`cannot write below ${folder}`);
 }
@@ -123,6 +144,7 @@ function findPlacementObstacle(
   const name = seen?.name ?? '';
   const ban = bans.find(({ node, resource }) => node === name && [id, ...containers].includes(resource));
   if (ban !== undefined) return { kind: ban.kind, why: ban.why };
+
   // Our documentation asks for this colocation: the master role runs only on nodes with the node role.
   const roles = instances.filter(({ type }) => type === 'ganeti-node');
   const isStarted = roles.length === 0 || roles.some(({ nodes }) => nodes.includes(name));
@@ -131,13 +153,15 @@ function findPlacementObstacle(
 
 /** Returns the remedy for the first obstacle that can be removed at once. */
 function remedyFor(unable: readonly SuccessorObstacle[], deadMaster: string | undefined): Remedy {
-  // A node that has banned itself ends that itself.
+  // A ban by the candidate rule needs no cleanup, because the node's own agent lifts it.
   const isHeldBack = unable.some(
     ({ kind, why }) => kind === 'failed' || (kind === 'banned' && !CANDIDATE_RULE.test(why)),
   );
   if (isHeldBack) return RUN_CLEANUP;
+
   const nonCandidate = unable.find(({ kind }) => kind === 'no-candidate');
   if (nonCandidate === undefined) return advise('See', 'gnt-ha why GNH347');
+
   // Only master candidates have Ganeti's configuration, and only a running master can add candidates.
   return deadMaster === undefined
     ? advise('Run', `gnt-node modify -C yes ${nonCandidate.node}`)

@@ -10,19 +10,19 @@ export interface PeerAnswer {
   /** Node name of the candidate. */
   readonly peer: string;
   readonly report: CandidateReport;
-  /** Pacemaker runs the master role here, and the candidate has not named this master since the role started. */
+  /** Whether the candidate has yet to name this node as master, although Pacemaker runs the role here. */
   readonly isReturning?: true;
 }
 
 /**
- * A question to several nodes: noded names the master in their ssconf, ConfD the master and the serial in their
- * configuration. Without `timeoutMs`, ConfD has 1 s and noded has 4 s.
+ * A question to several nodes: noded names the master in their ssconf, ConfD the master and the serial in
+ * their configuration. Without `timeoutMs`, ConfD has 1 s and noded has 4 s.
  */
 export type PeerQuestion = { readonly nodes: readonly string[]; readonly timeoutMs?: number } & (
   | { readonly ask: 'noded' }
-  /** `explainsSilence`: see `addClocks`. */
+  /** Asks ConfD for its master and serial. `explainsSilence` also checks silent nodes for clock skew. */
   | { readonly ask: 'confd'; readonly explainsSilence?: true }
-  /** Their ConfD: the role of one node. */
+  /** Asks ConfD which role the node `of` has in its configuration. */
   | { readonly ask: 'role'; readonly of: string }
 );
 
@@ -36,14 +36,15 @@ export interface Peers {
 /** The answers of ConfD, and the serial to compare them with. */
 export type Configurations = Pick<PeerAgreementInput, 'peerAnswers' | 'mySerial'>;
 
+/** The answers of other nodes, together with this node's configuration serial. */
 export type Poll = Configurations & Peers;
 
 /** A member that has never followed this master, and whose configuration names another master. */
 export interface RivalConfiguration {
   readonly node: string;
-  /** How far its serial is above the serial here. Negative if it is below. */
+  /** How far the rival's configuration serial is above the local one; negative if it is below. */
   readonly lead: number;
-  /** The role of this master in that configuration. */
+  /** The role of this master in the rival's configuration. */
   readonly role: RoleAnswer;
 }
 
@@ -53,15 +54,20 @@ export function masterByNoded({ noded }: Pick<Peers, 'noded'>, node: string): st
   return answer?.kind === 'names' ? answer.master : undefined;
 }
 
-/** Why ConfD on these nodes is silent, as a clause if a cause was seen, and what to do. */
+/**
+ * Returns the remedy for nodes whose ConfD is silent, and a clause with the cause if clock skew was found.
+ */
 export function explainSilence(silent: readonly PeerAnswer[]): { cause?: string; remedy: Remedy } {
-  const causes = silent.flatMap(({ peer, report }) => {
-    if (report.kind !== 'no-reply' || report.clockMs === undefined) return [];
+  const causes: string[] = [];
+
+  for (const { peer, report } of silent) {
+    if (report.kind !== 'no-reply' || report.clockMs === undefined) continue;
+
     const seconds = Math.round(Math.abs(report.clockMs) / 1000);
-    return [
-      `the clock of ${peer} is ${seconds} s ${report.clockMs > 0 ? 'ahead of' : 'behind'} the clock here`,
-    ];
-  });
+    const direction = report.clockMs > 0 ? 'ahead of' : 'behind';
+    causes.push(`the clock of ${peer} is ${seconds} s ${direction} the clock here`);
+  }
+
   return causes.length === 0
     ? { remedy: advise('Run there', '/usr/lib/ganeti/daemon-util start ganeti-confd') }
     : { cause: causes.join(', and '), remedy: advise('Correct the wrong clock', 'timedatectl') };
@@ -78,7 +84,7 @@ export interface PeerAgreementInput {
   readonly ssconfMaster: string;
   /** Serial of this node's own configuration; undefined if it is missing or unreadable. */
   readonly mySerial: number | undefined;
-  /** An answer of this node itself is ignored. */
+  /** The answers of the candidates. An answer from this node itself is ignored. */
   readonly peerAnswers: readonly PeerAnswer[];
 }
 
@@ -86,13 +92,15 @@ interface MasterVotes {
   readonly confirming: readonly string[];
   readonly contradicting: readonly string[];
   readonly unresponsive: readonly string[];
-  /** All answers agree, and the master itself is among them. */
+  /** Whether all answers agree, and the master itself is among those that answered. */
   readonly isUnanimous: boolean;
-  /** They contradict, without a newer configuration: they were down when the role moved. They need the current one. */
+  /** The candidates that name another master without a newer configuration, having missed the failover. */
   readonly outdated: readonly MasterReport[];
-  /** They contradict, and their configuration is newer than here, or may be. */
+  /**
+   * The candidates that name another master, with a configuration that is or may be newer than the local one.
+   */
   readonly newer: readonly MasterReport[];
-  /** The role has moved. Jobs from this node would undo the changes of the new master. */
+  /** Whether the role has moved, so that jobs from this node would undo the changes of the new master. */
   readonly isReplaced: boolean;
 }
 
@@ -116,10 +124,10 @@ interface MasterReport {
 }
 
 /**
- * Checks whether the other candidates agree with this node's ssconf, which is outdated if the node missed a failover.
- * A newer configuration outweighs any number of older ones, because the master sends every change to all candidates.
- * Otherwise the majority decides. The result is `undecided` for a tie, missing answers, or a majority that has only
- * older configurations.
+ * Checks whether the other candidates agree with this node's ssconf, which is outdated if the node missed a
+ * failover. A newer configuration outweighs any number of older ones, because the master sends every change
+ * to all candidates. Otherwise the majority decides. The result is `undecided` for a tie, missing answers, or
+ * a majority that has only older configurations.
  */
 export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
   const others = input.peerAnswers.filter(({ peer }) => peer !== input.me);
@@ -128,8 +136,9 @@ export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
   const objecting = answers.filter(({ master }) => master !== input.ssconfMaster);
   const unresponsive = others.filter(({ report }) => report.kind !== 'answered').map(({ peer }) => peer);
   const votes = { ...countVotes(agreeing, objecting, input), unresponsive };
-  // This node counts too, unless it cannot read its configuration. Otherwise an old master that rejoins a cluster of
-  // two candidates would win against the real one.
+
+  // This node counts too, unless it cannot read its configuration. Otherwise an old master that rejoins a
+  // cluster of two candidates would win against the real one.
   const supporting = agreeing.length + (input.mySerial === undefined ? 0 : 1);
   const newestSupporting = Math.max(input.mySerial ?? -1, ...agreeing.map(({ serial }) => serial));
 
@@ -139,8 +148,8 @@ export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
     const by = candidatesOf(newer);
     return { ...votes, kind: 'contradicted', why: 'newer-configuration', by, master: newest.master };
   }
-  // True if all contradicting configurations are older than this node's. Their nodes may not know yet about a
-  // failover to this node.
+
+  // If all objectors have older configurations, they may just not know yet about a failover to this node.
   const isLagging = newest !== undefined && input.mySerial !== undefined && newest.serial < input.mySerial;
   if (newest !== undefined && objecting.length > supporting && !isLagging) {
     return {
@@ -151,7 +160,9 @@ export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
       master: newest.master,
     };
   }
-  return { ...votes, kind: agreeing.length > 0 && supporting > objecting.length ? 'confirmed' : 'undecided' };
+
+  const isConfirmed = agreeing.length > 0 && supporting > objecting.length;
+  return { ...votes, kind: isConfirmed ? 'confirmed' : 'undecided' };
 }
 
 function countVotes(
@@ -161,10 +172,12 @@ function countVotes(
 ): Omit<MasterVotes, 'unresponsive'> {
   const confirming = candidatesOf(agreeing);
   const newer = objecting.filter(({ serial }) => mySerial === undefined || serial > mySerial);
+
   // A returning candidate has no configuration after `gnt-ha readmit` has ended a fork there.
   const unconfigured = peerAnswers
     .filter(({ report, isReturning }) => isReturning && report.kind === 'no-config')
     .map(({ peer }) => ({ peer, master: 'no node', serial: 0 }));
+
   return {
     confirming,
     contradicting: candidatesOf(objecting),
@@ -175,31 +188,43 @@ function countVotes(
   };
 }
 
-// Whether a master was replaced. The more harm a wrong "yes" would do, the more evidence a rule needs.
+// The next three rules decide whether a master was replaced. The more harm a wrong "yes" would do, the more
+// evidence the rule needs.
 
-/** Enough to refuse a start. `rivals` name another master, and `role` is what they say about this node. */
+/**
+ * Whether this master may have been replaced, which is reason enough for the gate to refuse a job.
+ *
+ * @param rivals The nodes that name another master.
+ * @param role The role of this node according to the rivals.
+ */
 export function mayBeReplaced(rivals: readonly MasterReport[], role: Peers['role'], mySerial = 0): boolean {
   // An old master reaches the same serial when it is set online, and any higher one through its own jobs.
-  return rivals.some((one) => one.serial >= mySerial) || (role.kind === 'known' && role.role === 'offline');
+  const isAnyRivalCurrent = rivals.some(({ serial }) => serial >= mySerial);
+  const isOfflineThere = role.kind === 'known' && role.role === 'offline';
+  return isAnyRivalCurrent || isOfflineThere;
 }
 
 /**
- * Enough to submit no more jobs. One candidate that only names itself does not replace a master that another candidate
- * confirms. It may have been isolated, or its failover may still run. So it is not outdated either.
+ * Whether this master has been replaced, and must submit no more jobs. One candidate that only names itself
+ * does not replace a master that another candidate confirms. It may have been isolated, or its failover may
+ * still be running, so it does not count as outdated either.
  * Scenario: `a-candidate-that-made-itself-master-while-isolated-does-not-stop-the-master`.
  */
 function isReplaced(newer: readonly MasterReport[], isConfirmed: boolean): boolean {
   return newer.length > 1 || newer.some(({ peer, master }) => peer !== master || !isConfirmed);
 }
 
-/** Enough to stop daemons that have won Ganeti's vote: this node is offline in a newer configuration. */
+/**
+ * Whether a newer configuration has this node offline. Its daemons must then stop even if they won the vote.
+ */
 export function isDeposed({ role, mySerial = 0 }: Pick<Poll, 'role' | 'mySerial'>): boolean {
   return role.kind === 'known' && role.role === 'offline' && role.serial > mySerial;
 }
 
 /**
- * Returns the master and the serial of each configuration that was reported. A returning candidate cannot have
- * succeeded this master, so a higher serial there belongs to another history. Its configuration counts as the oldest.
+ * Returns the master and the serial of each configuration that was reported. A returning candidate cannot
+ * have succeeded this master, so a higher serial there belongs to another history. Its configuration counts
+ * as the oldest.
  * Scenario: `the-working-master-keeps-its-role-against-a-returning-master-that-is-still-online`.
  */
 export function listReports(peerAnswers: readonly PeerAnswer[]): readonly MasterReport[] {
@@ -214,8 +239,8 @@ export function listReports(peerAnswers: readonly PeerAnswer[]): readonly Master
 }
 
 /**
- * Returns the candidates with a newer configuration than this node. If this node became master, their changes would
- * be lost.
+ * Returns the candidates with a newer configuration than this node. If this node became master, their changes
+ * would be lost.
  */
 export function findNewerConfigurations(
   mySerial: number,
@@ -236,43 +261,51 @@ export function findNewestConfiguration(
 ): { readonly peer: string; readonly what: string } | undefined {
   const newest = newestOf(findNewerConfigurations(mySerial ?? Number.NEGATIVE_INFINITY, me, peerAnswers));
   if (newest === undefined) return undefined;
+
   const { peer, serial } = newest;
   const what = `${peer} has a newer configuration (serial ${serial}, here ${mySerial ?? 'unreadable'})`;
   return { peer, what };
 }
 
 /**
- * Whether enough nodes are up to win Ganeti's own vote. It takes place at each start of luxid and wconfd, and before
- * a `gnt-cluster master-failover`. More than half of all nodes must name the new master, and offline nodes count too
- * (3.0.2, src/Ganeti/Daemon/Utils.hs:57-117). If this is impossible, `--no-voting` is the only way.
+ * Whether enough nodes are up to win Ganeti's own vote. It takes place at each start of luxid and wconfd, and
+ * before a `gnt-cluster master-failover`. More than half of all nodes must name the new master, and offline
+ * nodes count too (3.0.2, src/Ganeti/Daemon/Utils.hs:57-117). If this is impossible, `--no-voting` is the
+ * only way.
  */
 export function canWinVote(allNodes: number, livingNodes: number): boolean {
   return 2 * livingNodes > allNodes;
 }
 
 /**
- * Returns the master that more than half of all nodes name in their ssconf, or undefined. This is Ganeti's own vote
- * (src/Ganeti/Daemon/Utils.hs). This node has a vote only if its noded was asked too.
+ * Returns the master that more than half of all nodes name in their ssconf, or undefined. This is Ganeti's
+ * own vote (src/Ganeti/Daemon/Utils.hs). This node has a vote only if its noded was asked too.
  */
 export function majorityMaster(peers: Pick<Peers, 'noded'>, nodeList: readonly string[]): string | undefined {
-  const names = nodeList.flatMap((node) => masterByNoded(peers, node) ?? []);
-  return names.find((name) => canWinVote(nodeList.length, names.filter((named) => named === name).length));
+  const votes = nodeList.map((node) => masterByNoded(peers, node)).filter((vote) => vote !== undefined);
+  const countVotesFor = (master: string): number => votes.filter((vote) => vote === master).length;
+  return votes.find((master) => canWinVote(nodeList.length, countVotesFor(master)));
 }
 
+/** Returns the report with the highest configuration serial. */
 export function newestOf(answers: readonly MasterReport[]): MasterReport | undefined {
   return answers.toSorted((first, second) => second.serial - first.serial)[0];
 }
 
+/** Returns the names of the nodes that sent these reports. */
 export function candidatesOf(answers: readonly MasterReport[]): readonly string[] {
   return answers.map(({ peer }) => peer);
 }
 
-/** For example: "h1, h2 name h3". */
+/** Describes which nodes name which master, for example "h1, h2 name h3". */
 export function masterReportText({ by, master }: Contradiction): string {
   return `${by.join(', ')} ${by.length === 1 ? 'names' : 'name'} ${master}`;
 }
 
-/** Leaves out offline nodes, but not lost ones: a lost node may come back in standby, where no agent runs. */
+/**
+ * Returns the master candidates other than the master that are online in Ganeti. Lost nodes are included,
+ * because they may come back in standby, where no agent runs.
+ */
 export function otherOnlineCandidates({
   masterCandidates,
   masterNode,

@@ -1,7 +1,8 @@
 // Decides whether a fencing counts in a cluster where Pacemaker may only have waited for a watchdog.
 //
-// The wait for a watchdog always succeeds, and the fencing history shows it like the success of a device. But sbd
-// resets a node only while Pacemaker runs there. After `pcs cluster stop`, the node's instances keep running.
+// The wait for a watchdog always succeeds, and the fencing history shows it like the success of a device. But
+// sbd resets a node only while Pacemaker runs there. After `pcs cluster stop`, the node's instances keep
+// running.
 
 /** What this host knew about a node before its fencing succeeded. */
 export interface WatchdogMemory {
@@ -49,12 +50,12 @@ export function rememberWatchdog(
 const MONITOR_MS = 25_000;
 
 /**
- * Returns the watchdog state of an absent node that this host last saw as a member. The watchdog is distrusted
- * unless the node left recently.
+ * Returns the watchdog state of an absent node that this host last saw as a member. The watchdog is
+ * distrusted unless the node left recently.
  *
- * No monitor runs in maintenance mode, so the node may have stopped cleanly without being seen. Pacemaker then
- * fences it when that mode ends, before any monitor starts again. However, a fencing that ends within the
- * watchdog timeout of the membership change must have been done by a device.
+ * No monitor runs in maintenance mode, so the node may have stopped cleanly without being seen. Pacemaker
+ * then fences it when that mode ends, before any monitor starts again. However, a fencing that ends within
+ * the watchdog timeout of the membership change must have been done by a device.
  */
 export function afterUnseenLeave(
   before: WatchdogMemory | undefined,
@@ -64,7 +65,9 @@ export function afterUnseenLeave(
   return isRecent ? before : distrustWatchdog(before);
 }
 
-/** Marks a node's watchdog as unreliable, so that only a fence device or an administrator can prove it off. */
+/**
+ * Marks a node's watchdog as unreliable, so that only a fence device or an administrator can prove it off.
+ */
 export function distrustWatchdog(before: WatchdogMemory | undefined): WatchdogMemory {
   return { ...before, isArmed: false };
 }
