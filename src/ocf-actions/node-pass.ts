@@ -260,9 +260,8 @@ function isUsableCandidate(
 }
 
 /**
- * Whether Pacemaker may try the master role on this node, which is not the master. It may not while ganeti-ha
- * only observes. A node that cannot write its files is only the last resort, because a start that fails there
- * costs minutes.
+ * Whether Pacemaker may try the master role on this node, which is not the master. Observe mode forbids that.
+ * A node that cannot write its files is only the last resort, because a start that fails there costs minutes.
  * Scenario: `a-sick-candidate-leaves-the-role-of-a-dead-master-to-another`.
  */
 async function mayTakeRole({ env, me, ssconf }: NodePass, cluster?: ClusterSnapshot): Promise<boolean> {

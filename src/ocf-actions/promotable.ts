@@ -128,7 +128,7 @@ async function undrainOrWarn(context: ActionContext, timeoutMs: number): Promise
 const UNDRAIN_TIMEOUT_MS = 2_000;
 
 /**
- * Takes the master role like the start of `ganeti-master`. Then undrains the queue that a switchover drained.
+ * Takes the master role like the start of `ganeti-master`, then undrains the queue that a switchover drained.
  */
 export async function promote(context: ActionContext): Promise<ActionResult> {
   const { env } = context;

@@ -81,8 +81,8 @@ function isOnlyPacemakerAsking({ node, state }: HoldFacts): boolean {
 
 /**
  * Whether the node has been missing since the cluster started, or since quorum came back. Pacemaker stops
- * ganeti-node without quorum, and starts nothing before the fencing. So no clock is needed, and a node that
- * dies in a cluster that has just become whole does not wait.
+ * ganeti-node without quorum, and starts nothing before the fencing. The rule therefore needs no clock, and a
+ * node that dies in a cluster that has just become whole does not wait.
  */
 export function isMissingSinceRestart(
   node: string,

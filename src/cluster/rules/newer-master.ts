@@ -7,8 +7,8 @@ import { type Configurations, checkPeerAgreement } from './votes.ts';
  * Examines whether another node has replaced `master`. `peers` is undefined if the candidates were not asked.
  *
  * A candidate that only names itself may be in the middle of a failover, and instances that move now would
- * not be where its configuration has them. So any claim counts, except in the pass over the nodes, which must
- * still be able to stop such a candidate.
+ * not be where its configuration has them. Any claim therefore counts, except in the pass over the nodes,
+ * which must still be able to stop such a candidate.
  */
 export function examineMaster(
   master: string,

@@ -70,14 +70,14 @@ export function returnWaitMs(tags: readonly string[]): number {
 /** The longest wait for migrations in a shutdown. systemd allows 30 min (`JobTimeoutSec`, reboot.target). */
 const MAX_MIGRATION_SECONDS = 1_500;
 
-/** How long a node that goes down waits for its instances to migrate. Undefined if they stay on it. */
+/** How long a node that goes down waits for its instances to migrate, or undefined if they stay on it. */
 export function shutdownMigrationMs(tags: readonly string[]): number | undefined {
   if (readSetting(tags, 'nodes.on-shutdown') !== 'migrate') return undefined;
   return 1000 * Math.min(MAX_MIGRATION_SECONDS, readSetting(tags, 'nodes.shutdown-timeout'));
 }
 
 /**
- * How long a node that was shut down may stay silent before it is fenced. Undefined if it is never fenced.
+ * How long a node that was shut down may stay silent before it is fenced, or undefined if it is never fenced.
  */
 export function shutdownFencingMs(tags: readonly string[]): number | undefined {
   if (readSetting(tags, 'nodes.on-shutdown') !== 'failover') return undefined;

@@ -48,7 +48,7 @@ export interface RivalConfiguration {
   readonly role: RoleAnswer;
 }
 
-/** The master that noded on `node` names. Undefined if it did not answer, or rejected our certificate. */
+/** The master that noded on `node` names, or undefined if it did not answer, or rejected our certificate. */
 export function masterByNoded({ noded }: Pick<Peers, 'noded'>, node: string): string | undefined {
   const answer = noded.get(node);
   return answer?.kind === 'names' ? answer.master : undefined;

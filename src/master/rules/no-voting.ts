@@ -121,8 +121,8 @@ function refuse(text: string, remedy?: Remedy): Extract<NoVoting, { kind: 'refus
  * Returns those of `nodes` that would vote for a new master.
  *
  * Ganeti sends no updates to offline nodes, and a node with a full or read-only /var/lib cannot store them.
- * Such nodes still name an earlier master, and an old master names itself. So they count in the total, but
- * not as votes for `me`.
+ * Such nodes still name an earlier master, and an old master names itself. They therefore count in the total,
+ * but not as votes for `me`.
  * Scenario: `the-successor-of-a-master-with-a-read-only-disk-dies`.
  */
 export function filterVoters(

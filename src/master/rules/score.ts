@@ -6,9 +6,9 @@ export interface Candidacy {
   readonly isCandidate: boolean;
   /** Whether ssconf still names this node as master, so that no other node has taken the role since. */
   readonly wasMaster: boolean;
-  /** Configuration serial of this node. Undefined if it is unknown. */
+  /** Configuration serial of this node, or undefined if it is unknown. */
   readonly mySerial: number | undefined;
-  /** Highest serial of the other candidates. Undefined if none of them answered. */
+  /** Highest serial of the other candidates, or undefined if none of them answered. */
   readonly newestOther: number | undefined;
   /** Whether noded works on this node and its disks are writable. Ganeti's failover needs both. */
   readonly isHealthy: boolean;
@@ -28,7 +28,7 @@ const UNKNOWN_SERIAL_SCORE = 1;
 const PREVIOUS_MASTER_BONUS = 10;
 
 /**
- * Returns the promotion score of this node. Undefined means no score: Pacemaker then does not promote it. A
+ * Returns the promotion score of this node, or undefined if Pacemaker must not promote it. A
  * node with an older configuration or an unknown serial gets a small score, as a last resort. Its promote
  * still fails as long as a newer configuration can be reached.
  */

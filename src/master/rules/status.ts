@@ -47,8 +47,8 @@ export function askAllNodes({ me, ssconf }: Self): Missing {
 
 /**
  * Whether a later master has marked this node offline. Ganeti's vote then proves nothing, because nodes that
- * were down with this one still vote for it. False where Pacemaker runs the role: the other master may have
- * appointed itself.
+ * were down with this one still vote for it. The result is false where Pacemaker runs the role, because the
+ * other master may have appointed itself.
  * Scenario: `an-old-master-that-boots-with-its-voter-starts-nothing`.
  * Scenario: `two-candidates-that-boot-together-do-not-take-the-role-back`.
  */
