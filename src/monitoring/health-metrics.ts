@@ -1,4 +1,4 @@
-// The health of the cluster and its last failure as metrics. They count, and decide nothing.
+// The metrics about the health of the cluster, its instances and its last failure.
 
 import { HEALTH_STATES } from '../health/rules/health.ts';
 import { isAtRisk } from '../health/rules/instances.ts';
@@ -7,6 +7,7 @@ import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import { type Problem, remedyOf } from '../problems/problem.ts';
 import { is, REASONS } from '../problems/reasons.ts';
 import { formatRemedy } from '../problems/remedy.ts';
+import type { FailureRecord } from '../report/records.ts';
 import { findKind, makeReport } from '../report/rules/report.ts';
 import {
   countBy,
@@ -18,34 +19,63 @@ import {
   UNPROTECTED_REASONS,
 } from './metric.ts';
 
-/** Each name is one more time series in Prometheus. */
+/** The most problems or instances that are named in labels, since each name adds a time series to Prometheus. */
 const MAX_NAMED = 200;
 
 /**
- * Prometheus refuses all metrics if one series appears twice, so equal problems are joined. It uses the label `instance`
- * for the host that it asks, so a Ganeti instance has the label `name`. Like the page, the labels quote nobody.
+ * Returns a sample for each problem, with labels that are safe to show without a login. A Ganeti instance has
+ * the label `name`, because Prometheus uses `instance` for the host that it scrapes.
  */
 function listProblems({ health }: ShownCluster): readonly Sample[] {
   const problems = listShownProblems(health);
   const hasPlannedWork = problems.some(is('planned'));
-  const samples = problems.map((full, index) => {
+
+  // Equal problems become one sample, because Prometheus rejects all metrics if a series appears twice.
+  const samples = new Map<string, Sample>();
+  for (const [index, full] of problems.entries()) {
     const problem: Problem = index < MAX_NAMED ? full : { code: full.code, text: '' };
     const { code, node = '', instances = [] } = problem;
     const { title: reason, severity } = REASONS[code];
     const name = instances.length === 1 ? instances.join() : '';
     const planned = String(hasPlannedWork && is('planned', 'follows-plan')(problem));
     const remedy = formatRemedy(remedyOf({ ...problem, remedy: findPublicRemedy(problem) }));
+
     const labels = { code, severity, planned, node, name, reason, remedy };
-    return [JSON.stringify(labels), { labels, value: 1 }] as const;
-  });
-  return [...new Map(samples).values()];
+    samples.set(JSON.stringify(labels), { labels, value: 1 });
+  }
+
+  return [...samples.values()];
 }
 
-/** A rehearsal is no failure, and must not hide the failure before it. */
-function listLastFailure({ failures }: ShownCluster) {
-  return failures.filter(({ nodes }) => findKind(nodes) !== 'rehearsal').slice(-1);
+/** Returns the last real failure, which a later rehearsal must not hide. */
+function findLastFailure({ failures }: ShownCluster): FailureRecord | undefined {
+  return failures.findLast(({ nodes }) => findKind(nodes) !== 'rehearsal');
 }
 
+function sampleFailureTime(view: ShownCluster): readonly Sample[] {
+  const failure = findLastFailure(view);
+  if (failure === undefined) return [];
+
+  const value = makeReport(failure, undefined).atMs / 1_000;
+  const byNode = Map.groupBy(failure.nodes, ({ node }) => node);
+
+  return [...byNode].map(([node, failed]) => ({ labels: { node, kind: findKind(failed) }, value }));
+}
+
+function sampleRecoveryDuration(view: ShownCluster): readonly Sample[] {
+  const failure = findLastFailure(view);
+  if (failure === undefined) return [];
+
+  const { isOver, steps, instances } = makeReport(failure, undefined);
+  if (!isOver || instances === null) return [];
+
+  const durations = [...steps, ...instances].map(({ seconds }) => seconds);
+  if (!durations.every((seconds) => seconds !== null)) return [];
+
+  return toSamples(Math.max(0, ...durations));
+}
+
+/** The metrics about the overall health and the problems, which every node can report. */
 export const HEALTH_METRICS: readonly Metric[] = [
   {
     name: 'ganeti_ha_health',
@@ -62,7 +92,7 @@ export const HEALTH_METRICS: readonly Metric[] = [
   },
 ];
 
-/** Only the master knows them. */
+/** The metrics about the instances and the last failure, which only the master can report. */
 export const INSTANCE_METRICS: readonly Metric[] = [
   {
     name: 'ganeti_ha_down_instances',
@@ -96,22 +126,11 @@ export const INSTANCE_METRICS: readonly Metric[] = [
     name: 'ganeti_ha_last_failure_timestamp_seconds',
     help: 'When the last failure began, in seconds since 1970, for each of its nodes. The kind is failure, or fencing if no failure was observed first. A rehearsal does not count.',
     labels: ['node', 'kind'],
-    samples: (view) =>
-      listLastFailure(view).flatMap((failure) => {
-        const value = makeReport(failure, undefined).atMs / 1_000;
-        const byNode = Map.groupBy(failure.nodes, ({ node }) => node);
-        return [...byNode].map(([node, failed]) => ({ labels: { node, kind: findKind(failed) }, value }));
-      }),
+    samples: sampleFailureTime,
   },
   {
     name: 'ganeti_ha_last_recovery_seconds',
     help: 'Time from the last failure until all affected instances ran again. Missing if one did not restart.',
-    samples: (view) =>
-      listLastFailure(view).flatMap((failure) => {
-        const { isOver, steps, instances } = makeReport(failure, undefined);
-        const seconds = [...steps, ...(instances ?? [])].map((part) => part.seconds ?? Number.NaN);
-        const value = Math.max(0, ...seconds);
-        return isOver && instances !== null && !Number.isNaN(value) ? [{ value }] : [];
-      }),
+    samples: sampleRecoveryDuration,
   },
 ];

@@ -1,15 +1,15 @@
-// Makes HTML from texts that nobody may trust.
+// Builds HTML from untrusted text.
 
 import type { Health } from '../health/rules/health.ts';
 import { escapeXml } from '../ocf/metadata.ts';
 import { describeRemedyStep, type Remedy } from '../problems/remedy.ts';
 
-/** HTML that needs no more escaping. Only `html` makes it from texts. */
+/** HTML that is already escaped. Always create it from text with the `html` template tag. */
 export interface Html {
   readonly html: string;
 }
 
-/** Joins HTML and escapes all texts in it. Names, tags and reasons come from other users, so none is trusted. */
+/** A template tag that escapes all interpolated text and omits `false`. Names, tags and reasons are untrusted. */
 export function html(
   literals: TemplateStringsArray,
   ...parts: readonly (string | number | false | Html | readonly Html[])[]
@@ -19,6 +19,7 @@ export function html(
     if (typeof part !== 'object') return escapeXml(String(part));
     return 'html' in part ? part.html : part.map((piece) => piece.html).join('');
   });
+
   return { html: String.raw({ raw: literals }, ...escaped) };
 }
 
@@ -32,19 +33,22 @@ export function remedyHtml(remedy: Remedy): Html {
   return html`${steps}`;
 }
 
-/** Colours: the severities, `busy` for work in progress, and `idle` for what needs no attention. */
+/** The colour of an element: a health state, `busy` for work in progress, or `idle` if nothing is to be done. */
 export type Tone = Health | 'busy' | 'idle';
 
+/** Renders a small coloured label, which by default shows the name of its tone. */
 export function badge(tone: Tone, text: string = tone.toUpperCase()): Html {
   return html`<strong class="${tone}">${text}</strong>`;
 }
 
+/** A function that removes the cluster's domain from the host names in a text. */
 export type Shorten = (text: string) => string;
 
-/** Returns a function that leaves out the domain of the cluster. It is the same for most nodes and instances. */
+/** Returns a function that removes the cluster's domain, which most nodes and instances share, from a text. */
 export function shortenNames(cluster: string): Shorten {
   const domain = cluster.includes('.') ? cluster.slice(cluster.indexOf('.')) : undefined;
   const shorten = (name: string): string =>
     domain && name.endsWith(domain) ? name.slice(0, -domain.length) : name;
+
   return (text) => text.replaceAll(/[\w-]+(?:\.[\w-]+)+/g, shorten);
 }

@@ -13,11 +13,11 @@ import { explanationPage } from './page-why.ts';
 /** The protocol versions below `/`, as in ganeti-maintd(8). */
 const VERSIONS = [1];
 
-/** Everything that an answer may show. */
+/** The data from which the daemon answers an HTTP request. */
 export interface HttpView extends MaintdView {
-  /** Only for `/metrics` and `/ui`. */
+  /** The status of the cluster, which is observed only for `/metrics` and `/ui`. */
   readonly seen?: ShownCluster | undefined;
-  /** The administrator allows everybody to read the reports of diagnose scripts. */
+  /** Whether the administrator allows everybody to read the reports of diagnose scripts. */
   readonly showsReports?: boolean;
 }
 
@@ -29,9 +29,10 @@ const NOT_SEEN: HttpAnswer = {
   body: 'The cluster cannot be observed. Run on the master: gnt-ha status\n',
 };
 
-/** Returns the answer for a path. It has no login, so it shows no text of a script or of a person. */
+/** Returns the response for a path. There is no login, so by default no text from a script or a user is shown. */
 export function answerRequest(path: Exclude<HttpPath, '/why'>, view: HttpView, nowMs: number): HttpAnswer {
   const { seen } = view;
+
   switch (path) {
     case '/':
       return jsonAnswer(VERSIONS);
@@ -52,15 +53,16 @@ export function answerRequest(path: Exclude<HttpPath, '/why'>, view: HttpView, n
   }
 }
 
-/** The answer for `/why`. It does not depend on the cluster, so the caller can keep it. */
+/** Returns the response for `/why`, which does not depend on the cluster and can be cached. */
 export function answerWhy(files: Env['files']): HttpAnswer {
   return { status: 200, type: HTML, body: explanationPage(files) };
 }
 
-/** The keys of ganeti-maintd(8), `node-name` and `action`. */
+/** Returns an incident with the keys that ganeti-maintd(8) defines, plus `node-name` and `action`. */
 function toIncidentJson(incident: Incident, view: HttpView): unknown {
   const { uuid, node, nodeUuid, original, action, status, jobs, tag } = incident;
   const shown = view.showsReports === true ? original : original && { status: original.status };
+
   return {
     uuid,
     node: nodeUuid ?? null,

@@ -1,4 +1,4 @@
-// What a metric is, and what its tables share.
+// The type of a Prometheus metric, and the helpers that the tables of metrics share.
 
 import type { ClusterStatus } from '../health/observe.ts';
 import { ALL_RISKS } from '../health/rules/instances.ts';
@@ -7,35 +7,35 @@ import { is } from '../problems/reasons.ts';
 import type { Remedy } from '../problems/remedy.ts';
 import type { FailureRecord } from '../report/records.ts';
 
-/** One number of a metric. All numbers also get the label `cluster`. */
+/** One value of a metric. The label `cluster` is added to every sample on output. */
 export interface Sample {
   readonly labels?: Readonly<Record<string, string>>;
   readonly value: number;
 }
 
-/** What the metrics and the page show. */
+/** The status of the cluster and its recorded failures, as the metrics and the status page show them. */
 export interface ShownCluster extends ClusterStatus {
-  /** The newest last. */
+  /** The recorded failures, oldest first. */
   readonly failures: readonly FailureRecord[];
 }
 
-/** All metrics are gauges. */
+/** The definition of a Prometheus gauge. */
 export interface Metric {
   readonly name: string;
-  /** One sentence, without backslashes and line breaks: it is not escaped. */
+  /** The description of the metric. It is not escaped, so it must contain no backslash or line break. */
   readonly help: string;
-  /** In addition to `cluster`. */
+  /** The names of the metric's labels, other than `cluster`. */
   readonly labels?: readonly string[];
-  /** Returns nothing if the numbers are not known. Zero would look healthy. */
+  /** Returns the current values, or none if they are unknown, because zero would look healthy. */
   samples(view: ShownCluster): readonly Sample[];
 }
 
-/** Nothing for an unknown number. */
+/** Returns one sample with the value, or no sample if the value is unknown. */
 export function toSamples(value: number | boolean | null | undefined): readonly Sample[] {
   return value === null || value === undefined ? [] : [{ value: Number(value) }];
 }
 
-/** One sample for each value of the label, with the number of items that have it. Nothing for an unknown list. */
+/** Returns a sample for each value of a label, which counts the items with that value. Unknown items give none. */
 export function countBy<T>(
   items: readonly T[] | null | undefined,
   label: string,
@@ -43,11 +43,12 @@ export function countBy<T>(
   toValue: (item: T) => string,
 ): readonly Sample[] {
   if (!items) return [];
+
   const groups = Map.groupBy(items, toValue);
   return values.map((value) => ({ labels: { [label]: value }, value: groups.get(value)?.length ?? 0 }));
 }
 
-/** Nothing shows that such an instance would restart by itself after a failure of its node, and nobody has accepted that. */
+/** The protections that count as unprotected: no automatic restart is assured, and nobody has accepted that. */
 export const UNPROTECTED_REASONS: readonly string[] = [
   ...Object.keys(ALL_RISKS),
   'after-recover',
@@ -55,9 +56,10 @@ export const UNPROTECTED_REASONS: readonly string[] = [
 ];
 
 /**
- * Returns the problem's own remedy if it may be shown without a login. That of an instance has only names and commands,
- * and must not give way to the general one: where the data is on a dead node, a retry could erase it.
+ * Returns the problem's own remedy if it may be shown without a login. The remedy for an instance contains only
+ * names and commands. It must not be replaced by the default, whose retry could erase data on a dead node.
  */
 export function findPublicRemedy({ code, remedy, isPublic, instances }: Problem): Remedy | undefined {
-  return isPublic || (instances !== undefined && !is('harmless')({ code })) ? remedy : undefined;
+  const isAboutRepair = instances !== undefined && !is('harmless')({ code });
+  return isPublic || isAboutRepair ? remedy : undefined;
 }

@@ -9,9 +9,9 @@ import { findMode, MODE_TEXTS } from '../permissions/rules/observe-only.ts';
 import { activePauses, type Pause } from '../permissions/rules/overrides.ts';
 import { INCIDENT_STATUSES } from '../state/incident-tags.ts';
 import { HEALTH_METRICS, INSTANCE_METRICS } from './health-metrics.ts';
-import { countBy, type Metric, type ShownCluster, toSamples } from './metric.ts';
+import { countBy, type Metric, type Sample, type ShownCluster, toSamples } from './metric.ts';
 
-function pacemakerState({ snapshot }: ClusterStatus): ClusterState | undefined {
+function findPacemakerState({ snapshot }: ClusterStatus): ClusterState | undefined {
   const { answer } = snapshot.cluster;
   return answer.kind === 'ok' ? answer.state : undefined;
 }
@@ -25,7 +25,7 @@ const NODE_METRICS: readonly Metric[] = [
   {
     name: 'ganeti_ha_quorum',
     help: '1 if Pacemaker has quorum on this node, otherwise 0.',
-    samples: (view) => toSamples(pacemakerState(view)?.quorum),
+    samples: (view) => toSamples(findPacemakerState(view)?.quorum),
   },
   {
     name: 'ganeti_ha_tolerable_failures',
@@ -35,7 +35,7 @@ const NODE_METRICS: readonly Metric[] = [
   {
     name: 'ganeti_ha_maintenance_mode',
     help: '1 if the cluster is in Pacemaker maintenance mode, otherwise 0.',
-    samples: (view) => toSamples(pacemakerState(view)?.maintenanceMode),
+    samples: (view) => toSamples(findPacemakerState(view)?.maintenanceMode),
   },
   {
     name: 'ganeti_ha_successors',
@@ -51,23 +51,20 @@ const NODE_METRICS: readonly Metric[] = [
   {
     name: 'ganeti_ha_pauses',
     help: 'Number of active pauses.',
-    samples: (view) => toSamples(pausesOf(view)?.length),
+    samples: (view) => toSamples(listActivePauses(view)?.length),
   },
   {
     name: 'ganeti_ha_pause_end_timestamp_seconds',
     help: 'When each active pause ends, in seconds since 1970. Missing for a pause without an end.',
     labels: ['pause'],
-    samples: (view) =>
-      (pausesOf(view) ?? []).flatMap(({ id, untilMs }) =>
-        untilMs === undefined ? [] : [{ labels: { pause: id }, value: untilMs / 1_000 }],
-      ),
+    samples: samplePauseEnds,
   },
   {
     name: 'ganeti_ha_node_state',
     help: 'Always 1: the state of each node: member, left, fenced, lost or unknown.',
     labels: ['node', 'state'],
     samples: (view) =>
-      pacemakerState(view) === undefined
+      findPacemakerState(view) === undefined
         ? []
         : view.plan.states.map(({ node, state }) => ({ labels: { node, state }, value: 1 })),
   },
@@ -166,27 +163,43 @@ const REPAIR_METRICS: readonly Metric[] = [
   },
 ];
 
-/** All metrics, for the output and for the documentation. `knownBy`: every node, the master, or only its daemon. */
+/** All metrics, for the output and the manual. `knownBy` says who reports each: any node, the master or its daemon. */
 export const METRICS = Object.entries({
   node: [...HEALTH_METRICS, ...NODE_METRICS],
   master: [...INSTANCE_METRICS, ...MASTER_METRICS],
   daemon: REPAIR_METRICS,
 }).flatMap(([knownBy, metrics]) => metrics.map((metric) => ({ ...metric, knownBy })));
 
-/** Undefined if the pauses cannot be read. */
-function pausesOf({ snapshot: { overrides, nowMs } }: ClusterStatus): readonly Pause[] | undefined {
+/** Returns the active pauses, or undefined if they cannot be read. */
+function listActivePauses({ snapshot }: ClusterStatus): readonly Pause[] | undefined {
+  const { overrides, nowMs } = snapshot;
   return overrides.kind === 'known' ? activePauses(overrides.pauses, nowMs) : undefined;
 }
 
-/** Formats all known metrics in Prometheus' text format 0.0.4. Metrics without facts are left out. */
+function samplePauseEnds(status: ClusterStatus): readonly Sample[] {
+  const samples: Sample[] = [];
+
+  for (const { id, untilMs } of listActivePauses(status) ?? []) {
+    if (untilMs !== undefined) samples.push({ labels: { pause: id }, value: untilMs / 1_000 });
+  }
+
+  return samples;
+}
+
+/** Formats the metrics in Prometheus' text format 0.0.4. A metric whose value is unknown is left out. */
 export function metricsText(view: ShownCluster): string {
-  return METRICS.map(({ name, help, knownBy, samples }) => {
-    if (knownBy === 'master' && !view.snapshot.onMaster) return '';
-    const lines = samples(view).map(
-      ({ labels, value }) => `${name}{${formatLabels({ cluster: view.cluster, ...labels })}} ${value}\n`,
-    );
-    return lines.length === 0 ? '' : `# HELP ${name} ${help}\n# TYPE ${name} gauge\n${lines.join('')}`;
-  }).join('');
+  const available = METRICS.filter(({ knownBy }) => knownBy !== 'master' || view.snapshot.onMaster);
+  return available.map((metric) => formatMetric(metric, view)).join('');
+}
+
+function formatMetric({ name, help, samples }: Metric, view: ShownCluster): string {
+  const lines = samples(view).map((sample) => {
+    const labels = formatLabels({ cluster: view.cluster, ...sample.labels });
+    return `${name}{${labels}} ${sample.value}\n`;
+  });
+  if (lines.length === 0) return '';
+
+  return `# HELP ${name} ${help}\n# TYPE ${name} gauge\n${lines.join('')}`;
 }
 
 function formatLabels(labels: Readonly<Record<string, string>>): string {

@@ -6,34 +6,39 @@ import { describeFailure, describeReportStep, makeReport, type Report } from '..
 import { type Html, html, type Shorten, type Tone } from './html.ts';
 import type { ShownCluster } from './metric.ts';
 
-/** A bar whose `seconds` is null has no end. */
+/** One bar of a timeline. If `seconds` is null, the bar has not ended and reaches the right edge. */
 interface Bar extends InstanceRow {
   readonly tone: Tone;
 }
 
-/** `gnt-ha report` has the older ones. */
+/** The number of earlier failures on the page. `gnt-ha report` also shows older ones. */
 const MAX_EARLIER = 10;
 
+/** Renders the timeline of the last failure, followed by the earlier failures in collapsed form. */
 export function failureSection({ failures, health }: ShownCluster, shorten: Shorten, nowMs: number): Html {
   const last = failures.at(-1);
   if (last === undefined) {
     return html`<section><h2>Failures</h2><small>No failure is recorded.</small></section>`;
   }
+
   const report = makeReport(last, health);
   // The present state of an instance says nothing about an earlier failure.
   const earlier = failures.slice(-1 - MAX_EARLIER, -1).map((failure) => makeReport(failure, undefined));
+
   const outline = (shown: Report): Html => html`${shorten(describeFailure(shown))}. <b>${shown.result}</b>`;
   const fold = (shown: Report): Html =>
-    html`<details id="failure-${shown.atMs}"><summary>${outline(shown)}</summary>${timeline(shown, shorten, false)}</details>`;
+    html`<details id="failure-${shown.atMs}"><summary>${outline(shown)}</summary>${renderTimeline(shown, shorten, false)}</details>`;
+  const earlierSection = html`<section id="earlier"><h2>Earlier failures</h2>${earlier.toReversed().map(fold)}</section>`;
+
   return html`<section id="failure">
 <h2>Last ${report.kind} <small>${formatAge(nowMs - report.atMs)} ago</small></h2>
 <p>${outline(report)}</p>
-${timeline(report, shorten, true)}
+${renderTimeline(report, shorten, true)}
 </section>
-${earlier.length > 0 && html`<section id="earlier"><h2>Earlier failures</h2>${earlier.toReversed().map(fold)}</section>`}`;
+${earlier.length > 0 && earlierSection}`;
 }
 
-function timeline(report: Report, shorten: Shorten, isLast: boolean): Html {
+function renderTimeline(report: Report, shorten: Shorten, isLast: boolean): Html {
   const steps = report.steps.map(
     (step): Bar => ({
       ...step,
@@ -41,21 +46,33 @@ function timeline(report: Report, shorten: Shorten, isLast: boolean): Html {
       tone: step.step === 'died' ? 'critical' : 'busy',
     }),
   );
+
   const waiting = report.isOver ? 'critical' : 'warning';
   const toBar = (row: InstanceRow): Bar => ({ ...row, tone: row.seconds === null ? waiting : 'ok' });
   const instances = (report.instances ?? []).map((instance) => toBar(toRow([instance])));
   const groups = listInstanceRows(report.instances ?? []).map(toBar);
+
+  // The axis extends a fifth beyond the start of an unfinished bar, so that the bar is visible.
   const ends = [...steps, ...instances].map(({ seconds, sinceSeconds }) => seconds ?? 1.2 * sinceSeconds);
   const total = Math.max(1, ...ends);
-  const draw = (bars: readonly Bar[]): Html =>
-    html`<ol class="timeline">${bars.map((bar) => barHtml({ ...bar, text: shorten(bar.text) }, total))}</ol>`;
-  return html`${report.notes.map((note) => html`<p><small>${shorten(note)}</small></p>`)}
+  const draw = (bars: readonly Bar[]): Html => {
+    const items = bars.map((bar) => renderBar({ ...bar, text: shorten(bar.text) }, total));
+    return html`<ol class="timeline">${items}</ol>`;
+  };
+
+  const notes = report.notes.map((note) => html`<p><small>${shorten(note)}</small></p>`);
+  const hasDetails = isLast && groups.length < instances.length;
+  const summary = html`<summary>Each of the ${instances.length} instances</summary>`;
+
+  return html`${notes}
 ${draw([...steps, ...groups])}
-${isLast && groups.length < instances.length && html`<details id="each-instance"><summary>Each of the ${instances.length} instances</summary>${draw(instances)}</details>`}`;
+${hasDetails && html`<details id="each-instance">${summary}${draw(instances)}</details>`}`;
 }
 
-function barHtml({ text, tone, sinceSeconds, seconds }: Bar, total: number): Html {
+function renderBar({ text, tone, sinceSeconds, seconds }: Bar, total: number): Html {
   const toPercent = (part: number): string => ((100 * part) / total).toFixed(1);
   const place = `left:${toPercent(sinceSeconds)}%;width:${toPercent((seconds ?? total) - sinceSeconds)}%`;
-  return html`<li class="${tone}"><span>${text}</span> <time>${seconds === null ? '-' : `${seconds.toFixed(1)} s`}</time> <div><i style="${place}"></i></div></li>`;
+  const time = seconds === null ? '-' : `${seconds.toFixed(1)} s`;
+
+  return html`<li class="${tone}"><span>${text}</span> <time>${time}</time> <div><i style="${place}"></i></div></li>`;
 }

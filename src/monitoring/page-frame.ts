@@ -1,4 +1,4 @@
-// What is around the content of the page: its policy, its style sheet, and the script that refreshes and filters it.
+// The frame of every page: its security policy, its style sheet, and the script that refreshes and filters it.
 
 import { createHash } from 'node:crypto';
 import { type Html, html } from './html.ts';
@@ -6,8 +6,8 @@ import { type Html, html } from './html.ts';
 const REFRESH_SECONDS = 5;
 
 /**
- * A browser that reloads the page gives up when the master dies, which is when the page is needed. This goes on asking,
- * and says meanwhile how old the page is.
+ * The script that refreshes and filters the page. A plain reload would end in a browser error when the master
+ * dies, just when the page is needed. The script keeps polling, and meanwhile shows the age of the page.
  */
 const SCRIPT: Html = {
   html: `
@@ -59,7 +59,10 @@ if (filter) {
 
 const SCRIPT_HASH = createHash('sha256').update(SCRIPT.html).digest('base64');
 
-/** The policy forbids each other script and all external content, in case something is not escaped after all. */
+/**
+ * Wraps a body in a complete HTML document. Its Content-Security-Policy forbids all other scripts and all
+ * external content, as a second defence in case some text is not escaped.
+ */
 export function wholePage(title: string, navigation: Html, body: Html | readonly Html[]): string {
   const page = html`<!doctype html>
 <html lang="en">
@@ -84,10 +87,11 @@ ${body}
 </body>
 </html>
 `;
+
   return page.html;
 }
 
-/** All colours of texts have a contrast of 7:1 or more to the background of a card. */
+/** The style sheet. Every text colour has a contrast of at least 7:1 against the background of a card. */
 const STYLE: Html = {
   html: `
 :root {

@@ -1,4 +1,5 @@
-// The nodes as cards, each with its instances. In a large cluster the cards that need a look come first, and what is well is folded.
+// Renders each node as a card with its instances. In a large cluster, the cards with problems come first, and
+// healthy instances are collapsed.
 
 import { type InstanceHealth, isAtRisk } from '../health/rules/instances.ts';
 import { describeProtection, sortByUrgency, summarizeInstances } from '../health/texts.ts';
@@ -17,13 +18,13 @@ const STATE_TONES: Readonly<Record<InstanceHealth['state'], Tone>> = {
   running: 'ok',
 };
 
-/** Up to this many cards keep their places, because a reader sees all of them at once. */
+/** The number of cards up to which they are sorted only by name, because a reader sees all of them at once. */
 const MAX_FIXED_CARDS = 4;
 
-/** How many instances a card shows without a click. In a larger cluster it shows only those that are not well. */
+/** The most instances that a card shows expanded, and the cluster size above which it expands only unhealthy ones. */
 const MAX_OPEN = { card: 8, cluster: 60 } as const;
 
-/** The head of the page has the reason, and says once how many are not checked yet. */
+/** Returns a short form of an instance's protection. The top of the page has the reasons and the unchecked count. */
 function outlineProtection({ protection }: InstanceHealth): string {
   if (isAtRisk(protection)) return 'not protected';
   return protection === 'not-checked' ? '' : describeProtection(protection);
@@ -33,57 +34,91 @@ interface Card {
   readonly node: string;
   readonly label: string;
   readonly tone: Tone;
-  /** Null if they are not known. */
+  /** The instances of the node, most urgent first, or null if they are unknown. */
   readonly instances: readonly InstanceHealth[] | null;
 }
 
 function listCards({ plan, snapshot, health }: ShownCluster): readonly Card[] {
   const byNode = Map.groupBy(sortByUrgency(health.instances ?? []), ({ node }) => node);
   const roles = new Map(snapshot.ganeti?.nodes.map(({ name, role }) => [name, role]));
+
   const cards = plan.states.map(({ node, state }): Card => {
     const role = plan.input.offlineInGaneti.includes(node) ? 'offline' : roles.get(node);
     const isInService = role !== 'offline' && role !== 'drained';
-    const flags = [node === snapshot.ssconf.masterNode && 'master', state !== 'member' && state];
-    const words = [...flags, !isInService && role].filter((word) => word !== false);
-    const tone = state === 'member' ? (isInService ? 'ok' : 'warning') : 'critical';
-    const instances = health.instances && (byNode.get(node) ?? []);
-    return { node, label: words.join(', ') || state, tone, instances };
+    const serviceTone = isInService ? 'ok' : 'warning';
+
+    const flags: string[] = [];
+    if (node === snapshot.ssconf.masterNode) flags.push('master');
+    if (state !== 'member') flags.push(state);
+    if (!isInService) flags.push(role);
+
+    return {
+      node,
+      label: flags.join(', ') || state,
+      tone: state === 'member' ? serviceTone : 'critical',
+      instances: health.instances && (byNode.get(node) ?? []),
+    };
   });
+
+  return sortCards(cards);
+}
+
+/** Sorts cards by name and, if there are many, first by the state of the node and of its worst instance. */
+function sortCards(cards: readonly Card[]): readonly Card[] {
   const rank = ({ tone, instances }: Card): number => {
-    const tones = [tone, ...(instances ?? []).slice(0, 1).map(({ state }) => STATE_TONES[state])];
+    const worst = instances?.[0];
+    const tones = [tone, worst && STATE_TONES[worst.state]];
     if (cards.length <= MAX_FIXED_CARDS || tones.includes('critical')) return 0;
+
     return tones.includes('warning') ? 1 : 2;
   };
-  return cards.sort(
+
+  return cards.toSorted(
     (left, right) => rank(left) - rank(right) || left.node.localeCompare(right.node, 'en', { numeric: true }),
   );
 }
 
+/** Renders the instance filter and a card for each node. */
 export function nodeSection(view: ShownCluster, shorten: Shorten): Html {
   const isLarge = (view.health.instances?.length ?? 0) > MAX_OPEN.cluster;
+  const cards = listCards(view).map((card) => renderCard(card, isLarge, shorten));
+
   return html`<div class="bar">
 <h2>Nodes</h2>
 <small id="count" data-live>Instances: ${summarizeInstances(view.health.instances)}</small>
 <input id="filter" type="search" aria-label="Filter instances" placeholder="Filter instances by name, node or state" hidden>
 </div>
 <p id="no-match" role="status" hidden>No instance matches the filter.</p>
-<div id="nodes" class="cards" data-live>${listCards(view).map((card) => cardHtml(card, isLarge, shorten))}</div>`;
+<div id="nodes" class="cards" data-live>${cards}</div>`;
 }
 
-function cardHtml({ node, label, tone, instances }: Card, isLarge: boolean, shorten: Shorten): Html {
-  const list = (lines: readonly InstanceHealth[]): Html =>
-    html`<ul>${lines.map(
-      (line) =>
-        html`<li class="${STATE_TONES[line.state]}"><b>${shorten(line.instance)}</b> <span>${line.state}</span> <small class="${isAtRisk(line.protection) && 'warning'}">${outlineProtection(line)}</small></li>`,
-    )}</ul>`;
+function renderCard({ node, label, tone, instances }: Card, isLarge: boolean, shorten: Shorten): Html {
   const all = instances ?? [];
-  const unwell = all.filter((line) => STATE_TONES[line.state] !== 'ok' && STATE_TONES[line.state] !== 'idle');
-  const count = Math.min(MAX_OPEN.card, isLarge ? unwell.length : all.length);
-  const folded = all.slice(count);
-  const rest = html`<details id="node-${node}"><summary>${summarizeInstances(folded)}</summary>${list(folded)}</details>`;
+  const unhealthy = all.filter(({ state }) => !['ok', 'idle'].includes(STATE_TONES[state]));
+  const openCount = Math.min(MAX_OPEN.card, isLarge ? unhealthy.length : all.length);
+
+  const body =
+    all.length === 0
+      ? html`<small>Instances: ${summarizeInstances(instances)}</small>`
+      : renderInstances(all.slice(0, openCount), shorten);
+
+  const collapsed = all.slice(openCount);
+  const summary = html`<summary>${summarizeInstances(collapsed)}</summary>`;
+  const details = html`<details id="node-${node}">${summary}${renderInstances(collapsed, shorten)}</details>`;
+
   return html`<article class="${tone}">
 <h3><b>${shorten(node)}</b> ${badge(tone, label)}</h3>
-${all.length === 0 ? html`<small>Instances: ${summarizeInstances(instances)}</small>` : list(all.slice(0, count))}
-${folded.length === 0 ? [] : rest}
+${body}
+${collapsed.length > 0 && details}
 </article>`;
+}
+
+function renderInstances(instances: readonly InstanceHealth[], shorten: Shorten): Html {
+  const items = instances.map((health) => {
+    const { instance, state, protection } = health;
+    const note = html`<small class="${isAtRisk(protection) && 'warning'}">${outlineProtection(health)}</small>`;
+    return html`<li class="${STATE_TONES[state]}"><b>${shorten(instance)}</b> <span>${state}</span> ${note}</li>`;
+  });
+
+  return html`<ul>${items}</ul>`;
 }

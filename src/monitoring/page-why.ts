@@ -1,4 +1,4 @@
-// The page `/why`: the texts of `gnt-ha why CODE`. With `#CODE`, the style sheet shows only that one.
+// The page `/why`, which has the texts of `gnt-ha why CODE`. At `/why#CODE`, the style sheet hides other codes.
 
 import { posix } from 'node:path';
 import type { Env } from '../env/env.ts';
@@ -12,41 +12,53 @@ export function explanationPage(files: Pick<Env['files'], 'read'>): string {
   const sections = Object.keys(REASONS).map((code) => {
     const file = files.read(`${REASONS_DIR}/${code}.md`);
     const text = file.text ?? `# ${code}\nIts text is missing. Install ganeti-ha again.`;
-    return html`<section class="why" id="${code}">${(text.match(BLOCK) ?? []).map(blockHtml)}</section>`;
+    const blocks = text.match(BLOCK) ?? [];
+
+    return html`<section class="why" id="${code}">${blocks.map(renderBlock)}</section>`;
   });
+
   return wholePage('Reason codes', html`<a href="ui">Back to the status</a>`, sections);
 }
 
-/** The Markdown that these files use: a heading, indented commands, a table, a list or a paragraph. */
+/** Matches one block of the Markdown in the reason pages: a heading, commands, a table, a list or a paragraph. */
 const BLOCK =
   /^#.*|(?:^ {4}.*\n?)+|(?:^\|.*\n?)+|(?:^- .*\n?(?:^ {2}\S.*\n?)*)+|(?:^(?!#| {4}|\||- ).+\n?)+/gm;
 
-function blockHtml(block: string): Html {
+function renderBlock(block: string): Html {
   if (block.startsWith('# ')) return html`<h1>${block.slice(2)}</h1>`;
-  if (block.startsWith('#')) return html`<h2>${inlineHtml(block.replace(/^#+ /, ''))}</h2>`;
+  if (block.startsWith('#')) return html`<h2>${renderInline(block.replace(/^#+ /, ''))}</h2>`;
   if (block.startsWith('    ')) return html`<pre>${block.replaceAll(/^ {4}/gm, '')}</pre>`;
+
   if (block.startsWith('|')) {
-    return html`<table>${block.trim().split('\n').toSpliced(1, 1).map(rowHtml)}</table>`;
+    // The second line of a table only underlines its header.
+    const rows = block.trim().split('\n').toSpliced(1, 1);
+    return html`<table>${rows.map(renderRow)}</table>`;
   }
-  if (!block.startsWith('- ')) return html`<p>${inlineHtml(block.trim())}</p>`;
-  const items = block.split(/^- /m).slice(1);
-  return html`<ul>${items.map((item) => html`<li>${inlineHtml(item)}</li>`)}</ul>`;
+
+  if (block.startsWith('- ')) {
+    const items = block.split(/^- /m).slice(1);
+    return html`<ul>${items.map((item) => html`<li>${renderInline(item)}</li>`)}</ul>`;
+  }
+
+  return html`<p>${renderInline(block.trim())}</p>`;
 }
 
-function rowHtml(row: string): Html {
+function renderRow(row: string): Html {
   const cells = row.split(/(?<!\\)\|/).slice(1, -1);
-  return html`<tr>${cells.map((cell) => html`<td>${inlineHtml(cell.replaceAll('\\|', '|'))}</td>`)}</tr>`;
+  return html`<tr>${cells.map((cell) => html`<td>${renderInline(cell.replaceAll('\\|', '|'))}</td>`)}</tr>`;
 }
 
-/** The daemon serves no other documentation, so only a link to a reason code stays a link. */
-function inlineHtml(text: string): readonly Html[] {
+/** Renders code spans, emphasis and links. Only links to reason codes stay links, as no other page is served. */
+function renderInline(text: string): readonly Html[] {
   const parts = text.matchAll(/`([^`]+)`|\*+([^*]+)\*+|\[([^\]]+)\]\(([^)#]*)[^)]*\)|.[^`*[]*/gs);
+
   return [...parts].map(([plain, command, stressed, label, file = '']) => {
     if (command !== undefined) return html`<code>${command}</code>`;
-    if (stressed !== undefined) return html`<b>${inlineHtml(stressed)}</b>`;
+    if (stressed !== undefined) return html`<b>${renderInline(stressed)}</b>`;
     if (label === undefined) return html`${plain}`;
+
     const code = file.replace('.md', '');
-    if (isReasonCode(code)) return html`<a href="#${code}">${inlineHtml(label)}</a>`;
-    return html`${inlineHtml(label)} <small>(${posix.join(REASONS_DIR, file)})</small>`;
+    if (isReasonCode(code)) return html`<a href="#${code}">${renderInline(label)}</a>`;
+    return html`${renderInline(label)} <small>(${posix.join(REASONS_DIR, file)})</small>`;
   });
 }

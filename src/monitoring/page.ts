@@ -22,13 +22,15 @@ import { wholePage } from './page-frame.ts';
 import { nodeSection } from './page-nodes.ts';
 
 /**
- * What an administrator needs to know at night, on a phone. It has no login. So it shows only names, states, codes and
- * numbers: the text of a problem may quote a script or a person. The script replaces the parts with `data-live`.
+ * Renders the status page, which is designed to be read on a phone. The page has no login, so it shows only
+ * names, states, codes and numbers, and no text that may quote a script or a user. Its script refreshes the
+ * elements that have the attribute `data-live`.
  */
 export function statusPage(view: ShownCluster, nowMs: number): string {
   const { cluster, health, snapshot, repairs } = view;
   const shorten = shortenNames(cluster);
   const master = shorten(snapshot.ssconf.masterNode);
+
   return wholePage(
     `${health.state.toUpperCase()}: ${cluster}`,
     html`<span>${cluster}</span> <small id="seen" data-live>Master ${master}, ${formatTime(snapshot.nowMs)}</small>`,
@@ -36,128 +38,182 @@ export function statusPage(view: ShownCluster, nowMs: number): string {
 ${warnOfOldPass(view, nowMs)}
 <header class="${health.state}">${badge(health.state)} <h1>${describeHealth(health)}</h1>
 ${health.isActing && badge('busy', 'ganeti-ha is working')}</header>
-${tileList(view)}
-${problemSection(listShownProblems(health), shorten)}
-${incidentSection(view)}
-${checkSection(view, shorten)}
+${renderTiles(view)}
+${renderProblemSection(listShownProblems(health), shorten)}
+${renderIncidentSection(view)}
+${renderCheckSection(view, shorten)}
 </div>
 ${nodeSection(view, shorten)}
 <div id="history" data-live>
 ${failureSection(view, shorten, nowMs)}
-${eventSection(view, shorten)}
+${renderEventSection(view, shorten)}
 ${repairs?.balancing !== undefined && html`<small>Balancing is ${repairs.balancing}</small>`}
 </div>
 <footer>This page is read-only. <a href="why">Reason codes</a> <a href="metrics">Metrics</a> <a href="1/status">Incidents (JSON)</a></footer>`,
   );
 }
 
-/** While instances are down, nothing else is the news. */
+/** Returns the headline of the page. Instances that are down take precedence over everything else. */
 function describeHealth({ state, problems, instances }: ClusterHealth): string {
   const absent = (instances ?? []).filter(({ isAbsent }) => isAbsent);
-  const word = absent.some((line) => line.state === 'unknown') ? 'not seen running' : 'down';
   if (absent.length > 0) {
-    return `${formatCount(absent.length, 'instance')} ${absent.length === 1 ? 'is' : 'are'} ${word}`;
+    const verb = absent.length === 1 ? 'is' : 'are';
+    const condition = absent.some((instance) => instance.state === 'unknown') ? 'not seen running' : 'down';
+    return `${formatCount(absent.length, 'instance')} ${verb} ${condition}`;
   }
+
   if (state === 'unknown') return 'The state of the cluster is not known';
-  if (problems.length > 0) return `The cluster has ${formatCount(toPublicLines(problems).length, 'problem')}`;
+  if (problems.length > 0)
+    return `The cluster has ${formatCount(toPublicProblems(problems).length, 'problem')}`;
   return state === 'ok' ? 'The cluster has no problems' : 'The state of a node is changing';
 }
 
-/** The same figures as in the first row of the Grafana dashboard. */
-function tileList({ snapshot, plan, health: { instances } }: ShownCluster): Html {
-  const tile = (title: string, tone: Tone, value: string | number, note: string): Html =>
-    html`<li class="${tone}"><small>${title}</small><b>${value}</b> <small>${note}</small></li>`;
-  const count = <T>(title: string, tone: Tone, all: readonly T[] | null, isCounted: (item: T) => boolean) => {
-    if (all === null) return tile(title, 'unknown', 'unknown', '');
-    const { length } = all.filter(isCounted);
-    return tile(title, length === 0 ? 'ok' : tone, length, `of ${all.length}`);
-  };
-  const [mode = '', meaning = ''] = MODE_TEXTS[findMode(snapshot)].split(': ');
+function renderTile(title: string, tone: Tone, value: string | number, note: string): Html {
+  return html`<li class="${tone}"><small>${title}</small><b>${value}</b> <small>${note}</small></li>`;
+}
+
+/** Renders a tile that counts some items of a list. The tile has the given tone unless the count is zero. */
+function renderCount<T>(
+  title: string,
+  tone: Tone,
+  items: readonly T[] | null,
+  isCounted: (item: T) => boolean,
+): Html {
+  if (items === null) return renderTile(title, 'unknown', 'unknown', '');
+
+  const count = items.filter(isCounted).length;
+  return renderTile(title, count === 0 ? 'ok' : tone, count, `of ${items.length}`);
+}
+
+/** Renders the key figures, which match the first row of the Grafana dashboard. */
+function renderTiles({ snapshot, plan, health }: ShownCluster): Html {
+  const { instances } = health;
   const nodes = snapshot.cluster.answer.kind === 'ok' ? plan.states : null;
+  const mode = findMode(snapshot);
+  const [title = '', meaning = ''] = MODE_TEXTS[mode].split(': ');
+
   return html`<ul class="tiles">
-${tile('Mode', findMode(snapshot) === 'armed' ? 'ok' : 'warning', mode, meaning)}
-${count('Instances down', 'critical', instances, ({ isAbsent }) => isAbsent)}
-${count('Not protected', 'warning', instances, ({ protection }) => UNPROTECTED_REASONS.includes(protection))}
-${count('Nodes down', 'warning', nodes, ({ state }) => state !== 'member')}
+${renderTile('Mode', mode === 'armed' ? 'ok' : 'warning', title, meaning)}
+${renderCount('Instances down', 'critical', instances, ({ isAbsent }) => isAbsent)}
+${renderCount('Not protected', 'warning', instances, ({ protection }) => UNPROTECTED_REASONS.includes(protection))}
+${renderCount('Nodes down', 'warning', nodes, ({ state }) => state !== 'member')}
 </ul>`;
 }
 
-/** How much later than planned a pass may end. A luxid that is busy makes it slow. */
+/** How late a pass may be before the page warns of old data. A busy luxid makes passes slow. */
 const MAX_DELAY_MS = 120_000;
 
 function warnOfOldPass({ repairs, snapshot }: ShownCluster, nowMs: number): Html | false {
-  const ageMs = nowMs - (repairs?.atMs ?? nowMs);
-  if (repairs === undefined || ageMs <= nextPassIn(repairs, undefined) + MAX_DELAY_MS) return false;
+  if (repairs === undefined) return false;
+
+  const ageMs = nowMs - repairs.atMs;
+  if (ageMs <= nextPassIn(repairs, undefined) + MAX_DELAY_MS) return false;
+
   return html`<p class="old">The instance states are ${formatAge(ageMs)} old. See on ${snapshot.ssconf.masterNode}: ${MAINTD_LOG}</p>`;
 }
 
-/** A text that is not public is replaced by the title of its code. Those with one code and remedy make one line. */
-function toPublicLines(problems: readonly Problem[]): readonly Problem[] {
-  const toKey = (problem: Problem) =>
-    problem.isPublic ? problem : problem.code + formatRemedy(findPublicRemedy(problem) ?? []);
-  const lines = [...Map.groupBy(problems, toKey).values()].flatMap(([first, ...same]) => {
-    if (first === undefined || first.isPublic) return first ?? [];
-    const subjects = [...new Set([first, ...same].flatMap(({ node, instances }) => instances ?? node ?? []))];
-    const text = `${listSome(subjects) || 'Cluster'}: ${REASONS[first.code].title}.`;
-    return { ...first, text, cause: undefined, remedy: findPublicRemedy(first) };
-  });
-  return mergeNodeProblems(lines);
+/**
+ * Returns the problems in a form that may be shown without a login. Those that are not public are merged by
+ * code and remedy, and get the title of the code as their text.
+ */
+function toPublicProblems(problems: readonly Problem[]): readonly Problem[] {
+  const groups = Map.groupBy(problems, (problem) =>
+    problem.isPublic ? problem : problem.code + formatRemedy(findPublicRemedy(problem) ?? []),
+  );
+
+  const shown: Problem[] = [];
+  for (const [first, ...others] of groups.values()) {
+    if (first !== undefined) shown.push(first.isPublic ? first : redactProblems(first, others));
+  }
+
+  return mergeNodeProblems(shown);
+}
+
+function redactProblems(first: Problem, others: readonly Problem[]): Problem {
+  const subjects = [first, ...others]
+    .flatMap(({ node, instances }) => instances ?? node)
+    .filter((name) => name !== undefined);
+  const names = listSome([...new Set(subjects)]) || 'Cluster';
+  const text = `${names}: ${REASONS[first.code].title}.`;
+
+  return { ...first, text, cause: undefined, remedy: findPublicRemedy(first) };
 }
 
 const MAX_PROBLEMS = 20;
 
-function problemSection(problems: readonly Problem[], shorten: Shorten): Html | false {
-  const groups = toPublicLines([...problems.filter(is('critical')), ...problems.filter(is('warning'))]);
+function renderProblemSection(problems: readonly Problem[], shorten: Shorten): Html | false {
+  const groups = toPublicProblems([...problems.filter(is('critical')), ...problems.filter(is('warning'))]);
+  if (groups.length === 0) return false;
+
   const items = groups.slice(0, MAX_PROBLEMS).map((shown) => {
     // The remedy keeps the full names, because a command may be copied from it.
     return html`<li>${badge(REASONS[shown.code].severity)} <a href="why#${shown.code}">Explain ${shown.code}</a>
 <div><b>${shorten(shown.text)}</b><p>${remedyHtml(remedyOf(shown))}</p></div></li>`;
   });
+
   const more = groups.length - items.length;
   const rest = more > 0 && html`<small>For ${more} more, run <code>gnt-ha status --all</code></small>`;
-  return (
-    items.length > 0 && html`<section><h2>Problems</h2><ul class="problems">${items}</ul>${rest}</section>`
-  );
+
+  return html`<section><h2>Problems</h2><ul class="problems">${items}</ul>${rest}</section>`;
 }
 
-/** Warnings are only counted: even their names, such as `fencing-secret`, would show an attacker where to look. */
-function checkSection(view: ShownCluster, shorten: Shorten): Html {
-  const { checked, health } = view;
+/**
+ * Renders the result of the last check for each area. Warnings are only counted, because even their names,
+ * such as `fencing-secret`, would show an attacker where to look.
+ */
+function renderCheckAreas(view: ShownCluster): Html {
+  const { checked } = view;
   const isCurrent = checked?.basis.cluster === describeClusterBasis(view, listKnownProblems(view));
+  if (!isCurrent)
+    return html`<p>${badge('unknown')} The cluster has not been checked since its last change.</p>`;
+
   const areas = Object.entries(CHECK_AREAS).map(([area, questions]) => {
-    const results = checked?.results.filter(({ id }) => id in questions) ?? [];
-    const { ok = [], ...others } = Object.groupBy(results, ({ status }) => status);
-    const failing = others.critical ? `. Critical: ${listSome(others.critical.map(({ id }) => id))}` : '';
-    const worst = PROBLEMS.find((status) => status in others) ?? 'ok';
-    return html`<li><b>${area}</b> ${badge(worst)}<small>${ok.length} of ${results.length} checks passed${failing}</small></li>`;
+    const results = checked.results.filter(({ id }) => id in questions);
+    const byStatus = Object.groupBy(results, ({ status }) => status);
+    const worst = PROBLEMS.find((status) => status in byStatus) ?? 'ok';
+
+    const passed = `${byStatus.ok?.length ?? 0} of ${results.length} checks passed`;
+    const critical = byStatus.critical?.map(({ id }) => id);
+    const summary = critical === undefined ? passed : `${passed}. Critical: ${listSome(critical)}`;
+
+    return html`<li><b>${area}</b> ${badge(worst)}<small>${summary}</small></li>`;
   });
-  const exposed = (health.instances ?? []).filter(({ protection }) => isAtRisk(protection));
-  const risks = [...Map.groupBy(exposed, ({ protection }) => protection)].map(
-    ([protection, lines]) =>
-      html`<p class="risk"><b>${listSome(lines.map(({ instance }) => shorten(instance)))}</b> &ndash; ${describeProtection(protection)}</p>`,
-  );
+
+  return html`<ul class="areas">${areas}</ul>`;
+}
+
+function renderCheckSection(view: ShownCluster, shorten: Shorten): Html {
+  const unprotected = (view.health.instances ?? []).filter(({ protection }) => isAtRisk(protection));
+  const byRisk = Map.groupBy(unprotected, ({ protection }) => protection);
+  const risks = [...byRisk].map(([protection, instances]) => {
+    const names = listSome(instances.map(({ instance }) => shorten(instance)));
+    return html`<p class="risk"><b>${names}</b> &ndash; ${describeProtection(protection)}</p>`;
+  });
+
   return html`<section id="check">
 <h2>Would the next failure be handled? <small>For details and remedies, run <code>gnt-ha check</code></small></h2>
-${isCurrent ? html`<ul class="areas">${areas}</ul>` : html`<p>${badge('unknown')} The cluster has not been checked since its last change.</p>`}
+${renderCheckAreas(view)}
 ${risks}
 </section>`;
 }
 
-function incidentSection({ repairs }: ShownCluster): Html | false {
+function renderIncidentSection({ repairs }: ShownCluster): Html | false {
   const items = (repairs?.incidents ?? []).map(
     (incident) =>
       html`<li><b>${incident.node}</b>: ${describeReaction(incident)}. <small>See: <code>gnt-ha incidents</code></small></li>`,
   );
+
   return items.length > 0 && html`<section><h2>Incidents</h2><ul>${items}</ul></section>`;
 }
 
 const MAX_EVENTS = 20;
 
-function eventSection({ events }: ShownCluster, shorten: Shorten): Html | false {
+function renderEventSection({ events }: ShownCluster, shorten: Shorten): Html | false {
   const lines = events
     .slice(-MAX_EVENTS)
     .toReversed()
     .map((entry) => html`<li><small>${timeOfDay(entry.at)}</small> ${shorten(outlineEntry(entry))}</li>`);
-  const list = html`<section><details id="events"><summary>Event log</summary><ol>${lines}</ol></details></section>`;
-  return lines.length > 0 && list;
+  if (lines.length === 0) return false;
+
+  return html`<section><details id="events"><summary>Event log</summary><ol>${lines}</ol></details></section>`;
 }

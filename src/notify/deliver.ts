@@ -1,4 +1,4 @@
-// Gives the messages to the executables in notify.d, and notes which of them have taken each.
+// Passes notifications to the executables in notify.d, and records which of them have accepted each one.
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
@@ -15,21 +15,22 @@ const TIMEOUT_MS = 60_000;
 
 const MAX_OUTPUT_BYTES = 65_536;
 
-/** A message that nobody has taken is given up after this time. */
+/** The age at which an undelivered message is given up. */
 const MAX_AGE_MS = 3 * 86_400_000;
 
-/** A message that a receiver has refused for so long no longer holds up those after it. */
+/** How long a message that a receiver refuses holds up the later messages to that receiver. */
 const IN_ORDER_MS = 3_600_000;
 
-/** What a receiver reads on its standard input. */
-function toEventJson(message: Message, failures: readonly FailureRecord[]) {
+/** Returns the object that a receiver reads as JSON on its standard input. */
+function toEventJson(message: Message, failures: readonly FailureRecord[]): object {
   const { failure: failureId, open: _open, waitsFor: _waitsFor, ...shown } = message;
   const record = failures.find((known) => known.id === failureId);
   const report = record === undefined ? null : { ...makeReport(record, undefined), left: message.problems };
+
   return { ...shown, report };
 }
 
-/** Runs one receiver. It has taken the message if it ends with 0. */
+/** Runs a receiver with one message. The message counts as delivered if the receiver exits with 0. */
 export async function sendTo(
   env: Env,
   receiver: string,
@@ -51,50 +52,65 @@ export async function sendTo(
     timeoutMs: TIMEOUT_MS,
     maxOutputBytes: MAX_OUTPUT_BYTES,
   });
-  return outcome.kind === 'exited' && outcome.code === 0
-    ? DONE
-    : failure(describeOutcome(outcome).slice(0, 300));
+
+  const isDelivered = outcome.kind === 'exited' && outcome.code === 0;
+  return isDelivered ? DONE : failure(describeOutcome(outcome).slice(0, 300));
 }
 
+/** Returns the messages that still have to be delivered to a receiver, oldest first. */
 export function listWaiting({ messages }: Logbook, receiver: string, nowMs: number): readonly Message[] {
   return messages.filter(({ waitsFor, atMs }) => waitsFor.includes(receiver) && nowMs - atMs < MAX_AGE_MS);
 }
 
-/** Sends what waits for this receiver, the oldest first. Returns its last failure, if there was one. */
+/** Sends all waiting messages to a receiver, oldest first. Returns the last failure, if there was one. */
 export async function deliver(env: Env, logbook: OwnLogbook, receiver: string): Promise<Attempt> {
   let result: Attempt = DONE;
+
   for (const message of listWaiting(logbook.content, receiver, env.clock.now())) {
     const sent = await sendTo(env, receiver, message, logbook.content.failures);
-    if (sent.kind === 'failed') {
-      result = sent;
-      if (env.clock.now() - message.atMs < IN_ORDER_MS) break;
+    if (sent.kind === 'done') {
+      markDelivered(logbook, message.id, receiver);
       continue;
     }
-    const messages = logbook.content.messages.map((known) =>
-      known.id === message.id
-        ? { ...known, waitsFor: known.waitsFor.filter((name) => name !== receiver) }
-        : known,
-    );
-    logbook.replace({ ...logbook.content, messages });
+
+    result = sent;
+    const mustKeepOrder = env.clock.now() - message.atMs < IN_ORDER_MS;
+    if (mustKeepOrder) break;
   }
+
   return result;
 }
 
-/** Times that were not renewed for so long say nothing about how long a problem has lasted. */
+function markDelivered(logbook: OwnLogbook, id: string, receiver: string): void {
+  const messages = logbook.content.messages.map((message) => {
+    if (message.id !== id) return message;
+    return { ...message, waitsFor: message.waitsFor.filter((name) => name !== receiver) };
+  });
+
+  logbook.replace({ ...logbook.content, messages });
+}
+
+/** The age after which the stored times are ignored, because a problem may have ended and returned unseen. */
 const TIMES_VALID_MS = 300_000;
+
+/** Reads how long each problem has lasted. The times are in a file, since each run from cron is a new process. */
+function readTimes(env: Env, nowMs: number): Times {
+  const stat = env.files.stat(NOTIFY_TIMES);
+  const isValid = stat.kind === 'file' && Math.abs(nowMs - stat.mtimeMs) < TIMES_VALID_MS;
+  if (!isValid) return NO_TIMES;
+
+  return readStateFile<Times>(env, NOTIFY_TIMES, { present: isObject, gone: isObject }) ?? NO_TIMES;
+}
 
 type Sender = Pick<NotifyFacts, 'cluster' | 'receivers' | 'health' | 'isMaster'>;
 
-/** Adds the messages that are due to the logbook. The times are in a file, because cron starts a new process each time. */
+/** Adds the notifications that are due to the logbook, from which they are delivered later. */
 export function addDueMessages(env: Env, logbook: OwnLogbook, sender: Sender): void {
   const nowMs = env.clock.now();
-  const stat = env.files.stat(NOTIFY_TIMES);
-  const isValid = stat.kind === 'file' && Math.abs(nowMs - stat.mtimeMs) < TIMES_VALID_MS;
-  const stored = isValid
-    ? readStateFile<Times>(env, NOTIFY_TIMES, { present: isObject, gone: isObject })
-    : undefined;
+  const times = readTimes(env, nowMs);
   const facts = { ...sender, nowMs, uptimeMs: uptimeMs(env) ?? nowMs, host: env.host.nodename };
-  const decided = decideMessages(logbook.content, stored ?? NO_TIMES, facts);
-  logbook.replace(decided.logbook);
-  if (sender.health !== undefined) env.files.write(NOTIFY_TIMES, JSON.stringify(decided.times));
+  const decision = decideMessages(logbook.content, times, facts);
+
+  logbook.replace(decision.logbook);
+  if (sender.health !== undefined) env.files.write(NOTIFY_TIMES, JSON.stringify(decision.times));
 }

@@ -1,4 +1,5 @@
-// Decides which notifications are due: a node failed, the recovery is complete, something needs a person, that is over.
+// Decides which notifications are due: for a failed node, a recovery, a restart, a problem, or a problem's end.
+// Problems are tracked by keys, such as `node h3` or `GNH435 db`. Each key is announced once while it lasts.
 
 import { formatTime, listSome } from '../env/format.ts';
 import { type ClusterHealth, isIncomplete } from '../health/rules/health.ts';
@@ -18,7 +19,7 @@ import {
 } from '../report/rules/report.ts';
 import { keyOf } from '../state/problems.ts';
 
-/** Since when each key has been there, or has been gone. In milliseconds of the uptime. */
+/** The uptime, in milliseconds, since which each problem key has been present or gone. */
 export interface Times {
   readonly present: Readonly<Record<string, number>>;
   readonly gone: Readonly<Record<string, number>>;
@@ -26,121 +27,148 @@ export interface Times {
 
 export const NO_TIMES: Times = { present: {}, gone: {} };
 
+/** The input of the decision on which notifications are due. */
 export interface NotifyFacts {
-  /** Milliseconds since the epoch. */
+  /** The current time, in milliseconds since the epoch. */
   readonly nowMs: number;
   readonly uptimeMs: number;
   readonly cluster: string;
-  /** The node that sends. */
+  /** The node that sends the notifications. */
   readonly host: string;
   readonly receivers: readonly string[];
-  /** Undefined if it was not observed now: see `needsHealth`. */
+  /** The health of the cluster, or undefined if it was not observed this time: see `needsHealth`. */
   readonly health: ClusterHealth | undefined;
-  /** Only the master can say that a problem is over. */
+  /** Whether this node is the master, which alone may declare a problem resolved. */
   readonly isMaster: boolean;
 }
 
 type FactsWithHealth = NotifyFacts & { readonly health: ClusterHealth };
 
 const WAIT_MS = {
-  /** Shorter than the minute between two runs of cron. */
+  /** How long a problem must last to be announced. This is less than the minute between two runs of cron. */
   problem: 45_000,
-  /** A problem that returns within this time is still the same one. */
+  /** How long a problem may disappear and still count as the same problem. */
   gap: 50_000,
-  /** For what a maintenance or a pause brings about. The administrator knows of it. */
+  /** How long an expected effect of a maintenance or a pause must last to be announced. */
   planned: 3_600_000,
-  /** A new daemon reports some problems only after a minute. */
+  /** How long a problem must be gone to be resolved. A new daemon reports some problems only after a minute. */
   over: 90_000,
-  /** The problems of a failure are in its report, unless the recovery takes longer than this. */
+  /** How long problems are held back during a recovery, whose report will list them. */
   recovery: 120_000,
-  /** The same while a failed node is not offline yet. */
+  /** How long problems are held back while a failed node is not yet marked offline. */
   offline: 30_000,
-  /** The last jobs of a recovery only change tags. Mirrors may need hours. */
+  /** How long the report of a recovery waits for the last jobs. Tag changes are quick, but mirrors take hours. */
   calm: 30_000,
 } as const;
 
-/** A message must fit into a chat. */
+/** The limits that keep a message short enough for a chat, and the logbook small. */
 const MAX = { lines: 8, characters: 400, keys: 500 } as const;
 
-/** While a recovery is young, only its end is awaited. To observe the cluster then would slow it down. */
+/** Whether the health should be observed now. Early in a recovery it is not, as that would slow the recovery. */
 export function needsHealth({ failures }: Logbook, nowMs: number): boolean {
-  return !failures.some(
-    ({ endedMs, seenMs, nodes }) =>
-      endedMs === null &&
-      Math.abs(nowMs - seenMs) <
-        WAIT_MS[nodes.every(({ offlineMs }) => offlineMs !== null) ? 'recovery' : 'offline'],
-  );
+  return !failures.some((failure) => {
+    const waitMs = areAllOffline(failure) ? WAIT_MS.recovery : WAIT_MS.offline;
+    return failure.endedMs === null && Math.abs(nowMs - failure.seenMs) < waitMs;
+  });
 }
 
-/** Returns the logbook with the new messages, and the times for the next call. */
-export function decideMessages(before: Logbook, times: Times, facts: NotifyFacts) {
-  const logbook = before.failures.reduce(
-    (book, failure) => announceFailure(book, failure, facts),
-    announceRestarts(before, facts),
-  );
-  const { health, uptimeMs } = facts;
+function areAllOffline({ nodes }: FailureRecord): boolean {
+  return nodes.every(({ offlineMs }) => offlineMs !== null);
+}
+
+interface NotifyDecision {
+  readonly logbook: Logbook;
+  readonly times: Times;
+}
+
+/** Returns the logbook with the messages that are due, and the times for the next call. */
+export function decideMessages(before: Logbook, times: Times, facts: NotifyFacts): NotifyDecision {
+  let logbook = announceRestarts(before, facts);
+  for (const failure of before.failures) logbook = announceFailure(logbook, failure, facts);
+
+  const { health } = facts;
   if (health === undefined) return { logbook, times };
-  const seen = { ...facts, health };
+
+  const withHealth = { ...facts, health };
+  const nextTimes = updateTimes(times, logbook, withHealth);
+  logbook = closeProblems(logbook, nextTimes, withHealth);
+
+  // The report of a recovery lists the remaining problems, so they need no message of their own.
+  const isRecovering =
+    health.isActing && logbook.failures.some((failure) => isReportExpected(failure, facts));
+  if (!isRecovering) logbook = announceProblems(logbook, nextTimes, withHealth);
+
+  return { logbook, times: nextTimes };
+}
+
+/** Whether the report on the recovery from a failure is still to be sent, and can be expected soon. */
+function isReportExpected(failure: FailureRecord, { nowMs }: NotifyFacts): boolean {
+  const isOnTime = failure.endedMs !== null || Math.abs(nowMs - failure.seenMs) < WAIT_MS.recovery;
+  return failure.notified !== 'recovered' && isOnTime && areAllOffline(failure);
+}
+
+function updateTimes(times: Times, logbook: Logbook, facts: FactsWithHealth): Times {
+  const { health, uptimeMs } = facts;
   const keys = listKeys(health);
   const announced = logbook.messages.flatMap(({ open }) => open);
-  const keep = (from: Times['present'], kept: readonly string[]) =>
-    Object.fromEntries(kept.map((key) => [key, from[key] ?? uptimeMs]));
-  const gone = announced.filter((key) => !keys.has(key) && canBeOver(key, seen));
+  const gone = announced.filter((key) => !keys.has(key) && canBeOver(key, facts));
+
   // A problem that comes and goes keeps its time. Scenario: `a-problem-that-comes-and-goes-is-told`.
-  const resting = Object.keys(times.present).filter(
-    (key) =>
-      !keys.has(key) && !announced.includes(key) && uptimeMs - (times.gone[key] ?? uptimeMs) < WAIT_MS.gap,
-  );
-  const next = {
-    present: keep(times.present, [...keys.keys(), ...resting]),
-    gone: keep(times.gone, [...gone, ...resting]),
+  const flapping = Object.keys(times.present).filter((key) => {
+    const goneForMs = uptimeMs - (times.gone[key] ?? uptimeMs);
+    return !keys.has(key) && !announced.includes(key) && goneForMs < WAIT_MS.gap;
+  });
+
+  const carryOver = (previous: Times['present'], kept: readonly string[]): Times['present'] =>
+    Object.fromEntries(kept.map((key) => [key, previous[key] ?? uptimeMs]));
+
+  return {
+    present: carryOver(times.present, [...keys.keys(), ...flapping]),
+    gone: carryOver(times.gone, [...gone, ...flapping]),
   };
-  const isRecovering = logbook.failures.some(
-    ({ nodes, notified, seenMs, endedMs }) =>
-      notified !== 'recovered' &&
-      (endedMs !== null || Math.abs(facts.nowMs - seenMs) < WAIT_MS.recovery) &&
-      health.isActing &&
-      nodes.every(({ offlineMs }) => offlineMs !== null),
-  );
-  const closed = closeProblems(logbook, next, seen);
-  return { logbook: isRecovering ? closed : announceProblems(closed, next, seen), times: next };
 }
 
-/** Returns what a person is told only once, with the time that it must last. */
+/** Returns the key of each current problem, with the time that it must last before it is announced. */
 function listKeys({ problems, instances }: ClusterHealth): ReadonlyMap<string, number> {
   const isPlanned = problems.some(is('planned'));
   const waitFor = (problem: Problem): number => {
     if (problem.code === Reason.instanceRunsTwice) return 0;
     return isPlanned && is('planned', 'follows-plan')(problem) ? WAIT_MS.planned : WAIT_MS.problem;
   };
+
   const ofProblems = problems.flatMap((problem) =>
     toKeys(problem).map((key) => [key, waitFor(problem)] as const),
   );
   const ofInstances = (instances ?? [])
-    .filter((line) => isUnwell(line) || line.state === 'twice')
+    .filter((instance) => isUnwell(instance) || instance.state === 'twice')
     .map(({ instance }) => [`instance ${instance}`, WAIT_MS.problem] as const);
+
   return new Map([...ofProblems, ...ofInstances].slice(0, MAX.keys));
 }
 
-/** One key for each subject. A node or an instance that is away keeps its key until it is back. */
+/** Returns a key for each subject of a problem. A node or an instance keeps one key throughout its outage. */
 function toKeys(problem: Problem): readonly string[] {
   const { code, node, instances = [] } = problem;
   const isAway = is('absence')(problem);
+
   if (instances.length > 0) return instances.map((instance) => `${isAway ? 'instance' : code} ${instance}`);
   if (is('planned')(problem)) return [code];
   if (!isAway || node === undefined) return [keyOf(problem)];
+
   // The second key announces a node again when its warning becomes critical.
   return is('critical')(problem) ? [`node ${node}`, `critical-node ${node}`] : [`node ${node}`];
 }
 
-/** A problem that cannot be seen now is not over. */
+/** Whether a missing key means that its problem has ended, and not just that this node cannot see it now. */
 function canBeOver(key: string, { health, isMaster }: FactsWithHealth): boolean {
   const [code = ''] = key.split(' ');
-  const isOfDaemon = code === 'instance' || (isReasonCode(code) && is('daemon')({ code }));
+  const isFoundByDaemon = code === 'instance' || (isReasonCode(code) && is('daemon')({ code }));
   const isBlind = isIncomplete(health) || health.problems.some(({ code }) => code === Reason.noQuorum);
-  return isMaster && !isBlind && (health.instances !== null || !isOfDaemon);
+
+  return isMaster && !isBlind && (health.instances !== null || !isFoundByDaemon);
 }
 
+/** Returns the entries of `listKeys` that no message has announced yet. */
 function listNewKeys({ messages }: Logbook, health: ClusterHealth): readonly (readonly [string, number])[] {
   const announced = new Set(messages.flatMap(({ open }) => open));
   return [...listKeys(health)].filter(([key]) => !announced.has(key));
@@ -148,12 +176,19 @@ function listNewKeys({ messages }: Logbook, health: ClusterHealth): readonly (re
 
 type Draft = Pick<Message, 'id' | 'event' | 'subject' | 'text'> & Partial<Message>;
 
-/** Without receivers nothing is kept: one that is added later must not get old news. */
+/** Adds a message to the logbook, once. Without receivers it is dropped, so that a later one gets no old news. */
 function addMessage(logbook: Logbook, draft: Draft, facts: NotifyFacts): Logbook {
-  if (facts.receivers.length === 0 || logbook.messages.some(({ id }) => id === draft.id)) return logbook;
+  const isDuplicate = logbook.messages.some(({ id }) => id === draft.id);
+  if (facts.receivers.length === 0 || isDuplicate) return logbook;
+
   return { ...logbook, messages: [...logbook.messages, completeMessage(draft, facts)] };
 }
 
+function formatSubjectPrefix({ severity, cluster }: Pick<Message, 'severity' | 'cluster'>): string {
+  return `[${severity.toUpperCase()}] ${cluster}: `;
+}
+
+/** Turns a draft into a message for all receivers, with its texts reduced to printable ASCII. */
 export function completeMessage(
   draft: Draft,
   { nowMs, cluster, receivers }: Pick<NotifyFacts, 'nowMs' | 'cluster' | 'receivers'>,
@@ -161,6 +196,7 @@ export function completeMessage(
   // Names and reasons were written by other users. They must not add a header to a mail.
   const clean = (text: string): string => text.replaceAll(/[^\n -~]/g, '?');
   const { severity = 'ok' } = draft;
+
   return {
     id: draft.id,
     atMs: nowMs,
@@ -168,7 +204,7 @@ export function completeMessage(
     severity,
     remedy: draft.remedy ? clean(draft.remedy) : null,
     cluster,
-    subject: clean(`[${severity.toUpperCase()}] ${cluster}: ${draft.subject}`).replaceAll('\n', ' '),
+    subject: clean(formatSubjectPrefix({ severity, cluster }) + draft.subject).replaceAll('\n', ' '),
     text: clean(draft.text),
     problems: draft.problems?.map(clean) ?? [],
     failure: draft.failure ?? null,
@@ -177,6 +213,7 @@ export function completeMessage(
   };
 }
 
+/** Limits a list to `MAX.lines` entries, and names the `gnt-ha` command that shows the rest. */
 function shorten(texts: readonly string[], command = 'status'): string[] {
   const more = texts.length > MAX.lines ? [`${texts.length - MAX.lines} more. See: gnt-ha ${command}`] : [];
   return [...texts.slice(0, MAX.lines), ...more];
@@ -192,170 +229,225 @@ function fitProblems(problems: readonly Problem[]): readonly Problem[] {
 }
 
 /**
- * Without a master nobody notes a `gnt-ha recover` in the record. So only the health shows whether the node still waits.
+ * Whether the record wrongly shows a failed master as unhandled. Without a master, nobody records a
+ * `gnt-ha recover`, so only the health shows whether the node still waits for one.
  * Scenario: `no-message-says-that-nothing-was-done-after-the-master-was-recovered`.
  */
 function isOutdated(failed: FailedNode, health: ClusterHealth | undefined): boolean {
   const isWaiting = health?.problems.some(
     ({ code, node }) => code === Reason.nodeNotFenced && node === failed.node,
   );
+
   return isUnhandled(failed) && failed.withheld?.wasMaster === true && isWaiting !== true;
 }
 
-function draftFailed(failure: FailureRecord, report: Report, what: string): Draft {
-  const { kind, instances, notes } = report;
-  const hit = instances?.length ? ` It ran ${listSome(instances.map(({ instance }) => instance))}.` : '';
-  const undone = failure.nodes.some(isUnhandled) ? [report.result] : [];
-  const outlook = `Another notification follows${undone.length === 0 ? '' : ' after that, or when the node is back'}.\n`;
-  const text = [`${describeFailure(report)}.${hit}`, ...undone, ...notes, outlook].join('\n');
+function describeEvent({ kind, what }: Report): string {
+  return kind === 'rehearsal' ? `rehearsal: ${what}` : what;
+}
+
+function draftFailed(failure: FailureRecord, report: Report): Draft {
+  const names = (report.instances ?? []).map(({ instance }) => instance);
+  const affected = names.length > 0 ? ` It ran ${listSome(names)}.` : '';
+
+  const needsAdministrator = failure.nodes.some(isUnhandled);
+  const result = needsAdministrator ? [report.result] : [];
+  const outlook = needsAdministrator
+    ? 'Another notification follows after that, or when the node is back.\n'
+    : 'Another notification follows.\n';
+
   return {
     id: `${failure.id}-failed`,
     event: 'failed',
-    severity: kind === 'failure' ? 'critical' : 'warning',
-    subject: [what, ...undone].join('. ').replace(/\.$/, ''),
-    text,
+    severity: report.kind === 'failure' ? 'critical' : 'warning',
+    subject: [describeEvent(report), ...result].join('. ').replace(/\.$/, ''),
+    text: [`${describeFailure(report)}.${affected}`, ...result, ...report.notes, outlook].join('\n'),
     failure: failure.id,
   };
 }
 
-function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyFacts): Logbook {
-  const { id, notified, endedMs } = failure;
-  const { nowMs, receivers } = facts;
-  const health = facts.health && { ...facts.health, problems: fitProblems(facts.health.problems) };
-  if (notified === 'recovered' || failure.nodes.some((failed) => isOutdated(failed, health))) return before;
-  const report = makeReport(failure, health);
-  const { kind } = report;
-  const what = kind === 'rehearsal' ? `rehearsal: ${report.what}` : report.what;
-  let logbook =
-    notified === 'nothing' ? addMessage(before, draftFailed(failure, report, what), facts) : before;
-  // The guests may run before the start of the master role has ended. That needs no administrator.
-  // Nor does a health that is unknown for a moment, until a node that is back has reported.
-  const isBusy =
-    health?.isActing ||
-    health?.state === 'unknown' ||
-    health?.problems.some(({ code }) => code === Reason.noMaster);
-  const isCalm = health !== undefined && (!isBusy || Math.abs(nowMs - (endedMs ?? 0)) >= WAIT_MS.calm);
-  const isOver = endedMs !== null && (isCalm || receivers.length === 0);
-  if (isOver && health !== undefined) {
-    const problems = shorten(report.left ?? []);
-    const worst = health.problems.find((problem) => report.left?.includes(formatProblem(problem)));
-    const second = {
-      id: `${id}-recovered`,
-      event: 'recovered' as const,
-      severity: health.state,
-      remedy: worst ? formatRemedy(remedyOf(worst)) : null,
-      subject:
-        kind === 'rehearsal'
-          ? `${what}, and is marked offline`
-          : `${what}. ${report.result.replace(/\.$/, '')}`,
-      text: formatReport({ ...report, left: problems }, health),
-      problems,
-      failure: id,
-      open: worst ? listNewKeys(logbook, health).map(([key]) => key) : [],
-    };
-    logbook = addMessage(logbook, second, facts);
-  }
-  const next = isOver ? 'recovered' : 'failed';
-  if (next === notified) return logbook;
-  const noted: FailureRecord = { ...failure, serial: failure.serial + 1, notified: next };
-  return { ...logbook, failures: logbook.failures.map((known) => (known.id === id ? noted : known)) };
+function draftRecovered(
+  { id }: FailureRecord,
+  report: Report,
+  logbook: Logbook,
+  health: ClusterHealth,
+): Draft {
+  const problems = shorten(report.left ?? []);
+  const worst = health.problems.find((problem) => report.left?.includes(formatProblem(problem)));
+
+  const what = describeEvent(report);
+  const result = report.result.replace(/\.$/, '');
+
+  return {
+    id: `${id}-recovered`,
+    event: 'recovered',
+    severity: health.state,
+    remedy: worst ? formatRemedy(remedyOf(worst)) : null,
+    subject: report.kind === 'rehearsal' ? `${what}, and is marked offline` : `${what}. ${result}`,
+    text: formatReport({ ...report, left: problems }, health),
+    problems,
+    failure: id,
+    open: worst ? listNewKeys(logbook, health).map(([key]) => key) : [],
+  };
 }
 
-/** Guests that crash together start one after the other. `apart`: the least time between two such messages. */
-const RESTARTS_MS = { quiet: 20_000, max: 120_000, apart: 600_000 } as const;
+/** Whether a recovery has ended, and the cluster has settled enough for its report. */
+function isReportDue({ endedMs }: FailureRecord, { health, receivers, nowMs }: NotifyFacts): boolean {
+  if (endedMs === null) return false;
+  if (receivers.length === 0) return true;
+  if (health === undefined) return false;
 
-/** One message for all guests that run again after their first crash. Further crashes are a problem: GNH437. */
+  // The guests may run before the master role has finished starting, and the health is unknown until a
+  // returning node has reported. Both states end without an administrator, so the report waits for them.
+  const hasNoMaster = health.problems.some(({ code }) => code === Reason.noMaster);
+  const isSettling = health.isActing || health.state === 'unknown' || hasNoMaster;
+
+  return !isSettling || Math.abs(nowMs - endedMs) >= WAIT_MS.calm;
+}
+
+/** Adds the messages `failed` and `recovered` for one failure when they are due, and notes that in its record. */
+function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyFacts): Logbook {
+  const { id, notified } = failure;
+  const health = facts.health && { ...facts.health, problems: fitProblems(facts.health.problems) };
+  if (notified === 'recovered' || failure.nodes.some((failed) => isOutdated(failed, health))) return before;
+
+  const report = makeReport(failure, health);
+  let logbook = before;
+  if (notified === 'nothing') logbook = addMessage(logbook, draftFailed(failure, report), facts);
+
+  const isOver = isReportDue(failure, facts);
+  if (isOver && health !== undefined) {
+    logbook = addMessage(logbook, draftRecovered(failure, report, logbook, health), facts);
+  }
+
+  const stage = isOver ? 'recovered' : 'failed';
+  if (stage === notified) return logbook;
+
+  const updated: FailureRecord = { ...failure, serial: failure.serial + 1, notified: stage };
+  return { ...logbook, failures: logbook.failures.map((record) => (record.id === id ? updated : record)) };
+}
+
+const RESTARTS_MS = {
+  /** How long to wait for further restarts, because guests that crash together start one after the other. */
+  quiet: 20_000,
+  /** The time after a crash at which its message stops waiting for further restarts. */
+  max: 120_000,
+  /** The shortest time between two messages about restarts. */
+  apart: 600_000,
+} as const;
+
+/** Adds one message for all guests that run again after their first crash. Further crashes are reported as GNH437. */
 function announceRestarts(logbook: Logbook, facts: NotifyFacts): Logbook {
-  const ageOf = (atMs: number): number => Math.abs(facts.nowMs - atMs);
-  const untold = logbook.crashes.filter(({ isTold }) => !isTold);
-  const news = untold.flatMap(({ restart, ...crash }) => (restart === null ? [] : [{ ...crash, restart }]));
-  const [first] = news;
+  const unannounced = logbook.crashes.filter(({ isTold }) => !isTold);
+  const restarted = unannounced.filter(({ restart }) => restart !== null);
+  const [first] = restarted;
   if (first === undefined) return logbook;
-  const isQuiet = untold.every(({ atMs, restart }) => ageOf(restart?.atMs ?? atMs) >= RESTARTS_MS.quiet);
-  const isOverdue = news.some(({ atMs, count }) => count > 1 || ageOf(atMs) >= RESTARTS_MS.max);
+
+  const ageOf = (atMs: number): number => Math.abs(facts.nowMs - atMs);
+  const isQuiet = unannounced.every(({ atMs, restart }) => ageOf(restart?.atMs ?? atMs) >= RESTARTS_MS.quiet);
+  const isOverdue = restarted.some(({ atMs, count }) => count > 1 || ageOf(atMs) >= RESTARTS_MS.max);
   const isTooSoon = logbook.messages.some(
     ({ event, atMs }) => event === 'restarted' && ageOf(atMs) < RESTARTS_MS.apart,
   );
   if (isTooSoon || !(isQuiet || isOverdue)) return logbook;
-  const lines = news.map(
+
+  const names = restarted.map(({ instance }) => instance);
+  const lines = restarted.map(
     ({ instance, node, atMs, restart }) =>
-      `${instance} crashed on ${node} at ${formatTime(atMs)}, and was started again on ${restart.node}.`,
+      `${instance} crashed on ${node} at ${formatTime(atMs)}, and was started again on ${restart?.node}.`,
   );
-  const names = news.map(({ instance }) => instance);
-  const draft = {
+  const list = shorten(lines, 'report --log').join('\n');
+  const draft: Draft = {
     id: `${first.atMs}-${first.instance}-restarted`,
-    event: 'restarted' as const,
-    severity: 'warning' as const,
+    event: 'restarted',
+    severity: 'warning',
     subject: `restarted after a crash: ${listSome(names)}`,
-    text: `${shorten(lines, 'report --log').join('\n')}\nAnother crash of the same guest within a day is reported as a problem.\n`,
+    text: `${list}\nAnother crash of the same guest within a day is reported as a problem.\n`,
   };
+
   const crashes = logbook.crashes.map((crash) =>
     names.includes(crash.instance) ? { ...crash, isTold: true } : crash,
   );
   return addMessage({ ...logbook, crashes }, draft, facts);
 }
 
-/** The state of the cluster, then `news`, then each problem with its remedy. */
-function describeHealth({ health, host, nowMs }: FactsWithHealth, news: readonly string[]) {
-  const state = `Health at ${formatTime(nowMs)}, seen from ${host}: ${health.state}. Instances: ${summarizeInstances(health.instances)}.`;
+/** Returns the body of a message: the state of the cluster, the lines of `news`, and each problem with its remedy. */
+function describeHealth(facts: FactsWithHealth, news: readonly string[]): Pick<Message, 'text' | 'problems'> {
+  const { health, host, nowMs } = facts;
+  const instances = summarizeInstances(health.instances);
+  const state = `Health at ${formatTime(nowMs)}, seen from ${host}: ${health.state}. Instances: ${instances}.`;
+
   const problems = fitProblems(health.problems);
   const paragraphs = mergeNodeProblems(problems).map((problem) => {
     const heading = `\n${REASONS[problem.code].severity.toUpperCase()} ${problem.code} ${problem.text}`;
     return [heading, ...formatRemedyLines(remedyOf(problem))].join('\n  ');
   });
+
   const text = [state, ...shorten(news), ...shorten(paragraphs), ''].join('\n');
   return { text, problems: shorten(problems.map(formatProblem)) };
 }
 
-/** One message for all that is new, as soon as one of it has lasted. */
+/** Adds one message for all new problems, as soon as one of them has lasted long enough. */
 function announceProblems(logbook: Logbook, { present }: Times, facts: FactsWithHealth): Logbook {
   const { uptimeMs, nowMs, host, health } = facts;
-  const fresh = listNewKeys(logbook, health);
-  if (!fresh.some(([key, waitMs]) => uptimeMs - (present[key] ?? uptimeMs) >= waitMs)) return logbook;
-  const open = fresh.map(([key]) => key);
-  const news = health.problems.filter((problem) => toKeys(problem).some((key) => open.includes(key)));
-  const [first] = fitProblems(news);
+  const newKeys = listNewKeys(logbook, health);
+  const isDue = newKeys.some(([key, waitMs]) => uptimeMs - (present[key] ?? uptimeMs) >= waitMs);
+  if (!isDue) return logbook;
+
+  const open = newKeys.map(([key]) => key);
+  const newProblems = health.problems.filter((problem) => toKeys(problem).some((key) => open.includes(key)));
+  const [worst] = fitProblems(newProblems);
+
   const isNew = (instance: string): boolean => open.some((key) => key.endsWith(` ${instance}`));
   const names = [
     ...(health.instances ?? []).map(({ instance }) => instance),
-    ...news.flatMap(({ instances = [] }) => instances),
+    ...newProblems.flatMap((problem) => problem.instances ?? []),
   ];
-  const down = [...new Set(names)].filter(isNew);
-  // The message about the end repeats this title, when other instances may be down.
-  const what = first === undefined ? 'more instances do not run' : outlineProblem(first);
-  const isCritical =
-    news.some(is('critical')) ||
-    health.instances?.some((line) => isInstanceDown(line) && isNew(line.instance));
+  const affected = [...new Set(names)].filter(isNew);
+  const hasNewOutage = health.instances?.filter(isInstanceDown).some(({ instance }) => isNew(instance));
+
+  // The `resolved` message repeats this title, at a time when other instances may be down.
+  const title = worst === undefined ? 'more instances do not run' : outlineProblem(worst);
   const draft: Draft = {
     id: `${nowMs}-${host}-attention`,
     event: 'attention',
-    severity: isCritical ? 'critical' : 'warning',
-    remedy: first ? formatRemedy(remedyOf(first)) : null,
-    subject: down.length === 0 ? what : `${what}; affects ${listSome(down)}`,
+    severity: newProblems.some(is('critical')) || hasNewOutage ? 'critical' : 'warning',
+    remedy: worst ? formatRemedy(remedyOf(worst)) : null,
+    subject: affected.length === 0 ? title : `${title}; affects ${listSome(affected)}`,
     ...describeHealth(facts, []),
     open,
   };
+
   return addMessage(logbook, draft, facts);
 }
 
-/** A message is over when the last of its problems is. Each problem that returns after its end is announced again. */
+/**
+ * Forgets the keys of problems that have ended, so that they are announced again if they return.
+ * Adds a `resolved` message when the last problem of an earlier message has ended.
+ */
 function closeProblems(logbook: Logbook, { gone }: Times, facts: FactsWithHealth): Logbook {
   const { uptimeMs, health } = facts;
   const isOver = (key: string): boolean => uptimeMs - (gone[key] ?? uptimeMs) >= WAIT_MS.over;
-  const ended = logbook.messages.filter(({ open }) => open.length > 0 && open.every(isOver));
   const messages = logbook.messages.map((message) => ({
     ...message,
     open: message.open.filter((key) => !isOver(key)),
   }));
-  const [first] = ended;
+
+  const resolved = logbook.messages.filter(({ open }) => open.length > 0 && open.every(isOver));
+  const [first] = resolved;
   if (first === undefined) return { ...logbook, messages };
-  const earlier = ended.map(({ subject }) => subject.replace(/^.*?: /, 'resolved: '));
+
   const draft: Draft = {
     id: `${first.id}-resolved`,
     event: 'resolved',
     severity: health.state,
-    subject: earlier[0] ?? '',
-    ...describeHealth(facts, earlier),
+    subject: describeResolved(first),
+    ...describeHealth(facts, resolved.map(describeResolved)),
   };
+
   return addMessage({ ...logbook, messages }, draft, facts);
+}
+
+function describeResolved(message: Message): string {
+  const title = message.subject.slice(formatSubjectPrefix(message).length);
+  return `resolved: ${title}`;
 }

@@ -1,4 +1,4 @@
-// The notifications of the maintenance daemon. All of it runs beside the passes, so a script that hangs delays nothing.
+// The maintenance daemon's notification tasks. They run beside the passes, so a hung receiver delays no repair.
 
 import type { Env } from '../env/env.ts';
 import { readClusterName } from '../ganeti/ssconf.ts';
@@ -10,28 +10,29 @@ import { describeReceiver, listReceivers } from '../state/receivers.ts';
 import type { Task } from '../state/task.ts';
 import { addDueMessages, deliver, listWaiting } from './deliver.ts';
 
-/** How often the health is observed, if there are receivers. `report`: while the report of a failure is due. */
-const LOOK_MS = { normal: 20_000, report: 3_000 } as const;
+/** The interval at which the health is observed: normally, and while the report of a failure is due. */
+const OBSERVE_MS = { normal: 20_000, report: 3_000 } as const;
 
-/** The pause after a failure doubles each time. */
+/** The first and the longest delay before a failed delivery is retried. The delay doubles each time. */
 const RETRY_MS = { first: 5_000, max: 60_000 } as const;
 
+/** How long a message may stay undelivered before that is reported as a problem. */
 const REPORT_AFTER_MS = 600_000;
 
-/** Adds the messages that are due to the logbook. */
+/** The daemon's task that adds the notifications that are due to the logbook. */
 export class NotifyTask implements Task {
   readonly name = 'notifications';
-  /** As found by the last run. */
+  /** The receivers that the last run has found. */
   receivers: readonly string[] = [];
   readonly #env: Env;
   readonly #logbook: OwnLogbook;
-  readonly #view: SharedStatus;
+  readonly #getStatus: SharedStatus;
   readonly #isRecovering: () => boolean;
   #dueMs = 0;
   #logbookChanges = -1;
 
-  constructor(env: Env, logbook: OwnLogbook, view: SharedStatus, isRecovering: () => boolean) {
-    this.#view = view;
+  constructor(env: Env, logbook: OwnLogbook, getStatus: SharedStatus, isRecovering: () => boolean) {
+    this.#getStatus = getStatus;
     this.#isRecovering = isRecovering;
     this.#env = env;
     this.#logbook = logbook;
@@ -44,35 +45,44 @@ export class NotifyTask implements Task {
   async run(): Promise<boolean> {
     const env = this.#env;
     const logbook = this.#logbook;
-    const isReportDue = (): boolean =>
-      logbook.content.failures.some(({ endedMs, notified }) => endedMs !== null && notified !== 'recovered');
-    const isLookDue = env.clock.monotonic() >= this.#dueMs || isReportDue();
-    if (isLookDue) this.#dueMs = env.clock.monotonic() + (isReportDue() ? LOOK_MS.report : LOOK_MS.normal);
+
+    const isReportDue = logbook.content.failures.some(
+      ({ endedMs, notified }) => endedMs !== null && notified !== 'recovered',
+    );
+    const isHealthDue = env.clock.monotonic() >= this.#dueMs || isReportDue;
+    const intervalMs = isReportDue ? OBSERVE_MS.report : OBSERVE_MS.normal;
+    if (isHealthDue) this.#dueMs = env.clock.monotonic() + intervalMs;
+
     this.#logbookChanges = logbook.changes;
     this.receivers = listReceivers(env).receivers;
+
+    // The first message about a failure does not wait for the health, which is slow to observe.
     const cluster = readClusterName(env.files) ?? 'Ganeti';
     const sender = { cluster, receivers: this.receivers, isMaster: true };
     addDueMessages(env, logbook, { ...sender, health: undefined });
-    if (!isLookDue || this.receivers.length === 0 || this.#isRecovering()) return true;
-    const changes = logbook.changes;
-    const view = await this.#view(0);
-    // A failure that has begun or ended meanwhile does not fit this view.
-    if (view !== undefined && changes === logbook.changes) {
-      addDueMessages(env, logbook, { ...sender, health: view.health });
+    if (!isHealthDue || this.receivers.length === 0 || this.#isRecovering()) return true;
+
+    const changesBefore = logbook.changes;
+    const status = await this.#getStatus(0);
+
+    // If a failure has begun or ended meanwhile, the status is outdated, and is soon observed again.
+    if (status !== undefined && changesBefore === logbook.changes) {
+      addDueMessages(env, logbook, { ...sender, health: status.health });
     } else {
-      this.#dueMs = env.clock.monotonic() + LOOK_MS.report;
+      this.#dueMs = env.clock.monotonic() + OBSERVE_MS.report;
     }
-    return view !== undefined;
+
+    return status !== undefined;
   }
 }
 
-/** Hands the waiting messages to each receiver. */
+/** The daemon's task that delivers the waiting messages to each receiver, and retries after a failure. */
 export class DeliveryTask implements Task {
   readonly name = 'delivery';
   readonly #env: Env;
   readonly #logbook: OwnLogbook;
   readonly #notify: NotifyTask;
-  /** Has the receivers whose last delivery has failed. `dueMs` is on the monotonic clock. */
+  /** The next retry for each receiver whose last delivery has failed. `dueMs` is on the monotonic clock. */
   readonly #retries = new Map<string, { dueMs: number; pauseMs: number }>();
 
   constructor(env: Env, logbook: OwnLogbook, notify: NotifyTask) {
@@ -81,18 +91,22 @@ export class DeliveryTask implements Task {
     this.#notify = notify;
   }
 
-  /** The receivers that have not taken a message for a long time. */
+  /** A problem for each receiver that has been refusing a message for a long time. */
   get problems(): readonly Problem[] {
+    if (this.#retries.size === 0) return [];
+
+    // The receivers are listed afresh, because one may have been removed since the last run.
     const nowMs = this.#env.clock.now();
-    // The list of the last run may still have a receiver that was just removed.
-    const receivers = this.#retries.size === 0 ? [] : listReceivers(this.#env).receivers;
-    return receivers.flatMap((receiver) => {
+    const failing = listReceivers(this.#env).receivers.filter((receiver) => {
       const [oldest] = listWaiting(this.#logbook.content, receiver, nowMs);
-      const text = `Notifications cannot be delivered to ${describeReceiver(this.#env, receiver)}.`;
-      return this.#retries.has(receiver) && oldest !== undefined && nowMs - oldest.atMs > REPORT_AFTER_MS
-        ? [{ code: Reason.notificationNotDelivered, topic: receiver, text }]
-        : [];
+      return this.#retries.has(receiver) && oldest !== undefined && nowMs - oldest.atMs > REPORT_AFTER_MS;
     });
+
+    return failing.map((receiver) => ({
+      code: Reason.notificationNotDelivered,
+      topic: receiver,
+      text: `Notifications cannot be delivered to ${describeReceiver(this.#env, receiver)}.`,
+    }));
   }
 
   isDue(): boolean {
@@ -109,16 +123,22 @@ export class DeliveryTask implements Task {
   async run(receiver: string): Promise<boolean> {
     const env = this.#env;
     const last = this.#retries.get(receiver);
+
     const sent = await deliver(env, this.#logbook, receiver);
     if (sent.kind === 'done') {
       this.#retries.delete(receiver);
       return true;
     }
+
+    // Only the first failure in a row is logged.
     if (last === undefined) {
-      env.log('warning', `GNH470 ${describeReceiver(env, receiver)}: ${sent.message}; it is tried again`);
+      const error = `${describeReceiver(env, receiver)}: ${sent.message}`;
+      env.log('warning', `${Reason.notificationNotDelivered} ${error}; it is tried again`);
     }
+
     const pauseMs = last === undefined ? RETRY_MS.first : Math.min(RETRY_MS.max, 2 * last.pauseMs);
     this.#retries.set(receiver, { dueMs: env.clock.monotonic() + pauseMs, pauseMs });
+
     return false;
   }
 }
