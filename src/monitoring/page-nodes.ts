@@ -45,7 +45,6 @@ function listCards({ plan, snapshot, health }: ShownCluster): readonly Card[] {
   const cards = plan.states.map(({ node, state }): Card => {
     const role = plan.input.offlineInGaneti.includes(node) ? 'offline' : roles.get(node);
     const isInService = role !== 'offline' && role !== 'drained';
-    const serviceTone = isInService ? 'ok' : 'warning';
 
     const flags: string[] = [];
     if (node === snapshot.ssconf.masterNode) flags.push('master');
@@ -55,12 +54,17 @@ function listCards({ plan, snapshot, health }: ShownCluster): readonly Card[] {
     return {
       node,
       label: flags.join(', ') || state,
-      tone: state === 'member' ? serviceTone : 'critical',
+      tone: toNodeTone(state === 'member', isInService),
       instances: health.instances && (byNode.get(node) ?? []),
     };
   });
 
   return sortCards(cards);
+}
+
+function toNodeTone(isMember: boolean, isInService: boolean): Tone {
+  if (!isMember) return 'critical';
+  return isInService ? 'ok' : 'warning';
 }
 
 /** Sorts cards by name and, if there are many, first by the state of the node and of its worst instance. */

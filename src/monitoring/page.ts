@@ -8,7 +8,7 @@ import { MAINTD_LOG } from '../env/paths.ts';
 import { type ClusterHealth, describeClusterBasis } from '../health/rules/health.ts';
 import { isAtRisk } from '../health/rules/instances.ts';
 import { describeProtection, listShownProblems, mergeNodeProblems } from '../health/texts.ts';
-import { findMode, MODE_TEXTS } from '../permissions/rules/observe-only.ts';
+import { findMode } from '../permissions/rules/observe-only.ts';
 import { type Problem, remedyOf } from '../problems/problem.ts';
 import { is, REASONS } from '../problems/reasons.ts';
 import { formatRemedy } from '../problems/remedy.ts';
@@ -63,8 +63,9 @@ function describeHealth({ state, problems, instances }: ClusterHealth): string {
   }
 
   if (state === 'unknown') return 'The state of the cluster is not known';
-  if (problems.length > 0)
+  if (problems.length > 0) {
     return `The cluster has ${formatCount(toPublicProblems(problems).length, 'problem')}`;
+  }
   return state === 'ok' ? 'The cluster has no problems' : 'The state of a node is changing';
 }
 
@@ -85,15 +86,21 @@ function renderCount<T>(
   return renderTile(title, count === 0 ? 'ok' : tone, count, `of ${items.length}`);
 }
 
+const MODE_TILES = {
+  armed: { tone: 'ok', title: 'armed', note: '' },
+  'no-fencing': { tone: 'warning', title: 'not armed', note: 'fencing is off' },
+  observe: { tone: 'warning', title: 'observe', note: 'a failed node waits for gnt-ha recover' },
+} as const;
+
 /** Renders the key figures, which match the first row of the Grafana dashboard. */
 function renderTiles({ snapshot, plan, health }: ShownCluster): Html {
   const { instances } = health;
   const nodes = snapshot.cluster.answer.kind === 'ok' ? plan.states : null;
   const mode = findMode(snapshot);
-  const [title = '', meaning = ''] = MODE_TEXTS[mode].split(': ');
+  const { tone, title, note } = MODE_TILES[mode];
 
   return html`<ul class="tiles">
-${renderTile('Mode', mode === 'armed' ? 'ok' : 'warning', title, meaning)}
+${renderTile('Mode', tone, title, note)}
 ${renderCount('Instances down', 'critical', instances, ({ isAbsent }) => isAbsent)}
 ${renderCount('Not protected', 'warning', instances, ({ protection }) => UNPROTECTED_REASONS.includes(protection))}
 ${renderCount('Nodes down', 'warning', nodes, ({ state }) => state !== 'member')}
@@ -164,8 +171,9 @@ function renderProblemSection(problems: readonly Problem[], shorten: Shorten): H
 function renderCheckAreas(view: ShownCluster): Html {
   const { checked } = view;
   const isCurrent = checked?.basis.cluster === describeClusterBasis(view, listKnownProblems(view));
-  if (!isCurrent)
+  if (!isCurrent) {
     return html`<p>${badge('unknown')} The cluster has not been checked since its last change.</p>`;
+  }
 
   const areas = Object.entries(CHECK_AREAS).map(([area, questions]) => {
     const results = checked.results.filter(({ id }) => id in questions);

@@ -59,7 +59,7 @@ export const REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH324: advise('Wait for the previous job, or run', 'gnt-ha recover --ignore-limit NODE'),
   GNH330: advise('When it is healthy, run', 'gnt-ha readmit --bring-back NODE', THE_MASTER),
   GNH333: advise('List what to fix with', 'gnt-ha readmit --dry-run NODE'),
-  GNH334: advise('Read gnt-job info JOB and then run', 'gnt-ha readmit NODE'),
+  GNH334: [...advise('Read', 'gnt-job info JOB'), ...advise('Then run', 'gnt-ha readmit NODE')],
   GNH335: advise('When the work is done, run', 'gnt-ha readmit NODE'),
   GNH345: advise('If it is healthy, start Pacemaker there. If not, power it off and fix its fence device.'),
   GNH346: advise('Wait for the other job, or inspect it with', 'gnt-job list --running'),

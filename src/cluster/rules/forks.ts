@@ -127,6 +127,7 @@ export function describeFork(node: string, master: string): Problem {
     code: Reason.masterDisputed,
     node,
     topic: 'fork',
+    cause: `fork of ${master}`,
     text: `Ganeti's configuration has forked: the copy on ${node} conflicts with that of the master ${master}, and may have changes that the master lacks.`,
     remedy: [
       ...advise('To compare the copies, see', 'gnt-ha why GNH109'),

@@ -158,7 +158,7 @@ function determineFenced(
   }
 
   if (facts.simulatedUnproven) {
-    const text = `SIMULATED fencing-unproven: ${proof.text}, which the simulation hides`;
+    const text = `${proof.text}, which a SIMULATED fencing-unproven hides`;
     return { node, state: hasQuorum ? 'lost' : 'unknown', reasons: [{ rule: 'simulated-unproven', text }] };
   }
 

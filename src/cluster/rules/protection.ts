@@ -49,7 +49,7 @@ function describeOpenRehearsal(node: string): Problem {
 function describeNodeInMaintenance(node: string, tags: readonly string[]): Problem {
   const text = `${node} is in maintenance, so it takes no instance of a failed node.`;
   const problem: Problem = { code: Reason.nodeInMaintenance, node, text };
-  if (!tags.includes(shutdownTag)) return problem;
+  if (!tags.includes(shutdownTag)) return { ...problem, cause: 'maintenance' };
 
   const remedy = advise(
     'Its shutdown began the maintenance, which ends after its boot. If it does not, run',

@@ -122,7 +122,7 @@ export function listSicknesses(facts: HandoverFacts, successors: Successors | nu
     if (directory === undefined) continue;
 
     const text = `${node}: No file can be written below ${directory}; this node cannot work as master.`;
-    problems.push({ code: Reason.diskUnwritable, node, text, isPublic: true });
+    problems.push({ code: Reason.diskUnwritable, node, cause: directory, text, isPublic: true });
   }
 
   const decision = decideHandover(facts, successors);

@@ -120,16 +120,22 @@ function hasOnlyOwnWords({ state, diagnosis }: InstancePlan): boolean {
 /** Every monitor on the master reads the state of the repairs, so it must stay small. */
 export const MAX_LISTED = 200;
 
-/** Returns a key that is equal for instances that have the same fault, wait for the same thing and need the same steps. */
+/** Returns a key that is equal for instances with the same fault, the same obstacle and the same remedy steps. */
 function toInstanceCause(plan: InstancePlan, remedy: Remedy): string {
   const { state, policy, diagnosis, lack, subject } = plan;
-  const observed = subject.observed.state.kind;
-  // The diagnosis of a busy instance names its job, which differs for each instance.
-  const fault = observed === 'busy' ? subject.primary : diagnosis.because;
-  const badTag = state === 'unclear' ? plan.because : undefined;
-  const steps = remedy.map(({ text }) => text);
+  const observed = subject.observed.state;
+  const common = [toShownState(observed) === 'down', findHoldup(plan), remedy.map(({ text }) => text)];
 
-  return JSON.stringify([state, observed, fault, badTag, findHoldup(plan), policy.kind, lack, steps]);
+  // The problem of a blocked instance shows only its diagnosis, whatever its policy is.
+  const isOnlyBlocked = diagnosis.kind === 'blocked' && state !== 'failed' && state !== 'unclear';
+  if (isOnlyBlocked) return JSON.stringify([common, diagnosis.because]);
+
+  // The diagnosis of a busy instance may name its job, which differs for each instance.
+  const fault = observed.kind === 'busy' ? subject.primary : diagnosis.because;
+  const badTag = state === 'unclear' ? plan.because : undefined;
+  const suspension = policy.kind === 'suspended' ? [policy.from.object, policy.tag] : undefined;
+
+  return JSON.stringify([common, state, fault, badTag, policy.kind, suspension, lack]);
 }
 
 /** Merges the problems that have the same code and cause into one that lists all their instances. */

@@ -47,7 +47,7 @@ function countLines(text: string, pattern = /^/): number {
   return text.split('\n').filter((line) => pattern.test(line)).length;
 }
 
-describe('gnt-ha why answers in at most four lines', () => {
+describe('gnt-ha why answers in at most four lines, apart from commands', () => {
   for (const [scenario, commands] of Object.entries(ANSWERS)) {
     it(`in the scenario ${scenario}`, async () => {
       const { outputOf } = await runPrinting(scenario);
@@ -55,7 +55,9 @@ describe('gnt-ha why answers in at most four lines', () => {
         for (const [run, answer] of answers.entries()) {
           assert.match(outputOf(command, run), answer);
           // A short name may have two answers: for a node, and for an instance.
-          for (const text of outputOf(command, run).split('\n\n')) assert.ok(countLines(text) <= 4, text);
+          for (const text of outputOf(command, run).split('\n\n')) {
+            assert.ok(countLines(text, /^\S/) <= 4, text);
+          }
         }
       }
     });
@@ -77,7 +79,7 @@ it('each command names the guest with local disks, while it is down and after it
   const { log, outputOf } = await runPrinting('a-guest-with-local-disks-waits-for-its-node');
   assert.match(
     outputOf('h1 status'),
-    /^CRITICAL: .*: db .*\s+problems:\s+CRITICAL GNH433.*\n.*\n *WARNING +GNH376/,
+    /^CRITICAL: .*: db .*\s+problems:\s+CRITICAL GNH433.*\n(?: {18}.*\n)+ *WARNING +GNH376/,
   );
   assert.doesNotMatch(outputOf('h1 status'), /readmit h3|not-allowed/);
   assert.match(
@@ -87,7 +89,7 @@ it('each command names the guest with local disks, while it is down and after it
   assert.equal(/> gnt-ha h1 repair db\n.*?gnt-ha: exit (\d)/s.exec(log)?.[1], '1');
   assert.match(outputOf('h1 readmit h3'), /Instances that stayed on it: db/);
   assert.match(outputOf('h1 report', 1), /1 of 1 instance came back only with the node/);
-  assert.match(outputOf('h1 why db', 1), /not protected.*\nUse DRBD .* add-tags db /);
+  assert.match(outputOf('h1 why db', 1), /not protected.*\nUse DRBD .*\n.* add-tags db /);
 });
 
 it('a later outage does not change a report, and a usable DRBD copy is offered instead of a backup', async () => {

@@ -136,7 +136,7 @@ describe('what the nodes say about an instance', () => {
 
   it('is not hidden by a suspension', () => {
     const text = repairStatusText(view([{ ...online, observed: twice, tags: [`${P}suspend`] }]));
-    assert.match(text, /^ {4}it runs twice\n.* gnt-ha repair --stop-copy h1\.lab\.test web1$/m);
+    assert.match(text, /^ {4}it runs twice\n.*:\n {6}gnt-ha repair --stop-copy h1\.lab\.test web1$/m);
   });
 });
 

@@ -81,7 +81,7 @@ describe('the node state from recorded output of a real cluster', () => {
     ['fenced', {}, 'fenced fencing-proven'],
     ['fenced', { fencing: 'unobserved' }, 'unknown fencing-not-observed'],
     ['fenced', { fencing: 'unobserved', notifiedFenced: ['h3'] }, 'fenced fencing-proven'],
-    ['fenced', { simulatedUnproven: true }, 'lost simulated-unproven', /^SIMULATED/],
+    ['fenced', { simulatedUnproven: true }, 'lost simulated-unproven', /SIMULATED fencing-unproven/],
     ['confirmed-by-hand', {}, 'fenced fencing-proven'],
     ['clean-shutdown', OLD, 'left clean-stop'],
     ['fencing-pending', OLD, 'lost fencing-under-way', /^.*its fencing is under way/],

@@ -209,7 +209,7 @@ test('the problem names the job in the way, and the remedy for a backup', () => 
   assert.match(describe(job(1, 'running')), /job 1 \(OP_BACKUP_EXPORT\)\. To let a recovery end backups/);
   assert.match(
     describe(job(1, 'running', FAILOVER)),
-    /\(OP_INSTANCE_FAILOVER of web1\)\. See: gnt-job info 1$/,
+    /\(OP_INSTANCE_FAILOVER of web1\)\. See:\n {2}gnt-job info 1$/,
   );
   assert.match(describe(job(1, 'waiting')), /gnt-job info 1$/);
 });

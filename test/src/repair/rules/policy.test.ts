@@ -360,5 +360,5 @@ describe('a warning about a tag', () => {
 });
 
 function warningsOf(facts: Parameters<typeof tagWarnings>[0]): readonly string[] {
-  return tagWarnings(facts).map(describeProblem);
+  return tagWarnings(facts).map((warning) => describeProblem(warning).replaceAll('\n  ', ' '));
 }
